@@ -111,10 +111,17 @@ func (k Kind) find() (map[string]string, error) {
 	return found, nil
 }
 
-func (s *Server) makeFiles() error {
-	command := s.kind.files(s)
+// confine keeps a command to the folder of the server, with its temporary files: a MariaDB that starts removes those of every other one
+// that it finds.
+func (s *Server) confine(command *exec.Cmd) *exec.Cmd {
 	command.Dir = s.dir
+	command.Env = append(command.Environ(), "TMPDIR="+s.dir)
 	demote(command)
+	return command
+}
+
+func (s *Server) makeFiles() error {
+	command := s.confine(s.kind.files(s))
 	if out, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("%v: %w\n%s", command, err, out)
 	}
@@ -124,9 +131,8 @@ func (s *Server) makeFiles() error {
 // Run starts the server again after Kill.
 func (s *Server) Run() error {
 	s.output.Reset()
-	s.process = s.kind.run(s)
-	s.process.Dir, s.process.Stdout, s.process.Stderr = s.dir, &s.output, &s.output
-	demote(s.process)
+	s.process = s.confine(s.kind.run(s))
+	s.process.Stdout, s.process.Stderr = &s.output, &s.output
 	if err := s.process.Start(); err != nil {
 		s.process = nil
 		return err
