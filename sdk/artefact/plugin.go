@@ -70,6 +70,7 @@ const (
 	Running                 // it answers
 	Restarting              // it failed, and is about to be started again
 	Stopped                 // it failed too often, and is not started again by itself
+	Failing                 // it is there and is asked, but its last call ended an instance
 )
 
 // String names the state as monitoring shows it.
@@ -81,6 +82,8 @@ func (s State) String() string {
 		return "running"
 	case Restarting:
 		return "restarting"
+	case Failing:
+		return "failing"
 	case Stopped:
 		return "stopped"
 	default:

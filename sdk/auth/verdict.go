@@ -5,7 +5,8 @@ type Outcome uint8
 
 // The outcomes. NotMine passes the attempt on to the next driver of the chain;
 // Reject ends it. An error returned instead of a Verdict ends it too, as a
-// refusal: an error never means NotMine.
+// refusal: an error never means NotMine. Only users whose passwords the broker
+// has itself may get past a plugin that fails.
 const (
 	NotMine Outcome = iota
 	Accept
@@ -29,6 +30,9 @@ type Verdict struct {
 	// with Reject by a driver that keeps documents, for a host that may get it from
 	// another server: it then saves the document and asks once more.
 	Missing string
+	// Notice is what a client that is rejected when it connects is told, behind the usual
+	// error. Anybody can read it who can reach the server.
+	Notice string
 }
 
 // Reason classifies a refusal; it becomes the close reason in monitoring.

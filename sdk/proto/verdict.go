@@ -24,7 +24,7 @@ func EncodeVerdict(v *auth.Verdict, err error) *pluginpb.Verdict {
 	}
 	return &pluginpb.Verdict{
 		Outcome: outcomes[v.Outcome], Identity: encodeIdentity(v.Identity),
-		Reason: pluginpb.Verdict_Reason(v.Reason), Detail: v.Detail, Account: v.Account, Missing: v.Missing,
+		Reason: pluginpb.Verdict_Reason(v.Reason), Detail: v.Detail, Account: v.Account, Missing: v.Missing, Notice: v.Notice,
 	}
 }
 
@@ -47,6 +47,6 @@ func DecodeVerdict(m *pluginpb.Verdict) (auth.Verdict, error) {
 		return v, fmt.Errorf("answered with the unknown outcome %d", m.GetOutcome())
 	}
 	v.Identity, v.Reason = decodeIdentity(m.GetIdentity()), auth.Reason(m.GetReason())
-	v.Detail, v.Missing = m.GetDetail(), m.GetMissing()
+	v.Detail, v.Missing, v.Notice = m.GetDetail(), m.GetMissing(), m.GetNotice()
 	return v, nil
 }

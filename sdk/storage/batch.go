@@ -43,6 +43,7 @@ type Op struct {
 
 	Label    string   // Create
 	Records  []Record // Append, Repair: by rising sequence
+	Compress bool     // Append: the log is worth compressing, until an Append says otherwise. A hint, which readers never notice
 	Ranges   []Range  // Remove: rising, without overlap
 	Erase    bool     // Remove: overwrite what is removed
 	Seq      uint64   // TruncateBefore, TruncateAfter

@@ -152,6 +152,8 @@ type Opening struct {
 	// Damage lists what could not be read when the store was opened. Damage found in records
 	// later is told by Read, Check and LogState.
 	Damage []Damage
+	// Gauge may be nil. That of Open serves for as long as the store is open; it does not reach the host from a process or a module.
+	Gauge Gauge
 }
 
 // State is a store at a moment between two batches.

@@ -339,8 +339,8 @@ func load(b *testing.B, s *bench, publishers, logs, outstanding, records, payloa
 
 const stored = 10_000_000
 
-// BenchmarkStored looks at a store of ten million records: how large it is, and how long opening, replaying and reading take.
-func BenchmarkStored(b *testing.B) {
+// fill makes a store with so many records in one log, and returns its directory.
+func fill(b *testing.B) (string, storage.LogID) {
 	dir := benchDir(b)
 	s := openBench(b, dir, "")
 	p := newPublisher(s, 1, 64, 500, 128)
@@ -350,6 +350,12 @@ func BenchmarkStored(b *testing.B) {
 		b.Fatal(p.err)
 	}
 	s.close(b)
+	return dir, p.log
+}
+
+// BenchmarkStored looks at a store of ten million records: how large it is, and how long opening, replaying and reading take.
+func BenchmarkStored(b *testing.B) {
+	dir, log := fill(b)
 	b.Run("size", func(b *testing.B) {
 		total := int64(0)
 		files, _ := filepath.Glob(filepath.Join(dir, segmentsDir, "*"))
@@ -366,30 +372,35 @@ func BenchmarkStored(b *testing.B) {
 	})
 	b.Run("open", func(b *testing.B) {
 		for b.Loop() {
-			s = openBench(b, dir, "")
+			s := openBench(b, dir, "")
 			b.StopTimer()
 			s.close(b)
 			b.StartTimer()
 		}
 	})
-	b.Run("scan", func(b *testing.B) {
-		s := openBench(b, dir, "")
-		defer s.close(b)
-		var f storage.Frame
-		records := 0
-		b.ReportAllocs()
-		b.ResetTimer()
-		for b.Loop() {
-			q := storage.Query{Log: p.log, Fields: storage.AllFields}
-			for f.More = true; f.More; q.From = f.Next {
-				if err := s.Read(context.Background(), &q, &f); err != nil {
-					b.Fatal(err)
-				}
-				records += len(f.Records)
+	b.Run("scan", func(b *testing.B) { scan(b, dir, log, func() {}) })
+}
+
+// scan reads a log again and again, each time after something that does not count.
+func scan(b *testing.B, dir string, log storage.LogID, before func()) {
+	s := openBench(b, dir, "")
+	defer s.close(b)
+	var f storage.Frame
+	records := 0
+	b.ReportAllocs()
+	for b.Loop() {
+		b.StopTimer()
+		before()
+		b.StartTimer()
+		q := storage.Query{Log: log, Fields: storage.AllFields}
+		for f.More = true; f.More; q.From = f.Next {
+			if err := s.Read(context.Background(), &q, &f); err != nil {
+				b.Fatal(err)
 			}
+			records += len(f.Records)
 		}
-		b.ReportMetric(float64(records)/b.Elapsed().Seconds(), "records/s")
-	})
+	}
+	b.ReportMetric(float64(records)/b.Elapsed().Seconds(), "records/s")
 }
 
 // BenchmarkReplay opens a store that ended without being closed, with 1 GB in its journal and none of that anywhere else.

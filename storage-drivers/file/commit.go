@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -90,6 +91,7 @@ func (s *Store) take(batch *storage.Batch, done func(error), size int, refusal e
 	g := s.open
 	s.number++
 	s.waiting += size
+	s.gauge.allowance.Add(-int64(size))
 	g.size += size
 	g.dones = append(g.dones, done)
 	if refusal == nil {
@@ -134,8 +136,10 @@ func (s *Store) committer(ctx context.Context) {
 		if !s.seize() {
 			continue // whoever has the role tells when there is more
 		}
-		for n := s.commit(); n > 0; n = s.commit() {
-			storage.Gather(n, s.gathered)
+		// How many batches the last group had says little of how many are about to come: one may have had the messages of many publishers.
+		// And a sync keeps this processor from them until the runtime notices.
+		for more := true; more; more = s.commit() > 0 {
+			storage.Gather(math.MaxInt, s.gathered)
 		}
 		s.giveBack()
 	}

@@ -6,10 +6,13 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// What the option sync can be.
+// What the options sync and compression can be.
 const (
 	syncAlways   = "always"
 	syncInterval = "interval"
+
+	compressionNone = "none"
+	compressionS2   = "s2"
 )
 
 var (
@@ -17,11 +20,7 @@ var (
 			Doc("Directory of the store. It is made if there is none.")
 	syncOption = option.Text("sync").Default(syncAlways).
 			Doc("always: what is acknowledged survives a loss of power. interval: it survives the end of the process; the last interval may be lost with the power.").
-			Check(func(n *option.Node, mode string) {
-			if mode != syncAlways && mode != syncInterval {
-				n.Errorf("sync is %q, but must be %q or %q", mode, syncAlways, syncInterval)
-			}
-		})
+			Check(either("sync", syncAlways, syncInterval))
 	intervalOption = option.Duration("sync_interval").Default(time.Second).
 			Doc("Time between syncs; with sync: interval only.").
 			Check(func(n *option.Node, d time.Duration) {
@@ -38,6 +37,9 @@ var (
 	reserveOption = option.Size("reserve").Default(1 << 30).
 			Doc("Bytes of files that are not needed any more and are kept for being overwritten, which is faster than a new file.").
 			Check(within("reserve", 0, 1<<50))
+	compressionOption = option.Text("compression").Default(compressionNone).
+				Doc("s2: complete segments of all logs are compressed. none: only those of logs that ask for it, as streams with compression do.").
+				Check(either("compression", compressionNone, compressionS2))
 	bufferOption = option.Size("buffer").Default(64 << 20).
 			Doc("Bytes of batches in memory that wait for the disk; above it a publisher has to wait.").
 			Check(within("buffer", 64<<10, 4<<30))
@@ -45,8 +47,16 @@ var (
 			Doc("Files kept open although nobody uses them at the moment.").
 			Check(within("max_open_files", 1, 1<<20))
 
-	table = option.NewTable(dirOption, syncOption, intervalOption, journalOption, segmentOption, reserveOption, bufferOption, openOption)
+	table = option.NewTable(dirOption, syncOption, intervalOption, journalOption, segmentOption, reserveOption, compressionOption, bufferOption, openOption)
 )
+
+func either(name, one, other string) func(*option.Node, string) {
+	return func(n *option.Node, v string) {
+		if v != one && v != other {
+			n.Errorf("%s is %q, but must be %q or %q", name, v, one, other)
+		}
+	}
+}
 
 func within(name string, least, most int64) func(*option.Node, int64) {
 	return func(n *option.Node, v int64) {
@@ -59,6 +69,7 @@ func within(name string, least, most int64) func(*option.Node, int64) {
 // config is the settings of one store.
 type config struct {
 	always   bool
+	compress bool
 	interval time.Duration
 	journal  int64
 	segment  int64
@@ -67,13 +78,25 @@ type config struct {
 	maxOpen  int
 }
 
-func configure(settings *option.Settings) config {
+// leastFitted is how small a file becomes for the sake of a small file system, in bytes.
+const leastFitted = 64 << 10
+
+// configure reads settings for a file system of so many bytes, 0 if that is not known. Sizes that are not given are a small part of it
+// at most: else journal and reserve alone would fill it.
+func configure(settings *option.Settings, capacity int64) config {
+	fitted := func(name string, part int64) int64 {
+		if capacity == 0 || settings.Has(name) {
+			return settings.Int(name)
+		}
+		return min(settings.Int(name), max(capacity/part/leastFitted, 1)*leastFitted)
+	}
 	return config{
 		always:   syncOption.Get(settings) == syncAlways,
+		compress: compressionOption.Get(settings) == compressionS2,
 		interval: intervalOption.Get(settings),
-		journal:  journalOption.Get(settings),
-		segment:  segmentOption.Get(settings),
-		reserve:  reserveOption.Get(settings),
+		journal:  fitted("journal_size", 64),
+		segment:  fitted("segment_size", 64),
+		reserve:  fitted("reserve", 16),
 		buffer:   int(bufferOption.Get(settings)),
 		maxOpen:  int(openOption.Get(settings)),
 	}

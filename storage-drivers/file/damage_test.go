@@ -20,7 +20,12 @@ type started struct {
 
 func start(t *testing.T, d disk.Disk) *started {
 	t.Helper()
-	read, err := conformance.Settings(t, table, settings(t, nil))
+	return startWith(t, d, nil)
+}
+
+func startWith(t *testing.T, d disk.Disk, more map[string]any) *started {
+	t.Helper()
+	read, err := conformance.Settings(t, table, settings(t, more))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,15 +44,19 @@ func start(t *testing.T, d disk.Disk) *started {
 // must submits a batch and waits until it is durable.
 func (s *started) must(t *testing.T, ops ...storage.Op) {
 	t.Helper()
+	if err := s.submit(ops...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *started) submit(ops ...storage.Op) error {
 	s.number++
 	done := make(chan error, 1)
 	batch := &storage.Batch{Epoch: s.opening.Epoch, Number: s.number, Ops: ops}
 	if err := s.Submit(batch, func(err error) { done <- err }); err != nil {
-		t.Fatal(err)
+		return err
 	}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	return <-done
 }
 
 func (s *started) state(t *testing.T, log storage.LogID) storage.LogState {

@@ -16,6 +16,8 @@ import (
 type Driver struct {
 	// Disk is where the files of a store are. If it is nil, the directory that the settings name.
 	Disk disk.Disk
+	// Space tells how large Disk is and how much of it is free. If it is nil, that is not known.
+	Space func() (capacity, free int64)
 }
 
 // limits are what the format and the memory for a batch allow.
@@ -40,13 +42,16 @@ func (Driver) Describe() storage.Description {
 
 // Open opens the store of a directory, or makes one.
 func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
-	place := d.Disk
+	place, space := d.Disk, d.Space
+	if space == nil {
+		space = func() (capacity, free int64) { return 0, 0 }
+	}
 	if place == nil {
 		directory, err := disk.At(dirOption.Get(settings))
 		if err != nil {
 			return nil, storage.Opening{}, err
 		}
-		place = directory
+		place, space = directory, directory.Space
 	}
 	if err := refuseForeign(place); err != nil {
 		return nil, storage.Opening{}, err
@@ -58,11 +63,14 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
-	s := newStore(configure(settings), place, h.Log())
+	capacity, _ := space()
+	s := newStore(configure(settings, capacity), place, h.Log())
+	s.gauge.space = space
 	opening, err := s.start(ctx)
 	if err != nil {
 		return nil, storage.Opening{}, errors.Join(err, s.release(), unlock())
 	}
 	s.unlock = unlock
+	opening.Gauge = s.Crowded
 	return s, opening, nil
 }

@@ -46,17 +46,24 @@ func TestConformance(t *testing.T) {
 	}
 }
 
+func TestConformanceCompressed(t *testing.T) {
+	s := suite(storage.SurvivesPower, map[string]any{"compression": "s2"})
+	s.Damage = nil // no record can be damaged alone: see TestDamageInACompressedSegment
+	storagetest.Run(t, s)
+}
+
 func suite(class storage.Class, more map[string]any) storagetest.Suite {
 	return storagetest.Suite{
 		Driver:   Driver{},
 		Settings: func(t testing.TB) string { return settings(t, more) },
 		Invalid: map[string]string{
-			"no directory":     `{}`,
-			"unknown field":    `{"dir": "/data", "path": "x"}`,
-			"unknown sync":     `{"dir": "/data", "sync": "never"}`,
-			"a tiny journal":   `{"dir": "/data", "journal_size": 1000}`,
-			"negative reserve": `{"dir": "/data", "reserve": -1}`,
-			"no interval":      `{"dir": "/data", "sync": "interval", "sync_interval": "0s"}`,
+			"no directory":        `{}`,
+			"unknown field":       `{"dir": "/data", "path": "x"}`,
+			"unknown sync":        `{"dir": "/data", "sync": "never"}`,
+			"unknown compression": `{"dir": "/data", "compression": "zip"}`,
+			"a tiny journal":      `{"dir": "/data", "journal_size": 1000}`,
+			"negative reserve":    `{"dir": "/data", "reserve": -1}`,
+			"no interval":         `{"dir": "/data", "sync": "interval", "sync_interval": "0s"}`,
 		},
 		Class:     class,
 		Histories: 20, Steps: 40,

@@ -56,6 +56,9 @@ func (s *Store) keeper(ctx context.Context, im *image.Image) {
 			return
 		case <-ticker.C:
 			idle, err = s.mark(idle)
+			if im.Untidy() || im.Shrunk() >= s.segment {
+				s.needCheckpoint()
+			}
 		case <-s.request:
 			if err = s.save(im, nil); err == nil {
 				s.compact(ctx, im)
@@ -84,23 +87,25 @@ func (s *Store) mark(idle uint64) (uint64, error) {
 	return next, s.ring.Mark()
 }
 
-// compact gives back the room that removed records take.
+// compactionsMost is how many segments are written anew before a checkpoint frees the old ones.
+const compactionsMost = 8
+
+// compact gives back the room that removed records take, and compresses. It goes on after the checkpoint that it asks for.
 func (s *Store) compact(ctx context.Context, im *image.Image) {
-	for more := true; more; {
-		var err error
-		if more, err = im.Compact(ctx); err != nil {
-			if ctx.Err() == nil {
-				s.log.Warn("Segments could not be written anew to save space", "store", s.disk.Place(""), "error", err)
-			}
+	for done := range compactionsMost {
+		found, err := im.Compact(ctx)
+		if err != nil && ctx.Err() == nil {
+			s.log.Warn("Segments could not be written anew to save space", "store", s.disk.Place(""), "error", err)
+		}
+		over := err != nil || !found
+		if over && done == 0 {
 			return
 		}
-		select {
-		case <-s.request: // the journal waits for a checkpoint
-			s.needCheckpoint()
-			return
-		default:
+		if over || len(s.request) > 0 { // the latter: the journal waits for a checkpoint
+			break
 		}
 	}
+	s.needCheckpoint()
 }
 
 // save makes a checkpoint. One is made at a time.
@@ -114,9 +119,11 @@ func (s *Store) save(im *image.Image, change func(*image.Mark)) error {
 		return err
 	}
 	next := &checkpoint.Checkpoint{Store: s.id, Serial: s.serial + 1, Content: capture.Bytes()}
+	s.files.Confirm()
 	if err := s.slots.Write(next); err != nil {
 		return err
 	}
+	s.image.Store(im) // if it is a recovered one: files of the one before may go from here on
 	s.serial++
 	s.behind.Add(-behind)
 	s.ring.Release(capture.Mark.Position)

@@ -149,7 +149,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 			return nil, err
 		}
 	}
-	settings := image.Settings{Store: s.id, SegmentSize: uint32(s.segment), Seal: fresh}
+	settings := image.Settings{Store: s.id, SegmentSize: uint32(s.segment), Compress: s.compress, Seal: fresh}
 	im, err := image.Load(settings, s.files, latest.Content)
 	if err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (s *Store) beginEpoch(im *image.Image, mark image.Mark, replayed []uint64) 
 		if err != nil {
 			return err
 		}
-		ring.Elsewhere = s.settlePlaced
+		ring.Elsewhere, ring.Unhurried = s.settlePlaced, !s.always
 		s.ring = ring
 	}
 	at, err := s.ring.Begin(mark.Epoch+1, mark.Position.Number, replayed)
@@ -316,6 +316,11 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if broken == nil {
 		found.image.Resume()
 	} else {
+		if errors.Is(broken, storage.ErrFull) {
+			s.files.Shrink()
+		}
+		undo := s.files.Try() // else attempts that fail would eat up what room is made for them
+		defer undo()
 		var err error
 		limit := found.image.Mark().Position.Number - 1
 		if found, err = s.recover(ctx, limit, true); err != nil {

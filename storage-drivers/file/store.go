@@ -32,6 +32,7 @@ type Store struct {
 	disk   disk.Disk
 	log    *slog.Logger
 	unlock func() error
+	gauge  gauge
 
 	id      [16]byte
 	slots   *checkpoint.Slots
@@ -114,7 +115,17 @@ func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return s.image.Load().Read(q, f)
+	return s.look(func(im *image.Image) error { return im.Read(q, f) })
+}
+
+// look reads the image, and once more if another one has taken its place meanwhile: files that were gone or overwritten then are no damage.
+func (s *Store) look(read func(*image.Image) error) error {
+	for {
+		im := s.image.Load()
+		if err := read(im); s.image.Load() == im {
+			return err
+		}
+	}
 }
 
 // Logs implements [storage.Store].
@@ -128,8 +139,12 @@ func (s *Store) Documents(_ context.Context, from, to []byte, n int) ([]storage.
 }
 
 // Check implements [storage.Store].
-func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
-	return s.image.Load().Check(ctx, cursor, budget)
+func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (slice storage.CheckSlice, err error) {
+	err = s.look(func(im *image.Image) error {
+		slice, err = im.Check(ctx, cursor, budget)
+		return err
+	})
+	return slice, err
 }
 
 // class is what a durable batch survives.

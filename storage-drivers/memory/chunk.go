@@ -25,6 +25,7 @@ const (
 // back. A chunk within a log has at least one live record.
 type chunk struct {
 	page    []byte
+	region  *region  // that the page lies in; nil: in the heap
 	used    int      // bytes of records, without index
 	first   uint64   // sequence of the first record put in
 	count   int      // records put in
@@ -34,7 +35,22 @@ type chunk struct {
 	taken   int      // bytes of the page that the live ones take, with their index
 }
 
-func newChunk(size int) *chunk { return &chunk{page: make([]byte, size)} }
+func (rs *regions) newChunk(size int) *chunk {
+	if size == largestChunk {
+		if page, r := rs.take(); r != nil {
+			return &chunk{page: page, region: r}
+		}
+	}
+	return &chunk{page: make([]byte, size)}
+}
+
+// release gives up the memory of a chunk, which nobody uses any more.
+func (rs *regions) release(c *chunk) {
+	if c.region != nil {
+		rs.give(c.page, c.region)
+	}
+	c.page, c.region = nil, nil
+}
 
 // need is how many bytes of a chunk a record takes.
 func need(r *storage.Record) int { return overhead + r.Size() }

@@ -9,12 +9,13 @@ import (
 
 // log is one log. The store's lock guards it.
 type log struct {
-	label  string
-	last   uint64
-	count  int   // live records
-	bytes  int   // what they count for
-	memory int64 // what the chunks take
-	chunks []*chunk
+	label   string
+	regions *regions // the store's
+	last    uint64
+	count   int   // live records
+	bytes   int   // what they count for
+	memory  int64 // what the chunks take
+	chunks  []*chunk
 }
 
 // logOverhead is what a log takes besides chunks and label.
@@ -64,7 +65,7 @@ func (l *log) grow(records []storage.Record, n int) *chunk {
 			size = min(wanted, largestChunk)
 		}
 	}
-	c := newChunk(size)
+	c := l.regions.newChunk(size)
 	l.chunks = append(l.chunks, c)
 	l.memory += c.memory()
 	return c
@@ -143,6 +144,7 @@ func (l *log) drop(begin, end int) {
 		l.count -= c.live
 		l.bytes -= c.size()
 		l.memory -= c.memory()
+		l.regions.release(c)
 	}
 	l.chunks = slices.Delete(l.chunks, begin, end)
 }
@@ -170,7 +172,7 @@ func (l *log) pack(last int) int {
 		first--
 		size += l.chunks[first].taken
 	}
-	packed := newChunk(size)
+	packed := l.regions.newChunk(size)
 	for _, c := range l.chunks[first : last+1] {
 		for i := c.head; i < c.count; i = c.next(i + 1) {
 			r := c.record(i)
@@ -178,6 +180,7 @@ func (l *log) pack(last int) int {
 		}
 		l.memory -= c.memory()
 		clear(c.page) // an erased record must not live on in what was copied
+		l.regions.release(c)
 	}
 	l.memory += packed.memory()
 	l.chunks = slices.Replace(l.chunks, first, last+1, packed)

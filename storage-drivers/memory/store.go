@@ -35,6 +35,7 @@ type store struct {
 	mu        sync.RWMutex // guards all below
 	logs      map[storage.LogID]*log
 	ids       []storage.LogID // of the logs, sorted
+	regions   regions
 	documents btree.Map[string, *storage.Document]
 	memory    int64         // what everything takes
 	applied   storage.State // epoch and number of the last batch, and all counts
@@ -121,7 +122,7 @@ func (s *store) count(records, bytes int, memory int64) {
 }
 
 func (s *store) create(id storage.LogID, label string) {
-	s.logs[id] = &log{label: label}
+	s.logs[id] = &log{label: label, regions: &s.regions}
 	at, _ := slices.BinarySearchFunc(s.ids, id, compareIDs)
 	s.ids = slices.Insert(s.ids, at, id)
 	s.applied.Logs++
@@ -131,6 +132,7 @@ func (s *store) create(id storage.LogID, label string) {
 func (s *store) drop(id storage.LogID) {
 	l := s.logs[id]
 	s.count(-l.count, -l.bytes, -l.memory-logOverhead-int64(len(l.label)))
+	l.drop(0, len(l.chunks))
 	delete(s.logs, id)
 	at, _ := slices.BinarySearchFunc(s.ids, id, compareIDs)
 	s.ids = slices.Delete(s.ids, at, at+1)
@@ -179,10 +181,16 @@ func (s *store) Reopen(context.Context) (storage.Opening, error) {
 	return s.opening(), nil
 }
 
-// Close implements [storage.Store]. The memory goes with the store.
+// Close implements [storage.Store].
 func (s *store) Close(context.Context) (storage.State, error) {
 	s.submitting.Lock()
 	defer s.submitting.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.stopped = storage.ErrClosed
+	for _, l := range s.logs {
+		l.drop(0, len(l.chunks))
+	}
+	s.regions.close()
 	return s.applied, nil
 }

@@ -72,6 +72,7 @@ func (k *kit) keepsSums() {
 	document.Document.Sum ^= 1
 	s.must(wrong)
 	s.must(document)
+	s.must(put("a", "a list that ends after this one must say why", 1))
 	s.must(add(logA, 3))
 	for range 2 {
 		ctx := context.Background()

@@ -423,7 +423,7 @@ func TestHistoriesFindMistakes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			i := slices.IndexFunc(mistakes(), func(m mistake) bool { return m.name == name })
-			s := Suite{Driver: wrapped{wrap: mistakes()[i].store}, Settings: func(testing.TB) string { return "{}" }, Histories: 200}
+			s := Suite{Driver: wrapped{wrap: mistakes()[i].store}, Settings: func(testing.TB) string { return "{}" }, Histories: 2000} // until the first that fails; -short leaves a fifth
 			if histories.failure(t, s) == "" {
 				t.Error("the histories have nothing against it")
 			}

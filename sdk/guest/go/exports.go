@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 	"unsafe"
 
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -62,7 +63,9 @@ func transformBatch(size uint32) uint32 {
 func call(size uint32) uint32 {
 	replied = frame.Reply{}
 	if replied.Failure = frame.ReadQuestion(question[:size], &asked); replied.Failure == nil {
+		told = asked.Now
 		replied.Failure = do(&asked, &replied)
+		told = time.Time{}
 	}
 	answer = frame.AppendReply(answer[:0], asked.Call, &replied)
 	return address(answer)
@@ -122,21 +125,21 @@ func open(q *frame.Question, r *frame.Reply) error {
 		if err != nil {
 			return err
 		}
-		transformer, err = served.Transform.Open(context.Background(), settings, broker{})
+		transformer, err = served.Transform.Open(context.Background(), settings, new(broker))
 		return err
 	case q.Contract == frame.Auth && served.Auth != nil:
 		settings, err := read(q.Settings, served.Auth.Describe().Options)
 		if err != nil {
 			return err
 		}
-		authenticator, err = served.Auth.Open(context.Background(), settings, broker{})
+		authenticator, err = served.Auth.Open(context.Background(), settings, new(broker))
 		return err
 	case q.Contract == frame.Storage && served.Storage != nil:
 		settings, err := read(q.Settings, served.Storage.Describe().Options)
 		if err != nil {
 			return err
 		}
-		store, r.Opening, err = served.Storage.Open(context.Background(), settings, broker{})
+		store, r.Opening, err = served.Storage.Open(context.Background(), settings, new(broker))
 		return err
 	}
 	return fmt.Errorf("contract %d: %w", q.Contract, errors.ErrUnsupported)

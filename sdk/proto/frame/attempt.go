@@ -9,18 +9,16 @@ import (
 
 func attempt(r *row, a *auth.Attempt) {
 	integer(r, 1, &a.ID)
-	r.text(2, (*string)(&a.Type))
-	remote(r, 3, &a.Remote)
-	r.text(4, &a.User)
-	r.text(5, &a.Password)
-	r.text(6, &a.Token)
-	r.text(7, &a.NKey)
-	r.text(8, &a.Signature)
-	r.text(9, &a.JWT)
+	var remote string // as people write it: address and port
+	if !r.reading && a.Remote.IsValid() {
+		remote = a.Remote.String()
+	}
+	r.textsFrom(2, (*string)(&a.Type), &remote, &a.User, &a.Password, &a.Token, &a.NKey, &a.Signature, &a.JWT)
+	if r.reading {
+		a.Remote = readRemote(r, remote)
+	}
 	r.bytes(10, &a.Nonce)
-	r.text(11, &a.Name)
-	r.text(12, &a.Lang)
-	r.text(13, &a.Version)
+	r.textsFrom(11, &a.Name, &a.Lang, &a.Version)
 	integer(r, 14, &a.Protocol)
 	optional(r, 15, &a.TLS, tlsState)
 	r.text(16, &a.Proxy)
@@ -29,48 +27,41 @@ func attempt(r *row, a *auth.Attempt) {
 	r.flag(19, &a.Default)
 }
 
-// remote is written as people write it: address and port.
-func remote(r *row, number uint16, v *netip.AddrPort) {
-	var written string
-	if !r.reading && v.IsValid() {
-		written = v.String()
+func readRemote(r *row, text string) netip.AddrPort {
+	if text == "" {
+		return netip.AddrPort{}
 	}
-	r.text(number, &written)
-	if !r.reading {
-		return
+	read, err := parseRemote(text)
+	if err != nil {
+		r.fail("%q is no address", text)
 	}
-	*v = netip.AddrPort{}
-	if written != "" {
-		read, err := parseRemote(written)
-		if err != nil {
-			r.fail("%q is no address", written)
-		}
-		*v = read
-	}
+	return read
 }
 
 // parseRemote is netip.ParseAddrPort, in one function for IPv4: a guest in Go pays for each that
 // it enters (docs/performance.md, "Guests in Go").
 func parseRemote(text string) (netip.AddrPort, error) {
-	var parts [5]uint32 // of the address, and the port
-	n, digits := 0, 0
+	var address, number uint32 // the parts so far, and the one that is read
+	parts, digits := 0, 0
 	for i := range len(text) {
-		c := text[i]
+		c := uint32(text[i])
 		switch {
-		case '0' <= c && c <= '9' && digits < 5 && (digits == 0 || parts[n] > 0):
-			parts[n] = 10*parts[n] + uint32(c-'0')
+		case c-'0' < 10 && digits < 5 && (digits == 0 || number > 0):
+			number = 10*number + c - '0'
 			digits++
-		case digits > 0 && (c == '.' && n < 3 || c == ':' && n == 3):
-			n, digits = n+1, 0
+		case digits > 0 && number <= 0xff && (c == '.' && parts < 3 || c == ':' && parts == 3):
+			address = address<<8 | number
+			parts++
+			number, digits = 0, 0
 		default:
 			return netip.ParseAddrPort(text)
 		}
 	}
-	if n < 4 || digits == 0 || parts[0]|parts[1]|parts[2]|parts[3] > 0xff || parts[4] > 0xffff {
+	if parts < 4 || digits == 0 || number > 0xffff {
 		return netip.ParseAddrPort(text)
 	}
-	ip := [4]byte{byte(parts[0]), byte(parts[1]), byte(parts[2]), byte(parts[3])}
-	return netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(parts[4])), nil
+	ip := [4]byte{byte(address >> 24), byte(address >> 16), byte(address >> 8), byte(address)}
+	return netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(number)), nil
 }
 
 func tlsState(r *row, s *auth.TLSState) {

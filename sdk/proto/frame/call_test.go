@@ -33,7 +33,7 @@ func (f *filler) fill(t *testing.T, v reflect.Value) {
 		return
 	case []*x509.Certificate, storage.Frame:
 		return // they have tests of their own
-	case func(func()):
+	case func(func()), storage.Gauge:
 		return // it stays in the process
 	}
 	switch v.Kind() {

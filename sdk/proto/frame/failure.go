@@ -66,6 +66,12 @@ func (t *told) Unwrap() []error {
 
 // failure is an error, nil when it is not there.
 func failure(r *row, number uint16, v *error) {
+	if *v != nil || uint32(number) >= r.first {
+		moveFailure(r, number, v)
+	}
+}
+
+func moveFailure(r *row, number uint16, v *error) {
 	if !r.reading {
 		if *v != nil {
 			t := toldOf(*v)

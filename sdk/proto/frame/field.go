@@ -102,15 +102,6 @@ func (r *row) find(number uint16) (from, to int) {
 	return from, to
 }
 
-// value returns the value of a field, nil when it is not there.
-func (r *row) value(number uint16) []byte {
-	from, to := r.find(number)
-	if to == 0 {
-		return nil
-	}
-	return r.b[from:to:to]
-}
-
 // each hands over every value of a field.
 func (r *row) each(number uint16, use func(value []byte)) {
 	if uint32(number) < r.first {
@@ -132,28 +123,25 @@ func (r *row) put(number uint16, size int) {
 	r.b = binary.LittleEndian.AppendUint64(r.b, uint64(number)|uint64(size)<<32)
 }
 
-// enter goes into the value of a field, which has fields of its own, until leave. It reports false when it is to be read and not there.
+// complete writes how long the value of a field is that ends here. Its head, with some other length, was put at start.
+func (r *row) complete(start int) {
+	binary.LittleEndian.PutUint32(r.b[start+4:], uint32(len(r.b)-start-fieldHead))
+}
+
+// enter goes into the value of a field, which has fields of its own, until leave. It reports false when it is not there.
 func (r *row) enter(number uint16) (outer place, there bool) {
-	if !r.reading {
-		r.put(number, 0)
-		return place{b: r.b}, true
-	}
-	value := r.value(number)
-	if value == nil {
+	from, to := r.find(number)
+	if to == 0 {
 		return place{}, false
 	}
 	outer = r.place
-	r.begin(value)
+	r.begin(r.b[from:to:to])
 	return outer, true
 }
 
 // leave goes back to where enter was called.
 func (r *row) leave(outer place) {
-	switch {
-	case !r.reading:
-		start := len(outer.b)
-		binary.LittleEndian.PutUint32(r.b[start-4:], uint32(len(r.b)-start))
-	case r.err == nil:
+	if r.err == nil {
 		r.place = outer
 	}
 }
@@ -171,8 +159,8 @@ func (r *row) bytes(number uint16, v *[]byte) {
 func (r *row) moveBytes(number uint16, v *[]byte) {
 	if r.reading {
 		*v = nil
-		if found := r.value(number); len(found) > 0 {
-			*v = found
+		if from, to := r.find(number); from < to {
+			*v = r.b[from:to:to]
 		}
 	} else if len(*v) > 0 {
 		r.put(number, len(*v))
@@ -182,31 +170,55 @@ func (r *row) moveBytes(number uint16, v *[]byte) {
 
 func (r *row) text(number uint16, v *string) {
 	if *v != "" || uint32(number) >= r.first {
-		r.moveText(number, v)
+		r.textsFrom(number, v)
 	}
 }
 
-func (r *row) moveText(number uint16, v *string) {
+// textsFrom is texts whose fields have numbers in a row, the first of them number. All of them cost little more than one.
+func (r *row) textsFrom(number uint16, texts ...*string) {
 	if r.reading {
-		*v = r.readText(number)
+		r.readTexts(uint32(number), texts)
 		return
 	}
-	r.put(number, len(*v))
-	r.b = append(r.b, *v...)
+	for i, v := range texts {
+		if *v != "" {
+			r.put(number+uint16(i), len(*v))
+			r.b = append(r.b, *v...)
+		}
+	}
 }
 
-// readText reads a text. Those of a short value are one string, so that they need memory only once.
-func (r *row) readText(number uint16) string {
-	from, to := r.find(number)
-	switch {
-	case from == to:
-		return ""
-	case len(r.b) > maxTexts:
-		return string(r.b[from:to])
-	case r.together == "":
+// readTexts goes through the fields once. The texts of a short value are one string, so that they need memory only once.
+func (r *row) readTexts(number uint32, texts []*string) {
+	for _, v := range texts {
+		if *v != "" {
+			*v = ""
+		}
+	}
+	if number+uint32(len(texts)) <= r.first {
+		return
+	}
+	if r.together == "" && len(r.b) <= maxTexts {
 		r.together = string(r.b)
 	}
-	return r.together[from:to]
+	b, together, at, first := r.b, r.together, r.at, uint32(none)
+	for at < len(b) {
+		n, end := headAt(b, at)
+		if i := uint(n - number); i >= uint(len(texts)) {
+			if n > number && r.ordered {
+				first = n
+				break
+			}
+		} else if together != "" {
+			*texts[i] = together[at+fieldHead : end]
+		} else {
+			*texts[i] = string(b[at+fieldHead : end])
+		}
+		at = end
+	}
+	if r.ordered {
+		r.at, r.first = at, first
+	}
 }
 
 func (r *row) texts(number uint16, v *[]string) {
@@ -307,16 +319,21 @@ func (r *row) moment(number uint16, v *time.Time) {
 
 // nested is a value with fields of its own. One that has none set is not written.
 func nested[T any](r *row, number uint16, v *T, fields func(*row, *T)) {
-	start := len(r.b)
-	outer, there := r.enter(number)
-	if !there {
-		var nothing T
-		*v = nothing
+	if r.reading {
+		outer, there := r.enter(number)
+		if !there {
+			var nothing T
+			*v = nothing
+			return
+		}
+		fields(r, v)
+		r.leave(outer)
 		return
 	}
+	start := len(r.b)
+	r.put(number, 0)
 	fields(r, v)
-	r.leave(outer)
-	if !r.reading && len(r.b) == start+fieldHead {
+	if r.complete(start); len(r.b) == start+fieldHead {
 		r.b = r.b[:start]
 	}
 }
@@ -329,16 +346,19 @@ func optional[T any](r *row, number uint16, v **T, fields func(*row, *T)) {
 }
 
 func moveOptional[T any](r *row, number uint16, v **T, fields func(*row, *T)) {
-	outer, there := r.enter(number)
-	if !there {
-		*v = nil
+	if !r.reading {
+		start := len(r.b)
+		r.put(number, 0)
+		fields(r, *v)
+		r.complete(start)
 		return
 	}
-	if r.reading {
+	*v = nil
+	if outer, there := r.enter(number); there {
 		*v = new(T)
+		fields(r, *v)
+		r.leave(outer)
 	}
-	fields(r, *v)
-	r.leave(outer)
 }
 
 // list is any number of nested values, in order.
@@ -351,9 +371,10 @@ func list[T any](r *row, number uint16, v *[]T, fields func(*row, *T)) {
 func moveList[T any](r *row, number uint16, v *[]T, fields func(*row, *T)) {
 	if !r.reading {
 		for i := range *v {
-			outer, _ := r.enter(number)
+			start := len(r.b)
+			r.put(number, 0)
 			fields(r, &(*v)[i])
-			r.leave(outer)
+			r.complete(start)
 		}
 		return
 	}

@@ -62,15 +62,16 @@ func readRecords(b []byte) ([]storage.Record, error) {
 func records(r *row, number uint16, v *[]storage.Record) {
 	if !r.reading {
 		if len(*v) > 0 {
-			outer, _ := r.enter(number)
+			start := len(r.b)
+			r.put(number, 0)
 			r.b = appendRecords(r.b, *v)
-			r.leave(outer)
+			r.complete(start)
 		}
 		return
 	}
 	*v = nil
-	if found := r.value(number); found != nil {
-		list, err := readRecords(found)
+	if from, to := r.find(number); to > 0 {
+		list, err := readRecords(r.b[from:to:to])
 		if err != nil {
 			r.stop(err)
 		}
@@ -80,19 +81,26 @@ func records(r *row, number uint16, v *[]storage.Record) {
 
 // page is what a store read. Its records are copied into the page.
 func page(r *row, number uint16, p *storage.Frame) {
-	if r.reading {
-		p.Reset()
-	} else if len(p.Records) == 0 && !p.More {
+	if !r.reading {
+		if len(p.Records) > 0 || p.More {
+			start := len(r.b)
+			r.put(number, 0)
+			pageFields(r, p)
+			r.complete(start)
+		}
 		return
 	}
-	outer, there := r.enter(number)
-	if !there {
-		return
+	p.Reset()
+	if outer, there := r.enter(number); there {
+		pageFields(r, p)
+		r.leave(outer)
 	}
+}
+
+func pageFields(r *row, p *storage.Frame) {
 	r.flag(1, &p.More)
 	integer(r, 2, &p.Next)
 	pageRecords(r, 3, p)
-	r.leave(outer)
 }
 
 func pageRecords(r *row, number uint16, p *storage.Frame) {

@@ -22,6 +22,7 @@ func operation(r *row, o *storage.Op) {
 	nested(r, 8, &o.Document, document)
 	r.flag(9, &o.Conditional)
 	integer(r, 10, &o.Expect)
+	r.flag(11, &o.Compress)
 }
 
 func sequences(r *row, v *storage.Range) {

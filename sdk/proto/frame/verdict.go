@@ -9,6 +9,7 @@ func verdict(r *row, v *auth.Verdict) {
 	r.text(4, &v.Detail)
 	r.text(5, &v.Account)
 	r.text(6, &v.Missing)
+	r.text(7, &v.Notice)
 }
 
 func identity(r *row, id *auth.Identity) {

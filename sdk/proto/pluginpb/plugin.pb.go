@@ -1898,7 +1898,9 @@ type Verdict struct {
 	Account string         `protobuf:"bytes,5,opt,name=account,proto3" json:"account,omitempty"` // whose business the refusal is
 	Missing string         `protobuf:"bytes,6,opt,name=missing,proto3" json:"missing,omitempty"` // whose document decides and is not there
 	// An error: nobody gets in because of it.
-	Failure       *Failure `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure *Failure `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
+	// Why not, for a client that is rejected when it connects.
+	Notice        string `protobuf:"bytes,8,opt,name=notice,proto3" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1980,6 +1982,13 @@ func (x *Verdict) GetFailure() *Failure {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *Verdict) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
 }
 
 // Identity is who a connection turned out to be.
@@ -3849,7 +3858,7 @@ const file_plugin_proto_rawDesc = "" +
 	"\x11peer_certificates\x18\x01 \x03(\fR\x10peerCertificates\x12\x19\n" +
 	"\bmap_user\x18\x02 \x01(\bR\amapUser\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\rR\aversion\x12\x16\n" +
-	"\x06cipher\x18\x04 \x01(\rR\x06cipher\"\xea\x04\n" +
+	"\x06cipher\x18\x04 \x01(\rR\x06cipher\"\x82\x05\n" +
 	"\aVerdict\x12<\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\".trellis.plugin.v1.Verdict.OutcomeR\aoutcome\x127\n" +
 	"\bidentity\x18\x02 \x01(\v2\x1b.trellis.plugin.v1.IdentityR\bidentity\x129\n" +
@@ -3857,7 +3866,8 @@ const file_plugin_proto_rawDesc = "" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x18\n" +
 	"\aaccount\x18\x05 \x01(\tR\aaccount\x12\x18\n" +
 	"\amissing\x18\x06 \x01(\tR\amissing\x124\n" +
-	"\afailure\x18\a \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\"9\n" +
+	"\afailure\x18\a \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\x12\x16\n" +
+	"\x06notice\x18\b \x01(\tR\x06notice\"9\n" +
 	"\aOutcome\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bNOT_MINE\x10\x01\x12\n" +

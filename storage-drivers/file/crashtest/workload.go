@@ -62,7 +62,7 @@ func (w *workload) op(m *storagetest.Model) storage.Op {
 	case 8:
 		op.Kind = storage.Accept
 	default:
-		op.Records = w.records(log.Last)
+		op.Records, op.Compress = w.records(log.Last), id[0]%2 == 1
 	}
 	return op
 }

@@ -45,7 +45,7 @@ func (d *Directory) Open(name string, mode Mode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{file}, nil
+	return &osFile{file, file.Fd()}, nil
 }
 
 // Remove implements [Disk].
@@ -101,7 +101,21 @@ func (d *Directory) Lock(name string) (unlock func() error, err error) {
 }
 
 // osFile is a file of the operating system.
-type osFile struct{ *os.File }
+type osFile struct {
+	*os.File
+	fd uintptr // valid until it is closed
+}
+
+// atOnceMost is how many bytes are copied without telling the scheduler.
+const atOnceMost = 64 << 10
+
+// ReadAt implements [File].
+func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
+	if len(p) > 0 && len(p) <= atOnceMost && readAtOnce(f.fd, p, off) {
+		return len(p), nil
+	}
+	return f.File.ReadAt(p, off)
+}
 
 // Size implements [File].
 func (f *osFile) Size() (int64, error) {
@@ -111,6 +125,9 @@ func (f *osFile) Size() (int64, error) {
 	}
 	return info.Size(), nil
 }
+
+// Hasten implements [File].
+func (f *osFile) Hasten(off, n int64) { startWriteback(f.fd, off, n) }
 
 // Sync implements [File].
 func (f *osFile) Sync() error { return syncData(f.File) }

@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"syscall"
 	"testing"
@@ -40,6 +41,7 @@ func TestDirectoryFiles(t *testing.T) {
 	if size, err := file.Size(); size != 8 || err != nil {
 		t.Errorf("%d bytes, %v", size, err)
 	}
+	checkReads(t, file)
 	if err := errors.Join(file.Sync(), d.SyncDir("sub"), d.SyncDir(""), file.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -60,6 +62,22 @@ func TestDirectoryFiles(t *testing.T) {
 	}
 	if err := errors.Join(file.Close(), d.Remove("sub/b"), d.Remove("sub")); err != nil {
 		t.Error(err)
+	}
+}
+
+// checkReads reads parts of a file of three zeros and "hello", and beyond its end.
+func checkReads(t *testing.T, file File) {
+	t.Helper()
+	for _, c := range []struct {
+		off  int64
+		size int
+		want string
+		err  error
+	}{{3, 5, "hello", nil}, {2, 2, "\x00h", nil}, {6, 9, "lo", io.EOF}, {8, 1, "", io.EOF}, {6, 0, "", nil}} {
+		got := make([]byte, c.size)
+		if n, err := file.ReadAt(got, c.off); string(got[:n]) != c.want || !errors.Is(err, c.err) {
+			t.Errorf("%d bytes from %d on: %q, %v", c.size, c.off, got[:n], err)
+		}
 	}
 }
 

@@ -57,6 +57,9 @@ type File interface {
 	WriteAt(p []byte, off int64) (int, error)
 	Size() (int64, error)
 	Truncate(size int64) error
+	// Hasten has the disk begin with n bytes that were written at an offset, so that the next Sync has less to wait for. It
+	// promises nothing; what fails is told by that Sync.
+	Hasten(off, n int64)
 	// Sync makes durable what was written, and the file's size. After it has failed, nobody knows what is
 	// durable, and a later success says nothing about it.
 	Sync() error

@@ -17,3 +17,8 @@ func syncData(f *os.File) error {
 		}
 	}
 }
+
+// startWriteback does not wait for what it starts, and so leaves errors of the disk to the next sync.
+func startWriteback(fd uintptr, off, n int64) {
+	_ = unix.SyncFileRange(int(fd), off, n, unix.SYNC_FILE_RANGE_WRITE)
+}

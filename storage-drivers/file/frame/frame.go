@@ -19,9 +19,10 @@ const (
 
 // The flags.
 const (
-	flagSparse = 1 << iota // records: the sequences are listed, they are not a row
-	flagErase              // remove
-	flagPlaced             // append: the records are in the file of a segment
+	flagSparse   = 1 << iota // records: the sequences are listed, they are not a row
+	flagErase                // remove
+	flagPlaced               // append: the records are in the file of a segment
+	flagCompress             // append
 )
 
 // Op is one operation as a frame holds it. Its slices point into the frame.
@@ -31,6 +32,7 @@ type Op struct {
 	Label    []byte
 	Seq      uint64 // of truncations
 	Erase    bool
+	Compress bool
 	Document storage.Document
 	Records  Records
 	ranges   []byte
@@ -70,6 +72,9 @@ func End(b []byte, start int) {
 
 func appendOp(b []byte, op *storage.Op) []byte {
 	flags := byte(0)
+	if op.Compress {
+		flags |= flagCompress
+	}
 	if op.Erase {
 		flags |= flagErase
 	}

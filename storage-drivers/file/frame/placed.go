@@ -17,14 +17,17 @@ type Place struct {
 // sizeSize is what a frame has for each record that lies elsewhere, beside its sequence.
 const sizeSize = 4
 
-// AppendPlaced appends an operation to a frame that was begun: records that another frame has are appended to a log, and lie at a place.
-func AppendPlaced(b []byte, log storage.LogID, records *Records, at Place) []byte {
+// AppendPlaced appends an operation to a frame that was begun: records of an append in another frame, which lie at a place.
+func AppendPlaced(b []byte, of *Op, records *Records, at Place) []byte {
 	flags := byte(flagPlaced)
+	if of.Compress {
+		flags |= flagCompress
+	}
 	if records.seqs != nil {
 		flags |= flagSparse
 	}
 	b = append(b, byte(storage.Append), flags)
-	b = append(b, log[:]...)
+	b = append(b, of.Log[:]...)
 	b = binary.LittleEndian.AppendUint32(b, uint32(records.Count))
 	b = binary.LittleEndian.AppendUint64(b, records.first)
 	b = append(b, records.seqs...)

@@ -47,7 +47,7 @@ func TestSplitAndPlaced(t *testing.T) {
 					continue
 				}
 				b, start := Begin(nil)
-				b = AppendPlaced(b, storage.LogID{1}, &part, Place{File: 3, Life: 4, Offset: 5})
+				b = AppendPlaced(b, &Op{Log: storage.LogID{1}}, &part, Place{File: 3, Life: 4, Offset: 5})
 				End(b, start)
 				op := only(t, b)
 				if op.Records.Place == nil || *op.Records.Place != (Place{File: 3, Life: 4, Offset: 5}) || op.Records.Bytes() != 100*part.Count {

@@ -45,7 +45,7 @@ func (r *Reader) Next(op *Op) (bool, error) {
 		return false, fmt.Errorf("%w: it ends in an operation", ErrMalformed)
 	}
 	flags := head[1]
-	*op = Op{Kind: storage.OpKind(head[0]), Erase: flags&flagErase != 0}
+	*op = Op{Kind: storage.OpKind(head[0]), Erase: flags&flagErase != 0, Compress: flags&flagCompress != 0}
 	switch op.Kind {
 	case storage.Put:
 		op.Document.Revision = r.u64()

@@ -43,6 +43,7 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 		im.captured[s] = struct{}{}
 	}
 	clear(im.dirty)
+	im.peak = 0
 	c.logs = im.appendLogs(nil)
 	c.docs = make([]*storage.Document, 0, len(im.docs))
 	im.keys.from("", func(d *storage.Document) bool {
@@ -118,18 +119,32 @@ func (im *Image) appendLogs(b []byte) []byte {
 	return b
 }
 
+// The flags of a log in a checkpoint.
+const (
+	logCut = 1 << iota
+	logCutAcknowledged
+	logCompress
+)
+
+func (l *log) flags() (flags byte) {
+	switch {
+	case l.cut == nil:
+	case l.cut.Acknowledged:
+		flags = logCutAcknowledged
+	default:
+		flags = logCut
+	}
+	if l.compress {
+		flags |= logCompress
+	}
+	return flags
+}
+
 func (l *log) appendTo(b []byte) []byte {
 	b = append(b, l.id[:]...)
 	b = appendBytes(b, l.label)
 	b = binary.AppendUvarint(b, l.last)
-	switch {
-	case l.cut == nil:
-		b = append(b, 0)
-	case l.cut.Acknowledged:
-		b = append(b, 2)
-	default:
-		b = append(b, 1)
-	}
+	b = append(b, l.flags())
 	if l.cut != nil {
 		b = binary.AppendUvarint(b, l.cut.After)
 		b = binary.AppendUvarint(b, l.cut.Bytes)
@@ -204,8 +219,10 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 	copy(l.id[:], d.take(uint64(len(l.id))))
 	l.label = string(d.bytes())
 	l.last = d.uvarint()
-	if kind := d.take(1); kind != nil && kind[0] > 0 {
-		l.cut = &storage.Cut{After: d.uvarint(), Bytes: d.uvarint(), Acknowledged: kind[0] == 2}
+	flags := d.uvarint()
+	l.compress = flags&logCompress != 0
+	if flags&(logCut|logCutAcknowledged) != 0 {
+		l.cut = &storage.Cut{After: d.uvarint(), Bytes: d.uvarint(), Acknowledged: flags&logCutAcknowledged != 0}
 	}
 	for range d.uvarint() {
 		r := storage.Range{First: d.uvarint(), Last: d.uvarint()}
@@ -234,6 +251,7 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 		d.b = rest
 		im.files.Known(s.File)
 		s.Sealed = s.Sealed || im.settings.Seal
+		im.untidy = im.untidy || s.Sealed && im.overdue(l, s)
 		l.segments = append(l.segments, s)
 		l.records += uint64(s.Count())
 		l.size += s.Bytes()

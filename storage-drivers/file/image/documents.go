@@ -47,11 +47,9 @@ func (im *Image) Documents(from, to []byte, n int) ([]storage.Document, error) {
 			return false
 		}
 		if !d.Intact() {
-			if len(list) == 0 {
-				damaged = &storage.DamageError{Damage: storage.Damage{
-					Key: bytes.Clone(d.Key), Bytes: uint64(len(d.Value)), Why: "checksum", Where: "document in memory", Acknowledged: true,
-				}}
-			}
+			damaged = &storage.DamageError{Damage: storage.Damage{
+				Key: bytes.Clone(d.Key), Bytes: uint64(len(d.Value)), Why: "checksum", Where: "document in memory", Acknowledged: true,
+			}}
 			return false
 		}
 		list = append(list, storage.Document{Key: bytes.Clone(d.Key), Value: bytes.Clone(d.Value), Revision: d.Revision, Sum: d.Sum})

@@ -16,8 +16,14 @@ type erasure struct {
 }
 
 // erase overwrites a record that was removed, or sees that it will be: in its file, also if a capture still has to write it there.
+// A compressed segment is written anew without it, and then overwritten as a whole.
 func (im *Image) erase(p segment.Place) {
 	s := p.Segment
+	im.erased++
+	if s.Packed() {
+		s.Tainted, im.untidy = true, true
+		return
+	}
 	if _, captured := im.captured[s]; captured || !s.Erase(p) {
 		from, to := segment.Body(p)
 		im.erasures = append(im.erasures, erasure{file: s.File, life: s.Life, from: from, to: to})

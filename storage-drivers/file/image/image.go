@@ -18,6 +18,7 @@ import (
 type Settings struct {
 	Store       [16]byte
 	SegmentSize uint32
+	Compress    bool // all logs, not only those that ask for it
 	Seal        bool // segments that were loaded are not added to, as after a store that was not closed
 }
 
@@ -47,6 +48,7 @@ type Image struct {
 	damage  []segmentDamage // found when the image was loaded
 	records uint64
 	bytes   uint64
+	peak    uint64 // the most that bytes was since the last capture
 
 	held     int64                         // bytes of records that are in memory only
 	dirty    map[*segment.Segment]struct{} // with entries that came after the last capture
@@ -56,6 +58,8 @@ type Image struct {
 	detached map[uint64]*segment.Segment   // by file: Place has written to them, and no log has them yet
 	doubtful bool                          // records that were placed are not there
 	erasures []erasure
+	erased   uint64   // records that were to be overwritten, ever
+	untidy   bool     // see Untidy
 	retired  []uint64 // files that are not needed after the next capture is durable
 	failed   error    // a segment could not be written: nothing more is written
 	closed   bool
@@ -102,6 +106,20 @@ func (im *Image) State() storage.State {
 		Epoch: im.mark.Applied.Epoch, Number: im.mark.Applied.Number,
 		Logs: uint64(len(im.logs)), Records: im.records, Bytes: im.bytes, Documents: uint64(len(im.docs)),
 	}
+}
+
+// Unwritten is how many bytes of records are in memory, and not yet in their segments.
+func (im *Image) Unwritten() int64 {
+	im.mu.RLock()
+	defer im.mu.RUnlock()
+	return im.held
+}
+
+// Shrunk is by how many bytes the records have become less since the last capture. Their room is not free before the next one.
+func (im *Image) Shrunk() int64 {
+	im.mu.RLock()
+	defer im.mu.RUnlock()
+	return int64(max(im.peak, im.bytes) - im.bytes)
 }
 
 // segmentDamage is what is wrong with a segment.
@@ -220,6 +238,8 @@ func (im *Image) applyOp(op *frame.Op) error {
 	case storage.Drop:
 		im.drop(l)
 	case storage.Append:
+		im.untidy = im.untidy || op.Compress && !l.compress
+		l.compress = op.Compress
 		if op.Records.Place != nil {
 			return im.adopt(l, &op.Records)
 		}
@@ -240,7 +260,10 @@ func (im *Image) applyOp(op *frame.Op) error {
 	return nil
 }
 
-func (im *Image) uncount(l *log) { im.records, im.bytes = im.records-l.records, im.bytes-l.size }
+func (im *Image) uncount(l *log) {
+	im.peak = max(im.peak, im.bytes)
+	im.records, im.bytes = im.records-l.records, im.bytes-l.size
+}
 
 func (im *Image) recount(l *log) { im.records, im.bytes = im.records+l.records, im.bytes+l.size }
 

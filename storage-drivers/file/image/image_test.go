@@ -161,13 +161,14 @@ func TestTruncatedWhileItIsCompacted(t *testing.T) {
 	}
 	l := im.logs[logA]
 	old := slices.Clone(l.segments)
-	fresh, err := im.rewrite(t.Context(), l, old)
+	c := &compaction{log: l, old: old}
+	fresh, err := im.rewrite(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	im.apply(t, storage.Op{Kind: storage.TruncateAfter, Log: logA, Seq: 20})
 	im.apply(t, records(21, 50, 100))
-	im.replace(l, old, fresh)
+	im.replace(c, fresh)
 	var f storage.Frame
 	if err := im.Read(&storage.Query{Log: logA, Seqs: []uint64{20, 21, 50}}, &f); err != nil || len(f.Records) != 3 {
 		t.Errorf("%d records, want 3: %v", len(f.Records), err)

@@ -21,6 +21,7 @@ type log struct {
 	segments []*segment.Segment
 	records  uint64 // that live, in all segments
 	size     uint64 // what they count for
+	compress bool   // its last append asked for that
 	cut      *storage.Cut
 	damage   ranges
 	// patches are the records that were put back in the place of damaged ones, as a frame has them,
@@ -65,9 +66,7 @@ func (im *Image) append(l *log, records *frame.Records) error {
 			return fmt.Errorf("%w: record %d of log %v after %d", frame.ErrMalformed, seq, l.id, l.last)
 		}
 		if s.Full(len(record)) {
-			s.Seal()
-			im.grown(s, before)
-			im.sweep(l)
+			im.seal(l, s, before)
 			s = im.active(l)
 			before = s.Tail()
 		}
@@ -78,6 +77,14 @@ func (im *Image) append(l *log, records *frame.Records) error {
 	}
 	im.grown(s, before)
 	return nil
+}
+
+// seal completes the segment that was added to, of which so much had been waiting for being written.
+func (im *Image) seal(l *log, s *segment.Segment, before int) {
+	s.Seal()
+	im.grown(s, before)
+	im.sweep(l)
+	im.untidy = im.untidy || im.compresses(l)
 }
 
 // open is the segment that records are added to, if there is one.
@@ -151,6 +158,10 @@ func (im *Image) retire(s *segment.Segment) {
 		im.held -= int64(s.Discard())
 	}
 	delete(im.dirty, s)
+	if s.Tainted {
+		from, to := s.Pieces()
+		im.erasures = append(im.erasures, erasure{file: s.File, life: s.Life, from: from, to: to})
+	}
 	switch {
 	case s.Writing():
 		im.leaving[s] = struct{}{}
@@ -242,7 +253,7 @@ func (im *Image) sound(l *log, seq uint64) bool {
 		}
 		defer im.files.Done(file)
 		content = make([]byte, place.To-place.From)
-		if n, _ := file.ReadAt(content, int64(place.From)); n < len(content) {
+		if n, _ := place.Segment.Content(file).ReadAt(content, int64(place.From)); n < len(content) {
 			return false
 		}
 	}

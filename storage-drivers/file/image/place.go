@@ -99,7 +99,7 @@ func (im *Image) reserve(frames []byte, batches int, logs map[storage.LogID]*pla
 			var records frame.Records
 			records, rest = rest.Split(p.segment.Room())
 			at := frame.Place{File: p.segment.File, Life: p.segment.Life, Offset: p.row.Add(records.Content())}
-			journal = frame.AppendPlaced(journal, op.Log, &records, at)
+			journal = frame.AppendPlaced(journal, op, &records, at)
 		}
 		return nil
 	}, func() {
@@ -159,10 +159,7 @@ func (im *Image) adopt(l *log, records *frame.Records) error {
 		}
 		delete(im.detached, at.File)
 		if s != nil {
-			before := s.Tail()
-			s.Seal()
-			im.grown(s, before)
-			im.sweep(l)
+			im.seal(l, s, s.Tail())
 		}
 		l.segments = append(l.segments, next)
 		s = next

@@ -48,6 +48,17 @@ var pages = sync.Pool{New: func() any { return new(page) }}
 
 // Read fills a frame as storage.Store says.
 func (im *Image) Read(q *storage.Query, f *storage.Frame) error {
+	for {
+		if err := im.read(q, f); !errors.Is(err, errMoved) {
+			return err
+		}
+	}
+}
+
+// errMoved: a record was overwritten while it was read, and lies in another segment now.
+var errMoved = errors.New("the record has moved")
+
+func (im *Image) read(q *storage.Query, f *storage.Frame) error {
 	f.Reset()
 	p := pages.Get().(*page)
 	defer func() {
@@ -135,7 +146,9 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 	if len(p.items) > 0 && (p.records == 0 || size > p.size) || damaged {
 		p.more, p.next = true, index
 		if damaged && len(p.items) == 0 {
-			p.damage = im.damaged(p.log, place, "known to be damaged")
+			known := im.damaged(p.log, place, "known to be damaged")
+			known.Range.Last = p.log.damage[p.log.damage.at(place.Seq)].Last // readers go around all of it at once
+			p.damage = known
 		}
 		return false
 	}
@@ -197,7 +210,7 @@ func (im *Image) fetch(q *storage.Query, f *storage.Frame, p *page) error {
 		}
 		n, from, to := p.window(i)
 		room := f.Room(int(to - from))
-		read, err := files[0].ReadAt(room, int64(from))
+		read, err := it.place.Segment.Content(files[0]).ReadAt(room, int64(from))
 		if err != nil && !errors.Is(err, io.EOF) {
 			if i == 0 {
 				return fmt.Errorf("reading %s: %w", im.files.Place(files[0].ID), err)
@@ -240,8 +253,8 @@ func (im *Image) deliver(q *storage.Query, f *storage.Frame, p *page, i int, byt
 	r := &f.Records[len(f.Records)-1]
 	if !frame.Parse(bytes, it.place.Seq, it.salt, r) {
 		f.Records = f.Records[:len(f.Records)-1]
-		if !im.doubt(p.log, it) {
-			return false, nil
+		if damaged, err := im.doubt(p.log, it); !damaged {
+			return err != nil, err
 		}
 		f.More, f.Next = true, it.index
 		if len(f.Records) == 0 {
@@ -261,27 +274,30 @@ func (im *Image) deliver(q *storage.Query, f *storage.Frame, p *page, i int, byt
 	return false, nil
 }
 
-// doubt notes that a record is damaged, unless it has been removed or written anew meanwhile.
-func (im *Image) doubt(l *log, it *item) bool {
+// doubt notes that a record is damaged, unless it has been removed meanwhile, or written anew: errMoved.
+func (im *Image) doubt(l *log, it *item) (damaged bool, err error) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	seq := it.place.Seq
 	i := l.at(seq)
 	if i == len(l.segments) {
-		return false
+		return false, nil
 	}
 	place, ok := l.segments[i].Find(seq)
 	if !ok || im.logs[l.id] != l {
-		return false
+		return false, nil
 	}
-	if place == it.place && l.patches[seq] == nil {
+	if place != it.place {
+		return false, errMoved
+	}
+	if l.patches[seq] == nil {
 		l.damage = l.damage.add(storage.Range{First: seq, Last: seq})
 	}
-	return true
+	return true, nil
 }
 
 // damaged is the error for a record.
-func (im *Image) damaged(l *log, place segment.Place, why string) error {
+func (im *Image) damaged(l *log, place segment.Place, why string) *storage.DamageError {
 	return &storage.DamageError{Damage: storage.Damage{
 		Log: l.id, Range: storage.Range{First: place.Seq, Last: place.Seq},
 		Where: fmt.Sprintf("%s at %d", im.files.Place(place.Segment.File), place.From),

@@ -272,3 +272,35 @@ func FuzzReplay(f *testing.F) {
 		}
 	})
 }
+
+// A file that grows is synced first, so that a group can tell how long it is, unless nobody waits for syncs. If power is lost then, nothing durable is missing.
+func TestGrowing(t *testing.T) {
+	for _, unhurried := range []bool{false, true} {
+		d := faulty.New()
+		if err := errors.Join(d.MakeDir(dir), d.SyncDir(".")); err != nil {
+			t.Fatal(err)
+		}
+		r, err := Open(d, dir, store, 4*fillStep)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Unhurried = unhurried
+		from := begin(t, r, 1, 1)
+		write(t, r, "durable")
+		d.Record()
+		if _, err := r.Write(make([]byte, HeaderSize+fillStep), 1, 1); err != nil {
+			t.Fatal(err)
+		}
+		synced := slices.ContainsFunc(d.History(), func(op faulty.Operation) bool { return op.Kind == faulty.Sync })
+		if synced == unhurried {
+			t.Errorf("unhurried: %v, but synced: %v", unhurried, synced)
+		}
+		texts, _, end := replayed(t, d.Crash(faulty.LoseUnsynced()), from, all)
+		if !slices.Equal(texts, []string{"durable"}) || end.Acknowledged {
+			t.Errorf("unhurried: %v, after a loss of power there is %q, and the end is %+v", unhurried, texts, end)
+		}
+		if err := r.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -36,6 +36,9 @@ type Ring struct {
 	// Elsewhere makes durable what the groups tell of and do not have, if it is set. It belongs to each sync, and comes last: what it waits for may be on its
 	// way meanwhile.
 	Elsewhere func() error
+	// Unhurried: groups count before they are synced. Then a file grows without a sync, too: that would hold up whoever writes, on some file systems until all that
+	// was written to other files is on the disk.
+	Unhurried bool
 
 	// Of whoever writes.
 	current  *file
@@ -202,7 +205,7 @@ func (r *Ring) extend(end int64) error {
 	if end <= r.current.written || to <= end {
 		return nil
 	}
-	if err := r.current.fill(end, to); err != nil {
+	if err := r.current.fill(end, to); err != nil || r.Unhurried {
 		return err
 	}
 	return r.settle()
@@ -292,13 +295,19 @@ func (r *Ring) await() (*file, error) {
 	return r.takeFree(r.at.Epoch, r.at.Number+1) // the turn itself is a group of the old file
 }
 
-// Release says that nothing before a position is needed any more.
+// Release says that nothing before a position is needed any more. Files that had failed are removed then: most often the disk was full.
 func (r *Ring) Release(p Position) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.begun = nil
 	if i := slices.IndexFunc(r.used, func(f *file) bool { return f.id == p.File }); i > 0 {
-		r.free = append(r.free, r.used[:i]...)
+		for _, f := range r.used[:i] {
+			if f.bad == nil {
+				r.free = append(r.free, f)
+			} else if f.Close() == nil {
+				_ = r.disk.Remove(fileName(r.dir, f.id)) // else the next Open finds it
+			}
+		}
 		r.used = slices.Delete(r.used, 0, i)
 		r.released.Broadcast()
 	}

@@ -28,9 +28,11 @@ type Files struct {
 
 	mu    sync.Mutex
 	open  map[uint64]*File
-	idle  list.List // of *File: open and in use by nobody, those used last in front
-	free  []uint64  // to be overwritten
+	idle  list.List       // of *File: open and in use by nobody, those used last in front
+	free  []uint64        // to be overwritten
+	spent map[uint64]bool // to be removed rather than overwritten, when they are handed back
 	next  uint64
+	trial []uint64      // taken since Try; nil unless that is going on
 	fresh bool          // files were made since the directory was synced
 	lost  error         // of a sync: nobody knows what is durable since
 	much  chan struct{} // told that much was written
@@ -71,7 +73,7 @@ func (file *File) settle() error {
 
 // OpenFiles reads the directory. Every file counts as in use until Retain.
 func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, error) {
-	f := &Files{disk: d, dir: dir, max: maxOpen, keep: keep, size: size, open: make(map[uint64]*File), next: 1, much: make(chan struct{}, 1)}
+	f := &Files{disk: d, dir: dir, max: maxOpen, keep: keep, size: size, open: make(map[uint64]*File), spent: make(map[uint64]bool), next: 1, much: make(chan struct{}, 1)}
 	entries, err := d.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("segments: %w", err)
@@ -102,13 +104,44 @@ func (f *Files) Place(id uint64) string { return f.disk.Place(f.name(id)) }
 func (f *Files) Take() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	id := f.next
 	if n := len(f.free); n > 0 {
-		id := f.free[n-1]
-		f.free = f.free[:n-1]
-		return id
+		id, f.free = f.free[n-1], f.free[:n-1]
+	} else {
+		f.next++
 	}
-	f.next++
-	return f.next - 1
+	if f.trial != nil {
+		f.trial = append(f.trial, id)
+	}
+	return id
+}
+
+// Try begins something that may be given up. undo removes the files that are taken from now on, unless Confirm was called first.
+func (f *Files) Try() (undo func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.trial = []uint64{}
+	return func() { f.removeAll(&f.trial) }
+}
+
+// Confirm says that a checkpoint may name any file that was taken.
+func (f *Files) Confirm() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.trial = nil
+}
+
+// Shrink removes the free files, so that the disk has room for others.
+func (f *Files) Shrink() { f.removeAll(&f.free) }
+
+// removeAll removes the files of a list that mu guards, and empties it.
+func (f *Files) removeAll(ids *[]uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range *ids {
+		f.remove(id)
+	}
+	*ids = nil
 }
 
 // Known says that a file belongs to a segment, even if it is not there.
@@ -335,6 +368,13 @@ func (f *Files) settle(file *File) error {
 	return nil
 }
 
+// Spend has a file removed when it is handed back, whatever room there is for free ones.
+func (f *Files) Spend(id uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.spent[id] = true
+}
+
 // Recycle hands files back: the next segments overwrite them, once nobody uses them any more. Beyond the bytes to keep they
 // are removed.
 func (f *Files) Recycle(ids []uint64) {
@@ -353,18 +393,24 @@ func (f *Files) recycle(ids []uint64) {
 	}
 }
 
-// release puts a file among the free ones, or removes it. A file that cannot be removed stays, and is found
-// again when the store is opened.
+// release puts a file among the free ones, or removes it.
 func (f *Files) release(id uint64) {
-	file := f.open[id]
-	if file != nil {
+	if file := f.open[id]; file != nil {
 		file.retired, file.dirty = false, false
 	}
-	if int64(len(f.free)+1)*f.size <= f.keep {
+	if !f.spent[id] && int64(len(f.free)+1)*f.size <= f.keep {
 		f.free = append(f.free, id)
 		return
 	}
+	f.remove(id)
+}
+
+// remove removes a file. One that cannot be removed stays, and is found again when the store is opened.
+func (f *Files) remove(id uint64) {
+	delete(f.spent, id)
+	file := f.open[id]
 	if file != nil && file.element != nil {
+		file.dirty = false
 		if f.close(file) != nil {
 			return
 		}

@@ -25,6 +25,12 @@ func (s *Segment) AppendState(b []byte) []byte {
 	if s.Lost {
 		flags |= stateLost
 	}
+	if s.Packed() {
+		flags |= statePacked
+	}
+	if s.Tainted {
+		flags |= stateTainted
+	}
 	b = append(b, flags)
 	b = binary.LittleEndian.AppendUint64(b, s.Life)
 	for _, n := range []uint64{s.File, uint64(s.end), uint64(s.block.Offset), uint64(s.block.Length), uint64(s.block.Sum),
@@ -42,12 +48,19 @@ func (s *Segment) AppendState(b []byte) []byte {
 	for _, word := range s.dead {
 		b = binary.LittleEndian.AppendUint64(b, word)
 	}
+	if p := s.packing; p != nil {
+		for _, n := range []uint32{p.table.Offset, p.table.Length, p.table.Sum} {
+			b = binary.AppendUvarint(b, uint64(n))
+		}
+	}
 	return b
 }
 
 const (
 	stateSealed = 1 << iota
 	stateLost
+	statePacked
+	stateTainted
 )
 
 // errState: what a checkpoint tells of a segment makes no sense.
@@ -60,6 +73,9 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 	}
 	s := &Segment{Head: head, Capacity: capacity, headed: true}
 	s.Sealed, s.Lost = b[0]&stateSealed != 0, b[0]&stateLost != 0
+	if b[0]&statePacked != 0 {
+		s.packing, s.Tainted = newPacking(), b[0]&stateTainted != 0
+	}
 	s.Life = binary.LittleEndian.Uint64(b[1:])
 	var fields [8]uint64
 	b, ok := uvarints(b[9:], fields[:])
@@ -94,7 +110,21 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 	if fields[6] > records || fields[6] > 0 && len(s.runs) == 0 {
 		return nil, nil, errState
 	}
-	return s, b[8*len(s.dead):], nil
+	if b, ok = s.restorePacking(b[8*len(s.dead):]); !ok {
+		return nil, nil, errState
+	}
+	return s, b, nil
+}
+
+// restorePacking reads where the table of a segment is, if it is compressed.
+func (s *Segment) restorePacking(b []byte) ([]byte, bool) {
+	if !s.Packed() {
+		return b, true
+	}
+	var table [3]uint64
+	b, ok := uvarints(b, table[:])
+	s.packing.table = Block{uint32(table[0]), uint32(table[1]), uint32(table[2])}
+	return b, ok && s.Sealed && table[0] >= Page && table[1] <= uint64(s.end)/64
 }
 
 func uvarints(b []byte, fields []uint64) ([]byte, bool) {
@@ -155,6 +185,13 @@ func (s *Segment) load(file *File, known map[uint32]uint32) error {
 			return err
 		}
 	}
+	if s.Packed() {
+		err := s.loadPacking(file)
+		if err != nil && (s.Lost || !errors.Is(err, ErrDamaged)) {
+			return err
+		}
+		headErr = cmp.Or(headErr, err)
+	}
 	blocks, err := s.chain(file, known)
 	if err := cmp.Or(headErr, err); err != nil {
 		return err
@@ -172,7 +209,7 @@ func (s *Segment) chain(file *File, known map[uint32]uint32) ([][]byte, error) {
 		}
 		known[at.Offset] = at.Length
 		block := make([]byte, at.Length)
-		n, err := readAt(file, block, int64(at.Offset))
+		n, err := readAt(s.Content(file), block, int64(at.Offset))
 		if err != nil {
 			return nil, err
 		}
@@ -250,7 +287,7 @@ func (s *Segment) settle() error {
 // rebuild makes the index from the records in the file. If that fails too, the segment is lost.
 func (s *Segment) rebuild(file *File, known map[uint32]uint32) string {
 	content := make([]byte, s.end)
-	if n, err := readAt(file, content, 0); err != nil || n < len(content) {
+	if n, err := readAt(s.Content(file), content, 0); err != nil || n < len(content) {
 		s.Lost = true
 		return "its records cannot be read either"
 	}

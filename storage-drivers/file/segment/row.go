@@ -53,8 +53,8 @@ func (r *Row) Close() {
 	}
 }
 
-// Write writes the row. Nothing of the segment is touched. The file is in use then, even after an error, unless it is nil.
-func (r *Row) Write(files *Files) (*File, error) {
+// Write writes the row, which is urgent if it is synced next. Nothing of the segment is touched. The file is in use then, even after an error, unless it is nil.
+func (r *Row) Write(files *Files, urgent bool) (*File, error) {
 	mode := disk.Existing
 	if r.head != nil {
 		mode = disk.Create
@@ -67,39 +67,13 @@ func (r *Row) Write(files *Files) (*File, error) {
 		_, err = file.WriteAt(r.head, 0)
 	}
 	if err == nil {
-		err = r.run(file)
+		err = writePages(file, r.offset, r.parts, urgent)
 	}
 	files.Wrote(file, 0) // whoever placed it sees to it
 	if err != nil {
 		return file, fmt.Errorf("writing %s: %w", files.Place(file.ID), err)
 	}
 	return file, nil
-}
-
-// run writes the records. Whole pages are written, so that one that is not in the page cache need not be read first.
-func (r *Row) run(file *File) error {
-	memory := pool.Get().(*[chunkSize]byte)
-	defer pool.Put(memory)
-	buf, offset := memory[:0], r.offset
-	flush := func() error {
-		_, err := file.WriteAt(buf, offset)
-		offset += int64(len(buf))
-		buf = buf[:0]
-		return err
-	}
-	for _, rest := range r.parts {
-		for len(rest) > 0 {
-			if len(buf) == chunkSize {
-				if err := flush(); err != nil {
-					return err
-				}
-			}
-			n := min(len(rest), chunkSize-len(buf))
-			buf, rest = append(buf, rest[:n]...), rest[n:]
-		}
-	}
-	buf = append(buf, zeros[:-len(buf)&(Page-1)]...)
-	return flush()
 }
 
 // Adopt makes records that a row has brought part of the segment, the first at an offset. It reports false if there is no such room.

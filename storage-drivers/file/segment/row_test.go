@@ -22,7 +22,7 @@ func placed(t *testing.T, first uint64, records []byte) *frame.Records {
 	}
 	op := read(t, frame.Append(nil, &storage.Batch{Ops: []storage.Op{{Kind: storage.Append, Records: list}}}))
 	b, start := frame.Begin(nil)
-	b = frame.AppendPlaced(b, op.Log, &op.Records, frame.Place{})
+	b = frame.AppendPlaced(b, op, &op.Records, frame.Place{})
 	frame.End(b, start)
 	return &read(t, b).Records
 }

@@ -43,7 +43,7 @@ func (w *Rows) Begin(r *Row) {
 }
 
 func (w *Rows) write(r *Row) {
-	file, err := r.Write(w.files)
+	file, err := r.Write(w.files, w.durable)
 	if err == nil && w.durable {
 		err = w.files.settle(file)
 	}

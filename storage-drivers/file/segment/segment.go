@@ -14,8 +14,11 @@ import (
 // one of the ends is in no run any more, one in between is marked dead.
 type Segment struct {
 	Head
-	Sealed bool // nothing is added any more
-	Lost   bool // the file cannot be used: what it held is known, but gone
+	Sealed  bool // nothing is added any more
+	Lost    bool // the file cannot be used: what it held is known, but gone
+	Tainted bool // it is compressed, and holds a record that is to be overwritten
+
+	packing *packing // nil unless it is compressed
 
 	starts []uint32 // where each entry begins
 	end    uint32   // of the last entry

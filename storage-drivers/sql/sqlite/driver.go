@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -49,6 +50,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 	case !locked:
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w: %s is locked", storage.ErrLocked, lock.Path())
 	}
+	makePrivate(file)
 	always := rowstore.Sync.Get(settings) == rowstore.SyncAlways
 	connector, err := sqlite.NewConnector(uri(file, always))
 	if err != nil {
@@ -65,6 +67,14 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %s: %w", file, err)
 	}
 	return store, opening, nil
+}
+
+// makePrivate makes a database that is not there yet, for its owner alone: SQLite would let everybody read the
+// messages. The write-ahead log gets the same rights. Whatever is in the way is told by SQLite.
+func makePrivate(file string) {
+	if made, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+		_ = made.Close() // nothing was written
+	}
 }
 
 // uri is the connection string for a file.

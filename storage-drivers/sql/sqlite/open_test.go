@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -110,6 +111,25 @@ func TestInterval(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := store.Close(context.Background()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestNewDatabaseIsPrivate(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("files have no modes")
+	}
+	file := filepath.Join(t.TempDir(), "store.db")
+	store, _, err := try(t, fmt.Sprintf(`{"file": %q}`, file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{file, file + "-wal"} {
+		if info, err := os.Stat(name); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
+	}
+	if _, err := store.Close(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

@@ -346,6 +346,9 @@ func (f *file) Truncate(size int64) error {
 	return f.do(Operation{Kind: Truncate, Size: size})
 }
 
+// Hasten implements [disk.File]. Any part of what is not synced may be on this disk anyway.
+func (*file) Hasten(_, _ int64) {}
+
 func (f *file) Sync() error {
 	return f.do(Operation{Kind: Sync})
 }

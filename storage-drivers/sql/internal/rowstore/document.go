@@ -82,14 +82,10 @@ func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storag
 		if err != nil {
 			return nil, s.failed("listing documents", err)
 		}
-		if document.Intact() {
-			list = append(list, document)
-			continue
+		if !document.Intact() {
+			return list, &storage.DamageError{Damage: s.damagedDocument(&document)}
 		}
-		if len(list) == 0 {
-			return nil, &storage.DamageError{Damage: s.damagedDocument(&document)}
-		}
-		break
+		list = append(list, document)
 	}
 	return list, s.failed("listing documents", rows.Err())
 }

@@ -84,10 +84,10 @@ func (s Subject) damagedDocument(t *testing.T) {
 	}
 	s.Execute(t, settings, "UPDATE {documents} SET revision = 9 WHERE revision = 3")
 	ctx := context.Background()
-	if list, err := store.Documents(ctx, nil, nil, 9); err != nil || len(list) != 2 {
-		t.Errorf("listed %d documents (%v), want those before the damaged one", len(list), err)
-	}
 	var damage *storage.DamageError
+	if list, err := store.Documents(ctx, nil, nil, 9); !errors.As(err, &damage) || len(list) != 2 {
+		t.Errorf("listed %d documents (%v), want those before the damaged one, and the damage", len(list), err)
+	}
 	if _, err := store.Documents(ctx, []byte("c"), nil, 9); !errors.As(err, &damage) || string(damage.Key) != "c" {
 		t.Errorf("from the damaged one: %v", err)
 	}
