@@ -28,7 +28,7 @@ func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host
 		instances = 1 // what one has taken, or done by itself, would be unknown to the others
 	}
 	a := &authenticator{o, o.newPool(instances)}
-	i, err := a.pool.take() // finds out whether the guest takes its settings
+	i, err := a.pool.take(ctx) // finds out whether the guest takes its settings
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
@@ -46,7 +46,7 @@ var _ auth.Authenticator = (*authenticator)(nil)
 
 // ask has an instance answer a question. use gets the reply while its bytes are there.
 func (a *authenticator) ask(ctx context.Context, q frame.Question, use func(*frame.Reply)) error {
-	i, err := a.pool.take()
+	i, err := a.pool.take(ctx)
 	if err != nil {
 		return err
 	}
@@ -54,9 +54,10 @@ func (a *authenticator) ask(ctx context.Context, q frame.Question, use func(*fra
 	i.question.Now = a.seat.host.Now()
 	if err := i.call(ctx, &i.question, &i.reply, a.plugin.limits.fuel); err != nil {
 		a.pool.discard(i)
-		a.plugin.failures.Add(1)
+		a.plugin.failed(err)
 		return err
 	}
+	a.plugin.answered()
 	use(&i.reply)
 	failure := i.reply.Failure
 	i.question, i.reply = frame.Question{}, frame.Reply{} // secrets are not kept

@@ -15,7 +15,7 @@ const (
 	sizeFailed = uint64(math.MaxUint64 - 1)
 )
 
-// withFile does something with a file of the granted folder; nobody gets out of that.
+// withFile does something with a file that is granted; nobody gets at another.
 func withFile(i *instance, stack []uint64, flags int, do func(f *os.File) (uint64, error)) (uint64, error) {
 	name := string(i.piece(stack[0], stack[1]))
 	f, err := i.seat.files.OpenFile(name, flags, 0o600)

@@ -15,14 +15,39 @@ import (
 // every path is held against an os.Root first, and links cannot be made.
 type folder struct {
 	experimentalsys.FS
-	root *os.Root
+	root reach
+	open map[*openFile]struct{}
 }
 
-// newFolder is what guests see of an open folder.
-func newFolder(root *os.Root) folder { return folder{sysfs.DirFS(root.Name()), root} }
+// maxOpenFiles is how many files an instance can have open. They are the broker's, which needs its own for clients and stores.
+const maxOpenFiles = 128
+
+// openFile is a file that counts until it is closed.
+type openFile struct {
+	experimentalsys.File
+	in *folder
+}
+
+// Close implements experimentalsys.File.
+func (f *openFile) Close() experimentalsys.Errno {
+	delete(f.in.open, f)
+	return f.File.Close()
+}
+
+// newFolder is what one instance sees of an open folder, or of single files.
+func newFolder(root reach) *folder {
+	d := &folder{root: root, open: make(map[*openFile]struct{})}
+	switch root := root.(type) {
+	case *os.Root:
+		d.FS = sysfs.DirFS(root.Name())
+	case singles:
+		d.FS = &sysfs.ReadFS{FS: &sysfs.AdaptFS{FS: root}}
+	}
+	return d
+}
 
 // inside returns a path that a guest names as the runtime wants it, or why the guest must not have what is there.
-func (d folder) inside(name string) (string, experimentalsys.Errno) {
+func (d *folder) inside(name string) (string, experimentalsys.Errno) {
 	if name = path.Clean("/" + name)[1:]; name == "" {
 		name = "."
 	}
@@ -33,19 +58,28 @@ func (d folder) inside(name string) (string, experimentalsys.Errno) {
 }
 
 // OpenFile implements experimentalsys.FS.
-func (d folder) OpenFile(name string, flag experimentalsys.Oflag, _ fs.FileMode) (experimentalsys.File, experimentalsys.Errno) {
+func (d *folder) OpenFile(name string, flag experimentalsys.Oflag, _ fs.FileMode) (experimentalsys.File, experimentalsys.Errno) {
 	name, errno := d.inside(name)
 	if errno != 0 {
 		return nil, errno
 	}
-	return d.FS.OpenFile(name, flag, 0o600)
+	if len(d.open) >= maxOpenFiles {
+		return nil, experimentalsys.EPERM // the runtime has no word for too many
+	}
+	file, errno := d.FS.OpenFile(name, flag, 0o600)
+	if errno != 0 {
+		return nil, errno
+	}
+	counted := &openFile{file, d}
+	d.open[counted] = struct{}{}
+	return counted, 0
 }
 
 // Lstat implements experimentalsys.FS.
-func (d folder) Lstat(name string) (sys.Stat_t, experimentalsys.Errno) { return d.Stat(name) }
+func (d *folder) Lstat(name string) (sys.Stat_t, experimentalsys.Errno) { return d.Stat(name) }
 
 // Stat implements experimentalsys.FS.
-func (d folder) Stat(name string) (sys.Stat_t, experimentalsys.Errno) {
+func (d *folder) Stat(name string) (sys.Stat_t, experimentalsys.Errno) {
 	name, errno := d.inside(name)
 	if errno != 0 {
 		return sys.Stat_t{}, errno
@@ -54,25 +88,25 @@ func (d folder) Stat(name string) (sys.Stat_t, experimentalsys.Errno) {
 }
 
 // Mkdir implements experimentalsys.FS.
-func (d folder) Mkdir(name string, _ fs.FileMode) experimentalsys.Errno {
+func (d *folder) Mkdir(name string, _ fs.FileMode) experimentalsys.Errno {
 	return d.with(name, func(name string) experimentalsys.Errno { return d.FS.Mkdir(name, 0o700) })
 }
 
 // Rmdir implements experimentalsys.FS.
-func (d folder) Rmdir(name string) experimentalsys.Errno { return d.with(name, d.FS.Rmdir) }
+func (d *folder) Rmdir(name string) experimentalsys.Errno { return d.with(name, d.FS.Rmdir) }
 
 // Unlink implements experimentalsys.FS.
-func (d folder) Unlink(name string) experimentalsys.Errno { return d.with(name, d.FS.Unlink) }
+func (d *folder) Unlink(name string) experimentalsys.Errno { return d.with(name, d.FS.Unlink) }
 
 // Rename implements experimentalsys.FS.
-func (d folder) Rename(from, to string) experimentalsys.Errno {
+func (d *folder) Rename(from, to string) experimentalsys.Errno {
 	return d.with(from, func(from string) experimentalsys.Errno {
 		return d.with(to, func(to string) experimentalsys.Errno { return d.FS.Rename(from, to) })
 	})
 }
 
 // with does something with a path if it is inside.
-func (d folder) with(name string, do func(string) experimentalsys.Errno) experimentalsys.Errno {
+func (d *folder) with(name string, do func(string) experimentalsys.Errno) experimentalsys.Errno {
 	name, errno := d.inside(name)
 	if errno != 0 {
 		return errno
@@ -83,16 +117,16 @@ func (d folder) with(name string, do func(string) experimentalsys.Errno) experim
 // Guests do not change modes and times, and make and read no links.
 
 // Chmod implements experimentalsys.FS.
-func (folder) Chmod(string, fs.FileMode) experimentalsys.Errno { return experimentalsys.ENOSYS }
+func (*folder) Chmod(string, fs.FileMode) experimentalsys.Errno { return experimentalsys.ENOSYS }
 
 // Utimens implements experimentalsys.FS.
-func (folder) Utimens(string, int64, int64) experimentalsys.Errno { return experimentalsys.ENOSYS }
+func (*folder) Utimens(string, int64, int64) experimentalsys.Errno { return experimentalsys.ENOSYS }
 
 // Link implements experimentalsys.FS.
-func (folder) Link(string, string) experimentalsys.Errno { return experimentalsys.ENOSYS }
+func (*folder) Link(string, string) experimentalsys.Errno { return experimentalsys.ENOSYS }
 
 // Symlink implements experimentalsys.FS.
-func (folder) Symlink(string, string) experimentalsys.Errno { return experimentalsys.ENOSYS }
+func (*folder) Symlink(string, string) experimentalsys.Errno { return experimentalsys.ENOSYS }
 
 // Readlink implements experimentalsys.FS.
-func (folder) Readlink(string) (string, experimentalsys.Errno) { return "", experimentalsys.ENOSYS }
+func (*folder) Readlink(string) (string, experimentalsys.Errno) { return "", experimentalsys.ENOSYS }

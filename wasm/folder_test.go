@@ -29,6 +29,10 @@ func TestFolder(t *testing.T) {
 			{"read /way-out/secret", "error"}, {"write /way-out/new x", "error"}, {"read ../../../../etc/hostname", "error"}, {"list /way-out", "error"},
 			{"link " + outside + " /other", "error"}, {"rename /d/b /way-out/b", "error"}, {"remove /d/b", ""}, {"remove /d", ""}, {"list /", "way-out"},
 		}},
+		"single files": {`{"grants": {"files": ["testdata/files/single.txt"]}}`, [][2]string{
+			{"write testdata/files/single.txt x", "error"}, {"remove testdata/files/single.txt", "error"}, {"rename testdata/files/single.txt b", "error"},
+			{"read testdata/files/single.txt", "one"}, {"read /doc.go", "error"}, {"list testdata/files", "error"}, {"list /", ""}, {"write new x", "error"},
+		}},
 		"not granted": {`{}`, [][2]string{{"write /a one", "error"}, {"read /etc/hostname", "error"}, {"list /", "error"}}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,9 +16,10 @@ var (
 			Doc("The module may read the clock. Without it, it is told the time of the call.")
 	randomOption = option.Switch("random").
 			Doc("The module gets randomness. Without it, guests in Go have the same numbers in each instance.")
-	logOption     = option.Switch("log").Doc("The module may write to the log, at most 100 lines a second.")
-	stateOption   = option.Size("state").Unit("bytes").Doc("Memory that the instances of the module share, as keys and values.")
-	filesOption   = option.Text("files").Doc("Folder that the module may read and write.")
+	logOption   = option.Switch("log").Doc("The module may write to the log, at most 100 lines a second.")
+	stateOption = option.Size("state").Unit("bytes").Doc("Memory that the instances of the module share, as keys and values.")
+	filesOption = option.Custom("files", option.TypeTextOrList, readFileGrant).
+			Doc("Folder that the module may read and write, or a list of single files that it may read.")
 	metricsOption = option.Switch("metrics").Doc("The module may count, by up to 100 names of its own, for /pluginz and /metrics.")
 	grantsTable   = option.NewTable(clockOption, randomOption, logOption, stateOption, filesOption, metricsOption)
 	grantsOption  = option.Block("grants", grantsTable).Doc("What the module may do beside answering. Nothing else is there for it.")
@@ -27,8 +28,34 @@ var (
 // grants are what a guest may do beside answering.
 type grants struct {
 	clock, random, log, metrics bool
-	state                       int64  // bytes; 0: none
-	files                       string // a folder; empty: none
+	state                       int64 // bytes; 0: none
+	files                       fileGrant
+}
+
+// fileGrant is a folder, single files, or nothing.
+type fileGrant struct {
+	folder  string
+	singles []string
+}
+
+func (f *fileGrant) given() bool { return f.folder != "" || len(f.singles) > 0 }
+
+func readFileGrant(n *option.Node) (f fileGrant) {
+	if n.Kind() != option.List {
+		return fileGrant{folder: readPath(n)}
+	}
+	for _, item := range n.Items() {
+		f.singles = append(f.singles, readPath(item))
+	}
+	return f
+}
+
+func readPath(n *option.Node) string {
+	if n.Kind() != option.String {
+		n.Errorf("files are granted by the path of a folder, or by a list of paths of files")
+		return ""
+	}
+	return n.Value.Text
 }
 
 // grantsOf reads the grants from the settings of an artefact, nil for none.
@@ -42,7 +69,7 @@ func grantsOf(s *option.Settings) grants {
 
 // has reports whether the grant of that name is given.
 func (g *grants) has(name string) bool {
-	return map[string]bool{"clock": g.clock, "random": g.random, "log": g.log, "metrics": g.metrics, "state": g.state > 0, "files": g.files != ""}[name]
+	return map[string]bool{"clock": g.clock, "random": g.random, "log": g.log, "metrics": g.metrics, "state": g.state > 0, "files": g.files.given()}[name]
 }
 
 // list is what monitoring shows. All of it is enforced: what is not granted is not there.

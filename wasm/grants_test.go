@@ -117,3 +117,17 @@ func TestRefusals(t *testing.T) {
 		load(t, written(mutated), `{}`) //nolint:errcheck // that it returns is enough
 	}
 }
+
+func TestSingleFiles(t *testing.T) {
+	const name = "testdata/files/single.txt"
+	p, err := load(t, "testdata/granted.wasm", `{"grants": {"clock": true, "random": true, "log": true, "metrics": true, "state": 200, "files": ["`+name+`"]}}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened, _ := transformtest.Open(t, p.Transform, `{}`)
+	for _, step := range [][2]string{{"w" + name, "-1"}, {"x" + name, "-1"}, {"s" + name, "3"}, {"f" + name, "ne"}, {"sdoc.go", "-1"}, {"fdoc.go", "-1"}} {
+		if got, err := asker(t, opened)(step[0]); err != nil || got != step[1] {
+			t.Errorf("%q gives %q, %v, want %q", step[0], got, err, step[1])
+		}
+	}
+}

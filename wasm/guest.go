@@ -38,13 +38,13 @@ type guest struct {
 	grants  grants
 	cache   string // a folder, or empty
 	short   bool   // its fuel is not in slices
-	figures figures
+	figures *figures
 }
 
 // newGuest checks a module and adds the fuel counter. The pass that does so comes first: it refuses nonsense of which the runtime would
 // make worse.
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest, error) {
-	g := &guest{name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache}
+	g := &guest{name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures)}
 	metered, err := fuel.Slice(module, startFuel, slice)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrGuest, err)

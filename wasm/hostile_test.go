@@ -105,3 +105,17 @@ func TestEndlessGuestsLetOthersRun(t *testing.T) {
 	close(stop)
 	<-stopped
 }
+
+func TestFailingUntilItAnswers(t *testing.T) {
+	p, err := load(t, "testdata/hostile.wasm", `{}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened, _ := transformtest.Open(t, p.Transform, `{}`)
+	for _, step := range [][2]string{{"l", "failing"}, {"good", "running"}} {
+		_, err := asker(t, opened)(step[0])
+		if s := p.Status(); s.State.String() != step[1] || !errors.Is(s.Reason, err) {
+			t.Errorf("after %q: %+v", step[0], s)
+		}
+	}
+}

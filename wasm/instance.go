@@ -179,6 +179,7 @@ func (i *instance) run(f api.Function, argument uint32) (uint32, error) {
 // Failure. Byte slices of the reply are valid until the guest runs again.
 func (i *instance) call(ctx context.Context, q *frame.Question, r *frame.Reply, budget int64) error {
 	i.begin(ctx)
+	i.moment = q.Now // which the guest is told
 	size, err := i.write(q)
 	var b []byte
 	if err == nil {

@@ -20,7 +20,8 @@ import (
 type plugin struct {
 	*guest
 	manifest artefact.Manifest
-	failures atomic.Uint64 // instances that were thrown away
+	failures atomic.Uint64           // instances that were thrown away
+	trouble  atomic.Pointer[trouble] // nil unless the last call ended an instance
 
 	loading sync.Mutex  // guards program and ending; taken before mu
 	program *program    // shared by all that is open, nil when nothing was for a while
@@ -29,6 +30,25 @@ type plugin struct {
 	mu     sync.Mutex // guards all below
 	opened map[*opened]struct{}
 	since  time.Time // when the first of them was opened, or the last was closed
+}
+
+// trouble is since when no call was answered, and why the first was not.
+type trouble struct {
+	since  time.Time
+	reason error
+}
+
+// failed notes that a call has ended an instance.
+func (p *plugin) failed(err error) {
+	p.failures.Add(1)
+	p.trouble.CompareAndSwap(nil, &trouble{time.Now(), err})
+}
+
+// answered notes that a call went well. It writes nothing while all do.
+func (p *plugin) answered() {
+	if p.trouble.Load() != nil {
+		p.trouble.Store(nil)
+	}
 }
 
 // describe runs a guest to ask what it is.
@@ -198,6 +218,9 @@ func (p *plugin) status() artefact.Status {
 		s.State = artefact.Running
 		instances, memory := o.size()
 		s.Instances, s.Memory = s.Instances+instances, s.Memory+memory
+	}
+	if t := p.trouble.Load(); t != nil && s.State == artefact.Running {
+		s.State, s.Since, s.Reason = artefact.Failing, t.since, t.reason
 	}
 	return s
 }

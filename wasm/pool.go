@@ -1,6 +1,8 @@
 package wasm
 
 import (
+	"context"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -29,11 +31,18 @@ func newPool(most int, start func() (*instance, error)) *pool {
 	return q
 }
 
-// take returns an instance for the caller alone, who gives it back by put or by discard. It waits while as many as there may be are in use.
-func (q *pool) take() (*instance, error) {
+// take returns an instance for the caller alone, who gives it back by put or by discard. It waits while as many as there may be are in use,
+// until ctx ends.
+func (q *pool) take(ctx context.Context) (*instance, error) {
 	q.mu.Lock()
 	for len(q.idle) == 0 && q.live >= q.most {
+		if ctx.Err() != nil {
+			q.mu.Unlock()
+			return nil, fmt.Errorf("no instance is free: %w", context.Cause(ctx))
+		}
+		stop := context.AfterFunc(ctx, q.wake)
 		q.freed.Wait()
+		stop()
 	}
 	if last := len(q.idle) - 1; last >= 0 {
 		i := q.idle[last]
@@ -51,14 +60,19 @@ func (q *pool) take() (*instance, error) {
 	return i, nil
 }
 
+// wake has all who wait look whether their time is over.
+func (q *pool) wake() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.freed.Broadcast()
+}
+
 // put gives an instance back that can be used again.
 func (q *pool) put(i *instance) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.idle = append(q.idle, i)
-	if q.live >= q.most {
-		q.freed.Signal()
-	}
+	q.freed.Signal()
 	if len(q.idle) > 1 && !q.trimming {
 		q.trimming = true
 		if q.trim == nil {

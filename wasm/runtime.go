@@ -45,27 +45,17 @@ func inspect(a *artefact.Artefact, module []byte) (artefact.Manifest, error) {
 
 // Load makes a plugin of a module. One without a manifest is run to say what it is.
 func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error) {
-	module, sum, err := a.Read()
+	p, sum, err := readPlugin(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	g, err := newGuest(ctx, a, module)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", a.Location, err)
-	}
-	p := &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
-	if p.manifest, err = inspect(a, module); errors.Is(err, artefact.ErrNoManifest) {
-		p.manifest, err = g.describe(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	made := &artefact.Plugin{Manifest: p.manifest, Sum: sum, Grants: g.grants.list(), Status: p.status}
+	made := &artefact.Plugin{Manifest: p.manifest, Sum: sum, Grants: p.grants.list(), Status: p.status}
 	if p.manifest.Auth != nil {
 		made.Auth = &authDriver{p}
 	}
 	if p.manifest.Storage != nil {
-		made.Storage = &storageDriver{p}
+		d := &storageDriver{plugin: p}
+		made.Storage, made.Restart = d, func(ctx context.Context) error { return d.restart(ctx, a) }
 	}
 	if d := p.manifest.Transform; d != nil {
 		shown := *d
@@ -76,4 +66,21 @@ func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin
 		made.Transform = &transformDriver{plugin: p, description: shown}
 	}
 	return made, nil
+}
+
+// readPlugin reads a module as it is now, and finds out what it is.
+func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Sum, error) {
+	module, sum, err := a.Read()
+	if err != nil {
+		return nil, sum, err
+	}
+	g, err := newGuest(ctx, a, module)
+	if err != nil {
+		return nil, sum, fmt.Errorf("%s: %w", a.Location, err)
+	}
+	p := &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
+	if p.manifest, err = inspect(a, module); errors.Is(err, artefact.ErrNoManifest) {
+		p.manifest, err = g.describe(ctx)
+	}
+	return p, sum, err
 }

@@ -26,7 +26,7 @@ const (
 type seat struct {
 	host   host.Host
 	grants grants
-	files  *os.Root // nil when no folder is granted
+	files  reach // nil when none are granted
 
 	mu     sync.Mutex // guards all below
 	state  map[string][]byte
@@ -37,12 +37,15 @@ type seat struct {
 
 func newSeat(h host.Host, g grants) (*seat, error) {
 	s := &seat{host: h, grants: g, state: make(map[string][]byte)}
-	if g.files != "" {
-		files, err := os.OpenRoot(g.files)
-		if err != nil {
+	var err error
+	if g.files.folder != "" {
+		if s.files, err = os.OpenRoot(g.files.folder); err != nil {
 			return nil, fmt.Errorf("granted folder: %w", err)
 		}
-		s.files = files
+	} else if g.files.given() {
+		if s.files, err = newSingles(g.files.singles); err != nil {
+			return nil, fmt.Errorf("granted file: %w", err)
+		}
 	}
 	return s, nil
 }
@@ -72,22 +75,27 @@ func (s *seat) log(level slog.Level, line []byte, attributes ...any) {
 	}
 }
 
-// provide gives a runtime the functions that a module imports. They were found to be granted. With a granted folder, guests also get the runtime's
+// provide gives a runtime the functions that a module imports. They were found to be granted. With granted files, guests also get the runtime's
 // own functions for files.
 func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported []api.FunctionDefinition) error {
+	own, err := g.runtimeWASI(ctx, runtime)
+	if err != nil {
+		return err
+	}
 	modules := make(map[string]wazero.HostModuleBuilder)
 	for _, f := range imported {
 		module, name, _ := f.Import()
 		known, _ := functionNamed(module, name)
 		if modules[module] == nil {
 			modules[module] = runtime.NewHostModuleBuilder(module)
-			if module == moduleWASI && g.files != "" {
-				wasi_snapshot_preview1.NewFunctionExporter().ExportFunctions(modules[module])
-			}
 		}
-		if module != moduleWASI || g.files == "" || !aboutFiles(name) {
-			modules[module].NewFunctionBuilder().WithGoModuleFunction(hosted(known.run), f.ParamTypes(), f.ResultTypes()).Export(name)
+		run := known.run
+		if module == moduleWASI && own[name] != nil && aboutFiles(name) {
+			f = own[name] // a guest that imports it with other parameters does not start
+			call := f.GoFunction().(api.GoModuleFunction)
+			run = func(i *instance, stack []uint64) { call.Call(i.ctx, i.module, stack) }
 		}
+		modules[module].NewFunctionBuilder().WithGoModuleFunction(hosted(run), f.ParamTypes(), f.ResultTypes()).Export(name)
 	}
 	for _, b := range modules {
 		if _, err := b.Instantiate(ctx); err != nil {
@@ -95,6 +103,18 @@ func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported [
 		}
 	}
 	return nil
+}
+
+// runtimeWASI is the runtime's own functions of WASI by name; none without granted files.
+func (g *grants) runtimeWASI(ctx context.Context, runtime wazero.Runtime) (map[string]api.FunctionDefinition, error) {
+	if !g.files.given() {
+		return nil, nil
+	}
+	compiled, err := wasi_snapshot_preview1.NewBuilder(runtime).Compile(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return compiled.ExportedFunctions(), compiled.Close(ctx)
 }
 
 // hosted makes a function of the host out of one of ours, that is over when the time of the call is.

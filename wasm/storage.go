@@ -27,7 +27,10 @@ const (
 var errLost = fmt.Errorf("%w: what the module had in its memory is lost", storage.ErrStopped)
 
 // storageDriver makes stores of a guest.
-type storageDriver struct{ plugin *plugin }
+type storageDriver struct {
+	plugin *plugin
+	stores sync.Map // whose keys are the *applier that are open
+}
 
 // Describe implements storage.Driver.
 func (d *storageDriver) Describe() storage.Description { return *d.plugin.manifest.Storage }
@@ -38,20 +41,24 @@ func (d *storageDriver) Open(ctx context.Context, settings *option.Settings, h h
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
-	a := &applier{opened: o}
+	a := &applier{opened: o, driver: d}
 	opening, err := a.begin()
 	if err != nil {
 		return nil, opening, errors.Join(err, o.close())
 	}
+	d.stores.Store(a, nil)
 	return storage.NewSerial(a, opening, d.Describe().Limits, storeBudget), opening, nil
 }
 
 // applier is a guest that stores: exactly one instance, since what it has in its memory is the store.
 type applier struct {
 	*opened
+	driver *storageDriver
 
-	mu       sync.Mutex // held during calls; guards all below
-	instance *instance  // nil after it failed
+	mu       sync.Mutex       // held during calls; guards all below
+	instance *instance        // nil after it failed
+	untold   *storage.Opening // of an epoch that an exchange began: nothing is applied until Reopen has told of it
+	owned    *program         // that an exchange brought
 }
 
 var _ storage.Applier = (*applier)(nil)
@@ -63,6 +70,7 @@ func (a *applier) begin() (storage.Opening, error) {
 		return storage.Opening{}, err
 	}
 	a.instance = i
+	a.plugin.answered()
 	a.alone.Store(uint64(i.memory.Size()))
 	return ownOpening(r.Opening), nil
 }
@@ -84,16 +92,25 @@ func ownDamage(list []storage.Damage) []storage.Damage {
 func (a *applier) ask(q *frame.Question, r *frame.Reply, use func()) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.askLocked(q, r, use)
+}
+
+// askLocked is ask for a caller who holds mu.
+func (a *applier) askLocked(q *frame.Question, r *frame.Reply, use func()) error {
+	if a.untold != nil && q.Call == frame.Apply {
+		return errExchanged
+	}
 	if a.instance == nil {
 		return errLost
 	}
 	q.Now = a.seat.host.Now()
-	if err := a.instance.call(context.Background(), q, r, max(a.plugin.limits.fuel, storeFuel)); err != nil {
+	if err := a.instance.call(context.Background(), q, r, max(a.program.limits.fuel, storeFuel)); err != nil {
 		a.end()
-		a.plugin.failures.Add(1)
+		a.plugin.failed(err)
 		return fmt.Errorf("%w: %w", storage.ErrStopped, err)
 	}
 	a.alone.Store(uint64(a.instance.memory.Size()))
+	a.plugin.answered()
 	use()
 	return r.Failure
 }
@@ -101,7 +118,7 @@ func (a *applier) ask(q *frame.Question, r *frame.Reply, use func()) error {
 // end closes the instance. The caller holds mu.
 func (a *applier) end() {
 	a.instance.close()
-	a.instance = nil
+	a.instance, a.untold = nil, nil
 	a.alone.Store(0)
 }
 
@@ -174,25 +191,35 @@ func (a *applier) Check(_ context.Context, cursor []byte, budget int64) (storage
 // Reopen implements storage.Applier. A store that does not depend on its instance is opened by another one when that failed.
 func (a *applier) Reopen(context.Context) (storage.Opening, error) {
 	a.mu.Lock()
-	failed := a.instance == nil
-	if failed && a.plugin.manifest.Storage.Capabilities&storage.Persistent != 0 {
-		defer a.mu.Unlock()
+	defer a.mu.Unlock()
+	if opening := a.untold; opening != nil {
+		a.untold = nil
+		return *opening, nil
+	}
+	if a.instance == nil && a.plugin.manifest.Storage.Capabilities&storage.Persistent != 0 {
 		return a.begin()
 	}
-	a.mu.Unlock()
 	var r frame.Reply
-	err := a.ask(&frame.Question{Call: frame.Reopen}, &r, func() { r.Opening = ownOpening(r.Opening) })
+	err := a.askLocked(&frame.Question{Call: frame.Reopen}, &r, func() { r.Opening = ownOpening(r.Opening) })
 	return r.Opening, err
 }
 
 // Close implements storage.Applier.
-func (a *applier) Close(ctx context.Context) (storage.State, error) {
-	var r frame.Reply
-	err := a.ask(&frame.Question{Call: frame.Close}, &r, func() {})
+func (a *applier) Close(context.Context) (storage.State, error) {
+	a.driver.stores.Delete(a)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	state, err := a.shut()
+	a.own(nil)
+	return state, errors.Join(err, a.close())
+}
+
+// shut has the instance close the store, and ends it. The caller holds mu.
+func (a *applier) shut() (storage.State, error) {
+	var r frame.Reply
+	err := a.askLocked(&frame.Question{Call: frame.Close}, &r, func() {})
 	if a.instance != nil {
 		a.end()
 	}
-	return r.State, errors.Join(err, a.close())
+	return r.State, err
 }

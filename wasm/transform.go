@@ -40,7 +40,7 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 	}
 	t := &transformer{opened: o, reads: d.plugin.manifest.Transform.Reads}
 	p := t.newPool(t.plugin.limits.instances)
-	i, err := p.take() // finds out whether the guest takes its settings
+	i, err := p.take(ctx) // finds out whether the guest takes its settings
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
@@ -87,7 +87,7 @@ func (t *transformer) pool(account string) *pool {
 // Transform implements transform.Transformer. A message that ends an instance is left unanswered, and it alone.
 func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	p := t.pool(batch.Account)
-	i, err := p.take()
+	i, err := p.take(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 	}
@@ -96,6 +96,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		n := t.portion(batch.Messages[at:])
 		err := t.ask(ctx, i, batch, at, n, answer)
 		if err == nil {
+			t.plugin.answered()
 			at += n
 			continue
 		}
@@ -105,7 +106,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		}
 		answer.Truncate(at)
 		p.discard(i)
-		t.plugin.failures.Add(1)
+		t.plugin.failed(err)
 		t.wary.Store(wary)
 		if n == 1 || t.effects {
 			fault = err
@@ -114,7 +115,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 			}
 			at += n
 		}
-		if i, err = p.take(); err != nil {
+		if i, err = p.take(ctx); err != nil {
 			return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 		}
 	}

@@ -66,9 +66,20 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if judged := attempt.Judged; !a.decides(attempt, judged) {
 		return a.left(judged), nil
 	}
-	return a.service.Decide(ctx, a.host, attempt, func(user *jwt.UserClaims) (*inquiry.Place, error) {
+	return a.service.Decide(ctx, a.host, certified(attempt), func(user *jwt.UserClaims) (*inquiry.Place, error) {
 		return a.place(user, attempt)
 	})
+}
+
+// certified is the attempt with the user that its certificate was mapped to, if any, in
+// place of the one that the client says it is.
+func certified(attempt *auth.Attempt) *auth.Attempt {
+	if attempt.TLS == nil || !attempt.TLS.MapUser || attempt.Judged == nil || attempt.Judged.Identity == nil {
+		return attempt
+	}
+	mapped := *attempt
+	mapped.User = attempt.Judged.Identity.User
+	return &mapped
 }
 
 // decides reports whether the service has a say about an attempt: not about its own

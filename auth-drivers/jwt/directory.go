@@ -210,10 +210,15 @@ func (d *directory) list() ([]auth.Kept, error) {
 // dropLocked forgets a JWT for good.
 func (d *directory) dropLocked(key string) error {
 	delete(d.index, key)
-	if err := os.Remove(d.file(key)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+	return unlessAbsent(os.Remove(d.file(key)))
+}
+
+// unlessAbsent is the error of taking a file away: none if it was not there.
+func unlessAbsent(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // remove takes a JWT away as a request wants it.
@@ -224,7 +229,7 @@ func (d *directory) remove(key string) error {
 		return d.dropLocked(key)
 	}
 	delete(d.index, key)
-	return os.Rename(d.file(key), d.file(key)+deletedSuffix)
+	return unlessAbsent(os.Rename(d.file(key), d.file(key)+deletedSuffix))
 }
 
 func (d *directory) deletes() error {

@@ -79,7 +79,7 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 	case by == auth.Pushed && a.trust.forbids(claims.Issuer):
 		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: errSignsSelf}
 	}
-	before := a.known(d.key)
+	before := a.settled(d.key)
 	var next *record
 	if before != nil && before.sum != d.sum {
 		next, err = a.verify(d.text, d.key)
@@ -144,12 +144,13 @@ func (a *authenticator) Delete(_ context.Context, request []byte) (auth.Deleted,
 		return done, err
 	}
 	for _, key := range keys {
-		if err = a.store.remove(key); err != nil {
+		if failure := a.store.remove(key); failure != nil {
+			err = errors.Join(err, failure)
 			done.Failed++
 			continue
 		}
 		done.Accounts = append(done.Accounts, key)
-		if r := a.known(key); r != nil {
+		if r := a.settled(key); r != nil {
 			a.records.Store(key, r.deleted(a.host.Now()))
 		}
 	}

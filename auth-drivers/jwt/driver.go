@@ -92,12 +92,18 @@ type flight struct {
 const again = time.Second
 
 // forUser returns the record of an account that a user wants to be in. Without live
-// connections that are judged again, a JWT whose time is over is fetched anew.
+// connections that are judged again, a JWT whose time is over is fetched anew. So is
+// that of the system account, as long as an account server has not given it.
 func (a *authenticator) forUser(ctx context.Context, key string, judgedAgain bool) (*record, error) {
 	r, now := a.known(key), a.host.Now()
 	switch {
 	case r == nil:
 		return a.fetch(ctx, key)
+	case r.provisional && !a.store.shared() && now.Sub(r.read) >= again:
+		if fetched, err := a.fetch(ctx, key); err == nil {
+			return fetched, nil
+		}
+		return r, nil
 	case !r.ended(now):
 		return r, nil
 	case judgedAgain || now.Sub(r.read) < again:
@@ -112,6 +118,18 @@ func (a *authenticator) known(key string) *record {
 		return r.(*record)
 	}
 	return nil
+}
+
+// settled is known once a look-up that is under way has ended, which would else put
+// the JWT that it has read in the place of a later one.
+func (a *authenticator) settled(key string) *record {
+	a.mu.Lock()
+	f := a.flights[key]
+	a.mu.Unlock()
+	if f != nil {
+		<-f.landed
+	}
+	return a.known(key)
 }
 
 // fetch has the store find an account JWT, once for all who ask at the same time.

@@ -33,7 +33,7 @@ type Operator struct {
 const jwtPrefix = "eyJ"
 
 // ReadOperator reads an operator JWT, from a file or inline, bare or between lines of
-// dashes.
+// dashes. Its times are not held against it: it counts because the configuration names it.
 func ReadOperator(source string) (*Operator, error) {
 	text := source
 	content, err := os.ReadFile(source)
@@ -51,25 +51,14 @@ func ReadOperator(source string) (*Operator, error) {
 	}
 	issues := jwt.CreateValidationResults()
 	claims.Validate(issues)
-	if issues.IsBlocking(true) {
-		return nil, fmt.Errorf("invalid operator JWT: %v", described(issues))
+	if issues.IsBlocking(false) {
+		return nil, fmt.Errorf("invalid operator JWT: %v", issues.Errors())
 	}
 	return &Operator{
 		Key: claims.Subject, Name: claims.Name, SigningKeys: claims.SigningKeys, Strict: claims.StrictSigningKeyUsage,
 		SystemAccount: claims.SystemAccount, AccountServer: claims.AccountServerURL, ServerVersion: claims.AssertServerVersion,
 		Issued: grants.Unix(claims.IssuedAt), Expires: grants.Unix(claims.Expires),
 	}, nil
-}
-
-// described is what keeps claims from being used.
-func described(issues *jwt.ValidationResults) []string {
-	var texts []string
-	for _, issue := range issues.Issues {
-		if issue.Blocking || issue.TimeCheck {
-			texts = append(texts, issue.Description)
-		}
-	}
-	return texts
 }
 
 // trust says whose signatures count. It is immutable.

@@ -46,7 +46,7 @@ func openStore(ctx context.Context, settings *option.Settings, h host.Host) (sto
 			err = errOther
 		}
 		if err == nil {
-			_, err = d.save(saved, auth.Pushed, true)
+			_, err = d.save(saved, auth.Copied, true) // what was pushed since then stays
 		}
 		if err != nil {
 			return nil, fmt.Errorf("resolver_preload of %s: %w", key, err)

@@ -38,7 +38,7 @@ type AdminAnswer struct {
 }
 
 // startAdmin listens on the configured socket, if there is one, for the requests that the
-// system account answers as well: POST /PLUGIN.STATUS.
+// system account answers as well: POST /PLUGIN.STATUS. Backups are given here only.
 func (s *server) startAdmin() error {
 	path := s.options.Files.AdminSocket
 	if path == "" {
@@ -52,6 +52,7 @@ func (s *server) startAdmin() error {
 	for _, e := range append(serverEndpoints(s.documents), s.pluginEndpoints()...) {
 		mux.Handle("POST /"+e.Name(), answered(e))
 	}
+	mux.HandleFunc("POST /"+BackupVerb, s.serveBackup)
 	s.admin = &adminListener{path, &http.Server{Handler: mux}}
 	go func() {
 		if err := s.admin.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {

@@ -35,7 +35,7 @@ func (s *server) startJetStream(ctx context.Context, o *config.Options) error {
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
 	}
-	settings := s.streamSettings(o)
+	settings := streamSettings(o)
 	js, err := jetstream.Start(jetstream.Options{
 		Broker: s.broker, Engine: s.engine, Clock: clock.System(), Log: host.NewLog(s.log), Domain: o.JetStream.Domain, Settings: settings,
 		LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],

@@ -17,6 +17,9 @@ type Drivers = host.Drivers
 // Main runs the program with the drivers that are compiled in, and ends the
 // process. It is the whole of a main function.
 func Main(drivers Drivers) {
+	if os.Getenv("GOGC") == "" {
+		paceCollector()
+	}
 	signals := make(chan os.Signal, pendingSignals)
 	signal.Notify(signals, handled()...)
 	args := os.Args[1:]

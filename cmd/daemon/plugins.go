@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
@@ -22,8 +23,8 @@ func (s *server) pluginsShown() []monitor.Plugin {
 			State: status.State.String(), Since: status.Since.UTC(), PID: status.PID, Instances: status.Instances,
 			Restarts: status.Restarts, Memory: status.Memory, Figures: status.Figures,
 		}
-		if p.Sum != (artefact.Sum{}) {
-			shown.SHA256 = p.Sum.String()
+		if sum := p.Digest(); sum != (artefact.Sum{}) {
+			shown.SHA256 = sum.String()
 		}
 		if status.Reason != nil {
 			shown.Reason = status.Reason.Error()
@@ -69,6 +70,9 @@ type pluginOptions struct {
 func (s *server) pluginEndpoints() []system.Endpoint {
 	return []system.Endpoint{
 		system.About("PLUGIN.STATUS", func(none) (any, error) { return s.documents.Pluginz(), nil }),
+		system.About("PLUGIN.QUARANTINE", func(o pluginOptions) (any, error) {
+			return s.transforms.Quarantine(strings.TrimPrefix(o.Name, "transform/"))
+		}),
 		system.About("PLUGIN.RELOAD", func(o pluginOptions) (any, error) {
 			return nil, s.inTurn(context.Background(), func(ctx context.Context) error { return s.reloadPlugin(ctx, o.Name) })
 		}).Slowly(),

@@ -88,21 +88,18 @@ func (s *server) enableDocumented(ctx context.Context, js *jetstream.JetStream) 
 	}
 }
 
-// joinDomain has the accounts that use JetStream answer to the server's domain.
+// joinDomain has all accounts answer to the server's domain: those without JetStream are told so by that name, too.
 func joinDomain(d *account.Definitions, o *config.Options) error {
 	if !hasStreams(o) || o.JetStream.Domain == "" {
 		return nil
 	}
-	streams := streamAccounts(o)
-	_, implied := streams[config.DefaultAccount]
+	_, implied := streamAccounts(o)[config.DefaultAccount]
 	if implied && !slices.ContainsFunc(d.Accounts, func(a account.Definition) bool { return a.Name == config.DefaultAccount }) {
 		d.Accounts = append(d.Accounts, account.Definition{Name: config.DefaultAccount, Limits: account.Unlimited()})
 	}
 	var errs []error
 	for i := range d.Accounts {
-		if _, uses := streams[d.Accounts[i].Name]; uses {
-			errs = append(errs, jetstream.JoinDomain(&d.Accounts[i], o.JetStream.Domain))
-		}
+		errs = append(errs, jetstream.JoinDomain(&d.Accounts[i], o.JetStream.Domain))
 	}
 	return errors.Join(errs...)
 }

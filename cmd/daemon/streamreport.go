@@ -103,12 +103,14 @@ func (s *server) streamComplaints(o monitor.HealthzOptions) ([]monitor.HealthErr
 	for _, c := range js.Health(o.Account, o.Stream, o.Consumer) {
 		kind := monitor.HealthAccount
 		switch {
+		case c.Account == "":
+			kind = monitor.HealthJetStream
 		case c.Consumer != "":
 			kind = monitor.HealthConsumer
 		case c.Stream != "":
 			kind = monitor.HealthStream
 		}
-		all = append(all, monitor.HealthError{Type: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Consumer, Error: c.Text, Missing: c.Missing})
+		all = append(all, monitor.HealthError{Type: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Consumer, Error: c.Text, Missing: c.Missing, Warning: c.Warning})
 	}
 	return all, true
 }

@@ -17,7 +17,7 @@ const (
 )
 
 // streamSettings is what the configuration says about all streams.
-func (s *server) streamSettings(o *config.Options) jetstream.Settings {
+func streamSettings(o *config.Options) jetstream.Settings {
 	j := o.JetStream
 	settings := jetstream.Settings{Lax: !j.Strict, MaxMemory: j.MaxMemory, MaxFile: j.MaxFile, MaxConsumers: defaultMaxConsumers, MaxBuffered: j.MaxBufferedSize}
 	settings.MaxRequests = int(cmp.Or(j.RequestQueueLimit, defaultMaxRequests))
@@ -113,7 +113,7 @@ func (s *server) changeStreams(old, next *config.Options) {
 	if js == nil {
 		return // it could not be started
 	}
-	js.Configure(s.streamSettings(next))
+	js.Configure(streamSettings(next))
 	accounts := streamAccounts(next)
 	for name := range streamAccounts(old) {
 		if _, stays := accounts[name]; !stays {

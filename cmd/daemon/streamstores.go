@@ -22,8 +22,19 @@ func (s *server) storeFor(kind api.Storage) string {
 	return ""
 }
 
+// OpenStores are the stores that a server or a command has opened.
+type OpenStores interface {
+	Store(name string) *store.Store // nil if there is none of that name
+	Locked(name string) bool
+	Statuses() []store.Status
+	Catalogue() *store.Catalogue
+}
+
+// Shelves lets an engine keep its streams in stores.
+func Shelves(s OpenStores) engine.Stores { return shelves{s} }
+
 // shelves are the stores as the engine takes them.
-type shelves struct{ *store.Stores }
+type shelves struct{ OpenStores }
 
 // errNoStore: a stream names a store that is not configured.
 var errNoStore = errors.New("there is no such store")
@@ -49,14 +60,24 @@ func (s shelves) Names() []string {
 
 // Place implements engine.Stores.
 func (s shelves) Place(id storage.LogID, store, label string) error {
-	if held := s.Store(store); held != nil {
-		label = held.Told(label)
+	if held := s.Store(store); held != nil && held.Sealed() {
+		label = engine.Veil(label)
 	}
 	return s.Catalogue().Place(id, store, label)
 }
 
-// Placed implements engine.Stores.
-func (s shelves) Placed(visit func(id storage.LogID, store, label string)) { s.Catalogue().Each(visit) }
+// Placed implements engine.Stores. A store that lacks its key is as if it held nothing.
+func (s shelves) Placed(visit func(id storage.LogID, store, label string)) {
+	locked := make(map[string]bool)
+	for name := range s.Catalogue().Stores() {
+		locked[name] = s.Locked(name)
+	}
+	s.Catalogue().Each(func(id storage.LogID, store, label string) {
+		if !locked[store] {
+			visit(id, store, label)
+		}
+	})
+}
 
 // Where implements engine.Stores.
 func (s shelves) Where(id storage.LogID) string {

@@ -65,7 +65,7 @@ func sharing(o *config.Options) func(*account.Definition) {
 	}
 	return func(d *account.Definition) {
 		system.ShareWith(d, name)
-		if hasStreams(o) && o.JetStream.Domain != "" && d.Name != name {
+		if hasStreams(o) && o.JetStream.Domain != "" {
 			// A domain that is no subject was refused with the configuration.
 			_ = jetstream.JoinDomain(d, o.JetStream.Domain)
 		}

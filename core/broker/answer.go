@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,10 +20,9 @@ type answer struct {
 	subject   string // the reply subject that the service was given
 	exporter  *space
 	requester *space
-	reply     string // the requester's own
-	response  exchange.Response
-	threshold time.Duration
-	latency   *measurement // nil when the answer is not measured
+	reply     string           // the requester's own
+	export    *exchange.Export // that the request came through
+	latency   *measurement     // nil when the answer is not measured
 	timer     clock.Timer
 }
 
@@ -65,11 +65,9 @@ func (p *pendingAnswers) remove(a *answer) bool {
 
 // expect notes that the request m to c is to be answered.
 func (s *Source) expect(c *call, m *Message, latency *measurement) *answer {
-	export := c.service.Export
 	a := &answer{
 		broker: s.broker, exporter: c.service.space, requester: s.space, reply: string(m.Reply),
-		latency:  latency,
-		response: export.Response, threshold: cmp.Or(export.Threshold, exchange.DefaultThreshold),
+		export: c.service.Export, latency: latency,
 	}
 	if m.origin != nil {
 		a.requester, _ = s.broker.space(m.Account) // it exists: the request came through it
@@ -87,7 +85,7 @@ func (s *Source) expect(c *call, m *Message, latency *measurement) *answer {
 
 // refresh begins a new wait of the export's threshold.
 func (a *answer) refresh() {
-	a.broker.time.wheel.Arm(&a.timer, a.threshold, func(time.Time) { a.finish(serviceTooSlow, nil) })
+	a.broker.time.wheel.Arm(&a.timer, cmp.Or(a.export.Threshold, exchange.DefaultThreshold), func(time.Time) { a.finish(serviceTooSlow, nil) })
 }
 
 // finish ends the wait for an answer, and says how it ended if it was measured.
@@ -165,7 +163,7 @@ func (s *Source) spaceOf(p *plan) *space {
 
 // respond hands m to the requester who waits for a.
 func (s *Source) respond(a *answer, p *plan, m *Message) bool {
-	if a.response == exchange.Single || len(m.Payload) == 0 {
+	if a.export.Response == exchange.Single || len(m.Payload) == 0 {
 		a.finish(served, s.responder(a))
 	} else {
 		a.refresh()
@@ -177,6 +175,8 @@ func (s *Source) respond(a *answer, p *plan, m *Message) bool {
 		r.within = &request{space: a.requester}
 	}
 	r.fillWithin(s, []byte(a.reply))
+	// An account that imports all subjects imports its inboxes, too. An answer is no request to the service that gave it.
+	r.calls = slices.DeleteFunc(r.calls, func(c call) bool { return c.service.Export == a.export })
 	if r.passes {
 		r = r.moved()
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"hash/maphash"
+	"math/rand/v2"
 	"sync/atomic"
 )
 
@@ -71,10 +72,14 @@ func (c *planCache) place(subject []byte) (p *plan, cached bool) {
 }
 
 // usedOnce reports whether messages on subject will hardly come back to it later: acknowledgements
-// say in theirs which delivery they are about, and each request of another account has its own reply.
+// say in theirs which delivery they are about, each request of another account has its own reply, and
+// direct gets have as many as a bucket has keys.
 func usedOnce(subject []byte) bool {
-	return bytes.HasPrefix(subject, []byte(ackPrefix)) || bytes.HasPrefix(subject, []byte(servicePrefix))
+	return bytes.HasPrefix(subject, []byte(ackPrefix)) || bytes.HasPrefix(subject, []byte(servicePrefix)) ||
+		bytes.HasPrefix(subject, []byte(directGetPrefix))
 }
+
+const directGetPrefix = "$JS.API.DIRECT.GET."
 
 // keep puts a filled plan into the cache, or a refilled one of another size.
 func (c *planCache) keep(p *plan, before int) {
@@ -138,31 +143,29 @@ func (c *planCache) clear() {
 	*c = planCache{budget: c.budget, space: c.space}
 }
 
-// doorkeeper remembers which subjects were missed lately, with a few false
-// memories.
+// doorkeeper remembers some of the subjects that were missed lately, each by a fingerprint in the slot that its hash leads to. It must hardly
+// ever be wrong about one that is new: who answers requests has no others, without end.
 type doorkeeper struct {
-	bits  []uint64
-	count int
+	slots *[doorkeeperSlots]uint16 // 0: free
 }
 
-const doorkeeperBits = 1 << 17
+const doorkeeperSlots = 8 << 10
 
 var doorkeeperSeed = maphash.MakeSeed()
 
-// again notes subject and reports whether it had been noted before.
+// again notes subject and reports whether it had been noted before. One that keeps coming is recognised soon, if not the second time.
 func (d *doorkeeper) again(subject []byte) bool {
-	if d.bits == nil {
-		d.bits = make([]uint64, doorkeeperBits/64)
+	if d.slots == nil {
+		d.slots = new([doorkeeperSlots]uint16)
 	}
-	h := maphash.Bytes(doorkeeperSeed, subject) % doorkeeperBits
-	word, bit := &d.bits[h/64], uint64(1)<<(h%64)
-	if *word&bit != 0 {
+	hash := maphash.Bytes(doorkeeperSeed, subject)
+	slot, fingerprint := &d.slots[hash%doorkeeperSlots], max(uint16(hash>>48), 1)
+	switch {
+	case *slot == fingerprint:
+		*slot = 0
 		return true
-	}
-	*word |= bit
-	if d.count++; d.count > doorkeeperBits/4 {
-		clear(d.bits)
-		d.count = 0
+	case *slot == 0 || rand.Uint32()%4 == 0: // not always: two that come in turn would keep each other out
+		*slot = fingerprint
 	}
 	return false
 }

@@ -1,6 +1,9 @@
 package broker
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // There is one acknowledgement on each subject, and one request with each reply of the broker's own: plans for them would only push
 // others out. The last one is at hand all the same.
@@ -24,5 +27,28 @@ func TestPlansThatAreUsedOnceAreNotKept(t *testing.T) {
 		if found := c.find(subject); found != p || (c.plans[test.subject] != nil) != test.kept {
 			t.Errorf("%s: found: %v, among %d kept", subject, found != nil, len(c.plans))
 		}
+	}
+}
+
+func TestDoorkeeperTellsNewSubjectsFromThoseThatComeBack(t *testing.T) {
+	var d doorkeeper
+	mistakes := 0
+	for i := range 200_000 {
+		if d.again(fmt.Append(nil, "_INBOX.client.", i)) {
+			mistakes++
+		}
+	}
+	if mistakes > 30 {
+		t.Errorf("%d subjects that came once were recognised", mistakes)
+	}
+	const subjects = 10_000
+	recognised := make(map[int]bool)
+	for i := range 30 * subjects {
+		if n := i % subjects; !recognised[n] && d.again(fmt.Append(nil, "orders.", n)) {
+			recognised[n] = true
+		}
+	}
+	if len(recognised) < subjects*99/100 {
+		t.Errorf("%d of %d subjects that came 30 times were recognised", len(recognised), subjects)
 	}
 }

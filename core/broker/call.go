@@ -169,6 +169,9 @@ const statusLine = "NATS/1.0" + protocol.CRLF
 // before.
 func appendWithHeader(out, block []byte, name string, value []byte) []byte {
 	first, rest, ok := bytes.Cut(block, []byte(protocol.CRLF))
+	if ok && hasHeader(first, name) {
+		first, _, _ = bytes.Cut(first, []byte{'\n'})
+	}
 	if !ok {
 		first, rest = []byte(statusLine[:len(statusLine)-len(protocol.CRLF)]), []byte(protocol.CRLF)
 	}
@@ -178,11 +181,22 @@ func appendWithHeader(out, block []byte, name string, value []byte) []byte {
 		if len(line) == 0 || !ok {
 			break
 		}
-		if key, _, _ := bytes.Cut(line, []byte{':'}); !bytes.EqualFold(key, []byte(name)) {
+		if !hasHeader(line, name) {
 			out = append(append(out, line...), protocol.CRLF...)
 		}
 		rest = more
 	}
 	out = append(append(append(out, name...), ": "...), value...)
 	return append(out, protocol.CRLF+protocol.CRLF...)
+}
+
+// hasHeader reports whether anybody would find a header of that name in a line. Clients take a bare line feed for the end of one, too, and
+// overlook blanks around names.
+func hasHeader(line []byte, name string) bool {
+	for part := range bytes.Lines(line) {
+		if key, _, _ := bytes.Cut(part, []byte{':'}); bytes.EqualFold(bytes.TrimSpace(key), []byte(name)) {
+			return true
+		}
+	}
+	return false
 }

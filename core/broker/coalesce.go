@@ -3,14 +3,14 @@ package broker
 // leave queues a small batch without writing it, so that what other sources have
 // for the target goes out in the same write; the caller lets them run and then
 // calls push with the receipt. It takes nothing while experience speaks against
-// it; the caller sends then.
-func (o *outbox) leave(bufs [][]byte, n traffic) (r receipt, left bool) {
+// it, unless it is to anyway; the caller sends then.
+func (o *outbox) leave(bufs [][]byte, n traffic, anyway bool) (r receipt, left bool) {
 	o.mu.Lock()
 	if o.mu.closing || o.mu.writing || o.mu.pending > easeMark {
 		o.mu.Unlock()
 		return receipt{}, false
 	}
-	if o.mu.alone > 0 {
+	if o.mu.alone > 0 && !anyway {
 		o.mu.alone--
 		o.mu.Unlock()
 		return receipt{}, false
@@ -58,6 +58,11 @@ func (r receipt) push() {
 		o.mu.patience = min(2*o.mu.patience+1, mostAlone)
 		o.mu.alone = o.mu.patience
 	}
+	o.writeLeftLocked()
+}
+
+// writeLeftLocked writes what was left in the queue, unless somebody is at it. Afterwards the queue is empty or has a writer.
+func (o *outbox) writeLeftLocked() {
 	if !o.mu.writing && len(o.mu.queue) > 0 && !o.mu.discard {
 		o.mu.writing = true
 		o.drainInlineLocked()

@@ -3,6 +3,8 @@ package broker
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -163,7 +165,7 @@ func (c *Client) refuse(reason auth.Reason, detail string) {
 }
 
 // reject ends a connection that an authenticator rejected. All reasons look the same
-// to the client.
+// to the client; a notice has a line of its own, since libraries know the first by its exact text.
 func (c *Client) reject(verdict auth.Verdict) {
 	c.errorf("authentication error%s", offered(c.attempt()))
 	if verdict.Detail != "" {
@@ -171,8 +173,16 @@ func (c *Client) reject(verdict auth.Verdict) {
 	}
 	reason := closeReason(verdict.Reason)
 	c.broker.happens(refusal(verdict, reason, c.Account()), c)
-	c.fail(errAuthorization, reason)
+	last := errAuthorization
+	if verdict.Notice != "" {
+		c.tell(string(protocol.AppendErr(nil, errAuthorization)))
+		last = fmt.Sprintf("%s: %.*s", errAuthorization, maxNotice, strings.Map(printable, verdict.Notice))
+	}
+	c.fail(last, reason)
 }
+
+// maxNotice is how many characters an authenticator can tell a client.
+const maxNotice = 200
 
 // refusal is the event of a rejection in an account.
 func refusal(verdict auth.Verdict, reason CloseReason, accountName string) Event {

@@ -101,8 +101,8 @@ func (c *Client) show(in *inquiry, n int) {
 	stage, at := t.queue[t.done].stage, c.source.publishing()
 	in.answer.Reset()
 	stage.Begin(&in.batch, &at)
+	in.batch.Messages = append(in.batch.Messages, make([]transform.Message, n)...)
 	for i := range n {
-		in.batch.Messages = append(in.batch.Messages, transform.Message{})
 		m := &in.batch.Messages[i]
 		t.queue[t.done+i].show(stage.Reads, m)
 		if stage.Timeout > 0 { // it may read them when nobody waits any more
@@ -187,7 +187,7 @@ func (t *transit) postpone(op *protocol.Op, p *plan) {
 
 // parkBytes reserves what messages of an account take while they wait.
 func (b *Broker) parkBytes(account *atomic.Int64, n int64) bool {
-	if account.Add(n) <= parkedPerAccount && b.parked.Add(n) <= parkedTotal {
+	if own, all := account.Add(n), b.parked.Add(n); own <= parkedPerAccount && all <= parkedTotal {
 		return true
 	}
 	b.unparkBytes(account, n)

@@ -1,7 +1,5 @@
 package broker
 
-import "net"
-
 // unreadMost is how much of what follows a refused message's first line may have
 // arrived with it for the connection to end in order. It is what clients know of
 // servers of this protocol, whose first read is this small.
@@ -11,10 +9,4 @@ const unreadMost = 512
 // a message too large finds it reset, as by a server that has stopped reading;
 // clients tell that apart from an end in order. What it was sent before it has
 // been given to the system by now.
-func (c *Client) hangUp(conn net.Conn) {
-	if tcp, ok := conn.(*net.TCPConn); ok && c.unread > unreadMost && c.Reason() == PayloadTooLarge {
-		// If it fails the connection is gone already.
-		_ = tcp.SetLinger(0)
-	}
-	conn.Close()
-}
+func (c *Client) hangUp(s socket) { s.hangUp(c.unread > unreadMost && c.Reason() == PayloadTooLarge) }

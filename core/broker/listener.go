@@ -137,7 +137,7 @@ func (b *Broker) serve(conn net.Conn, s socket, ctype auth.ConnectionType) {
 	go s.read(c, &intake{modest: s.modest()}, func(err error) {
 		defer b.serving.Done()
 		c.Finish(err)
-		c.hangUp(conn)
+		c.hangUp(s)
 	})
 }
 

@@ -2,6 +2,11 @@
 
 package broker
 
+import (
+	"math"
+	"time"
+)
+
 // What a member of the poller is at: rawTCP.turns.
 const (
 	notMember int32 = iota
@@ -22,6 +27,14 @@ const (
 	waitFor    = 16
 	waitFactor = 16
 	waitMost   = 1 << 16
+	// loneMost is how many turns in a row, each less than loneWithin after the one before,
+	// a member has alone before it leaves: a goroutine of its own saves the second poller
+	// then. It comes back after loneFor, to see whether it still is alone.
+	loneMost   = 64
+	loneWithin = 300 * time.Microsecond
+	loneFor    = 200 * time.Millisecond
+	// companyMost is after how many turns in crowded rounds a member is hidden.
+	companyMost = 64
 )
 
 // isQuiet notes a read of n bytes, and reports whether the connection is to become a
@@ -35,6 +48,58 @@ func (t *rawTCP) isQuiet(n int) bool {
 		t.quiet = 0
 	}
 	return t.quiet >= t.patience
+}
+
+// isLone notes a turn, and reports whether the member does better without the others.
+func (t *rawTCP) isLone(r *round) bool {
+	pause := time.Duration(t.client.source.now - t.latest)
+	t.latest = t.client.source.now
+	if t.lone++; r.size != 1 || pause >= loneWithin {
+		t.lone = 0
+	}
+	return t.lone >= loneMost
+}
+
+// runAlone serves such a connection for loneFor, and then as any other. Meanwhile it saves the call that looks for an end which came together with
+// the last bytes: that is found afterwards.
+func (t *rawTCP) runAlone() {
+	t.readUntil(time.Now().Add(loneFor))
+	_ = t.watched().raw.Read(func(uintptr) bool { return t.serve() }) // the deadline, or an interruption, which is found again
+	t.readUntil(time.Time{})
+	t.lone = 0
+	if t.over {
+		t.finish()
+	} else if !t.join() {
+		t.run()
+	}
+}
+
+// noteCompany notes the beginning of a turn. A member that is busy together with others is hidden from the runtime's poller, which would
+// wake a thread for each of its messages, to find that nobody waits.
+func (t *rawTCP) noteCompany(r *round) {
+	if r.size < crowdFrom {
+		return
+	}
+	if t.company++; t.company < companyMost {
+		return
+	}
+	t.company = 0
+	if out := &t.client.target.out; !t.isHidden() && out.occupy() {
+		t.hide(func(fd int) bool { return t.poller.exchange(t, fd) })
+		out.vacate()
+	}
+}
+
+// join makes t a member if it can be one.
+func (t *rawTCP) join() bool {
+	if !t.poller.add(t) {
+		t.patience = math.MaxInt
+		return false
+	}
+	if t.interrupted.Load() { // nobody was told, if it was just now
+		t.takeTurn(new(round), true)
+	}
+	return true
 }
 
 // begin begins the turn of a member, unless it has one already, and then another one
@@ -61,6 +126,7 @@ func (t *rawTCP) takeTurn(r *round, toTheEnd bool) (own *rawTCP) {
 	if !t.begin() {
 		return nil
 	}
+	t.noteCompany(r)
 	for {
 		source := &t.client.source
 		source.round = r
@@ -81,6 +147,10 @@ func (t *rawTCP) takeTurn(r *round, toTheEnd bool) (own *rawTCP) {
 			t.poller.remove(t)
 			t.patience = max(t.patience, loudFor)
 			go t.run()
+			return nil
+		case t.isLone(r):
+			t.poller.remove(t)
+			go t.runAlone()
 			return nil
 		case t.turns.CompareAndSwap(inTurn, noTurn):
 			return nil

@@ -22,10 +22,11 @@ const (
 // asksForTrace is a quick look at whether a message with this header block may be one
 // to trace; traceOf decides.
 func (s *Source) asksForTrace(block []byte) bool {
-	if s.broker.tracer.Load() == nil || !bytes.HasPrefix(block, []byte(statusLine)) {
+	text := subject.View(block)
+	if s.broker.tracer.Load() == nil || !strings.HasPrefix(text, statusLine) {
 		return false
 	}
-	return bytes.Contains(block, []byte(traceDest)) || s.space.account.Trace() != nil && hasTraceParent(block)
+	return strings.Contains(text[len(statusLine):], traceDest) || s.space.account.Trace() != nil && hasTraceParent(block)
 }
 
 // hasTraceParent reports whether some line of a header block begins like the header of

@@ -15,6 +15,8 @@ type socket interface {
 	read(c *Client, in input, end func(err error))
 	// modest reports whether reads wait with their buffer in hand.
 	modest() bool
+	// hangUp closes the connection, in order or by a reset, when nobody reads or writes any more.
+	hangUp(reset bool)
 }
 
 // earlySize is how much is read at once before it is known what a connection
@@ -28,6 +30,7 @@ type opening struct {
 	broker    *Broker
 	client    *Client
 	conn      *net.TCPConn
+	socket    socket // of conn, which it may have closed once it reads
 	transport *secure
 	tls       *TLS   // nil: plain
 	early     []byte // read and not yet used
@@ -36,7 +39,7 @@ type opening struct {
 // open serves an accepted connection of a listener with TLS or the PROXY
 // protocol.
 func (b *Broker) open(conn *net.TCPConn, s socket, t *TLS) {
-	o := &opening{broker: b, conn: conn, tls: t, transport: &secure{socket: s}}
+	o := &opening{broker: b, conn: conn, socket: s, tls: t, transport: &secure{socket: s}}
 	o.client = b.newClient(Conn{Transport: o.transport, Type: auth.Standard, Remote: remoteOf(conn)})
 	room, err := b.enter(o.client)
 	switch {
@@ -44,7 +47,7 @@ func (b *Broker) open(conn *net.TCPConn, s socket, t *TLS) {
 		conn.Close()
 		b.serving.Done()
 	case o.begin(room):
-		o.serve(s)
+		o.serve()
 	default:
 		o.end(nil)
 	}
@@ -53,7 +56,7 @@ func (b *Broker) open(conn *net.TCPConn, s socket, t *TLS) {
 // end is called when the connection is over.
 func (o *opening) end(err error) {
 	defer o.broker.serving.Done()
-	defer o.conn.Close()
+	defer o.socket.hangUp(false)
 	o.client.Finish(err)
 	o.transport.close()
 }
@@ -89,8 +92,8 @@ func (o *opening) begin(room bool) bool {
 }
 
 // serve feeds the client, first with what was read already.
-func (o *opening) serve(s socket) {
-	plain := intake{modest: s.modest()}
+func (o *opening) serve() {
+	plain := intake{modest: o.socket.modest()}
 	var in input = &plain
 	if o.transport.phase.Load() == sealed {
 		in, o.early = &sealedIntake{transport: o.transport, sealed: plain}, o.transport.wire.in
@@ -105,7 +108,7 @@ func (o *opening) serve(s socket) {
 		}
 	}
 	o.early = nil
-	s.read(o.client, in, o.end)
+	o.socket.read(o.client, in, o.end)
 }
 
 // more reads what comes before a deadline behind the early bytes.

@@ -130,6 +130,7 @@ func (o *outbox) send(bufs [][]byte, n traffic, stall *stall) sendResult {
 	if stall != nil && o.mu.pending > easeMark && !o.mu.closing {
 		o.holdBackLocked(stall)
 	}
+	o.writeLeftLocked() // it may be from the same source
 	if o.mu.closing {
 		o.mu.Unlock()
 		return dropped
@@ -423,11 +424,7 @@ func (o *outbox) close(flush bool) {
 	}
 	o.openGateLocked()
 	o.endEaseLocked()
-	if flush && !o.mu.writing && len(o.mu.queue) > 0 {
-		// It was left there to be written together with what others bring.
-		o.mu.writing = true
-		o.drainInlineLocked()
-	}
+	o.writeLeftLocked()
 	if !o.mu.writing {
 		o.dropQueueLocked()
 	}

@@ -20,6 +20,11 @@ type Outgoing struct {
 // Send sends messages in an account, in order. What goes to one receiver is written
 // at once. The slices are the caller's again when it returns.
 func (p *participant) Send(accountName string, batch []Outgoing) error {
+	return p.send(accountName, batch, nil)
+}
+
+// send is Send. With a round, which has to be the caller's, small output is written at the end of that.
+func (p *participant) send(accountName string, batch []Outgoing, within *round) error {
 	sp, err := p.broker.space(accountName)
 	if err != nil {
 		return err
@@ -33,10 +38,12 @@ func (p *participant) Send(accountName string, batch []Outgoing) error {
 	src.enterRow()
 	defer src.leaveRow()
 	src.now = p.broker.time.Now().UnixNano()
+	src.guest = within
 	for len(batch) > 0 {
 		n := p.sendSome(src, batch)
 		batch = batch[n:]
 	}
+	src.guest = nil
 	return nil
 }
 

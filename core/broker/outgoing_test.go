@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/brokertest"
+	"github.com/trellismq/trellis/test/wire"
 )
 
 // collector is a service that keeps what it is told.
@@ -142,5 +144,38 @@ func TestListens(t *testing.T) {
 		if got := b.Listens("", c.subject, c.queue); got != c.want {
 			t.Errorf("somebody listens on %q in group %q: %v", c.subject, c.queue, got)
 		}
+	}
+}
+
+// What a service sends to many at a time reaches each of them whole and in order, also a
+// service among them.
+func TestServiceSendsToMany(t *testing.T) {
+	b := brokertest.Start(t, broker.Options{})
+	c := newCollector(t, b)
+	if err := c.service.Subscribe("", "to.7", ""); err != nil {
+		t.Fatal(err)
+	}
+	var receivers []*wire.Conn
+	for i := range 20 {
+		r := wire.Ready(t, b.Addr().String())
+		r.Send(fmt.Sprintf("SUB to.%d 1\r\n", i))
+		r.Sync()
+		receivers = append(receivers, r)
+	}
+	var batch []broker.Outgoing
+	for round := range 3 {
+		for i := range receivers {
+			batch = append(batch, broker.Outgoing{Subject: fmt.Appendf(nil, "to.%d", i), Body: fmt.Appendf(nil, "%d", round)})
+		}
+	}
+	if err := c.service.Send("", batch); err != nil {
+		t.Fatal(err)
+	}
+	for i, r := range receivers {
+		subject := fmt.Sprintf("to.%d", i)
+		r.Expect(wire.Msg(subject, "1", "0"), wire.Msg(subject, "1", "1"), wire.Msg(subject, "1", "2"))
+	}
+	if got := c.wait(t, 3); len(got) != 3 {
+		t.Errorf("the service got %q", got)
 	}
 }

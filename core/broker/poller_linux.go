@@ -3,11 +3,9 @@
 package broker
 
 import (
-	"fmt"
-	"os"
+	"runtime"
 	"sync"
 	"syscall"
-	"unsafe"
 )
 
 // poller serves the connections that bring little at a time. One goroutine, the
@@ -21,9 +19,8 @@ import (
 // do than a round has room for.
 type poller struct {
 	serving *sync.WaitGroup // the leaders, among others
-	file    *os.File        // an epoll instance, for which the runtime's own poller watches
-	raw     syscall.RawConn
-	fd      uintptr // valid while mu.closed is false, and in calls of raw
+	epoll   *epoll          // takes members while mu.closed is false
+	room    int             // of a round
 
 	mu struct {
 		sync.Mutex
@@ -33,24 +30,20 @@ type poller struct {
 	}
 }
 
-// roundMost is how many connections have their turns in one round.
-const roundMost = 16
+// A round has room for roundLeast to roundMost connections: the fewer, the more processors there are for other rounds.
+const (
+	roundLeast = 16
+	roundMost  = 64
+)
 
 // newPoller starts a poller. It ends with close.
 func newPoller(serving *sync.WaitGroup) (*poller, error) {
-	fd, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
+	e, err := newEpoll()
 	if err != nil {
-		return nil, fmt.Errorf("create an epoll instance: %w", err)
+		return nil, err
 	}
-	if err := syscall.SetNonblock(fd, true); err != nil { // else the runtime does not watch it
-		syscall.Close(fd)
-		return nil, fmt.Errorf("epoll instance: %w", err)
-	}
-	p := &poller{serving: serving, file: os.NewFile(uintptr(fd), "epoll"), fd: uintptr(fd)}
-	if p.raw, err = p.file.SyscallConn(); err != nil {
-		p.file.Close()
-		return nil, fmt.Errorf("epoll instance: %w", err)
-	}
+	p := &poller{serving: serving, epoll: e}
+	p.room = min(max(2*roundMost/runtime.GOMAXPROCS(0), roundLeast), roundMost)
 	p.follow(new(leader), true)
 	return p, nil
 }
@@ -63,7 +56,7 @@ func (p *poller) close() {
 	p.mu.Lock()
 	p.mu.closed = true
 	p.mu.Unlock()
-	p.file.Close()
+	p.epoll.close()
 }
 
 // add makes t a member, unless there is no room or the poller is closed.
@@ -82,9 +75,7 @@ func (p *poller) add(t *rawTCP) bool {
 	}
 	last := len(p.mu.free) - 1
 	number := p.mu.free[last]
-	const edgeTriggered = 1 << 31
-	event := syscall.EpollEvent{Events: syscall.EPOLLIN | syscall.EPOLLRDHUP | edgeTriggered, Fd: number}
-	if syscall.EpollCtl(int(p.fd), syscall.EPOLL_CTL_ADD, t.fd, &event) != nil {
+	if !p.epoll.add(t.fd, number) {
 		return false
 	}
 	t.number = number
@@ -101,9 +92,19 @@ func (p *poller) remove(t *rawTCP) {
 	p.mu.members[t.number] = nil
 	p.mu.free = append(p.mu.free, t.number)
 	if !p.mu.closed {
-		// It fails only for a descriptor that is no member.
-		_ = syscall.EpollCtl(int(p.fd), syscall.EPOLL_CTL_DEL, t.fd, nil)
+		p.epoll.remove(t.fd)
 	}
+}
+
+// exchange has t, whose turn it is, be a member by another descriptor, and reports whether it is.
+func (p *poller) exchange(t *rawTCP, fd int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.closed || !p.epoll.add(fd, t.number) {
+		return false
+	}
+	p.epoll.remove(t.fd)
+	return true
 }
 
 // leader is a goroutine that serves members.
@@ -114,7 +115,6 @@ type leader struct {
 	events  [roundMost]syscall.EpollEvent
 	members [roundMost]*rawTCP // whose events these are
 	next    int                // of the round's members
-	busy    int                // rounds since it last had to wait for one
 }
 
 // follow has l serve its round on a goroutine of its own, and take the lead, if it
@@ -139,38 +139,19 @@ func (l *leader) lead() {
 		if !l.leads || !l.await() {
 			return
 		}
-		if l.size == roundMost { // there may be more
+		if l.size == l.poller.room { // there may be more
 			l.leads = false
 			l.poller.follow(new(leader), true)
 		}
 	}
 }
 
-// busyMost is how many rounds follow each other before the scheduler is told. Its
-// monitor thread, which sees to it that every goroutine gets a processor, may be asleep.
-const busyMost = 32
-
 // await waits for the next round. It reports false when the poller is closed.
 func (l *leader) await() bool {
-	l.next, l.size = 0, 0
-	l.busy++
-	err := l.poller.raw.Read(func(fd uintptr) bool {
-		wait := syscall.RawSyscall6
-		if l.busy == busyMost {
-			wait, l.busy = syscall.Syscall6, 0
-		}
-		n, _, errno := wait(syscall.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&l.events)), roundMost, 0, 0, 0)
-		if errno != 0 || n == 0 {
-			l.busy = 0
-			return false
-		}
-		l.size = int(n)
-		return true
-	})
-	if err != nil {
+	p := l.poller
+	if l.next, l.size = 0, p.epoll.wait(l.events[:p.room]); l.size == 0 {
 		return false
 	}
-	p := l.poller
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range l.size {

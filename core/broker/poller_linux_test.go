@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -40,10 +41,11 @@ func TestLoudConnectionLeavesThePoller(t *testing.T) {
 
 // So does one that keeps others waiting because a service takes its time, again and again.
 func TestSlowTriesLeaveThePoller(t *testing.T) {
-	b := brokertest.Start(t, broker.Options{})
+	manual := clocktest.New()
+	b := brokertest.Start(t, broker.Options{Clock: manual})
 	s, err := b.NewService(broker.ServiceOptions{
 		Handle: func(*broker.Message) {},
-		Try:    func(*broker.Message) bool { time.Sleep(time.Millisecond); return true },
+		Try:    func(*broker.Message) bool { manual.Advance(time.Millisecond); return true },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -69,4 +71,59 @@ func TestWideFanOutLeavesThePoller(t *testing.T) {
 	}
 	c.Send(wire.Pub("all", "text"))
 	eventually(t, "it has a goroutine of its own", func() bool { return !broker.IsMember(client) })
+}
+
+// One that is busy and always alone does better without the others.
+func TestLoneConnectionLeavesThePoller(t *testing.T) {
+	c, client := lone(t, brokertest.Start(t, broker.Options{Clock: clocktest.New()}))
+	eventually(t, "it is a member again after a pause", func() bool { return broker.IsMember(client) })
+	c.Sync()
+}
+
+// lone connects a client that has left the poller for being alone. The broker's clock must stand still.
+func lone(t *testing.T, b *broker.Broker) (*wire.Conn, *broker.Client) {
+	t.Helper()
+	c, client := member(t, b)
+	eventually(t, "it has a goroutine of its own", func() bool {
+		for range broker.LoneMost {
+			c.Sync()
+		}
+		return !broker.IsMember(client)
+	})
+	return c, client
+}
+
+func TestEndOfALoneConnectionIsNoticed(t *testing.T) {
+	b := brokertest.Start(t, broker.Options{Clock: clocktest.New()})
+	for range 50 {
+		c, _ := lone(t, b)
+		c.Send(wire.Pub("last", "text"))
+		c.Close()
+	}
+	eventually(t, "nobody is left", func() bool { return b.Connections() == 0 })
+}
+
+// One whose message a service might have dealt with on its goroutine stays when the service did not want to.
+func TestUnsuitedMessageStaysInThePoller(t *testing.T) {
+	b := brokertest.Start(t, broker.Options{})
+	handled := make(chan struct{})
+	s, err := b.NewService(broker.ServiceOptions{
+		Handle: func(*broker.Message) { handled <- struct{}{} },
+		Suits:  func(*broker.Message) bool { return false },
+		Now:    func(*broker.Message, func()) { t.Error("it has got a message that does not suit it") },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Subscribe("", "svc", ""); err != nil {
+		t.Fatal(err)
+	}
+	c, client := member(t, b)
+	for range 8 {
+		c.Send(wire.Pub("svc", ""))
+		<-handled
+		if !broker.IsMember(client) {
+			t.Fatal("it has a goroutine of its own")
+		}
+	}
 }

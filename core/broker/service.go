@@ -28,12 +28,12 @@ type ServiceOptions struct {
 	// client, which saves waking another, and must not wait. It reports whether that was
 	// all; if not, Handle gets the message. Several may call it at a time, also beside Handle.
 	Try func(m *Message) bool
-	// Now, if not nil, is offered a message before Handle when it is all that a client has sent at
-	// a time, and nothing else waits for the service. It is called by the goroutine that serves the
-	// client, in the place of Handle and Drained, and never beside them. As soon as others may have
-	// their messages handled it calls release; the client waits until it returns. It reports
-	// whether it has dealt with the message; if not, it has not called release, and Handle gets the message.
-	Now func(m *Message, release func()) bool
+	// Now, if not nil, has a message in the place of Handle and Drained when it is all that a client
+	// has sent at a time, nothing else waits for the service, and Suits agrees, if that is not nil. Both are called by the
+	// goroutine that serves the client, and never beside Handle. Suits must not wait. The client waits
+	// until Now returns; as soon as others may have their messages handled it calls release.
+	Now   func(m *Message, release func())
+	Suits func(m *Message) bool
 	// Drained, if not nil, is called on the same goroutine whenever Handle has had all
 	// messages that came together: what was gathered is to be dealt with now.
 	Drained func()
@@ -54,9 +54,10 @@ type Service struct {
 	participant
 	name     string
 	inbox    inbox
-	try      func(m *Message) bool                 // may be nil
-	now      func(m *Message, release func()) bool // may be nil
-	release  func()                                // of the inbox, after now
+	try      func(m *Message) bool            // may be nil
+	now      func(m *Message, release func()) // may be nil
+	suits    func(m *Message) bool            // may be nil
+	release  func()                           // of the inbox, after now
 	refusal  Refusal
 	refusals atomic.Int64
 }
@@ -67,7 +68,8 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 	if o.Refusal.Header == nil {
 		o.Refusal = overloaded
 	}
-	s := &Service{name: o.Name, inbox: inbox{handle: o.Handle, drained: o.Drained}, try: o.Try, now: o.Now, refusal: o.Refusal}
+	s := &Service{name: o.Name, inbox: inbox{handle: o.Handle, drained: o.Drained}, try: o.Try, now: o.Now, suits: o.Suits, refusal: o.Refusal}
+	s.inbox.queue = &s.target.out
 	s.release = s.target.out.vacate
 	s.init(b, KindService, &s.inbox, s, &outboxLimits{maxPending: o.MaxPending, refuse: true})
 	s.target.framer, s.target.service, s.echo = inboxFramer{}, s, !o.NoEcho
@@ -104,17 +106,27 @@ func (s *Service) Close() {
 var tried = sync.Pool{New: func() any { return new(Message) }}
 
 // take has the service try a frame that it may have at once, and reports whether that was all.
-func (s *Service) take(frame []byte, n traffic) bool {
+func (s *Service) take(from *Source, frame []byte, n traffic) bool {
 	if s.try == nil || !s.target.out.idle() {
 		return false
 	}
 	m := tried.Get().(*Message)
 	defer tried.Put(m)
-	if readFrame(frame, m) != len(frame) || !s.try(m) {
-		return false
+	if !from.isAlone() {
+		m.round = from.round
 	}
-	s.target.out.count(n)
-	return true
+	taken := readFrame(frame, m) == len(frame) && s.try(m)
+	m.round = nil
+	if taken {
+		s.target.out.count(n)
+	}
+	return taken
+}
+
+// Answer is Send for what Try has to say about a message, in its account. Where the goroutine serves other clients as
+// well, small answers are written when all have had their turn: each write wakes somebody who wants the processor.
+func (s *Service) Answer(m *Message, batch []Outgoing) error {
+	return s.send(m.Account, batch, m.round)
 }
 
 // takeNow has the service deal with a frame from a source at once, and reports whether it has.
@@ -122,13 +134,14 @@ func (s *Service) takeNow(from *Source, frame []byte, n traffic) bool {
 	if s.now == nil || !s.target.out.occupy() {
 		return false
 	}
-	from.willWait()
 	m := tried.Get().(*Message)
 	defer tried.Put(m)
-	if readFrame(frame, m) != len(frame) || !s.now(m, s.release) {
+	if readFrame(frame, m) != len(frame) || s.suits != nil && !s.suits(m) {
 		s.release()
 		return false
 	}
+	from.willWait()
+	s.now(m, s.release)
 	s.target.out.count(n)
 	return true
 }
@@ -179,6 +192,8 @@ type inbox struct {
 	handle  func(m *Message)
 	drained func() // may be nil
 	partial []byte // of a frame cut by the end of a chunk
+	queue   *outbox
+	handled traffic // since drained was called
 	message Message
 	closed  atomic.Bool
 }
@@ -191,17 +206,42 @@ func (in *inbox) Write(bufs [][]byte) (int, error) {
 	total := 0
 	for _, b := range bufs {
 		total += len(b)
-		if len(in.partial) > 0 {
-			in.partial = append(in.partial, b...)
-			b = in.partial
-		}
-		rest := in.take(b)
-		in.partial = append(in.partial[:0], rest...)
+		rest := in.take(in.complete(b))
+		in.partial = append(in.partial, rest...)
 	}
-	if in.drained != nil && !in.closed.Load() {
+	if in.drained != nil && !in.closed.Load() && !in.gathers(total) {
+		in.handled = traffic{}
 		in.drained()
 	}
 	return total, nil
+}
+
+// A service has so many messages, or bytes of them, before it deals with them, if they are there: a chunk of the queue has only few large ones.
+const (
+	gatherMessages = 64
+	gatherBytes    = 192 << 10
+)
+
+// gathers reports whether more messages are to join those that were handled. The queue still has the bytes of the present write.
+func (in *inbox) gathers(written int) bool {
+	return in.handled.msgs < gatherMessages && in.handled.bytes < gatherBytes && in.queue.pendingBytes() > int64(written)
+}
+
+// complete handles the partial frame, if there is one, as soon as b has the rest of it, and returns what is behind that.
+func (in *inbox) complete(b []byte) []byte {
+	for len(in.partial) > 0 && len(b) > 0 && !in.closed.Load() {
+		missing := frameHead - len(in.partial)
+		if missing <= 0 {
+			missing = frameEnd(frameLengths(in.partial)) - len(in.partial)
+		}
+		n := min(missing, len(b))
+		in.partial = append(in.partial, b[:n]...)
+		b = b[n:]
+		if len(in.take(in.partial)) == 0 {
+			in.partial = in.partial[:0]
+		}
+	}
+	return b
 }
 
 // take handles the whole frames at the start of b and returns the rest.
@@ -212,6 +252,7 @@ func (in *inbox) take(b []byte) []byte {
 			break
 		}
 		in.handle(&in.message)
+		in.handled.add(traffic{1, int64(n)})
 		b = b[n:]
 	}
 	return b
@@ -245,6 +286,17 @@ func (inboxFramer) AppendFrame(dst, key []byte, m *Message) []byte {
 	return append(dst, '\r', '\n')
 }
 
+// frameLengths are the five lengths in the head of a frame.
+func frameLengths(head []byte) (n [5]int) {
+	for i := range n {
+		n[i] = int(binary.LittleEndian.Uint32(head[frameTag+8+4*i:]))
+	}
+	return n
+}
+
+// frameEnd is how long a frame with such lengths is.
+func frameEnd(n [5]int) int { return frameHead + n[0] + n[1] + n[2] + n[4] + 2 }
+
 // readFrame reads the frame at the start of b and returns its length, 0 when it
 // is not whole. m may be the message before, whose account is mostly the same.
 func readFrame(b []byte, m *Message) int {
@@ -252,11 +304,8 @@ func readFrame(b []byte, m *Message) int {
 		return 0
 	}
 	m.Tag, m.Connection = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[frameTag:])
-	var n [5]int
-	for i := range n {
-		n[i] = int(binary.LittleEndian.Uint32(b[frameTag+8+4*i:]))
-	}
-	end := frameHead + n[0] + n[1] + n[2] + n[4] + 2
+	n := frameLengths(b)
+	end := frameEnd(n)
 	if len(b) < end {
 		return 0
 	}

@@ -173,15 +173,12 @@ func TestServiceDealsNow(t *testing.T) {
 	}
 	s, err := b.NewService(broker.ServiceOptions{
 		Handle: func(m *broker.Message) { order = append(order, string(m.Body())); handled <- struct{}{} },
-		Now: func(m *broker.Message, release func()) bool {
-			if string(m.Body()) == "later" {
-				return false
-			}
+		Suits:  func(m *broker.Message) bool { return string(m.Body()) != "later" },
+		Now: func(m *broker.Message, release func()) {
 			publish("svc", "while it is busy")
 			order = append(order, string(m.Body()))
 			release()
 			publish(string(m.Reply), "done")
-			return true
 		},
 	})
 	if err != nil {

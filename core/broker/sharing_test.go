@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -28,10 +29,9 @@ func TestWaitingConnectionKeepsNobodyElse(t *testing.T) {
 	s, err := b.NewService(broker.ServiceOptions{
 		Name:   "slow",
 		Handle: handle, // when others had something at the same time
-		Now: func(m *broker.Message, release func()) bool {
+		Now: func(m *broker.Message, release func()) {
 			handle(m)
 			release()
-			return true
 		},
 	})
 	if err != nil {
@@ -60,7 +60,6 @@ func TestWaitingConnectionKeepsNobodyElse(t *testing.T) {
 
 // Many who ask one service at a time get their own answers, whoever writes them.
 func TestManyAskOne(t *testing.T) {
-	const clients, requests = 24, 150
 	b := brokertest.Start(t, broker.Options{})
 	service := natsgo.Connect(t, b.URL())
 	if _, err := service.Subscribe("echo", func(m *nats.Msg) {
@@ -71,6 +70,30 @@ func TestManyAskOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	natsgo.Flush(t, service)
+	askForEchoes(t, b)
+}
+
+// So they do from a service that answers on the goroutines of clients.
+func TestManyAskOneWhoTries(t *testing.T) {
+	b := brokertest.Start(t, broker.Options{})
+	var s *broker.Service
+	echo := func(m *broker.Message) {
+		if err := s.Answer(m, []broker.Outgoing{{Subject: m.Reply, Body: m.Body()}}); err != nil {
+			t.Error(err)
+		}
+	}
+	s, err := b.NewService(broker.ServiceOptions{Handle: echo, Try: func(m *broker.Message) bool { echo(m); return true }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Subscribe("", "echo", ""); err != nil {
+		t.Fatal(err)
+	}
+	askForEchoes(t, b)
+}
+
+func askForEchoes(t *testing.T, b *broker.Broker) {
+	const clients, requests = 24, 150
 	var all sync.WaitGroup
 	for i := range clients {
 		nc := natsgo.Connect(t, b.URL())
@@ -87,6 +110,45 @@ func TestManyAskOne(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// Messages of a publisher keep their order while its connection changes between sharing a goroutine and having its own.
+func TestOrderOfPublishersWhoComeInBursts(t *testing.T) {
+	const publishers, bursts, each = 12, 60, 40
+	b := brokertest.Start(t, broker.Options{})
+	receiver := natsgo.Connect(t, b.URL())
+	got := make(chan *nats.Msg, publishers*bursts*each)
+	if _, err := receiver.ChanSubscribe("from.*", got); err != nil {
+		t.Fatal(err)
+	}
+	natsgo.Flush(t, receiver)
+	var all sync.WaitGroup
+	for i := range publishers {
+		nc := natsgo.Connect(t, b.URL())
+		all.Go(func() {
+			for n := range bursts * each {
+				err := nc.Publish(fmt.Sprint("from.", i), fmt.Append(nil, n))
+				if n%each < each/2 {
+					err = errors.Join(err, nc.Flush())
+				} else {
+					err = errors.Join(err, nc.Publish("nobody", make([]byte, 17<<10)))
+				}
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	next := make(map[string]int)
+	for range cap(got) {
+		m := natsgo.Await(t, "the next message", got)
+		if want := fmt.Sprint(next[m.Subject]); string(m.Data) != want {
+			t.Fatalf("%s: message %s came in the place of %s", m.Subject, m.Data, want)
+		}
+		next[m.Subject]++
+	}
 }
 
 // What comes together with the end of a connection is taken, and the end is noticed.

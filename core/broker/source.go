@@ -67,6 +67,7 @@ type Source struct {
 	asker     *origin    // where its last request to another account came from
 	shown     showing    // scratch, for messages whose receivers are told another subject
 	round     *round     // in which the source is served, nil when it has a goroutine of its own
+	guest     *round     // of a service: the round in which it answers at the moment, or nil
 	slow      int        // tries of services that took long, lately
 	tracing   *Trace     // of the message being delivered, nil for most
 	now       int64      // about when what is being worked through came, Unix ns
@@ -325,6 +326,9 @@ func (s *Source) endBatch() {
 func (s *Source) flushAll() {
 	if len(s.touched) > writesMost {
 		s.willWait()
+	}
+	if s.kind == KindService && len(s.touched) >= spreadFrom {
+		s.spread()
 	}
 	for _, st := range s.touched {
 		if st.size > 0 && st.size <= shareMost && len(st.refs) == 0 && st.shared() && !s.isAlone() {

@@ -144,6 +144,13 @@ func (s *Source) flush(st *staged) {
 	if st.size == 0 {
 		return
 	}
+	st.gather()
+	s.send(st, st.bufs, st.n)
+	st.empty()
+}
+
+// gather puts the pieces of what is staged in a row.
+func (st *staged) gather() {
 	st.bufs = st.bufs[:0]
 	at := 0
 	for _, ref := range st.refs {
@@ -156,8 +163,6 @@ func (s *Source) flush(st *staged) {
 	if at < len(st.buf.b) {
 		st.bufs = append(st.bufs, st.buf.b[at:])
 	}
-	s.send(st, st.bufs, st.n)
-	st.empty()
 }
 
 // shared reports whether others may have output for the target's transport: a
@@ -168,7 +173,7 @@ func (st *staged) shared() bool { return st.target.service == nil }
 // with what others have for the target, if that is likely.
 func (s *Source) leave(st *staged) {
 	st.bufs = append(st.bufs[:0], st.buf.b)
-	r, left := st.target.out.leave(st.bufs, st.n)
+	r, left := st.target.out.leave(st.bufs, st.n, s.guest != nil)
 	if !left {
 		return
 	}
@@ -176,6 +181,8 @@ func (s *Source) leave(st *staged) {
 	st.empty()
 	switch {
 	case r.outbox == nil:
+	case s.guest != nil:
+		s.guest.left = append(s.guest.left, r)
 	case s.round != nil:
 		s.round.left = append(s.round.left, r)
 	default:
@@ -212,7 +219,7 @@ func (s *Source) send(st *staged, bufs [][]byte, n traffic) {
 // handle has a service deal with a frame on this goroutine, if it can, and reports whether it
 // has.
 func (s *Source) handle(v *Service, frame []byte, n traffic) bool {
-	if v.take(frame, n) {
+	if v.take(s, frame, n) {
 		s.noteTry()
 		return true
 	}

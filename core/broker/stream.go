@@ -40,6 +40,14 @@ func (t *stream) serve(c *Client, in input) error {
 // modest implements socket.
 func (t *stream) modest() bool { return true }
 
+// hangUp implements socket.
+func (t *stream) hangUp(reset bool) {
+	if tcp, ok := t.conn.(*net.TCPConn); ok && reset {
+		_ = tcp.SetLinger(0) // if it fails the connection is gone already
+	}
+	t.conn.Close()
+}
+
 // endOfInput is nil for the ordinary ends of a connection: the peer's, and ours
 // by Interrupt.
 func endOfInput(err error) error {
@@ -74,7 +82,7 @@ func (t *stream) Write(bufs [][]byte) (int, error) {
 func (t *stream) Interrupt() { interrupt(t.conn) }
 
 // interrupt makes reads and writes of conn return, now and later.
-func interrupt(conn net.Conn) {
+func interrupt(conn interface{ SetDeadline(time.Time) error }) {
 	// It fails only on a connection that is closed, where it is not needed.
 	_ = conn.SetDeadline(time.Unix(1, 0))
 }

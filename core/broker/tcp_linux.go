@@ -3,7 +3,6 @@
 package broker
 
 import (
-	"math"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -28,33 +27,28 @@ import (
 //
 // What is not atomic belongs to the goroutine that serves the connection.
 type rawTCP struct {
-	conn   *net.TCPConn
-	raw    syscall.RawConn
-	fd     int // valid until the client's Finish has returned
+	descriptor
 	in     input
 	client *Client
 	over   bool
 	err    error           // how the connection ended
 	end    func(err error) // told once
 
-	interrupted atomic.Bool
-	poller      *poller // nil when there is none
-	number      int32   // among its members
-	turns       atomic.Int32
-	quiet       int // small reads in a row, while there is a goroutine of its own
-	patience    int // how many of them it takes to become a member
-	served      int // turns as a member
+	poller   *poller // nil when there is none
+	number   int32   // among its members
+	turns    atomic.Int32
+	quiet    int   // small reads in a row, while there is a goroutine of its own
+	patience int   // how many of them it takes to become a member
+	served   int   // turns as a member
+	lone     int   // how many of the last ones it had alone
+	company  int   // turns that it had in crowded rounds
+	latest   int64 // when the latest batch came, Unix ns
 }
 
 // newTCP is the transport for an accepted connection.
 func newTCP(conn *net.TCPConn, p *poller) (socket, error) {
-	t := &rawTCP{conn: conn, poller: p, patience: 1}
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	t.raw = raw
-	return t, raw.Control(func(fd uintptr) { t.fd = int(fd) })
+	t := &rawTCP{poller: p, patience: 1}
+	return t, t.adopt(conn)
 }
 
 // read implements socket.
@@ -71,20 +65,16 @@ func (t *rawTCP) modest() bool { return false }
 func (t *rawTCP) run() {
 	for {
 		t.quiet = 0
-		if err := t.raw.Read(func(uintptr) bool { return t.serve() }); err != nil {
+		if err := t.watched().raw.Read(func(uintptr) bool { return t.serve() }); err != nil {
 			t.err, t.over = endOfInput(err), true
 		}
 		if t.over {
 			t.finish()
 			return
 		}
-		if t.poller.add(t) {
-			if t.interrupted.Load() { // nobody was told, if it was just now
-				t.takeTurn(new(round), true)
-			}
+		if t.join() {
 			return
 		}
-		t.patience = math.MaxInt
 	}
 }
 
@@ -105,6 +95,9 @@ func (t *rawTCP) serve() bool {
 			t.over = true
 			return true
 		case got == nothing:
+			return false
+		case got == some && t.lone >= loneMost: // see runAlone
+			t.in.rest()
 			return false
 		case got == some && !hangup(t.fd):
 			t.in.rest()
@@ -173,7 +166,7 @@ func (t *rawTCP) TryWrite(bufs [][]byte) (int, error) {
 
 // Write implements Transport.
 func (t *rawTCP) Write(bufs [][]byte) (total int, err error) {
-	waitErr := t.raw.Write(func(uintptr) bool {
+	waitErr := t.watched().raw.Write(func(uintptr) bool {
 		var n int
 		n, err = t.TryWrite(bufs)
 		total += n
@@ -188,8 +181,7 @@ func (t *rawTCP) Write(bufs [][]byte) (total int, err error) {
 
 // Interrupt implements Transport.
 func (t *rawTCP) Interrupt() {
-	t.interrupted.Store(true)
-	interrupt(t.conn)
+	t.interrupt()
 	if t.turns.Load() != notMember {
 		go t.takeTurn(new(round), true)
 	}

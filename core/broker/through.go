@@ -79,10 +79,6 @@ func (c *Client) land(p *plan, m *Message, f *family) {
 // behind it, and reports whether it reached anybody.
 func (c *Client) arrive(p *plan, m *Message, name []byte) bool {
 	s := &c.source
-	if m != &s.message {
-		s.message = *m
-		m = &s.message
-	}
 	if m.HeaderSize == 0 || !s.asksForTrace(m.Header()) {
 		return s.deliver(p, m)
 	}

@@ -77,7 +77,7 @@ func (c *Client) shown() *auth.TLSState {
 	}
 	s := &auth.TLSState{MapUser: c.certified, Version: state.Version, Cipher: state.CipherSuite}
 	if len(state.VerifiedChains) > 0 {
-		s.PeerCertificates = state.PeerCertificates
+		s.PeerCertificates = state.VerifiedChains[0] // behind its own, a client can send any certificate
 	}
 	return s
 }

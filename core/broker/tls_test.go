@@ -216,7 +216,7 @@ func TestTLSClientCertificate(t *testing.T) {
 	if got == nil || !got.MapUser || got.Version != state.Version || got.Cipher != state.CipherSuite {
 		t.Fatalf("shown was %+v", got)
 	}
-	if len(got.PeerCertificates) != 1 || !got.PeerCertificates[0].Equal(pair.Certificate.Leaf) {
+	if len(got.PeerCertificates) != 2 || !got.PeerCertificates[1].Equal(s.authority.Certificate) || !got.PeerCertificates[0].Equal(pair.Certificate.Leaf) {
 		t.Errorf("shown were %d certificates", len(got.PeerCertificates))
 	}
 	if conn, err := wire.Open(t, b.Addr().String()).Shake(s.client); err == nil {

@@ -93,7 +93,7 @@ func (c *Client) pump() Status {
 		n := 1
 		for ; n < runItems && t.done+n < len(t.queue); n++ {
 			next := &t.queue[t.done+n]
-			if next.ended != transform.Unanswered || c.nextStage(next) != nil || next.stage != m.stage {
+			if next.ended != transform.Unanswered || next.stage == nil && c.nextStage(next) != nil || next.stage != m.stage {
 				break
 			}
 		}
@@ -119,7 +119,7 @@ func (c *Client) nextStage(m *passing) *plan {
 	return nil
 }
 
-// advance carries out p for m, the first of the queue.
+// advance carries out p for m, the first of the queue, and if it delivers, for those behind m that it is the plan of as well.
 func (c *Client) advance(p *plan, m *passing) {
 	t := c.transit
 	if p.turn != nil {
@@ -127,11 +127,22 @@ func (c *Client) advance(p *plan, m *passing) {
 		c.requeue(1)
 		return
 	}
-	t.done++
-	f := &t.families[m.family]
-	f.left--
-	c.land(p, &m.Message, f)
-	c.conclude(f, &m.Message)
+	for {
+		t.done++
+		f := &t.families[m.family]
+		f.left--
+		c.land(p, &m.Message, f)
+		c.conclude(f, &m.Message)
+		if t.done == len(t.queue) || !t.queue[t.done].follows(m) || !p.fresh(&c.source) {
+			return
+		}
+		m = &t.queue[t.done]
+	}
+}
+
+// follows reports whether m has the same way before it as another one, which nobody is to be shown.
+func (m *passing) follows(other *passing) bool {
+	return m.stage == nil && m.at == other.at && string(m.Subject) == string(other.Subject)
 }
 
 // apply has an alternative take the place of m.

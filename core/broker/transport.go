@@ -49,6 +49,7 @@ type Message struct {
 	tail   []byte     // see protocol.Op
 	passed *asideItem // what it was set aside as, once its transformers have seen it
 	origin *origin    // of a request that came from another account
+	round  *round     // in which a service tries it, if others have their turns there, too
 }
 
 // ownMessage builds a message in memory of its own, its payload followed by CRLF.

@@ -142,16 +142,25 @@ func (w *Wheel) run() {
 		if closed {
 			return
 		}
-		wait := w.start.Add(time.Duration(wake) * Tick).Sub(w.clock.Now())
-		if wait > 0 {
-			fired, release := w.clock.After(wait)
-			select {
-			case <-fired:
-			case <-w.poke:
-			}
-			release()
-		}
+		w.sleep(w.start.Add(time.Duration(wake) * Tick))
 		w.advance()
+	}
+}
+
+// sleep waits until a time at most.
+func (w *Wheel) sleep(until time.Time) {
+	now := w.clock.Now()
+	if !until.After(now) {
+		return
+	}
+	fired, release := w.clock.After(until.Sub(now))
+	defer release()
+	if w.clock.Now().Sub(now) >= Tick { // the wait may have begun late, and would end as late
+		return
+	}
+	select {
+	case <-fired:
+	case <-w.poke:
 	}
 }
 

@@ -130,6 +130,6 @@ var fileRows = option.Within(func(o *Options) *Files { return &o.Files },
 		func(f *Files) *string { return &f.PortsDir }),
 	option.Into(option.Text("admin_socket").
 		Refused("AdminSocket").
-		Doc("Socket in the file system through which the owner's commands steer the server: trellis plugin reload."),
+		Doc("Socket in the file system through which the owner's commands steer the server: trellis plugin reload, trellis store backup."),
 		func(f *Files) *string { return &f.AdminSocket }),
 )

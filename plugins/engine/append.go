@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/core/subject"
@@ -18,12 +19,14 @@ func (s *Stream) Append(b *Batch) {
 func (s *Stream) appendBatchLocked(b *Batch) {
 	st := s.openLocked()
 	if s.stopped == nil {
+		s.crowded = s.gauge.Crowded()
 		now := s.engine.clock.Now().UnixNano()
 		if b.Whole {
 			s.appendWholeLocked(st, b, now)
 		} else {
 			st = s.appendEachLocked(b, now)
 		}
+		s.crowded = false // markers take the place of what is removed
 	}
 	st.batches = append(st.batches, b) // steps are settled in order: with the last one, all of it is
 	s.submitLocked()
@@ -40,8 +43,11 @@ func (s *Stream) appendEachLocked(b *Batch, now int64) *step {
 		}
 		st = s.roomLocked(m.size())
 		m.Outcome = s.appendLocked(st, m, now)
-		if m.Chain != nil {
-			m.Chain.broken = m.Outcome.Err != nil
+		switch err := m.Outcome.Err; {
+		case err == nil && m.Bookmark != nil:
+			s.bookmarkLocked(st, *m.Bookmark)
+		case err != nil && m.Chain != nil:
+			m.Chain.broken = !errors.Is(err, ErrSequence)
 		}
 	}
 	return st
@@ -51,6 +57,9 @@ func (s *Stream) appendEachLocked(b *Batch, now int64) *step {
 func (s *Stream) appendLocked(st *step, m *Message, now int64) Outcome {
 	if err := m.Refusals[OnArrival]; err != nil {
 		return Outcome{Err: err}
+	}
+	if m.Bookmark != nil && s.bookmarks.passed(m.Bookmark) {
+		return Outcome{Err: ErrSequence}
 	}
 	if err := s.expectedLocked(m); err != nil {
 		return Outcome{Err: err}
@@ -65,7 +74,10 @@ func (s *Stream) appendLocked(st *step, m *Message, now int64) Outcome {
 	if len(m.ID) > 0 && s.settings.Duplicates > 0 {
 		s.ids.forget(at - int64(s.settings.Duplicates))
 		if seq := s.ids.find(s.ids.hash(m.ID)); seq != 0 {
-			return Outcome{Seq: seq, Duplicate: true}
+			if m.Seq == 0 {
+				return Outcome{Seq: seq, Duplicate: true}
+			}
+			m.ID = nil // the stream that is copied has both, and the id is known already
 		}
 	}
 	if m.Expect.Which&ExpectLastID != 0 && string(m.Expect.LastID) != string(s.lastID) {
@@ -103,6 +115,9 @@ func (s *Stream) storeLocked(st *step, m *Message, at int64) (Outcome, error) {
 	}
 	if s.settings.Retention == Interest && !s.wantedLocked(m.Subject, seq) {
 		s.skipLocked(seq, at)
+		if len(m.Replaces) > 0 {
+			s.clearLocked(st, m.Replaces)
+		}
 		return Outcome{Seq: seq}, nil
 	}
 	if m.Deriver != nil {
@@ -150,7 +165,7 @@ func (s *Stream) writeLocked(st *step, m *Message, r *storage.Record, size uint3
 		s.alarmLocked(due.at)
 	}
 	if s.settings.MaxAge > 0 {
-		s.alarmLocked(at + int64(s.settings.MaxAge))
+		s.alarmLocked(endOfLife(at, s.settings.MaxAge))
 	}
 	s.rollUpLocked(st, m.Rollup, seq, number)
 	if len(m.Replaces) > 0 {
@@ -219,6 +234,8 @@ func (s *Stream) fullLocked(m *Message, size uint32, before *room) error {
 func (s *Stream) takes(r *storage.Record) error {
 	beyond := func(size, limit int) bool { return limit > 0 && size > limit }
 	switch l := &s.limits; {
+	case s.crowded:
+		return errCrowded
 	case beyond(r.Size(), l.Record), beyond(r.Size(), l.Batch/2):
 		return fmt.Errorf("%w: message of %d bytes", storage.ErrTooLarge, r.Size())
 	case beyond(len(r.Subject), l.Subject):

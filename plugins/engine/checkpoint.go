@@ -268,7 +268,7 @@ func (s *subjects) appendName(b []byte, number uint32) []byte {
 // renewLocked writes the oldest of what counts in the log anew, and gives up what is before the rest, if the log has become long.
 func (s *Stream) renewLocked(st *step) {
 	k := &s.checkpoints
-	most := max(s.engine.pace.log, mostCheckpoints*(pieceRow*s.index.rows.count+uint64(s.index.subjects.names.live)))
+	most := max(s.engine.pace.log, mostCheckpoints*(pieceRow*s.index.rows.count+uint64(s.index.subjects.names.bytes)))
 	before := k.oldest
 	for k.logged-k.oldest.position > most && len(st.checkpoint) < mostPieces {
 		gone := 0

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
 // counting is stores that count the messages that are read.
@@ -85,7 +86,7 @@ func TestRestartReadsFewMessages(t *testing.T) {
 			if stores.messages > c.most {
 				t.Errorf("%d messages were read, want no more than %d", stores.messages, c.most)
 			}
-			if err := errors.Join(e.Close(ctx), h.stores.close()); err != nil {
+			if err := errors.Join(enginetest.Close(t, e, stores), h.stores.Close()); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -137,7 +138,7 @@ func TestUnfitCheckpoints(t *testing.T) {
 				}
 			}
 			untilCheckpointed(t, f, s, stores)
-			if err := e.Close(ctx); err != nil {
+			if err := enginetest.Close(t, e, stores); err != nil {
 				t.Fatal(err)
 			}
 			change(t, stores, spoil)
@@ -158,7 +159,7 @@ func TestUnfitCheckpoints(t *testing.T) {
 				if err := s.Remove(ctx, s.State().First, false); err != nil {
 					t.Fatal(err)
 				}
-				if err := e.Close(ctx); err != nil {
+				if err := enginetest.Close(t, e, stores); err != nil {
 					t.Fatal(err)
 				}
 				want = contentsOf(t, stores)

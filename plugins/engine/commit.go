@@ -29,7 +29,7 @@ type settling struct {
 // waiter waits until a step is settled.
 type waiter struct {
 	position uint64
-	settled  chan error // has room for one
+	settled  chan error // has room for one; nil if the step was settled already, and nothing failed
 }
 
 // submitLocked makes the open step, if there is one, the next one that the store gets.
@@ -40,6 +40,7 @@ func (s *Stream) submitLocked() {
 	st := s.openLocked()
 	s.noteLocked(st)
 	s.noteLast(st)
+	s.noteBookmarks(st, st.marked)
 	s.condenseLocked(st)
 	st.sortRemoved(s.state.First)
 	if s.departed != nil {
@@ -58,6 +59,9 @@ func (s *Stream) submitLocked() {
 	st.prepare(s.submitted.First, durability)
 	if len(st.batch.Ops) > 0 {
 		s.deferred = durability == storage.Deferred
+	}
+	if s.state.Bytes < s.submitted.Bytes && s.front != nil {
+		s.front.Shrunk(int64(s.state.Bytes))
 	}
 	s.submitted = s.state
 	if s.lends {
@@ -235,13 +239,13 @@ func (s *Stream) awaitLocked(position uint64) waiter {
 	w := &s.settling
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.position >= position {
+		return waiter{}
+	}
 	each := waiter{position, make(chan error, 1)}
-	switch {
-	case w.position >= position:
-		each.settled <- nil
-	case w.failed != nil:
+	if w.failed != nil {
 		each.settled <- w.failed
-	default:
+	} else {
 		w.waiters = append(w.waiters, each)
 	}
 	return each
@@ -249,6 +253,9 @@ func (s *Stream) awaitLocked(position uint64) waiter {
 
 // await returns when a step is settled. It lends its goroutine to the store meanwhile.
 func (s *Stream) await(ctx context.Context, w waiter) error {
+	if w.settled == nil {
+		return nil
+	}
 	select {
 	case err := <-w.settled:
 		return err

@@ -37,6 +37,7 @@ func (s *Stream) pictureLocked(st *step) {
 		st.cut()
 		return true
 	})
+	s.noteBookmarks(st, s.bookmarks.names())
 	st.noteLast(s.state.Last, s.state.LastTime, s.lastID)
 	s.noted = s.state.Last
 	s.logged, s.condensed = len(st.index), len(st.index)

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -28,6 +29,9 @@ func TestIndexLogStaysShort(t *testing.T) {
 	for i := range 150_000 {
 		m := b.Add([]byte("a"), nil, nil, nil)
 		m.TTL = []time.Duration{0, time.Hour, engine.Never}[i%3]
+		if i < 3 {
+			m.Bookmark = &engine.Bookmark{Name: "origin", Identity: "first", Seq: uint64(i + 1)}
+		}
 		if i%10 == 0 {
 			m.ID = []byte(fmt.Sprint(i))
 		}
@@ -55,6 +59,10 @@ func TestIndexLogStaysShort(t *testing.T) {
 	}
 	if o := f.ask(s, "a", "", func(m *engine.Message) { m.ID = []byte("10") }); !o.Duplicate || o.Seq != 11 {
 		t.Errorf("an id of long ago: %+v", o)
+	}
+	again := &engine.Bookmark{Name: "origin", Identity: "first", Seq: 3}
+	if o := f.ask(s, "a", "", func(m *engine.Message) { m.Bookmark = again }); !errors.Is(o.Err, engine.ErrSequence) {
+		t.Errorf("a copy of long ago: %+v", o)
 	}
 	checkDigests(t, e, stores)
 }

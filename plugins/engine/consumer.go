@@ -27,6 +27,7 @@ type Consumer struct {
 	created  time.Time
 	number   uint64 // in the log of consumers
 	revision uint64 // of the consumer's document
+	spare    spareDocument
 	settings ConsumerSettings
 	config   []byte
 	filter   *filter
@@ -38,10 +39,11 @@ type Consumer struct {
 	size     uint64  // bytes that it took
 	turn     uint64  // goes up when what is next may be another message than it was
 	rest     rest
-	scanned  uint64 // there is nothing for the consumer up to here, or it has been delivered
-	dry      bool   // see scannedLocked
-	idle     bool   // the front waits for Front.Ready
-	stalled  bool   // there were new messages, and too many are pending
+	lent     []uint64 // held until Release, by rising sequence
+	scanned  uint64   // there is nothing for the consumer up to here, or it has been delivered
+	dry      bool     // see scannedLocked
+	idle     bool     // the front waits for Front.Ready
+	stalled  bool     // there were new messages, and too many are pending
 	gone     bool
 	timer    clock.Timer // calls wake
 	alarm    int64       // when it does; 0: never

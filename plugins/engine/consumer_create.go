@@ -18,14 +18,14 @@ type consumerDocument struct {
 	Config   []byte // the front's
 }
 
-// documentLocked is the operation that keeps what is said of the consumer. Its latest image is in the same step.
-func (c *Consumer) documentLocked() storage.Op {
+// documentLocked has a step keep what is said of the consumer. Its latest image is in the same step.
+func (c *Consumer) documentLocked(st *step) {
 	c.revision++
 	value, err := json.Marshal(consumerDocument{c.number, c.image, c.created, c.settings, c.config})
 	if err != nil {
 		panic(fmt.Sprintf("a consumer's settings cannot be written: %v", err)) // they are plain values
 	}
-	return storage.Op{Kind: storage.Put, Document: storage.Document{Key: c.stream.id.consumer(c.name), Value: value, Revision: c.revision}}
+	c.stream.putLocked(st, storage.Document{Key: c.stream.id.consumer(c.name), Value: value, Revision: c.revision}, &c.spare)
 }
 
 // AddConsumer makes a consumer and returns when it is durable. The config is a document of the front's own that is kept with it.
@@ -99,6 +99,6 @@ func (c *Consumer) keepLocked(ctx context.Context) error {
 	s := c.stream
 	st := s.openLocked()
 	c.writeLocked(st)
-	st.others = append(st.others, c.documentLocked())
+	c.documentLocked(st)
 	return s.finishLocked(ctx)
 }

@@ -7,7 +7,39 @@ func (c *Consumer) lowestLocked() uint64 {
 	if l := c.ledger; l.first != 0 {
 		return l.get(l.first).seq
 	}
+	if len(c.lent) > 0 {
+		return min(c.lent[0], c.ledger.next)
+	}
 	return c.ledger.next
+}
+
+// letGoLocked releases a message that its delivery has settled, or has that wait if it may come back.
+func (c *Consumer) letGoLocked(p *Page, m message) {
+	if p.Tentative {
+		c.lent, p.lent = append(c.lent, m.seq), true
+	} else {
+		c.stream.releaseLocked(m)
+	}
+}
+
+// Release says that no more of a tentative page will be returned. It has to come before the next Take.
+func (c *Consumer) Release(p *Page) {
+	if !p.lent {
+		return
+	}
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lent := c.lent
+	c.lent, p.lent = lent[:0], false
+	if c.usableLocked() != nil {
+		return
+	}
+	for _, seq := range lent {
+		if m, ok := s.index.get(seq); ok && seq < c.ledger.next {
+			s.releaseLocked(m)
+		}
+	}
 }
 
 // heldLocked tells whether a consumer holds a message. The one that was found last is asked first: it is mostly the slowest.

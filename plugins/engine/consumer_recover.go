@@ -16,6 +16,7 @@ import (
 // it. The index is there already.
 func (s *Stream) rebuildConsumers(ctx context.Context) error {
 	s.dropTailLocked()
+	s.dropRecentLocked()
 	k := &s.consumers
 	before := k.byName
 	k.byName, k.byFilter, k.all = nil, subject.Tree[[]*Consumer]{}, nil

@@ -54,6 +54,10 @@ func (c *Consumer) holdsLocked(m message) bool {
 	if m.seq >= c.ledger.next {
 		return c.wantsLocked(m)
 	}
+	if len(c.lent) > 0 {
+		_, lent := slices.BinarySearch(c.lent, m.seq)
+		return lent
+	}
 	return c.ledger.holds(m.seq)
 }
 

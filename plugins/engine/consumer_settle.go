@@ -1,6 +1,9 @@
 package engine
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Answer is what a client says of a message that it was given.
 type Answer struct {
@@ -79,21 +82,20 @@ func (c *Consumer) Return(seqs []uint64) {
 	c.readyLocked()
 }
 
-// lastLocked tells whether these messages were the last to be delivered, if nothing of them is stored.
+// lastLocked tells whether these messages were the last to be delivered, if nothing of them is stored. Some may have left the
+// stream since.
 func (c *Consumer) lastLocked(seqs []uint64) bool {
 	l := c.ledger
-	if l.next != l.delivered.Stream+1 || seqs[len(seqs)-1] != l.delivered.Stream {
+	if l.next != l.delivered.Stream+1 || seqs[len(seqs)-1] != l.delivered.Stream || uint64(len(seqs)) > l.delivered.Consumer {
 		return false
 	}
-	i := 0
 	for m := range c.wantedLocked(seqs[0]) {
 		if m.seq > l.delivered.Stream {
 			break
 		}
-		if i == len(seqs) || m.seq != seqs[i] {
+		if _, among := slices.BinarySearch(seqs, m.seq); !among {
 			return false
 		}
-		i++
 	}
-	return i == len(seqs)
+	return true
 }

@@ -22,7 +22,10 @@ type Page struct {
 	Deliveries []Delivery
 	// More: there may be more to take now. Otherwise Front.Ready tells when.
 	More bool
+	// Tentative is set by a taker who may return some: what its delivery settles stays in the stream until [Consumer.Release].
+	Tentative bool
 
+	lent  bool // there is something to release
 	frame storage.Frame
 	seqs  []uint64
 	again int    // how many of seqs were delivered before
@@ -148,6 +151,15 @@ func (c *Consumer) Await() {
 	c.idleLocked()
 }
 
+// Halt says that nobody wants messages for now. What comes until the next Take is not passed, so that other filters find it.
+func (c *Consumer) Halt() {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if c.dry {
+		c.scanned, c.dry = c.passedLocked(), false
+	}
+}
+
 // planAgainLocked lists what is to be delivered again.
 func (c *Consumer) planAgainLocked(most int, p *Page) {
 	l := c.ledger
@@ -215,7 +227,7 @@ func (c *Consumer) deliverLocked(p *Page) {
 		if records[0].Seq != seq {
 			continue // it went
 		}
-		if d := (Delivery{Record: records[0], Remaining: remaining}); c.giveLocked(&d, i < p.again) {
+		if d := (Delivery{Record: records[0], Remaining: remaining}); c.giveLocked(p, &d, i < p.again) {
 			remaining = d.Remaining
 			p.Deliveries = append(p.Deliveries, d)
 		}
@@ -235,7 +247,7 @@ func (c *Consumer) deliverLocked(p *Page) {
 }
 
 // giveLocked counts one message as delivered, if it is still to be.
-func (c *Consumer) giveLocked(d *Delivery, again bool) bool {
+func (c *Consumer) giveLocked(p *Page, d *Delivery, again bool) bool {
 	l := c.ledger
 	m, ok := c.stream.index.get(d.Seq)
 	switch {
@@ -257,8 +269,8 @@ func (c *Consumer) giveLocked(d *Delivery, again bool) bool {
 		c.rest.count--
 	}
 	d.Position = l.delivered.Consumer
-	if l.terms.ack == AckNone {
-		c.stream.releaseLocked(m)
+	if l.terms.ack == AckNone && c.stream.settings.Retention != Limits {
+		c.letGoLocked(p, m)
 	}
 	return true
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
 // taker is a front that waits for what it is told.
@@ -48,7 +48,7 @@ func newHouse(t testing.TB, driver string, settings engine.Settings) *house {
 }
 
 // build is newHouse for those who close it themselves.
-func build(t testing.TB, on *store.Store, settings engine.Settings) *house {
+func build(t testing.TB, on *enginetest.Store, settings engine.Settings) *house {
 	h := &house{TB: t, clock: clocktest.New(), stores: shelf{"main": on}, front: newTaker()}
 	h.open()
 	settings.Store = "main"
@@ -125,7 +125,7 @@ func (s *powered) Reopen(ctx context.Context) (storage.Opening, error) {
 }
 
 func (h *house) close() {
-	if err := h.engine.Close(context.Background()); err != nil {
+	if err := enginetest.Close(h.TB, h.engine, h.stores); err != nil {
 		h.Error(err)
 	}
 }

@@ -12,8 +12,8 @@ func (c *Consumer) expireLocked(now int64) {
 // arms the next one, so most acknowledgements need not look at the clock.
 func (c *Consumer) armLocked() {
 	at, ok := c.ledger.deadline()
-	if pause := c.settings.Paused; !pause.IsZero() && (!ok || pause.UnixNano() < at) && c.pausedLocked(c.stream.engine.clock.Now()) {
-		at, ok = pause.UnixNano(), true
+	if pause := c.settings.Paused; !pause.IsZero() && (!ok || pause.Before(time.Unix(0, at))) && c.pausedLocked(c.stream.engine.clock.Now()) {
+		at, ok = int64(pause.Sub(time.Unix(0, 0))), true // unlike UnixNano, it does not wrap around
 	}
 	if !ok || c.alarm != 0 && c.alarm <= at {
 		return

@@ -3,7 +3,7 @@ package engine
 import "github.com/trellismq/trellis/sdk/storage"
 
 func newContents(id identity) contents {
-	return contents{state: State{First: 1}, index: newIndex(), ids: newIDs(id), deadlines: newDeadlines()}
+	return contents{state: State{First: 1}, index: newIndex(), ids: newIDs(id), deadlines: newDeadlines(), bookmarks: make(bookmarks)}
 }
 
 // add takes a record into the index and the state. It returns the number of its subject and the
@@ -69,7 +69,9 @@ func (c *contents) noteLast(st *step) {
 func (c *contents) replay(d *delta) {
 	switch d.kind {
 	case deltaID:
-		c.ids.add(d.hash, d.seq, d.at)
+		c.ids.renew(d.hash, d.seq, d.at)
+	case deltaForget:
+		c.ids.forget(d.at)
 	case deltaDeadline:
 		if _, ok := c.index.get(d.seq); ok {
 			c.deadlines.due.Set(deadline{d.at, d.seq})
@@ -78,6 +80,8 @@ func (c *contents) replay(d *delta) {
 		if _, ok := c.index.get(d.seq); ok {
 			c.deadlines.never.Insert(d.seq)
 		}
+	case deltaBookmark:
+		c.bookmarks.set(Bookmark{Name: string(d.name), Identity: string(d.id), Seq: d.seq})
 	case deltaLast:
 		if d.seq >= c.state.Last {
 			c.state.Last, c.state.LastTime = d.seq, d.at

@@ -30,7 +30,7 @@ func (d *deadlines) add(seq uint64, at int64, ttl time.Duration) deadline {
 		d.never.Insert(seq)
 		return deadline{seq: seq}
 	}
-	due := deadline{(at + int64(ttl) + millisecond - 1) / millisecond * millisecond, seq}
+	due := deadline{(endOfLife(at, ttl) + millisecond - 1) / millisecond * millisecond, seq}
 	d.due.Set(due)
 	return due
 }

@@ -16,6 +16,8 @@ const (
 	deltaDeadline            // sequence, time (milliseconds): when a message goes
 	deltaNever               // sequence: a message that does not go for its age
 	deltaLast                // sequence, time (nanoseconds), length, id: the last message, which may be gone
+	deltaBookmark            // sequence, length, name, length, id: see Bookmark
+	deltaForget              // time (nanoseconds): ids up to then are not remembered any more
 )
 
 // delta is one of them, read.
@@ -25,6 +27,7 @@ type delta struct {
 	seq  uint64
 	at   int64
 	id   []byte
+	name []byte
 }
 
 func (st *step) noteID(hash [2]uint64, seq uint64, at int64) {
@@ -33,6 +36,10 @@ func (st *step) noteID(hash [2]uint64, seq uint64, at int64) {
 	st.index = binary.LittleEndian.AppendUint64(st.index, hash[1])
 	st.index = binary.AppendUvarint(st.index, seq)
 	st.index = binary.AppendVarint(st.index, at/millisecond)
+}
+
+func (st *step) noteForget(upTo int64) {
+	st.index = binary.AppendVarint(append(st.index, deltaForget), upTo)
 }
 
 func (st *step) noteDeadline(d deadline) {
@@ -68,6 +75,12 @@ func readDeltas(record []byte, use func(*delta)) error {
 		case deltaLast:
 			d.seq, d.at = r.number(), r.signed()
 			d.id = r.bytes(r.number())
+		case deltaBookmark:
+			d.seq = r.number()
+			d.name = r.bytes(r.number())
+			d.id = r.bytes(r.number())
+		case deltaForget:
+			d.at = r.signed()
 		default:
 			return fmt.Errorf("%w: kind %d", errDelta, d.kind)
 		}

@@ -16,7 +16,7 @@ func (s *Stream) Digest() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := digest{sha256.New()}
-	d.value(s.name, s.created.UnixNano(), s.settings, s.config, s.state)
+	d.value(s.name, s.created.UnixNano(), s.settings, s.config, s.state, s.bookmarks)
 	d.text(s.lastID)
 	for m := range s.index.messages(0, nil) {
 		d.text(s.index.subjects.name(m.subject))

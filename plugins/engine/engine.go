@@ -27,6 +27,7 @@ type Engine struct {
 	clock   clock.Clock
 	log     *slog.Logger
 	tails   atomic.Int64 // bytes in the tails of all streams
+	recent  atomic.Int64 // and in what they keep of what was asked for
 	wheel   *clock.Wheel // on the same clock
 	steps   sync.Pool    // of *step
 	pace    pace
@@ -38,6 +39,7 @@ type Engine struct {
 	streams map[identity]*Stream
 	found   []*Stream // recovered, in the order of their creation
 	absent  []Absent
+	veiled  map[string]string // stores that are not there, by the veils of their streams; does not change
 }
 
 // Open makes an engine and finds the streams in its stores. Each of them serves as soon as it is adopted.
@@ -62,6 +64,13 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 
 // Found are the streams that were in the stores when the engine was opened.
 func (e *Engine) Found() []*Stream { return e.found }
+
+// Streams are those that there are now, in no order.
+func (e *Engine) Streams() []*Stream {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Collect(maps.Values(e.streams))
+}
 
 // Absent are the streams that lie in stores which are not there. They are back when the engine is opened with them.
 func (e *Engine) Absent() []Absent { return e.absent }

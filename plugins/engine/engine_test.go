@@ -8,46 +8,16 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
-// shelf is the stores of a test, as a server would have them.
-type shelf map[string]*store.Store
-
-func (s shelf) Open(_ context.Context, name string) (engine.Session, error) {
-	if s[name] == nil {
-		return engine.Session{}, fmt.Errorf("there is no store %q", name)
-	}
-	session, opening := s[name].Session()
-	return engine.Session{Store: session, Opening: opening, Description: s[name].Description()}, nil
-}
-
-func (s shelf) Names() (names []string) {
-	for name := range s {
-		names = append(names, name)
-	}
-	return names
-}
-
-func (s shelf) close() (err error) {
-	for _, each := range s {
-		_, closing := each.Close(context.Background())
-		err = errors.Join(err, closing)
-	}
-	return err
-}
-
-func (shelf) Place(storage.LogID, string, string) error  { return nil }
-func (shelf) Forget(storage.LogID) error                 { return nil }
-func (shelf) Where(storage.LogID) string                 { return "" }
-func (shelf) Placed(func(storage.LogID, string, string)) {}
+type shelf = enginetest.Shelf
 
 // openStore opens a store of a driver by its name. What the file driver writes is in dir.
-func openStore(t testing.TB, driver, dir string) *store.Store {
+func openStore(t testing.TB, driver, dir string) *enginetest.Store {
 	t.Helper()
 	if driver == "file" {
 		return openDriver(t, file.Driver{}, fmt.Sprintf(`{"dir": %q}`, dir))
@@ -55,19 +25,9 @@ func openStore(t testing.TB, driver, dir string) *store.Store {
 	return openDriver(t, memory.Driver{}, "{}")
 }
 
-func openDriver(t testing.TB, driver storage.Driver, text string) *store.Store {
+func openDriver(t testing.TB, driver storage.Driver, text string) *enginetest.Store {
 	t.Helper()
-	settings, err := conformance.Settings(t, driver.Describe().Options, text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opened, err := store.Open(context.Background(), store.Options{
-		Name: driver.Describe().Name, Driver: driver, Settings: settings, Host: new(conformance.Host), Log: slog.New(slog.DiscardHandler),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return opened
+	return enginetest.OpenStore(t, driver, text, slog.New(slog.DiscardHandler))
 }
 
 // front collects what it is given back.
@@ -82,6 +42,7 @@ func (f *front) Settled(batches []*engine.Batch) {
 	}
 }
 func (*front) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
+func (*front) Shrunk(int64)                      {}
 func (*front) Ready(*engine.Consumer)            {}
 func (*front) Happened(engine.Event)             {}
 
@@ -159,7 +120,7 @@ func TestStream(t *testing.T) {
 				}
 			}
 			check(s)
-			if err := e.Close(ctx); err != nil {
+			if err := enginetest.Close(t, e, stores); err != nil {
 				t.Fatal(err)
 			}
 			if driver == "file" {
@@ -177,7 +138,7 @@ func TestStream(t *testing.T) {
 			if seq := f.publish(t, s, "b", "after"); seq != 11 {
 				t.Errorf("after the restart comes %d", seq)
 			}
-			if err := e.Close(ctx); err != nil {
+			if err := enginetest.Close(t, e, stores); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := stores["main"].Close(ctx); err != nil {

@@ -12,7 +12,12 @@ const (
 	expiryPause = 250 * time.Millisecond
 	// expiryStep is how many messages go in one step, and how long others wait for the lock.
 	expiryStep = 1 << 12
+	// longestLife is as far as times are looked ahead; much more does not fit into their numbers.
+	longestLife = 100 * 365 * 24 * time.Hour
 )
+
+// endOfLife is when something expires that began at a time.
+func endOfLife(at int64, life time.Duration) int64 { return at + int64(min(life, longestLife)) }
 
 // alarmLocked has messages removed when the first of them expires. The time is in nanoseconds since 1970; 0: none does.
 func (s *Stream) alarmLocked(at int64) {
@@ -44,7 +49,7 @@ func (s *Stream) expire(ctx context.Context) {
 		s.alarmLocked(soonest)
 	}
 	if next == 0 && s.settings.MaxAge > 0 && s.state.Messages > 0 {
-		next = now + int64(s.settings.MaxAge) // they came after the pass
+		next = endOfLife(now, s.settings.MaxAge) // they came after the pass
 	}
 	if next != 0 {
 		s.alarmLocked(max(next, soonest))
@@ -93,7 +98,7 @@ func (s *Stream) age(ctx context.Context, now int64) (next int64, err error) {
 	if err := s.store.Read(ctx, &storage.Query{Log: s.id.log(messagesLog), From: end, MaxRecords: 1}, &f); err != nil || len(f.Records) == 0 {
 		return 0, err
 	}
-	return f.Records[0].Time + most, nil
+	return endOfLife(f.Records[0].Time, time.Duration(most)), nil
 }
 
 // expireDue removes the messages whose own time has come.
@@ -165,12 +170,26 @@ func (s *Stream) mark(records []storage.Record) {
 			continue
 		}
 		if header, ok := s.front.Marker(r.Subject, r.Header); ok {
-			marker := Message{Subject: r.Subject, Header: header, TTL: s.settings.Marker}
-			if _, err := s.storeLocked(st, &marker, max(now, s.state.LastTime)); err != nil {
-				s.engine.log.Warn("No marker for an expired message", "account", s.name.Account, "stream", s.name.Stream,
-					"subject", string(r.Subject), "error", err)
-			}
+			s.markLocked(st, r, header, max(now, s.state.LastTime))
 		}
 	}
 	s.submitLocked()
+}
+
+// markLocked stores the marker for a message that is gone, and has the front told when it is durable.
+func (s *Stream) markLocked(st *step, gone *storage.Record, header []byte, at int64) {
+	m := &Message{Subject: gone.Subject, Header: header, TTL: s.settings.Marker}
+	var err error
+	if m.Outcome, err = s.storeLocked(st, m, at); err != nil {
+		s.engine.log.Warn("No marker for an expired message", "account", s.name.Account, "stream", s.name.Stream,
+			"subject", string(gone.Subject), "error", err)
+		return
+	}
+	m.Outcome.Previous = gone.Seq
+	front := s.front
+	st.after = append(st.after, func(err error) {
+		if err == nil && m.Outcome.Time != 0 {
+			front.Happened(Event{Kind: Marked, Marker: m})
+		}
+	})
 }

@@ -107,3 +107,10 @@ func TestMarkers(t *testing.T) {
 	}
 	h.goAfter(9900*time.Millisecond, 0)
 }
+
+func TestLivesOfCenturies(t *testing.T) {
+	h := newHouse(t, "memory", engine.Settings{Expiring: true, MaxAge: engine.Never})
+	h.front.ask(h.stream, "a", "", expiring(engine.Never-time.Hour))
+	h.front.ask(h.stream, "a", "", expiring(time.Minute))
+	h.goAfter(time.Minute, 1)
+}

@@ -6,17 +6,6 @@ import (
 	"log/slog"
 )
 
-// Digests are those of all streams.
-func (e *Engine) Digests() map[Name]string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	all := make(map[Name]string)
-	for _, s := range e.streams {
-		all[s.name] = s.Digest()
-	}
-	return all
-}
-
 // Ledgers are the images of what the stored consumers know, by name. The same images mean the same knowledge.
 func (s *Stream) Ledgers() map[string]string {
 	s.mu.Lock()
@@ -64,3 +53,6 @@ func (s *Stream) Messages(visit func(seq uint64, subject []byte)) {
 		visit(m.seq, s.index.subjects.name(m.subject))
 	}
 }
+
+// Recent is how many bytes all streams keep of what was asked for.
+func (e *Engine) Recent() int64 { return e.recent.Load() }

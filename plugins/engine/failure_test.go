@@ -135,7 +135,7 @@ func TestLossOfPower(t *testing.T) {
 		history = append(history, moment{disk.Recorded(), s.Digest()})
 	}
 	checkDigests(t, e, stores)
-	if err := stores.close(); err != nil {
+	if err := stores.Close(); err != nil {
 		t.Fatal(err)
 	}
 	at, seen := 0, 0
@@ -156,7 +156,7 @@ func TestLossOfPower(t *testing.T) {
 		if got != history[at].digest && (at+1 == len(history) || got != history[at+1].digest) {
 			t.Fatalf("after %d operations of the disk, and %d of the stream, it is neither as before nor as behind the next", p.Done(), at)
 		}
-		if err := errors.Join(e.Close(ctx), stores.close()); err != nil {
+		if err := errors.Join(e.Close(ctx), stores.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}

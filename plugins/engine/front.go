@@ -1,11 +1,13 @@
 package engine
 
 // Front is what stands before one stream and speaks to clients. It is called by one goroutine at a time,
-// but for Admit, Marker and Ready, which are called with the stream locked: they must be quick and must not call the stream.
+// but for Admit, Shrunk, Marker and Ready, which are called with the stream locked: they must be quick and must not call the stream.
 type Front interface {
 	// Admit tells whether the limits that go beyond the stream have room for a message of that size. The stream holds so many bytes already, with all that is
 	// on its way to the store.
 	Admit(size, held int64) error
+	// Shrunk tells that the stream holds fewer bytes than it did, whatever has removed them.
+	Shrunk(held int64)
 	// Settled gives batches back, in the order of Append. Their messages are durable, unless Settings.Deferred says otherwise. It
 	// may be called before Append returns, on its goroutine, and may call Append itself.
 	Settled(batches []*Batch)
@@ -27,6 +29,7 @@ type Event struct {
 	Attempts int       // how often that was delivered
 	Reason   string    // as the client gave it
 	Err      error     // why the stream stopped
+	Marker   *Message  // that was stored
 }
 
 // EventKind says what happened.
@@ -39,4 +42,5 @@ const (
 	Exhausted                    // a message was delivered as often as the consumer allows
 	Terminated                   // a client wants no more deliveries of a message
 	Disappeared                  // a message was removed from the stream before it was acknowledged
+	Marked                       // a marker has taken the place of a message that expired
 )

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
 // Who lends the goroutine to a stream finds the batch settled, if nobody else is at work. Beside others no batch is lost or settled out of its turn.
@@ -59,10 +60,10 @@ func TestAppendHere(t *testing.T) {
 				}
 			}
 			appending.Wait()
-			if err := e.Close(ctx); err != nil {
+			if err := enginetest.Close(t, e, stores); err != nil {
 				t.Fatal(err)
 			}
-			if err := stores.close(); err != nil {
+			if err := stores.Close(); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -422,9 +422,7 @@ func (h *history) take() {
 func (s *plainStream) takeBack(c *plainConsumer, seqs []uint64) {
 	last := slices.IsSorted(seqs) && seqs[len(seqs)-1] == c.delivered.Stream && c.next == c.delivered.Stream+1
 	for i, seq := range seqs {
-		if c.Ack == engine.AckNone {
-			last = last && slices.ContainsFunc(s.messages, func(m plainMessage) bool { return m.seq == seq })
-		} else {
+		if c.Ack != engine.AckNone {
 			at := c.find(seq)
 			last = last && seq > c.chosenTo && at >= 0 && c.given[at].attempts == 1 && c.given[at].position == c.delivered.Consumer-uint64(len(seqs)-1-i)
 		}

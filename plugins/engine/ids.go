@@ -57,11 +57,23 @@ func (i *ids) hash(id []byte) [2]uint64 {
 
 // find returns the sequence of the message that had an id, or 0.
 func (i *ids) find(hash [2]uint64) uint64 {
-	number := i.table.find(hash[0], func(number uint32) bool { return i.entry(number).hash == hash })
+	number := i.number(hash)
 	if number == none {
 		return 0
 	}
 	return i.entry(number).seq
+}
+
+func (i *ids) number(hash [2]uint64) uint32 {
+	return i.table.find(hash[0], func(number uint32) bool { return i.entry(number).hash == hash })
+}
+
+// renew is add for an id that may be there from an earlier message. Then it had been forgotten, and so had all before it.
+func (i *ids) renew(hash [2]uint64, seq uint64, at int64) {
+	for i.number(hash) != none {
+		i.forgetOldest()
+	}
+	i.add(hash, seq, at)
 }
 
 // add notes an id that is not there. Its time is not before that of the others.
@@ -90,6 +102,9 @@ func (i *ids) extend(at int64) *idChunk {
 		i.chunks = append(i.chunks, nil)
 	}
 	c := &idChunk{since: at}
+	if i.count >= idsChunk { // it will be filled, and growing would make it a third too large
+		c.entries, c.after = make([]idEntry, 0, idsChunk), make([]uint32, 0, idsChunk)
+	}
 	i.chunks[number] = c
 	i.order = append(i.order, number)
 	return c
@@ -98,19 +113,23 @@ func (i *ids) extend(at int64) *idChunk {
 // forget forgets the ids of messages up to a time.
 func (i *ids) forget(upTo int64) {
 	for i.count > 0 {
-		number := i.order[0]
-		c := i.chunks[number]
-		if c.since+int64(c.after[i.gone])*millisecond > upTo {
+		if c := i.chunks[i.order[0]]; c.since+int64(c.after[i.gone])*millisecond > upTo {
 			return
 		}
-		i.table.remove(c.entries[i.gone].hash[0], number*idsChunk+uint32(i.gone)+1)
-		i.count--
-		if i.gone++; i.gone == len(c.entries) {
-			i.chunks[number] = nil
-			i.spare = append(i.spare, number)
-			i.order = i.order[1:]
-			i.gone = 0
-		}
+		i.forgetOldest()
+	}
+}
+
+func (i *ids) forgetOldest() {
+	number := i.order[0]
+	c := i.chunks[number]
+	i.table.remove(c.entries[i.gone].hash[0], number*idsChunk+uint32(i.gone)+1)
+	i.count--
+	if i.gone++; i.gone == len(c.entries) {
+		i.chunks[number] = nil
+		i.spare = append(i.spare, number)
+		i.order = i.order[1:]
+		i.gone = 0
 	}
 }
 

@@ -19,7 +19,7 @@ func newIndex() *index { return &index{subjects: newSubjects(), filters: make(ma
 type message struct {
 	seq     uint64
 	subject uint32
-	size    uint32 // as in rows
+	size    uint32 // as in cell
 }
 
 // add notes a message behind all others.
@@ -37,15 +37,16 @@ func (x *index) add(seq uint64, subject []byte, size uint32) (number uint32, pre
 func (x *index) enter(seq uint64, number, size uint32) (previous uint64) {
 	e := x.subjects.entry(number)
 	back := uint32(0)
-	if e.count == 0 {
-		e.first = seq
-	} else {
+	if e.count > 0 {
 		previous = e.last
 		back = uint32(min(seq-previous, far))
 	}
+	if e.count == 1 {
+		x.subjects.setFirst(number, previous)
+	}
 	e.last = seq
 	e.count++
-	x.rows.append(seq, number, back, size)
+	x.rows.append(seq, cell{number, back, size})
 	return previous
 }
 
@@ -56,7 +57,7 @@ func (x *index) get(seq uint64) (message, bool) {
 		return message{}, false
 	}
 	b := x.rows.blocks[p.block]
-	return message{seq, b.subject[p.row], b.size[p.row]}, true
+	return message{seq, b.subject(p.row), b.size(p.row)}, true
 }
 
 // remove takes a message out. If it was the last of its subject, the number of that is free.
@@ -66,15 +67,15 @@ func (x *index) remove(seq uint64) (message, bool) {
 		return message{}, false
 	}
 	b := x.rows.blocks[p.block]
-	m := message{seq, b.subject[p.row], b.size[p.row]}
+	m := message{seq, b.subject(p.row), b.size(p.row)}
 	e := x.subjects.entry(m.subject)
 	if e.count > 1 {
-		before := x.before(p, e)
+		before := x.before(p)
 		switch {
 		case seq == e.last:
 			e.last = before
 		case before == 0:
-			e.first = seq + 1
+			x.subjects.setFirst(m.subject, seq+1)
 		default:
 			x.link(x.after(m), before)
 		}
@@ -90,13 +91,13 @@ func (x *index) remove(seq uint64) (message, bool) {
 }
 
 // before is the message before one of the same subject, or 0.
-func (x *index) before(p place, e *subjectEntry) uint64 {
+func (x *index) before(p place) uint64 {
 	b := x.rows.blocks[p.block]
-	seq, subject, back := b.seq(p.row), b.subject[p.row], uint64(b.distance(p.row))
+	seq, subject, back := b.seq(p.row), b.subject(p.row), uint64(b.back(p.row))
 	if back == far {
 		return x.rows.previous(seq-far, func(other uint32) bool { return other == subject })
 	}
-	if back == 0 || seq-back < e.first {
+	if back == 0 || seq-back < x.subjects.first(subject) {
 		return 0
 	}
 	return seq - back
@@ -123,7 +124,7 @@ func (x *index) oldest(subject uint32, from uint64) uint64 {
 	for at := x.rows.from(from); ; {
 		b := x.rows.blocks[at.block]
 		for range stride {
-			if at.row >= len(b.subject) {
+			if at.row >= b.len() {
 				at = place{at.block + 1, 0}
 				if at.block == len(x.rows.blocks) {
 					return found
@@ -131,12 +132,12 @@ func (x *index) oldest(subject uint32, from uint64) uint64 {
 				b = x.rows.blocks[at.block]
 				continue
 			}
-			if b.subject[at.row] == subject {
+			if b.subject(at.row) == subject {
 				return b.seq(at.row)
 			}
 			at.row++
 		}
-		before := x.before(newest, e)
+		before := x.before(newest)
 		if before < from {
 			return found
 		}
@@ -147,9 +148,11 @@ func (x *index) oldest(subject uint32, from uint64) uint64 {
 
 // first is the oldest message of a subject.
 func (x *index) first(subject uint32) uint64 {
-	e := x.subjects.entry(subject)
-	e.first = x.oldest(subject, e.first)
-	return e.first
+	seq := x.oldest(subject, x.subjects.first(subject))
+	if x.subjects.entry(subject).count > 1 {
+		x.subjects.setFirst(subject, seq)
+	}
+	return seq
 }
 
 // next is the first message with the sequence or a higher one that a filter wants, or 0.
@@ -157,7 +160,7 @@ func (x *index) next(seq uint64, f *filter) uint64 {
 	if f != nil && f.count == 0 {
 		return 0
 	}
-	return x.rows.next(seq, f.wants)
+	return x.rows.next(seq, f)
 }
 
 // previous is the last message with the sequence or a lower one that a filter wants, or 0.
@@ -192,8 +195,10 @@ func (x *index) messages(seq uint64, f *filter) iter.Seq[message] {
 	return func(yield func(message) bool) {
 		for p := x.rows.from(seq); p.block < len(x.rows.blocks); p = (place{p.block + 1, 0}) {
 			b := x.rows.blocks[p.block]
-			for row := p.row; row < len(b.subject); row++ {
-				if f.wants(b.subject[row]) && !yield(message{b.seq(row), b.subject[row], b.size[row]}) {
+			for row := p.row; row < b.len(); row++ {
+				if subject := b.subject(row); !f.wants(subject) {
+					row = b.seek(row+1, f) - 1
+				} else if !yield(message{b.seq(row), subject, b.size(row)}) {
 					return
 				}
 			}

@@ -98,7 +98,7 @@ func checkIndex(t *rapid.T, x *index, model map[uint64]string, filters map[strin
 			t.Fatalf("%s has number %d", name, number)
 		}
 		e := *x.subjects.entry(number)
-		if int(e.count) != len(of) || e.last != of[len(of)-1] || e.first > of[0] {
+		if int(e.count) != len(of) || e.last != of[len(of)-1] || x.subjects.first(number) > of[0] {
 			t.Fatalf("%s: %+v, want %v", name, e, of)
 		}
 		if len(of) < 5 || len(bySubject) < 5 {

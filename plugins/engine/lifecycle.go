@@ -33,10 +33,8 @@ func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config [
 	}
 	s.mu.Lock()
 	st := s.openLocked()
-	for which := messagesLog; which <= indexLog; which++ {
-		st.others = append(st.others, storage.Op{Kind: storage.Create, Log: s.id.log(byte(which)), Label: n.label(byte(which))})
-	}
-	st.others = append(st.others, s.documentLocked())
+	st.others = s.createLogs(st.others)
+	s.documentLocked(st)
 	if first > 1 {
 		st.others = append(st.others, storage.Op{Kind: storage.TruncateBefore, Log: s.id.log(messagesLog), Seq: first})
 	}
@@ -48,6 +46,14 @@ func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config [
 	defer e.mu.Unlock()
 	e.streams[s.id] = s
 	return s, nil
+}
+
+// createLogs appends the operations that create the logs which every stream has.
+func (s *Stream) createLogs(ops []storage.Op) []storage.Op {
+	for which := messagesLog; which <= indexLog; which++ {
+		ops = append(ops, storage.Op{Kind: storage.Create, Log: s.id.log(byte(which)), Label: s.name.label(byte(which))})
+	}
+	return ops
 }
 
 // Update gives the stream other settings, and returns when they are durable. Lowered limits act at once. What a message counts for and the
@@ -70,6 +76,11 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	}
 	settings.Store = s.place
 	s.settings, s.config = settings, config
+	if settings.Duplicates > before.Duplicates { // ids whose time is over do not come back
+		upTo := max(s.engine.clock.Now().UnixNano(), s.state.LastTime) - int64(before.Duplicates)
+		s.ids.forget(upTo)
+		s.openLocked().noteForget(upTo)
+	}
 	if settings.Retention != before.Retention {
 		for _, c := range s.consumers.all {
 			c.attach()
@@ -84,7 +95,7 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	}
 	st := s.roomLocked(0)
 	s.trimLocked(st)
-	st.others = append(st.others, s.documentLocked())
+	s.documentLocked(st)
 	if err := s.finishLocked(ctx); err != nil {
 		return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
 // narrow is a driver that takes little at once.
@@ -76,7 +77,7 @@ func TestDamagedMessageAtStart(t *testing.T) {
 	for _, subject := range []string{"a", "b", "c", "d"} {
 		f.publish(t, s, subject, "")
 	}
-	if err := e.Close(ctx); err != nil {
+	if err := enginetest.Close(t, e, stores); err != nil {
 		t.Fatal(err)
 	}
 	stores.worn.Store(2)

@@ -35,6 +35,7 @@ func (s *Stream) gather(ctx context.Context, checkpointed bool) (contents, error
 	if err != nil {
 		return c, err
 	}
+	s.noteLosses(&messages)
 	from := uint64(1)
 	if checkpointed {
 		if from, err = s.recall(ctx, &c, &messages); err != nil {

@@ -47,8 +47,9 @@ const (
 
 // Found tells about a page besides its records.
 type Found struct {
-	Left uint64 // how many more messages there are behind it; only if Lookup.Count is set, and for LatestOfEach
-	UpTo uint64 // LatestOfEach: the last message of the stream as it answered
+	Left     uint64 // how many more messages there are behind it; only if Lookup.Count is set, and for LatestOfEach
+	UpTo     uint64 // LatestOfEach: the last message of the stream as it answered
+	Subjects int    // LatestOfEach: how many there are, those below Seq included
 }
 
 // Why there are no messages.
@@ -96,6 +97,7 @@ func (q *Lookup) find(x *index, last uint64) (seqs []uint64, found Found, err er
 		if seqs = x.latest(f, found.UpTo); q.Subjects > 0 && len(seqs) > q.Subjects {
 			return nil, found, ErrTooMany
 		}
+		found.Subjects = len(seqs)
 		first, _ := slices.BinarySearch(seqs, q.Seq)
 		seqs = seqs[first:]
 		n := q.fit(x, seqs)
@@ -136,7 +138,7 @@ func (x *index) latest(f *filter, upTo uint64) (seqs []uint64) {
 		seq := e.last
 		for seq > upTo {
 			p, _ := x.rows.find(seq)
-			seq = x.before(p, e)
+			seq = x.before(p)
 		}
 		if seq != 0 {
 			seqs = append(seqs, seq)

@@ -23,6 +23,8 @@ type Message struct {
 	Replaces []byte
 	Expect   Expect
 	Chain    *Chain // that the message belongs to; nil: none
+	// Bookmark, if not nil, says which message of another stream this is a copy of.
+	Bookmark *Bookmark
 	// Deriver, if not nil, makes header and body of the message.
 	Deriver Deriver
 	// Refusals are what the front has against the message, each raised at its stage if nothing
@@ -106,7 +108,7 @@ var (
 	ErrMaxMessages   = errors.New("maximum messages exceeded")
 	ErrMaxBytes      = errors.New("maximum bytes exceeded")
 	ErrMaxPerSubject = errors.New("maximum messages per subject exceeded")
-	// ErrSequence: a given sequence is not above the last.
+	// ErrSequence: a given sequence is not above the last, or a bookmark not behind the one there is. The stream has had the message, so no chain breaks.
 	ErrSequence = errors.New("sequence is not above the last")
 	// ErrChain: another message was refused, without which this one is not to be stored.
 	ErrChain = errors.New("a message that it belongs to was refused")
@@ -127,7 +129,7 @@ func (e *LastIDError) Error() string { return "wrong last msg ID: " + e.Last }
 type Batch struct {
 	Messages []Message
 	// Whole: all of the messages are stored, at once, or none of them. The last one tells then why, and the others ErrChain.
-	// Their sequences, times and chains are not looked at.
+	// Their sequences, times, chains and bookmarks are not looked at.
 	Whole  bool
 	space  []byte // what is left of the memory
 	memory []byte

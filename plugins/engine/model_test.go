@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
 // plain is a stream as one would write it down without a thought for speed.
@@ -79,6 +80,9 @@ func (p *plain) limit() {
 		for name := range names {
 			p.remove(matching(name), int(p.set.MaxPerSubject))
 		}
+	}
+	if p.set.DiscardNew {
+		return
 	}
 	if p.set.MaxMessages > 0 {
 		p.remove(all, int(p.set.MaxMessages))
@@ -217,6 +221,13 @@ func TestModel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		reopen := func(t *rapid.T) {
+			if e, err = engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed()); err != nil {
+				t.Fatal(err)
+			}
+			s = e.Found()[0]
+			s.Adopt(f)
+		}
 		t.Repeat(map[string]func(*rapid.T){
 			"publish": func(t *rapid.T) {
 				b := new(engine.Batch)
@@ -266,18 +277,18 @@ func TestModel(t *testing.T) {
 				if err := e.Close(ctx); err != nil {
 					t.Fatal(err)
 				}
-				if e, err = engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed()); err != nil {
-					t.Fatal(err)
-				}
-				s = e.Found()[0]
-				s.Adopt(f)
+				reopen(t)
 				if rebuilt := s.Digest(); rebuilt != lived {
 					t.Fatal("what was rebuilt is not what was lived through")
 				}
 			},
 			"": func(t *rapid.T) { compare(t, s, p) },
 		})
-		if err := errors.Join(s.Delete(ctx), e.Close(ctx), stores.close()); err != nil {
+		if err := enginetest.Close(outer, e, stores); err != nil {
+			t.Fatal(err)
+		}
+		reopen(t)
+		if err := errors.Join(s.Delete(ctx), e.Close(ctx), stores.Close()); err != nil {
 			t.Fatal(err)
 		}
 	})

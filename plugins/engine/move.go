@@ -23,6 +23,8 @@ type move struct {
 	number uint64 // of the last batch in the target
 	copied uint64 // messages up to here are there
 
+	compress bool // as the settings said at the beginning
+
 	old       Session // of the store that the stream has left
 	oldNumber uint64
 }
@@ -83,7 +85,7 @@ func (s *Stream) moveTo(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
-	m := &move{stream: s, to: to, target: target}
+	m := &move{stream: s, to: to, target: target, compress: s.Settings().Compress}
 	if err = target.Opening.Unwritable; err == nil {
 		err = m.run(ctx)
 	}
@@ -105,11 +107,7 @@ func (m *move) run(ctx context.Context) error {
 	if err := discard(ctx, &m.target, s.id, &m.number); err != nil {
 		return err
 	}
-	ops := []storage.Op{m.mark()}
-	for which := messagesLog; which <= indexLog; which++ {
-		ops = append(ops, storage.Op{Kind: storage.Create, Log: s.id.log(byte(which)), Label: s.name.label(byte(which))})
-	}
-	if err := m.do(ctx, ops...); err != nil {
+	if err := m.do(ctx, s.createLogs([]storage.Op{m.mark()})...); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -201,7 +199,7 @@ func (m *move) copyUpTo(ctx context.Context, upTo uint64) error {
 	log := s.id.log(messagesLog)
 	var there storage.Frame
 	err := storage.EachRecord(ctx, &s.store, log, storage.Range{First: m.copied + 1, Last: upTo}, func(page []storage.Record) error {
-		if err := m.do(ctx, storage.Op{Kind: storage.Append, Log: log, Records: page}); err != nil {
+		if err := m.do(ctx, storage.Op{Kind: storage.Append, Log: log, Records: page, Compress: m.compress}); err != nil {
 			return err
 		}
 		for len(page) > 0 {
@@ -321,14 +319,17 @@ func (m *move) commitLocked(ctx context.Context) error {
 	for _, c := range s.consumers.all {
 		if !c.settings.Volatile {
 			c.writeLocked(st)
-			st.others = append(st.others, c.documentLocked())
+			c.documentLocked(st)
 		}
 	}
-	st.others = append(st.others, s.documentLocked())
+	s.documentLocked(st)
 	s.open = nil
 	st.state = s.state
 	st.prepare(s.state.First, storage.Durable)
 	err := m.do(ctx, st.batch.Ops...)
+	for _, tell := range st.after {
+		tell(err)
+	}
 	st.retire()
 	if err != nil {
 		return err

@@ -75,7 +75,11 @@ func (s *subjects) merge() {
 	if (len(o.recent)+len(o.retired))*mostRecent <= len(o.sorted)+leastOrdered*mostRecent/16 {
 		return
 	}
-	byName := func(a, b uint32) int { return bytes.Compare(s.name(a), s.name(b)) }
+	var first []byte
+	byName := func(a, b uint32) int {
+		first = append(first[:0], s.name(a)...)
+		return bytes.Compare(first, s.name(b))
+	}
 	recent := slices.DeleteFunc(o.recent, func(number uint32) bool { return s.entry(number).count == 0 || o.has.has(number) })
 	slices.SortFunc(recent, byName)
 	recent = slices.Compact(recent)

@@ -17,9 +17,9 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (Found, e
 	for {
 		s.mu.Lock()
 		seqs, found, err := q.find(s.index, s.state.Last)
-		w := s.visibleLocked(seqs)
+		w, kept := s.visibleLocked(seqs), s.recentLocked(q, seqs)
 		s.mu.Unlock()
-		if err == nil && q.Now && len(w.settled) == 0 {
+		if err == nil && q.Now && w.settled != nil {
 			err = ErrNotYet
 		}
 		if err == nil {
@@ -31,7 +31,7 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (Found, e
 		if len(seqs) == 0 {
 			return found, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
 		}
-		if err := s.readAll(ctx, seqs, f); err != nil || len(f.Records) > 0 {
+		if err := s.readFound(ctx, seqs, kept, f); err != nil || len(f.Records) > 0 {
 			if f.More {
 				next, _ := slices.BinarySearch(seqs, f.Records[len(f.Records)-1].Seq+1)
 				found.Left += uint64(len(seqs) - next)
@@ -40,6 +40,18 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (Found, e
 		}
 		// All of them were removed meanwhile.
 	}
+}
+
+// readFound reads what a lookup has found, which may be kept or have to be.
+func (s *Stream) readFound(ctx context.Context, seqs []uint64, kept *recent, f *storage.Frame) error {
+	if kept != nil && kept.read(seqs[0], f) {
+		return nil
+	}
+	err := s.readAll(ctx, seqs, f)
+	if kept != nil && err == nil && len(f.Records) == 1 {
+		kept.keep(&f.Records[0])
+	}
+	return err
 }
 
 // atTimes puts sequences in the place of times.

@@ -20,7 +20,7 @@ func (s *Stream) connect(ctx context.Context, store string) error {
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", s.name.Stream, err)
 	}
-	s.store.Store = session.Store
+	s.store.Store, s.store.missing = session.Store, func() { s.engine.tasks.Go(s.probe) }
 	s.sit(store, &session, 0)
 	if why := session.Opening.Unwritable; why != nil {
 		s.stopped = fmt.Errorf("%w: %w", ErrStopped, why)
@@ -32,7 +32,7 @@ func (s *Stream) connect(ctx context.Context, store string) error {
 func (s *Stream) sit(store string, session *Session, number uint64) {
 	s.place, s.epoch, s.number = store, session.Opening.Epoch, number
 	s.lasting = session.Description.Capabilities&storage.Persistent != 0 || s.engine.pace.always
-	s.limits, s.full = session.Description.Limits, fullBytes
+	s.limits, s.gauge, s.full = session.Description.Limits, session.Opening.Gauge, fullBytes
 	if most := s.limits.Batch / 2; most > 0 {
 		s.full = min(s.full, most)
 	}
@@ -178,6 +178,7 @@ func (e *Engine) take(ctx context.Context, id identity, store string, d *storage
 	if err := s.reload(ctx); err != nil {
 		return errors.Join(fmt.Errorf("stream %q: %w", kept.Name.Stream, err), s.disconnect(ctx))
 	}
+	e.relabel(s)
 	e.streams[id] = s
 	e.found = append(e.found, s)
 	return nil

@@ -71,8 +71,12 @@ func (s *Stream) limitSubjectLocked(st *step, number uint32) {
 	}
 }
 
-// trimLocked removes the oldest messages until the limits of the stream hold.
+// trimLocked removes the oldest messages until the limits of the stream hold. One that discards new messages loses none for them, even when they are
+// lowered below what it has: buckets of keys and objects are such streams.
 func (s *Stream) trimLocked(st *step) {
+	if s.settings.DiscardNew {
+		return
+	}
 	for s.state.Messages > 0 && (s.settings.MaxMessages > 0 && s.state.Messages > uint64(s.settings.MaxMessages) ||
 		s.settings.MaxBytes > 0 && s.state.Bytes > uint64(s.settings.MaxBytes)) {
 		s.removeLocked(st, s.state.First)
@@ -92,7 +96,9 @@ func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 	}
 	s.submitLocked() // nothing else is to be overwritten
 	st := s.openLocked()
-	st.erase = erase
+	if st.erase = erase; erase {
+		s.dropRecentLocked()
+	}
 	s.removeLocked(st, seq)
 	return s.finishLocked(ctx)
 }

@@ -70,6 +70,10 @@ func (s *Stream) reopen(ctx context.Context) error {
 	if err == nil {
 		err = opening.Unwritable
 	}
+	var number uint64
+	if err == nil {
+		err = s.refound(ctx, &Session{Store: s.store.Store, Opening: opening}, &number)
+	}
 	if err == nil {
 		err = s.reload(ctx)
 	}
@@ -78,10 +82,11 @@ func (s *Stream) reopen(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.epoch, s.number = opening.Epoch, 0
+	s.epoch, s.number = opening.Epoch, number
 	s.resuming = false
 	if errors.Is(s.stopped, ErrStopped) {
 		s.stopped = nil
+		s.front.Shrunk(int64(s.state.Bytes))
 		s.serveConsumersLocked()
 	}
 	return nil
@@ -97,10 +102,13 @@ func (s *Stream) reload(ctx context.Context) error {
 }
 
 // happened tells the front of an event in its turn.
-func (s *Stream) happened(e Event) {
+func (s *Stream) happened(e Event) { s.inTurn(func(error) { s.front.Happened(e) }) }
+
+// inTurn has a function called when all that was decided before is settled.
+func (s *Stream) inTurn(do func(error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.openLocked()
-	st.after = append(st.after, func(error) { s.front.Happened(e) })
+	st.after = append(st.after, do)
 	s.submitLocked()
 }

@@ -39,7 +39,7 @@ func BenchmarkRestart(b *testing.B) {
 				if err := e.Close(ctx); err != nil {
 					b.Fatal(err)
 				}
-				if err := stores.close(); err != nil {
+				if err := stores.Close(); err != nil {
 					b.Fatal(err)
 				}
 				e, s = nil, nil
@@ -57,7 +57,7 @@ func BenchmarkRestart(b *testing.B) {
 			if err := e.Close(ctx); err != nil {
 				b.Fatal(err)
 			}
-			if err := stores.close(); err != nil {
+			if err := stores.Close(); err != nil {
 				b.Fatal(err)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 )
 
 // rows are the messages of a stream by sequence: of each the number of its subject, how far before it the one before of the
-// same subject is, and its size; 12 bytes in all, 16 where many around it have been removed, 8 where all are the first of their subjects.
+// same subject is, and its size; mostly 8 bytes in all (see columns), and 4 more where many around it have been removed.
 //
 // They lie in blocks of up to blockRows. A block that loses most of its rows is packed, and joined with
 // its neighbour.
@@ -20,10 +20,8 @@ type rows struct {
 type block struct {
 	base    uint64   // sequences are given from here
 	offsets []uint32 // rising; nil: row i has the sequence base+i
-	subject []uint32
-	back    []uint32 // distance to the message before of the same subject; 0: none, far: further; shorter if the rest is 0
-	size    []uint32 // bytes of the record; the highest bit says that there is a header
-	live    int
+	columns
+	live int
 }
 
 const (
@@ -45,9 +43,9 @@ func (b *block) from(seq uint64) int {
 	case seq <= b.base:
 		return 0
 	case b.offsets == nil:
-		return int(min(seq-b.base, uint64(len(b.subject))))
+		return int(min(seq-b.base, uint64(b.len())))
 	case seq-b.base > math.MaxUint32:
-		return len(b.subject)
+		return b.len()
 	}
 	at, _ := slices.BinarySearch(b.offsets, uint32(seq-b.base))
 	return at
@@ -66,7 +64,7 @@ func (r *rows) from(seq uint64) place {
 		return place{}
 	}
 	row := r.blocks[at].from(seq)
-	if row == len(r.blocks[at].subject) && at < len(r.blocks)-1 {
+	if row == r.blocks[at].len() && at < len(r.blocks)-1 {
 		return place{at + 1, 0}
 	}
 	return place{at, row}
@@ -79,58 +77,38 @@ func (r *rows) find(seq uint64) (place, bool) {
 		return p, false
 	}
 	b := r.blocks[p.block]
-	return p, p.row < len(b.subject) && b.seq(p.row) == seq && b.subject[p.row] != none
+	return p, p.row < b.len() && b.seq(p.row) == seq && b.subject(p.row) != none
 }
 
 // append adds a message behind all others.
-func (r *rows) append(seq uint64, subject, back, size uint32) {
+func (r *rows) append(seq uint64, v cell) {
 	var b *block
 	if last := len(r.blocks) - 1; last >= 0 {
 		b = r.blocks[last]
 	}
-	if b == nil || len(b.subject) >= blockRows || b.offsets != nil || seq-b.base >= blockRows {
+	if b == nil || b.len() >= blockRows || b.offsets != nil || seq-b.base >= blockRows {
+		full := b != nil && b.len() >= blockRows
 		if b != nil {
 			r.thin(len(r.blocks) - 1)
 		}
 		b = &block{base: seq}
+		if full { // the next one will be, too: append would make the slice larger than it gets
+			b.low = make([]uint64, 0, blockRows)
+		}
 		r.blocks = append(r.blocks, b)
 	}
-	for b.base+uint64(len(b.subject)) < seq {
-		b.push(none, 0, 0)
+	for b.base+uint64(b.len()) < seq {
+		b.push(cell{})
 	}
-	b.push(subject, back, size)
+	b.push(v)
 	b.live++
 	r.count++
-}
-
-func (b *block) push(subject, back, size uint32) {
-	b.subject = append(b.subject, subject)
-	b.size = append(b.size, size)
-	if back > 0 {
-		b.link(len(b.subject)-1, back)
-	}
-}
-
-// distance is how far the message before of the same subject is, see back.
-func (b *block) distance(row int) uint32 {
-	if row >= len(b.back) {
-		return 0
-	}
-	return b.back[row]
-}
-
-// link sets the distance of a row.
-func (b *block) link(row int, back uint32) {
-	if missing := row + 1 - len(b.back); missing > 0 {
-		b.back = append(b.back, make([]uint32, missing)...)
-	}
-	b.back[row] = back
 }
 
 // remove takes a message out. Places are not valid any more then.
 func (r *rows) remove(p place) {
 	b := r.blocks[p.block]
-	b.subject[p.row] = none
+	b.set(p.row, cell{})
 	b.live--
 	r.count--
 	if p.block < len(r.blocks)-1 {
@@ -143,7 +121,7 @@ func (r *rows) thin(at int) {
 	switch b := r.blocks[at]; {
 	case b.live == 0:
 		r.blocks = slices.Delete(r.blocks, at, at+1)
-	case b.live < len(b.subject)/2:
+	case b.live < b.len()/2:
 		r.pack(at)
 	}
 }
@@ -153,7 +131,7 @@ func (r *rows) pack(at int) {
 	b := r.blocks[at]
 	into := &block{base: b.base}
 	if at > 0 {
-		if before := r.blocks[at-1]; before.live+b.live <= blockRows/2 && b.seq(len(b.subject)-1)-before.base < far {
+		if before := r.blocks[at-1]; before.live+b.live <= blockRows/2 && b.seq(b.len()-1)-before.base < far {
 			into.base = before.base
 			into.take(before)
 			r.blocks = slices.Delete(r.blocks, at-1, at)
@@ -168,25 +146,22 @@ func (r *rows) pack(at int) {
 func (b *block) take(from *block) {
 	room := b.live + from.live
 	b.offsets = slices.Grow(b.offsets, room-len(b.offsets))
-	b.subject = slices.Grow(b.subject, room-len(b.subject))
-	b.size = slices.Grow(b.size, room-len(b.size))
-	for row, subject := range from.subject {
-		if subject != none {
+	b.low = slices.Grow(b.low, room-b.len())
+	for row := range from.len() {
+		if from.subject(row) != none {
 			b.offsets = append(b.offsets, uint32(from.seq(row)-b.base))
-			b.push(subject, from.distance(row), from.size[row])
+			b.push(from.cell(row))
 		}
 	}
 	b.live = room
 }
 
 // next is the first message with the sequence or a higher one whose subject is wanted, or 0.
-func (r *rows) next(seq uint64, wants func(subject uint32) bool) uint64 {
+func (r *rows) next(seq uint64, f *filter) uint64 {
 	for p := r.from(seq); p.block < len(r.blocks); p = (place{p.block + 1, 0}) {
 		b := r.blocks[p.block]
-		for row := p.row; row < len(b.subject); row++ {
-			if subject := b.subject[row]; subject != none && wants(subject) {
-				return b.seq(row)
-			}
+		if row := b.seek(p.row, f); row < b.len() {
+			return b.seq(row)
 		}
 	}
 	return 0
@@ -200,12 +175,12 @@ func (r *rows) previous(seq uint64, wants func(subject uint32) bool) uint64 {
 	p := r.from(seq)
 	for block := min(p.block, len(r.blocks)-1); block >= 0; block-- {
 		b := r.blocks[block]
-		row := len(b.subject) - 1
+		row := b.len() - 1
 		if block == p.block {
 			row = min(row, p.row)
 		}
 		for ; row >= 0; row-- {
-			if subject := b.subject[row]; subject != none && b.seq(row) <= seq && wants(subject) {
+			if subject := b.subject(row); subject != none && b.seq(row) <= seq && wants(subject) {
 				return b.seq(row)
 			}
 		}

@@ -2,6 +2,8 @@ package engine
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -12,13 +14,25 @@ import (
 type seat struct {
 	mu sync.RWMutex // held by readers
 	storage.Store
+	missing func() // is called when a read finds no log
+	losses  losses
 }
+
+// ErrUnreadable: the store of the stream has failed to read.
+var ErrUnreadable = errors.New("stream cannot be read")
 
 // Read implements storage.Reader.
 func (s *seat) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.Store.Read(ctx, q, f)
+	if err := s.Store.Read(ctx, q, f); err != nil {
+		s.losses.met(q.Log, err)
+		if errors.Is(err, storage.ErrNoLog) {
+			s.missing()
+		}
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	return nil
 }
 
 // Sync waits for the store.

@@ -28,6 +28,7 @@ type Settings struct {
 	// Overhead is what a message counts for besides its parts, HeaderOverhead what one with a header does in
 	// addition. They are those of the stream's creation.
 	Overhead, HeaderOverhead int
+	Compress                 bool // the store is asked to compress messages
 	Deferred                 bool // messages are settled before they are durable
 }
 

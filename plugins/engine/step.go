@@ -22,6 +22,7 @@ type step struct {
 	erase      bool             // what is removed is overwritten
 	index      []byte           // for the log of the index
 	cuts       []int            // where another record of it begins
+	marked     []string         // bookmarks that have moved
 	consumers  []byte           // for the log of consumers, see noteLocked
 	checkpoint []byte           // for the log of checkpoints
 	begins     bool             // that log
@@ -121,7 +122,7 @@ func (st *step) prepare(before uint64, durability storage.Durability) {
 	s, ops := st.stream, st.batch.Ops
 	messages := s.id.log(messagesLog)
 	if len(st.records) > 0 {
-		ops = append(ops, storage.Op{Kind: storage.Append, Log: messages, Records: st.records})
+		ops = append(ops, storage.Op{Kind: storage.Append, Log: messages, Records: st.records, Compress: s.settings.Compress})
 	}
 	if len(st.removed) > 0 {
 		ops = append(ops, storage.Op{Kind: storage.Remove, Log: messages, Ranges: st.removed, Erase: st.erase})

@@ -16,7 +16,7 @@ type Stores interface {
 	Place(id storage.LogID, store, label string) error
 	// Where tells what Place has noted, empty if that is unknown.
 	Where(id storage.LogID) string
-	// Placed visits all that Place has noted. The label is empty where it may not be told.
+	// Placed visits all that Place has noted. A label that may not be told is its [Veil], or empty.
 	Placed(visit func(id storage.LogID, store, label string))
 	// Forget notes that a log is gone.
 	Forget(id storage.LogID) error

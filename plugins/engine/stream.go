@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"fmt"
 	"sync"
 	"time"
 
@@ -30,12 +32,14 @@ type Stream struct {
 	notes     uint64      // the last sequence in the log of consumers
 	consumers consumers
 	tail      tail
+	recent    *recent     // nil until it is needed
 	later     clock.Timer // see laterLocked
 	soon      bool        // the open step is about to be submitted
 	lends     bool        // whoever has the lock offers the store its goroutine, see AppendHere
 	commit    func()      // what the store wants of it then
 	deferred  bool        // no durable step came after the last deferred one
 	stopped   error       // why nothing is decided any more
+	crowded   bool        // the store has no room for the batch that is being decided
 	resuming  bool        // somebody tries to end that
 	moving    bool        // somebody brings the stream to its destination
 	departed  *departed   // nil unless it is being copied
@@ -43,11 +47,13 @@ type Stream struct {
 	place     string         // the name of the store
 	lasting   bool           // which outlives the process
 	limits    storage.Limits // of the store
+	gauge     storage.Gauge  // likewise
 	full      int            // bytes of messages that a step has at most, but for a single one
 	epoch     uint64         // of the session of the store
 	number    uint64         // of the last batch the store took in it
 
 	settling settling
+	spare    spareDocument
 }
 
 // contents are what a stream knows of what its store has of it, but for consumers.
@@ -61,6 +67,7 @@ type contents struct {
 	lastID      []byte // of the last message, empty if it had none
 	ids         *ids
 	deadlines   *deadlines
+	bookmarks   bookmarks
 	deltas      uint64 // the last sequence in the log of the index
 	noted       uint64 // the last message that noteLast has told of
 	logged      int    // bytes in the log of the index
@@ -100,11 +107,20 @@ func (s *Stream) Held(use func(bytes int64)) {
 	use(int64(s.state.Bytes))
 }
 
-// Stopped tells why the store of the stream cannot be written for now, nil if it can.
-func (s *Stream) Stopped() error {
+// errCrowded: see storage.Gauge.
+var errCrowded = fmt.Errorf("%w: what is left is kept for removing", storage.ErrFull)
+
+// Refusing tells why the stream takes no messages for now, nil if it does.
+func (s *Stream) Refusing() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.stopped
+	s.settling.mu.Lock()
+	why := cmp.Or(s.stopped, s.settling.failed) // publishers hear of a failure before the stream stops
+	s.settling.mu.Unlock()
+	if why == nil && s.gauge.Crowded() {
+		return errCrowded
+	}
+	return why
 }
 
 // Settings are those in force.

@@ -12,13 +12,20 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/enginetest"
 )
 
 // open makes an engine with a stream in a store of the memory driver.
 func open(t testing.TB, settings engine.Settings) (*engine.Stream, *front) {
 	t.Helper()
+	_, s, f := openIn(t, shelf{"main": openStore(t, "memory", "")}, settings)
+	return s, f
+}
+
+// openIn makes an engine with a stream in the store "main".
+func openIn(t testing.TB, stores shelf, settings engine.Settings) (*engine.Engine, *engine.Stream, *front) {
+	t.Helper()
 	ctx := context.Background()
-	stores := shelf{"main": openStore(t, "memory", "")}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 	if err != nil {
 		t.Fatal(err)
@@ -30,22 +37,22 @@ func open(t testing.TB, settings engine.Settings) (*engine.Stream, *front) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { checkDigests(t, e, stores) })
-	return s, f
+	return e, s, f
 }
 
-// checkDigests closes an engine, and opens another one on its stores: it must know the same of all streams.
-func checkDigests(t testing.TB, e *engine.Engine, stores engine.Stores) {
+// checkDigests closes an engine, replays its command log, and opens another one on its stores: it must know the same of all streams.
+func checkDigests(t testing.TB, e *engine.Engine, stores enginetest.Stores) {
 	t.Helper()
 	ctx := context.Background()
-	lived := e.Digests()
-	if err := e.Close(ctx); err != nil {
+	lived := enginetest.Digests(e.Streams())
+	if err := enginetest.Close(t, e, stores); err != nil {
 		t.Fatal(err)
 	}
 	again, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rebuilt := again.Digests(); !maps.Equal(lived, rebuilt) {
+	if rebuilt := enginetest.Digests(again.Streams()); !maps.Equal(lived, rebuilt) {
 		t.Errorf("what was rebuilt is not what was lived through: %v, %v", lived, rebuilt)
 	}
 	if err := again.Close(ctx); err != nil {

@@ -6,13 +6,16 @@ import "hash/maphash"
 const none = 0
 
 // subjects are the subjects that a stream has messages of, each with a number. Numbers begin with 1 and
-// are given again when the last message of a subject has gone. A subject takes about 38 bytes besides its name.
+// are given again when the last message of a subject has gone. A subject takes about 30 bytes besides its name, and 8 more where there are some with several
+// messages.
 type subjects struct {
 	pages   [][]subjectEntry // of entriesPage entries each, the last one may be shorter
+	firsts  [][]uint64       // for each page, see first; shorter or nil while no subject needs more
 	made    uint32           // numbers ever given
 	free    uint32           // the first of the free ones, linked by name
 	count   int
 	names   names
+	spelled []byte // what name has returned last
 	table   table
 	seed    maphash.Seed
 	order   *order   // nil until somebody has asked for it
@@ -22,7 +25,6 @@ type subjects struct {
 
 // subjectEntry is what is known of a subject.
 type subjectEntry struct {
-	first uint64 // no message of the subject is below; there need not be one with this sequence
 	last  uint64 // its newest message
 	count uint32 // messages
 	name  uint32 // where the name is; the next free number if count is 0
@@ -42,8 +44,31 @@ func (s *subjects) entry(number uint32) *subjectEntry {
 	return &s.pages[number/entriesPage][number%entriesPage]
 }
 
-// name is the subject of a number. It must not be changed, and is valid while the subject has messages and the stream is locked.
-func (s *subjects) name(number uint32) []byte { return s.names.at(s.entry(number).name) }
+// first is a sequence below which a subject has no message. There need not be one with this sequence.
+func (s *subjects) first(number uint32) uint64 {
+	if e := s.entry(number); e.count == 1 {
+		return e.last
+	}
+	number--
+	return s.firsts[number/entriesPage][number%entriesPage]
+}
+
+// setFirst sets what first is of a subject that has several messages.
+func (s *subjects) setFirst(number uint32, seq uint64) {
+	number--
+	page, at := number/entriesPage, number%entriesPage
+	if firsts := s.firsts[page]; int(at) >= len(firsts) {
+		s.firsts[page] = make([]uint64, cap(s.pages[page]))
+		copy(s.firsts[page], firsts)
+	}
+	s.firsts[page][at] = seq
+}
+
+// name is the subject of a number. It is valid until another one is asked for, looked up, taken or released.
+func (s *subjects) name(number uint32) []byte {
+	s.spelled = s.names.appendAt(s.spelled[:0], s.entry(number).name)
+	return s.spelled
+}
 
 // find returns the number of a subject, or none.
 func (s *subjects) find(name []byte) uint32 {
@@ -78,7 +103,7 @@ func (s *subjects) take(name []byte) (number uint32, fresh bool) {
 func (s *subjects) extend(last uint32) {
 	for ; s.made < last; s.made++ {
 		if int(s.made)/entriesPage == len(s.pages) {
-			s.pages = append(s.pages, nil)
+			s.pages, s.firsts = append(s.pages, nil), append(s.firsts, nil)
 		}
 		page := &s.pages[len(s.pages)-1]
 		if len(*page) == cap(*page) { // not append alone, which would make the last one larger than it gets

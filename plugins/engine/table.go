@@ -17,17 +17,37 @@ type tablePart struct {
 }
 
 const (
-	leastPart = 8
-	mostPart  = 1 << 10 // slots
+	leastPart = 8                // slots
+	mostPart  = 1 << 10          // slots of a part that is split when it is full
+	splitPart = mostPart / 4 * 3 // slots of its halves
 )
 
 func (t *table) part(hash uint64) *tablePart {
 	return t.parts[hash>>(64-t.depth)] // a shift by 64 gives 0
 }
 
-func (p *tablePart) slot(hash uint64) int { return int(hash) & (len(p.numbers) - 1) }
+// slot is where a hash belongs: as far into the part as its lower half is into all numbers of 32 bits.
+func (p *tablePart) slot(hash uint64) int {
+	return int(uint64(uint32(hash)) * uint64(len(p.numbers)) >> 32)
+}
 
-func tagOf(hash uint64) uint8 { return uint8(hash >> 24) }
+// next is the slot behind another one. Behind the last comes the first.
+func (p *tablePart) next(i int) int {
+	if i++; i < len(p.numbers) {
+		return i
+	}
+	return 0
+}
+
+// distance is how many slots one comes behind another.
+func (p *tablePart) distance(from, to int) int {
+	if to >= from {
+		return to - from
+	}
+	return to - from + len(p.numbers)
+}
+
+func tagOf(hash uint64) uint8 { return uint8(hash >> 32) }
 
 // find returns the number with a hash that is the same as what is looked for, or none.
 func (t *table) find(hash uint64, same func(number uint32) bool) uint32 {
@@ -36,7 +56,7 @@ func (t *table) find(hash uint64, same func(number uint32) bool) uint32 {
 	}
 	p := t.part(hash)
 	tag := tagOf(hash)
-	for i := p.slot(hash); p.numbers[i] != none; i = (i + 1) & (len(p.numbers) - 1) {
+	for i := p.slot(hash); p.numbers[i] != none; i = p.next(i) {
 		if p.tags[i] == tag && same(p.numbers[i]) {
 			return p.numbers[i]
 		}
@@ -64,16 +84,24 @@ func newTablePart(slots int, depth uint8) *tablePart {
 func (p *tablePart) put(hash uint64, number uint32) {
 	i := p.slot(hash)
 	for p.numbers[i] != none {
-		i = (i + 1) & (len(p.numbers) - 1)
+		i = p.next(i)
 	}
 	p.numbers[i], p.tags[i] = number, tagOf(hash)
 	p.count++
 }
 
+// largerPart is how many slots the next larger part has: half as many more, and then a third. So there is one between two powers of two.
+func largerPart(slots int) int {
+	if slots&(slots-1) == 0 {
+		return slots / 2 * 3
+	}
+	return slots / 3 * 4
+}
+
 // grow makes room in a part that is full, to which a hash belongs.
 func (t *table) grow(p *tablePart, hash uint64) {
 	if len(p.numbers) < mostPart {
-		larger := newTablePart(2*len(p.numbers), p.depth)
+		larger := newTablePart(largerPart(len(p.numbers)), p.depth)
 		p.each(func(number uint32) { larger.put(t.hash(number), number) })
 		*p = *larger
 		return
@@ -87,7 +115,7 @@ func (t *table) grow(p *tablePart, hash uint64) {
 		t.depth++
 	}
 	depth := p.depth + 1
-	halves := [2]*tablePart{newTablePart(mostPart, depth), newTablePart(mostPart, depth)}
+	halves := [2]*tablePart{newTablePart(splitPart, depth), newTablePart(splitPart, depth)}
 	p.each(func(number uint32) {
 		of := t.hash(number)
 		halves[of>>(64-depth)&1].put(of, number)
@@ -110,15 +138,14 @@ func (p *tablePart) each(use func(number uint32)) {
 // remove forgets a number that is there.
 func (t *table) remove(hash uint64, number uint32) {
 	p := t.part(hash)
-	mask := len(p.numbers) - 1
 	i := p.slot(hash)
 	for p.numbers[i] != number {
-		i = (i + 1) & mask
+		i = p.next(i)
 	}
 	p.count--
 	// What comes behind moves up, unless it would stand before its own place.
-	for j := (i + 1) & mask; p.numbers[j] != none; j = (j + 1) & mask {
-		if home := p.slot(t.hash(p.numbers[j])); (j-home)&mask >= (j-i)&mask {
+	for j := p.next(i); p.numbers[j] != none; j = p.next(j) {
+		if home := p.slot(t.hash(p.numbers[j])); p.distance(home, j) >= p.distance(i, j) {
 			p.numbers[i], p.tags[i] = p.numbers[j], p.tags[j]
 			i = j
 		}

@@ -44,6 +44,17 @@ func (s *Stream) copyRecords(settled []*step) []storage.Record {
 	}
 	records := make([]storage.Record, 0, messages)
 	text := make([]byte, 0, bytes)
+	for _, st := range settled {
+		for _, r := range st.records {
+			text = relocate(&r, text)
+			records = append(records, r)
+		}
+	}
+	return records
+}
+
+// relocate appends the parts of a record to a text, and has it refer to them there.
+func relocate(r *storage.Record, text []byte) []byte {
 	keep := func(b []byte) []byte {
 		if len(b) == 0 {
 			return nil
@@ -51,13 +62,8 @@ func (s *Stream) copyRecords(settled []*step) []storage.Record {
 		text = append(text, b...)
 		return text[len(text)-len(b) : len(text) : len(text)]
 	}
-	for _, st := range settled {
-		for _, r := range st.records {
-			r.Subject, r.Header, r.Payload = keep(r.Subject), keep(r.Header), keep(r.Payload)
-			records = append(records, r)
-		}
-	}
-	return records
+	r.Subject, r.Header, r.Payload = keep(r.Subject), keep(r.Header), keep(r.Payload)
+	return text
 }
 
 // keepLocked makes records the end of the tail, which are all that came between two committed states.

@@ -47,23 +47,38 @@ func (c *chain) release() {
 }
 
 // authenticate asks one link after the other until one knows the attempt, and those
-// that review in any case. Links that are not asked about the user are left out.
+// that review in any case. Links that are not asked about the user are left out. One that fails
+// ends the attempt, unless it has a rescuer: then that alone can accept.
 func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if len(c.links) == 0 {
 		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{}}, nil
 	}
 	var verdict auth.Verdict
-	for _, g := range c.links {
+	var rescuer *generation
+	var failure error // that the rescuer makes up for
+	for at, g := range c.links {
 		if !g.users.has(attempt.User) || verdict.Outcome != auth.NotMine && !g.reviews() {
 			continue
 		}
-		answer, err := g.ask(ctx, attempt, &verdict)
-		if err != nil {
-			return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, fmt.Errorf("authenticator %s: %w", g.name, err)
+		ask, next := g.ask, c.rescuer(at, attempt.User)
+		if next != nil {
+			ask = g.askBriefly
 		}
-		if answer.Outcome != auth.NotMine {
+		answer, err := ask(ctx, attempt, &verdict)
+		if err != nil {
+			rescuer, failure = next, fmt.Errorf("authenticator %s: %w", g.name, err)
+			if rescuer == nil {
+				return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, failure
+			}
+		} else if answer.Outcome != auth.NotMine {
 			verdict = answer
 		}
+	}
+	if rescuer != nil {
+		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != rescuer.name {
+			return auth.Verdict{Outcome: auth.Reject}, failure
+		}
+		rescuer.seat.log.Warn("A local user is let in past a plugin that fails", "user", attempt.User, "error", failure)
 	}
 	if verdict.Outcome != auth.NotMine {
 		return verdict, nil

@@ -27,7 +27,7 @@ func (p *Plugins) InUse() []*Plugin {
 func (p *Plugins) Absent() []string {
 	var names []string
 	for _, one := range p.InUse() {
-		if one.Optional && one.Status().State != artefact.Running {
+		if state := one.Status().State; one.Optional && state != artefact.Running && state != artefact.Failing {
 			names = append(names, one.Name)
 		}
 	}
@@ -50,16 +50,51 @@ func (p *Plugins) Renew(ctx context.Context, name string) (again bool, err error
 		return false, err
 	}
 	if strings.HasPrefix(one.Name, storageContract+"/") {
-		if one.Restart == nil {
+		if one = p.reinstate(one); one.Restart == nil {
 			return false, fmt.Errorf("%s: %w", one.Name, ErrNoExchange)
 		}
-		return false, one.Restart(ctx)
+		return false, one.exchange(ctx)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.renewed[one.Name]++
 	p.wanted = one.Name
 	return true, nil
+}
+
+// reinstate makes the plugin that has a store open the one of its name again, and returns it: a reload that was refused may have loaded another.
+func (p *Plugins) reinstate(one *Plugin) *Plugin {
+	for _, used := range p.InUse() {
+		if used.Name == one.Name {
+			one = used
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.loaded[one.Name] = one
+	return one
+}
+
+// exchange restarts the plugin of a store, and notes what its file is by now.
+func (p *Plugin) exchange(ctx context.Context) (err error) {
+	var sum artefact.Sum
+	if p.Sum != sum { // an address has none
+		if sum, err = p.source.Digest(); err != nil {
+			return err
+		}
+	}
+	if err = p.Restart(ctx); err == nil {
+		p.exchanged.Store(&sum)
+	}
+	return err
+}
+
+// Digest is that of the file that serves, which for a store need not be the one that was loaded; zero for an address.
+func (p *Plugin) Digest() artefact.Sum {
+	if sum := p.exchanged.Load(); sum != nil {
+		return *sum
+	}
+	return p.Sum
 }
 
 // named finds a plugin by its name, with the contract or without.

@@ -37,6 +37,8 @@ type link struct {
 	grant   grant
 	timeout time.Duration // 0: as long as the attempt may take
 	cache   time.Duration // how long answers are kept; 0: not at all
+	locals  []string      // see localUsers; only of the compiled-in driver that serves them
+	yields  bool          // its failure does not keep local users out
 }
 
 // Plan finds out which drivers the configuration needs, and checks their
@@ -73,12 +75,16 @@ func (p *planner) explicit(o *config.Options) {
 	for _, entry := range o.Auth {
 		settings := entry.Config
 		l := link{users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o)}, timeout: entry.Timeout, cache: entry.Cache}
+		l.yields = entry.Driver == "" && entry.Serves == "" && len(entry.Users) == 0
 		if settings == nil {
 			part := cmp.Or(entry.Driver, entry.Serves)
 			if i := slices.IndexFunc(p.needs, func(n need) bool { return n.driver == part }); i >= 0 {
 				// The operator bound these users to their accounts already.
 				settings, l.scope.except, l.grant = p.needs[i].settings, "", p.needs[i].grant
 				p.needs = slices.Delete(p.needs, i, i+1)
+				if entry.Driver == userpassDriver {
+					l.locals = localUsers(o)
+				}
 			} else {
 				settings = tree{entry.Pos}.block()
 			}
@@ -135,5 +141,5 @@ func (p *Plan) free(name string) string {
 // same reports whether a driver that was opened for l can go on serving m.
 func (l *planned) same(m *planned) bool {
 	return l.description.Capabilities&auth.Rereads == 0 && l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name && l.timeout == m.timeout && l.cache == m.cache &&
-		slices.Equal(l.users, m.users) && l.scope.equal(m.scope) && l.grant == m.grant && sameTree(l.raw, m.raw)
+		l.yields == m.yields && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) && l.scope.equal(m.scope) && l.grant == m.grant && sameTree(l.raw, m.raw)
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -57,6 +58,9 @@ type Plugin struct {
 	Origin string
 	// Optional: the server does without it where it has to.
 	Optional bool
+
+	source    *artefact.Artefact
+	exchanged atomic.Pointer[artefact.Sum] // of the file that the last restart brought
 }
 
 // The contracts, as names of plugins begin.
@@ -122,7 +126,7 @@ func compiledIn[D any](known map[string]D, complaint string, at *config.Place, r
 	return driver
 }
 
-// find loads an artefact, unless it is what the plugin of that name is made of already.
+// find loads an artefact, unless it is what the plugin of that name is made of already. That one is started again if it was given up.
 func (p *Plugins) find(contract, name string, at *config.Place, report *option.Report) *Plugin {
 	key, location := at.Artefact()
 	runtime := p.registry.runtimes[key]
@@ -140,6 +144,7 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 	if runtime.Options().Lookup("sha256") != nil {
 		a.Sum = artefact.SumOption.Get(settings)
 	}
+	fresh.source = a
 	var err error
 	fresh.Plugin, err = p.load(runtime, a, at.Pos)
 	if wanted := p.wants(fresh.Name); fresh.Optional && (err == nil || !wanted) {
@@ -149,15 +154,33 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 		report.Errorf(at.Pos, "%s: %v", fresh.Name, err)
 		return nil
 	}
+	found := p.enter(fresh, settings)
+	if found != fresh && found.Restart != nil && found.Status().State == artefact.Stopped {
+		_ = found.Restart(context.Background()) // what keeps it away is in the log, and no fault of the configuration
+	}
+	return found
+}
+
+// enter makes a plugin the one of its name, or returns the one that is the same.
+func (p *Plugins) enter(fresh *Plugin, settings *option.Settings) *Plugin {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fresh.Origin = origin(fresh, settings, p.renewed[fresh.Name])
-	if known := p.loaded[fresh.Name]; known != nil && known.Origin == fresh.Origin {
+	if known := p.loaded[fresh.Name]; known != nil && known.is(fresh, settings) {
 		return known
 	}
 	p.loaded[fresh.Name] = fresh
 	p.all = append(p.all, fresh)
 	return fresh
+}
+
+// is reports whether a plugin that was just loaded is the one that serves. That of a store keeps its origin when it is exchanged.
+func (p *Plugin) is(fresh *Plugin, settings *option.Settings) bool {
+	if p.exchanged.Load() == nil {
+		return p.Origin == fresh.Origin
+	}
+	unexchanged := &Plugin{Plugin: p.Plugin, Runtime: fresh.Runtime, Location: fresh.Location}
+	return p.Digest() == fresh.Sum && p.Origin == origin(unexchanged, settings, 0)
 }
 
 // wants reports whether a plugin is one that Renew was called for: then it is known to be missed.

@@ -51,6 +51,9 @@ func (a *account) stream(name string) (*stream, error) {
 	if o := a.offline[name]; o != nil {
 		return nil, api.ErrStreamOfflineReason.With(o.reason)
 	}
+	if store, ok := a.js.Engine.Veiled(engine.Name{Kind: kind, Account: a.name, Stream: name}); ok {
+		return nil, api.ErrStreamOfflineReason.With(notConfigured(store))
+	}
 	return nil, api.ErrStreamNotFound
 }
 
@@ -98,20 +101,31 @@ func (a *account) adopt(e *engine.Stream) error {
 		a.shelve(e, err)
 		return err
 	}
-	s, err := a.newStream(config)
+	s, err := a.frontOf(e, config)
 	if err != nil {
 		return err
 	}
-	s.engine = e
-	s.consumers.adopt()
+	found := e.State()
 	e.Adopt(s)
 	a.add(s)
 	if err := s.listen(); err != nil {
 		return fmt.Errorf("listening for stream %q: %w", s.name, err)
 	}
 	s.consumers.serve()
-	s.reschedule()
+	s.reschedule(found)
 	return nil
+}
+
+// frontOf makes the front of a stream that was found in a store. The engine does not know of it yet.
+func (a *account) frontOf(e *engine.Stream, config *api.StreamConfig) (*stream, error) {
+	s, err := a.newStream(config)
+	if err != nil {
+		return nil, err
+	}
+	s.engine = e
+	s.consumers.adopt()
+	s.recount()
+	return s, nil
 }
 
 // close ends the serving of the account's streams and returns what the engine keeps of them.

@@ -55,6 +55,8 @@ func (c *consumer) settled(kind ackKind, d api.ConsumerDelivery, given time.Time
 	switch kind {
 	case ackAgain:
 		c.tellNak(d)
+	case ackGiveUp:
+		c.acked.Store(now)
 	case ackDone, ackNext:
 		c.acked.Store(now)
 		if rate := int(c.sampled.Load()); rate > 0 && rand.IntN(100) < rate {

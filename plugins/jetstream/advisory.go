@@ -69,6 +69,10 @@ func (js *JetStream) clientInfo(id uint64, account string) *api.ClientInfo {
 	}
 	var c broker.Connection
 	client.Inspect(&c)
+	if c.Account != account { // it imports the API: who its users are, and where, is its own business
+		info.Account, info.Service, info.RTT = c.Account, account, c.RTT
+		return info
+	}
 	info.Start, info.ID, info.User, info.Name, info.Lang, info.Version = c.Start.UTC(), c.ID, c.User, c.Name, c.Lang, c.Version
 	info.RTT, info.IssuerKey, info.NameTag, info.Tags = c.RTT, c.Issuer, c.UserName, c.Tags
 	info.Kind, info.Type = "Client", protocolOf(c.Type)

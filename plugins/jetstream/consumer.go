@@ -88,10 +88,7 @@ func (c *consumer) adopt(config *api.ConsumerConfig) {
 	c.config.Store(config)
 	rate, _ := config.SampleRate() // it was checked
 	c.sampled.Store(int64(rate))
-	c.pausedUntil = 0
-	if !config.PauseUntil.IsZero() {
-		c.pausedUntil = config.PauseUntil.UnixNano()
-	}
+	c.pausedUntil = instantOf(config.PauseUntil)
 	c.demand.configure(config)
 	c.letters.configure(config.Metadata[deadLetterKey])
 }
@@ -177,20 +174,28 @@ func (c *consumer) work() (hungry bool) {
 		c.tellPause(c.config.Load().PauseUntil)
 	}
 	next := min(c.demand.tick(now, c.progress), c.letters.tick(now))
-	if want := c.demand.want(now); want > 0 {
+	want := c.demand.want()
+	if want > 0 {
 		hungry = c.deliver(want, now)
 	} else {
 		c.demand.drained()
 		if hungry = c.demand.holdsOut(); hungry {
 			c.engine.Await()
-			if c.demand.want(now) > 0 { // there is enough since a moment ago
+			if c.demand.want() > 0 { // there is enough since a moment ago
 				c.wake(time.Time{})
 			}
 		}
 	}
+	if want == 0 || c.pull != nil && c.pull.count == 0 {
+		c.engine.Halt()
+	}
 	c.send()
+	c.engine.Release(&c.out.page)
 	if c.gone {
 		return false
+	}
+	if c.pull != nil {
+		next = min(next, c.pull.due) // a client may have been pinned
 	}
 	if c.pausedUntil != 0 {
 		next = min(next, c.pausedUntil)
@@ -213,6 +218,7 @@ func (c *consumer) progress() progress {
 // deliver takes messages from the stream and finds out for whom they are.
 func (c *consumer) deliver(want int, now int64) (hungry bool) {
 	page := &c.out.page
+	page.Tentative = true
 	if err := c.engine.Take(c.ctx, want, page); err != nil {
 		return true
 	}
@@ -237,13 +243,20 @@ func (c *consumer) deliver(want int, now int64) (hungry bool) {
 	return true
 }
 
-// giveBack returns messages that nobody was there for.
+// giveBack returns messages that nobody was there for. The new ones go first and by themselves: so they count as never delivered.
 func (c *consumer) giveBack(deliveries []engine.Delivery) {
 	seqs := make([]uint64, len(deliveries))
+	again := 0
 	for i := range deliveries {
 		seqs[i] = deliveries[i].Seq
+		if deliveries[i].Attempts > 1 {
+			again = i + 1
+		}
 	}
-	c.engine.Return(seqs)
+	c.engine.Return(seqs[again:])
+	if again > 0 {
+		c.engine.Return(seqs[:again])
+	}
 }
 
 // send sends what has been gathered. Messages that nobody got go back to the stream.

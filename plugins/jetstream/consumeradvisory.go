@@ -32,7 +32,7 @@ func (c *consumer) tellAction(subject, action string) {
 // tellPause tells until when nothing is delivered, or that it goes on.
 func (c *consumer) tellPause(until time.Time) {
 	c.tell(consumerAdvisory+"PAUSE", func() any {
-		paused := until.UnixNano() > c.stream.now() && !until.IsZero()
+		paused := instantOf(until) > c.stream.now()
 		return &api.ConsumerPauseAdvisory{ConsumerEvent: c.event("advisory.v1.consumer_pause"), Paused: paused, PauseUntil: until}
 	})
 }

@@ -155,6 +155,21 @@ func TestConsumerReset(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	})
+	t.Run("giving up is activity, and a reset forgets all of that", func(t *testing.T) {
+		const config = `"ack_policy":"explicit"`
+		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store("s.1")
+		c.consumer("C", config)
+		c.answer(c.pull("C", "").expect("s.1"), "+TERM")
+		c.store("s.2") // behind the answer
+		if i := c.consumer("C", config); i.AckFloor.LastActive.IsZero() {
+			t.Errorf("%+v", i.AckFloor)
+		}
+		reset(c, "", 2)
+		if i := c.consumer("C", config); !i.AckFloor.LastActive.IsZero() || !i.Delivered.LastActive.IsZero() {
+			t.Errorf("%+v, %+v", i.AckFloor, i.Delivered)
+		}
+	})
 	t.Run("spec 06 #52", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(5)...)

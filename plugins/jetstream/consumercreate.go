@@ -87,17 +87,17 @@ func (s *consumers) start(by *request, config *api.ConsumerConfig) (*api.Consume
 	document := consumerDocument{Created: time.Unix(0, s.stream.now()).UTC(), Config: *config}
 	e, err := s.stream.engine.AddConsumer(by, name, settings(config, s.stream.volatile()), document.encode())
 	if err != nil {
-		return nil, api.AsError(err, api.ErrConsumerCreate)
+		return nil, clientError(err, api.ErrConsumerCreate)
 	}
 	c := newConsumer(s.stream, e, &document)
 	info := c.describe()
 	s.add(c)
 	if err := c.listen(); err != nil {
-		return nil, api.AsError(err, api.ErrConsumerCreate)
+		return nil, clientError(err, api.ErrConsumerCreate)
 	}
 	by.afterwards = func() { c.do(c.recheck) }
 	c.tellAction("CREATED", "create")
-	if config.PauseUntil.UnixNano() > s.stream.now() {
+	if instantOf(config.PauseUntil) > s.stream.now() {
 		c.tellPause(config.PauseUntil)
 	}
 	return info, nil
@@ -136,7 +136,7 @@ func (s *consumers) update(ctx context.Context, c *consumer, config *api.Consume
 	}
 	config.Stamp()
 	if err := c.configure(ctx, config); err != nil {
-		return nil, api.AsError(err, api.ErrConsumerCreate)
+		return nil, clientError(err, api.ErrConsumerCreate)
 	}
 	return c.info(), nil
 }

@@ -180,6 +180,15 @@ func TestConsumerUpdate(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	})
+	t.Run("what comes while nobody pulls is not passed", func(t *testing.T) {
+		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.a"`)
+		c.pull("C", `{"batch":1,"expires":20000000}`).expect("408 Request Timeout 1 0")
+		c.store("s.b", "s.b")
+		if i := c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.b"`); i.NumPending != 2 {
+			t.Errorf("%d pending", i.NumPending)
+		}
+	})
 	t.Run("spec 06 #42", func(t *testing.T) {
 		c, in := pulled(t, 3, `"ack_policy":"explicit","max_ack_pending":1`)
 		in.expect("s.1")

@@ -54,7 +54,7 @@ func (r *request) createTarget(target api.ConsumerTarget, answer *api.ConsumerRe
 		info, err = s.consumers.create(r, &asked)
 	}
 	if err != nil {
-		return api.AsError(err, api.ErrConsumerCreate)
+		return clientError(err, api.ErrConsumerCreate)
 	}
 	answer.ConsumerInfo = described(info)
 	return nil
@@ -163,7 +163,7 @@ func (r *request) pauseConsumer(answer *api.ConsumerPauseResponse) error {
 	}
 	until := asked.PauseUntil.UTC()
 	if err := c.stream.consumers.pause(r, c, until); err != nil {
-		return api.AsError(err, api.ErrConsumerStoreFailed)
+		return clientError(err, api.ErrConsumerStoreFailed)
 	}
 	answer.PauseUntil = until
 	if now := time.Unix(0, c.stream.now()); now.Before(until) {

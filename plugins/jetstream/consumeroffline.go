@@ -48,7 +48,7 @@ func (s *consumers) discard(ctx context.Context, name string) (bool, error) {
 		return false, nil
 	}
 	if err := o.engine.Delete(ctx); err != nil {
-		return true, api.AsError(err, api.ErrConsumerStoreFailed)
+		return true, clientError(err, api.ErrConsumerStoreFailed)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

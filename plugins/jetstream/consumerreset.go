@@ -19,7 +19,9 @@ func (s *consumers) reset(ctx context.Context, c *consumer, seq uint64) (uint64,
 	if err := c.engine.Reset(ctx, seq); err != nil {
 		return 0, api.ErrConsumerInvalidReset.With(err)
 	}
+	c.acked.Store(0)
 	c.ask(func() {
+		c.delivered = 0
 		if c.push != nil {
 			c.push.flow = newFlowControl()
 		}

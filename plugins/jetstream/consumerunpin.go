@@ -7,10 +7,13 @@ import (
 )
 
 // unpin takes the pin from the client of a priority group that has it.
-func (c *consumer) unpin(group string) error {
-	if !slices.Contains(c.config.Load().PriorityGroups, group) {
-		return api.ErrConsumerInvalidPriorityGroup
-	}
-	c.ask(func() { c.pull.unpin(unpinnedByAdmin) })
-	return nil
+func (c *consumer) unpin(group string) (err error) {
+	c.ask(func() { // where no update can take the groups away meanwhile
+		if !slices.Contains(c.config.Load().PriorityGroups, group) {
+			err = api.ErrConsumerInvalidPriorityGroup
+			return
+		}
+		c.pull.unpin(unpinnedByAdmin)
+	})
+	return err
 }

@@ -10,15 +10,13 @@ type copied struct {
 	mu       sync.Mutex
 	changed  sync.Cond // broadcast when nothing is on the way
 	onWay    int
-	identity string          // of the origin, if it told
-	stored   uint64          // all messages of the origin up to this one are stored, or are not wanted
-	ahead    map[uint64]bool // those that are stored behind one that is not
-	failed   bool
-	looked   bool // stored is known: it was looked for in the stream
+	identity string // of the origin, if it told
+	stored   uint64 // all messages of the origin up to this one are stored, or are not wanted
+	looked   bool   // stored is known: it was looked for in the stream
 	answers  []promise
 }
 
-// promise is an answer that is due when everything up to a message of the origin is stored.
+// promise is an answer that is due when everything up to a message of the origin is settled.
 type promise struct {
 	onWay int // messages before it
 	send  func()
@@ -55,7 +53,7 @@ func (p *copied) idle(ctx context.Context) error {
 	for p.onWay > 0 && ctx.Err() == nil {
 		p.changed.Wait()
 	}
-	p.failed, p.answers = false, nil
+	p.answers = nil
 	return ctx.Err()
 }
 
@@ -66,13 +64,6 @@ func (p *copied) begin(seq uint64) bool {
 	if seq <= p.stored { // the consumer began before it
 		return false
 	}
-	if p.ahead[seq] {
-		delete(p.ahead, seq)
-		if !p.failed {
-			p.stored = max(p.stored, seq)
-		}
-		return false
-	}
 	p.onWay++
 	return true
 }
@@ -80,16 +71,8 @@ func (p *copied) begin(seq uint64) bool {
 // settle notes what became of a message.
 func (p *copied) settle(seq uint64, stored bool) {
 	p.mu.Lock()
-	switch {
-	case !stored:
-		p.failed = true
-	case !p.failed:
+	if stored {
 		p.stored = max(p.stored, seq)
-	default:
-		if p.ahead == nil {
-			p.ahead = make(map[uint64]bool)
-		}
-		p.ahead[seq] = true
 	}
 	if p.onWay--; p.onWay == 0 {
 		p.changed.Broadcast()
@@ -101,16 +84,13 @@ func (p *copied) settle(seq uint64, stored bool) {
 		}
 	}
 	p.answers = p.answers[len(due):]
-	failed := p.failed
 	p.mu.Unlock()
-	if !failed {
-		for _, d := range due {
-			d.send()
-		}
+	for _, d := range due {
+		d.send()
 	}
 }
 
-// promise has something sent when all that is on the way is stored.
+// promise has something sent when all that is on the way is settled.
 func (p *copied) promise(send func()) {
 	p.mu.Lock()
 	if p.onWay > 0 {

@@ -17,14 +17,16 @@ import (
 // matter where the origin is (streams, mirrors and sources). One goroutine makes the consumer, and makes it again when
 // something was missed; messages come on that of the service.
 type copier struct {
-	stream  *stream
-	origin  *api.StreamSource
-	mirror  bool
-	service *broker.Service
-	names   []copiedName
-	label   string // what the header of copies has beside sequence and subject
-	cancel  context.CancelFunc
-	ended   chan struct{}
+	stream   *stream
+	origin   *api.StreamSource
+	mirror   bool
+	service  *broker.Service
+	names    []copiedName
+	label    string // what the header of copies has before the sequence
+	rules    string // and behind it
+	bookmark string // the name under which the stream keeps how far a source is copied
+	cancel   context.CancelFunc
+	ended    chan struct{}
 
 	feed  atomic.Pointer[feed] // by which messages come; nil: none
 	batch *engine.Batch        // what came and is not handed over; only the service's goroutine has it
@@ -60,7 +62,8 @@ func startCopier(s *stream, origin *api.StreamSource, mirror bool) (*copier, err
 	if c.names, err = copiedNames(origin); err != nil {
 		return nil, err
 	}
-	c.label = sourceLabel(origin)
+	c.label, c.rules = sourceLabel(origin), sourceRules(c.names)
+	c.bookmark = c.label + " " + c.rules
 	c.progress.init()
 	c.service, err = s.broker.NewService(broker.ServiceOptions{
 		Name: "copy of " + origin.Name, MaxPending: copierPending, NoEcho: true, Handle: c.handle, Drained: c.drained,

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -18,10 +20,12 @@ type feed struct {
 	deliver   string // where messages come
 	reply     string // where the API answers
 	answers   chan apiAnswer
-	identity  []byte     // of the origin, which changes if it is made again; empty if it does not tell
-	broken    chan error // has room for one
-	name      string     // of the consumer, when it is made
-	delivered uint64     // deliveries that came, and last the sequence of the last one; only the service's goroutine has them
+	chain     engine.Chain // no copy is stored behind one that was refused
+	over      atomic.Bool  // nothing more of it is taken or confirmed
+	identity  string       // of the origin, which changes if it is made again; empty if it does not tell
+	broken    chan error   // has room for one
+	name      string       // of the consumer, when it is made
+	delivered uint64       // deliveries that came, and last the sequence of the last one; only the service's goroutine has them
 	last      uint64
 }
 
@@ -74,6 +78,7 @@ func (c *copier) open(ctx context.Context, f *feed, after uint64) error {
 
 // forget ends a feed. Its consumer, if it was made for this, would go by itself, but later.
 func (c *copier) forget(f *feed) {
+	f.over.Store(true)
 	c.service.Unsubscribe(c.stream.account, f.deliver, "")
 	c.service.Unsubscribe(c.stream.account, f.reply, "")
 	if f.name != "" && c.origin.Consumer == nil && !c.kept.Load() {
@@ -84,6 +89,7 @@ func (c *copier) forget(f *feed) {
 func (f *feed) tag(what uint32) uint32 { return f.number<<feedBits | what }
 
 func (f *feed) fail(err error) {
+	f.over.Store(true)
 	select {
 	case f.broken <- err:
 	default:
@@ -135,8 +141,8 @@ func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 	f.name = answer.ConsumerInfo.Name
 	c.kept.Store(c.origin.Consumer == nil && answer.ConsumerInfo.Config.Durable != "")
 	if identity, ok := headerValue(came.header, headerIdentity); ok {
-		f.identity = identity
-		c.progress.identify(string(identity))
+		f.identity = string(identity)
+		c.progress.identify(f.identity)
 	}
 	c.lag.Store(answer.ConsumerInfo.NumPending)
 	c.heard.Store(c.stream.now())
@@ -165,12 +171,14 @@ func (c *copier) request(f *feed, after uint64) (subject string, body []byte) {
 	case o.StartTime != nil:
 		config.DeliverPolicy, config.StartTime = api.DeliverByStartTime, o.StartTime
 	}
+	subject = "CONSUMER.CREATE." + o.Name
 	if filters := c.filters(); len(filters) == 1 {
+		subject += "." + config.Name + "." + filters[0] // an export may allow this filter only
 		config.FilterSubject = filters[0]
 	} else {
 		config.FilterSubjects = filters
 	}
-	return "CONSUMER.CREATE." + o.Name, encoded(&api.ConsumerCreateRequest{Stream: o.Name, Config: config})
+	return subject, encoded(&api.ConsumerCreateRequest{Stream: o.Name, Config: config})
 }
 
 // filters are the subjects of the origin that are copied; none: all.

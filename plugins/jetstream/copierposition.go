@@ -18,12 +18,15 @@ func (c *copier) position(ctx context.Context) (uint64, error) {
 	if last, known := c.progress.known(); known {
 		return last, nil
 	}
-	last, identity, err := c.lastCopied(ctx)
-	if err == nil {
-		c.progress.found(last)
-		c.progress.identify(identity)
+	at, err := c.stream.engine.Bookmark(ctx, c.bookmark)
+	if err == nil && at.Seq == 0 { // the stream is from a backup, or had the source before
+		at.Seq, at.Identity, err = c.lastCopied(ctx)
 	}
-	return last, err
+	if err == nil {
+		c.progress.found(at.Seq)
+		c.progress.identify(at.Identity)
+	}
+	return at.Seq, err
 }
 
 // pageCopied is how many sequences are looked at together.
@@ -64,27 +67,20 @@ func (c *copier) lastCopied(ctx context.Context) (last uint64, identity string, 
 // copiedFrom returns the sequence at the origin of a copy that is from there, and which stream that was.
 func (c *copier) copiedFrom(header []byte) (seq uint64, identity string, ok bool) {
 	value, ok := headerValue(header, sourceHeader)
+	if at, old := deliveredAt(value); old { // early servers wrote the reply subject that the copy came with
+		return at.stream, "", strings.HasPrefix(string(value), ackSubject+c.origin.Name+".")
+	}
 	fields := strings.Split(string(value), " ")
 	if !ok || fields[0] != c.label || len(fields) < 2 {
 		return 0, "", false
 	}
-	if len(fields) > 2 && !c.copies(fields[2]) {
+	if len(fields) > 3 && fields[2]+" "+fields[3] != c.rules {
 		return 0, "", false // of another source that is from the same stream
 	}
 	if len(fields) > 5 {
 		identity = fields[5]
 	}
 	return parseSequence([]byte(fields[1])), identity, true
-}
-
-// copies reports whether the copier has a rule for those subjects.
-func (c *copier) copies(from string) bool {
-	for i := range c.names {
-		if c.names[i].from == from {
-			return true
-		}
-	}
-	return false
 }
 
 // shortHash is a hash of a text, of eight characters.

@@ -44,10 +44,19 @@ func copiedNames(o *api.StreamSource) ([]copiedName, error) {
 	return names, nil
 }
 
+// sourceRules is what the header of copies says of the subjects that are copied, and of what they become.
+func sourceRules(names []copiedName) string {
+	var from, to []string
+	for _, n := range names {
+		from, to = append(from, n.from), append(to, n.to)
+	}
+	return strings.Join(from, "\f") + " " + strings.Join(to, "\f")
+}
+
 // handle deals with one message, on the service's goroutine.
 func (c *copier) handle(m *broker.Message) {
 	f := c.feed.Load()
-	if f == nil || m.Tag>>feedBits != f.number {
+	if f == nil || m.Tag>>feedBits != f.number || f.over.Load() {
 		return
 	}
 	if m.Tag&(1<<feedBits-1) == tagAnswer {
@@ -89,7 +98,11 @@ func (c *copier) told(f *feed, m *broker.Message) {
 	if last := f.last; last > 0 {
 		w.addNumber(headerLastStream, last)
 	}
-	c.progress.promise(func() { c.say(broker.Outgoing{Subject: answer, Header: w.end()}) })
+	c.progress.promise(func() {
+		if !f.over.Load() { // the origin may remove what is confirmed
+			c.say(broker.Outgoing{Subject: answer, Header: w.end()})
+		}
+	})
 }
 
 // deliveredAt reads where in a consumer a message was, from the reply subject that it came with.
@@ -126,7 +139,6 @@ func (c *copier) take(f *feed, m *broker.Message, at *ackPosition) {
 	if c.batch == nil {
 		c.batch = batches.Get().(*engine.Batch)
 	}
-	name, to := c.rename(m.Subject)
 	var header []byte
 	if c.mirror {
 		header = copiedHeader(nil, m.Header(), false)
@@ -136,18 +148,21 @@ func (c *copier) take(f *feed, m *broker.Message, at *ackPosition) {
 		w.name(sourceHeader)
 		w.text = append(append(w.text, c.label...), ' ')
 		w.text = strconv.AppendUint(w.text, at.stream, 10)
-		w.text = append(append(append(w.text, ' '), name.from...), ' ')
-		w.text = append(append(append(w.text, name.to...), ' '), m.Subject...)
+		w.text = append(append(append(w.text, ' '), c.rules...), ' ')
+		w.text = append(w.text, m.Subject...)
 		if len(f.identity) > 0 {
 			w.text = append(append(w.text, ' '), f.identity...)
 		}
 		w.text = append(w.text, crlf...)
 		header = w.end()
 	}
-	copy := c.batch.Add(to, header, m.Body(), nil)
-	copy.Tag = &origin{c, f, at.stream}
+	copy := c.batch.Add(c.rename(m.Subject), header, m.Body(), nil)
+	from := &origin{c, f, engine.Bookmark{Name: c.bookmark, Identity: f.identity, Seq: at.stream}}
+	copy.Tag, copy.Chain = from, &f.chain
 	if c.mirror {
 		copy.Seq, copy.Time = at.stream, int64(at.stored)
+	} else {
+		copy.Bookmark = &from.at
 	}
 	c.direct(copy)
 }
@@ -177,18 +192,18 @@ func (c *copier) direct(m *engine.Message) {
 	}
 }
 
-// rename tells what a subject of the origin becomes, and by which rule.
-func (c *copier) rename(name []byte) (*copiedName, []byte) {
+// rename tells what a subject of the origin becomes.
+func (c *copier) rename(name []byte) []byte {
 	for i := range c.names {
 		n := &c.names[i]
 		if subject.Matches(n.from, name) {
 			if renamed, ok := n.renaming.append(nil, name); ok {
-				return n, renamed
+				return renamed
 			}
-			return n, name
+			return name
 		}
 	}
-	return &c.names[0], name
+	return name
 }
 
 // copiedHeader returns a header block as copies have it, appended to dst: without what was meant for the origin alone;
@@ -230,15 +245,15 @@ func (c *copier) drained() {
 type origin struct {
 	by   *copier
 	feed *feed
-	seq  uint64
+	at   engine.Bookmark
 }
 
 // settled notes what became of a copy.
 func (o *origin) settled(m *engine.Message) {
 	err := m.Outcome.Err
 	stored := err == nil || errors.Is(err, engine.ErrSequence) // the latter: it came before
-	o.by.progress.settle(o.seq, stored)
 	if !stored {
 		o.feed.fail(err)
 	}
+	o.by.progress.settle(o.at.Seq, stored)
 }

@@ -39,6 +39,11 @@ func (g *copying) follow(c *api.StreamConfig) error {
 		c.remove()
 	}
 	g.copiers = next
+	var bookmarks []string
+	for _, c := range next {
+		bookmarks = append(bookmarks, c.bookmark)
+	}
+	g.stream.engine.KeepBookmarks(bookmarks)
 	return nil
 }
 

@@ -14,7 +14,7 @@ type demand interface {
 	// tick says and ends what is due by now, Unix ns, and returns when something is next.
 	tick(now int64, at func() progress) (next int64)
 	// want is how much there is somebody for right now. No messages: there is nobody.
-	want(now int64) (messages int)
+	want() (messages int)
 	// holdsOut reports whether somebody waits for more messages than there are yet.
 	holdsOut() bool
 	// take gives a message to somebody and reports whether there was anybody.

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -56,16 +57,16 @@ func (r *answerer) getSeries(q *engine.Lookup, s *series, none string) {
 	for s.batch > 0 && s.bytes > 0 {
 		q.Messages, q.Bytes = min(s.batch, seriesMessages), min(s.bytes, seriesBytes)
 		found, err := r.stream.engine.Get(r.ctx, q, &r.page)
-		if err != nil {
-			if s.sent == 0 {
-				r.sayNone(s.reply, err, none)
-				return
-			}
-			break // the rest was removed meanwhile
-		}
 		if q.Select == engine.LatestOfEach {
 			s.upTo = cmp.Or(s.upTo, found.UpTo)
 			q.UpTo, q.Before = s.upTo, time.Time{}
+		}
+		if err != nil {
+			if behindAll := found.Subjects > 0 && errors.Is(err, engine.ErrNotFound); s.sent == 0 && !behindAll {
+				r.sayNone(s.reply, err, none)
+				return
+			}
+			break // the client has had all pages, or the rest was removed meanwhile
 		}
 		if s.left = found.Left + uint64(len(r.page.Records)); s.sent == 0 {
 			s.all = s.left

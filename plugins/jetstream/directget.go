@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -43,29 +43,42 @@ func (r *answerer) take(m *broker.Message) {
 	}
 }
 
-// tryFor is how long a client's goroutine may wait for the store. After that the service's does, and nothing is tried meanwhile.
+// tryFor is how long a client's goroutine may wait for the store, at least; at most it is twice that. After that the service's does,
+// and nothing is tried meanwhile.
 const tryFor = 5 * time.Millisecond
 
-// try answers a request for the last message of a subject on the goroutine of the client who asks, unless the store takes its
+// occasion is a context for all who try at about the same time: to set a timer for each would cost more than most of their answers.
+type occasion struct {
+	mu     sync.Mutex
+	ctx    context.Context
+	cancel context.CancelFunc // not called: it ends by itself, or with the reader
+	since  time.Time
+}
+
+// within returns a context that ends in one to two times tryFor, or with parent, which is always the same. Now is real time, as that of contexts is.
+func (o *occasion) within(parent context.Context, now time.Time) context.Context {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.ctx == nil || now.Sub(o.since) >= tryFor {
+		o.ctx, o.cancel = context.WithTimeout(parent, 2*tryFor)
+		o.since = now
+	}
+	return o.ctx
+}
+
+// try answers a plain request for the last message of a subject on the goroutine of the client who asks, unless the store takes its
 // time or fails.
 func (r *reader) try(m *broker.Message) bool {
-	if m.Tag != tagGetLast || len(m.Reply) == 0 || subject.HasWildcard(subject.View(m.Subject)) {
-		return false
-	}
-	asked, refusal := understand(m)
-	if refusal != "" {
+	if m.Tag != tagGetLast || len(m.Reply) == 0 || len(m.Payload) > 0 || subject.HasWildcard(subject.View(m.Subject)) {
 		return false
 	}
 	a := answerers.Get().(*answerer)
 	defer answerers.Put(a)
-	a.reader = r
-	q := lookup(asked)
-	q.Now = true
-	ctx, cancel := context.WithTimeout(r.ctx, tryFor)
-	defer cancel()
-	answered := a.getOne(ctx, bytes.Clone(m.Reply), asked, q)
+	a.reader, a.tried = r, m
+	q := engine.Lookup{Select: engine.Latest, Filters: []string{subject.View(directSubject(m.Subject))}, Now: true}
+	answered := a.getOne(r.occasion.within(r.ctx, time.Now()), m.Reply, &api.MsgGetRequest{}, &q)
 	a.drained()
-	a.reader = nil
+	a.reader, a.tried = nil, nil
 	return answered
 }
 
@@ -89,7 +102,7 @@ func understand(m *broker.Message) (asked *api.MsgGetRequest, refusal string) {
 	case named && (selects || asked.Batch != 0):
 		return nil, "408 Bad Request"
 	case named:
-		asked.LastFor = directSubject(m.Subject)
+		asked.LastFor = string(directSubject(m.Subject))
 	case !selects:
 		return nil, "408 Empty Request"
 	case asked.Conflicting() || asked.ConflictingBatch():
@@ -99,9 +112,12 @@ func understand(m *broker.Message) (asked *api.MsgGetRequest, refusal string) {
 }
 
 // directSubject is what stands behind the stream's name in the subject of a direct get.
-func directSubject(name []byte) string {
+func directSubject(name []byte) []byte {
 	const before = 5 // $JS.API.DIRECT.GET and the stream
-	return strings.SplitN(string(name), ".", before+1)[before]
+	for range before {
+		name = name[bytes.IndexByte(name, '.')+1:]
+	}
+	return name
 }
 
 // say answers with a status.
@@ -136,7 +152,7 @@ func (r *answerer) sayNone(reply []byte, err error, status string) {
 		status = "413 Too Many Results"
 	case !errors.Is(err, engine.ErrNotFound):
 		r.stream.log.Warn("A direct get failed", "error", err)
-		status = "500 " + err.Error()
+		status = "500 " + discreet(err).Error()
 	}
 	r.say(reply, status)
 }

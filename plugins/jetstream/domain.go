@@ -11,7 +11,7 @@ import (
 // everyMessage is the weight of a mapping that all messages follow.
 const everyMessage = 100
 
-// JoinDomain lets an account that uses JetStream reach the API by the name of a domain as well, $JS.DOMAIN.API, and through
+// JoinDomain lets an account reach the API by the name of a domain as well, $JS.DOMAIN.API, and through
 // it the subjects of key-value buckets. Mappings that the account has for the same subjects stay.
 func JoinDomain(d *coreaccount.Definition, domain string) error {
 	for _, called := range []string{"INFO", "STREAM.>", "CONSUMER.>", "DIRECT.>", "META.>", "SERVER.>", "ACCOUNT.>"} {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -33,9 +34,12 @@ func call[A any, P interface {
 		if err == nil {
 			err = do(r, answer)
 		}
+		if errors.Is(err, engine.ErrUnreadable) {
+			r.js.Log.Warn("A request failed", "account", r.account.name, "error", err)
+		}
 		if err != nil {
 			answer = new(A)
-			answer.Head().Error = api.AsError(err, api.ErrStreamGeneral)
+			answer.Head().Error = clientError(err, api.ErrStreamGeneral)
 		}
 		answer.Head().Name(name)
 		return answer

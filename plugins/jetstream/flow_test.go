@@ -74,3 +74,16 @@ func TestPaceOfReplay(t *testing.T) {
 		p.went(1, int64(c.stored), due)
 	}
 }
+
+func TestFlowControlAsksAgainBehindALargeMessage(t *testing.T) {
+	p := push{out: new(outbox), flow: newFlowControl(), answerAt: randomName}
+	p.out.open()
+	p.flow.sent(smallestWindow)
+	p.ask()
+	p.flow.sent(3 * smallestWindow)
+	p.answered(p.flow.asked)
+	p.answered(p.flow.asked)
+	if p.flow.stalled() || len(p.out.batch) != 2 {
+		t.Errorf("%+v after %d requests", p.flow, len(p.out.batch))
+	}
+}

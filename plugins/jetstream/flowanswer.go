@@ -18,5 +18,5 @@ func (c *consumer) answered(m *broker.Message) {
 		}
 	}
 	subject := string(m.Subject)
-	c.do(func() { c.push.flow.answered(subject) })
+	c.do(func() { c.push.answered(subject) })
 }

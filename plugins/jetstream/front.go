@@ -36,6 +36,12 @@ func (s *stream) Happened(e engine.Event) {
 	switch e.Kind {
 	case engine.Stopped:
 		s.log.Error("The stream cannot be written", "error", e.Err)
+	case engine.Marked:
+		if f := s.form.Load(); f.republish != nil {
+			var w settled
+			w.republish(s.name, f, e.Marker)
+			s.send(w.out)
+		}
 	case engine.Resumed:
 		s.log.Info("The stream can be written again")
 	}

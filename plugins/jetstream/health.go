@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // Complaint is something that does not work, in the words that health checks know.
 type Complaint struct {
 	Account, Stream, Consumer string // what it is about; the last one that is not empty is at fault
 	Missing                   bool   // it was asked for, and there is none
+	Warning                   bool   // it is worth knowing, and no failure
 	Text                      string
 }
 
@@ -33,6 +36,11 @@ func (js *JetStream) Health(account, stream, consumer string) (all []Complaint) 
 	for _, name := range names {
 		if a := js.account(name); a != nil {
 			all = append(all, a.health("", "")...)
+		}
+	}
+	for _, kind := range []api.Storage{api.FileStorage, api.MemoryStorage} {
+		if js.full(kind, 0) {
+			all = append(all, Complaint{Warning: true, Text: js.excess(kind)})
 		}
 	}
 	return all
@@ -65,11 +73,13 @@ func (a *account) health(stream, consumer string) (all []Complaint) {
 	return s.health()
 }
 
-// health tells why the stream takes no messages, if it does not.
-func (s *stream) health() []Complaint {
-	err := s.engine.Stopped()
-	if err == nil {
-		return nil
+// health tells why the stream takes no messages, and why it has lost some.
+func (s *stream) health() (all []Complaint) {
+	if err := s.engine.Refusing(); err != nil {
+		all = append(all, Complaint{Account: s.account, Stream: s.name, Text: fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.account, s.name, err)})
 	}
-	return []Complaint{{Account: s.account, Stream: s.name, Text: fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.account, s.name, err)}}
+	if reason := s.engine.Lost().Reason; reason != "" {
+		all = append(all, Complaint{Account: s.account, Stream: s.name, Warning: true, Text: reason})
+	}
+	return all
 }

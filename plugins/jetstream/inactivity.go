@@ -2,26 +2,27 @@ package jetstream
 
 // idleUntil is when a consumer that nobody uses goes, Unix ns; never if it stays.
 func (c *consumer) idleUntil(now int64) int64 {
-	threshold := int64(c.config.Load().InactiveThreshold)
+	threshold := c.config.Load().InactiveThreshold
 	if threshold == 0 {
 		return never
 	}
+	used := max(c.used.Load(), c.delivered)
 	if c.push != nil {
 		if c.push.active {
 			return never
 		}
-		return c.used.Load() + threshold
+		return instantAfter(used, threshold)
 	}
-	until := c.used.Load() + threshold
+	until := instantAfter(max(used, c.pull.expired), threshold)
 	if until <= now && c.pull.count > 0 {
 		c.pull.reap()
 		if c.pull.count > 0 {
-			return now + threshold
+			return instantAfter(now, threshold)
 		}
 	}
 	if until <= now {
 		if last := c.engine.State().Patience; !last.IsZero() {
-			until = max(until, last.UnixNano()+threshold)
+			until = max(until, instantAfter(last.UnixNano(), threshold))
 		}
 	}
 	return until

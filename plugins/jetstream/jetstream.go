@@ -71,6 +71,8 @@ type JetStream struct {
 	fastBatches, atomicBatches atomic.Int64 // under way on all streams
 	staged                     atomic.Int64 // bytes of messages in the atomic ones
 
+	toldFull [len(usage{})]atomic.Int64 // when, see tellFull
+
 	mu       sync.RWMutex
 	accounts map[string]*account
 	held     map[string][]*engine.Stream // of accounts that are not enabled
@@ -152,12 +154,31 @@ func (js *JetStream) Enable(name string, l AccountLimits) {
 	for _, s := range js.absent[name] {
 		a.miss(s)
 	}
-	for _, e := range js.held[name] {
+	for _, e := range js.newest(js.held[name]) {
 		if err := a.adopt(e); err != nil {
 			js.Log.Error("A stream cannot be served", "account", name, "stream", e.Name().Stream, "error", err)
 		}
 	}
 	delete(js.held, name)
+}
+
+// newest takes those out of an account's streams, oldest first, whose name a later one has: a restored backup or a store that
+// is back may bring them. They stay in their stores as they are.
+func (js *JetStream) newest(streams []*engine.Stream) []*engine.Stream {
+	named := make(map[engine.Name]*engine.Stream)
+	for _, e := range streams {
+		if len(e.Config()) > 0 { // else it never became a stream
+			named[e.Name()] = e
+		}
+	}
+	return slices.DeleteFunc(streams, func(e *engine.Stream) bool {
+		name := e.Name()
+		older := len(e.Config()) > 0 && named[name] != e
+		if older {
+			js.Log.Error("A stream is not served: a newer one has its name", "account", name.Account, "stream", name.Stream)
+		}
+		return older
+	})
 }
 
 // Disable takes JetStream away from an account. Its streams are kept, and are back when it is enabled again.

@@ -54,7 +54,7 @@ func (a *account) admit(c, old *api.StreamConfig) error {
 	if limits.MaxConsumers > 0 && c.MaxConsumers > limits.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
-	return a.admitBytes(c, old, &limits, reserved)
+	return a.admitBytes(c, &limits, reserved)
 }
 
 // reserved counts the other streams of a tier, and the bytes that those of the same storage have reserved.
@@ -74,7 +74,7 @@ func (a *account) reserved(c *api.StreamConfig, tier string) (streams int, bytes
 }
 
 // admitBytes checks what the stream reserves against the account's limit and the server's.
-func (a *account) admitBytes(c, old *api.StreamConfig, limits *api.Limits, reserved int64) error {
+func (a *account) admitBytes(c *api.StreamConfig, limits *api.Limits, reserved int64) error {
 	settings := a.js.settings.Load()
 	account := room{limits.MaxStorage, api.ErrStorageResourcesExceeded}
 	server := room{settings.MaxFile, api.ErrStorageResourcesExceeded}
@@ -83,13 +83,13 @@ func (a *account) admitBytes(c, old *api.StreamConfig, limits *api.Limits, reser
 		server = room{settings.MaxMemory, api.ErrMemoryResourcesExceeded}
 	}
 	wanted := max(c.MaxBytes, 1)
-	if account.limit >= 0 && reserved+wanted > account.limit {
+	if account.limit >= 0 && wanted > account.limit-reserved {
 		return account.err
 	}
-	if old != nil {
-		wanted = max(c.MaxBytes-max(old.MaxBytes, 0), 0)
+	if old := a.configuration(c.Name); old != nil { // it has its share, also if it is created again
+		wanted = max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
 	}
-	if server.limit >= 0 && wanted > 0 && a.js.reserved(c.Storage)+wanted > server.limit {
+	if server.limit >= 0 && wanted > 0 && wanted > server.limit-a.js.reserved(c.Storage) {
 		return server.err
 	}
 	return nil

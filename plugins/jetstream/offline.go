@@ -21,6 +21,7 @@ type offline struct {
 type idle struct{}
 
 func (idle) Admit(_, _ int64) error            { return api.ErrStreamOffline }
+func (idle) Shrunk(int64)                      {}
 func (idle) Settled([]*engine.Batch)           {}
 func (idle) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
 func (idle) Ready(*engine.Consumer)            {}
@@ -70,8 +71,10 @@ func (a *account) shelve(e *engine.Stream, reason error) {
 func (a *account) miss(s engine.Absent) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.offline[s.Name.Stream] = &offline{reason: fmt.Sprintf("store %q is not configured", s.Store)}
+	a.offline[s.Name.Stream] = &offline{reason: notConfigured(s.Store)}
 }
+
+func notConfigured(store string) string { return fmt.Sprintf("store %q is not configured", store) }
 
 // offlineReasons tells why streams cannot be served, by name.
 func (a *account) offlineReasons() map[string]string {
@@ -99,7 +102,7 @@ func (a *account) discard(r *request, name string) (bool, error) {
 		return true, api.ErrStreamOfflineReason.With(o.reason)
 	}
 	if err := o.engine.Delete(r); err != nil {
-		return true, api.AsError(err, api.ErrStreamDelete)
+		return true, clientError(err, api.ErrStreamDelete)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

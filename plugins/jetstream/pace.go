@@ -1,6 +1,10 @@
 package jetstream
 
-import "time"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+)
 
 // pace says how fast a consumer sends: at most so many bytes per second, and old messages no faster than they once came.
 type pace struct {
@@ -12,6 +16,8 @@ type pace struct {
 	replayed uint64 // up to this sequence messages keep their distances in time; 0: there are none
 	sent     int64  // when the last one was sent, Unix ns; 0: never
 	stored   int64  // when that one was stored
+
+	rest int64 // a message was held back until then, Unix ns; 0: none is
 }
 
 // limit changes the rate. Bits per second, as configured.
@@ -59,3 +65,33 @@ func (p *pace) refill(now int64) {
 
 // slow reports whether messages have to be looked at one by one.
 func (p *pace) slow() bool { return p.rate > 0 || p.replayed > 0 }
+
+// admits reports whether a message may be sent now, and then counts it as sent.
+func (p *pace) admits(d *engine.Delivery, size int, now int64) bool {
+	if due := p.due(d.Seq, size, d.Time, now); due > now {
+		p.rest = due
+		return false
+	}
+	p.went(size, d.Time, now)
+	return true
+}
+
+// tick ends a rest that is over, and returns when one that is not will be.
+func (p *pace) tick(now int64) int64 {
+	if p.rest > now {
+		return p.rest
+	}
+	p.rest = 0
+	return never
+}
+
+// most is how many messages are worth taking.
+func (p *pace) most() int {
+	switch {
+	case p.rest != 0:
+		return 0
+	case p.slow():
+		return 1
+	}
+	return pageMessages
+}

@@ -63,7 +63,7 @@ func parsePlan(pattern string, zone *time.Location) (*plan, error) {
 }
 
 // repeats reports whether the schedule is due more than once.
-func (p *plan) repeats() bool { return p.once.IsZero() }
+func (p *plan) repeats() bool { return p.every > 0 || p.cron != nil }
 
 // after is when the schedule is due after a time; one that is due once always is at its time.
 func (p *plan) after(t time.Time) time.Time {
@@ -74,6 +74,18 @@ func (p *plan) after(t time.Time) time.Time {
 		return p.cron.Next(t).UTC()
 	}
 	return t.UTC().Round(time.Second).Add(p.every)
+}
+
+// beyond is the first repetition, from one on, that lies behind a time.
+func (p *plan) beyond(due, t time.Time) time.Time {
+	switch {
+	case !p.repeats() || due.After(t):
+		return due
+	case p.cron != nil:
+		return p.after(t)
+	}
+	step := p.every.Round(time.Second)
+	return due.Add(t.Sub(due).Truncate(step)).Add(step)
 }
 
 // next is when the schedule is due again after it was. What was missed is not made up for.

@@ -114,3 +114,25 @@ func TestPriorities(t *testing.T) {
 		late.expect("s.5", "s.6")
 	})
 }
+
+func TestEndOfAPin(t *testing.T) {
+	const pinned = `"durable_name":"C","priority_groups":["a"],"priority_policy":"pinned_client"`
+	t.Run("with the policy", func(t *testing.T) {
+		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store("s.1", "s.2")
+		c.consumer("C", pinned)
+		c.pull("C", `{"group":"a"}`).expect("s.1")
+		c.consumer("C", `"durable_name":"C"`)
+		if id := c.pull("C", "").expect("s.2").Header.Get(headerPin); id != "" {
+			t.Errorf("%s is still pinned", id)
+		}
+	})
+	t.Run("while nothing else happens", func(t *testing.T) {
+		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store("s.1")
+		c.consumer("C", pinned+`,"priority_timeout":50000000`)
+		unpinned := c.listen(consumerAdvisory + "UNPINNED.S.C")
+		c.pull("C", `{"group":"a"}`).expect("s.1")
+		unpinned.next()
+	})
+}

@@ -43,8 +43,9 @@ func (s *stream) take(m *broker.Message) *engine.Message {
 		}
 	}
 	stored.Refusals[engine.OnArrival] = objection(f.config, stored, &d)
-	if s.js.full(f.config.Storage) {
+	if s.js.full(f.config.Storage, 0) {
 		stored.Refusals[engine.AfterDuplicates] = api.ErrInsufficientResources
+		s.js.tellFull(f.config.Storage)
 	}
 	if len(stored.Header) > 0 && len(d.batch) == 0 {
 		direct(f.config, stored, &d)
@@ -100,31 +101,27 @@ func (s *stream) drained() {
 	s.hand()
 }
 
-// takeNow deals with a message that is all its client has sent: on the client's goroutine, which waits for the acknowledgement
-// anyway. It does so neither where others have to be asked first, nor while the store is slow, as the client may send something else meanwhile.
-// Where several publish, what comes from them at a time is better stored at a time.
-func (s *stream) takeNow(m *broker.Message, release func()) bool {
-	if m.Tag != tagPublish || !s.company.alone(m.Connection) || len(m.Reply) == 0 || s.broker.Ingests() || s.configuration().AllowCounter ||
-		!s.flight.free(len(m.Payload)+len(m.Subject)+len(m.Reply)+messageOverhead) {
-		return false
-	}
-	began := s.js.Clock.Now()
-	if began.UnixNano() < s.patience.Load() {
-		return false
-	}
+// suitsNow tells whether a message that is all its client has sent is dealt with on the client's goroutine, which waits for the
+// acknowledgement anyway. That is neither done where others have to be asked first, nor while the store is slow, as the client may send
+// something else meanwhile. Where several publish, what comes from them at a time is better stored at a time.
+func (s *stream) suitsNow(m *broker.Message) bool {
+	return m.Tag == tagPublish && s.company.alone(m.Connection) && len(m.Reply) > 0 && !s.broker.Ingests() && !s.configuration().AllowCounter &&
+		s.flight.free(len(m.Payload)+len(m.Subject)+len(m.Reply)+messageOverhead) && s.tolerance.lasts(s.now())
+}
+
+// takeNow deals with such a message.
+func (s *stream) takeNow(m *broker.Message, release func()) {
+	began := s.now()
 	s.take(m)
 	b := s.intake
 	if b == nil { // it completed a batch
 		release()
-		return true
+		return
 	}
 	s.intake = nil
 	s.flight.enter(b)
 	s.engine.AppendHere(b, release)
-	if took := s.js.Clock.Now().Sub(began); took > slowCommit {
-		s.patience.Store(began.Add(patienceAfter * took).UnixNano())
-	}
-	return true
+	s.tolerance.note(began, time.Duration(s.now()-began))
 }
 
 // company is who has published to a stream lately. It is of whoever has the service's messages.
@@ -143,13 +140,6 @@ func (c *company) note(connection uint64) {
 
 // alone tells whether only one connection has published lately.
 func (c *company) alone(connection uint64) bool { return connection == c.last && c.row >= 8 }
-
-const (
-	// slowCommit is how long a client may wait for the store on its own goroutine before that is not done for a while.
-	slowCommit = 5 * time.Millisecond
-	// patienceAfter is for how many times as long that is.
-	patienceAfter = 20
-)
 
 // hand gives the engine what came and is not appended yet.
 func (s *stream) hand() {
@@ -284,5 +274,5 @@ func refusalOf(err error) *api.Error {
 	case errors.Is(err, engine.ErrDuplicate):
 		return api.ErrAtomicPublishContainsDuplicateMessage
 	}
-	return api.AsError(err, api.ErrStreamStoreFailed)
+	return clientError(err, api.ErrStreamStoreFailed)
 }

@@ -191,3 +191,27 @@ func TestPull(t *testing.T) {
 		in.nothing()
 	})
 }
+
+func TestWhatDoesNotFitStaysInAnInterestStream(t *testing.T) {
+	c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"interest"}`)
+	c.consumer("C", `"durable_name":"C","ack_policy":"none"`)
+	c.store(subjects(3)...)
+	c.pull("C", `{"batch":3,"max_bytes":1}`).expect("409 Message Size Exceeds MaxBytes 3 1")
+	c.pull("C", `{"batch":2,"no_wait":true}`).expect("s.1", "s.2")
+	c.info("C") // it has finished sending
+	if left := c.consumer("D", "").NumPending; left != 1 {
+		t.Errorf("%d messages are left, want 1", left)
+	}
+}
+
+func TestWhatDoesNotFitBehindARedeliveryIsNotPending(t *testing.T) {
+	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
+	c.store(subjects(3)...)
+	c.answer(c.pull("C", "").expect("s.1"), "-NAK")
+	c.pull("C", `{"batch":3,"max_bytes":1}`).expect("409 Message Size Exceeds MaxBytes 3 1")
+	if i := c.info("C"); i.NumAckPending != 1 || i.NumPending != 2 {
+		t.Errorf("%+v", i)
+	}
+	c.pull("C", "3").expect("s.1", "s.2", "s.3")
+}

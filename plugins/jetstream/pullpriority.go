@@ -18,6 +18,9 @@ type pin struct {
 	changed func(id, reason string)
 }
 
+// clear has nobody pinned, without a word.
+func (p *pin) clear() { p.id, p.since, p.end = "", 0, 0 }
+
 // Why a client is no longer pinned.
 const (
 	unpinnedByAdmin   = "admin"
@@ -48,7 +51,7 @@ func (q *pullQueue) hold(r *pullRequest, now int64) {
 		return
 	}
 	r.ID = nuid.Next()
-	q.pin.id, q.pin.since, q.pin.end = r.ID, now, now+int64(q.pin.timeout)
+	q.pin.id, q.pin.since, q.pin.end = r.ID, now, instantAfter(now, q.pin.timeout)
 	q.due = min(q.due, q.pin.end)
 	q.pin.changed(r.ID, "")
 }
@@ -56,14 +59,14 @@ func (q *pullQueue) hold(r *pullRequest, now int64) {
 // renew notes that the pinned client has asked for more.
 func (q *pullQueue) renew(id string, now int64) {
 	if id != "" && id == q.pin.id {
-		q.pin.end = now + int64(q.pin.timeout)
+		q.pin.end = instantAfter(now, q.pin.timeout)
 	}
 }
 
 // unpin lets the clients compete again.
 func (q *pullQueue) unpin(reason string) {
 	id := q.pin.id
-	q.pin.id, q.pin.since, q.pin.end = "", 0, 0
+	q.pin.clear()
 	q.pin.changed(id, reason)
 }
 

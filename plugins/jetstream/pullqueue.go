@@ -1,8 +1,6 @@
 package jetstream
 
 import (
-	"math"
-
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -26,6 +24,7 @@ type pullQueue struct {
 	wanted      int    // messages that all of them together are still to get
 	round       uint64 // of asking whether clients still listen; once each is enough
 	due         int64  // before this time, Unix ns, nothing happens by itself
+	expired     int64  // when a request last did, Unix ns
 }
 
 // backlog is what the clients of a consumer with the policy PriorityOverflow are chosen by.
@@ -162,6 +161,7 @@ func (q *pullQueue) tick(now int64, at func() progress) (next int64) {
 	next = q.pinDue(now)
 	for r := range q.all {
 		if r.end != 0 && r.end <= now {
+			q.expired = now
 			q.dismiss(r, r.account(statusTimeout))
 			continue
 		}
@@ -178,9 +178,6 @@ func (q *pullQueue) tick(now int64, at func() progress) (next int64) {
 	q.due = next
 	return next
 }
-
-// never is a time that does not come.
-const never = math.MaxInt64
 
 // all goes through the requests; the loop's body may remove the one that it has.
 func (q *pullQueue) all(yield func(*pullRequest) bool) {

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -237,5 +238,44 @@ func TestPullQueuePinnedClient(t *testing.T) {
 	q.unpin(unpinnedByAdmin)
 	if want := []string{"", unpinnedByTimeout, "", unpinnedByAdmin}; !slices.Equal(news, want) {
 		t.Errorf("told of %q, want %q", news, want)
+	}
+}
+
+func TestRequestThatCannotBeReachedEnds(t *testing.T) {
+	q := newQueueTest(t, api.PriorityNone)
+	q.ask("denied", api.PullRequest{Batch: 9})
+	q.ask("b", api.PullRequest{Batch: 9})
+	q.lost([]byte("denied"))
+	q.wantDelivered(q.deliver(1, 1), "b b")
+}
+
+func TestLargestBatch(t *testing.T) {
+	q := newQueueTest(t, api.PriorityNone)
+	q.ask("a", api.PullRequest{})
+	q.ask("b", api.PullRequest{Batch: math.MaxInt})
+	if got := q.want(); got != pageMessages {
+		t.Errorf("%d messages are wanted", got)
+	}
+}
+
+func TestPullReplaysAtTheOriginalPace(t *testing.T) {
+	q := newQueueTest(t, api.PriorityNone)
+	q.pace.replayed = 2
+	q.ask("a", api.PullRequest{Batch: 2, NoWait: true})
+	take := func(seq uint64, stored, now int64) bool {
+		var d engine.Delivery
+		d.Seq, d.Time = seq, stored
+		m := q.out.message(&d, "", false)
+		return q.take(&m, &d, now)
+	}
+	if !take(1, 10, 100) || take(2, 60, 100) {
+		t.Fatal("the first message, and no other, is to go at once")
+	}
+	q.drained()
+	if next := q.tick(100, nil); next != 150 || q.want() != 0 {
+		t.Errorf("it rests until %d and wants %d", next, q.want())
+	}
+	if q.tick(150, nil); q.want() != 1 || !take(2, 60, 150) {
+		t.Error("the second message does not go when it is due")
 	}
 }

@@ -24,7 +24,7 @@ type pullRequest struct {
 func newPullRequest(asked api.PullRequest, inbox []byte, now int64) *pullRequest {
 	r := &pullRequest{PullRequest: asked, inbox: inbox, left: asked.Batch, room: asked.MaxBytes}
 	if asked.Expires != 0 {
-		r.end = now + int64(asked.Expires)
+		r.end = instantAfter(now, asked.Expires)
 	}
 	r.rest(now)
 	return r
@@ -33,7 +33,7 @@ func newPullRequest(asked api.PullRequest, inbox []byte, now int64) *pullRequest
 // rest has the time until the next heartbeat begin again.
 func (r *pullRequest) rest(now int64) {
 	if r.IdleHeartbeat > 0 {
-		r.beat = now + int64(r.IdleHeartbeat)
+		r.beat = instantAfter(now, r.IdleHeartbeat)
 	}
 }
 

@@ -28,7 +28,6 @@ type push struct {
 
 	pace  pace
 	burst func() int64 // bytes of the largest message there can be
-	rest  int64        // nothing is sent before, Unix ns
 }
 
 func newPush(c *consumer) *push {
@@ -53,17 +52,14 @@ func (p *push) configure(c *api.ConsumerConfig) {
 // activate notes whether somebody listens.
 func (p *push) activate(active bool, now int64) {
 	if active && !p.active {
-		p.beat = now + int64(p.heartbeat)
+		p.beat = instantAfter(now, p.heartbeat)
 	}
 	p.active = active
 }
 
 // tick implements demand.
 func (p *push) tick(now int64, at func() progress) int64 {
-	next := int64(never)
-	if p.rest > now {
-		next = p.rest
-	}
+	next := p.pace.tick(now)
 	if !p.active || p.heartbeat == 0 {
 		return next
 	}
@@ -73,21 +69,18 @@ func (p *push) tick(now int64, at func() progress) int64 {
 			w.add(headerStalled, p.flow.asked)
 		}
 		p.out.say(status(p.subject, w))
-		p.beat = now + int64(p.heartbeat)
+		p.beat = instantAfter(now, p.heartbeat)
 		p.askIfPending(1)
 	}
 	return min(next, p.beat)
 }
 
 // want implements demand.
-func (p *push) want(now int64) int {
-	switch {
-	case !p.active || p.controlled && p.flow.stalled() || now < p.rest:
+func (p *push) want() int {
+	if !p.active || p.controlled && p.flow.stalled() {
 		return 0
-	case p.pace.slow():
-		return 1
 	}
-	return pageMessages
+	return p.pace.most()
 }
 
 // holdsOut implements demand.
@@ -98,16 +91,12 @@ func (p *push) take(m *broker.Outgoing, d *engine.Delivery, now int64) bool {
 	if p.controlled && p.flow.stalled() {
 		return false
 	}
-	if p.pace.slow() {
-		bytes := size(m)
-		if p.rest = p.pace.due(d.Seq, bytes, d.Time, now); p.rest > now {
-			return false
-		}
-		p.pace.went(bytes, d.Time, now)
+	if p.pace.slow() && !p.pace.admits(d, size(m), now) {
+		return false
 	}
 	m.To = p.subject
 	p.out.add(*m, d.Seq)
-	p.beat = now + int64(p.heartbeat)
+	p.beat = instantAfter(now, p.heartbeat)
 	if p.controlled && p.flow.sent(len(p.subject)+len(m.Reply)+len(m.Header)+len(m.Body)) {
 		p.ask()
 	}
@@ -120,6 +109,13 @@ func (p *push) ask() {
 	request := status(p.subject, statusWriter(statusFlowControl))
 	request.Reply = []byte(p.flow.asked)
 	p.out.say(request)
+}
+
+// answered notes an answer. If what was sent since the request fills the window by itself, no message will bring about the next one.
+func (p *push) answered(subject string) {
+	if p.flow.answered(subject) && p.flow.stalled() {
+		p.ask()
+	}
 }
 
 // lost implements demand.

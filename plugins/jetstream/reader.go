@@ -10,19 +10,21 @@ import (
 
 // reader answers direct gets. It has a service of its own, so that publishers do not wait for readers.
 type reader struct {
-	stream  *stream
-	service *broker.Service
-	ctx     context.Context
-	cancel  context.CancelFunc
-	own     answerer // of the service's goroutine
+	stream   *stream
+	service  *broker.Service
+	ctx      context.Context
+	cancel   context.CancelFunc
+	own      answerer // of the service's goroutine
+	occasion occasion // of those who try
 }
 
 // answerer has what answers are made in. One goroutine has it at a time.
 type answerer struct {
 	*reader
-	page storage.Frame
-	out  []broker.Outgoing
-	text []byte // headers; what was written before it had to grow stays where it is
+	tried *broker.Message // what it answers on the goroutine of a client; nil on that of the service
+	page  storage.Frame
+	out   []broker.Outgoing
+	text  []byte // headers; what was written before it had to grow stays where it is
 }
 
 // answerers are for those who answer on the goroutine of a client.
@@ -73,7 +75,13 @@ func (r *answerer) send() {
 	if len(r.out) == 0 {
 		return
 	}
-	if err := r.service.Send(r.stream.account, r.out); err != nil {
+	var err error
+	if r.tried != nil {
+		err = r.service.Answer(r.tried, r.out)
+	} else {
+		err = r.service.Send(r.stream.account, r.out)
+	}
+	if err != nil {
 		r.stream.log.Debug("answers to direct gets could not be sent", "error", err)
 	}
 	clear(r.out)

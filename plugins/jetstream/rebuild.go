@@ -14,8 +14,8 @@ import (
 )
 
 // rebuild makes a stream of its copy. If that fails nothing is left of it.
-func (a *account) rebuild(ctx context.Context, c *api.StreamConfig, content io.Reader) (*stream, error) {
-	b := &rebuilder{account: a, config: c, ctx: ctx}
+func (a *account) rebuild(ctx context.Context, c *api.StreamConfig, content io.Reader, copied func(messages int)) (*stream, error) {
+	b := &rebuilder{account: a, config: c, ctx: ctx, copied: copied}
 	b.flight.init(mostInFlight)
 	err := b.read(content)
 	var s *stream
@@ -45,11 +45,15 @@ type rebuilder struct {
 	batch     *engine.Batch
 	size      int // bytes in it
 	flight    flight
+	copied    func(messages int)
 	refused   chan error // has why a message was not taken
 }
 
 // Admit implements engine.Front.
 func (b *rebuilder) Admit(size, held int64) error {
+	if b.account.js.full(b.config.Storage, held) {
+		return api.ErrInsufficientResources
+	}
 	return b.account.admitMessage(b.config, size, held)
 }
 
@@ -167,6 +171,7 @@ func (b *rebuilder) largest() int {
 // flush hands over the messages that were gathered.
 func (b *rebuilder) flush() error {
 	if b.batch != nil {
+		b.copied(len(b.batch.Messages))
 		b.flight.enter(b.batch)
 		b.engine.Append(b.batch)
 		b.batch, b.size = nil, 0
@@ -196,11 +201,15 @@ func (b *rebuilder) finish() (*stream, error) {
 	if a.overlaps(b.config) {
 		return nil, api.ErrStreamSubjectOverlap
 	}
+	if err := a.admit(b.config, nil); err != nil { // others may have come meanwhile
+		return nil, err
+	}
 	s, err := a.newStream(b.config)
 	if err != nil {
 		return nil, err
 	}
 	s.engine, s.opening = b.engine, b.first
+	found := b.engine.State()
 	b.engine.Adopt(s)
 	for _, c := range b.consumers {
 		if err := s.consumers.restore(b.ctx, c.Name, c.Document); err != nil {
@@ -214,7 +223,8 @@ func (b *rebuilder) finish() (*stream, error) {
 	}
 	a.add(s)
 	s.recount()
-	s.reschedule()
+	s.reschedule(found)
+	s.tellAction("CREATED", "create")
 	return s, s.listen()
 }
 
@@ -239,6 +249,7 @@ func (b *rebuilder) catchUp() error {
 			m.Time = b.lastTime.UnixNano()
 		}
 		b.removed = append(b.removed, b.last)
+		b.copied = unwatched // it is none of the copy
 		if err := errors.Join(b.flush(), b.land()); err != nil {
 			return err
 		}

@@ -29,18 +29,10 @@ func (r *request) restoreStream(answer *api.RestoreResponse) error {
 	if c.Name == "" {
 		c.Name = r.args[0]
 	}
-	switch {
-	case c.Name != r.args[0]:
+	if c.Name != r.args[0] {
 		return api.ErrStreamMismatch
-	case api.HasPathSeparator(c.Name):
-		return api.ErrStreamNameContainsPathSeparators
 	}
-	a.changing.Lock()
-	defer a.changing.Unlock()
-	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound {
-		return api.ErrStreamNameExistRestoreFailed
-	}
-	if err := a.complete(c, nil, false); err != nil {
+	if err := a.expect(c); err != nil {
 		return err
 	}
 	in := &restore{account: a, config: c, client: r.js.clientInfo(r.client, r.from), began: r.js.Clock.Now().UTC(), ended: make(chan restored, 1)}
@@ -51,6 +43,19 @@ func (r *request) restoreStream(answer *api.RestoreResponse) error {
 	answer.DeliverSubject = in.subject
 	r.js.aside(in.run)
 	return nil
+}
+
+// expect completes the configuration of a stream that is to be made of its copy, or tells why it cannot be.
+func (a *account) expect(c *api.StreamConfig) error {
+	if api.HasPathSeparator(c.Name) {
+		return api.ErrStreamNameContainsPathSeparators
+	}
+	a.changing.Lock()
+	defer a.changing.Unlock()
+	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound {
+		return api.ErrStreamNameExistRestoreFailed
+	}
+	return a.complete(c, nil, false)
 }
 
 // restorePatience is how long the next part of a copy may take to come.
@@ -133,7 +138,7 @@ func (in *restore) conclude(reply []byte) {
 	answer := new(api.StreamResponse)
 	answer.Name("stream_create_response")
 	if became.err != nil {
-		answer.Error = api.AsError(became.err, api.ErrStreamRestore)
+		answer.Error = clientError(became.err, api.ErrStreamRestore)
 	} else {
 		answer.StreamInfo = became.stream.describe(in.account.js)
 	}
@@ -161,7 +166,7 @@ func (in *restore) run(ctx context.Context) {
 	})
 	stop := context.AfterFunc(ctx, in.abandon)
 	defer stop()
-	s, err := in.account.rebuild(ctx, in.config, in.reader)
+	s, err := in.account.rebuild(ctx, in.config, in.reader, unwatched)
 	_ = in.reader.CloseWithError(errors.Join(err, io.ErrClosedPipe)) // it never fails
 	in.ended <- restored{s, err}
 	about("RESTORE_COMPLETE", func() any {

@@ -104,7 +104,7 @@ func (s *schedules) publish(ctx context.Context) {
 	}
 	s.wakeLocked()
 	s.mu.Unlock()
-	if len(due) == 0 {
+	if len(due) == 0 || s.stream.configuration().Sealed {
 		return
 	}
 	batch := batches.Get().(*engine.Batch)
@@ -144,6 +144,9 @@ func (s *schedules) produce(ctx context.Context, one *scheduled, now time.Time, 
 		one.next = asked.plan.next(one.at, now)
 	}
 	m := batch.Add([]byte(asked.target), asked.produce(one.subject, content, one.next), content.Payload, nil)
+	if renamed, ok := s.stream.form.Load().transform.append(nil, m.Subject); ok {
+		m.Subject = renamed
+	}
 	m.Tag = one
 	m.Expect = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: one.seq, Filter: batch.Keep([]byte(one.subject))}
 	var d directions
@@ -205,20 +208,23 @@ func (s *schedules) settled(m *engine.Message) {
 	}
 }
 
-// reschedule takes up the schedules that a stream was found with.
-func (s *stream) reschedule() {
+// reschedule takes up the schedules that a stream was found with, in some state.
+func (s *stream) reschedule(found engine.State) {
 	if s.configuration().AllowSchedules {
-		s.wheel.Arm(&s.schedules.begin, 0, func(time.Time) { s.js.aside(s.schedules.restore) })
+		restore := func(ctx context.Context) { s.schedules.restore(ctx, time.Unix(0, found.LastTime)) }
+		s.wheel.Arm(&s.schedules.begin, 0, func(time.Time) { s.js.aside(restore) })
 	}
 }
 
-// restore finds the schedules that the stream had when it was served last. What was missed is published once.
-func (s *schedules) restore(ctx context.Context) {
+// restore finds the schedules that the stream had when it was served last. What was missed is published once. Repetitions up to
+// the time at which the stream was last written were not missed, though their messages may be gone.
+func (s *schedules) restore(ctx context.Context, written time.Time) {
 	type found struct {
-		seq uint64
-		at  time.Time
+		seq  uint64
+		at   time.Time
+		plan *plan
 	}
-	schedules, told := make(map[string]found), make(map[string]time.Time)
+	schedules := make(map[string]*found)
 	for next := uint64(1); ; {
 		var page storage.Frame
 		_, err := s.stream.engine.Get(ctx, &engine.Lookup{Select: engine.LatestOfEach, Seq: next, Messages: seriesMessages}, &page)
@@ -233,21 +239,18 @@ func (s *schedules) restore(ctx context.Context) {
 			next = r.Seq + 1
 			if pattern, ok := headerValue(r.Header, headerSchedule); ok {
 				if asked, err := readSchedule(r.Header, string(pattern)); err == nil {
-					schedules[string(r.Subject)] = found{r.Seq, asked.plan.after(time.Unix(0, r.Time))}
+					schedules[string(r.Subject)] = &found{r.Seq, asked.plan.after(time.Unix(0, r.Time)), asked.plan}
 				}
 			}
-			if by, ok := headerValue(r.Header, headerScheduler); ok {
+			if by, ok := headerValue(r.Header, headerScheduler); ok && schedules[string(by)] != nil { // not by one that it has replaced
 				text, _ := headerValue(r.Header, headerScheduleNext)
 				if at, err := time.Parse(time.RFC3339Nano, string(text)); err == nil {
-					told[string(by)] = at
+					schedules[string(by)].at = at
 				}
 			}
 		}
 	}
 	for name, one := range schedules {
-		if at := told[name]; at.After(one.at) {
-			one.at = at
-		}
-		s.set(name, one.seq, one.at)
+		s.set(name, one.seq, one.plan.beyond(one.at, written))
 	}
 }

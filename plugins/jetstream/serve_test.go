@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"testing"
 
@@ -10,32 +11,25 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/enginetest"
 	"github.com/trellismq/trellis/test/natsgo"
 )
 
 // shelf is the one store of a test, as a server would have it.
 type shelf struct {
-	*store.Store
+	enginetest.Shelf
 	behind func(storage.Store) storage.Store // what the engine sees of it; nil: itself
 }
 
-func (s shelf) Open(context.Context, string) (engine.Session, error) {
-	session, opening := s.Session()
-	seen := storage.Store(session)
+func (s shelf) Open(ctx context.Context, name string) (engine.Session, error) {
+	session, err := s.Shelf.Open(ctx, name)
 	if s.behind != nil {
-		seen = s.behind(session)
+		session.Store = s.behind(session.Store)
 	}
-	return engine.Session{Store: seen, Opening: opening, Description: s.Description()}, nil
+	return session, err
 }
-func (shelf) Names() []string                            { return []string{"main"} }
-func (shelf) Place(storage.LogID, string, string) error  { return nil }
-func (shelf) Placed(func(storage.LogID, string, string)) {}
-func (shelf) Forget(storage.LogID) error                 { return nil }
-func (shelf) Where(storage.LogID) string                 { return "" }
 
 // startStream runs a server with a stream, and returns a client of it.
 func startStream(t testing.TB, config string) client {
@@ -53,18 +47,17 @@ func startStreamOf(t testing.TB, config string) (*JetStream, client) {
 // startStreamBehind is startStreamOf with something between the stream and its store.
 func startStreamBehind(t testing.TB, config string, behind func(storage.Store) storage.Store) (*JetStream, client) {
 	t.Helper()
+	return startStreamOn(t, config, memory.Driver{}, "{}", behind)
+}
+
+// startStreamOn is startStreamBehind with any driver. When the test ends, its command log is replayed.
+func startStreamOn(t testing.TB, config string, driver storage.Driver, settings string, behind func(storage.Store) storage.Store) (*JetStream, client) {
+	t.Helper()
 	ctx := context.Background()
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	settings, err := conformance.Settings(t, memory.Driver{}.Describe().Options, "{}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	opened, err := store.Open(ctx, store.Options{Name: "main", Driver: memory.Driver{}, Settings: settings, Host: new(conformance.Host), Log: log})
-	if err != nil {
-		t.Fatal(err)
-	}
+	stores := shelf{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, behind}
 	b := brokertest.Start(t, broker.Options{})
-	e, err := engine.Open(ctx, engine.Options{Stores: shelf{opened, behind}, Log: log})
+	e, err := engine.Open(ctx, engine.Options{Stores: stores, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +70,7 @@ func startStreamBehind(t testing.TB, config string, behind func(storage.Store) s
 	}
 	t.Cleanup(func() {
 		js.Close()
-		if err := e.Close(ctx); err != nil {
+		if err := errors.Join(enginetest.Close(t, e, stores), stores.Close()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"time"
 
@@ -43,25 +44,40 @@ func (r *request) snapshotStream(answer *api.SnapshotResponse) error {
 	if !subject.ValidSubscription(asked.DeliverSubject) || subject.HasWildcard(asked.DeliverSubject) {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
-	if err := s.engine.Barrier(r); err != nil {
-		return api.AsError(err, api.ErrStreamSnapshot)
+	sn, err := s.snapshot(r, !asked.NoConsumers)
+	if err != nil {
+		return clientError(err, api.ErrStreamSnapshot)
 	}
-	state := s.state()
-	if asked.NoConsumers {
-		state.Consumers = 0
-	}
-	answer.Config, answer.State = s.configuration(), &state
-	sn := &snapshot{stream: s, state: state, consumers: !asked.NoConsumers, client: r.js.clientInfo(r.client, r.from), to: []byte(asked.DeliverSubject)}
+	sn.client, sn.to = r.js.clientInfo(r.client, r.from), []byte(asked.DeliverSubject)
+	answer.Config, answer.State = s.configuration(), &sn.state
 	sn.size(asked.ChunkSize, asked.WindowSize)
 	r.afterwards = func() { r.js.aside(sn.run) }
 	return nil
+}
+
+// snapshot settles what belongs into a copy of the stream.
+func (s *stream) snapshot(ctx context.Context, withConsumers bool) (*snapshot, error) {
+	err := s.engine.Barrier(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sn := &snapshot{stream: s, state: s.state(), copied: unwatched}
+	if withConsumers {
+		if sn.consumers, sn.documents, err = s.consumers.backup(sn.state.LastSeq); err != nil {
+			return nil, err
+		}
+	}
+	sn.state.Consumers = len(sn.consumers) // whoever reads the copy expects exactly so many
+	return sn, nil
 }
 
 // snapshot is a copy of a stream on its way to a client.
 type snapshot struct {
 	stream    *stream
 	state     api.StreamState
-	consumers bool
+	consumers []string
+	documents [][]byte // of the consumers
+	copied    func(messages int)
 	client    *api.ClientInfo
 	to        []byte // the subject that the client listens to
 
@@ -106,7 +122,7 @@ func (sn *snapshot) run(ctx context.Context) {
 			Advisory: s.advisory(advisoryType + "snapshot_complete"), Stream: s.name, Start: start, End: s.js.Clock.Now().UTC(), Client: sn.client,
 		}
 		if err != nil {
-			a.Error = err.Error()
+			a.Error = discreet(err).Error()
 		}
 		return a
 	})
@@ -119,7 +135,7 @@ func (sn *snapshot) last(err error) broker.Outgoing {
 		return status(sn.to, statusWriter(err.Error()))
 	case err != nil:
 		sn.stream.log.Warn("A snapshot failed", "error", err)
-		return status(sn.to, statusWriter("500 "+err.Error()))
+		return status(sn.to, statusWriter("500 "+discreet(err).Error()))
 	case sn.sent > 0:
 		return status(sn.to, statusWriter("204"))
 	}
@@ -140,7 +156,7 @@ func (sn *snapshot) send(ctx context.Context) error {
 	if err := sn.awaitListener(ctx); err != nil {
 		return err
 	}
-	if err := sn.write(ctx); err != nil {
+	if err := sn.write(ctx, sending{ctx, sn}); err != nil {
 		return err
 	}
 	if len(sn.chunk) > 0 {
@@ -183,24 +199,18 @@ func (sn *snapshot) arrived(*broker.Message) {
 }
 
 // write writes the archive, up to the last message that the state tells of.
-func (sn *snapshot) write(ctx context.Context) error {
+func (sn *snapshot) write(ctx context.Context, to io.Writer) error {
 	state, err := json.Marshal(&sn.state)
 	if err != nil {
 		return err
 	}
-	w, err := archive.NewWriter(sending{ctx, sn}, state)
+	w, err := archive.NewWriter(to, state)
 	if err != nil {
 		return err
 	}
-	if sn.consumers {
-		names, documents, err := sn.stream.consumers.backup(sn.state.LastSeq)
-		if err != nil {
+	for i, name := range sn.consumers {
+		if err := w.Consumer(name, sn.documents[i]); err != nil {
 			return err
-		}
-		for i, name := range names {
-			if err := w.Consumer(name, documents[i]); err != nil {
-				return err
-			}
 		}
 	}
 	if err := sn.writeMessages(ctx, w); err != nil {
@@ -228,6 +238,7 @@ func (sn *snapshot) writeMessages(ctx context.Context, w *archive.Writer) error 
 			}
 			q.Seq = m.Seq + 1
 		}
+		sn.copied(len(page.Records))
 	}
 	return nil
 }

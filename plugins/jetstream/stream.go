@@ -30,13 +30,14 @@ type stream struct {
 	arrived   []transform.Message // and were not shown to transformers yet; likewise
 	company   company
 	flight    flight
-	patience  atomic.Int64 // until when no client waits for the store on its own goroutine, Unix ns
+	tolerance tolerance
 	settled   settled
 	fast      fastBatches
 	atomic    atomicBatches
 	totals    totals
 	schedules schedules
 	counted   atomic.Int64 // bytes in the usage of the account
+	uncounted bool         // it is not served any more; guarded by the lock of the engine's stream
 	opening   uint64       // what is told as the first sequence of a stream that never had a message: 0, or what its copy said
 
 	consumers *consumers
@@ -82,7 +83,7 @@ func (a *account) newStream(config *api.StreamConfig) (*stream, error) {
 	s.flight.init(mostInFlight)
 	s.settled.prefix = ackPrefix(config.Name, js.Domain)
 	s.service, err = js.Broker.NewService(broker.ServiceOptions{
-		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Now: s.takeNow, Drained: s.drained,
+		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Now: s.takeNow, Suits: s.suitsNow, Drained: s.drained,
 		MaxPending: cmp.Or(js.settings.Load().MaxBuffered, defaultBuffered), Refusal: tooFast(config.Name),
 	})
 	if err != nil {
@@ -173,5 +174,6 @@ func (s *stream) close() {
 	s.fast.close()
 	s.atomic.close()
 	s.schedules.close()
+	s.uncount()
 	s.unread()
 }

@@ -79,7 +79,7 @@ func (a *account) create(r *request, c *api.StreamConfig) (*stream, error) {
 	}
 	s, err := a.newStream(c)
 	if err != nil {
-		return nil, api.AsError(err, api.ErrStreamCreate)
+		return nil, clientError(err, api.ErrStreamCreate)
 	}
 	s.engine, err = a.js.Engine.Create(r, engine.Name{Kind: kind, Account: a.name, Stream: c.Name}, a.js.engineSettings(c), encodeConfig(c), s)
 	if err != nil {
@@ -89,7 +89,7 @@ func (a *account) create(r *request, c *api.StreamConfig) (*stream, error) {
 	}
 	a.add(s)
 	if err := s.listen(); err != nil {
-		return nil, api.AsError(err, api.ErrStreamCreate)
+		return nil, clientError(err, api.ErrStreamCreate)
 	}
 	return s, nil
 }
@@ -135,7 +135,7 @@ func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
 		DiscardNew: c.Discard == api.DiscardNew, DiscardNewPerSubject: c.DiscardNewPerSubject,
 		Duplicates: c.Window, FirstSequence: c.FirstSeq, Expiring: c.AllowMsgTTL, Marker: c.MarkerTTL.Truncate(time.Second),
 		Overhead: fileOverhead, HeaderOverhead: fileHeaderOverhead,
-		Deferred: c.PersistMode == api.AsyncPersistMode,
+		Deferred: c.PersistMode == api.AsyncPersistMode, Compress: c.Compression == api.S2Compression,
 	}
 	if c.Storage == api.MemoryStorage {
 		s.Overhead, s.HeaderOverhead = memoryOverhead, 0

@@ -2,11 +2,13 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -79,7 +81,7 @@ func (r *request) streamInfo(answer *api.StreamInfoResponse) error {
 	if err != nil {
 		return err
 	}
-	if err := s.engine.Barrier(r); err != nil {
+	if err := s.engine.Barrier(r); err != nil && !errors.Is(err, engine.ErrStopped) {
 		return err
 	}
 	info := s.describe(r.js)
@@ -99,7 +101,21 @@ func (r *request) streamInfo(answer *api.StreamInfoResponse) error {
 func (s *stream) describe(js *JetStream) *api.StreamInfo {
 	info := s.info()
 	info.Config.Metadata = api.DescribedMetadata(info.Config.Metadata, broker.NATSVersion)
+	if why := s.refusal(); why != "" {
+		info.Config.Metadata[api.RefusingKey] = why
+	}
 	return info
+}
+
+// refusal tells clients why the stream takes no messages for now, and nothing of what other accounts hold. It is empty if it takes them.
+func (s *stream) refusal() string {
+	if err := s.engine.Refusing(); err != nil {
+		return discreet(err).Error()
+	}
+	if kind := s.configuration().Storage; s.js.full(kind, 0) {
+		return "the streams of the server hold more than " + limitOption(kind) + " allows"
+	}
+	return ""
 }
 
 // info is what clients are told of the stream.
@@ -107,6 +123,7 @@ func (s *stream) info() *api.StreamInfo {
 	info := &api.StreamInfo{
 		Config: *s.configuration(), Created: s.engine.Created().UTC(), State: s.state(), Now: s.js.Clock.Now().UTC(),
 	}
+	info.State.Lost = s.lost()
 	s.copying.describe(info)
 	return info
 }

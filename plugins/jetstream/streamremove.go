@@ -25,13 +25,12 @@ func (r *request) deleteStream(answer *api.SuccessResponse) error {
 		return err
 	}
 	if err := s.engine.Delete(r); err != nil {
-		return api.AsError(err, api.ErrStreamDelete)
+		return clientError(err, api.ErrStreamDelete)
 	}
 	s.consumers.drop()
 	s.copying.end()
 	s.close()
 	a.remove(s)
-	s.uncount()
 	s.tellAction("DELETED", "delete")
 	answer.Success = true
 	return nil
@@ -43,6 +42,9 @@ func (r *request) purgeStream(answer *api.PurgeResponse) error {
 	if err := r.options(&asked); err != nil {
 		return err
 	}
+	if asked.Seq > 0 && asked.Keep > 0 {
+		return api.ErrBadRequest
+	}
 	s, err := r.stream()
 	if err != nil {
 		return err
@@ -53,16 +55,13 @@ func (r *request) purgeStream(answer *api.PurgeResponse) error {
 		return api.ErrStreamSealed
 	case c.DenyPurge:
 		return api.ErrStreamPurgeFailed.With("stream purge not permitted")
-	case asked.Seq > 0 && asked.Keep > 0:
-		return api.ErrBadRequest
 	case asked.Subject == ">":
 		asked.Subject = ""
 	}
 	answer.Purged, err = s.engine.Purge(r, engine.Purge{Filter: asked.Subject, Before: asked.Seq, Keep: asked.Keep})
 	if err != nil {
-		return api.AsError(err, api.ErrStreamPurgeFailed)
+		return clientError(err, api.ErrStreamPurgeFailed)
 	}
-	s.recount()
 	answer.Success = true
 	return nil
 }
@@ -93,9 +92,8 @@ func (r *request) deleteMessage(answer *api.SuccessResponse) error {
 		return notThere(c.Storage, asked.Seq, before)
 	}
 	if err != nil {
-		return api.AsError(err, api.ErrStreamMsgDeleteFailed)
+		return clientError(err, api.ErrStreamMsgDeleteFailed)
 	}
-	s.recount()
 	answer.Success = true
 	return nil
 }

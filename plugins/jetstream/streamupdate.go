@@ -39,7 +39,7 @@ func (r *request) updateStream(answer *api.StreamResponse) error {
 		return api.ErrStreamSubjectOverlap
 	}
 	if err := s.update(r, c); err != nil {
-		return api.AsError(err, api.ErrStreamUpdate)
+		return clientError(err, api.ErrStreamUpdate)
 	}
 	s.tellAction("UPDATED", "modify")
 	answer.StreamInfo = s.describe(r.js)
@@ -74,7 +74,6 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig) error {
 			}
 		}
 	}
-	s.recount()
 	return s.listen()
 }
 

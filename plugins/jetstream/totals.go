@@ -20,7 +20,7 @@ const (
 	headerCounterSources = "Nats-Counter-Sources"
 )
 
-// mostTotals is how many counters of a stream are remembered; others are read again.
+// mostTotals is how many counters of a stream are remembered at least; others are read again.
 const mostTotals = 1 << 16
 
 // totals are the counters of a stream. They make the body of each message of the one before it with the same subject, while the
@@ -30,6 +30,7 @@ type totals struct {
 
 	mu    sync.Mutex
 	known map[string]total // by subject
+	older map[string]total // what was known when that was full: messages on their way may need it
 }
 
 // total is a counter as a message has it.
@@ -56,7 +57,7 @@ func (t *totals) prepare(ctx context.Context, name []byte) {
 	for range 10 { // others may add to it while it is read
 		last := t.stream.engine.LastOf(name)
 		t.mu.Lock()
-		known := last == 0 || t.known[string(name)].seq == last
+		known := last == 0 || t.recallLocked(name).seq == last
 		t.mu.Unlock()
 		if known {
 			return
@@ -98,8 +99,23 @@ func counterValue(body []byte) (*big.Int, bool) {
 func (t *totals) keep(name []byte, is total) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.keepLocked(name, is)
+}
+
+// recallLocked returns what is known of a counter, which stays known for a while then.
+func (t *totals) recallLocked(name []byte) total {
+	is, ok := t.known[string(name)]
+	if !ok {
+		if is, ok = t.older[string(name)]; ok {
+			t.keepLocked(name, is)
+		}
+	}
+	return is
+}
+
+func (t *totals) keepLocked(name []byte, is total) {
 	if t.known == nil || len(t.known) >= mostTotals {
-		t.known = make(map[string]total)
+		t.older, t.known = t.known, make(map[string]total)
 	}
 	t.known[string(name)] = is
 }
@@ -109,6 +125,7 @@ func (t *totals) Forget(name []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.known, string(name))
+	delete(t.older, string(name))
 }
 
 // Derive implements engine.Deriver: the message gets the sum as its body.
@@ -116,7 +133,7 @@ func (t *totals) Derive(m *engine.Message, last, seq uint64) error {
 	before := total{value: new(big.Int)}
 	if last != 0 {
 		t.mu.Lock()
-		before = t.known[string(m.Subject)]
+		before = t.recallLocked(m.Subject)
 		t.mu.Unlock()
 		switch {
 		case before.seq != last:

@@ -1,7 +1,9 @@
 package jetstream
 
 import (
+	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -16,14 +18,34 @@ const (
 // usage is how many bytes streams take, by the kind of their store.
 type usage [2]atomic.Int64
 
-// full reports whether streams of a kind take more than the server has for them.
-func (js *JetStream) full(kind api.Storage) bool {
+// full reports whether streams of a kind, with bytes that do not count yet, take more than the server has for them.
+func (js *JetStream) full(kind api.Storage, uncounted int64) bool {
 	settings := js.settings.Load()
 	limit := settings.MaxFile
 	if kind == api.MemoryStorage {
 		limit = settings.MaxMemory
 	}
-	return limit >= 0 && js.usage[kind].Load() > limit
+	return limit >= 0 && js.usage[kind].Load()+uncounted > limit
+}
+
+// excess says in words that streams of a kind are full.
+func (js *JetStream) excess(kind api.Storage) string {
+	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.usage[kind].Load(), limitOption(kind))
+}
+
+// limitOption is the option that limits the streams of a kind.
+func limitOption(kind api.Storage) string {
+	if kind == api.MemoryStorage {
+		return "max_mem"
+	}
+	return "max_file"
+}
+
+// tellFull logs that streams of a kind are full, once in a minute at most.
+func (js *JetStream) tellFull(kind api.Storage) {
+	if minute := js.Clock.Now().Truncate(time.Minute).Unix(); js.toldFull[kind].Swap(minute) != minute {
+		js.Log.Warn("JetStream refuses messages", "reason", js.excess(kind))
+	}
 }
 
 // recount has what the stream takes by now count.
@@ -31,11 +53,17 @@ func (s *stream) recount() { s.engine.Held(s.count) }
 
 // count has so many bytes of the stream count. It is called with the stream locked, or before it is there.
 func (s *stream) count(bytes int64) {
+	if s.uncounted {
+		return
+	}
 	kind := s.configuration().Storage
 	more := bytes - s.counted.Swap(bytes)
 	s.owner.usage[kind].Add(more)
 	s.js.usage[kind].Add(more)
 }
+
+// Shrunk implements engine.Front: other streams may have the room.
+func (s *stream) Shrunk(held int64) { s.count(held) }
 
 // Admit implements engine.Front: it tells whether the account has room for a message, which counts from now on. If the stream does not take it after
 // all, the next count finds out.
@@ -65,9 +93,13 @@ func (a *account) admitMessage(c *api.StreamConfig, size, uncounted int64) error
 	return nil
 }
 
-// uncount takes a stream that is gone out of the usage.
+// uncount takes a stream that is not served any more out of the usage, for good.
 func (s *stream) uncount() {
-	kind, bytes := s.configuration().Storage, s.counted.Swap(0)
-	s.owner.usage[kind].Add(-bytes)
-	s.js.usage[kind].Add(-bytes)
+	if s.engine == nil { // it could not be created
+		return
+	}
+	s.engine.Held(func(int64) {
+		s.count(0)
+		s.uncounted = true
+	})
 }

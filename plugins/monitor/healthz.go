@@ -31,6 +31,8 @@ type Healthz struct {
 	// works, another start would not bring them back, and who takes a server that fails this
 	// check out of service would take the rest away, too.
 	Missing []MissingStore `json:"missing_stores,omitempty"`
+	// Warnings tell of lost messages and of limits that are exceeded. For the same reasons the server is healthy.
+	Warnings []HealthError `json:"warnings,omitempty"`
 	// Absent are plugins that are not required, and not there. The server is healthy without them.
 	Absent []AbsentPlugin `json:"absent_plugins,omitempty"`
 }
@@ -55,6 +57,7 @@ type HealthError struct {
 	Consumer string          `json:"consumer,omitempty"`
 	Error    string          `json:"error,omitempty"`
 	Missing  bool            `json:"-"` // it was asked for, and there is none
+	Warning  bool            `json:"-"` // it is worth knowing, and no failure
 }
 
 // HealthErrorType says what an error is about.
@@ -131,14 +134,27 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 		}
 	}
 	for _, p := range m.source.plugins() {
-		if p.Optional && p.State != pluginRunning {
+		if p.Optional && p.State != pluginRunning && p.State != pluginFailing {
 			healthy.Absent = append(healthy.Absent, AbsentPlugin{p.Name, p.Reason})
 		}
 	}
+	healthy.Warnings, complaints = warningsApart(complaints)
 	if len(complaints) > 0 && !o.JSMetaOnly {
 		return o.unavailable(complaints)
 	}
 	return healthy
+}
+
+// warningsApart tells warnings from what does not work.
+func warningsApart(all []HealthError) (warnings, failures []HealthError) {
+	for _, e := range all {
+		if e.Warning {
+			warnings = append(warnings, e)
+		} else {
+			failures = append(failures, e)
+		}
+	}
+	return warnings, failures
 }
 
 // streaming tells whether JetStream is configured.

@@ -20,7 +20,7 @@ type Plugin struct {
 	Optional bool    `json:"optional,omitempty"` // the server does without it where it has to
 	Grants   []Grant `json:"grants,omitempty"`
 
-	State     string    `json:"state"` // starting, running, restarting or stopped
+	State     string    `json:"state"` // starting, running, failing, restarting or stopped
 	Since     time.Time `json:"since"`
 	Reason    string    `json:"reason,omitempty"` // why it is not running
 	PID       int       `json:"pid,omitempty"`
@@ -40,6 +40,9 @@ type Grant struct {
 
 // pluginRunning is the state in which a plugin answers.
 const pluginRunning = "running"
+
+// pluginFailing is the state of one that is there, but did not answer its last call.
+const pluginFailing = "failing"
 
 // Authenticator is a link of the chain of authenticators, as monitoring shows it.
 type Authenticator struct {

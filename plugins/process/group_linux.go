@@ -40,9 +40,36 @@ func startOnLastingThread(c *exec.Cmd) error {
 }
 
 // group is the group of a process and of all that it starts.
-type group struct{ leader int }
+type group struct {
+	leader int
+	tether []int // descriptors
+}
 
-func newGroup(p *os.Process, _ *slog.Logger) group { return group{p.Pid} }
+func newGroup(p *os.Process, log *slog.Logger) group {
+	g := group{leader: p.Pid}
+	if err := g.tie(); err != nil {
+		log.Warn("What the plugin starts may outlive a broker that is killed", "error", err)
+	}
+	return g
+}
+
+// tie has the kernel kill all of the group when the broker is gone: Pdeathsig reaches the leader only. The broker holds both ends
+// of a pipe. Whichever is closed first is an event for the other, whose signal is SIGKILL and goes to the group.
+func (g *group) tie() error {
+	ends := make([]int, 2)
+	if err := unix.Pipe2(ends, unix.O_CLOEXEC); err != nil {
+		return err
+	}
+	g.tether = ends
+	for _, end := range ends {
+		for _, set := range [][2]int{{unix.F_SETOWN, -g.leader}, {unix.F_SETSIG, int(unix.SIGKILL)}, {unix.F_SETFL, unix.O_ASYNC}} {
+			if _, err := unix.FcntlInt(uintptr(end), set[0], set[1]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
 
 // wait returns when the leader has ended, and ends what it has left behind. That is done before
 // the leader is reaped, because its number is that of the group only until then.
@@ -50,6 +77,9 @@ func (g group) wait(c *exec.Cmd) error {
 	for errors.Is(unix.Waitid(unix.P_PID, g.leader, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 	}
 	g.kill()
+	for _, end := range g.tether {
+		_ = unix.Close(end)
+	}
 	return c.Wait()
 }
 

@@ -143,13 +143,9 @@ func TestNonsense(t *testing.T) {
 	}
 }
 
-// An answer to another question, and one that comes too late, are none.
-func TestAnswersToOtherQuestions(t *testing.T) {
-	t.Parallel()
-	loaded, _, err := load(t, "talks nonsense", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+// openTransform opens the transformer of a plugin, without settings.
+func openTransform(t *testing.T, loaded *artefact.Plugin) transform.Transformer {
+	t.Helper()
 	settings, err := conformance.Settings(t, loaded.Transform.Describe().Options, `{}`)
 	if err != nil {
 		t.Fatal(err)
@@ -158,6 +154,17 @@ func TestAnswersToOtherQuestions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return opened
+}
+
+// An answer to another question, and one that comes too late, are none.
+func TestAnswersToOtherQuestions(t *testing.T) {
+	t.Parallel()
+	loaded, _, err := load(t, "talks nonsense", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened := openTransform(t, loaded)
 	defer opened.Close(context.Background()) //nolint:errcheck // it never closes properly
 	for range 8 {                            // two on each lane
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -189,6 +196,13 @@ func TestCrashLoop(t *testing.T) {
 	}
 	if status := loaded.Status(); status.State != artefact.Stopped || status.Reason == nil || status.Instances != 0 {
 		t.Errorf("status %+v", status)
+	}
+	mended, _ := copyOfProgram(t)
+	if err := errors.Join(os.Rename(mended, program), loaded.Restart(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := asked(t, a, "ann", patienceOfTests); err != nil {
+		t.Errorf("after a reload: %v", err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
@@ -12,8 +13,10 @@ import (
 
 // lane is a call in which many frames are asked and answered, in any order.
 type lane struct {
-	stream  grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame]
-	sending sync.Mutex // held while something is sent
+	stream     grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame]
+	cancel     context.CancelFunc // of the stream
+	sending    sync.Mutex         // held while something is sent
+	unanswered atomic.Int64       // frames that were sent
 
 	mu      sync.Mutex // guards all below
 	last    uint64
@@ -22,14 +25,15 @@ type lane struct {
 }
 
 // openLane begins to listen on a call.
-func openLane(stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame]) *lane {
-	l := &lane{stream: stream, waiting: make(map[uint64]chan []byte)}
+func openLane(stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], cancel context.CancelFunc) *lane {
+	l := &lane{stream: stream, cancel: cancel, waiting: make(map[uint64]chan []byte)}
 	go l.listen()
 	return l
 }
 
 // listen hands answers to whoever waits for them, until there are no more.
 func (l *lane) listen() {
+	defer l.cancel()
 	for {
 		m, err := l.stream.Recv()
 		l.mu.Lock()
@@ -42,6 +46,7 @@ func (l *lane) listen() {
 			l.mu.Unlock()
 			return
 		}
+		l.unanswered.Add(-1)
 		answer := l.waiting[m.GetId()] // nil for one that came too late, or was never asked
 		delete(l.waiting, m.GetId())
 		l.mu.Unlock()
@@ -67,10 +72,7 @@ func (l *lane) ask(ctx context.Context, frame []byte) ([]byte, error) {
 	question.Id = l.last
 	l.waiting[question.Id] = answer
 	l.mu.Unlock()
-	l.sending.Lock()
-	err := l.stream.Send(question)
-	l.sending.Unlock()
-	if err != nil {
+	if err := l.send(ctx, question); err != nil {
 		l.forget(question.Id)
 		return nil, l.why(err)
 	}
@@ -84,6 +86,24 @@ func (l *lane) ask(ctx context.Context, frame []byte) ([]byte, error) {
 		l.forget(question.Id)
 		return nil, context.Cause(ctx)
 	}
+}
+
+// send can have to wait behind frames that the plugin has not taken. If the deadline passes meanwhile the lane is given up: nothing else
+// ends that wait.
+func (l *lane) send(ctx context.Context, question *pluginpb.Frame) error {
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	if deadline, ok := ctx.Deadline(); l.unanswered.Add(1) != 1 && ok {
+		defer time.AfterFunc(max(time.Until(deadline), ending), l.cancel).Stop()
+	}
+	return l.stream.Send(question)
+}
+
+// ended reports whether there are no more answers.
+func (l *lane) ended() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.broken != nil
 }
 
 func (l *lane) forget(id uint64) {

@@ -76,12 +76,13 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 		client.Kill()
 		return nil, p.explain(ctx, process, err)
 	}
+	// The one connection that a process gets is made. A broker that is killed could not remove the socket later.
+	process.forget()
 	return &connection{
 		conn: conn, pid: process.command.Process.Pid, ended: process.exited, reason: process.reason,
 		close: func() {
 			process.end()
 			client.Kill() // which has its own things to tidy up
-			process.forget()
 		},
 	}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -204,7 +205,8 @@ func (s *session) gone() bool {
 
 // lost reports whether a call failed because the plugin is gone, not because it said so.
 func (s *session) lost(err error) bool {
-	if code := status.Code(err); code != codes.Unavailable && code != codes.Canceled && code != codes.FailedPrecondition {
+	if code := status.Code(err); code != codes.Unavailable && code != codes.Canceled && code != codes.FailedPrecondition &&
+		!errors.Is(err, io.EOF) { // which is all that sending says of a call that has ended
 		return false
 	}
 	select {

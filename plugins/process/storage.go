@@ -83,7 +83,10 @@ func (s *store) write(current *session, opening *storage.Opening) error {
 	if err != nil {
 		return err
 	}
-	fresh := newWriter(stream, opening, s.ahead.changed)
+	fresh := newWriter(stream, opening, func(batch *storage.Batch) {
+		current.served.Store(true)
+		s.ahead.changed(batch)
+	})
 	s.ahead.forget(func(stretch) bool { return true })
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +121,7 @@ func (s *store) Sync(ctx context.Context) error {
 	}
 	reply, err := s.askIn(ctx, of, &frame.Question{Call: frame.Sync})
 	if err != nil {
-		return stoppedBy(err)
+		return stoppedBy(told(ctx, err))
 	}
 	return reply.Failure
 }
@@ -139,6 +142,10 @@ func (s *store) Reopen(ctx context.Context) (storage.Opening, error) {
 		return s.begin(ctx)
 	}
 	reply, err := s.askIn(ctx, current, &frame.Question{Call: frame.Reopen})
+	if err != nil && current.lost(err) { // the writer was the first to notice
+		return s.begin(ctx)
+	}
+	err = told(ctx, err)
 	if err == nil {
 		err = reply.Failure
 	}
@@ -208,11 +215,11 @@ func (s *store) ask(ctx context.Context, question *frame.Question, reply *frame.
 	return reply.Failure
 }
 
-// askIn asks the store in one session only.
+// askIn asks the store in one session only. Errors are as gRPC has them.
 func (s *store) askIn(ctx context.Context, current *session, question *frame.Question) (*frame.Reply, error) {
 	answer, err := pluginpb.NewStoreClient(current.conn).Ask(current.context(ctx), &pluginpb.Frame{Frame: frame.AppendQuestion(nil, question)})
 	if err != nil {
-		return nil, told(ctx, err)
+		return nil, err
 	}
 	reply := new(frame.Reply)
 	return reply, frame.ReadReply(answer.GetFrame(), question.Call, reply)

@@ -110,42 +110,53 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 				continue
 			}
 		}
-		for current == nil {
-			if failures++; failures > s.pace.starts {
-				s.log.Error("The plugin failed too often and is not started again", "failures", failures, "error", reason)
-				s.turn(artefact.Stopped, nil, reason)
-				return
-			}
-			wait := s.pace.wait(failures)
-			s.log.Error("The plugin is gone and is started again", "error", reason, "in", wait.Round(time.Millisecond))
-			if !pause(ctx, wait) {
-				return
-			}
-			if current, reason = s.open(ctx); reason != nil {
-				s.turn(artefact.Restarting, nil, reason)
-			}
-			if refused := new(RefusedError); errors.As(reason, &refused) {
-				failures = min(failures, s.pace.starts-1) // the plugin is well, and may change its mind
-			}
+		if current = s.revive(ctx, &failures, reason); current == nil {
+			return
 		}
-		s.mu.Lock()
-		s.status.Restarts++
-		s.mu.Unlock()
-		s.turn(artefact.Running, current, nil)
-		s.log.Info("The plugin serves again", "pid", current.pid)
 	}
 }
 
-// pause reports false when ctx ends first.
-func pause(ctx context.Context, wait time.Duration) bool {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
+// revive starts a plugin that is gone until it serves, and counts the failures. It returns nil when ctx ends first.
+func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (current *session) {
+	for current == nil {
+		*failures++
+		var told chan error
+		select {
+		case <-s.due(*failures, reason):
+		case told = <-s.renew:
+			*failures = 0
+		case <-ctx.Done():
+			return nil
+		}
+		if current, reason = s.open(ctx); reason != nil {
+			s.turn(artefact.Restarting, nil, reason)
+		} else {
+			s.mu.Lock()
+			s.status.Restarts++
+			s.mu.Unlock()
+			s.turn(artefact.Running, current, nil)
+			s.log.Info("The plugin serves again", "pid", current.pid)
+		}
+		if told != nil {
+			told <- reason
+		}
+		if refused := new(RefusedError); errors.As(reason, &refused) {
+			*failures = min(*failures, s.pace.starts-1) // the plugin is well, and may change its mind
+		}
 	}
+	return current
+}
+
+// due tells when it is time for another start; after too many failures it never is.
+func (s *supervisor) due(failures int, reason error) <-chan time.Time {
+	if failures > s.pace.starts {
+		s.log.Error("The plugin failed too often and is not started again", "failures", failures, "error", reason)
+		s.turn(artefact.Stopped, nil, reason)
+		return nil
+	}
+	wait := s.pace.wait(failures)
+	s.log.Error("The plugin is gone and is started again", "error", reason, "in", wait.Round(time.Millisecond))
+	return time.After(wait)
 }
 
 // watch returns when the session is over or ctx ends, and says why. If another is to take its place it also returns whom to
@@ -165,6 +176,7 @@ func (s *supervisor) watch(ctx context.Context, current *session) (told chan<- e
 			if err := s.check(ctx, current); err != nil {
 				return nil, err
 			}
+			current.served.Store(true)
 		}
 	}
 }
@@ -177,7 +189,7 @@ var errRenewed = errors.New("it is exchanged")
 func (s *supervisor) exchange(ctx context.Context, old *session) (*session, error) {
 	closing, cancel := context.WithTimeout(ctx, s.pace.close)
 	defer cancel()
-	closed, err := old.finish(closing)
+	closed, err := s.finish(closing, old)
 	if err != nil {
 		s.log.Error("The plugin was not closed properly", "error", err)
 		old.connection.close()
@@ -204,13 +216,25 @@ func (s *supervisor) exchange(ctx context.Context, old *session) (*session, erro
 	return again, err
 }
 
+// finish closes the driver of a session. The time that this may take is not spent on a plugin that hangs.
+func (s *supervisor) finish(ctx context.Context, current *session) (*pluginpb.Closed, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer time.AfterFunc(ending, func() {
+		if err := s.check(context.WithoutCancel(ctx), current); err != nil {
+			cancel(err)
+		}
+	}).Stop()
+	return current.finish(ctx)
+}
+
 // restart has the session exchanged, and returns when another is open, or why the old plugin goes on.
 func (s *supervisor) restart(ctx context.Context) error {
 	told := make(chan error, 1)
 	select {
 	case s.renew <- told:
 	case <-s.ended:
-		return ErrStopped
+		return errClosed
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -273,7 +297,8 @@ func (s *supervisor) close(ctx context.Context) (*pluginpb.Closed, error) {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, s.pace.close, errNotClosed)
 	defer cancel()
-	return current.end(ctx)
+	defer current.connection.close()
+	return s.finish(ctx, current)
 }
 
 // how returns the state of the plugin.

@@ -93,12 +93,14 @@ func (t *transformer) lane(current *session) (*lane, error) {
 		t.of, t.lanes = current, [lanes]*lane{}
 	}
 	place := &t.lanes[t.next.Add(1)%lanes]
-	if *place == nil {
-		stream, err := pluginpb.NewTransformerClient(current.conn).Transform(current.context(current.stream.Context()))
+	if *place == nil || (*place).ended() {
+		ctx, cancel := context.WithCancel(current.stream.Context())
+		stream, err := pluginpb.NewTransformerClient(current.conn).Transform(current.context(ctx))
 		if err != nil {
+			cancel()
 			return nil, err
 		}
-		*place = openLane(stream)
+		*place = openLane(stream, cancel)
 	}
 	return *place, nil
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/seal"
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -71,21 +71,22 @@ var below = map[string]storagetest.Suite{
 		Driver: sqlite.Driver{}, Class: storage.SurvivesPower, Histories: 8, Slow: true,
 		Settings: func(t testing.TB) string { return fmt.Sprintf(`{"file": %q}`, filepath.Join(t.TempDir(), "store.db")) },
 	},
-	"postgres": {Driver: postgres.Driver{}, Class: storage.SurvivesPower, Histories: 10, Slow: true, Settings: served("TRELLIS_TEST_POSTGRES")},
-	"mysql":    {Driver: mysql.Driver{}, Class: storage.SurvivesPower, Histories: 10, Slow: true, Settings: served("TRELLIS_TEST_MYSQL")},
+	"postgres": {Driver: postgres.Driver{}, Class: storage.SurvivesPower, Histories: 10, Slow: true},
+	"mysql":    {Driver: mysql.Driver{}, Class: storage.SurvivesPower, Histories: 10, Slow: true},
 }
 
 var tables atomic.Uint64
 
-// served are settings of a store in a database that a variable of the environment names.
-func served(variable string) func(t testing.TB) string {
-	return func(t testing.TB) string {
-		dsn := os.Getenv(variable)
-		if dsn == "" {
-			t.Skipf("NOT TESTED: %s: %s is not set", t.Name(), variable)
-		}
-		return fmt.Sprintf(`{"dsn": %q, "prefix": "layer%d_%d_"}`, dsn, os.Getpid(), tables.Add(1))
+// servers are what some of the drivers need.
+var servers = map[string]dbserver.Kind{"postgres": dbserver.Postgres, "mysql": dbserver.MariaDB}
+
+// served starts a database server, and returns what makes settings of new stores in it.
+func served(t *testing.T, kind dbserver.Kind) func(testing.TB) string {
+	if testing.Short() {
+		t.Skipf("%s takes long", kind.Name)
 	}
+	dsn := kind.Start(t).DSN
+	return func(testing.TB) string { return fmt.Sprintf(`{"dsn": %q, "prefix": "layer%d_"}`, dsn, tables.Add(1)) }
 }
 
 // The layer passes what its drivers pass, sealed and unsealed. What the two ciphers differ in is seen above one of them.
@@ -101,6 +102,9 @@ func TestConformance(t *testing.T) {
 			t.Run(name+"/"+cipher, func(t *testing.T) {
 				t.Parallel()
 				suite := suite
+				if kind, needed := servers[name]; needed {
+					suite.Settings = served(t, kind)
+				}
 				suite.Driver = layered{suite.Driver, master}
 				suite.Layer, suite.Unlabelled = true, master != nil
 				storagetest.Run(t, suite)

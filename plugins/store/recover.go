@@ -223,6 +223,7 @@ func (s *Store) goOnline(ctx context.Context, opening storage.Opening) {
 // that have lost deferred batches before them; the others wait to be handed over again.
 func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []verdict) {
 	s.counts.Reopened++
+	opening.Gauge = s.opening.Gauge
 	s.opening = opening
 	s.epoch, s.number = opening.Epoch, 0
 	var rest, stay []*flight

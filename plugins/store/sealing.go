@@ -125,10 +125,13 @@ func (s *Store) openedDocuments(ctx context.Context, held storage.Reader, from, 
 // after is the smallest key above another.
 func after(key []byte) []byte { return append(slices.Clone(key), 0) }
 
-// openDocument verifies and opens a document.
+// openDocument verifies a document, and opens it if the store is sealed.
 func (s *Store) openDocument(d *storage.Document) error {
 	if !d.Intact() {
 		return s.damagedDocument(d, "wrong checksum")
+	}
+	if s.sealer == nil {
+		return nil
 	}
 	if err := s.sealer.Document(d); err != nil {
 		return s.damagedDocument(d, err.Error())

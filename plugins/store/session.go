@@ -58,7 +58,7 @@ func (s *Store) Session() (*Session, storage.Opening) {
 	defer s.mu.Unlock()
 	session := &Session{store: s, epoch: s.nextEpochLocked(), closed: s.closing}
 	s.sessions[session] = struct{}{}
-	opening := storage.Opening{Epoch: session.epoch, Class: s.opening.Class, Damage: s.opening.Damage}
+	opening := storage.Opening{Epoch: session.epoch, Class: s.opening.Class, Damage: s.opening.Damage, Gauge: s.opening.Gauge}
 	if s.phase == offline {
 		opening.Unwritable = s.cause
 		session.stopped = stoppedBy(s.cause)

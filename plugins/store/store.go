@@ -164,14 +164,6 @@ func (s *Store) Description() storage.Description { return s.description }
 // Sealed tells whether what is stored is sealed.
 func (s *Store) Sealed() bool { return s.sealer != nil }
 
-// Told is what may be said outside the store of the label of a log in it: nothing if it is sealed.
-func (s *Store) Told(label string) string {
-	if s.Sealed() {
-		return ""
-	}
-	return label
-}
-
 // Status is a store as monitoring shows it.
 type Status struct {
 	Name, Driver string

@@ -91,6 +91,9 @@ func (c *change) add(ctx context.Context) error {
 				return err
 			}
 			c.fresh[planned.Name] = &opened{planned: planned, store: fresh}
+			if err := fresh.Finished(ctx); err != nil {
+				return err
+			}
 			if c.held[planned.Name], err = fresh.identities(ctx); err != nil {
 				return err
 			}
@@ -242,6 +245,13 @@ func (s *Stores) Store(name string) *Store {
 		return held.store
 	}
 	return nil
+}
+
+// Locked tells whether the server does without a store for want of its key.
+func (s *Stores) Locked(name string) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.open[name] == nil && s.plan.find(name) != nil
 }
 
 // Of returns the store that has a role, or nil if nothing is stored.

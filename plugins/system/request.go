@@ -1,21 +1,35 @@
 package system
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
-	"net/textproto"
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/protocol"
 )
 
 // request is a message that somebody sent to the server.
 type request struct {
 	account string // token of the subject where an account stands, or the server
 	reply   string // empty when no answer is awaited
-	header  textproto.MIMEHeader
+	header  header
 	body    []byte // valid while the request is handled
+}
+
+// header is the header block of a request.
+type header string
+
+// get returns the first value of a name. Lines and names are told apart as the broker
+// does when it takes out what requesters say of themselves: a reader that is more lenient
+// would find what the broker has overlooked, and believe it.
+func (h header) get(name string) string {
+	_, lines, _ := strings.Cut(string(h), protocol.CRLF)
+	for line := range strings.SplitSeq(lines, protocol.CRLF) {
+		if key, value, _ := strings.Cut(line, ":"); strings.EqualFold(key, name) {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
 }
 
 // handler answers a request, on the goroutine of the service.
@@ -32,9 +46,6 @@ const (
 // everyServer stands for all servers in subjects.
 const everyServer = "PING"
 
-// headerStart is how a header block begins in front of the header itself.
-const headerStart = "NATS/1.0"
-
 // handle finds out what a message asks for and has it answered.
 func (s *System) handle(m *broker.Message) {
 	kind, about, name := parse(string(m.Subject))
@@ -42,12 +53,7 @@ func (s *System) handle(m *broker.Message) {
 	if h == nil {
 		return
 	}
-	r := &request{account: about, reply: string(m.Reply), body: m.Body()}
-	if line, rest, found := bytes.Cut(m.Header(), []byte("\r\n")); found && bytes.HasPrefix(line, []byte(headerStart)) {
-		// Of a malformed header, what is understood counts.
-		r.header, _ = textproto.NewReader(bufio.NewReader(bytes.NewReader(rest))).ReadMIMEHeader()
-	}
-	h(r)
+	h(&request{account: about, reply: string(m.Reply), header: header(m.Header()), body: m.Body()})
 }
 
 // parse takes a subject apart that the service subscribed to:
@@ -100,7 +106,7 @@ func (s *System) conclude(r *request, data any, err error) {
 		return
 	}
 	if err == nil {
-		s.dispatch(s.account, r.reply, encodingFor(r.header.Get("Accept-Encoding")), func(sv *server) any {
+		s.dispatch(s.account, r.reply, encodingFor(r.header.get("Accept-Encoding")), func(sv *server) any {
 			return &answerDocument{Server: sv, Data: data}
 		})
 		return

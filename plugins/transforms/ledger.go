@@ -1,14 +1,10 @@
 package transforms
 
 import (
-	"crypto/sha256"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Usage is what a transform has done since the program started, whichever generations of it.
@@ -35,8 +31,10 @@ type ledger struct {
 	sampled, sampledMessages, sampledTime atomic.Uint64
 
 	mu         sync.Mutex
-	told       time.Time // when a message in quarantine was last logged
-	suppressed int       // since then
+	told       time.Time     // when a message in quarantine was last logged
+	suppressed int           // since then
+	kept       []Quarantined // the oldest first
+	keptBytes  int
 }
 
 // sampleEvery is which share of the calls is measured.
@@ -72,27 +70,6 @@ func (l *ledger) usage(p *planned) Usage {
 		u.MessageTime = time.Duration(took / n)
 	}
 	return u
-}
-
-// quarantineEvery is how often a transform's quarantined messages are logged at most.
-const quarantineEvery = time.Second
-
-// quarantine notes a message that makes the transformer fail: what it was is logged, by
-// its digest, so that it can be told among others, and not what it says.
-func (l *ledger) quarantine(log *slog.Logger, now time.Time, b *transform.Batch, m *transform.Message, why error) {
-	l.quarantined.Add(1)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Sub(l.told) < quarantineEvery {
-		l.suppressed++
-		return
-	}
-	digest := sha256.New()
-	digest.Write(m.Header)
-	digest.Write(m.Payload)
-	log.Error("a message makes the transform fail", "error", why, "on", b.Hook.String(), "subject", string(m.Subject),
-		"bytes", len(m.Header)+len(m.Payload), "sha256", digest.Sum(nil)[:8], "others", l.suppressed)
-	l.told, l.suppressed = now, 0
 }
 
 // ledgers are those of all transforms that there ever were, by name.

@@ -1,7 +1,6 @@
 package transforms
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -170,5 +169,6 @@ func reserved[S ~string | ~[]byte](name S) bool {
 
 // isHeader reports whether a block begins and ends as a block of headers does.
 func isHeader(block []byte) bool {
-	return bytes.HasPrefix(block, []byte("NATS/1.0")) && bytes.HasSuffix(block, []byte("\r\n\r\n"))
+	const begin, end = "NATS/1.0", "\r\n\r\n"
+	return len(block) >= len(begin+end) && string(block[:len(begin)]) == begin && string(block[len(block)-len(end):]) == end
 }

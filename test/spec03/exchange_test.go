@@ -103,6 +103,15 @@ func TestExchange(t *testing.T) {
 			a.Send(wire.Pub(r.reply, "answer"))
 			b.Expect(wire.Msg("inbox", "1", "answer"))
 		}},
+		{"an answer does not come back as a request", func(t *testing.T) {
+			a, b := service(t, `{ service: ">" }`, `{ service: { account: A, subject: ">" } }`)
+			a.Send("SUB inbox 7\r\n")
+			a.Sync()
+			b.Send("SUB inbox 1\r\n", wire.PubReply("svc", "inbox", "q"))
+			a.Send("UNSUB 1\r\n", wire.Pub(a.request(t, "svc").reply, "answer"))
+			b.Expect(wire.Msg("inbox", "1", "answer"))
+			a.Sync()
+		}},
 		{"spec 03 #89", func(t *testing.T) {
 			a, b := service(t, `{ service: svc }`, `{ service: { account: A, subject: svc } }`)
 			b.Send("SUB svc 1\r\n", wire.PubReply("svc", "inbox", "q"))

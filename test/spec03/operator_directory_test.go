@@ -398,3 +398,32 @@ func TestCacheResolver(t *testing.T) {
 		})
 	}
 }
+
+func TestPreloadLeavesWhatWasPushed(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	u := a.User()
+	config := r.Config(fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()), r.System, a)
+	s := start(t, config)
+	await(t, "another second", func() bool { return time.Now().Unix() > a.Claims.IssuedAt })
+	a.Claims.Revoke(u.Public)
+	push(t, s, r, a)
+	s.Stop()
+	shutOut(t, start(t, config), u)
+}
+
+func TestDeletionCountsFailures(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	stuck, b := r.Account("stuck"), r.Account("B")
+	s := start(t, r.Config(full("allow_delete: true"), r.System, stuck, b))
+	if err := os.Mkdir(stored(s, stuck)+".deleted", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	order := deletion(t, r.Key, stuck.Public, r.Account("absent").Public, b.Public)
+	got := request(t, administrator(t, s, r), "$SYS.REQ.CLAIMS.DELETE", order)
+	if got.Error == nil || !strings.HasPrefix(got.Error.Description, "deleted 2 accounts, failed for 1") {
+		t.Errorf("%+v %+v", got.Data, got.Error)
+	}
+}

@@ -263,3 +263,9 @@ func TestURLResolver(t *testing.T) {
 		enter(t, s, a.User())
 	})
 }
+
+func TestExpiredOperator(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t, func(o *jwt.OperatorClaims) { o.Expires = 1 })
+	enter(t, start(t, r.Memory()), r.System.User())
+}

@@ -419,3 +419,18 @@ func TestRequestInfoByJWT(t *testing.T) {
 		}
 	}
 }
+
+// The tools sign permissions with such entries. They match nothing, and the others hold.
+func TestPermissionsThatAreNoSubjects(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	s := memory(t, r, a)
+	denied(enter(t, s, a.User(func(u *jwt.UserClaims) { u.Pub.Allow.Add("a.>.b") })), "a.x.b")
+	a.Claims.DefaultPermissions.Pub.Allow.Add("a.>.b", "c")
+	a.Claims.DefaultPermissions.Sub.Deny.Add("a.>.b")
+	push(t, s, r, a)
+	c := enter(t, s, a.User())
+	allowed(c, "c")
+	denied(c, "d")
+}

@@ -6,10 +6,12 @@ type point struct {
 	kind pointKind
 	// cost is what the segment that begins here costs.
 	cost int64
-	// until is, for a loop, the offset of its end when the counter can stay in a local up to there, else 0.
+	// until is, for a loop, the offset of its end when the counter can stay in a local up to there, else 0; for what is replaced, where it ends.
 	until int
 	// rate is what the operand on top of the stack costs.
 	rate rate
+	// number is the label that comes here, that of where a table leads for 0 in local, or how many zeros are stored.
+	number, local uint32
 }
 
 type pointKind uint8
@@ -19,15 +21,19 @@ const (
 	pointCheck                    // a segment begins that may run again and again
 	pointLoop                     // a loop begins: the counter may move into a local
 	pointOperand                  // an instruction follows that pays by its operand
+	pointLabel                    // a label follows, in whose place another comes
+	pointTable                    // a branch by a table follows
+	pointZeros                    // constants and a memory.fill follow, in whose place stores come
 )
 
 // A frame is a block, loop, if or the function itself while its inside is read.
 type frame struct {
 	opcode byte
-	live   bool // it was entered by code that can run
-	branch bool // a branch leads to its label
-	calls  bool // there is a call inside
-	loop   int  // for a loop, its pointLoop; the point of its first segment is the next
+	live   bool       // it was entered by code that can run
+	branch bool       // a branch leads to its label
+	calls  bool       // there is a call inside
+	loop   int        // for a loop, its pointLoop; the point of its first segment is the next
+	table  *jumpTable // that is in front of its inside, or nil
 }
 
 // unreachable is the segment while code is read that cannot run.
@@ -43,12 +49,17 @@ type body struct {
 	segment int // the point of the segment that is open, or unreachable
 	operand bool
 	calls   bool
+
+	pattern pattern     // of the last instructions
+	local   uint32      // that was named last
+	numbers [2]constant // the last two
+	zeros   bool        // some are stored
 }
 
 // scan reads the instructions of a body and finds the points.
 func (b *body) scan(entry int64) {
 	b.frames = append(b.frames[:0], frame{opcode: opBlock, live: true})
-	b.points, b.operand, b.calls = b.points[:0], false, false
+	b.points, b.operand, b.calls, b.pattern, b.zeros = b.points[:0], false, false, patternNone, false
 	b.open(pointCheck)
 	b.points[0].cost = entry
 	for len(b.frames) > 0 && b.err == nil {
@@ -71,12 +82,13 @@ func (b *body) charge(cost uint8) {
 
 // instruction reads one instruction.
 func (b *body) instruction() {
-	start := b.at
+	start, before := b.at, b.pattern
+	b.pattern = patternNone
 	op := b.byte()
 	row := plain[op]
 	switch row.immediate {
 	case takesMisc:
-		b.extended(start)
+		b.extended(start, before)
 		return
 	case takesVector:
 		b.vector(start)
@@ -93,7 +105,13 @@ func (b *body) instruction() {
 		b.otherwise(start)
 	case opEnd:
 		b.leave(start)
-	case opBr, opBrTable, opReturn, opUnreachable:
+	case opBr:
+		b.branch(before)
+		b.segment = unreachable
+	case opBrTable:
+		b.branchByTable(start, before)
+		b.segment = unreachable
+	case opReturn, opUnreachable:
 		b.immediate(row.immediate)
 		b.segment = unreachable
 	case opBrIf:
@@ -115,6 +133,7 @@ func (b *body) instruction() {
 	default:
 		b.immediate(row.immediate)
 	}
+	b.pattern = b.follow(before, op, start)
 }
 
 func (b *body) refuse(start int, op byte) {
@@ -126,10 +145,13 @@ func (b *body) refuse(start int, op byte) {
 }
 
 // extended reads an instruction behind opMisc.
-func (b *body) extended(start int) {
+func (b *body) extended(start int, before pattern) {
 	op := b.u32()
 	if op > 0xff || extended[op].immediate == unknown {
 		b.fail(ErrUnsupported, start, "opcode %#x %d", opMisc, op)
+		return
+	}
+	if op == miscMemoryFill && b.storeZeros(before) {
 		return
 	}
 	if rate, found := bulkRates[op]; found {

@@ -41,6 +41,7 @@ type writer struct {
 	counter uint32 // the global
 	cache   uint32 // the local, an i64, that holds the counter where cached is set
 	operand uint32 // the local, an i32, that keeps an operand
+	zero    uint32 // the local, a vector, that is never set
 	// refill is the function that is called when the counter is below zero; without a slice nothing is.
 	refill uint32
 	sliced bool
@@ -53,10 +54,13 @@ func (w *writer) function(b *body, parameters uint32) {
 	b.locals = parameters + declared
 	b.scan(costEntry + costLocal*int64(declared))
 
-	w.counter, w.cache, w.operand = b.module.globals, b.locals, b.locals+1
+	w.counter, w.cache, w.operand, w.zero = b.module.globals, b.locals, b.locals+1, b.locals+2
 	w.refill, w.sliced = uint32(len(b.module.functions)), b.module.slice > 0
 	w.out = w.out[:0]
 	if b.operand {
+		groups++
+	}
+	if b.zeros {
 		groups++
 	}
 	w.out = appendU32(w.out, groups+1)
@@ -64,6 +68,9 @@ func (w *writer) function(b *body, parameters uint32) {
 	w.out = append(w.out, 1, typeI64)
 	if b.operand {
 		w.out = append(w.out, 1, typeI32)
+	}
+	if b.zeros {
+		w.out = append(w.out, 1, typeV128)
 	}
 	w.splice(b)
 }
@@ -115,6 +122,15 @@ func (w *writer) splice(b *body) {
 				w.local(opLocalSet, w.cache)
 				cachedUntil = p.until
 			}
+		case pointLabel:
+			w.out = appendU32(w.out, p.number)
+			from = p.until
+		case pointTable:
+			w.local(opLocalGet, p.local)
+			w.out = appendU32(append(w.out, opI32Eqz, opBrIf), p.number)
+		case pointZeros:
+			w.storeZeros(p.number)
+			from = p.until
 		case pointOperand:
 			w.local(opLocalTee, w.operand)
 			w.load(cached)

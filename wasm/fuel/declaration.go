@@ -64,7 +64,7 @@ func (m *module) readImports(r *reader) {
 			m.addFunction(r)
 			m.imported++
 		case kindTable:
-			readTable(r)
+			readTable(r, maxTable)
 		case kindMemory:
 			m.readMemory(r)
 		case kindGlobal:
@@ -99,12 +99,34 @@ func (m *module) addFunction(r *reader) {
 	m.functions = append(m.functions, t)
 }
 
-func readTable(r *reader) {
+// readTables returns the section with a largest size for each table, an equal share of what all may have: the runtime's cap on memory
+// does not count them.
+func readTables(r *reader) []byte {
+	count := r.count()
+	if count > maxTables {
+		r.fail(ErrLimit, r.at, "%d tables, more than %d", count, maxTables)
+		return nil
+	}
+	out := appendU32(nil, uint32(count))
+	for range count {
+		out = append(out, readTable(r, uint32(maxTable/count))...)
+	}
+	return out
+}
+
+// readTable returns the type of a table that does not grow beyond so many elements.
+func readTable(r *reader, most uint32) []byte {
+	from := r.at
 	readReferenceType(r)
 	start := r.at
-	if smallest := readLimits(r, "table"); smallest > maxTable {
-		r.fail(ErrLimit, start, "a table of %d elements, more than %d", smallest, maxTable)
+	smallest, largest := readLimits(r, "table")
+	if smallest > most {
+		r.fail(ErrLimit, start, "a table of %d elements, more than %d", smallest, most)
 	}
+	if r.err != nil {
+		return nil
+	}
+	return appendU32(appendU32([]byte{r.module[from], 1}, smallest), min(largest, most))
 }
 
 func (m *module) readMemory(r *reader) {
@@ -112,18 +134,18 @@ func (m *module) readMemory(r *reader) {
 	m.memory = true
 }
 
-// readLimits returns the least size.
-func readLimits(r *reader, of string) uint32 {
+// readLimits returns the least size and the largest.
+func readLimits(r *reader, of string) (smallest, largest uint32) {
 	start := r.at
 	flags := r.byte()
 	if flags > 1 {
 		r.fail(ErrUnsupported, start, "a %s with flags %#x (shared, or of 64 bits)", of, flags)
 	}
-	smallest := r.u32()
+	smallest, largest = r.u32(), ^uint32(0)
 	if flags == 1 {
-		r.u32()
+		largest = r.u32()
 	}
-	return smallest
+	return smallest, largest
 }
 
 func readGlobalType(r *reader) {

@@ -12,6 +12,11 @@
 // Nothing that exists changes its index and no import is added; custom sections
 // stay, except those that hold positions in the code (DWARF, source maps).
 //
+// Guests in Go get shorter ways as well: where one block of a function jumps to another
+// through a table, the pass has it jump there directly if it can. What is left
+// out on the way costs nothing. And where a few zeros are written by memory.fill,
+// stores do that, for the same price.
+//
 // # What the host does
 //
 //   - It compiles the original first, and meters only what the runtime accepts. The pass

@@ -143,3 +143,21 @@ func TestHostReadsAndTakesFuel(t *testing.T) {
 		t.Errorf("%d visits, %d left, %v", visits, int64(counter(t, instance).Get()), err)
 	}
 }
+
+// Tables are no way round the cap on memory, by growing or by their number.
+func TestTablesAreBounded(t *testing.T) {
+	const preamble, funcref = "\x00asm\x01\x00\x00\x00", 0x70
+	grows := code([]byte(preamble), section(1, code(1, 0x60, 1, i32, 1, i32)), section(3, code(1, 0)), section(4, code(1, funcref, 0, 0)),
+		section(7, code(1, bytesOf([]byte("run")), 0, 0)), section(10, code(1, bytesOf(code(0, 0xd0, funcref, localGet, 0, 0xfc, 15, 0, 0x0b)))))
+	runtime := newRuntime(t, wazero.NewRuntimeConfig(), func(api.Module) {})
+	run := instantiate(t, runtime, meter(t, grows, 1<<30)).ExportedFunction("run")
+	for _, want := range []int32{0, -1} {
+		if got, err := run.Call(t.Context(), 1_000_000); err != nil || int32(got[0]) != want {
+			t.Errorf("table.grow: %d, %v, want %d", got, err, want)
+		}
+	}
+	large := code(funcref, 0, leb(1_000_000))
+	if _, err := fuel.Meter(code([]byte(preamble), section(4, code(2, large, large))), 0); err == nil {
+		t.Error("two large tables are taken")
+	}
+}

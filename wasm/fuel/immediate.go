@@ -19,8 +19,8 @@ func (b *body) immediate(kind immediate) {
 		b.u32()
 		b.u32()
 	case takesLocal:
-		if n := b.u32(); n >= b.locals { // the first of them will be one of the pass
-			b.fail(ErrMalformed, start, "there is no local %d", n)
+		if b.local = b.u32(); b.local >= b.locals { // the first of them will be one of the pass
+			b.fail(ErrMalformed, start, "there is no local %d", b.local)
 		}
 	case takesGlobal:
 		b.module.checkGlobal(b.reader, start, b.u32())
@@ -39,7 +39,8 @@ func (b *body) immediate(kind immediate) {
 		b.u32()
 		b.memory()
 	case takesNumber32:
-		b.signed(32)
+		b.numbers[0] = b.numbers[1]
+		b.numbers[1] = constant{uint32(b.signed(32)), start - 1}
 	case takesNumber64:
 		b.signed(64)
 	case takesFourBytes:

@@ -13,11 +13,12 @@ const (
 	Reserve = "trellis:reserve"
 )
 
-// Limits on what a guest may hold, as in browsers where those have them.
+// Limits on what a guest may hold, at most as in browsers where those have them.
 const (
 	maxModule  = 64 << 20
 	maxLocals  = 50_000
-	maxTable   = 10_000_000
+	maxTable   = 1 << 20 // elements of all tables together, of 8 bytes each
+	maxTables  = 100
 	maxNesting = 1 << 16
 )
 
@@ -161,9 +162,7 @@ func (m *module) read(id byte, r *reader) []byte {
 	case sectionFunction:
 		return m.readFunctions(r)
 	case sectionTable:
-		for range r.count() {
-			readTable(r)
-		}
+		return readTables(r)
 	case sectionMemory:
 		for range r.count() {
 			m.readMemory(r)

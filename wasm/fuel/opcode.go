@@ -22,11 +22,13 @@ const (
 	opLocalTee     = 0x22
 	opGlobalGet    = 0x23
 	opGlobalSet    = 0x24
+	opI64Store     = 0x37
 	opMemoryGrow   = 0x40
 	opI32Const     = 0x41
 	opI64Const     = 0x42
 	opF32Const     = 0x43
 	opF64Const     = 0x44
+	opI32Eqz       = 0x45
 	opI32LeU       = 0x4d
 	opI64LtS       = 0x53
 	opI64GtS       = 0x55
@@ -56,7 +58,10 @@ const (
 	miscTableFill  = 17
 )
 
-const vectorConst = 12
+const (
+	vectorStore = 11
+	vectorConst = 12
+)
 
 // Types as they are written in a module.
 const (

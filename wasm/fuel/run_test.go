@@ -128,7 +128,7 @@ func TestMeteredRunsAlike(t *testing.T) {
 }
 
 // endless are the programs that count down from their argument: 0 and what is near the top would take minutes.
-var endless = []string{"loop", "nested loops", "loop of calls", "loops beside calls", "a host's function", "recursion"}
+var endless = []string{"loop", "nested loops", "loop of calls", "loops beside calls", "a host's function", "recursion", "blocks in any order", "tables within each other"}
 
 // spent runs a program with a budget and says how much of it went, and how it ended.
 func spent(t *testing.T, source []byte, config wazero.RuntimeConfig, budget int64, argument uint64) (used int64, err error) {
@@ -160,6 +160,8 @@ func TestCosts(t *testing.T) {
 		{"jump table", 0, entry + 1 + 2 + 2 + 1 + 1},
 		{"jump table", 1, entry + 1 + 2 + 2 + 1},
 		{"jump table", 2, entry + 1 + 2 + 1},
+		{"blocks in any order", 1, entry + 3 + 2 + 7 + 5 + 2 + 9 + 3 + 1}, // the table twice: a jump ahead is without it
+		{"blocks in any order", 2, entry + 3 + 2 + 7 + 5 + 2 + 9 + 3 + 2 + 7 + 5 + 2 + 9 + 3 + 1},
 		{"code that cannot run", 1, entry + 2},
 		{"recursion", 0, entry + 3 + 1},
 		{"recursion", 2, 3*(entry+3) + 1 + 2*(3+2+2)},
@@ -169,6 +171,7 @@ func TestCosts(t *testing.T) {
 		// fill 1000 bytes, copy 7, initialise 3, grow by 7 pages although 5 is the most, drop, and the rest
 		{"memory", 7, entry + 3*3 + 3*bulk + 1000/16 + 1 + 1 + growth + 7*1024 + 2},
 		{"memory", 0xffffffff, 4 + 9 + 16 + 62 + 0xffffffff/16 + 0}, // traps in memory.copy, before which all of the segment is paid
+		{"zeros", 7, entry + 3*5 + 2 + 5*bulk + 1000/16 + 40/16 + 32/16 + 520/16 + 1},
 		{"tables", 2, entry + 2 + growth + 2 + 3*3 + 3*bulk + 3 + 2 + 1 + 1},
 		{"vectors", 1, entry + 1 + 5},
 	} {

@@ -68,18 +68,22 @@ func Permissions(p jwt.Permissions) *auth.Permissions {
 		return nil
 	}
 	made := &auth.Permissions{
-		Publish:   auth.Subjects{Allow: p.Pub.Allow, Deny: p.Pub.Deny},
-		Subscribe: auth.Subjects{Allow: p.Sub.Allow, Deny: p.Sub.Deny},
-	}
-	for _, list := range []*[]string{&made.Publish.Allow, &made.Subscribe.Allow} {
-		if len(*list) == 0 {
-			*list = nil // claims have no way to allow nothing
-		}
+		Publish:   auth.Subjects{Allow: entries(p.Pub.Allow), Deny: entries(p.Pub.Deny)},
+		Subscribe: auth.Subjects{Allow: entries(p.Sub.Allow), Deny: entries(p.Sub.Deny)},
 	}
 	if p.Resp != nil {
 		made.Responses = &auth.Responses{Max: p.Resp.MaxMsgs, Expires: p.Resp.Expires}
 	}
 	return made
+}
+
+// entries is a list without what valid claims may hold and is no subject, such as a.>.b.
+// An empty list is none; one of which nothing is left is still a list.
+func entries(list []string) []string {
+	if len(list) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(entry string) bool { return auth.ValidateSubscribe(entry) != nil })
 }
 
 // Unix is a time of claims, in which 0 is none.

@@ -13,7 +13,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 		Usage: "write, build, test, inspect, serve and exchange drivers that are not compiled in",
 		Commands: []*cli.Command{
 			newCommand(), buildCommand(drivers), testCommand(drivers), inspectCommand(drivers), verifyCommand(drivers),
-			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), serveCommand(drivers),
+			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(), serveCommand(drivers),
 		},
 	}
 }

@@ -1,13 +1,10 @@
 package plugin
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"text/tabwriter"
 	"time"
@@ -45,18 +42,23 @@ func statusCommand() *cli.Command {
 			if cmd.Args().Present() {
 				return usage.Errorf("unexpected argument %q", cmd.Args().First())
 			}
-			var z monitor.Pluginz
-			if err := ask(ctx, cmd, "PLUGIN.STATUS", nil, &z); err != nil {
-				return err
-			}
-			t := tabwriter.NewWriter(cmd.Root().Writer, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(t, "NAME\tDRIVER\tRUNTIME\tSTATE\tRESTARTS\tLOCATION")
-			for _, p := range z.Plugins {
-				fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\n", p.Name, p.Driver, p.Runtime, p.State, p.Restarts, p.Location)
-			}
-			return t.Flush()
+			return showStatus(ctx, cmd)
 		},
 	}
+}
+
+// showStatus prints the plugins of a running server.
+func showStatus(ctx context.Context, cmd *cli.Command) error {
+	var z monitor.Pluginz
+	if err := ask(ctx, cmd, "PLUGIN.STATUS", nil, &z); err != nil {
+		return err
+	}
+	t := tabwriter.NewWriter(cmd.Root().Writer, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "NAME\tDRIVER\tRUNTIME\tSTATE\tRESTARTS\tLOCATION")
+	for _, p := range z.Plugins {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\n", p.Name, p.Driver, p.Runtime, p.State, p.Restarts, p.Location)
+	}
+	return t.Flush()
 }
 
 func reloadCommand() *cli.Command {
@@ -69,12 +71,37 @@ func reloadCommand() *cli.Command {
    trellis plugin reload -c server.conf redact`,
 		Flags: reachFlags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			if cmd.Args().Len() != 1 {
-				return usage.Errorf("say which plugin")
-			}
-			return ask(ctx, cmd, "PLUGIN.RELOAD", map[string]string{"name": cmd.Args().First()}, nil)
+			return askAbout(ctx, cmd, "PLUGIN.RELOAD", nil)
 		},
 	}
+}
+
+func quarantineCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "quarantine",
+		Usage:     "show the last messages that made a transform of a running server fail",
+		ArgsUsage: "NAME",
+		Description: `Each is a line of JSON with the reason, the oldest first; header and payload are in base64. ` + reached + `
+
+   trellis plugin quarantine -c server.conf redact`,
+		Flags: reachFlags(),
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			var kept []json.RawMessage
+			err := askAbout(ctx, cmd, "PLUGIN.QUARANTINE", &kept)
+			for _, m := range kept {
+				fmt.Fprintf(cmd.Root().Writer, "%s\n", m)
+			}
+			return err
+		},
+	}
+}
+
+// askAbout is ask about the plugin that the argument names.
+func askAbout(ctx context.Context, cmd *cli.Command, verb string, data any) error {
+	if cmd.Args().Len() != 1 {
+		return usage.Errorf("say which plugin")
+	}
+	return ask(ctx, cmd, verb, map[string]string{"name": cmd.Args().First()}, data)
 }
 
 // patience is how long a server may take to exchange a plugin.
@@ -122,17 +149,7 @@ func adminSocket(cmd *cli.Command) (string, error) {
 
 // askSocket asks over the admin socket.
 func askSocket(ctx context.Context, socket, verb string, body []byte, data any) error {
-	client := http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", socket)
-		},
-		DisableKeepAlives: true,
-	}}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://admin/"+verb, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	response, err := client.Do(request)
+	response, err := connect.Admin(ctx, socket, verb, body)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,9 @@ package plugin
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"text/tabwriter"
 
@@ -18,10 +20,16 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "list",
 		Usage: "list drivers: those of this program, or those that a configuration asks for",
-		Description: `   trellis plugin list
-   trellis plugin list -c server.conf`,
-		Flags: []cli.Flag{configFlag()},
-		Action: func(_ context.Context, cmd *cli.Command) error {
+		Description: `If the admin socket of the configuration answers, the plugins of that server follow, and how they are.
+
+   trellis plugin list
+   trellis plugin list -c server.conf
+   trellis plugin list --socket admin.sock`,
+		Flags: []cli.Flag{configFlag(), &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of a running server: list its plugins, and how they are"}},
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.String("socket") != "" {
+				return showStatus(ctx, cmd)
+			}
 			rows := tabwriter.NewWriter(cmd.Root().Writer, 0, 0, 2, ' ', 0)
 			if file := cmd.String("config"); file != "" {
 				o, err := load(file)
@@ -31,12 +39,22 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 				if err := listConfigured(rows, drivers, o); err != nil {
 					return err
 				}
+				if listens(o.Files.AdminSocket) {
+					fmt.Fprintln(rows)
+					return errors.Join(rows.Flush(), showStatus(ctx, cmd))
+				}
 			} else {
 				listCompiledIn(rows, drivers)
 			}
 			return rows.Flush()
 		},
 	}
+}
+
+// listens reports whether a server is behind a socket.
+func listens(socket string) bool {
+	conn, err := net.Dial("unix", socket)
+	return err == nil && conn.Close() == nil
 }
 
 func configFlag() cli.Flag {

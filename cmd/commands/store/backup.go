@@ -22,15 +22,15 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
 		Usage: "write everything in a store into a file",
-		Description: `What is sealed in the store is plain in the backup: keep it as safe as the key. The file is there under its name only when it is complete.
+		Description: `What is sealed in the store is plain in the backup: keep it as safe as the key. The file is there under its name only when it is complete. A server that runs is asked through its admin socket (option admin_socket) for what the store holds at one moment, and goes on serving.
 
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
 			&cli.StringFlag{Name: "out", Required: true, TakesFile: true, Usage: "`FILE` to write; it must not exist"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
-			opened, err := s.store(ctx, cmd.String("store"))
+		Action: orOnline(action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+			opened, err := s.source(ctx, cmd.String("store"))
 			if err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 				}
 				return err
 			})
-		}),
+		})),
 	}
 }
 
@@ -62,29 +62,39 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.BoolFlag{Name: "replace", Usage: "take the place of logs and documents that the store has already"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
-			file, err := os.Open(cmd.String("from"))
-			if err != nil {
-				return err
-			}
-			defer file.Close()
-			to, err := s.target(ctx, cmd.String("store"))
-			if err != nil {
-				return err
-			}
-			progress := newBar(cmd.Root().ErrWriter)
-			defer progress.end()
-			report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
-			if errors.Is(err, transfer.ErrExists) {
-				return fmt.Errorf("%w: say --replace if that is meant", err)
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", file.Name(), err)
-			}
-			progress.end()
-			tell(cmd, "restored", report)
-			return s.placed(to.store, report)
+			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
+				report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
+				if errors.Is(err, transfer.ErrExists) {
+					return fmt.Errorf("%w: say --replace if that is meant", err)
+				}
+				if err != nil {
+					return err
+				}
+				progress.end()
+				tell(cmd, "restored", report)
+				return s.placed(to.store, report)
+			})
 		}),
 	}
+}
+
+// load has a file written into the store that the command names.
+func (s *shelf) load(ctx context.Context, cmd *cli.Command, name string, write func(io.ReadSeeker, target, *bar) error) error {
+	file, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	to, err := s.target(ctx, cmd.String("store"))
+	if err != nil {
+		return err
+	}
+	progress := newBar(cmd.Root().ErrWriter)
+	defer progress.end()
+	if err := write(file, to, progress); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // target is a store that is written to.
@@ -98,8 +108,8 @@ func (s *shelf) target(ctx context.Context, name string) (target, error) {
 	if err != nil {
 		return target{}, err
 	}
-	if opened.Description().Capabilities&storage.Persistent == 0 {
-		return target{}, fmt.Errorf("store %q keeps nothing when this command ends", opened.Name())
+	if err := keeps(opened); err != nil {
+		return target{}, err
 	}
 	session, opening := opened.Session()
 	if opening.Unwritable != nil {
@@ -111,7 +121,7 @@ func (s *shelf) target(ctx context.Context, name string) (target, error) {
 // placed notes where logs lie now.
 func (s *shelf) placed(in *store.Store, report *transfer.Report) error {
 	for _, l := range report.Logs {
-		if err := s.catalogue.Place(l.ID, in.Name(), in.Told(l.Label)); err != nil {
+		if err := daemon.Shelves(s).Place(l.ID, in.Name(), l.Label); err != nil {
 			return err
 		}
 	}
@@ -148,12 +158,12 @@ func whole(name string, write func(io.Writer) error) (err error) {
 	return err
 }
 
-// logOf finds the log that a flag names, by its identity or by its label if only one has it.
-func logOf(ctx context.Context, in *store.Store, name string) (*storage.LogInfo, error) {
+// logOf finds the log that a flag names, by its identity, or by its label or another name if only one has that.
+func logOf(ctx context.Context, in *store.Store, name string, alsoCalled func(storage.LogID) bool) (*storage.LogInfo, error) {
 	var found []storage.LogInfo
 	session, _ := in.Session()
 	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		if l.ID.String() == name || l.Label == name {
+		if l.ID.String() == name || l.Label == name || alsoCalled(l.ID) {
 			found = append(found, *l)
 		}
 		return nil

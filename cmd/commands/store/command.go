@@ -22,7 +22,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "store",
 		Usage: "look into stores, verify, repair, back up and move what they hold",
-		Description: `The stores are those of the storage block of a configuration file. These commands open them themselves: stop the server first.
+		Description: `The stores are those of the storage block of a configuration file. These commands open them themselves: stop the server first. Only backup works while it runs.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{
@@ -48,6 +48,7 @@ func storeFlag() cli.Flag {
 
 // shelf is a configuration and the stores of it that are open.
 type shelf struct {
+	options   *config.Options
 	plan      *store.Plan
 	catalogue *store.Catalogue
 	open      []*store.Store
@@ -92,16 +93,21 @@ func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shel
 	catalogue, err := store.OpenCatalogue(plan.Dir())
 	if errors.Is(err, store.ErrCatalogue) {
 		log.Warn("The catalogue of logs is damaged", "error", err)
+	} else if errors.Is(err, store.ErrInUse) {
+		return nil, &servedError{err, o.Files.AdminSocket, plan.Of(store.Default)}
 	} else if err != nil {
 		return nil, err
 	}
-	return &shelf{plan: plan, catalogue: catalogue, log: log}, nil
+	return &shelf{options: o, plan: plan, catalogue: catalogue, log: log}, nil
 }
 
 // store opens a store by its name, the default one without.
 func (s *shelf) store(ctx context.Context, name string) (*store.Store, error) {
 	if name == "" {
 		name = s.plan.Of(store.Default)
+	}
+	if opened := s.Store(name); opened != nil {
+		return opened, nil
 	}
 	for i := range s.plan.Stores {
 		if p := &s.plan.Stores[i]; p.Name == name {
@@ -114,6 +120,15 @@ func (s *shelf) store(ctx context.Context, name string) (*store.Store, error) {
 		}
 	}
 	return nil, fmt.Errorf("there is no store %q in the configuration", name)
+}
+
+// source opens a store that is to be copied from.
+func (s *shelf) source(ctx context.Context, name string) (*store.Store, error) {
+	opened, err := s.store(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return opened, opened.Finished(ctx)
 }
 
 func (s *shelf) close(ctx context.Context) error {

@@ -8,73 +8,107 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 func exportCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "export",
-		Usage: "write one log as lines of JSON",
-		Description: `The first line is about the log, each other one is a record: its sequence, time (RFC 3339, with nanoseconds), subject, header and payload, the last two in base64.
+		Usage: "write a stream as an archive, or a log as lines of JSON",
+		Description: `A stream becomes a folder that "nats stream restore" takes, with its consumers; so does the log of its messages, unless --lines is said. Of any other log, the first line is about the log, each other one is a record: its sequence, time (RFC 3339, with nanoseconds), subject, header and payload, the last two in base64.
 
-   trellis store export -c server.conf --log ORDERS > orders.jsonl`,
+   trellis store export -c server.conf --stream ORDERS --out orders
+   trellis store export -c server.conf --log ORDERS --lines > orders.jsonl`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
-			&cli.StringFlag{Name: "log", Required: true, Usage: "`LOG` to write: its identity or its label"},
-			&cli.StringFlag{Name: "out", TakesFile: true, Usage: "`FILE` to write; standard output when not set"},
+			accountFlag(),
+			&cli.StringFlag{Name: "stream", Usage: "`NAME` of the stream to write"},
+			&cli.StringFlag{Name: "log", Usage: "`LOG` to write: its identity, its label or the name of its stream"},
+			&cli.BoolFlag{Name: "lines", Usage: "write lines of JSON even if the log is a stream"},
+			&cli.StringFlag{Name: "out", TakesFile: true, Usage: "`FILE` to write; standard output when not set. For a stream, the folder to make"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
-			opened, err := s.store(ctx, cmd.String("store"))
-			if err != nil {
-				return err
+			if (cmd.String("stream") == "") == (cmd.String("log") == "") {
+				return usage.Errorf("say either --stream or --log")
 			}
-			session, _ := opened.Session()
-			l, err := logOf(ctx, opened, cmd.String("log"))
-			if err != nil {
-				return err
+			if cmd.String("log") != "" {
+				return s.exportLog(ctx, cmd)
 			}
-			progress := newBar(cmd.Root().ErrWriter)
-			defer progress.end()
-			export := func(to io.Writer) error { return transfer.Export(ctx, session, l, to, progress.show) }
-			if name := cmd.String("out"); name != "" {
-				return whole(name, export)
+			if cmd.IsSet("store") || cmd.Bool("lines") {
+				return usage.Errorf("--store and --lines go with --log")
 			}
-			return export(cmd.Root().Writer)
+			return s.exportStream(ctx, cmd, cmd.String("account"), cmd.String("stream"))
 		}),
 	}
+}
+
+// exportLog writes the archive of the stream whose messages a log holds, or else lines.
+func (s *shelf) exportLog(ctx context.Context, cmd *cli.Command) error {
+	opened, err := s.source(ctx, cmd.String("store"))
+	if err != nil {
+		return err
+	}
+	session, _ := opened.Session()
+	streams, err := engine.Names(ctx, session)
+	if err != nil && !cmd.Bool("lines") { // lines can be saved from a store whose documents are damaged
+		return fmt.Errorf("%w; --lines needs no documents", err)
+	}
+	l, err := logOf(ctx, opened, cmd.String("log"), func(id storage.LogID) bool {
+		return streams[id].Stream == cmd.String("log") && streams[id].Account == cmd.String("account")
+	})
+	if err != nil {
+		return err
+	}
+	name, ok := streams[l.ID]
+	if !ok || cmd.Bool("lines") {
+		return exportLines(ctx, cmd, session, l)
+	}
+	if where, ok := s.catalogue.Where(l.ID); ok && where != opened.Name() {
+		return fmt.Errorf("stream %q is served from store %q: say that as --store, or --lines for this copy", name.Stream, where)
+	}
+	return s.exportStream(ctx, cmd, name.Account, name.Stream)
+}
+
+func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *storage.LogInfo) error {
+	progress := newBar(cmd.Root().ErrWriter)
+	defer progress.end()
+	export := func(to io.Writer) error { return transfer.Export(ctx, from, l, to, progress.show) }
+	if name := cmd.String("out"); name != "" {
+		return whole(name, export)
+	}
+	return export(cmd.Root().Writer)
 }
 
 func importCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "import",
-		Usage: "write a log out of lines of JSON",
-		Description: `The lines are those of export. A log of that identity must not be there. All lines are read before anything is written.
+		Usage: "make a stream of an archive, or a log of lines of JSON",
+		Description: `A folder is one of export or of "nats stream backup"; the account must have no stream of that name. The lines in a file are those of export. A log of that identity must not be there. All lines are read before anything is written.
 
+   trellis store import -c server.conf --from orders
    trellis store import -c server.conf --store archive --from orders.jsonl`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
-			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "`FILE` to read"},
+			accountFlag(),
+			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "`FILE` or folder to read"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
-			file, err := os.Open(cmd.String("from"))
-			if err != nil {
-				return err
+			if info, err := os.Stat(cmd.String("from")); err == nil && info.IsDir() {
+				return s.importStream(ctx, cmd)
 			}
-			defer file.Close()
-			to, err := s.target(ctx, cmd.String("store"))
-			if err != nil {
-				return err
-			}
-			progress := newBar(cmd.Root().ErrWriter)
-			defer progress.end()
-			report, err := transfer.Import(ctx, file, to.Target, progress.show)
-			if err != nil {
-				return fmt.Errorf("%s: %w", file.Name(), err)
-			}
-			progress.end()
-			tell(cmd, "imported", report)
-			return s.placed(to.store, report)
+			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
+				report, err := transfer.Import(ctx, file, to.Target, progress.show)
+				if err != nil {
+					return err
+				}
+				progress.end()
+				tell(cmd, "imported", report)
+				return s.placed(to.store, report)
+			})
 		}),
 	}
 }

@@ -27,7 +27,7 @@ func migrateCommand(drivers daemon.Drivers) *cli.Command {
 			if cmd.String("from") == cmd.String("to") {
 				return usage.Errorf("a store cannot be copied to itself")
 			}
-			from, err := s.store(ctx, cmd.String("from"))
+			from, err := s.source(ctx, cmd.String("from"))
 			if err != nil {
 				return err
 			}

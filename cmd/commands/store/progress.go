@@ -31,6 +31,11 @@ func (b *bar) show(p transfer.Progress) {
 	fmt.Fprintf(b.out, "\r%s  %d of %d records  %s\x1b[K", terminal.Bar(part), p.Records, p.Of, p.Log)
 }
 
+// stream draws how many messages of a stream are done.
+func (b *bar) stream(name string, done, of uint64) {
+	b.show(transfer.Progress{Log: name, Records: done, Of: of})
+}
+
 // end removes the bar.
 func (b *bar) end() {
 	if b.shown {

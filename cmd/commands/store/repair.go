@@ -1,16 +1,19 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -22,7 +25,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "repair",
 		Usage: "put damaged records back from a backup, and give up what is lost",
-		Description: `Looks for damage as verify does. Damaged records that a backup has are put back from it. What is left is given up: damaged records and documents are removed, ends that were cut off are accepted. Without --yes it is only said what would be done.
+		Description: `Looks for damage as verify does. Damaged records and documents that a backup has are put back from it. What is left is given up: damaged records and documents are removed, ends that were cut off are accepted. Without --yes it is only said what would be done.
 
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
@@ -44,7 +47,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			if !found.damaged() {
 				return nil
 			}
-			r := repair{found: found, out: out}
+			r := repair{store: opened, found: found, out: out}
 			if file := cmd.String("from"); file != "" {
 				if err := r.search(file); err != nil {
 					return err
@@ -55,32 +58,45 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 				return errUnconfirmed
 			}
 			session, opening := opened.Session()
-			return transfer.Target{Store: session, Opening: opening}.Write(ctx, r.ops...)
+			err = transfer.Target{Store: session, Opening: opening}.Write(ctx, r.ops...)
+			if err == nil && r.incurable {
+				return errDamaged
+			}
+			return err
 		}),
 	}
 }
 
 // repair is what is to be done about findings.
 type repair struct {
-	found *findings
-	out   io.Writer
-	spare map[storage.LogID][]storage.Record // from the backup, of damaged ranges
-	ops   []storage.Op
+	store     *store.Store
+	found     *findings
+	out       io.Writer
+	spare     map[storage.LogID][]storage.Record // from the backup, of damaged ranges
+	documents map[string]*storage.Document       // likewise, by their stored keys
+	incurable bool                               // some damage stays
+	ops       []storage.Op
 }
 
-// search looks for damaged records in a backup.
+// search looks for damaged records and documents in a backup.
 func (r *repair) search(name string) error {
 	file, err := os.Open(name)
 	if err != nil {
 		return err
 	}
 	r.spare = make(map[storage.LogID][]storage.Record)
-	err = transfer.Records(file, func(log storage.LogID, record *storage.Record) {
+	r.documents = make(map[string]*storage.Document)
+	err = transfer.Contents(file, func(log storage.LogID, record *storage.Record) {
 		for _, d := range r.found.damage {
 			if d.Key == nil && d.Log == log && d.Range.Contains(record.Seq) {
 				r.spare[log] = append(r.spare[log], *record)
 				return
 			}
+		}
+	}, func(document *storage.Document) {
+		key := r.store.StoredKey(document.Key)
+		if slices.ContainsFunc(r.found.damage, func(d storage.Damage) bool { return bytes.Equal(d.Key, key) }) {
+			r.documents[string(key)] = document
 		}
 	})
 	return errors.Join(err, file.Close())
@@ -91,11 +107,11 @@ func (r *repair) plan() {
 	for _, d := range r.found.damage {
 		switch {
 		case d.Key != nil:
-			fmt.Fprintf(r.out, "document %q is removed\n", d.Key)
-			r.ops = append(r.ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: d.Key}})
+			r.document(d.Key)
 		case d.Range != storage.Range{}:
 			r.records(&d)
 		default:
+			r.incurable = true
 			fmt.Fprintf(r.out, "about %s nothing can be done here: %s\n", d.Where, d.Why)
 		}
 	}
@@ -103,6 +119,17 @@ func (r *repair) plan() {
 		fmt.Fprintf(r.out, "log %v goes on after %d\n", l.ID, l.Cut.After)
 		r.ops = append(r.ops, storage.Op{Kind: storage.Accept, Log: l.ID})
 	}
+}
+
+// document puts a document back, or gives it up.
+func (r *repair) document(stored []byte) {
+	if spare := r.documents[string(stored)]; spare != nil {
+		fmt.Fprintf(r.out, "document %q becomes what it is in the backup\n", spare.Key)
+		r.ops = append(r.ops, storage.Op{Kind: storage.Put, Document: *spare})
+		return
+	}
+	fmt.Fprintf(r.out, "document %q is removed\n", stored)
+	r.ops = append(r.ops, r.store.Deletion(stored))
 }
 
 // records repairs a range, and gives up what the backup does not have.

@@ -40,7 +40,7 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 			if found.damaged() {
 				return errDamaged
 			}
-			return nil
+			return opened.Finished(ctx)
 		}),
 	}
 }
@@ -106,7 +106,7 @@ func examine(ctx context.Context, s *store.Store, progress *bar) (*findings, err
 			return nil, err
 		}
 	}
-	if err := f.allDocuments(ctx, session); err != nil {
+	if f.documents, err = s.CheckDocuments(ctx, f.add); err != nil {
 		return nil, err
 	}
 	return f, f.slices(ctx, session)
@@ -136,27 +136,6 @@ func (f *findings) log(ctx context.Context, s storage.Reader, l *storage.LogInfo
 		next = damage.Range.Last + 1
 	}
 	return nil
-}
-
-// allDocuments reads the documents around those that are damaged.
-func (f *findings) allDocuments(ctx context.Context, s storage.Reader) error {
-	const page = 256
-	for next := []byte(nil); ; {
-		list, err := s.Documents(ctx, next, nil, page)
-		f.documents += uint64(len(list))
-		var damage *storage.DamageError
-		switch {
-		case errors.As(err, &damage) && damage.Key != nil && bytes.Compare(damage.Key, next) >= 0:
-			f.add(damage.Damage)
-			next = append(bytes.Clone(damage.Key), 0)
-			continue
-		case err != nil:
-			return err
-		case len(list) < page:
-			return nil
-		}
-		next = append(bytes.Clone(list[len(list)-1].Key), 0)
-	}
 }
 
 // slices has the driver verify what no reader asks for.

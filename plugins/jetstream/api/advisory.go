@@ -49,6 +49,7 @@ type ClientInfo struct {
 	Host      string        `json:"host,omitempty"`
 	ID        uint64        `json:"id,omitempty"`
 	Account   string        `json:"acc,omitempty"`
+	Service   string        `json:"svc,omitempty"` // the account that was asked, if it is another one
 	User      string        `json:"user,omitempty"`
 	Name      string        `json:"name,omitempty"`
 	Lang      string        `json:"lang,omitempty"`

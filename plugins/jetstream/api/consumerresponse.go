@@ -18,16 +18,16 @@ type ConsumerResponse struct {
 type ConsumerNamesResponse struct {
 	Response
 	Page
-	Consumers []string `json:"consumers"`
+	Consumers List[string] `json:"consumers"`
 }
 
 // ConsumerListResponse answers CONSUMER.LIST.
 type ConsumerListResponse struct {
 	Response
 	Page
-	Consumers []*ConsumerInfo   `json:"consumers"`
-	Missing   []string          `json:"missing,omitempty"`
-	Offline   map[string]string `json:"offline,omitempty"` // why, by name
+	Consumers List[*ConsumerInfo] `json:"consumers"`
+	Missing   []string            `json:"missing,omitempty"`
+	Offline   map[string]string   `json:"offline,omitempty"` // why, by name
 }
 
 // ConsumerPauseResponse answers CONSUMER.PAUSE.

@@ -12,6 +12,9 @@ const Level = 5
 // RequiredLevelKey is the metadata that says which level of the API a stream or consumer requires.
 const RequiredLevelKey = "_nats.req.level"
 
+// RefusingKey is the metadata with which an answer says why a stream takes no messages for now. It is never stored.
+const RefusingKey = "_trellis.refusing"
+
 // Metadata that the server adds to answers.
 const (
 	metadataVersion = "_nats.ver"   // the version of the server that answers
@@ -38,6 +41,7 @@ func stampedMetadata(metadata map[string]string, required int) map[string]string
 	maps.Copy(stamped, metadata)
 	delete(stamped, metadataVersion)
 	delete(stamped, metadataLevel)
+	delete(stamped, RefusingKey)
 	stamped[RequiredLevelKey] = strconv.Itoa(required)
 	return stamped
 }

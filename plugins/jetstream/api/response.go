@@ -61,20 +61,20 @@ type StreamNamesResponse struct {
 type StreamListResponse struct {
 	Response
 	Page
-	Streams StreamInfos       `json:"streams"`
+	Streams List[*StreamInfo] `json:"streams"`
 	Missing []string          `json:"missing,omitempty"`
 	Offline map[string]string `json:"offline,omitempty"` // why, by name
 }
 
-// StreamInfos is a list that is never null.
-type StreamInfos []*StreamInfo
+// List is a list that is never null.
+type List[T any] []T
 
 // MarshalJSON implements json.Marshaler.
-func (l StreamInfos) MarshalJSON() ([]byte, error) {
+func (l List[T]) MarshalJSON() ([]byte, error) {
 	if l == nil {
 		return []byte("[]"), nil
 	}
-	return json.Marshal([]*StreamInfo(l))
+	return json.Marshal([]T(l))
 }
 
 // SuccessResponse answers what has nothing to tell but that it is done.

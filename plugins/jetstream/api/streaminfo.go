@@ -32,8 +32,9 @@ type StreamState struct {
 
 // Lost are messages that are gone though nobody removed them.
 type Lost struct {
-	Seqs  []uint64 `json:"msgs"`
-	Bytes uint64   `json:"bytes"`
+	Seqs   []uint64 `json:"msgs"`
+	Bytes  uint64   `json:"bytes"`
+	Reason string   `json:"reason,omitempty"` // nats-server tells none
 }
 
 // ClusterInfo says who serves a stream or consumer.

@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -14,6 +15,20 @@ func (s *Sealer) Key(key []byte) []byte {
 	hash := hmac.New(sha256.New, s.hash)
 	hash.Write(key)
 	return hash.Sum(nil)
+}
+
+// storedPrefix begins the keys that [Stored] makes.
+const storedPrefix = "trellis.seal/"
+
+// Stored is the key that deletes a document of which only the hash is known, because it cannot be opened.
+func Stored(hash []byte) []byte { return append([]byte(storedPrefix), hash...) }
+
+// deleted is the stored key of a document that is to be deleted.
+func (s *Sealer) deleted(key []byte) []byte {
+	if hash, ok := bytes.CutPrefix(key, []byte(storedPrefix)); ok {
+		return hash
+	}
+	return s.Key(key)
 }
 
 // document seals a document; its key goes into the value.

@@ -141,11 +141,12 @@ func (s *Sealer) Ops(ops []storage.Op) ([]storage.Op, error) {
 		case storage.Create:
 			op.Label = ""
 		case storage.Append, storage.Repair:
+			op.Compress = false // nothing would come of it
 			op.Records, err = s.records(op.Log, op.Records)
 		case storage.Put:
 			op.Document, err = s.document(&op.Document)
 		case storage.Delete:
-			op.Document.Key = s.Key(op.Document.Key)
+			op.Document.Key = s.deleted(op.Document.Key)
 		}
 		if err != nil {
 			return nil, err

@@ -109,71 +109,55 @@ func Export(ctx context.Context, from storage.Reader, l *storage.LogInfo, to io.
 }
 
 // Import writes a log out of lines of JSON, which are read twice: nothing is written if one of them is
-// wrong. The log must not be there.
+// wrong. The log must not be there. If it is interrupted, the store says so until it was done again.
 func Import(ctx context.Context, from io.ReadSeeker, to Target, progress func(Progress)) (*Report, error) {
-	total := uint64(0)
-	head, err := readLines(from, func(*storage.Record) error {
-		total++
+	report, digest := new(Report), newDigester()
+	head, err := readLines(from, func(r *storage.Record) error {
+		digest.record(r)
+		report.Records++
+		report.Bytes += uint64(r.Size())
 		return ctx.Err()
 	})
 	if err != nil {
 		return nil, err
 	}
-	there, err := find(ctx, to.Store, head.ID)
-	if err == nil && there != nil {
-		err = fmt.Errorf("log %s: %w", title(head), ErrExists)
-	}
-	if err != nil {
+	head.Count = report.Records
+	report.Logs = []LogReport{{ID: head.ID, Label: head.Label, Records: head.Count, Digest: digest.sum()}}
+	r := &restore{loader: newLoader(to.Store, to.Opening)}
+	if err := r.loader.vacant(ctx, &report.Logs[0]); err != nil {
 		return nil, err
 	}
 	if _, err := from.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	l := newLoader(to.Store, to.Opening)
-	if err := l.restart(head.ID, head.Label, false, head.First); err != nil {
-		return nil, err
+	return report, r.loader.guarded(ctx, report.Logs, func() error { return pourLines(ctx, from, head, r, progress) })
+}
+
+// pourLines hands over the log that lines are known to hold.
+func pourLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to sink, progress func(Progress)) error {
+	if err := to.begin(ctx, head); err != nil {
+		return err
 	}
-	at, last, digest := Progress{Log: title(head), Of: total}, head.First-1, newDigester()
+	at, last := Progress{Log: title(head), Of: head.Count}, uint64(0)
 	var group []storage.Record
-	write := func() error {
-		records := group
-		group = nil
-		at.Records += uint64(len(records))
+	_, err := readLines(from, func(r *storage.Record) error {
+		at.Records++
+		at.Bytes += uint64(r.Size())
+		last = r.Seq
+		if group = append(group, *r); len(group) < linesPerBatch && at.Records < at.Of {
+			return ctx.Err()
+		}
 		if progress != nil {
 			progress(at)
 		}
-		return l.write(storage.Op{Kind: storage.Append, Log: head.ID, Records: records})
-	}
-	_, err = readLines(from, func(r *storage.Record) error {
-		digest.record(r)
-		at.Bytes += uint64(r.Size())
-		last = r.Seq
-		if group = append(group, *r); len(group) < linesPerBatch {
-			return ctx.Err()
-		}
-		return write()
+		records := group
+		group = nil
+		return to.records(head.ID, records)
 	})
-	if err == nil && len(group) > 0 {
-		err = write()
-	}
-	if err == nil && last < head.Last {
-		err = l.advance(head.ID, head.Last)
-	}
-	if err == nil {
-		err = l.flush(ctx)
-	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	report := &Report{
-		Logs:    []LogReport{{ID: head.ID, Label: head.Label, Records: total, Digest: digest.sum()}},
-		Records: total, Bytes: at.Bytes,
-	}
-	written, err := LogDigest(ctx, to.Store, head.ID, 0)
-	if err == nil && written != report.Logs[0].Digest {
-		err = ErrDiffers
-	}
-	return report, err
+	return to.end(head, last)
 }
 
 // linesPerBatch is how many records are written at a time.

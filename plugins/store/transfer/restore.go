@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"context"
-	"fmt"
 	"io"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -10,61 +9,53 @@ import (
 
 // Restore writes a backup into a store. It reads the backup twice: a damaged one is refused before anything is
 // written. Logs that the store has already are refused with [ErrExists], unless they are to be replaced.
+// If it is interrupted, the store says so until it was done again.
 func Restore(ctx context.Context, from io.ReadSeeker, to Target, replace bool, progress func(Progress)) (*Report, error) {
-	found, err := Inspect(from)
+	r := &restore{loader: newLoader(to.Store, to.Opening), replace: replace}
+	found, err := r.survey(ctx, from)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := from.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	r := &restore{loader: newLoader(to.Store, to.Opening), replace: replace, tell: progress, progress: Progress{Of: found.Records}}
-	if r.tell == nil {
-		r.tell = func(Progress) {}
-	}
-	for _, l := range found.Logs {
-		there, err := find(ctx, to.Store, l.ID)
-		if err == nil && there != nil && !replace {
-			err = ErrExists
-		}
-		if err != nil {
-			return nil, fmt.Errorf("log %s: %w", title(&storage.LogInfo{ID: l.ID, Label: l.Label}), err)
-		}
-	}
-	if err := (&scan{sink: r}).run(ctx, from); err != nil {
-		return nil, err
-	}
-	if err := r.loader.flush(ctx); err != nil {
-		return nil, err
-	}
-	return found, r.compare(ctx, found)
+	writing := &scan{sink: r, tell: progress, of: found.Records}
+	return found, r.loader.guarded(ctx, found.Logs, func() error { return writing.run(ctx, from) })
 }
 
-// Inspect reads a backup, and fails with [ErrDamagedBackup] if any of it is not what was written.
-func Inspect(from io.Reader) (*Report, error) {
-	s := &scan{sink: each(func(storage.LogID, *storage.Record) {})}
+// Inspect reads a backup, and fails with [ErrDamagedBackup] if any of it is not what was written. progress may be nil; it is not
+// told how many records there are.
+func Inspect(from io.Reader, progress func(Progress)) (*Report, error) {
+	s := &scan{sink: each{func(storage.LogID, *storage.Record) {}, func(*storage.Document) {}}, tell: progress}
 	if err := s.run(context.Background(), from); err != nil {
 		return nil, err
 	}
 	return &s.report, nil
 }
 
-// Records reads a backup and hands over every record in it. The records may be kept. It fails with
+// Contents reads a backup and hands over every record and document in it. They may be kept. It fails with
 // [ErrDamagedBackup] where the backup is not what was written.
-func Records(from io.Reader, use func(log storage.LogID, record *storage.Record)) error {
-	return (&scan{sink: each(use)}).run(context.Background(), from)
+func Contents(from io.Reader, record func(storage.LogID, *storage.Record), document func(*storage.Document)) error {
+	return (&scan{sink: each{record, document}}).run(context.Background(), from)
 }
 
-// each hands records over one by one.
-type each func(storage.LogID, *storage.Record)
+// each hands records and documents over one by one.
+type each struct {
+	useRecord   func(storage.LogID, *storage.Record)
+	useDocument func(*storage.Document)
+}
 
-func (each) begin(context.Context, *storage.LogInfo) error     { return nil }
-func (each) end(*storage.LogInfo, uint64) error                { return nil }
-func (each) document(context.Context, *storage.Document) error { return nil }
+func (each) begin(context.Context, *storage.LogInfo) error { return nil }
+func (each) end(*storage.LogInfo, uint64) error            { return nil }
+
+func (e each) document(_ context.Context, d *storage.Document) error {
+	e.useDocument(d)
+	return nil
+}
 
 func (e each) records(log storage.LogID, records []storage.Record) error {
 	for i := range records {
-		e(log, &records[i])
+		e.useRecord(log, &records[i])
 	}
 	return nil
 }
@@ -80,6 +71,8 @@ type sink interface {
 // scan is one reading of a backup.
 type scan struct {
 	sink   sink
+	tell   func(Progress) // may be nil
+	of     uint64         // records, if that is known
 	report Report
 	open   *storage.LogInfo // the log that has begun
 	last   uint64           // its last record so far
@@ -166,6 +159,9 @@ func (s *scan) records(r *chunkReader) error {
 	if len(records) == 0 {
 		return nil
 	}
+	if s.tell != nil {
+		s.tell(Progress{Log: title(s.open), Records: s.report.Records + s.count, Of: s.of, Bytes: s.report.Bytes})
+	}
 	return s.sink.records(s.open.ID, records)
 }
 
@@ -223,14 +219,11 @@ func (s *scan) end(r *chunkReader) error {
 
 // restore is a sink that writes to a store.
 type restore struct {
-	loader   *loader
-	replace  bool
-	tell     func(Progress)
-	progress Progress
+	loader  *loader
+	replace bool
 }
 
 func (r *restore) begin(ctx context.Context, l *storage.LogInfo) error {
-	r.progress.Log = title(l)
 	there, err := find(ctx, r.loader.store, l.ID)
 	if err != nil {
 		return err
@@ -239,11 +232,6 @@ func (r *restore) begin(ctx context.Context, l *storage.LogInfo) error {
 }
 
 func (r *restore) records(log storage.LogID, records []storage.Record) error {
-	r.progress.Records += uint64(len(records))
-	for i := range records {
-		r.progress.Bytes += uint64(records[i].Size())
-	}
-	r.tell(r.progress)
 	return r.loader.write(storage.Op{Kind: storage.Append, Log: log, Records: records})
 }
 
@@ -255,20 +243,26 @@ func (r *restore) end(l *storage.LogInfo, lastWritten uint64) error {
 }
 
 func (r *restore) document(ctx context.Context, d *storage.Document) error {
-	replaces := func(*storage.Document) bool { return r.replace }
-	return r.loader.put(ctx, d, replaces)
+	return r.loader.put(ctx, d, r.replaces)
 }
 
-// compare reads what was written.
-func (r *restore) compare(ctx context.Context, found *Report) error {
-	for _, l := range found.Logs {
-		got, err := LogDigest(ctx, r.loader.store, l.ID, 0)
-		if err == nil && got != l.Digest {
-			err = ErrDiffers
+func (r *restore) replaces(*storage.Document) bool { return r.replace }
+
+// survey reads a backup, and finds all that would refuse it half way.
+func (r *restore) survey(ctx context.Context, from io.Reader) (*Report, error) {
+	var refused error
+	s := &scan{sink: each{func(storage.LogID, *storage.Record) {}, func(d *storage.Document) {
+		if refused == nil {
+			_, refused = r.loader.lacks(ctx, d, r.replaces)
 		}
-		if err != nil {
-			return fmt.Errorf("log %s: %w", title(&storage.LogInfo{ID: l.ID, Label: l.Label}), err)
+	}}}
+	if err := s.run(ctx, from); err != nil {
+		return nil, err
+	}
+	for i := 0; i < len(s.report.Logs) && !r.replace; i++ {
+		if err := r.loader.vacant(ctx, &s.report.Logs[i]); err != nil {
+			return nil, err
 		}
 	}
-	return nil
+	return &s.report, refused
 }

@@ -61,6 +61,8 @@ type LogReport struct {
 	Digest  Digest
 }
 
+func (l *LogReport) title() string { return title(&storage.LogInfo{ID: l.ID, Label: l.Label}) }
+
 // title is how a log is called in messages.
 func title(l *storage.LogInfo) string {
 	if l.Label != "" {
@@ -89,14 +91,22 @@ func (l *loader) document(ctx context.Context, key []byte) (*storage.Document, e
 
 // put writes a document. It fails with ErrExists if the target has another that it does not replace.
 func (l *loader) put(ctx context.Context, d *storage.Document, replaces func(there *storage.Document) bool) error {
+	if lacks, err := l.lacks(ctx, d, replaces); !lacks {
+		return err
+	}
+	return l.write(storage.Op{Kind: storage.Put, Document: *d})
+}
+
+// lacks tells whether put would write a document, or why it would fail.
+func (l *loader) lacks(ctx context.Context, d *storage.Document, replaces func(there *storage.Document) bool) (bool, error) {
 	there, err := l.document(ctx, d.Key)
 	switch {
 	case err != nil:
-		return err
+		return false, err
 	case there != nil && there.Revision == d.Revision && bytes.Equal(there.Value, d.Value):
-		return nil
+		return false, nil
 	case there != nil && !replaces(there):
-		return fmt.Errorf("document %q: %w", d.Key, ErrExists)
+		return false, fmt.Errorf("document %q: %w", d.Key, ErrExists)
 	}
-	return l.write(storage.Op{Kind: storage.Put, Document: *d})
+	return true, nil
 }

@@ -21,6 +21,12 @@ import (
 // open opens a fresh store.
 func open(t *testing.T, master *seal.Master) Target {
 	t.Helper()
+	session, opening := openStore(t, master).Session()
+	return Target{session, opening}
+}
+
+func openStore(t *testing.T, master *seal.Master) *store.Store {
+	t.Helper()
 	var d sqlite.Driver
 	text := fmt.Sprintf(`{"file": %q}`, filepath.Join(t.TempDir(), "store.db"))
 	settings, err := conformance.Settings(t, d.Describe().Options, text)
@@ -36,8 +42,7 @@ func open(t *testing.T, master *seal.Master) Target {
 			t.Error(err)
 		}
 	})
-	session, opening := s.Session()
-	return Target{session, opening}
+	return s
 }
 
 func key() *seal.Master { return &seal.Master{Key: []byte("key"), Cipher: seal.AES} }
@@ -258,7 +263,7 @@ func TestDamagedBackup(t *testing.T) {
 	try(append(bytes.Clone(whole), 0), "longer", len(whole))
 	unreadable := iotest.ErrReader(os.ErrPermission)
 	for i := range whole {
-		if _, err := Inspect(io.MultiReader(bytes.NewReader(whole[:i]), unreadable)); !errors.Is(err, os.ErrPermission) || errors.Is(err, ErrDamagedBackup) {
+		if _, err := Inspect(io.MultiReader(bytes.NewReader(whole[:i]), unreadable), nil); !errors.Is(err, os.ErrPermission) || errors.Is(err, ErrDamagedBackup) {
 			t.Errorf("not readable from byte %d on: %v", i, err)
 		}
 		try(whole[:i], "cut", i)
@@ -293,7 +298,7 @@ func FuzzInspect(f *testing.F) {
 	}
 	f.Add(w.Bytes())
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if report, err := Inspect(bytes.NewReader(text)); err == nil && len(report.Logs) > len(text) {
+		if report, err := Inspect(bytes.NewReader(text), nil); err == nil && len(report.Logs) > len(text) {
 			t.Errorf("%d logs in %d bytes", len(report.Logs), len(text))
 		}
 	})

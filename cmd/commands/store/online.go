@@ -1,0 +1,71 @@
+package store
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/plugins/store/transfer"
+)
+
+// servedError: another process has the stores. If that is a server, this is what its configuration says.
+type servedError struct {
+	error
+	socket, defaultStore string
+}
+
+// orOnline asks the server for the backup if it has the stores.
+func orOnline(offline cli.ActionFunc) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		var served *servedError
+		if err := offline(ctx, cmd); !errors.As(err, &served) {
+			return err
+		}
+		if served.socket == "" {
+			return fmt.Errorf("%w: one that has an admin_socket can be backed up while it runs", served)
+		}
+		var report *transfer.Report
+		err := whole(cmd.String("out"), func(file io.Writer) (err error) {
+			report, err = fetchBackup(ctx, served.socket, cmp.Or(cmd.String("store"), served.defaultStore), file, newBar(cmd.Root().ErrWriter))
+			return err
+		})
+		if err == nil {
+			tell(cmd, "backed up", report)
+		}
+		return err
+	}
+}
+
+// fetchBackup writes the backup that a server gives, and verifies it on the way.
+func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progress *bar) (*transfer.Report, error) {
+	defer progress.end()
+	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?store="+url.QueryEscape(name), nil)
+	if err != nil {
+		return nil, fmt.Errorf("the stores are in use, and no server answers: %w", err)
+	}
+	defer response.Body.Close() //nolint:errcheck // it was read
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", socket, response.Status)
+	}
+	records, _ := strconv.ParseUint(response.Header.Get(daemon.BackupRecords), 10, 64) // only the bar needs it
+
+	file := bufio.NewWriter(to) // it remembers a write that failed, whatever the reader makes of that
+	report, err := transfer.Inspect(io.TeeReader(response.Body, file), func(p transfer.Progress) {
+		p.Of = records
+		progress.show(p)
+	})
+	if failure := response.Trailer.Get(daemon.BackupFailure); failure != "" {
+		err = errors.New(failure)
+	}
+	return report, cmp.Or(file.Flush(), err)
+}

@@ -1,0 +1,108 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// The files in the folder of a stream, as "nats stream backup" names them.
+const (
+	aboutFile   = "backup.json"
+	archiveFile = "stream.tar.s2"
+)
+
+func accountFlag() cli.Flag {
+	return &cli.StringFlag{Name: "account", Value: config.DefaultAccount, Usage: "`ACCOUNT` that the stream belongs to"}
+}
+
+// streams does something with those of the account, in whichever store they lie.
+func (s *shelf) streams(ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.Resting) error) error {
+	if err := s.openRest(ctx); err != nil {
+		return err
+	}
+	return daemon.AtRest(ctx, s.options, engine.Options{Stores: in, Log: s.log}, account, target, do)
+}
+
+// exportStream makes the folder of a stream. If that fails nothing is left of it.
+func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, name string) error {
+	dir := cmd.String("out")
+	if dir == "" {
+		return usage.Errorf("stream %q needs a folder as --out; --log with --lines writes its messages as text", name)
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	var about *api.RestoreRequest
+	err := s.streams(ctx, account, untouched{daemon.Shelves(s)}, "", func(r *jetstream.Resting) error {
+		return whole(filepath.Join(dir, archiveFile), func(to io.Writer) (err error) {
+			progress := newBar(cmd.Root().ErrWriter)
+			defer progress.end()
+			about, err = r.Export(ctx, name, to, progress.stream)
+			return err
+		})
+	})
+	if err == nil {
+		err = whole(filepath.Join(dir, aboutFile), func(to io.Writer) error { return json.NewEncoder(to).Encode(about) })
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("stream %q: %w", name, err), os.RemoveAll(dir))
+	}
+	tellStream(cmd, "exported", about)
+	return nil
+}
+
+// importStream makes a stream of its folder.
+func (s *shelf) importStream(ctx context.Context, cmd *cli.Command) error {
+	dir := cmd.String("from")
+	about, err := readAbout(filepath.Join(dir, aboutFile))
+	if err != nil {
+		return err
+	}
+	err = s.load(ctx, cmd, filepath.Join(dir, archiveFile), func(file io.ReadSeeker, to target, progress *bar) error {
+		return s.streams(ctx, cmd.String("account"), lasting{daemon.Shelves(s), s}, to.store.Name(), func(r *jetstream.Resting) (err error) {
+			about.State, err = r.Import(ctx, about, file, progress.stream)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	tellStream(cmd, "imported", about)
+	return nil
+}
+
+// readAbout reads what a folder says about a stream that is to be imported.
+func readAbout(name string) (*api.RestoreRequest, error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	about := new(api.RestoreRequest)
+	if err := api.Decode(text, false, about); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if about.Config.Storage == api.MemoryStorage {
+		return nil, fmt.Errorf("%s: a stream in memory can only be restored into a running server", name)
+	}
+	return about, nil
+}
+
+func tellStream(cmd *cli.Command, done string, about *api.RestoreRequest) {
+	fmt.Fprintf(cmd.Root().Writer, "%s stream %s: %s, %s\n", done, about.Config.Name,
+		terminal.Counted(about.State.Messages, "message"), terminal.Counted(about.State.Consumers, "consumer"))
+}

@@ -1,0 +1,44 @@
+package daemon
+
+import (
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+)
+
+// spareHeap is how many bytes of garbage the collector leaves at least, before it collects again.
+const spareHeap = 16 << 20
+
+// paceCollector has garbage take as much memory as is worth it, from now on. The runtime lets it take as much as everything in use does. But collecting costs
+// what there is to look through for pointers, and that is little of what streams have: names and numbers. So it is this part alone that garbage may equal.
+func paceCollector() {
+	at := ordinaryPace
+	var collected func(*collection)
+	collected = func(*collection) {
+		runtime.SetFinalizer(new(collection), collected)
+		values := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+		metrics.Read(values)
+		next := pace(values[0].Value.Uint64(), values[1].Value.Uint64())
+		if next < at-closePace || next > at+closePace || next == ordinaryPace && at != next {
+			at = next
+			debug.SetGCPercent(at)
+		}
+	}
+	runtime.SetFinalizer(new(collection), collected)
+}
+
+// collection is found to be garbage by the next run of the collector. The pointer gives it a place of its own in the heap.
+type collection struct{ _ *byte }
+
+const (
+	ordinaryPace = 100 // what the runtime begins with
+	closePace    = 5   // changes that small are not worth stopping for
+)
+
+// pace is how much garbage there may be, in per cent of a heap with so many bytes in use, of which so many have to be looked through.
+func pace(live, scanned uint64) int {
+	if scanned+spareHeap >= live {
+		return ordinaryPace
+	}
+	return int(ordinaryPace * (scanned + spareHeap) / live)
+}

@@ -1,0 +1,17 @@
+package broker
+
+import "testing"
+
+func TestRequestersCannotSayWhoTheyAre(t *testing.T) {
+	const want = "NATS/1.0\r\nA: b\r\nNats-Request-Info: true\r\n\r\n"
+	for _, block := range []string{
+		"NATS/1.0\r\nA: b\r\nnats-request-info: forged\r\n\r\n",
+		"NATS/1.0\r\nA: b\r\nNats-Request-Info : forged\r\n\r\n",
+		"NATS/1.0\r\nX: y\nNats-Request-Info: forged\r\nA: b\r\n\r\n",
+		"NATS/1.0\nNats-Request-Info: forged\r\nA: b\r\n\r\n",
+	} {
+		if got := appendWithHeader(nil, []byte(block), requestInfo, []byte("true")); string(got) != want {
+			t.Errorf("%q became %q", block, got)
+		}
+	}
+}

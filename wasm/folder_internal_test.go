@@ -1,0 +1,51 @@
+package wasm
+
+import (
+	"context"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/experimental/sys"
+)
+
+func TestOpenFilesAreBounded(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	d := newFolder(root)
+	for range 2 { // those that were closed do not count
+		var files []sys.File
+		for range maxOpenFiles + 1 {
+			if f, errno := d.OpenFile("f", sys.O_CREAT|sys.O_RDWR, 0); errno == 0 {
+				files = append(files, f)
+			}
+		}
+		if len(files) != maxOpenFiles {
+			t.Errorf("%d files are open", len(files))
+		}
+		for _, f := range files {
+			f.Close()
+		}
+	}
+}
+
+func TestFileCallsEndAtTheDeadline(t *testing.T) {
+	// A module that calls fd_close(9) when it starts.
+	const module = "\x00asm\x01\x00\x00\x00" + "\x01\x09\x02\x60\x01\x7f\x01\x7f\x60\x00\x00" +
+		"\x02\x23\x01\x16wasi_snapshot_preview1\x08fd_close\x00\x00" + "\x03\x02\x01\x01" + "\x08\x01\x01" + "\x0a\x09\x01\x07\x00\x41\x09\x10\x00\x1a\x0b"
+	g := &guest{metered: []byte(module), limits: limitsOf(nil), grants: grants{files: fileGrant{folder: "."}}}
+	p, err := g.compile(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.close(t.Context())
+	late := context.WithValue(t.Context(), instanceKey{}, &instance{program: p, deadline: time.Unix(1, 0)})
+	if _, err := p.runtime.InstantiateModule(late, p.module, wazero.NewModuleConfig()); !errors.Is(err, ErrTime) {
+		t.Errorf("a call after the deadline: %v", err)
+	}
+}

@@ -1,0 +1,81 @@
+package wasm
+
+import (
+	"embed"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+)
+
+// reach is the files that a guest gets at: an os.Root, or singles.
+type reach interface {
+	OpenFile(name string, flags int, mode fs.FileMode) (*os.File, error)
+	Stat(name string) (fs.FileInfo, error)
+	Remove(name string) error
+	Close() error
+}
+
+// singles are files that were granted one by one, for reading: their paths, by guestName. They are looked for each time, so that a guest
+// sees a file that has taken the place of another.
+type singles map[string]string
+
+// guestName is the same for all ways in which a guest can write a path.
+func guestName(name string) string { return path.Clean("/" + filepath.ToSlash(name)) }
+
+func newSingles(paths []string) (singles, error) {
+	s := make(singles)
+	for _, p := range paths {
+		info, err := os.Stat(p)
+		if err != nil {
+			return nil, err
+		}
+		if !info.Mode().IsRegular() {
+			return nil, fmt.Errorf("%s is no regular file; a folder is granted without a list", p)
+		}
+		if other, taken := s[guestName(p)]; taken {
+			return nil, fmt.Errorf("%s and %s have the same name for the module", other, p)
+		}
+		s[guestName(p)] = p
+	}
+	return s, nil
+}
+
+// Open implements fs.FS. The top folder, at which WASI begins, looks empty.
+func (s singles) Open(name string) (fs.File, error) {
+	if name == "." {
+		return embed.FS{}.Open(name)
+	}
+	return s.OpenFile(name, os.O_RDONLY, 0)
+}
+
+// OpenFile implements reach.
+func (s singles) OpenFile(name string, flags int, _ fs.FileMode) (*os.File, error) {
+	if flags != os.O_RDONLY {
+		return nil, fs.ErrPermission
+	}
+	if _, err := s.Stat(name); err != nil {
+		return nil, err
+	}
+	return os.Open(s[guestName(name)])
+}
+
+// Stat implements reach.
+func (s singles) Stat(name string) (fs.FileInfo, error) {
+	p, granted := s[guestName(name)]
+	if !granted {
+		return nil, fs.ErrNotExist
+	}
+	info, err := os.Stat(p)
+	if err == nil && !info.Mode().IsRegular() {
+		return nil, fs.ErrPermission
+	}
+	return info, err
+}
+
+// Remove implements reach.
+func (singles) Remove(string) error { return fs.ErrPermission }
+
+// Close implements reach.
+func (singles) Close() error { return nil }
