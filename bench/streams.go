@@ -38,7 +38,7 @@ func streamScenarios() []scenario {
 		{storing{clients: 1, size: large}, []*regime{durable, interval, inMemory}},
 		{storing{clients: 16, size: large}, []*regime{durable, interval, inMemory}},
 		{storing{clients: 16, size: small, limit: 64 << 20}, []*regime{durable}},
-		{storing{clients: 16, size: large, limit: 256 << 20}, []*regime{durable}},
+		{storing{clients: 16, size: large, limit: 256 << 20}, []*regime{durable, inMemory}},
 		{storing{clients: 1, size: small, waits: true}, []*regime{durable, always, interval}},
 		{storing{clients: 8, size: small, waits: true}, []*regime{durable, always}},
 		{storing{clients: 16, size: small, waits: true}, []*regime{durable, always, interval}},

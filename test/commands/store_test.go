@@ -14,6 +14,7 @@ import (
 
 	_ "modernc.org/sqlite" // the database that tests look into
 
+	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -292,6 +293,51 @@ func TestStoreRepair(t *testing.T) {
 	}
 }
 
+// The same for a document between two others, also where it is known only by the hash of its key.
+func TestStoreRepairOfDocuments(t *testing.T) {
+	t.Parallel()
+	h := newStorehouse(t)
+	h.store(t, "verify", "--store", "archive").expect(t, succeeds)
+	for i, key := range []string{"a", "b", "c"} {
+		d := storage.Document{Key: []byte(key), Value: []byte("value"), Revision: uint64(10 + i)}
+		statement(t, h.path("archive.db"), fmt.Sprintf("INSERT INTO documents (name, revision, value, sum) VALUES (x'%x', %d, x'%x', %d)",
+			d.Key, d.Revision, d.Value, storage.DocumentSum(&d)))
+	}
+	h.store(t, "migrate", "--from", "archive", "--to", "safe").expect(t, succeeds, "3 documents")
+	h.store(t, "backup", "--store", "archive", "--out", "good.backup").expect(t, succeeds)
+	for _, store := range []string{"archive", "safe"} {
+		const damage = "UPDATE documents SET value = x'00' WHERE revision = 11"
+		statement(t, h.path(store+".db"), damage)
+		h.store(t, "backup", "--store", store, "--out", "x.backup").expect(t, fails, "is damaged")
+		h.store(t, "verify", "--store", store).expect(t, fails, "2 documents: 1 damaged")
+		h.store(t, "repair", "--store", store, "--from", "good.backup", "--yes").expect(t, succeeds, `document "b" becomes what it is in the backup`)
+		h.store(t, "verify", "--store", store).expect(t, succeeds, "3 documents: 0 damaged")
+
+		statement(t, h.path(store+".db"), damage)
+		h.store(t, "repair", "--store", store, "--yes").expect(t, succeeds, "is removed")
+		h.store(t, "verify", "--store", store).expect(t, succeeds, "2 documents: 0 damaged")
+	}
+}
+
+// What is lost together is told together: a stream that starts goes around each damage, with a line in the log.
+func TestStoreLostSegment(t *testing.T) {
+	t.Parallel()
+	h := newStorehouse(t)
+	h.store(t, "import", "--from", "orders.jsonl").expect(t, succeeds)
+	if err := os.Remove(h.path("main/segments/0000000000000001.segment")); err != nil {
+		t.Fatal(err)
+	}
+	h.store(t, "export", "--log", "ORDERS").expect(t, fails, "is damaged from 2 to 3: known to be damaged")
+}
+
+func TestStoreRepairFailsIfDamageStays(t *testing.T) {
+	t.Parallel()
+	h := newStorehouse(t)
+	h.store(t, "import", "--store", "archive", "--from", "orders.jsonl").expect(t, succeeds)
+	statement(t, h.path("archive.db"), "DELETE FROM records WHERE seq = 3")
+	h.store(t, "repair", "--store", "archive", "--yes").expect(t, fails, "nothing can be done here", "the store is damaged")
+}
+
 // What cannot be done is refused with the reason, and nothing half done is left.
 func TestStoreRefusals(t *testing.T) {
 	t.Parallel()
@@ -368,4 +414,34 @@ func manyLines(records int) string {
 		fmt.Fprintf(&lines, `{"seq":%d,"time":"2026-01-02T03:04:05Z","subject":"many.%d","payload":"%s"}`+"\n", seq, seq, payload)
 	}
 	return lines.String()
+}
+
+// Nothing is served or copied of a store that an import has left half written.
+func TestStoreUnfinished(t *testing.T) {
+	t.Parallel()
+	h := newStorehouse(t)
+	h.store(t, "verify", "--store", "archive").expect(t, succeeds)
+	db, err := sql.Open("sqlite", h.path("archive.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	db.SetMaxIdleConns(0)
+	importAfter := func(statement string) result {
+		t.Helper()
+		if _, err := db.Exec(statement); err != nil {
+			t.Fatal(err)
+		}
+		return h.store(t, "import", "--store", "archive", "--from", "orders.jsonl")
+	}
+	importAfter("CREATE TRIGGER cut BEFORE INSERT ON records BEGIN SELECT RAISE(ABORT, 'cut'); END").expect(t, fails)
+	const why = "was interrupted: run it again"
+	command{args: []string{"-c", "server.conf", "-p", "-1"}, dir: h.dir}.run(t).expect(t, fails, why)
+	h.store(t, "verify", "--store", "archive").expect(t, fails, why)
+	h.store(t, "backup", "--store", "archive", "--out", "x").expect(t, fails, why)
+	h.store(t, "export", "--store", "archive", "--log", "ORDERS").expect(t, fails, why)
+	h.store(t, "export", "--stream", "S", "--out", "x").expect(t, fails, why)
+	h.store(t, "migrate", "--from", "archive", "--to", "main").expect(t, fails, why)
+	importAfter("DROP TRIGGER cut").expect(t, succeeds)
+	h.store(t, "verify", "--store", "archive").expect(t, succeeds, "3 records", "0 documents")
 }

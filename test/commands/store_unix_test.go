@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/trellismq/trellis/test/server"
 )
 
 // A migration that is killed goes on when it is run again, and a bar shows how far it is.
@@ -73,4 +75,29 @@ func TestStoreNoRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.store(t, "backup", "--out", "closed/x").expect(t, fails, "permission denied")
+}
+
+// The backup of a running server and the archives of streams have a bar, too.
+func TestStoreBars(t *testing.T) {
+	t.Parallel()
+	h := newStorehouse(t)
+	shows := func(in storehouse, bar string, args ...string) {
+		t.Helper()
+		term := command{args: append(args, "-c", "server.conf"), dir: in.dir}.open(t)
+		term.waitFor(0, `\[=+ *\] +\d+%  `+bar)
+		if code := term.code(); code != 0 {
+			t.Fatalf("%q ends with %d", args, code)
+		}
+	}
+	const config = storehouseConfig + "jetstream: enabled, admin_socket: admin\n"
+	s := server.Start(t, server.Options{Dir: h.dir, File: "server.conf", Config: config})
+	for _, subject := range []string{"$JS.API.STREAM.CREATE.S", "S"} {
+		command{args: []string{"request", "-s", s.URL(""), subject, `{"name": "S"}`}}.run(t).expect(t, succeeds)
+	}
+	shows(h, `1 of [1-9] records  js \$G/S messages`, "store", "backup", "--out", "backup")
+	s.Stop()
+	shows(h, "1 of 1 records  S", "store", "export", "--stream", "S", "--out", "folder")
+	other := newStorehouse(t)
+	other.write(t, "server.conf", config)
+	shows(other, "1 of 1 records  S", "store", "import", "--from", h.path("folder"))
 }

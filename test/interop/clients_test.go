@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,9 @@ const (
 // steps are what every client does, in this order.
 var steps = []string{"connect", "publish", "request", "queue", "headers", "no-responders", "drain", "reconnect"}
 
+// streamSteps are what some do with JetStream afterwards.
+var streamSteps = []string{"store", "consume", "keys", "objects"}
+
 // A client is a program in another language.
 type client struct {
 	name    string
@@ -35,26 +39,27 @@ type client struct {
 	tools   []string   // programs that must be there
 	prepare [][]string // commands that install packages and compile, in folder
 	command []string   // runs the client, in folder
+	further []string   // steps that it does after those of all
 }
 
 var clients = []client{
 	{
-		name: "nats.js", folder: "node", tools: []string{"node", "npm"},
+		name: "nats.js", folder: "node", further: streamSteps, tools: []string{"node", "npm"},
 		prepare: [][]string{{"npm", "install", "--no-fund", "--no-audit", "--no-package-lock"}},
 		command: []string{"node", "interop.mjs", "@nats-io/transport-node"},
 	},
 	{
-		name: "nats.js 2", folder: "node", tools: []string{"node", "npm"},
+		name: "nats.js 2", folder: "node", further: streamSteps, tools: []string{"node", "npm"},
 		prepare: [][]string{{"npm", "install", "--no-fund", "--no-audit", "--no-package-lock"}},
 		command: []string{"node", "interop.mjs", "nats"},
 	},
 	{
-		name: "nats.py", folder: "python", tools: []string{"python3"},
+		name: "nats.py", folder: "python", further: streamSteps, tools: []string{"python3"},
 		prepare: [][]string{{"python3", "-m", "venv", ".venv"}, {".venv/bin/pip", "install", "--quiet", "-r", "requirements.txt"}},
 		command: []string{".venv/bin/python", "interop.py"},
 	},
 	{
-		name: "nats.rs", folder: "rust", tools: []string{"cargo"},
+		name: "nats.rs", folder: "rust", further: streamSteps, tools: []string{"cargo"},
 		prepare: [][]string{{"cargo", "build", "--quiet"}},
 		command: []string{"target/debug/interop"},
 	},
@@ -115,7 +120,7 @@ func (c client) path(program string) string {
 	return absolute
 }
 
-// test runs the client against a server, which is killed and started again when the client asks for it.
+// test runs the client against a server, which is killed and started again, with JetStream, when the client asks for it.
 func (c client) test(t *testing.T) {
 	broker := server.Start(t, server.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), runTime)
@@ -138,7 +143,7 @@ func (c client) test(t *testing.T) {
 		if line == "restart" {
 			address := broker.Addr()
 			broker.Kill()
-			broker = server.Start(t, server.Options{Listen: address})
+			broker = server.Start(t, server.Options{Listen: address, Config: "jetstream { store_dir: data }"})
 			continue
 		}
 		done = append(done, strings.TrimPrefix(line, "ok "))
@@ -146,7 +151,7 @@ func (c client) test(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("after %q: %v\n%s", done, err, stderr.String())
 	}
-	if got, want := strings.Join(done, " "), strings.Join(steps, " "); got != want {
+	if got, want := strings.Join(done, " "), strings.Join(slices.Concat(steps, c.further), " "); got != want {
 		t.Errorf("steps done: %s; want: %s", got, want)
 	}
 }

@@ -3,7 +3,8 @@
 //
 // Each client is a small program in a folder of its own that takes the server's URL from NATS_URL, goes through the same steps and prints
 // "ok STEP" after each. Before the step "reconnect" it prints "restart"; the test then kills the server and starts it again on the same
-// port. Whatever else goes wrong ends the program with a message and an exit code.
+// port. Whatever else goes wrong ends the program with a message and an exit code. Node, Python and Rust go on with JetStream: a stream,
+// a consumer, a bucket of keys and one of objects.
 //
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
 // toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed.

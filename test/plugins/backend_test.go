@@ -48,6 +48,14 @@ func servers(t *testing.T) (settings string, names []string) {
 	return settings, names
 }
 
+// stride is the way from a message that is looked at to the next: short among the few that came while the stream moved.
+func stride(seq uint64) uint64 {
+	if seq < messages-round {
+		return round - 1
+	}
+	return 37
+}
+
 // holdings are what clients see of all that was stored.
 func holdings(ctx context.Context, t *testing.T, js jetstream.JetStream) string {
 	t.Helper()
@@ -62,7 +70,7 @@ func holdings(ctx context.Context, t *testing.T, js jetstream.JetStream) string 
 	must(err)
 	state := stream.CachedInfo().State
 	fmt.Fprintln(&all, state.Msgs, state.Bytes, state.FirstSeq, state.LastSeq, state.FirstTime, state.LastTime)
-	for seq := state.FirstSeq; seq <= state.LastSeq; seq += 37 {
+	for seq := state.FirstSeq; seq <= state.LastSeq; seq += stride(seq) {
 		m, err := stream.GetMsg(ctx, seq)
 		must(err)
 		fmt.Fprintln(&all, m.Sequence, m.Time, m.Subject, m.Header, string(m.Data))
@@ -84,6 +92,9 @@ func holdings(ctx context.Context, t *testing.T, js jetstream.JetStream) string 
 	return all.String()
 }
 
+// round is how many messages are on their way at a time.
+const round = messages / 50
+
 // fill makes all that holdings looks at.
 func fill(ctx context.Context, t *testing.T, js jetstream.JetStream) {
 	t.Helper()
@@ -95,18 +106,31 @@ func fill(ctx context.Context, t *testing.T, js jetstream.JetStream) {
 	}
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	must(err)
-	const messages = 1000
 	for i := range messages {
 		_, err := js.PublishAsync("s", []byte(fmt.Sprint(i)), jetstream.WithMsgID(fmt.Sprint(i)))
 		must(err)
+		if (i+1)%round == 0 {
+			<-js.PublishAsyncComplete()
+		}
 	}
-	<-js.PublishAsyncComplete()
-	c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "half", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour})
+	c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "half", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour, MaxAckPending: -1})
 	must(err)
-	batch, err := c.Fetch(messages / 2)
+	for range messages / 2 / round {
+		batch, err := c.Fetch(round)
+		must(err)
+		left := round
+		for m := range batch.Messages() {
+			if left--; left > 0 {
+				must(m.Ack())
+			} else {
+				must(m.DoubleAck(ctx))
+			}
+		}
+	}
+	info, err := c.Info(ctx)
 	must(err)
-	for m := range batch.Messages() {
-		must(m.DoubleAck(ctx))
+	if info.AckFloor.Stream != messages/2 || info.NumPending != messages/2 {
+		t.Fatalf("the consumer is not half way: %+v", info)
 	}
 	bucket, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"})
 	must(err)
@@ -163,7 +187,7 @@ func TestBackendSwapped(t *testing.T) {
 			check("after the migration to " + to)
 			at = to
 		}
-		next := 1000
+		next := messages
 		for _, to := range []string{"lite", "guest", "own", "main"} {
 			next = moveLive(ctx, t, s, js, to, next)
 		}

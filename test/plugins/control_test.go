@@ -50,8 +50,10 @@ func TestPluginReload(t *testing.T) {
 	natsgo.Publish(t, nc, "orders.1", "a")
 	natsgo.Expect(t, all, "ACME.orders.1", "a")
 
-	if output, ok := command(t, dir, "plugin", "status", "-c", "server.conf"); !ok || !strings.Contains(output, "transform/prefix  tenant  process  running  0") {
-		t.Errorf("status prints\n%s", output)
+	for _, verb := range []string{"status", "list"} {
+		if output, ok := command(t, dir, "plugin", verb, "-c", "server.conf"); !ok || !strings.Contains(output, "transform/prefix  tenant  process  running  0") {
+			t.Errorf("%s prints\n%s", verb, output)
+		}
 	}
 	script(t, dir, "reversed")
 	for _, how := range [][]string{{"-c", "server.conf"}, {"--server", s.URL("admin:admin-secret")}} {
@@ -85,6 +87,9 @@ func TestPluginReload(t *testing.T) {
 		t.Errorf("the socket is %v, %v", info.Mode(), err)
 	}
 	s.Stop()
+	if output, ok := command(t, dir, "plugin", "list", "-c", "server.conf"); !ok || output != "transform  prefix  process ./plugin\n" {
+		t.Errorf("without a server, list prints\n%s", output)
+	}
 	if _, err := os.Stat(filepath.Join(dir, "admin")); !os.IsNotExist(err) {
 		t.Errorf("the socket outlives the server: %v", err)
 	}

@@ -75,7 +75,7 @@ func TestAuthenticatorIsKilled(t *testing.T) {
 	}
 }
 
-// However the broker ends, its plugins end as well.
+// However the broker ends, its plugins end as well, and leave no files.
 func TestPluginsEndWithTheBroker(t *testing.T) {
 	for how, end := range map[string]func(*server.Server){
 		"stopped": func(s *server.Server) { s.Stop() },
@@ -86,10 +86,31 @@ func TestPluginsEndWithTheBroker(t *testing.T) {
 			o := badges(t)["conf"]
 			o.Dir = t.TempDir()
 			write(t, o.Dir, "badges.txt", "")
+			o.Env = []string{"TMPDIR=."} // short enough for sockets
 			s := server.Start(t, o)
 			child := children(t, s)[0]
 			end(s)
 			awaitEnd(t, child)
+			if left, _ := filepath.Glob(filepath.Join(o.Dir, "plugin-dir*")); left != nil {
+				t.Errorf("left behind: %s", left)
+			}
 		})
 	}
+}
+
+// So does what they have started, and knows nothing of a broker.
+func TestChildrenOfPluginsEndWithTheBroker(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := server.Start(t, server.Options{Dir: dir, Config: fmt.Sprintf(`
+		jetstream { store_dir: "state" }
+		storage { main: { process: "/bin/sh", args: ["-c", %q], config: { dir: "data" } } }`,
+		"/bin/sleep 300 & echo $! >child; exec "+program(t)+" file")})
+	text, _ := os.ReadFile(filepath.Join(dir, "child"))
+	child, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Kill()
+	awaitEnd(t, child)
 }

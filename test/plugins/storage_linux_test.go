@@ -32,7 +32,7 @@ func TestStoreIsKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const messages, kills = 500, 5
+	const messages, kills = 500, 20 // more than may fail in a row
 	for i := range messages {
 		if i%(messages/kills) == messages/kills/2 {
 			if err := syscall.Kill(children(t, s)[0], syscall.SIGKILL); err != nil {
@@ -108,10 +108,7 @@ func TestStoreIsExchanged(t *testing.T) {
 func TestStoreIsNotExchanged(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	script(t, dir, "file")
-	s := server.Start(t, server.Options{Dir: dir, Config: `
-		admin_socket: "admin", jetstream { store_dir: "state" }
-		storage { main: { process: "./plugin", config: { dir: "data" } } }`})
+	s := startScripted(t, dir)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
@@ -144,6 +141,22 @@ func TestStoreIsNotExchanged(t *testing.T) {
 	}
 }
 
+// A reload of the configuration does not take another file of a store. That keeps nobody from exchanging it, and reloads work again then.
+func TestStoreIsExchangedBetweenReloads(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := startScripted(t, dir)
+	before := children(t, s)
+	script(t, dir, "file again")
+	must(t, syscall.Kill(s.PID(), syscall.SIGHUP))
+	s.WaitFor("Failed to reload")
+	if output, ok := command(t, dir, "plugin", "reload", "--socket", "admin", "main"); !ok || slices.Equal(before, children(t, s)) {
+		t.Fatalf("the process has stayed; reload prints\n%s", output)
+	}
+	must(t, syscall.Kill(s.PID(), syscall.SIGHUP))
+	s.WaitFor("Reloaded server configuration")
+}
+
 // publish publishes a number until it is acknowledged, always as the same message.
 func publish(ctx context.Context, js jetstream.JetStream, number int) error {
 	for {
@@ -154,4 +167,13 @@ func publish(ctx context.Context, js jetstream.JetStream, number int) error {
 			return err
 		}
 	}
+}
+
+// startScripted starts a server whose store is the file driver, behind a script that can be exchanged.
+func startScripted(t *testing.T, dir string) *server.Server {
+	t.Helper()
+	script(t, dir, "file")
+	return server.Start(t, server.Options{Dir: dir, Config: `
+		admin_socket: "admin", jetstream { store_dir: "state" }
+		storage { main: { process: "./plugin", config: { dir: "data" } } }`})
 }

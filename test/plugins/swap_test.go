@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -153,7 +154,8 @@ func TestDeadlyMessage(t *testing.T) {
 	for place := range stampers {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			s := server.Start(t, server.Options{Config: stamping(t, place, 1)})
+			dir := t.TempDir()
+			s := server.Start(t, server.Options{Dir: dir, Config: "admin_socket: admin\n" + stamping(t, place, 1)})
 			nc := natsgo.Connect(t, s.URL(""))
 			all := natsgo.Subscribe(t, nc, ">")
 			for _, payload := range []string{"1", "2", deadly, "3", "4"} {
@@ -165,6 +167,14 @@ func TestDeadlyMessage(t *testing.T) {
 				natsgo.Expect(t, all, "a.b", payload)
 			}
 			s.WaitFor("a message makes the transform fail")
+			var kept struct {
+				Reason  string
+				Payload []byte
+			}
+			output, _ := command(t, dir, "plugin", "quarantine", "--socket", "admin", "transform/stamp")
+			if err := json.Unmarshal([]byte(output), &kept); err != nil || string(kept.Payload) != deadly || kept.Reason == "" {
+				t.Errorf("quarantine prints\n%s", output)
+			}
 		})
 	}
 }

@@ -32,7 +32,7 @@ func TestOwnPlugins(t *testing.T) {
 			d.fails(t)
 		})
 		t.Run("authenticator as a module", func(t *testing.T) {
-			newDoor(t, "go-wasm", `wasm: "badge.wasm", grants: { files: "." }`, `{"grants": {"files": "."}}`).serves(t)
+			newDoor(t, "go-wasm", `wasm: "badge.wasm", grants: { files: ["badges.txt"] }`, `{"grants": {"files": ["badges.txt"]}}`).serves(t)
 		})
 		t.Run("transform", ownTransform)
 	})
@@ -223,7 +223,7 @@ func (d *door) fails(t *testing.T) {
 	d.enter(t, "carol:1234-5678") // waits for the next process
 	d.WaitFor("The plugin serves again")
 
-	if line := d.Reload(strings.Replace(d.config, `config: {`, `users: [carol, dave], timeout: "100ms", config: {`, 1)); line.Level != "INF" {
+	if line := d.Reload(strings.Replace(d.config, `config: {`, `timeout: "100ms", config: {`, 1)); line.Level != "INF" {
 		t.Fatal(line.Raw)
 	}
 	hanging := d.pid(t)
@@ -290,5 +290,8 @@ func ownTransform(t *testing.T) {
 	refused(order, "rejected by tenant")
 	if out := trellis(t, folder, "plugin", "status", "--socket", "tenant.sock"); strings.Contains(out, "running  0") {
 		t.Errorf("no failure is shown in\n%s", out)
+	}
+	if out := trellis(t, folder, "plugin", "list", "--socket", "tenant.sock"); !strings.Contains(out, "failing") {
+		t.Errorf("nothing is failing in\n%s", out)
 	}
 }

@@ -2,6 +2,7 @@ package runtimes
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"os"
 	"reflect"
@@ -23,15 +24,16 @@ func Main(m *testing.M, drivers plugin.Drivers) {
 	os.Exit(m.Run())
 }
 
-// Process returns the drivers that the test binary serves as a process.
-func Process(t testing.TB) *artefact.Plugin {
+// Process returns the drivers that the test binary serves as a process, with some arguments.
+func Process(t testing.TB, args ...string) *artefact.Plugin {
 	t.Helper()
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
+	text, _ := json.Marshal(map[string][]string{"args": append([]string{}, args...)}) // texts always can be
 	runtime := process.NewPrograms()
-	settings, err := conformance.Settings(t, runtime.Options(), `{}`)
+	settings, err := conformance.Settings(t, runtime.Options(), string(text))
 	if err != nil {
 		t.Fatal(err)
 	}

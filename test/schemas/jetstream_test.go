@@ -23,6 +23,9 @@ const (
 	advisoryType = "io.nats.jetstream.advisory.v1."
 )
 
+// pubAck is the one type that does not say so.
+const pubAck = answerType + "pub_ack_response"
+
 // The types that have to be seen, without those beginnings.
 const (
 	wantedAnswers = `account_info consumer_create consumer_delete consumer_info consumer_leader_stepdown consumer_list consumer_names consumer_pause consumer_reset
@@ -50,22 +53,6 @@ func wanted() map[string]bool {
 
 // unaudited are requests of which the success is told to nobody else.
 var unaudited = map[string]string{"$JS.API.CONSUMER.RESET.S.PULL": "", "$JS.API.STREAM.MSG.GET.S": `{"seq":10}`}
-
-// corrections are of schemas that contradict what nats-server sends and jsm.go reads.
-var corrections = map[string]func(schema map[string]any){
-	advisoryType + "nak": numbered, advisoryType + "terminated": numbered,
-	advisoryType + "consumer_group_pinned": serverless, advisoryType + "consumer_group_unpinned": serverless,
-}
-
-// numbered: a sequence is a number and not a text.
-func numbered(schema map[string]any) {
-	schema["properties"].(map[string]any)["consumer_seq"].(map[string]any)["type"] = "integer"
-}
-
-// serverless: no server is named.
-func serverless(schema map[string]any) {
-	schema["required"] = slices.DeleteFunc(schema["required"].([]any), func(name any) bool { return name == "server" })
-}
 
 // manager is what the tools of NATS work with.
 type manager struct {
@@ -118,7 +105,7 @@ func TestJetStream(t *testing.T) {
 // judge holds a message against the schema of the type that it says it has, and returns that.
 func judge(t *testing.T, message []byte) string {
 	t.Helper()
-	var head struct{ Type string }
+	head := struct{ Type string }{pubAck}
 	if err := json.Unmarshal(message, &head); err != nil {
 		t.Fatalf("%s: %v", message, err)
 	}

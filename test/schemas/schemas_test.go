@@ -2,6 +2,7 @@ package schemas
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func schemaOf(t *testing.T, kind string) *jsonschema.Schema {
 	if schema := compiled[kind]; schema != nil {
 		return schema
 	}
-	path := strings.ReplaceAll(strings.TrimPrefix(kind, "io.nats."), ".", "/") + ".json"
+	path := strings.ReplaceAll(strings.TrimPrefix(cmp.Or(borrowed[kind], kind), "io.nats."), ".", "/") + ".json"
 	text, err := schemas.Load(path)
 	if err != nil {
 		t.Fatalf("no schema of %q: %v", kind, err)

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/server"
 )
 
 // next returns the next message of a subscription as a document.
@@ -55,4 +56,28 @@ func TestAdvisories(t *testing.T) {
 		_, d = next(t, sub)
 		d.has("subject", "$JS.API.STREAM.INFO.NOPE", "request", "")
 	})
+}
+
+func TestMarkersAreRepublished(t *testing.T) {
+	_, c := start(t, streams)
+	c.create("S", `"max_age":100000000,"allow_msg_ttl":true,"subject_delete_marker_ttl":1000000000,"republish":{"src":"S","dest":"again"}`)
+	sub := natsgo.Subscribe(t, c.Conn, "again")
+	c.stored("S", "x")
+	next(t, sub)
+	if h := must(sub.NextMsg(natsgo.Patience))(t).Header; h.Get("Nats-Marker-Reason") != "MaxAge" || h.Get("Nats-Last-Sequence") != "1" {
+		t.Error(h)
+	}
+}
+
+func TestAuditDoesNotNameUsersOfOtherAccounts(t *testing.T) {
+	s := server.Start(t, server.Options{Config: streams + `accounts {
+  A { jetstream: enabled, users: [{user: a, password: p}], exports: [{service: "$JS.API.>"}] }
+  B { users: [{user: b, password: p}], imports: [{service: {account: A, subject: "$JS.API.>"}, to: "theirs.>"}] }
+}`})
+	a := connect(t, s, "a:p")
+	sub := natsgo.Subscribe(t, a.Conn, "$JS.EVENT.ADVISORY.API")
+	check(t, a.Flush())
+	connect(t, s, "b:p").ask("theirs.INFO", "")
+	_, audit := next(t, sub)
+	audit.has("client/acc", "B", "client/svc", "A", "client/user", "", "client/host", "")
 }

@@ -184,3 +184,20 @@ func TestMessageGet(t *testing.T) {
 		}
 	})
 }
+
+func TestSubjectsBeyondOnePage(t *testing.T) {
+	const page = 100_000
+	_, c := start(t, streams)
+	c.create("S", `"subjects":["s.*"],"storage":"memory"`)
+	for i := range page + 1 {
+		if subject := fmt.Sprintf("s.%06d", i); i%1000 == 0 {
+			c.stored(subject, "")
+		} else {
+			check(t, c.Publish(subject, nil))
+		}
+	}
+	if got := strings.Count(c.call("STREAM.INFO.S", `{"subjects_filter":">"}`).get("state/subjects"), ":"); got != page {
+		t.Errorf("%d subjects on the first page", got)
+	}
+	c.done("STREAM.INFO.S", `{"subjects_filter":">","offset":100000}`).has("total", "100001", "state/subjects", `{"s.100000":1}`)
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/record"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -39,7 +40,7 @@ func startIn(tb testing.TB, dir string) (*server.Server, *client) {
 
 func connect(tb testing.TB, s *server.Server, credentials string) *client {
 	tb.Helper()
-	return &client{tb, natsgo.Connect(tb, s.URL(credentials))}
+	return &client{tb, natsgo.Connect(tb, s.URL(credentials), record.Option(tb))}
 }
 
 // in returns the client for a subtest.

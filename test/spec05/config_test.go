@@ -194,6 +194,15 @@ func TestStreamConfiguration(t *testing.T) {
 		}
 		update(c, "LESS", `"max_msgs":2`).has("state/messages", "2", "state/first_seq", "4")
 	})
+	t.Run("lower limits take nothing from a stream that discards new messages", func(t *testing.T) {
+		c := c.in(t)
+		c.create("BUCKET", `"discard":"new"`)
+		for range 5 {
+			c.stored("BUCKET", "x")
+		}
+		update(c, "BUCKET", `"discard":"new","max_msgs":2,"max_bytes":100`).has("state/messages", "5")
+		update(c, "BUCKET", `"discard":"old","max_msgs":2`).has("state/messages", "2")
+	})
 	t.Run("spec 05 #54", func(t *testing.T) {
 		update(c.in(t), "NOPE", `"max_msgs":2`).isError(10059, "stream not found")
 	})

@@ -3,7 +3,10 @@ package spec05
 import (
 	"encoding/base64"
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/trellismq/trellis/test/server"
 )
 
 func TestCopies(t *testing.T) {
@@ -96,4 +99,75 @@ func TestCopyingGoesOn(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A work queue has none of its copies any more when they are done.
+func TestCopiesThatHaveGoneAreNotMadeAgain(t *testing.T) {
+	dir := t.TempDir()
+	s, c := startIn(t, dir)
+	c.create("O", "")
+	c.stored("O", "1")
+	c.stored("O", "2")
+	c.create("Q", `"subjects":["q"],"sources":[{"name":"O"}]`)
+	c.holds(t, "Q", "2")
+	c.done("STREAM.PURGE.Q", "")
+	s.Kill()
+	_, c = startIn(t, dir)
+	c.stored("O", "3")
+	c.holds(t, "Q", "1")
+	c.done("STREAM.MSG.GET.Q", `{"seq":3}`).has("message/data", base64.StdEncoding.EncodeToString([]byte("3")))
+
+	c.done("STREAM.UPDATE.Q", `{"name":"Q","subjects":["q"]}`) // unless the source is given up
+	c.done("STREAM.PURGE.Q", "")
+	c.done("STREAM.UPDATE.Q", `{"name":"Q","subjects":["q"],"sources":[{"name":"O"}]}`)
+	c.holds(t, "Q", "3")
+}
+
+func TestNoCopyOvertakesOneThatHasNoRoom(t *testing.T) {
+	_, c := start(t, streams)
+	c.create("O", "")
+	bodies := []string{"small", long("x", 2000), "small again"}
+	for _, body := range bodies {
+		c.stored("O", body)
+	}
+	for name, from := range map[string]string{"M": `"mirror":{"name":"O"}`, "Q": `"sources":[{"name":"O"}]`} {
+		c.create(name, from+`,"discard":"new","max_bytes":1000`)
+		c.holds(t, name, "1")
+		c.done("STREAM.UPDATE."+name, fmt.Sprintf(`{"name":%q,%s}`, name, from))
+		c.holds(t, name, "3")
+		for i, body := range bodies {
+			c.done("STREAM.MSG.GET."+name, fmt.Sprintf(`{"seq":%d}`, i+1)).has("message/data", base64.StdEncoding.EncodeToString([]byte(body)))
+		}
+	}
+}
+
+func TestSourcesAreToldApartByAllTheirTransforms(t *testing.T) {
+	const source = `{"name":"O","subject_transforms":[{"src":"o.a","dest":%q},{"src":"o.b"}]}`
+	_, c := start(t, streams)
+	c.create("O", `"subjects":["o.*"]`)
+	c.stored("o.a", "x")
+	c.create("Q", fmt.Sprintf(`"sources":[`+source+`]`, "one"))
+	c.holds(t, "Q", "1")
+	if got := c.header("Q", "1"); !strings.Contains(got, "O 1 o.a\fo.b one\f> o.a ") {
+		t.Errorf("header %q", got)
+	}
+	c.done("STREAM.UPDATE.Q", fmt.Sprintf(`{"name":"Q","sources":[`+source+`,`+source+`]}`, "one", "other"))
+	c.holds(t, "Q", "2")
+}
+
+func TestCopyingThroughAnExportOfOneFilter(t *testing.T) {
+	s := server.Start(t, server.Options{Config: streams + `
+		accounts {
+			A { jetstream: enabled, users: [{user: a, password: a}], exports: [{service: "$JS.API.CONSUMER.CREATE.O.*.o.public.>"}, {stream: "copies.>"}] }
+			B { jetstream: enabled, users: [{user: b, password: b}], imports: [
+				{service: {account: A, subject: "$JS.API.CONSUMER.CREATE.O.*.o.public.>"}, to: "A.API.CONSUMER.CREATE.O.*.o.public.>"}
+				{stream: {account: A, subject: "copies.>"}}
+			] }
+		}`})
+	a, b := connect(t, s, "a:a"), connect(t, s, "b:b")
+	a.create("O", `"subjects":["o.>"]`)
+	a.stored("o.secret", "x")
+	a.stored("o.public.1", "x")
+	b.create("Q", `"sources":[{"name":"O","filter_subject":"o.public.>","external":{"api":"A.API","deliver":"copies"}}]`)
+	b.holds(t, "Q", "1")
 }

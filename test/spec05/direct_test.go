@@ -125,6 +125,12 @@ func TestDirectGet(t *testing.T) {
 			t.Error(sequences(all), last)
 		}
 	})
+	t.Run("a page behind the last one is an end, not a failure", func(t *testing.T) {
+		all := c.in(t).direct("D", `{"multi_last":["d.>"],"seq":7,"up_to_seq":6}`)
+		if len(all) != 1 || status(all[0]) != "204 EOB" || all[0].Header.Get("Nats-UpTo-Sequence") != "6" {
+			t.Error(all[0])
+		}
+	})
 	t.Run("spec 05 #83", func(t *testing.T) {
 		c := c.in(t)
 		if all := c.direct("D", `{"multi_last":["d.>"],"up_to_seq":3}`); sequences(all) != "2 3" || all[2].Header.Get("Nats-UpTo-Sequence") != "3" {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
+	"github.com/trellismq/trellis/test/record"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -17,7 +18,9 @@ func TestDocumentedAccounts(t *testing.T) {
 	a.Claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R1": {DiskStorage: 1000, MemoryStorage: 500, Streams: 2, Consumer: 3}}
 	b.Claims.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: -1, MemoryStorage: 0, Streams: -1, Consumer: -1}
 	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data }\n" + r.Config("{ type: full, dir: jwts }", r.System, a, b, none)})
-	as := func(a *realm.Account) *client { return &client{t, natsgo.Connect(t, s.URL(""), a.User().Option())} }
+	as := func(a *realm.Account) *client {
+		return &client{t, natsgo.Connect(t, s.URL(""), a.User().Option(), record.Option(t))}
+	}
 	t.Run("spec 05 #27", func(t *testing.T) {
 		c := as(a).in(t)
 		c.create("S", `"max_bytes":300`)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -163,4 +164,19 @@ func TestDomain(t *testing.T) {
 			t.Error(list.text)
 		}
 	})
+}
+
+func TestDomainAnswersAccountsWithoutJetStream(t *testing.T) {
+	s := server.Start(t, server.Options{Config: `jetstream { store_dir: data, domain: D }, system_account: SYS
+accounts { A { jetstream: enabled }, B { users: [{user: b, password: p}] }, SYS { users: [{user: sys, password: p}] } }`})
+	for _, user := range []string{"b:p", "sys:p"} {
+		document{t, connect(t, s, user).ask("$JS.D.API.INFO", "")}.isError(10039, "")
+	}
+}
+
+func TestConsumersOfMissingStreamAreAnEmptyList(t *testing.T) {
+	_, c := start(t, streams)
+	for _, call := range []string{"CONSUMER.LIST.NOPE", "CONSUMER.NAMES.NOPE"} {
+		c.refused(call, "", 10059, "").has("consumers", "[]")
+	}
 }

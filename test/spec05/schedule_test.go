@@ -97,3 +97,51 @@ func (c *client) scheduleErrors() {
 		c.publish("in.a", "", strings.Split(test.headers, "\n")...).isError(test.code, "")
 	}
 }
+
+const scheduling = `"subjects":["in.*","out.*"],"allow_msg_schedules":true,"allow_direct":true`
+
+func TestSchedulesThatAreFoundPublishOnlyWhatWasMissed(t *testing.T) {
+	_, c := start(t, streams)
+	c.restore("T", `{"config":{`+scheduling+`}}`, archived(t,
+		storedAgo(4*time.Hour, "out.old", "Nats-Scheduler: in.missed", "Nats-Schedule-Next: 2999-01-01T00:00:00Z"),
+		storedAgo(210*time.Minute, "in.done", "Nats-Schedule: @every 2h", "Nats-Schedule-Target: out.done"),
+		storedAgo(70*time.Minute, "in.missed", "Nats-Schedule: @every 1h", toTarget),
+	)).has("error", "")
+	c.last(t, "out.a", is(""))
+	c.refused("STREAM.MSG.GET.T", `{"last_by_subj":"out.done"}`, 10037, "")
+}
+
+func TestScheduleAtTheZeroTimePublishesOnce(t *testing.T) {
+	_, c := start(t, streams)
+	c.create("T", scheduling)
+	c.stored("in.a", "x", "Nats-Schedule: @at 0001-01-01T00:00:00Z", toTarget)
+	c.last(t, "out.a", is("x"))
+	c.done("STREAM.INFO.T", "").has("state/messages", "1")
+}
+
+func TestScheduledMessagesAreRenamed(t *testing.T) {
+	_, c := start(t, streams)
+	c.create("T", scheduling+`,"subject_transform":{"src":"out.a","dest":"out.b"}`)
+	c.stored("in.a", "x", past, toTarget)
+	c.last(t, "out.b", is("x"))
+}
+
+func TestScheduleEndsThoughNobodyWantsItsMessage(t *testing.T) {
+	_, c := start(t, streams)
+	c.create("T", scheduling+`,"retention":"interest"`)
+	c.done("CONSUMER.CREATE.T.C", `{"stream_name":"T","config":{"durable_name":"C","ack_policy":"explicit","filter_subject":"in.*"}}`)
+	c.stored("in.a", "x", past, toTarget)
+	c.holds(t, "T", "0")
+}
+
+func TestSchedulesAddNothingToASealedStream(t *testing.T) {
+	_, c := start(t, streams)
+	const settings = `"subjects":["s.*"],"allow_msg_schedules":true`
+	c.create("S", settings)
+	c.create("T", scheduling)
+	c.stored("s.in", "x", "Nats-Schedule: @every 1s", "Nats-Schedule-Target: s.out")
+	sealed := c.done("STREAM.UPDATE.S", `{"name":"S","sealed":true,`+settings+`}`)
+	c.stored("in.a", "x", "Nats-Schedule: @every 2s", toTarget)
+	c.last(t, "out.a", is("x"))
+	c.done("STREAM.INFO.S", "").has("state/last_seq", sealed.get("state/last_seq"))
+}

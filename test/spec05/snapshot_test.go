@@ -172,12 +172,12 @@ func TestSnapshots(t *testing.T) {
 		b := c.snapshot("S", "")
 		c.done("STREAM.DELETE.S", "")
 		c.restore("S", request, b.content())
-		for _, want := range []string{"SNAPSHOT_CREATE", "SNAPSHOT_COMPLETE", "DELETED", "RESTORE_CREATE", "RESTORE_COMPLETE"} {
+		for _, want := range []string{"SNAPSHOT_CREATE", "SNAPSHOT_COMPLETE", "DELETED", "RESTORE_CREATE", "CREATED", "RESTORE_COMPLETE"} {
 			subject, d := next(t, sub)
 			if subject != "$JS.EVENT.ADVISORY.STREAM."+want+".S" {
 				t.Errorf("%s, want %s", subject, want)
 			}
-			if want != "DELETED" {
+			if want != "DELETED" && want != "CREATED" {
 				d.has("type", "io.nats.jetstream.advisory.v1."+strings.ToLower(want), "stream", "S", "client/kind", "Client", "error", "")
 			}
 		}

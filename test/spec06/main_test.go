@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/record"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -36,7 +37,7 @@ func connect(t *testing.T, s *server.Server, credentials string) client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*natsgo.Patience)
 	t.Cleanup(cancel)
-	nc := natsgo.Connect(t, s.URL(credentials))
+	nc := natsgo.Connect(t, s.URL(credentials), record.Option(t))
 	js, err := jetstream.New(nc)
 	if err != nil {
 		t.Fatal(err)

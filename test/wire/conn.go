@@ -259,7 +259,7 @@ func (c *Conn) operation() (string, error) {
 	if err != nil {
 		return string(line), err
 	}
-	size, ok := payloadSize(line)
+	size, ok := PayloadSize(line)
 	if !ok {
 		return string(line), nil
 	}
@@ -268,8 +268,8 @@ func (c *Conn) operation() (string, error) {
 	return string(op[:len(line)+n]), err
 }
 
-// payloadSize returns how many bytes the control line announces, without the line end.
-func payloadSize(line []byte) (int, bool) {
+// PayloadSize returns how many bytes the control line announces, without the line end.
+func PayloadSize(line []byte) (int, bool) {
 	if !bytes.HasPrefix(line, []byte("MSG ")) && !bytes.HasPrefix(line, []byte("HMSG ")) {
 		return 0, false
 	}

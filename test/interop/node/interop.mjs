@@ -1,4 +1,8 @@
 // The steps of test/interop for a Node package whose name is the argument: "nats" or "@nats-io/transport-node".
+import { jetstreamManager } from "@nats-io/jetstream";
+import { Kvm } from "@nats-io/kv";
+import { Objm } from "@nats-io/obj";
+
 const { connect, headers } = await import(process.argv[2]);
 const servers = process.env.NATS_URL;
 
@@ -76,4 +80,35 @@ expect("answer after the restart", (await nc.request("interop.service", "still t
   "still there, yes");
 ok("reconnect");
 service.unsubscribe();
+
+// The package "nats" has JetStream built in; its successor has it in packages of their own.
+const builtIn = process.argv[2] === "nats";
+const manager = await (builtIn ? nc.jetstreamManager() : jetstreamManager(nc));
+const js = manager.jetstream();
+await manager.streams.add({ name: "S" });
+for (const sequence of [1, 2, 3]) expect("sequence", (await js.publish("S", `${sequence}`)).seq, sequence);
+ok("store");
+
+await manager.consumers.add("S", { durable_name: "C", ack_policy: "explicit" });
+const consumer = await js.consumers.get("S", "C");
+for (const body of ["1", "2", "3"]) {
+  const message = await consumer.next();
+  expect("body", message.string(), body);
+  await message.ackAck();
+}
+expect("acknowledged", (await consumer.info()).ack_floor.stream_seq, 3);
+ok("consume");
+
+const keys = await (builtIn ? js.views.kv("K") : new Kvm(js).create("K"));
+const revision = await keys.put("key", "old");
+await keys.update("key", "new", revision);
+expect("a stale update fails", await keys.update("key", "stale", revision).then(() => false, () => true), true);
+expect("value", (await keys.get("key")).string(), "new");
+ok("keys");
+
+const objects = await (builtIn ? js.views.os("O") : new Objm(js).create("O"));
+const sent = Buffer.from("chunks ".repeat(50_000));
+await objects.putBlob({ name: "object" }, sent);
+expect("the object is whole", sent.equals(await objects.getBlob("object")), true);
+ok("objects");
 await nc.close();

@@ -5,6 +5,7 @@ import os
 
 import nats
 from nats.errors import NoRespondersError
+from nats.js.errors import KeyWrongLastSequenceError
 
 
 def ok(step):
@@ -14,6 +15,37 @@ def ok(step):
 def expect(what, got, want):
     if got != want:
         raise AssertionError(f"{what}: got {got!r}, want {want!r}")
+
+
+async def streams(js):
+    await js.add_stream(name="S")
+    for sequence in (1, 2, 3):
+        expect("sequence", (await js.publish("S", b"%d" % sequence)).seq, sequence)
+    ok("store")
+
+    consumer = await js.pull_subscribe("S", "C")
+    for body in (b"1", b"2", b"3"):
+        [message] = await consumer.fetch(1)
+        expect("body", message.data, body)
+        await message.ack_sync(timeout=5)
+    expect("acknowledged", (await consumer.consumer_info()).ack_floor.stream_seq, 3)
+    ok("consume")
+
+    keys = await js.create_key_value(bucket="K")
+    revision = await keys.put("key", b"old")
+    await keys.update("key", b"new", last=revision)
+    try:
+        await keys.update("key", b"stale", last=revision)
+        raise AssertionError("a stale update was taken")
+    except KeyWrongLastSequenceError:
+        expect("value", (await keys.get("key")).value, b"new")
+    ok("keys")
+
+    objects = await js.create_object_store("O")
+    sent = b"chunks " * 50_000
+    await objects.put("object", sent)
+    expect("the object is whole", (await objects.get("object")).data == sent, True)
+    ok("objects")
 
 
 async def main():
@@ -110,6 +142,8 @@ async def main():
     reply = await nc.request("interop.service", b"still there", timeout=5)
     expect("answer after the restart", reply.data, b"still there, yes")
     ok("reconnect")
+
+    await streams(nc.jetstream())
     await nc.close()
 
 

@@ -1,5 +1,7 @@
 //! The steps of test/interop for the Rust crate async-nats.
 
+mod streams;
+
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -82,6 +84,16 @@ async fn main() -> Result<()> {
     let answer = client.request("interop.service", "still there".into()).await?;
     expect("answer after the restart", &answer.payload[..], b"still there, yes")?;
     ok("reconnect");
+
+    let js = async_nats::jetstream::new(client);
+    streams::store(&js).await?;
+    ok("store");
+    streams::consume(&js).await?;
+    ok("consume");
+    streams::keys(&js).await?;
+    ok("keys");
+    streams::objects(&js).await?;
+    ok("objects");
     Ok(())
 }
 
