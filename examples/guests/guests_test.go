@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/examples/internal/program"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/wasm"
@@ -36,12 +37,7 @@ func start(t *testing.T, configuration string) *server.Server {
 
 func connect(t *testing.T, s *server.Server, options ...nats.Option) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect(s.URL(""), append(options, nats.Timeout(patience))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	return nc
+	return natsgo.Connect(t, s.URL(""), append(options, nats.Timeout(patience))...)
 }
 
 // expect subscribes to everything and returns what waits for the next message.

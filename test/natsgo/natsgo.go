@@ -5,15 +5,17 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/record"
 )
 
 // Patience is how long a step waits for what is bound to happen.
 const Patience = 30 * time.Second
 
-// Connect logs in; the connection is closed with the test.
+// Connect logs in; the connection is closed with the test. What JetStream says to it goes into the record, if one is kept.
 func Connect(tb testing.TB, url string, options ...nats.Option) *nats.Conn {
 	tb.Helper()
-	nc, err := nats.Connect(url, append([]nats.Option{nats.Timeout(Patience)}, options...)...)
+	nc, err := nats.Connect(url, append([]nats.Option{nats.Timeout(Patience), record.Option(tb)}, options...)...)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -24,9 +24,9 @@ func Option(tb testing.TB) nats.Option {
 	if folder == "" {
 		return nil
 	}
-	r := &recorder{text: []byte(tb.Name() + "\n")}
+	r := new(recorder)
 	tb.Cleanup(func() {
-		if err := r.save(folder); err != nil {
+		if err := r.save(folder, tb.Name()); err != nil {
 			tb.Error(err)
 		}
 	})
@@ -57,15 +57,18 @@ func (r *recorder) note(payload []byte) {
 	}
 }
 
-func (r *recorder) save(folder string) error {
+func (r *recorder) save(folder, test string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.text) == 0 {
+		return nil
+	}
 	file, err := os.CreateTemp(folder, "")
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	_, err = file.Write(r.text)
+	_, err = file.Write(append([]byte(test+"\n"), r.text...))
 	return err
 }
 

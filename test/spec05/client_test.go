@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/record"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -40,7 +39,7 @@ func startIn(tb testing.TB, dir string) (*server.Server, *client) {
 
 func connect(tb testing.TB, s *server.Server, credentials string) *client {
 	tb.Helper()
-	return &client{tb, natsgo.Connect(tb, s.URL(credentials), record.Option(tb))}
+	return &client{tb, natsgo.Connect(tb, s.URL(credentials))}
 }
 
 // in returns the client for a subtest.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
-	"github.com/trellismq/trellis/test/record"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -19,7 +18,7 @@ func TestDocumentedAccounts(t *testing.T) {
 	b.Claims.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: -1, MemoryStorage: 0, Streams: -1, Consumer: -1}
 	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data }\n" + r.Config("{ type: full, dir: jwts }", r.System, a, b, none)})
 	as := func(a *realm.Account) *client {
-		return &client{t, natsgo.Connect(t, s.URL(""), a.User().Option(), record.Option(t))}
+		return &client{t, natsgo.Connect(t, s.URL(""), a.User().Option())}
 	}
 	t.Run("spec 05 #27", func(t *testing.T) {
 		c := as(a).in(t)
