@@ -274,7 +274,7 @@ func TestModel(t *testing.T) {
 			},
 			"restart": func(t *rapid.T) {
 				lived := s.Digest()
-				if err := e.Close(ctx); err != nil {
+				if err := enginetest.Close(outer, e, stores); err != nil {
 					t.Fatal(err)
 				}
 				reopen(t)

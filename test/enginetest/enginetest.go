@@ -12,13 +12,15 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/memory"
 )
 
 // Store is a store with its command log.
 type Store struct {
 	*store.Store
-	log *recorder
+	log *commands
 }
 
 // OpenStore opens a store with settings in JSON. That of a benchmark keeps no command log.
@@ -27,23 +29,24 @@ func OpenStore(t testing.TB, driver storage.Driver, settings string, log *slog.L
 	r := &recorder{Driver: driver}
 	if _, measured := t.(*testing.B); !measured {
 		driver = r
+	} else {
+		r.partial.Store(true)
 	}
-	return &Store{open(t, driver, settings, log), r}
+	read, err := conformance.Settings(t, driver.Describe().Options, settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened, err := open(driver, read, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Store{opened, &r.commands}
 }
 
-func open(t testing.TB, driver storage.Driver, text string, log *slog.Logger) *store.Store {
-	t.Helper()
-	settings, err := conformance.Settings(t, driver.Describe().Options, text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opened, err := store.Open(context.Background(), store.Options{
+func open(driver storage.Driver, settings *option.Settings, log *slog.Logger) (*store.Store, error) {
+	return store.Open(context.Background(), store.Options{
 		Name: driver.Describe().Name, Driver: driver, Settings: settings, Host: new(conformance.Host), Log: log,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return opened
 }
 
 // Shelf is the stores of a test by their names, as a server would have them, but without a catalogue.
@@ -98,25 +101,51 @@ type replayed struct {
 
 func (r replayed) Where(id storage.LogID) string { return r.first.Where(id) }
 
+// add makes a store of a command log.
+func (r replayed) add(name string, log *commands) error {
+	var driver memory.Driver
+	defaults := driver.Describe().Options.Read(option.NewNode("", option.Position{}, &option.Value{Kind: option.Map}, new(option.Report)))
+	opened, err := open(driver, defaults, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	r.Shelf[name] = &Store{Store: opened}
+	return log.replay(context.Background(), opened)
+}
+
 // ErrDiffers: the command log does not lead to the state of the engine that wrote it.
 var ErrDiffers = errors.New("what was replayed is not what was lived through")
 
 // Close closes an engine, replays the command logs of its stores into empty ones, and opens a second engine on those: it must have the same streams with
-// the same digests. Nothing is compared if a store held something before its log began, or if a stream has stopped, which then knows more than was committed.
+// the same digests. Nothing is compared if a store was damaged when its log began, or if a stream has stopped, which then knows more than was committed.
 func Close(t testing.TB, e *engine.Engine, stores Stores) error {
 	t.Helper()
+	logs := make(map[string]*commands)
+	for name, s := range stores.all() {
+		logs[name] = s.log
+	}
 	streams := e.Streams()
-	if err := e.Close(context.Background()); err != nil || slices.ContainsFunc(streams, stopped) {
+	if err := e.Close(context.Background()); err != nil {
 		return err
 	}
-	second := replayed{make(Shelf), stores}
-	for name, s := range stores.all() {
-		if !s.log.whole {
+	return verify(streams, stores, logs)
+}
+
+// verify holds the streams of an engine that was closed against the command logs of its stores.
+func verify(lived []*engine.Stream, first engine.Stores, logs map[string]*commands) error {
+	if slices.ContainsFunc(lived, stopped) {
+		return nil
+	}
+	second := replayed{make(Shelf), first}
+	for name, log := range logs {
+		if log.partial.Load() {
 			return second.Close()
 		}
-		second.Shelf[name] = &Store{Store: open(t, replayer{log: s.log}, "{}", slog.New(slog.DiscardHandler))}
+		if err := second.add(name, log); err != nil {
+			return errors.Join(err, second.Close())
+		}
 	}
-	return errors.Join(compare(streams, second), second.Close())
+	return errors.Join(compare(lived, second), second.Close())
 }
 
 func stopped(s *engine.Stream) bool { return !errors.Is(s.Refusing(), engine.ErrClosed) }

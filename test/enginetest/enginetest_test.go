@@ -2,11 +2,13 @@ package enginetest
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
+	"path"
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/storage-drivers/file"
 )
 
 // idle is the front of a stream without messages.
@@ -14,24 +16,52 @@ type idle struct{ engine.Front }
 
 func (idle) Shrunk(int64) {}
 
-func TestMissingCommandIsNoticed(t *testing.T) {
-	stores := Shelf{"main": OpenStore(t, memory.Driver{}, "{}", slog.New(slog.DiscardHandler))}
-	e, err := engine.Open(t.Context(), engine.Options{Stores: stores})
+func check(t *testing.T, err error) {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := e.Create(t.Context(), engine.Name{Stream: "S"}, engine.Settings{Store: "main"}, nil, idle{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Update(t.Context(), s.Settings(), []byte("changed")); err != nil {
-		t.Fatal(err)
-	}
-	log := stores["main"].log
+}
+
+// onFiles opens the store in a folder until the test ends.
+func onFiles(t *testing.T, dir string) Shelf {
+	stores := Shelf{"main": OpenStore(t, file.Driver{}, fmt.Sprintf(`{"dir": %q}`, dir), slog.New(slog.DiscardHandler))}
+	t.Cleanup(func() { check(t, stores.Close()) })
+	return stores
+}
+
+// forget makes a stream and changes it, and takes the change out of the log.
+func forget(t *testing.T, e *engine.Engine, log *commands) {
+	s, err := e.Create(t.Context(), engine.Name{Stream: path.Base(t.Name())}, engine.Settings{Store: "main"}, nil, idle{})
+	check(t, err)
+	check(t, s.Update(t.Context(), s.Settings(), []byte("changed")))
 	log.mu.Lock()
+	defer log.mu.Unlock()
 	log.batches = log.batches[:len(log.batches)-1]
-	log.mu.Unlock()
-	if err := errors.Join(Close(t, e, stores), stores.Close()); !errors.Is(err, ErrDiffers) {
-		t.Errorf("closing: %v", err)
+}
+
+func TestMissingCommandIsNoticed(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"empty", "restarted"} {
+		t.Run(name, func(t *testing.T) {
+			stores := onFiles(t, dir)
+			e, err := engine.Open(t.Context(), engine.Options{Stores: stores})
+			check(t, err)
+			forget(t, e, stores["main"].log)
+			if err := Close(t, e, stores); !errors.Is(err, ErrDiffers) {
+				t.Errorf("closing: %v", err)
+			}
+		})
 	}
+	t.Run("program", func(t *testing.T) {
+		e, err := Open(t.Context(), engine.Options{Stores: onFiles(t, dir)})
+		check(t, err)
+		forget(t, e.Engine, e.stores.logs["main"])
+		defer func() {
+			if err, _ := recover().(error); !errors.Is(err, ErrDiffers) {
+				t.Errorf("closing: %v", err)
+			}
+		}()
+		check(t, e.Close(t.Context()))
+	})
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/test/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainReplaying(m)) }
 
 // seeds is how many histories there are. They run side by side, since each of them mostly waits for the disk.
 const seeds = 8

@@ -27,6 +27,8 @@ const waiting = "16"
 
 // built is the program made by this test run: at most one, whichever test asks first.
 var built struct {
+	replaying bool // see MainReplaying
+
 	once sync.Once
 	dir  string
 	path string
@@ -110,26 +112,40 @@ func sharedPath() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	root, err := moduleRoot()
+	if err != nil {
+		return "", err
+	}
+	folder := filepath.Join(cache, "trellis-test")
+	sum := sha256.Sum256(fmt.Append(nil, root, built.replaying))
+	return filepath.Join(folder, fmt.Sprintf("%x%s", sum[:8], strings.Join(raceFlag, ""))), os.MkdirAll(folder, 0o755)
+}
+
+// moduleRoot is the folder of the module whose tests run.
+func moduleRoot() (string, error) {
 	here, err := os.Getwd()
 	if err != nil {
 		return "", err
 	}
 	for dir := here; ; dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			here = dir
-			break
+			return dir, nil
 		}
 		if dir == filepath.Dir(dir) {
 			return "", fs.ErrNotExist
 		}
 	}
-	folder := filepath.Join(cache, "trellis-test")
-	sum := sha256.Sum256([]byte(here))
-	return filepath.Join(folder, fmt.Sprintf("%x%s", sum[:8], strings.Join(raceFlag, ""))), os.MkdirAll(folder, 0o755)
 }
 
 func compile(path string) error {
 	args := append([]string{"build", "-o", path}, raceFlag...)
+	if built.replaying {
+		overlay, err := replayOverlay(built.dir)
+		if err != nil {
+			return err
+		}
+		args = append(args, "-overlay", overlay)
+	}
 	if out, err := exec.Command("go", append(args, program)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", program, err, out)
 	}

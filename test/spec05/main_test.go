@@ -7,4 +7,4 @@ import (
 	"github.com/trellismq/trellis/test/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainReplaying(m)) }

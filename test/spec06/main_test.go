@@ -9,11 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/record"
 	"github.com/trellismq/trellis/test/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainReplaying(m)) }
 
 // start runs a server with streams, on the stores that the configuration says.
 func start(t *testing.T, config string) *server.Server {
@@ -37,7 +36,7 @@ func connect(t *testing.T, s *server.Server, credentials string) client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*natsgo.Patience)
 	t.Cleanup(cancel)
-	nc := natsgo.Connect(t, s.URL(credentials), record.Option(t))
+	nc := natsgo.Connect(t, s.URL(credentials))
 	js, err := jetstream.New(nc)
 	if err != nil {
 		t.Fatal(err)
