@@ -96,7 +96,7 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 		return saved, nil
 	}
 	if saved.Changed {
-		a.records.Store(d.key, next)
+		a.enter(d.key, next)
 	}
 	return saved, nil
 }

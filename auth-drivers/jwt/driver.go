@@ -49,7 +49,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	a := &authenticator{
 		host: h, trust: newTrust(operators, keys), system: systemOption.Get(settings),
 		pinned: pinnedOption.Get(settings), sentinel: sentinelOption.Get(settings),
-		timeout: defaultTimeout, flights: make(map[string]*flight),
+		timeout: defaultTimeout, flights: make(map[string]*flight), lastGood: auth.Notes(ctx),
 	}
 	if a.system == "" && len(operators) == 1 {
 		a.system = operators[0].SystemAccount
@@ -79,6 +79,8 @@ type authenticator struct {
 	mu      sync.Mutex // guards flights
 	flights map[string]*flight
 	records sync.Map // string to *record: the accounts in use
+	// lastGood outlasts reloads. String to string: the texts of records.
+	lastGood *sync.Map
 }
 
 // flight is a look-up that is under way.
@@ -165,7 +167,7 @@ func (a *authenticator) fly(f *flight, key string) {
 		a.host.Log().Warn(fmt.Sprintf("Account [%s] fetch took %v", key, took))
 	}
 	if f.record != nil {
-		a.records.Store(key, f.record)
+		a.enter(key, f.record)
 	}
 	a.mu.Lock()
 	delete(a.flights, key)
@@ -177,6 +179,9 @@ func (a *authenticator) fly(f *flight, key string) {
 // JWT where one can still be pushed.
 func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 	text, err := a.store.load(ctx, key)
+	if last, ok := a.standIn(key, text, err); ok {
+		text, err = last, nil
+	}
 	if err == nil {
 		return a.verify(text, key)
 	}
@@ -184,6 +189,32 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 		return provisional(key, a.host.Now()), nil
 	}
 	return nil, err
+}
+
+// standIn returns the last good JWT of an account if a look-up failed or brought no JWT. When
+// the store has answered, if only that it has none, that JWT is forgotten.
+func (a *authenticator) standIn(key, text string, err error) (string, bool) {
+	last, ok := a.lastGood.Load(key)
+	if !ok {
+		return "", false
+	}
+	if err == nil {
+		_, err = decode(text)
+	}
+	if err == nil || errors.Is(err, auth.ErrUnknownAccount) || a.store.shared() {
+		a.lastGood.Delete(key)
+		return "", false
+	}
+	a.host.Log().Warn(fmt.Sprintf("Account [%s] keeps its last JWT: %v", key, err))
+	return last.(string), true
+}
+
+// enter puts a record into force.
+func (a *authenticator) enter(key string, r *record) {
+	a.records.Store(key, r)
+	if r.text != "" {
+		a.lastGood.Store(key, r.text)
+	}
 }
 
 // verify makes a record of an account JWT.

@@ -21,7 +21,7 @@ func (d distant) load(context.Context, string) (string, error) { return <-d.answ
 func (r *realm) open(t *testing.T) *authenticator {
 	_, h := authtest.Open(t, Driver{}, r.settings())
 	return &authenticator{
-		host: h, trust: newTrust([]*Operator{{Key: r.operator.public}}, nil), flights: make(map[string]*flight),
+		host: h, trust: newTrust([]*Operator{{Key: r.operator.public}}, nil), flights: make(map[string]*flight), lastGood: auth.Notes(t.Context()),
 	}
 }
 

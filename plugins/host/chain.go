@@ -99,6 +99,19 @@ func (c *chain) serving(p *planned) *generation {
 	return nil
 }
 
+// bequeath adds to ctx the notes of the link whose place the planned one takes, if it has the same driver.
+func (c *chain) bequeath(ctx context.Context, p *planned) context.Context {
+	if c == nil {
+		return ctx
+	}
+	for _, g := range c.links {
+		if g.name == p.name && g.description.Name == p.description.Name {
+			return auth.WithNotes(ctx, g.notes)
+		}
+	}
+	return ctx
+}
+
 // revoked reports whether an identity that an earlier chain issued has to be
 // judged again by this one.
 func (c *chain) revoked(id *auth.Identity) bool {

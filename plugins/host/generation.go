@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/tenure"
@@ -20,6 +21,7 @@ type generation struct {
 	environment   *Environment
 	seat          *seat
 	ledger        *ledger
+	notes         *sync.Map // the driver's own
 	authenticator auth.Authenticator
 	endTicks      func()
 }
@@ -27,7 +29,7 @@ type generation struct {
 // openGeneration opens a driver; the caller holds it.
 func openGeneration(ctx context.Context, p planned, e *Environment, number uint64, l *ledger) (g *generation, err error) {
 	g = &generation{
-		planned: p, number: number, environment: e, seat: newSeat(e, &p), ledger: l,
+		planned: p, number: number, environment: e, seat: newSeat(e, &p), ledger: l, notes: auth.Notes(ctx),
 	}
 	defer func() {
 		if r := recover(); r != nil {
@@ -41,7 +43,7 @@ func openGeneration(ctx context.Context, p planned, e *Environment, number uint6
 			}
 		}
 	}()
-	g.authenticator, err = p.driver.Open(ctx, p.settings, g.seat)
+	g.authenticator, err = p.driver.Open(auth.WithNotes(ctx, g.notes), p.settings, g.seat)
 	if err == nil && g.authenticator == nil {
 		err = errors.New("opened nothing")
 	}

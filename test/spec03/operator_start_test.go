@@ -145,6 +145,7 @@ type accountServer struct {
 	accounts []*realm.Account
 	asked    atomic.Int64 // for accounts
 	slow     atomic.Pointer[chan struct{}]
+	status   atomic.Int64 // if set, all that is answered for accounts
 }
 
 func serveAccounts(t *testing.T, r *realm.Realm, secure bool, accounts ...*realm.Account) *accountServer {
@@ -161,6 +162,10 @@ func serveAccounts(t *testing.T, r *realm.Realm, secure bool, accounts ...*realm
 		s.asked.Add(1)
 		if hold := s.slow.Load(); hold != nil {
 			<-*hold
+		}
+		if status := s.status.Load(); status != 0 {
+			w.WriteHeader(int(status))
+			return
 		}
 		document, ok := documents[q.URL.Path]
 		if !ok {
@@ -262,6 +267,34 @@ func TestURLResolver(t *testing.T) {
 		s := server.Start(t, server.Options{Config: r.Config(accounts.resolver()) + "resolver_tls { ca_file: ca.pem }\n", Dir: dir})
 		enter(t, s, a.User())
 	})
+}
+
+// Accounts stay what they were, with what was pushed, until the resolver says something about them.
+func TestReloadWhileURLResolverFails(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	admin, revoked := r.System.UserBy(r.System.SigningKey()), a.User()
+	accounts := serveAccounts(t, r, false, a)
+	config := r.Config(accounts.resolver())
+	s := start(t, config)
+	live, system := enter(t, s, a.User()), enter(t, s, admin)
+	a.Claims.Revoke(revoked.Public)
+	push(t, s, r, a)
+	for _, status := range []int64{http.StatusInternalServerError, http.StatusOK} {
+		accounts.status.Store(status)
+		s.Reload(config)
+		enter(t, s, a.User())
+		enter(t, s, admin)
+		shutOut(t, s, revoked)
+		live.Sync()
+		system.Sync()
+	}
+	for _, status := range []int64{http.StatusNotFound, http.StatusInternalServerError} {
+		accounts.status.Store(status)
+		s.Reload(config)
+		shutOut(t, s, a.User())
+	}
 }
 
 func TestExpiredOperator(t *testing.T) {
