@@ -1,7 +1,9 @@
 package accounts
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -12,8 +14,8 @@ import (
 )
 
 // define puts what a document says at a time in the broker's terms. before are the
-// mappings in force: they stay when one of the document's is wrong, and the error says
-// which.
+// mappings in force: when one of the document's is wrong, those stay that no other replaces,
+// and the error says which.
 func define(a *auth.Account, now time.Time, before []*mapping.Mapping) (account.Definition, error) {
 	d := account.Definition{
 		Name: a.Name, Label: a.Label, Tags: a.Tags, Limits: account.Limits(a.Limits), DefaultPermissions: a.DefaultPermissions,
@@ -28,7 +30,7 @@ func define(a *auth.Account, now time.Time, before []*mapping.Mapping) (account.
 	d.Trace = trace(a.Trace)
 	var err error
 	if d.Mappings, err = mappings(a.Mappings); err != nil {
-		d.Mappings = before
+		d.Mappings = append(d.Mappings, unreplaced(before, d.Mappings)...)
 	}
 	return d, err
 }
@@ -44,8 +46,17 @@ func trace(t *auth.Trace) *account.Trace {
 	return &account.Trace{Destination: t.Destination, Sampling: t.Sampling}
 }
 
+// unreplaced are the mappings of before for whose sources next has none.
+func unreplaced(before, next []*mapping.Mapping) []*mapping.Mapping {
+	return slices.DeleteFunc(slices.Clone(before), func(old *mapping.Mapping) bool {
+		return slices.ContainsFunc(next, func(m *mapping.Mapping) bool { return m.Source() == old.Source() })
+	})
+}
+
+// mappings returns those that are right, also beside an error about the others.
 func mappings(of []auth.Mapping) ([]*mapping.Mapping, error) {
 	var all []*mapping.Mapping
+	var wrong []error
 	for _, m := range of {
 		destinations := make([]mapping.Destination, len(m.Destinations))
 		for i, d := range m.Destinations {
@@ -53,11 +64,12 @@ func mappings(of []auth.Mapping) ([]*mapping.Mapping, error) {
 		}
 		rule, err := mapping.New(m.Source, destinations)
 		if err != nil {
-			return nil, fmt.Errorf("mapping of %q: %w", m.Source, err)
+			wrong = append(wrong, fmt.Errorf("mapping of %q: %w", m.Source, err))
+			continue
 		}
 		all = append(all, rule)
 	}
-	return all, nil
+	return all, errors.Join(wrong...)
 }
 
 // closed is the definition of an account whose document was taken away: it offers and

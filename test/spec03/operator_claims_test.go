@@ -241,6 +241,23 @@ func TestLiveConnections(t *testing.T) {
 	}
 }
 
+// A JWT with a mapping that is wrong is taken: its other mappings count, and none of those before is removed.
+func TestPushOfWrongMapping(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	a.Claims.Mappings = jwt.Mapping{"dropped": {{Subject: "old"}}, "changed": {{Subject: "old"}}, "wrong.*": {{Subject: "old.$1"}}}
+	s := memory(t, r, a)
+	c := enter(t, s, a.User())
+	a.Claims.Mappings = jwt.Mapping{"added": {{Subject: "new"}}, "changed": {{Subject: "new"}}, "wrong.*": {{Subject: "new.$2"}}}
+	push(t, s, r, a)
+	c.Send("SUB > 1\r\n")
+	for from, to := range map[string]string{"dropped": "old", "wrong.x": "old.x", "changed": "new", "added": "new"} {
+		c.Send(wire.Pub(from, "x"))
+		c.Expect(wire.Msg(to, "1", "x"))
+	}
+}
+
 func TestMemoryResolver(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 03 #117", func(t *testing.T) {
