@@ -65,7 +65,7 @@ func (c *Client) connect(document []byte) {
 	}
 	c.ping.rtt.Store(int64(c.broker.time.Now().Sub(c.start)))
 	c.who.Store(c.introduced())
-	if !c.authenticate() || !c.checkOptions() {
+	if !c.authenticate() || !c.checkOptions() || !c.checkLimits() {
 		return
 	}
 	c.applyOptions()
@@ -92,6 +92,17 @@ func (c *Client) checkOptions() bool {
 	default:
 		return true
 	}
+	return false
+}
+
+// checkLimits refuses a user whom JWTs allow no subscription, as nats-server does. Users that
+// nobody has issued stay, to publish only.
+func (c *Client) checkLimits() bool {
+	if c.maxSubs.Load() != 0 || c.identity.Issuer == "" {
+		return true
+	}
+	c.errorf("%s", errSubscriptions)
+	c.fail(errSubscriptions, TooManySubscriptions)
 	return false
 }
 

@@ -42,7 +42,7 @@ type Identity struct {
 
 // Limits of one identity. Zero means "no limit of its own", a negative value that
 // nothing is let through; the account's and the server's limits apply as well, and
-// the smallest wins.
+// the smallest wins. An identity with an Issuer is not let in if it may have no subscription.
 type Limits struct {
 	MaxPayload       int64 // bytes of header and body
 	MaxSubscriptions int64

@@ -434,3 +434,19 @@ func TestPermissionsThatAreNoSubjects(t *testing.T) {
 	allowed(c, "c")
 	denied(c, "d")
 }
+
+// Who may have no subscription is at the limit from the start, and is closed for it.
+func TestLimitOfNoSubscriptions(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a, none := r.Account("A"), r.Account("none")
+	none.Claims.Limits.Subs = 0
+	s := start(t, r.Memory(a, none))
+	for name, u := range map[string]*realm.User{"account": none.User(), "user": a.User(func(u *jwt.UserClaims) { u.Limits.Subs = 0 })} {
+		t.Run(name, func(t *testing.T) {
+			c := wire.Open(t, s.Addr())
+			c.Send(wire.Login(u.Members(c)))
+			c.ExpectFatal("maximum subscriptions exceeded")
+		})
+	}
+}
