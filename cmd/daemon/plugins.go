@@ -19,7 +19,7 @@ func (s *server) pluginsShown() []monitor.Plugin {
 	for _, p := range s.plugins.InUse() {
 		status := p.Status()
 		shown := monitor.Plugin{
-			Name: p.Name, Driver: driverOf(p), Version: p.Manifest.Version, Runtime: p.Runtime, Location: p.Location, Optional: p.Optional,
+			Name: p.Name, Driver: driverOf(p), Version: p.Version(), Runtime: p.Runtime, Location: p.Location, Optional: p.Optional,
 			State: status.State.String(), Since: status.Since.UTC(), PID: status.PID, Instances: status.Instances,
 			Restarts: status.Restarts, Memory: status.Memory, Figures: status.Figures,
 		}

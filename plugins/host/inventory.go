@@ -84,15 +84,34 @@ func (p *Plugin) exchange(ctx context.Context) (err error) {
 		}
 	}
 	if err = p.Restart(ctx); err == nil {
-		p.exchanged.Store(&sum)
+		p.exchanged.Store(&edition{sum, p.readVersion(ctx)})
 	}
 	return err
 }
 
+// readVersion finds out which version the artefact is by now; empty if it does not tell.
+func (p *Plugin) readVersion(ctx context.Context) string {
+	source := *p.source // runtimes write to it
+	fresh, err := p.loader.Load(ctx, &source)
+	if err != nil {
+		source.Log.Warn("The version of the plugin is unknown", "error", err)
+		return ""
+	}
+	return fresh.Manifest.Version
+}
+
+// Version is that of the artefact that serves, which for a store need not be the one that was loaded.
+func (p *Plugin) Version() string {
+	if e := p.exchanged.Load(); e != nil {
+		return e.version
+	}
+	return p.Manifest.Version
+}
+
 // Digest is that of the file that serves, which for a store need not be the one that was loaded; zero for an address.
 func (p *Plugin) Digest() artefact.Sum {
-	if sum := p.exchanged.Load(); sum != nil {
-		return *sum
+	if e := p.exchanged.Load(); e != nil {
+		return e.sum
 	}
 	return p.Sum
 }

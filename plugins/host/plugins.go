@@ -60,7 +60,14 @@ type Plugin struct {
 	Optional bool
 
 	source    *artefact.Artefact
-	exchanged atomic.Pointer[artefact.Sum] // of the file that the last restart brought
+	loader    Runtime
+	exchanged atomic.Pointer[edition] // that the last restart brought
+}
+
+// edition is what an artefact is at some time.
+type edition struct {
+	sum     artefact.Sum
+	version string
 }
 
 // The contracts, as names of plugins begin.
@@ -144,7 +151,7 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 	if runtime.Options().Lookup("sha256") != nil {
 		a.Sum = artefact.SumOption.Get(settings)
 	}
-	fresh.source = a
+	fresh.source, fresh.loader = a, runtime
 	var err error
 	fresh.Plugin, err = p.load(runtime, a, at.Pos)
 	if wanted := p.wants(fresh.Name); fresh.Optional && (err == nil || !wanted) {

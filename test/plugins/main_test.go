@@ -41,6 +41,8 @@ func serve(which string) {
 		plugin.Serve(plugin.Drivers{Transform: stamp{}})
 	case "file":
 		plugin.Serve(plugin.Drivers{Storage: file.Driver{}})
+	case "file2":
+		plugin.Serve(plugin.Drivers{Version: "2", Storage: file.Driver{}})
 	case "forgetful":
 		plugin.Serve(plugin.Drivers{Storage: forgetful{}})
 	}

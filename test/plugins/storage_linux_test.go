@@ -157,6 +157,22 @@ func TestStoreIsExchangedBetweenReloads(t *testing.T) {
 	s.WaitFor("Reloaded server configuration")
 }
 
+// Monitoring shows the version that serves: not the one before it, nor one that did not take over.
+func TestVersionOfExchangedStore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	address := strings.Fields(startScripted(t, dir).WaitFor("Starting http monitor on ").Text)
+	for _, which := range []string{"file2", "nobody"} {
+		script(t, dir, which)
+		output, _ := command(t, dir, "plugin", "reload", "--socket", "admin", "main")
+		var shown struct{ Plugins []struct{ Version string } }
+		page(t, "http://"+address[len(address)-1]+"/pluginz", &shown)
+		if len(shown.Plugins) != 1 || shown.Plugins[0].Version != "2" {
+			t.Errorf("%s: pluginz shows %+v; reload prints\n%s", which, shown, output)
+		}
+	}
+}
+
 // publish publishes a number until it is acknowledged, always as the same message.
 func publish(ctx context.Context, js jetstream.JetStream, number int) error {
 	for {
@@ -174,6 +190,6 @@ func startScripted(t *testing.T, dir string) *server.Server {
 	t.Helper()
 	script(t, dir, "file")
 	return server.Start(t, server.Options{Dir: dir, Config: `
-		admin_socket: "admin", jetstream { store_dir: "state" }
+		admin_socket: "admin", http: "127.0.0.1:-1", jetstream { store_dir: "state" }
 		storage { main: { process: "./plugin", config: { dir: "data" } } }`})
 }
