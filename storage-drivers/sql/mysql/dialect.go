@@ -37,7 +37,10 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 }
 
 // onDuplicate is what ON CONFLICT is called here.
-func onDuplicate(_ string, columns []string) string {
+func onDuplicate(key string, columns []string) string {
+	if len(columns) == 0 {
+		columns = []string{key} // which changes nothing
+	}
 	changes := make([]string, len(columns))
 	for i, column := range columns {
 		changes[i] = column + " = VALUES(" + column + ")"

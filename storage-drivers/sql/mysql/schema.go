@@ -51,4 +51,8 @@ var migrations = []rowstore.Migration{
 		`CREATE OR REPLACE VIEW {document_texts} AS
 			SELECT CONVERT(name USING utf8mb4) AS name, revision, CONVERT(value USING utf8mb4) AS value, LENGTH(value) AS size FROM {documents}`,
 	}},
+	{Name: "names of documents", Statements: []string{
+		`CREATE TABLE IF NOT EXISTS {document_names} (name VARBINARY(1024) NOT NULL PRIMARY KEY) ENGINE=InnoDB ROW_FORMAT=DYNAMIC`,
+		`INSERT IGNORE INTO {document_names} (name) SELECT name FROM {documents}`,
+	}},
 }

@@ -49,4 +49,8 @@ var migrations = []rowstore.Migration{
 		`CREATE OR REPLACE VIEW {document_texts} AS
 			SELECT encode(name, 'escape') AS name, revision, encode(value, 'escape') AS value, length(value) AS size FROM {documents}`,
 	}},
+	{Name: "names of documents", Statements: []string{
+		`CREATE TABLE IF NOT EXISTS {document_names} (name BYTEA PRIMARY KEY)`,
+		`INSERT INTO {document_names} (name) SELECT name FROM {documents} ON CONFLICT (name) DO NOTHING`,
+	}},
 }

@@ -50,4 +50,8 @@ var migrations = []rowstore.Migration{
 		`CREATE VIEW IF NOT EXISTS {document_texts} AS
 			SELECT CAST(name AS TEXT) AS name, revision, CAST(value AS TEXT) AS value, length(value) AS size FROM {documents}`,
 	}},
+	{Name: "names of documents", Statements: []string{
+		`CREATE TABLE IF NOT EXISTS {document_names} (name BLOB NOT NULL PRIMARY KEY) WITHOUT ROWID`,
+		`INSERT OR IGNORE INTO {document_names} (name) SELECT name FROM {documents}`,
+	}},
 }

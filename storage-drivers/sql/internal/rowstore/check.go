@@ -25,8 +25,8 @@ const rowBytes = 32
 // checkRows is how many rows one statement of a check reads.
 const checkRows = 256
 
-// Check implements [storage.Applier]: it reads all rows and compares them with their checksums, and the
-// rows of each log with what its own says.
+// Check implements [storage.Applier]: it reads all rows and compares them with their checksums, the
+// rows of each log with what its own says, and the documents with their names.
 func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	c := check{store: s, budget: budget}
 	if cursor != nil {
@@ -61,6 +61,9 @@ func (c *check) run(ctx context.Context) (done bool, err error) {
 	}
 	for !done && err == nil && c.slice.Bytes < c.budget {
 		done, err = c.documents(ctx)
+	}
+	if done && err == nil {
+		err = c.missing(ctx)
 	}
 	return done, err
 }
@@ -165,4 +168,23 @@ func (c *check) documents(ctx context.Context) (done bool, err error) {
 		n++
 	}
 	return n < checkRows && c.slice.Bytes < c.budget, rows.Err()
+}
+
+// missing finds the documents of which only the names are left. One statement sees both as they are at one moment.
+func (c *check) missing(ctx context.Context) error {
+	rows, err := c.store.reads.query(ctx, c.store.texts.missing)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var d storage.Document
+		if err := rows.Scan(&d.Key); err != nil {
+			return err
+		}
+		damage := c.store.damagedDocument(&d)
+		damage.Why = "the row is missing"
+		c.slice.Damage = append(c.slice.Damage, damage)
+	}
+	return rows.Err()
 }

@@ -22,7 +22,7 @@ type Dialect struct {
 	Embedded bool
 	// Numbered: parameters are written $1, $2, and so on, instead of ?.
 	Numbered bool
-	// Upsert is the end of an INSERT that overwrites the columns if there is a row with that key.
+	// Upsert is the end of an INSERT that overwrites the columns, which may be none, if there is a row with that key.
 	Upsert func(key string, columns []string) string
 	// Arrays is the type of an array of bytes or of numbers, if rows can be inserted as one array per column by
 	// the function unnest, which is faster than a parameter per value; else nil.
@@ -118,6 +118,9 @@ func list(item string, n int) string {
 
 // OnConflict is the [Dialect.Upsert] of databases that know ON CONFLICT.
 func OnConflict(key string, columns []string) string {
+	if len(columns) == 0 {
+		return "ON CONFLICT (" + key + ") DO NOTHING"
+	}
 	changes := make([]string, len(columns))
 	for i, column := range columns {
 		changes[i] = column + " = excluded." + column

@@ -47,19 +47,26 @@ func (g *group) revision(ctx context.Context, name string) (uint64, error) {
 	return uint64(revision), err
 }
 
-// writeDocuments sends the documents that wait.
+// writeDocuments sends the documents that wait. Their names go to a table of their own too, by which a check misses them.
 func (g *group) writeDocuments(ctx context.Context) error {
+	texts := &g.store.texts
 	var written []*storage.Document
 	for _, name := range slices.Sorted(maps.Keys(g.puts)) {
 		if document := g.puts[name]; document != nil {
 			written = append(written, document)
 			continue
 		}
-		if _, err := g.writer.exec(ctx, g.store.texts.deleteDocument, []byte(name)); err != nil {
-			return err
+		for _, text := range []string{texts.deleteDocument, texts.deleteName} {
+			if _, err := g.writer.exec(ctx, text, []byte(name)); err != nil {
+				return err
+			}
 		}
 	}
-	return g.store.texts.writeDocuments.insert(ctx, g.writer, len(written), func(i int, into []any) []any {
+	err := texts.writeNames.insert(ctx, g.writer, len(written), func(i int, into []any) []any { return append(into, written[i].Key) }, nil)
+	if err != nil {
+		return err
+	}
+	return texts.writeDocuments.insert(ctx, g.writer, len(written), func(i int, into []any) []any {
 		d := written[i]
 		return append(into, d.Key, int64(d.Revision), solid(d.Value), int64(d.Sum))
 	}, func(i int) int { return len(written[i].Value) })

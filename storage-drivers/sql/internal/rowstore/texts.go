@@ -22,8 +22,10 @@ type texts struct {
 	remove, removeListed                             string
 	firstFrom, record, repair                        string
 	revision, deleteDocument, documents, documentsTo string
+	deleteName, missing                              string // of documents
 	reality                                          string // of a log: what its row should say
 	insertRecords, writeLogs, writeDocuments         bulk
+	writeNames                                       bulk
 }
 
 func (t *tables) texts() texts {
@@ -53,9 +55,12 @@ func (t *tables) texts() texts {
 		deleteDocument: t.sql("DELETE FROM {documents} WHERE name = ?"),
 		documents:      t.sql(selectDocuments + " WHERE name >= ? ORDER BY name LIMIT ?"),
 		documentsTo:    t.sql(selectDocuments + " WHERE name >= ? AND name < ? ORDER BY name LIMIT ?"),
+		deleteName:     t.sql("DELETE FROM {document_names} WHERE name = ?"),
+		missing:        t.sql("SELECT n.name FROM {document_names} n WHERE NOT EXISTS (SELECT 1 FROM {documents} d WHERE d.name = n.name) ORDER BY n.name"),
 		insertRecords:  t.bulk(target{table: "records", columns: recordColumns}),
 		writeLogs:      t.bulk(target{"logs", logColumns, "no", logChanges}),
 		writeDocuments: t.bulk(target{"documents", documentColumns, "name", documentColumns[1:]}),
+		writeNames:     t.bulk(target{table: "document_names", columns: []string{"name"}, key: "name"}),
 		reality: t.sql(("SELECT l.last, l.count, (SELECT COUNT(*) FROM {records} r WHERE r.log = l.no), " +
 			"(SELECT COALESCE(MAX(r.seq), 0) FROM {records} r WHERE r.log = l.no) FROM {logs} l WHERE l.no = ?")),
 	}

@@ -103,7 +103,7 @@ func freshSettings(t testing.TB, server *dbserver.Server) string {
 			for _, view := range []string{"messages", "log_states", "document_texts"} {
 				drop = append(drop, "DROP VIEW IF EXISTS "+prefix+view)
 			}
-			for _, table := range []string{"store", "logs", "records", "documents", "migrations"} {
+			for _, table := range []string{"store", "logs", "records", "documents", "document_names", "migrations"} {
 				drop = append(drop, "DROP TABLE IF EXISTS "+prefix+table)
 			}
 			if err := server.Execute(context.Background(), drop...); err != nil {

@@ -3,6 +3,7 @@ package rowtest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,8 @@ func (s Subject) Tables(t *testing.T) {
 	t.Run("tables of a newer program", s.newerTables)
 	t.Run("a row deleted by hand", s.deletedRow)
 	t.Run("a damaged document", s.damagedDocument)
+	t.Run("a document deleted by hand", s.deletedDocument)
+	t.Run("documents of the first tables", s.olderDocuments)
 	t.Run("views", s.views)
 	t.Run("what is not in order is refused with the batches before it done", s.refusedInGroup)
 }
@@ -76,12 +79,7 @@ func (s Subject) damagedDocument(t *testing.T) {
 	settings := s.Settings(t)
 	store, opening := s.Open(t, settings)
 	defer store.Close(context.Background())
-	w := NewWriter(store, opening, 0)
-	for i, key := range []string{"a", "b", "c"} {
-		d := storage.Document{Key: []byte(key), Value: []byte("value of " + key), Revision: uint64(i + 1)}
-		d.Sum = storage.DocumentSum(&d)
-		w.Must(t, storage.Op{Kind: storage.Put, Document: d})
-	}
+	putDocuments(t, NewWriter(store, opening, 0), "a", "b", "c")
 	s.Execute(t, settings, "UPDATE {documents} SET revision = 9 WHERE revision = 3")
 	ctx := context.Background()
 	var damage *storage.DamageError
@@ -91,9 +89,55 @@ func (s Subject) damagedDocument(t *testing.T) {
 	if _, err := store.Documents(ctx, []byte("c"), nil, 9); !errors.As(err, &damage) || string(damage.Key) != "c" {
 		t.Errorf("from the damaged one: %v", err)
 	}
-	slice, err := store.Check(ctx, nil, 1<<20)
-	if err != nil || len(slice.Damage) != 1 || string(slice.Damage[0].Key) != "c" {
-		t.Errorf("check found %+v (%v)", slice, err)
+	expectDamaged(t, store, "c")
+}
+
+// deletedDocument deletes documents behind the store's back. They are damage until they are written again or given up.
+func (s Subject) deletedDocument(t *testing.T) {
+	settings := s.Settings(t)
+	store, opening := s.Open(t, settings)
+	defer store.Close(context.Background())
+	w := NewWriter(store, opening, 0)
+	putDocuments(t, w, "a", "b", "c")
+	s.Execute(t, settings, "DELETE FROM {documents} WHERE revision > 1")
+	expectDamaged(t, store, "b", "c")
+	putDocuments(t, w, "b")
+	w.Must(t, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte("c")}})
+	expectDamaged(t, store)
+}
+
+// olderDocuments misses a document that was written before names had their table.
+func (s Subject) olderDocuments(t *testing.T) {
+	settings := s.Settings(t)
+	store, opening := s.Open(t, settings)
+	putDocuments(t, NewWriter(store, opening, 0), "a", "b")
+	if _, err := store.Close(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	s.Execute(t, settings, "DROP TABLE {document_names}")
+	s.Execute(t, settings, "DELETE FROM {migrations} WHERE version > 1")
+	store, _ = s.Open(t, settings)
+	defer store.Close(context.Background())
+	s.Execute(t, settings, "DELETE FROM {documents} WHERE revision = 2")
+	expectDamaged(t, store, "b")
+}
+
+// putDocuments writes documents with revisions from 1 on.
+func putDocuments(t *testing.T, w *Writer, keys ...string) {
+	t.Helper()
+	for i, key := range keys {
+		d := storage.Document{Key: []byte(key), Value: []byte("value of " + key), Revision: uint64(i + 1)}
+		d.Sum = storage.DocumentSum(&d)
+		w.Must(t, storage.Op{Kind: storage.Put, Document: d})
+	}
+}
+
+// expectDamaged expects a check to find these documents, and nothing else.
+func expectDamaged(t *testing.T, store storage.Store, keys ...string) {
+	t.Helper()
+	slice, err := store.Check(context.Background(), nil, 1<<20)
+	if err != nil || !slices.EqualFunc(slice.Damage, keys, func(d storage.Damage, key string) bool { return string(d.Key) == key }) {
+		t.Errorf("check found %+v (%v), want %q", slice, err, keys)
 	}
 }
 
