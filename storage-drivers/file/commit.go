@@ -232,8 +232,10 @@ func (s *Store) write(im *image.Image, g *group) ([]byte, error) {
 		buf = &g.rest
 	}
 	var err error
-	if *buf, err = s.ring.Write(*buf, g.first, g.batches); err == nil && g.durable && s.always {
-		err = s.ring.Sync()
+	if g.durable && s.always {
+		*buf, err = s.ring.Commit(*buf, g.first, g.batches)
+	} else {
+		*buf, err = s.ring.Write(*buf, g.first, g.batches)
 	}
 	return *buf, err
 }

@@ -45,7 +45,7 @@ func (d *Directory) Open(name string, mode Mode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{file, file.Fd()}, nil
+	return &osFile{File: file, fd: file.Fd(), bypass: bypass{tried: mode == ReadOnly}}, nil
 }
 
 // Remove implements [Disk].
@@ -103,7 +103,8 @@ func (d *Directory) Lock(name string) (unlock func() error, err error) {
 // osFile is a file of the operating system.
 type osFile struct {
 	*os.File
-	fd uintptr // valid until it is closed
+	fd     uintptr // valid until it is closed
+	bypass bypass
 }
 
 // atOnceMost is how many bytes are copied without telling the scheduler.
@@ -116,6 +117,14 @@ func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	return f.File.ReadAt(p, off)
 }
+
+// WriteThrough implements [File].
+func (f *osFile) WriteThrough(p []byte, off int64) (int, error) {
+	return f.bypass.write(f.File, p, off)
+}
+
+// Close implements [File].
+func (f *osFile) Close() error { return errors.Join(f.bypass.close(), f.File.Close()) }
 
 // Size implements [File].
 func (f *osFile) Size() (int64, error) {

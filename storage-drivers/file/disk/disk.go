@@ -55,6 +55,9 @@ type Entry struct {
 type File interface {
 	ReadAt(p []byte, off int64) (int, error)
 	WriteAt(p []byte, off int64) (int, error)
+	// WriteThrough is WriteAt for whole pages that are synced next, and hardly read. It may wait for the disk, so that the
+	// two together take less time; it promises no more than WriteAt. Calls must not overlap with each other or with Close.
+	WriteThrough(p []byte, off int64) (int, error)
 	Size() (int64, error)
 	Truncate(size int64) error
 	// Hasten has the disk begin with n bytes that were written at an offset, so that the next Sync has less to wait for. It

@@ -45,6 +45,7 @@ type Ring struct {
 	at       Position
 	durable  uint64 // number of the last group that was synced
 	unsynced bool
+	singles  int    // groups of one page that were committed in a row, up to throughFrom
 	marked   uint64 // the number of the next group when Mark wrote something last
 
 	mu       sync.Mutex
@@ -162,6 +163,52 @@ func (r *Ring) Position() Position { return r.at }
 // Write writes a group: HeaderSize bytes of room, then frames, as many as batches says, the first of them with that number.
 // It returns the buffer, which may have grown by the padding.
 func (r *Ring) Write(group []byte, first uint64, batches int) ([]byte, error) {
+	r.singles = 0
+	group, err := r.write(group, first, batches)
+	if err == nil {
+		r.hasten(r.at.Offset - int64(len(group)))
+	}
+	return group, err
+}
+
+// hastenStep is how many bytes of groups that nobody syncs are given to the disk at a time.
+const hastenStep = 2 << 20
+
+// hasten has the disk begin with the steps that were completed from an offset on. All of a file is synced before the next one is written: left
+// until then, that would hold up every publisher for as long as the disk takes for a whole file.
+func (r *Ring) hasten(from int64) {
+	if from, to := from-from%hastenStep, r.at.Offset-r.at.Offset%hastenStep; from < to {
+		r.current.Hasten(from, to-from)
+	}
+}
+
+// Commit is Write and Sync, in less time where groups are small.
+func (r *Ring) Commit(group []byte, first uint64, batches int) ([]byte, error) {
+	if r.singles = min(r.singles+1, throughFrom); len(group) > Page {
+		r.singles = 0
+	}
+	group, err := r.write(group, first, batches)
+	if err != nil {
+		return group, err
+	}
+	return group, r.Sync()
+}
+
+// throughFrom is how many groups of a single page are committed in a row before they are written through to the disk. Larger ones are faster
+// by way of the page cache, whose memory is in large pieces as long as nothing is written past it.
+const throughFrom = 32
+
+// writePages writes whole pages where the next group goes.
+func (r *Ring) writePages(p []byte) (err error) {
+	if r.singles == throughFrom {
+		_, err = r.current.WriteThrough(p, r.at.Offset)
+	} else {
+		_, err = r.current.WriteAt(p, r.at.Offset)
+	}
+	return err
+}
+
+func (r *Ring) write(group []byte, first uint64, batches int) ([]byte, error) {
 	length := len(group) - HeaderSize
 	if r.at.Offset > Page && r.at.Offset+padded(length)+Page > r.size {
 		if err := r.turn(); err != nil {
@@ -189,7 +236,7 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	h.pages = uint32(r.current.durable / Page)
 	sum := h.put(group)
 	group = append(group, zeros[:end-r.at.Offset-int64(len(group))]...)
-	if _, err := r.current.WriteAt(group, r.at.Offset); err != nil {
+	if err := r.writePages(group); err != nil {
 		return group, r.fail(err)
 	}
 	r.current.written = max(r.current.written, end)
@@ -246,7 +293,7 @@ func (r *Ring) Mark() error {
 	page := make([]byte, Page)
 	h := header{kind: kindMark, epoch: r.at.Epoch, number: r.at.Number, durable: r.durable, pages: uint32(r.current.durable / Page)}
 	h.put(page)
-	if _, err := r.current.WriteAt(page, r.at.Offset); err != nil {
+	if err := r.writePages(page); err != nil {
 		return r.fail(err)
 	}
 	r.marked = r.at.Number

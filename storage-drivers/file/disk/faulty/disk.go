@@ -346,6 +346,9 @@ func (f *file) Truncate(size int64) error {
 	return f.do(Operation{Kind: Truncate, Size: size})
 }
 
+// WriteThrough implements [disk.File]. Until it is synced, it may be lost like any write.
+func (f *file) WriteThrough(p []byte, off int64) (int, error) { return f.WriteAt(p, off) }
+
 // Hasten implements [disk.File]. Any part of what is not synced may be on this disk anyway.
 func (*file) Hasten(_, _ int64) {}
 
