@@ -48,6 +48,7 @@ type outbox struct {
 		discard  bool     // what is queued is not written any more
 		late     *backlog // what was overdue, of a target that is kept by policy
 		queue    []chunk
+		first    [1]chunk // memory for the queue while it is short
 		pending  int64
 		gate     chan struct{} // closed when the queue falls below the mark
 		ease     chan struct{} // closed when the queue is empty
@@ -331,7 +332,8 @@ func (o *outbox) writeHeadLocked(write func([][]byte) (int, error)) (whole bool,
 	head.buf.free()
 	o.mu.queue[0] = chunk{}
 	if o.mu.queue = o.mu.queue[1:]; len(o.mu.queue) == 0 {
-		o.mu.queue = nil
+		o.mu.first[0] = chunk{} // the queue may have grown out of it
+		o.mu.queue = o.mu.first[:0]
 	}
 	return true, err
 }

@@ -82,6 +82,9 @@ func (s *Service) Name() string { return s.name }
 // Refused is how many messages found the inbox full.
 func (s *Service) Refused() int64 { return s.refusals.Load() }
 
+// Behind reports whether more messages wait than Handle has had. Only Drained may call it.
+func (s *Service) Behind() bool { return s.inbox.behind }
+
 // Subscribe asks for messages of an account. The queue may be empty.
 func (s *Service) Subscribe(accountName, subject, queue string) error {
 	return s.subscribe(accountName, subject, queue, 1, nil)
@@ -194,6 +197,7 @@ type inbox struct {
 	partial []byte // of a frame cut by the end of a chunk
 	queue   *outbox
 	handled traffic // since drained was called
+	behind  bool    // more waited when the last of them was handled
 	message Message
 	closed  atomic.Bool
 }
@@ -209,7 +213,11 @@ func (in *inbox) Write(bufs [][]byte) (int, error) {
 		rest := in.take(in.complete(b))
 		in.partial = append(in.partial, rest...)
 	}
-	if in.drained != nil && !in.closed.Load() && !in.gathers(total) {
+	if in.drained == nil || in.closed.Load() {
+		return total, nil
+	}
+	in.behind = in.queue.pendingBytes() > int64(total) // the queue still has the bytes of this write
+	if !in.gathers() {
 		in.handled = traffic{}
 		in.drained()
 	}
@@ -222,9 +230,9 @@ const (
 	gatherBytes    = 192 << 10
 )
 
-// gathers reports whether more messages are to join those that were handled. The queue still has the bytes of the present write.
-func (in *inbox) gathers(written int) bool {
-	return in.handled.msgs < gatherMessages && in.handled.bytes < gatherBytes && in.queue.pendingBytes() > int64(written)
+// gathers reports whether more messages are to join those that were handled.
+func (in *inbox) gathers() bool {
+	return in.handled.msgs < gatherMessages && in.handled.bytes < gatherBytes && in.behind
 }
 
 // complete handles the partial frame, if there is one, as soon as b has the rest of it, and returns what is behind that.
