@@ -98,7 +98,21 @@ func (s *stream) stage(c *api.StreamConfig, m *engine.Message, d *directions) {
 // drained hands over what came together.
 func (s *stream) drained() {
 	s.ingest()
+	if s.intake != nil && s.suitsHere() {
+		s.handHere(func() {})
+		return
+	}
 	s.hand()
+}
+
+// hereMost is the most that a batch weighs which the service's goroutine stores itself. Those who send more do not wait for each
+// acknowledgement, and what they send next is better decided while the disk is at work.
+const hereMost = 48 << 10
+
+// suitsHere tells whether the service's goroutine sees what came together through to its acknowledgements, which saves waking two others. It does
+// where it has nothing else to do: what is published meanwhile has to wait for the next sync anyway, but consumers need not.
+func (s *stream) suitsHere() bool {
+	return !s.service.Behind() && s.company.undisturbed() && weight(s.intake) <= hereMost && s.tolerance.lasts(s.now())
 }
 
 // suitsNow tells whether a message that is all its client has sent is dealt with on the client's goroutine, which waits for the
@@ -111,35 +125,21 @@ func (s *stream) suitsNow(m *broker.Message) bool {
 
 // takeNow deals with such a message.
 func (s *stream) takeNow(m *broker.Message, release func()) {
-	began := s.now()
-	s.take(m)
-	b := s.intake
-	if b == nil { // it completed a batch
+	if s.take(m); s.intake == nil { // it completed a batch
 		release()
 		return
 	}
+	s.handHere(release)
+}
+
+// handHere is hand for a goroutine that waits for the store. It calls release as soon as others may take messages.
+func (s *stream) handHere(release func()) {
+	b, began := s.intake, s.now()
 	s.intake = nil
 	s.flight.enter(b)
 	s.engine.AppendHere(b, release)
 	s.tolerance.note(began, time.Duration(s.now()-began))
 }
-
-// company is who has published to a stream lately. It is of whoever has the service's messages.
-type company struct {
-	last uint64 // the connection that the last message came from
-	row  int    // how many came from there before it, one after the other
-}
-
-func (c *company) note(connection uint64) {
-	if connection != c.last {
-		c.last, c.row = connection, 0
-		return
-	}
-	c.row++
-}
-
-// alone tells whether only one connection has published lately.
-func (c *company) alone(connection uint64) bool { return connection == c.last && c.row >= 8 }
 
 // hand gives the engine what came and is not appended yet.
 func (s *stream) hand() {

@@ -144,6 +144,7 @@ func (s *stream) unread() {
 func (s *stream) handle(m *broker.Message) {
 	switch {
 	case m.Tag != tagPublish:
+		s.company.disturb()
 		s.consumers.handle(m)
 	case len(s.arrived) > 0 || s.broker.Ingests():
 		s.arrive(m)

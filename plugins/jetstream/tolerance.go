@@ -12,23 +12,25 @@ const (
 	oddCommit = 25 * time.Millisecond
 	// toleranceAfter is for how many times as long as the wait that is.
 	toleranceAfter = 20
+	// rareAfter is behind how many short waits in a row a long one says nothing about the next: a journal has gone on in another file.
+	rareAfter = 4096
 )
 
-// tolerance says whether clients wait for the store on their own goroutines. It is safe for concurrent use; times are Unix ns.
+// tolerance says whether clients, and the service of a stream, wait for the store on their own goroutines. It is safe for concurrent use; times are Unix ns.
 type tolerance struct {
 	from  atomic.Int64 // when they do again
-	quick atomic.Bool  // the last wait was short
+	quick atomic.Int64 // how many of the last waits were short
 }
 
 func (p *tolerance) lasts(now int64) bool { return now >= p.from.Load() }
 
 // note is told of each wait.
 func (p *tolerance) note(began int64, took time.Duration) {
-	most := slowCommit
-	if p.quick.Swap(took <= slowCommit) {
-		most = oddCommit
+	if took <= slowCommit {
+		p.quick.Add(1)
+		return
 	}
-	if took > most {
+	if quick := p.quick.Swap(0); quick == 0 || quick < rareAfter && took > oddCommit {
 		p.from.Store(began + int64(toleranceAfter*took))
 	}
 }

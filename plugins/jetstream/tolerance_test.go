@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -16,6 +17,8 @@ func TestTolerance(t *testing.T) {
 		{[]time.Duration{quick, slow}, true},
 		{[]time.Duration{quick, slow, slow}, false},
 		{[]time.Duration{quick, stuck}, false},
+		{append(slices.Repeat([]time.Duration{quick}, rareAfter), stuck), true},
+		{append(slices.Repeat([]time.Duration{quick}, rareAfter), stuck, slow), false},
 	} {
 		var p tolerance
 		var now int64
