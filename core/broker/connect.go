@@ -220,9 +220,9 @@ func offered(a *auth.Attempt) string {
 	case a.Default:
 		return ""
 	case a.NKey != "":
-		return " - Nkey \"" + a.NKey + "\""
+		return fmt.Sprintf(" - Nkey %q", a.NKey)
 	case a.User != "":
-		return " - User \"" + a.User + "\""
+		return fmt.Sprintf(" - User %q", a.User)
 	case a.Token != "":
 		return " - Token \"[REDACTED]\""
 	}

@@ -2,7 +2,6 @@ package logging
 
 import (
 	"fmt"
-	"strings"
 
 	"golang.org/x/sys/windows/svc/eventlog"
 )
@@ -35,8 +34,7 @@ func openSystemLog(p Process) (destination, error) {
 }
 
 func (l *eventLog) add(e entry, _ form) {
-	text := fmt.Sprintf("[%s]: %s", levels[e.level].name, e.text[:min(len(e.text), maxEvent)])
-	text = strings.ReplaceAll(text, "\x00", `\x00`) // the system takes it for the end
+	text := fmt.Sprintf("[%s]: %s", levels[e.level].name, e.escapedText(maxEvent))
 	l.pending = append(l.pending, event{e.level, text})
 }
 

@@ -42,7 +42,7 @@ func (f plain) appendLine(buf []byte, e entry) []byte {
 	} else {
 		buf = append(append(append(buf, '['), of.name...), "] "...)
 	}
-	return append(append(buf, e.text...), '\n')
+	return append(appendEscaped(buf, e.text), '\n')
 }
 
 // AppendTime appends date and time as they stand before log lines, with a blank
@@ -95,5 +95,6 @@ func (f *structured) appendLine(buf []byte, e entry) []byte {
 	f.out.Reset()
 	// A buffer takes everything.
 	_ = f.handler.Handle(context.Background(), slog.NewRecord(at, levels[e.level].slog, string(e.text), 0))
-	return append(buf, f.out.Bytes()...)
+	// JSON encoding leaves DEL, C1 and bidirectional controls raw. Escaping them does not change the decoded text.
+	return append(appendEscaped(buf, bytes.TrimSuffix(f.out.Bytes(), []byte{'\n'})), '\n')
 }

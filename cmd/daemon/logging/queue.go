@@ -24,7 +24,7 @@ const (
 type entry struct {
 	level level
 	at    time.Time
-	text  []byte
+	text  []byte // may hold any bytes; written only through appendEscaped
 }
 
 // batch is what was logged while the writer was busy.

@@ -155,7 +155,7 @@ func (s *syslog) disconnect() {
 }
 
 func (s *syslog) add(e entry, _ form) {
-	text := e.text[:min(len(e.text), maxMessage)]
+	text := e.escapedText(maxMessage)
 	priority := s.facility | levels[e.level].severity
 	if s.host == "" {
 		s.pending = append(s.pending, fmt.Appendf(nil, "<%d>%s %s: %s\n", priority, e.at.Format(time.Stamp), s.tag, text))
