@@ -131,7 +131,7 @@ func (c *Client) traceOf(m *Message) (t *Trace, ok bool) {
 	}
 	t.only = w.only()
 	switch {
-	case !subject.ValidPublish(t.Destination) || strings.ContainsAny(t.Destination, " \t\r\n"):
+	case !subject.ValidPublish(t.Destination):
 		c.errorf("Destination %q is not valid, won't be able to trace events", t.Destination)
 		return nil, !t.only
 	case !c.mayTraceTo([]byte(t.Destination)):

@@ -18,7 +18,8 @@ type Outgoing struct {
 }
 
 // Send sends messages in an account, in order. What goes to one receiver is written
-// at once. The slices are the caller's again when it returns.
+// at once. The slices are the caller's again when it returns. A message whose destination or reply has white space is
+// logged and not sent.
 func (p *participant) Send(accountName string, batch []Outgoing) error {
 	return p.send(accountName, batch, nil)
 }
@@ -67,11 +68,16 @@ func (p *participant) sendSome(src *Source, batch []Outgoing) int {
 		if len(to) == 0 {
 			to = o.Subject
 		}
+		if err := checkSubjects(to, o.Reply); err != nil {
+			p.broker.log.Errorf("Message in account %q not sent: %v", src.space.name, err)
+			o.Reached = false
+			continue
+		}
 		m := &src.message
 		*m = assemble(mem, src.space.name, to, o.Reply, o.Header, o.Body)
 		mem = mem[o.room():o.room()]
 		if len(o.To) > 0 {
-			m.told = o.Subject
+			m.told = frameable(o.Subject)
 		}
 		src.in.msgs++
 		src.in.bytes += int64(len(m.Payload))

@@ -97,13 +97,16 @@ func (p *participant) Unsubscribe(accountName, subject, queue string) error {
 }
 
 // Publish sends a message in an account. Reply and header may be nil. The slices
-// are copied.
+// are copied. A subject or reply with white space, or a malformed header, is an error.
 func (p *participant) Publish(accountName, subject, reply string, header, body []byte) error {
 	sp, err := p.broker.space(accountName)
 	if err != nil {
 		return err
 	}
 	m := ownMessage(sp.name, []byte(subject), []byte(reply), header, body)
+	if err := checkPublished(&m); err != nil {
+		return err
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	src, err := p.sourceLocked(sp)

@@ -24,6 +24,8 @@ type space struct {
 	looped     atomic.Bool  // a request would have gone round, which was told
 	plans      atomic.Int64 // in the caches of the account's sources
 	fanout     fanout
+
+	mappedInvalid atomic.Bool // a mapping has produced an invalid subject, which was logged
 }
 
 // Interest is a change of an account's interest, as observers see it.

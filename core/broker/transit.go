@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/trellismq/trellis/core/passage"
@@ -202,10 +203,8 @@ func (c *Client) become(m *passing, r *transform.Result, n int) {
 		}
 		c.transit.memory.change(&m.Message, parts, &made)
 		m.stage = nil
-	case transform.Rejected:
-		m.end(r.Verdict, string(r.Reason()))
 	default:
-		m.end(r.Verdict, "")
+		m.end(r.Verdict, string(r.Reason()))
 	}
 }
 
@@ -229,7 +228,7 @@ func (c *Client) multiply(m *passing, n int) bool {
 // What that means for the publisher is told when it is m's turn.
 func (m *passing) end(v transform.Verdict, reason string) {
 	if v == transform.Unanswered {
-		v, reason = m.stage.Failure, passage.NoAnswer
+		v, reason = m.stage.Failure, cmp.Or(reason, passage.NoAnswer)
 	}
 	if v == transform.Unchanged {
 		m.stage = nil

@@ -1,6 +1,9 @@
 package broker
 
-import "github.com/trellismq/trellis/sdk/transform"
+import (
+	grammar "github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/transform"
+)
 
 // turn is what a transformer makes of messages on one subject, when its answers
 // depend on nothing else: it is asked once, and each message draws one of the
@@ -58,6 +61,20 @@ func (p *plan) fillMapped(s *Source, sp *space) {
 	p.mapped = &turn{by: rules, account: sp.name}
 	p.mapped.note(p, answer, 0)
 	p.mapped.refill(p, s)
+	p.mapped.reportInvalid(s.broker, sp, p.subject)
+}
+
+// reportInvalid logs, once per account, that a mapping function has left an empty token. Such a subject matches no
+// subscription. Mappings cannot produce separators: destinations that hold one are refused when they are compiled.
+func (t *turn) reportInvalid(b *Broker, sp *space, from []byte) {
+	for i := range t.alternatives {
+		for _, to := range t.alternatives[i].plans {
+			if grammar.HasEmptyToken(to.subject) && !sp.mappedInvalid.Swap(true) {
+				b.log.Warnf("A mapping in account %q turns %q into the invalid subject %q; such messages are dropped",
+					sp.name, from, to.subject)
+			}
+		}
+	}
 }
 
 // note takes the alternatives from an answer about p's subject, without their plans

@@ -1,6 +1,7 @@
 package passage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -223,7 +224,7 @@ func (p *Passage) become(s *Stage, t *Traveller, r transform.Result) {
 	case transform.Rejected:
 		p.refuse(s, t, string(r.Reason()))
 	default:
-		p.fail(s, t)
+		p.fail(s, t, string(r.Reason()))
 	}
 }
 
@@ -231,7 +232,7 @@ func (p *Passage) replace(s *Stage, t *Traveller, r transform.Result) {
 	g := &p.given[t.of]
 	if r.Messages > 1 && g.made+r.Messages-1 > g.most {
 		p.owner.Report(s.Name, fmt.Errorf("a message on %q becomes more than %d", t.Subject, MostMade))
-		p.fail(s, t)
+		p.fail(s, t, "")
 		return
 	}
 	g.made += r.Messages - 1
@@ -242,20 +243,20 @@ func (p *Passage) replace(s *Stage, t *Traveller, r transform.Result) {
 		next.Changed |= r.Changes(n)
 		if size := len(next.Header) + len(next.Payload); most >= 0 && int64(size) > most {
 			p.owner.Report(s.Name, fmt.Errorf("a message of %d bytes exceeds the maximum payload", size))
-			p.fail(s, t)
+			p.fail(s, t, "")
 			continue
 		}
 		p.next = append(p.next, next)
 	}
 }
 
-// fail does with a message what is to be done with those that s does not answer.
-func (p *Passage) fail(s *Stage, t *Traveller) {
+// fail does with a message what is to be done with those that s does not answer. The reason may be empty.
+func (p *Passage) fail(s *Stage, t *Traveller, reason string) {
 	switch s.Failure {
 	case transform.Unchanged:
 		p.next = append(p.next, *t)
 	case transform.Rejected:
-		p.refuse(s, t, NoAnswer)
+		p.refuse(s, t, cmp.Or(reason, NoAnswer))
 	}
 }
 

@@ -36,10 +36,23 @@ func ValidSubscription[S Text](s S) bool {
 	}
 }
 
-// ValidPublish is the check that a pedantic client asks for: no token is empty
-// and none is a lone "*" or ">".
+// ValidPublish reports whether s is a literal subject that can be written into a protocol line: no token is empty or a
+// lone "*" or ">", and no byte is a separator (see [IsSeparator]).
 func ValidPublish[S Text](s S) bool {
-	return !HasEmptyToken(s) && !HasWildcard(s)
+	start := 0
+	for i := 0; i <= len(s); i++ {
+		if i < len(s) && s[i] != '.' {
+			if IsSeparator(s[i]) {
+				return false
+			}
+			continue
+		}
+		if i == start || isLone(s, start, i, '*') || isLone(s, start, i, '>') {
+			return false
+		}
+		start = i + 1
+	}
+	return true
 }
 
 // HasEmptyToken reports whether s is empty, begins or ends with '.', or has two

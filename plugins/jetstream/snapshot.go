@@ -41,7 +41,7 @@ func (r *request) snapshotStream(answer *api.SnapshotResponse) error {
 	if err != nil {
 		return err
 	}
-	if !subject.ValidSubscription(asked.DeliverSubject) || subject.HasWildcard(asked.DeliverSubject) {
+	if !subject.ValidPublish(asked.DeliverSubject) {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
 	sn, err := s.snapshot(r, !asked.NoConsumers)

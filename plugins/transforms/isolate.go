@@ -30,7 +30,8 @@ type isolation struct {
 func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *transform.Answer, err error) error {
 	answered, n := answer.Answered(), len(batch.Messages)
 	for i := range answered {
-		if answer.Result(i, 0).Verdict == transform.Unanswered { // it was voided
+		// An answer that was voided with a reason has been quarantined by checkOutput.
+		if r := answer.Result(i, 0); r.Verdict == transform.Unanswered && len(r.Reason()) == 0 {
 			s.ledger.quarantine(s.seat.log, s.seat.Now(), batch, &batch.Messages[i], err)
 		}
 	}

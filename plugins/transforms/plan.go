@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -22,6 +23,8 @@ type Drivers interface {
 type Plan struct {
 	stages []planned
 	system string // the account that is shown to those only that name it
+	// maxSubject is max_control_line: a transformer may produce no subject that a client could not publish.
+	maxSubject int
 }
 
 // planned is one transform.
@@ -38,6 +41,7 @@ type planned struct {
 // wrong.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := &Plan{system: cmp.Or(o.System.Account, config.SystemAccount)}
+	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
 	var report option.Report
 	for _, t := range o.Transforms {
 		driver, origin := drivers.Transform(&t.Place, t.Name, &report)

@@ -59,7 +59,7 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 			return nil, err
 		}
 		r.generations = append(r.generations, g)
-		r.stages = append(r.stages, g.placed(p, plan.system)...)
+		r.stages = append(r.stages, g.placed(p, plan)...)
 	}
 	if t.inForce(r) {
 		r.release()
@@ -73,7 +73,7 @@ func (t *Transforms) inForce(r *row) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.current != nil && slices.Equal(t.current.generations, r.generations) &&
-		t.current.plan.system == r.plan.system &&
+		t.current.plan.system == r.plan.system && t.current.plan.maxSubject == r.plan.maxSubject &&
 		slices.EqualFunc(t.current.plan.stages, r.plan.stages, func(p, q planned) bool { return option.Same(p.Transform, q.Transform) })
 }
 

@@ -53,6 +53,7 @@ func TestPlans(t *testing.T) {
 func TestEmissions(t *testing.T) {
 	const plain = `driver: fake, on: publish, subjects: "in.>"`
 	refused := `nats: permissions violation: Permissions Violation for Publish to "in.x": rejected by t1: no answer`
+	invalid := func(part string) string { return strings.Replace(refused, "no answer", "invalid "+part, 1) }
 	for name, test := range map[string]struct{ inside, payload, subject, told string }{
 		"where it is shown":   {plain, "to in.y", "in.y", ""},
 		"elsewhere":           {plain, "to out", "", refused},
@@ -61,12 +62,12 @@ func TestEmissions(t *testing.T) {
 		"system":              {`driver: fake, on: publish, subjects: ">"`, "to $SYS.x", "", refused},
 		"jetstream":           {`driver: fake, on: publish, subjects: ">"`, "to $JS.API.x", "", refused},
 		"answers on the way":  {`driver: fake, on: publish, subjects: ">"`, "to _R_.x", "", refused},
-		"no subject":          {plain, "to in..y", "", refused},
-		"a pattern":           {plain, "to in.*", "", refused},
+		"no subject":          {plain, "to in..y", "", invalid("subject")},
+		"a pattern":           {plain, "to in.*", "", invalid("subject")},
 		"reply":               {plain, "reply r", "in.x", ""},
 		"reserved reply":      {plain, "reply $JS.ACK.x", "", refused},
 		"header":              {plain, "header NATS/1.0\r\nA: b\r\n\r\n", "in.x", ""},
-		"not a header":        {plain, "header A: b", "", refused},
+		"not a header":        {plain, "header A: b", "", invalid("header")},
 		"undeclared":          {plain, "payload", "", refused},
 		"too many":            {plain, "thrice", "", refused},
 		"panic":               {plain, "panic", "", refused},

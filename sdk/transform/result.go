@@ -59,6 +59,15 @@ func (a *Answer) Void(message int) {
 	}
 }
 
+// Fail is Void with a reason, which the publisher is given if the failure makes the host reject the message. It is for
+// the host; a transformer returns an error instead.
+func (a *Answer) Fail(message int, reason string) {
+	if message < a.Answered() {
+		a.Void(message)
+		a.entries[a.messages[message].from].reason = a.keep([]byte(reason))
+	}
+}
+
 // Truncate takes the answers about message n and all behind it back, as if they had not
 // been given.
 func (a *Answer) Truncate(n int) {
@@ -66,8 +75,13 @@ func (a *Answer) Truncate(n int) {
 	a.share, a.next, a.once = 0, 0, false
 }
 
-// Reason is why the message was rejected.
-func (r Result) Reason() []byte { return r.answer.cut(r.entry.reason) }
+// Reason is why the message was rejected, or why its answer was voided by [Answer.Fail]. It is empty otherwise.
+func (r Result) Reason() []byte {
+	if r.entry == nil {
+		return nil
+	}
+	return r.answer.cut(r.entry.reason)
+}
 
 // Changes are the parts in which message n of those that take the place of another
 // differs from it.

@@ -69,7 +69,7 @@ func (i *Import) rewriting() (*Rewriting, error) {
 	destination := numbered(written)
 	r := &Rewriting{Remote: i.Subject, Local: starred(destination)}
 	if i.Kind == Services && !subject.HasWildcard(i.Subject) {
-		if !subject.ValidSubscription(r.Local) {
+		if !subject.ValidSubscription(r.Local) || !subject.ValidPublish(r.Remote) {
 			return nil, &TransformError{Kind: i.Kind, From: from, To: to, Err: mapping.ErrInvalidSubject}
 		}
 		return r, nil

@@ -1,0 +1,125 @@
+package transforms
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Errors for output that a transformer may not produce. The text of the first two is also sent to the publisher.
+var (
+	errInvalidSubject = errors.New("invalid subject")
+	errInvalidHeader  = errors.New("invalid header")
+	errSubject        = errors.New("emitted on a subject that it may not emit on")
+	errReserved       = errors.New("emitted a subject that is reserved")
+)
+
+// checkOutput validates every message that the transformer produced, for all hooks and runtimes. An input message with
+// invalid output is quarantined and its answer voided. The error is that of the first such message.
+func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) error {
+	var first error
+	var r transform.Result
+	for i := range answer.Answered() {
+		for j := range answer.Alternatives(i) {
+			answer.Read(i, j, &r)
+			if err := s.checkResult(&r); err != nil {
+				answer.Fail(i, publicReason(err))
+				s.ledger.quarantine(s.seat.log, s.seat.Now(), batch, &batch.Messages[i], err)
+				first = cmp.Or(first, err)
+				break
+			}
+		}
+	}
+	return first
+}
+
+// publicReason is the part of err that the publisher may see. It never quotes the output, which may belong to another
+// account.
+func publicReason(err error) string {
+	for _, public := range []error{errInvalidSubject, errInvalidHeader} {
+		if errors.Is(err, public) {
+			return public.Error()
+		}
+	}
+	return passage.NoAnswer
+}
+
+func (s *stage) checkResult(r *transform.Result) error {
+	for n := range r.Messages {
+		var m transform.Message
+		changes := r.Alter(n, &m)
+		if changes&transform.Subject != 0 {
+			if err := s.checkSubject(m.Subject); err != nil {
+				return err
+			}
+			if err := s.checkEmit(m.Subject); err != nil {
+				return err
+			}
+		}
+		if changes&transform.Reply != 0 && len(m.Reply) > 0 {
+			if err := s.checkSubject(m.Reply); err != nil {
+				return fmt.Errorf("reply: %w", err)
+			}
+		}
+		if changes&transform.Header != 0 && len(m.Header) > 0 && !protocol.ValidHeader(m.Header) {
+			return fmt.Errorf(`%w: want "NATS/1.0", "name: value" lines and an empty line, each ended by CRLF`,
+				errInvalidHeader)
+		}
+	}
+	return nil
+}
+
+// checkSubject validates a subject or a reply subject.
+func (s *stage) checkSubject(name []byte) error {
+	switch {
+	case len(name) > s.maxSubject:
+		return fmt.Errorf("%w %.100q: %d bytes exceed max_control_line", errInvalidSubject, name, len(name))
+	case !printable(name):
+		return fmt.Errorf("%w %.100q: has a blank, a control character or invalid UTF-8", errInvalidSubject, name)
+	case !subject.ValidPublish(name):
+		return fmt.Errorf("%w %.100q: has an empty token or a wildcard", errInvalidSubject, name)
+	case reserved(name):
+		return errReserved
+	}
+	return nil
+}
+
+// printable reports whether name is valid UTF-8 without blanks and ASCII control characters.
+func printable(name []byte) bool {
+	var seen byte
+	for _, c := range name {
+		if c <= ' ' || c == 0x7f {
+			return false
+		}
+		seen |= c
+	}
+	return seen < utf8.RuneSelf || utf8.Valid(name)
+}
+
+// checkEmit checks a subject against the transform's emit list.
+func (s *stage) checkEmit(name []byte) error {
+	emits, list := s.config.Emit, "emit"
+	if len(emits) == 0 {
+		emits, list = s.config.Subjects, "subjects"
+	}
+	if !matchesAny(emits, name) {
+		return fmt.Errorf("%w: %s is missing from its list %q", errSubject, name, list)
+	}
+	return nil
+}
+
+// reservedNames are the prefixes of the broker's own subjects: system account, JetStream, raft and reply routing.
+var reservedNames = []string{"$SYS.", "$JS.", "$NRG.", "$GR.", "_GR_.", "_R_."}
+
+func reserved[S ~string | ~[]byte](name S) bool {
+	return slices.ContainsFunc(reservedNames, func(prefix string) bool {
+		return len(name) >= len(prefix) && string(name[:len(prefix)]) == prefix
+	})
+}
