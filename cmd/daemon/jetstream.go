@@ -39,7 +39,7 @@ func (s *server) startJetStream(ctx context.Context, o *config.Options) error {
 	js, err := jetstream.Start(jetstream.Options{
 		Broker: s.broker, Engine: s.engine, Clock: clock.System(), Log: host.NewLog(s.log), Domain: o.JetStream.Domain, Settings: settings,
 		LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
-		Store:       s.storeFor,
+		Store:       s.storeFor, StaticAccounts: !operated(o),
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)

@@ -40,8 +40,8 @@ func documentedLimits(a *auth.Account) (l jetstream.AccountLimits) {
 	for _, s := range a.Streams {
 		limits := api.Limits{
 			MaxMemory: s.MaxMemory, MaxStorage: s.MaxStorage, MaxStreams: int(s.MaxStreams), MaxConsumers: int(s.MaxConsumers),
-			MaxAckPending: int(s.MaxAckPending), MaxBytesRequired: s.BytesRequired,
-			MemoryMaxStreamBytes: s.MaxStreamMemory, DiskMaxStreamBytes: s.MaxStreamStorage,
+			MaxAckPending: int(orUnlimited(s.MaxAckPending)), MaxBytesRequired: s.BytesRequired,
+			MemoryMaxStreamBytes: orUnlimited(s.MaxStreamMemory), DiskMaxStreamBytes: orUnlimited(s.MaxStreamStorage),
 		}
 		if s.Tier == "" {
 			l.Limits = limits
@@ -53,6 +53,14 @@ func documentedLimits(a *auth.Account) (l jetstream.AccountLimits) {
 		l.Tiers[s.Tier] = limits
 	}
 	return l
+}
+
+// orUnlimited returns -1 for an optional limit that a JWT leaves unset.
+func orUnlimited(limit int64) int64 {
+	if limit <= 0 {
+		return -1
+	}
+	return limit
 }
 
 // documented has an account use JetStream, or not, as its document says by now.

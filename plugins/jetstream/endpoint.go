@@ -18,6 +18,10 @@ type endpoint struct {
 	reads   bool   // it changes nothing
 	quiet   bool   // successes are neither counted nor told of
 
+	readsMessage bool // it changes nothing, but waits in the queue of changes
+	catalog      bool // it creates, updates or deletes a stream, which may decide whether another one fits
+	system       bool // only the system account may call it; others get no response
+
 	// answer returns nil if whoever asks finds out by waiting.
 	answer func(*request) api.Answer
 }
@@ -84,7 +88,7 @@ func (c *calls) count(failed bool) {
 // serve answers a request.
 func (r *request) serve(e *endpoint) {
 	var answer api.Answer
-	if r.from == r.js.Broker.SystemAccount() && e.pattern != "INFO" {
+	if r.from == r.js.Broker.SystemAccount() && e.pattern != "INFO" && !e.system {
 		answer = &api.Response{Error: api.ErrNotEnabledForAccount}
 		answer.Head().Name("system_response")
 	} else {

@@ -30,7 +30,8 @@ func (js *JetStream) Health(account, stream, consumer string) (all []Complaint) 
 	}
 	for _, name := range held {
 		if _, known := js.Broker.InspectAccount(name); !known {
-			all = append(all, Complaint{Account: name, Text: fmt.Sprintf("JetStream account '%s' could not be resolved", name)})
+			text := fmt.Sprintf("JetStream account '%s' could not be resolved", name)
+			all = append(all, Complaint{Account: name, Warning: js.StaticAccounts, Text: text})
 		}
 	}
 	for _, name := range names {

@@ -29,6 +29,9 @@ type Options struct {
 	Domain string
 	// LongReplies name domain and account in the reply subjects of deliveries and of flow control.
 	LongReplies bool
+	// StaticAccounts says that the configuration lists all accounts. Streams of an unknown account are then leftovers,
+	// which health checks report as a warning. Otherwise the account may be one that a resolver fails to find.
+	StaticAccounts bool
 	Settings
 }
 
@@ -70,6 +73,9 @@ type JetStream struct {
 
 	fastBatches, atomicBatches atomic.Int64 // under way on all streams
 	staged                     atomic.Int64 // bytes of messages in the atomic ones
+
+	dispatcher dispatcher // feeds requests and infos
+	enabling   sync.Mutex // held while an account is enabled, disabled or purged; taken before mu
 
 	toldFull [len(usage{})]atomic.Int64 // when, see tellFull
 
@@ -143,6 +149,8 @@ func (js *JetStream) aside(do func(context.Context)) {
 
 // Enable lets an account use JetStream within limits, or changes them.
 func (js *JetStream) Enable(name string, l AccountLimits) {
+	js.enabling.Lock()
+	defer js.enabling.Unlock()
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	if a := js.accounts[name]; a != nil {
@@ -183,6 +191,8 @@ func (js *JetStream) newest(streams []*engine.Stream) []*engine.Stream {
 
 // Disable takes JetStream away from an account. Its streams are kept, and are back when it is enabled again.
 func (js *JetStream) Disable(name string) {
+	js.enabling.Lock()
+	defer js.enabling.Unlock()
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	a := js.accounts[name]
@@ -190,7 +200,16 @@ func (js *JetStream) Disable(name string) {
 		return
 	}
 	delete(js.accounts, name)
-	js.held[name] = a.close()
+	js.holdLocked(name, a.close())
+}
+
+// holdLocked sets the streams that are kept for an account that is not enabled.
+func (js *JetStream) holdLocked(name string, streams []*engine.Stream) {
+	if len(streams) == 0 {
+		delete(js.held, name)
+		return
+	}
+	js.held[name] = streams
 }
 
 // Waiting names the accounts that have streams and are not enabled.

@@ -20,16 +20,12 @@ type queue struct {
 	closed  bool
 }
 
-// add has work done soon. If as much waits as may, all of it is dropped, and add returns how much that was.
-func (q *queue) add(work func(context.Context), most int) (dropped int) {
+// add has work done soon.
+func (q *queue) add(work func(context.Context)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
-		return 0
-	}
-	if most > 0 && len(q.waiting) >= most {
-		dropped = len(q.waiting)
-		q.waiting = nil
+		return
 	}
 	if q.ctx == nil {
 		q.ctx, q.cancel = context.WithCancel(context.Background())
@@ -39,6 +35,14 @@ func (q *queue) add(work func(context.Context), most int) (dropped int) {
 		q.workers++
 		q.idle.Go(q.work)
 	}
+}
+
+// drop discards the waiting requests and returns their number.
+func (q *queue) drop() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	dropped := len(q.waiting)
+	q.waiting = nil
 	return dropped
 }
 
@@ -72,7 +76,10 @@ func (q *queue) state() QueueState {
 
 // Queues tells of the queues of requests, by their names.
 func (js *JetStream) Queues() map[string]QueueState {
-	return map[string]QueueState{"JetStream API queue": js.requests.state(), "JetStream API info queue": js.infos.state()}
+	return map[string]QueueState{
+		"JetStream API queue":      js.dispatcher.state(&js.requests),
+		"JetStream API info queue": js.dispatcher.state(&js.infos),
+	}
 }
 
 // close drops what waits, interrupts what is worked on and waits for that.

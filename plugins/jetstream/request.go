@@ -47,15 +47,18 @@ func (js *JetStream) take(m *broker.Message) {
 		r.leave()
 		return
 	}
+	if e.system && r.from != js.Broker.SystemAccount() {
+		return
+	}
 	settings := js.settings.Load()
 	queue, most := &js.requests, settings.MaxRequests
 	if e.reads {
 		queue, most = &js.infos, settings.MaxInfos
 	}
-	dropped := queue.add(func(ctx context.Context) {
+	dropped := js.dispatcher.submit(&job{queue: queue, locks: r.orderLocks(e), work: func(ctx context.Context) {
 		r.Context = ctx
 		r.serve(e)
-	}, most)
+	}}, most)
 	if dropped > 0 {
 		js.Log.Warn("Requests to the API came faster than they were answered, and were dropped", "requests", dropped)
 		js.tell(js.Broker.SystemAccount(), advisorySubject+"API.LIMIT_REACHED", func() any {

@@ -13,14 +13,18 @@ func (r *request) deleteStream(answer *api.SuccessResponse) error {
 	if !api.Blank(r.body) {
 		return api.ErrNotEmptyRequest
 	}
-	a := r.account
-	a.changing.Lock()
-	defer a.changing.Unlock()
-	if found, err := a.discard(r, r.args[0]); found {
-		answer.Success = err == nil
+	r.account.changing.Lock()
+	defer r.account.changing.Unlock()
+	answer.Success = true
+	return r.account.delete(r, r.args[0])
+}
+
+// delete deletes a stream, served or offline, with its consumers. The caller holds a.changing.
+func (a *account) delete(r *request, name string) error {
+	if found, err := a.discard(r, name); found {
 		return err
 	}
-	s, err := r.stream()
+	s, err := a.stream(name)
 	if err != nil {
 		return err
 	}
@@ -32,7 +36,6 @@ func (r *request) deleteStream(answer *api.SuccessResponse) error {
 	s.close()
 	a.remove(s)
 	s.tellAction("DELETED", "delete")
-	answer.Success = true
 	return nil
 }
 

@@ -45,24 +45,3 @@ func TestAccountLimitIsNotOvershot(t *testing.T) {
 		t.Errorf("%d bytes are held, at most %d may be; the last publisher was told %s", held, most, answer.Data)
 	}
 }
-
-// When too many requests wait, all of them are dropped.
-func TestQueueDropsAll(t *testing.T) {
-	var q queue
-	const most = 3
-	working, done := make(chan bool), make(chan bool)
-	for range mostWorkers {
-		q.add(func(context.Context) {
-			working <- true
-			<-done
-		}, most)
-		<-working
-	}
-	for i, want := range []int{0, 0, 0, most, 0} {
-		if dropped := q.add(func(context.Context) {}, most); dropped != want {
-			t.Errorf("with request %d %d were dropped, want %d", i, dropped, want)
-		}
-	}
-	close(done)
-	q.close()
-}

@@ -2,6 +2,7 @@ package spec05
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/server"
@@ -50,7 +51,11 @@ no_auth_user: ann
 	t.Run("spec 05 #5", func(t *testing.T) {
 		bob := connect(t, s, "bob:p")
 		for subject, name := range calls {
-			bob.refused(subject, "", 10039, "JetStream not enabled for account").has("type", typePrefix+name)
+			code, text := 10039, "JetStream not enabled for account"
+			if strings.Contains(subject, ".LEADER.") || strings.Contains(subject, ".PEER.") || strings.Contains(subject, "MOVE") {
+				code, text = 10010, "JetStream clustering support required"
+			}
+			bob.refused(subject, "", code, text).has("type", typePrefix+name)
 		}
 	})
 	t.Run("spec 05 #6", func(t *testing.T) {
