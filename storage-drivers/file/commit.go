@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
@@ -139,6 +138,7 @@ func (s *Store) committer(ctx context.Context) {
 		// How many batches the last group had says little of how many are about to come: one may have had the messages of many publishers.
 		// And a sync keeps this processor from them until the runtime notices.
 		for more := true; more; more = s.commit() > 0 {
+			s.serveSyncRequest()
 			storage.Gather(math.MaxInt, s.gathered)
 		}
 		s.giveBack()
@@ -160,11 +160,12 @@ func (s *Store) seize() bool {
 func (s *Store) giveBack() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.role = false
-	if s.freed != nil {
-		close(s.freed)
-		s.freed = nil
+	for s.syncWanted != nil {
+		s.mu.Unlock()
+		s.serveSyncRequest()
+		s.mu.Lock()
 	}
+	s.role = false
 	if len(s.open.dones) > 0 {
 		s.wake()
 	}
@@ -322,81 +323,4 @@ func (g *group) wait() <-chan struct{} {
 		g.ended = make(chan struct{})
 	}
 	return g.ended
-}
-
-// Sync implements [storage.Store].
-func (s *Store) Sync(ctx context.Context) error {
-	s.mu.Lock()
-	goal := s.goal()
-	s.mu.Unlock()
-	if err := s.settle(ctx); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	stopped, synced := s.stopped, s.synced >= goal
-	s.mu.Unlock()
-	if stopped != nil || synced {
-		return stopped
-	}
-	return s.syncNow(ctx)
-}
-
-// syncNow syncs the journal.
-func (s *Store) syncNow(ctx context.Context) error {
-	for !s.seize() {
-		s.mu.Lock()
-		if s.freed == nil {
-			s.freed = make(chan struct{})
-		}
-		freed := s.freed
-		if !s.role {
-			freed = closed
-		}
-		s.mu.Unlock()
-		select {
-		case <-freed:
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for the store: %w", ctx.Err())
-		}
-	}
-	defer s.giveBack()
-	s.mu.Lock()
-	broken := s.broken
-	s.mu.Unlock()
-	if broken != nil {
-		return stoppedBy(broken)
-	}
-	if err := s.ring.Sync(); err != nil {
-		err = diskError(err)
-		s.fail(err)
-		return stoppedBy(err)
-	}
-	s.mu.Lock()
-	s.synced = s.finished
-	s.mu.Unlock()
-	return nil
-}
-
-// closed is a channel that nobody waits at.
-var closed = func() chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
-}()
-
-// syncing syncs the journal from time to time, until the store rests.
-func (s *Store) syncing(ctx context.Context) {
-	defer s.running.Done()
-	ticker := time.NewTicker(s.interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			if s.syncNow(ctx) != nil {
-				return
-			}
-		}
-	}
 }

@@ -57,7 +57,6 @@ type Store struct {
 	current  *group // what is being committed; of whoever has the role, nil otherwise
 	spare    *group
 	role     bool
-	freed    chan struct{} // closed when the role is given back, if somebody waits for that
 	epoch    uint64
 	number   uint64 // of the last batch taken
 	waiting  int    // bytes of the batches taken and not done
@@ -67,6 +66,8 @@ type Store struct {
 	broken   error  // the disk failed: nothing is written before Reopen
 	paused   bool
 	closing  bool
+
+	syncWanted *syncRequest // for the holder of the role; nil if there is none
 }
 
 func newStore(c config, d disk.Disk, log *slog.Logger) *Store {

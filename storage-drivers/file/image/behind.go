@@ -15,7 +15,7 @@ func (im *Image) WriteBehind(failed func(error)) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	for {
-		for len(im.due) == 0 && im.held <= maxHeld/2 && !im.over() {
+		for len(im.due) == 0 && !im.crowded() && !im.over() {
 			im.changed.Wait()
 		}
 		if im.over() {
@@ -41,11 +41,20 @@ func (im *Image) WriteBehind(failed func(error)) {
 
 func (im *Image) over() bool { return im.closed || im.failed != nil }
 
+// crowded reports whether small segments have to be written to free memory. A capture that is being written frees
+// memory by itself. Code that can make this true must broadcast changed.
+func (im *Image) crowded() bool { return im.held > maxHeld/2 && len(im.captured) == 0 }
+
 // crowd makes segments due although they are small: those with more than the mean.
 func (im *Image) crowd() {
-	mean := int(im.held) / max(1, len(im.dirty))
+	var bytes, count int64
 	for s := range im.dirty {
-		if n := s.Tail(); n > 0 && n >= mean && !s.Writing() {
+		if s.Tail() > 0 && !s.Writing() {
+			bytes, count = bytes+int64(s.Tail()), count+1
+		}
+	}
+	for s := range im.dirty {
+		if n := int64(s.Tail()); n > 0 && n*count >= bytes && !s.Writing() {
 			im.due = append(im.due, s)
 		}
 	}

@@ -40,7 +40,7 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 			s.File = im.files.Take()
 		}
 		c.unsaved = append(c.unsaved, s)
-		im.captured[s] = struct{}{}
+		im.captured[s] = false
 	}
 	clear(im.dirty)
 	im.peak = 0
@@ -63,8 +63,12 @@ func (c *Capture) Write() error {
 		if err := c.image.flush(s); err != nil {
 			return err
 		}
+		if retired := c.image.captured[s]; retired { // records appended during the write are never written
+			c.image.held -= int64(s.Discard())
+		}
 		delete(c.image.captured, s)
 	}
+	c.image.changed.Broadcast()
 	return nil
 }
 

@@ -53,7 +53,7 @@ type Image struct {
 	held     int64                         // bytes of records that are in memory only
 	dirty    map[*segment.Segment]struct{} // with entries that came after the last capture
 	due      []*segment.Segment            // to be written behind
-	captured map[*segment.Segment]struct{} // a capture needs in their files what is in memory
+	captured map[*segment.Segment]bool     // still to be written by a capture; true if retired since
 	leaving  map[*segment.Segment]struct{} // let go of while they are being written
 	detached map[uint64]*segment.Segment   // by file: Place has written to them, and no log has them yet
 	doubtful bool                          // records that were placed are not there
@@ -72,7 +72,7 @@ func New(settings Settings, files *segment.Files) *Image {
 		logs:     make(map[storage.LogID]*log),
 		docs:     make(map[string]*storage.Document),
 		dirty:    make(map[*segment.Segment]struct{}),
-		captured: make(map[*segment.Segment]struct{}),
+		captured: make(map[*segment.Segment]bool),
 		leaving:  make(map[*segment.Segment]struct{}),
 		detached: make(map[uint64]*segment.Segment),
 	}
@@ -183,6 +183,9 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 	}
 	clear(im.detached)
 	im.mark.Applied, im.mark.Position = last, after
+	if im.crowded() {
+		im.changed.Broadcast()
+	}
 	return nil
 }
 

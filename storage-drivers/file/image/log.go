@@ -154,7 +154,9 @@ func (im *Image) sweep(l *log) {
 // retire lets go of a segment. A capture that is being written has it written nevertheless: what emptied the segment may be lost
 // with the power, and the capture counts without it.
 func (im *Image) retire(s *segment.Segment) {
-	if _, captured := im.captured[s]; !captured {
+	if _, captured := im.captured[s]; captured {
+		im.captured[s] = true
+	} else {
 		im.held -= int64(s.Discard())
 	}
 	delete(im.dirty, s)
