@@ -229,6 +229,14 @@ func (f *Files) close(file *File) error {
 	return errors.Join(err, file.Close())
 }
 
+// evictionWouldSync reports whether opening one more file closes one that has to be synced first. With more active
+// logs than open files, syncing all of them together is much faster than one at each eviction, which also holds mu.
+func (f *Files) evictionWouldSync() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.idle.Len() >= max(f.max, manyFiles) && f.idle.Back().Value.(*File).dirty
+}
+
 // Wrote notes that so many bytes were written to a file, which must be synced.
 func (f *Files) Wrote(file *File, bytes int) {
 	f.mu.Lock()
@@ -345,11 +353,19 @@ func (f *Files) Sync() error {
 // syncers is how many files are synced at once, when there are many.
 const syncers = 4
 
+// manyFiles is the number of files that is worth one more syncer.
+const manyFiles = 16
+
 // syncEach syncs files, up to the first error.
 func (f *Files) syncEach(dirty []*File) error {
 	var next atomic.Int64
 	var running sync.WaitGroup
-	errs := make([]error, min(syncers, 1+len(dirty)/16))
+	if len(dirty) >= manyFiles { // the syncs then share the file system's journal commits
+		for _, file := range dirty {
+			file.Hasten(0, f.size)
+		}
+	}
+	errs := make([]error, min(syncers, 1+len(dirty)/manyFiles))
 	for w := range errs {
 		running.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(dirty)) && errs[w] == nil; i = next.Add(1) - 1 {

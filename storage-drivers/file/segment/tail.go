@@ -146,6 +146,9 @@ func (w *Write) Run(files *Files) error {
 	if done := files.Done(file); err == nil {
 		err = done
 	}
+	if err == nil && files.evictionWouldSync() {
+		err = files.Sync()
+	}
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", files.Place(w.file), err)
 	}
