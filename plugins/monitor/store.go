@@ -6,7 +6,7 @@ type Store struct {
 	Driver string // empty if it is not configured
 	Class  string // what durable batches survive: none, process or power
 	Sealed bool
-	State  string // online, recovering or offline
+	State  string // online, stalled, recovering or offline
 	Reason string // why it is not online
 	Logs   int
 

@@ -120,6 +120,7 @@ func (s *Store) submit(e *Session, batch *storage.Batch, done func(error)) error
 	}
 	s.bytes += f.size
 	s.flights.push(f)
+	s.watchLocked()
 	if s.phase == recovering || s.flights.next() != f || s.heldLocked(f) {
 		f.batch.Lend = nil // it is somebody else who hands it over
 		s.releaseLocked()
@@ -212,6 +213,7 @@ func (s *Store) fly(f *flight) error {
 func (s *Store) settle(f *flight, err error) {
 	s.mu.Lock()
 	s.flying--
+	s.stall.answered = true
 	if err != nil {
 		f.failed = err
 		s.stopLocked(err)
@@ -229,6 +231,9 @@ func (s *Store) settle(f *flight, err error) {
 // doneLocked counts a batch that was applied.
 func (s *Store) doneLocked(f *flight) {
 	f.session.appliedLocked(f.outcome())
+	if f.batch.Durability == storage.Durable {
+		s.durable = f.at
+	}
 	s.fruitless = false
 	s.bytes -= f.size
 	s.counts.Batches++

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -113,7 +114,7 @@ func (s *Store) takeUp(ctx context.Context) bool {
 		s.mu.Unlock()
 		return true
 	}
-	cause := s.cause
+	cause, epoch := s.cause, s.epoch
 	refused := s.refusedLocked()
 	hopeless := s.phase == recovering && s.fruitless && len(refused) == 0
 	s.mu.Unlock()
@@ -124,7 +125,13 @@ func (s *Store) takeUp(ctx context.Context) bool {
 		return fenced
 	}
 	opening, err := s.inner.Reopen(ctx)
-	if err == nil {
+	switch {
+	case err != nil:
+	case opening.Previous.Epoch > epoch:
+		// A plugin that was restarted opens the data anew, and cannot know who had it in between. The other
+		// writer's position would pass for proof that our pending batches were applied.
+		err = fmt.Errorf("%w: it was written in epoch %d, after ours", storage.ErrFenced, opening.Previous.Epoch)
+	default:
 		err = opening.Unwritable
 	}
 	if err != nil {
@@ -223,6 +230,7 @@ func (s *Store) goOnline(ctx context.Context, opening storage.Opening) {
 // that have lost deferred batches before them; the others wait to be handed over again.
 func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []verdict) {
 	s.counts.Reopened++
+	s.checkRollbackLocked(opening.Previous)
 	opening.Gauge = s.opening.Gauge
 	s.opening = opening
 	s.epoch, s.number = opening.Epoch, 0
@@ -233,6 +241,7 @@ func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []
 			applied = append(applied, f)
 		} else {
 			f.at, f.failed = position{}, nil
+			f.batch.Lend = nil // the submitter has long returned, and would never run the commit
 			rest = append(rest, f)
 		}
 	}
@@ -250,6 +259,23 @@ func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []
 	s.flights.replace(stay)
 	s.fruitless = true
 	return applied, lost
+}
+
+// checkRollbackLocked notices that the store holds less than before, as a database does after a failover to a standby
+// that was behind. If even older writes are gone than those of the sessions, none of them can trust what it has read.
+func (s *Store) checkRollbackLocked(held storage.State) {
+	if !s.durable.within(held) && s.description.Capabilities&storage.Persistent != 0 {
+		s.log.Error("Storage has lost acknowledged writes", "store", s.name)
+	}
+	s.durable = positionOf(held)
+	if positionOf(s.opening.Previous).within(held) {
+		return
+	}
+	for session := range s.sessions {
+		if session.stopped == nil {
+			session.stopped = stoppedBy(errRolledBack)
+		}
+	}
 }
 
 // handRest hands over what waits, as long as the store is in a phase. It ends early if the driver stops, or before a batch that

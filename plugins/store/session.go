@@ -41,6 +41,9 @@ var _ storage.Store = (*Session)(nil)
 // position is a batch's place in the order of the driver.
 type position struct{ epoch, number uint64 }
 
+// positionOf is the position of the last batch that a state holds.
+func positionOf(s storage.State) position { return position{s.Epoch, s.Number} }
+
 // within tells whether the state holds what was handed over at the position.
 func (p position) within(s storage.State) bool {
 	return p.epoch < s.Epoch || p.epoch == s.Epoch && p.number <= s.Number

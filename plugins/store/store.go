@@ -79,6 +79,8 @@ type Store struct {
 	releasing    bool    // somebody hands over what has waited for a snapshot
 	releasers    sync.WaitGroup
 	counts       Counts
+	stall        stallWatch
+	durable      position // of the last durable batch that is done
 }
 
 // phase is whether a store takes batches.
@@ -116,7 +118,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		clock: o.Clock, log: o.Log, inner: inner,
 		running: running, recover: make(chan struct{}, 1), end: end, ended: make(chan struct{}),
 		opening: opening, epoch: opening.Epoch, sessions: make(map[*Session]struct{}),
-		sessionEpoch: opening.Epoch * sessionEpochs,
+		sessionEpoch: opening.Epoch * sessionEpochs, durable: positionOf(opening.Previous),
 	}
 	if s.budget == 0 {
 		s.budget = DefaultBudget
@@ -169,7 +171,7 @@ type Status struct {
 	Name, Driver string
 	Class        storage.Class
 	Sealed       bool
-	Phase        string // online, recovering, offline or closed
+	Phase        string // online, stalled, recovering, offline or closed
 	Cause        error  // why it is not online
 	Since        time.Time
 	Epoch        uint64
@@ -186,11 +188,15 @@ type Status struct {
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Status{
+	status := Status{
 		Name: s.name, Driver: s.description.Name, Class: s.opening.Class, Sealed: s.Sealed(),
 		Phase: s.phase.String(), Cause: s.cause, Since: s.since, Epoch: s.epoch,
 		Waiting: s.bytes, Counts: s.counts, Damage: s.opening.Damage,
 	}
+	if s.phase == online && s.stall.stalled() {
+		status.Phase, status.Cause = "stalled", errStalled
+	}
+	return status
 }
 
 // Close ends the store when its batches are done. Sessions fail from now on. If the context ends first, batches that

@@ -59,7 +59,8 @@ type Store interface {
 	// Reopen takes a store up again after it stopped, under a new epoch, as Close and Open would, but
 	// reads go on meanwhile. It waits until every batch taken is done before it begins, and
 	// may be called while the store runs. One is called at a time. On an error the store stays stopped,
-	// and Reopen may be tried again.
+	// and Reopen may be tried again. If the data was opened by another store in the meantime, it fails with
+	// [ErrFenced] for good, and leaves that store undisturbed.
 	Reopen(ctx context.Context) (Opening, error)
 
 	// Close waits for the batches taken, makes all of them durable, and releases

@@ -31,6 +31,7 @@
 //     above it was not, can be submitted again, and will never come to life by itself.
 //  7. Epochs rise. Open and Reopen begin a new one, durably; a batch of an earlier
 //     one is refused with [ErrFenced], also when another process holds the store now.
+//     Reopen never takes the store back from a later Open: it fails with [ErrFenced].
 //  8. The last sequence of a log survives its emptiness and reopening. Sequences are
 //     used again only after TruncateAfter.
 //  9. Damage is an error that names the range, never an omission, and damaged bytes are

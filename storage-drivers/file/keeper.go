@@ -120,6 +120,7 @@ func (s *Store) save(im *image.Image, change func(*image.Mark)) error {
 	}
 	next := &checkpoint.Checkpoint{Store: s.id, Serial: s.serial + 1, Content: capture.Bytes()}
 	s.files.Confirm()
+	s.newest = max(s.newest, next.Serial)
 	if err := s.slots.Write(next); err != nil {
 		return err
 	}

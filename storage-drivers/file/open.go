@@ -302,6 +302,9 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 		return storage.Opening{}, err
 	}
 	s.rest()
+	if err := s.checkOwner(); err != nil {
+		return storage.Opening{}, err
+	}
 	lost := s.files.Lost()
 	s.mu.Lock()
 	if s.broken == nil {
@@ -336,6 +339,22 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	}
 	s.use(found.image, opening.Epoch, nil)
 	return opening, nil
+}
+
+// checkOwner stops the store for good if the directory has a checkpoint that it has not written. The lock does not
+// rule that out: its file may have been removed, or a network file system may have dropped it.
+func (s *Store) checkOwner() error {
+	latest, _, err := checkpoint.In(s.disk).Read()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil && (latest.Store != s.id || latest.Serial > max(s.serial, s.newest)) {
+		s.broken = fmt.Errorf("%w: %s", storage.ErrFenced, s.disk.Place(""))
+		s.stopped = stoppedBy(s.broken)
+	}
+	if errors.Is(s.broken, storage.ErrFenced) {
+		return s.broken
+	}
+	return nil
 }
 
 func (s *Store) pause(paused bool) {

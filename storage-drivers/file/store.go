@@ -39,6 +39,7 @@ type Store struct {
 	files   *segment.Files
 	ring    *journal.Ring
 	serial  uint64 // of the last checkpoint; of the keeper, or of whoever opens
+	newest  uint64 // the highest serial that this store has tried to write; the same owner
 	image   atomic.Pointer[image.Image]
 	placing *segment.Rows   // placed records on their way; of whoever has the role
 	loose   []*segment.File // with placed records that are not durable; of whoever has the role

@@ -15,8 +15,8 @@ var Postgres = Kind{
 	driver:   "pgx",
 	programs: []string{"initdb", "postgres"},
 	folders:  []string{"/usr/lib/postgresql/*/bin"},
-	files: func(s *Server) *exec.Cmd {
-		return exec.Command(s.programs["initdb"], "-D", "data", "-U", "trellis", "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C")
+	files: func(s *Server) error {
+		return s.install("initdb", "-D", "data", "-U", "trellis", "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C")
 	},
 	run: func(s *Server) *exec.Cmd {
 		flags := []string{"-D", "data", "-k", s.dir, "-c", "listen_addresses="}
@@ -32,8 +32,8 @@ var MariaDB = Kind{
 	driver:   "mysql",
 	programs: []string{"mariadb-install-db", "mariadbd"},
 	folders:  []string{"/usr/sbin", "/usr/libexec"},
-	files: func(s *Server) *exec.Cmd {
-		return exec.Command(s.programs["mariadb-install-db"], "--no-defaults", "--datadir="+s.dir+"/data", "--auth-root-authentication-method=normal")
+	files: func(s *Server) error {
+		return s.install("mariadb-install-db", "--no-defaults", "--datadir="+s.dir+"/data", "--auth-root-authentication-method=normal")
 	},
 	run: func(s *Server) *exec.Cmd {
 		flags := []string{"--no-defaults", "--datadir=" + s.dir + "/data", "--socket=" + s.dir + "/socket", "--pid-file=" + s.dir + "/pid", "--skip-networking"}

@@ -21,7 +21,7 @@ type Kind struct {
 	driver   string   // of database/sql
 	programs []string // that have to be installed
 	folders  []string // where they are, if not on the path
-	files    func(s *Server) *exec.Cmd
+	files    func(s *Server) error
 	run      func(s *Server) *exec.Cmd
 	dsn      func(s *Server) string
 }
@@ -82,7 +82,7 @@ func (k Kind) start(options []string) (*Server, error) {
 	}
 	s := &Server{kind: k, dir: dir, options: options, programs: programs}
 	s.DSN = k.dsn(s)
-	if err := errors.Join(give(dir), s.makeFiles()); err != nil {
+	if err := errors.Join(give(dir), k.files(s)); err != nil {
 		s.Stop()
 		return nil, err
 	}
@@ -120,8 +120,9 @@ func (s *Server) confine(command *exec.Cmd) *exec.Cmd {
 	return command
 }
 
-func (s *Server) makeFiles() error {
-	command := s.confine(s.kind.files(s))
+// install runs the program that makes the files of a new server.
+func (s *Server) install(program string, args ...string) error {
+	command := s.confine(exec.Command(s.programs[program], args...))
 	if out, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("%v: %w\n%s", command, err, out)
 	}

@@ -18,6 +18,7 @@ var epochChecks = []check{
 	{"epochs/the last sequence stays", (*kit).lastStays},
 	{"epochs/reads go on while it is reopened", (*kit).readsGoOn},
 	{"epochs/a second opening", (*kit).secondOpening},
+	{"epochs/reopening does not take the store back", (*kit).reopensAfterTakeover},
 	{"epochs/taken over while it works", (*kit).takenOver},
 }
 
@@ -184,6 +185,43 @@ func (k *kit) secondOpening() {
 	first.fenced()
 	second.must(put("k", "v", 1))
 	second.verify()
+}
+
+// reopensAfterTakeover reopens a store before a failed batch has told it of the second opening, as a host does after
+// a lost connection. The second opening may have written or not, and may be open still or not.
+func (k *kit) reopensAfterTakeover() {
+	if c := k.Driver.Describe().Capabilities; c&storage.Persistent == 0 || c&storage.Exclusive != 0 {
+		k.Skip("there is nothing to take over")
+	}
+	ctx := context.Background()
+	for _, c := range []struct{ writes, closes bool }{{false, false}, {true, false}, {true, true}} {
+		first := k.open()
+		first.must(create(logA), add(logA, 1))
+		second := k.openSettings(k.TB, first.settings)
+		second.model = first.model.Clone()
+		if c.writes {
+			second.must(add(logA, 2))
+		}
+		if c.closes {
+			if _, err := second.store.Close(ctx); err != nil {
+				k.Fatalf("close: %v", err)
+			}
+			second.store = nil
+		}
+		if k.Layer { // a session's Reopen does not reach the driver before a batch has failed
+			first.fenced()
+		}
+		for range 2 {
+			if _, err := first.store.Reopen(ctx); !errors.Is(err, storage.ErrFenced) {
+				k.Fatalf("Reopen of a store that was taken over (%+v): %v, want: %v", c, err, storage.ErrFenced)
+			}
+		}
+		first.fenced()
+		if !c.closes {
+			second.must(add(logA, 3))
+			second.verify()
+		}
+	}
 }
 
 // fenced checks that the store takes nothing, since another has it.

@@ -253,6 +253,7 @@ func mistakes() []mistake {
 		{name: "opening counts the logs twice", opens: func(_ *shelf, o *storage.Opening) { o.Previous.Logs *= 2 }},
 		{name: "the epoch stays", opens: func(_ *shelf, o *storage.Opening) { o.Epoch = 1 }},
 		{name: "nobody is fenced", unfit: true},
+		{name: "reopening takes the store back", takesBack: true},
 		{name: "documents are lost when the store is closed", closes: func(s *shelf) { clear(s.model.Documents) }},
 		{name: "what was removed comes back", opens: func(s *shelf, _ *storage.Opening) {
 			for id, log := range s.model.Logs {

@@ -34,9 +34,12 @@ type mistake struct {
 	opens   func(s *shelf, o *storage.Opening)              // what Open and Reopen tell
 	closes  func(s *shelf)                                  // what Close does before
 	unfit   bool                                            // whoever had the store open goes on
-	shares  bool                                            // frames point into the store
-	omits   bool                                            // damaged records are left out
-	store   func(s storage.Store) storage.Store             // around everything
+
+	takesBack bool // Reopen fences a later opening
+
+	shares bool                                // frames point into the store
+	omits  bool                                // damaged records are left out
+	store  func(s storage.Store) storage.Store // around everything
 }
 
 // shelf is what one name keeps.
@@ -103,6 +106,9 @@ func (a *keeper) Reopen(context.Context) (storage.Opening, error) {
 	defer a.shelf.mu.Unlock()
 	if a.shelf.broken {
 		return storage.Opening{}, errBroken
+	}
+	if a.epoch != 0 && a.epoch != a.shelf.epoch && !a.takesBack {
+		return storage.Opening{}, storage.ErrFenced
 	}
 	a.shelf.epoch++
 	a.epoch = a.shelf.epoch

@@ -58,10 +58,6 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	if err := verifyServer(ctx, conn); err != nil {
 		return 0, err
 	}
-	// What does not fit is an error, never cut off.
-	if _, err := conn.ExecContext(ctx, "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'"); err != nil {
-		return 0, err
-	}
 	// A transaction of a broker that cannot be reached any more must not keep others from taking over. MySQL has
 	// no such setting.
 	_, err := conn.ExecContext(ctx, "SET SESSION idle_transaction_timeout = ?", int64(2*s.timeout/time.Second)+1)

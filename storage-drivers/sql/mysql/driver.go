@@ -59,7 +59,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	config := rowstore.Configure(settings, dialect(settings))
 	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = limits()
-	store, opening, err := rowstore.Open(ctx, sql.OpenDB(connector), config)
+	store, opening, err := rowstore.Open(ctx, sql.OpenDB(sessionConnector{connector}), config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: database %q on %s: %w%s", connection.DBName, connection.Addr, err, advice(err))
 	}

@@ -16,6 +16,7 @@ const (
 	databaseDenied       = 1044
 	accessDenied         = 1045
 	databaseMissing      = 1049
+	tableExists          = 1050
 	serverShutdown       = 1053
 	tableFull            = 1114
 	commandDenied        = 1142
@@ -49,6 +50,8 @@ func fault(err error) rowstore.Fault {
 		return rowstore.ReadOnly
 	case lockTimeout, deadlock:
 		return rowstore.RolledBack
+	case tableExists:
+		return rowstore.Exists
 	case tableCorrupt, tableCrashed:
 		return rowstore.Corrupt
 	case 0, databaseDenied, accessDenied, databaseMissing, tooManyConnections, serverShutdown, connectionWasKilled,
@@ -65,7 +68,7 @@ func advice(err error) string {
 	case databaseMissing:
 		return "; make it with CREATE DATABASE, the tables make themselves"
 	case databaseDenied, commandDenied:
-		return "; the user needs CREATE and CREATE VIEW on the database once, then SELECT, INSERT, UPDATE and DELETE on the tables"
+		return "; the user needs CREATE and CREATE VIEW at the first start, and always SELECT, INSERT, UPDATE and DELETE"
 	case accessDenied:
 		return "; check user and password in dsn"
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"math"
 	"strconv"
 	"time"
 
@@ -23,15 +24,21 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		timeout: rowstore.Timeout.Get(settings),
 		log:     log,
 	}
-	return &rowstore.Dialect{
-		Begin:      "BEGIN",
+	d := &rowstore.Dialect{
+		Unprepared: true, // pgx caches statements, unless a pooler is in between
 		Numbered:   true,
 		Upsert:     rowstore.OnConflict,
 		Arrays:     arrayType,
 		Migrations: migrations,
-		Prepare:    s.prepare,
 		Fault:      fault,
 	}
+	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {
+		if class, err = s.verify(ctx, conn); err == nil {
+			d.Begin, err = s.begin(ctx, conn)
+		}
+		return class, err
+	}
+	return d
 }
 
 // arrayType is the type of an array for unnest.
@@ -42,14 +49,15 @@ func arrayType(bytes bool) string {
 	return "BIGINT[]"
 }
 
-// session makes a connection ready to write.
+// session checks the server and chooses the settings of write transactions.
 type session struct {
 	always  bool
 	timeout time.Duration
 	log     *slog.Logger
 }
 
-func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
+// verify refuses a server that is too old or not durable enough, and returns the class of its commits.
+func (s session) verify(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
 	version, known, err := show(ctx, conn, "server_version_num")
 	if err != nil {
 		return 0, err
@@ -57,24 +65,42 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	if number, err := strconv.Atoi(version); known && err == nil && number < oldest {
 		return 0, fmt.Errorf("the server is too old: version %d.%d, and the oldest that works is %d", number/10000, number/100%100, oldest/10000)
 	}
-	// A transaction of a broker that cannot be reached any more must not keep others from taking over. Servers
-	// that do not know the setting do without.
-	_, err = conn.ExecContext(ctx, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", 2*s.timeout.Milliseconds()))
-	if err != nil && !unknownSetting(err) {
-		return 0, err
-	}
 	if !s.always {
-		_, err := conn.ExecContext(ctx, "SET synchronous_commit = off")
-		if unknownSetting(err) {
-			err = nil
-		}
-		return storage.SurvivesProcess, err
+		return storage.SurvivesProcess, nil
 	}
 	return storage.SurvivesPower, s.verifyDurable(ctx, conn)
 }
 
-// verifyDurable refuses a server that loses what it has committed. A session can turn commits that wait for the disk
-// on by itself; the other settings are the server's.
+// begin returns the statements that start a write transaction. Settings are local to the transaction: behind a
+// pooler, session settings would leak to other clients and be missing from our next transaction.
+func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
+	commit := "SET LOCAL synchronous_commit = off"
+	if s.always { // other values than off, such as remote_apply, are the operator's choice
+		commit = "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'"
+	}
+	// A transaction of a broker that cannot be reached any more must not keep others from taking over.
+	const idle = "idle_in_transaction_session_timeout"
+	text := "BEGIN ISOLATION LEVEL READ COMMITTED"
+	for _, setting := range []struct{ name, statement string }{
+		{idle, fmt.Sprintf("SET LOCAL %s = %d", idle, min(2*s.timeout.Milliseconds(), math.MaxInt32))},
+		{"synchronous_commit", commit},
+	} {
+		// Servers that only speak the protocol may lack a setting, or the means to change it.
+		_, err := conn.ExecContext(ctx, "BEGIN; "+setting.statement)
+		if _, undone := conn.ExecContext(ctx, "ROLLBACK"); err == nil {
+			err = undone
+		}
+		switch {
+		case err == nil:
+			text += "; " + setting.statement
+		case !unknownSetting(err):
+			return "", fmt.Errorf("setting %s: %w", setting.name, err)
+		}
+	}
+	return text, nil
+}
+
+// verifyDurable refuses a server that loses what it has committed.
 func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	for _, setting := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
 		value, known, err := show(ctx, conn, setting)
@@ -83,12 +109,7 @@ func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 			return err
 		case !known:
 			s.log.Warn("The database does not tell whether it is durable: it is taken for it", "setting", setting)
-		case value != "off":
-		case setting == "synchronous_commit":
-			if _, err := conn.ExecContext(ctx, "SET synchronous_commit = on"); err != nil {
-				return err
-			}
-		default:
+		case value == "off" && setting != "synchronous_commit": // which each transaction turns on
 			return fmt.Errorf("the server may lose what it has committed: its setting %s is off (turn it on, or set sync: interval)", setting)
 		}
 	}

@@ -41,7 +41,11 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	config := rowstore.Configure(settings, dialect(settings, h.Log()))
 	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = rowstore.Limits
-	store, opening, err := rowstore.Open(ctx, open(connection), config)
+	var store storage.Store
+	var opening storage.Opening
+	if err = adaptToPooler(ctx, connection, config.Timeout); err == nil {
+		store, opening, err = rowstore.Open(ctx, open(connection), config)
+	}
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("postgres: database %q on %s: %w%s", connection.Database, connection.Host, err, advice(err))
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/trellismq/trellis/sdk/conformance"
@@ -136,22 +135,8 @@ func TestDurability(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("synchronous_commit", func(t *testing.T) {
-		config, err := pgx.ParseConfig(s.DSN + " synchronous_commit=off")
-		if err != nil {
-			t.Fatal(err)
-		}
-		db := open(config)
-		defer db.Close()
-		conn, err := db.Conn(context.Background())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		if _, err := (session{always: true, log: new(conformance.Host).Log()}).prepare(context.Background(), conn); err != nil {
-			t.Fatal(err)
-		}
-		if value, _, err := show(context.Background(), conn, "synchronous_commit"); err != nil || value != "on" {
-			t.Errorf("commits are waited for: %s (%v)", value, err)
+		if got := commitSetting(t, s.DSN+" synchronous_commit=off", "always"); got != "on" {
+			t.Errorf("commits are waited for: %s", got)
 		}
 	})
 }

@@ -57,7 +57,6 @@ func (s *Store) commit(ctx context.Context, batches []*storage.Batch) (int, erro
 		case errors.As(err, &refused):
 			return n, err
 		case errors.Is(err, storage.ErrFenced):
-			s.fenced = err
 			return 0, err
 		case attempt < attempts && s.tables.Fault(err) == RolledBack:
 			continue
@@ -102,25 +101,6 @@ func (g *group) apply(ctx context.Context, batches []*storage.Batch) (int, error
 		}
 	}
 	return 0, g.finish(ctx)
-}
-
-// fence raises the batch number, if the store is still ours. It locks the row until the end of the
-// transaction.
-func (g *group) fence(ctx context.Context, last *storage.Batch) error {
-	s := g.store
-	n, err := g.writer.exec(ctx, s.texts.fence, int64(last.Epoch), int64(last.Number), int64(s.epoch))
-	if err != nil {
-		return err
-	}
-	if n == 0 {
-		var holder string
-		if err := g.writer.first(ctx, s.texts.holder, nil, &holder); err != nil {
-			holder = "somebody: " + err.Error()
-		}
-		return fmt.Errorf("%w: %s", storage.ErrFenced, holder)
-	}
-	g.applied = position{last.Epoch, last.Number}
-	return nil
 }
 
 // refusal is an error that refuses the batch.

@@ -13,13 +13,15 @@ import (
 
 // Dialect is what one kind of database has of its own.
 type Dialect struct {
-	// Begin starts a transaction that is going to write.
+	// Begin starts a transaction that is going to write. Prepare may change it.
 	Begin string
 	// Insert is how a statement that inserts rows begins, if not with INSERT.
 	Insert string
 	// Embedded: the database is part of this process, and nothing is waited for during a statement that could be given up.
 	// Whether the time is over is looked at before a transaction is committed.
 	Embedded bool
+	// Unprepared: statements are passed as text, and the database's driver decides whether to prepare them.
+	Unprepared bool
 	// Numbered: parameters are written $1, $2, and so on, instead of ?.
 	Numbered bool
 	// Upsert is the end of an INSERT that overwrites the columns, which may be none, if there is a row with that key.
@@ -52,6 +54,7 @@ const (
 	RolledBack        // the transaction was undone because of another one: try again
 	Corrupt           // the database finds its own files damaged
 	Unavailable       // it cannot be reached, or not now
+	Exists            // the table or view to be created is there already
 )
 
 // Tables writes SQL for one dialect, with the names that the tables of one store have.

@@ -78,6 +78,8 @@ func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storag
 	if to != nil {
 		text, args = s.texts.documentsTo, []any{solid(from), to, n}
 	}
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
 	rows, err := s.reads.query(ctx, text, args...)
 	if err != nil {
 		return nil, s.failed("listing documents", err)

@@ -69,6 +69,8 @@ func (s *Store) loadLogs(ctx context.Context, conn *sql.Conn) (map[storage.LogID
 
 // Logs implements [storage.Applier].
 func (s *Store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
 	rows, err := s.reads.query(ctx, s.texts.logs, from[:], n)
 	if err != nil {
 		return nil, s.meaning("listing logs", err)

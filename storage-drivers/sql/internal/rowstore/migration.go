@@ -4,11 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"time"
 )
 
 // Migration is one step from a database without tables to the newest ones. What was released is
 // never changed: another step is added. {name} in a statement is the name of a table or view. Databases that cannot
-// undo such statements may run one twice, so each must be able to find its work done.
+// undo such statements may run one twice, so each must be able to find its work done, or fail with the fault Exists.
 type Migration struct {
 	Name       string
 	Statements []string
@@ -60,7 +61,7 @@ func (t *tables) step(ctx context.Context, conn *sql.Conn, version int) (err err
 	migration := t.Migrations[version]
 	return t.within(ctx, conn, func() error {
 		for _, statement := range migration.Statements {
-			if _, err := conn.ExecContext(ctx, t.sql(statement)); err != nil {
+			if _, err := conn.ExecContext(ctx, t.sql(statement)); err != nil && t.Fault(err) != Exists {
 				return fmt.Errorf("%s: %w", migration.Name, err)
 			}
 		}
@@ -68,6 +69,10 @@ func (t *tables) step(ctx context.Context, conn *sql.Conn, version int) (err err
 		return err
 	})
 }
+
+// rollbackTimeout limits the wait for a server that has stopped answering. It undoes the transaction by itself when
+// the connection ends.
+const rollbackTimeout = 30 * time.Second
 
 // within runs a function in a transaction of a connection.
 func (t *tables) within(ctx context.Context, conn *sql.Conn, do func() error) error {
@@ -83,7 +88,12 @@ func (t *tables) within(ctx context.Context, conn *sql.Conn, do func() error) er
 	}
 	if err != nil {
 		// The error that matters is the first one; a connection that cannot roll back is not used again.
-		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
+		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+		defer cancel()
+		if t.Embedded {
+			undo = unwatched{undo}
+		}
+		_, _ = conn.ExecContext(undo, "ROLLBACK")
 	}
 	return err
 }

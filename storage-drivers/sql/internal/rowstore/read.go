@@ -22,6 +22,8 @@ func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	if !ok {
 		return fmt.Errorf("log %v: %w", q.Log, storage.ErrNoLog)
 	}
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
 	p := page{
 		store: s, log: q.Log, frame: f, fields: q.Fields,
 		records: withDefault(q.MaxRecords, pageRecords), bytes: withDefault(q.MaxBytes, pageBytes),

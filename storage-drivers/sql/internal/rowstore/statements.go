@@ -6,17 +6,20 @@ import (
 	"sync"
 )
 
-// preparer is a connection, or a pool of them.
-type preparer interface {
+// source is a connection, or a pool of them.
+type source interface {
 	PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
 // statements are prepared when they are first used, and kept. They are safe for concurrent use if
-// the preparer is.
+// the source is.
 type statements struct {
-	preparer
-	mu       sync.RWMutex
-	prepared map[string]*sql.Stmt // guarded by mu
+	source
+	unprepared bool // see Dialect.Unprepared
+	mu         sync.RWMutex
+	prepared   map[string]*sql.Stmt // guarded by mu
 }
 
 // get returns a prepared statement.
@@ -45,6 +48,9 @@ func (s *statements) get(ctx context.Context, text string) (*sql.Stmt, error) {
 
 // query runs a statement that returns rows.
 func (s *statements) query(ctx context.Context, text string, args ...any) (*sql.Rows, error) {
+	if s.unprepared {
+		return s.QueryContext(ctx, text, args...)
+	}
 	statement, err := s.get(ctx, text)
 	if err != nil {
 		return nil, err
@@ -54,6 +60,9 @@ func (s *statements) query(ctx context.Context, text string, args ...any) (*sql.
 
 // first scans the first row of a result; sql.ErrNoRows if there is none.
 func (s *statements) first(ctx context.Context, text string, args []any, into ...any) error {
+	if s.unprepared {
+		return s.QueryRowContext(ctx, text, args...).Scan(into...)
+	}
 	statement, err := s.get(ctx, text)
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -40,6 +39,9 @@ type Store struct {
 	fenced  error         // why the store is over; the same owner
 	closed  chan struct{} // closed by release
 
+	holder    string    // what this store writes into the row to own it
+	inherited *storeRow // the row as Open found it; the same owner as writer
+
 	mu     sync.RWMutex // guards what follows
 	logs   map[storage.LogID]*logRow
 	damage map[storage.LogID]ranges
@@ -53,7 +55,8 @@ type position struct{ epoch, number uint64 }
 func Open(ctx context.Context, db *sql.DB, config Config) (storage.Store, storage.Opening, error) {
 	s := &Store{db: db, config: config, tables: tables{config.Prefix, config.Dialect}, damage: make(map[storage.LogID]ranges), closed: make(chan struct{})}
 	s.texts = s.tables.texts()
-	s.reads.preparer = db
+	s.holder = newHolder()
+	s.reads.source, s.reads.unprepared = db, config.Dialect.Unprepared
 	db.SetMaxOpenConns(config.Readers + 1)
 	opening, err := s.Reopen(ctx)
 	if err != nil {
@@ -81,7 +84,7 @@ func (s *Store) keepSyncing(serial *storage.Serial) {
 	}
 }
 
-// Reopen implements [storage.Applier]. A store that was fenced stays so: whoever holds it now would be fenced in turn.
+// Reopen implements [storage.Applier]. It fails with ErrFenced if another server has opened the store since.
 func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if s.fenced != nil {
 		return storage.Opening{}, s.fenced
@@ -97,7 +100,7 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if err != nil {
 		return storage.Opening{}, s.meaning("connecting", err)
 	}
-	w := newWriter(conn)
+	w := newWriter(conn, s.tables.Unprepared)
 	opening, err := s.take(ctx, w)
 	if err != nil {
 		w.discard()
@@ -130,25 +133,13 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 	return opening, err
 }
 
-// begin raises the epoch. The statement waits for a transaction that an earlier holder has under way, so
-// what is read after it is final.
-func (s *Store) begin(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
-	result, err := conn.ExecContext(ctx, s.tables.sql("UPDATE {store} SET epoch = epoch + 1, holder = ?"), holder())
+// load reads what the store holds.
+func (s *Store) load(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
+	row, err := s.ownRow(ctx, conn)
 	if err != nil {
 		return storage.Opening{}, err
 	}
-	if n, err := result.RowsAffected(); err != nil || n != 1 {
-		return storage.Opening{}, fmt.Errorf("table %sstore has %d rows instead of one (%v)", s.config.Prefix, n, err)
-	}
-	return s.load(ctx, conn)
-}
-
-// load reads what the store holds.
-func (s *Store) load(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
-	row := conn.QueryRowContext(ctx, s.tables.sql("SELECT epoch, batch_epoch, batch FROM {store}"))
-	if err := row.Scan(&s.epoch, &s.applied.epoch, &s.applied.number); err != nil {
-		return storage.Opening{}, err
-	}
+	s.epoch, s.applied = max(s.epoch, row.epoch), row.applied // epochs rise even if the database went back
 	logs, err := s.loadLogs(ctx, conn)
 	if err != nil {
 		return storage.Opening{}, err
@@ -171,15 +162,6 @@ func (s *Store) state(ctx context.Context, conn *sql.Conn) (storage.State, error
 	return state, err
 }
 
-// holder says who has the store open, for whoever finds it taken.
-func holder() string {
-	name, err := os.Hostname()
-	if err != nil {
-		name = "unknown host"
-	}
-	return fmt.Sprintf("process %d on %s", os.Getpid(), name)
-}
-
 // Sync implements [storage.Applier].
 func (s *Store) Sync(ctx context.Context) error {
 	if s.tables.Sync == nil || s.writer == nil || s.synced == s.applied {
@@ -198,11 +180,21 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	if s.writer == nil {
 		return storage.State{}, errors.New("closing the store: the connection was lost before")
 	}
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
 	syncErr := s.Sync(ctx)
 	state, err := s.state(ctx, s.writer.conn)
 	s.writer.close()
 	s.writer = nil
 	return state, s.meaning("closing the store", errors.Join(syncErr, err))
+}
+
+// bounded limits the wait for a database server, which may stop answering without closing the connection.
+func (s *Store) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.tables.Embedded {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, s.config.Timeout)
 }
 
 // release closes the database and all that the driver holds beside it.

@@ -15,7 +15,7 @@ const listed = 16
 
 // texts are the statements of one store. Statements that insert are made for several numbers of rows; see bulk.
 type texts struct {
-	fence, holder                                    string
+	fence, storeRow                                  string
 	allLogs, logs, dropLog                           string
 	page, reversed, sequences                        string
 	measure, measureListed                           string // count and bytes
@@ -35,9 +35,10 @@ func (t *tables) texts() texts {
 	selectLogs := "SELECT " + strings.Join(logColumns, ", ") + " FROM {logs}"
 	selectRecords := "SELECT seq, time, subject, header, payload, sum" + " FROM {records}"
 	selectDocuments := "SELECT " + strings.Join(documentColumns, ", ") + " FROM {documents}"
+	const unchanged = " WHERE epoch = ? AND holder = ? AND batch_epoch = ? AND batch = ?"
 	return texts{
-		fence:          t.sql("UPDATE {store} SET batch_epoch = ?, batch = ? WHERE epoch = ?"),
-		holder:         t.sql("SELECT holder FROM {store}"),
+		fence:          t.sql("UPDATE {store} SET batch_epoch = ?, batch = ?" + unchanged),
+		storeRow:       t.sql("SELECT epoch, batch_epoch, batch, holder FROM {store}"),
 		allLogs:        t.sql(selectLogs),
 		logs:           t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
 		dropLog:        t.sql("DELETE FROM {logs} WHERE no = ?"),

@@ -14,20 +14,27 @@ type writer struct {
 	args       []driver.NamedValue               // of the statement under way
 }
 
-func newWriter(conn *sql.Conn) *writer {
-	return &writer{conn: conn, statements: statements{preparer: conn}, changes: make(map[string]driver.StmtExecContext)}
+func newWriter(conn *sql.Conn, unprepared bool) *writer {
+	return &writer{
+		conn: conn, statements: statements{source: conn, unprepared: unprepared},
+		changes: make(map[string]driver.StmtExecContext),
+	}
 }
 
 // exec runs a statement that changes rows, and tells how many it touched. It asks the database's driver itself:
 // database/sql would look at each argument, and copy it, which costs a quarter of inserting a row in SQLite. So the
-// arguments must be of types that the driver takes as they are, int64 and []byte for all of them.
+// arguments must be of types that the driver takes as they are, int64, string and []byte for all of them.
 func (w *writer) exec(ctx context.Context, text string, args ...any) (int64, error) {
 	w.args = w.args[:0]
 	for i, arg := range args {
 		w.args = append(w.args, driver.NamedValue{Ordinal: i + 1, Value: arg})
 	}
 	var result driver.Result
-	err := w.conn.Raw(func(conn any) error {
+	err := w.conn.Raw(func(conn any) (err error) {
+		if w.unprepared {
+			result, err = conn.(driver.ExecerContext).ExecContext(ctx, text, w.args)
+			return err
+		}
 		statement, err := w.change(ctx, conn, text)
 		if err != nil {
 			return err

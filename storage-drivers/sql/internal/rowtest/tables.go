@@ -16,6 +16,9 @@ var logA = storage.LogID{15: 1}
 // Tables tests what becomes of a store when somebody works at its tables.
 func (s Subject) Tables(t *testing.T) {
 	t.Run("the epoch in the row fences", s.fencedByRow)
+	t.Run("reopening does not take the store back", s.reopenAfterTakeover)
+	t.Run("reopening after a reopening that was not confirmed", s.reopenAfterUnconfirmed)
+	t.Run("a database that went back in time", s.wentBack)
 	t.Run("tables of a newer program", s.newerTables)
 	t.Run("a row deleted by hand", s.deletedRow)
 	t.Run("a damaged document", s.damagedDocument)

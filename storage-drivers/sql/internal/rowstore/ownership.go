@@ -1,0 +1,102 @@
+package rowstore
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// storeRow is the single row of the table "store".
+type storeRow struct {
+	epoch   uint64
+	applied position
+	holder  string
+}
+
+var (
+	errBehind  = errors.New("the database lacks transactions that it had committed")
+	errEmptied = errors.New("the tables of the store are gone: this may be another database")
+)
+
+// newHolder identifies one Open and all of its Reopens. The epoch cannot do that: a Reopen whose commit is not
+// confirmed may have raised it, and after a failover two servers can arrive at the same one.
+func newHolder() string {
+	name, err := os.Hostname()
+	if err != nil {
+		name = "unknown host"
+	}
+	return fmt.Sprintf("process %d on %s (%s)", os.Getpid(), name, rand.Text())
+}
+
+// ownRow reads the store's row. It fails with ErrFenced, from then on, if another server has opened the store.
+func (s *Store) ownRow(ctx context.Context, conn *sql.Conn) (storeRow, error) {
+	var row storeRow
+	err := conn.QueryRowContext(ctx, s.texts.storeRow).
+		Scan(&row.epoch, &row.applied.epoch, &row.applied.number, &row.holder)
+	switch {
+	case err != nil:
+		return row, err
+	case s.inherited == nil:
+		inherited := row
+		s.inherited = &inherited
+	case row.holder == s.holder:
+	case row.notAfter(s.inherited): // opened for reading only, or the takeover was lost in a failover
+	case row.holder == "":
+		return row, errEmptied
+	default:
+		s.fenced = fmt.Errorf("%w: %s", storage.ErrFenced, row.holder)
+		return row, s.fenced
+	}
+	return row, nil
+}
+
+// notAfter reports whether r is the other row or an earlier state of the same holder.
+func (r *storeRow) notAfter(other *storeRow) bool {
+	a, b := r.applied, other.applied
+	return r.holder == other.holder && r.epoch <= other.epoch &&
+		(a.epoch < b.epoch || a.epoch == b.epoch && a.number <= b.number)
+}
+
+// begin starts a new epoch. Its first statement waits for a transaction that an earlier holder has under way, so
+// what is read after it is final.
+func (s *Store) begin(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
+	result, err := conn.ExecContext(ctx, s.tables.sql("UPDATE {store} SET epoch = epoch"))
+	if err != nil {
+		return storage.Opening{}, err
+	}
+	if n, err := result.RowsAffected(); err != nil || n != 1 {
+		return storage.Opening{}, fmt.Errorf("table %sstore has %d rows instead of one (%v)", s.config.Prefix, n, err)
+	}
+	opening, err := s.load(ctx, conn)
+	if err != nil {
+		return storage.Opening{}, err
+	}
+	s.epoch++
+	opening.Epoch = s.epoch
+	_, err = conn.ExecContext(ctx, s.tables.sql("UPDATE {store} SET epoch = ?, holder = ?"), int64(s.epoch), s.holder)
+	return opening, err
+}
+
+// fence raises the batch number, and locks the row until the end of the transaction. It fails unless the row is as
+// this store left it: behind a connection pooler, a failover does not even break the connection.
+func (g *group) fence(ctx context.Context, last *storage.Batch) error {
+	s := g.store
+	n, err := g.writer.exec(ctx, s.texts.fence, int64(last.Epoch), int64(last.Number),
+		int64(s.epoch), s.holder, int64(s.applied.epoch), int64(s.applied.number))
+	if err != nil {
+		return err
+	}
+	if n == 0 {
+		if _, err := s.ownRow(ctx, g.writer.conn); err != nil {
+			return err
+		}
+		return errBehind
+	}
+	g.applied = position{last.Epoch, last.Number}
+	return nil
+}
