@@ -1,10 +1,9 @@
-// Package testsize selects between the two sizes of the test suite.
-//
-// By default, randomised and scale tests run at a small size with fixed seeds. With TRELLIS_TEST_FULL=1, which
-// ".ci/run full" sets, they run their long campaigns. Both sizes make the same assertions.
 package testsize
 
-import "os"
+import (
+	"os"
+	"testing"
+)
 
 // Variable is the environment variable that selects the full size when it is not empty.
 const Variable = "TRELLIS_TEST_FULL"
@@ -18,4 +17,13 @@ func Pick[T any](small, full T) T {
 		return full
 	}
 	return small
+}
+
+// FullOnly skips the test unless tests run at full size. It is for further combinations of drivers, runtimes or
+// languages whose checks the default size already makes in other combinations.
+func FullOnly(tb testing.TB) {
+	tb.Helper()
+	if !Full() {
+		tb.Skipf("runs at full size (%s=1)", Variable)
+	}
 }
