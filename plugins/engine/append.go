@@ -58,6 +58,9 @@ func (s *Stream) appendLocked(st *step, m *Message, now int64) Outcome {
 	if err := m.Refusals[OnArrival]; err != nil {
 		return Outcome{Err: err}
 	}
+	if s.sealedLocked() {
+		return Outcome{Err: ErrSealed}
+	}
 	if m.Bookmark != nil && s.bookmarks.passed(m.Bookmark) {
 		return Outcome{Err: ErrSequence}
 	}
@@ -67,7 +70,7 @@ func (s *Stream) appendLocked(st *step, m *Message, now int64) Outcome {
 	if err := m.Refusals[AfterSequences]; err != nil {
 		return Outcome{Err: err}
 	}
-	at := max(now, s.state.LastTime)
+	at := s.nextTimeLocked(now)
 	if m.Time != 0 {
 		at = m.Time
 	}
@@ -94,6 +97,10 @@ func (s *Stream) appendLocked(st *step, m *Message, now int64) Outcome {
 	return stored
 }
 
+// nextTimeLocked returns the time of a new message. Times increase strictly, also within a burst and after the clock
+// was set back, so that a time identifies one message.
+func (s *Stream) nextTimeLocked(now int64) int64 { return max(now, s.state.LastTime+1) }
+
 // rememberLocked notes the id of a message that was stored.
 func (s *Stream) rememberLocked(st *step, m *Message, seq uint64, at int64) {
 	s.lastID = append(s.lastID[:0], m.ID...)
@@ -112,6 +119,9 @@ func (s *Stream) storeLocked(st *step, m *Message, at int64) (Outcome, error) {
 			return Outcome{}, ErrSequence
 		}
 		seq = m.Seq
+	}
+	if seq > maxSequence {
+		return Outcome{}, checkSequence(seq)
 	}
 	if s.settings.Retention == Interest && !s.wantedLocked(m.Subject, seq) {
 		s.skipLocked(seq, at)

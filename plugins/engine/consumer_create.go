@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -53,7 +54,7 @@ func (s *Stream) AddConsumer(ctx context.Context, name string, settings Consumer
 // create makes a consumer, which begins with the ledger that begin gives it.
 func (s *Stream) create(ctx context.Context, name string, settings ConsumerSettings, config []byte, begin func(*Consumer)) (*Consumer, error) {
 	s.mu.Lock()
-	if err := s.addableLocked(name); err != nil {
+	if err := cmp.Or(s.addableLocked(name), s.checkConsumerLocked(name, settings, config)); err != nil {
 		s.mu.Unlock()
 		return nil, err
 	}

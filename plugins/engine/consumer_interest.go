@@ -59,7 +59,7 @@ func (s *Stream) heldLocked(m message) bool {
 
 // releaseLocked removes a message that a consumer is done with, if no other one holds it.
 func (s *Stream) releaseLocked(m message) {
-	if s.settings.Retention != Limits && !s.heldLocked(m) {
+	if s.settings.Retention != Limits && !s.sealedLocked() && !s.heldLocked(m) {
 		s.removeReleasedLocked(s.openLocked(), m.seq)
 		s.laterLocked()
 	}
@@ -68,7 +68,7 @@ func (s *Stream) releaseLocked(m message) {
 // sweepLocked removes what no consumer holds any more, from a sequence on, after one of them has lost interest. In work
 // queues messages wait for another consumer.
 func (s *Stream) sweepLocked(from uint64) {
-	if s.settings.Retention != Interest {
+	if s.settings.Retention != Interest || s.sealedLocked() {
 		return
 	}
 	for from <= s.state.Last {

@@ -134,6 +134,7 @@ func (c *Consumer) resumeLocked() {
 func (s *Stream) serveConsumersLocked() {
 	for _, c := range s.consumers.all {
 		c.lettersLocked()
+		c.exhaustQueuedLocked(c.ledger.queue.count)
 		c.movedLocked()
 		c.readyLocked()
 	}

@@ -71,6 +71,7 @@ func (c *Consumer) Return(seqs []uint64) {
 	switch {
 	case l.terms.ack != AckNone:
 		l.takeBack(seqs)
+		c.exhaustQueuedLocked(len(seqs))
 	case c.lastLocked(seqs):
 		l.do(opRewind, uint64(len(seqs)), l.delivered.Stream-seqs[0]+1)
 		if seqs[0] <= l.chosenTo && !c.settings.Volatile {

@@ -20,7 +20,7 @@ func (c *Consumer) startLocked() uint64 {
 	case StartWithNew:
 		return state.Last + 1
 	case StartAtSequence:
-		return max(c.settings.StartSeq, state.First)
+		return max(min(c.settings.StartSeq, maxSequence+1), state.First)
 	}
 	return state.First
 }
@@ -59,7 +59,7 @@ func (s *Stream) since(ctx context.Context, t time.Time) (uint64, error) {
 		switch {
 		case len(page.Records) == 0:
 			high = middle
-		case page.Records[0].Time >= t.UnixNano():
+		case !time.Unix(0, page.Records[0].Time).Before(t): // t may lie outside the range of UnixNano
 			high = middle
 		default:
 			low = page.Records[0].Seq + 1

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,7 +21,7 @@ func (c *Consumer) usableLocked() error {
 func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config []byte) error {
 	s := c.stream
 	s.mu.Lock()
-	if err := c.usableLocked(); err != nil {
+	if err := cmp.Or(c.usableLocked(), s.checkConsumerLocked(c.name, settings, config)); err != nil {
 		s.mu.Unlock()
 		return err
 	}
@@ -32,6 +33,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 	c.settings, c.config = settings, config
 	s.consumers.enter(c)
 	c.ledger.adopt(settings.terms())
+	c.exhaustQueuedLocked(c.ledger.queue.count)
 	if refilter {
 		c.refilterLocked()
 		s.sweepLocked(lowest)
@@ -46,6 +48,21 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 		return fmt.Errorf("updating consumer %q: %w", c.name, err)
 	}
 	return nil
+}
+
+// exhaustQueuedLocked gives up on messages that wait for redelivery although they have reached the delivery limit,
+// which happens when the limit is lowered. It checks the first n in the queue. Other pending messages are checked
+// when their ack wait or delay ends.
+func (c *Consumer) exhaustQueuedLocked(n int) {
+	l := c.ledger
+	for place := l.queue.first; place != 0 && n > 0; n-- {
+		d := l.get(place)
+		place = d.next
+		if l.atLimit(d) {
+			l.do(opNak, l.back(d.seq))
+			c.turn++
+		}
+	}
 }
 
 // refilterLocked makes other filters count for what comes. Where messages go when nobody holds them, the consumer gives up those it has not
@@ -83,7 +100,7 @@ func (c *Consumer) afreshLocked() {
 func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	s := c.stream
 	s.mu.Lock()
-	if err := c.usableLocked(); err != nil {
+	if err := cmp.Or(c.usableLocked(), checkSequence(max(seq, 1)-1)); err != nil {
 		s.mu.Unlock()
 		return err
 	}

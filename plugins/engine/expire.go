@@ -40,7 +40,7 @@ func (s *Stream) expire(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.alarm = 0
-	if s.stopped != nil {
+	if s.mutableLocked() != nil {
 		return
 	}
 	soonest := now + int64(expiryPause)
@@ -103,8 +103,11 @@ func (s *Stream) age(ctx context.Context, now int64) (next int64, err error) {
 
 // expireDue removes the messages whose own time has come.
 func (s *Stream) expireDue(ctx context.Context, now int64) error {
+	var seqs []uint64
 	s.mu.Lock()
-	seqs := s.deadlines.pop(now)
+	if !s.sealedLocked() {
+		seqs = s.deadlines.pop(now)
+	}
 	s.mu.Unlock()
 	for len(seqs) > 0 {
 		n := min(len(seqs), expiryStep)
@@ -119,9 +122,9 @@ func (s *Stream) expireDue(ctx context.Context, now int64) error {
 // goExpired removes messages that have expired. If there are to be markers, one comes for each subject that loses its last message.
 func (s *Stream) goExpired(ctx context.Context, seqs []uint64) error {
 	s.mu.Lock()
-	if s.stopped != nil {
-		defer s.mu.Unlock()
-		return s.stopped
+	if err := s.mutableLocked(); err != nil {
+		s.mu.Unlock()
+		return err
 	}
 	var last []uint64 // of their subjects
 	st := s.openLocked()
@@ -153,7 +156,7 @@ func (s *Stream) goExpired(ctx context.Context, seqs []uint64) error {
 func (s *Stream) mark(records []storage.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped != nil {
+	if s.mutableLocked() != nil {
 		return
 	}
 	st := s.openLocked()
@@ -170,7 +173,7 @@ func (s *Stream) mark(records []storage.Record) {
 			continue
 		}
 		if header, ok := s.front.Marker(r.Subject, r.Header); ok {
-			s.markLocked(st, r, header, max(now, s.state.LastTime))
+			s.markLocked(st, r, header, s.nextTimeLocked(now))
 		}
 	}
 	s.submitLocked()

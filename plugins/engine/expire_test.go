@@ -100,7 +100,8 @@ func TestMarkers(t *testing.T) {
 	h := newHouse(t, "memory", engine.Settings{MaxAge: time.Minute, Marker: 10 * time.Second})
 	h.stream.Adopt(marking{h.front})
 	h.publish("a", "a", "b")
-	h.passes(2) // a marker for each of the subjects
+	h.clock.Advance(time.Millisecond) // their times are nanoseconds apart: no pass falls between them
+	h.passes(2)                       // a marker for each of the subjects
 	seqs, _, err := get(t, h.stream, engine.Lookup{Select: engine.From, Messages: 9})
 	if !slices.Equal(seqs, []uint64{4, 5}) || err != nil {
 		t.Errorf("%v are left, %v", seqs, err)

@@ -263,10 +263,15 @@ func (l *ledger) settleBelow(seq uint64) {
 	}
 }
 
+// atLimit reports whether a message was delivered as often as it may be.
+func (l *ledger) atLimit(d *delivery) bool {
+	return l.terms.maxDeliver != 0 && d.attempts >= l.terms.maxDeliver
+}
+
 // again has a message given again, unless that was done as often as it may be.
 func (l *ledger) again(place uint32) {
 	d := l.get(place)
-	if l.terms.maxDeliver == 0 || d.attempts < l.terms.maxDeliver {
+	if !l.atLimit(d) {
 		l.become(place, queued)
 		l.push(&l.queue, place)
 		return

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config [
 	s.state = State{First: first, Last: first - 1}
 	if err := s.connect(ctx, settings.Store); err != nil {
 		return nil, err
+	}
+	if err := cmp.Or(checkSequence(first), s.checkStreamLocked(settings, config)); err != nil {
+		return nil, errors.Join(err, s.disconnect(ctx))
 	}
 	for which := messagesLog; which <= indexLog; which++ {
 		if err := e.stores.Place(s.id.log(byte(which)), settings.Store, n.label(byte(which))); err != nil {
@@ -71,6 +75,10 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	}
 	before := s.settings
 	settings.Overhead, settings.HeaderOverhead, settings.FirstSequence = before.Overhead, before.HeaderOverhead, before.FirstSequence
+	if err := s.checkStreamLocked(settings, config); err != nil {
+		s.mu.Unlock()
+		return err
+	}
 	if s.destination = settings.Store; settings.Store == s.place {
 		s.destination = ""
 	}
@@ -87,7 +95,8 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 		}
 		s.sweepLocked(s.state.First)
 	}
-	if settings.MaxPerSubject > 0 && (before.MaxPerSubject <= 0 || settings.MaxPerSubject < before.MaxPerSubject) {
+	lowered := settings.MaxPerSubject > 0 && (before.MaxPerSubject <= 0 || settings.MaxPerSubject < before.MaxPerSubject)
+	if lowered && !s.sealedLocked() {
 		s.index.subjects.each(func(number uint32) bool {
 			s.limitSubjectLocked(s.roomLocked(0), number)
 			return true
@@ -102,7 +111,7 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	s.mu.Lock()
 	s.relocateLocked()
 	s.mu.Unlock()
-	if settings.MaxAge != before.MaxAge {
+	if settings.MaxAge != before.MaxAge || settings.Sealed != before.Sealed {
 		s.expire(ctx)
 	}
 	return nil

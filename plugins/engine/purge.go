@@ -13,9 +13,13 @@ type Purge struct {
 // sequence.
 func (s *Stream) Purge(ctx context.Context, p Purge) (uint64, error) {
 	s.mu.Lock()
-	if s.stopped != nil {
-		defer s.mu.Unlock()
-		return 0, s.stopped
+	err := s.mutableLocked()
+	if err == nil && p.Filter == "" {
+		err = checkSequence(p.Before)
+	}
+	if err != nil {
+		s.mu.Unlock()
+		return 0, err
 	}
 	before := s.state.Messages
 	s.openLocked()

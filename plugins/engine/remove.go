@@ -74,7 +74,7 @@ func (s *Stream) limitSubjectLocked(st *step, number uint32) {
 // trimLocked removes the oldest messages until the limits of the stream hold. One that discards new messages loses none for them, even when they are
 // lowered below what it has: buckets of keys and objects are such streams.
 func (s *Stream) trimLocked(st *step) {
-	if s.settings.DiscardNew {
+	if s.settings.DiscardNew || s.sealedLocked() {
 		return
 	}
 	for s.state.Messages > 0 && (s.settings.MaxMessages > 0 && s.state.Messages > uint64(s.settings.MaxMessages) ||
@@ -86,9 +86,9 @@ func (s *Stream) trimLocked(st *step) {
 // Remove removes a message, and overwrites its bytes if that is asked and the store can.
 func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 	s.mu.Lock()
-	if s.stopped != nil {
-		defer s.mu.Unlock()
-		return s.stopped
+	if err := s.mutableLocked(); err != nil {
+		s.mu.Unlock()
+		return err
 	}
 	if _, ok := s.index.get(seq); !ok {
 		defer s.mu.Unlock()

@@ -30,6 +30,8 @@ type Settings struct {
 	Overhead, HeaderOverhead int
 	Compress                 bool // the store is asked to compress messages
 	Deferred                 bool // messages are settled before they are durable
+	// Sealed freezes the messages: none is added, and none is removed by a limit, a TTL or an acknowledgement.
+	Sealed bool `json:",omitempty"`
 }
 
 // Retention says what removes messages besides limits.

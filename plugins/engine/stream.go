@@ -39,6 +39,7 @@ type Stream struct {
 	commit    func()      // what the store wants of it then
 	deferred  bool        // no durable step came after the last deferred one
 	stopped   error       // why nothing is decided any more
+	sealed    bool        // see Seal
 	crowded   bool        // the store has no room for the batch that is being decided
 	resuming  bool        // somebody tries to end that
 	moving    bool        // somebody brings the stream to its destination

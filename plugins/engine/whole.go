@@ -13,8 +13,7 @@ var ErrDuplicate = errors.New("message id is known")
 // appendWholeLocked stores all messages of a batch or none of them. In the latter case the last message has the reason as its outcome
 // and the others ErrChain.
 func (s *Stream) appendWholeLocked(st *step, b *Batch, now int64) {
-	at := max(now, s.state.LastTime)
-	if err := s.refusedLocked(b, at); err != nil {
+	if err := s.refusedLocked(b, s.nextTimeLocked(now)); err != nil {
 		for i := range b.Messages {
 			m := &b.Messages[i]
 			if m.Outcome = (Outcome{Err: ErrChain}); m.Deriver != nil {
@@ -26,9 +25,12 @@ func (s *Stream) appendWholeLocked(st *step, b *Batch, now int64) {
 	}
 	for i := range b.Messages {
 		m := &b.Messages[i]
-		seq := s.state.Last + 1
+		seq, at := s.state.Last+1, s.nextTimeLocked(now)
 		if s.settings.Retention == Interest && !s.wantedLocked(m.Subject, seq) {
 			s.skipLocked(seq, at)
+			if len(m.Replaces) > 0 {
+				s.clearLocked(st, m.Replaces)
+			}
 			m.Outcome = Outcome{Seq: seq}
 		} else {
 			r := storage.Record{Seq: seq, Time: at, Subject: m.Subject, Header: m.Header, Payload: m.Body}
@@ -40,6 +42,12 @@ func (s *Stream) appendWholeLocked(st *step, b *Batch, now int64) {
 
 // refusedLocked tells what speaks against the first message of a batch that cannot be stored as those before it were.
 func (s *Stream) refusedLocked(b *Batch, at int64) error {
+	if s.sealedLocked() {
+		return ErrSealed
+	}
+	if err := checkSequence(s.state.Last + uint64(len(b.Messages))); err != nil {
+		return err
+	}
 	bytes := 0
 	known := make(map[string]bool) // ids in the batch
 	before := room{subjects: make(map[string]int64)}
