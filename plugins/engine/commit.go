@@ -17,6 +17,7 @@ var ErrStopped = errors.New("stream has stopped")
 type settling struct {
 	mu        sync.Mutex
 	steps     []*step // submitted and not settled, in order
+	copying   []*step // settled, and being copied to the tail; cleared under Stream.mu
 	active    bool    // somebody settles, or is about to
 	hosts     int     // goroutines that look, before they go on, for what has to be settled
 	due       bool    // there is something for them
@@ -155,11 +156,16 @@ func (s *Stream) settleSome() bool {
 	}
 	settled, last := append([]*step(nil), w.steps[:n]...), w.committed.Last
 	w.steps = w.steps[:copy(w.steps, w.steps[n:])]
-	failed := w.failed != nil
+	failed, listening := w.failed != nil, last != before && s.consumers.listening()
+	if listening {
+		w.copying = settled
+	}
 	w.mu.Unlock()
-	records := s.copyRecords(settled)
+	if listening {
+		s.extendTail(before, last, settled)
+	}
 	s.tell(settled)
-	s.arrived(before, last, records)
+	s.arrived(before, last)
 	if failed {
 		s.fail()
 	}

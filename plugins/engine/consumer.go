@@ -39,6 +39,7 @@ type Consumer struct {
 	size     uint64  // bytes that it took
 	turn     uint64  // goes up when what is next may be another message than it was
 	rest     rest
+	live     liveState
 	lent     []uint64 // held until Release, by rising sequence
 	scanned  uint64   // there is nothing for the consumer up to here, or it has been delivered
 	dry      bool     // see scannedLocked

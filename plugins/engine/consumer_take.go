@@ -104,6 +104,8 @@ func (c *Consumer) plan(most int, p *Page) (ready bool, err error) {
 	}
 	if s.readTailLocked(p.seqs, &p.frame) {
 		c.deliverLocked(p)
+	} else if p.again == 0 && p.last == 0 && p.seqs[0] <= s.consumers.told && len(c.live.retained) == 0 {
+		c.setLiveLocked(false) // it has fallen behind the tail
 	}
 	return len(p.Deliveries) > 0, nil
 }
@@ -116,6 +118,7 @@ func (c *Consumer) planLocked(most int, p *Page) {
 	c.expireLocked(now.UnixNano())
 	c.idleLocked() // before the committed state is looked at, so that whatever comes after that is told of
 	if c.pausedLocked(now) {
+		c.setLiveLocked(false)
 		return
 	}
 	c.planAgainLocked(most, p)
@@ -155,6 +158,7 @@ func (c *Consumer) Await() {
 func (c *Consumer) Halt() {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
+	c.setLiveLocked(false)
 	if c.dry {
 		c.scanned, c.dry = c.passedLocked(), false
 	}
@@ -181,15 +185,35 @@ func (c *Consumer) planNewLocked(most int, p *Page) {
 		c.ledger.chosen = nil // it was needed for what might have been taken back
 	}
 	committed, room := c.stream.State().Last, c.room()
+	add := func(seq uint64) bool {
+		if planned := len(p.seqs) - p.again; planned == min(most, room) {
+			if c.stalled = planned == room; room == 0 {
+				c.setLiveLocked(false)
+			}
+			return false
+		}
+		p.seqs = append(p.seqs, seq)
+		return true
+	}
+	retained := c.live.retained
+	addRetained := func(upTo uint64) bool {
+		for ; len(retained) > 0 && retained[0].Seq <= upTo; retained = retained[1:] {
+			if !add(retained[0].Seq) {
+				return false
+			}
+		}
+		return true
+	}
 	for m := range c.wantedLocked(max(c.ledger.next, c.scanned+1)) {
 		if m.seq > committed {
 			break
 		}
-		if planned := len(p.seqs) - p.again; planned == min(most, room) {
-			c.stalled = planned == room
+		if !addRetained(m.seq) || !add(m.seq) {
 			return
 		}
-		p.seqs = append(p.seqs, m.seq)
+	}
+	if !addRetained(committed) {
+		return
 	}
 	p.last = committed
 	if len(p.seqs) == 0 {
@@ -201,6 +225,7 @@ func (c *Consumer) planNewLocked(most int, p *Page) {
 // message of which it is not told.
 func (c *Consumer) scannedLocked(upTo uint64) {
 	c.scanned, c.dry = max(c.scanned, upTo), true
+	c.setLiveLocked(true)
 }
 
 // deliver counts what was read as delivered, unless something else comes first now.
@@ -219,12 +244,22 @@ func (c *Consumer) deliverLocked(p *Page) {
 		c.ledger.clock(s.engine.clock.Now().UnixNano())
 	}
 	remaining := c.remainingLocked()
-	records := p.frame.Records
+	records, retained := p.frame.Records, c.live.retained
 	for i, seq := range p.seqs {
-		if len(records) == 0 {
+		read := len(records) > 0 && records[0].Seq == seq
+		if len(retained) > 0 && retained[0].Seq == seq {
+			d := Delivery{Record: retained[0].Record, Remaining: remaining}
+			c.giveRetainedLocked(&d)
+			p.Deliveries, retained = append(p.Deliveries, d), retained[1:]
+			if read {
+				records = records[1:]
+			}
+			continue
+		}
+		if len(records) == 0 && p.frame.More {
 			break
 		}
-		if records[0].Seq != seq {
+		if !read {
 			continue // it went
 		}
 		if d := (Delivery{Record: records[0], Remaining: remaining}); c.giveLocked(p, &d, i < p.again) {
@@ -233,6 +268,8 @@ func (c *Consumer) deliverLocked(p *Page) {
 		}
 		records = records[1:]
 	}
+	passed, _ := c.live.findRetained(c.ledger.next)
+	c.dropRetainedLocked(passed)
 	c.movedLocked()
 	p.More = true
 	if p.last != 0 && !p.frame.More {

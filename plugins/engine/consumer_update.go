@@ -91,6 +91,7 @@ func (c *Consumer) refilterLocked() {
 
 // afreshLocked forgets what was known of the messages to come.
 func (c *Consumer) afreshLocked() {
+	c.dropRetainedLocked(len(c.live.retained))
 	c.turn++
 	c.rest.known, c.stalled, c.scanned, c.dry = false, false, 0, false
 	c.stream.consumers.careful = 0
@@ -146,6 +147,7 @@ func (c *Consumer) endLocked() {
 	k.leave(c)
 	k.images -= c.size
 	c.busyLocked()
+	c.setLiveLocked(false)
 	c.gone = true
 	c.filter.drop()
 	c.stream.engine.wheel.Stop(&c.timer)

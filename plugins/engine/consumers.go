@@ -7,10 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// consumers are those of one stream. Guarded by Stream.mu, but for idle.
+// consumers are those of one stream. Guarded by Stream.mu, but for idle and live.
 type consumers struct {
 	byName   map[string]*Consumer
 	byFilter subject.Tree[[]*Consumer] // those without a filter are under ">"
@@ -21,6 +20,9 @@ type consumers struct {
 	changed  []*Consumer               // have changes that are in no step
 	idle     atomic.Int32              // wait for messages
 	told     uint64                    // those who wait have been told of every message up to here
+	// live counts the live consumers, and retaining are those that have retained messages. See liveState.
+	live      atomic.Int32
+	retaining map[*Consumer]struct{}
 	// careful: no consumer notices if a message below this sequence goes.
 	careful uint64
 	slowest *Consumer // held the message that was last asked for
@@ -89,17 +91,18 @@ func (k *consumers) wanting(name []byte, visit func(*Consumer) bool) bool {
 	})
 }
 
-// arrived tells consumers that wait of the messages between two committed states. If there are records, they are all of them.
-func (s *Stream) arrived(from, to uint64, records []storage.Record) {
+// listening reports whether some consumer waits for new messages or is about to.
+func (k *consumers) listening() bool { return k.idle.Load() > 0 || k.live.Load() > 0 }
+
+// arrived tells consumers that wait of the messages between two committed states.
+func (s *Stream) arrived(from, to uint64) {
 	k := &s.consumers
-	if k.idle.Load() == 0 || from == to {
+	if !k.listening() || from == to {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(records) > 0 {
-		s.keepLocked(from, to, records)
-	}
+	s.announceRetainedLocked(to)
 	defer func() { k.told = to }()
 	for m := range s.index.messages(from+1, nil) {
 		if m.seq > to || k.idle.Load() == 0 {

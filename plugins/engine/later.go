@@ -20,7 +20,7 @@ func (s *Stream) laterLocked() {
 
 // restLocked prepares what was left for later.
 func (s *Stream) restLocked() {
-	s.dropTailLocked()
+	s.ageTailLocked()
 	if s.open != nil || len(s.consumers.changed) > 0 {
 		s.openLocked().deferred = true
 	}

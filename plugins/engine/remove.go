@@ -9,6 +9,9 @@ import (
 
 // removeLocked takes a message out of the index and the state, and has the step remove it. It reports whether it was there.
 func (s *Stream) removeLocked(st *step, seq uint64) bool {
+	if s.consumers.live.Load() > 0 && !st.erase {
+		s.retainLocked(seq)
+	}
 	if seq >= s.consumers.careful {
 		if m, ok := s.index.get(seq); ok {
 			s.goingLocked(m)

@@ -15,6 +15,7 @@ type tail struct {
 	records []storage.Record
 	upTo    uint64 // no message between the first of the records and this sequence is missing, but those that were removed
 	bytes   int
+	fresh   bool // it has grown since the last call of ageTailLocked
 }
 
 const (
@@ -24,9 +25,20 @@ const (
 	recordBytes = 96
 )
 
-// copyRecords copies what steps have appended, if somebody waits for it. The steps still have their memory.
+// extendTail adds the messages of steps, which lie between two committed states, to the tail.
+func (s *Stream) extendTail(from, to uint64, settled []*step) {
+	records := s.copyRecords(settled)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.settling.copying = nil
+	if len(records) > 0 {
+		s.keepLocked(from, to, records)
+	}
+}
+
+// copyRecords copies what steps have appended. The steps still have their memory.
 func (s *Stream) copyRecords(settled []*step) []storage.Record {
-	if s.consumers.idle.Load() == 0 || s.engine.tails.Load() > allTails {
+	if s.engine.tails.Load() > allTails {
 		return nil
 	}
 	messages, bytes := 0, 0
@@ -73,14 +85,38 @@ func (s *Stream) keepLocked(from, to uint64, records []storage.Record) {
 	for i := range records {
 		size += records[i].Size() + recordBytes
 	}
-	if t.upTo != from || t.bytes+size > mostTail {
+	if t.upTo != from {
 		s.dropTailLocked()
+	} else if t.bytes+size > mostTail {
+		s.shortenTailLocked(min(mostTail/4, mostTail-size))
 	}
 	t.records = append(t.records, records...)
-	t.upTo = to
+	t.upTo, t.fresh = to, true
 	t.bytes += size
 	s.engine.tails.Add(int64(size))
 	s.laterLocked()
+}
+
+// shortenTailLocked keeps only the newest records, up to a number of bytes.
+func (s *Stream) shortenTailLocked(limit int) {
+	t := &s.tail
+	first, bytes := len(t.records), 0
+	for first > 0 && bytes+t.records[first-1].Size()+recordBytes <= limit {
+		first--
+		bytes += t.records[first].Size() + recordBytes
+	}
+	s.engine.tails.Add(int64(bytes - t.bytes))
+	t.records, t.bytes = slices.Delete(t.records, 0, first), bytes
+}
+
+// ageTailLocked drops the tail, unless live consumers may not have had the time to read its end.
+func (s *Stream) ageTailLocked() {
+	if s.tail.fresh && s.consumers.live.Load() > 0 {
+		s.tail.fresh = false
+		s.laterLocked()
+		return
+	}
+	s.dropTailLocked()
 }
 
 func (s *Stream) dropTailLocked() {
