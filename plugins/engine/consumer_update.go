@@ -101,7 +101,11 @@ func (c *Consumer) afreshLocked() {
 func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	s := c.stream
 	s.mu.Lock()
-	if err := cmp.Or(c.usableLocked(), checkSequence(max(seq, 1)-1)); err != nil {
+	err := c.usableLocked()
+	if err == nil && seq != maxSequence+1 { // that is where a consumer stands behind the highest sequence
+		err = checkSequence(seq)
+	}
+	if err != nil {
 		s.mu.Unlock()
 		return err
 	}

@@ -106,6 +106,10 @@ func (a *account) adopt(e *engine.Stream) error {
 		return err
 	}
 	found := e.State()
+	if config.Sealed {
+		e.Seal()
+	}
+	s.copying.resumed = true
 	e.Adopt(s)
 	a.add(s)
 	if err := s.listen(); err != nil {

@@ -42,15 +42,10 @@ func (b *atomicBatch) add(s *stream, c *api.StreamConfig, m *engine.Message) {
 	b.bytes += len(m.Subject) + len(header) + len(m.Body) + messageOverhead
 	var d directions
 	d.read(staged.Header)
-	staged.Refusals[engine.OnArrival] = objection(c, staged, &d)
 	if len(d.lastID) > 0 {
 		staged.Refusals[engine.OnArrival] = api.ErrAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")
 	}
-	direct(c, staged, &d)
-	s.schedule(c, staged, &d)
-	if c.AllowCounter {
-		s.totals.count(staged, d.increment)
-	}
+	s.admit(c, staged, &d, routePublish)
 }
 
 // complete makes the batch one that the engine stores as a whole, and has whoever published the last message told.
@@ -95,7 +90,7 @@ func (b *atomicBatch) judge() {
 // settled is what the publisher of the last message is told.
 func (b *atomicBatch) settled(s *stream, m *engine.Message) broker.Outgoing {
 	if m.Outcome.Err != nil {
-		return broker.Outgoing{Subject: m.Reply, Body: appendFailure(nil, s.name, refusalOf(m.Outcome.Err))}
+		return s.failure(m.Reply, m.Outcome.Err)
 	}
 	return broker.Outgoing{Subject: m.Reply, Body: s.batchAck(m.Outcome.Seq, b.id, b.count)}
 }

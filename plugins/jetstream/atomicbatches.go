@@ -40,7 +40,7 @@ type atomicBatches struct {
 // take deals with a message of an atomic batch: it is kept until the last one comes, and then the batch is returned. It runs on the
 // service's goroutine.
 func (a *atomicBatches) take(c *api.StreamConfig, m *engine.Message, d *directions) (complete *atomicBatch, err error) {
-	if err := m.Refusals[engine.OnArrival]; err == api.ErrStreamSealed || err == api.ErrStreamMessageExceedsMaximum {
+	if err := sizeOrSealObjection(c, m); err == api.ErrStreamSealed || err == api.ErrStreamMessageExceedsMaximum {
 		return nil, err
 	}
 	a.mu.Lock()

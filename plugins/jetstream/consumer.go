@@ -80,6 +80,7 @@ func newConsumer(s *stream, e *engine.Consumer, d *consumerDocument) *consumer {
 		c.demand = c.pull
 	}
 	c.adopt(&d.Config)
+	e.EnableLive()
 	return c
 }
 

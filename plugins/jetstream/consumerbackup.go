@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -69,7 +70,7 @@ func (s *consumers) restore(ctx context.Context, name string, document []byte) e
 	if err := b.Config.Complete(place, false); err != nil {
 		return err
 	}
-	if err := b.Config.Check(place); err != nil {
+	if err := cmp.Or(checkStorable(&b.Config), b.Config.Check(place)); err != nil {
 		return fmt.Errorf("consumer %q: %w", name, err)
 	}
 	b.Config.Stamp()

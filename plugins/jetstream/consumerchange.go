@@ -9,6 +9,9 @@ import (
 
 // configure gives the consumer another configuration, which is complete and may take the place of its own.
 func (c *consumer) configure(ctx context.Context, config *api.ConsumerConfig) error {
+	if err := checkStorable(config); err != nil {
+		return err
+	}
 	document := consumerDocument{Created: c.created, Config: *config}
 	if err := c.engine.Update(ctx, settings(config, c.stream.volatile()), document.encode()); err != nil {
 		return err

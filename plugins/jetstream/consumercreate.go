@@ -17,6 +17,9 @@ func (s *consumers) create(by *request, r *api.ConsumerCreateRequest) (*api.Cons
 	if err := config.Complete(place, r.Pedantic); err != nil {
 		return nil, err
 	}
+	if err := checkStorable(&config); err != nil {
+		return nil, err
+	}
 	if err := config.Check(place); err != nil {
 		return nil, err
 	}
@@ -43,7 +46,7 @@ func (s *consumers) create(by *request, r *api.ConsumerCreateRequest) (*api.Cons
 
 // admit tells why the stream has no room for another consumer.
 func (s *consumers) admit(config *api.ConsumerConfig, stream *api.StreamConfig) error {
-	if limit := s.stream.maxConsumers(); limit > 0 && !config.Direct && len(s.listed()) >= limit {
+	if limit := s.stream.maxConsumers(); limit > 0 && countsForLimit(config) && s.counted() >= limit {
 		return api.ErrMaximumConsumersLimit
 	}
 	if stream.Retention == api.WorkQueueRetention {
@@ -61,6 +64,19 @@ func (s *consumers) admit(config *api.ConsumerConfig, stream *api.StreamConfig) 
 }
 
 const maxConsumerName = 255
+
+// countsForLimit reports whether a consumer counts towards max_consumers. Those of mirrors and sources do not.
+func countsForLimit(c *api.ConsumerConfig) bool { return !c.Direct && !c.Sourcing }
+
+// counted returns the number of consumers that count towards max_consumers.
+func (s *consumers) counted() (n int) {
+	for config := range s.configs("") {
+		if countsForLimit(config) {
+			n++
+		}
+	}
+	return n
+}
 
 // configs are the configurations of all consumers but one.
 func (s *consumers) configs(but string) iter.Seq[*api.ConsumerConfig] {

@@ -22,7 +22,7 @@ func (c *consumer) describe() *api.ConsumerInfo {
 		Delivered:     sequencePair(state.Delivered, c.delivered),
 		AckFloor:      sequencePair(state.Floor, c.acked.Load()),
 		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
-		PushBound: c.push != nil && c.push.active,
+		PushBound: c.push != nil && c.stream.broker.Listens(c.stream.account, config.DeliverSubject, config.DeliverGroup),
 		Time:      time.Unix(0, now).UTC(),
 	}
 	if config.MaxDeliver == 1 {

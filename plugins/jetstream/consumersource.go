@@ -8,6 +8,9 @@ func (s *consumers) source(by *request, r *api.ConsumerCreateRequest) (*api.Cons
 	c := &r.Config
 	if s.stream.configuration().Retention == api.LimitsRetention {
 		c.Name += "-" + randomName()
+		if limit := s.stream.configuration().ConsumerLimits.InactiveThreshold; limit > 0 {
+			c.InactiveThreshold = min(c.InactiveThreshold, limit)
+		}
 		return s.create(by, r)
 	}
 	c.Direct, c.Durable, c.AckPolicy = false, c.Name, api.AckFlowControl

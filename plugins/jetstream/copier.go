@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,8 @@ type copier struct {
 	heard    atomic.Int64 // when something came, Unix ns; 0: never
 	lag      atomic.Uint64
 	err      atomic.Pointer[api.Error] // why there is no consumer
-	kept     atomic.Bool               // the origin keeps the consumer until it is deleted
+	refusal  atomic.Pointer[api.Error] // why the stream does not take the next copy
+	kept     atomic.Bool               // the origin may keep a consumer until it is deleted
 }
 
 const (
@@ -65,6 +67,8 @@ func startCopier(s *stream, origin *api.StreamSource, mirror bool) (*copier, err
 	c.label, c.rules = sourceLabel(origin), sourceRules(c.names)
 	c.bookmark = c.label + " " + c.rules
 	c.progress.init()
+	// A stream that existed before may have left a consumer in the origin.
+	c.kept.Store(origin.Consumer == nil && s.copying.resumed)
 	c.service, err = s.broker.NewService(broker.ServiceOptions{
 		Name: "copy of " + origin.Name, MaxPending: copierPending, NoEcho: true, Handle: c.handle, Drained: c.drained,
 	})
@@ -84,14 +88,30 @@ func (c *copier) close() {
 	<-c.ended
 }
 
-// remove ends the copying for good. A consumer that the origin keeps for it would hold messages back.
-func (c *copier) remove() {
+// remove ends the copying for good. It deletes the consumer that the origin keeps for it, which would hold messages
+// back, unless one of the successors takes that consumer over.
+func (c *copier) remove(successors []*copier) {
 	c.cancel()
 	<-c.ended
-	if c.kept.Load() {
-		c.say(broker.Outgoing{Subject: c.apiSubject("CONSUMER.DELETE." + c.origin.Name + "." + c.consumerName())})
+	defer c.service.Close()
+	if !c.kept.Load() {
+		return
 	}
-	c.service.Close()
+	for _, next := range successors {
+		if next.origin.Consumer == nil && next.consumerName() == c.consumerName() {
+			next.kept.Store(true)
+			return
+		}
+	}
+	c.say(broker.Outgoing{Subject: c.apiSubject("CONSUMER.DELETE." + c.origin.Name + "." + c.consumerName())})
+}
+
+// noteRefusal records why the stream refuses the next copy, and logs it unless it is a repetition.
+func (c *copier) noteRefusal(seq uint64, why *api.Error) {
+	if before := c.refusal.Swap(why); before == nil || *before != *why {
+		c.stream.log.Warn("Copying waits because the stream refuses a message",
+			"origin", c.origin.Name, "sequence", seq, "error", why)
+	}
 }
 
 // consumerName is that of the copier's consumers, or the beginning of it.
@@ -115,10 +135,13 @@ func (c *copier) run(ctx context.Context) {
 			return
 		}
 		var refused *api.Error
-		if errors.As(err, &refused) {
+		switch {
+		case errors.As(err, &refused):
 			c.err.Store(refused)
 			failures++
-		} else {
+		case c.stream.configuration().Sealed: // that is final, and retries only refresh the lag
+			failures++
+		default:
 			failures = 1
 		}
 		c.stream.log.Debug("copying begins anew", "origin", c.origin.Name, "reason", err)
@@ -204,7 +227,7 @@ var errSilence = errors.New("nothing was heard of the origin")
 func (c *copier) info() *api.SourceInfo {
 	i := &api.SourceInfo{
 		Name: c.origin.Name, External: c.origin.External, FilterSubject: c.origin.FilterSubject, Transforms: c.origin.Transforms,
-		Lag: c.lag.Load(), Active: -1, Error: c.err.Load(),
+		Lag: c.lag.Load(), Active: -1, Error: cmp.Or(c.err.Load(), c.refusal.Load()),
 	}
 	if heard := c.heard.Load(); heard != 0 {
 		i.Active = time.Duration(max(c.stream.now()-heard, 0))

@@ -22,6 +22,7 @@ type feed struct {
 	answers   chan apiAnswer
 	chain     engine.Chain // no copy is stored behind one that was refused
 	over      atomic.Bool  // nothing more of it is taken or confirmed
+	refused   bool         // a copy was refused; only the goroutine that settles has it
 	identity  string       // of the origin, which changes if it is made again; empty if it does not tell
 	broken    chan error   // has room for one
 	name      string       // of the consumer, when it is made
@@ -112,7 +113,9 @@ func (c *copier) apiSubject(name string) []byte {
 // ask has a consumer made that begins after a sequence, or where the configuration says if that is 0.
 func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 	subject, body := c.request(f, after)
+	kept := c.kept.Swap(c.origin.Consumer == nil) // until the answer says otherwise
 	if !c.say(broker.Outgoing{Subject: c.apiSubject(subject), Reply: []byte(f.reply), Header: c.progress.introduction(), Body: body}) {
+		c.kept.Store(kept)
 		return api.ErrStreamNotFound // nobody answers for it
 	}
 	fired, release := c.stream.js.Clock.After(answerCopy)
@@ -130,6 +133,7 @@ func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 		return fmt.Errorf("answer of the origin: %w", err)
 	}
 	if answer.Error != nil {
+		c.kept.Store(kept)
 		if errors.Is(answer.Error, api.ErrConsumerStreamIdentityMismatch) {
 			c.progress.found(0) // it was made anew
 		}
@@ -145,6 +149,9 @@ func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 		c.progress.identify(f.identity)
 	}
 	c.lag.Store(answer.ConsumerInfo.NumPending)
+	if answer.ConsumerInfo.NumPending == 0 { // a message that was refused has left the origin
+		c.refusal.Store(nil)
+	}
 	c.heard.Store(c.stream.now())
 	return nil
 }

@@ -77,7 +77,10 @@ func (c *copier) handle(m *broker.Message) {
 	}
 }
 
-var errMissed = errors.New("messages of the origin were missed")
+var (
+	errMissed  = errors.New("messages of the origin were missed")
+	errRefused = errors.New("the stream refused a copy")
+)
 
 // told deals with what the consumer says beside messages.
 func (c *copier) told(f *feed, m *broker.Message) {
@@ -132,8 +135,8 @@ func (c *copier) take(f *feed, m *broker.Message, at *ackPosition) {
 		return
 	}
 	f.delivered, f.last = at.consumer, at.stream
-	c.lag.Store(at.pending)
 	if !c.progress.begin(at.stream) {
+		c.lag.Store(at.pending)
 		return
 	}
 	if c.batch == nil {
@@ -157,38 +160,15 @@ func (c *copier) take(f *feed, m *broker.Message, at *ackPosition) {
 		header = w.end()
 	}
 	copy := c.batch.Add(c.rename(m.Subject), header, m.Body(), nil)
-	from := &origin{c, f, engine.Bookmark{Name: c.bookmark, Identity: f.identity, Seq: at.stream}}
+	from := &origin{
+		by: c, feed: f, at: engine.Bookmark{Name: c.bookmark, Identity: f.identity, Seq: at.stream},
+		pending: at.pending, renamed: !bytes.Equal(copy.Subject, m.Subject),
+	}
 	copy.Tag, copy.Chain = from, &f.chain
 	if c.mirror {
 		copy.Seq, copy.Time = at.stream, int64(at.stored)
 	} else {
 		copy.Bookmark = &from.at
-	}
-	c.direct(copy)
-}
-
-// direct has the engine do what the header of a copy asks for, whether the stream allows that to publishers or not.
-func (c *copier) direct(m *engine.Message) {
-	if len(m.Header) == 0 {
-		return
-	}
-	var d directions
-	d.read(m.Header)
-	if !c.mirror {
-		m.ID = d.id
-	}
-	if ttl, err := parseTTL(d.ttl); len(d.ttl) > 0 && err == nil {
-		m.TTL = ttl
-	}
-	switch strings.ToLower(subject.View(d.rollup)) {
-	case "sub":
-		m.Rollup = engine.RollupOfSubject
-	case "all":
-		m.Rollup = engine.RollupOfAll
-	}
-	if s := c.stream; len(d.increment) > 0 && s.configuration().AllowCounter {
-		s.totals.prepare(s.js.running, m.Subject)
-		m.Deriver = &s.totals
 	}
 }
 
@@ -236,24 +216,45 @@ func copiedHeader(dst, block []byte, source bool) []byte {
 func (c *copier) drained() {
 	if b := c.batch; b != nil {
 		c.batch = nil
-		c.stream.flight.enter(b)
-		c.stream.engine.Append(b)
+		by := routeSource
+		if c.mirror {
+			by = routeMirror
+		}
+		c.stream.admitAll(b, by, needsIngest)
 	}
 }
 
 // origin is where a copy is from. It is the tag of the message in the engine.
 type origin struct {
-	by   *copier
-	feed *feed
-	at   engine.Bookmark
+	by      *copier
+	feed    *feed
+	at      engine.Bookmark
+	pending uint64 // messages behind it at the origin when it was sent
+	renamed bool   // the copy has another subject
 }
 
-// settled notes what became of a copy.
+// needsIngest reports whether a copy has to pass the ingest transforms. It has passed them already if it comes from
+// the same account and keeps its subject.
+func needsIngest(m *engine.Message) bool {
+	o := m.Tag.(*origin)
+	return o.renamed || o.by.origin.External != nil
+}
+
+// settled records the outcome of a copy. Copying stops at a refused message and is retried from there.
 func (o *origin) settled(m *engine.Message) {
-	err := m.Outcome.Err
-	stored := err == nil || errors.Is(err, engine.ErrSequence) // the latter: it came before
-	if !stored {
-		o.feed.fail(err)
+	err, c := m.Outcome.Err, o.by
+	done := err == nil || errors.Is(err, errDropped) || errors.Is(err, engine.ErrSequence) // the last: it came before
+	switch {
+	case o.feed.refused:
+		done = false
+	case done:
+		c.lag.Store(o.pending)
+		c.refusal.Store(nil)
+	default:
+		o.feed.refused = true
+		c.lag.Store(o.pending + 1)
+		c.noteRefusal(o.at.Seq, refusalOf(err))
+		o.feed.fail(errRefused)
 	}
-	o.by.progress.settle(o.at.Seq, stored)
+	c.progress.settle(o.at.Seq, done)
 }

@@ -14,6 +14,7 @@ type copying struct {
 
 	mu      sync.Mutex
 	copiers []*copier
+	resumed bool // the stream comes from a store or a backup, and follow was not called yet
 }
 
 // follow has exactly those origins copied that a configuration names. What is copied already goes on.
@@ -36,9 +37,9 @@ func (g *copying) follow(c *api.StreamConfig) error {
 		next = append(next, copier)
 	}
 	for _, c := range g.copiers {
-		c.remove()
+		c.remove(next)
 	}
-	g.copiers = next
+	g.copiers, g.resumed = next, false
 	var bookmarks []string
 	for _, c := range next {
 		bookmarks = append(bookmarks, c.bookmark)
@@ -52,7 +53,7 @@ func (g *copying) end() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.copiers {
-		c.remove()
+		c.remove(nil)
 	}
 	g.copiers = nil
 }

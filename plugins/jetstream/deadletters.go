@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
@@ -42,6 +43,7 @@ type deadLetters struct {
 	waiting  []engine.Event
 	sent     map[uint64]engine.Event // without an acknowledgement, by sequence
 	retry    int64                   // when they are sent again, Unix ns
+	warned   int64                   // when a refusal was last logged, Unix ns; the service's goroutine has it
 }
 
 // configure says where dead letters go.
@@ -129,7 +131,7 @@ func (d *deadLetters) send(e engine.Event) error {
 	w.addNumber(headerDeadSequence, m.Seq)
 	w.add(headerDeadConsumer, c.name)
 	w.addNumber(headerDeadDeliveries, uint64(e.Attempts))
-	w.add(headerDeadReason, reason)
+	w.add(headerDeadReason, headerText(reason))
 	w.add("Nats-Msg-Id", "dead."+c.short+strconv.FormatUint(e.Seq, 10))
 	reply := strconv.AppendUint([]byte(letterSubject+c.short), e.Seq, 10)
 	letter := []broker.Outgoing{{Subject: []byte(d.subject), Header: w.end(), Body: m.Payload, Reply: reply}}
@@ -140,6 +142,20 @@ func (d *deadLetters) send(e engine.Event) error {
 		return errNoStream
 	}
 	return nil
+}
+
+// maxReason is how many bytes of a client's reason a dead letter keeps.
+const maxReason = 1024
+
+// headerText makes a client's reason fit into one header line.
+func headerText(reason string) string {
+	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, reason)
 }
 
 // withoutDirections appends a header block without the lines that would tell a stream what to do, and without its end.
@@ -168,6 +184,11 @@ func (s *consumers) buried(m *broker.Message) {
 		Error  *api.Error `json:"error"`
 	}
 	if err := json.Unmarshal(m.Body(), &answer); err != nil || answer.Error != nil || answer.Stream == "" {
+		if now := s.stream.now(); answer.Error != nil && now-c.letters.warned >= int64(letterPause) {
+			c.letters.warned = now
+			s.stream.log.Warn("A stream refuses dead letters",
+				"consumer", c.name, "destination", answer.Stream, "error", answer.Error)
+		}
 		return // it is sent again later
 	}
 	seq := parseSequence([]byte(tokens[len(tokens)-1]))

@@ -18,6 +18,8 @@ func clientError(err error, instead *api.Error) *api.Error {
 func discreet(err error) error {
 	var damage *storage.DamageError
 	switch {
+	case errors.Is(err, engine.ErrSealed):
+		return api.ErrStreamSealed
 	case errors.Is(err, engine.ErrStopped), errors.Is(err, storage.ErrStopped):
 		for _, why := range []error{storage.ErrFull, storage.ErrFenced, storage.ErrTooLarge} {
 			if errors.Is(err, why) {

@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"encoding/json"
-	"errors"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -11,25 +10,30 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// fastBatch is a series of messages that are stored as they come and acknowledged from time to time. Sequences are those in the
-// batch, but for last. All of it is guarded by fastBatches.mu.
+// fastBatch is a series of messages that are stored as they come and acknowledged from time to time.
+//
+// On arrival it is only decided whether a message is to be stored. Every message, also one that is not stored, then
+// passes the engine and is answered when it is settled. So the answers do not depend on how many are in flight.
+//
+// Sequences are those in the batch, but for last. All of it is guarded by fastBatches.mu.
 type fastBatch struct {
-	among    *fastBatches
 	id       string
 	tolerant bool         // it goes on behind what is missing or refused
 	chain    engine.Chain // of its messages, unless it is tolerant
+	most     uint64       // messages between two acknowledgements
 
-	received uint64 // the last message that came
-	onWay    int    // messages that are with the engine
-	settled  uint64 // up to this one everything is stored, refused or missing
-	told     uint64 // settled, as the publisher was told last
-	interval uint64 // messages between two acknowledgements; it moves towards a fair share, and is never more than most
-	most     uint64
-	last     uint64 // sequence in the stream of the last message that was stored
-
-	ending  bool // no more messages are taken
+	// As of the last message that arrived.
+	arrived uint64 // its sequence
+	onWay   int    // messages that are with the engine
 	touched time.Time
 	timer   clock.Timer // drops the batch when nothing comes
+
+	// As of the last message that was settled.
+	settled  uint64 // up to this one everything is stored, refused or missing
+	told     uint64 // settled, as the publisher was told last
+	interval uint64 // messages between two acknowledgements; it moves towards a fair share. 0: none was settled yet
+	last     uint64 // sequence in the stream of the last message that was stored
+	ended    bool
 }
 
 // flowAck tells a publisher how far a batch is, and how many messages may come until the next one.
@@ -59,112 +63,86 @@ func said(reply []byte, what any) broker.Outgoing {
 	return broker.Outgoing{Subject: reply, Body: text}
 }
 
-// take notes that a message came, and reports whether it is to be stored.
-func (b *fastBatch) take(r *fastReply, reply []byte, out *[]broker.Outgoing) bool {
+// fastStep is what a message means for a batch that has got to some sequence.
+type fastStep struct {
+	reached uint64 // the sequence that the batch has got to with it
+	gap     bool   // it is not the expected one
+	stores  bool
+	ends    bool
+}
+
+// step interprets a message that comes behind a sequence. Arrival and settlement both use it, so they agree.
+func (b *fastBatch) step(after uint64, r *fastReply) fastStep {
 	if r.operation == fastPing {
-		b.pinged(r.seq, reply, out)
-		return false
-	}
-	if b.ending {
-		return false // the publisher waits for the end
-	}
-	if expected := b.received + 1; r.seq != expected {
-		*out = append(*out, said(reply, &flowGap{"gap", expected, r.seq}))
-		if !b.tolerant || r.seq < expected {
-			b.end(reply, out)
-			return false
+		switch {
+		case r.seq <= after:
+			return fastStep{reached: after}
+		case b.tolerant:
+			return fastStep{reached: r.seq, gap: true}
 		}
+		return fastStep{reached: after, gap: true, ends: true}
 	}
-	b.received = r.seq
-	switch r.operation {
-	case fastCommitEnd:
-		b.received--
-		b.end(reply, out)
-		return false
-	case fastCommit:
-		b.ending = true
-	case fastStart:
-		*out = append(*out, said(reply, &flowAck{"ack", 0, b.interval}))
+	gap := r.seq != after+1
+	switch {
+	case gap && (!b.tolerant || r.seq <= after):
+		return fastStep{reached: after, gap: true, ends: true}
+	case r.operation == fastCommitEnd:
+		return fastStep{reached: r.seq - 1, gap: gap, ends: true}
 	}
-	b.onWay++
-	return true
+	return fastStep{reached: r.seq, gap: gap, stores: true, ends: r.operation == fastCommit}
 }
 
-// pinged tells a publisher how far the batch is, who thinks that it is at least at seq.
-func (b *fastBatch) pinged(seq uint64, reply []byte, out *[]broker.Outgoing) {
-	if seq > b.received {
-		*out = append(*out, said(reply, &flowGap{"gap", b.received + 1, seq + 1}))
-		if !b.tolerant {
-			b.end(reply, out)
-			return
-		}
-		b.received = seq
-		if b.onWay == 0 {
-			b.settled = seq
-		}
-		if b.acknowledge(reply, out) {
-			return
-		}
+// answer appends the answers to a settled message, and reports whether the batch ends with it. active is the number
+// of batches of the stream, with this one.
+func (b *fastBatch) answer(s *stream, r *fastReply, m *engine.Message, active int, out *[]broker.Outgoing) (ends bool) {
+	say := func(what any) { *out = append(*out, said(m.Reply, what)) }
+	step, err := b.step(b.settled, r), m.Outcome.Err
+	switch {
+	case step.gap && r.operation == fastPing:
+		say(&flowGap{"gap", b.settled + 1, r.seq + 1})
+	case step.gap:
+		say(&flowGap{"gap", b.settled + 1, r.seq})
+	case r.operation == fastStart:
+		say(&flowAck{"ack", 0, b.interval})
 	}
-	*out = append(*out, said(reply, &flowAck{"ack", b.told, b.interval}))
-}
-
-// settle notes what became of a message.
-func (b *fastBatch) settle(r *fastReply, m *engine.Message, out *[]broker.Outgoing) {
-	b.onWay--
-	switch err := m.Outcome.Err; {
-	case err == nil:
-		if !m.Outcome.Duplicate || b.last == 0 {
-			b.last = m.Outcome.Seq
+	b.settled = step.reached
+	refused := step.stores && err != nil
+	switch {
+	case refused && r.seq == 1 && !b.tolerant:
+		*out = append(*out, s.failure(m.Reply, err))
+		return true
+	case refused:
+		say(&flowError{"err", r.seq, refusalOf(err)})
+		if step.ends = step.ends || !b.tolerant; step.ends {
+			b.settled = r.seq - 1
 		}
-	case errors.Is(err, engine.ErrChain):
-	case r.seq == 1 && !b.tolerant:
-		*out = append(*out, broker.Outgoing{Subject: m.Reply, Body: appendFailure(nil, b.among.stream.name, refusalOf(err))})
-		b.among.drop(b)
-		return
-	default:
-		*out = append(*out, said(m.Reply, &flowError{"err", r.seq, refusalOf(err)}))
-		if !b.tolerant || r.operation == fastCommit {
-			b.received, b.ending = r.seq-1, true
-		}
+	case step.stores && (!m.Outcome.Duplicate || b.last == 0):
+		b.last = m.Outcome.Seq
 	}
-	b.settled = b.received
-	if b.onWay > 0 {
-		b.settled = min(r.seq, b.received)
+	switch {
+	case step.ends:
+		*out = append(*out, broker.Outgoing{Subject: m.Reply, Body: s.batchAck(b.last, b.id, b.settled)})
+	case !refused && (b.advance(active) || r.operation == fastPing):
+		say(&flowAck{"ack", b.told, b.interval})
 	}
-	if b.ending {
-		b.end(m.Reply, out)
-		return
-	}
-	b.acknowledge(m.Reply, out)
-}
-
-// end takes no more messages. The publisher is told when the last one is settled.
-func (b *fastBatch) end(reply []byte, out *[]broker.Outgoing) {
-	b.ending = true
-	if b.onWay > 0 {
-		return
-	}
-	*out = append(*out, broker.Outgoing{Subject: reply, Body: b.among.stream.batchAck(b.last, b.id, b.received)})
-	b.among.drop(b)
+	return step.ends
 }
 
 // share is how many messages of fast batches may come to a stream until it acknowledges some.
 const share = 500
 
-// acknowledge tells the publisher how far the batch is, if it is time to. The fewer batches there are the rarer it is.
-func (b *fastBatch) acknowledge(reply []byte, out *[]broker.Outgoing) bool {
+// advance reports whether an acknowledgement is due, and notes it. The fewer batches are active the rarer it is.
+func (b *fastBatch) advance(active int) bool {
 	due := (b.settled - b.told) / b.interval * b.interval
 	if due == 0 {
 		return false
 	}
 	b.told += due
-	switch fair := min(max(share/uint64(len(b.among.open)), 1), b.most); {
+	switch fair := min(max(share/uint64(active), 1), b.most); {
 	case b.interval < fair:
 		b.interval = min(2*b.interval, fair)
 	case b.interval > fair:
 		b.interval = max(b.interval/2, fair)
 	}
-	*out = append(*out, said(reply, &flowAck{"ack", b.told, b.interval}))
 	return true
 }

@@ -22,8 +22,9 @@ const (
 type fastBatches struct {
 	stream *stream
 
-	mu   sync.Mutex
-	open map[string]*fastBatch // by id
+	mu     sync.Mutex
+	open   map[string]*fastBatch // those that take messages, by id
+	active int                   // batches whose first message is settled and whose last is not
 }
 
 // errDealt is the refusal of a message that was only meant to say something about its batch.
@@ -46,38 +47,56 @@ func (f *fastBatches) take(c *api.StreamConfig, m *engine.Message) {
 		m.Refusals[engine.OnArrival] = err
 		return
 	}
-	var out []broker.Outgoing
-	b, err := f.batchOf(&r, m.Header)
-	if err == nil && !f.enter(b, &r, m, &out) {
-		err = errDealt
-		m.Reply = nil
-	}
-	if err != nil {
+	if err := f.enter(&r, m); err != nil {
 		m.Refusals[engine.OnArrival] = err
-	}
-	if len(out) > 0 {
-		f.stream.send(out)
 	}
 }
 
-// batchOf finds the batch of a message, or begins it.
-func (f *fastBatches) batchOf(r *fastReply, header []byte) (*fastBatch, error) {
+// restarts reports whether a message has sequence 1 in a batch that is open and has messages in flight. It begins a
+// new batch if one of those fails, and is a repetition otherwise.
+func (f *fastBatches) restarts(reply []byte) bool {
+	r, err := parseFastReply(reply)
+	if err != nil || r.seq != 1 || r.operation == fastPing {
+		return false
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b := f.open[string(r.batch)]
-	if b == nil && (r.seq != 1 || r.operation == fastPing) {
-		return nil, api.ErrBatchPublishUnknownBatchID
-	}
-	if tooNew(header) {
-		if b != nil {
-			f.drop(b)
+	return b != nil && b.onWay > 0
+}
+
+// enter makes a message part of its batch, which it may begin or end. It returns why the message is not to be stored.
+func (f *fastBatches) enter(r *fastReply, m *engine.Message) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	b, unsupported := f.open[string(r.batch)], tooNew(m.Header)
+	switch {
+	case b != nil:
+	case r.seq != 1 || r.operation == fastPing:
+		return api.ErrBatchPublishUnknownBatchID
+	case unsupported:
+		return api.ErrRequiredAPILevel
+	default:
+		if b, err = f.begin(r); err != nil {
+			return err
 		}
-		return nil, api.ErrRequiredAPILevel
 	}
-	if b == nil {
-		return f.begin(r)
+	step := b.step(b.arrived, r)
+	b.arrived, b.touched = step.reached, f.stream.js.Clock.Now()
+	b.onWay++
+	m.Tag = b
+	if step.ends || unsupported {
+		f.release(b)
 	}
-	return b, nil
+	switch {
+	case unsupported:
+		return api.ErrRequiredAPILevel
+	case !step.stores:
+		return errDealt
+	case !b.tolerant:
+		m.Chain = &b.chain
+	}
+	return nil
 }
 
 // begin is called with mu held.
@@ -91,10 +110,7 @@ func (f *fastBatches) begin(r *fastReply) (*fastBatch, error) {
 		js.fastBatches.Add(-1)
 		return nil, api.ErrBatchPublishTooManyInflight
 	}
-	b := &fastBatch{among: f, id: string(r.batch), tolerant: r.tolerant, most: r.flow, interval: min(r.flow, share)}
-	if len(f.open) > 0 {
-		b.interval = 1
-	}
+	b := &fastBatch{id: string(r.batch), tolerant: r.tolerant, most: r.flow}
 	if f.open == nil {
 		f.open = make(map[string]*fastBatch)
 	}
@@ -119,22 +135,7 @@ func (f *fastBatches) await(b *fastBatch, patience time.Duration) {
 	})
 }
 
-// enter has a message join its batch, and reports whether it is to be stored.
-func (f *fastBatches) enter(b *fastBatch, r *fastReply, m *engine.Message, out *[]broker.Outgoing) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	b.touched = f.stream.js.Clock.Now()
-	if !b.take(r, m.Reply, out) {
-		return false
-	}
-	m.Tag = b
-	if !b.tolerant {
-		m.Chain = &b.chain
-	}
-	return true
-}
-
-// settle notes what became of a message, and appends what its publisher is told.
+// settle appends the answers to a message that was settled.
 func (f *fastBatches) settle(b *fastBatch, m *engine.Message, out *[]broker.Outgoing) {
 	r, err := parseFastReply(m.Reply)
 	if err != nil {
@@ -142,16 +143,43 @@ func (f *fastBatches) settle(b *fastBatch, m *engine.Message, out *[]broker.Outg
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.open[b.id] == b {
-		b.settle(&r, m, out)
+	b.onWay--
+	switch {
+	case b.ended && m.Outcome.Err == nil: // batches were disabled while it was being stored
+		return
+	case b.ended:
+		*out = append(*out, f.stream.failure(m.Reply, api.ErrBatchPublishUnknownBatchID))
+		return
+	case m.Refusals[engine.OnArrival] == api.ErrRequiredAPILevel:
+		*out = append(*out, f.stream.failure(m.Reply, api.ErrRequiredAPILevel))
+		f.drop(b)
+		return
+	case b.interval == 0:
+		b.interval = min(b.most, share)
+		if f.active++; f.active > 1 {
+			b.interval = 1
+		}
+	}
+	if b.answer(f.stream, &r, m, f.active, out) {
+		f.drop(b)
 	}
 }
 
-// drop forgets a batch. It is called with mu held.
+// release frees the id of a batch that takes no more messages. It is called with mu held.
+func (f *fastBatches) release(b *fastBatch) {
+	if f.open[b.id] == b {
+		delete(f.open, b.id)
+		f.stream.wheel.Stop(&b.timer)
+		f.stream.js.fastBatches.Add(-1)
+	}
+}
+
+// drop ends a batch. It is called with mu held.
 func (f *fastBatches) drop(b *fastBatch) {
-	delete(f.open, b.id)
-	f.stream.wheel.Stop(&b.timer)
-	f.stream.js.fastBatches.Add(-1)
+	f.release(b)
+	if b.ended = true; b.interval != 0 {
+		f.active--
+	}
 }
 
 // close forgets all batches.

@@ -29,7 +29,8 @@ type flight struct {
 	mu    sync.Mutex
 	space sync.Cond // broadcast when bytes went down
 	bytes int
-	each  []int // of the batches on the way, in order
+	each  []int  // of the batches on the way, in order
+	left  uint64 // batches that have been settled
 }
 
 func (f *flight) init(most int) {
@@ -77,6 +78,15 @@ func (f *flight) land() {
 	}
 }
 
+// await waits until the batches that are on the way now are settled. Later ones do not prolong the wait.
+func (f *flight) await() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for until := f.left + uint64(len(f.each)); f.left < until; {
+		f.space.Wait()
+	}
+}
+
 // leave gives the room of the earliest batches back.
 func (f *flight) leave(batches int) {
 	f.mu.Lock()
@@ -85,5 +95,6 @@ func (f *flight) leave(batches int) {
 		f.bytes -= bytes
 	}
 	f.each = append(f.each[:0], f.each[batches:]...)
+	f.left += uint64(batches)
 	f.space.Broadcast()
 }

@@ -4,6 +4,9 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
+// headerMarkerReason identifies a delete marker.
+const headerMarkerReason = "Nats-Marker-Reason"
+
 // Marker implements engine.Front: it makes the header of the message that takes the place of an expired one, the last
 // of its subject. A marker, and a key that was purged on purpose, leave nothing behind.
 func (s *stream) Marker(_, header []byte) (marker []byte, ok bool) {
@@ -11,14 +14,14 @@ func (s *stream) Marker(_, header []byte) (marker []byte, ok bool) {
 	if ttl <= 0 {
 		return nil, false
 	}
-	if _, marked := headerValue(header, "Nats-Marker-Reason"); marked {
+	if _, marked := headerValue(header, headerMarkerReason); marked {
 		return nil, false
 	}
 	if operation, _ := headerValue(header, "KV-Operation"); string(operation) == "PURGE" {
 		return nil, false
 	}
 	w := headerWriter{appendOpen(nil, nil)}
-	w.add("Nats-Marker-Reason", "MaxAge")
+	w.add(headerMarkerReason, "MaxAge")
 	w.add("Nats-TTL", ttl.String())
 	w.add("Nats-Rollup", "sub")
 	return w.end(), true

@@ -24,6 +24,7 @@ type directions struct {
 	batchSequence, batchCommit   []byte // Nats-Batch-Sequence, Nats-Batch-Commit
 	status                       bool   // the first line has one
 	requester                    bool   // Nats-Request-Info is there
+	copiedTotal                  bool   // the body is the total of a counter in another stream; see restrict
 }
 
 // read finds the directions in a header block. Names are exact, and the first line with a name counts.

@@ -127,7 +127,7 @@ func (b *rebuilder) take(item *archive.Item) error {
 func (b *rebuilder) begin(first uint64, created time.Time) error {
 	settings := b.account.js.engineSettings(b.config)
 	settings.Retention, settings.MaxMessages, settings.MaxBytes, settings.MaxPerSubject, settings.MaxAge = engine.Limits, 0, 0, 0, 0
-	settings.DiscardNew, settings.DiscardNewPerSubject, settings.Marker = false, false, 0
+	settings.DiscardNew, settings.DiscardNewPerSubject, settings.Marker, settings.Sealed = false, false, 0, false
 	settings.FirstSequence, settings.Created = max(first, 1), created
 	name := engine.Name{Kind: kind, Account: b.account.name, Stream: b.config.Name}
 	var err error
@@ -148,7 +148,7 @@ func (b *rebuilder) add(item *archive.Item) error {
 		var d directions
 		d.read(m.Header)
 		m.ID = d.id
-		if len(d.ttl) > 0 && b.config.AllowMsgTTL {
+		if len(d.ttl) > 0 && b.config.AllowMsgTTL && !b.config.Sealed {
 			m.TTL, _ = parseTTL(d.ttl) // it was taken once
 		}
 	}
@@ -208,7 +208,7 @@ func (b *rebuilder) finish() (*stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.engine, s.opening = b.engine, b.first
+	s.engine, s.opening, s.copying.resumed = b.engine, b.first, true
 	found := b.engine.State()
 	b.engine.Adopt(s)
 	for _, c := range b.consumers {

@@ -89,6 +89,9 @@ func captures(c *api.StreamConfig, name string) bool {
 	return subject.ValidPublish(name) && slices.ContainsFunc(c.Subjects, func(captured string) bool { return subject.Matches(captured, name) })
 }
 
+// endsSchedule reports whether a header block may ask for the end of a schedule.
+func endsSchedule(header []byte) bool { return bytes.Contains(header, []byte(headerScheduleNext)) }
+
 // schedule has a message published later, or end a schedule, if its publisher wants that.
 func (s *stream) schedule(c *api.StreamConfig, m *engine.Message, d *directions) {
 	if err := s.scheduled(c, m, d); err != nil {

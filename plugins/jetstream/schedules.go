@@ -116,8 +116,7 @@ func (s *schedules) publish(ctx context.Context) {
 			s.again(one, now.Add(scheduleRetry))
 		}
 	}
-	s.stream.flight.enter(batch)
-	s.stream.engine.Append(batch)
+	s.stream.admitAll(batch, routeSchedule, func(*engine.Message) bool { return true })
 }
 
 // produce puts what a schedule publishes into a batch.
@@ -144,14 +143,8 @@ func (s *schedules) produce(ctx context.Context, one *scheduled, now time.Time, 
 		one.next = asked.plan.next(one.at, now)
 	}
 	m := batch.Add([]byte(asked.target), asked.produce(one.subject, content, one.next), content.Payload, nil)
-	if renamed, ok := s.stream.form.Load().transform.append(nil, m.Subject); ok {
-		m.Subject = renamed
-	}
 	m.Tag = one
 	m.Expect = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: one.seq, Filter: batch.Keep([]byte(one.subject))}
-	var d directions
-	d.read(m.Header)
-	direct(s.stream.configuration(), m, &d)
 	if one.next.IsZero() {
 		m.Replaces = m.Expect.Filter
 	}
@@ -161,6 +154,9 @@ func (s *schedules) produce(ctx context.Context, one *scheduled, now time.Time, 
 // published notes what became of a message that a schedule has published.
 func (s *schedules) published(one *scheduled, err error) {
 	var other *engine.LastSequenceError
+	if errors.Is(err, errDropped) {
+		err = nil
+	}
 	switch {
 	case errors.As(err, &other), err == nil && one.next.IsZero():
 		s.lapse(one)

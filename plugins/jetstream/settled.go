@@ -89,6 +89,10 @@ const mostText = 64 << 10
 // answer tells a publisher.
 func (w *settled) answer(name string, m *engine.Message) {
 	start := len(w.text)
+	if m.Outcome.Err == errDealt { // staged for an atomic batch
+		w.out = append(w.out, broker.Outgoing{Subject: m.Reply})
+		return
+	}
 	if m.Outcome.Err != nil {
 		w.text = appendFailure(w.text, name, refusalOf(m.Outcome.Err))
 	} else {
@@ -102,6 +106,11 @@ func (w *settled) answer(name string, m *engine.Message) {
 		w.text = append(w.text, '}')
 	}
 	w.out = append(w.out, broker.Outgoing{Subject: m.Reply, Body: w.text[start:len(w.text):len(w.text)]})
+}
+
+// failure is the answer to a message that was not stored.
+func (s *stream) failure(reply []byte, err error) broker.Outgoing {
+	return broker.Outgoing{Subject: reply, Body: appendFailure(nil, s.name, refusalOf(err))}
 }
 
 // appendFailure writes the answer to a message that was not stored.

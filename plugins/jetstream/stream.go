@@ -149,7 +149,7 @@ func (s *stream) handle(m *broker.Message) {
 	case len(s.arrived) > 0 || s.broker.Ingests():
 		s.arrive(m)
 	default:
-		s.take(m)
+		s.take(m, nil)
 	}
 }
 

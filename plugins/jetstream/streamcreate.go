@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -51,6 +52,9 @@ func (r *request) createStream(answer *api.StreamResponse) error {
 
 // complete checks and completes the configuration of a stream that is to be created, or to get another one than old.
 func (a *account) complete(c, old *api.StreamConfig, pedantic bool) error {
+	if err := checkStorable(c); err != nil {
+		return api.ErrStreamInvalidConfig.With(err)
+	}
 	if old == nil {
 		if err := a.admit(c, nil); err != nil {
 			return err
@@ -84,6 +88,9 @@ func (a *account) create(r *request, c *api.StreamConfig) (*stream, error) {
 	s.engine, err = a.js.Engine.Create(r, engine.Name{Kind: kind, Account: a.name, Stream: c.Name}, a.js.engineSettings(c), encodeConfig(c), s)
 	if err != nil {
 		s.close()
+		if errors.Is(err, engine.ErrOutOfRange) {
+			return nil, api.ErrStreamInvalidConfig.With(err)
+		}
 		s.log.Error("A stream could not be created", "error", err)
 		return nil, api.ErrStreamCreate.With("error creating store for stream")
 	}
@@ -135,7 +142,7 @@ func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
 		DiscardNew: c.Discard == api.DiscardNew, DiscardNewPerSubject: c.DiscardNewPerSubject,
 		Duplicates: c.Window, FirstSequence: c.FirstSeq, Expiring: c.AllowMsgTTL, Marker: c.MarkerTTL.Truncate(time.Second),
 		Overhead: fileOverhead, HeaderOverhead: fileHeaderOverhead,
-		Deferred: c.PersistMode == api.AsyncPersistMode, Compress: c.Compression == api.S2Compression,
+		Sealed: c.Sealed, Deferred: c.PersistMode == api.AsyncPersistMode, Compress: c.Compression == api.S2Compression,
 	}
 	if c.Storage == api.MemoryStorage {
 		s.Overhead, s.HeaderOverhead = memoryOverhead, 0

@@ -172,10 +172,10 @@ func (t *totals) Derive(m *engine.Message, last, seq uint64) error {
 // contribute tells what a copy of another counter adds, which has that counter's value as its body.
 func (s counterSources) contribute(source []byte, m *engine.Message) (*big.Int, counterSources, bool) {
 	value, ok := counterValue(m.Body)
-	if !ok {
+	fields := bytes.Fields(source)
+	if !ok || len(fields) == 0 {
 		return nil, nil, false
 	}
-	fields := bytes.Fields(source)
 	origin, name := string(fields[0]), string(m.Subject)
 	const subjectField = 4
 	if len(fields) > subjectField {

@@ -65,11 +65,17 @@ func (s *stream) count(bytes int64) {
 // Shrunk implements engine.Front: other streams may have the room.
 func (s *stream) Shrunk(held int64) { s.count(held) }
 
-// Admit implements engine.Front: it tells whether the account has room for a message, which counts from now on. If the stream does not take it after
-// all, the next count finds out.
+// Admit implements engine.Front: it tells whether the server and the account have room for a message, which counts
+// from now on. If the stream does not take it after all, the next count finds out.
 func (s *stream) Admit(size, held int64) error {
+	c := s.configuration()
+	if s.js.full(c.Storage, held-s.counted.Load()) {
+		s.count(held)
+		s.js.tellFull(c.Storage)
+		return api.ErrInsufficientResources
+	}
 	s.count(held + size)
-	err := s.owner.admitMessage(s.configuration(), 0, 0)
+	err := s.owner.admitMessage(c, 0, 0)
 	if err != nil {
 		s.count(held)
 	}

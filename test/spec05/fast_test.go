@@ -96,6 +96,7 @@ func TestFastBatch(t *testing.T) {
 		b.send(2, fastAppend, "Nats-Expected-Stream: X")
 		b.send(3, fastAppend)
 		b.hears(`{"type":"ack","seq":0,"msgs":100}`, `{"type":"err","seq":2,"error":{"code":400,"err_code":10060,*`, `{"stream":"F","seq":8,"batch":"strict","count":1}`)
+		b.hears(`{"error":{"code":400,"err_code":10208,*`) // to message 3
 		b.send(1, fastCommit, "Nats-Expected-Stream: X")
 		b.hears(`{"error":{"code":400,"err_code":10060,*`)
 
