@@ -12,14 +12,11 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// describe puts account claims in the terms of the contract.
-func describe(claims *jwt.AccountClaims) *auth.Account {
+// describe puts account claims in the terms of the contract. Activation tokens are judged at now.
+func (t *trust) describe(claims *jwt.AccountClaims, now time.Time) *auth.Account {
 	a := &auth.Account{
 		Name: claims.Subject, Label: claims.Name, Tags: claims.Tags, Expires: grants.Unix(claims.Expires),
-		Limits: auth.AccountLimits{
-			MaxConnections: claims.Limits.Conn, MaxSubscriptions: claims.Limits.Subs,
-			MaxPayload: claims.Limits.Payload, MaxLeafnodes: claims.Limits.LeafNodeConn,
-		},
+		Limits:             accountLimits(&claims.Limits),
 		DefaultPermissions: grants.Permissions(claims.DefaultPermissions),
 	}
 	if claims.Authorization.IsEnabled() {
@@ -33,24 +30,45 @@ func describe(claims *jwt.AccountClaims) *auth.Account {
 		a.Exports = append(a.Exports, export(e, signers))
 	}
 	for _, i := range claims.Imports {
-		a.Imports = append(a.Imports, imported(i))
+		a.Imports = append(a.Imports, imported(i, t.activation(i, now)))
 	}
 	for source, destinations := range claims.Mappings {
 		a.Mappings = append(a.Mappings, mapping(string(source), destinations))
 	}
-	if t := claims.Trace; t != nil {
-		a.Trace = &auth.Trace{Destination: string(t.Destination), Sampling: t.Sampling}
+	if trace := claims.Trace; trace != nil {
+		a.Trace = &auth.Trace{Destination: string(trace.Destination), Sampling: trace.Sampling}
 	}
 	a.Streams = streams(&claims.Limits)
 	return a
 }
 
+// accountLimits converts the limits of an account. Only -1 is unlimited; a lower number allows nothing.
+func accountLimits(l *jwt.OperatorLimits) auth.AccountLimits {
+	convert := func(n int64) int64 {
+		if n < jwt.NoLimit {
+			return 0
+		}
+		return n
+	}
+	limits := auth.AccountLimits{
+		MaxConnections: convert(l.Conn), MaxSubscriptions: convert(l.Subs),
+		MaxPayload: convert(l.Payload), MaxLeafnodes: convert(l.LeafNodeConn),
+	}
+	if l.Payload < jwt.NoLimit {
+		limits.MaxConnections = 0 // a payload limit of 0 would still allow empty messages
+	}
+	return limits
+}
+
 // streams are the limits of streams: one for all, or one for each number of replicas. An account that may store nothing has none.
 func streams(l *jwt.OperatorLimits) (all []auth.StreamLimits) {
+	if !l.IsJSEnabled() {
+		return nil
+	}
 	for tier, limits := range l.JetStreamTieredLimits {
 		all = append(all, streamLimits(tier, &limits))
 	}
-	if len(all) == 0 && (l.MemoryStorage != 0 || l.DiskStorage != 0) {
+	if len(all) == 0 {
 		all = append(all, streamLimits("", &l.JetStreamLimits))
 	}
 	slices.SortFunc(all, func(a, b auth.StreamLimits) int { return strings.Compare(a.Tier, b.Tier) })
@@ -90,10 +108,10 @@ func export(e *jwt.Export, signers []string) auth.Export {
 
 // imported reads an import. Its older member to is what a stream is put behind, and
 // for a service it is the other side of the subject.
-func imported(i *jwt.Import) auth.Import {
+func imported(i *jwt.Import, token *auth.Activation) auth.Import {
 	m := auth.Import{
 		Service: i.IsService(), Account: i.Account, Subject: string(i.Subject), To: string(i.LocalSubject),
-		Share: i.Share, AllowTrace: i.AllowTrace, Activation: activation(i.Token),
+		Share: i.Share, AllowTrace: i.AllowTrace, Activation: token,
 	}
 	switch {
 	case i.GetTo() == "":
@@ -105,15 +123,21 @@ func imported(i *jwt.Import) auth.Import {
 	return m
 }
 
-// activation reads an activation token. The claims that hold it have been found valid:
-// it is for this account and this import.
-func activation(token string) *auth.Activation {
-	if token == "" {
+// activation returns the activation token of an import, or nil if it has none that counts. Validating the account has
+// shown that the token is for this account and import; signer, expiry and revocation are checked against the export.
+func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
+	if i.Token == "" {
 		return nil
 	}
-	claims, err := jwt.DecodeActivationClaims(token)
-	if err != nil {
+	claims, err := jwt.DecodeActivationClaims(i.Token)
+	switch {
+	case err != nil, claims.NotBefore > now.Unix():
 		return nil
+	case claims.IssuerAccount == "":
+	case claims.IssuerAccount != i.Account:
+		return nil
+	case claims.Issuer == i.Account && slices.ContainsFunc(t.operators, func(o *Operator) bool { return o.Strict }):
+		return nil // issuer_account asks for a signing key, and under a strict operator the account's own key is none
 	}
 	return &auth.Activation{
 		Signer: claims.Issuer, Subject: string(claims.ImportSubject),

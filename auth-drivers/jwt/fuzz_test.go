@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 )
@@ -20,7 +21,7 @@ func FuzzTemplate(f *testing.F) {
 		user := jwt.NewUserClaims("U")
 		user.Name = name
 		user.Tags = jwt.TagList{"team:" + value, "team:second"}
-		v := &values{user: user, account: &auth.Account{Name: "A", Label: value, Tags: []string{"x:" + value}}}
+		v := &templateValues{user: user, account: &auth.Account{Name: "A", Label: value, Tags: []string{"x:" + value}}}
 		p := jwt.Permission{Allow: jwt.StringList{entry}}
 		if err := v.fill(&p); err != nil {
 			return
@@ -29,6 +30,9 @@ func FuzzTemplate(f *testing.F) {
 			t.Errorf("%q comes to nothing, and nothing is denied", entry)
 		}
 		made := &auth.Permissions{Publish: auth.Subjects{Deny: p.Deny}, Subscribe: auth.Subjects{Allow: p.Allow}}
+		if !placeholder.MatchString(entry) { // left as it is, like the permissions of any user
+			made = grants.Permissions(jwt.Permissions{Pub: p, Sub: p})
+		}
 		if err := made.Validate(); err != nil {
 			t.Errorf("%q with %q and %q: %v", entry, name, value, err)
 		}

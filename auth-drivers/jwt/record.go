@@ -104,7 +104,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	}
 	claims.Subject = key // one string for all who know the account
 	r := &record{
-		sum: sha256.Sum256([]byte(text)), account: describe(claims),
+		sum: sha256.Sum256([]byte(text)), account: t.describe(claims, now),
 		revoked: claims.Revocations, disallowBearer: claims.Limits.DisallowBearer, read: now,
 	}
 	if r.signers, err = newSigners(claims, !t.strict[claims.Issuer]); err != nil {

@@ -123,11 +123,16 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 		if granted, err = scope.apply(user, r.account); err != nil {
 			return reject(auth.BadCredentials, "user %s of the scoped signing key %s: %v", user.Subject, user.Issuer, err)
 		}
+		if user.Issuer == r.account.Name {
+			granted.NatsLimits = user.NatsLimits // nats-server takes limits only from the scopes of other keys
+		}
 	}
 	terms, err := grants.Terms(&granted)
 	switch {
 	case err != nil:
 		return reject(auth.BadCredentials, "user %s: %v", user.Subject, err)
+	case granted.Payload < jwt.NoLimit:
+		return reject(auth.BadCredentials, "user %s: invalid payload limit %d", user.Subject, granted.Payload)
 	case granted.BearerToken && r.disallowBearer:
 		return reject(auth.BadCredentials, "account %s lets no bearer tokens in", r.account.Name)
 	case !granted.BearerToken && !signed(user.Subject, attempt):
@@ -138,7 +143,7 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 	terms.Account = r.account.Name
 	verdict := terms.Admit(attempt, now, auth.Identity{
 		User: user.Subject, Name: user.Name, Key: user.Subject, Issuer: user.Issuer, Bearer: granted.BearerToken, Tags: user.Tags, Proof: scope.name(),
-		Limits: limits(&granted, scope != nil),
+		Limits: limits(granted.NatsLimits),
 	})
 	if id := verdict.Identity; id != nil {
 		id.Expires = grants.Earlier(id.Expires, grants.Unix(user.Expires))
@@ -176,19 +181,19 @@ func signed(public string, attempt *auth.Attempt) bool {
 	return err == nil && key.Verify(attempt.Nonce, raw) == nil
 }
 
-// limits are those of claims, in which a number that is left out lets nothing
-// through, unless they are those of a template.
-func limits(granted *jwt.UserPermissionLimits, template bool) auth.Limits {
-	own := func(n int64) int64 {
+// limits converts the limits of claims, in which -1 is unlimited and 0 allows nothing. The decoder has already put -1
+// for a limit that a scope leaves out.
+func limits(granted jwt.NatsLimits) auth.Limits {
+	convert := func(n int64) int64 {
 		switch {
-		case n < 0, n == 0 && template:
+		case n == jwt.NoLimit:
 			return 0
-		case n == 0:
+		case n <= 0:
 			return -1
 		}
 		return n
 	}
-	return auth.Limits{MaxPayload: own(granted.Payload), MaxSubscriptions: own(granted.Subs)}
+	return auth.Limits{MaxPayload: convert(granted.Payload), MaxSubscriptions: convert(granted.Subs)}
 }
 
 func reject(reason auth.Reason, detail string, args ...any) auth.Verdict {

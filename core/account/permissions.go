@@ -42,8 +42,8 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		return nil, err
 	}
 	c := &Permissions{
-		publish:   compileSides(p.Publish),
-		subscribe: compileSides(p.Subscribe),
+		publish:   compileSides(p.Publish, func(entry string) []string { return []string{entry} }),
+		subscribe: compileSides(p.Subscribe, strings.Fields),
 	}
 	if p.Responses != nil {
 		r := withDefaults(*p.Responses)
@@ -56,21 +56,23 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 	return c, nil
 }
 
-func compileSides(s auth.Subjects) sides {
+// compileSides compiles two lists. split divides an entry into its subject and optional queue group; a publish entry
+// is never divided, because a subject may hold Unicode spaces.
+func compileSides(s auth.Subjects, split func(entry string) []string) sides {
 	var c sides
 	if s.Allow != nil {
-		c.allow = compileRules(s.Allow)
+		c.allow = compileRules(s.Allow, split)
 	}
 	if len(s.Deny) > 0 {
-		c.deny = compileRules(s.Deny)
+		c.deny = compileRules(s.Deny, split)
 	}
 	return c
 }
 
-func compileRules(entries []string) *rules {
+func compileRules(entries []string, split func(entry string) []string) *rules {
 	c := new(rules)
 	for _, entry := range entries {
-		parts := strings.Fields(entry)
+		parts := split(entry)
 		r, _ := c.Get(parts[0])
 		if len(parts) == 1 {
 			r.plain = true
@@ -89,7 +91,7 @@ func (r rule) names(queue string) bool {
 	})
 }
 
-// holds reports whether the rule, as a deny rule, is for a subscription in queue,
+// holds reports whether the rule is for a subscription in queue,
 // empty for a plain one.
 func (r rule) holds(queue string) bool {
 	return r.plain || r.names(queue)
@@ -110,12 +112,10 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	return p.publish.deny == nil || p.publish.deny.Match(literal, found)
 }
 
-// CanSubscribe reports whether name may be subscribed to in queue, empty for a
-// plain subscription. An entry of either list concerns the subscription when it
-// covers every subject of it; so a subscription that is wider than an allowed
-// subject is refused, one that is wider than a denied subject is not (see
-// NeedsDeliveryFilter). Where entries with a queue allow the subject, a queue
-// subscription has to be one of theirs.
+// CanSubscribe reports whether name may be subscribed to in queue, empty for a plain subscription. An allow entry must
+// cover every subject of the subscription. A deny entry must match name as literal text, so "a.*" refuses "a.>", as in
+// nats-server; any other subscription that is wider than a denied subject is accepted (see NeedsDeliveryFilter). If
+// allow entries with a queue match name, a queue subscription must be in one of their queues.
 func (p *Permissions) CanSubscribe(name, queue string) bool {
 	if p == nil {
 		return true
@@ -127,23 +127,21 @@ func (s *sides) allows(name, queue string) bool {
 	if s.allow == nil {
 		return true
 	}
-	var plain, qualified, named bool
-	s.allow.Covering(name, func(r rule) bool {
-		plain = plain || r.plain
-		if queue != "" && len(r.queues) > 0 {
-			qualified = true
-			named = named || r.names(queue)
+	if queue != "" {
+		var qualified, named bool
+		s.allow.Match(name, func(r rule) bool {
+			qualified, named = qualified || len(r.queues) > 0, r.names(queue)
+			return !named
+		})
+		if qualified && !named {
+			return false
 		}
-		return !named
-	})
-	if qualified {
-		return named
 	}
-	return plain
+	return !s.allow.Covering(name, func(r rule) bool { return !r.holds(queue) })
 }
 
 func (s *sides) denies(name, queue string) bool {
-	return s.deny != nil && !s.deny.Covering(name, func(r rule) bool { return !r.holds(queue) })
+	return s.deny != nil && !s.deny.Match(name, func(r rule) bool { return !r.holds(queue) })
 }
 
 // NeedsDeliveryFilter reports whether a subscription that CanSubscribe allows
@@ -154,6 +152,16 @@ func (p *Permissions) NeedsDeliveryFilter(name, queue string) bool {
 		return false
 	}
 	return !p.subscribe.deny.Intersecting(name, func(r rule) bool { return !r.holds(queue) })
+}
+
+// EnablesStreamFilter reports whether a subscription makes the deny list apply to the stored subjects of all messages
+// that consumers send to the connection. As in nats-server, that takes a wildcard or queue subscription that overlaps
+// a deny entry of any queue; a user who subscribes only to inboxes can read denied subjects through a consumer.
+func (p *Permissions) EnablesStreamFilter(name, queue string) bool {
+	if p == nil || p.subscribe.deny == nil || queue == "" && !subject.HasWildcard(name) {
+		return false
+	}
+	return !p.subscribe.deny.Intersecting(name, func(rule) bool { return false })
 }
 
 // DeliveryDenied reports whether a message on name must not reach a subscription

@@ -128,8 +128,8 @@ func TestCanSubscribe(t *testing.T) {
 		},
 		{
 			name: "queue entry on another subject", lists: auth.Subjects{Allow: []string{">", "foo.* v1"}},
-			yes:    []sub{{"foo.a", ""}, {"foo.a", "v1"}, {"bar", "v2"}, {"foo.>", "v2"}},
-			refuse: []sub{{"foo.a", "v2"}, {"foo.*", "v2"}},
+			yes:    []sub{{"foo.a", ""}, {"foo.a", "v1"}, {"bar", "v2"}, {"foo.>", "v1"}},
+			refuse: []sub{{"foo.a", "v2"}, {"foo.*", "v2"}, {"foo.>", "v2"}},
 		},
 		{
 			name: "queue patterns", lists: auth.Subjects{Allow: []string{"q2", "q2 v1.*", "q2 v2.>"}, Deny: []string{"q2 bad", "q2 v1.no"}},
@@ -155,7 +155,7 @@ func TestCanSubscribe(t *testing.T) {
 			yes:    []sub{{"x.*", ""}, {"y.>", ""}, {"y.a", ""}, {"y.a", "ok"}, {"y.>", "ok"}, {"*.a", "dq"}},
 			refuse: []sub{{"x.no", ""}, {"x.no", "q"}, {"y.a", "dq"}, {"y.*", "dq"}, {"y.>", "dq"}},
 		},
-		{name: "deny wider than the deny entry", lists: auth.Subjects{Deny: []string{"foo.*"}}, yes: []sub{{"foo.>", ""}, {">", ""}}, refuse: []sub{{"foo.*", ""}}},
+		{name: "deny wider than the deny entry", lists: auth.Subjects{Deny: []string{"foo.*"}}, yes: []sub{{"*.>", ""}, {">", ""}}, refuse: []sub{{"foo.*", ""}, {"foo.>", ""}}},
 		{name: "empty allow list", lists: auth.Subjects{Allow: []string{}}, refuse: []sub{{"a", ""}, {"a", "q"}, {">", ""}}},
 	}
 	for _, tt := range tests {

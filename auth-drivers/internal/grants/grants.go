@@ -3,6 +3,7 @@ package grants
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -35,18 +36,18 @@ func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
 		return nil, ErrTypes
 	}
 	for _, text := range granted.Src {
-		network, err := netip.ParsePrefix(text)
+		network, err := parseNetwork(text)
 		if err != nil {
 			return nil, fmt.Errorf("source network: %w", err)
 		}
 		r.Sources = append(r.Sources, network)
 	}
 	for _, hours := range granted.Times {
-		start, err := auth.ParseTimeOfDay(hours.Start)
+		start, err := parseTimeOfDay(hours.Start)
 		if err != nil {
 			return nil, err
 		}
-		end, err := auth.ParseTimeOfDay(hours.End)
+		end, err := parseTimeOfDay(hours.End)
 		if err != nil {
 			return nil, err
 		}
@@ -61,6 +62,23 @@ func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
 	return terms, nil
 }
 
+// parseNetwork reads every CIDR form that the validation of claims accepts, IPv4-mapped networks included.
+func parseNetwork(text string) (netip.Prefix, error) {
+	_, network, err := net.ParseCIDR(text)
+	if err != nil {
+		return netip.Prefix{}, err
+	}
+	return netip.ParsePrefix(network.String())
+}
+
+// parseTimeOfDay reads every form that the validation of claims accepts, such as 8:00:00. Fractions are ignored.
+func parseTimeOfDay(text string) (auth.TimeOfDay, error) {
+	if t, err := time.Parse(time.TimeOnly, text); err == nil {
+		text = t.Format(time.TimeOnly)
+	}
+	return auth.ParseTimeOfDay(text)
+}
+
 // Permissions puts the permissions of claims in the terms of the contract; nil when
 // they say nothing.
 func Permissions(p jwt.Permissions) *auth.Permissions {
@@ -68,8 +86,12 @@ func Permissions(p jwt.Permissions) *auth.Permissions {
 		return nil
 	}
 	made := &auth.Permissions{
-		Publish:   auth.Subjects{Allow: entries(p.Pub.Allow), Deny: entries(p.Pub.Deny)},
-		Subscribe: auth.Subjects{Allow: entries(p.Sub.Allow), Deny: entries(p.Sub.Deny)},
+		Publish: auth.Subjects{
+			Allow: entries(p.Pub.Allow, auth.ValidatePublish), Deny: entries(withoutQueues(p.Pub.Deny), auth.ValidatePublish),
+		},
+		Subscribe: auth.Subjects{
+			Allow: entries(p.Sub.Allow, auth.ValidateSubscribe), Deny: entries(p.Sub.Deny, auth.ValidateSubscribe),
+		},
 	}
 	if p.Resp != nil {
 		made.Responses = &auth.Responses{Max: p.Resp.MaxMsgs, Expires: p.Resp.Expires}
@@ -79,11 +101,23 @@ func Permissions(p jwt.Permissions) *auth.Permissions {
 
 // entries is a list without what valid claims may hold and is no subject, such as a.>.b.
 // An empty list is none; one of which nothing is left is still a list.
-func entries(list []string) []string {
+func entries(list []string, validate func(string) error) []string {
 	if len(list) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(list), func(entry string) bool { return auth.ValidateSubscribe(entry) != nil })
+	return slices.DeleteFunc(slices.Clone(list), func(entry string) bool { return validate(entry) != nil })
+}
+
+// withoutQueues reduces entries of the form "subject queue" to their subjects, so that a publish denial with a queue
+// group still denies.
+func withoutQueues(list []string) []string {
+	list = slices.Clone(list)
+	for i, entry := range list {
+		if auth.ValidatePublish(entry) != nil && auth.ValidateSubscribe(entry) == nil {
+			list[i] = strings.Fields(entry)[0]
+		}
+	}
+	return list
 }
 
 // Unix is a time of claims, in which 0 is none.
