@@ -47,6 +47,9 @@ type Client struct {
 	worked     atomic.Int64 // last publish or change of subscriptions, Unix ns
 	informed   atomic.Bool  // may get asynchronous INFO
 	expelled   atomic.Bool  // somebody is telling why the client is closed
+	// filtersStreams is set once a subscription enables the filter of stored subjects, until permissions are
+	// reviewed. See account.Permissions.EnablesStreamFilter.
+	filtersStreams atomic.Bool
 
 	secured   atomic.Pointer[tls.Conn] // nil in clear
 	certified bool                     // the certificate names the user

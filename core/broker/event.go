@@ -122,16 +122,22 @@ func (b *Broker) populated(sp *space) {
 	b.happens(Event{Kind: Population, Account: sp.account.Name()}, nil)
 }
 
-// Interested reports whether anybody would get a message on a subject in an account: by a subscription, or as the answer to
-// a request that came from another account.
+// Interested reports whether anybody would get a message on a subject in an account: by a subscription, or as the
+// response to a request that came through one or more service imports.
 func (b *Broker) Interested(accountName, subject string) bool {
 	sp, err := b.space(accountName)
 	if err != nil {
 		return false
 	}
-	if sp.interest.HasInterest(subject) {
-		return true
+	for range mostCalls + 1 {
+		if sp.interest.HasInterest(subject) {
+			return true
+		}
+		a := sp.pending.find([]byte(subject))
+		if a == nil {
+			break
+		}
+		sp, subject = a.requester, a.reply
 	}
-	a := sp.pending.find([]byte(subject))
-	return a != nil && a.requester.interest.HasInterest(a.reply)
+	return false
 }

@@ -96,6 +96,20 @@ type egress struct {
 	Error   string    `json:"error,omitempty"`
 }
 
+// StreamTrace is the part of a trace that says what a stream does with the message.
+type StreamTrace struct {
+	Stream     string `json:"stream"`
+	Subject    string `json:"subject,omitempty"`    // as stored; empty with Error
+	NoInterest bool   `json:"nointerest,omitempty"` // no consumer of an interest stream wants it
+	Error      string `json:"error,omitempty"`      // why the stream refuses it
+}
+
+// streamed is the event of a StreamTrace.
+type streamed struct {
+	traceStep
+	*StreamTrace
+}
+
 // traceKind is a [Kind] by the number that events have for it.
 type traceKind int
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 
 	"github.com/trellismq/trellis/core/protocol"
@@ -80,18 +81,22 @@ func (s *Source) untraced(deliver func() bool) bool {
 	return accepted
 }
 
-// offerTraced is offer for a traced message. What is a part of the broker itself does
-// not occur in traces, and gets messages that are traced instead of delivered, too.
+// offerTraced is offer for a traced message. Remotes, and services without a Trace function, do not occur in traces
+// and get trace-only messages too.
 func (s *Source) offerTraced(d *destination, m *Message) bool {
-	t := s.tracing
-	if d.sub.target.client == nil {
+	t, service := s.tracing, d.sub.target.service
+	if d.sub.target.client == nil && (service == nil || service.trace == nil) {
 		return s.untraced(func() bool { return s.offer(d, m) })
 	}
 	if d.shadow != nil {
 		t.export(d.sub.space.name, d.name)
-		if !d.shadow.shadowed.stream.AllowTrace {
-			return t.only || s.untraced(func() bool { return s.offer(d, m) })
-		}
+	}
+	continues := d.shadow == nil || d.shadow.shadowed.stream.AllowTrace
+	if service != nil {
+		return s.offerServiceTraced(d, m, continues)
+	}
+	if !continues {
+		return t.only || s.untraced(func() bool { return s.offer(d, m) })
 	}
 	why := s.against(d, m)
 	switch {
@@ -102,6 +107,27 @@ func (s *Source) offerTraced(d *destination, m *Message) bool {
 	}
 	t.leave(d, why)
 	return why == noObstacle
+}
+
+// offerServiceTraced is offerTraced for a service with a Trace function, which is called if the trace continues there.
+func (s *Source) offerServiceTraced(d *destination, m *Message, continues bool) bool {
+	t := s.tracing
+	if continues {
+		seen := *d.seen(m)
+		var tag [frameTag]byte
+		copy(tag[:], d.sub.key)
+		seen.Tag = binary.LittleEndian.Uint32(tag[:])
+		if result := d.sub.target.service.trace(&seen); result != nil {
+			t.events = append(t.events, &streamed{t.step("js"), result})
+		}
+	}
+	if t.only {
+		return true
+	}
+	// A stored copy must not start a trace of its own each time that a consumer's client passes it on.
+	next := m.tracedTo(traceDisabled)
+	next.Connection, next.passed = m.Connection, m.passed
+	return s.untraced(func() bool { return s.offer(d, &next) })
 }
 
 // callTraced is call for a traced request, with the plan for it. The trace ends where

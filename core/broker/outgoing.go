@@ -15,6 +15,8 @@ type Outgoing struct {
 	Header, Body       []byte // Header with its first line, or nil
 	// Reached tells, when Send has returned, whether anybody got it.
 	Reached bool
+	// SkipDenied makes a receiver count as reached even if its permissions deny Subject and it gets nothing.
+	SkipDenied bool
 }
 
 // Send sends messages in an account, in order. What goes to one receiver is written
@@ -81,7 +83,8 @@ func (p *participant) sendSome(src *Source, batch []Outgoing) int {
 		}
 		src.in.msgs++
 		src.in.bytes += int64(len(m.Payload))
-		o.Reached = src.deliverShown(src.plan(m.Subject), m)
+		src.storedDenied = false
+		o.Reached = src.deliverShown(src.plan(m.Subject), m) || o.SkipDenied && src.storedDenied
 	}
 	src.endBatch()
 	src.message = Message{}

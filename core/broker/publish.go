@@ -152,6 +152,11 @@ func (c *Client) receives(sub *Subscription, subject []byte) bool {
 	return rules == nil || !rules.DeliveryDenied(subject, sub.queue)
 }
 
+// deniesStored reports whether the client must not be sent a stream's message that was stored under subject.
+func (c *Client) deniesStored(sub *Subscription, subject []byte) bool {
+	return c.filtersStreams.Load() && c.may().permissions.DeliveryDenied(subject, sub.queue)
+}
+
 // note is told of each message that is sent to a client that wants it looked at.
 func (c *Client) note(d *destination, m *Message) {
 	if len(m.Reply) > 0 {

@@ -161,6 +161,7 @@ func (c *Client) regrant(s *session, id *auth.Identity) {
 // reviewLocked takes the subscriptions away that permissions do not allow, and
 // returns them and those that stay.
 func (c *Client) reviewLocked(permissions *account.Permissions) (lost, kept []*Subscription) {
+	filtersStreams := false
 	for key, sub := range c.mu.subs {
 		if !permissions.CanSubscribe(sub.subject, sub.queue) {
 			delete(c.mu.subs, key)
@@ -168,8 +169,10 @@ func (c *Client) reviewLocked(permissions *account.Permissions) (lost, kept []*S
 			continue
 		}
 		sub.filtered.Store(permissions.NeedsDeliveryFilter(sub.subject, sub.queue))
+		filtersStreams = filtersStreams || permissions.EnablesStreamFilter(sub.subject, sub.queue)
 		kept = append(kept, sub)
 	}
+	c.filtersStreams.Store(filtersStreams)
 	return lost, kept
 }
 

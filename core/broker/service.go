@@ -37,6 +37,10 @@ type ServiceOptions struct {
 	// Drained, if not nil, is called on the same goroutine whenever Handle has had all
 	// messages that came together: what was gathered is to be dealt with now.
 	Drained func()
+	// Trace, if not nil, is shown each traced message for the service, on the publisher's goroutine. It returns what a
+	// stream would do with the message, or nil for no event, and must change nothing. A service that has it gets no
+	// trace-only messages, and gets other traced messages with tracing disabled in their header.
+	Trace func(m *Message) *StreamTrace
 }
 
 // Refusal is a message as it is answered, without its subject.
@@ -57,6 +61,7 @@ type Service struct {
 	try      func(m *Message) bool            // may be nil
 	now      func(m *Message, release func()) // may be nil
 	suits    func(m *Message) bool            // may be nil
+	trace    func(m *Message) *StreamTrace    // may be nil
 	release  func()                           // of the inbox, after now
 	refusal  Refusal
 	refusals atomic.Int64
@@ -69,6 +74,7 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 		o.Refusal = overloaded
 	}
 	s := &Service{name: o.Name, inbox: inbox{handle: o.Handle, drained: o.Drained}, try: o.Try, now: o.Now, suits: o.Suits, refusal: o.Refusal}
+	s.trace = o.Trace
 	s.inbox.queue = &s.target.out
 	s.release = s.target.out.vacate
 	s.init(b, KindService, &s.inbox, s, &outboxLimits{maxPending: o.MaxPending, refuse: true})

@@ -72,6 +72,9 @@ type Source struct {
 	tracing   *Trace     // of the message being delivered, nil for most
 	now       int64      // about when what is being worked through came, Unix ns
 
+	// storedDenied is set when a receiver is denied the stored subject of the message being sent.
+	storedDenied bool
+
 	// What this batch brought in and sent out, not yet in the statistics.
 	in, out traffic
 	// received is what finished batches brought in; anybody may read it.
@@ -241,6 +244,9 @@ func (s *Source) against(d *destination, m *Message) obstacle {
 		return receiverSlow
 	case t.client != nil && !t.client.receives(d.sub, d.subjectOf(m)):
 		return subjectDenied
+	case m.told != nil && t.client != nil && t.client.deniesStored(d.sub, m.told):
+		s.storedDenied = true
+		return subjectDenied
 	}
 	return noObstacle
 }
@@ -308,7 +314,9 @@ func (s *Source) endBatch() {
 	s.stall.spent = 0
 	if s.in.msgs > 0 {
 		s.received.add(s.in)
-		s.space.account.AddReceived(s.in.msgs, s.in.bytes)
+		if s.kind != KindService { // accounts count the traffic of connections only
+			s.space.account.AddReceived(s.in.msgs, s.in.bytes)
+		}
 		s.in = traffic{}
 	}
 	if s.out.msgs > 0 {

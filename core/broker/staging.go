@@ -233,6 +233,9 @@ func (s *Source) sent(t *Target, n traffic) {
 		return
 	}
 	t.lastOut.Store(s.now)
+	if t.service != nil {
+		return // accounts count the traffic of connections only
+	}
 	if s.abroad && t.client != nil {
 		if a := t.client.account(); a != s.space.account {
 			a.AddSent(n.msgs, n.bytes)

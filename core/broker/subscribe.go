@@ -48,6 +48,9 @@ func (c *Client) maySubscribe(sub *Subscription) bool {
 		return false
 	}
 	sub.filtered.Store(rules != nil && rules.NeedsDeliveryFilter(sub.subject, sub.queue))
+	if rules.EnablesStreamFilter(sub.subject, sub.queue) {
+		c.filtersStreams.Store(true)
+	}
 	return true
 }
 
@@ -159,6 +162,7 @@ func (c *Client) dropSubscriptions() {
 	c.mu.Lock()
 	subs := c.mu.subs
 	c.mu.subs = nil
+	c.filtersStreams.Store(false)
 	c.mu.Unlock()
 	c.broker.withdraw(subs)
 }

@@ -94,7 +94,8 @@ func (p *push) take(m *broker.Outgoing, d *engine.Delivery, now int64) bool {
 	if p.pace.slow() && !p.pace.admits(d, size(m), now) {
 		return false
 	}
-	m.To = p.subject
+	// A message that the subscriber is denied waits for its acknowledgement. Taking it back would stop the consumer.
+	m.To, m.SkipDenied = p.subject, true
 	p.out.add(*m, d.Seq)
 	p.beat = instantAfter(now, p.heartbeat)
 	if p.controlled && p.flow.sent(len(p.subject)+len(m.Reply)+len(m.Header)+len(m.Body)) {
