@@ -14,10 +14,10 @@ func (l *ledger) apply(s change) error {
 	fits := true
 	switch n := s.n; s.op {
 	case opClear:
-		fits = n[1] < math.MaxInt64
-		if fits {
-			l.clear(Position{n[0], n[1]})
+		if n[1] >= math.MaxInt64 { // earlier versions stored any start sequence
+			n[1] = maxSequence
 		}
+		l.clear(Position{n[0], n[1]})
 	case opClock:
 		fits = n[0] <= uint64(math.MaxInt64-l.time)
 		if fits {

@@ -17,12 +17,14 @@ func (c *consumer) info() (info *api.ConsumerInfo) {
 func (c *consumer) describe() *api.ConsumerInfo {
 	now := c.stream.now()
 	state, config := c.engine.State(), c.config.Load()
+	// push.active may not have caught up with the subscriptions yet.
+	bound := c.push != nil && c.stream.broker.Listens(c.stream.account, config.DeliverSubject, config.DeliverGroup)
 	info := &api.ConsumerInfo{
 		Stream: c.stream.name, Name: c.name, Created: c.created, Config: config,
 		Delivered:     sequencePair(state.Delivered, c.delivered),
 		AckFloor:      sequencePair(state.Floor, c.acked.Load()),
 		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
-		PushBound: c.push != nil && c.stream.broker.Listens(c.stream.account, config.DeliverSubject, config.DeliverGroup),
+		PushBound: bound,
 		Time:      time.Unix(0, now).UTC(),
 	}
 	if config.MaxDeliver == 1 {

@@ -26,7 +26,7 @@ type copier struct {
 	label    string // what the header of copies has before the sequence
 	rules    string // and behind it
 	bookmark string // the name under which the stream keeps how far a source is copied
-	cancel   context.CancelFunc
+	cancel   context.CancelCauseFunc
 	ended    chan struct{}
 
 	feed  atomic.Pointer[feed] // by which messages come; nil: none
@@ -53,6 +53,8 @@ const (
 
 	// answerCopy is how long an origin may take to make a consumer.
 	answerCopy = 10 * time.Second
+	// answerRemoved is how long the removal of a copier waits for the answer to a pending request.
+	answerRemoved = time.Second
 	// copySilence is how long nothing may come from a consumer that has a heartbeat.
 	copySilence   = 10 * time.Second
 	copyHeartbeat = time.Second
@@ -75,7 +77,7 @@ func startCopier(s *stream, origin *api.StreamSource, mirror bool) (*copier, err
 	if err != nil {
 		return nil, fmt.Errorf("copying stream %q: %w", origin.Name, err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.Background())
 	c.cancel = cancel
 	go c.run(ctx)
 	return c, nil
@@ -83,7 +85,7 @@ func startCopier(s *stream, origin *api.StreamSource, mirror bool) (*copier, err
 
 // close ends the copying for now.
 func (c *copier) close() {
-	c.cancel()
+	c.cancel(nil)
 	c.service.Close()
 	<-c.ended
 }
@@ -91,7 +93,7 @@ func (c *copier) close() {
 // remove ends the copying for good. It deletes the consumer that the origin keeps for it, which would hold messages
 // back, unless one of the successors takes that consumer over.
 func (c *copier) remove(successors []*copier) {
-	c.cancel()
+	c.cancel(errRemoved)
 	<-c.ended
 	defer c.service.Close()
 	if !c.kept.Load() {
@@ -221,7 +223,10 @@ func (c *copier) standIn(wanted bool) {
 	c.reader = r
 }
 
-var errSilence = errors.New("nothing was heard of the origin")
+var (
+	errSilence = errors.New("nothing was heard of the origin")
+	errRemoved = errors.New("the origin is no longer copied")
+)
 
 // info tells how far the copying is.
 func (c *copier) info() *api.SourceInfo {

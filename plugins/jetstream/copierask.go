@@ -118,15 +118,12 @@ func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 		c.kept.Store(kept)
 		return api.ErrStreamNotFound // nobody answers for it
 	}
-	fired, release := c.stream.js.Clock.After(answerCopy)
-	defer release()
-	var came apiAnswer
-	select {
-	case came = <-f.answers:
-	case <-fired:
-		return errors.New("the origin does not answer")
-	case <-ctx.Done():
-		return ctx.Err()
+	came, err := c.awaitAnswer(ctx, f, answerCopy)
+	if err != nil && context.Cause(ctx) == errRemoved { // the request to delete the consumer must not overtake this one
+		came, err = c.awaitAnswer(context.WithoutCancel(ctx), f, answerRemoved)
+	}
+	if err != nil {
+		return err
 	}
 	var answer api.ConsumerResponse
 	if err := json.Unmarshal(came.body, &answer); err != nil {
@@ -154,6 +151,20 @@ func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 	}
 	c.heard.Store(c.stream.now())
 	return nil
+}
+
+// awaitAnswer waits for the origin's answer to the request for a feed.
+func (c *copier) awaitAnswer(ctx context.Context, f *feed, timeout time.Duration) (apiAnswer, error) {
+	fired, release := c.stream.js.Clock.After(timeout)
+	defer release()
+	select {
+	case came := <-f.answers:
+		return came, nil
+	case <-fired:
+		return apiAnswer{}, errors.New("the origin does not answer")
+	case <-ctx.Done():
+		return apiAnswer{}, ctx.Err()
+	}
 }
 
 // request makes the request for a consumer: a new one, or another position for the one that the configuration names.

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"sync"
@@ -55,8 +56,11 @@ func (f *fastBatches) take(c *api.StreamConfig, m *engine.Message) {
 // restarts reports whether a message has sequence 1 in a batch that is open and has messages in flight. It begins a
 // new batch if one of those fails, and is a repetition otherwise.
 func (f *fastBatches) restarts(reply []byte) bool {
+	if !bytes.Contains(reply, []byte("1.0.$FI")) && !bytes.Contains(reply, []byte("1.2.$FI")) {
+		return false // most messages need not be parsed
+	}
 	r, err := parseFastReply(reply)
-	if err != nil || r.seq != 1 || r.operation == fastPing {
+	if err != nil || r.seq != 1 {
 		return false
 	}
 	f.mu.Lock()

@@ -103,15 +103,17 @@ func (a *account) create(r *request, c *api.StreamConfig) (*stream, error) {
 
 // overlaps reports whether another stream captures some of the subjects.
 func (a *account) overlaps(c *api.StreamConfig) bool {
+	var ours subject.Tree[struct{}]
+	for _, name := range c.Subjects {
+		ours.Set(name, struct{}{})
+	}
 	for _, s := range a.all() {
 		if s.name == c.Name {
 			continue
 		}
 		for _, theirs := range s.configuration().Subjects {
-			for _, ours := range c.Subjects {
-				if subject.Intersects(ours, theirs) {
-					return true
-				}
+			if !ours.Intersecting(theirs, func(struct{}) bool { return false }) {
+				return true
 			}
 		}
 	}

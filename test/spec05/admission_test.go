@@ -69,7 +69,8 @@ func TestCopiedHeadersActOnlyWhereAllowed(t *testing.T) {
 		c.stored("a.rolled", "", "Nats-Rollup: sub")
 		c.stored("a.marked", "", "Nats-Marker-Reason: MaxAge", "Nats-Rollup: sub", "Nats-TTL: 1")
 		c.stored("a.brief", "", "Nats-TTL: 1")
-		for _, name := range []string{"BOTH", "TTLS", "ROLLUPS", "PLAIN"} { // first those that show that the time is over
+		// Those with TTLs come first: they show that the time is over.
+		for _, name := range []string{"BOTH", "TTLS", "ROLLUPS", "PLAIN"} {
 			c.reaches(t, name, "5")
 			c.holds(t, name, destinations[name].left)
 		}
@@ -205,4 +206,13 @@ func TestNothingLeavesASealedStream(t *testing.T) {
 	s.Stop()
 	_, c = startIn(t, dir)
 	intact()
+}
+
+func TestSealedStreamIsRestoredWithItsOverdueMessages(t *testing.T) {
+	t.Parallel()
+	_, c := start(t, streams)
+	content := archived(t, storedAgo(time.Hour, "S", "Nats-TTL: 1"), storedAgo(time.Hour, "S"))
+	const sealed = `{"config":{"name":"S","sealed":true,"allow_msg_ttl":true,"retention":"interest"}}`
+	c.restore("S", sealed, content).has("state/messages", "2")
+	c.publish("S", "").isError(10109, "")
 }

@@ -23,7 +23,8 @@ func TestCaughtUpWatcherGetsValuesThatAreReplacedAtOnce(t *testing.T) {
 			s, c := start(t, streams)
 			c.create("S", test.settings)
 			values := natsgo.Subscribe(t, c.Conn, "watcher")
-			c.done("CONSUMER.CREATE.S", `{"stream_name":"S","config":{"deliver_subject":"watcher","ack_policy":"`+test.ack+`"}}`)
+			c.done("CONSUMER.CREATE.S",
+				`{"stream_name":"S","config":{"deliver_subject":"watcher","ack_policy":"`+test.ack+`"}}`)
 			for i := range 100 { // each as soon as the one before is acknowledged
 				c.stored("S", strconv.Itoa(i), test.headers...)
 			}
@@ -50,8 +51,8 @@ func TestPushBoundFollowsTheSubscriptionAtOnce(t *testing.T) {
 	for i := range 10 {
 		name := fmt.Sprint("d", i)
 		sub := natsgo.Subscribe(t, c.Conn, name)
-		c.done("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"name":%q,"deliver_subject":%[1]q}}`, name)).
-			has("push_bound", "true")
+		request := fmt.Sprintf(`{"stream_name":"S","config":{"name":%q,"deliver_subject":%[1]q}}`, name)
+		c.done("CONSUMER.CREATE.S."+name, request).has("push_bound", "true")
 		c.done("CONSUMER.INFO.S."+name, "").has("push_bound", "true")
 		check(t, sub.Unsubscribe())
 		c.done("CONSUMER.INFO.S."+name, "").has("push_bound", "")
@@ -89,7 +90,8 @@ func TestDeadLetterReasonStaysOneHeader(t *testing.T) {
 	c.next("S", "C", "+TERM bad\r\nNats-Rollup: all")
 	c.reaches(t, "DEAD", "2")
 	c.done("STREAM.INFO.DEAD", "").has("state/messages", "2")
-	if got := c.exchange("$JS.API.DIRECT.GET.DEAD", `{"seq":2}`).Header.Get("Trellis-Reason"); got != "bad  Nats-Rollup: all" {
+	letter := c.exchange("$JS.API.DIRECT.GET.DEAD", `{"seq":2}`)
+	if got := letter.Header.Get("Trellis-Reason"); got != "bad  Nats-Rollup: all" {
 		t.Errorf("the reason is %q", got)
 	}
 }

@@ -188,7 +188,8 @@ func TestBurstHasIncreasingTimes(t *testing.T) {
 	at, err := time.Parse(time.RFC3339Nano, c.done("STREAM.MSG.GET.S", `{"seq":200}`).get("message/time"))
 	check(t, err)
 	for pending, from := range map[string]time.Time{"201": at, "200": at.Add(1)} {
-		c.consumer("S", pending, `,"deliver_policy":"by_start_time","opt_start_time":"`+from.Format(time.RFC3339Nano)+`"`)
+		text := from.Format(time.RFC3339Nano)
+		c.consumer("S", pending, `,"deliver_policy":"by_start_time","opt_start_time":"`+text+`"`)
 		c.done("CONSUMER.INFO.S."+pending, "").has("num_pending", pending)
 	}
 }

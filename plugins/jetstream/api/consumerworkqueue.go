@@ -2,6 +2,7 @@ package api
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
 )
@@ -39,12 +40,12 @@ func (c *ConsumerConfig) competes(other *ConsumerConfig) bool {
 	if len(mine) == 0 || len(theirs) == 0 {
 		return true
 	}
-	for _, a := range mine {
-		for _, b := range theirs {
-			if subject.Intersects(a, b) {
-				return true
-			}
-		}
+	if len(mine) > len(theirs) {
+		mine, theirs = theirs, mine
 	}
-	return false
+	var fewer subject.Tree[struct{}]
+	for _, filter := range mine {
+		fewer.Set(filter, struct{}{})
+	}
+	return slices.ContainsFunc(theirs, func(filter string) bool { return intersectsAny(&fewer, filter) })
 }

@@ -160,12 +160,14 @@ func (s *StreamSource) checkTransforms(source, destination *Error) error {
 
 // overlap reports whether two of the transforms are for the same subjects, as collide sees it.
 func (s *StreamSource) overlap(collide func(a, b string) bool) bool {
+	var earlier subject.Tree[string]
 	for i := range s.Transforms {
-		for k := range s.Transforms {
-			if i != k && collide(s.Transforms[i].From(), s.Transforms[k].From()) {
-				return true
-			}
+		from := s.Transforms[i].From()
+		apart := func(other string) bool { return !collide(from, other) && !collide(other, from) }
+		if !earlier.Intersecting(from, apart) {
+			return true
 		}
+		earlier.Set(from, from)
 	}
 	return false
 }

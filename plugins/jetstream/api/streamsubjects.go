@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 )
@@ -30,9 +32,13 @@ func (c *StreamConfig) completeSubjects(*StreamRules) error {
 		}
 		return nil
 	}
+	overlapping := firstOverlapping(c.Subjects)
 	for i, name := range c.Subjects {
 		if err := c.checkSubject(name); err != nil {
 			return err
+		}
+		if i != overlapping {
+			continue
 		}
 		for _, later := range c.Subjects[i+1:] {
 			if subject.ValidSubscription(later) && subject.Intersects(name, later) {
@@ -41,6 +47,26 @@ func (c *StreamConfig) completeSubjects(*StreamRules) error {
 		}
 	}
 	return nil
+}
+
+// firstOverlapping returns the index of the first subject that intersects a later one, or -1. Invalid ones are ignored.
+func firstOverlapping(names []string) int {
+	var later subject.Tree[struct{}]
+	first := -1
+	for i, name := range slices.Backward(names) {
+		if !subject.ValidSubscription(name) {
+			continue
+		}
+		if intersectsAny(&later, name) {
+			first = i
+		}
+		later.Set(name, struct{}{})
+	}
+	return first
+}
+
+func intersectsAny(tree *subject.Tree[struct{}], name string) bool {
+	return !tree.Intersecting(name, func(struct{}) bool { return false })
 }
 
 func (c *StreamConfig) checkSubject(name string) error {
