@@ -107,7 +107,7 @@ func Start(o Options) (*JetStream, error) {
 		}
 	}
 	var err error
-	js.service, err = o.Broker.NewService(broker.ServiceOptions{Name: "jetstream", Handle: js.take})
+	js.service, err = o.Broker.NewService(broker.ServiceOptions{Name: "jetstream", Handle: js.take, Trace: traceAPI})
 	if err == nil {
 		err = js.service.SubscribeEverywhere(0, apiPrefix+">", apiPrefix+"DIRECT.GET.>", apiPrefix+"CONSUMER.MSG.NEXT.>")
 	}

@@ -85,6 +85,7 @@ func (a *account) newStream(config *api.StreamConfig) (*stream, error) {
 	s.service, err = js.Broker.NewService(broker.ServiceOptions{
 		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Now: s.takeNow, Suits: s.suitsNow, Drained: s.drained,
 		MaxPending: cmp.Or(js.settings.Load().MaxBuffered, defaultBuffered), Refusal: tooFast(config.Name),
+		Trace: s.trace,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
