@@ -20,8 +20,8 @@ type Outgoing struct {
 }
 
 // Send sends messages in an account, in order. What goes to one receiver is written
-// at once. The slices are the caller's again when it returns. A message whose destination or reply has white space is
-// logged and not sent.
+// at once. The slices are the caller's again when it returns. A message with white space in its destination, or
+// without To in its reply, is logged and not sent.
 func (p *participant) Send(accountName string, batch []Outgoing) error {
 	return p.send(accountName, batch, nil)
 }
@@ -66,11 +66,11 @@ func (p *participant) sendSome(src *Source, batch []Outgoing) int {
 	mem := p.mu.memory[:0]
 	for i := range batch[:n] {
 		o := &batch[i]
-		to := o.To
+		to, reply := o.To, []byte(nil) // the reply of a stored message is built from validated names
 		if len(to) == 0 {
-			to = o.Subject
+			to, reply = o.Subject, o.Reply
 		}
-		if err := checkSubjects(to, o.Reply); err != nil {
+		if err := checkSubjects(to, reply); err != nil {
 			p.broker.log.Errorf("Message in account %q not sent: %v", src.space.name, err)
 			o.Reached = false
 			continue

@@ -1,6 +1,9 @@
 package subject
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // IsSeparator reports whether c separates the fields or lines of the protocol. A subject that holds such a byte cannot
 // be written into a MSG line.
@@ -10,18 +13,23 @@ func IsSeparator(c byte) bool {
 }
 
 // HasSeparator reports whether some byte of s is a separator, see [IsSeparator]. It runs on the delivery path, so it
-// skips eight bytes at a time while none of them is a blank or below.
+// first rules out blanks and control characters eight bytes at a time.
 func HasSeparator(s []byte) bool {
+	if len(s) >= 8 {
+		low := lowBytes(s[len(s)-8:])
+		for rest := s; len(rest) > 8; rest = rest[8:] {
+			low |= lowBytes(rest)
+		}
+		if low == 0 {
+			return false
+		}
+	}
+	return slices.ContainsFunc(s, IsSeparator)
+}
+
+// lowBytes is not zero if one of the first eight bytes of s is a blank or below.
+func lowBytes(s []byte) uint64 {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
-	for ; len(s) >= 8; s = s[8:] {
-		if word := binary.LittleEndian.Uint64(s); (word-ones*(' '+1))&^word&highs != 0 {
-			break
-		}
-	}
-	for _, c := range s {
-		if IsSeparator(c) {
-			return true
-		}
-	}
-	return false
+	word := binary.LittleEndian.Uint64(s)
+	return (word - ones*(' '+1)) &^ word & highs
 }
