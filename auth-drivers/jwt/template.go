@@ -60,7 +60,8 @@ func (v *templateValues) expandList(entries []string, deny bool) ([]string, erro
 			if auth.ValidatePublish(name) == nil && !strings.ContainsFunc(name, unicode.IsSpace) {
 				list = append(list, name)
 			} else if deny {
-				return nil, fmt.Errorf("the denied subject %q of the template expands to the invalid subject %q", entry, name)
+				return nil, fmt.Errorf("the denied subject %q of the template expands to the invalid subject %q",
+					entry, name)
 			}
 		}
 	}

@@ -155,7 +155,10 @@ func TestCanSubscribe(t *testing.T) {
 			yes:    []sub{{"x.*", ""}, {"y.>", ""}, {"y.a", ""}, {"y.a", "ok"}, {"y.>", "ok"}, {"*.a", "dq"}},
 			refuse: []sub{{"x.no", ""}, {"x.no", "q"}, {"y.a", "dq"}, {"y.*", "dq"}, {"y.>", "dq"}},
 		},
-		{name: "deny wider than the deny entry", lists: auth.Subjects{Deny: []string{"foo.*"}}, yes: []sub{{"*.>", ""}, {">", ""}}, refuse: []sub{{"foo.*", ""}, {"foo.>", ""}}},
+		{
+			name: "deny wider than the deny entry", lists: auth.Subjects{Deny: []string{"foo.*"}},
+			yes: []sub{{"*.>", ""}, {">", ""}}, refuse: []sub{{"foo.*", ""}, {"foo.>", ""}},
+		},
 		{name: "empty allow list", lists: auth.Subjects{Allow: []string{}}, refuse: []sub{{"a", ""}, {"a", "q"}, {">", ""}}},
 	}
 	for _, tt := range tests {

@@ -84,7 +84,7 @@ func (s *Source) turnAt(stage *passage.Stage, p *plan) *turn {
 	switch r := answer.Result(0, 0); {
 	case r.Verdict == transform.Unanswered:
 		p.policy = never
-		t.alternatives = []alternative{{below: transform.Whole, verdict: transform.Unanswered, reason: string(r.Reason())}}
+		t.alternatives = []alternative{{below: transform.Whole, verdict: r.Verdict, reason: string(r.Reason())}}
 		return t
 	case r.Verdict == transform.Unchanged && r.Share == transform.Whole:
 		return nil

@@ -74,7 +74,8 @@ func TestInvalidOutputDoesNotReachStreams(t *testing.T) {
 	}
 	err := s.broker.Ingest("$G", batch, func(n int, became broker.Ingested) {
 		if want := invalidOutputs[string(batch[n].Payload)]; len(became.Messages) > 0 || became.Reason != want {
-			t.Errorf("%.40q became %d messages, reason %q, want %s", batch[n].Payload, len(became.Messages), became.Reason, want)
+			t.Errorf("%.40q became %d messages, reason %q, want %s",
+				batch[n].Payload, len(became.Messages), became.Reason, want)
 		}
 	})
 	if err != nil {

@@ -51,16 +51,20 @@ func TestJWTActivations(t *testing.T) {
 	tomorrow, yesterday := time.Now().AddDate(0, 0, 1), time.Now().AddDate(0, 0, -1)
 	p := newAccessPlan(t, realm.New(t))
 	allowed := map[string]func(*privateImport){
-		"valid":               func(*privateImport) {},
-		"within its lifetime": func(x *privateImport) { x.token.NotBefore, x.token.Expires = daysFromNow(-1), daysFromNow(1) },
-		"wider token":         func(x *privateImport) { x.token.ImportSubject = "p.>" },
-		"own issuer account":  func(x *privateImport) { x.token.IssuerAccount = x.exporter.Public },
+		"valid": func(*privateImport) {},
+		"within its lifetime": func(x *privateImport) {
+			x.token.NotBefore, x.token.Expires = daysFromNow(-1), daysFromNow(1)
+		},
+		"wider token":        func(x *privateImport) { x.token.ImportSubject = "p.>" },
+		"own issuer account": func(x *privateImport) { x.token.IssuerAccount = x.exporter.Public },
 		"signing key": func(x *privateImport) {
 			x.signer, x.token.IssuerAccount = x.exporter.SigningKey(), x.exporter.Public
 		},
 		"issued after the revocation": func(x *privateImport) { x.export.RevokeAt(x.importer.Public, yesterday) },
 		"public":                      func(x *privateImport) { x.export.TokenReq, x.token = false, nil },
-		"public, token not yet valid": func(x *privateImport) { x.export.TokenReq, x.token.NotBefore = false, daysFromNow(1) },
+		"public, token not yet valid": func(x *privateImport) {
+			x.export.TokenReq, x.token.NotBefore = false, daysFromNow(1)
+		},
 		"own token position": func(x *privateImport) {
 			x.export.TokenReq, x.export.AccountTokenPosition, x.token = false, 2, nil
 			x.imported.Subject = jwt.Subject("p." + x.importer.Public)
@@ -71,18 +75,26 @@ func TestJWTActivations(t *testing.T) {
 		"not yet valid":          func(x *privateImport) { x.token.NotBefore = daysFromNow(1) },
 		"expired":                func(x *privateImport) { x.token.Expires = daysFromNow(-1) },
 		"foreign issuer account": func(x *privateImport) { x.token.IssuerAccount = stranger.Public },
-		"unknown signer":         func(x *privateImport) { x.signer, x.token.IssuerAccount = stranger, x.exporter.Public },
-		"signed by the importer": func(x *privateImport) { x.signer, x.token.IssuerAccount = x.importer.Key, x.exporter.Public },
-		"signed by the operator": func(x *privateImport) { x.signer, x.token.IssuerAccount = p.realm.Key, x.exporter.Public },
-		"no issuer account":      func(x *privateImport) { x.signer = x.exporter.SigningKey() },
-		"for another account":    func(x *privateImport) { x.token.Subject = stranger.Public },
-		"for another subject":    func(x *privateImport) { x.token.ImportSubject = "p.b" },
-		"narrower token":         func(x *privateImport) { x.imported.Subject = "p.*" },
-		"for the other kind":     func(x *privateImport) { x.token.ImportType = jwt.Stream + jwt.Service - x.export.Type },
-		"export of other kind":   func(x *privateImport) { x.export.Type = jwt.Stream + jwt.Service - x.export.Type },
-		"not exported":           func(x *privateImport) { x.export.Subject = "q.*" },
-		"revoked":                func(x *privateImport) { x.export.RevokeAt(x.importer.Public, tomorrow) },
-		"all revoked":            func(x *privateImport) { x.export.RevokeAt(jwt.All, tomorrow) },
+		"unknown signer": func(x *privateImport) {
+			x.signer, x.token.IssuerAccount = stranger, x.exporter.Public
+		},
+		"signed by the importer": func(x *privateImport) {
+			x.signer, x.token.IssuerAccount = x.importer.Key, x.exporter.Public
+		},
+		"signed by the operator": func(x *privateImport) {
+			x.signer, x.token.IssuerAccount = p.realm.Key, x.exporter.Public
+		},
+		"no issuer account":   func(x *privateImport) { x.signer = x.exporter.SigningKey() },
+		"for another account": func(x *privateImport) { x.token.Subject = stranger.Public },
+		"for another subject": func(x *privateImport) { x.token.ImportSubject = "p.b" },
+		"narrower token":      func(x *privateImport) { x.imported.Subject = "p.*" },
+		"for the other kind": func(x *privateImport) {
+			x.token.ImportType = jwt.Stream + jwt.Service - x.export.Type
+		},
+		"export of other kind": func(x *privateImport) { x.export.Type = jwt.Stream + jwt.Service - x.export.Type },
+		"not exported":         func(x *privateImport) { x.export.Subject = "q.*" },
+		"revoked":              func(x *privateImport) { x.export.RevokeAt(x.importer.Public, tomorrow) },
+		"all revoked":          func(x *privateImport) { x.export.RevokeAt(jwt.All, tomorrow) },
 		"foreign token position": func(x *privateImport) {
 			x.export.TokenReq, x.export.AccountTokenPosition, x.token = false, 2, nil
 		},
@@ -100,7 +112,7 @@ func TestJWTActivations(t *testing.T) {
 		for name, change := range refused {
 			p.refused(kind.String()+"/"+name, crosses(p, kind, change))
 		}
-		p.stricter(kind.String()+"/a token position does not replace a required token", crosses(p, kind, func(x *privateImport) {
+		p.stricter(kind.String()+"/token position without the token", crosses(p, kind, func(x *privateImport) {
 			x.export.AccountTokenPosition, x.token, x.imported.Subject = 2, nil, jwt.Subject("p."+x.importer.Public)
 		}))
 	}
@@ -112,7 +124,10 @@ func TestJWTSystemImports(t *testing.T) {
 	for name, exports := range map[string]jwt.Exports{
 		"automatic exports": nil,
 		"exports of nsc": {
-			{Subject: "$SYS.REQ.ACCOUNT.*.*", Type: jwt.Service, ResponseType: jwt.ResponseTypeStream, AccountTokenPosition: 4},
+			{
+				Subject: "$SYS.REQ.ACCOUNT.*.*", AccountTokenPosition: 4,
+				Type: jwt.Service, ResponseType: jwt.ResponseTypeStream,
+			},
 			{Subject: "$SYS.ACCOUNT.*.>", Type: jwt.Stream, AccountTokenPosition: 3},
 		},
 	} {
@@ -133,12 +148,14 @@ func planSystemImports(p *accessPlan, exported bool) {
 		p.allowed("without an import", requests(u, "$SYS.REQ."+subject, "", ""))
 	}
 	for _, subject := range []string{
-		"SERVER.PING", "SERVER.PING.VARZ", "CLAIMS.LIST", "ACCOUNT." + other.Public + ".CONNZ", "USER." + other.Public + ".INFO",
+		"SERVER.PING", "SERVER.PING.VARZ", "CLAIMS.LIST",
+		"ACCOUNT." + other.Public + ".CONNZ", "USER." + other.Public + ".INFO",
 	} {
 		p.refused("without an import", requests(u, "$SYS.REQ."+subject, "", ""))
 	}
 	p.refused("options name another account",
-		requests(u, "$SYS.REQ.ACCOUNT.PING.STATZ", `{"accounts":["`+system.Public+`"],"include_unused":true}`, system.Public))
+		requests(u, "$SYS.REQ.ACCOUNT.PING.STATZ",
+			`{"accounts":["`+system.Public+`"],"include_unused":true}`, system.Public))
 
 	importing := func(kind jwt.ExportType, subject func(own string) string) (*realm.User, string) {
 		a := p.account()
@@ -167,7 +184,8 @@ func planSystemImports(p *accessPlan, exported bool) {
 	p.stricter("user info of another account", probe{foreignInfo, func(t *testing.T, addr string) bool {
 		// Trellis does not respond at all, so a second one marks the end.
 		c, _ := login(t, addr, spy)
-		return len(c.await("MSG end", "SUB * 1\r\nPUB %s spy 0\r\n\r\nPUB $SYS.REQ.USER.INFO end 0\r\n\r\n", foreignInfo)) > 1
+		return len(c.await("MSG end", "SUB * 1\r\nPUB %s spy 0\r\n\r\nPUB $SYS.REQ.USER.INFO end 0\r\n\r\n",
+			foreignInfo)) > 1
 	}})
 	wild, _ := importing(jwt.Service, fixed("$SYS.REQ.ACCOUNT.*.CONNZ"))
 	p.refused("wildcard import", requests(wild, "$SYS.REQ.ACCOUNT."+other.Public+".CONNZ", "", ""))
@@ -182,5 +200,6 @@ func planSystemImports(p *accessPlan, exported bool) {
 	} else {
 		p.refused("own events", own)
 	}
-	p.refused("foreign events", events(fixed("$SYS.ACCOUNT."+other.Public+".PROBE")), events(fixed("$SYS.SERVER.X.PROBE")))
+	p.refused("foreign events", events(fixed("$SYS.ACCOUNT."+other.Public+".PROBE")),
+		events(fixed("$SYS.SERVER.X.PROBE")))
 }

@@ -38,7 +38,9 @@ func (c *probeConn) ask(subject, body, end string) []string {
 	return c.await(end, "PUB %s %s %d\r\n%s\r\n", subject, c.inbox(), len(body), body)
 }
 
-func (c *probeConn) inbox() string { return fmt.Sprint("inbox", c.conn.LocalAddr().(*net.TCPAddr).Port) }
+func (c *probeConn) inbox() string {
+	return fmt.Sprint("inbox", c.conn.LocalAddr().(*net.TCPAddr).Port)
+}
 
 func loginWithInbox(t *testing.T, s *server.Server, user *realm.User, subscriptions string) *probeConn {
 	t.Helper()
@@ -52,7 +54,8 @@ func loginWithInbox(t *testing.T, s *server.Server, user *realm.User, subscripti
 // fillStream creates the stream S with messages on s.one, s.secret and s.last.
 func fillStream(c *probeConn) {
 	c.t.Helper()
-	c.ask("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"storage":"memory","allow_direct":true}`, "did_create")
+	c.ask("$JS.API.STREAM.CREATE.S",
+		`{"name":"S","subjects":["s.*"],"storage":"memory","allow_direct":true}`, "did_create")
 	for _, subject := range []string{"s.one", "s.secret", "s.last"} {
 		c.ask(subject, "x", `"seq"`)
 	}
@@ -138,7 +141,10 @@ func TestPullThroughChainedServiceImports(t *testing.T) {
 			&jwt.Export{Subject: jwt.Subject(subject), Type: jwt.Service, ResponseType: jwt.ResponseTypeStream},
 			&jwt.Export{Subject: "$JS.ACK.>", Type: jwt.Service})
 		next.Claims.Imports.Add(
-			&jwt.Import{Account: from.Public, Subject: jwt.Subject(subject), LocalSubject: jwt.RenamingSubject(local), Type: jwt.Service},
+			&jwt.Import{
+				Account: from.Public, Type: jwt.Service,
+				Subject: jwt.Subject(subject), LocalSubject: jwt.RenamingSubject(local),
+			},
 			&jwt.Import{Account: from.Public, Subject: "$JS.ACK.>", Type: jwt.Service})
 		hops, from, subject = append(hops, next), next, local
 	}
@@ -150,11 +156,13 @@ func TestPullThroughChainedServiceImports(t *testing.T) {
 			addConsumer(c, name, "")
 			puller := loginWithInbox(t, s, hop.User(), "")
 			messages := puller.ask(fmt.Sprintf("hop%d.%s", i, name), `{"batch":4,"no_wait":true}`, "NATS/1.0 40")
-			if got, want := subjectsOf(messages), []string{"s.one", "s.secret", "s.last", puller.inbox()}; !slices.Equal(got, want) {
+			want := []string{"s.one", "s.secret", "s.last", puller.inbox()}
+			if got := subjectsOf(messages); !slices.Equal(got, want) {
 				t.Fatalf("through %d imports: pulled %q, want %q", i+1, got, want)
 			}
 			puller.ask(strings.Fields(messages[0])[3], "+ACK", "MSG inbox")
-			if info := c.ask("$JS.API.CONSUMER.INFO.S."+name, "", "num_pending")[0]; !strings.Contains(info, `"num_ack_pending":2`) {
+			info := c.ask("$JS.API.CONSUMER.INFO.S."+name, "", "num_pending")[0]
+			if !strings.Contains(info, `"num_ack_pending":2`) {
 				t.Errorf("through %d imports: after one acknowledgement %s", i+1, info)
 			}
 		}

@@ -121,7 +121,8 @@ func TestJWTRandomPermissionsGrantNoMore(t *testing.T) {
 		value := func() string { return choose("a", "a", "a", "b", "b", "b", "b", "*", ">", "a.b", "", "a b") }
 		name, tags := value(), []string{"t:" + value(), "t:" + value()}
 		key := scopedKey(t, a, func(u *jwt.UserPermissionLimits) { u.Permissions = permissions })
-		users = append(users, candidate{scopedUser(a, key, name, tags...), fmt.Sprintf("%+v, %q, %q", permissions, name, tags)})
+		users = append(users, candidate{scopedUser(a, key, name, tags...),
+			fmt.Sprintf("%+v, %q, %q", permissions, name, tags)})
 	}
 	servers := p.start("")
 	outcomes := make(map[bool]int)
@@ -134,12 +135,14 @@ func TestJWTRandomPermissionsGrantNoMore(t *testing.T) {
 			for range 20 {
 				text := "PUB " + subject("a", "b", "c") + " 0\r\n\r\n"
 				if random.IntN(3) > 0 {
-					text = "SUB " + subject("a", "b", "c", "*") + choose("", "", " q", " q.1", " z") + " 1\r\nUNSUB 1\r\n"
+					text = "SUB " + subject("a", "b", "c", "*") +
+						choose("", "", " q", " q.1", " z") + " 1\r\nUNSUB 1\r\n"
 				}
 				got := both(conns, func(c *probeConn) bool { return c.accepts("%s", text) })
 				outcomes[got.trellis]++
 				// nats-server lets an allowed "*" admit a subscription to ">".
-				if got.trellis != got.reference && (got.trellis || !strings.HasPrefix(text, "SUB") || !strings.Contains(text, ">")) {
+				if got.trellis != got.reference &&
+					(got.trellis || !strings.HasPrefix(text, "SUB") || !strings.Contains(text, ">")) {
 					t.Errorf("%q is allowed by %+v for %s", text, got, u.about)
 				}
 			}

@@ -33,7 +33,8 @@ func traceStreams(c *probeConn, subject, headers string) string {
 		case e.Error != "": // the texts differ between the servers
 			described = append(described, e.Stream+" refuses")
 		default:
-			described = append(described, fmt.Sprintf("%s stores %s, no interest: %v", e.Stream, e.Subject, e.NoInterest))
+			described = append(described,
+				fmt.Sprintf("%s stores %s, no interest: %v", e.Stream, e.Subject, e.NoInterest))
 		}
 	}
 	return strings.Join(described, "; ")
@@ -78,7 +79,8 @@ func TestTracesShowStreams(t *testing.T) {
 		if info := c.ask("$JS.API.STREAM.INFO.S", "", "state")[0]; !strings.Contains(info, `"messages":5`) {
 			t.Errorf("the stream after a trace-only purge: %s", info)
 		}
-		if m := c.ask("$JS.API.DIRECT.GET.S.s.delivered", "", "NATS/1.0")[0]; !strings.Contains(m, "Dest: trace disabled") {
+		m := c.ask("$JS.API.DIRECT.GET.S.s.delivered", "", "NATS/1.0")[0]
+		if !strings.Contains(m, "Dest: trace disabled") {
 			t.Errorf("stored %q", m)
 		}
 	})

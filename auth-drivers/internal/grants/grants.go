@@ -87,7 +87,8 @@ func Permissions(p jwt.Permissions) *auth.Permissions {
 	}
 	made := &auth.Permissions{
 		Publish: auth.Subjects{
-			Allow: entries(p.Pub.Allow, auth.ValidatePublish), Deny: entries(withoutQueues(p.Pub.Deny), auth.ValidatePublish),
+			Allow: entries(p.Pub.Allow, auth.ValidatePublish),
+			Deny:  entries(withoutQueues(p.Pub.Deny), auth.ValidatePublish),
 		},
 		Subscribe: auth.Subjects{
 			Allow: entries(p.Sub.Allow, auth.ValidateSubscribe), Deny: entries(p.Sub.Deny, auth.ValidateSubscribe),
