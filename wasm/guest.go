@@ -1,17 +1,16 @@
 package wasm
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"path/filepath"
-	goruntime "runtime"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
-	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -30,7 +29,7 @@ const (
 	exportInitialize = "_initialize"
 )
 
-// guest is a module that was found good, ready to be compiled. It is immutable but for what it counts.
+// guest is a module that was found good, ready to be compiled. It is immutable but for its counters and warnings.
 type guest struct {
 	name    string
 	metered []byte // the module with its fuel counter
@@ -39,12 +38,16 @@ type guest struct {
 	cache   string // a folder, or empty
 	short   bool   // its fuel is not in slices
 	figures *figures
+	log     *slog.Logger
+
+	cacheWarning, interpreterWarning sync.Once
 }
 
 // newGuest checks a module and adds the fuel counter. The pass that does so comes first: it refuses nonsense of which the runtime would
 // make worse.
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest, error) {
 	g := &guest{name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures)}
+	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
 	metered, err := fuel.Slice(module, startFuel, slice)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrGuest, err)
@@ -128,39 +131,3 @@ var (
 func (g *guest) configured(c wazero.RuntimeConfig) wazero.RuntimeConfig {
 	return c.WithCoreFeatures(api.CoreFeaturesV2).WithMemoryLimitPages(uint32(g.limits.memory / pageSize)).WithDebugInfoEnabled(false)
 }
-
-// program is a guest that is compiled. It is safe for concurrent use.
-type program struct {
-	*guest
-	runtime wazero.Runtime
-	module  wazero.CompiledModule
-	// imports is set when the guest calls functions of the host.
-	imports bool
-}
-
-// compile makes a program. It is closed by the caller.
-func (g *guest) compile(ctx context.Context) (*program, error) {
-	config := g.configured(wazero.NewRuntimeConfig())
-	if g.cache != "" {
-		cache, err := wazero.NewCompilationCacheWithDir(filepath.Join(g.cache, "wasm"))
-		if err != nil {
-			return nil, fmt.Errorf("cache of compiled modules: %w", err)
-		}
-		config = config.WithCompilationCache(cache)
-	}
-	p := &program{guest: g, runtime: wazero.NewRuntimeWithConfig(ctx, config)}
-	var err error
-	ctx = experimental.WithCompilationWorkers(ctx, goruntime.GOMAXPROCS(0))
-	if p.module, err = p.runtime.CompileModule(ctx, g.metered); err == nil {
-		imported := p.module.ImportedFunctions()
-		p.imports = len(imported) > 0
-		err = g.grants.provide(ctx, p.runtime, imported)
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("compile: %w", err), p.close(ctx))
-	}
-	return p, nil
-}
-
-// close ends the program and all instances of it.
-func (p *program) close(ctx context.Context) error { return p.runtime.Close(ctx) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -25,11 +26,27 @@ func (Runtime) Options() *option.Table { return optionsTable }
 // Inspect reads the manifest of a module, which lies in it or beside it. The error is an artefact.ErrNoManifest when there is none: then the
 // module says what it is only when it is loaded.
 func (Runtime) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
-	module, _, err := a.Read()
+	module, _, err := readModule(a)
 	if err != nil {
 		return artefact.Manifest{}, err
 	}
 	return inspect(a, module)
+}
+
+// maxModuleSize is the largest module file in bytes. A module is held in memory several times while it is loaded.
+const maxModuleSize = 128 << 20
+
+// readModule checks the size of a module's file before it reads it.
+func readModule(a *artefact.Artefact) ([]byte, artefact.Sum, error) {
+	switch file, err := os.Stat(a.Location); {
+	case err != nil: // Read reports it
+	case !file.Mode().IsRegular():
+		return nil, artefact.Sum{}, fmt.Errorf("%s: %w: it is not a regular file", a.Location, ErrGuest)
+	case file.Size() > maxModuleSize:
+		return nil, artefact.Sum{}, fmt.Errorf("%s: %w: the file is too large: it has %d bytes, the limit is %d MiB",
+			a.Location, ErrGuest, file.Size(), maxModuleSize>>20)
+	}
+	return a.Read()
 }
 
 func inspect(a *artefact.Artefact, module []byte) (artefact.Manifest, error) {
@@ -70,7 +87,7 @@ func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin
 
 // readPlugin reads a module as it is now, and finds out what it is.
 func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Sum, error) {
-	module, sum, err := a.Read()
+	module, sum, err := readModule(a)
 	if err != nil {
 		return nil, sum, err
 	}

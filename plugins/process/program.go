@@ -66,7 +66,7 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 		},
 		TLSConfig: tls, SkipHostEnv: true, StartTimeout: p.timeout, Logger: hclog.NewNullLogger(),
 		SyncStdout: &output{log: p.log}, SyncStderr: &output{log: p.log},
-		GRPCDialOptions: dialOptions(),
+		GRPCDialOptions: dialOptions(), UnixSocketConfig: &goplugin.UnixSocketConfig{TempDir: socketParent()},
 	})
 	conn, err := dispense(client)
 	if err == nil && !process.started() {
