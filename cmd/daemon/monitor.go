@@ -85,6 +85,7 @@ func (s *server) newMonitor() *monitor.Monitor {
 		Transforms:  s.transformsShown,
 		Explain:     s.transformsMet,
 		Streams:     s.streamsShown,
+		StreamStats: s.streamStats,
 		Complaints:  s.streamComplaints,
 		Queues:      s.queuesShown,
 		Plugins:     s.pluginsShown, Authenticators: s.authenticatorsShown,

@@ -11,6 +11,8 @@ type Monitoring struct {
 	TLSPort int64
 	// BasePath is the path under which the pages are served, as written.
 	BasePath string
+	// MetricsLimit is how many JetStream accounts, streams, consumers and sources each have series in /metrics.
+	MetricsLimit int64
 
 	// ProfilePort of the profiler over HTTP: 0 is off, -1 any free port.
 	ProfilePort      int64
@@ -43,6 +45,16 @@ var monitoringRows = option.Within(func(o *Options) *Monitoring { return &o.Moni
 		Refused("HTTPBasePath").
 		Doc("Path under which the monitoring pages are served."),
 		func(m *Monitoring) *string { return &m.BasePath }),
+	option.Into(option.Number("metrics_limit").Default(1000).
+		Reloaded("Reloaded: metrics_limit = %v").
+		Check(func(n *option.Node, limit int64) {
+			if limit < 0 {
+				n.Errorf("metrics_limit is %d, but must be 0 or more", limit)
+			}
+		}).
+		Doc("How many JetStream accounts, streams, consumers and sources each have series in /metrics; "+
+			"0 leaves the totals."),
+		func(m *Monitoring) *int64 { return &m.MetricsLimit }),
 	option.Into(option.Number("prof_port").
 		Refused("ProfPort").
 		Flag(groupProfiling, "port", "profile").

@@ -61,6 +61,7 @@ var spelled = []struct {
 		http_base_path = /nats
 		prof_port = 6060
 		prof_block_rate = 1
+		metrics_limit = 1000
 		debug = true
 		trace = true
 		trace_verbose = true

@@ -2,6 +2,8 @@ package monitor
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -27,16 +29,25 @@ type described[D any] struct {
 }
 
 func describe[D any](endpoint string, metrics []metric[D], labels ...string) []described[D] {
+	return describeIn(namespace, endpoint, metrics, labels)
+}
+
+// describeIn names metrics namespace_subsystem_name. Their first label is server_id.
+func describeIn[D any](namespace, subsystem string, metrics []metric[D], labels []string) []described[D] {
 	all := make([]described[D], len(metrics))
 	for i, m := range metrics {
-		name := prometheus.BuildFQName(namespace, endpoint, m.name)
+		name := prometheus.BuildFQName(namespace, subsystem, m.name)
 		all[i] = described[D]{m, prometheus.NewDesc(name, m.help, append([]string{"server_id"}, labels...), nil)}
 	}
 	return all
 }
 
-// collect sends the figures of a document.
+// collect sends the figures of a document. Label values come from users and must be made valid UTF-8.
 func collect[D any](to chan<- prometheus.Metric, metrics []described[D], document D, labels ...string) {
+	labels = slices.Clone(labels)
+	for i, label := range labels {
+		labels[i] = strings.ToValidUTF8(label, "\ufffd")
+	}
 	for _, m := range metrics {
 		to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(document), labels...)
 	}
@@ -58,11 +69,13 @@ type collector struct {
 	figure   *prometheus.Desc // of a plugin's own
 	logins   []described[*Authenticator]
 	health   *prometheus.Desc
+	streams  *streamCollector
 }
 
 func newCollector(m *Monitor) *collector {
 	c := &collector{
 		monitor:  m,
+		streams:  newStreamCollector(m),
 		server:   describe("varz", varzMetrics),
 		facts:    make(map[string]*prometheus.Desc),
 		conns:    describe("connz", connzMetrics),
@@ -121,6 +134,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for _, a := range c.monitor.source.authenticators() {
 		collect(to, c.logins, &a, id, a.Name, a.Driver)
 	}
+	c.streams.collect(to, id, v.ServerName)
 	status, text := 0.0, "ok"
 	if h := c.monitor.Healthz(HealthzOptions{}); h.Status != "ok" {
 		status, text = 1, h.Error
@@ -134,5 +148,6 @@ func (m *Monitor) metrics() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(
 		newCollector(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	// One bad series, such as a duplicate, must not cost the whole page.
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
 }

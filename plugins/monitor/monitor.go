@@ -35,6 +35,8 @@ type Source struct {
 	Explain func(TransformzOptions) []Transform
 	// Streams returns what JetStream does, nil while it is off. Nil: it never is on.
 	Streams func(JszOptions) *Streams
+	// StreamStats returns every stream with its consumers, in a stable order, for /metrics. Nil: none.
+	StreamStats func() []StreamStats
 	// Complaints tells what is wrong with the streams that are asked for, and false while JetStream is off although it is configured. Nil:
 	// it never is on.
 	Complaints func(HealthzOptions) ([]HealthError, bool)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -27,7 +28,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if listed := metricNames(metricRow, string(page), 1); !slices.Equal(listed, served) {
+	withoutStreams, _, _ := strings.Cut(string(page), "### Streams and consumers") // streammetrics_test.go has the rest
+	if listed := metricNames(metricRow, withoutStreams, 1); !slices.Equal(listed, served) {
 		t.Errorf("docs/monitoring.md lists\n%v\nserved are\n%v", listed, served)
 	}
 	dashboard, err := os.ReadFile(filepath.Join("..", "..", "deploy", "grafana", "trellis.json"))
