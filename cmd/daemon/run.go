@@ -36,7 +36,7 @@ func Run(ctx context.Context, p Process, drivers Drivers) int {
 	}
 	switch {
 	case command.Version:
-		printVersion(p.Stdout, currentBuild())
+		printVersion(p.Stdout, p.Program, currentBuild())
 		return exitOK
 	case command.Help:
 		printUsage(p.Stdout)
@@ -104,6 +104,7 @@ func (p Process) serve(ctx context.Context, command *config.CommandLine, o *conf
 	if command.Config != "" {
 		s.reread = func() (*config.Options, error) {
 			o, _, err := p.read(command)
+			s.keepPrivateDir(o)
 			return o, err
 		}
 	}

@@ -42,6 +42,8 @@ type server struct {
 	auth     *host.Authentication
 	keeper   *accounts.Keeper // of the accounts that documents describe
 	stores   *store.Stores
+	// privateDir replaces the default store directory while another server holds that; usually empty.
+	privateDir string
 	// transforms of messages on their way.
 	transforms *transforms.Transforms
 	keys       *broker.Keys   // nil before start
@@ -81,7 +83,8 @@ func newServer(o *config.Options, log *logging.Log, registry *host.Registry, pro
 	s.keeper = accounts.NewKeeper(s.auth, s.accounts, log)
 	s.keeper.Share, s.keeper.Defined = sharing(o), s.documented
 	s.owners = []config.Owner{
-		herald{s}, accountsOwner{s}, s.auth, documentsOwner{s}, log, s.certificates, streamsEnd{s}, s.stores, s.transforms, brokerOwner{s}, streamsOwner{s},
+		herald{s}, accountsOwner{s}, s.auth, documentsOwner{s}, log, s.certificates, streamsEnd{s}, storesOwner{s},
+		s.transforms, brokerOwner{s}, streamsOwner{s},
 		monitorOwner{s}, pinsOwner{s}, pidFileOwner{s}, portsFileOwner{s}, profilingOwner{s},
 	}
 	return s
@@ -240,7 +243,7 @@ func (s *server) openDrivers(ctx context.Context) error {
 
 // openStores opens what is configured to keep messages.
 func (s *server) openStores(ctx context.Context) error {
-	change, err := s.stores.Prepare(ctx, nil, s.options)
+	change, err := storesOwner{s}.Prepare(ctx, nil, s.options)
 	if err != nil {
 		return fmt.Errorf("cannot open the storage: %w", err)
 	}
@@ -283,7 +286,9 @@ func (s *server) stop() {
 	s.stopProfiling()
 	s.removePortsFile(s.options)
 	s.keeper.Close()
+	cleanUp := s.privateDirCleanup()
 	s.stores.Close(ctx)
+	cleanUp()
 	if err := s.transforms.Close(ctx); err != nil {
 		s.log.Errorf("Error closing the transforms: %v", err)
 	}

@@ -3,6 +3,7 @@ package daemon
 import (
 	"fmt"
 	"io"
+	"path/filepath"
 	"runtime/debug"
 	"strings"
 
@@ -72,7 +73,10 @@ func (b build) commitText() string {
 }
 
 // printVersion answers -v: our own version, then that of nats-server whose
-// behaviour we have.
-func printVersion(w io.Writer, b build) {
+// behaviour we have. Called as nats-server, the line begins as that program's does, because scripts parse it.
+func printVersion(w io.Writer, program string, b build) {
+	if strings.TrimSuffix(filepath.Base(program), ".exe") == "nats-server" {
+		fmt.Fprintf(w, "nats-server: v%s - ", broker.NATSVersion)
+	}
 	fmt.Fprintf(w, "%s: v%s, NATS v%s\n", name, b.version, broker.NATSVersion)
 }
