@@ -4,6 +4,6 @@ import "embed"
 
 // Sources are files by their path below sdk, tests included.
 //
-//go:embed artefact auth host option plugin proto storage transform
+//go:embed artefact auth host option plugin proto storage textfile transform
 //go:embed guest/go guest/c guest/rust/Cargo.toml guest/rust/src guest/assemblyscript/package.json guest/assemblyscript/assembly
 var Sources embed.FS

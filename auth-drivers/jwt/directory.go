@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 const (
@@ -115,7 +116,7 @@ func (d *directory) entry(of *document) entry {
 func (d *directory) file(key string) string { return filepath.Join(d.path, key+suffix) }
 
 func (d *directory) read(key string) (string, error) {
-	text, err := os.ReadFile(d.file(key))
+	text, err := textfile.Read(d.file(key))
 	return string(bytes.TrimSpace(text)), err
 }
 

@@ -2,13 +2,13 @@ package jwt
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // Operator is what an operator JWT says to a server.
@@ -36,7 +36,7 @@ const jwtPrefix = "eyJ"
 // dashes. Its times are not held against it: it counts because the configuration names it.
 func ReadOperator(source string) (*Operator, error) {
 	text := source
-	content, err := os.ReadFile(source)
+	content, err := textfile.Read(source)
 	switch {
 	case err == nil:
 		if text, err = jwt.ParseDecoratedJWT(content); err != nil {

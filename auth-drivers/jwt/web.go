@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
@@ -17,6 +16,8 @@ import (
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
 // web is a server that answers a GET of its URL and an account key with the JWT.
@@ -47,7 +48,7 @@ func openWeb(ctx context.Context, r *option.Settings) (*web, error) {
 func clientTLS(t *option.Settings) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: insecureOption.Get(t)}
 	if file := caOption.Get(t); file != "" {
-		pem, err := os.ReadFile(file)
+		pem, err := textfile.Read(file)
 		if err != nil {
 			return nil, err
 		}
@@ -57,7 +58,7 @@ func clientTLS(t *option.Settings) (*tls.Config, error) {
 		}
 	}
 	if file := certOption.Get(t); file != "" {
-		pair, err := tls.LoadX509KeyPair(file, keyOption.Get(t))
+		pair, err := pemfile.LoadX509KeyPair(file, keyOption.Get(t))
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/cmd/internal/clientfiles"
 	"github.com/trellismq/trellis/core/broker"
 )
 
@@ -68,13 +69,10 @@ func (s *Server) connect(ctx context.Context) error {
 		}),
 	}
 	if o.UserCredentials != "" {
-		options = append(options, nats.UserCredentials(o.UserCredentials))
+		options = append(options, clientfiles.Credentials(o.UserCredentials))
 	}
-	if t := o.TLS; t != nil && t.Root != "" {
-		options = append(options, nats.RootCAs(t.Root))
-	}
-	if t := o.TLS; t != nil && t.Cert != "" {
-		options = append(options, nats.ClientCert(t.Cert, t.Key))
+	if t := o.TLS; t != nil {
+		options = append(options, clientfiles.TLS(t.Cert, t.Key, t.Root))
 	}
 	b := &brokers{Server: s}
 	if err := b.introduce(); err != nil {

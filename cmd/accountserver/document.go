@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // document is an account JWT that can be read, whoever signed it. It is immutable.
@@ -92,7 +94,7 @@ func readJWT(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	content, err := os.ReadFile(file)
+	content, err := textfile.Read(file)
 	if err != nil {
 		return "", err
 	}

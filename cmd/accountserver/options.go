@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -201,6 +202,7 @@ func Load(path string, env config.Environment) (*Options, *option.Report, error)
 		return nil, nil, err
 	}
 	report := new(option.Report)
+	conf.WarnTruncated(tree, report)
 	o := schema.Read(option.NewNode("", option.Position{File: path}, tree, report))
 	return o, report, nil
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
+	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
 // Server is an account server: New, Start once, Stop once.
@@ -66,7 +67,7 @@ func New(o *Options, log *logging.Log) (*Server, error) {
 		}
 	}
 	if t := o.HTTP.TLS; t != nil {
-		pair, err := tls.LoadX509KeyPair(t.Cert, t.Key)
+		pair, err := pemfile.LoadX509KeyPair(t.Cert, t.Key)
 		if err != nil {
 			return nil, fmt.Errorf("http.tls: %w", err)
 		}

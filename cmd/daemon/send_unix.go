@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // words are the signals that --signal knows.
@@ -46,7 +48,7 @@ func deliver(word, target string) error {
 
 // processes returns the pids that a target means.
 func processes(target string) ([]int, error) {
-	if content, err := os.ReadFile(target); err == nil {
+	if content, err := textfile.Read(target); err == nil {
 		target = strings.TrimSpace(string(content))
 	}
 	prefix, several := strings.CutSuffix(target, "*")

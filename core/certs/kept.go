@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // readKept reads an answer that keep has written.
@@ -13,7 +15,7 @@ func readKept(file string, leaf, issuer *x509.Certificate) (*answer, error) {
 	if file == "" {
 		return nil, fs.ErrNotExist
 	}
-	raw, err := os.ReadFile(file)
+	raw, err := textfile.ReadRaw(file, longestAnswer)
 	if err != nil {
 		return nil, err
 	}

@@ -8,15 +8,18 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/sdk/textfile"
 	"golang.org/x/crypto/ocsp"
 )
+
+// maxPeerCacheFile is the largest cache file that is read, in bytes. A larger one is discarded like a damaged one.
+const maxPeerCacheFile = 256 << 20
 
 // peerCache remembers what authorities said about peers. Of type local it is saved
 // to a file now and then, of type none it remembers nothing. The file is that of
@@ -70,7 +73,7 @@ func newPeerCache(settings *config.OCSPCache, env Environment) *peerCache {
 	if !c.local() {
 		return c
 	}
-	raw, err := os.ReadFile(c.file())
+	raw, err := textfile.ReadRaw(c.file(), maxPeerCacheFile)
 	if err == nil {
 		err = json.Unmarshal(raw, &c.answers)
 	}

@@ -48,6 +48,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	if len(tree.Fields) == 0 {
 		report.Warnf(option.Position{}, "%s: config has no values or is empty", name)
 	}
+	conf.WarnTruncated(tree, report)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
 	if len(report.Errors) == 0 {
 		pos := options.Pos("accounts")

@@ -6,11 +6,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
 // TLS is one tls block: what was written, with the files loaded.
@@ -246,7 +247,7 @@ func (t *TLS) load(n *option.Node) {
 		}
 	}
 	for i, pair := range t.Pairs {
-		certificate, err := tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
+		certificate, err := pemfile.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
 		if err != nil {
 			n.Errorf("error parsing X509 certificate/key pair %d/%d: %v", i+1, len(t.Pairs), err)
 			continue
@@ -260,7 +261,7 @@ func (t *TLS) load(n *option.Node) {
 
 // LoadPair loads CertFile and KeyFile into Certificates.
 func (t *TLS) LoadPair() error {
-	certificate, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+	certificate, err := pemfile.LoadX509KeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return &keyPairError{err}
 	}
@@ -282,7 +283,7 @@ func (t *TLS) LoadCAs() error {
 	if t.CAFile == "" {
 		return nil
 	}
-	pem, err := os.ReadFile(t.CAFile)
+	pem, err := textfile.Read(t.CAFile)
 	if err != nil {
 		return err
 	}

@@ -114,7 +114,7 @@ func sameTree(a, b *option.Value) bool {
 	if a.Kind != b.Kind || a.Text != b.Text || a.Bool != b.Bool || a.Int != b.Int || a.Float != b.Float || !a.Time.Equal(b.Time) {
 		return false
 	}
-	return slices.EqualFunc(a.List, b.List, sameTree) &&
+	return option.Same(a.Variable, b.Variable) && slices.EqualFunc(a.List, b.List, sameTree) &&
 		slices.EqualFunc(a.Fields, b.Fields, func(f, g option.Field) bool {
 			return strings.EqualFold(f.Key, g.Key) && sameTree(f.Value, g.Value)
 		})

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"os"
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -102,11 +103,11 @@ func newServer(a *artefact.Artefact) (*server, error) {
 		}
 		return s, nil
 	}
-	pair, err := tls.LoadX509KeyPair(certOption.Get(settings), keyOption.Get(settings))
+	pair, err := pemfile.LoadX509KeyPair(certOption.Get(settings), keyOption.Get(settings))
 	if err != nil {
 		return nil, err
 	}
-	authorities, err := os.ReadFile(caOption.Get(settings))
+	authorities, err := textfile.Read(caOption.Get(settings))
 	if err != nil {
 		return nil, err
 	}

@@ -227,6 +227,7 @@ func streamsMaster(o *config.Options) *seal.Master {
 	if j.PreviousKey != "" {
 		master.Previous = [][]byte{[]byte(j.PreviousKey)}
 	}
+	addParsedKeys(master, j.Written, "key", "prev_key")
 	return master
 }
 
@@ -328,16 +329,15 @@ func (p *planner) master(settings *option.Settings) *seal.Master {
 	for _, key := range previousOption.Get(settings) {
 		m.Previous = append(m.Previous, []byte(key))
 	}
+	addParsedKeys(m, settings, "key", "previous")
 	if file := keyFileOption.Get(settings); file != "" {
 		if len(m.Key) > 0 {
 			p.report.Errorf(settings.PosOf("key_file"), "give either key or key_file")
 		}
-		text, err := os.ReadFile(file)
-		if err != nil {
-			p.report.Errorf(settings.PosOf("key_file"), "cannot read the key: %v", err)
+		if err := readKeyFile(m, file); err != nil {
+			p.report.Errorf(settings.PosOf("key_file"), "%v", err)
 			return nil
 		}
-		m.Key = []byte(strings.TrimSpace(string(text)))
 	}
 	if len(m.Key) == 0 {
 		p.report.Errorf(settings.Pos(), "a seal needs a key")

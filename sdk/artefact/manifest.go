@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -36,7 +37,7 @@ func ManifestFile(path string) string { return path + ".manifest.json" }
 // ReadManifest reads the manifest that lies beside the artefact at path. The error is
 // ErrNoManifest when there is none.
 func ReadManifest(path string) (Manifest, error) {
-	text, err := os.ReadFile(ManifestFile(path))
+	text, err := textfile.Read(ManifestFile(path))
 	if errors.Is(err, os.ErrNotExist) {
 		return Manifest{}, ErrNoManifest
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // Node is a value in its place: the key it was written under, where that key
@@ -90,7 +91,22 @@ func (n *Node) failed() int { return len(n.report.Errors) }
 // Types are named as nats-server names them, because operators search for the
 // texts they know.
 func (n *Node) expand(text string) string {
-	return strings.NewReplacer("{key}", n.Key, "{type}", n.TypeName(), "{value}", n.String()).Replace(text)
+	return strings.NewReplacer("{key}", visible(n.Key), "{type}", n.TypeName(), "{value}", visible(n.String())).
+		Replace(text)
+}
+
+// visible escapes non-ASCII characters that an editor does not show, such as a no-break space, so that a message
+// names its cause.
+func visible(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if r > unicode.MaxASCII && !unicode.IsPrint(r) {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
 }
 
 // TypeName returns the type of the node's value in the words of nats-server's

@@ -134,7 +134,7 @@ func (o *Option) wrongType(n *Node, expected string) {
 	default:
 		got := kindName(n.Kind())
 		if k := n.Kind(); k != List && k != Map && k != Invalid {
-			got += " (" + n.String() + ")"
+			got += " (" + visible(n.String()) + ")"
 		}
 		n.Errorf("wrong type for %q: expected %s, got %s", n.Key, expected, got)
 	}
@@ -163,7 +163,9 @@ func newOf[V any](name string, typ Type, kind Kind, parse func(o *Option, n *Nod
 	of := &Of[V]{desc: &Option{Name: name, Type: typ, kind: kind}}
 	of.desc.read = func(n *Node) any {
 		before := n.failed()
+		n = of.desc.resolved(n)
 		v := parse(of.desc, n)
+		of.desc.blameVariable(n, before)
 		if of.normal != nil && n.failed() == before {
 			v = of.normal(v)
 		}

@@ -5,6 +5,7 @@ import "reflect"
 var (
 	positionType = reflect.TypeFor[Position]()
 	settingsType = reflect.TypeFor[*Settings]()
+	variableType = reflect.TypeFor[*Variable]()
 )
 
 // Same reports whether two values say the same, wherever they were written.
@@ -26,6 +27,9 @@ func sameValue(a, b reflect.Value) bool {
 	}
 	if t := a.Type(); t == positionType || t == settingsType {
 		return true
+	}
+	if a.Type() == variableType { // 007 and 7 are one number but two passwords
+		return a.IsNil() || b.IsNil() || a.Elem().FieldByName("Text").Equal(b.Elem().FieldByName("Text"))
 	}
 	switch a.Kind() {
 	case reflect.Pointer, reflect.Interface:

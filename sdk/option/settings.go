@@ -47,7 +47,7 @@ func (s *Settings) Written() *Value {
 	if s.written == nil {
 		return &Value{Kind: Map, Pos: s.pos}
 	}
-	return s.written
+	return s.table.resolve(s.written)
 }
 
 // Has reports whether the option was written.

@@ -58,6 +58,9 @@ type Value struct {
 	// (a later entry replaces an earlier one, keeping the later position) and
 	// keep the case they were written in.
 	Fields []Field
+	// Variable is set for a value from the environment that string options take literally, or that is only a part
+	// of the variable's text.
+	Variable *Variable
 }
 
 // Field is one entry of a Map.

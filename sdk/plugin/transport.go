@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/trellismq/trellis/sdk/proto"
+	"github.com/trellismq/trellis/sdk/textfile"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 )
@@ -108,7 +109,7 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 func mutualTLSFiles(cert, key, ca string) (*tls.Config, error) {
 	var texts [3][]byte
 	for i, file := range []string{cert, key, ca} {
-		text, err := os.ReadFile(file)
+		text, err := textfile.Read(file)
 		if err != nil {
 			return nil, err
 		}

@@ -94,7 +94,7 @@ func (c *converter) document(path string) (*syntax.Document, error) {
 	}
 	c.open = append(c.open, path)
 	defer func() { c.open = c.open[:len(c.open)-1] }()
-	data, err := os.ReadFile(path)
+	data, err := syntax.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}

@@ -158,8 +158,8 @@ func blanked(v *option.Value) *option.Value {
 		field.Value = blanked(field.Value)
 		c.Fields = append(c.Fields, field)
 	}
-	if c.Kind == option.String {
-		c.Text = option.Redacted
+	if c.Kind == option.String || c.Variable != nil { // a variable that reads as a number may be a password
+		c.Kind, c.Text = option.String, option.Redacted
 	}
 	return &c
 }

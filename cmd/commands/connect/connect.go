@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/internal/clientfiles"
 )
 
 // patience is how long a server may take to answer a connection attempt.
@@ -88,10 +89,10 @@ func hosts(servers string) string {
 func identity(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {
 	var options []nats.Option
 	if file := cmd.String("creds"); file != "" {
-		options = append(options, nats.UserCredentials(file))
+		options = append(options, clientfiles.Credentials(file))
 	}
 	if file := cmd.String("nkey"); file != "" {
-		option, err := nats.NkeyOptionFromSeed(file)
+		option, err := clientfiles.Nkey(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
@@ -124,12 +125,7 @@ func security(_ context.Context, cmd *cli.Command) ([]nats.Option, error) {
 		// The first of the options, as it sets the configuration that others add to.
 		options = append(options, nats.Secure(&tls.Config{InsecureSkipVerify: true}))
 	}
-	if certificate != "" {
-		options = append(options, nats.ClientCert(certificate, key))
-	}
-	if file := cmd.String("tlscacert"); file != "" {
-		options = append(options, nats.RootCAs(file))
-	}
+	options = append(options, clientfiles.TLS(certificate, key, cmd.String("tlscacert")))
 	if cmd.Bool("tlsfirst") {
 		options = append(options, nats.TLSHandshakeFirst())
 	}

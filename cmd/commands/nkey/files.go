@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // files reads what the flags name.
@@ -20,9 +22,24 @@ func (f files) read(name string) ([]byte, error) {
 	return os.ReadFile(name)
 }
 
+// text is read for a text file: it limits the size and decodes the contents.
+func (f files) text(name string) ([]byte, error) {
+	if name != "-" {
+		return textfile.Read(name)
+	}
+	raw, err := io.ReadAll(io.LimitReader(f.stdin, textfile.MaxSize+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(raw) > textfile.MaxSize {
+		return nil, fmt.Errorf("standard input: %w", textfile.ErrTooLarge)
+	}
+	return textfile.Decode(raw)
+}
+
 // key returns the first line of a file that is a key or a seed.
 func (f files) key(name string) ([]byte, error) {
-	content, err := f.read(name)
+	content, err := f.text(name)
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func verify(out io.Writer, f files, name, signatureFile, seed, public string) er
 	if err != nil {
 		return err
 	}
-	encoded, err := f.read(signatureFile)
+	encoded, err := f.text(signatureFile)
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors
 	if err := h.describe(ctx); err != nil {
 		return err
 	}
-	_, sum, err := h.Read()
+	sum, err := h.Digest()
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"strings"
 	"text/tabwriter"
 
@@ -44,11 +45,15 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 				encoder.SetIndent("", "  ")
 				return encoder.Encode(m)
 			}
-			content, sum, err := h.Read()
+			sum, err := h.Digest()
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "%s, %s, %d bytes\n%v\n", h.Name, h.kind(), len(content), sum)
+			file, err := os.Stat(h.Location)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(out, "%s, %s, %d bytes\n%v\n", h.Name, h.kind(), file.Size(), sum)
 			if m.Version != "" {
 				fmt.Fprintf(out, "version %s\n", m.Version)
 			}

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // projectFile is the file that makes a folder a project.
@@ -30,7 +30,7 @@ type project struct {
 // openProject reads the project in a folder.
 func openProject(folder string) (*project, error) {
 	path := filepath.Join(folder, projectFile)
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, usage.Errorf("%s is no project of a plugin: it has no %s", folder, projectFile)
 	}

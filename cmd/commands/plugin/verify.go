@@ -40,7 +40,7 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 				if err != nil {
 					return err
 				}
-				_, sum, err := h.Read()
+				sum, err := h.Digest()
 				if err != nil {
 					return err
 				}

@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // The files in the folder of a stream, as "nats stream backup" names them.
@@ -88,7 +89,7 @@ func (s *shelf) importStream(ctx context.Context, cmd *cli.Command) error {
 
 // readAbout reads what a folder says about a stream that is to be imported.
 func readAbout(name string) (*api.RestoreRequest, error) {
-	text, err := os.ReadFile(name)
+	text, err := textfile.Read(name)
 	if err != nil {
 		return nil, err
 	}

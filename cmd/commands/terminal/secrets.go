@@ -47,7 +47,7 @@ func (s *Secrets) Read(ctx context.Context, prompt string) (string, error) {
 	if errors.Is(err, io.EOF) && line != "" {
 		err = nil
 	}
-	return strings.TrimRight(line, "\r\n"), err
+	return strings.TrimRight(strings.TrimPrefix(line, "\ufeff"), "\r\n"), err // a file may begin with a BOM
 }
 
 // unseen reads a line that the terminal does not show, from before the prompt on:

@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -20,6 +19,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
 // patience is how long the server may take to answer.
@@ -125,7 +126,7 @@ func baseURL(host string, port, securePort int) (string, error) {
 func tlsConfig(cmd *cli.Command) (*tls.Config, error) {
 	c := &tls.Config{InsecureSkipVerify: cmd.Bool("k")}
 	if name := cmd.String("cacert"); name != "" {
-		text, err := os.ReadFile(name)
+		text, err := textfile.Read(name)
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +140,7 @@ func tlsConfig(cmd *cli.Command) (*tls.Config, error) {
 		return nil, usage.Errorf("-cert and -key belong together")
 	}
 	if cert != "" {
-		pair, err := tls.LoadX509KeyPair(cert, key)
+		pair, err := pemfile.LoadX509KeyPair(cert, key)
 		if err != nil {
 			return nil, err
 		}

@@ -1,8 +1,6 @@
 package conf
 
 import (
-	"os"
-
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -11,14 +9,14 @@ import (
 // and returns the root of the tree, a Map. Positions carry path as given.
 //
 // env answers for environment variables; nil means that there are none. A file
-// that cannot be read is reported by the error of os.ReadFile, anything else by
+// that cannot be read is reported by the error of syntax.ReadFile, anything else by
 // the error types of this package.
 func ParseFile(path string, env func(string) (string, bool)) (*option.Value, error) {
-	data, err := os.ReadFile(path)
+	data, err := syntax.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	return Parse(path, data, env, os.ReadFile)
+	return Parse(path, data, env, syntax.ReadFile)
 }
 
 // Parse is ParseFile for bytes that were read already: name stands in positions
@@ -26,7 +24,7 @@ func ParseFile(path string, env func(string) (string, bool)) (*option.Value, err
 // that there are none to read).
 func Parse(name string, data []byte, env func(string) (string, bool), readFile func(string) ([]byte, error)) (*option.Value, error) {
 	world := surroundings{env: env, files: syntax.NewFiles(name, readFile)}
-	return world.parse(name, string(data))
+	return world.parse(name, data)
 }
 
 // ParseValue reads text as a reference to an environment variable would: as the
@@ -34,14 +32,18 @@ func Parse(name string, data []byte, env func(string) (string, bool), readFile f
 // text refers to. Every position in the value is pos.
 func ParseValue(name, text string, env func(string) (string, bool), pos option.Position) (*option.Value, error) {
 	world := surroundings{env: env, files: syntax.NewFiles("", nil), expanding: []string{name}}
-	return world.parseVariable(text, pos)
+	return world.parseVariable(name, text, pos)
 }
 
 // ParseDocument reads one file as it is written: references and includes are not
 // looked up, so they cannot be wrong.
 func ParseDocument(name string, data []byte) (*syntax.Document, error) {
+	text, err := syntax.Decode(name, data)
+	if err != nil {
+		return nil, err
+	}
 	d := syntax.NewDocument()
-	p := parser{scanner: scanner{file: name, text: string(data), line: 1, document: d}}
+	p := parser{scanner: scanner{file: name, text: text, line: 1, document: d}}
 	root, err := p.parseRoot()
 	if err != nil {
 		return nil, err
@@ -59,7 +61,11 @@ type surroundings struct {
 }
 
 // parse reads one file in w.
-func (w surroundings) parse(name, text string) (*option.Value, error) {
+func (w surroundings) parse(name string, data []byte) (*option.Value, error) {
+	text, err := syntax.Decode(name, data)
+	if err != nil {
+		return nil, err
+	}
 	p := parser{
 		scanner: scanner{file: name, text: text, line: 1},
 		world:   w,

@@ -66,5 +66,5 @@ func (w surroundings) include(path string) (*option.Value, error) {
 		return nil, err
 	}
 	w.files = files
-	return w.parse(files.Name(), string(data))
+	return w.parse(files.Name(), data)
 }

@@ -17,6 +17,9 @@ type parser struct {
 	world  surroundings
 	scopes []*syntax.Scope // maps being read, outermost first
 	depth  int             // maps, lists and groups being read
+	key    string          // of the field whose value was begun last
+	// firstValueEnd is the offset behind the value of the first top-level field, 0 until that is read.
+	firstValueEnd int
 }
 
 // level is a place that entries stand in. The three differ in how an entry ends
@@ -163,9 +166,13 @@ func (p *parser) parseField(key string, pos option.Position, at level) error {
 	if r := p.peek(); at == inMap && (r == ',' || r == '}') {
 		return p.unexpected(`Unexpected map value terminator "%s".`)
 	}
+	p.key = key
 	value, err := p.parseValue(pos, false)
 	if err != nil {
 		return err
+	}
+	if at == atRoot && p.firstValueEnd == 0 {
+		p.firstValueEnd = p.pos
 	}
 	field := option.Field{Key: key, Pos: pos, Value: value}
 	if p.document != nil {

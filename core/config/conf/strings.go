@@ -150,7 +150,8 @@ func (p *parser) hexByte() (byte, error) {
 
 // parseBlock reads a block string: from an opening parenthesis to a line that is
 // nothing but a closing one. Its value has the newlines at both ends; when the
-// file ends right behind the closing parenthesis, it has that as well.
+// file ends right behind the closing parenthesis, it has that as well. In a file with CRLF
+// line endings the value has LF.
 func (p *parser) parseBlock(pos option.Position) (*option.Value, error) {
 	p.next()
 	start := p.pos
@@ -162,13 +163,17 @@ func (p *parser) parseBlock(pos option.Position) (*option.Value, error) {
 		from += i + 1 // the closing parenthesis
 		behind := from + 1
 		stop := from
+		crlf := strings.HasPrefix(p.text[from-2:], "\r\n)\r\n")
 		switch {
 		case behind == len(p.text):
 			stop = behind
-		case p.text[behind] != '\n':
+		case p.text[behind] != '\n' && !crlf:
 			continue
 		}
 		text := p.text[start:stop]
+		if crlf {
+			text = strings.ReplaceAll(text, "\r\n", "\n")
+		}
 		if strings.IndexByte(text, 0) >= 0 {
 			break
 		}

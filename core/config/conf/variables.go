@@ -38,44 +38,11 @@ func (p *parser) resolve(name string, pos option.Position) (*option.Value, error
 			return &here, nil
 		}
 	}
-	value, err := p.world.variable(name, pos)
+	value, err := p.world.variable(name, pos, takesLiteralText(p.key))
 	if err != nil {
 		return nil, &ReferenceError{Pos: p.position(), Name: name, Err: err}
 	}
 	return value, nil
-}
-
-// variable returns the value of an environment variable.
-func (w surroundings) variable(name string, pos option.Position) (*option.Value, error) {
-	if w.env == nil {
-		return nil, ErrUndefined
-	}
-	text, ok := w.env(name)
-	if !ok {
-		return nil, ErrUndefined
-	}
-	if slices.Contains(w.expanding, name) {
-		return nil, &CycleError{Name: name}
-	}
-	w.expanding = append(slices.Clip(w.expanding), name)
-	return w.parseVariable(text, pos)
-}
-
-// parseVariable parses text as the value of a field of a file of its own, so
-// that everything a value may be is understood, and what follows it is not.
-// The value takes the position pos throughout, since text has none.
-func (w surroundings) parseVariable(text string, pos option.Position) (*option.Value, error) {
-	const key = "pk"
-	root, err := w.parse("", key+"="+text)
-	if err != nil {
-		return nil, err
-	}
-	for _, field := range root.Fields {
-		if field.Key == key {
-			return relocate(field.Value, pos), nil
-		}
-	}
-	return nil, ErrUndefined
 }
 
 // relocate returns a copy of value that stands at pos with everything in it.

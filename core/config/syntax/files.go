@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // maxIncludes bounds how deep files may include files.
@@ -18,6 +20,22 @@ var (
 	// ErrIncludeDepth: files include files more than 100 deep.
 	ErrIncludeDepth = fmt.Errorf("files include each other more than %d deep", maxIncludes)
 )
+
+// maxFileSize bounds one configuration file. It leaves room for some 100,000 preloaded account JWTs.
+const maxFileSize = 256 << 20
+
+// ReadFile is os.ReadFile for a configuration file: it refuses one above 256 MiB.
+func ReadFile(path string) ([]byte, error) { return textfile.ReadRaw(path, maxFileSize) }
+
+// Decode returns the text of a configuration file in any encoding that [textfile.Decode] reads. Errors are of type
+// *fs.PathError.
+func Decode(name string, data []byte) (string, error) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return "", &fs.PathError{Op: "read", Path: name, Err: err}
+	}
+	return string(text), nil
+}
 
 // Files is a file that is being read and those that led to it. It is immutable.
 type Files struct {

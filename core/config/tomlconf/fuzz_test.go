@@ -4,10 +4,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/BurntSushi/toml"
 
 	"github.com/trellismq/trellis/core/config/digest"
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -26,8 +28,12 @@ func FuzzLocate(f *testing.F) {
 	for _, seed := range seeds {
 		f.Add(seed)
 	}
-	f.Fuzz(func(t *testing.T, text string) {
-		statements, locateErr := locate(withoutByteOrderMark(text))
+	f.Fuzz(func(t *testing.T, data string) {
+		text, err := syntax.Decode("fuzz.toml", []byte(data))
+		if err != nil || !utf8.ValidString(text) {
+			return
+		}
+		statements, locateErr := locate(text)
 		if locateErr == errDepth {
 			return
 		}
@@ -43,9 +49,8 @@ func FuzzLocate(f *testing.F) {
 		if !slices.EqualFunc(got, want, func(a, b toml.Key) bool { return slices.Equal(a, b) }) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
-		body := withoutByteOrderMark(text)
 		for _, k := range everyKey(statements) {
-			if !strings.HasPrefix(body[k.offset:], k.name) && !strings.Contains(body, `\`) {
+			if !strings.HasPrefix(text[k.offset:], k.name) && !strings.Contains(text, `\`) {
 				t.Fatalf("key %q is not at offset %d", k.name, k.offset)
 			}
 		}

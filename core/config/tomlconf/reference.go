@@ -50,11 +50,7 @@ func (b *builder) resolve(t *table, name string, pos option.Position) (*option.V
 	}
 	if b.world.env != nil {
 		if text, ok := b.world.env(name); ok {
-			value, err := conf.ParseValue(name, text, b.world.env, pos)
-			if err != nil {
-				err = &Error{Pos: pos, Err: fmt.Errorf("variable %s of the environment: %w", name, err)}
-			}
-			return value, err
+			return conf.ParseLiteral(name, text, b.world.env, pos), nil
 		}
 	}
 	return nil, &Error{Pos: pos, Err: fmt.Errorf("$%s %w (write \"$$%s\" for the text itself)", name, ErrUndefined, name)}

@@ -2,7 +2,6 @@ package tomlconf
 
 import (
 	"errors"
-	"os"
 	"strings"
 
 	"github.com/BurntSushi/toml"
@@ -15,14 +14,14 @@ import (
 // the root of the tree, a Map. Positions carry path as given.
 //
 // env answers for environment variables; nil means that there are none. A file
-// that cannot be read is reported by the error of os.ReadFile, anything else by
+// that cannot be read is reported by the error of syntax.ReadFile, anything else by
 // an *Error.
 func ParseFile(path string, env func(string) (string, bool)) (*option.Value, error) {
-	data, err := os.ReadFile(path)
+	data, err := syntax.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	return Parse(path, data, env, os.ReadFile)
+	return Parse(path, data, env, syntax.ReadFile)
 }
 
 // Parse is ParseFile for bytes that were read already: name stands in positions
@@ -30,14 +29,14 @@ func ParseFile(path string, env func(string) (string, bool)) (*option.Value, err
 // that there are none to read).
 func Parse(name string, data []byte, env func(string) (string, bool), readFile func(string) ([]byte, error)) (*option.Value, error) {
 	world := surroundings{env: env, files: syntax.NewFiles(name, readFile)}
-	return world.parse(name, string(data))
+	return world.parse(name, data)
 }
 
 // ParseDocument reads one file as it is written: references and includes are not
 // looked up, so they cannot be wrong.
 func ParseDocument(name string, data []byte) (*syntax.Document, error) {
 	d := syntax.NewDocument()
-	root, err := surroundings{files: syntax.NewFiles(name, nil)}.read(name, string(data), d)
+	root, err := surroundings{files: syntax.NewFiles(name, nil)}.read(name, data, d)
 	if err != nil {
 		return nil, err
 	}
@@ -53,13 +52,16 @@ type surroundings struct {
 }
 
 // parse reads one file in w.
-func (w surroundings) parse(name, text string) (*option.Value, error) {
-	return w.read(name, text, nil)
+func (w surroundings) parse(name string, data []byte) (*option.Value, error) {
+	return w.read(name, data, nil)
 }
 
 // read is parse, or, with a document, reads the file into it as it is written.
-func (w surroundings) read(name, text string, d *syntax.Document) (*option.Value, error) {
-	body := withoutByteOrderMark(text) // the library skips it, too
+func (w surroundings) read(name string, data []byte, d *syntax.Document) (*option.Value, error) {
+	body, err := syntax.Decode(name, data)
+	if err != nil {
+		return nil, err
+	}
 	lines := newLines(name, body)
 	l := locator{text: body}
 	statements, locateErr := l.statements()
@@ -67,7 +69,7 @@ func (w surroundings) read(name, text string, d *syntax.Document) (*option.Value
 		return nil, &Error{Pos: lines.position(0), Err: locateErr}
 	}
 	var raw map[string]any
-	if _, err := toml.Decode(text, &raw); err != nil {
+	if _, err := toml.Decode(body, &raw); err != nil {
 		return nil, syntaxError(lines, err)
 	}
 	if locateErr != nil {
@@ -89,15 +91,6 @@ func noteComments(d *syntax.Document, lines lines, body string, offsets []int) {
 	}
 }
 
-func withoutByteOrderMark(text string) string {
-	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
-		if body, ok := strings.CutPrefix(text, mark); ok {
-			return body
-		}
-	}
-	return text
-}
-
 // include reads and parses the file that the one being read includes by path.
 func (w surroundings) include(path string) (*option.Value, error) {
 	files, data, err := w.files.Include(path)
@@ -105,5 +98,5 @@ func (w surroundings) include(path string) (*option.Value, error) {
 		return nil, err
 	}
 	w.files = files
-	return w.parse(files.Name(), string(data))
+	return w.parse(files.Name(), data)
 }

@@ -154,8 +154,8 @@ func TestReferences(t *testing.T) {
 		{text: "port = '$PORT'\nl = ['$LIST']\nname = '$TEXT'", json: `{"l":[[1,4222]],"name":"abc","port":4222}`},
 		{text: "a = '$NONE'", failure: undefined("1:0", "NONE")},
 		{text: "\n\na = [1,\n '$NONE']", failure: undefined("4:3", "NONE")},
-		{text: "a = '$SELF'", failure: "test.toml:1:0: variable SELF of the environment: variable reference for 'SELF' on line 1 could not be parsed: variable reference cycle for 'SELF'"},
-		{text: "a = '$BAD'", failure: "test.toml:1:0: variable BAD of the environment: Parse error on line 1: 'Expected a top-level value to end with a new line, comment or EOF, but got 'b' instead.'"},
+		{text: "a = '$SELF'", json: `{"a":"$SELF"}`},
+		{text: "a = '$BAD'", json: `{"a":"a b"}`},
 		{text: "a = '$$SYS'\nb = '$$$x'\nc = '$$'\nd = '$'\ne = '$$x y'", json: `{"a":"$SYS","b":"$$x","c":"$$","d":"$","e":"$$x y"}`},
 		{text: "a = '$JS.API.INFO'\nb = '$2a$10$abc'\nc = '$1'\nd = 'x$PORT'\ne = '$PORT '\nf = '$-x'", json: `{"a":"$JS.API.INFO","b":"$2a$10$abc","c":"$1","d":"x$PORT","e":"$PORT ","f":"$-x"}`},
 	})

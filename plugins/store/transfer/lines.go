@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // logLine is the first line of an exported log.
@@ -165,7 +166,11 @@ const linesPerBatch = 500
 
 // readLines reads the lines of a log.
 func readLines(from io.Reader, use func(*storage.Record) error) (*storage.LogInfo, error) {
-	decoder := json.NewDecoder(bufio.NewReaderSize(from, 1<<16))
+	text, err := textfile.NewReader(bufio.NewReaderSize(from, 1<<16))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLines, err)
+	}
+	decoder := json.NewDecoder(text)
 	decoder.DisallowUnknownFields()
 	var first logLine
 	if err := decoder.Decode(&first); err != nil {

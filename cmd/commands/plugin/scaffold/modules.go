@@ -24,8 +24,13 @@ const (
 
 // The packages of sdk that a guest needs, and a process.
 var (
-	guestPackages   = []string{"artefact", "auth", "guest/go", "host", "option", "proto/frame", "storage", "transform"}
-	processPackages = []string{"artefact", "auth", "host", "option", "plugin", "proto", "proto/frame", "proto/pluginpb", "storage", "transform"}
+	guestPackages = []string{
+		"artefact", "auth", "guest/go", "host", "option", "proto/frame", "storage", "textfile", "transform",
+	}
+	processPackages = []string{
+		"artefact", "auth", "host", "option", "plugin", "proto", "proto/frame", "proto/pluginpb",
+		"storage", "textfile", "transform",
+	}
 )
 
 // vendored are the modules of others that a process needs, packed by vendor.sh.

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // The values of the option sync.
@@ -77,7 +77,7 @@ func ConnectionString(settings *option.Settings) (string, error) {
 	if file == "" {
 		return dsn, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return "", fmt.Errorf("dsn_file: %w", err)
 	}

@@ -1,0 +1,113 @@
+package clientfiles
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/sdk/textfile/pemfile"
+)
+
+// Credentials authenticates with the user JWT and the seed in a credentials file. The path may contain environment
+// variables and begin with "~".
+func Credentials(path string) nats.Option {
+	path = expand(path)
+	return nats.UserJWT(func() (string, error) {
+		text, err := textfile.Read(path)
+		if err != nil {
+			return "", err
+		}
+		defer clear(text)
+		return nkeys.ParseDecoratedJWT(text)
+	}, signer(path))
+}
+
+func expand(path string) string {
+	path = os.ExpandEnv(path)
+	if rest, found := strings.CutPrefix(path, "~"); found {
+		if home, err := os.UserHomeDir(); err == nil {
+			return filepath.Join(home, rest)
+		}
+	}
+	return path
+}
+
+// Nkey authenticates with the user seed in a file.
+func Nkey(path string) (nats.Option, error) {
+	pair, err := readSeed(path)
+	if err != nil {
+		return nil, err
+	}
+	defer pair.Wipe()
+	public, err := pair.PublicKey()
+	if err != nil {
+		return nil, err
+	}
+	if !nkeys.IsValidPublicUserKey(public) {
+		return nil, errors.New("not the seed of a user")
+	}
+	return nats.Nkey(public, signer(path)), nil
+}
+
+func readSeed(path string) (nkeys.KeyPair, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(text)
+	return nkeys.ParseDecoratedNKey(text)
+}
+
+func signer(path string) nats.SignatureHandler {
+	return func(nonce []byte) ([]byte, error) {
+		pair, err := readSeed(path)
+		if err != nil {
+			return nil, fmt.Errorf("reading the seed in %s: %w", path, err)
+		}
+		defer pair.Wipe()
+		return pair.Sign(nonce)
+	}
+}
+
+// TLS presents the certificate in certFile and trusts the authorities in caFile. Either may be empty; with both empty
+// the option does nothing.
+func TLS(certFile, keyFile, caFile string) nats.Option {
+	var certificate nats.TLSCertHandler
+	var authorities nats.RootCAsHandler
+	if certFile != "" {
+		certificate = func() (tls.Certificate, error) {
+			pair, err := pemfile.LoadX509KeyPair(certFile, keyFile)
+			if err != nil {
+				err = fmt.Errorf("loading the client certificate: %w", err)
+			}
+			return pair, err
+		}
+	}
+	if caFile != "" {
+		authorities = func() (*x509.CertPool, error) { return readAuthorities(caFile) }
+	}
+	if certificate == nil && authorities == nil {
+		return func(*nats.Options) error { return nil }
+	}
+	return nats.ClientTLSConfig(certificate, authorities)
+}
+
+func readAuthorities(path string) (*x509.CertPool, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s: no certificate found", path)
+	}
+	return pool, nil
+}
