@@ -21,13 +21,17 @@ const (
 )
 
 // startWithModule starts a server with a WASM transform and checks that the transform works.
-func startWithModule(t *testing.T, cache string) *server.Server {
+func startWithModule(t *testing.T, cache string, restricted bool) *server.Server {
 	t.Helper()
 	module, err := filepath.Abs("../../wasm/testdata/granted.wasm")
 	must(t, err)
-	s := server.Start(t, server.Options{Env: []string{"XDG_CACHE_HOME=" + cache}, Config: fmt.Sprintf(`
+	options := server.Options{Env: []string{"XDG_CACHE_HOME=" + cache}, Config: fmt.Sprintf(`
 		transforms: [ { name: counts, wasm: %q, on: publish, subjects: a
-			grants: { clock: true, random: true, log: true, metrics: true, state: 100, files: "." } } ]`, module)})
+			grants: { clock: true, random: true, log: true, metrics: true, state: 100, files: "." } } ]`, module)}
+	if restricted {
+		options.Program, options.Env = program(t), append(options.Env, restrictedVariable+"="+server.Binary(t))
+	}
+	s := server.Start(t, options)
 	nc := natsgo.Connect(t, s.URL(""))
 	transformed := natsgo.Subscribe(t, nc, "a")
 	natsgo.Publish(t, nc, "a", "norders")
@@ -45,10 +49,10 @@ func TestAnUnusableModuleCacheOnlyWarns(t *testing.T) {
 	t.Parallel()
 	cache := t.TempDir()
 	write(t, cache, "file", "")
-	startWithModule(t, filepath.Join(cache, "file")).WaitForAt("WRN", cacheWarning) // the directory cannot be made
+	startWithModule(t, filepath.Join(cache, "file"), false).WaitForAt("WRN", cacheWarning) // the directory cannot be made
 
 	skipWithoutCompiler(t)
-	s := startWithModule(t, cache)
+	s := startWithModule(t, cache, false)
 	if log := s.Stderr(); strings.Contains(log, cacheWarning) || strings.Contains(log, interpreterWarning) {
 		t.Errorf("a warning without a cause:\n%s", log)
 	}
@@ -59,12 +63,27 @@ func TestAnUnusableModuleCacheOnlyWarns(t *testing.T) {
 	for _, entry := range entries {
 		must(t, os.Truncate(entry, 3))
 	}
-	startWithModule(t, cache).WaitForAt("WRN", cacheWarning)
+	startWithModule(t, cache, false).WaitForAt("WRN", cacheWarning)
 }
 
-// denyExecutableMemory does for processes that this goroutine starts what systemd's MemoryDenyWriteExecute does: it
-// makes mprotect with PROT_EXEC fail. The filter ends with the goroutine's thread.
-func denyExecutableMemory(t *testing.T) {
+// restrictedVariable makes the test program a launcher: it runs the program that the variable names without executable
+// memory.
+const restrictedVariable = "TRELLIS_TEST_WITHOUT_EXECUTABLE_MEMORY"
+
+func init() {
+	if path := os.Getenv(restrictedVariable); path != "" {
+		err := denyExecutableMemory()
+		if err == nil {
+			err = unix.Exec(path, append([]string{path}, os.Args[1:]...), os.Environ())
+		}
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// denyExecutableMemory does what systemd's MemoryDenyWriteExecute does: it makes mprotect with PROT_EXEC fail, for this
+// thread and what it executes.
+func denyExecutableMemory() error {
 	const syscallNumber, thirdArgument = 0, 32 // offsets in seccomp_data
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: syscallNumber},
@@ -76,18 +95,19 @@ func denyExecutableMemory(t *testing.T) {
 	}
 	program := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	runtime.LockOSThread()
-	must(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return err
+	}
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(program)))
 	if errno != 0 {
-		t.Skipf("NOT TESTED: %s: seccomp: %v", t.Name(), errno)
+		return fmt.Errorf("seccomp: %w", errno)
 	}
+	return nil
 }
 
 func TestFallingBackToTheInterpreterWarns(t *testing.T) {
 	t.Parallel()
-	server.Binary(t) // built without the filter
-	denyExecutableMemory(t)
-	s := startWithModule(t, t.TempDir())
+	s := startWithModule(t, t.TempDir(), true)
 	s.WaitForAt("WRN", interpreterWarning)
 	if n := strings.Count(s.Stderr(), interpreterWarning); n != 1 {
 		t.Errorf("warned %d times", n)
@@ -101,7 +121,7 @@ func TestProcessPluginsStartWithAnyTemporaryDirectory(t *testing.T) {
 	for _, dir := range []string{long, filepath.Join(t.TempDir(), "absent")} {
 		s := server.Start(t, server.Options{Env: []string{"TMPDIR=" + dir}, Config: fmt.Sprintf(
 			`transforms: [ { name: r, process: %q, args: [reversed], on: publish, subjects: a
-				config: { tenant: abc } } ]`, program(t))})
+				emit: ">", timeout: "30s", config: { tenant: abc } } ]`, program(t))})
 		nc := natsgo.Connect(t, s.URL(""))
 		transformed := natsgo.Subscribe(t, nc, "*.a")
 		natsgo.Publish(t, nc, "a", "x")
@@ -118,6 +138,8 @@ func TestAPluginGetsAVariableOfATOMLFileLiterally(t *testing.T) {
 		args = ["reversed"]
 		on = "publish"
 		subjects = "a"
+		emit = ">"
+		timeout = "30s"
 		config = { tenant = "$TENANT" }`, program(t))})
 	nc := natsgo.Connect(t, s.URL(""))
 	transformed := natsgo.Subscribe(t, nc, "*.a")
