@@ -1,0 +1,3 @@
+package platforms
+
+func size() int { return 1 << 40 }
