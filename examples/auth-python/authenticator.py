@@ -5,7 +5,9 @@ people.conf beside this file has a broker run it; docs/plugins/processes.md expl
 import json
 import os
 import sys
+from collections.abc import Iterator
 from concurrent import futures
+from typing import Any
 
 import grpc
 import grpc_tools
@@ -19,14 +21,14 @@ manifest = {"auth": {
     "reads": ["user", "password"],
     "options": [{"name": "people", "type": "map of strings", "required": True, "secret": True, "doc": "Passwords by name."}],
 }}
-people = {}
+people: dict[str, str] = {}
 
 
-class Plugin(services.PluginServicer):
-    def Describe(self, request, context):
+class Plugin(services.PluginServicer):  # type: ignore[name-defined]  # generated at run time
+    def Describe(self, request: Any, context: grpc.ServicerContext) -> Any:
         return messages.DescribeResponse(manifest=json.dumps(manifest))
 
-    def Open(self, requests, context):
+    def Open(self, requests: Iterator[Any], context: grpc.ServicerContext) -> Iterator[Any]:
         people.update(json.loads(next(requests).open.settings)["people"])
         yield messages.ToBroker(opened=messages.Opened())
         for request in requests:
@@ -35,8 +37,8 @@ class Plugin(services.PluginServicer):
                 return
 
 
-class Authenticator(services.AuthenticatorServicer):
-    def Authenticate(self, attempt, context):
+class Authenticator(services.AuthenticatorServicer):  # type: ignore[name-defined]
+    def Authenticate(self, attempt: Any, context: grpc.ServicerContext) -> Any:
         if attempt.user not in people:
             return messages.Verdict(outcome="NOT_MINE")
         if people[attempt.user] != attempt.password:

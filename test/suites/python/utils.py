@@ -11,6 +11,8 @@ import subprocess
 import tempfile
 import time
 import unittest
+from pathlib import Path
+from typing import ClassVar
 
 JETSTREAM = "jetstream { store_dir: %r }"
 
@@ -58,7 +60,7 @@ class Server:
             self.process = subprocess.Popen(self.command, stderr=log)
             with open(log.name) as written:
                 while "Server is ready" not in written.readline():
-                    assert self.process.poll() is None, open(log.name).read()
+                    assert self.process.poll() is None, Path(log.name).read_text()
                     time.sleep(0.01)
 
     def stop(self):
@@ -85,30 +87,30 @@ class ServersTestCase(unittest.TestCase):
 
 
 class SingleServerTestCase(ServersTestCase):
-    servers = [{}]
+    servers: ClassVar = [{}]
 
 
 class SingleJetStreamServerTestCase(ServersTestCase):
-    servers = [{"config": JETSTREAM}]
+    servers: ClassVar = [{"config": JETSTREAM}]
 
 
 class SingleJetStreamServerLimitsTestCase(ServersTestCase):
-    servers = [{"config": LIMITED_JETSTREAM}]
+    servers: ClassVar = [{"config": LIMITED_JETSTREAM}]
 
 
 class NoAuthUserServerTestCase(ServersTestCase):
-    servers = [{"port": 4555, "config": USER_WITHOUT_LOGIN}]
+    servers: ClassVar = [{"port": 4555, "config": USER_WITHOUT_LOGIN}]
 
 
 class MultiServerAuthTestCase(ServersTestCase):
-    servers = [
+    servers: ClassVar = [
         {"port": 4223, "options": ["--user", "foo", "--pass", "bar"]},
         {"port": 4224, "options": ["--user", "hoge", "--pass", "fuga"]},
     ]
 
 
 class MultiServerAuthTokenTestCase(ServersTestCase):
-    servers = [
+    servers: ClassVar = [
         {"port": 4223, "options": ["--auth", "token"]},
         {"port": 4224, "options": ["--auth", "token"]},
         {"port": 4225, "options": ["--auth", "secret"]},

@@ -3,7 +3,8 @@
 # go.mod has other versions: a test notices.
 set -eu -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
-readonly top=$(git rev-parse --show-toplevel) here=$PWD
+top=$(git rev-parse --show-toplevel)
+readonly top here=$PWD
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"

@@ -8,7 +8,7 @@ export abstract class Transform {
   abstract manifest(): string;
 
   /** Takes the settings, a JSON object. It returns why it does not, or nothing. */
-  open(settings: Slice): string | null {
+  open(_settings: Slice): string | null {
     return null;
   }
 
@@ -49,7 +49,7 @@ export function trellis_buffer(size: u32): usize {
   return question;
 }
 
-export function trellis_transform(size: u32): usize {
+export function trellis_transform(_size: u32): usize {
   output.begin();
   let next = shown.read(question + HEADER); // account and type of connection
   for (let left = load<u32>(question, 8) - 1; left > 0; left--) {

@@ -41,6 +41,7 @@ impl<'a> Answer<'a> {
     }
 
     /// The message goes nowhere, and nobody is told.
+    #[allow(clippy::should_implement_trait)] // it drops the message, not the answer
     pub fn drop(&mut self) {
         self.item(3);
     }

@@ -35,6 +35,7 @@ pub struct Buffer {
 
 impl Buffer {
     /// Makes an empty buffer.
+    #[allow(clippy::new_without_default)] // only statics are made, which need a const fn
     pub const fn new() -> Self {
         Buffer { question: Vec::new(), answer: Vec::new() }
     }
@@ -66,7 +67,7 @@ pub fn begin(out: &mut Vec<u8>, kind: u8, call: u16) {
 }
 
 /// Completes a frame of so many items.
-pub fn end(out: &mut Vec<u8>, count: u32) {
+pub fn end(out: &mut [u8], count: u32) {
     let size = out.len() as u32;
     out[0..4].copy_from_slice(&size.to_le_bytes());
     out[8..12].copy_from_slice(&count.to_le_bytes());
