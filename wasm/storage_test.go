@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // A store in C.
@@ -16,6 +17,6 @@ func TestShelf(t *testing.T) {
 		Driver:    p.Storage,
 		Settings:  func(testing.TB) string { return `{}` },
 		Invalid:   map[string]string{"too small": `{"megabytes": 0}`, "too large": `{"megabytes": 100}`, "no number": `{"megabytes": "many"}`},
-		Histories: 50, Slow: true,
+		Histories: testsize.Pick(10, 50), Slow: true,
 	})
 }

@@ -111,6 +111,7 @@ func withPayload(text string) transform.Change { return transform.Change{}.WithP
 
 // What becomes of messages on their way to subscribers.
 func TestOnDeliver(t *testing.T) {
+	t.Parallel()
 	failing := &transformer{answer: func(transform.Message, *transform.Answer) error { return errors.New("on purpose") }}
 	onSubject := func(s passage.Stage) passage.Stage { s.Dependence = transform.OnSubject; return s }
 	waits := func(s passage.Stage) passage.Stage { s.Timeout = patience; return s }
@@ -167,6 +168,7 @@ func TestOnDeliver(t *testing.T) {
 // All subscribers share one answer, whether they are in a queue group or not, and others
 // are not changed by it.
 func TestOnDeliverIsAskedOnce(t *testing.T) {
+	t.Parallel()
 	stamp := answering(func(a *transform.Answer) { a.Replace(withPayload("stamped")) })
 	b := newTrade(t, at(transform.OnDeliver, in("shop", stage("orders", stamp))))
 	var parties []*party
@@ -192,6 +194,7 @@ func TestOnDeliverIsAskedOnce(t *testing.T) {
 
 // Who reads the subscriber is asked once for each user.
 func TestOnDeliverBySubscriber(t *testing.T) {
+	t.Parallel()
 	var batches []string
 	personal := &personal{seen: func(b *transform.Batch) { batches = append(batches, b.Subscriber) }}
 	s := at(transform.OnDeliver, stage("a", personal))
@@ -223,6 +226,7 @@ func (p *personal) Transform(_ context.Context, b *transform.Batch, a *transform
 
 // Messages that go from one account to another.
 func TestOnImportAndExport(t *testing.T) {
+	t.Parallel()
 	change := func(c transform.Change) *transformer {
 		return answering(func(a *transform.Answer) { a.Replace(c) })
 	}
@@ -257,6 +261,7 @@ func TestOnImportAndExport(t *testing.T) {
 
 // Requests to a service of another account, and their answers.
 func TestRequestsBetweenAccounts(t *testing.T) {
+	t.Parallel()
 	payload := func(text string) *transformer {
 		return &transformer{answer: func(m transform.Message, a *transform.Answer) error {
 			a.Replace(withPayload(string(m.Payload) + text))
@@ -303,6 +308,7 @@ func TestRequestsBetweenAccounts(t *testing.T) {
 
 // What a service sends is shown under the subject that receivers are told.
 func TestOnDeliverOfServices(t *testing.T) {
+	t.Parallel()
 	f := &transformer{answer: moving}
 	b := newTrade(t, at(transform.OnDeliver, stage("orders", f)))
 	p := b.join("shop", "SUB inbox 1\r\n")
@@ -326,6 +332,7 @@ func TestOnDeliverOfServices(t *testing.T) {
 // Messages of one read on several subjects are shown together, also where plans are not
 // kept.
 func TestOnDeliverInBatches(t *testing.T) {
+	t.Parallel()
 	f := &transformer{answer: moving, begun: make(chan int, 1000)}
 	b := newTrade(t, at(transform.OnDeliver, stage("a", f)))
 	p, publisher := b.join("shop", "SUB a.* 1\r\n"), b.join("shop", "")
@@ -351,6 +358,7 @@ func TestOnDeliverInBatches(t *testing.T) {
 
 // A verbose client gets one answer for each message.
 func TestVerboseOnDeliver(t *testing.T) {
+	t.Parallel()
 	b := newTrade(t, at(transform.OnDeliver, stage("a", &transformer{answer: func(m transform.Message, a *transform.Answer) error {
 		if bytes.Equal(m.Payload, []byte("x")) {
 			a.Reject("no")
@@ -368,6 +376,7 @@ func TestVerboseOnDeliver(t *testing.T) {
 
 // A connection that is closed while a transformer has its messages does not wait for it.
 func TestCloseWhileDelivering(t *testing.T) {
+	t.Parallel()
 	f := &transformer{answer: moving, hold: make(chan struct{}), begun: make(chan int, 1)}
 	s := at(transform.OnDeliver, stage("in", f))
 	s.Timeout = time.Hour
@@ -395,6 +404,7 @@ func TestCloseWhileDelivering(t *testing.T) {
 
 // A request that transformers send round between accounts is handed on once, and reported.
 func TestLoopsAreCut(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	offers := func(name, subject, from, taken string) account.Definition {
 		return account.Definition{

@@ -42,6 +42,7 @@ func exchanging(t testing.TB, latency *exchange.Latency) *broker.Broker {
 // That a requester has gone is said by the broker's timers, not by whoever made it go,
 // and not any more once the broker is shut down.
 func TestRequesterGone(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := exchanging(t, &exchange.Latency{Subject: "took", Sampling: 100})
 		defer b.Shutdown()

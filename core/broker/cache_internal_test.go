@@ -8,6 +8,7 @@ import (
 // There is one acknowledgement on each subject, and one request with each reply of the broker's own: plans for them would only push
 // others out. The last one is at hand all the same.
 func TestPlansThatAreUsedOnceAreNotKept(t *testing.T) {
+	t.Parallel()
 	c := planCache{budget: &cacheBudget{limit: 1 << 20}}
 	for _, test := range []struct {
 		subject string
@@ -31,6 +32,7 @@ func TestPlansThatAreUsedOnceAreNotKept(t *testing.T) {
 }
 
 func TestDoorkeeperTellsNewSubjectsFromThoseThatComeBack(t *testing.T) {
+	t.Parallel()
 	var d doorkeeper
 	mistakes := 0
 	for i := range 200_000 {

@@ -3,6 +3,7 @@ package broker
 import "testing"
 
 func TestRequestersCannotSayWhoTheyAre(t *testing.T) {
+	t.Parallel()
 	const want = "NATS/1.0\r\nA: b\r\nNats-Request-Info: true\r\n\r\n"
 	for _, block := range []string{
 		"NATS/1.0\r\nA: b\r\nnats-request-info: forged\r\n\r\n",

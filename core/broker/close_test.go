@@ -8,6 +8,7 @@ import (
 // Whatever was queued for a connection before an error of its own reaches it,
 // and the error behind it.
 func TestErrorComesLast(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	for i := range 50 {
 		p := plugIn(t, b, uint64(i))

@@ -20,6 +20,7 @@ func (t *transcript) Interrupt()                       {}
 
 // A publisher may be read again before the round ends in which its output was left.
 func TestOutputThatWasLeftIsNotOvertaken(t *testing.T) {
+	t.Parallel()
 	var got transcript
 	o := outbox{transport: &got, limits: &outboxLimits{maxPending: 8}, time: &timing{Clock: clocktest.New()}}
 	r, left := o.leave([][]byte{[]byte("first ")}, traffic{}, false)

@@ -6,6 +6,7 @@ import (
 )
 
 func TestWhatAnAccountMayNotParkLeavesTheTotalAsItIs(t *testing.T) {
+	t.Parallel()
 	var b Broker
 	var account atomic.Int64
 	if !b.parkBytes(&account, parkedPerAccount) || b.parkBytes(&account, 100) {

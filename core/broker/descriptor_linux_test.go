@@ -18,6 +18,7 @@ func hide(t *testing.T, client *broker.Client) {
 
 // Both have to wait for their sockets, for which the runtime has to know of them again.
 func TestHiddenConnectionsTakeAFlood(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	from, publisher := member(t, b)
 	to, subscriber := member(t, b)
@@ -38,6 +39,7 @@ func TestHiddenConnectionsTakeAFlood(t *testing.T) {
 }
 
 func TestHiddenConnectionsEnd(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	leaving, client := member(t, b)
 	hide(t, client)
@@ -57,6 +59,7 @@ func TestHiddenConnectionsEnd(t *testing.T) {
 
 // Crowded rounds and pauses alternate, and nobody is forgotten between them.
 func TestCrowdsComeAndGo(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	all := make([]*wire.Conn, 24)
 	for i := range all {

@@ -53,6 +53,7 @@ func (w way) dial(tb testing.TB, b *broker.Broker) net.Conn {
 // The published Go client does with an embedded broker what it does with any,
 // and clients that came different ways meet.
 func TestEmbedded(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	for _, from := range ways {
 		for _, to := range ways {
@@ -160,6 +161,7 @@ func headersEmbedded(t *testing.T, sender, receiver *nats.Conn) {
 // An authenticator is shown which way a client came: a user can be let in from
 // inside the process alone.
 func TestEmbeddedConnectionType(t *testing.T) {
+	t.Parallel()
 	var attempts []auth.Attempt
 	j := new(judge)
 	j.set(func(a *auth.Attempt) auth.Verdict {
@@ -267,6 +269,7 @@ func subscribeDeaf(t *testing.T, conn net.Conn, subject string) {
 // The cluster's URLs reach those clients, at once, that understand it and have
 // been told where they landed.
 func TestSetConnectURLs(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	addr := b.Addr().String()
 	informed := wire.Open(t, addr)
@@ -328,6 +331,7 @@ func expectURLs(t *testing.T, info wire.Info, want ...string) {
 
 // The client passes on what it is told of the cluster.
 func TestConnectURLsReachTheClient(t *testing.T) {
+	t.Parallel()
 	for _, w := range ways {
 		t.Run(w.name, func(t *testing.T) {
 			b := brokertest.Start(t, broker.Options{})

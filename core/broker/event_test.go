@@ -21,6 +21,7 @@ func next(t *testing.T, w *broker.Watch) broker.Event {
 
 // A connection that comes and goes is seen to do so, in order, and with what it was.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	w := b.Watch(broker.WatchOptions{Wants: everything})
 	defer w.Close()
@@ -52,6 +53,7 @@ func TestEvents(t *testing.T) {
 
 // A watch that nobody reads holds no connection up; what it misses is counted.
 func TestEventsThatNobodyReads(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	w := b.Watch(broker.WatchOptions{Wants: func(k broker.EventKind, _ string) bool { return k == broker.Connected }, Pending: 3})
 	for i := range 10 {
@@ -76,6 +78,7 @@ func TestEventsThatNobodyReads(t *testing.T) {
 
 // Subscribers counts what a message would reach, or what a pattern holds.
 func TestSubscribers(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	c := wire.Ready(t, b.Addr().String())
 	c.Send("SUB foo.bar 1\r\nSUB foo.* 2\r\nSUB foo.bar q1 3\r\nSUB foo.bar q1 4\r\nSUB foo.baz q2 5\r\nSUB other 6\r\n")

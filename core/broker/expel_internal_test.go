@@ -27,6 +27,7 @@ func (o *interrupted) Interrupt()                       {}
 
 // A client is told once why it has to go, when somebody else finds out at the same time.
 func TestClientIsExpelledOnce(t *testing.T) {
+	t.Parallel()
 	b, err := New(Options{DontListen: true})
 	if err != nil {
 		t.Fatal(err)

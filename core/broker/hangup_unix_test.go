@@ -20,6 +20,7 @@ import (
 // A client that sends a message too large in one go is told, and finds its
 // connection reset when the body is more than the rest of a short first read.
 func TestMessageTooLargeResetsTheConnection(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{MaxPayload: 100})
 	for _, test := range []struct {
 		name string

@@ -79,6 +79,7 @@ func (s *stream) await(record string) string {
 }
 
 func TestIngest(t *testing.T) {
+	t.Parallel()
 	screen := &transformer{answer: func(m transform.Message, a *transform.Answer) error {
 		switch string(m.Payload) {
 		case "no":

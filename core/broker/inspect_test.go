@@ -10,6 +10,7 @@ func numbersOf(r *closedRing) (ids []uint64) {
 }
 
 func TestClosedRing(t *testing.T) {
+	t.Parallel()
 	r := closedRing{most: 3}
 	for id := range uint64(5) {
 		r.add(&Connection{ID: id + 1})
@@ -29,6 +30,7 @@ func TestClosedRing(t *testing.T) {
 
 // Connections with very many subscriptions do not fill the memory: the oldest lose theirs first.
 func TestClosedRingBoundsInterest(t *testing.T) {
+	t.Parallel()
 	r := closedRing{most: 4}
 	for id := range uint64(6) {
 		r.add(&Connection{ID: id, Subscriptions: 40_000, interest: make([]Interested, 40_000)})
@@ -51,6 +53,7 @@ func TestClosedRingBoundsInterest(t *testing.T) {
 }
 
 func TestFanout(t *testing.T) {
+	t.Parallel()
 	var f fanout
 	for _, n := range []int{2, 0, 7, 3} {
 		f.note(n)

@@ -76,6 +76,7 @@ func (l *ledger) wait(t *testing.T, n int) {
 // Whatever makes interest come or go, an observer is told of it, once, in order,
 // and before the next operation of the connection.
 func TestObserveInterest(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	addr := b.Addr().String()
 	l, cancel := keepLedger(t, b, "")
@@ -153,6 +154,7 @@ func TestObserveInterest(t *testing.T) {
 
 // An observer sees one account's interest.
 func TestObserveInterestOfAnAccount(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	change, err := accounts.Prepare(account.Definitions{Accounts: []account.Definition{
 		{Name: "A", Limits: account.Unlimited()}, {Name: "B", Limits: account.Unlimited()},
@@ -191,6 +193,7 @@ func TestObserveInterestOfAnAccount(t *testing.T) {
 // without a gap, the same for all, in which what goes has come, and which adds
 // up to what there is.
 func TestObserveInterestConcurrently(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	first, _ := keepLedger(t, b, "")
 	second, _ := keepLedger(t, b, "")

@@ -122,6 +122,7 @@ func mayReach(definitions []account.Definition, from, to, name string) bool {
 // Whatever accounts export and import, nothing reaches an account that nobody let it
 // reach.
 func TestAccountsLeakNothing(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		definitions := drawParties(t)
 		accounts := account.NewSet()

@@ -6,6 +6,7 @@ import (
 )
 
 func TestPace(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		clients  int
 		within   time.Duration

@@ -16,6 +16,7 @@ import (
 )
 
 func TestLeave(t *testing.T) {
+	t.Parallel()
 	log := new(notebook)
 	b := brokertest.Start(t, broker.Options{Logger: log})
 	b.SetConnectURLs([]string{"10.0.0.1:4222"}, []string{"10.0.0.2:4222"})
@@ -81,6 +82,7 @@ func TestLeave(t *testing.T) {
 }
 
 func TestLeaveEndsEarly(t *testing.T) {
+	t.Parallel()
 	long := broker.LameDuck{Grace: time.Hour, Duration: 2 * time.Hour}
 	brokertest.Start(t, broker.Options{}).Leave(context.Background(), long) // no client
 

@@ -11,6 +11,7 @@ import (
 
 // Listeners of either kind of address know where clients come from.
 func TestIPv6(t *testing.T) {
+	t.Parallel()
 	for host, dial := range map[string]string{"::1": "::1", "::": "127.0.0.1"} {
 		b, err := broker.New(broker.Options{Host: host, Port: -1})
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 )
 
 func TestSampledTraceParent(t *testing.T) {
+	t.Parallel()
 	for value, want := range map[string]bool{
 		"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01": true, "00-a-b-ff": true, "00-a-b-03": true,
 		"00-a-b-00": false, "00-a-b-02": false, "00-a-b-1": false, "00-a-b-001": false, "00-a-b-0g": false,

@@ -68,6 +68,7 @@ func hpub(subject, name, value, body string) string {
 
 // A broker that nobody asked for traces does not look for them.
 func TestTraceNeedsReporter(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	p := plugIn(t, b, 1)
 	p.say("%s", hpub("foo", "Nats-Trace-Dest", "not..valid", "")+hpub("foo", "Nats-Trace-Dest", "t", ""))
@@ -84,6 +85,7 @@ func TestTraceNeedsReporter(t *testing.T) {
 
 // What transformers make of messages is what is traced.
 func TestTraceBehindTransform(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	r := traceTo(b)
 	b.SetTransforms([]passage.Stage{stage("in.", &transformer{answer: moving})}, func() {})
@@ -96,6 +98,7 @@ func TestTraceBehindTransform(t *testing.T) {
 // A subscription that has had its messages is out of the trace, too, as is what is a
 // part of the broker, which gets messages that are traced instead of delivered.
 func TestTracedReceivers(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	r := traceTo(b)
 	got := make(chan string, 10)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestNoticeOfARejection(t *testing.T) {
+	t.Parallel()
 	j := new(judge)
 	j.set(func(*auth.Attempt) auth.Verdict {
 		return auth.Verdict{Outcome: auth.Reject, Detail: "for the log", Notice: "no'\r\n" + strings.Repeat("x", 300)}

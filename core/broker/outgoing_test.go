@@ -68,6 +68,7 @@ func (c *collector) wait(t *testing.T, n int) []string {
 }
 
 func TestServiceKnowsWhetherItIsBehind(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	var s *broker.Service
 	queued, behind := make(chan struct{}), make(chan bool, 8)
@@ -91,6 +92,7 @@ func TestServiceKnowsWhetherItIsBehind(t *testing.T) {
 }
 
 func TestServiceKnowsWhatAMessageIsFor(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	c := newCollector(t, b)
 	for tag, subject := range []string{"none", "orders.*", "acks.>"} {
@@ -115,6 +117,7 @@ func TestServiceKnowsWhatAMessageIsFor(t *testing.T) {
 // What is sent to somebody's inbox arrives under the subject that it was published on,
 // whoever gets it and however large it is.
 func TestSendToAnotherSubject(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	sender, receiver := newCollector(t, b), newCollector(t, b)
 	if err := receiver.service.SubscribeTagged(5, "", "deliver.here", ""); err != nil {
@@ -156,6 +159,7 @@ func TestSendToAnotherSubject(t *testing.T) {
 }
 
 func TestListens(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	p := plugIn(t, b, 1)
 	p.say("SUB a.b 1\r\nSUB c.* 2\r\nSUB d workers 3\r\n")
@@ -173,6 +177,7 @@ func TestListens(t *testing.T) {
 // What a service sends to many at a time reaches each of them whole and in order, also a
 // service among them.
 func TestServiceSendsToMany(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	c := newCollector(t, b)
 	if err := c.service.Subscribe("", "to.7", ""); err != nil {

@@ -28,6 +28,7 @@ func member(t *testing.T, b *broker.Broker) (*wire.Conn, *broker.Client) {
 // A connection that brings little has no goroutine of its own. It gets one while it
 // brings much.
 func TestLoudConnectionLeavesThePoller(t *testing.T) {
+	t.Parallel()
 	c, client := member(t, brokertest.Start(t, broker.Options{}))
 	whole := strings.Repeat(wire.Pub("nobody", "text"), 1<<16)
 	c.Send(whole[:len(whole)-10])
@@ -41,6 +42,7 @@ func TestLoudConnectionLeavesThePoller(t *testing.T) {
 
 // So does one that keeps others waiting because a service takes its time, again and again.
 func TestSlowTriesLeaveThePoller(t *testing.T) {
+	t.Parallel()
 	manual := clocktest.New()
 	b := brokertest.Start(t, broker.Options{Clock: manual})
 	s, err := b.NewService(broker.ServiceOptions{
@@ -62,6 +64,7 @@ func TestSlowTriesLeaveThePoller(t *testing.T) {
 
 // And one whose messages go to many.
 func TestWideFanOutLeavesThePoller(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	c, client := member(t, b)
 	for range 40 {
@@ -75,6 +78,7 @@ func TestWideFanOutLeavesThePoller(t *testing.T) {
 
 // One that is busy and always alone does better without the others.
 func TestLoneConnectionLeavesThePoller(t *testing.T) {
+	t.Parallel()
 	c, client := lone(t, brokertest.Start(t, broker.Options{Clock: clocktest.New()}))
 	eventually(t, "it is a member again after a pause", func() bool { return broker.IsMember(client) })
 	c.Sync()
@@ -94,6 +98,7 @@ func lone(t *testing.T, b *broker.Broker) (*wire.Conn, *broker.Client) {
 }
 
 func TestEndOfALoneConnectionIsNoticed(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{Clock: clocktest.New()})
 	for range 50 {
 		c, _ := lone(t, b)
@@ -105,6 +110,7 @@ func TestEndOfALoneConnectionIsNoticed(t *testing.T) {
 
 // One whose message a service might have dealt with on its goroutine stays when the service did not want to.
 func TestUnsuitedMessageStaysInThePoller(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	handled := make(chan struct{})
 	s, err := b.NewService(broker.ServiceOptions{

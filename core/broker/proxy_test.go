@@ -19,6 +19,7 @@ const (
 )
 
 func TestProxyHeader(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name, in, source string
 		size             int // 0: none, -1: more is needed

@@ -26,6 +26,7 @@ func lost(label, sid string) string {
 // A client whose permissions change stays; it loses what it may not have, gets no
 // more than it may, and may do at once what it could not.
 func TestChangedPermissions(t *testing.T) {
+	t.Parallel()
 	j, log := new(judge), new(notebook)
 	j.set(accept(allowed("foo.>", "bar", "old")))
 	b := brokertest.Start(t, broker.Options{Authenticator: j, Logger: log})
@@ -57,6 +58,7 @@ func TestChangedPermissions(t *testing.T) {
 
 // Permissions to answer requests come and go for a subscription that is there.
 func TestChangedResponses(t *testing.T) {
+	t.Parallel()
 	j := new(judge)
 	deaf := auth.Identity{Permissions: &auth.Permissions{Publish: auth.Subjects{Allow: []string{"out"}}, Subscribe: auth.Subjects{Allow: []string{"service", "mark"}}}}
 	responder := auth.Identity{Permissions: &auth.Permissions{Publish: deaf.Permissions.Publish, Subscribe: auth.Subjects{Allow: []string{"service"}}, Responses: new(auth.Responses)}}
@@ -87,6 +89,7 @@ func TestChangedResponses(t *testing.T) {
 // Subscriptions that are on their way while permissions change are judged by one or
 // the other, and those in between by the new ones.
 func TestSubscribingWhilePermissionsChange(t *testing.T) {
+	t.Parallel()
 	j := new(judge)
 	wide, narrow := accept(allowed("a.>", "mark")), accept(allowed("b"))
 	j.set(wide)
@@ -150,6 +153,7 @@ func define(t *testing.T, s *account.Set, definitions ...account.Definition) {
 
 // The default permissions of an account hold for those who have none of their own.
 func TestChangedDefaultPermissions(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	j := new(judge)
 	j.set(func(a *auth.Attempt) auth.Verdict {
@@ -176,6 +180,7 @@ func TestChangedDefaultPermissions(t *testing.T) {
 
 // Of an account with more connections than it may have, the newest are closed.
 func TestFewerConnectionsOfAnAccount(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	j := new(judge)
 	j.set(func(a *auth.Attempt) auth.Verdict { return accept(auth.Identity{Account: a.User})(a) })

@@ -59,6 +59,7 @@ func change(t *testing.T, b *broker.Broker, o broker.Options) {
 }
 
 func TestChangedSizesHoldForOpenConnections(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	payload, line := wire.Ready(t, b.Addr().String()), wire.Ready(t, b.Addr().String())
 	change(t, b, broker.Options{MaxPayload: 10, MaxControlLine: 64})
@@ -71,6 +72,7 @@ func TestChangedSizesHoldForOpenConnections(t *testing.T) {
 }
 
 func TestFewerConnections(t *testing.T) {
+	t.Parallel()
 	log := new(notebook)
 	b := brokertest.Start(t, broker.Options{Logger: log})
 	const open, most = 5, 2
@@ -99,6 +101,7 @@ func TestFewerConnections(t *testing.T) {
 }
 
 func TestShorterPingInterval(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	c := wire.Ready(t, b.Addr().String())
 	c.ShowPings()
@@ -107,6 +110,7 @@ func TestShorterPingInterval(t *testing.T) {
 }
 
 func TestTracingSwitchedOn(t *testing.T) {
+	t.Parallel()
 	log := new(notebook)
 	b := brokertest.Start(t, broker.Options{Logger: log})
 	subscriber, publisher := wire.Ready(t, b.Addr().String()), wire.Ready(t, b.Addr().String())
@@ -129,6 +133,7 @@ func TestTracingSwitchedOn(t *testing.T) {
 }
 
 func TestOptionsThatCannotChange(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	tests := map[string]broker.Options{
 		"ServerName":   {ServerName: "other"},
@@ -198,6 +203,7 @@ func unknown(*auth.Attempt) auth.Verdict {
 func everybody(*auth.Identity) bool { return true }
 
 func TestRecheck(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	prepared, err := accounts.Prepare(account.Definitions{Accounts: []account.Definition{{Name: "A", Limits: account.Unlimited()}}})
 	if err != nil {
@@ -237,6 +243,7 @@ func TestRecheck(t *testing.T) {
 
 // A client that is being let in while the rules change is judged by the new ones.
 func TestRecheckDuringLogin(t *testing.T) {
+	t.Parallel()
 	j := &judge{entered: make(chan struct{}), released: make(chan struct{})}
 	j.set(accept(auth.Identity{}))
 	b := brokertest.Start(t, broker.Options{Authenticator: j})
@@ -255,6 +262,7 @@ func TestRecheckDuringLogin(t *testing.T) {
 }
 
 func TestRetiredAccount(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	set := func(names ...string) *account.Change {
 		t.Helper()
@@ -293,6 +301,7 @@ func TestRetiredAccount(t *testing.T) {
 
 // What holds for connections that come later, and what holds at once.
 func TestChangedEdge(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{ClientAdvertise: "first.example"})
 	addr := b.Addr().String()
 	port := float64(b.Addr().(*net.TCPAddr).Port)
@@ -321,6 +330,7 @@ func TestChangedEdge(t *testing.T) {
 }
 
 func TestChangedAuthTimeout(t *testing.T) {
+	t.Parallel()
 	j := new(judge)
 	j.set(accept(auth.Identity{}))
 	b := brokertest.Start(t, broker.Options{Authenticator: j, AuthTimeout: time.Hour})
@@ -332,6 +342,7 @@ func TestChangedAuthTimeout(t *testing.T) {
 }
 
 func TestChangedWriteDeadline(t *testing.T) {
+	t.Parallel()
 	log := new(notebook)
 	b := brokertest.Start(t, broker.Options{Logger: log, WriteDeadline: time.Hour})
 	change(t, b, broker.Options{Logger: log, WriteDeadline: 20 * time.Millisecond})

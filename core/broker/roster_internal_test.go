@@ -10,6 +10,7 @@ import (
 
 // A roster is a map that lists what is in it by number.
 func TestRoster(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		var r roster
 		model := make(map[uint64]*Client)

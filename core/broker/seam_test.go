@@ -195,6 +195,7 @@ func (lengthFramer) AppendFrame(dst, key []byte, m *broker.Message) []byte {
 
 // A transport and a framer that the broker has never heard of carry traffic.
 func TestForeignTransportAndFramer(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	link := newTap(7)
 	r, err := b.NewRemote(broker.RemoteOptions{Kind: broker.KindLeaf, Transport: link, Framer: lengthFramer{}, Origin: 9})
@@ -234,6 +235,7 @@ func TestForeignTransportAndFramer(t *testing.T) {
 
 // A remote that stands for three members gets three quarters of a queue group.
 func TestWeightedRemote(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	link := newTap(3)
 	r, err := b.NewRemote(broker.RemoteOptions{Kind: broker.KindRouter, Transport: link, Framer: lengthFramer{}, Origin: 4})
@@ -265,6 +267,7 @@ func TestWeightedRemote(t *testing.T) {
 // Each publisher's messages arrive in order and whole at every subscriber,
 // whatever their sizes, however the input is split and however short writes are.
 func TestStreamsUnderShortWrites(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	late := plugIn(t, b, 100)
 	late.hold()

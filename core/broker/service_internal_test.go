@@ -24,6 +24,7 @@ func TestInboxAllocatesNothing(t *testing.T) {
 
 // Chunks end anywhere, also several times within a message.
 func TestInboxJoinsWhatWasCut(t *testing.T) {
+	t.Parallel()
 	var all []byte
 	var want []string
 	for i := range 5 {
@@ -47,6 +48,7 @@ func TestInboxJoinsWhatWasCut(t *testing.T) {
 
 // Large messages that wait are dealt with together though each has a chunk of its own, and the last one is not left waiting for more.
 func TestInboxGathersLargeMessages(t *testing.T) {
+	t.Parallel()
 	var groups []int
 	handled := 0
 	in := inbox{queue: new(outbox), handle: func(*Message) { handled++ }, drained: func() { groups, handled = append(groups, handled), 0 }}

@@ -11,6 +11,7 @@ import (
 
 // A service answers requests like a client would.
 func TestServiceAnswers(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	var s *broker.Service
 	s, err := b.NewService(broker.ServiceOptions{Name: "echo", Handle: func(m *broker.Message) {
@@ -42,6 +43,7 @@ func TestServiceAnswers(t *testing.T) {
 // A service that stops reading holds nobody up: publishers go on, others get
 // their messages, and requests it cannot take are refused.
 func TestServiceThatStopsReading(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	stop := make(chan struct{})
 	s, err := b.NewService(broker.ServiceOptions{MaxPending: 64 << 10, Handle: func(*broker.Message) { <-stop }})
@@ -74,6 +76,7 @@ func TestServiceThatStopsReading(t *testing.T) {
 
 // A service can listen in all accounts, before and after they are there, but for some of the subjects.
 func TestServiceListensEverywhere(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	var s *broker.Service
 	s, err := b.NewService(broker.ServiceOptions{Name: "api", Handle: func(m *broker.Message) {
@@ -103,6 +106,7 @@ func TestServiceListensEverywhere(t *testing.T) {
 // What a client asks for alone is tried on the goroutine that serves it, so that the answer is there when its batch
 // ends. Everything else is handled on the service's own.
 func TestServiceTries(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	var s *broker.Service
 	handled := make(chan string, 8)
@@ -162,6 +166,7 @@ func TestServiceTries(t *testing.T) {
 // What is all that a client has sent is dealt with on the goroutine that serves it, if the service wants that. Nothing else of the service goes on before it
 // calls release, and what waits until then is handled.
 func TestServiceDealsNow(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	var s *broker.Service
 	var order []string // of what the service got: it gets one at a time

@@ -20,6 +20,7 @@ import (
 // service that deals with its messages on the spot, keeps no other one waiting, and
 // goes on when its wait is over.
 func TestWaitingConnectionKeepsNobodyElse(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	began, goOn := make(chan string), make(chan struct{})
 	handle := func(m *broker.Message) {
@@ -60,6 +61,7 @@ func TestWaitingConnectionKeepsNobodyElse(t *testing.T) {
 
 // Many who ask one service at a time get their own answers, whoever writes them.
 func TestManyAskOne(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	service := natsgo.Connect(t, b.URL())
 	if _, err := service.Subscribe("echo", func(m *nats.Msg) {
@@ -75,6 +77,7 @@ func TestManyAskOne(t *testing.T) {
 
 // So they do from a service that answers on the goroutines of clients.
 func TestManyAskOneWhoTries(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	var s *broker.Service
 	echo := func(m *broker.Message) {
@@ -114,6 +117,7 @@ func askForEchoes(t *testing.T, b *broker.Broker) {
 
 // Messages of a publisher keep their order while its connection changes between sharing a goroutine and having its own.
 func TestOrderOfPublishersWhoComeInBursts(t *testing.T) {
+	t.Parallel()
 	const publishers, bursts, each = 12, 60, 40
 	b := brokertest.Start(t, broker.Options{})
 	receiver := natsgo.Connect(t, b.URL())
@@ -153,6 +157,7 @@ func TestOrderOfPublishersWhoComeInBursts(t *testing.T) {
 
 // What comes together with the end of a connection is taken, and the end is noticed.
 func TestLastBytesComeWithTheEnd(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	receiver := wire.Ready(t, b.Addr().String())
 	receiver.Send("SUB last 1\r\n")

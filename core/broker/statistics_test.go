@@ -9,6 +9,7 @@ import (
 
 // An account counts what its connections published and were sent.
 func TestAccountStatistics(t *testing.T) {
+	t.Parallel()
 	accounts := account.NewSet()
 	b, err := broker.New(broker.Options{DontListen: true, Accounts: accounts})
 	if err != nil {

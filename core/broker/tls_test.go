@@ -46,6 +46,7 @@ func (s *security) start(tb testing.TB, t broker.TLS, o broker.Options) *broker.
 // The published Go client does over TLS what it does in clear, and both kinds of
 // clients meet.
 func TestTLSEmbedded(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{AllowPlain: true}, broker.Options{})
 	secure := func(t *testing.T) *nats.Conn { return natsgo.Connect(t, b.URL(), nats.Secure(s.client)) }
@@ -69,6 +70,7 @@ func TestTLSEmbedded(t *testing.T) {
 
 // Inside the process there is no TLS, and nobody is told of any.
 func TestTLSInProcess(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{}, broker.Options{})
 	inside := natsgo.Connect(t, "", nats.InProcessServer(b))
@@ -77,6 +79,7 @@ func TestTLSInProcess(t *testing.T) {
 
 // Every version and kind of cipher that may be configured carries messages.
 func TestTLSVersions(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{}, broker.Options{})
 	tests := []struct{ version, suite uint16 }{
@@ -105,6 +108,7 @@ func TestTLSVersions(t *testing.T) {
 
 // Operations cut anywhere, in records of one byte, are put together again.
 func TestTLSTinyRecords(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{}, broker.Options{})
 	c := wire.ReadySecure(t, b.Addr().String(), s.client)
@@ -115,6 +119,7 @@ func TestTLSTinyRecords(t *testing.T) {
 // What is no record, and records that are cut or forged, end their connection and
 // no other.
 func TestTLSGarbage(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{}, broker.Options{})
 	other := wire.ReadySecure(t, b.Addr().String(), s.client)
@@ -143,6 +148,7 @@ func TestTLSGarbage(t *testing.T) {
 // A subscriber that stops reading is cut off as any other, and what others get
 // meanwhile is complete.
 func TestTLSSlowConsumer(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	log := new(notebook)
 	b := s.start(t, broker.TLS{}, broker.Options{MaxPending: 4 << 20, Logger: log})
@@ -171,6 +177,7 @@ func TestTLSSlowConsumer(t *testing.T) {
 
 // A subscriber that pauses gets everything in the end.
 func TestTLSPausingSubscriber(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{}, broker.Options{})
 	pausing := wire.ReadySecure(t, b.Addr().String(), s.client)
@@ -195,6 +202,7 @@ func TestTLSPausingSubscriber(t *testing.T) {
 
 // The attempt shows the verified certificate, and whether it names the user.
 func TestTLSClientCertificate(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	s.server.ClientAuth, s.server.ClientCAs = tls.RequireAndVerifyClientCert, s.authority.Pool()
 	var shown atomic.Pointer[auth.TLSState]
@@ -229,6 +237,7 @@ func TestTLSClientCertificate(t *testing.T) {
 
 // What the handshake established can be asked of a client.
 func TestTLSConnectionState(t *testing.T) {
+	t.Parallel()
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{AllowPlain: true}, broker.Options{})
 	for _, secure := range []bool{true, false} {
@@ -255,6 +264,7 @@ func TestTLSConnectionState(t *testing.T) {
 // TLS is switched on and off, and certificates change, for connections that come
 // later.
 func TestTLSReload(t *testing.T) {
+	t.Parallel()
 	s, other := newSecurity(t), newSecurity(t)
 	b := brokertest.Start(t, broker.Options{})
 	addr := b.Addr().String()
@@ -279,6 +289,7 @@ func TestTLSReload(t *testing.T) {
 // Thousands of handshakes that never end disturb nobody, and end when their time
 // is over.
 func TestTLSHalfOpenHandshakes(t *testing.T) {
+	t.Parallel()
 	const many = 2_000
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{Timeout: 8 * time.Second}, broker.Options{Logger: new(notebook)})

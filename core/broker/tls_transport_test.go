@@ -91,6 +91,7 @@ func shaken(tb testing.TB, socket Transport, version uint16) (*secure, *tls.Conn
 // However little the socket takes at a time, what is offered as an outbox offers
 // it arrives once and in order.
 func TestSecureShortWrites(t *testing.T) {
+	t.Parallel()
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		for seed := range uint64(8) {
 			t.Run(fmt.Sprintf("%s, %d", tls.VersionName(version), seed), func(t *testing.T) {
@@ -157,6 +158,7 @@ func offer(t *testing.T, s *secure, rng *rand.Rand, bufs [][]byte) {
 
 // A tls.Conn is given whole records, and whatever is none without waiting for more.
 func TestWholeRecord(t *testing.T) {
+	t.Parallel()
 	record := "\x17\x03\x03\x00\x05hello"
 	tests := []struct {
 		name, in string
@@ -181,6 +183,7 @@ func TestWholeRecord(t *testing.T) {
 // A peer that asks for answers of TLS itself and does not read them does not fill
 // the memory.
 func TestWireIsBounded(t *testing.T) {
+	t.Parallel()
 	w := wire{established: true}
 	var err error
 	for n := 0; err == nil; n += 1 << 10 {

@@ -61,6 +61,7 @@ func traced(t *testing.T, o broker.Options, user string) []string {
 }
 
 func TestTrace(t *testing.T) {
+	t.Parallel()
 	lines := traced(t, broker.Options{MaxTracedPayload: 14}, account.Default)
 	for _, want := range []string{
 		`<<- [SUB a 1]`, `<<- [HPUB a 12 17]`, `<<- MSG_PAYLOAD: ["NATS/1.0\r\n\r\nhe..."]`,
@@ -77,6 +78,7 @@ func TestTrace(t *testing.T) {
 }
 
 func TestTraceOfHeaders(t *testing.T) {
+	t.Parallel()
 	lines := traced(t, broker.Options{TraceHeaders: true}, account.Default)
 	if !slices.Contains(lines, `->> MSG_PAYLOAD: ["NATS/1.0\r\n\r\n"]`) || strings.Contains(strings.Join(lines, ""), "hello") {
 		t.Errorf("got %q", lines)
@@ -84,6 +86,7 @@ func TestTraceOfHeaders(t *testing.T) {
 }
 
 func TestTraceOfTheSystemAccount(t *testing.T) {
+	t.Parallel()
 	if lines := traced(t, broker.Options{}, account.System); slices.Contains(lines, "<<- [SUB a 1]") {
 		t.Errorf("traced without being asked for: %q", lines)
 	}

@@ -87,6 +87,7 @@ func hear(t *testing.T, b *broker.Broker, lines string) string {
 
 // What transformers answer, alone and one after the other, for each kind of dependence.
 func TestTransforms(t *testing.T) {
+	t.Parallel()
 	prefixed := func(prefix string) *transformer {
 		return &transformer{answer: func(m transform.Message, a *transform.Answer) error {
 			a.Replace(to(prefix + string(m.Subject)))
@@ -173,6 +174,7 @@ func TestTransforms(t *testing.T) {
 // An answer that depends on the subject is asked for once for each, and again when it
 // was no answer, or holds once.
 func TestAnswersAreRemembered(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		answer     func(a *transform.Answer)
 		dependence transform.Dependence
@@ -201,6 +203,7 @@ func TestAnswersAreRemembered(t *testing.T) {
 
 // Each message draws an alternative, by its share.
 func TestShares(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	f := &transformer{answer: func(_ transform.Message, a *transform.Answer) error {
 		a.Share(transform.Whole / 2)
@@ -226,6 +229,7 @@ func TestShares(t *testing.T) {
 // Messages of one read are shown together, up to 256, and what comes between them ends
 // the batch.
 func TestBatches(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	f := &transformer{answer: moving, begun: make(chan int, 100)}
 	b.SetTransforms([]passage.Stage{stage("in", f)}, func() {})
@@ -243,6 +247,7 @@ func TestBatches(t *testing.T) {
 // A message keeps its place and its permission: what a client may not publish is
 // shown to nobody, and the answers come in order.
 func TestPermissionComesFirst(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	f := &transformer{answer: moving}
 	b.SetTransforms([]passage.Stage{stage("", f)}, func() {})
@@ -256,6 +261,7 @@ func TestPermissionComesFirst(t *testing.T) {
 // Transformers that take their time keep the order of each source, and the PONG behind
 // the messages it follows.
 func TestTransformKeepsOrder(t *testing.T) {
+	t.Parallel()
 	for name, timeout := range map[string]time.Duration{"in place": 0, "waited for": patience} {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t)
@@ -318,6 +324,7 @@ func movedStream(i, each int) []byte {
 
 // A connection that waits for a transformer can be closed, kicked and shut down.
 func TestCloseWhileParked(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(*broker.Broker, *plug){
 		"close":    func(_ *broker.Broker, p *plug) { p.client.Close(broker.ClientClosed) },
 		"kick":     func(_ *broker.Broker, p *plug) { p.client.Close(broker.Kicked) },
@@ -355,6 +362,7 @@ func TestCloseWhileParked(t *testing.T) {
 
 // A transformer that never answers costs its messages, by its failure rule, and no more.
 func TestTransformDeadline(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	f := &transformer{answer: moving, hold: make(chan struct{}), begun: make(chan int, 1)}
 	defer func() { <-f.begun; close(f.hold); f.calls.Wait() }()
@@ -371,6 +379,7 @@ func TestTransformDeadline(t *testing.T) {
 // A transformer that nobody waits for any more reads what it was shown, whatever has taken
 // its place where it was read.
 func TestLateTransformerReadsItsOwn(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	read := make(chan string, 1)
 	f := &transformer{hold: make(chan struct{}), answer: func(m transform.Message, _ *transform.Answer) error {
@@ -398,6 +407,7 @@ func TestLateTransformerReadsItsOwn(t *testing.T) {
 
 // Messages that a mapping gave other subjects each are shown with theirs.
 func TestMappedAndTransformed(t *testing.T) {
+	t.Parallel()
 	d := delivery{mapped: []mapping.Destination{{Subject: "foo.{{random(1000000)}}", Weight: 100}}}
 	b := d.broker(t)
 	shown := make(map[string]bool)
@@ -415,6 +425,7 @@ func TestMappedAndTransformed(t *testing.T) {
 
 // A receiver in the broker learns who published, also of a message that was changed.
 func TestTransformedComeFromTheirClient(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	b.SetTransforms([]passage.Stage{stage("in", &transformer{answer: func(_ transform.Message, a *transform.Answer) error {
 		a.Replace(to("svc").WithPayload([]byte("changed")))
@@ -438,6 +449,7 @@ func TestTransformedComeFromTheirClient(t *testing.T) {
 // What began in one row ends in it, and the row is released when nothing goes through
 // it any more.
 func TestRowsChange(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	old := &transformer{answer: moving, hold: make(chan struct{}), begun: make(chan int, 1)}
 	first, second := stage("in", old), stage("moved", &transformer{answer: func(_ transform.Message, a *transform.Answer) error {

@@ -120,7 +120,7 @@ func TestToken(t *testing.T) {
 	runtimes.LargeGuest(t)
 	dir := t.TempDir()
 	module, configuration := filepath.Join(dir, "token.wasm"), filepath.Join(dir, "token.conf")
-	build := exec.Command("go", "build", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "./token")
+	build := exec.Command("go", "build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "./token")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

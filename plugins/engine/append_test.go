@@ -29,6 +29,7 @@ func expecting(e engine.Expect) func(*engine.Message) {
 
 // What is expected of a stream is compared with it as the message finds it.
 func TestExpectations(t *testing.T) {
+	t.Parallel()
 	s, f := open(t, engine.Settings{Duplicates: 1e9})
 	for _, name := range []string{"a.1", "a.2", "b.1"} {
 		f.publish(t, s, name, "")
@@ -63,6 +64,7 @@ func TestExpectations(t *testing.T) {
 
 // Clients rely on which of several faults they are told.
 func TestOrderOfChecks(t *testing.T) {
+	t.Parallel()
 	s, f := open(t, engine.Settings{Duplicates: 1e9, MaxMessages: 1, DiscardNew: true})
 	f.ask(s, "a", "", func(m *engine.Message) { m.ID = []byte("x") })
 	everything := func(from int) func(*engine.Message) {
@@ -97,6 +99,7 @@ func TestOrderOfChecks(t *testing.T) {
 }
 
 func TestDiscard(t *testing.T) {
+	t.Parallel()
 	fill := strings.Repeat
 	for _, c := range []struct {
 		name     string
@@ -135,6 +138,7 @@ func TestDiscard(t *testing.T) {
 
 // Copies of other streams keep their sequences.
 func TestGivenSequences(t *testing.T) {
+	t.Parallel()
 	s, f := open(t, engine.Settings{})
 	for _, c := range []struct {
 		seq uint64

@@ -41,6 +41,7 @@ func (s *countingStore) Read(ctx context.Context, q *storage.Query, f *storage.F
 
 // A restart reads only what came behind the last checkpoint, whether the server ended in good order or not.
 func TestRestartReadsFewMessages(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	for _, c := range []struct {
 		name string
@@ -95,6 +96,7 @@ func TestRestartReadsFewMessages(t *testing.T) {
 
 // A checkpoint that does not tell what the stream holds is worth nothing: the messages are.
 func TestUnfitCheckpoints(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	for name, spoil := range map[string]func(messages, checkpoints storage.LogInfo) []storage.Op{
 		"missing": func(_, c storage.LogInfo) []storage.Op { return []storage.Op{{Kind: storage.Drop, Log: c.ID}} },
@@ -236,6 +238,7 @@ func contentsKnown(t *testing.T, s *engine.Stream) string {
 
 // The log of checkpoints does not grow for ever, though the oldest of what it tells still counts.
 func TestCheckpointsStayShort(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	stores := shelf{"main": openStore(t, "memory", "")}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())

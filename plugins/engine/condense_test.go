@@ -13,6 +13,7 @@ import (
 
 // What is kept beside the messages of a stream does not grow for ever, and says the same when it was written anew.
 func TestIndexLogStaysShort(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	stores := shelf{"main": openStore(t, "memory", "")}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())

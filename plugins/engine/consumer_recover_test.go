@@ -12,6 +12,7 @@ import (
 
 // A consumer goes on elsewhere as it would have here.
 func TestConsumerBackup(t *testing.T) {
+	t.Parallel()
 	from, to := newHouse(t, "memory", engine.Settings{}), newHouse(t, "memory", engine.Settings{})
 	to.clock.Advance(time.Hour)
 	settings := engine.ConsumerSettings{AckWait: 2 * time.Hour, MaxDeliver: 2}
@@ -52,6 +53,7 @@ func TestConsumerBackup(t *testing.T) {
 
 // A consumer goes on when its store does, with what the store knows of it.
 func TestConsumerAfterTrouble(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{Retention: engine.WorkQueue})
 		h.publish("a", "a", "a", "a")
@@ -96,6 +98,7 @@ func TestConsumerAfterTrouble(t *testing.T) {
 
 // A message that cannot be read holds up nobody.
 func TestConsumerPassesDamage(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{Retention: engine.WorkQueue})
 	h.publish("a", "a", "a", "a")
 	c := h.consumer("c", engine.ConsumerSettings{AckWait: time.Hour})

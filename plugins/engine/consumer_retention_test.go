@@ -10,6 +10,7 @@ import (
 
 // In a work queue a message goes with its acknowledgement and stays otherwise, for another consumer too.
 func TestWorkQueue(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{Retention: engine.WorkQueue})
 		h.publish("a", "a", "b", "a")
@@ -33,6 +34,7 @@ func TestWorkQueue(t *testing.T) {
 
 // On an interest stream a message goes when nobody needs it any more, whatever the reason.
 func TestInterest(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{Retention: engine.Interest})
 		expect := func(what string, seqs ...uint64) {
@@ -73,6 +75,7 @@ func TestInterest(t *testing.T) {
 }
 
 func TestConsumersAndPurges(t *testing.T) {
+	t.Parallel()
 	purge := func(h *house, p engine.Purge) {
 		h.Helper()
 		if _, err := h.stream.Purge(context.Background(), p); err != nil {
@@ -125,6 +128,7 @@ func TestConsumersAndPurges(t *testing.T) {
 
 // What nobody could deal with is not lost: it stays until the front says that it is elsewhere.
 func TestDeadLetters(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{Retention: engine.WorkQueue})
 		h.publish("a", "a", "a")

@@ -7,6 +7,7 @@ import (
 )
 
 func TestReturnAfterOneHasLeftTheStream(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{MaxMessages: 3})
 	h.publish("a", "b", "c")
 	c := h.consumer("c", engine.ConsumerSettings{Ack: engine.AckNone})

@@ -10,6 +10,7 @@ import (
 )
 
 func TestConsumer(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{})
 		h.publish("a.1", "a.2", "b.1", "a.1", "b.2")
@@ -47,6 +48,7 @@ func TestConsumer(t *testing.T) {
 
 // Whoever waits for messages hears of each that it wants, and of no other.
 func TestConsumersWait(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{})
 	waiting := make(map[*engine.Consumer]string)
 	for i := range 20 {
@@ -67,6 +69,7 @@ func TestConsumersWait(t *testing.T) {
 
 // Who waits for messages gets them without the store being asked.
 func TestTail(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{})
 	a := h.consumer("a", engine.ConsumerSettings{})
 	b := h.consumer("b", engine.ConsumerSettings{Filters: []string{"b"}})
@@ -92,6 +95,7 @@ func TestTail(t *testing.T) {
 }
 
 func TestConsumerStarts(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{})
 	h.publish("a", "b", "a", "c", "b", "c")
 	if err := h.stream.Remove(context.Background(), 1, false); err != nil {
@@ -131,6 +135,7 @@ func TestConsumerStarts(t *testing.T) {
 }
 
 func TestConsumerIsFull(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{})
 	h.publish("a", "a", "a", "a", "a")
 	c := h.consumer("c", engine.ConsumerSettings{MaxPending: 2})

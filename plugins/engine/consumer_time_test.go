@@ -10,6 +10,7 @@ import (
 
 // Nobody has to ask for messages whose time has come: the front is told.
 func TestConsumerTimes(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{})
 	h.publish("a", "b")
 	c := h.consumer("c", engine.ConsumerSettings{Backoff: []time.Duration{time.Second, time.Minute}, MaxDeliver: 3})
@@ -29,6 +30,7 @@ func TestConsumerTimes(t *testing.T) {
 }
 
 func TestConsumerPauses(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{})
 		h.publish("a")

@@ -10,6 +10,7 @@ import (
 
 // An id may come again whenever its time is over, and a stream that is read from its store knows it once.
 func TestIDsWhoseTimeIsOver(t *testing.T) {
+	t.Parallel()
 	stores, manual := shelf{"main": openStore(t, "memory", "")}, clocktest.New()
 	e, err := engine.Open(t.Context(), engine.Options{Stores: stores, Clock: manual})
 	if err != nil {

@@ -60,6 +60,7 @@ func (f *front) publish(t testing.TB, s *engine.Stream, subject, body string) ui
 }
 
 func TestStream(t *testing.T) {
+	t.Parallel()
 	for _, driver := range []string{"memory", "file"} {
 		t.Run(driver, func(t *testing.T) {
 			ctx := context.Background()

@@ -54,6 +54,7 @@ func expiring(ttl time.Duration) func(*engine.Message) {
 }
 
 func TestMessagesGoForTheirAge(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{MaxAge: time.Minute})
 		h.publish("a", "b")
@@ -73,6 +74,7 @@ func TestMessagesGoForTheirAge(t *testing.T) {
 }
 
 func TestMessagesGoWhenTheirTimeHasCome(t *testing.T) {
+	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		h := newHouse(t, driver, engine.Settings{Expiring: true})
 		for _, seconds := range []time.Duration{30, 10, 0, 20, 40} {
@@ -97,6 +99,7 @@ func TestMessagesGoWhenTheirTimeHasCome(t *testing.T) {
 }
 
 func TestMarkers(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{MaxAge: time.Minute, Marker: 10 * time.Second})
 	h.stream.Adopt(marking{h.front})
 	h.publish("a", "a", "b")
@@ -110,6 +113,7 @@ func TestMarkers(t *testing.T) {
 }
 
 func TestLivesOfCenturies(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, "memory", engine.Settings{Expiring: true, MaxAge: engine.Never})
 	h.front.ask(h.stream, "a", "", expiring(engine.Never-time.Hour))
 	h.front.ask(h.stream, "a", "", expiring(time.Minute))

@@ -24,6 +24,7 @@ func openDisk(t testing.TB, d *faulty.Disk) shelf {
 
 // A disk that is full, and emptied again, needs no restart. What was acknowledged is there, and can be read all the time.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	disk := faulty.New()
 	stores := openDisk(t, disk)
@@ -93,6 +94,7 @@ func TestFullDisk(t *testing.T) {
 
 // After a loss of power at any moment, a stream is as it was after the last operation that was acknowledged, or after the one that was under way.
 func TestLossOfPower(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	disk := faulty.New()
 	stores := openDisk(t, disk)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/test/enginetest"
@@ -11,61 +12,67 @@ import (
 
 // Who lends the goroutine to a stream finds the batch settled, if nobody else is at work. Beside others no batch is lost or settled out of its turn.
 func TestAppendHere(t *testing.T) {
+	t.Parallel()
 	for _, driver := range []string{"memory", "file"} {
 		t.Run(driver, func(t *testing.T) {
-			ctx, stores, f := context.Background(), shelf{"main": openStore(t, driver, t.TempDir())}, newFront()
-			e, err := engine.Open(ctx, engine.Options{Stores: stores})
-			if err != nil {
-				t.Fatal(err)
+			synctest.Test(t, func(t *testing.T) { appendHere(t, driver) })
+		})
+	}
+}
+
+func appendHere(t *testing.T, driver string) {
+	ctx, stores, f := context.Background(), shelf{"main": openStore(t, driver, t.TempDir())}, newFront()
+	e, err := engine.Open(ctx, engine.Options{Stores: stores})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, nil, f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one := func() *engine.Batch {
+		b := new(engine.Batch)
+		b.Add([]byte("a"), nil, []byte("body"), nil)
+		return b
+	}
+	released := 0
+	for seq := uint64(1); seq <= 20; seq++ {
+		synctest.Wait() // only an idle store commits on the caller's goroutine
+		s.AppendHere(one(), func() { released++ })
+		select {
+		case b := <-f.settled:
+			if b.Messages[0].Outcome.Seq != seq {
+				t.Errorf("%+v, want sequence %d", b.Messages[0].Outcome, seq)
 			}
-			s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, nil, f)
-			if err != nil {
-				t.Fatal(err)
-			}
-			one := func() *engine.Batch {
-				b := new(engine.Batch)
-				b.Add([]byte("a"), nil, []byte("body"), nil)
-				return b
-			}
-			released := 0
-			for seq := uint64(1); seq <= 20; seq++ {
-				s.AppendHere(one(), func() { released++ })
-				select {
-				case b := <-f.settled:
-					if b.Messages[0].Outcome.Seq != seq {
-						t.Errorf("%+v, want sequence %d", b.Messages[0].Outcome, seq)
-					}
-				default:
-					t.Fatalf("message %d is not settled when the call returns", seq)
+		default:
+			t.Fatalf("message %d is not settled when the call returns", seq)
+		}
+	}
+	if released != 20 {
+		t.Errorf("released %d times", released)
+	}
+	var appending sync.WaitGroup
+	for n := range 6 {
+		appending.Go(func() {
+			for range 100 {
+				if n%2 == 0 {
+					s.Append(one())
+				} else {
+					s.AppendHere(one(), func() {})
 				}
-			}
-			if released != 20 {
-				t.Errorf("released %d times", released)
-			}
-			var appending sync.WaitGroup
-			for n := range 6 {
-				appending.Go(func() {
-					for range 100 {
-						if n%2 == 0 {
-							s.Append(one())
-						} else {
-							s.AppendHere(one(), func() {})
-						}
-					}
-				})
-			}
-			for seq := uint64(21); seq <= 620; seq++ {
-				if b := <-f.settled; b.Messages[0].Outcome.Seq != seq {
-					t.Fatalf("%+v, want sequence %d", b.Messages[0].Outcome, seq)
-				}
-			}
-			appending.Wait()
-			if err := enginetest.Close(t, e, stores); err != nil {
-				t.Fatal(err)
-			}
-			if err := stores.Close(); err != nil {
-				t.Fatal(err)
 			}
 		})
+	}
+	for seq := uint64(21); seq <= 620; seq++ {
+		if b := <-f.settled; b.Messages[0].Outcome.Seq != seq {
+			t.Fatalf("%+v, want sequence %d", b.Messages[0].Outcome, seq)
+		}
+	}
+	appending.Wait()
+	if err := enginetest.Close(t, e, stores); err != nil {
+		t.Fatal(err)
+	}
+	if err := stores.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -517,6 +517,7 @@ func (h *history) check() {
 
 // Whatever happens to a stream, it and its consumers are what the plain one is, also after they were read from the store.
 func TestHistories(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		settings := engine.Settings{
 			Retention:     rapid.SampledFrom([]engine.Retention{engine.Limits, engine.Interest, engine.WorkQueue}).Draw(rt, "retention"),

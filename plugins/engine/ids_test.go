@@ -8,6 +8,7 @@ import (
 )
 
 func TestAnIDTakesFortyBytesAtMost(t *testing.T) {
+	t.Parallel()
 	const n = 52_000 // the parts of the table have just been split, and are at their emptiest
 	i := newIDs(identity{})
 	for seq := range uint64(n) {

@@ -13,6 +13,7 @@ import (
 
 // An index answers as a plain map of messages does, whatever was added and removed before.
 func TestIndexModel(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		x, model := newIndex(), make(map[uint64]string)
 		spread := rapid.SampledFrom([]int{1, 3, 100, 5000}).Draw(t, "subjects")

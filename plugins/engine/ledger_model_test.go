@@ -282,6 +282,7 @@ func (r *ledgerRun) check() {
 
 // Whatever happens to a ledger, it is what the plain one is, and its changes make it again.
 func TestLedgerModel(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		drawn := drawTerms(t, rapid.SampledFrom([]AckPolicy{AckExplicit, AckExplicit, AckAllBelow, AckNone}).Draw(t, "policy"))
 		r := &ledgerRun{T: t, l: newLedger(drawn, 1), plain: &plainLedger{terms: drawn}}

@@ -34,6 +34,7 @@ const ms = time.Millisecond
 
 // Queued messages come in the order in which they were refused, then those that expired by sequence, then new ones.
 func TestLedgerOrderOfRedelivery(t *testing.T) {
+	t.Parallel()
 	l := newLedger(terms{waits: []time.Duration{time.Second}}, 1)
 	expectSeqs(t, deliverNext(l, 6, 0), 1, 2, 3, 4, 5, 6)
 	l.nak(5, 5, 0, 0)
@@ -46,6 +47,7 @@ func TestLedgerOrderOfRedelivery(t *testing.T) {
 
 // The waits of a back-off follow one another, the last one repeats, and after the last delivery the message is given up.
 func TestLedgerBackoff(t *testing.T) {
+	t.Parallel()
 	l := newLedger(terms{waits: []time.Duration{200 * ms, 400 * ms, 800 * ms}, maxDeliver: 5}, 1)
 	deliverNext(l, 1, 0)
 	var times []time.Duration
@@ -78,6 +80,7 @@ func TestLedgerBackoff(t *testing.T) {
 }
 
 func TestLedgerFloor(t *testing.T) {
+	t.Parallel()
 	l := newLedger(terms{}, 11)
 	expect := func(what string, want Position) {
 		t.Helper()
@@ -101,6 +104,7 @@ func TestLedgerFloor(t *testing.T) {
 }
 
 func TestLedgerAnswers(t *testing.T) {
+	t.Parallel()
 	give := func(ack AckPolicy, maxDeliver uint32) *ledger {
 		l := newLedger(terms{ack: ack, waits: []time.Duration{time.Second}, maxDeliver: maxDeliver}, 1)
 		deliverNext(l, 5, 0)
@@ -144,6 +148,7 @@ func TestLedgerAnswers(t *testing.T) {
 
 // A delay counts as it is given, longer or shorter than the ack wait, whose turn comes again after it.
 func TestLedgerDelays(t *testing.T) {
+	t.Parallel()
 	l := newLedger(terms{waits: []time.Duration{time.Second}}, 1)
 	deliverNext(l, 3, 0)
 	l.nak(1, 1, 3*time.Second, 0)
@@ -167,6 +172,7 @@ func TestLedgerDelays(t *testing.T) {
 
 // What comes back as the end of the deliveries never happened; else it is the next to be given and has lost no attempt.
 func TestLedgerTakesBack(t *testing.T) {
+	t.Parallel()
 	l := newLedger(terms{waits: []time.Duration{time.Second}, maxDeliver: 1}, 1)
 	deliverNext(l, 5, 0)
 	l.takeBack([]uint64{4, 5})
@@ -181,6 +187,7 @@ func TestLedgerTakesBack(t *testing.T) {
 }
 
 func TestLedgerCondemns(t *testing.T) {
+	t.Parallel()
 	l := newLedger(terms{waits: []time.Duration{time.Second}, maxDeliver: 1, letters: true}, 1)
 	deliverNext(l, 3, 0)
 	l.terminate(2)

@@ -23,6 +23,7 @@ func (n narrow) Describe() storage.Description {
 
 // What comes together may be more than the store takes at once. What is too large by itself is refused, and does no harm to the others.
 func TestLimitsOfStore(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	stores := shelf{"main": openDriver(t, narrow{}, "{}")}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores})
@@ -63,6 +64,7 @@ func TestLimitsOfStore(t *testing.T) {
 
 // A message that the store cannot read any more keeps no stream from starting.
 func TestDamagedMessageAtStart(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	stores := &power{shelf: shelf{"main": openStore(t, "memory", "")}}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores})

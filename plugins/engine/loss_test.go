@@ -9,6 +9,7 @@ import (
 )
 
 func TestLosses(t *testing.T) {
+	t.Parallel()
 	s := &Stream{engine: &Engine{log: slog.New(slog.DiscardHandler)}}
 	meet := func(which byte, first, last uint64) {
 		s.store.losses.met(s.id.log(which), &storage.DamageError{Damage: storage.Damage{Range: storage.Range{First: first, Last: last}, Why: "rot"}})

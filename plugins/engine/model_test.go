@@ -207,6 +207,7 @@ func drawMessage(t *rapid.T, last uint64) engine.Message {
 
 // Whatever is done to a stream, it holds what a plain list of messages would, and is the same after a restart.
 func TestModel(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	outer := t
 	rapid.Check(t, func(t *rapid.T) {

@@ -86,6 +86,7 @@ func (c *catalogued) logs(t *testing.T) map[string]int {
 
 // A stream moves to another store and back while it is published to and consumed, and nobody notices.
 func TestMove(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	stores := newCatalogued(t)
 	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
@@ -149,6 +150,7 @@ func TestMove(t *testing.T) {
 
 // A move that is interrupted, wherever that is, leaves the stream whole in one of the stores. It is finished after the start.
 func TestInterruptedMoves(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	places := make(map[string]bool)
 	for after := int64(1); after < 25; after++ {

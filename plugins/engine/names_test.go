@@ -9,6 +9,7 @@ import (
 
 // Names stay what they are when their pages are given up, whatever the stems of the old and the new ones.
 func TestNamesMoveBetweenPages(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	beginnings := []string{"", "$KV.bucket.", "$KV.bucket.user.", "$KV.b", strings.Repeat("long.", 60)}
 	x, model, last := newIndex(), make(map[uint64]string), uint64(0)
@@ -41,6 +42,7 @@ func TestNamesMoveBetweenPages(t *testing.T) {
 }
 
 func TestNamesShareTheirBeginning(t *testing.T) {
+	t.Parallel()
 	const keys = 100_000
 	x := newIndex()
 	for i := range uint64(keys) {

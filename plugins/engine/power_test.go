@@ -42,6 +42,7 @@ func (a *answers) copies() (given, confirmed map[uint64]bool) {
 
 // Power can be lost at any moment: what was confirmed stays so, and what was not acknowledged comes again.
 func TestPowerLosses(t *testing.T) {
+	t.Parallel()
 	for _, retention := range []engine.Retention{engine.Limits, engine.Interest, engine.WorkQueue} {
 		for seed := range uint64(4) {
 			losePower(t, retention, rand.New(rand.NewPCG(seed, uint64(retention))))

@@ -10,6 +10,7 @@ import (
 )
 
 func TestWhatWasAskedForIsKeptAndNeverStale(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	e, s, f := openIn(t, openDisk(t, faulty.New()), engine.Settings{})
 	var page storage.Frame

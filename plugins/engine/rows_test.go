@@ -10,6 +10,7 @@ import (
 
 // A message takes 8 bytes, with a million subjects, a header and 16 KiB, too.
 func TestBytesOfRows(t *testing.T) {
+	t.Parallel()
 	const messages = 1_000_000
 	var r rows
 	for i := range uint32(messages) {
@@ -26,6 +27,7 @@ func TestBytesOfRows(t *testing.T) {
 
 // Columns keep every bit, whatever a row and its neighbours had before.
 func TestColumns(t *testing.T) {
+	t.Parallel()
 	cells := rapid.Custom(func(t *rapid.T) cell {
 		return cell{rapid.Uint32().Draw(t, "subject"), rapid.Uint32().Draw(t, "back"), rapid.Uint32().Draw(t, "size")}
 	})

@@ -73,6 +73,7 @@ func get(t testing.TB, s *engine.Stream, q engine.Lookup) ([]uint64, engine.Foun
 }
 
 func TestLookups(t *testing.T) {
+	t.Parallel()
 	s, f := open(t, engine.Settings{})
 	var times []time.Time
 	for i := range 9 {
@@ -113,6 +114,7 @@ func TestLookups(t *testing.T) {
 }
 
 func TestSubjectsAndGaps(t *testing.T) {
+	t.Parallel()
 	s, f := open(t, engine.Settings{FirstSequence: 100})
 	b := new(engine.Batch)
 	for i := range 20000 {
@@ -153,6 +155,7 @@ func TestSubjectsAndGaps(t *testing.T) {
 }
 
 func TestUpdate(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	s, f := open(t, engine.Settings{Store: "main"})
 	for i := range 100 {
@@ -179,6 +182,7 @@ func TestUpdate(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	s, f := open(t, engine.Settings{})
 	f.publish(t, s, "a", "b")

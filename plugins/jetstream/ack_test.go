@@ -6,6 +6,7 @@ import (
 )
 
 func TestParseAck(t *testing.T) {
+	t.Parallel()
 	for body, want := range map[string]struct {
 		kind ackKind
 		rest string
@@ -24,6 +25,7 @@ func TestParseAck(t *testing.T) {
 }
 
 func TestParseNakDelay(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]time.Duration{
 		"": 0, "300ms": 300 * time.Millisecond, `{"delay":5000}`: 5000, "{}": 0, `{"delay":-5}`: 0, "-3s": 0, "soon": 0, `{"delay":"x"}`: 0, "{": 0,
 	} {

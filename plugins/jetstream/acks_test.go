@@ -27,6 +27,7 @@ func (c client) wantState(pending, redelivered int, delivered, floor uint64) {
 }
 
 func TestAcknowledgements(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #65", func(t *testing.T) {
 		c, in := pulled(t, 3, `"ack_policy":"explicit"`)
 		for _, ack := range []string{"", "+ACK", "+OK"} {
@@ -63,19 +64,21 @@ func TestAcknowledgements(t *testing.T) {
 		}
 	})
 	t.Run("spec 06 #68", func(t *testing.T) {
-		c, in := pulled(t, 2, `"ack_policy":"explicit","ack_wait":400000000`)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store(subjects(2)...)
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":400000000`)
+		in := c.pull("C", "100")
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.S.C")
 		m := in.expect("s.1")
 		c.answer(in.expect("s.2"), "+TERM  no use ")
-		begun := time.Now()
 		for range 4 {
-			time.Sleep(100 * time.Millisecond)
+			manual.Advance(100 * time.Millisecond)
 			c.answer(m, "+WPI")
 		}
-		last := time.Now()
-		in.expect("s.1")
-		if elapsed := time.Since(last); elapsed < 350*time.Millisecond {
-			t.Errorf("it came %v after the last sign of progress, %v after the first", elapsed, time.Since(begun))
+		last := manual.Now()
+		again := line(in.advanceUntilNext(manual))
+		if elapsed := manual.Now().Sub(last); again != "s.1" || elapsed < 400*time.Millisecond {
+			t.Errorf("%q came %v after the last sign of progress", again, elapsed)
 		}
 		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1., "reason": "no use"})
 	})
@@ -147,6 +150,7 @@ func TestAcknowledgements(t *testing.T) {
 }
 
 func TestRedelivery(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #75", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(8)...)
@@ -163,13 +167,18 @@ func TestRedelivery(t *testing.T) {
 		in.expect("s.5", "s.2", "s.1", "s.3", "s.4", "s.6", "s.7", "s.8")
 	})
 	t.Run("spec 06 #76", func(t *testing.T) {
-		_, in := pulled(t, 1, `"ack_policy":"explicit","backoff":[100000000,200000000,400000000],"max_deliver":5`)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store("s.1")
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","backoff":[100000000,200000000,400000000],"max_deliver":5`)
+		in := c.pull("C", "100")
 		in.expect("s.1")
-		for _, want := range []time.Duration{100, 200, 400, 400} {
-			begun := time.Now()
-			in.expect("s.1")
-			if elapsed := time.Since(begun); elapsed < want*time.Millisecond*9/10 {
-				t.Errorf("it came after %v, want %v ms", elapsed, int(want))
+		// A delivery may be noticed late, so each is measured from the first.
+		first, due := manual.Now(), time.Duration(0)
+		for _, backoff := range []time.Duration{100, 200, 400, 400} {
+			due += backoff * time.Millisecond
+			again := line(in.advanceUntilNext(manual))
+			if elapsed := manual.Now().Sub(first); again != "s.1" || elapsed < due {
+				t.Errorf("%q came after %v, want s.1 after %v", again, elapsed, due)
 			}
 		}
 	})

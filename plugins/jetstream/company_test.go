@@ -23,6 +23,7 @@ func (s borrowing) Submit(b *storage.Batch, done func(error)) error {
 }
 
 func TestStreamWaitsForItsStoreOnlyWhileConsumersAreSilent(t *testing.T) {
+	t.Parallel()
 	var offers atomic.Int64
 	_, c := startStreamBehind(t, `{"name":"S"}`, func(s storage.Store) storage.Store { return borrowing{s, &offers} })
 	other := client{t, natsgo.Connect(t, c.ConnectedUrl())}

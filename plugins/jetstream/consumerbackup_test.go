@@ -9,6 +9,7 @@ import (
 
 // A consumer goes on where it was, after its document has been somewhere else.
 func TestConsumerBackup(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"]}`)
 	c.store(subjects(9)...)
 	c.consumer("C", `"ack_policy":"explicit","max_deliver":2,"ack_wait":500000000,"pause_until":"2020-01-01T00:00:00Z"`)

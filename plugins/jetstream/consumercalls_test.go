@@ -9,6 +9,7 @@ import (
 )
 
 func TestConsumerCalls(t *testing.T) {
+	t.Parallel()
 	serve := func(t *testing.T) client { return startStream(t, `{"name":"S","subjects":["s.>"]}`) }
 	t.Run("spec 06 #44", func(t *testing.T) {
 		c := serve(t)
@@ -83,6 +84,7 @@ func TestConsumerCalls(t *testing.T) {
 }
 
 func TestConsumerPause(t *testing.T) {
+	t.Parallel()
 	pause := func(c client, body string) (r api.ConsumerPauseResponse) {
 		c.Helper()
 		c.call("CONSUMER.PAUSE.S.C", body, &r)
@@ -95,18 +97,20 @@ func TestConsumerPause(t *testing.T) {
 		return fmt.Sprintf(`{"pause_until":%q}`, time.Now().Add(d).Format(time.RFC3339Nano))
 	}
 	t.Run("spec 06 #48", func(t *testing.T) {
-		c, in := pulled(t, 2, `"ack_policy":"explicit","ack_wait":100000000,"max_ack_pending":1`)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store(subjects(2)...)
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":100000000,"max_ack_pending":1`)
+		in := c.pull("C", "100")
 		in.expect("s.1")
-		begun := time.Now()
-		if r := pause(c, until(500*time.Millisecond)); !r.Paused || r.PauseRemaining <= 0 {
+		end := manual.Now().Add(500 * time.Millisecond)
+		if r := pause(c, fmt.Sprintf(`{"pause_until":%q}`, end.Format(time.RFC3339Nano))); !r.Paused || r.PauseRemaining <= 0 {
 			t.Errorf("%+v", r)
 		}
 		if i := c.info("C"); !i.Paused || i.PauseRemaining <= 0 {
 			t.Errorf("%+v", i)
 		}
-		in.expect("s.1")
-		if elapsed := time.Since(begun); elapsed < 500*time.Millisecond {
-			t.Errorf("it came after %v", elapsed)
+		if again := line(in.advanceUntilNext(manual)); again != "s.1" || manual.Now().Before(end) {
+			t.Errorf("%q came %v before the end of the pause", again, end.Sub(manual.Now()))
 		}
 	})
 	t.Run("spec 06 #49", func(t *testing.T) {
@@ -135,6 +139,7 @@ func TestConsumerPause(t *testing.T) {
 }
 
 func TestConsumerReset(t *testing.T) {
+	t.Parallel()
 	reset := func(c client, body string, want uint64) {
 		c.Helper()
 		var r api.ConsumerResetResponse
@@ -192,6 +197,7 @@ func TestConsumerReset(t *testing.T) {
 }
 
 func TestConsumerUnpin(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #53", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"priority_policy":"pinned_client","priority_groups":["a"]`)

@@ -29,6 +29,7 @@ func (c client) notCreated(subject, config string, want *api.Error) {
 }
 
 func TestConsumerCreate(t *testing.T) {
+	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	t.Run("spec 06 #1", func(t *testing.T) {
 		r := c.created("CREATE.S", "")
@@ -168,6 +169,7 @@ func TestConsumerCreate(t *testing.T) {
 }
 
 func TestConsumerUpdate(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #41", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.a", "s.b", "s.a", "s.b", "s.b")

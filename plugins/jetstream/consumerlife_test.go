@@ -7,40 +7,43 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// goes waits until consumer C of stream S is deleted, and returns how long that took.
-func (c client) goes() time.Duration {
+// goes waits until consumer C of stream S is deleted.
+func (c client) goes() {
 	c.Helper()
 	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(10 * time.Millisecond) {
 		var r api.ConsumerNamesResponse
 		if c.call("CONSUMER.NAMES.S", "", &r); r.Total == 0 {
-			return time.Since(begun)
+			return
 		}
 	}
 	c.Fatal("the consumer stays")
-	return 0
 }
 
-func (c client) wantAfter(least time.Duration) {
+// wantAfter wants consumer C to be deleted, and no sooner than least after begun.
+func (c client) wantAfter(begun time.Time, least time.Duration) {
 	c.Helper()
-	if took := c.goes(); took < least {
+	c.goes()
+	if took := time.Since(begun); took < least {
 		c.Errorf("it was gone after %v", took)
 	}
 }
 
 func TestInactivity(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #110", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED.S.C")
-		c.consumer("C", `"deliver_subject":"to.me","inactive_threshold":300000000`)
 		in := c.listen("to.me")
+		c.consumer("C", `"deliver_subject":"to.me","inactive_threshold":300000000`)
 		c.store("s.1")
 		in.expect("s.1")
 		time.Sleep(500 * time.Millisecond)
 		c.info("C")
+		begun := time.Now()
 		if err := in.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
-		c.wantAfter(250 * time.Millisecond)
+		c.wantAfter(begun, 250*time.Millisecond)
 		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.consumer_action", map[string]any{"action": "delete"})
 	})
 	t.Run("spec 06 #111", func(t *testing.T) {
@@ -48,9 +51,10 @@ func TestInactivity(t *testing.T) {
 		c.consumer("C", `"ack_policy":"explicit","inactive_threshold":300000000,"ack_wait":400000000`)
 		in := c.pull("C", "")
 		time.Sleep(500 * time.Millisecond)
+		begun := time.Now()
 		c.store("s.1")
 		in.expect("s.1")
-		c.wantAfter(600 * time.Millisecond)
+		c.wantAfter(begun, 600*time.Millisecond)
 	})
 	t.Run("spec 06 #112", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
@@ -66,6 +70,7 @@ func TestInactivity(t *testing.T) {
 }
 
 func TestRetention(t *testing.T) {
+	t.Parallel()
 	messages := func(c client) uint64 {
 		c.Helper()
 		var r api.StreamInfoResponse

@@ -50,6 +50,7 @@ func (c client) message(stream, request string) *api.StoredMsg {
 }
 
 func TestCopying(t *testing.T) {
+	t.Parallel()
 	start := func(t *testing.T) client { return startStream(t, `{"name":"S","subjects":["s.>"]}`) }
 	remove := func(c client, stream, seq string) {
 		c.Helper()

@@ -11,6 +11,7 @@ import (
 
 // What a consumer gives up on is stored elsewhere before it leaves a work queue, however late the place for it is there.
 func TestDeadLetters(t *testing.T) {
+	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 	sent := nats.Msg{Subject: "s.1", Data: []byte("s.1"), Header: nats.Header{"Mine": {"kept"}, "Nats-Msg-Id": {"original"}, "Nats-Expected-Stream": {"S"}}}
 	if _, err := c.RequestMsg(&sent, patience); err != nil {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestDelivery(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #55", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		begun := time.Now().UnixNano()
@@ -129,6 +130,7 @@ func TestDelivery(t *testing.T) {
 
 // Where a consumer starts, by policy and filters, on a stream with s.a, s.b, s.a, s.c, of which the first was deleted.
 func TestStarts(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #61", func(t *testing.T) {
 		full := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		full.store("s.a", "s.b", "s.a", "s.c")

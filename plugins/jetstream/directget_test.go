@@ -29,6 +29,7 @@ func (s tardy) Read(ctx context.Context, q *storage.Query, f *storage.Frame) err
 
 // Whoever asks a slow store for a message goes on meanwhile, and gets it in the end.
 func TestDirectGetFromSlowStore(t *testing.T) {
+	t.Parallel()
 	var slow atomic.Bool
 	release := make(chan struct{})
 	_, c := startStreamBehind(t, `{"name": "S", "subjects": ["a"], "storage": "memory", "allow_direct": true}`,

@@ -35,6 +35,7 @@ func (r remote) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 }
 
 func TestClientsAreNotToldOfTheDatabase(t *testing.T) {
+	t.Parallel()
 	var gone atomic.Bool
 	_, c := startStreamBehind(t, `{"name":"S","allow_direct":true}`, func(s storage.Store) storage.Store { return remote{s, &gone} })
 	ask := func(subject, body, want string) {

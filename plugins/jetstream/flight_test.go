@@ -11,6 +11,7 @@ import (
 
 // However long a store takes, publishers that do not wait for their answers are not refused before much has come together; then they hear why.
 func TestSlowStore(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S","subjects":["s"]}`)
 	js.Configure(Settings{MaxMemory: -1, MaxFile: -1, MaxBuffered: 1 << 20})
 	c.create("SMALL", `"subjects":["small"]`)

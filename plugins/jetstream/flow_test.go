@@ -6,6 +6,7 @@ import (
 )
 
 func TestFlowControl(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #100", func(t *testing.T) {
 		f := newFlowControl()
 		const size = 100<<10 + 60 // a message of 100 KiB with its subjects
@@ -37,6 +38,7 @@ func TestFlowControl(t *testing.T) {
 }
 
 func TestPace(t *testing.T) {
+	t.Parallel()
 	const size = 100 << 10
 	start := int64(1e18)
 	var p pace
@@ -64,6 +66,7 @@ func TestPace(t *testing.T) {
 }
 
 func TestPaceOfReplay(t *testing.T) {
+	t.Parallel()
 	start := int64(1e18)
 	p := pace{replayed: 3}
 	for i, c := range []struct{ stored, want time.Duration }{{0, 0}, {50, 50}, {170, 170}, {1000, 170}} {
@@ -76,6 +79,7 @@ func TestPaceOfReplay(t *testing.T) {
 }
 
 func TestFlowControlAsksAgainBehindALargeMessage(t *testing.T) {
+	t.Parallel()
 	p := push{out: new(outbox), flow: newFlowControl(), answerAt: randomName}
 	p.out.open()
 	p.flow.sent(smallestWindow)

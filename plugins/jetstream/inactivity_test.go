@@ -8,6 +8,7 @@ import (
 )
 
 func TestInactivityBeginsWhenAWaitEnds(t *testing.T) {
+	t.Parallel()
 	const now = int64(time.Minute)
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{Expires: time.Minute})
@@ -25,6 +26,7 @@ func TestInactivityBeginsWhenAWaitEnds(t *testing.T) {
 }
 
 func TestTimesThatMeanForEver(t *testing.T) {
+	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	c.consumer("C", `"inactive_threshold":9223372036854775807,"pause_until":"9999-01-01T00:00:00Z"`)
 	c.pull("C", `{"expires":9223372036854775807}`)

@@ -32,6 +32,7 @@ func (doorman) Close(context.Context) error { return nil }
 
 // Transformers see messages before a stream takes them, and publishers are told.
 func TestIngest(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"],"storage":"memory"}`)
 	js.Broker.SetTransforms([]passage.Stage{{
 		Name: "doorman", Hook: transform.OnIngest, Transformer: doorman{}, Reads: transform.Payload, Failure: transform.Rejected,

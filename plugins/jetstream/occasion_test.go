@@ -8,6 +8,7 @@ import (
 
 // Those who try at about the same time share a context. Each has tryFor at least.
 func TestOccasion(t *testing.T) {
+	t.Parallel()
 	var o occasion
 	reader, stop := context.WithCancel(t.Context())
 	now := time.Now()

@@ -12,6 +12,7 @@ import (
 
 // Consumers of a later version are kept and shown, and can be deleted.
 func TestOfflineConsumers(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S"}`)
 	s, err := js.account("$G").stream("S")
 	if err != nil {
@@ -55,6 +56,7 @@ func TestOfflineConsumers(t *testing.T) {
 
 // Streams of a later version are kept and shown, and can be deleted.
 func TestOfflineStreams(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S"}`)
 	find := func(name, document string) {
 		t.Helper()

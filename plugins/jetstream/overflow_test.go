@@ -4,6 +4,7 @@ import "testing"
 
 // A request that wants a backlog of some size gets messages when there is one, whoever else asks for none meanwhile.
 func TestRequestWaitsForBacklog(t *testing.T) {
+	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	c.consumer("C", `"durable_name":"C","ack_policy":"explicit","priority_policy":"overflow","priority_groups":["A"]`)
 	c.store(subjects(2)...)

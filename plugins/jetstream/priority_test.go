@@ -8,6 +8,7 @@ import (
 )
 
 func TestPriorities(t *testing.T) {
+	t.Parallel()
 	serve := func(t *testing.T, policy string, messages int) client {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(messages)...)
@@ -76,20 +77,20 @@ func TestPriorities(t *testing.T) {
 		c.pull("C", `{"group":"a","id":"other"}`).expect("423 Nats-Pin-Id mismatch")
 	})
 	t.Run("spec 06 #108", func(t *testing.T) {
-		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(9)...)
 		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client","priority_timeout":500000000`)
 		pinned, unpinned := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PINNED.S.C"), c.listen("$JS.EVENT.ADVISORY.CONSUMER.UNPINNED.S.C")
 		in := c.pull("C", `{"group":"a"}`)
-		begun := time.Now()
+		begun := manual.Now()
 		id := in.next().Header.Get("Nats-Pin-Id")
 		c.wantAdvisory(pinned, "io.nats.jetstream.advisory.v1.consumer_group_pinned", map[string]any{"account": "$G", "group": "a", "pinned_id": id})
-		time.Sleep(250 * time.Millisecond)
+		manual.Advance(250 * time.Millisecond)
 		in.pull("C", `{"group":"a","id":"`+id+`"}`)
 		in.next()
 		standby := c.pull("C", `{"group":"a"}`)
-		standby.next()
-		if elapsed := time.Since(begun); elapsed < 750*time.Millisecond {
+		standby.advanceUntilNext(manual)
+		if elapsed := manual.Now().Sub(begun); elapsed < 750*time.Millisecond {
 			t.Errorf("the client was pinned for %v", elapsed)
 		}
 		c.wantAdvisory(unpinned, "io.nats.jetstream.advisory.v1.consumer_group_unpinned", map[string]any{"account": "$G", "group": "a", "reason": "timeout"})
@@ -116,6 +117,7 @@ func TestPriorities(t *testing.T) {
 }
 
 func TestEndOfAPin(t *testing.T) {
+	t.Parallel()
 	const pinned = `"durable_name":"C","priority_groups":["a"],"priority_policy":"pinned_client"`
 	t.Run("with the policy", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestPull(t *testing.T) {
+	t.Parallel()
 	serve := func(t *testing.T, messages int, config string) client {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(messages)...)
@@ -193,6 +194,7 @@ func TestPull(t *testing.T) {
 }
 
 func TestWhatDoesNotFitStaysInAnInterestStream(t *testing.T) {
+	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"interest"}`)
 	c.consumer("C", `"durable_name":"C","ack_policy":"none"`)
 	c.store(subjects(3)...)
@@ -205,6 +207,7 @@ func TestWhatDoesNotFitStaysInAnInterestStream(t *testing.T) {
 }
 
 func TestWhatDoesNotFitBehindARedeliveryIsNotPending(t *testing.T) {
+	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
 	c.store(subjects(3)...)

@@ -79,6 +79,7 @@ func (q *queueTest) wantDelivered(got, want string) {
 }
 
 func TestPullQueueTurns(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{Batch: 3})
 	q.ask("b", api.PullRequest{Batch: 2})
@@ -93,6 +94,7 @@ func TestPullQueueTurns(t *testing.T) {
 }
 
 func TestPullQueueClientsThatLeave(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{Batch: 9})
 	q.ask("b", api.PullRequest{Batch: 2})
@@ -108,6 +110,7 @@ func TestPullQueueClientsThatLeave(t *testing.T) {
 }
 
 func TestPullQueueBytes(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{Batch: 9, MaxBytes: 10})
 	q.wantDelivered(q.deliver(4, 6), "a a")
@@ -122,6 +125,7 @@ func TestPullQueueBytes(t *testing.T) {
 }
 
 func TestPullQueueNoWait(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{Batch: 3, NoWait: true})
 	q.ask("b", api.PullRequest{Batch: 3, NoWait: true, Expires: time.Second})
@@ -137,6 +141,7 @@ func TestPullQueueNoWait(t *testing.T) {
 }
 
 func TestPullQueueTime(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	start := int64(1e18)
 	q.now = start
@@ -170,6 +175,7 @@ func TestPullQueueTime(t *testing.T) {
 }
 
 func TestPullQueueEnds(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{Batch: 3})
 	q.end(true)
@@ -183,6 +189,7 @@ func TestPullQueueEnds(t *testing.T) {
 }
 
 func TestPullQueuePriorities(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityPrioritized)
 	q.ask("late", api.PullRequest{Batch: 2, Priority: 5})
 	q.ask("a", api.PullRequest{Batch: 2, Priority: 1})
@@ -192,6 +199,7 @@ func TestPullQueuePriorities(t *testing.T) {
 }
 
 func TestPullQueueOverflow(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityOverflow)
 	q.ask("a", api.PullRequest{Batch: 9, MinPending: 3})
 	q.wantDelivered(q.deliver(1, 1, 1, 1), "a a")
@@ -210,6 +218,7 @@ func TestPullQueueOverflow(t *testing.T) {
 }
 
 func TestPullQueuePinnedClient(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityPinned)
 	var news []string
 	q.pin.changed = func(id, reason string) {
@@ -242,6 +251,7 @@ func TestPullQueuePinnedClient(t *testing.T) {
 }
 
 func TestRequestThatCannotBeReachedEnds(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("denied", api.PullRequest{Batch: 9})
 	q.ask("b", api.PullRequest{Batch: 9})
@@ -250,6 +260,7 @@ func TestRequestThatCannotBeReachedEnds(t *testing.T) {
 }
 
 func TestLargestBatch(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.ask("a", api.PullRequest{})
 	q.ask("b", api.PullRequest{Batch: math.MaxInt})
@@ -259,6 +270,7 @@ func TestLargestBatch(t *testing.T) {
 }
 
 func TestPullReplaysAtTheOriginalPace(t *testing.T) {
+	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
 	q.pace.replayed = 2
 	q.ask("a", api.PullRequest{Batch: 2, NoWait: true})

@@ -11,6 +11,7 @@ import (
 )
 
 func TestPush(t *testing.T) {
+	t.Parallel()
 	serve := func(t *testing.T, messages int, config string) client {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(messages)...)
@@ -174,6 +175,7 @@ func TestPush(t *testing.T) {
 }
 
 func TestFlowControlAcks(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 06 #102", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(5)...)

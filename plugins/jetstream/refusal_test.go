@@ -44,6 +44,7 @@ func (c client) offer() *api.Error {
 
 // Clients send back what they were told when they change a stream. The reason does not stay for that.
 func TestInfoTellsOfExcess(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S"}`)
 	c.store("S")
 	js.Configure(Settings{MaxFile: 1})
@@ -79,6 +80,7 @@ func (f failing) Reopen(context.Context) (storage.Opening, error) {
 }
 
 func TestInfoTellsOfFailedStore(t *testing.T) {
+	t.Parallel()
 	for want, err := range map[string]error{
 		"its store cannot be written": errRemote,
 		storage.ErrFull.Error():       errors.Join(errRemote, storage.ErrFull),
@@ -98,6 +100,7 @@ func TestInfoTellsOfFailedStore(t *testing.T) {
 
 // The gauge of the file driver keeps messages out but not a purge, which gives the room back.
 func TestNearlyFullDisk(t *testing.T) {
+	t.Parallel()
 	const messages = 256
 	var capacity atomic.Int64
 	capacity.Store(1 << 30)

@@ -53,16 +53,25 @@ func startStreamBehind(t testing.TB, config string, behind func(storage.Store) s
 // startStreamOn is startStreamBehind with any driver. When the test ends, its command log is replayed.
 func startStreamOn(t testing.TB, config string, driver storage.Driver, settings string, behind func(storage.Store) storage.Store) (*JetStream, client) {
 	t.Helper()
+	return startStreamWithClock(t, clock.System(), config, driver, settings, behind)
+}
+
+// startStreamWithClock is startStreamOn with any clock.
+func startStreamWithClock(
+	t testing.TB, now clock.Clock, config string, driver storage.Driver, settings string,
+	behind func(storage.Store) storage.Store,
+) (*JetStream, client) {
+	t.Helper()
 	ctx := context.Background()
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	stores := shelf{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, behind}
 	b := brokertest.Start(t, broker.Options{})
-	e, err := engine.Open(ctx, engine.Options{Stores: stores, Log: log})
+	e, err := engine.Open(ctx, engine.Options{Stores: stores, Clock: now, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
 	js, err := Start(Options{
-		Broker: b, Engine: e, Clock: clock.System(), Log: log,
+		Broker: b, Engine: e, Clock: now, Log: log,
 		Store: func(api.Storage) string { return "main" }, Settings: Settings{MaxMemory: -1, MaxFile: -1},
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 )
 
 func TestTolerance(t *testing.T) {
+	t.Parallel()
 	const quick, slow, stuck = time.Millisecond, 10 * time.Millisecond, time.Second
 	for _, c := range []struct {
 		waits []time.Duration

@@ -10,6 +10,7 @@ import (
 
 // Between reading a counter and adding to it, others may fill the memory for counters.
 func TestCounterThatWasReadStaysKnown(t *testing.T) {
+	t.Parallel()
 	js, _ := startStreamOf(t, `{"name":"S","allow_msg_counter":true}`)
 	s, err := js.account("$G").stream("S")
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 // However much is published at once, an account never holds more than it may.
 func TestAccountLimitIsNotOvershot(t *testing.T) {
+	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S","subjects":["s"]}`)
 	var created api.StreamResponse
 	if c.call("STREAM.CREATE.R", `{"name":"R","subjects":["r"]}`, &created); created.Error != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/testrun"
 )
 
 // behaviours are what the test binary does as a plugin, by its first argument.
@@ -35,17 +36,17 @@ var behaviours = map[string]func(){
 		os.Exit(7)
 	},
 	"panics":          func() { panic("out of cheese") },
-	"is mute":         func() { select {} },
-	"babbles":         func() { fmt.Println("Hello, I am a plugin!"); select {} },
-	"floods":          func() { fmt.Print(strings.Repeat("x", 1<<20)); select {} },
-	"is of version 0": func() { fmt.Println("1|0|unix|/nowhere|grpc|"); select {} },
-	"is of version 2": func() { fmt.Println("1|2|unix|/nowhere|grpc|"); select {} },
-	"is older":        func() { fmt.Println("1|1|unix|/nowhere|netrpc|"); select {} },
-	"lies":            func() { fmt.Println("1|1|unix|/nowhere|grpc|"); select {} },
+	"is mute":         hang,
+	"babbles":         func() { fmt.Println("Hello, I am a plugin!"); hang() },
+	"floods":          func() { fmt.Print(strings.Repeat("x", 1<<20)); hang() },
+	"is of version 0": func() { fmt.Println("1|0|unix|/nowhere|grpc|"); hang() },
+	"is of version 2": func() { fmt.Println("1|2|unix|/nowhere|grpc|"); hang() },
+	"is older":        func() { fmt.Println("1|1|unix|/nowhere|netrpc|"); hang() },
+	"lies":            func() { fmt.Println("1|1|unix|/nowhere|grpc|"); hang() },
 	"does not want to end": func() {
 		signal.Ignore(syscall.SIGTERM, syscall.SIGINT)
 		serveNonsense()
-		select {}
+		hang()
 	},
 	"has a child": func() {
 		child := exec.Command("/bin/sleep", "1000")
@@ -71,7 +72,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(proto.Handshake.MagicCookieKey) != "" {
 		behaviours[os.Args[1]]()
 	}
-	os.Exit(m.Run())
+	os.Exit(testrun.Main(m))
 }
 
 // doorkeeper is an authenticator driver that does what the user's name says.
@@ -261,3 +262,6 @@ func open(t *testing.T, p *artefact.Plugin, settings string, h host.Host) (auth.
 	}
 	return p.Auth.Open(context.Background(), read, h)
 }
+
+// hang blocks until the process is killed. Without cgo, the runtime would report an empty select as a deadlock.
+func hang() { time.Sleep(time.Hour) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
 	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // layered is a driver whose stores are sessions of the layer above another driver.
@@ -75,6 +77,9 @@ var below = map[string]storagetest.Suite{
 	"mysql":    {Driver: mysql.Driver{}, Class: storage.SurvivesPower, Histories: 10, Slow: true},
 }
 
+// smallMatrix lists the combinations of driver and cipher that run at the default size.
+var smallMatrix = []string{"memory/plain", "memory/aes", "memory/chachapoly", "file/plain", "sqlite/chachapoly"}
+
 var tables atomic.Uint64
 
 // servers are what some of the drivers need.
@@ -102,6 +107,10 @@ func TestConformance(t *testing.T) {
 			t.Run(name+"/"+cipher, func(t *testing.T) {
 				t.Parallel()
 				suite := suite
+				if !slices.Contains(smallMatrix, name+"/"+cipher) {
+					testsize.FullOnly(t)
+				}
+				suite.Histories = testsize.Pick(suite.Histories/4, suite.Histories)
 				if kind, needed := servers[name]; needed {
 					suite.Settings = served(t, kind)
 				}

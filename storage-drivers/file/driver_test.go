@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // settings makes settings of a fresh store, with small files so that much happens to them.
@@ -66,7 +67,7 @@ func suite(class storage.Class, more map[string]any) storagetest.Suite {
 			"no interval":         `{"dir": "/data", "sync": "interval", "sync_interval": "0s"}`,
 		},
 		Class:     class,
-		Histories: 20, Steps: 40,
+		Histories: testsize.Pick(4, 20), Steps: 40,
 		Damage: damage,
 	}
 }

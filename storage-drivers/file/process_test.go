@@ -7,11 +7,13 @@ import (
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Storage: Driver{}}) }
 
 func TestConformanceAsProcess(t *testing.T) {
+	testsize.FullOnly(t)
 	s := suite(storage.SurvivesPower, nil)
 	s.Driver, s.Histories, s.Slow = runtimes.Process(t).Storage, 5, true
 	storagetest.Run(t, s)

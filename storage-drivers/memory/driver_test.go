@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestConformance(t *testing.T) {
@@ -26,7 +27,7 @@ func suite(settings string) storagetest.Suite {
 		Driver:    Driver{},
 		Settings:  func(testing.TB) string { return settings },
 		Invalid:   map[string]string{"unknown field": `{"dir": "/data"}`, "negative": `{"max_bytes": -1}`, "not a size": `{"max_bytes": "many"}`},
-		Histories: 100, Steps: 40,
+		Histories: testsize.Pick(20, 100), Steps: 40,
 	}
 }
 

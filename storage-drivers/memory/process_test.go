@@ -6,11 +6,14 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Storage: Driver{}}) }
 
+// At the default size, TestNineCells in test/runtimes runs the kit on this driver as a process.
 func TestConformanceAsProcess(t *testing.T) {
+	testsize.FullOnly(t)
 	s := suite(`{}`)
 	s.Driver, s.Histories, s.Slow = runtimes.Process(t).Storage, 20, true
 	storagetest.Run(t, s)

@@ -8,9 +8,11 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestConformanceAsWASM(t *testing.T) {
+	testsize.FullOnly(t)
 	s := suite(`{}`)
 	s.Driver = runtimes.WASM(t, runtimes.Guest{
 		Package: "github.com/trellismq/trellis/storage-drivers/memory", Contract: "Storage", Driver: "driver.Driver{}",

@@ -1,13 +1,13 @@
 package architecture
 
 import (
+	"bytes"
 	"encoding/json"
-	"errors"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -37,31 +37,28 @@ func (p listedPackage) files() []string {
 	return paths
 }
 
-// packages lists every package of the module once per test.
+// listPackages runs go list once for all tests.
+var listPackages = sync.OnceValues(func() ([]byte, error) {
+	const fields = "Dir,ImportPath,Name,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports"
+	command := exec.Command("go", "list", "-C", filepath.Join("..", ".."), "-json="+fields, "./...")
+	command.Stderr = os.Stderr
+	return command.Output()
+})
+
+// packages lists every package of the module.
 func packages(t *testing.T) []listedPackage {
 	t.Helper()
-	command := exec.Command("go", "list", "-json=Dir,ImportPath,Name,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports", "./...")
-	command.Dir = root(t)
-	command.Stderr = os.Stderr
-	output, err := command.StdoutPipe()
+	output, err := listPackages()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := command.Start(); err != nil {
-		t.Fatal(err)
-	}
 	var all []listedPackage
-	for decoder := json.NewDecoder(output); ; {
+	for decoder := json.NewDecoder(bytes.NewReader(output)); decoder.More(); {
 		var p listedPackage
-		if err := decoder.Decode(&p); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
+		if err := decoder.Decode(&p); err != nil {
 			t.Fatal(err)
 		}
 		all = append(all, p)
-	}
-	if err := command.Wait(); err != nil {
-		t.Fatal(err)
 	}
 	if len(all) == 0 {
 		t.Fatal("go list found no package")

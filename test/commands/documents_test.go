@@ -6,16 +6,17 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -105,26 +106,11 @@ func typePage(t *testing.T, page string) {
 		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // with what a page that failed has left in the background
 		_ = shell.Wait()                                      // what failed was told
 	})
-	ports := strings.NewReplacer("8222", monitor, "9090", freePort(t))
+	ports := strings.NewReplacer("8222", monitor, "9090", strconv.Itoa(freeport.Port(t)))
 	for _, e := range examples(t, filepath.Join("..", "..", "docs", page)) {
 		e.command = ports.Replace(e.command)
 		e.try(t, page, in, &out)
 	}
-}
-
-// freePort returns a port that nobody listens on.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "localhost:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
 }
 
 // try types the command and waits for what the page shows.

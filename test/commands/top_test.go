@@ -21,6 +21,7 @@ import (
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // monitored starts a server with monitoring and returns the port of it.
@@ -200,6 +201,7 @@ func TestTopAsks(t *testing.T) {
 
 // The program that Trellis stands in for, where it is installed.
 func TestPublishedTop(t *testing.T) {
+	testsize.FullOnly(t)
 	t.Parallel()
 	published, err := exec.LookPath("nats-top")
 	if err != nil {

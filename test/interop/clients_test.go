@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
@@ -40,6 +41,7 @@ type client struct {
 	prepare [][]string // commands that install packages and compile, in folder
 	command []string   // runs the client, in folder
 	further []string   // steps that it does after those of all
+	costly  bool       // takes minutes to download and compile, so it runs at full size only
 }
 
 var clients = []client{
@@ -59,12 +61,12 @@ var clients = []client{
 		command: []string{".venv/bin/python", "interop.py"},
 	},
 	{
-		name: "nats.rs", folder: "rust", further: streamSteps, tools: []string{"cargo"},
+		name: "nats.rs", folder: "rust", further: streamSteps, tools: []string{"cargo"}, costly: true,
 		prepare: [][]string{{"cargo", "build", "--quiet"}},
 		command: []string{"target/debug/interop"},
 	},
 	{
-		name: "nats.java", folder: "java", tools: []string{"java", "javac", "mvn"},
+		name: "nats.java", folder: "java", tools: []string{"java", "javac", "mvn"}, costly: true,
 		prepare: [][]string{{"mvn", "--quiet", "--batch-mode", "compile", "dependency:copy-dependencies"}},
 		command: []string{"java", "-cp", "target/classes:target/dependency/*", "Interop"},
 	},
@@ -81,6 +83,9 @@ func TestClients(t *testing.T) {
 			t.Run(c.name, func(t *testing.T) {
 				if os.Getenv(enable) == "" {
 					t.Skipf("set %s=1 to install the client's packages and run it", enable)
+				}
+				if c.costly {
+					testsize.FullOnly(t)
 				}
 				for _, tool := range c.tools {
 					if _, err := exec.LookPath(tool); err != nil {

@@ -7,5 +7,6 @@
 // a consumer, a bucket of keys and one of objects.
 //
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
-// toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed.
+// toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust, Java and nsc
+// run at full size only.
 package interop

@@ -11,11 +11,13 @@ import (
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // The tool that people manage operators, accounts and users with writes the configuration of a
 // server and then pushes, pulls, revokes and prunes there.
 func TestNSC(t *testing.T) {
+	testsize.FullOnly(t)
 	t.Parallel()
 	tool, err := exec.LookPath("nsc")
 	if err != nil {

@@ -1,12 +1,10 @@
 package model
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -14,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestMain(m *testing.M) { os.Exit(server.MainReplaying(m)) }
@@ -22,10 +21,7 @@ func TestMain(m *testing.M) { os.Exit(server.MainReplaying(m)) }
 const seeds = 8
 
 func TestProgramAgainstModel(t *testing.T) {
-	total, err := strconv.Atoi(cmp.Or(os.Getenv("TRELLIS_MODEL_STEPS"), "2000"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	total := testsize.Pick(800, 100_000)
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()

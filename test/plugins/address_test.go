@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 )
@@ -57,7 +58,7 @@ func TestAuthenticatorByAddress(t *testing.T) {
 	ca := certstest.NewAuthority(t, "ca")
 	plugin, broker := ca.Issue(t, certstest.Localhost()), ca.Issue(t, certstest.Named("CN=broker"))
 	files := []string{"-cert", plugin.CertFile, "-key", plugin.KeyFile, "-ca", ca.Pair().CertFile}
-	address, stop := listening(t, append(files, "-address", "127.0.0.1:0")...)
+	address, stop := listening(t, append(files, "-address", freeport.Addr(t))...)
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(`auth: [ {
 		address: %q, config: { users: [ { user: derek, password: derek-secret } ] }
 		tls { cert_file: %q, key_file: %q, ca_file: %q }

@@ -93,7 +93,7 @@ func holdings(ctx context.Context, t *testing.T, js jetstream.JetStream) string 
 }
 
 // round is how many messages are on their way at a time.
-const round = messages / 50
+var round = messages / 50
 
 // fill makes all that holdings looks at.
 func fill(ctx context.Context, t *testing.T, js jetstream.JetStream) {
@@ -116,7 +116,7 @@ func fill(ctx context.Context, t *testing.T, js jetstream.JetStream) {
 	c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "half", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour, MaxAckPending: -1})
 	must(err)
 	for range messages / 2 / round {
-		batch, err := c.Fetch(round)
+		batch, err := c.Fetch(int(round))
 		must(err)
 		left := round
 		for m := range batch.Messages() {
@@ -187,7 +187,7 @@ func TestBackendSwapped(t *testing.T) {
 			check("after the migration to " + to)
 			at = to
 		}
-		next := messages
+		next := int(messages)
 		for _, to := range []string{"lite", "guest", "own", "main"} {
 			next = moveLive(ctx, t, s, js, to, next)
 		}

@@ -19,6 +19,9 @@ func TestModuleOfAStoreIsExchanged(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := runtimes.Guest{Package: "github.com/trellismq/trellis/test/runtimes/moody", Contract: "Storage", Driver: "driver.Storage{}"}.Build(t, dir)
+	if out, ok := command(t, dir, "plugin", "inspect", path); !ok { // compiles it, so that the server starts in time
+		t.Fatal(out)
+	}
 	s := server.Start(t, server.Options{Dir: dir, Config: fmt.Sprintf(`
 		admin_socket: "admin", http: "127.0.0.1:-1", jetstream { store_dir: "state" }
 		storage { main: { wasm: %q, limits: { timeout: "1m" }, grants: { files: %q }, config: { dir: "." } } }`, path, t.TempDir())})

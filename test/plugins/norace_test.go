@@ -2,5 +2,7 @@
 
 package plugins
 
+import "github.com/trellismq/trellis/test/testsize"
+
 // messages is how many the stream of scenario 24 begins with.
-const messages = 100_000
+var messages = testsize.Pick[uint64](2000, 100_000)

@@ -3,4 +3,4 @@
 package plugins
 
 // messages are fewer than scenario 24 says: the race detector makes SQLite too slow for them.
-const messages = 1000
+var messages uint64 = 1000

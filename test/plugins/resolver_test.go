@@ -14,8 +14,10 @@ import (
 
 // Somebody else's driver says what accounts are: who may connect to them, and what they offer to each other.
 func TestResolver(t *testing.T) {
+	t.Parallel()
 	t.Run("process", func(t *testing.T) { testResolver(t, fmt.Sprintf("process: %q, args: [tenants]", program(t))) })
 	t.Run("wasm", func(t *testing.T) {
+		t.Parallel()
 		module := runtimes.Guest{
 			Package: "github.com/trellismq/trellis/examples/auth-tenants/tenants", Contract: "Auth", Driver: "driver.Driver{}",
 		}.Build(t, t.TempDir())

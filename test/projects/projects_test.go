@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
@@ -78,6 +79,10 @@ func TestProjects(t *testing.T) {
 		for _, language := range languages {
 			t.Run(contract+"/"+language, func(t *testing.T) {
 				runtimes.LargeGuest(t) // what the others need is built anew, too
+				if strings.HasPrefix(language, "go") {
+					testsize.FullOnly(t) // TestOwnPlugins builds projects in Go at the default size
+				}
+				t.Parallel()
 				need(t, language)
 				above := t.TempDir()
 				trellis(t, above, "plugin", "new", contract, "--lang", language, "mine")

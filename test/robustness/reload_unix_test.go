@@ -17,11 +17,11 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/wire"
 )
 
 const (
-	reloads      = 200
 	publishers   = 10
 	subscribers  = 490
 	perSecond    = 20_000
@@ -32,6 +32,7 @@ const (
 // them over TLS, that exchange 20,000 messages a second. None of them is to lose its connection or
 // a message; whoever is removed is out within a second.
 func TestReloadUnderLoad(t *testing.T) {
+	reloads := testsize.Pick(40, 200)
 	r := newReloading(t)
 	load := newLoad(t, r)
 	for round := range reloads {

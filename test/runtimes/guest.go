@@ -29,7 +29,7 @@ func main() {}
 `
 
 // LargeGuest leaves a test out that loads a module of many megabytes, when the race detector is on: compiling it would take minutes. The
-// part guests of .ci/run is without.
+// part test of .ci/run is without.
 func LargeGuest(t testing.TB) {
 	t.Helper()
 	if raceDetector || testing.Short() {

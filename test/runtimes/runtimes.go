@@ -14,6 +14,8 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/sdk/proto"
+	"github.com/trellismq/trellis/test/testrun"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // Main is the TestMain of a package whose test binary is a plugin as well.
@@ -21,7 +23,7 @@ func Main(m *testing.M, drivers plugin.Drivers) {
 	if os.Getenv(proto.Handshake.MagicCookieKey) != "" {
 		plugin.Serve(drivers)
 	}
-	os.Exit(m.Run())
+	os.Exit(testrun.Main(m))
 }
 
 // Process returns the drivers that the test binary serves as a process, with some arguments.
@@ -56,6 +58,7 @@ func Auth(t *testing.T, s authtest.Suite) {
 		authtest.Run(t, s)
 	})
 	t.Run("as WASM", func(t *testing.T) {
+		testsize.FullOnly(t) // TestNineCells runs the kit on two modules at the default size
 		s.Driver = WASM(t, Guest{Package: driver.PkgPath(), Contract: "Auth", Driver: "driver." + driver.Name() + "{}"}).Auth
 		authtest.Run(t, s)
 	})

@@ -2,7 +2,6 @@ package server
 
 import (
 	"crypto/sha256"
-	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -14,16 +13,14 @@ import (
 	"testing"
 
 	"github.com/gofrs/flock"
+
+	"github.com/trellismq/trellis/test/testrun"
 )
 
 // BinaryVariable is the environment variable that names the program under test.
 const BinaryVariable = "TRELLIS_TEST_BINARY"
 
 const program = "github.com/trellismq/trellis/cmd/trellis"
-
-// waiting is how many tests run at a time: most of them wait for a timer of the broker, so the
-// number of processors is no measure.
-const waiting = "16"
 
 // built is the program made by this test run: at most one, whichever test asks first.
 var built struct {
@@ -39,16 +36,7 @@ var built struct {
 //
 //	func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 func Main(m *testing.M) int {
-	flag.Parse()
-	chosen := false
-	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
-	if !chosen {
-		if err := flag.Set("test.parallel", waiting); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-	}
-	code := m.Run()
+	code := testrun.Main(m)
 	if built.dir != "" {
 		os.RemoveAll(built.dir)
 	}
@@ -138,7 +126,7 @@ func moduleRoot() (string, error) {
 }
 
 func compile(path string) error {
-	args := append([]string{"build", "-o", path}, raceFlag...)
+	args := append([]string{"build", "-ldflags=-w", "-o", path}, raceFlag...)
 	if built.replaying {
 		overlay, err := replayOverlay(built.dir)
 		if err != nil {

@@ -14,22 +14,21 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/trellismq/trellis/test/freeport"
 )
 
 // Patience is how long a test waits for something that is bound to happen. It only passes in full
 // when the test fails.
 const Patience = 30 * time.Second
 
-// FreePort is the Listen value of most tests: the loopback interface, any free port.
-const FreePort = "127.0.0.1:-1"
-
 // Options says how to run the program. The zero value runs it without a configuration file on
-// FreePort.
+// a port of 127.0.0.1 that stays reserved until the test ends, so a later run can listen on the same address.
 type Options struct {
 	Program string   // path of the program; default: the one under test
 	Config  string   // text of the configuration file; empty: no file
 	File    string   // name of that file; its extension chooses the syntax; default "server.conf"
-	Listen  string   // host:port given as flags; default FreePort; "none": no flags, the file or the defaults decide
+	Listen  string   // host:port given as flags; default: a reserved port; "none": no flags, the file or the defaults decide
 	Args    []string // further arguments
 	Env     []string // further NAME=value pairs
 	Dir     string   // working directory; default: a fresh one that the test removes
@@ -100,7 +99,7 @@ func (s *Server) arguments(o Options) []string {
 	}
 	listen := o.Listen
 	if listen == "" {
-		listen = FreePort
+		listen = freeport.Addr(s.tb)
 	}
 	if listen != "none" {
 		host, port, err := net.SplitHostPort(listen)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
@@ -254,7 +255,7 @@ func TestLogsThatFail(t *testing.T) {
 		c.Sync()
 	})
 	t.Run("a syslog that is gone", func(t *testing.T) {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := net.Listen("tcp", freeport.Addr(t))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/accounts"
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 )
@@ -314,7 +315,7 @@ func startsAgain(t *testing.T) {
 	r := realm.New(t)
 	a := r.Account("A")
 	dir := t.TempDir()
-	address := free(t)
+	address := freeport.Addr(t)
 	name := config(t, dir, "store { dir: one }\n")
 	s := accounts.Start(t, dir, "-c", name, "-hp", address)
 	says(t, "at first", s.Get(pageOf(a)), http.StatusNotFound, "")

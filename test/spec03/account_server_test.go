@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/test/accounts"
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
@@ -165,7 +166,7 @@ func takesAccounts(t *testing.T) {
 	r := realm.New(t)
 	a := r.Account("A")
 	dir := t.TempDir()
-	address := free(t)
+	address := freeport.Addr(t)
 	args := []string{"-dir", "jwts", "-operator", r.Operator(dir), "-nats", "nats://" + address, "-creds", r.System.User().Credentials(dir)}
 	s := accounts.Start(t, dir, args...)
 	posts(t, s, r.System, a)
@@ -200,14 +201,6 @@ func takesAccounts(t *testing.T) {
 	told = natsgo.Subscribe(t, administrator(t, broker, r), "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	posts(t, s, a)
 	natsgo.Expect(t, told, "$SYS.ACCOUNT."+a.Public+".CLAIMS.UPDATE", a.JWT())
-}
-
-// free returns an address that nobody listens on.
-func free(t *testing.T) string {
-	t.Helper()
-	s := server.Start(t, server.Options{})
-	defer s.Stop()
-	return s.Addr()
 }
 
 func servesForms(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestAccountLimits(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, server.Options{Config: streams + `accounts {
   FRESH { jetstream: enabled, users: [{user: fresh, password: p}] }
   ASKING { jetstream: enabled, users: [{user: asking, password: p}] }
@@ -75,6 +76,7 @@ func TestAccountLimits(t *testing.T) {
 }
 
 func TestServerLimits(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, "jetstream { store_dir: data, max_mem: 1000, max_file: 1000 }")
 	t.Run("spec 05 #24", func(t *testing.T) {
 		c := c.in(t)

@@ -21,6 +21,7 @@ func next(t *testing.T, sub *nats.Subscription) (subject string, d document) {
 }
 
 func TestAdvisories(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, "server_name: n1\njetstream { store_dir: data, domain: D }")
 	t.Run("spec 05 #128", func(t *testing.T) {
 		c := c.in(t)
@@ -38,27 +39,26 @@ func TestAdvisories(t *testing.T) {
 		}
 	})
 	t.Run("spec 05 #129", func(t *testing.T) {
-		c := c.in(t)
+		// An advisory follows its response, so that of an earlier request could still arrive on a shared server.
+		_, c := start(t, "server_name: n1\njetstream { store_dir: data, domain: D }")
 		sub := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.API")
 		c.create("AUDIT", "")
-		c.stored("AUDIT", "")
-		c.done("STREAM.MSG.GET.AUDIT", `{"seq":1}`)
-		c.call("STREAM.INFO.NOPE", "")
 		_, d := next(t, sub)
-		for !contains(d.get("subject"), "AUDIT") { // of calls before
-			_, d = next(t, sub)
-		}
 		d.has("type", "io.nats.jetstream.advisory.v1.api_audit", "server", "n1", "subject", "$JS.API.STREAM.CREATE.AUDIT", "request", `{"name":"AUDIT"}`,
 			"client/acc", "$G", "client/kind", "Client", "client/client_type", "nats", "client/lang", "go", "client/server", "n1", "client/jwt", "")
 		if !strings.HasPrefix(d.get("response"), `{"type":"io.nats.jetstream.api.v1.stream_create_response"`) || d.get("client/host") != "127.0.0.1" {
 			t.Error(d.text)
 		}
+		c.stored("AUDIT", "")
+		c.done("STREAM.MSG.GET.AUDIT", `{"seq":1}`)
+		c.call("STREAM.INFO.NOPE", "")
 		_, d = next(t, sub)
 		d.has("subject", "$JS.API.STREAM.INFO.NOPE", "request", "")
 	})
 }
 
 func TestMarkersAreRepublished(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("S", `"max_age":100000000,"allow_msg_ttl":true,"subject_delete_marker_ttl":1000000000,"republish":{"src":"S","dest":"again"}`)
 	sub := natsgo.Subscribe(t, c.Conn, "again")
@@ -70,6 +70,7 @@ func TestMarkersAreRepublished(t *testing.T) {
 }
 
 func TestAuditDoesNotNameUsersOfOtherAccounts(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, server.Options{Config: streams + `accounts {
   A { jetstream: enabled, users: [{user: a, password: p}], exports: [{service: "$JS.API.>"}] }
   B { users: [{user: b, password: p}], imports: [{service: {account: A, subject: "$JS.API.>"}, to: "theirs.>"}] }

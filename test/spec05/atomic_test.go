@@ -23,6 +23,7 @@ const (
 )
 
 func TestAtomicBatch(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #104", func(t *testing.T) {
 		c := c.in(t)
@@ -128,6 +129,7 @@ func (c *client) abandoned(advisories *nats.Subscription, id, reason string) {
 }
 
 func TestAtomicLimits(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	_, hasty := start(t, "jetstream { store_dir: data, limits { batch { timeout: 100ms } } }")
 	t.Run("spec 05 #105", func(t *testing.T) {

@@ -44,6 +44,7 @@ func check(t *testing.T, err error) {
 }
 
 func TestKeyValue(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #130", func(t *testing.T) {
 		ctx, js := library(t, c)
@@ -122,6 +123,7 @@ func TestKeyValue(t *testing.T) {
 }
 
 func TestObjectStore(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #132", func(t *testing.T) {
 		ctx, js := library(t, c)

@@ -9,6 +9,7 @@ import (
 )
 
 func TestNamesAndLists(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #57", func(t *testing.T) {
 		c := c.in(t)
@@ -37,6 +38,7 @@ func TestNamesAndLists(t *testing.T) {
 }
 
 func TestStreamCalls(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #58", func(t *testing.T) {
 		c := c.in(t)
@@ -149,6 +151,7 @@ func TestStreamCalls(t *testing.T) {
 }
 
 func TestMessageGet(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("G", `"subjects":["g.*"]`)
 	c.stored("g.a", "one", "A: b")
@@ -186,6 +189,7 @@ func TestMessageGet(t *testing.T) {
 }
 
 func TestSubjectsBeyondOnePage(t *testing.T) {
+	t.Parallel()
 	const page = 100_000
 	_, c := start(t, streams)
 	c.create("S", `"subjects":["s.*"],"storage":"memory"`)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestCompressedStreamTakesLessRoom(t *testing.T) {
+	t.Parallel()
 	const messages = 100
 	options := server.Options{Dir: t.TempDir(), Config: streams + "storage { main { driver: file, dir: main, segment_size: 256KB } }"}
 	s := server.Start(t, options)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestStreamConfiguration(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	update := func(c *client, name, settings string) document {
 		c.Helper()

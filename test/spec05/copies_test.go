@@ -10,6 +10,7 @@ import (
 )
 
 func TestCopies(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("O", `"subjects":["o.*"],"allow_direct":true`)
 	c.stored("o.a", "first")
@@ -72,6 +73,7 @@ func TestCopies(t *testing.T) {
 }
 
 func TestCopyingGoesOn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	t.Run("spec 05 #123", func(t *testing.T) {
@@ -103,6 +105,7 @@ func TestCopyingGoesOn(t *testing.T) {
 
 // A work queue has none of its copies any more when they are done.
 func TestCopiesThatHaveGoneAreNotMadeAgain(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	c.create("O", "")
@@ -124,6 +127,7 @@ func TestCopiesThatHaveGoneAreNotMadeAgain(t *testing.T) {
 }
 
 func TestNoCopyOvertakesOneThatHasNoRoom(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("O", "")
 	bodies := []string{"small", long("x", 2000), "small again"}
@@ -142,6 +146,7 @@ func TestNoCopyOvertakesOneThatHasNoRoom(t *testing.T) {
 }
 
 func TestSourcesAreToldApartByAllTheirTransforms(t *testing.T) {
+	t.Parallel()
 	const source = `{"name":"O","subject_transforms":[{"src":"o.a","dest":%q},{"src":"o.b"}]}`
 	_, c := start(t, streams)
 	c.create("O", `"subjects":["o.*"]`)
@@ -156,6 +161,7 @@ func TestSourcesAreToldApartByAllTheirTransforms(t *testing.T) {
 }
 
 func TestCopyingThroughAnExportOfOneFilter(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, server.Options{Config: streams + `
 		accounts {
 			A { jetstream: enabled, users: [{user: a, password: a}], exports: [{service: "$JS.API.CONSUMER.CREATE.O.*.o.public.>"}, {stream: "copies.>"}] }

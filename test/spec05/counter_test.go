@@ -6,6 +6,7 @@ import (
 )
 
 func TestCounters(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	t.Run("spec 05 #103", func(t *testing.T) {
@@ -68,6 +69,7 @@ func TestCounters(t *testing.T) {
 }
 
 func TestSourcedCounters(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #125", func(t *testing.T) {
 		c := c.in(t)

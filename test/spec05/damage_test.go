@@ -23,6 +23,7 @@ func spoil(t *testing.T, dir, text string) {
 }
 
 func TestLostMessagesAreTold(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	c.create("S", "")

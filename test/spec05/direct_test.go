@@ -57,6 +57,7 @@ func sequences(all []*nats.Msg) string {
 }
 
 func TestDirectGet(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("D", `"subjects":["d.>"],"allow_direct":true`)
 	before := time.Now().UTC().Format(time.RFC3339Nano)

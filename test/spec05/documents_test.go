@@ -12,6 +12,7 @@ import (
 
 // Accounts that documents describe have streams as these say, also after they were changed.
 func TestDocumentedAccounts(t *testing.T) {
+	t.Parallel()
 	r := realm.New(t)
 	a, b, none := r.Account("tiers"), r.Account("flat"), r.Account("none")
 	a.Claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R1": {DiskStorage: 1000, MemoryStorage: 500, Streams: 2, Consumer: 3}}

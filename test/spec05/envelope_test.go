@@ -23,6 +23,7 @@ var calls = map[string]string{
 const typePrefix = "io.nats.jetstream.api.v1."
 
 func TestEnvelope(t *testing.T) {
+	t.Parallel()
 	s, c := start(t, streams+`accounts {
   $SYS { users: [{user: sys, password: p}] }
   A { jetstream: enabled, users: [{user: ann, password: p}] }
@@ -113,11 +114,13 @@ no_auth_user: ann
 }
 
 func TestWithoutJetStream(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, "server_name: n1")
 	t.Run("spec 05 #4", func(t *testing.T) { c.in(t).nobody("$JS.API.INFO", "") })
 }
 
 func TestStrictness(t *testing.T) {
+	t.Parallel()
 	_, strict := start(t, streams)
 	_, lax := start(t, "jetstream { store_dir: data, strict: false }")
 	t.Run("spec 05 #7", func(t *testing.T) {
@@ -138,6 +141,7 @@ func TestStrictness(t *testing.T) {
 }
 
 func TestDomain(t *testing.T) {
+	t.Parallel()
 	s, c := start(t, "server_name: n1\njetstream { store_dir: data, domain: D }")
 	t.Run("spec 05 #14", func(t *testing.T) {
 		info := wire.Open(t, s.Addr()).Info()
@@ -172,6 +176,7 @@ func TestDomain(t *testing.T) {
 }
 
 func TestDomainAnswersAccountsWithoutJetStream(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, server.Options{Config: `jetstream { store_dir: data, domain: D }, system_account: SYS
 accounts { A { jetstream: enabled }, B { users: [{user: b, password: p}] }, SYS { users: [{user: sys, password: p}] } }`})
 	for _, user := range []string{"b:p", "sys:p"} {
@@ -180,6 +185,7 @@ accounts { A { jetstream: enabled }, B { users: [{user: b, password: p}] }, SYS 
 }
 
 func TestConsumersOfMissingStreamAreAnEmptyList(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	for _, call := range []string{"CONSUMER.LIST.NOPE", "CONSUMER.NAMES.NOPE"} {
 		c.refused(call, "", 10059, "").has("consumers", "[]")

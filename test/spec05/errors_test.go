@@ -36,7 +36,7 @@ no_auth_user: ann`
 var errorsStreams = map[string]string{
 	"S": `"subjects":["s.>"]`, "W": `"subjects":["w.>"],"retention":"workqueue"`, "SMALL": `"max_msg_size":10,"max_msgs":1,"discard":"new"`,
 	"MEM": `"storage":"memory"`, "DENY": `"deny_purge":true,"deny_delete":true`, "M": `"mirror":{"name":"S"}`,
-	"ONE": `"subjects":["one"],"max_consumers":1,"consumer_limits":{"inactive_threshold":1000000000}`,
+	"ONE": `"subjects":["one"],"max_consumers":1,"consumer_limits":{"inactive_threshold":1000000000000}`,
 	"B":   `"subjects":["b.*"],"allow_atomic":true,"allow_batched":true`,
 }
 
@@ -145,7 +145,7 @@ var consumerErrors = []errorOf{
 	{10136, "S.x", `"filter_subject":"s.a","filter_subjects":["s.b"]`},
 	{10138, "S.x", `"filter_subjects":["s.a","s.*"]`},
 	{10139, "S.x", `"filter_subjects":["s.a",""]`},
-	{10153, "ONE.x", `"inactive_threshold":2000000000`},
+	{10153, "ONE.x", `"inactive_threshold":2000000000000`},
 	{10159, "S.x", `"priority_policy":"overflow"`},
 	{10161, "S.x", `"priority_policy":"overflow","priority_groups":[""]`},
 	{10162, "S.x", `"priority_policy":"overflow","priority_groups":["a b"]`},
@@ -192,6 +192,7 @@ var publishErrors = []errorOf{
 
 // Every error of the API that one server can answer is provoked; docs/compatibility/error-codes.md says why the others are not.
 func TestErrorCodes(t *testing.T) {
+	t.Parallel()
 	s, c := start(t, errorsConfig)
 	known := make(map[int]string)
 	for code, by := range provokedElsewhere {
@@ -251,7 +252,7 @@ func (c *client) prepareErrors() {
 		"S.GROUP": `"priority_policy":"overflow","priority_groups":["a"],"ack_policy":"explicit"`,
 	} {
 		stream, _, _ := strings.Cut(place, ".")
-		c.done("CONSUMER.CREATE."+place, `{"stream_name":"`+stream+`","config":{"inactive_threshold":1000000000,`+config+`}}`)
+		c.done("CONSUMER.CREATE."+place, `{"stream_name":"`+stream+`","config":{"inactive_threshold":1000000000000,`+config+`}}`)
 	}
 }
 

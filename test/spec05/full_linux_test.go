@@ -13,6 +13,7 @@ import (
 
 // Streams that may have more than the disk has leave enough of it to be purged and deleted.
 func TestStreamThatFillsTheDiskCanBeRemoved(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=16m"); err != nil {
 		t.Skipf("NOT TESTED: a file system cannot be mounted here: %v", err)

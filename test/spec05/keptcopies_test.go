@@ -7,6 +7,7 @@ import (
 
 // Copies of a stream that gives its messages away are whole: none goes before it is copied, whoever restarts.
 func TestCopiesOfWorkQueues(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	for _, retention := range []string{"interest", "workqueue"} {

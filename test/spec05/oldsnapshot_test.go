@@ -43,6 +43,7 @@ func (b *oldBlock) add(seq uint64, at time.Time, subject, header, body string) {
 
 // Copies that were made by earlier versions of nats-server are taken.
 func TestOldSnapshots(t *testing.T) {
+	t.Parallel()
 	at := time.Date(2024, 5, 6, 7, 8, 9, 0, time.UTC)
 	var one, two oldBlock
 	one.add(3, at, "old.a", "NATS/1.0\r\nA: b\r\n\r\n", "three")

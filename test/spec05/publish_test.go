@@ -24,6 +24,7 @@ func (c *client) header(stream, seq string) string {
 }
 
 func TestPublish(t *testing.T) {
+	t.Parallel()
 	s, c := start(t, streams)
 	t.Run("spec 05 #88", func(t *testing.T) {
 		c := c.in(t)
@@ -221,6 +222,7 @@ func TestPublish(t *testing.T) {
 }
 
 func TestExpiry(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	gone := func(t *testing.T, name string) {
 		t.Helper()
@@ -270,6 +272,7 @@ func TestExpiry(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #112", func(t *testing.T) {
 		c := c.in(t)

@@ -6,6 +6,7 @@ import (
 )
 
 func TestReload(t *testing.T) {
+	t.Parallel()
 	const on = "jetstream { store_dir: data, max_mem: 1000, max_file: 10000 }\n"
 	s, c := start(t, on)
 	reloaded := func(t *testing.T, config, want string) {

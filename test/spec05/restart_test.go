@@ -10,6 +10,7 @@ import (
 )
 
 func TestRestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	begin := func() (*server.Server, *client) {
 		s := server.Start(t, server.Options{Config: streams, Dir: dir})
@@ -57,6 +58,7 @@ func TestRestart(t *testing.T) {
 
 // A stream that acknowledges before it writes has lost nothing but the end when the server dies.
 func TestAsyncPersistMode(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := server.Start(t, server.Options{Config: streams, Dir: dir})
 	c := connect(t, s, "")
@@ -77,6 +79,7 @@ func TestAsyncPersistMode(t *testing.T) {
 }
 
 func TestSyncing(t *testing.T) {
+	t.Parallel()
 	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data, sync_interval: always }"})
 	t.Run("spec 05 #134", func(t *testing.T) {
 		// What the driver promises of each class is tested with it.

@@ -36,6 +36,7 @@ const restoreS = `{"config":{"name":"S"}}`
 
 // The window may have been shorter when they were published.
 func TestRestoreKeepsMessagesWithOneID(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	created := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.STREAM.CREATED.S")
 	content := archived(t, storedAgo(time.Minute, "S", "Nats-Msg-Id: 1"), storedAgo(0, "S", "Nats-Msg-Id: 1"))
@@ -44,11 +45,13 @@ func TestRestoreKeepsMessagesWithOneID(t *testing.T) {
 }
 
 func TestRestoreIsWithinTheServersLimit(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, "jetstream { store_dir: data, max_file: 1000 }")
 	c.restore("S", restoreS, archived(t, storedAgo(0, "S", "A: "+long("x", 2000)), storedAgo(0, "S"))).isError(10023, "")
 }
 
 func TestRestoreCountsStreamsThatCameMeanwhile(t *testing.T) {
+	t.Parallel()
 	c := connect(t, server.Start(t, server.Options{Config: streams + smallAccount}), "a:p")
 	c.create("ONE", "")
 	to := c.done("STREAM.RESTORE.S", restoreS).get("deliver_subject")
@@ -58,6 +61,7 @@ func TestRestoreCountsStreamsThatCameMeanwhile(t *testing.T) {
 }
 
 func TestSnapshotHasTheConsumersThatItCounts(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("S", `"storage":"memory"`)
 	c.done("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C"}}`)

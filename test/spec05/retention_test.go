@@ -30,6 +30,7 @@ func (c *client) holds(t *testing.T, stream, messages string) {
 }
 
 func TestRetention(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 05 #113", func(t *testing.T) {
 		c := c.in(t)

@@ -31,6 +31,7 @@ func is(want string) func(string, string) bool {
 }
 
 func TestSchedules(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	c.create("T", `"subjects":["in.*","out.*"],"allow_msg_schedules":true,"allow_msg_ttl":true,"allow_direct":true`).has("config/allow_rollup_hdrs", "true")
@@ -101,6 +102,7 @@ func (c *client) scheduleErrors() {
 const scheduling = `"subjects":["in.*","out.*"],"allow_msg_schedules":true,"allow_direct":true`
 
 func TestSchedulesThatAreFoundPublishOnlyWhatWasMissed(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.restore("T", `{"config":{`+scheduling+`}}`, archived(t,
 		storedAgo(4*time.Hour, "out.old", "Nats-Scheduler: in.missed", "Nats-Schedule-Next: 2999-01-01T00:00:00Z"),
@@ -112,6 +114,7 @@ func TestSchedulesThatAreFoundPublishOnlyWhatWasMissed(t *testing.T) {
 }
 
 func TestScheduleAtTheZeroTimePublishesOnce(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("T", scheduling)
 	c.stored("in.a", "x", "Nats-Schedule: @at 0001-01-01T00:00:00Z", toTarget)
@@ -120,6 +123,7 @@ func TestScheduleAtTheZeroTimePublishesOnce(t *testing.T) {
 }
 
 func TestScheduledMessagesAreRenamed(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("T", scheduling+`,"subject_transform":{"src":"out.a","dest":"out.b"}`)
 	c.stored("in.a", "x", past, toTarget)
@@ -127,6 +131,7 @@ func TestScheduledMessagesAreRenamed(t *testing.T) {
 }
 
 func TestScheduleEndsThoughNobodyWantsItsMessage(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("T", scheduling+`,"retention":"interest"`)
 	c.done("CONSUMER.CREATE.T.C", `{"stream_name":"T","config":{"durable_name":"C","ack_policy":"explicit","filter_subject":"in.*"}}`)
@@ -135,6 +140,7 @@ func TestScheduleEndsThoughNobodyWantsItsMessage(t *testing.T) {
 }
 
 func TestSchedulesAddNothingToASealedStream(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	const settings = `"subjects":["s.*"],"allow_msg_schedules":true`
 	c.create("S", settings)

@@ -25,6 +25,7 @@ func holds(t *testing.T, dir, text string) (found bool) {
 }
 
 func TestSealing(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	// with runs a server that has a key, or none, for what is to be done.
 	with := func(t *testing.T, settings string, do func(*client)) {
@@ -60,6 +61,7 @@ func TestSealing(t *testing.T) {
 }
 
 func TestSyncInterval(t *testing.T) {
+	t.Parallel()
 	s, c := start(t, "jetstream { store_dir: data, sync_interval: 30s }")
 	s.WaitForAt("WRN", "Streams are forced to disk every 30s only")
 	c.create("S", "")

@@ -66,6 +66,7 @@ func (c *client) restore(name, request string, content []byte) document {
 }
 
 func TestSnapshots(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	c.create("S", `"subjects":["s.>"],"metadata":{"a":"b"}`)
 	for i := range 60 {
@@ -187,6 +188,7 @@ func TestSnapshots(t *testing.T) {
 func (d document) in(tb testing.TB) document { return document{tb, d.text} }
 
 func TestSnapshotOfConsumers(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, streams)
 	t.Run("spec 06 #119", func(t *testing.T) {
 		c := c.in(t)

@@ -11,6 +11,7 @@ import (
 const smallAccount = `accounts { A { jetstream { max_file: 1000, max_streams: 2 }, users: [{user: a, password: p}] } }`
 
 func TestWhatGoesMakesRoomForOtherStreams(t *testing.T) {
+	t.Parallel()
 	c := connect(t, server.Start(t, server.Options{Config: streams + smallAccount}), "a:p")
 	c.create("AGING", `"max_age":100000000`)
 	c.create("WORK", `"retention":"workqueue"`)
@@ -24,6 +25,7 @@ func TestWhatGoesMakesRoomForOtherStreams(t *testing.T) {
 }
 
 func TestStreamsThatAreFoundCountOnce(t *testing.T) {
+	t.Parallel()
 	o := server.Options{Config: "jetstream { store_dir: data, max_file: 1000 }\n" + smallAccount, Dir: t.TempDir()}
 	s := server.Start(t, o)
 	c := connect(t, s, "a:p")
@@ -41,6 +43,7 @@ func TestStreamsThatAreFoundCountOnce(t *testing.T) {
 }
 
 func TestReservations(t *testing.T) {
+	t.Parallel()
 	_, c := start(t, "jetstream { store_dir: data, max_file: 1000 }")
 	c.create("S", `"max_bytes":600`)
 	c.create("S", `"max_bytes":600`)
@@ -48,6 +51,7 @@ func TestReservations(t *testing.T) {
 }
 
 func TestLimitBelowWhatIsStored(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	c.create("S", "")

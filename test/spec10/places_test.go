@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // place writes a built-in authenticator that lives elsewhere than in the broker, as the members of its block.
@@ -29,6 +30,9 @@ func (f file) everywhere(t *testing.T, drivers []string, test func(t *testing.T,
 	f.in(t, test)
 	t.Run("as a process", func(t *testing.T) { f.at(t, asProcess, drivers...).in(t, test) })
 	asWASM(t, func(t *testing.T) {
+		if f.name != single.name { // one file stands for all at the default size
+			testsize.FullOnly(t)
+		}
 		test(t, server.Options{Config: f.at(t, asModule, drivers...).conf, File: f.name + ".conf"})
 	})
 }

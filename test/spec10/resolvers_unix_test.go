@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -25,7 +26,10 @@ func TestResolvers(t *testing.T) {
 		}
 		resolvers(t, "")
 		t.Run("as a process", func(t *testing.T) { resolvers(t, file{}.at(t, asProcess, "jwt").conf) })
-		asWASM(t, func(t *testing.T) { resolvers(t, file{}.at(t, asModule, "jwt").conf) })
+		asWASM(t, func(t *testing.T) {
+			testsize.FullOnly(t)
+			resolvers(t, file{}.at(t, asModule, "jwt").conf)
+		})
 		t.Run("without the system account", func(t *testing.T) {
 			r := realm.New(t)
 			s := server.Launch(t, server.Options{Config: r.Config("MEMORY", r.Account("A"))})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/test/freeport"
 )
 
 func TestSyslogAddresses(t *testing.T) {
@@ -173,7 +174,7 @@ func (p *peer) expect(text string) {
 
 // A syslog that goes away and comes back gets what was logged meanwhile.
 func TestRemoteSyslogOverTCPThatIsGone(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", freeport.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +192,7 @@ func TestRemoteSyslogOverTCPThatIsGone(t *testing.T) {
 	stderr.WaitFor(t, `cannot write the log: error connecting to syslog: "dial tcp `+address+": connect")
 	l.Noticef("away 2")
 	if p.listener, err = net.Listen("tcp", address); err != nil {
-		t.Skip("the port was taken by another:", err)
+		t.Fatal(err)
 	}
 	defer p.listener.Close()
 	p.accept()

@@ -5,9 +5,11 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/transformtest"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestConformanceAsWASM(t *testing.T) {
+	testsize.FullOnly(t)
 	s := suite()
 	s.Driver = runtimes.WASM(t, runtimes.Guest{
 		Package: "github.com/trellismq/trellis/core/subject/mapping", Contract: "Transform", Driver: "driver.Driver{}",

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // thorough makes a test damage every byte in use of small stores, and more of larger ones, which takes minutes.
-var thorough = os.Getenv("CRASHTEST_THOROUGH") != ""
+var thorough = testsize.Full()
 
 // specimen is a store that was closed or killed, an older copy of it, and what it holds.
 type specimen struct {

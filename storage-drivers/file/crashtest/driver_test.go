@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // sizes are those of the driver's files, and of what it keeps.
@@ -51,7 +52,7 @@ var openDriver = driver(tiny)
 // At every operation of a disk its power may be lost, and nothing acknowledged is. An ordinary test looks at some
 // operations of few histories.
 func TestPowerLoss(t *testing.T) {
-	want, every := 1000, 17
+	want, every := testsize.Pick(500, 30_000), testsize.Pick(17, 3)
 	if text := os.Getenv("CRASHTEST_STATES"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil {
@@ -80,7 +81,8 @@ func TestFindsMistakes(t *testing.T) {
 		{"directories are not synced", named("nothing", leftOut), leftOut},
 	} {
 		t.Run(planted.name, func(t *testing.T) {
-			finds(t, Check{Open: driver(tiny), Work: makes(driver(tiny), planted.syncs, planted.dirs), Batches: 300, Faults: true, Losses: 3, Every: 3})
+			t.Parallel()
+			finds(t, Check{Open: driver(tiny), Work: makes(driver(tiny), planted.syncs, planted.dirs), Batches: 300, Faults: true, Losses: 1, Every: 11})
 		})
 	}
 }

@@ -109,6 +109,7 @@ func TestDurability(t *testing.T) {
 		{[]string{"max_allowed_packet=1048576"}, "raise its setting max_allowed_packet"},
 	} {
 		t.Run(strings.Join(c.options, " "), func(t *testing.T) {
+			t.Parallel()
 			s := dbserver.MariaDB.Start(t, c.options...)
 			refused(t, s.DSN, c.want)
 			if strings.Contains(c.want, "packet") {

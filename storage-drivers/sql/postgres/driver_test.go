@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // server is nil if none is installed.
@@ -33,6 +34,7 @@ func TestConformance(t *testing.T) {
 		"a prefix of SQL":    `{"dsn": "x", "prefix": "t; DROP TABLE x; --"}`,
 		"a file's":           `{"dsn": "x", "file": "a.db"}`,
 	}
+	suite.Histories = testsize.Pick(4, 30)
 	storagetest.Run(t, suite)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 var subject = rowtest.Subject{
@@ -75,6 +76,7 @@ func TestConformance(t *testing.T) {
 		"no timeout":       `{"file": "a.db", "timeout": "0s"}`,
 		"a server's":       `{"file": "a.db", "dsn": "x"}`,
 	}
+	suite.Histories = testsize.Pick(4, 30)
 	storagetest.Run(t, suite)
 }
 

@@ -6,11 +6,13 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Storage: Driver{}}) }
 
 func TestConformanceAsProcess(t *testing.T) {
+	testsize.FullOnly(t)
 	s := subject.Suite()
 	s.Driver, s.Histories = runtimes.Process(t).Storage, 5
 	storagetest.Run(t, s)

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // signed is a token with these claims, by a key made of one repeated byte.
@@ -58,6 +59,7 @@ func suite() authtest.Suite {
 func TestConformance(t *testing.T) { authtest.Run(t, suite()) }
 
 func TestConformanceAsWASM(t *testing.T) {
+	testsize.FullOnly(t)
 	s := suite()
 	s.Driver = runtimes.WASM(t, runtimes.Guest{
 		Package: "github.com/trellismq/trellis/examples/guests/token/token", Contract: "Auth", Driver: "driver.Driver{}",

@@ -1,0 +1,10 @@
+package engine
+
+import (
+	"os"
+	"testing"
+
+	"github.com/trellismq/trellis/test/testrun"
+)
+
+func TestMain(m *testing.M) { os.Exit(testrun.Main(m)) }

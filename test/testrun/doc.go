@@ -1,0 +1,2 @@
+// Package testrun is the TestMain of packages whose tests mostly wait for timers, sockets or child processes.
+package testrun
