@@ -6,6 +6,7 @@
 //
 //	checklist [-root DIR] [-results FILE,...]     FILE holds the output of go test -json
 //	checklist -failures FILE,...                  prints what the failed tests of a run wrote
+//	checklist -slowest FILE,...                   prints the ten slowest packages
 //
 // It is called by .ci/run.
 package main

@@ -21,11 +21,19 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root := flags.String("root", ".", "top folder of the repository")
 	results := flags.String("results", "", "comma-separated files with the output of go test -json")
 	failures := flags.String("failures", "", "print what the failed tests in these files wrote, and nothing else")
+	slowest := flags.String("slowest", "", "print the slowest packages in these files, and nothing else")
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
 	if *failures != "" {
 		return showFailures(*failures, stdout, stderr)
+	}
+	if *slowest != "" {
+		if err := printSlowest(strings.Split(*slowest, ","), stdout); err != nil {
+			fmt.Fprintln(stderr, "checklist:", err)
+			return 2
+		}
+		return 0
 	}
 	r, err := check(*root, *results)
 	if err != nil {

@@ -21,6 +21,7 @@ func TestReports(t *testing.T) {
 		{"names", []string{"-root", "testdata/repo"}, 1},
 		{"results", []string{"-root", "testdata/repo", "-results", "testdata/first.json,testdata/second.json"}, 1},
 		{"failures", []string{"-failures", "testdata/first.json,testdata/second.json"}, 1},
+		{"slowest", []string{"-slowest", "testdata/timed.json"}, 0},
 		{"no-failures", []string{"-failures", "testdata/second.json"}, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -51,6 +52,7 @@ func TestBadInput(t *testing.T) {
 		{"-root", "testdata/nowhere"},
 		{"-root", "testdata/repo", "-results", "testdata/nowhere.json"},
 		{"-failures", "testdata/nowhere.json"},
+		{"-slowest", "testdata/nowhere.json"},
 		{"-nosuchflag"},
 	} {
 		if code := run(args, &stdout, &stderr); code != 2 {

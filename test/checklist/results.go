@@ -24,7 +24,8 @@ const (
 // An event is the part of a go test -json line that is used here.
 type event struct {
 	Action, Package, Test, Output string
-	ImportPath                    string // instead of Package in events of a build
+	ImportPath                    string  // instead of Package in events of a build
+	Elapsed                       float64 // seconds
 }
 
 // ranTest matches the element of a subtest's path that names a line: spaces became underscores, and a name used twice under one parent got
