@@ -55,11 +55,15 @@ func TestAcknowledgements(t *testing.T) {
 		}
 	})
 	t.Run("spec 06 #67", func(t *testing.T) {
-		c, in := pulled(t, 1, `"ack_policy":"explicit","ack_wait":100000000`)
-		begun := time.Now()
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
+		c.store("s.1")
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":100000000`)
+		in := c.pull("C", "100")
+		begun := manual.Now()
 		c.answer(in.expect("s.1"), "-NAK 500ms")
+		runClock(t, manual)
 		in.expect("s.1")
-		if elapsed := time.Since(begun); elapsed < 500*time.Millisecond {
+		if elapsed := manual.Now().Sub(begun); elapsed < 500*time.Millisecond {
 			t.Errorf("it came after %v", elapsed)
 		}
 	})

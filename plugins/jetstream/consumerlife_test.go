@@ -47,9 +47,15 @@ func TestInactivity(t *testing.T) {
 		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.consumer_action", map[string]any{"action": "delete"})
 	})
 	t.Run("spec 06 #111", func(t *testing.T) {
-		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"ack_policy":"explicit","inactive_threshold":300000000,"ack_wait":400000000`)
 		in := c.pull("C", "")
+		for deadline := time.Now().Add(patience); c.info("C").NumWaiting == 0; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("the pull request is not waiting")
+			}
+		}
+		runClock(t, manual)
 		time.Sleep(500 * time.Millisecond)
 		begun := time.Now()
 		c.store("s.1")
@@ -103,7 +109,7 @@ func TestRetention(t *testing.T) {
 		}
 	})
 	t.Run("spec 06 #117", func(t *testing.T) {
-		c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 		c.notCreated("CREATE.S", "", api.ErrConsumerPullRequiresAck)
 		c.notCreated("CREATE.S", `"deliver_subject":"to.me"`, api.ErrConsumerWQRequiresExplicitAck)
 		c.notCreated("CREATE.S", `"ack_policy":"explicit","deliver_policy":"new"`, api.ErrConsumerWQConsumerNotDeliverAll)
@@ -116,6 +122,7 @@ func TestRetention(t *testing.T) {
 		c.answer(in.next(), "")
 		c.answer(in.next(), "+TERM")
 		in.next()
+		runClock(t, manual)
 		told.next()
 		if n := messages(c); n != 3 {
 			t.Errorf("%d messages are left", n)

@@ -12,7 +12,7 @@ import (
 // What a consumer gives up on is stored elsewhere before it leaves a work queue, however late the place for it is there.
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
-	c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
+	c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 	sent := nats.Msg{Subject: "s.1", Data: []byte("s.1"), Header: nats.Header{"Mine": {"kept"}, "Nats-Msg-Id": {"original"}, "Nats-Expected-Stream": {"S"}}}
 	if _, err := c.RequestMsg(&sent, patience); err != nil {
 		t.Fatal(err)
@@ -26,6 +26,7 @@ func TestDeadLetters(t *testing.T) {
 	in.next()
 	c.answer(in.next(), "+TERM  no use ")
 	c.answer(in.next(), "")
+	runClock(t, manual)
 	in.expect("s.1")
 	time.Sleep(200 * time.Millisecond)
 	stored := func(stream string) uint64 {

@@ -50,7 +50,8 @@ func TestPriorities(t *testing.T) {
 		busy.expect("s.5", "s.6")
 	})
 	t.Run("spec 06 #106", func(t *testing.T) {
-		c := serve(t, "pinned_client", 0)
+		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
+		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client"`)
 		first, second := c.pull("C", `{"group":"a","batch":5}`), c.pull("C", `{"group":"a","batch":5,"expires":20000000000,"idle_heartbeat":200000000}`)
 		c.Flush()
 		c.store("s.1", "s.2", "s.3")
@@ -63,6 +64,7 @@ func TestPriorities(t *testing.T) {
 				t.Errorf("%s is for %q", want, got)
 			}
 		}
+		runClock(t, manual)
 		second.expect("100 Idle Heartbeat 3 3")
 		c.pull("C", `{"group":"a","no_wait":true}`).expect("404 No Messages")
 		if g := c.info("C").PriorityGroups; len(g) != 1 || g[0].Group != "a" || g[0].PinnedClientID != id || time.Since(g[0].Pinned) > time.Hour {

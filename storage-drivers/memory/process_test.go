@@ -11,7 +11,6 @@ import (
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Storage: Driver{}}) }
 
-// At the default size, TestNineCells in test/runtimes runs the kit on this driver as a process.
 func TestConformanceAsProcess(t *testing.T) {
 	testsize.FullOnly(t)
 	s := suite(`{}`)

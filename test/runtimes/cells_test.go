@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/runtimes/moody"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 var kinds = map[string]plugin.Drivers{
@@ -52,8 +53,18 @@ func TestNineCells(t *testing.T) {
 			t.Run(contract+"/compiled in/"+kind, func(t *testing.T) {
 				kit(t, cell{&artefact.Plugin{Auth: d.Auth, Transform: d.Transform, Storage: d.Storage}, faulty, dir, dir})
 			})
-			t.Run(contract+"/process/"+kind, func(t *testing.T) { kit(t, cell{runtimes.Process(t, kind), faulty, dir, dir}) })
+			// The faulty store gets every check of the deployed one, and more, so it stands for both at the default size.
+			repeats := contract == "Storage" && !faulty
+			t.Run(contract+"/process/"+kind, func(t *testing.T) {
+				if repeats {
+					testsize.FullOnly(t)
+				}
+				kit(t, cell{runtimes.Process(t, kind), faulty, dir, dir})
+			})
 			t.Run(contract+"/wasm/"+kind, func(t *testing.T) {
+				if repeats {
+					testsize.FullOnly(t)
+				}
 				driver := reflect.ValueOf(d).FieldByName(contract).Elem().Type()
 				guest := runtimes.Guest{Package: driver.PkgPath(), Contract: contract, Driver: "driver." + driver.Name() + "{}"}
 				if faulty && contract == "Storage" {
