@@ -197,14 +197,17 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 }
 
 // Done ends a Use. The error is one of syncing another file, which had to be closed; the next Sync fails for it too.
-func (f *Files) Done(file *File) error {
+func (f *Files) Done(file *File) error { return f.done(file, f.idle.PushFront) }
+
+// done is Done; enqueue gives the file its place among the idle ones.
+func (f *Files) done(file *File, enqueue func(any) *list.Element) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	file.users--
 	if file.users > 0 {
 		return nil
 	}
-	file.element = f.idle.PushFront(file)
+	file.element = enqueue(file)
 	if file.retired {
 		f.release(file.ID)
 	}
@@ -289,7 +292,7 @@ func (f *Files) Settle(files []*File) error {
 		err = f.syncDir()
 	}
 	for _, file := range files {
-		err = errors.Join(err, f.Done(file))
+		err = errors.Join(err, f.done(file, f.idle.PushBack)) // closing it needs no sync, so it goes first
 	}
 	return err
 }
