@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/fsync"
 )
 
 // store is the account JWTs of a folder. What is asked for comes from memory; files
@@ -48,7 +50,7 @@ func openStore(o *Store) (*store, error) {
 	}
 	s.layout = layout{root: root, nsc: o.NSC != "", shard: o.Shard && o.NSC == ""}
 	if !s.readOnly {
-		if err := os.MkdirAll(root, 0o700); err != nil {
+		if err := fsync.MkdirAll(root, 0o700); err != nil {
 			return nil, fmt.Errorf("directory of the JWTs: %w", err)
 		}
 	}
@@ -194,7 +196,7 @@ func (s *store) expire(now time.Time) error {
 
 // writeFile puts a file in place, whole or not at all.
 func writeFile(path, text string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := fsync.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	temporary, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.new")
@@ -205,7 +207,7 @@ func writeFile(path, text string) error {
 	_, err = temporary.WriteString(text)
 	err = errors.Join(err, temporary.Sync(), temporary.Close())
 	if err == nil {
-		err = os.Rename(temporary.Name(), path)
+		err = fsync.Rename(temporary.Name(), path)
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/fsync"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -59,6 +60,9 @@ func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, nam
 	})
 	if err == nil {
 		err = whole(filepath.Join(dir, aboutFile), func(to io.Writer) error { return json.NewEncoder(to).Encode(about) })
+	}
+	if err == nil {
+		err = fsync.Dir(filepath.Dir(filepath.Clean(dir)))
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("stream %q: %w", name, err), os.RemoveAll(dir))

@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/gofrs/flock"
+
+	"github.com/trellismq/trellis/internal/fsync"
 )
 
 // Directory is the disk that is a directory of the operating system.
@@ -21,7 +23,7 @@ func At(path string) (*Directory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("directory of the store: %w", err)
 	}
-	if err := os.MkdirAll(root, 0o700); err != nil {
+	if err := fsync.MkdirAll(root, 0o700); err != nil {
 		return nil, fmt.Errorf("directory of the store: %w", err)
 	}
 	return &Directory{root: root}, nil
