@@ -77,6 +77,7 @@ func (s *Stream) consumerOf(d *storage.Document, before map[string]*Consumer) (*
 	}
 	c.created, c.number, c.revision = kept.Created, kept.Number, d.Revision
 	c.settings, c.config = kept.Settings, kept.Config
+	c.spare.Store(d)
 	c.image, c.size = kept.Since, 0
 	c.changes, c.noted = changes{}, false
 	c.ledger = newLedger(kept.Settings.terms(), 1)

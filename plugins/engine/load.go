@@ -108,6 +108,7 @@ func (s *Stream) readDocument(ctx context.Context) (kept document, revision uint
 	if err := json.Unmarshal(documents[0].Value, &kept); err != nil {
 		return kept, 0, fmt.Errorf("document %q: %w", key, err)
 	}
+	s.spare.Store(&documents[0])
 	return kept, documents[0].Revision, nil
 }
 

@@ -86,7 +86,7 @@ func (s *Stream) moveTo(ctx context.Context, to string) error {
 		return err
 	}
 	m := &move{stream: s, to: to, target: target, compress: s.Settings().Compress}
-	if err = target.Opening.Unwritable; err == nil {
+	if err = cmp.Or(target.Opening.Unwritable, s.checkTarget(&target)); err == nil {
 		err = m.run(ctx)
 	}
 	s.mu.Lock()

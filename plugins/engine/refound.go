@@ -8,19 +8,17 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// A store that keeps nothing on disk and lives in a process of its own comes back empty when that has ended. Its streams are then founded
-// anew, as if they had been purged: with their settings and their consumers, and no sequence is given twice.
+// A store can lose a whole stream while the server runs: a memory store in a plugin process comes back empty, and a
+// database may fail over to a standby that was behind. The stream is then recreated as if it had been purged: with its
+// settings and consumers, and no sequence is used twice.
 
-// spareDocument is the last document that such a store has taken of a stream or a consumer, if any. Their settings do not tell: they may be those
-// of a change that has failed.
+// spareDocument is the last document that the store has taken of a stream or a consumer, if any. Their settings do not
+// tell: they may be those of a change that has failed.
 type spareDocument = atomic.Pointer[storage.Document]
 
-// putLocked has a step write a document. The spare is kept if the store may forget it, or the one that the stream is moving to.
+// putLocked has a step write a document. It becomes the spare once it is stored.
 func (s *Stream) putLocked(st *step, d storage.Document, spare *spareDocument) {
 	st.others = append(st.others, storage.Op{Kind: storage.Put, Document: d})
-	if s.lasting && s.departed == nil {
-		return
-	}
 	st.after = append(st.after, func(err error) {
 		if err == nil {
 			spare.Store(&d)
@@ -32,7 +30,7 @@ func (s *Stream) putLocked(st *step, d storage.Document, spare *spareDocument) {
 func (s *Stream) probe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped == nil && !s.lasting {
+	if s.stopped == nil && s.front != nil {
 		st := s.openLocked()
 		st.others = append(st.others, storage.Op{Kind: storage.TruncateBefore, Log: s.id.log(messagesLog), Seq: 1})
 		s.submitLocked()
@@ -41,9 +39,6 @@ func (s *Stream) probe() {
 
 // refound founds a stream that has stopped anew, if its store has forgotten it.
 func (s *Stream) refound(ctx context.Context, session *Session, number *uint64) error {
-	if s.lasting {
-		return nil
-	}
 	_, err := s.logState(ctx, messagesLog)
 	if !errors.Is(err, storage.ErrNoLog) {
 		return err
@@ -62,7 +57,11 @@ func (s *Stream) refound(ctx context.Context, session *Session, number *uint64) 
 	if err := apply(ctx, session, number, s.foundation(state.Last)); err != nil {
 		return err
 	}
-	s.engine.log.Error("Messages are lost: the store has come back empty", "account", s.name.Account, "stream", s.name.Stream, "messages", state.Messages)
+	why := "Messages are lost: the store has come back empty"
+	if s.lasting {
+		why = "Messages are lost: the store has come back without the stream"
+	}
+	s.engine.log.Error(why, "account", s.name.Account, "stream", s.name.Stream, "messages", state.Messages)
 	return nil
 }
 

@@ -70,6 +70,9 @@ func (a *account) complete(c, old *api.StreamConfig, pedantic bool) error {
 	if c.Replicas > 1 {
 		return api.ErrStreamReplicasNotSupported
 	}
+	if old == nil {
+		return a.js.checkNewDurability(c)
+	}
 	return nil
 }
 

@@ -57,6 +57,9 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig) error {
 	if c.Metadata[storeKey] == old.Metadata[storeKey] && c.Storage == old.Storage {
 		settings.Store = s.engine.Settings().Store // it stays, also where a migration has brought it; a new default is for new streams
 	}
+	if err := s.js.checkDurability(ctx, c, s.engine.Settings().Store, settings.Store); err != nil {
+		return err
+	}
 	if err := s.engine.Update(ctx, settings, encodeConfig(c)); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/trellismq/trellis/internal/fsync"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -28,6 +29,7 @@ import (
 //
 // A line is eight hexadecimal digits of the checksum of the rest, a blank, + or -, the log, a blank, the
 // store's name and, if the log has a label that may be told, a tab and the label in quotes.
+// A + line that repeats what is already known confirms that the log exists; see [logState].
 type Catalogue struct {
 	path string // empty: it is not kept
 	lock *flock.Flock
@@ -38,7 +40,10 @@ type Catalogue struct {
 }
 
 // placing is where a log lies, and what it is called.
-type placing struct{ store, label string }
+type placing struct {
+	store, label string
+	state        logState
+}
 
 // The files in the server's state directory.
 const (
@@ -60,7 +65,7 @@ func OpenCatalogue(dir string) (*Catalogue, error) {
 	if dir == "" {
 		return c, nil
 	}
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := fsync.MkdirAll(dir, 0o750); err != nil {
 		return nil, fmt.Errorf("opening the catalogue of logs: %w", err)
 	}
 	c.path = filepath.Join(dir, catalogueName)
@@ -85,6 +90,11 @@ func (c *Catalogue) load() (damage, err error) {
 		return nil, fmt.Errorf("opening the catalogue of logs: %w", err)
 	}
 	damage = c.parse(text)
+	if damage != nil { // a lost line may have said that a log was dropped
+		for id, p := range c.where {
+			c.where[id] = placing{store: p.store, label: p.label}
+		}
+	}
 	if err := c.rewrite(); err != nil {
 		return nil, fmt.Errorf("writing the catalogue of logs: %w", err)
 	}
@@ -97,12 +107,10 @@ func (c *Catalogue) parse(text []byte) error {
 	number := 0
 	for line := range bytes.Lines(text) {
 		number++
-		if !c.apply(string(bytes.TrimSuffix(line, []byte("\n")))) {
+		line, ended := bytes.CutSuffix(line, []byte("\n"))
+		if !c.apply(string(line)) && (ended || damage != nil) {
 			damage = fmt.Errorf("%w: %s:%d", ErrCatalogue, c.path, number)
 		}
-	}
-	if damage != nil && !bytes.HasSuffix(text, []byte("\n")) && c.parse(text[:bytes.LastIndexByte(text, '\n')+1]) == nil {
-		return nil
 	}
 	return damage
 }
@@ -131,6 +139,9 @@ func (c *Catalogue) apply(line string) bool {
 	}
 	switch text[0] {
 	case '+':
+		if known, ok := c.where[id]; ok && known.store == p.store && known.label == p.label {
+			p.state = logConfirmed
+		}
 		c.where[id] = p
 	case '-':
 		delete(c.where, id)
@@ -152,11 +163,19 @@ func line(sign byte, id storage.LogID, p placing) string {
 	return checksum(text) + " " + text + "\n"
 }
 
+// lines are those that say all that is known of a log.
+func (p placing) lines(id storage.LogID) string {
+	if p.state == logConfirmed {
+		return strings.Repeat(line('+', id, p), 2)
+	}
+	return line('+', id, p)
+}
+
 // rewrite writes what is known into a new file, which takes the place of the old one.
 func (c *Catalogue) rewrite() error {
 	var text strings.Builder
 	for _, id := range c.sorted() {
-		text.WriteString(line('+', id, c.where[id]))
+		text.WriteString(c.where[id].lines(id))
 	}
 	fresh := c.path + ".new"
 	file, err := os.OpenFile(fresh, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
@@ -166,10 +185,7 @@ func (c *Catalogue) rewrite() error {
 	_, err = file.WriteString(text.String())
 	err = errors.Join(err, file.Sync(), file.Close())
 	if err == nil {
-		err = os.Rename(fresh, c.path)
-	}
-	if err == nil {
-		err = syncDir(filepath.Dir(c.path))
+		err = fsync.Rename(fresh, c.path)
 	}
 	if err != nil {
 		return err
@@ -195,8 +211,11 @@ func (c *Catalogue) Place(id storage.LogID, store, label string) error {
 	if p.store == store && (p.label == label || label == "") {
 		return nil
 	}
-	p = placing{store, label}
-	if err := c.write(line('+', id, p)); err != nil {
+	if p.store != store {
+		p.state = logPlaced
+	}
+	p.store, p.label = store, label
+	if err := c.write(p.lines(id)); err != nil {
 		return err
 	}
 	c.where[id] = p

@@ -100,7 +100,7 @@ func TestCatalogueDamage(t *testing.T) {
 }
 
 func FuzzCatalogue(f *testing.F) {
-	f.Add([]byte(line('+', storage.LogID{1}, placing{"main", "l"}) + line('-', storage.LogID{1}, placing{store: "main"})))
+	f.Add([]byte(line('+', storage.LogID{1}, placing{store: "main", label: "l"}) + line('-', storage.LogID{1}, placing{store: "main"})))
 	f.Add([]byte("00000000 +"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c := &Catalogue{where: make(map[storage.LogID]placing)}

@@ -15,6 +15,7 @@ type flight struct {
 	number  uint64 // of the batch in its session
 	size    int
 	records int
+	logs    bool // it creates or drops logs, and the store has a catalogue
 	done    func(error)
 	batch   storage.Batch // as the driver gets it
 	at      position      // zero until it is handed over
@@ -101,6 +102,9 @@ func (s *Store) submit(e *Session, batch *storage.Batch, done func(error)) error
 			return err
 		}
 	}
+	if f.logs {
+		s.beforeLogChanges(f.batch.Ops)
+	}
 	s.handing.Lock()
 	defer s.handing.Unlock()
 	s.mu.Lock()
@@ -162,7 +166,11 @@ func (s *Store) admitLocked(f *flight) error {
 // finish fills in what the layer adds to a batch: sums, or seals and sums.
 func (s *Store) finish(f *flight) error {
 	for i := range f.batch.Ops {
-		f.records += len(f.batch.Ops[i].Records)
+		op := &f.batch.Ops[i]
+		f.records += len(op.Records)
+		if op.Kind == storage.Create || op.Kind == storage.Drop {
+			f.logs = s.catalogue != nil
+		}
 	}
 	if s.sealer != nil {
 		ops, err := s.sealer.Ops(f.batch.Ops)
@@ -223,7 +231,11 @@ func (s *Store) settle(f *flight, err error) {
 	}
 	s.flights.pop()
 	s.doneLocked(f)
+	confirms := f.logs && f.batch.Durability == storage.Durable && s.opening.Class == storage.SurvivesPower
 	s.mu.Unlock()
+	if confirms {
+		s.afterLogChanges(f.batch.Ops)
+	}
 	f.done(nil)
 	s.leave(f)
 }

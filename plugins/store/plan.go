@@ -75,14 +75,14 @@ func (p *Plan) Dir() string { return p.dir }
 
 // Open opens the store, for a program that does nothing else with it.
 func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
-	return p.open(ctx, clock.System(), log)
+	return p.open(ctx, clock.System(), log, nil)
 }
 
-// open opens the store.
-func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger) (*Store, error) {
+// open opens the store. The catalogue may be nil.
+func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, catalogue *Catalogue) (*Store, error) {
 	s, err := Open(ctx, Options{
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: seat{log.With("store", p.Name), c},
-		Master: p.Master, Budget: p.Budget, Clock: c, Log: log,
+		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue,
 	})
 	if err != nil && !p.Pos.IsZero() {
 		err = fmt.Errorf("%v: %w", p.Pos, err)

@@ -266,6 +266,9 @@ func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []
 func (s *Store) checkRollbackLocked(held storage.State) {
 	if !s.durable.within(held) && s.description.Capabilities&storage.Persistent != 0 {
 		s.log.Error("Storage has lost acknowledged writes", "store", s.name)
+		if s.catalogue != nil { // the loss is reported, and must not also stop the next start
+			s.setState(s.catalogue.In(s.name), logPlaced, logCreating, logConfirmed)
+		}
 	}
 	s.durable = positionOf(held)
 	if positionOf(s.opening.Previous).within(held) {

@@ -30,6 +30,8 @@ type Options struct {
 	Budget int
 	Clock  clock.Clock // default: the machine's
 	Log    *slog.Logger
+
+	catalogue *Catalogue
 }
 
 // DefaultBudget is the number of bytes that may be on their way in one store.
@@ -47,6 +49,7 @@ type Store struct {
 	clock       clock.Clock
 	log         *slog.Logger
 	inner       storage.Store
+	catalogue   *Catalogue // is told when logs are created and dropped; may be nil
 
 	running context.Context    // ends with the store
 	recover chan struct{}      // tells the recoverer that the store stopped
@@ -115,7 +118,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	running, end := context.WithCancel(context.Background())
 	s := &Store{
 		name: o.Name, description: o.Driver.Describe(), budget: o.Budget,
-		clock: o.Clock, log: o.Log, inner: inner,
+		clock: o.Clock, log: o.Log, inner: inner, catalogue: o.catalogue,
 		running: running, recover: make(chan struct{}, 1), end: end, ended: make(chan struct{}),
 		opening: opening, epoch: opening.Epoch, sessions: make(map[*Session]struct{}),
 		sessionEpoch: opening.Epoch * sessionEpochs, durable: positionOf(opening.Previous),

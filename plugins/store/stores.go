@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +83,8 @@ func (c *change) add(ctx context.Context) error {
 		held := c.stores.open[planned.Name]
 		switch {
 		case held == nil:
-			fresh, err := planned.open(ctx, c.stores.clock, c.stores.log)
+			catalogue := cmp.Or(c.catalogue, c.stores.catalogue)
+			fresh, logs, err := planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
 			if planned.locked(err) {
 				c.stores.log.Warn("What is stored stays as it is, and is not there until the key is", "store", planned.Name, "error", err)
 				continue
@@ -94,9 +96,7 @@ func (c *change) add(ctx context.Context) error {
 			if err := fresh.Finished(ctx); err != nil {
 				return err
 			}
-			if c.held[planned.Name], err = fresh.identities(ctx); err != nil {
-				return err
-			}
+			c.held[planned.Name] = logs
 		case !held.planned.same(&planned):
 			return fmt.Errorf("%v: store %q: %w", planned.Pos, planned.Name, errStoreChanges)
 		}
@@ -146,7 +146,8 @@ func (s *Store) identities(ctx context.Context) ([]placed, error) {
 }
 
 // learn makes the catalogue say of a store that was opened what it holds.
-func (s *Stores) learn(name string, held []placed) error {
+func (s *Stores) learn(store *Store, held []placed) error {
+	name := store.name
 	known := make(map[storage.LogID]bool)
 	for _, id := range s.catalogue.In(name) {
 		known[id] = true
@@ -166,7 +167,13 @@ func (s *Stores) learn(name string, held []placed) error {
 			return err
 		}
 	}
-	return nil
+	if !store.persistent() {
+		return nil
+	}
+	if len(known) > 0 {
+		s.log.Info("Logs that were being created or dropped are not in their store", "store", name, "logs", len(known))
+	}
+	return s.catalogue.confirm(name, held)
 }
 
 // Commit implements config.Change.
@@ -187,6 +194,10 @@ func (c *change) Commit() {
 		held.scrub = startScrubber(held.store, held.planned.Scrub)
 		s.open[name] = held
 	}
+	volatile := s.open[c.plan.Of(Default)]
+	if volatile != nil && (volatile.store.persistent() || c.plan.Of(Default) == s.plan.Of(Default)) {
+		volatile = nil
+	}
 	s.plan = c.plan
 	var idle *Catalogue
 	if len(c.plan.Stores) == 0 {
@@ -195,12 +206,16 @@ func (c *change) Commit() {
 	s.mu.Unlock()
 	for name, held := range c.fresh {
 		s.announce(held)
-		if err := s.learn(name, c.held[name]); err != nil {
+		if err := s.learn(held.store, c.held[name]); err != nil {
 			s.log.Error("The catalogue of logs could not be written", "error", err)
 		}
 	}
+	if volatile != nil {
+		s.log.Warn("The default store is volatile: new streams with file storage are lost at the next restart",
+			"store", volatile.planned.Name)
+	}
 	for _, held := range gone {
-		s.shut(context.Background(), held)
+		s.retire(context.Background(), held)
 		s.log.Info("Storage closed", "store", held.planned.Name)
 	}
 	if idle != nil {
@@ -227,13 +242,37 @@ func (c *change) Abort() {
 	}
 }
 
-// shut closes a store.
-func (s *Stores) shut(ctx context.Context, held *opened) {
+// shut closes a store, and reports whether that went well.
+func (s *Stores) shut(ctx context.Context, held *opened) bool {
 	if held.scrub != nil {
 		held.scrub.stop()
 	}
-	if _, err := held.store.Close(ctx); err != nil {
+	_, err := held.store.Close(ctx)
+	if err != nil {
 		s.log.Error("Storage was not closed properly", "store", held.planned.Name, "error", err)
+	}
+	return err == nil
+}
+
+// retire closes a store that was in use, and leaves the catalogue with what it holds from then on.
+func (s *Stores) retire(ctx context.Context, held *opened) {
+	store, catalogue := held.store, held.store.catalogue
+	var logs []placed
+	err := store.Status().Cause
+	if store.persistent() && err == nil {
+		logs, err = store.identities(ctx)
+	}
+	if closed := s.shut(ctx, held); store.persistent() && (err != nil || !closed) {
+		return // the next start finds out
+	}
+	err = catalogue.confirm(store.name, logs)
+	for id, p := range catalogue.entries() {
+		if p.store == store.name && p.state != logConfirmed {
+			err = cmp.Or(err, catalogue.Forget(id))
+		}
+	}
+	if err != nil {
+		s.log.Error("The catalogue of logs could not be written", "error", err)
 	}
 }
 
@@ -325,7 +364,7 @@ func (s *Stores) Close(ctx context.Context) {
 	s.catalogue = nil
 	s.mu.Unlock()
 	for _, held := range all {
-		s.shut(ctx, held)
+		s.retire(ctx, held)
 	}
 	if catalogue != nil {
 		s.shutCatalogue(catalogue)

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -47,6 +50,9 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host
 		space = func() (capacity, free int64) { return 0, 0 }
 	}
 	if place == nil {
+		if dir := dirOption.Get(settings); storage.ExistingRequired(ctx) && vacant(dir) {
+			return nil, storage.Opening{}, fmt.Errorf("%w in %s", storage.ErrNoStore, dir)
+		}
 		directory, err := disk.At(dirOption.Get(settings))
 		if err != nil {
 			return nil, storage.Opening{}, err
@@ -73,4 +79,11 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host
 	s.unlock = unlock
 	opening.Gauge = s.Crowded
 	return s, opening, nil
+}
+
+// vacant reports whether a directory lacks both folders that every store has.
+func vacant(dir string) bool {
+	_, journal := os.Stat(filepath.Join(dir, journalDir))
+	_, segments := os.Stat(filepath.Join(dir, segmentsDir))
+	return errors.Is(journal, fs.ErrNotExist) && errors.Is(segments, fs.ErrNotExist)
 }

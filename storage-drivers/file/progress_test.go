@@ -120,9 +120,8 @@ func TestSyncIsNotStarvedBySteadyWrites(t *testing.T) {
 	done := make(chan struct{})
 	submit := func() {
 		s.number++
-		batch := &storage.Batch{Epoch: s.opening.Epoch, Number: s.number, Durability: storage.Deferred, Ops: []storage.Op{
-			{Kind: storage.Delete, Document: storage.Document{Key: []byte("k")}},
-		}}
+		batch := &storage.Batch{Epoch: s.opening.Epoch, Number: s.number, Durability: storage.Deferred}
+		batch.Ops = []storage.Op{{Kind: storage.Delete, Document: storage.Document{Key: []byte("k")}}}
 		if err := s.Submit(batch, func(error) { done <- struct{}{}; <-done }); err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/fsync"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -104,7 +105,7 @@ type target struct {
 }
 
 func (s *shelf) target(ctx context.Context, name string) (target, error) {
-	opened, err := s.store(ctx, name)
+	opened, _, err := s.openStore(ctx, name, true) // what is written may be what is missing
 	if err != nil {
 		return target{}, err
 	}
@@ -150,7 +151,7 @@ func whole(name string, write func(io.Writer) error) (err error) {
 	err = write(file)
 	err = errors.Join(err, file.Sync(), file.Close())
 	if err == nil {
-		err = os.Rename(file.Name(), name)
+		err = fsync.Rename(file.Name(), name)
 	}
 	if err != nil {
 		err = errors.Join(err, os.Remove(file.Name()))

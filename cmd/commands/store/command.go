@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Command returns the command store. It knows the storage drivers that are compiled in.
@@ -101,25 +103,33 @@ func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shel
 	return &shelf{options: o, plan: plan, catalogue: catalogue, log: log}, nil
 }
 
-// store opens a store by its name, the default one without.
+// store opens a store by its name, the default one without. It fails if the store lacks logs of the catalogue.
 func (s *shelf) store(ctx context.Context, name string) (*store.Store, error) {
+	opened, _, err := s.openStore(ctx, name, false)
+	return opened, err
+}
+
+// openStore is store for a command that may accept missing logs, which it then gets back.
+func (s *shelf) openStore(ctx context.Context, name string, accept bool) (*store.Store, []storage.LogID, error) {
 	if name == "" {
 		name = s.plan.Of(store.Default)
 	}
 	if opened := s.Store(name); opened != nil {
-		return opened, nil
+		return opened, nil, nil
 	}
-	for i := range s.plan.Stores {
-		if p := &s.plan.Stores[i]; p.Name == name {
-			opened, err := p.Open(ctx, s.log)
-			if err != nil {
-				return nil, err
-			}
-			s.open = append(s.open, opened)
-			return opened, nil
-		}
+	i := slices.IndexFunc(s.plan.Stores, func(p store.Planned) bool { return p.Name == name })
+	if i < 0 {
+		return nil, nil, fmt.Errorf("there is no store %q in the configuration", name)
 	}
-	return nil, fmt.Errorf("there is no store %q in the configuration", name)
+	opened, err := s.plan.Stores[i].OpenListed(ctx, s.log, s.catalogue, accept)
+	if opened == nil {
+		return nil, nil, err
+	}
+	s.open = append(s.open, opened)
+	if missing := (*store.MissingError)(nil); errors.As(err, &missing) {
+		return opened, missing.Logs, nil
+	}
+	return opened, nil, nil
 }
 
 // source opens a store that is to be copied from.

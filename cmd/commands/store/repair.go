@@ -21,11 +21,14 @@ import (
 // errUnconfirmed: what would be done was printed.
 var errUnconfirmed = errors.New("nothing was changed: say --yes to do this")
 
+var errMissingWithBackup = errors.New("whole logs are missing: bring them back with `trellis store restore`, " +
+	"or give them up by repairing without --from")
+
 func repairCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "repair",
 		Usage: "put damaged records back from a backup, and give up what is lost",
-		Description: `Looks for damage as verify does. Damaged records and documents that a backup has are put back from it. What is left is given up: damaged records and documents are removed, ends that were cut off are accepted. Without --yes it is only said what would be done.
+		Description: `Looks for damage as verify does. Damaged records and documents that a backup has are put back from it. What is left is given up: damaged records and documents are removed, ends that were cut off are accepted, and logs that are missing leave the catalogue. Without --yes it is only said what would be done.
 
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
@@ -34,8 +37,14 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.BoolFlag{Name: "yes", Usage: "do it"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
-			opened, err := s.store(ctx, cmd.String("store"))
+			opened, missing, err := s.openStore(ctx, cmd.String("store"), cmd.Bool("yes"))
 			if err != nil {
+				return err
+			}
+			if len(missing) > 0 && cmd.IsSet("from") {
+				return errMissingWithBackup
+			}
+			if err := s.giveUp(cmd.Root().Writer, missing); err != nil {
 				return err
 			}
 			found, err := examine(ctx, opened, newBar(cmd.Root().ErrWriter))
@@ -65,6 +74,17 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			return err
 		}),
 	}
+}
+
+// giveUp takes logs that their store lacks out of the catalogue.
+func (s *shelf) giveUp(out io.Writer, missing []storage.LogID) error {
+	for _, id := range missing {
+		if err := s.catalogue.Forget(id); err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "log %v is missing, and is given up\n", id)
+	}
+	return nil
 }
 
 // repair is what is to be done about findings.

@@ -33,7 +33,8 @@ var MariaDB = Kind{
 	programs: []string{"mariadb-install-db", "mariadbd"},
 	folders:  []string{"/usr/sbin", "/usr/libexec"},
 	files: func(s *Server) error {
-		return s.install("mariadb-install-db", "--no-defaults", "--datadir="+s.dir+"/data", "--auth-root-authentication-method=normal")
+		return s.install("mariadb-install-db", "--no-defaults", "--datadir="+s.dir+"/data",
+			"--auth-root-authentication-method=normal")
 	},
 	run: func(s *Server) *exec.Cmd {
 		flags := []string{"--no-defaults", "--datadir=" + s.dir + "/data", "--socket=" + s.dir + "/socket", "--pid-file=" + s.dir + "/pid", "--skip-networking"}

@@ -76,7 +76,8 @@ func (s session) verify(ctx context.Context, conn *sql.Conn) (storage.Class, err
 func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 	commit := "SET LOCAL synchronous_commit = off"
 	if s.always { // other values than off, such as remote_apply, are the operator's choice
-		commit = "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'"
+		commit = "SELECT set_config('synchronous_commit', 'on', true) " +
+			"WHERE current_setting('synchronous_commit') = 'off'"
 	}
 	// A transaction of a broker that cannot be reached any more must not keep others from taking over.
 	const idle = "idle_in_transaction_session_timeout"

@@ -73,7 +73,10 @@ func TestPgBouncerInTransactionMode(t *testing.T) {
 			if testsize.Full() {
 				suite := rowtest.Served(Driver{}, func() *dbserver.Server { return server })
 				suite.Break, suite.Mend = subject.Break, subject.Mend
-				suite.Settings = func(testing.TB) string { settings, _ := pooledSettings(dsn, "always"); return settings }
+				suite.Settings = func(testing.TB) string {
+					settings, _ := pooledSettings(dsn, "always")
+					return settings
+				}
 				storagetest.Run(t, suite.Suite())
 			}
 			settings, _ := pooledSettings(dsn, "always")

@@ -43,6 +43,9 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w", err)
 	}
+	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && storage.ExistingRequired(ctx) {
+		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w in %s", storage.ErrNoStore, file)
+	}
 	lock := flock.New(file + ".lock")
 	switch locked, err := lock.TryLock(); {
 	case err != nil:

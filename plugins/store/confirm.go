@@ -1,0 +1,95 @@
+package store
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// logState says how sure the catalogue is that a log exists. It lists a log before that is created and until after it
+// is dropped, so a crash leaves entries without logs. Only the absence of a confirmed log is a loss.
+type logState uint8
+
+const (
+	logPlaced    logState = iota // it may exist
+	logCreating                  // its Create is under way; not written to the file
+	logConfirmed                 // it was durably created, and no Drop has been submitted since
+)
+
+// setState changes the state of those logs that lie in a store and are in one of the given states. A confirmation is
+// withdrawn durably; a new one is durable only if sync is set.
+func (c *Catalogue) setState(store string, ids []storage.LogID, to logState, sync bool, from ...logState) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var text strings.Builder
+	for _, id := range ids {
+		p, ok := c.where[id]
+		if !ok || p.store != store || !slices.Contains(from, p.state) {
+			continue
+		}
+		if p.state == logConfirmed {
+			text.WriteString(line('-', id, placing{store: store}))
+			sync = true
+		}
+		if p.state == logConfirmed || to == logConfirmed {
+			text.WriteString(line('+', id, p))
+		}
+		p.state = to
+		c.where[id] = p
+	}
+	if text.Len() == 0 || c.file == nil {
+		return nil
+	}
+	if sync {
+		return c.write(text.String())
+	}
+	_, err := c.file.WriteString(text.String())
+	return err
+}
+
+// confirm notes that logs exist in a store.
+func (c *Catalogue) confirm(store string, logs []placed) error {
+	ids := make([]storage.LogID, len(logs))
+	for i := range logs {
+		ids[i] = logs[i].id
+	}
+	return c.setState(store, ids, logConfirmed, true, logPlaced, logCreating)
+}
+
+// entries returns what the catalogue says of all logs.
+func (c *Catalogue) entries() map[storage.LogID]placing {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.where)
+}
+
+// logsOf lists the logs of the operations of a kind.
+func logsOf(ops []storage.Op, kind storage.OpKind) (ids []storage.LogID) {
+	for i := range ops {
+		if ops[i].Kind == kind {
+			ids = append(ids, ops[i].Log)
+		}
+	}
+	return ids
+}
+
+// beforeLogChanges is called before a batch that creates or drops logs is submitted.
+func (s *Store) beforeLogChanges(ops []storage.Op) {
+	s.setState(logsOf(ops, storage.Create), logCreating, logPlaced)
+	s.setState(logsOf(ops, storage.Drop), logPlaced, logCreating, logConfirmed)
+}
+
+// afterLogChanges is called when such a batch will survive a power loss. Other logs are confirmed when the store is
+// closed or opened.
+func (s *Store) afterLogChanges(ops []storage.Op) {
+	s.setState(logsOf(ops, storage.Create), logConfirmed, logCreating)
+}
+
+// setState goes on after an error: streams must be deletable when the disk of the catalogue is full.
+func (s *Store) setState(ids []storage.LogID, to logState, from ...logState) {
+	if err := s.catalogue.setState(s.name, ids, to, false, from...); err != nil {
+		s.log.Error("The catalogue of logs could not be written", "error", err)
+	}
+}

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// MissingError says that a store lacks logs that the catalogue lists for it.
+type MissingError struct {
+	Logs []storage.LogID
+
+	store, location, catalogue string
+	example                    string // the label of one of the logs, if any has one
+}
+
+func (e *MissingError) Error() string {
+	example := ""
+	if e.example != "" {
+		example = fmt.Sprintf(", such as %q", e.example)
+	}
+	return fmt.Sprintf("store %q %s lacks %d of the logs that %s lists for it%s. "+
+		"Check that its volume is mounted and its settings are right "+
+		"(a relative path depends on the working directory). "+
+		"If the data is lost, run `trellis store restore`, or give the logs up with "+
+		"`trellis store repair -c CONFIG --store %s --yes`",
+		e.store, e.location, len(e.Logs), e.catalogue, example, e.store)
+}
+
+// OpenListed opens the store and compares it with a catalogue, which it then keeps up to date. If logs are missing it
+// fails with a [*MissingError], unless the caller accepts that: then it returns both the store and that error.
+func (p *Planned) OpenListed(ctx context.Context, log *slog.Logger, c *Catalogue, accept bool) (*Store, error) {
+	s, _, err := p.openListed(ctx, clock.System(), log, c, accept)
+	return s, err
+}
+
+// openListed is OpenListed, and also returns the logs that the store holds.
+func (p *Planned) openListed(
+	ctx context.Context, clk clock.Clock, log *slog.Logger, c *Catalogue, accept bool,
+) (*Store, []placed, error) {
+	listed, opening := c.In(p.Name), ctx
+	if len(listed) > 0 && !accept {
+		opening = storage.RequireExisting(ctx)
+	}
+	s, err := p.open(opening, clk, log, c)
+	if errors.Is(err, storage.ErrNoStore) {
+		return nil, nil, p.missing(c, listed)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	held, err := s.identities(ctx)
+	var lost []storage.LogID
+	if err == nil {
+		lost, err = s.lostLogs(c, held)
+	}
+	if err == nil && len(lost) > 0 {
+		if err = p.missing(c, lost); accept {
+			return s, held, err
+		}
+		if unfinished := s.Finished(ctx); unfinished != nil { // the cause, and it has another remedy
+			err = unfinished
+		}
+	}
+	if err != nil {
+		_, closing := s.Close(context.WithoutCancel(ctx))
+		return nil, nil, errors.Join(err, closing)
+	}
+	return s, held, nil
+}
+
+// lostLogs returns the logs that a store should hold and does not: the confirmed ones, or all that are absent if this
+// is evidently not the store that they were placed in.
+func (s *Store) lostLogs(c *Catalogue, held []placed) ([]storage.LogID, error) {
+	entries := c.entries()
+	foreign := len(held) > 0
+	for _, l := range held {
+		if _, known := entries[l.id]; known {
+			foreign = false
+		}
+		delete(entries, l.id)
+	}
+	s.mu.Lock()
+	fresh := s.opening.Epoch == 1 && s.opening.Previous == storage.State{}
+	s.mu.Unlock()
+	replaced := s.persistent() && (fresh || foreign)
+	var lost []storage.LogID
+	for id, p := range entries {
+		if p.store == s.name && (replaced || p.state == logConfirmed) {
+			lost = append(lost, id)
+		}
+	}
+	// At the next attempt the store is no longer fresh.
+	return lost, c.setState(s.name, lost, logConfirmed, true, logPlaced)
+}
+
+func (s *Store) persistent() bool { return s.description.Capabilities&storage.Persistent != 0 }
+
+func (p *Planned) missing(c *Catalogue, lost []storage.LogID) error {
+	e := &MissingError{Logs: lost, store: p.Name, location: p.location(), catalogue: absolute(c.path)}
+	entries := c.entries()
+	labels := make([]string, len(lost))
+	for i, id := range lost {
+		labels[i] = entries[id].label
+	}
+	e.example = slices.Max(labels)
+	return e
+}
+
+// pathOptions are the options that hold the path of a store, by driver.
+var pathOptions = map[string]string{fileDriver: "dir", "sqlite": "file"}
+
+// location says where a store was looked for.
+func (p *Planned) location() string {
+	d := p.Driver.Describe()
+	if name := pathOptions[d.Name]; name != "" && d.Options.Lookup(name) != nil {
+		return "in " + absolute(p.Settings.String(name))
+	}
+	return "of the driver " + d.Name
+}
+
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil && path != "" {
+		return abs
+	}
+	return path
+}
