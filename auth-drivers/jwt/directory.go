@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/fsync"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -74,7 +75,7 @@ func openDirectory(r *option.Settings, h host.Host) (*directory, error) {
 	if d.cache && d.limit == 0 {
 		d.limit = cacheLimit
 	}
-	if err := os.MkdirAll(d.path, 0o700); err != nil {
+	if err := fsync.MkdirAll(d.path, 0o700); err != nil {
 		return nil, fmt.Errorf("directory of the account resolver: %w", err)
 	}
 	files, err := os.ReadDir(d.path)
@@ -184,7 +185,7 @@ func (d *directory) write(next *document) error {
 	_, err = temporary.WriteString(next.text)
 	err = errors.Join(err, temporary.Sync(), temporary.Close())
 	if err == nil {
-		err = os.Rename(temporary.Name(), d.file(next.key))
+		err = fsync.Rename(temporary.Name(), d.file(next.key))
 	}
 	return err
 }
@@ -227,10 +228,10 @@ func (d *directory) remove(key string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.cache || d.hard {
-		return d.dropLocked(key)
+		return errors.Join(d.dropLocked(key), unlessAbsent(fsync.Dir(d.path)))
 	}
 	delete(d.index, key)
-	return unlessAbsent(os.Rename(d.file(key), d.file(key)+deletedSuffix))
+	return unlessAbsent(fsync.Rename(d.file(key), d.file(key)+deletedSuffix))
 }
 
 func (d *directory) deletes() error {
