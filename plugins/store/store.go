@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// errRolledBack: a loss that Deferred allows.
-var errRolledBack = errors.New("deferred batches were lost when the store stopped")
+// errRolledBack: a loss that Deferred allows, or that a failover has caused.
+var errRolledBack = errors.New("completed batches were lost when the store stopped")
 
 // Options is what a store is opened with.
 type Options struct {

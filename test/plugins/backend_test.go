@@ -188,8 +188,16 @@ func TestBackendSwapped(t *testing.T) {
 			at = to
 		}
 		next := int(messages)
-		for _, to := range []string{"lite", "guest", "own", "main"} {
-			next = moveLive(ctx, t, s, js, to, next)
+		for _, to := range []string{"lite", "own", "main"} {
+			next = moveLive(ctx, t, s, js, "S", to, next)
+		}
+		// The guest keeps nothing, so only a stream with memory storage may move there.
+		volatile := jetstream.StreamConfig{Name: "M", Subjects: []string{"m"}, Storage: jetstream.MemoryStorage}
+		if _, err := js.CreateStream(ctx, volatile); err != nil {
+			t.Fatal(err)
+		}
+		for _, to := range []string{"lite", "guest", "own", "memory"} {
+			next = moveLive(ctx, t, s, js, "M", to, next)
 		}
 		stored = holdings(ctx, t, js)
 		s.Kill()
@@ -214,9 +222,11 @@ func TestBackendSwapped(t *testing.T) {
 
 // moveLive changes the store of the stream by its metadata while messages come and go. None may get lost, nor come twice. It returns the number of
 // the next message.
-func moveLive(ctx context.Context, t *testing.T, s *server.Server, js jetstream.JetStream, to string, next int) int {
+func moveLive(
+	ctx context.Context, t *testing.T, s *server.Server, js jetstream.JetStream, name, to string, next int,
+) int {
 	t.Helper()
-	stream, err := js.Stream(ctx, "S")
+	stream, err := js.Stream(ctx, name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +242,7 @@ func moveLive(ctx context.Context, t *testing.T, s *server.Server, js jetstream.
 	moved := make(chan bool)
 	go func() {
 		defer close(moved)
-		s.WaitFor("Stream was moved to another store account=$G stream=S store=" + to)
+		s.WaitFor("Stream was moved to another store account=$G stream=" + name + " store=" + to)
 	}()
 	for behind := 0; behind < 20; next++ {
 		select {
@@ -240,7 +250,7 @@ func moveLive(ctx context.Context, t *testing.T, s *server.Server, js jetstream.
 			behind++
 		default:
 		}
-		if _, err := js.Publish(ctx, "s", []byte(fmt.Sprint(next))); err != nil {
+		if _, err := js.Publish(ctx, strings.ToLower(name), []byte(fmt.Sprint(next))); err != nil {
 			t.Fatalf("on the way to %s: %v", to, err)
 		}
 		m, err := c.Next(jetstream.FetchMaxWait(natsgo.Patience))
