@@ -43,6 +43,7 @@ type Consumer struct {
 	lent     []uint64 // held until Release, by rising sequence
 	scanned  uint64   // there is nothing for the consumer up to here, or it has been delivered
 	dry      bool     // see scannedLocked
+	sated    bool     // the last take got all that it could take: what it scanned beyond that does not count as passed
 	idle     bool     // the front waits for Front.Ready
 	stalled  bool     // there were new messages, and too many are pending
 	gone     bool
@@ -107,6 +108,9 @@ func (c *Consumer) State() ConsumerState {
 
 // passedLocked is the last sequence that the consumer has looked at, or would have if there had been anything for it.
 func (c *Consumer) passedLocked() uint64 {
+	if c.sated {
+		return c.ledger.next - 1
+	}
 	passed := max(c.scanned, c.ledger.next-1)
 	if c.idle && c.dry {
 		passed = max(passed, c.stream.consumers.told)

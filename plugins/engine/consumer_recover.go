@@ -133,6 +133,9 @@ func (c *Consumer) resumeLocked() {
 
 // serveConsumersLocked has the consumers go on after the stream was given a front, or its store back.
 func (s *Stream) serveConsumersLocked() {
+	if s.open != nil { // recovery has removed messages that only volatile consumers held
+		s.laterLocked()
+	}
 	for _, c := range s.consumers.all {
 		c.lettersLocked()
 		c.exhaustQueuedLocked(c.ledger.queue.count)

@@ -160,7 +160,7 @@ func (c *Consumer) Halt() {
 	defer c.stream.mu.Unlock()
 	c.setLiveLocked(false)
 	if c.dry {
-		c.scanned, c.dry = c.passedLocked(), false
+		c.scanned, c.dry = max(c.scanned, c.passedLocked()), false
 	}
 }
 
@@ -215,7 +215,7 @@ func (c *Consumer) planNewLocked(most int, p *Page) {
 	if !addRetained(committed) {
 		return
 	}
-	p.last = committed
+	p.last, c.sated = committed, len(p.seqs)-p.again == min(most, room)
 	if len(p.seqs) == 0 {
 		c.scannedLocked(committed)
 	}

@@ -65,8 +65,9 @@ func (c *Consumer) exhaustQueuedLocked(n int) {
 	}
 }
 
-// refilterLocked makes other filters count for what comes. Where messages go when nobody holds them, the consumer gives up those it has not
-// settled and would not want now.
+// refilterLocked makes other filters count for what comes. On an interest stream the consumer gives up the
+// unacknowledged messages that no longer match. On a work queue it keeps them: a worker has them, and its
+// acknowledgement must remove them.
 func (c *Consumer) refilterLocked() {
 	s, l := c.stream, c.ledger
 	c.filter.drop()
@@ -75,7 +76,7 @@ func (c *Consumer) refilterLocked() {
 		l.do(opSkip, passed+1-l.next)
 	}
 	c.afreshLocked()
-	if s.settings.Retention == Limits {
+	if s.settings.Retention != Interest {
 		return
 	}
 	for place := l.first; place != 0; {

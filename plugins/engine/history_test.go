@@ -112,7 +112,7 @@ func (s *plainStream) release(seqs ...uint64) {
 				return false
 			}
 			for _, c := range s.consumers {
-				if c.holds(m) {
+				if c.holds(m) && c.wants(m) {
 					return false
 				}
 			}
@@ -380,7 +380,7 @@ func (h *history) update() {
 		plain.next = c.State().Scanned + 1 // how far it has looked depends on who was quicker
 	}
 	plain.ConsumerSettings = settings
-	if h.plain.settings.Retention != engine.Limits {
+	if h.plain.settings.Retention == engine.Interest {
 		plain.given = slices.DeleteFunc(plain.given, func(g *plainGiven) bool {
 			return !slices.ContainsFunc(h.plain.messages, func(m plainMessage) bool { return m.seq == g.seq && plain.wants(m) })
 		})

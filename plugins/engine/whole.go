@@ -55,6 +55,9 @@ func (s *Stream) refusedLocked(b *Batch, at int64) error {
 	s.ids.forget(at - int64(s.settings.Duplicates))
 	for i := range b.Messages {
 		m := &b.Messages[i]
+		if last := s.state.Last + uint64(i); m.Expect.Which&ExpectLast != 0 && m.Expect.Last != last && i > 0 {
+			return &LastSequenceError{last}
+		}
 		if err := m.Refusals[OnArrival]; err != nil {
 			return err
 		}

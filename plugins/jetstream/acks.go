@@ -41,11 +41,15 @@ func (c *consumer) acknowledged(m *broker.Message) {
 			}
 		}
 	}
-	if settled := c.engine.Settle(answer, durable); settled.Effective {
+	settled := c.engine.Settle(answer, durable)
+	if settled.Ahead && (kind == ackAgain || kind == ackProgress) {
+		c.stream.confirm(m.Reply) // unlike an acknowledgement, the response promises nothing
+	}
+	if settled.Effective {
 		c.settled(kind, api.ConsumerDelivery{ConsumerSeq: at.consumer, StreamSeq: at.stream, Deliveries: at.attempts}, settled.Given, now)
 	}
 	if kind == ackNext {
-		c.requested(rest, m.Reply, false)
+		c.requested(m.Connection, rest, m.Reply, false)
 	}
 }
 

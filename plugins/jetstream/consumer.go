@@ -89,7 +89,9 @@ func (c *consumer) adopt(config *api.ConsumerConfig) {
 	c.config.Store(config)
 	rate, _ := config.SampleRate() // it was checked
 	c.sampled.Store(int64(rate))
-	c.pausedUntil = instantOf(config.PauseUntil)
+	if c.pausedUntil = instantOf(config.PauseUntil); c.pausedUntil <= c.stream.now() {
+		c.pausedUntil = 0 // there is no pause whose end is to be announced
+	}
 	c.demand.configure(config)
 	c.letters.configure(config.Metadata[deadLetterKey])
 }

@@ -116,11 +116,11 @@ func TestConsumerPause(t *testing.T) {
 	t.Run("spec 06 #49", func(t *testing.T) {
 		c, in := pulled(t, 0, `"ack_policy":"explicit"`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PAUSE.S.C")
-		pause(c, until(time.Hour))
-		if m := told.next(); len(m.Data) == 0 {
-			t.Error("nothing was told")
-		}
 		for _, body := range []string{"", "{}", "x"} {
+			pause(c, until(time.Hour))
+			if m := told.next(); len(m.Data) == 0 {
+				t.Error("nothing was told")
+			}
 			if r := pause(c, body); r.Paused || !r.PauseUntil.IsZero() || r.PauseRemaining != 0 {
 				t.Errorf("%q: %+v", body, r)
 			}

@@ -33,12 +33,15 @@ func (s *consumers) pause(ctx context.Context, c *consumer, until time.Time) err
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	config := *c.config.Load()
+	changed := !config.PauseUntil.Equal(until)
 	config.PauseUntil = until
 	config.Stamp()
 	if err := c.configure(ctx, &config); err != nil {
 		return err
 	}
-	c.tellPause(until)
+	if changed {
+		c.tellPause(until)
+	}
 	return nil
 }
 

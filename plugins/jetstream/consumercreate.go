@@ -30,7 +30,11 @@ func (s *consumers) create(by *request, r *api.ConsumerCreateRequest) (*api.Cons
 	defer s.changing.Unlock()
 	switch old, err := s.get(config.Name); {
 	case err == nil:
-		return s.update(by, old, &config, r.Action)
+		info, err := s.update(by, old, &config, r.Action)
+		if err == nil && info.Paused {
+			old.tellPause(config.PauseUntil)
+		}
+		return info, err
 	case !errors.Is(err, api.ErrConsumerNotFound):
 		return nil, err
 	}

@@ -175,7 +175,7 @@ func (r *request) pauseConsumer(answer *api.ConsumerPauseResponse) error {
 // unpinClient answers CONSUMER.UNPIN.
 func (r *request) unpinClient(*api.Response) error {
 	var asked api.ConsumerUnpinRequest
-	if err := json.NewDecoder(bytes.NewReader(r.body)).Decode(&asked); err != nil {
+	if err := json.Unmarshal(r.body, &asked); err != nil {
 		return api.ErrInvalidJSON.With(err)
 	}
 	switch {
@@ -195,7 +195,7 @@ func (r *request) unpinClient(*api.Response) error {
 func (r *request) resetConsumer(answer *api.ConsumerResetResponse) error {
 	var asked api.ConsumerResetRequest
 	if len(bytes.TrimSpace(r.body)) > 0 {
-		if err := json.NewDecoder(bytes.NewReader(r.body)).Decode(&asked); err != nil {
+		if err := json.Unmarshal(r.body, &asked); err != nil {
 			return api.ErrInvalidJSON.With(err)
 		}
 	}

@@ -80,7 +80,7 @@ func (s *consumers) handle(m *broker.Message) {
 	case tagAck:
 		c.acknowledged(m)
 	case tagNext:
-		c.requested(m.Body(), m.Reply, tooNew(m.Header()))
+		c.requested(m.Connection, m.Body(), m.Reply, tooNew(m.Header()))
 	case tagFlow:
 		c.answered(m)
 	}

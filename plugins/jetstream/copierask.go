@@ -145,6 +145,11 @@ func (c *copier) ask(ctx context.Context, f *feed, after uint64) error {
 		f.identity = string(identity)
 		c.progress.identify(f.identity)
 	}
+	if c.mirror && !c.stream.configuration().Sealed { // nothing up to the consumer's position will come
+		if err := c.stream.engine.Skip(ctx, answer.ConsumerInfo.Delivered.Stream); err != nil {
+			return err
+		}
+	}
 	c.lag.Store(answer.ConsumerInfo.NumPending)
 	if answer.ConsumerInfo.NumPending == 0 { // a message that was refused has left the origin
 		c.refusal.Store(nil)
@@ -180,6 +185,7 @@ func (c *copier) request(f *feed, after uint64) (subject string, body []byte) {
 	config := api.ConsumerConfig{
 		Name: c.consumerName(), DeliverSubject: f.deliver, DeliverPolicy: api.DeliverAll, AckPolicy: api.AckNone, AckWait: 22 * time.Hour, MaxDeliver: 1,
 		FlowControl: true, IdleHeartbeat: copyHeartbeat, InactiveThreshold: 10 * time.Second, Direct: true, Sourcing: true,
+		Metadata: c.consumerMetadata(),
 	}
 	switch {
 	case after > 0:
@@ -197,6 +203,19 @@ func (c *copier) request(f *feed, after uint64) (subject string, body []byte) {
 		config.FilterSubjects = filters
 	}
 	return subject, encoded(&api.ConsumerCreateRequest{Stream: o.Name, Config: config})
+}
+
+// consumerMetadata tells the origin's operators which stream a consumer copies to.
+func (c *copier) consumerMetadata() map[string]string {
+	prefix := "_nats.src."
+	if c.mirror {
+		prefix = "_nats.mirror."
+	}
+	metadata := map[string]string{prefix + "stream": c.stream.name, prefix + "acc": c.stream.account}
+	if domain := c.stream.js.Domain; domain != "" {
+		metadata[prefix+"domain"] = domain
+	}
+	return metadata
 }
 
 // filters are the subjects of the origin that are copied; none: all.

@@ -13,6 +13,8 @@ import (
 type pull struct {
 	pullQueue
 	pace pace
+	// unserved is the connection of the latest request, or 0 if messages have been looked for since it came.
+	unserved uint64
 }
 
 func newPull(c *consumer) *pull {
@@ -55,6 +57,7 @@ func (p *pull) drained() {
 // want implements demand. Of as many requests as could get a message it is known that somebody listens.
 func (p *pull) want() int {
 	p.round++
+	p.unserved = 0
 	most, b := p.pace.most(), backlog{}
 	if p.policy == api.PriorityOverflow {
 		state := p.state()

@@ -8,7 +8,7 @@ import (
 )
 
 // requested takes a request for messages, which may need a newer API than this. It runs on the goroutine of the stream's service.
-func (c *consumer) requested(body, reply []byte, tooNew bool) {
+func (c *consumer) requested(connection uint64, body, reply []byte, tooNew bool) {
 	if len(reply) == 0 {
 		return
 	}
@@ -24,12 +24,22 @@ func (c *consumer) requested(body, reply []byte, tooNew bool) {
 		case err != nil:
 			line = badRequest + err.Error()
 		default:
+			c.serveEarlierRequest(connection)
 			line = c.admit(asked, inbox)
 		}
 		if line != "" {
 			c.out.say(status(inbox, statusWriter(line)))
 		}
 	})
+}
+
+// serveEarlierRequest delivers to a request that the same connection sent just before, which would have been served by
+// now if it had come alone. Requests of different connections that arrive together still share one read of the stream.
+func (c *consumer) serveEarlierRequest(connection uint64) {
+	if c.pull.unserved == connection && connection != 0 && c.pull.count > 0 {
+		c.work()
+	}
+	c.pull.unserved = connection
 }
 
 // admit has a request wait, or returns the line that tells why it does not.

@@ -39,6 +39,18 @@ type total struct {
 	value   *big.Int
 	sources counterSources
 	broken  bool // the message is no counter
+	// previous is the total that this one was derived from. It is needed again if the message is refused after all.
+	previous *total
+}
+
+// at returns the total of a sequence: t or one that t was derived from. It is the zero total if there is none.
+func (t total) at(seq uint64) total {
+	for is := &t; is != nil; is = is.previous {
+		if is.seq == seq {
+			return *is
+		}
+	}
+	return total{}
 }
 
 // counterSources are what other counters have contributed: the last value by origin and subject there. They are never changed.
@@ -57,7 +69,7 @@ func (t *totals) prepare(ctx context.Context, name []byte) {
 	for range 10 { // others may add to it while it is read
 		last := t.stream.engine.LastOf(name)
 		t.mu.Lock()
-		known := last == 0 || t.recallLocked(name).seq == last
+		known := last == 0 || t.recallLocked(name).at(last).seq == last
 		t.mu.Unlock()
 		if known {
 			return
@@ -120,20 +132,16 @@ func (t *totals) keepLocked(name []byte, is total) {
 	t.known[string(name)] = is
 }
 
-// Forget implements engine.Deriver.
-func (t *totals) Forget(name []byte) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.known, string(name))
-	delete(t.older, string(name))
-}
+// Forget implements engine.Deriver. There is nothing to undo: Derive selects a total by the sequence of the stored
+// message, and drops the ones of refused messages.
+func (t *totals) Forget([]byte) {}
 
 // Derive implements engine.Deriver: the message gets the sum as its body.
 func (t *totals) Derive(m *engine.Message, last, seq uint64) error {
 	before := total{value: new(big.Int)}
 	if last != 0 {
 		t.mu.Lock()
-		before = t.recallLocked(m.Subject)
+		before = t.recallLocked(m.Subject).at(last)
 		t.mu.Unlock()
 		switch {
 		case before.seq != last:
@@ -147,7 +155,10 @@ func (t *totals) Derive(m *engine.Message, last, seq uint64) error {
 	if !ok {
 		return api.ErrMessageIncrInvalid
 	}
-	after, header := total{seq: seq, sources: before.sources}, m.Header
+	if before.previous != nil && before.seq <= t.stream.engine.State().Last {
+		before.previous = nil // before is committed, so no refusal leads back beyond it
+	}
+	after, header := total{seq: seq, sources: before.sources, previous: &before}, m.Header
 	if source, found := headerValue(header, sourceHeader); found {
 		if increment, after.sources, ok = before.sources.contribute(source, m); !ok {
 			return api.ErrMessageCounterBroken

@@ -276,7 +276,7 @@ func (c *client) provokeOthers(expect func(errorOf, document)) {
 	c.part("b.a", "first", 1)
 	c.part("b.a", "second", 1)
 	expect(errorOf{code: 10210}, document{c.TB, c.part("b.a", "third", 1)})
-	expect(errorOf{code: 10164}, document{c.TB, c.part("b.a", "first", 2, commit, "Nats-Expected-Last-Sequence: 1")})
+	expect(errorOf{code: 10164}, document{c.TB, c.part("b.a", "first", 2, commit, "Nats-Expected-Last-Sequence: 2")})
 
 	for _, e := range []errorOf{
 		{10205, "s.a", "x.5.ok.1.0"}, {10206, "b.a", "x.5.ok.0.0"}, {10207, "b.a", long("i", 65) + ".5.ok.1.0"}, {10208, "b.a", "x.5.ok.2.1"},

@@ -135,10 +135,19 @@ func (c *StreamConfig) completeWindow(r *StreamRules) error {
 	return nil
 }
 
+// checkDiscard checks the settings that decide which messages are removed.
 func (c *StreamConfig) checkDiscard(*StreamRules) error {
 	switch {
 	case c.DenyPurge && c.AllowRollup:
 		return invalid("roll-ups require the purge permission")
+	case c.AllowCounter && c.Discard == DiscardNew:
+		return invalid("counter stream cannot use discard new")
+	case c.AllowCounter && c.AllowMsgTTL:
+		return invalid("counter stream cannot use message TTLs")
+	case c.AllowCounter && c.AllowSchedules:
+		return invalid("counter stream cannot use message schedules")
+	case c.AllowCounter && c.Retention != LimitsRetention:
+		return invalid("counter stream can only use limits retention")
 	case c.DiscardNewPerSubject && c.Discard != DiscardNew:
 		return invalid("discard new per subject requires discard new policy to be set")
 	case c.DiscardNewPerSubject && c.MaxPerSubject <= 0:
@@ -184,17 +193,8 @@ func (c *StreamConfig) completeFeatures(r *StreamRules) error {
 		}
 		c.allowRollup()
 	}
-	if c.AllowCounter {
-		switch {
-		case c.Discard == DiscardNew:
-			return invalid("counter stream cannot use discard new")
-		case c.AllowMsgTTL:
-			return invalid("counter stream cannot use message TTLs")
-		case c.AllowSchedules:
-			return invalid("counter stream cannot use message schedules")
-		case c.Retention != LimitsRetention:
-			return invalid("counter stream can only use limits retention")
-		}
+	if c.AllowCounter && c.AllowMsgTTL { // switched on by delete markers
+		return invalid("counter stream cannot use message TTLs")
 	}
 	if c.PersistMode == AsyncPersistMode {
 		switch {
