@@ -22,6 +22,7 @@ type difference struct {
 	path      string // such as "state.subjects.a" or "streams.0.config"; empty for the whole response
 	pair[any]
 	responses pair[any] // the whole responses, as decoded JSON
+	state     *state    // of the run; nil outside one
 }
 
 func (d difference) String() string {
@@ -33,7 +34,10 @@ func (d difference) String() string {
 type knownDifference struct {
 	operation, path string                // regular expressions that must match in full
 	when            func(difference) bool // narrows the entry; nil accepts any values
-	reason          string
+	// avoidedBy is set instead of the above for a difference after which the servers' states would stay apart. It names
+	// the function that keeps random sequences from running into it.
+	avoidedBy string
+	reason    string
 }
 
 // differenceTable is a list of known differences with its patterns compiled.
@@ -44,6 +48,9 @@ func newDifferenceTable(entries ...knownDifference) differenceTable {
 	for _, entry := range entries {
 		if entry.reason == "" {
 			panic("no reason is given for the difference in " + entry.operation + " " + entry.path)
+		}
+		if entry.avoidedBy != "" {
+			continue
 		}
 		operation := regexp.MustCompile("^(?:" + entry.operation + ")$")
 		path := regexp.MustCompile("^(?:" + entry.path + ")$")
@@ -62,16 +69,17 @@ func (table differenceTable) lists(d difference) bool {
 // encode as JSON.
 func requireSame[T any](t *testing.T, operation string, responses pair[T]) {
 	t.Helper()
-	for _, d := range unlisted(operation, both(responses, func(v T) any { return decode([]byte(encode(v))) })) {
+	decoded := both(responses, func(v T) any { return decode([]byte(encode(v))) })
+	for _, d := range unlisted(operation, decoded, nil) {
 		t.Error(d)
 	}
 }
 
 // unlisted returns the differences between two decoded responses that are not intended.
-func unlisted(operation string, responses pair[any]) []difference {
+func unlisted(operation string, responses pair[any], agreed *state) []difference {
 	var found []difference
 	walk("", responses, func(path string, values pair[any]) {
-		if d := (difference{operation, path, values, responses}); !intended.lists(d) {
+		if d := (difference{operation, path, values, responses, agreed}); !intended.lists(d) {
 			found = append(found, d)
 		}
 	})
@@ -157,7 +165,7 @@ func TestComparisonNamesEveryDifferingField(t *testing.T) {
 	for _, d := range unlisted("example", pair[any]{
 		decode([]byte(`{"a":{"b":1,"c":[1,2]},"big":9007199254740993,"same":true,"zero":0}`)),
 		decode([]byte(`{"a":{"b":"1","c":[1]},"big":9007199254740992,"same":true}`)),
-	}) {
+	}, nil) {
 		got = append(got, d.path)
 	}
 	if want := []string{"a.b", "a.c.1", "big", "zero"}; !slices.Equal(got, want) {
