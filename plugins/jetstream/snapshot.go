@@ -33,12 +33,12 @@ func (r *request) snapshotStream(answer *api.SnapshotResponse) error {
 	if api.Blank(r.body) {
 		return api.ErrBadRequest
 	}
-	var asked api.SnapshotRequest
-	if err := r.decode(&asked); err != nil {
-		return err
-	}
 	s, err := r.stream()
 	if err != nil {
+		return err
+	}
+	var asked api.SnapshotRequest
+	if err := r.decode(&asked); err != nil {
 		return err
 	}
 	if !subject.ValidPublish(asked.DeliverSubject) {

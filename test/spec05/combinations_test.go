@@ -153,5 +153,6 @@ func TestRequestsWithSeveralFaultsNameTheSameOne(t *testing.T) {
 	_, c := start(t, streams)
 	c.refused("STREAM.CREATE.N", `{"name":"N","allow_msg_counter":true,"allow_msg_schedules":true,
 		"discard_new_per_subject":true}`, 10052, "counter stream cannot use message schedules")
+	c.refused("STREAM.SNAPSHOT.S", `{"unknown":1}`, 10059, "stream not found")
 	c.refused("CONSUMER.UNPIN.S.c", "", 10025, "invalid JSON: unexpected end of JSON input")
 }
