@@ -102,6 +102,7 @@ func TestJWTActivations(t *testing.T) {
 			x.export.TokenReq, x.export.AccountTokenPosition, x.token, x.imported.Subject = false, 2, nil, "p.*"
 		},
 		"line break in the target": func(x *privateImport) {
+			//lint:ignore SA1019 the deprecated field is still honoured, so it must be validated
 			x.export.TokenReq, x.token, x.imported.To = false, nil, "p.a 1 0\r\n\r\nPING\r\nb"
 		},
 	}
