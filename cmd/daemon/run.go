@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 // Exit codes (process, exit codes).
@@ -109,7 +110,7 @@ func (p Process) serve(ctx context.Context, command *config.CommandLine, o *conf
 		}
 	}
 	if err := s.start(ctx, command.Config); err != nil && ctx.Err() == nil {
-		log.Fatalf("%v", err)
+		logFatal(log, err)
 		s.stop()
 		return exitFailed
 	}
@@ -127,5 +128,19 @@ func (p Process) serve(ctx context.Context, command *config.CommandLine, o *conf
 func warn(w io.Writer, lines []string) {
 	for _, line := range lines {
 		fmt.Fprintln(w, line)
+	}
+}
+
+// logFatal logs why the server cannot start. Each complaint about the configuration gets a line of its own, because
+// the log escapes line breaks.
+func logFatal(log *logging.Log, err error) {
+	var invalid *option.InvalidError
+	if !errors.As(err, &invalid) {
+		log.Fatalf("%v", err)
+		return
+	}
+	prefix, _, _ := strings.Cut(err.Error(), invalid.Error())
+	for _, line := range invalid.Report.Lines() {
+		log.Fatalf("%s%s", prefix, line)
 	}
 }
