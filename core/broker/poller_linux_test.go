@@ -91,8 +91,11 @@ func lone(t *testing.T, b *broker.Broker) (*wire.Conn, *broker.Client) {
 	eventually(t, "it has a goroutine of its own", func() bool {
 		for range broker.LoneMost {
 			c.Sync()
+			if !broker.IsMember(client) { // it returns after a short time, so look after every turn
+				return true
+			}
 		}
-		return !broker.IsMember(client)
+		return false
 	})
 	return c, client
 }

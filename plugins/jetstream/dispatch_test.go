@@ -42,12 +42,16 @@ func (d *dispatched) send(name string, connection uint64, subject string, limit 
 }
 
 func (d *dispatched) end(name string) {
+	d.mu.Lock()
 	close(d.running[name])
 	delete(d.running, name)
+	d.mu.Unlock()
 	synctest.Wait()
 }
 
 func (d *dispatched) names() (names []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	for name := range d.running {
 		names = append(names, name)
 	}
