@@ -105,6 +105,20 @@ var intended = newDifferenceTable(
 			"The cause is not known.",
 	},
 	knownDifference{
+		avoidedBy: "limitsAckPending",
+		reason: "nats-server applies consumer_limits.max_ack_pending to consumers without acknowledgements and then " +
+			"refuses them: it cannot copy such a stream, and loses such consumers at a restart. Trellis serves both.",
+	},
+	knownDifference{
+		operation: "stream (list|info)", path: `body(\.streams\.\d+)?\.state\.(first|last)_seq`, when: emptyFilteredMirror,
+		reason: "A mirror that has no message steps over filtered ones at different moments in the two servers.",
+	},
+	knownDifference{
+		operation: "fast batch", path: `.*`, when: extraFlowAckBeforeResult,
+		reason: "If the last message of a fast batch is a duplicate, nats-server acknowledges it before it sends the " +
+			"result. Trellis sends only the result, as for any other last message.",
+	},
+	knownDifference{
 		avoidedBy: "getDirect",
 		reason:    "nats-server finds nothing for multi_last if up_to_seq is beyond the end. Trellis finds all.",
 	},
@@ -131,7 +145,7 @@ var intended = newDifferenceTable(
 		reason: "A purge by subject makes nats-server raise the floor's delivery number above pending deliveries.",
 	},
 	knownDifference{
-		operation: "consumer list", path: `.*num_ack_pending`, when: referenceKeepsRemoved,
+		operation: "consumer list", path: `.*num_(ack_pending|redelivered)`, when: referenceKeepsRemoved,
 		reason: "After some purges and rollups nats-server keeps removed messages pending until their ack wait ends.",
 	},
 	knownDifference{
@@ -241,6 +255,19 @@ func bothOfACopy(d difference) bool {
 }
 
 func neverWritten(d difference) bool { return number(d.beside(1, "last_seq").reference) == 0 }
+
+func emptyFilteredMirror(d difference) bool {
+	infos := d.beside(2)
+	mirror := field(infos.trellis, "config", "mirror")
+	filtered := field(mirror, "filter_subject") != missing || field(mirror, "subject_transforms") != missing
+	return filtered && number(infos.trellis, "state", "messages")+number(infos.reference, "state", "messages") == 0
+}
+
+func extraFlowAckBeforeResult(d difference) bool {
+	ours, theirs := list(d.responses.trellis), list(d.responses.reference)
+	return len(ours) == 1 && len(theirs) == 2 && field(theirs[0], "body", "type") == "ack" &&
+		field(ours[0], "body", "count") != missing && encode(ours[0]) == encode(theirs[1])
+}
 
 func terminatedByClient(d difference) bool {
 	return !strings.Contains(d.path, "Unacknowledged message was deleted")

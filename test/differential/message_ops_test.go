@@ -173,7 +173,14 @@ func publishFastBatch(g *generator) {
 		}
 		requests[i] = g.batchMessage(stream, "Nats-Expected-Last-Msg-Id")
 		requests[i].operation = "fast batch"
-		requests[i].complete = func(got []message) bool { return len(got) > 0 }
+		requests[i].complete = func(got []message) bool {
+			if len(got) == 0 {
+				return false
+			}
+			// The acknowledgement of sequence 0 opens the batch, and one on the last message precedes the result.
+			last := decode([]byte(got[len(got)-1].body))
+			return field(last, "type") != "ack" || number(last, "seq") > 0 && kind < commit
+		}
 		requests[i].replySuffix = fmt.Sprintf(".batch%d.1.%s.%d.%d.$FI", id, gaps, i+1, kind)
 	}
 	g.change(g.account, requests...)

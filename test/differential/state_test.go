@@ -224,7 +224,9 @@ func (r *run) lastMatch(l link) (last uint64) {
 			filter = ">"
 		}
 		get := api("message get", "STREAM.MSG.GET."+l.Name, object{"last_by_subj": filter})
-		last = max(last, number(r.exchange(r.targets[0], r.account, get)[0], "body", "message", "seq"))
+		for _, target := range r.targets { // one wrong answer must not end the wait early
+			last = max(last, number(r.exchange(target, r.account, get)[0], "body", "message", "seq"))
+		}
 	}
 	return last
 }

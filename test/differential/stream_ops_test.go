@@ -121,7 +121,7 @@ func (g *generator) copyConfig(c object) object {
 func (g *generator) link(copyName string) object {
 	origin := g.stream(func(s *streamState) bool {
 		name := s.Config.Name
-		if g.account != "OPEN" || s.Config.Storage != "file" || name == copyName {
+		if g.account != "OPEN" || s.Config.Storage != "file" || name == copyName || limitsAckPending(s.config) {
 			return false
 		}
 		if m := g.state.streams["M"]; m != nil && copyName == "D" {
@@ -233,9 +233,23 @@ func updateStream(g *generator) {
 			g.changeSetting(c)
 		}
 	}
+	if limitsAckPending(c) && (g.isOrigin(name) || hasConsumerWithoutAcks(s)) {
+		return
+	}
 	if c["sealed"] != true || sealable(c) {
 		g.call(api("stream update", "STREAM.UPDATE."+name, c))
 	}
+}
+
+// limitsAckPending reports whether a stream configuration limits the unacknowledged messages of its consumers.
+func limitsAckPending(c object) bool {
+	return number(convert[object](c), "consumer_limits", "max_ack_pending") > 0
+}
+
+func hasConsumerWithoutAcks(s *streamState) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.consumers)), func(c *consumerState) bool {
+		return c.Config.AckPolicy == "none"
+	})
 }
 
 // sealable reports whether both servers treat a stream alike once it is sealed.
