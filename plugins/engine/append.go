@@ -124,10 +124,7 @@ func (s *Stream) storeLocked(st *step, m *Message, at int64) (Outcome, error) {
 		return Outcome{}, checkSequence(seq)
 	}
 	if s.settings.Retention == Interest && !s.wantedLocked(m.Subject, seq) {
-		s.skipLocked(seq, at)
-		if len(m.Replaces) > 0 {
-			s.clearLocked(st, m.Replaces)
-		}
+		s.skipUnwantedLocked(st, m, seq, at)
 		return Outcome{Seq: seq}, nil
 	}
 	if m.Deriver != nil {
@@ -144,6 +141,21 @@ func (s *Stream) storeLocked(st *step, m *Message, at int64) (Outcome, error) {
 		return Outcome{}, err
 	}
 	return s.writeLocked(st, m, &r, size), nil
+}
+
+// skipUnwantedLocked consumes the sequence of a message that no consumer has interest in. The message is not stored,
+// but still removes those that it replaces or rolls up.
+func (s *Stream) skipUnwantedLocked(st *step, m *Message, seq uint64, at int64) {
+	s.skipLocked(seq, at)
+	switch m.Rollup {
+	case RollupOfSubject:
+		s.clearLocked(st, m.Subject)
+	case RollupOfAll:
+		s.rollUpLocked(st, RollupOfAll, seq, none)
+	}
+	if len(m.Replaces) > 0 {
+		s.clearLocked(st, m.Replaces)
+	}
 }
 
 // admitLocked tells why there is no room for a message.

@@ -32,7 +32,7 @@ type Start uint8
 // The starts.
 const (
 	StartWithAll            Start = iota // the first message there is
-	StartWithLast                        // the last message that the filters have
+	StartWithLast                        // the last message that the filters have; without filters, the last sequence
 	StartWithNew                         // the next to come
 	StartAtSequence                      // ConsumerSettings.StartSeq, also if it is yet to come
 	StartAtTime                          // the first message that is not older than ConsumerSettings.StartTime

@@ -14,6 +14,9 @@ func (c *Consumer) startLocked() uint64 {
 	state := c.stream.state
 	switch c.settings.Start {
 	case StartWithLast:
+		if len(c.settings.Filters) == 0 { // as in nats-server, also if that message was removed
+			return max(state.Last, state.First)
+		}
 		if last := c.stream.index.previous(state.Last, c.filter); last != 0 {
 			return last
 		}

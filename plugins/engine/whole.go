@@ -27,10 +27,7 @@ func (s *Stream) appendWholeLocked(st *step, b *Batch, now int64) {
 		m := &b.Messages[i]
 		seq, at := s.state.Last+1, s.nextTimeLocked(now)
 		if s.settings.Retention == Interest && !s.wantedLocked(m.Subject, seq) {
-			s.skipLocked(seq, at)
-			if len(m.Replaces) > 0 {
-				s.clearLocked(st, m.Replaces)
-			}
+			s.skipUnwantedLocked(st, m, seq, at)
 			m.Outcome = Outcome{Seq: seq}
 		} else {
 			r := storage.Record{Seq: seq, Time: at, Subject: m.Subject, Header: m.Header, Payload: m.Body}

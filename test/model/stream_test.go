@@ -125,6 +125,8 @@ func (s *stream) publish(m message, rollup bool) outcome {
 		}
 		s.messages = append(s.messages, m)
 		s.limit()
+	} else if rollup {
+		s.remove(s.matching(m.subject)...)
 	}
 	if m.id != "" {
 		s.known = append(s.known, m)

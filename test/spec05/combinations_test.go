@@ -156,3 +156,28 @@ func TestRequestsWithSeveralFaultsNameTheSameOne(t *testing.T) {
 	c.refused("STREAM.SNAPSHOT.S", `{"unknown":1}`, 10059, "stream not found")
 	c.refused("CONSUMER.UNPIN.S.c", "", 10025, "invalid JSON: unexpected end of JSON input")
 }
+
+func TestRollupWithoutInterestStillRemovesMessages(t *testing.T) {
+	t.Parallel()
+	s, c := start(t, streams)
+	c.create("S", `"subjects":["a","b"],"retention":"interest","allow_rollup_hdrs":true`)
+	c.filtered("a")
+	c.stored("a", "x")
+	c.stored("b", "x", "Nats-Rollup: all")
+	c.done("STREAM.INFO.S", "").has("state/messages", "0", "state/first_seq", "3", "state/last_seq", "2")
+	s.Stop()
+	_, c = startIn(t, s.Path(""))
+	c.done("STREAM.INFO.S", "").has("state/messages", "0", "state/first_seq", "3", "state/last_seq", "2")
+}
+
+func TestDeliverLastStartsAtTheLastSequenceEvenIfItWasDeleted(t *testing.T) {
+	t.Parallel()
+	_, c := start(t, streams)
+	c.create("S", `"subjects":["a"]`)
+	c.stored("a", "x")
+	c.stored("a", "x")
+	c.done("STREAM.MSG.DELETE.S", `{"seq":2}`)
+	const create = `{"stream_name":"S","config":{"deliver_policy":"last"`
+	c.done("CONSUMER.CREATE.S.all", create+`}}`).has("num_pending", "0")
+	c.done("CONSUMER.CREATE.S.filtered", create+`,"filter_subject":"a"}}`).has("num_pending", "1")
+}
