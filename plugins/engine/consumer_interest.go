@@ -60,8 +60,33 @@ func (s *Stream) heldLocked(m message) bool {
 // releaseLocked removes a message that a consumer is done with, if no other one holds it.
 func (s *Stream) releaseLocked(m message) {
 	if s.settings.Retention != Limits && !s.sealedLocked() && !s.heldLocked(m) {
+		s.notifyRefilteredLocked(m)
 		s.removeReleasedLocked(s.openLocked(), m.seq)
 		s.laterLocked()
+	}
+}
+
+// markRefilteredLocked records that the consumer may have a delivery that its filters do not match.
+func (c *Consumer) markRefilteredLocked() {
+	k := &c.stream.consumers
+	if k.refiltered == nil {
+		k.refiltered = make(map[*Consumer]struct{})
+	}
+	k.refiltered[c] = struct{}{}
+}
+
+// notifyRefilteredLocked ends the deliveries of a released message by consumers that a lookup by subject cannot find.
+func (s *Stream) notifyRefilteredLocked(m message) {
+	if len(s.consumers.refiltered) == 0 {
+		return
+	}
+	for c := range s.consumers.refiltered {
+		switch {
+		case c.ledger.first == 0:
+			delete(s.consumers.refiltered, c)
+		case !c.filter.wants(m.subject) && c.ledger.find(m.seq) != 0:
+			c.goingLocked(m)
+		}
 	}
 }
 

@@ -20,7 +20,7 @@ func (s *Stream) rebuildConsumers(ctx context.Context) error {
 	k := &s.consumers
 	before := k.byName
 	k.byName, k.byFilter, k.all = nil, subject.Tree[[]*Consumer]{}, nil
-	k.changed, k.slowest = nil, nil
+	k.changed, k.slowest, k.refiltered = nil, nil, nil
 	k.logged, k.images, k.careful = 0, 0, 0
 	documents, err := s.consumerDocuments(ctx)
 	if err != nil {
@@ -119,8 +119,10 @@ func (c *Consumer) resumeLocked() {
 	for place := l.first; place != 0; {
 		d := l.get(place)
 		next := d.higher
-		if _, there := s.index.get(d.seq); !there {
+		if m, there := s.index.get(d.seq); !there {
 			l.drop(place)
+		} else if !c.filter.wants(m.subject) {
+			c.markRefilteredLocked()
 		}
 		place = next
 	}

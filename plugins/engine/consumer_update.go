@@ -77,6 +77,9 @@ func (c *Consumer) refilterLocked() {
 	}
 	c.afreshLocked()
 	if s.settings.Retention != Interest {
+		if l.first != 0 {
+			c.markRefilteredLocked()
+		}
 		return
 	}
 	for place := l.first; place != 0; {
@@ -151,6 +154,7 @@ func (c *Consumer) endLocked() {
 	k := &c.stream.consumers
 	k.leave(c)
 	k.images -= c.size
+	delete(k.refiltered, c)
 	c.busyLocked()
 	c.setLiveLocked(false)
 	c.gone = true

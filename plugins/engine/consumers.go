@@ -23,6 +23,8 @@ type consumers struct {
 	// live counts the live consumers, and retaining are those that have retained messages. See liveState.
 	live      atomic.Int32
 	retaining map[*Consumer]struct{}
+	// refiltered are the consumers that may have deliveries which their filters no longer match.
+	refiltered map[*Consumer]struct{}
 	// careful: no consumer notices if a message below this sequence goes.
 	careful uint64
 	slowest *Consumer // held the message that was last asked for

@@ -181,3 +181,19 @@ func TestDeliverLastStartsAtTheLastSequenceEvenIfItWasDeleted(t *testing.T) {
 	c.done("CONSUMER.CREATE.S.all", create+`}}`).has("num_pending", "0")
 	c.done("CONSUMER.CREATE.S.filtered", create+`,"filter_subject":"a"}}`).has("num_pending", "1")
 }
+
+// Here Trellis differs from nats-server on purpose: see unsafeRefilter in the differential test.
+func TestWorkQueueMessageAckedByItsNewConsumerIsNotPendingInTheOldOne(t *testing.T) {
+	t.Parallel()
+	_, c := start(t, streams)
+	c.create("S", `"subjects":["a","b"],"retention":"workqueue"`)
+	c.stored("a", "job")
+	c.filtered("a")
+	c.exchange("$JS.API.CONSUMER.MSG.NEXT.S.c", "1")
+	c.filtered("b").has("num_ack_pending", "1")
+	const other = `{"durable_name":"other","ack_policy":"explicit","filter_subject":"a"}`
+	c.done("CONSUMER.CREATE.S.other", `{"stream_name":"S","config":`+other+"}")
+	c.ask(c.exchange("$JS.API.CONSUMER.MSG.NEXT.S.other", "1").Reply, "+ACK")
+	c.done("STREAM.INFO.S", "").has("state/messages", "0")
+	c.done("CONSUMER.INFO.S.c", "").has("num_ack_pending", "0")
+}
