@@ -250,7 +250,7 @@ func (p *Passage) replace(s *Stage, t *Traveller, r transform.Result) {
 	}
 }
 
-// fail does with a message what is to be done with those that s does not answer. The reason may be empty.
+// fail applies the failure policy of s to a message. The reason may be empty.
 func (p *Passage) fail(s *Stage, t *Traveller, reason string) {
 	switch s.Failure {
 	case transform.Unchanged:

@@ -15,7 +15,7 @@ func (im *Image) WriteBehind(failed func(error)) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	for {
-		for len(im.due) == 0 && !im.crowded() && !im.over() {
+		for len(im.due) == 0 && !im.lowOnMemory() && !im.over() {
 			im.changed.Wait()
 		}
 		if im.over() {
@@ -41,9 +41,9 @@ func (im *Image) WriteBehind(failed func(error)) {
 
 func (im *Image) over() bool { return im.closed || im.failed != nil }
 
-// crowded reports whether small segments have to be written to free memory. A capture that is being written frees
-// memory by itself. Code that can make this true must broadcast changed.
-func (im *Image) crowded() bool { return im.held > maxHeld/2 && len(im.captured) == 0 }
+// lowOnMemory reports whether small segments have to be written to free memory. A capture that is being written
+// frees memory by itself. Code that can make this true must broadcast changed.
+func (im *Image) lowOnMemory() bool { return im.held > maxHeld/2 && len(im.captured) == 0 }
 
 // crowd makes segments due although they are small: those with more than the mean.
 func (im *Image) crowd() {

@@ -183,7 +183,7 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 	}
 	clear(im.detached)
 	im.mark.Applied, im.mark.Position = last, after
-	if im.crowded() {
+	if im.lowOnMemory() {
 		im.changed.Broadcast()
 	}
 	return nil
