@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // Somebody else's driver says what accounts are: who may connect to them, and what they offer to each other.
@@ -17,6 +18,7 @@ func TestResolver(t *testing.T) {
 	t.Parallel()
 	t.Run("process", func(t *testing.T) { testResolver(t, fmt.Sprintf("process: %q, args: [tenants]", program(t))) })
 	t.Run("wasm", func(t *testing.T) {
+		testsize.FullOnly(t)
 		t.Parallel()
 		module := runtimes.Guest{
 			Package: "github.com/trellismq/trellis/examples/auth-tenants/tenants", Contract: "Auth", Driver: "driver.Driver{}",

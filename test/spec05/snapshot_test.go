@@ -168,20 +168,30 @@ func TestSnapshots(t *testing.T) {
 		c.nobody(to, "")
 	})
 	t.Run("advisories", func(t *testing.T) {
-		c := c.in(t)
+		// On a shared server, the last advisory of an earlier snapshot could still arrive.
+		_, c := start(t, streams)
+		c.create("S", "")
+		c.stored("S", "x")
+		info := c.done("STREAM.INFO.S", "")
+		request := `{"config":` + info.get("config") + `,"state":` + info.get("state") + "}"
 		sub := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.STREAM.*.S")
-		b := c.snapshot("S", "")
-		c.done("STREAM.DELETE.S", "")
-		c.restore("S", request, b.content())
-		for _, want := range []string{"SNAPSHOT_CREATE", "SNAPSHOT_COMPLETE", "DELETED", "RESTORE_CREATE", "CREATED", "RESTORE_COMPLETE"} {
-			subject, d := next(t, sub)
-			if subject != "$JS.EVENT.ADVISORY.STREAM."+want+".S" {
-				t.Errorf("%s, want %s", subject, want)
-			}
-			if want != "DELETED" && want != "CREATED" {
-				d.has("type", "io.nats.jetstream.advisory.v1."+strings.ToLower(want), "stream", "S", "client/kind", "Client", "error", "")
+		expect := func(advisories ...string) {
+			for _, want := range advisories {
+				subject, d := next(t, sub)
+				if subject != "$JS.EVENT.ADVISORY.STREAM."+want+".S" {
+					t.Errorf("%s, want %s", subject, want)
+				}
+				if want != "DELETED" && want != "CREATED" {
+					d.has("type", "io.nats.jetstream.advisory.v1."+strings.ToLower(want), "stream", "S", "client/kind", "Client", "error", "")
+				}
 			}
 		}
+		b := c.snapshot("S", "")
+		expect("SNAPSHOT_CREATE", "SNAPSHOT_COMPLETE") // the last one follows the last chunk
+		c.done("STREAM.DELETE.S", "")
+		expect("DELETED")
+		c.restore("S", request, b.content())
+		expect("RESTORE_CREATE", "CREATED", "RESTORE_COMPLETE")
 	})
 }
 
