@@ -22,7 +22,7 @@ var importRules = []importRule{
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: "internal", standard: true},
-	{folder: "core", ours: []string{"sdk"}},
+	{folder: "core", ours: []string{"sdk", "internal"}},
 	{folder: "wasm/fuel", standard: true},
 	{folder: "wasm", ours: []string{"sdk"}},
 	{folder: "storage-drivers", ours: []string{"sdk", "internal"}},

@@ -1,0 +1,60 @@
+package monitoring
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	metricHelp = regexp.MustCompile(`(?m)^# HELP (gnatsd_\w+) `)
+	metricName = regexp.MustCompile(`gnatsd_\w+`)
+	metricRow  = regexp.MustCompile("(?m)^\\| `(gnatsd_\\w+)` \\|")
+)
+
+// The page for operators lists exactly the metrics that there are, and the dashboard
+// asks for no others.
+func TestMetricsAreDocumented(t *testing.T) {
+	t.Parallel()
+	_, site := start(t, tenants)
+	metrics := site.Get("/metrics").Body
+	served := metricNames(metricHelp, metrics, 1)
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "monitoring.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	withoutStreams, _, _ := strings.Cut(string(page), "### Streams and consumers") // streammetrics_test.go has the rest
+	if listed := metricNames(metricRow, withoutStreams, 1); !slices.Equal(listed, served) {
+		t.Errorf("docs/monitoring.md lists\n%v\nserved are\n%v", listed, served)
+	}
+	dashboard, err := os.ReadFile(filepath.Join("..", "..", "deploy", "grafana", "trellis.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !json.Valid(dashboard) {
+		t.Error("the dashboard is no JSON")
+	}
+	asked := metricNames(metricName, string(dashboard), 0)
+	if len(asked) == 0 {
+		t.Error("the dashboard asks for nothing")
+	}
+	for _, name := range asked {
+		if !slices.Contains(served, name) {
+			t.Errorf("the dashboard asks for %s", name)
+		}
+	}
+}
+
+// metricNames are what a group of the expression finds, each once.
+func metricNames(expression *regexp.Regexp, text string, group int) []string {
+	found := make(map[string]bool)
+	for _, match := range expression.FindAllStringSubmatch(text, -1) {
+		found[match[group]] = true
+	}
+	return slices.Sorted(maps.Keys(found))
+}

@@ -1,0 +1,138 @@
+//go:build unix
+
+package scenarios
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/realm"
+	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/wire"
+)
+
+// The files are those that nsc generates; what nsc sends is sent by a client.
+func TestResolvers(t *testing.T) {
+	t.Parallel()
+	t.Run("spec 10 scenario 14", func(t *testing.T) {
+		resolvers := func(t *testing.T, chain string) {
+			t.Run("memory", func(t *testing.T) { memoryResolver(t, chain) })
+			t.Run("directory", func(t *testing.T) { directoryResolver(t, chain) })
+		}
+		resolvers(t, "")
+		t.Run("as a process", func(t *testing.T) { resolvers(t, file{}.at(t, asProcess, "jwt").conf) })
+		asWASM(t, func(t *testing.T) {
+			testsize.FullOnly(t)
+			resolvers(t, file{}.at(t, asModule, "jwt").conf)
+		})
+		t.Run("without the system account", func(t *testing.T) {
+			r := realm.New(t)
+			s := server.Launch(t, server.Options{Config: r.Config("MEMORY", r.Account("A"))})
+			if code := s.Wait(); code != 1 || !strings.Contains(s.Stderr(), "error resolving system account: account missing") {
+				t.Errorf("exit code %d:\n%s", code, s.Stderr())
+			}
+		})
+	})
+}
+
+// show logs a user in and returns the connection, ready or refused.
+func show(t *testing.T, s *server.Server, u *realm.User) *wire.Conn {
+	t.Helper()
+	c := wire.Open(t, s.Addr())
+	c.Send(wire.Login(u.Members(c)))
+	return c
+}
+
+// memoryResolver runs the scenario with a chain of authenticators, empty for the usual one.
+func memoryResolver(t *testing.T, chain string) {
+	r := realm.New(t)
+	a, b := r.Account("A"), r.Account("B")
+	s := server.Start(t, server.Options{Config: chain + r.Memory(a, b)})
+	s.WaitFor("Trusted Operators")
+	s.WaitFor(r.System.Public)
+	listener := natsgo.Connect(t, s.URL(""), a.User().Option())
+	sub := natsgo.Subscribe(t, listener, ">")
+	other, same := natsgo.Connect(t, s.URL(""), b.User().Option()), natsgo.Connect(t, s.URL(""), a.User().Option())
+	natsgo.Publish(t, other, "x", "of B")
+	natsgo.Flush(t, other)
+	natsgo.Publish(t, same, "y", "of A")
+	natsgo.Expect(t, sub, "y", "of A")
+
+	user := b.User()
+	live := show(t, s, user)
+	live.Sync()
+	if line := s.Reload(chain + r.Memory(a)); line.Level != "INF" {
+		t.Fatal(line.Text)
+	}
+	live.ExpectFatal(notAuthorized)
+	show(t, s, user).ExpectFatal(notAuthorized)
+}
+
+// directoryResolver runs the scenario as memoryResolver does.
+func directoryResolver(t *testing.T, chain string) {
+	r := realm.New(t)
+	a, b := r.Account("A"), r.Account("B")
+	dir := t.TempDir()
+	run := func() *server.Server {
+		config := chain + r.Config("{ type: full, dir: './jwt', allow_delete: false, interval: '2m', timeout: '1.9s' }", r.System)
+		return server.Start(t, server.Options{Config: config, Dir: dir})
+	}
+	s := run()
+	admin := natsgo.Connect(t, s.URL(""), r.System.User().Option())
+	push := func(account *realm.Account) {
+		t.Helper()
+		m, err := admin.Request("$SYS.REQ.CLAIMS.UPDATE", []byte(account.JWT()), natsgo.Patience)
+		if err != nil || !strings.Contains(string(m.Data), `"message":"jwt updated"`) {
+			t.Fatalf("%v, %s", err, m.Data)
+		}
+	}
+	push(a)
+	push(b)
+	first, second, revoked := show(t, s, a.User()), show(t, s, a.User()), b.User()
+	live := show(t, s, revoked)
+	for _, c := range []*wire.Conn{first, second, live} {
+		c.Sync()
+	}
+	a.Claims.Limits.Conn = 1
+	push(a)
+	second.ExpectFatal("maximum account active connections exceeded")
+	b.Claims.Revoke(revoked.Public)
+	push(b)
+	live.ExpectFatal("User Authentication Revoked")
+	first.Sync()
+
+	admin.Close()
+	s.Stop()
+	s = run()
+	show(t, s, a.User()).Sync()
+	show(t, s, revoked).ExpectFatal(notAuthorized)
+	show(t, s, b.User(func(u *jwt.UserClaims) { u.BearerToken = true })).Sync()
+	admin = natsgo.Connect(t, s.URL(""), r.System.User().Option())
+	inbox := nats.NewInbox()
+	pulled := natsgo.Subscribe(t, admin, inbox)
+	if err := admin.PublishRequest("$SYS.REQ.CLAIMS.PACK", inbox, nil); err != nil {
+		t.Fatal(err)
+	}
+	documents := make(map[string]string)
+	for {
+		m, err := pulled.NextMsg(natsgo.Patience)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(m.Data) == 0 {
+			break
+		}
+		account, document, _ := strings.Cut(string(m.Data), "|")
+		documents[account] = document
+	}
+	for _, account := range []*realm.Account{a, b, r.System} {
+		if documents[account.Public] != account.JWT() {
+			t.Errorf("pulled %q for %s", documents[account.Public], account.Claims.Name)
+		}
+	}
+}

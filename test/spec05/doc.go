@@ -1,2 +1,0 @@
-// Package spec05 tests streams as clients see them: part 05 of the checklists.
-package spec05

@@ -1,3 +1,0 @@
-// Package spec06 tests consumers as clients see them, through the program: part 06 of the checklists. What one stream shows is tested
-// beside its code, in plugins/jetstream.
-package spec06
