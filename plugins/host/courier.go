@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
 	sdk "github.com/trellismq/trellis/sdk/host"
 )
 
@@ -109,16 +109,14 @@ func refusedBy(err error) error {
 	return err
 }
 
-// headerBlock is the header as a message carries it; nil for none.
-func headerBlock(header map[string]string) []byte {
-	if len(header) == 0 {
+// headerBlock encodes fields as a header block, sorted by name. It returns nil if there are none.
+func headerBlock(fields map[string]string) []byte {
+	if len(fields) == 0 {
 		return nil
 	}
-	var block strings.Builder
-	block.WriteString("NATS/1.0\r\n")
-	for _, key := range slices.Sorted(maps.Keys(header)) {
-		block.WriteString(key + ": " + header[key] + "\r\n")
+	w := header.New(nil)
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		w.Add(name, fields[name])
 	}
-	block.WriteString("\r\n")
-	return []byte(block.String())
+	return w.End()
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/trellismq/trellis/internal/header"
 )
 
 // encoding is how the body of an answer is written (system account, compression).
@@ -35,13 +37,15 @@ func encodingFor(accepts string) encoding {
 }
 
 // encode returns header block and body of a message.
-func (e encoding) encode(document []byte) (header, body []byte, err error) {
+func (e encoding) encode(document []byte) (block, body []byte, err error) {
 	if e == plain {
 		return nil, document, nil
 	}
-	header = []byte("NATS/1.0\r\nContent-Encoding: " + string(e) + "\r\n\r\n")
+	fields := header.New(nil)
+	fields.Add("Content-Encoding", string(e))
+	block = fields.End()
 	if e == identity {
-		return header, document, nil
+		return block, document, nil
 	}
 	var compressed bytes.Buffer
 	var w io.WriteCloser
@@ -56,5 +60,5 @@ func (e encoding) encode(document []byte) (header, body []byte, err error) {
 	if err := w.Close(); err != nil {
 		return nil, nil, err
 	}
-	return header, compressed.Bytes(), nil
+	return block, compressed.Bytes(), nil
 }

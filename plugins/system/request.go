@@ -1,35 +1,26 @@
 package system
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/internal/header"
 )
 
 // request is a message that somebody sent to the server.
 type request struct {
 	account string // token of the subject where an account stands, or the server
 	reply   string // empty when no answer is awaited
-	header  header
+	header  []byte // valid while the request is handled
 	body    []byte // valid while the request is handled
 }
 
-// header is the header block of a request.
-type header string
-
-// get returns the first value of a name. Lines and names are told apart as the broker
-// does when it takes out what requesters say of themselves: a reader that is more lenient
-// would find what the broker has overlooked, and believe it.
-func (h header) get(name string) string {
-	_, lines, _ := strings.Cut(string(h), protocol.CRLF)
-	for line := range strings.SplitSeq(lines, protocol.CRLF) {
-		if key, value, _ := strings.Cut(line, ":"); strings.EqualFold(key, name) {
-			return strings.TrimSpace(value)
-		}
-	}
-	return ""
+// field returns the first value of a header, whose name may be in any case. A more lenient reader could find a forged
+// Nats-Request-Info that the broker did not remove.
+func (r *request) field(name string) string {
+	return string(bytes.TrimSpace(header.GetFold(r.header, name)))
 }
 
 // handler answers a request, on the goroutine of the service.
@@ -53,7 +44,7 @@ func (s *System) handle(m *broker.Message) {
 	if h == nil {
 		return
 	}
-	h(&request{account: about, reply: string(m.Reply), header: header(m.Header()), body: m.Body()})
+	h(&request{account: about, reply: string(m.Reply), header: m.Header(), body: m.Body()})
 }
 
 // parse takes a subject apart that the service subscribed to:
@@ -106,7 +97,7 @@ func (s *System) conclude(r *request, data any, err error) {
 		return
 	}
 	if err == nil {
-		s.dispatch(s.account, r.reply, encodingFor(r.header.get("Accept-Encoding")), func(sv *server) any {
+		s.dispatch(s.account, r.reply, encodingFor(r.field("Accept-Encoding")), func(sv *server) any {
 			return &answerDocument{Server: sv, Data: data}
 		})
 		return

@@ -58,7 +58,7 @@ type requester struct {
 // requesterOf reads who sent a request.
 func requesterOf(r *request) (*requester, error) {
 	var from requester
-	if err := json.Unmarshal([]byte(r.header.get("Nats-Request-Info")), &from); err != nil {
+	if err := json.Unmarshal([]byte(r.field("Nats-Request-Info")), &from); err != nil {
 		return nil, &failure{badRequest, err.Error()}
 	}
 	return &from, nil
