@@ -168,7 +168,7 @@ func TestConformance(t *testing.T) {
 // The order of the names is the order of the candidates: a later one is taken
 // only when the earlier ones are nobody's.
 func TestOrderOfNames(t *testing.T) {
-	t.Run("spec 03 #25", func(t *testing.T) {
+	t.Run("spec 03 #25 certificate names are tried in order", func(t *testing.T) {
 		everything := certificate(t, x509.Certificate{
 			RawSubject:     subjectOf(t, "CN=www", "OU=Users", "DC=example", "DC=com"),
 			EmailAddresses: []string{"one@example.com", "two@example.com"},
@@ -213,7 +213,7 @@ func TestDistinguishedNames(t *testing.T) {
 		match   bool
 	}
 	for name, vectors := range map[string][]vector{
-		"spec 03 #26": {
+		"spec 03 #26 DN matches in either order": {
 			{www, "CN=www,OU=Eng,O=Org,ST=CA,C=US", true},
 			{www, "C=US,ST=CA,O=Org,OU=Eng,CN=www", true},
 			{www, "OU=Eng,CN=www,C=US,O=Org,ST=CA", true},
@@ -225,7 +225,7 @@ func TestDistinguishedNames(t *testing.T) {
 			{jdoe, "DC=com,DC=example,OU=Users,CN=jdoe", true},
 			{jdoe, "CN=jdoe,OU=Users,DC=com,DC=example", true},
 		},
-		"spec 03 #27": {
+		"spec 03 #27 partial DN does not match": {
 			{www, "CN=www,O=Org", false},
 			{www, "CN=www,OU=Eng,O=Org,ST=CA", false},
 			{www, "CN=www,OU=Eng,O=Org,ST=CA,C=US,L=Here", false},
@@ -234,7 +234,7 @@ func TestDistinguishedNames(t *testing.T) {
 			{jdoe, "OU=Users,CN=jdoe", false},
 			{jdoe, "CN=jdoe,OU=Users,DC=example", false},
 		},
-		"spec 03 #28": {
+		"spec 03 #28 multi-valued RDN matches in any order": {
 			{multi, "CN=multi+OU=Users,DC=com", true},
 			{multi, "OU=Users+CN=multi,DC=com", true},
 			{multi, "DC=com,CN=multi+OU=Users", true},
@@ -242,7 +242,7 @@ func TestDistinguishedNames(t *testing.T) {
 			{multi, "OU=Users,CN=multi,DC=com", false},
 			{multi, "CN=multi,OU=Users,DC=com", true}, // the subject as text, with DC
 		},
-		"spec 03 #29": {
+		"spec 03 #29 unknown attributes disable DN matching": {
 			{titled, "SERIALNUMBER=1,CN=www", true},
 			{titled, "CN=www,SERIALNUMBER=1", false},
 			{titled, "TITLE=Boss,SERIALNUMBER=1,CN=www", false},
@@ -283,7 +283,7 @@ func TestOrderedBeforeUnordered(t *testing.T) {
 }
 
 func TestPasswords(t *testing.T) {
-	t.Run("spec 03 #30", func(t *testing.T) {
+	t.Run("spec 03 #30 mapped user ignores the CONNECT name", func(t *testing.T) {
 		a, h := authtest.Open(t, Driver{}, `{"users": [{"user": "CN=www"}, {"user": "derek", "password": "derek-secret"}]}`)
 		attempt := mapped(withSubject(t, "CN=www"))
 		attempt.User = "derek"

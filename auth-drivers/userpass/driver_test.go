@@ -63,7 +63,7 @@ func suite(t *testing.T) authtest.Suite {
 				Permissions: &auth.Permissions{Publish: auth.Subjects{Allow: []string{"b.>"}}}},
 				auth.Attempt{User: "bob", Password: "bob-secret"}),
 			accepted("no password", auth.Identity{User: "eve", Key: "eve"}, auth.Attempt{User: "eve"}),
-			accepted("spec 03 #18", auth.Identity{User: "alice", Key: "alice"},
+			accepted("spec 03 #18 JWT is ignored outside operator mode", auth.Identity{User: "alice", Key: "alice"},
 				auth.Attempt{User: "alice", Password: "alice-secret", JWT: "not-a-user-jwt"}),
 			accepted("default user", auth.Identity{User: "alice", Key: "alice"}, auth.Attempt{User: "alice", Default: true}),
 			accepted("within its times", auth.Identity{User: "day", Key: "day", Expires: time.Date(2026, 1, 5, 16, 0, 0, 0, time.UTC)},
@@ -87,7 +87,7 @@ func suite(t *testing.T) authtest.Suite {
 }
 
 func TestRequirePassword(t *testing.T) {
-	t.Run("spec 03 #31", func(t *testing.T) {
+	t.Run("spec 03 #31 mapped users cannot log in by name", func(t *testing.T) {
 		a, _ := authtest.Open(t, Driver{}, `{"users": [{"user": "cert"}, {"user": "alice", "password": "alice-secret"}], "require_password": true}`)
 		for _, test := range []struct {
 			attempt auth.Attempt

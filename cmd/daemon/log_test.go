@@ -32,7 +32,7 @@ func levels(t *testing.T, args ...string) (debug, trace, stamps bool) {
 }
 
 func TestLog(t *testing.T) {
-	t.Run("spec 02 #88", func(t *testing.T) {
+	t.Run("spec 02 #88 log line format", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "server.log")
 		for _, args := range [][]string{{"-DV"}, {"-DV", "-l", path}} {
 			p := launch(t, append([]string{"-a", "127.0.0.1", "-p", "-1"}, args...)...)
@@ -58,12 +58,12 @@ func TestLog(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #89", func(t *testing.T) {
+	t.Run("spec 02 #89 log time options", func(t *testing.T) {
 		if _, _, stamps := levels(t, "-T=false"); stamps {
 			t.Error("time stamps though they are switched off")
 		}
 	})
-	t.Run("spec 02 #90", func(t *testing.T) {
+	t.Run("spec 02 #90 fatal log lines exit with code 1", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "server.log")
 		if code, _, stderr := execute(t, "-a", "127.0.0.1", "-p", "70000"); code != exitFailed || !strings.Contains(stderr, "[FTL] Error listening on port: 127.0.0.1:70000") {
 			t.Errorf("exit %d, logged\n%s", code, stderr)

@@ -22,7 +22,7 @@ import (
 
 func TestTestMode(t *testing.T) {
 	warns := write(t, "ping_interval: 5\n")
-	t.Run("spec 02 #39", func(t *testing.T) {
+	t.Run("spec 02 #39 warnings allow a start but fail test mode", func(t *testing.T) {
 		const warning = `: invalid use of field "ping_interval": ping_interval should be converted to a duration` + "\n"
 		p := serve(t, "-c", warns)
 		if first, _, _ := strings.Cut(p.stderr.String(), "["); !strings.HasSuffix(first, warning) || !strings.HasPrefix(first, warns) {
@@ -30,7 +30,7 @@ func TestTestMode(t *testing.T) {
 		}
 		expect(t, exitFailed, warning, "-t", "-c", warns)
 	})
-	t.Run("spec 02 #40", func(t *testing.T) {
+	t.Run("spec 02 #40 test mode checks a file and opens no port", func(t *testing.T) {
 		expect(t, exitFailed, "trellis: must specify [-c, --config] option to check configuration file syntax\n", "-t")
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -46,7 +46,7 @@ func TestTestMode(t *testing.T) {
 		}
 		expect(t, exitFailed, `:1:0: unknown field "prot"`, "-t", "-c", write(t, "prot: 1\n"))
 	})
-	t.Run("spec 02 #41", func(t *testing.T) {
+	t.Run("spec 02 #41 test mode skips start-time validation", func(t *testing.T) {
 		large := write(t, "max_payload: 100MB\n")
 		expect(t, exitOK, "is valid", "-t", "-c", large)
 		expect(t, exitFailed, "trellis: max_payload (104857600) cannot be higher than max_pending (67108864)\n", "-c", large)
@@ -69,7 +69,7 @@ func TestTestMode(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	t.Run("spec 02 #55", func(t *testing.T) {
+	t.Run("spec 02 #55 server name cannot contain spaces", func(t *testing.T) {
 		const text = "server name cannot contain spaces\n"
 		expect(t, exitFailed, "trellis: "+text, "-n", "a b")
 		expect(t, exitFailed, text, "-c", write(t, `server_name: "a b"`))
@@ -119,7 +119,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestStart(t *testing.T) {
-	t.Run("spec 02 #96", func(t *testing.T) {
+	t.Run("spec 02 #96 ready is logged once after all listeners open", func(t *testing.T) {
 		file := write(t, "server_name: n1\nmax_payload: 9MB\nauthorization { user: a, password: b }\n")
 		p := serve(t, "-c", file)
 		lines := messages(p.stderr.String())
@@ -147,7 +147,7 @@ func TestStart(t *testing.T) {
 			t.Errorf("ready %d times", n)
 		}
 	})
-	t.Run("spec 02 #86", func(t *testing.T) {
+	t.Run("spec 02 #86 unknown feature flags are listed", func(t *testing.T) {
 		p := serve(t, "-c", write(t, "feature_flags { js_ack_fc_v2: on, js_api_reply_v2: off, later: on, js_raft_delete_range: off }\n"))
 		lines := messages(p.stderr.String())
 		want := []string{
@@ -159,7 +159,7 @@ func TestStart(t *testing.T) {
 			t.Errorf("logged\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	})
-	t.Run("spec 02 #97", func(t *testing.T) {
+	t.Run("spec 02 #97 SIGINT and SIGTERM shut down cleanly", func(t *testing.T) {
 		for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
 			p := serve(t)
 			code := p.stop(s)
@@ -176,7 +176,7 @@ func TestStart(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #101", func(t *testing.T) {
+	t.Run("spec 02 #101 port in use is fatal", func(t *testing.T) {
 		first := serve(t)
 		_, port, err := net.SplitHostPort(first.address)
 		if err != nil {

@@ -25,7 +25,7 @@ var documented = [][]string{
 var additional = []string{"log_format"}
 
 func TestFlags(t *testing.T) {
-	t.Run("spec 02 #44", func(t *testing.T) {
+	t.Run("spec 02 #44 flags take one dash or two", func(t *testing.T) {
 		for _, f := range config.Flags() {
 			value := "1"
 			if f.IsBool() {
@@ -45,7 +45,7 @@ func TestFlags(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #45", func(t *testing.T) {
+	t.Run("spec 02 #45 boolean flag values", func(t *testing.T) {
 		expect(t, exitFailed, "trellis: unrecognized command: \"maybe\"\n", "-T", "maybe")
 		for _, args := range [][]string{{"-T=false"}, {"-T", "false"}} {
 			if p := serve(t, args...); !strings.HasSuffix(p.stderr.String(), "] [INF] Server is ready\n") {
@@ -53,7 +53,7 @@ func TestFlags(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #46", func(t *testing.T) {
+	t.Run("spec 02 #46 version flags print the version", func(t *testing.T) {
 		want := "trellis: v" + currentBuild().version + ", NATS v2.15.2\n"
 		for _, arg := range []string{"-v", "--version", "version", "VERSION"} {
 			if code, stdout, stderr := execute(t, arg); code != exitOK || stdout != want || stderr != "" {
@@ -61,7 +61,7 @@ func TestFlags(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #47", func(t *testing.T) {
+	t.Run("spec 02 #47 help flags print usage", func(t *testing.T) {
 		for _, arg := range []string{"-h", "--help", "help", "Help"} {
 			if code, stdout, stderr := execute(t, arg); code != exitOK || !strings.HasPrefix(stdout, "Usage: trellis [flags]\n") || stderr != "" {
 				t.Errorf("%s: exit %d, stdout %q, stderr %q", arg, code, stdout, stderr)
@@ -83,7 +83,7 @@ func TestFlags(t *testing.T) {
 			t.Errorf("exit %d, stderr %q", code, stderr)
 		}
 	})
-	t.Run("spec 02 #48", func(t *testing.T) {
+	t.Run("spec 02 #48 unknown flags are rejected", func(t *testing.T) {
 		tests := map[string][]string{
 			"flag provided but not defined: -x\n":                             {"--x"},
 			"flag needs an argument: -p\n":                                    {"-p"},
@@ -97,7 +97,7 @@ func TestFlags(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #49", func(t *testing.T) {
+	t.Run("spec 02 #49 every flag and alias exists", func(t *testing.T) {
 		_, usage, _ := execute(t, "--help")
 		words := strings.FieldsFunc(usage, func(r rune) bool { return strings.ContainsRune(" ,\n", r) })
 		flags := slices.Clone(config.Flags())
@@ -122,7 +122,7 @@ func TestFlags(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #50", func(t *testing.T) {
+	t.Run("spec 02 #50 flags override the file", func(t *testing.T) {
 		on, off := write(t, "debug: true\ntrace: true\nlogtime: true\n"), write(t, "debug: false\ntrace: false\nlogtime: false\n")
 		tests := []struct {
 			args                 []string
@@ -140,7 +140,7 @@ func TestFlags(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #51", func(t *testing.T) {
+	t.Run("spec 02 #51 port -1 picks a random port", func(t *testing.T) {
 		first, second := serve(t), serve(t, "-p", "-1") // serve itself asks for -1
 		if first.address == second.address || strings.HasSuffix(first.address, ":0") || strings.HasSuffix(first.address, ":4222") {
 			t.Errorf("listening on %s and %s", first.address, second.address)
@@ -148,7 +148,7 @@ func TestFlags(t *testing.T) {
 		first.connect()
 		second.connect()
 	})
-	t.Run("spec 02 #56", func(t *testing.T) {
+	t.Run("spec 02 #56 combined debug and trace flags", func(t *testing.T) {
 		on := write(t, "debug: true\ntrace: true\ntrace_verbose: true\n")
 		tests := []struct {
 			args         []string

@@ -19,11 +19,11 @@ var refusals = []struct {
 	text string
 	want []string
 }{
-	{"spec 02 #60", "listen: abc", []string{`1:0: could not parse address string "abc"`}},
-	{"spec 02 #60", `listen: "h:x"`, []string{`1:0: could not parse port "x"`}},
-	{"spec 02 #60", "listen: [ 1, 2 ]", []string{`1:0: expected port or host:port, got []interface {}`}},
-	{"spec 02 #62", "max_sub_tokens: 256", []string{`1:0: max_sub_tokens value is too big`}},
-	{"spec 02 #62", "max_subscription_tokens: 0", []string{`1:0: max_subscription_tokens value can not be negative`}},
+	{"02 #60", "listen: abc", []string{`1:0: could not parse address string "abc"`}},
+	{"02 #60", `listen: "h:x"`, []string{`1:0: could not parse port "x"`}},
+	{"02 #60", "listen: [ 1, 2 ]", []string{`1:0: expected port or host:port, got []interface {}`}},
+	{"02 #62", "max_sub_tokens: 256", []string{`1:0: max_sub_tokens value is too big`}},
+	{"02 #62", "max_subscription_tokens: 0", []string{`1:0: max_subscription_tokens value can not be negative`}},
 	{"", "max_payload: 3G", []string{`1:0: max_payload value is too big`}},
 	{"", "max_control_line: 3G", []string{`1:0: max_control_line value is too big`}},
 	{"", "write_timeout: never", []string{`1:0: write_timeout must be 'default', 'close' or 'retry'`}},
@@ -36,7 +36,7 @@ var refusals = []struct {
 	{"", "feature_flags: x", []string{`1:0: error parsing feature flags: unsupported type string`}},
 	{"", "default_js_domain: x", []string{`1:0: error default_js_domain config: unsupported type string`}},
 	{"", "system_account: 5", []string{`1:0: system account name must be a string`}},
-	{"spec 02 #55", `server_name: "a b"`, []string{`1:0: server name cannot contain spaces`}},
+	{"02 #55", `server_name: "a b"`, []string{`1:0: server name cannot contain spaces`}},
 
 	{"", "proxies: 5", []string{`1:0: expected proxies to be a map/struct, got int64`}},
 	{"", "proxies { trusted: 5 }", []string{`1:10: expected proxies' trusted field to be an array, got int64`}},
@@ -56,18 +56,18 @@ var refusals = []struct {
 	{"", "authorization { auth_callout { issuer: " + accountKey + ", auth_users: [u ], allowed_accounts: [ ZZ ] } }",
 		[]string{`1:16: auth_callout allowed account "ZZ" not found in configured accounts`}},
 
-	{"spec 02 #72", "authorization { users: 5 }", []string{`1:16: Expected users field to be an array, got 5`}},
-	{"spec 02 #72", "authorization { users: [ a ] }", []string{`1:25: Expected user entry to be a map/struct, got a`}},
-	{"spec 02 #72", "authorization { users: [ {password: p} ] }", []string{`1:25: User entry requires a user`}},
-	{"spec 02 #72", "authorization { users: [ {nkey: U} ] }", []string{`1:26: Not a valid public nkey for a user`}},
-	{"spec 02 #72", "authorization { users: [ {nkey: " + userKey + ", user: a} ] }", []string{`1:25: Nkey users do not take usernames or passwords`}},
-	{"spec 02 #72", "authorization { users: [ {user: a}, {user: a} ] }", []string{`1:36: Duplicate user "a" detected`}},
-	{"spec 02 #72", "authorization { users: [ {user: a} ] }\naccounts { A { users: [ {user: a} ] } }", []string{`2:25: Duplicate user "a" detected`}},
-	{"spec 02 #72", "accounts { A { users: [ {nkey: " + userKey + "}, {nkey: " + userKey + "} ] } }",
+	{"02 #72", "authorization { users: 5 }", []string{`1:16: Expected users field to be an array, got 5`}},
+	{"02 #72", "authorization { users: [ a ] }", []string{`1:25: Expected user entry to be a map/struct, got a`}},
+	{"02 #72", "authorization { users: [ {password: p} ] }", []string{`1:25: User entry requires a user`}},
+	{"02 #72", "authorization { users: [ {nkey: U} ] }", []string{`1:26: Not a valid public nkey for a user`}},
+	{"02 #72", "authorization { users: [ {nkey: " + userKey + ", user: a} ] }", []string{`1:25: Nkey users do not take usernames or passwords`}},
+	{"02 #72", "authorization { users: [ {user: a}, {user: a} ] }", []string{`1:36: Duplicate user "a" detected`}},
+	{"02 #72", "authorization { users: [ {user: a} ] }\naccounts { A { users: [ {user: a} ] } }", []string{`2:25: Duplicate user "a" detected`}},
+	{"02 #72", "accounts { A { users: [ {nkey: " + userKey + "}, {nkey: " + userKey + "} ] } }",
 		[]string{`1:90: Duplicate nkey "` + userKey + `" detected`}},
 	{"", "authorization { users: [ {user: a, clients: [ foo, MQTT ]} ] }", []string{`1:35: invalid connection types ["FOO"]`}},
 
-	{"spec 02 #73", "authorization { users: [ {user: a, permissions: { publish: \"a q\", subscribe: \"a q\" } } ] }",
+	{"02 #73", "authorization { users: [ {user: a, permissions: { publish: \"a q\", subscribe: \"a q\" } } ] }",
 		[]string{`1:50: subject "a q" is not a valid subject`}},
 	{"", "authorization { users: [ {user: a, permissions: { pub: { alow: x } } } ] }",
 		[]string{`1:57: Unknown field name "alow" parsing subject permissions, only 'allow' or 'deny' are permitted`}},
@@ -80,9 +80,9 @@ var refusals = []struct {
 	{"", "authorization { users: [ {user: a, permissions: { allow_responses: {expires: 5} } } ] }",
 		[]string{`1:68: error parsing expires, not a duration string`}},
 
-	{"spec 02 #75", "accounts { \"$G\" {} }", []string{`1:12: "$G" is a Reserved Account`}},
-	{"spec 02 #75", "accounts: [ A, A ]", []string{`1:15: Duplicate Account Entry: A`}},
-	{"spec 02 #75", "accounts { A: 5 }", []string{`1:11: Expected map entries for accounts`}},
+	{"02 #75", "accounts { \"$G\" {} }", []string{`1:12: "$G" is a Reserved Account`}},
+	{"02 #75", "accounts: [ A, A ]", []string{`1:15: Duplicate Account Entry: A`}},
+	{"02 #75", "accounts { A: 5 }", []string{`1:11: Expected map entries for accounts`}},
 	{"", "accounts { A { nkey: X } }", []string{`1:15: Not a valid public nkey for an account: "X"`}},
 	{"", "authorization { user: u }\naccounts { A { users: [ {user: a} ] } }", []string{`2:1: Can not have a single user/pass and accounts`}},
 	{"", "authorization { token: u }\naccounts { A { users: [ {user: a} ] } }", []string{`2:1: Can not have a token and accounts`}},
@@ -97,11 +97,11 @@ var refusals = []struct {
 	{"", "accounts { A { trace_dest { x: 1 } } }", []string{`1:28: Unknown field "x" parsing account message trace map/struct "trace_dest"`}},
 	{"", "accounts { A { msg_trace { sampling: 10 } } }", []string{`1:15: Trace destination sampling ignored since no destination was set`}},
 
-	{"spec 02 #76", "accounts { A { imports: [ {stream: {account: X, subject: a}} ] } }", []string{`1:0: "X" account not defined for stream import`}},
-	{"spec 02 #76", "accounts { A { exports: [ {service: s, accounts: [ X ]} ] } }", []string{`1:0: "X" account not defined for service export`}},
-	{"spec 02 #76", "accounts { A { imports: [ {service: {account: B, subject: a}} ] }, B {} }",
+	{"02 #76", "accounts { A { imports: [ {stream: {account: X, subject: a}} ] } }", []string{`1:0: "X" account not defined for stream import`}},
+	{"02 #76", "accounts { A { exports: [ {service: s, accounts: [ X ]} ] } }", []string{`1:0: "X" account not defined for service export`}},
+	{"02 #76", "accounts { A { imports: [ {service: {account: B, subject: a}} ] }, B {} }",
 		[]string{`1:0: Error adding service import "a": service import not authorized`}},
-	{"spec 02 #76", "accounts { A { imports: [ {stream: {account: B, subject: a.b}} ] }, B { exports: [ {stream: \"a.*\", accounts: [ B ]} ] } }",
+	{"02 #76", "accounts { A { imports: [ {stream: {account: B, subject: a.b}} ] }, B { exports: [ {stream: \"a.*\", accounts: [ B ]} ] } }",
 		[]string{`1:0: Error adding stream import "a.b": stream import not authorized`}},
 	{"", "accounts { A { imports: [ {service: {account: B, subject: a}}, {service: {account: B, subject: b}, to: a} ] }, B { exports: [ {service: \">\"} ] } }",
 		[]string{`1:0: Duplicate service import subject "a", previously used in import for account "B", subject "a"`}},
@@ -116,18 +116,18 @@ var refusals = []struct {
 	{"", "accounts { A { exports: [ {service: a, latency: {sampling: 101, subject: x}} ] } }", []string{`1:49: bad sampling percentage, should be 1-100`}},
 	{"", "accounts { A { exports: [ {service: a, latency: {sampling: 1}} ] } }", []string{`1:39: Latency subject required, but missing`}},
 
-	{"spec 02 #77", "mappings { a: {dest: b} }", []string{`1:11: Missing weight for mapping destination "b"`}},
-	{"spec 02 #77", "mappings { a: {dest: b, weight: 101} }", []string{`1:24: Invalid weight 101 for mapping destination`}},
-	{"spec 02 #77", "mappings { a: {dest: b, weight: 10x} }", []string{`1:24: Invalid weight "10x" for mapping destination`}},
-	{"spec 02 #77", "mappings { a: [ {dest: b, weight: 60}, {dest: c, weight: 60} ] }",
+	{"02 #77", "mappings { a: {dest: b} }", []string{`1:11: Missing weight for mapping destination "b"`}},
+	{"02 #77", "mappings { a: {dest: b, weight: 101} }", []string{`1:24: Invalid weight 101 for mapping destination`}},
+	{"02 #77", "mappings { a: {dest: b, weight: 10x} }", []string{`1:24: Invalid weight "10x" for mapping destination`}},
+	{"02 #77", "mappings { a: [ {dest: b, weight: 60}, {dest: c, weight: 60} ] }",
 		[]string{`1:11: Error adding mapping for "a" : total weight needs to be <= 100`}},
 	{"", "mappings { a..b: c }", []string{`1:11: Subject "a..b" is not a valid subject`}},
 	{"", "mappings { a: {dest: b, weight: 1, foo: 1} }", []string{`1:35: Unknown field "foo" for mapping destination`}},
 
-	{"spec 02 #78", "cluster { authorization { users: [ {user: a} ] } }", []string{`1:26: Cluster authorization does not allow multiple users`}},
-	{"spec 02 #78", "cluster { authorization { token: t } }", []string{`1:26: Cluster authorization does not support tokens`}},
-	{"spec 02 #78", "cluster { authorization { auth_callout: {} } }", []string{`1:26: Cluster authorization does not support callouts`}},
-	{"spec 02 #78", "cluster { authorization { permissions: {} } }",
+	{"02 #78", "cluster { authorization { users: [ {user: a} ] } }", []string{`1:26: Cluster authorization does not allow multiple users`}},
+	{"02 #78", "cluster { authorization { token: t } }", []string{`1:26: Cluster authorization does not support tokens`}},
+	{"02 #78", "cluster { authorization { auth_callout: {} } }", []string{`1:26: Cluster authorization does not support callouts`}},
+	{"02 #78", "cluster { authorization { permissions: {} } }",
 		[]string{`1:26: invalid use of field "permissions": setting "permissions" within cluster authorization block is deprecated`}},
 	{"", "cluster: 5", []string{`1:0: Expected map to define cluster, got int64`}},
 	{"", `cluster { name: "a b" }`, []string{`1:10: cluster name cannot contain spaces`}},
@@ -148,7 +148,7 @@ var refusals = []struct {
 	{"", "gateway { gateways: 5 }", []string{`1:10: Expected gateways field to be an array, got int64`}},
 	{"", "gateway { gateways: [ 5 ] }", []string{`1:22: Expected gateway entry to be a map/struct, got 5`}},
 
-	{"spec 02 #80", `leafnodes { remotes: [ {url: "nats://u:p@a"}, {urls: [ "nats://u:p@a:7422" ]} ] }`,
+	{"02 #80", `leafnodes { remotes: [ {url: "nats://u:p@a"}, {urls: [ "nats://u:p@a:7422" ]} ] }`,
 		[]string{`1:46: duplicate remote urls=["nats://u:xxxxx@a:7422"], account="$G"`}},
 	{"", "leafnodes { remotes: 5 }", []string{`1:12: Expected remotes field to be an array, got int64`}},
 	{"", "leafnodes { remotes: [ {url: 5} ] }", []string{`1:24: Expected remote leafnode url to be an array or string, got 5`}},
@@ -163,21 +163,21 @@ var refusals = []struct {
 	{"", "mqtt { max_inflight: 65536 }", []string{`1:7: invalid value 65536, should in [0..65535] range`}},
 	{"", "mqtt { consumer_replicas: 3 }", []string{`1:7: invalid use of field "consumer_replicas": consumer replicas setting ignored in this server version`}},
 
-	{"spec 02 #83", "jetstream { store_dir: a }\nstore_dir: b", []string{`2:1: Duplicate 'store_dir' configuration`}},
-	{"spec 02 #84", `jetstream { max_file_store: "2X" }`, []string{`1:12: max_file_store sizes defined as strings must end in K, M, G, T`}},
-	{"spec 02 #84", "jetstream { max_mem: yes }", []string{`1:12: max_mem must be int64 or string`}},
+	{"02 #83", "jetstream { store_dir: a }\nstore_dir: b", []string{`2:1: Duplicate 'store_dir' configuration`}},
+	{"02 #84", `jetstream { max_file_store: "2X" }`, []string{`1:12: max_file_store sizes defined as strings must end in K, M, G, T`}},
+	{"02 #84", "jetstream { max_mem: yes }", []string{`1:12: max_mem must be int64 or string`}},
 	{"", "jetstream: [ 1 ]", []string{`1:0: Expected map, bool or string to define JetStream, got []interface {}`}},
 	{"", "jetstream: maybe", []string{`1:0: Expected 'enabled' or 'disabled' for string value, got 'maybe'`}},
 	{"", "jetstream { cipher: rot13 }", []string{`1:12: Unknown cipher type: "rot13"`}},
 	{"", "jetstream { limits: 5 }", []string{`1:12: Expected a map to define JetStreamLimits, got int64`}},
 	{"", "jetstream { max_concurrent_io: 3 }", []string{`1:12: Expected an absolute size for "max_concurrent_io" between 4 and 8192, got 3`}},
 
-	{"spec 02 #87", "resolver: nowhere", []string{`1:0: error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`}},
-	{"spec 02 #87", "resolver: 5", []string{`1:0: error parsing operator resolver, wrong type int64`}},
-	{"spec 02 #87", "resolver { type: full }", []string{`1:0: dir has no value and needs to point to a directory`}},
-	{"spec 02 #87", "resolver { type: full, dir: d, ttl: 1s }", []string{`1:0: FULL does not accept ttl`}},
-	{"spec 02 #87", "resolver { type: full, dir: d, hard_delete: true }", []string{`1:0: hard_delete has no effect without delete`}},
-	{"spec 02 #87", "resolver { type: cache, dir: d, interval: 1s, allow_delete: true, hard_delete: true }", []string{
+	{"02 #87", "resolver: nowhere", []string{`1:0: error parsing account resolver, should be MEM or  URL("url") or a map containing dir and type state=[FULL|CACHE])`}},
+	{"02 #87", "resolver: 5", []string{`1:0: error parsing operator resolver, wrong type int64`}},
+	{"02 #87", "resolver { type: full }", []string{`1:0: dir has no value and needs to point to a directory`}},
+	{"02 #87", "resolver { type: full, dir: d, ttl: 1s }", []string{`1:0: FULL does not accept ttl`}},
+	{"02 #87", "resolver { type: full, dir: d, hard_delete: true }", []string{`1:0: hard_delete has no effect without delete`}},
+	{"02 #87", "resolver { type: cache, dir: d, interval: 1s, allow_delete: true, hard_delete: true }", []string{
 		`1:0: CACHE does not accept sync`, `1:0: CACHE does not accept allow_delete`, `1:0: CACHE does not accept hard_delete`}},
 	{"", "trusted: [ x ]", []string{`1:0: trust key "x" required to be a valid public operator nkey`}},
 	{"", "resolver_preload: x", []string{`1:0: preload should be a map of account_public_key:account_jwt`}},
@@ -226,18 +226,18 @@ func refusalsOf(t *testing.T, spec string) {
 
 func TestRefusals(t *testing.T) {
 	t.Run("others", func(t *testing.T) { refusalsOf(t, "") })
-	t.Run("spec 02 #62", func(t *testing.T) {
-		refusalsOf(t, "spec 02 #62")
+	t.Run("spec 02 #62 max_subscription_tokens range", func(t *testing.T) {
+		refusalsOf(t, "02 #62")
 		if got := valid(t, "max_sub_tokens: 255").Limits.MaxSubscriptionTokens; got != 255 {
 			t.Errorf("got %d", got)
 		}
 	})
-	t.Run("spec 02 #72", func(t *testing.T) { refusalsOf(t, "spec 02 #72") })
-	t.Run("spec 02 #76", func(t *testing.T) { refusalsOf(t, "spec 02 #76") })
+	t.Run("spec 02 #72 user list errors", func(t *testing.T) { refusalsOf(t, "02 #72") })
+	t.Run("spec 02 #76 import and export errors", func(t *testing.T) { refusalsOf(t, "02 #76") })
 }
 
 func TestBlocks(t *testing.T) {
-	t.Run("spec 02 #60", func(t *testing.T) {
+	t.Run("spec 02 #60 forms of listen", func(t *testing.T) {
 		for written, want := range map[string]string{
 			"5222": "0.0.0.0:5222", `":5223"`: "0.0.0.0:5223", "127.0.0.1:5224": "127.0.0.1:5224",
 			`"[::1]:5225"`: "[::1]:5225", "localhost:-1": "localhost:-1",
@@ -249,15 +249,15 @@ func TestBlocks(t *testing.T) {
 		if got := valid(t, "port: 1, listen: 127.0.0.1:2").Client.Address(); got != "127.0.0.1:1" {
 			t.Errorf("an explicit port does not win: %s", got)
 		}
-		refusalsOf(t, "spec 02 #60")
+		refusalsOf(t, "02 #60")
 	})
-	t.Run("spec 02 #63", func(t *testing.T) {
+	t.Run("spec 02 #63 server_tags are normalised", func(t *testing.T) {
 		got := valid(t, `server_tags: [ "Region:EU ", region:eu, AZ:1, "" ]`).Identity.Tags
 		if want := []string{"region:eu", "az:1"}; !slices.Equal(got, want) {
 			t.Errorf("got %q", got)
 		}
 	})
-	t.Run("spec 02 #66", func(t *testing.T) {
+	t.Run("spec 02 #66 default authorization timeout", func(t *testing.T) {
 		for text, want := range map[string]time.Duration{
 			"port: 1":                             2 * time.Second,
 			"tls {}":                              3 * time.Second,
@@ -271,7 +271,7 @@ func TestBlocks(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #73", func(t *testing.T) {
+	t.Run("spec 02 #73 only subscribe permissions take a queue", func(t *testing.T) {
 		o := valid(t, `authorization { users: [ {user: a, permissions: { publish: "a.>", subscribe: [ "b q.*", c ] }} ] }`)
 		want := &auth.Permissions{
 			Publish:   auth.Subjects{Allow: []string{"a.>"}},
@@ -280,9 +280,9 @@ func TestBlocks(t *testing.T) {
 		if got := o.Authorization.Users[0].Permissions; !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v", got)
 		}
-		refusalsOf(t, "spec 02 #73")
+		refusalsOf(t, "02 #73")
 	})
-	t.Run("spec 02 #74", func(t *testing.T) {
+	t.Run("spec 02 #74 allow_responses defaults", func(t *testing.T) {
 		p := valid(t, "authorization { default_permissions: { allow_responses: true } }").DefaultPermissions()
 		if p.Responses == nil || *p.Responses != (auth.Responses{Max: 1, Expires: 2 * time.Minute}) || p.Publish.Allow == nil || len(p.Publish.Allow) != 0 {
 			t.Errorf("got %+v", p)
@@ -292,8 +292,8 @@ func TestBlocks(t *testing.T) {
 			t.Errorf("got %+v", p)
 		}
 	})
-	t.Run("spec 02 #75", func(t *testing.T) {
-		refusalsOf(t, "spec 02 #75")
+	t.Run("spec 02 #75 reserved and duplicate account names", func(t *testing.T) {
+		refusalsOf(t, "02 #75")
 		o := valid(t, "accounts { LIMIT = 5, A { limits { max_conn: $LIMIT } }, B {} }")
 		if len(o.Accounts) != 2 || o.Account("A").Limits.MaxConnections != 5 || o.Account("LIMIT") != nil {
 			t.Errorf("got %v", o.Accounts)
@@ -302,8 +302,8 @@ func TestBlocks(t *testing.T) {
 			t.Errorf("got %v", o.Accounts)
 		}
 	})
-	t.Run("spec 02 #77", func(t *testing.T) {
-		refusalsOf(t, "spec 02 #77")
+	t.Run("spec 02 #77 mapping weights are validated", func(t *testing.T) {
+		refusalsOf(t, "02 #77")
 		m := valid(t, `mappings { a: b, c: [ {destination: d, weight: "70%"}, {dest: e, weight: 30}, {dest: f, weight: 100, cluster: x} ] }`).Mappings
 		var got []string
 		for _, mapping := range m {
@@ -315,15 +315,15 @@ func TestBlocks(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
-	t.Run("spec 02 #78", func(t *testing.T) { refusalsOf(t, "spec 02 #78") })
-	t.Run("spec 02 #80", func(t *testing.T) {
+	t.Run("spec 02 #78 cluster authorization limits", func(t *testing.T) { refusalsOf(t, "02 #78") })
+	t.Run("spec 02 #80 leaf remote defaults and duplicates", func(t *testing.T) {
 		r := valid(t, `leafnodes { remotes: [ {url: "nats-leaf://h"} ] }`).LeafNodes.Remotes[0]
 		if r.URLs[0].Host != "h:7422" || r.Account != "$G" {
 			t.Errorf("got %v", r)
 		}
-		refusalsOf(t, "spec 02 #80")
+		refusalsOf(t, "02 #80")
 	})
-	t.Run("spec 02 #83", func(t *testing.T) {
+	t.Run("spec 02 #83 enabling JetStream and setting store_dir", func(t *testing.T) {
 		for text, want := range map[string]bool{
 			"jetstream {}": true, "jetstream: true": true, "jetstream: Enabled": true, "jetstream { enabled: false }": false,
 			"jetstream: disabled": false, "jetstream: false": false,
@@ -332,17 +332,17 @@ func TestBlocks(t *testing.T) {
 				t.Errorf("%s: %v", text, got)
 			}
 		}
-		refusalsOf(t, "spec 02 #83")
+		refusalsOf(t, "02 #83")
 	})
-	t.Run("spec 02 #84", func(t *testing.T) {
+	t.Run("spec 02 #84 JetStream sizes with suffixes", func(t *testing.T) {
 		for _, written := range []string{`"2G"`, "2gb", "2GiB"} {
 			if got := valid(t, "jetstream { max_file_store: "+written+" }").JetStream.MaxFile; got != 2<<30 {
 				t.Errorf("%s is %d", written, got)
 			}
 		}
-		refusalsOf(t, "spec 02 #84")
+		refusalsOf(t, "02 #84")
 	})
-	t.Run("spec 02 #87", func(t *testing.T) {
+	t.Run("spec 02 #87 forms of resolver", func(t *testing.T) {
 		for text, want := range map[string]Resolver{
 			"resolver: MEM":                                 {Type: ResolverMemory},
 			"resolver: memory":                              {Type: ResolverMemory},
@@ -356,7 +356,7 @@ func TestBlocks(t *testing.T) {
 				t.Errorf("%s: %+v", text, *got)
 			}
 		}
-		refusalsOf(t, "spec 02 #87")
+		refusalsOf(t, "02 #87")
 	})
 }
 

@@ -55,7 +55,7 @@ var flagNames = []string{
 }
 
 func TestFlagSyntax(t *testing.T) {
-	t.Run("spec 02 #44", func(t *testing.T) {
+	t.Run("spec 02 #44 flags take one dash or two", func(t *testing.T) {
 		for _, f := range Flags() {
 			for _, name := range f.Names {
 				const value = "1"
@@ -82,7 +82,7 @@ func TestFlagSyntax(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #45", func(t *testing.T) {
+	t.Run("spec 02 #45 boolean flag values", func(t *testing.T) {
 		// Ours takes the word after a boolean flag (part 10, scenario 9), where
 		// 2.15.2 reports an unrecognized command.
 		if o := overridden(t, "", "-T", "false", "-D", "true"); o.Logging.Time || !o.Logging.Debug {
@@ -97,7 +97,7 @@ func TestFlagSyntax(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
-	t.Run("spec 02 #48", func(t *testing.T) {
+	t.Run("spec 02 #48 unknown flags are rejected", func(t *testing.T) {
 		for args, want := range map[string]string{
 			"-x":                      "flag provided but not defined: -x",
 			"--x=1":                   "flag provided but not defined: -x",
@@ -114,7 +114,7 @@ func TestFlagSyntax(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #49", func(t *testing.T) {
+	t.Run("spec 02 #49 every flag and alias exists", func(t *testing.T) {
 		var got []string
 		for _, f := range Flags() {
 			got = append(got, strings.Join(f.Names, " "))
@@ -146,7 +146,7 @@ func TestFlagSyntax(t *testing.T) {
 }
 
 func TestOverrides(t *testing.T) {
-	t.Run("spec 02 #50", func(t *testing.T) {
+	t.Run("spec 02 #50 flags override the file", func(t *testing.T) {
 		o := overridden(t, "debug: true, logtime: false, port: 5000, host: h", "-D=false", "-T", "-p", "6000")
 		if o.Logging.Debug || !o.Logging.Time || o.Client.Port != 6000 || o.Client.Host != "h" {
 			t.Errorf("got %+v %+v", o.Logging, o.Client)
@@ -159,13 +159,13 @@ func TestOverrides(t *testing.T) {
 			t.Errorf("got %+v", o.JetStream)
 		}
 	})
-	t.Run("spec 02 #51", func(t *testing.T) {
+	t.Run("spec 02 #51 port -1 picks a random port", func(t *testing.T) {
 		o := overridden(t, "", "-p", "-1", "-m", "-1", "--profile", "-1", "--cluster", "nats://h:-1")
 		if got := fmt.Sprint(o.Client.Port, o.Monitoring.Port, o.Monitoring.ProfilePort, o.Cluster.Port, o.Cluster.Host); got != "-1 -1 -1 -1h" {
 			t.Errorf("got %s", got)
 		}
 	})
-	t.Run("spec 02 #52", func(t *testing.T) {
+	t.Run("spec 02 #52 routes flag needs a cluster", func(t *testing.T) {
 		if err := refused(t, "", "--routes", "nats://a:1"); !errors.Is(err, ErrRoutesAlone) {
 			t.Errorf("got %v", err)
 		}
@@ -181,7 +181,7 @@ func TestOverrides(t *testing.T) {
 			t.Errorf("got %v", o.Cluster)
 		}
 	})
-	t.Run("spec 02 #53", func(t *testing.T) {
+	t.Run("spec 02 #53 cluster flag sets or clears credentials", func(t *testing.T) {
 		if err := refused(t, "", "--cluster", "nats://u@h:1"); !errors.Is(err, ErrNoClusterPass) {
 			t.Errorf("got %v", err)
 		}
@@ -196,13 +196,13 @@ func TestOverrides(t *testing.T) {
 			t.Errorf("got %+v", a)
 		}
 	})
-	t.Run("spec 02 #55", func(t *testing.T) {
+	t.Run("spec 02 #55 server name cannot contain spaces", func(t *testing.T) {
 		if err := refused(t, "", "-n", "a b"); err == nil || err.Error() != "server name cannot contain spaces" {
 			t.Errorf("got %v", err)
 		}
-		refusalsOf(t, "spec 02 #55")
+		refusalsOf(t, "02 #55")
 	})
-	t.Run("spec 02 #56", func(t *testing.T) {
+	t.Run("spec 02 #56 combined debug and trace flags", func(t *testing.T) {
 		for flags, want := range map[string][3]bool{
 			"-DV": {true, true, false}, "-VV": {false, true, true}, "-DVV": {true, true, true}, "-D": {true, false, false},
 			"-DV=false": {}, "-VV=false": {}, "-DVV=false": {},
@@ -216,7 +216,7 @@ func TestOverrides(t *testing.T) {
 			t.Errorf("got %+v", l)
 		}
 	})
-	t.Run("spec 02 #57", func(t *testing.T) {
+	t.Run("spec 02 #57 secrets in argv are redacted", func(t *testing.T) {
 		args := []string{"-user", "u", "--pass=p", "-auth", "t", "--routes", "nats://a:b@h:1,nats://c@h:2", "--cluster=nats://x:y@h:3", "-p", "1", "word"}
 		want := []string{"-user", "[REDACTED]", "--pass=[REDACTED]", "-auth", "[REDACTED]", "--routes",
 			"nats://[REDACTED]@h:1,nats://[REDACTED]@h:2", "--cluster=nats://[REDACTED]@h:3", "-p", "1", "word"}

@@ -41,7 +41,7 @@ func TestExamples(t *testing.T) {
 	}
 	complaints := map[string]int{"9.12": 6, "9.14": 3}
 	loaded := make(map[string]*Options)
-	t.Run("spec 02 #124", func(t *testing.T) {
+	t.Run("spec 02 #124 example files give the expected results", func(t *testing.T) {
 		for _, file := range files {
 			name := strings.TrimSuffix(filepath.Base(file), ".conf")
 			o, report, err := Load(file, exampleEnv)

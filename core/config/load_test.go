@@ -61,7 +61,7 @@ func writeFiles(t *testing.T, files map[string]string) {
 }
 
 func TestErrorsAndWarnings(t *testing.T) {
-	t.Run("spec 02 #31", func(t *testing.T) {
+	t.Run("spec 02 #31 syntax errors name the line", func(t *testing.T) {
 		writeFiles(t, map[string]string{"c.conf": "port: 4222\nhost: a b\n"})
 		_, _, err := Load("c.conf", noEnv)
 		want := "Parse error on line 2: 'Expected a top-level value to end with a new line, comment or EOF, but got 'b' instead.'"
@@ -69,7 +69,7 @@ func TestErrorsAndWarnings(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	})
-	t.Run("spec 02 #32", func(t *testing.T) {
+	t.Run("spec 02 #32 errors carry file and line and column", func(t *testing.T) {
 		writeFiles(t, map[string]string{
 			"c.conf":         "bad0: 1\n  bad1: 2\ninclude sub/part.conf\n",
 			"sub/part.conf":  "\nbad2: 3\ncluster { bad3: 4 }\n",
@@ -89,7 +89,7 @@ func TestErrorsAndWarnings(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
-	t.Run("spec 02 #33", func(t *testing.T) {
+	t.Run("spec 02 #33 all option errors are reported together", func(t *testing.T) {
 		// The worked example of part 02, 9.12. For a value of the wrong type our
 		// text says what was expected; the position is the same.
 		checkLines(t, "port: \"4222\"\nsrver_name: x\ncluster {\n  port: 24122\n  nmae: y\n  ping_interval: 5\n}\nUNUSED = 1\nmax_sub_tokens: 300\n",
@@ -100,7 +100,7 @@ func TestErrorsAndWarnings(t *testing.T) {
 			`c.conf:8:1: unknown field "UNUSED"`,
 			`c.conf:9:1: max_sub_tokens value is too big`)
 	})
-	t.Run("spec 02 #34", func(t *testing.T) {
+	t.Run("spec 02 #34 unknown keys are rejected", func(t *testing.T) {
 		for _, block := range []string{
 			"%s", "authorization { %s }", "authorization { users: [ { user: a, %s } ] }",
 			"accounts { A { %s } }", "accounts { A { exports: [ { stream: a, %s } ] } }",
@@ -129,17 +129,17 @@ func TestErrorsAndWarnings(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #35", func(t *testing.T) {
+	t.Run("spec 02 #35 unused variables are unknown fields", func(t *testing.T) {
 		checkLines(t, "USED: 7\nUNUSED: 8\nping_max: $USED\n", `c.conf:2:1: unknown field "UNUSED"`)
 	})
-	t.Run("spec 02 #36", func(t *testing.T) {
+	t.Run("spec 02 #36 wrong types are errors", func(t *testing.T) {
 		checkLines(t, "\nhost: 5\ndebug: 1\nping_max: yes\nserver_name: [ a ]\n",
 			`c.conf:2:1: wrong type for "host": expected a string, got an integer (5)`,
 			`c.conf:3:1: wrong type for "debug": expected a boolean, got an integer (1)`,
 			`c.conf:4:1: wrong type for "ping_max": expected an integer, got a boolean (true)`,
 			`c.conf:5:1: wrong type for "server_name": expected a string, got a list`)
 	})
-	t.Run("spec 02 #37", func(t *testing.T) {
+	t.Run("spec 02 #37 integer durations count as seconds", func(t *testing.T) {
 		o, report := read(t, "ping_interval: 30\nwrite_deadline: 3\nleafnodes { reconnect: 4 }\n")
 		if len(report.Errors) != 0 || len(report.Warnings) != 3 {
 			t.Fatalf("got %s", report)
@@ -151,12 +151,12 @@ func TestErrorsAndWarnings(t *testing.T) {
 			`c.conf:1:0: wrong type for "lame_duck_duration": expected a duration such as "10s", got an integer (60)`,
 			`c.conf:2:1: wrong type for "lame_duck_grace_period": expected a duration such as "10s", got an integer (5)`)
 	})
-	t.Run("spec 02 #38", func(t *testing.T) {
+	t.Run("spec 02 #38 long authorization timeout warns", func(t *testing.T) {
 		checkLines(t, "authorization { user: u, password: p, timeout: 61 }",
 			`c.conf:1:38: invalid use of field "timeout": timeout of 61 (61.000000 seconds) is high, consider keeping it under 60 seconds. possibly caused by unquoted duration; use '1m' instead of 1m, for example`)
 		valid(t, "authorization { user: u, password: p, timeout: 60 }")
 	})
-	t.Run("spec 02 #39", func(t *testing.T) {
+	t.Run("spec 02 #39 warnings allow a start but fail test mode", func(t *testing.T) {
 		// The worked example of part 02, 9.14: warnings, and options to run with.
 		text := "listen: 127.0.0.1:24141\nping_interval: 30\nauthorization { user: u, password: p, timeout: 2m }\n" +
 			"cluster { port: -1, routes: [ \"nats://127.0.0.1:24143\", \"nats://127.0.0.1:24143\" ] }\n"
@@ -173,13 +173,13 @@ func TestErrorsAndWarnings(t *testing.T) {
 		}
 		checkLines(t, "", "c.conf: config has no values or is empty")
 	})
-	t.Run("spec 02 #41", func(t *testing.T) {
+	t.Run("spec 02 #41 test mode skips start-time validation", func(t *testing.T) {
 		o := valid(t, "max_payload: 100MB")
 		if err := o.Validate(); err == nil || err.Error() != "max_payload (104857600) cannot be higher than max_pending (67108864)" {
 			t.Errorf("got %v", err)
 		}
 	})
-	t.Run("spec 02 #42", func(t *testing.T) {
+	t.Run("spec 02 #42 digest ignores comments and order", func(t *testing.T) {
 		for text, want := range map[string]string{
 			"port: 4222":            "sha256:797533ebd0dfba7d34a0f9337ecf147e442871f48ddfd07ed751575a5737267e",
 			"# note\n\"port\"=4222": "sha256:797533ebd0dfba7d34a0f9337ecf147e442871f48ddfd07ed751575a5737267e",

@@ -435,7 +435,7 @@ func mixed(name string) string {
 
 func TestSpellings(t *testing.T) {
 	keys := strings.NewReplacer("ACCOUNT", accountKey, "USER", userKey, "OPERATOR", operatorKey, "CURVE", curveKey)
-	t.Run("spec 02 #58", func(t *testing.T) {
+	t.Run("spec 02 #58 option keys and aliases ignore case", func(t *testing.T) {
 		for _, group := range spelled {
 			for line := range strings.SplitSeq(strings.TrimSpace(group.fields), "\n") {
 				names, value, _ := strings.Cut(strings.TrimSpace(line), " = ")
@@ -489,7 +489,7 @@ func visit(table *option.Table, use func(*option.Option)) {
 }
 
 func TestDefaults(t *testing.T) {
-	t.Run("spec 02 #59", func(t *testing.T) {
+	t.Run("spec 02 #59 default limits and intervals", func(t *testing.T) {
 		for _, o := range []*Options{Default(), valid(t, "port: 0, host: \"\", max_payload: 0, max_pending: 0, ping_interval: \"0\", ping_max: 0, max_control_line: 0, write_deadline: \"0s\"")} {
 			l := o.Limits
 			got := fmt.Sprint(o.Client.Host, o.Client.Port, l.MaxPayload, l.MaxPending, l.PingInterval, l.PingMax,

@@ -40,7 +40,7 @@ func writeCertificate(t *testing.T) {
 
 func TestTLS(t *testing.T) {
 	writeCertificate(t)
-	t.Run("spec 02 #67", func(t *testing.T) {
+	t.Run("spec 02 #67 errors in the tls block", func(t *testing.T) {
 		for fields, want := range map[string]string{
 			"cert_file: cert.pem":                       "c.conf:1:0: missing 'key_file' in TLS configuration",
 			"key_file: key.pem":                         "c.conf:1:0: missing 'cert_file' in TLS configuration",
@@ -78,7 +78,7 @@ func TestTLS(t *testing.T) {
 			t.Errorf("got %+v", o.Client.TLS)
 		}
 	})
-	t.Run("spec 02 #68", func(t *testing.T) {
+	t.Run("spec 02 #68 insecure cipher suites need an opt-in", func(t *testing.T) {
 		suite := tls.InsecureCipherSuites()[0].Name
 		checkLines(t, "tls { cipher_suites: [ "+suite+" ] }",
 			"c.conf:1:0: insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: "+suite)
@@ -93,7 +93,7 @@ func TestTLS(t *testing.T) {
 			t.Errorf("%s: %v", written, got)
 		}
 	}
-	t.Run("spec 02 #69", func(t *testing.T) {
+	t.Run("spec 02 #69 forms of handshake_first", func(t *testing.T) {
 		for written, want := range map[string]HandshakeFirst{
 			"true": {Enabled: true}, "on": {Enabled: true}, `"on"`: {Enabled: true}, "false": {}, `"off"`: {},
 			"auto": {Enabled: true, Fallback: 50 * time.Millisecond}, "AUTO_FALLBACK": {Enabled: true, Fallback: 50 * time.Millisecond},
@@ -106,7 +106,7 @@ func TestTLS(t *testing.T) {
 		checkLines(t, "tls { first: soon }", `c.conf:1:6: field "first"'s value "soon" is invalid`)
 		checkLines(t, "tls { immediate: 5 }", `c.conf:1:6: field "immediate" should be a boolean or a string, got int64`)
 	})
-	t.Run("spec 02 #70", func(t *testing.T) {
+	t.Run("spec 02 #70 pinned_certs must be SHA-256 hex", func(t *testing.T) {
 		sum := strings.Repeat("Ab", 32)
 		if got := valid(t, "tls { pinned_certs: [ "+sum+" ] }").Client.TLS.PinnedCerts; len(got) != 1 || got[0] != strings.ToLower(sum) {
 			t.Errorf("got %q", got)
@@ -114,7 +114,7 @@ func TestTLS(t *testing.T) {
 		checkLines(t, "tls { pinned_certs: [ abc ] }",
 			"c.conf:1:22: error parsing tls config, 'pinned_certs' key abc does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo")
 	})
-	t.Run("spec 02 #71", func(t *testing.T) {
+	t.Run("spec 02 #71 known URL check is for cluster and gateway only", func(t *testing.T) {
 		valid(t, "cluster { tls { verify_cert_and_check_known_urls: true } }")
 		valid(t, "gateway { tls { verify_cert_and_check_known_urls: true } }")
 		for _, block := range []string{"tls { %s }", "leafnodes { tls { %s } }", "websocket { tls { %s } }", "mqtt { tls { %s } }"} {
@@ -128,7 +128,7 @@ func TestTLS(t *testing.T) {
 
 func TestTLSFlags(t *testing.T) {
 	writeCertificate(t)
-	t.Run("spec 02 #54", func(t *testing.T) {
+	t.Run("spec 02 #54 TLS flags override the file", func(t *testing.T) {
 		file := "tls { cert_file: cert.pem, key_file: key.pem, timeout: 5, verify: true }"
 		if o := overridden(t, file, "--tls=false"); o.Client.TLS != nil {
 			t.Error("--tls=false keeps the block")

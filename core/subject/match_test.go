@@ -178,7 +178,7 @@ func TestBruteForce(t *testing.T) {
 			matched[p] = append(matched[p], want)
 		}
 	}
-	t.Run("spec 01 #138", func(t *testing.T) {
+	t.Run("spec 01 #138 subset and intersection agree with brute force", func(t *testing.T) {
 		for _, a := range patterns {
 			for _, b := range patterns {
 				subset, common := true, false

@@ -94,7 +94,7 @@ func (w *worker) verify(name string) error {
 }
 
 func TestCoherence(t *testing.T) {
-	t.Run("spec 01 #135", func(t *testing.T) {
+	t.Run("spec 01 #135 match cache stays coherent under concurrency", func(t *testing.T) {
 		const workers, steps = 8, 3000
 		l := newList(t)
 		all := make([]*worker, workers)

@@ -28,7 +28,7 @@ func randomEntry(random *rand.Rand) *interest {
 }
 
 func TestRandomLists(t *testing.T) {
-	t.Run("spec 01 #134", func(t *testing.T) {
+	t.Run("spec 01 #134 matching agrees with a naive matcher", func(t *testing.T) {
 		var r Result[*interest]
 		for seed := range uint64(50) {
 			random := rand.New(rand.NewPCG(seed, 134))
@@ -45,7 +45,7 @@ func TestRandomLists(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 01 #136", func(t *testing.T) {
+	t.Run("spec 01 #136 removing all subscriptions leaves no nodes", func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 136))
 		l := newList(t)
 		var all naive

@@ -55,7 +55,7 @@ func TestDecisionsOfTheUsualBlocks(t *testing.T) {
 		{"single: right", single, auth.Attempt{User: "derek", Password: "pw"}, "derek in $G by userpass"},
 		{"single: wrong", single, auth.Attempt{User: "derek", Password: "pv"}, refused},
 		{"single: unknown", single, auth.Attempt{User: "eve", Password: "pw"}, nobody},
-		{"spec 03 #14", single, auth.Attempt{Token: "pw"}, nobody},
+		{"spec 03 #14 user and token modes exclude each other", single, auth.Attempt{Token: "pw"}, nobody},
 		{"single: an nkey does not matter", single, auth.Attempt{NKey: key, User: "derek", Password: "pw"}, "derek in $G by userpass"},
 		{"single: nothing", single, auth.Attempt{}, nobody},
 

@@ -28,7 +28,7 @@ func (c client) wantState(pending, redelivered int, delivered, floor uint64) {
 
 func TestAcknowledgements(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #65", func(t *testing.T) {
+	t.Run("spec 06 #65 ack forms and ack replies", func(t *testing.T) {
 		c, in := pulled(t, 3, `"ack_policy":"explicit"`)
 		for _, ack := range []string{"", "+ACK", "+OK"} {
 			m := in.next()
@@ -37,7 +37,7 @@ func TestAcknowledgements(t *testing.T) {
 		}
 		c.wantState(0, 0, 3, 3)
 	})
-	t.Run("spec 06 #66", func(t *testing.T) {
+	t.Run("spec 06 #66 NAK redelivers now or after a delay", func(t *testing.T) {
 		c, in := pulled(t, 1, `"ack_policy":"explicit"`)
 		for _, nak := range []string{"-NAK", "-NAK soon", `-NAK {"delay":x}`, "-NAK -5s"} {
 			m := in.expect("s.1")
@@ -54,7 +54,7 @@ func TestAcknowledgements(t *testing.T) {
 			c.answer(m, "-NAK")
 		}
 	})
-	t.Run("spec 06 #67", func(t *testing.T) {
+	t.Run("spec 06 #67 NAK delay may exceed ack_wait", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1")
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":100000000`)
@@ -67,7 +67,7 @@ func TestAcknowledgements(t *testing.T) {
 			t.Errorf("it came after %v", elapsed)
 		}
 	})
-	t.Run("spec 06 #68", func(t *testing.T) {
+	t.Run("spec 06 #68 in-progress and terminate acks", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(2)...)
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":400000000`)
@@ -86,7 +86,7 @@ func TestAcknowledgements(t *testing.T) {
 		}
 		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1., "reason": "no use"})
 	})
-	t.Run("spec 06 #69", func(t *testing.T) {
+	t.Run("spec 06 #69 NXT acknowledges and pulls", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(7)...)
 		c.consumer("C", `"ack_policy":"explicit"`)
@@ -105,12 +105,12 @@ func TestAcknowledgements(t *testing.T) {
 			t.Errorf("the last message was %d", p.stream)
 		}
 	})
-	t.Run("spec 06 #70", func(t *testing.T) {
+	t.Run("spec 06 #70 unknown ack payloads have no effect", func(t *testing.T) {
 		c, in := pulled(t, 1, `"ack_policy":"explicit"`)
 		c.answer(in.next(), "hello")
 		c.wantState(1, 0, 1, 0)
 	})
-	t.Run("spec 06 #71", func(t *testing.T) {
+	t.Run("spec 06 #71 acks of undelivered messages are ignored", func(t *testing.T) {
 		c, in := pulled(t, 1, `"ack_policy":"explicit"`)
 		in.next()
 		for _, subject := range []string{"$JS.ACK.S.C.1.2.2.1.0", "$JS.ACK.S.C.x.1.1.1.0"} {
@@ -120,7 +120,7 @@ func TestAcknowledgements(t *testing.T) {
 		}
 		c.wantState(1, 0, 1, 0)
 	})
-	t.Run("spec 06 #72", func(t *testing.T) {
+	t.Run("spec 06 #72 ack all covers earlier messages", func(t *testing.T) {
 		c, in := pulled(t, 6, `"ack_policy":"all"`)
 		first := in.expect("s.1")
 		c.answer(in.expect("s.2", "s.3"), "")
@@ -130,7 +130,7 @@ func TestAcknowledgements(t *testing.T) {
 		c.answer(in.expect("s.4", "s.5"), "+TERM")
 		c.wantState(1, 0, 6, 5)
 	})
-	t.Run("spec 06 #73", func(t *testing.T) {
+	t.Run("spec 06 #73 ack none advances the floor on delivery", func(t *testing.T) {
 		c, in := pulled(t, 2, `"ack_policy":"none"`)
 		m := in.expect("s.1", "s.2")
 		c.wantState(0, 0, 2, 2)
@@ -138,7 +138,7 @@ func TestAcknowledgements(t *testing.T) {
 			t.Errorf("somebody listens to acknowledgements: %v", err)
 		}
 	})
-	t.Run("spec 06 #74", func(t *testing.T) {
+	t.Run("spec 06 #74 ack floor skips filtered gaps", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.a", "s.b", "s.b", "s.a", "s.b", "s.a", "s.b")
 		c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.a"`)
@@ -155,7 +155,7 @@ func TestAcknowledgements(t *testing.T) {
 
 func TestRedelivery(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #75", func(t *testing.T) {
+	t.Run("spec 06 #75 redelivery order", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(8)...)
 		c.consumer("C", `"ack_policy":"explicit","ack_wait":500000000`)
@@ -170,7 +170,7 @@ func TestRedelivery(t *testing.T) {
 		in.pull("C", "8")
 		in.expect("s.5", "s.2", "s.1", "s.3", "s.4", "s.6", "s.7", "s.8")
 	})
-	t.Run("spec 06 #76", func(t *testing.T) {
+	t.Run("spec 06 #76 backoff follows the delivery count", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1")
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","backoff":[100000000,200000000,400000000],"max_deliver":5`)
@@ -186,7 +186,7 @@ func TestRedelivery(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 06 #77", func(t *testing.T) {
+	t.Run("spec 06 #77 max_deliver stops redelivery with an advisory", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
 		c.store("s.1")
@@ -199,7 +199,7 @@ func TestRedelivery(t *testing.T) {
 		c.answer(m, "")
 		c.wantState(0, 0, 2, 1)
 	})
-	t.Run("spec 06 #78", func(t *testing.T) {
+	t.Run("spec 06 #78 max_deliver 1 counts no redeliveries", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
 		c.store("s.1")

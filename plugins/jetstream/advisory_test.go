@@ -30,7 +30,7 @@ func (c client) wantAdvisory(in inbox, kind string, members map[string]any) {
 
 func TestConsumerAdvisories(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #120", func(t *testing.T) {
+	t.Run("spec 06 #120 consumer advisories", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1", "s.2")
 		const advisory, metric = "io.nats.jetstream.advisory.v1.", "io.nats.jetstream.metric.v1."

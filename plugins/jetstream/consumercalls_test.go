@@ -11,7 +11,7 @@ import (
 func TestConsumerCalls(t *testing.T) {
 	t.Parallel()
 	serve := func(t *testing.T) client { return startStream(t, `{"name":"S","subjects":["s.>"]}`) }
-	t.Run("spec 06 #44", func(t *testing.T) {
+	t.Run("spec 06 #44 info and delete reject a non-empty body", func(t *testing.T) {
 		c := serve(t)
 		c.consumer("C", "")
 		for _, verb := range []string{"INFO", "DELETE"} {
@@ -26,7 +26,7 @@ func TestConsumerCalls(t *testing.T) {
 		c.refused("CONSUMER.INFO.T.C", "", api.ErrStreamNotFound)
 		c.refused("CONSUMER.INFO.S.D", "", api.ErrConsumerNotFound)
 	})
-	t.Run("spec 06 #45", func(t *testing.T) {
+	t.Run("spec 06 #45 names and list are sorted and paged", func(t *testing.T) {
 		c := serve(t)
 		for i := range 300 {
 			c.consumer(fmt.Sprintf("c%03d", 299-i), `"inactive_threshold":3600000000000`)
@@ -53,7 +53,7 @@ func TestConsumerCalls(t *testing.T) {
 			t.Errorf("%+v, %d infos", list.Page, len(list.Consumers))
 		}
 	})
-	t.Run("spec 06 #46", func(t *testing.T) {
+	t.Run("spec 06 #46 second delete gives 10014", func(t *testing.T) {
 		c := serve(t)
 		c.consumer("C", "")
 		var r api.SuccessResponse
@@ -62,7 +62,7 @@ func TestConsumerCalls(t *testing.T) {
 		}
 		c.refused("CONSUMER.DELETE.S.C", "", api.ErrConsumerNotFound)
 	})
-	t.Run("spec 06 #47", func(t *testing.T) {
+	t.Run("spec 06 #47 optional info fields are omitted", func(t *testing.T) {
 		c := serve(t)
 		c.consumer("C", "")
 		var r map[string]any
@@ -78,7 +78,7 @@ func TestConsumerCalls(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 06 #54", func(t *testing.T) {
+	t.Run("spec 06 #54 leader stepdown needs a cluster", func(t *testing.T) {
 		serve(t).refused("CONSUMER.LEADER.STEPDOWN.S.C", "", api.ErrClusterRequired)
 	})
 }
@@ -96,7 +96,7 @@ func TestConsumerPause(t *testing.T) {
 	until := func(d time.Duration) string {
 		return fmt.Sprintf(`{"pause_until":%q}`, time.Now().Add(d).Format(time.RFC3339Nano))
 	}
-	t.Run("spec 06 #48", func(t *testing.T) {
+	t.Run("spec 06 #48 pause stops delivery until the deadline", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(2)...)
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":100000000,"max_ack_pending":1`)
@@ -113,7 +113,7 @@ func TestConsumerPause(t *testing.T) {
 			t.Errorf("%q came %v before the end of the pause", again, end.Sub(manual.Now()))
 		}
 	})
-	t.Run("spec 06 #49", func(t *testing.T) {
+	t.Run("spec 06 #49 empty pause request resumes", func(t *testing.T) {
 		c, in := pulled(t, 0, `"ack_policy":"explicit"`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PAUSE.S.C")
 		for _, body := range []string{"", "{}", "x"} {
@@ -129,7 +129,7 @@ func TestConsumerPause(t *testing.T) {
 		c.store("s.1")
 		in.expect("s.1")
 	})
-	t.Run("spec 06 #50", func(t *testing.T) {
+	t.Run("spec 06 #50 paused consumer keeps heartbeats and expiry", func(t *testing.T) {
 		c, _ := pulled(t, 1, `"ack_policy":"explicit","pause_until":"2200-01-01T00:00:00Z"`)
 		c.pull("C", `{"expires":450000000,"idle_heartbeat":200000000}`).expect("100 Idle Heartbeat 0 0", "100 Idle Heartbeat 0 0", "408 Request Timeout 1 0")
 		c.pull("C", `{"no_wait":true}`).expect("404 No Messages")
@@ -148,7 +148,7 @@ func TestConsumerReset(t *testing.T) {
 			c.Errorf("%s: %+v %+v", body, r.Response, r.ConsumerInfo)
 		}
 	}
-	t.Run("spec 06 #51", func(t *testing.T) {
+	t.Run("spec 06 #51 reset returns to the ack floor", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(5)...)
 		c.consumer("C", `"ack_policy":"explicit"`)
@@ -175,7 +175,7 @@ func TestConsumerReset(t *testing.T) {
 			t.Errorf("%+v, %+v", i.AckFloor, i.Delivered)
 		}
 	})
-	t.Run("spec 06 #52", func(t *testing.T) {
+	t.Run("spec 06 #52 reset to a sequence obeys the policy", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(5)...)
 		c.consumer("C", "")
@@ -198,7 +198,7 @@ func TestConsumerReset(t *testing.T) {
 
 func TestConsumerUnpin(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #53", func(t *testing.T) {
+	t.Run("spec 06 #53 unpin validates its request", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"priority_policy":"pinned_client","priority_groups":["a"]`)
 		c.refused("CONSUMER.UNPIN.S.C", "", api.ErrInvalidJSON)

@@ -30,7 +30,7 @@ func (c client) wantAfter(begun time.Time, least time.Duration) {
 
 func TestInactivity(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #110", func(t *testing.T) {
+	t.Run("spec 06 #110 push ephemeral expires without interest", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED.S.C")
 		in := c.listen("to.me")
@@ -46,7 +46,7 @@ func TestInactivity(t *testing.T) {
 		c.wantAfter(begun, 250*time.Millisecond)
 		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.consumer_action", map[string]any{"action": "delete"})
 	})
-	t.Run("spec 06 #111", func(t *testing.T) {
+	t.Run("spec 06 #111 pull consumer expires without requests", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"ack_policy":"explicit","inactive_threshold":300000000,"ack_wait":400000000`)
 		in := c.pull("C", "")
@@ -62,7 +62,7 @@ func TestInactivity(t *testing.T) {
 		in.expect("s.1")
 		c.wantAfter(begun, 600*time.Millisecond)
 	})
-	t.Run("spec 06 #112", func(t *testing.T) {
+	t.Run("spec 06 #112 durables expire only with a threshold", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("durable", `"durable_name":"durable"`)
 		c.consumer("C", `"durable_name":"C","inactive_threshold":200000000`)
@@ -85,7 +85,7 @@ func TestRetention(t *testing.T) {
 		}
 		return r.State.Messages
 	}
-	t.Run("spec 06 #116", func(t *testing.T) {
+	t.Run("spec 06 #116 interest retention follows consumers", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"interest"}`)
 		c.consumer("A", `"ack_policy":"explicit","filter_subject":"s.a"`)
 		c.consumer("B", `"ack_policy":"explicit","filter_subject":"s.*"`)
@@ -108,7 +108,7 @@ func TestRetention(t *testing.T) {
 			t.Errorf("%d messages are left that nobody wants", n)
 		}
 	})
-	t.Run("spec 06 #117", func(t *testing.T) {
+	t.Run("spec 06 #117 work queue rules and removal", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 		c.notCreated("CREATE.S", "", api.ErrConsumerPullRequiresAck)
 		c.notCreated("CREATE.S", `"deliver_subject":"to.me"`, api.ErrConsumerWQRequiresExplicitAck)
@@ -128,7 +128,7 @@ func TestRetention(t *testing.T) {
 			t.Errorf("%d messages are left", n)
 		}
 	})
-	t.Run("spec 06 #118", func(t *testing.T) {
+	t.Run("spec 06 #118 work queue message passes to a new consumer", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 		c.store("s.1")
 		c.consumer("C", `"ack_policy":"explicit"`)
@@ -138,7 +138,7 @@ func TestRetention(t *testing.T) {
 		c.consumer("D", `"ack_policy":"explicit"`)
 		c.pull("D", "").expect("s.1")
 	})
-	t.Run("spec 06 #115", func(t *testing.T) {
+	t.Run("spec 06 #115 purge advances consumers", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.a", "s.b", "s.a", "s.b", "s.a")
 		c.consumer("all", `"ack_policy":"explicit"`)
@@ -156,7 +156,7 @@ func TestRetention(t *testing.T) {
 			t.Errorf("after a whole purge: %+v", i)
 		}
 	})
-	t.Run("spec 06 #80", func(t *testing.T) {
+	t.Run("spec 06 #80 deleting a pending message terminates it", func(t *testing.T) {
 		c, in := pulled(t, 2, `"ack_policy":"explicit"`)
 		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.S.C")
 		in.expect("s.1", "s.2")

@@ -59,7 +59,7 @@ func TestCopying(t *testing.T) {
 			c.Fatal(r.Error)
 		}
 	}
-	t.Run("spec 05 #119", func(t *testing.T) {
+	t.Run("spec 05 #119 mirrors keep sequences and sources renumber", func(t *testing.T) {
 		c := start(t)
 		c.store("s.1", "s.2", "s.3", "s.4")
 		remove(c, "S", "3")
@@ -82,7 +82,7 @@ func TestCopying(t *testing.T) {
 			t.Errorf("header of a copy: %q", value)
 		}
 	})
-	t.Run("spec 05 #120", func(t *testing.T) {
+	t.Run("spec 05 #120 filters and transforms and start positions", func(t *testing.T) {
 		c := start(t)
 		c.store("s.a", "s.b", "s.a", "s.b")
 		third := c.message("S", `{"seq":3}`).Time.Format(time.RFC3339Nano)
@@ -108,7 +108,7 @@ func TestCopying(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 05 #121", func(t *testing.T) {
+	t.Run("spec 05 #121 missing upstream is reported and retried", func(t *testing.T) {
 		c := start(t)
 		c.create("M", `"mirror":{"name":"LATER"}`)
 		info := c.stream("M", "an error", func(i *api.StreamInfo) bool { return i.Mirror.Error != nil })
@@ -121,7 +121,7 @@ func TestCopying(t *testing.T) {
 			t.Errorf("still %v", info.Mirror.Error)
 		}
 	})
-	t.Run("spec 05 #122", func(t *testing.T) {
+	t.Run("spec 05 #122 info reports activity and lag", func(t *testing.T) {
 		c := start(t)
 		c.create("M", `"mirror":{"name":"NONE"}`)
 		if m := c.stream("M", "", func(*api.StreamInfo) bool { return true }).Mirror; m.Active != -1 || m.Name != "NONE" {
@@ -134,7 +134,7 @@ func TestCopying(t *testing.T) {
 			t.Errorf("%+v", info.Sources[0])
 		}
 	})
-	t.Run("spec 05 #126", func(t *testing.T) {
+	t.Run("spec 05 #126 mirror and source consumers are hidden", func(t *testing.T) {
 		c := start(t)
 		c.create("M", `"mirror":{"name":"S"}`)
 		c.store("s.1")
@@ -147,7 +147,7 @@ func TestCopying(t *testing.T) {
 			t.Errorf("the stream has %d consumers", n)
 		}
 	})
-	t.Run("spec 05 #127", func(t *testing.T) {
+	t.Run("spec 05 #127 removing a source keeps its messages", func(t *testing.T) {
 		c := start(t)
 		c.create("T", `"subjects":["t"],"sources":[{"name":"S"}]`)
 		c.store("s.1")

@@ -12,7 +12,7 @@ import (
 
 func TestDelivery(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #55", func(t *testing.T) {
+	t.Run("spec 06 #55 delivery has the original subject and an ack reply", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		begun := time.Now().UnixNano()
 		c.store("s.a", "s.b", "s.a")
@@ -28,7 +28,7 @@ func TestDelivery(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	})
-	t.Run("spec 06 #57", func(t *testing.T) {
+	t.Run("spec 06 #57 both ack subject formats are accepted", func(t *testing.T) {
 		c, in := pulled(t, 4, `"ack_policy":"explicit"`)
 		for i, more := range []string{"", ".more", ".and.more", ""} {
 			m := in.next()
@@ -43,7 +43,7 @@ func TestDelivery(t *testing.T) {
 			t.Errorf("ten tokens: %v", err)
 		}
 	})
-	t.Run("spec 06 #58", func(t *testing.T) {
+	t.Run("spec 06 #58 pending token counts down", func(t *testing.T) {
 		c, in := pulled(t, 3, `"ack_policy":"explicit"`)
 		var last *nats.Msg
 		for _, want := range []uint64{2, 1, 0} {
@@ -57,7 +57,7 @@ func TestDelivery(t *testing.T) {
 			t.Errorf("%d pending when it comes again", p.pending)
 		}
 	})
-	t.Run("spec 06 #59", func(t *testing.T) {
+	t.Run("spec 06 #59 consumer sequence has no gaps", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(3)...)
 		c.consumer("C", `"ack_policy":"explicit"`)
@@ -73,7 +73,7 @@ func TestDelivery(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 06 #60", func(t *testing.T) {
+	t.Run("spec 06 #60 headers_only removes the payload", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.plain")
 		if _, err := c.RequestMsg(&nats.Msg{Subject: "s.header", Header: nats.Header{"A": {"b"}}, Data: make([]byte, 1234)}, patience); err != nil {
@@ -88,7 +88,7 @@ func TestDelivery(t *testing.T) {
 			t.Errorf("%v %q", m.Header, m.Data)
 		}
 	})
-	t.Run("spec 06 #62", func(t *testing.T) {
+	t.Run("spec 06 #62 start beyond the end waits", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1")
 		if i := c.consumer("C", `"deliver_policy":"by_start_sequence","opt_start_seq":4`); i.Delivered.Stream != 3 || i.NumPending != 0 {
@@ -98,7 +98,7 @@ func TestDelivery(t *testing.T) {
 		c.store("s.2", "s.3", "s.4", "s.5")
 		in.expect("s.4", "s.5")
 	})
-	t.Run("spec 06 #63", func(t *testing.T) {
+	t.Run("spec 06 #63 last_per_subject starts with one per subject", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.a", "s.b", "s.a", "s.c", "s.b")
 		if i := c.consumer("C", `"deliver_policy":"last_per_subject","filter_subject":"s.>"`); i.NumPending != 3 {
@@ -112,7 +112,7 @@ func TestDelivery(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 06 #64", func(t *testing.T) {
+	t.Run("spec 06 #64 removed messages lower num_pending", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.a", "s.b", "s.a", "s.a", "s.a")
 		c.consumer("C", `"filter_subject":"s.a"`)
@@ -131,7 +131,7 @@ func TestDelivery(t *testing.T) {
 // Where a consumer starts, by policy and filters, on a stream with s.a, s.b, s.a, s.c, of which the first was deleted.
 func TestStarts(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #61", func(t *testing.T) {
+	t.Run("spec 06 #61 start positions of all deliver policies", func(t *testing.T) {
 		full := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		full.store("s.a", "s.b", "s.a", "s.c")
 		purged := startStream(t, `{"name":"S","subjects":["s.>"]}`)

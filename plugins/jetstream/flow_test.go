@@ -7,7 +7,7 @@ import (
 
 func TestFlowControl(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #100", func(t *testing.T) {
+	t.Run("spec 06 #100 flow control window grows with replies", func(t *testing.T) {
 		f := newFlowControl()
 		const size = 100<<10 + 60 // a message of 100 KiB with its subjects
 		asked, messages := 0, 0

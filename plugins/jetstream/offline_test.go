@@ -71,7 +71,7 @@ func TestOfflineStreams(t *testing.T) {
 	find("LATER", `{"name":"LATER","metadata":{"_nats.req.level":"6"}}`)
 	find("FIELD", `{"name":"FIELD","of_tomorrow":1}`)
 	find("TORN", `{"name":"TO`)
-	t.Run("spec 05 #138", func(t *testing.T) {
+	t.Run("spec 05 #138 stream of a higher API level is offline", func(t *testing.T) {
 		reasons := map[string]string{
 			"LATER": "unsupported - required API level: 6, current API level: 5",
 			"FIELD": `unsupported - config error: json: unknown field "of_tomorrow"`,

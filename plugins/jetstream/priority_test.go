@@ -15,7 +15,7 @@ func TestPriorities(t *testing.T) {
 		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"`+policy+`"`)
 		return c
 	}
-	t.Run("spec 06 #104", func(t *testing.T) {
+	t.Run("spec 06 #104 priority group checks give their statuses", func(t *testing.T) {
 		overflow, pinned := serve(t, "overflow", 3), serve(t, "pinned_client", 3)
 		overflow.consumer("none", "")
 		const bad = "400 Bad Request - "
@@ -36,7 +36,7 @@ func TestPriorities(t *testing.T) {
 			c.pull(c.name, c.body).expect(c.want)
 		}
 	})
-	t.Run("spec 06 #105", func(t *testing.T) {
+	t.Run("spec 06 #105 overflow serves only above a minimum", func(t *testing.T) {
 		c := serve(t, "overflow", 4)
 		c.pull("C", `{"group":"a","no_wait":true,"min_pending":9}`).expect("404 No Messages")
 		patient := c.pull("C", `{"group":"a","batch":9,"min_pending":3}`)
@@ -49,7 +49,7 @@ func TestPriorities(t *testing.T) {
 		c.store("s.5", "s.6")
 		busy.expect("s.5", "s.6")
 	})
-	t.Run("spec 06 #106", func(t *testing.T) {
+	t.Run("spec 06 #106 pinned client gets all messages", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client"`)
 		first, second := c.pull("C", `{"group":"a","batch":5}`), c.pull("C", `{"group":"a","batch":5,"expires":20000000000,"idle_heartbeat":200000000}`)
@@ -71,14 +71,14 @@ func TestPriorities(t *testing.T) {
 			t.Errorf("%+v", g)
 		}
 	})
-	t.Run("spec 06 #107", func(t *testing.T) {
+	t.Run("spec 06 #107 wrong pin id gets 423", func(t *testing.T) {
 		c := serve(t, "pinned_client", 1)
 		old := c.pull("C", `{"group":"a","batch":5,"id":"old"}`)
 		old.expect("423 Nats-Wrong-Pin-Id 5 0")
 		c.pull("C", `{"group":"a","batch":5}`).expect("s.1")
 		c.pull("C", `{"group":"a","id":"other"}`).expect("423 Nats-Pin-Id mismatch")
 	})
-	t.Run("spec 06 #108", func(t *testing.T) {
+	t.Run("spec 06 #108 pin is extended and times out", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(9)...)
 		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client","priority_timeout":500000000`)
@@ -103,7 +103,7 @@ func TestPriorities(t *testing.T) {
 			t.Errorf("%+v", g)
 		}
 	})
-	t.Run("spec 06 #109", func(t *testing.T) {
+	t.Run("spec 06 #109 lower priority numbers are served first", func(t *testing.T) {
 		c := serve(t, "prioritized", 0)
 		late, a, b := c.pull("C", `{"group":"a","batch":2,"priority":3}`), c.pull("C", `{"group":"a","batch":2}`), c.pull("C", `{"group":"a","batch":2}`)
 		for deadline := time.Now().Add(patience); c.info("C").NumWaiting != 3; time.Sleep(time.Millisecond) {

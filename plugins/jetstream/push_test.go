@@ -28,7 +28,7 @@ func TestPush(t *testing.T) {
 			}
 		}
 	}
-	t.Run("spec 06 #96", func(t *testing.T) {
+	t.Run("spec 06 #96 literal subscription activates push delivery", func(t *testing.T) {
 		c := serve(t, 2, `,"ack_policy":"explicit"`)
 		wild := c.listen("to.*")
 		group, err := c.QueueSubscribeSync("to.me", "group")
@@ -59,7 +59,7 @@ func TestPush(t *testing.T) {
 		}
 		inbox{c, member}.expect("s.1", "s.2")
 	})
-	t.Run("spec 06 #97", func(t *testing.T) {
+	t.Run("spec 06 #97 unsubscribe suspends push delivery", func(t *testing.T) {
 		c := serve(t, 1, `,"ack_policy":"explicit","idle_heartbeat":100000000`)
 		in := c.listen("to.me")
 		in.expect("s.1", "100 Idle Heartbeat 1 1")
@@ -74,7 +74,7 @@ func TestPush(t *testing.T) {
 		c.listen("to.me").expect("s.2")
 		c.wantState(2, 0, 2, 0)
 	})
-	t.Run("spec 06 #98", func(t *testing.T) {
+	t.Run("spec 06 #98 deliver subject changes only when unbound", func(t *testing.T) {
 		c := serve(t, 3, `,"ack_policy":"explicit"`)
 		in := c.listen("to.me")
 		c.answer(in.expect("s.1"), "")
@@ -92,14 +92,14 @@ func TestPush(t *testing.T) {
 		}
 		you.expect("s.3")
 	})
-	t.Run("spec 06 #99", func(t *testing.T) {
+	t.Run("spec 06 #99 idle heartbeats carry positions", func(t *testing.T) {
 		c := serve(t, 1, `,"flow_control":true,"idle_heartbeat":100000000,"headers_only":false`)
 		in := c.listen("to.me")
 		if m := in.expect("s.1", "100 Idle Heartbeat 1 1", "100 Idle Heartbeat 1 1"); m.Header.Get(headerStalled) != "" {
 			t.Errorf("stalled: %v", m.Header)
 		}
 	})
-	t.Run("spec 06 #101", func(t *testing.T) {
+	t.Run("spec 06 #101 reply to a stalled heartbeat resumes delivery", func(t *testing.T) {
 		c := serve(t, 0, `,"flow_control":true,"idle_heartbeat":100000000`)
 		body := make([]byte, 100<<10)
 		for range 30 {
@@ -144,7 +144,7 @@ func TestPush(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 06 #103", func(t *testing.T) {
+	t.Run("spec 06 #103 rate limit and original replay pace delivery", func(t *testing.T) {
 		c := serve(t, 0, "")
 		body := make([]byte, 100<<10)
 		for range 13 {
@@ -176,7 +176,7 @@ func TestPush(t *testing.T) {
 
 func TestFlowControlAcks(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #102", func(t *testing.T) {
+	t.Run("spec 06 #102 flow_control policy acks through replies", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(5)...)
 		c.consumer("C", `"ack_policy":"flow_control","deliver_subject":"to.me","max_ack_pending":3`)

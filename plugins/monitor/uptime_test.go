@@ -6,7 +6,7 @@ import (
 )
 
 func TestUptime(t *testing.T) {
-	t.Run("spec 04 #15", func(t *testing.T) {
+	t.Run("spec 04 #15 uptime format", func(t *testing.T) {
 		const day = 24 * time.Hour
 		for d, want := range map[time.Duration]string{
 			-time.Second:                          "0s",

@@ -132,7 +132,7 @@ func (b *bench) document(t *testing.T, subject string) map[string]any {
 var intervals = []time.Duration{500, 1000, 2000, 4000, 8000, 10_000, 10_000}
 
 func TestStatistics(t *testing.T) {
-	t.Run("spec 04 #78", func(t *testing.T) {
+	t.Run("spec 04 #78 STATSZ heartbeat backs off", func(t *testing.T) {
 		b := start(t)
 		subject := "$SYS.SERVER." + b.broker.ID() + ".STATSZ"
 		b.clock.Step() // nobody listens
@@ -151,7 +151,7 @@ func TestStatistics(t *testing.T) {
 }
 
 func TestPopulation(t *testing.T) {
-	t.Run("spec 04 #73", func(t *testing.T) {
+	t.Run("spec 04 #73 CONNS repeats while connections exist", func(t *testing.T) {
 		b := start(t, "$SYS.SERVER.ACCOUNT.*.CONNS", "$SYS.ACCOUNT.*.SERVER.CONNS")
 		told := func(connections float64) {
 			t.Helper()

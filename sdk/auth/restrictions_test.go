@@ -39,12 +39,12 @@ func TestRestrictionsByConnection(t *testing.T) {
 	}{
 		{name: "none", attempt: Attempt{Type: Standard}, ok: true},
 		{
-			name:         "spec 03 #19",
+			name:         "spec 03 #19 WebSocket-only user is rejected on TCP",
 			restrictions: Restrictions{ConnectionTypes: []ConnectionType{WebSocket}},
 			attempt:      Attempt{Type: Standard, Remote: fromOffice}, reason: ConnectionTypeNotAllowed,
 		},
 		{
-			name:         "spec 03 #20",
+			name:         "spec 03 #20 IN_PROCESS connection type is enforced",
 			restrictions: Restrictions{ConnectionTypes: []ConnectionType{Standard}},
 			attempt:      Attempt{Type: InProcess}, reason: ConnectionTypeNotAllowed,
 		},

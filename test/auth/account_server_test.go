@@ -57,10 +57,10 @@ func TestAccountServer(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #131", servesBase},
-		{"spec 03 #132", servesAccounts},
-		{"spec 03 #133", takesAccounts},
-		{"spec 03 #134", servesForms},
+		{"spec 03 #131 base URL and unknown accounts", servesBase},
+		{"spec 03 #132 account JWTs are served with an ETag", servesAccounts},
+		{"spec 03 #133 posted accounts are validated and announced", takesAccounts},
+		{"spec 03 #134 operator and pack and query forms", servesForms},
 		{"activations", servesActivations},
 		{"what is no JWT of the operator", refusesPosts},
 		{"a directory that cannot be written", cannotSave},

@@ -11,7 +11,7 @@ import (
 
 func TestTraceHidesCredentials(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 03 #57", func(t *testing.T) {
+	t.Run("spec 03 #57 credentials never appear in traces", func(t *testing.T) {
 		t.Parallel()
 		public, pair := newKey(t)
 		s := start(t, fmt.Sprintf("trace: true\nauthorization { users: [ {user: a, password: s3cr3t}, {nkey: %s} ] }\n", public))
@@ -50,8 +50,8 @@ func TestAccounts(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #75", isolation},
-		{"spec 03 #76", func(t *testing.T) {
+		{"spec 03 #75 accounts are isolated", isolation},
+		{"spec 03 #76 system account alone keeps anonymous access", func(t *testing.T) {
 			s := start(t, `accounts { $SYS { users: [ {user: admin, password: p} ] } }`)
 			if got := wire.Open(t, s.Addr()).Info()["auth_required"]; got != true {
 				t.Errorf("auth_required is %v", got)
@@ -69,7 +69,7 @@ func TestAccounts(t *testing.T) {
 			// An account of one's own ends it.
 			refused(t, start(t, `accounts { $SYS { users: [ {user: admin, password: p} ] }, A { users: [ {user: a, password: a} ] } }`))
 		}},
-		{"spec 03 #77", func(t *testing.T) {
+		{"spec 03 #77 account connection limit", func(t *testing.T) {
 			for _, key := range []string{"max_connections", "max_conn"} {
 				s := start(t, fmt.Sprintf(`accounts { A { users: [ {user: a, password: a}, {user: b, password: b} ], limits { %s: 2 } } }`, key))
 				first, second := accepted(t, s, password("a", "a")), accepted(t, s, password("b", "b"))
@@ -81,7 +81,7 @@ func TestAccounts(t *testing.T) {
 				second.Sync()
 			}
 		}},
-		{"spec 03 #79", func(t *testing.T) {
+		{"spec 03 #79 account subscription limit", func(t *testing.T) {
 			for _, key := range []string{"max_subscriptions", "max_subs"} {
 				s := start(t, fmt.Sprintf(`accounts { A { users: [ {user: a, password: a} ], limits { %s: 2 } } }`, key))
 				for range 2 {

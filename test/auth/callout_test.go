@@ -206,7 +206,7 @@ func TestCallout(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #136", func(t *testing.T) {
+		{"spec 03 #136 failed logins trigger one callout", func(t *testing.T) {
 			c := startCallout(t, "")
 			for user, members := range map[string][]string{
 				"nobody": {password("nobody", "s")}, "local": {password("local", "wrong")}, "": nil,
@@ -218,13 +218,13 @@ func TestCallout(t *testing.T) {
 			}
 			c.askedNothing()
 		}},
-		{"spec 03 #137", func(t *testing.T) {
+		{"spec 03 #137 auth_users bypass the callout", func(t *testing.T) {
 			c := startCallout(t, "")
 			accepted(t, c.Server, password("aide", "s"))
 			refused(t, c.Server, password("aide", "wrong"))
 			c.askedNothing()
 		}},
-		{"spec 03 #138", func(t *testing.T) {
+		{"spec 03 #138 allowed_accounts limits delegation", func(t *testing.T) {
 			c := startCallout(t, "allowed_accounts: [ APP ]")
 			for _, login := range []struct {
 				user, password, account string
@@ -239,8 +239,8 @@ func TestCallout(t *testing.T) {
 				c.askedNothing()
 			}
 		}},
-		{"spec 03 #139", calloutRequest},
-		{"spec 03 #140", func(t *testing.T) {
+		{"spec 03 #139 callout request describes the client", calloutRequest},
+		{"spec 03 #140 callout response sets account and permissions", func(t *testing.T) {
 			c := startCallout(t, "", func(c *callout) {
 				c.user = func(u *jwt.UserClaims) {
 					u.Name = "carol"
@@ -255,8 +255,8 @@ func TestCallout(t *testing.T) {
 				t.Errorf("the user is %s", got)
 			}
 		}},
-		{"spec 03 #141", calloutFailures},
-		{"spec 04 #75", func(t *testing.T) {
+		{"spec 03 #141 callout failures publish their reason", calloutFailures},
+		{"spec 04 #75 callout refusal publishes an account event", func(t *testing.T) {
 			c := startCallout(t, "")
 			events := natsgo.Subscribe(t, c.conn, "$SYS.ACCOUNT.CLIENT.AUTH.ERR")
 			outside := natsgo.Subscribe(t, natsgo.Connect(t, c.URL("local:s")), "$SYS.ACCOUNT.CLIENT.AUTH.ERR")
@@ -270,7 +270,7 @@ func TestCallout(t *testing.T) {
 				t.Errorf("another account was told %d times, %v", n, err)
 			}
 		}},
-		{"spec 03 #142", func(t *testing.T) {
+		{"spec 03 #142 unanswered callout times out", func(t *testing.T) {
 			c := startCallout(t, "", func(c *callout) { c.silent = true })
 			events := natsgo.Subscribe(t, c.conn, "$SYS.ACCOUNT.CLIENT.AUTH.ERR")
 			began := time.Now()
@@ -282,7 +282,7 @@ func TestCallout(t *testing.T) {
 				t.Errorf("told in %s: %q", in, reason)
 			}
 		}},
-		{"spec 03 #143", func(t *testing.T) {
+		{"spec 03 #143 xkey encrypts the callout", func(t *testing.T) {
 			for _, sealed := range []bool{true, false} {
 				c := startCallout(t, "", func(c *callout) { c.curve, c.seal = created(t, nkeys.CreateCurveKeys), sealed })
 				conn := accepted(t, c.Server, password("nobody", "s"))
@@ -291,7 +291,7 @@ func TestCallout(t *testing.T) {
 				}
 			}
 		}},
-		{"spec 03 #144", func(t *testing.T) {
+		{"spec 03 #144 clients cannot publish callout requests", func(t *testing.T) {
 			c := startCallout(t, "", func(c *callout) { c.user = func(u *jwt.UserClaims) { u.Audience = "AUTH" } })
 			for _, user := range []string{"aide", "nobody"} {
 				conn := accepted(t, c.Server, password(user, "s"))
@@ -299,7 +299,7 @@ func TestCallout(t *testing.T) {
 				conn.ExpectErr(`Permissions Violation for Publish to "$SYS.REQ.USER.AUTH"`)
 			}
 		}},
-		{"spec 03 #146", func(t *testing.T) {
+		{"spec 03 #146 callout expiry and time ranges disconnect", func(t *testing.T) {
 			c := startCallout(t, "", func(c *callout) {
 				c.user = func(u *jwt.UserClaims) {
 					u.Expires = ready(t).Add(lifetime / 2).Unix()

@@ -17,7 +17,7 @@ func TestInfoAndConnect(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #1", func(t *testing.T) {
+		{"spec 03 #1 open server needs no credentials", func(t *testing.T) {
 			s := start(t, "")
 			info := wire.Open(t, s.Addr()).Info()
 			if info["auth_required"] != nil || info["nonce"] != nil {
@@ -31,7 +31,7 @@ func TestInfoAndConnect(t *testing.T) {
 				t.Errorf("account is %q", name)
 			}
 		}},
-		{"spec 03 #2", func(t *testing.T) {
+		{"spec 03 #2 configured auth sets auth_required", func(t *testing.T) {
 			for _, config := range []string{
 				`authorization { token: t }`, `authorization { user: a, password: b }`, `authorization { users: [ {user: a, password: b} ] }`,
 				`accounts { A { users: [ {user: a, password: b} ] } }`, fmt.Sprintf(`authorization { users: [ {nkey: %s} ] }`, public),
@@ -41,7 +41,7 @@ func TestInfoAndConnect(t *testing.T) {
 				}
 			}
 		}},
-		{"spec 03 #3", func(t *testing.T) {
+		{"spec 03 #3 no_auth_user omits auth_required", func(t *testing.T) {
 			for _, config := range []string{
 				"authorization { users: [ {user: a, password: b} ] }\nno_auth_user: a\n",
 				"accounts { A { users: [ {user: a, password: b} ] } }\nno_auth_user: a\n",
@@ -52,7 +52,7 @@ func TestInfoAndConnect(t *testing.T) {
 				}
 			}
 		}},
-		{"spec 03 #4", func(t *testing.T) {
+		{"spec 03 #4 nonce is sent only for key-based auth", func(t *testing.T) {
 			s := start(t, fmt.Sprintf(`authorization { users: [ {user: a, password: b}, {nkey: %s} ] }`, public))
 			seen := map[any]bool{}
 			for range 10 {
@@ -71,7 +71,7 @@ func TestInfoAndConnect(t *testing.T) {
 				}
 			}
 		}},
-		{"spec 03 #5", func(t *testing.T) {
+		{"spec 03 #5 second INFO names the account", func(t *testing.T) {
 			s := start(t, `
 system_account: SYS
 accounts { A { users: [ {user: a, password: a} ] }, SYS { users: [ {user: s, password: s} ] } }
@@ -87,12 +87,14 @@ accounts { A { users: [ {user: a, password: a} ] }, SYS { users: [ {user: s, pas
 				t.Errorf("account is %q", name)
 			}
 		}},
-		{"spec 03 #6", func(t *testing.T) { timesOut(t, `authorization { token: t }`, 2*time.Second) }},
-		{"spec 03 #7", func(t *testing.T) {
+		{"spec 03 #6 authentication times out after two seconds", func(t *testing.T) {
+			timesOut(t, `authorization { token: t }`, 2*time.Second)
+		}},
+		{"spec 03 #7 authentication timeout is configurable", func(t *testing.T) {
 			timesOut(t, `authorization { token: t, timeout: 1 }`, time.Second)
 			timesOut(t, `authorization { token: t, timeout: "300ms" }`, 300*time.Millisecond)
 		}},
-		{"spec 03 #8", func(t *testing.T) {
+		{"spec 03 #8 operations before CONNECT are rejected", func(t *testing.T) {
 			s := start(t, `authorization { users: [ {user: a, password: b} ] }`)
 			for _, first := range []string{"PING\r\n", wire.Pub("a", "hi"), "SUB a 1\r\n"} {
 				c := wire.Open(t, s.Addr())
@@ -100,15 +102,15 @@ accounts { A { users: [ {user: a, password: a} ] }, SYS { users: [ {user: s, pas
 				c.ExpectFatal(notAuthorized)
 			}
 		}},
-		{"spec 03 #9", noAuthUserBeforeConnect},
-		{"spec 03 #10", func(t *testing.T) {
+		{"spec 03 #9 no_auth_user applies before CONNECT", noAuthUserBeforeConnect},
+		{"spec 03 #10 account fields in CONNECT fail", func(t *testing.T) {
 			s := start(t, `authorization { users: [ {user: a, password: b} ] }`)
 			refused(t, s, password("a", "b"), `"account":"A"`)
 			refused(t, s, password("a", "b"), `"account":"$G","new_account":false`)
 			refused(t, s, password("a", "b"), `"new_account":true`)
 			accepted(t, s, password("a", "b"), `"account":"","new_account":false`)
 		}},
-		{"spec 03 #11", func(t *testing.T) {
+		{"spec 03 #11 second CONNECT moves the connection", func(t *testing.T) {
 			s := start(t, `accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }`)
 			inA, inB := accepted(t, s, password("a", "a")), accepted(t, s, password("b", "b"))
 			c := accepted(t, s, password("a", "a"))

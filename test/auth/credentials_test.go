@@ -24,7 +24,7 @@ func TestCredentials(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #12", func(t *testing.T) {
+		{"spec 03 #12 wrong credentials are an authentication failure", func(t *testing.T) {
 			s := start(t, `authorization { users: [ {user: a, password: pa}, {user: b, password: pb}, {user: none} ] }`)
 			for _, wrong := range []string{password("a", "pb"), password("a", ""), password("nobody", "pa"), password("A", "pa"), password("a", "pa "), `"user":"a"`, `"pass":"pa"`, password("", ""), `"auth_token":"pa"`, password("none", "x")} {
 				refused(t, s, wrong)
@@ -36,8 +36,8 @@ func TestCredentials(t *testing.T) {
 			accepted(t, s, password("none", ""))
 			s.WaitFor(`authentication error - User "nobody"`)
 		}},
-		{"spec 03 #13", bcryptPrefixes},
-		{"spec 03 #14", func(t *testing.T) {
+		{"spec 03 #13 bcrypt prefixes are recognised", bcryptPrefixes},
+		{"spec 03 #14 user and token modes exclude each other", func(t *testing.T) {
 			user := start(t, `authorization { user: a, password: b }`)
 			for _, wrong := range []string{`"auth_token":"a"`, `"auth_token":"b"`, `"auth_token":""`, `"nkey":"a"`, password("b", "a")} {
 				refused(t, user, wrong)
@@ -51,8 +51,8 @@ func TestCredentials(t *testing.T) {
 			accepted(t, token, `"auth_token":"t"`)
 			token.WaitFor(`authentication error - User "t"`)
 		}},
-		{"spec 03 #16", nkeyLogin},
-		{"spec 03 #17", func(t *testing.T) {
+		{"spec 03 #16 NKey login checks the signature", nkeyLogin},
+		{"spec 03 #17 partial credentials bypass no_auth_user", func(t *testing.T) {
 			public, _ := newKey(t)
 			for _, config := range []string{
 				"authorization { users: [ {user: guest, password: g} ] }\nno_auth_user: guest\n",
@@ -66,7 +66,7 @@ func TestCredentials(t *testing.T) {
 				accepted(t, s, `"user":"","pass":"","auth_token":""`)
 			}
 		}},
-		{"spec 03 #18", func(t *testing.T) {
+		{"spec 03 #18 JWT is ignored outside operator mode", func(t *testing.T) {
 			const jwt = `"jwt":"eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5LW5rZXkifQ.e30.c2ln"`
 			s := start(t, `authorization { users: [ {user: a, password: b} ] }`)
 			accepted(t, s, password("a", "b"), jwt)
@@ -74,7 +74,7 @@ func TestCredentials(t *testing.T) {
 			guests := start(t, "authorization { users: [ {user: a, password: b} ] }\nno_auth_user: a\n")
 			accepted(t, guests, jwt)
 		}},
-		{"spec 03 #19", func(t *testing.T) {
+		{"spec 03 #19 WebSocket-only user is rejected on TCP", func(t *testing.T) {
 			public, pair := newKey(t)
 			s := start(t, fmt.Sprintf(`authorization { users: [
   {user: web, password: p, allowed_connection_types: ["WEBSOCKET"]}
@@ -89,7 +89,7 @@ func TestCredentials(t *testing.T) {
 			c.Send(wire.Login(signed(t, c, public, pair, base64.RawURLEncoding)))
 			c.ExpectFatal(notAuthorized)
 		}},
-		{"spec 03 #20", func(t *testing.T) {
+		{"spec 03 #20 IN_PROCESS connection type is enforced", func(t *testing.T) {
 			// The other half of the line, an in-process connection, is tested where one can be made.
 			s := start(t, `authorization { users: [ {user: inside, password: p, allowed_connection_types: ["IN_PROCESS"]} ] }`)
 			refused(t, s, password("inside", "p"))

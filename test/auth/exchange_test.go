@@ -52,7 +52,7 @@ func TestExchange(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #80", func(t *testing.T) {
+		{"spec 03 #80 import without an export is rejected", func(t *testing.T) {
 			for imported, want := range map[string]string{
 				`stream: { account: X, subject: foo }`:                   `"X" account not defined for stream import`,
 				`service: { account: X, subject: foo }`:                  `"X" account not defined for service import`,
@@ -65,9 +65,9 @@ func TestExchange(t *testing.T) {
 				refusesToStart(t, parties("A", `exports: [ { stream: "s.*" } ]`, "B", `imports: [ { `+imported+` } ]`), want)
 			}
 		}},
-		{"spec 03 #81", privateExports},
-		{"spec 03 #83", rewrittenStreams},
-		{"spec 03 #84", func(t *testing.T) {
+		{"spec 03 #81 private exports limit importers", privateExports},
+		{"spec 03 #83 stream imports rewrite subjects", rewrittenStreams},
+		{"spec 03 #84 stream imports allow no reply to the exporter", func(t *testing.T) {
 			s := start(t, parties("A", `exports: [ { stream: "s.>" } ]`, "B", `imports: [ { stream: { account: A, subject: "s.>" } } ]`))
 			exporter, importer := in(t, s, "a"), in(t, s, "b")
 			importer.Send("SUB s.x 1\r\n")
@@ -78,8 +78,8 @@ func TestExchange(t *testing.T) {
 			importer.Sync()
 			exporter.Sync()
 		}},
-		{"spec 03 #85", queueGroupsAcrossAccounts},
-		{"spec 03 #86", func(t *testing.T) {
+		{"spec 03 #85 queue groups span accounts", queueGroupsAcrossAccounts},
+		{"spec 03 #86 stream imports are not transitive", func(t *testing.T) {
 			s := start(t, parties(
 				"A", `exports: [ { stream: s } ]`,
 				"B", `imports: [ { stream: { account: A, subject: s } } ], exports: [ { stream: s } ]`,
@@ -95,8 +95,8 @@ func TestExchange(t *testing.T) {
 			b.Expect(wire.Msg("s", "1", "of b"))
 			c.Expect(wire.Msg("s", "1", "of b"))
 		}},
-		{"spec 03 #87", overlaps},
-		{"spec 03 #88", func(t *testing.T) {
+		{"spec 03 #87 overlapping subscriptions on an import", overlaps},
+		{"spec 03 #88 service imports rewrite subjects", func(t *testing.T) {
 			a, b := service(t, `{ service: "svc.*.*" }`, `{ service: { account: A, subject: "svc.*.*" }, to: "req.$2.$1" }`)
 			b.Send("SUB inbox 1\r\n", wire.PubReply("req.1.2", "inbox", "q"))
 			r := a.request(t, "svc.2.1")
@@ -112,13 +112,13 @@ func TestExchange(t *testing.T) {
 			b.Expect(wire.Msg("inbox", "1", "answer"))
 			a.Sync()
 		}},
-		{"spec 03 #89", func(t *testing.T) {
+		{"spec 03 #89 local subscribers also get imported requests", func(t *testing.T) {
 			a, b := service(t, `{ service: svc }`, `{ service: { account: A, subject: svc } }`)
 			b.Send("SUB svc 1\r\n", wire.PubReply("svc", "inbox", "q"))
 			b.Expect(wire.MsgReply("svc", "1", "inbox", "q"))
 			a.request(t, "svc")
 		}},
-		{"spec 03 #90", func(t *testing.T) {
+		{"spec 03 #90 mappings apply on both sides of an import", func(t *testing.T) {
 			s := start(t, parties("A", `exports: [ { service: "svc.>" } ], mappings { "svc.*": "svc.mapped.$1" }`,
 				"B", `imports: [ { service: { account: A, subject: "svc.>" } } ], mappings { "in.*": "svc.$1" }`))
 			a, b := &responder{in(t, s, "a", hears)}, in(t, s, "b", asks)
@@ -129,7 +129,7 @@ func TestExchange(t *testing.T) {
 			b.Send(wire.PubReply("in.2", "inbox", "q"))
 			a.request(t, "svc.mapped.2")
 		}},
-		{"spec 03 #91", func(t *testing.T) {
+		{"spec 03 #91 two imports on one subject both deliver", func(t *testing.T) {
 			s := start(t, parties("A", `exports: [ { service: a } ]`, "C", `exports: [ { service: c } ]`,
 				"B", `imports: [ { service: { account: A, subject: a }, to: x }, { service: { account: C, subject: c }, to: x } ]`))
 			a, c, b := &responder{in(t, s, "a", hears)}, &responder{in(t, s, "c", hears)}, in(t, s, "b")
@@ -143,14 +143,14 @@ func TestExchange(t *testing.T) {
 			c.Send(wire.Pub(c.request(t, "c").reply, "of c"))
 			b.Expect(wire.Msg("inbox", "1", "of c"))
 		}},
-		{"spec 03 #92", func(t *testing.T) {
+		{"spec 03 #92 imported request without responder gets 503", func(t *testing.T) {
 			s := start(t, parties("A", `exports: [ { service: svc } ]`, "B", `imports: [ { service: { account: A, subject: svc }, to: local } ]`))
 			b := in(t, s, "b", asks)
 			b.Send("SUB inbox 1\r\n", wire.PubReply("local", "inbox", "q"))
 			b.Expect(wire.NoResponders("local", "inbox", "1"))
 		}},
-		{"spec 03 #93", responseTypes},
-		{"spec 03 #94", func(t *testing.T) {
+		{"spec 03 #93 singleton and streamed responses", responseTypes},
+		{"spec 03 #94 late response is dropped", func(t *testing.T) {
 			a, b := service(t, `{ service: svc, threshold: "50ms" }`, `{ service: { account: A, subject: svc } }`)
 			b.Send("SUB inbox 1\r\n", wire.PubReply("svc", "inbox", "q"))
 			reply := a.request(t, "svc").reply
@@ -159,9 +159,9 @@ func TestExchange(t *testing.T) {
 			a.Sync()
 			b.Sync()
 		}},
-		{"spec 03 #95", respondersNeedPermission},
-		{"spec 03 #96", requestInfo},
-		{"spec 03 #97", func(t *testing.T) {
+		{"spec 03 #95 responders need permission to reply", respondersNeedPermission},
+		{"spec 03 #96 request info header depends on share", requestInfo},
+		{"spec 03 #97 chained imports report origin and intermediate", func(t *testing.T) {
 			s := start(t, parties(
 				"A", `exports: [ { service: s } ]`,
 				"B", `imports: [ { service: { account: A, subject: s }, to: via } ], exports: [ { service: via } ]`,
@@ -177,7 +177,7 @@ func TestExchange(t *testing.T) {
 			a.Send(wire.Pub(r.reply, "answer"))
 			c.Expect(wire.Msg("inbox", "1", "answer"))
 		}},
-		{"spec 03 #98", func(t *testing.T) {
+		{"spec 03 #98 import cycles are rejected", func(t *testing.T) {
 			refusesToStart(t, parties("A", `exports: [ { service: x } ], imports: [ { service: { account: B, subject: x } } ]`,
 				"B", `exports: [ { service: x } ], imports: [ { service: { account: A, subject: x } } ]`),
 				`Error adding service import "x": import forms a cycle`)
@@ -196,8 +196,8 @@ func TestExchange(t *testing.T) {
 			b.Send(wire.PubReply("a", "inbox", "q"))
 			a.request(t, "a")
 		}},
-		{"spec 03 #148", importsAfterReload},
-		{"spec 03 #112", func(t *testing.T) {
+		{"spec 03 #148 reload adds imports without dropping clients", importsAfterReload},
+		{"spec 03 #112 import transforms must use all wildcards", func(t *testing.T) {
 			for to, want := range map[string]string{
 				"b.$1":               "invalid mapping destination: not using all of the token wildcard(s) in b.$1",
 				"b.{{left(1,2)}}.$2": "invalid mapping destination: the only mapping function allowed for import transforms is {{Wildcard()}} in {{left(1,2)}}",

@@ -75,7 +75,7 @@ func (m *measured) expect(t *testing.T, status float64, description string) map[
 
 func TestLatency(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 03 #99", func(t *testing.T) {
+	t.Run("spec 03 #99 latency metrics for each status", func(t *testing.T) {
 		t.Parallel()
 		m := newMeasured(t, "100", "200ms")
 		b := m.requester
@@ -108,7 +108,7 @@ func TestLatency(t *testing.T) {
 		b.Sync()
 		m.metrics.Sync()
 	})
-	t.Run("spec 03 #100", func(t *testing.T) {
+	t.Run("spec 03 #100 trace headers trigger latency sampling", func(t *testing.T) {
 		t.Parallel()
 		m := newMeasured(t, "headers", "5s")
 		m.serve()

@@ -28,33 +28,33 @@ func TestMappings(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #101", mappedBeforePermissions},
-		{"spec 03 #102", func(t *testing.T) {
+		{"spec 03 #101 mapping precedes the permission check", mappedBeforePermissions},
+		{"spec 03 #102 only one mapping applies", func(t *testing.T) {
 			c := wire.Ready(t, start(t, `mappings { "m1.*": "m2.$1", "m2.*": "m3.$1" }`).Addr())
 			c.Send("SUB > 1\r\n", wire.Pub("m1.k", "x"), wire.Pub("m2.k", "x"))
 			c.Expect(wire.Msg("m2.k", "1", "x"), wire.Msg("m3.k", "1", "x"))
 		}},
-		{"spec 03 #103", func(t *testing.T) {
+		{"spec 03 #103 weights split traffic", func(t *testing.T) {
 			shares(t, `[ { dest: b, weight: 20% }, { dest: c, weight: 30 } ]`, map[string]int{"b": 20, "c": 30, "a": 50})
 			shares(t, `{ dest: b, weight: 40 }`, map[string]int{"b": 40, "a": 60})
 		}},
-		{"spec 03 #104", lostMessages},
-		{"spec 03 #106", everyFunction},
-		{"spec 03 #107", func(t *testing.T) {
+		{"spec 03 #104 partial weights on the source drop messages", lostMessages},
+		{"spec 03 #106 every mapping function", everyFunction},
+		{"spec 03 #107 partition matches known vectors", func(t *testing.T) {
 			rewrites(t, "p.*", "o.{{partition(3,1)}}.{{partition(100,1)}}", "p.a", "o.1.20", "p.orders", "o.2.20", "p.user-42", "o.0.99", "p.Ünïcode", "o.0.79")
 			rewrites(t, "p2.*.*", "o.{{partition(10,1,2)}}.{{partition(10,2,1)}}.{{partition(10,2)}}", "p2.a.b", "o.6.8.7", "p2.us.cust1", "o.7.5.1")
 			rewrites(t, "p3.>", "o.{{partition(10)}}.>", "p3.a", "o.5.a", "p3.a.b", "o.9.a.b", "p3.foo.bar.baz", "o.0.foo.bar.baz")
 		}},
-		{"spec 03 #108", func(t *testing.T) {
+		{"spec 03 #108 partition joins tokens without separator", func(t *testing.T) {
 			rewrites(t, "p2.*.*", "o.{{partition(10,1,2)}}", "p2.ab.c", "o.1", "p2.a.bc", "o.1")
 		}},
-		{"spec 03 #109", refusedDestinations},
-		{"spec 03 #110", func(t *testing.T) {
+		{"spec 03 #109 invalid destinations give exact errors", refusedDestinations},
+		{"spec 03 #110 destination syntax", func(t *testing.T) {
 			rewrites(t, "d.*.*", "o.d.$2.$1.$x.$", "d.1.2", "o.d.2.1.$x.$")
 			rewrites(t, "d.*", "o.{{ Wildcard( 1 ) }}", "d.1", "o.1")
 			refusesMapping(t, "d.*", "{{WILDCARD(1)}}", "invalid mapping destination: unknown function in {{WILDCARD(1)}}")
 		}},
-		{"spec 03 #111", func(t *testing.T) {
+		{"spec 03 #111 literal source allows only partition and random", func(t *testing.T) {
 			rewrites(t, "plit.a.b", "o.{{partition(100)}}.{{random(1)}}", "plit.a.b", "o.37.0")
 			for _, call := range []string{"wildcard(1)", "left(1,2)", "right(1,2)", "split(1,-)", "splitFromLeft(1,2)", "splitFromRight(1,2)", "sliceFromLeft(1,2)", "sliceFromRight(1,2)"} {
 				refusesMapping(t, "a.b", "o.{{"+call+"}}", "invalid mapping destination: wildcard index out of range in {{"+call+"}}")

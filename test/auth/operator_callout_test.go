@@ -80,7 +80,7 @@ func TestDelegatedAccounts(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #145", func(t *testing.T) {
+		{"spec 03 #145 callout in operator mode", func(t *testing.T) {
 			t.Run("allowed accounts", allowedAccounts)
 			t.Run("scoped signing keys", scopedIssuers)
 		}},

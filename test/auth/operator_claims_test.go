@@ -108,7 +108,7 @@ func TestLiveConnections(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #47", func(t *testing.T) {
+		{"spec 03 #47 disallow_bearer rejects and disconnects", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			s := memory(t, r, a)
@@ -119,7 +119,7 @@ func TestLiveConnections(t *testing.T) {
 			signed.Sync()
 			shutOut(t, s, a.User(bearer))
 		}},
-		{"spec 03 #54", func(t *testing.T) {
+		{"spec 03 #54 revocation disconnects a user", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			s := memory(t, r, a)
@@ -135,7 +135,7 @@ func TestLiveConnections(t *testing.T) {
 			push(t, s, r, a)
 			enter(t, s, u) // issued after that time
 		}},
-		{"spec 03 #55", func(t *testing.T) {
+		{"spec 03 #55 wildcard revocation covers all users", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			s := memory(t, r, a)
@@ -146,7 +146,7 @@ func TestLiveConnections(t *testing.T) {
 			live.ExpectFatal("User Authentication Revoked")
 			shutOut(t, s, u)
 		}},
-		{"spec 03 #56", func(t *testing.T) {
+		{"spec 03 #56 account expiry disconnects its clients", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			server.Binary(t) // built before the time runs
@@ -160,7 +160,7 @@ func TestLiveConnections(t *testing.T) {
 			push(t, s, r, a)
 			enter(t, s, u)
 		}},
-		{"spec 03 #130", func(t *testing.T) {
+		{"spec 03 #130 changed scoped key disconnects its users", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			key, gone := realm.NewKey(t, nkeys.CreateAccount), a.SigningKey()
@@ -260,7 +260,7 @@ func TestPushOfWrongMapping(t *testing.T) {
 
 func TestMemoryResolver(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 03 #117", func(t *testing.T) {
+	t.Run("spec 03 #117 memory resolver updates only loaded accounts", func(t *testing.T) {
 		r := realm.New(t)
 		a, idle, unknown := r.Account("A"), r.Account("idle"), r.Account("unknown")
 		s := memory(t, r, a, idle)

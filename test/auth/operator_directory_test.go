@@ -97,9 +97,9 @@ func TestFullResolver(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #118", administers},
-		{"spec 04 #103", administers},
-		{"spec 03 #119", func(t *testing.T) {
+		{"spec 03 #118 nsc pushes to and pulls from a full resolver", administers},
+		{"spec 04 #103 claims services answer as nsc expects", administers},
+		{"spec 03 #119 LIST and LOOKUP return stored accounts", func(t *testing.T) {
 			r := realm.New(t)
 			a, absent := r.Account("A"), r.Account("absent")
 			s := start(t, r.Config(full(""), r.System, a))
@@ -116,7 +116,7 @@ func TestFullResolver(t *testing.T) {
 				}
 			}
 		}},
-		{"spec 03 #120", func(t *testing.T) {
+		{"spec 03 #120 PACK streams JWTs unless hashes match", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			s := start(t, r.Config(full(""), r.System, a))
@@ -129,14 +129,14 @@ func TestFullResolver(t *testing.T) {
 				t.Errorf("for another hash: %q", got)
 			}
 		}},
-		{"spec 03 #121", func(t *testing.T) {
+		{"spec 03 #121 UPDATE rejects garbage", func(t *testing.T) {
 			r := realm.New(t)
 			s := start(t, r.Config(full(""), r.System))
 			nc := administrator(t, s, r)
 			failed(t, request(t, nc, updateClaims, "garbage"), "n/a", "jwt update resulted in error - expected 3 chunks")
 			failed(t, request(t, nc, updateClaims, ""), "n/a", "jwt update resulted in error - expected 3 chunks")
 		}},
-		{"spec 03 #122", func(t *testing.T) {
+		{"spec 03 #122 UPDATE rejects a foreign subject", func(t *testing.T) {
 			r := realm.New(t)
 			a, b := r.Account("A"), r.Account("B")
 			s := start(t, r.Config(full(""), r.System))
@@ -146,7 +146,7 @@ func TestFullResolver(t *testing.T) {
 				t.Error("it is stored all the same")
 			}
 		}},
-		{"spec 03 #123", func(t *testing.T) {
+		{"spec 03 #123 legacy UPDATE subject works", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			s := start(t, r.Config(full(""), r.System))
@@ -157,9 +157,9 @@ func TestFullResolver(t *testing.T) {
 			natsgo.Publish(t, nc, "$SYS.ACCOUNT."+a.Public+".CLAIMS.UPDATE", a.JWT()) // nobody waits for an answer
 			live.ExpectFatal("User Authentication Revoked")
 		}},
-		{"spec 03 #124", deletes},
-		{"spec 03 #127", newestWins},
-		{"spec 03 #128", func(t *testing.T) {
+		{"spec 03 #124 DELETE needs permission and an operator JWT", deletes},
+		{"spec 03 #127 newest JWT wins a merge", newestWins},
+		{"spec 03 #128 expired JWT files are removed", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			a.Claims.Expires = ready(t).Add(lifetime / 2).Unix()
@@ -172,7 +172,7 @@ func TestFullResolver(t *testing.T) {
 				return os.IsNotExist(err)
 			})
 		}},
-		{"spec 03 #129", func(t *testing.T) {
+		{"spec 03 #129 system user can push without a stored account", func(t *testing.T) {
 			r := realm.New(t)
 			s := start(t, r.Config(full("")))
 			nc := administrator(t, s, r)
@@ -349,7 +349,7 @@ func TestCacheResolver(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #126", func(t *testing.T) {
+		{"spec 03 #126 cache resolver fetches missing accounts", func(t *testing.T) {
 			r := realm.New(t)
 			a, idle := r.Account("A"), r.Account("idle")
 			s := start(t, r.Config(cache("timeout: 1s"), r.System))

@@ -35,7 +35,7 @@ func TestOperatorStart(t *testing.T) {
 	t.Parallel()
 	r := realm.New(t)
 	a := r.Account("A")
-	t.Run("spec 03 #113", func(t *testing.T) {
+	t.Run("spec 03 #113 operator mode conflicts abort the start", func(t *testing.T) {
 		t.Parallel()
 		newer := realm.New(t, func(o *jwt.OperatorClaims) { o.AssertServerVersion = "99.1.2" })
 		homeless := realm.New(t, func(o *jwt.OperatorClaims) { o.SystemAccount = "" })
@@ -60,7 +60,7 @@ func TestOperatorStart(t *testing.T) {
 			aborts(t, config, text)
 		}
 	})
-	t.Run("spec 03 #114", func(t *testing.T) {
+	t.Run("spec 03 #114 operator JWT inline or in a file", func(t *testing.T) {
 		t.Parallel()
 		decorated, err := jwt.DecorateJWT(r.JWT)
 		if err != nil {
@@ -93,7 +93,7 @@ func TestOperatorStart(t *testing.T) {
 			t.Errorf("nonces %v and %v", first, second)
 		}
 	})
-	t.Run("spec 01 #53", func(t *testing.T) {
+	t.Run("spec 01 #53 expired and revoked credentials disconnect", func(t *testing.T) {
 		t.Parallel()
 		revoking, ending := r.Account("revoking"), r.Account("ending")
 		end := ready(t).Add(lifetime).Unix()
@@ -244,7 +244,7 @@ func TestURLResolver(t *testing.T) {
 		shutOut(t, s, r.Account("later").User())
 		enter(t, s, a.User()) // known accounts need nobody
 	})
-	t.Run("spec 03 #135", func(t *testing.T) {
+	t.Run("spec 03 #135 URL resolver must answer at start", func(t *testing.T) {
 		t.Parallel()
 		r := realm.New(t)
 		missing := httptest.NewServer(http.NotFoundHandler())

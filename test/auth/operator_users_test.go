@@ -61,7 +61,7 @@ func TestUserJWT(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #33", func(t *testing.T) {
+		{"spec 03 #33 user JWT needs a valid signature", func(t *testing.T) {
 			u, other := a.User(), a.User()
 			enter(t, s, u)
 			enter(t, s, a.UserBy(signing))
@@ -74,14 +74,14 @@ func TestUserJWT(t *testing.T) {
 				shutOut(t, s, u.Showing(wrong))
 			}
 		}},
-		{"spec 03 #34", func(t *testing.T) {
+		{"spec 03 #34 bearer JWT needs no signature", func(t *testing.T) {
 			accepted(t, s, fmt.Sprintf(`"jwt":%q`, a.User(bearer).JWT))
 		}},
-		{"spec 03 #35", func(t *testing.T) {
+		{"spec 03 #35 expired and future JWTs are rejected", func(t *testing.T) {
 			shutOut(t, s, a.User(with(func(u *jwt.UserClaims) { u.Expires = noon.Add(-time.Minute).Unix() })))
 			shutOut(t, s, a.User(with(func(u *jwt.UserClaims) { u.NotBefore = noon.Add(time.Hour).Unix() })))
 		}},
-		{"spec 03 #36", func(t *testing.T) {
+		{"spec 03 #36 JWT expiry closes the connection", func(t *testing.T) {
 			t.Parallel()
 			end := ready(t).Add(lifetime / 2).Unix()
 			c := enter(t, s, a.User(with(func(u *jwt.UserClaims) { u.Expires = end })))
@@ -90,11 +90,11 @@ func TestUserJWT(t *testing.T) {
 				t.Errorf("closed %v after the end", late)
 			}
 		}},
-		{"spec 03 #37", func(t *testing.T) {
+		{"spec 03 #37 source networks are enforced", func(t *testing.T) {
 			shutOut(t, s, a.User(with(func(u *jwt.UserClaims) { u.Src.Add("10.0.0.0/8", "192.168.1.1/32") })))
 			enter(t, s, a.User(with(func(u *jwt.UserClaims) { u.Src.Add("10.0.0.0/8", "127.0.0.0/8") })))
 		}},
-		{"spec 03 #38", func(t *testing.T) {
+		{"spec 03 #38 time ranges are enforced", func(t *testing.T) {
 			t.Parallel()
 			hours := func(where string, start, end string) func(*jwt.UserClaims) {
 				return func(u *jwt.UserClaims) {
@@ -109,12 +109,12 @@ func TestUserJWT(t *testing.T) {
 			c := enter(t, s, a.User(hours("UTC", clock(-time.Hour), ready(t).Add(lifetime/2).UTC().Format(time.TimeOnly))))
 			c.ExpectFatal("User Authentication Expired")
 		}},
-		{"spec 03 #39", func(t *testing.T) {
+		{"spec 03 #39 unknown connection types are ignored", func(t *testing.T) {
 			enter(t, s, a.User(with(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("TELEX", "STANDARD") })))
 			shutOut(t, s, a.User(with(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("TELEX") })))
 			shutOut(t, s, a.User(with(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("TELEX", "WEBSOCKET") })))
 		}},
-		{"spec 03 #40", func(t *testing.T) {
+		{"spec 03 #40 signing keys need issuer_account", func(t *testing.T) {
 			shutOut(t, s, a.UserBy(unbound, with(func(u *jwt.UserClaims) { u.IssuerAccount = "" })))
 			shutOut(t, s, a.UserBy(realm.NewKey(t, nkeys.CreateAccount)))
 		}},
@@ -160,7 +160,7 @@ func TestScopedSigningKeys(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #41", func(t *testing.T) {
+		{"spec 03 #41 scoped signer applies its template", func(t *testing.T) {
 			shutOut(t, s, a.UserBy(plain, func(u *jwt.UserClaims) { u.Pub.Allow.Add("a") }))
 			shutOut(t, s, a.UserBy(plain)) // limits of its own: the library writes -1
 			c := enter(t, s, a.UserBy(plain, empty()...))
@@ -170,7 +170,7 @@ func TestScopedSigningKeys(t *testing.T) {
 			c.Send(wire.Pub("a", strings.Repeat("x", 11)))
 			c.ExpectFatal("Maximum Payload Violation")
 		}},
-		{"spec 03 #42", func(t *testing.T) {
+		{"spec 03 #42 permission templates expand", func(t *testing.T) {
 			u := a.UserBy(templates, empty(tags("team:x", "team:y", "color:red"))...)
 			c := enter(t, s, u)
 			for _, subject := range []string{
@@ -182,17 +182,17 @@ func TestScopedSigningKeys(t *testing.T) {
 				denied(c, subject)
 			}
 		}},
-		{"spec 03 #43", func(t *testing.T) {
+		{"spec 03 #43 missing tag in a template", func(t *testing.T) {
 			c := enter(t, s, a.UserBy(missing, empty(func(u *jwt.UserClaims) { u.Name = "no subject" })...))
 			allowed(c, "a")
 			denied(c, "c.no")
 			shutOut(t, s, a.UserBy(denying, empty()...))
 			shutOut(t, s, a.UserBy(unknown, empty()...))
 		}},
-		{"spec 03 #44", func(t *testing.T) {
+		{"spec 03 #44 empty allow list denies everything", func(t *testing.T) {
 			denied(enter(t, s, a.UserBy(nothing, empty()...)), "b")
 		}},
-		{"spec 03 #45", func(t *testing.T) {
+		{"spec 03 #45 template expansion is limited", func(t *testing.T) {
 			// 65 values squared are more than 4096, 64 are not.
 			of := func(n int) func(*jwt.UserClaims) {
 				var all []string
@@ -215,7 +215,7 @@ func TestAccountsOfUsers(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #46", func(t *testing.T) {
+		{"spec 03 #46 only pinned accounts are accepted", func(t *testing.T) {
 			r := realm.New(t)
 			a, b := r.Account("A"), r.Account("B")
 			s := start(t, r.Memory(a, b)+"resolver_pinned_accounts: "+a.Public+"\n")
@@ -223,7 +223,7 @@ func TestAccountsOfUsers(t *testing.T) {
 			enter(t, s, r.System.User())
 			shutOut(t, s, b.User())
 		}},
-		{"spec 03 #48", func(t *testing.T) {
+		{"spec 03 #48 lowest of user and account and server limit applies", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
 			a.Claims.Limits.Payload, a.Claims.Limits.Subs = 20, 2
@@ -251,7 +251,7 @@ func TestAccountsOfUsers(t *testing.T) {
 			blocked.Send(wire.Login(nothing.Members(blocked)), "SUB a 1\r\n")
 			blocked.Expect(wire.Err("maximum subscriptions exceeded"))
 		}},
-		{"spec 03 #49", func(t *testing.T) {
+		{"spec 03 #49 default_sentinel replaces a missing JWT", func(t *testing.T) {
 			r := realm.New(t)
 			a, guests := r.Account("A"), r.Account("guests")
 			s := start(t, r.Memory(a, guests)+"default_sentinel: "+guests.User(bearer).JWT+"\n")
@@ -265,7 +265,7 @@ func TestAccountsOfUsers(t *testing.T) {
 			}
 			refused(t, s, fmt.Sprintf(`"jwt":%q`, a.User().JWT)) // decodes, but is not signed
 		}},
-		{"spec 03 #116", func(t *testing.T) {
+		{"spec 03 #116 strict operators require signing keys", func(t *testing.T) {
 			r := realm.New(t, func(o *jwt.OperatorClaims) { o.StrictSigningKeyUsage = true })
 			a, direct := r.Account("A"), r.Account("direct")
 			signing := a.SigningKey()
@@ -276,7 +276,7 @@ func TestAccountsOfUsers(t *testing.T) {
 			shutOut(t, s, direct.User())
 			enter(t, s, a.UserBy(signing))
 		}},
-		{"spec 03 #115", func(t *testing.T) {
+		{"spec 03 #115 account from an untrusted issuer is rejected", func(t *testing.T) {
 			r, stranger := realm.New(t), realm.New(t)
 			a, b := r.Account("A"), stranger.Account("B")
 			s := start(t, r.Memory(a, b))
@@ -305,7 +305,7 @@ const lifetime = 20 * time.Second
 // Accounts of one operator exchange what their JWTs say, and nothing else.
 func TestExchangeByJWT(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 03 #82", func(t *testing.T) {
+	t.Run("spec 03 #82 activation tokens are checked and expire", func(t *testing.T) {
 		r := realm.New(t)
 		exporter, importer, stranger := r.Account("exporter"), r.Account("importer"), r.Account("stranger")
 		signing := exporter.SigningKey()

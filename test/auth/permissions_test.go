@@ -58,7 +58,7 @@ func TestPermissions(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #58", func(t *testing.T) {
+		{"spec 03 #58 denied publish is reported and not delivered", func(t *testing.T) {
 			admin := as(t, s, "admin")
 			admin.Send("SUB a.> 1\r\nSUB b.> 2\r\n")
 			admin.Sync()
@@ -73,7 +73,7 @@ func TestPermissions(t *testing.T) {
 			allow.Sync()
 			deny.Sync()
 		}},
-		{"spec 03 #59", func(t *testing.T) {
+		{"spec 03 #59 deny wins over allow", func(t *testing.T) {
 			c := as(t, s, "both")
 			publishRefused(c, "c.no", "d")
 			subscribeRefused(c, "c.no", "d")
@@ -82,7 +82,7 @@ func TestPermissions(t *testing.T) {
 			c.Expect(wire.Msg("c.yes", "1", "hi"))
 			c.Sync()
 		}},
-		{"spec 03 #60", func(t *testing.T) {
+		{"spec 03 #60 subscribe violation texts", func(t *testing.T) {
 			c := as(t, s, "allow")
 			subscribeRefused(c, "a.no", "b.ok", ">", "a.>", "a.*", "*.ok")
 			queueRefused(c, "a.no", "some-queue")
@@ -93,7 +93,7 @@ func TestPermissions(t *testing.T) {
 			queueRefused(denied, "b.deep.>", "q")
 			denied.Sync()
 		}},
-		{"spec 03 #61", func(t *testing.T) {
+		{"spec 03 #61 queue permissions name allowed groups", func(t *testing.T) {
 			c := as(t, s, "queue")
 			subscribeRefused(c, "two")
 			queueRefused(c, "two", "v2")
@@ -101,7 +101,7 @@ func TestPermissions(t *testing.T) {
 			c.Send("SUB one 1\r\nSUB one v1 2\r\nSUB one v2 3\r\nSUB two v1 4\r\nSUB three 5\r\nSUB three v1 6\r\n")
 			c.Sync()
 		}},
-		{"spec 03 #62", func(t *testing.T) {
+		{"spec 03 #62 queue permissions take wildcards", func(t *testing.T) {
 			c := as(t, s, "queue")
 			queueRefused(c, "four", "zz")
 			queueRefused(c, "four", "v1")
@@ -110,7 +110,7 @@ func TestPermissions(t *testing.T) {
 			c.Send("SUB four 1\r\nSUB four v1.x 2\r\nSUB four v1.* 3\r\n")
 			c.Sync()
 		}},
-		{"spec 03 #63", func(t *testing.T) {
+		{"spec 03 #63 wide wildcard is filtered on delivery", func(t *testing.T) {
 			c := as(t, s, "filter")
 			c.Send("SUB f.> 1\r\nSUB f.* 2\r\nSUB *.secret 3\r\nSUB f.> q 4\r\n")
 			c.Sync()
@@ -119,12 +119,12 @@ func TestPermissions(t *testing.T) {
 			c.ExpectSet(wire.Msg("f.open", "1", "yes"), wire.Msg("f.open", "2", "yes"), wire.Msg("f.open", "4", "yes"), wire.Msg("other.secret", "3", "yes"))
 			c.Sync()
 		}},
-		{"spec 03 #64", func(t *testing.T) {
+		{"spec 03 #64 wildcard inside a deny is rejected", func(t *testing.T) {
 			c := as(t, s, "filter")
 			subscribeRefused(c, "f.secret", "f.secret.*", "f.secret.>", "f.secret.x.>")
 			c.Sync()
 		}},
-		{"spec 03 #65", func(t *testing.T) {
+		{"spec 03 #65 queue deny blocks only that group", func(t *testing.T) {
 			c := as(t, s, "dq")
 			queueRefused(c, "y.a65", "dq")
 			queueRefused(c, "y.*", "dq")
@@ -138,7 +138,7 @@ func TestPermissions(t *testing.T) {
 			c.ExpectSet(wire.Msg("x.yes", "1", "x"), wire.Msg("y.a65", "2", "y"), wire.Msg("y.a65", "3", "y"), wire.Msg("z.a65", "4", "z"))
 			c.Sync()
 		}},
-		{"spec 03 #66", func(t *testing.T) {
+		{"spec 03 #66 reserved queue name is rejected", func(t *testing.T) {
 			for _, user := range []string{"admin", "allow"} {
 				c := as(t, s, user)
 				queueRefused(c, "a.ok", "_sys_")
@@ -146,8 +146,8 @@ func TestPermissions(t *testing.T) {
 				c.Sync()
 			}
 		}},
-		{"spec 03 #67", func(t *testing.T) { responsesExpire(t, s) }},
-		{"spec 03 #68", func(t *testing.T) {
+		{"spec 03 #67 allow_responses limits count and time", func(t *testing.T) { responsesExpire(t, s) }},
+		{"spec 03 #68 allow_responses forbids other publishes", func(t *testing.T) {
 			c, admin := as(t, s, "only"), as(t, s, "admin")
 			c.Send("SUB r.only 1\r\n")
 			publishRefused(c, "r.free", "r.only", "r.denied", "anything")
@@ -157,7 +157,7 @@ func TestPermissions(t *testing.T) {
 			admin.Expect(wire.Msg("r.box.68", "1", "!"))
 			publishRefused(c, "r.box.68")
 		}},
-		{"spec 03 #69", func(t *testing.T) {
+		{"spec 03 #69 tracked reply overrides a deny", func(t *testing.T) {
 			c, admin := as(t, s, "tracked"), as(t, s, "admin")
 			c.Send("SUB r.tracked 1\r\n")
 			publishRefused(c, "r.denied")
@@ -167,7 +167,7 @@ func TestPermissions(t *testing.T) {
 			admin.Expect(wire.Msg("r.denied", "1", "!"))
 			c.Sync()
 		}},
-		{"spec 03 #70", func(t *testing.T) {
+		{"spec 03 #70 reserved reply subjects are rejected", func(t *testing.T) {
 			for _, user := range []string{"admin", "allow"} {
 				c := as(t, s, user)
 				for _, reply := range []string{"_R_.x", "$JS.ACK.x", "_GR_.x"} {
@@ -177,7 +177,7 @@ func TestPermissions(t *testing.T) {
 				c.Sync()
 			}
 		}},
-		{"spec 03 #71", func(t *testing.T) {
+		{"spec 03 #71 raft subjects are reserved to the system account", func(t *testing.T) {
 			c := as(t, s, "admin")
 			c.Send("SUB $NRG.> 1\r\n")
 			publishRefused(c, "$NRG.x", "$NRG.x.y")
@@ -187,7 +187,7 @@ func TestPermissions(t *testing.T) {
 			inSystem.Send("SUB $NRG.> 1\r\n", wire.Pub("$NRG.x", "ok"))
 			inSystem.Expect(wire.Msg("$NRG.x", "1", "ok"))
 		}},
-		{"spec 03 #72", func(t *testing.T) { defaultPermissions(t, s) }},
+		{"spec 03 #72 default_permissions apply to users without any", func(t *testing.T) { defaultPermissions(t, s) }},
 	} {
 		t.Run(line.name, func(t *testing.T) {
 			t.Parallel()

@@ -36,7 +36,7 @@ func TestTrustedProxies(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #21", func(t *testing.T) {
+		{"spec 03 #21 proxy_required needs a trusted signature", func(t *testing.T) {
 			s := start(t, trusted+`authorization { users: [ {user: joe, password: s, proxy_required: true}, {user: ann, password: s} ] }`)
 			refused(t, s, password("joe", "s"))
 			s.WaitForAt("DBG", "Client connection closed: Proxy Required")
@@ -51,7 +51,7 @@ func TestTrustedProxies(t *testing.T) {
 			single.WaitForAt("DBG", "Client connection closed: Proxy Required")
 			through(t, single, listed, base64.RawURLEncoding, `"auth_token":"t"`).Expect("PONG\r\n")
 		}},
-		{"spec 03 #22", func(t *testing.T) {
+		{"spec 03 #22 proxy signatures of any NKey type", func(t *testing.T) {
 			for _, create := range []func() (nkeys.KeyPair, error){nkeys.CreateServer, nkeys.CreateUser, nkeys.CreateAccount, nkeys.CreateCluster, nkeys.CreateOperator} {
 				pair := realm.NewKey(t, create)
 				s := start(t, "proxies { trusted: [ {public_key: "+pair.Public+"} ] }\n")
@@ -65,7 +65,7 @@ func TestTrustedProxies(t *testing.T) {
 				accepted(t, s)
 			}
 		}},
-		{"spec 03 #23", func(t *testing.T) {
+		{"spec 03 #23 invalid proxy signature fails no_auth_user too", func(t *testing.T) {
 			s := start(t, trusted+"no_auth_user: joe\n"+`authorization { users: [ {user: joe, password: s} ] }`)
 			accepted(t, s)
 			through(t, s, unlisted, base64.RawURLEncoding).ExpectFatal(notAuthorized)

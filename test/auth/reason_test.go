@@ -11,7 +11,7 @@ import (
 // What monitoring says of a login that was refused.
 func TestReasonOfRefusal(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 03 #12", func(t *testing.T) {
+	t.Run("spec 03 #12 connz shows the authentication failure", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: "authorization { user: u, password: p }", Args: web.AnyPort})
 		for _, credentials := range []string{`"user":"u","pass":"wrong"`, `"name":"nobody"`, `"user":"v","pass":"p"`} {

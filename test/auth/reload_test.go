@@ -24,7 +24,7 @@ func TestReload(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 03 #73", func(t *testing.T) {
+		{"spec 03 #73 changed default_permissions apply to live clients", func(t *testing.T) {
 			config := func(defaults string) string {
 				return "accounts { A { users: [ {user: joe, password: s}, {user: own, password: s, permissions: {subscribe: \">\"}} ], default_permissions: " + defaults + " } }\n" +
 					"authorization { users: [ {user: ann, password: s} ], default_permissions: " + defaults + " }\n"
@@ -46,7 +46,7 @@ func TestReload(t *testing.T) {
 			}
 			conns[2].Sync()
 		}},
-		{"spec 03 #78", func(t *testing.T) {
+		{"spec 03 #78 lowered limit closes the newest connections", func(t *testing.T) {
 			config := func(limit string) string {
 				return "accounts { A { users: [ {user: joe, password: s} ], limits { max_connections: " + limit + " } }, B { users: [ {user: ann, password: s} ] } }\n"
 			}
@@ -63,7 +63,7 @@ func TestReload(t *testing.T) {
 			conns[0].Sync()
 			other.Sync()
 		}},
-		{"spec 03 #147", func(t *testing.T) {
+		{"spec 03 #147 reload applies changed users and permissions", func(t *testing.T) {
 			users := func(entries string) string { return "accounts { A { users: [ " + entries + " ] }, B {} }\n" }
 			public, pair := newKey(t)
 			s := start(t, users("{user: removed, password: s}, {user: changed, password: s}, {user: reduced, password: s}, {nkey: "+public+"}"))
@@ -80,7 +80,7 @@ func TestReload(t *testing.T) {
 			reduced.Expect(wire.Err(`Permissions Violation for Subscription to "a" (sid "1")`))
 			reduced.Sync()
 		}},
-		{"spec 03 #148", func(t *testing.T) {
+		{"spec 03 #148 reload adds accounts without dropping clients", func(t *testing.T) {
 			const account = "A { users: [ {user: joe, password: s} ] "
 			s := start(t, "accounts { "+account+"} }\n")
 			c := accepted(t, s, password("joe", "s"))

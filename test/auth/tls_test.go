@@ -62,7 +62,7 @@ func (a authority) user(t *testing.T, leaf certstest.Leaf, names ...string) stri
 func TestTLSMapping(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	t.Run("spec 03 #25", func(t *testing.T) {
+	t.Run("spec 03 #25 certificate names are tried in order", func(t *testing.T) {
 		t.Parallel()
 		everything := certstest.Leaf{
 			Subject: []string{"CN=www", "OU=Users", "DC=example", "DC=com"},
@@ -91,7 +91,7 @@ func TestTLSMapping(t *testing.T) {
 		name    string
 		vectors []vector
 	}{
-		{"spec 03 #26", []vector{
+		{"spec 03 #26 DN matches in either order", []vector{
 			{www, "CN=www,OU=Eng,O=Org,ST=CA,C=US", true},
 			{www, "C=US,ST=CA,O=Org,OU=Eng,CN=www", true},
 			{www, "cn=www, ou=Eng, o=Org, st=CA, c=US", true},
@@ -103,19 +103,19 @@ func TestTLSMapping(t *testing.T) {
 			{[]string{"CN=Doe, John", "O=A;B"}, `CN=Doe\, John,O=A\;B`, true},
 			{[]string{"CN=x"}, `CN=#78`, false},
 		}},
-		{"spec 03 #27", []vector{
+		{"spec 03 #27 partial DN does not match", []vector{
 			{www, "CN=www,O=Org", false},
 			{www, "CN=www,OU=Eng,O=Org,ST=CA,C=US,L=Here", false},
 			{jdoe, "CN=jdoe,OU=Users", true}, // the subject as text, without DC
 			{jdoe, "CN=jdoe,OU=Users,DC=example", false},
 		}},
-		{"spec 03 #28", []vector{
+		{"spec 03 #28 multi-valued RDN matches in any order", []vector{
 			{multi, "CN=multi+OU=Users,DC=com", true},
 			{multi, "DC=com,CN=multi+OU=Users", true},
 			{multi, "CN=multi,OU=Users,DC=com", true}, // the subject as text, with DC
 			{[]string{"CN=multi", "OU=Users", "DC=com"}, "CN=multi+OU=Users,DC=com", false},
 		}},
-		{"spec 03 #29", []vector{
+		{"spec 03 #29 unknown attributes disable DN matching", []vector{
 			{titled, "SERIALNUMBER=1,CN=www", true},
 			{titled, "CN=www,SERIALNUMBER=1", false},
 			{titled, "TITLE=Boss,SERIALNUMBER=1,CN=www", false},
@@ -153,7 +153,7 @@ func TestTLSMappingAndConnect(t *testing.T) {
 		c.Send(wire.Login(members...), "PING\r\n")
 		return c.Next() == "PONG\r\n"
 	}
-	t.Run("spec 03 #30", func(t *testing.T) {
+	t.Run("spec 03 #30 mapped user ignores the CONNECT name", func(t *testing.T) {
 		s := start(t, a.block(t, "verify_and_map: true")+users)
 		for _, test := range []struct {
 			as      *tls.Config
@@ -179,14 +179,14 @@ func TestTLSMappingAndConnect(t *testing.T) {
 func TestTLSAndAuthentication(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	t.Run("spec 03 #7", func(t *testing.T) {
+	t.Run("spec 03 #7 TLS extends the authentication timeout", func(t *testing.T) {
 		// The handshake takes part of the time before, not of this.
 		s := start(t, a.block(t, "timeout: 0.5")+"authorization { token: t }")
 		server.Punctual(t, 1500*time.Millisecond, 2900*time.Millisecond, func() {
 			wire.OpenSecure(t, s.Addr(), a.Client(nil)).ExpectFatal("Authentication Timeout")
 		})
 	})
-	t.Run("spec 03 #32", func(t *testing.T) {
+	t.Run("spec 03 #32 missing or unpinned certificate fails the handshake", func(t *testing.T) {
 		const (
 			closed   = "Client connection closed: TLS Handshake Failure"
 			unpinned = "TLS handshake error: certificate not pinned"

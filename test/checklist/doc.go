@@ -1,11 +1,12 @@
-// Command checklist compares the compatibility checklists (docs/compatibility) with the tests of all modules of this repository.
+// Command checklist compares the compatibility checklists (docs/compatibility) with the tests of all modules.
 //
-// A line of a checklist is tested by a subtest that carries its name, "spec 02 #14" or "spec 10 scenario 3". The program fails
-// when a line that does not wait for a later feature has no such test, when results of a run are given and the test was skipped or
-// did not run, when a test names a line that does not exist, and when a checklist cannot be read. It also lists what waits, by feature.
+// The test of a checklist line is a subtest whose name is the line's ID and a description, such as
+// "spec 05 #99 rollup purges earlier messages" or "spec 10 scenario 5 subject permissions of four users". The command
+// fails if a line that does not wait for a later feature has no test, if that test did not pass in the given results,
+// or if a test names an unknown line or lacks a description. It also lists the waiting lines by feature.
 //
 //	checklist [-root DIR] [-results FILE,...]     FILE holds the output of go test -json
-//	checklist -failures FILE,...                  prints what the failed tests of a run wrote
+//	checklist -failures FILE,...                  prints the output of the failed tests
 //	checklist -slowest FILE,...                   prints the ten slowest packages
 //
 // It is called by .ci/run.

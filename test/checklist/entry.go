@@ -14,7 +14,7 @@ import (
 
 // An entry is one numbered line of a checklist, or one scenario.
 type entry struct {
-	name  string   // of its test: "spec 01 #42", "spec 10 scenario 3"
+	name  string   // the ID that starts its test's name: "spec 01 #42", "spec 10 scenario 3"
 	text  string   // without the marker
 	place string   // file:line
 	waits []string // features; empty when nothing is missing

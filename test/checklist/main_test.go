@@ -83,20 +83,22 @@ func TestUnknownFeature(t *testing.T) {
 	}
 }
 
-func TestInexactName(t *testing.T) {
-	dir := t.TempDir()
-	source := "package a\n\nvar name = \"spec 01 " + "#1 and more\"\n"
-	if err := os.WriteFile(filepath.Join(dir, "a_test.go"), []byte(source), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := testNames(dir); err == nil || !strings.Contains(err.Error(), "a_test.go:3:12") {
-		t.Errorf("error %v, want one with the position of the name", err)
+func TestNameNeedsPlainDescription(t *testing.T) {
+	for _, rest := range []string{"", " ", "x", " reads/writes", " one, two", " costs $5"} {
+		dir := t.TempDir()
+		source := "package a\n\nvar name = \"spec 01 " + "#1" + rest + "\"\n"
+		if err := os.WriteFile(filepath.Join(dir, "a_test.go"), []byte(source), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := testNames(dir); err == nil || !strings.Contains(err.Error(), "a_test.go:3:12") {
+			t.Errorf("description %q: error %v, want one with the position of the name", rest, err)
+		}
 	}
 }
 
 // Every line and every scenario of this repository that does not wait must have its test; here the scenarios.
 func TestScenarios(t *testing.T) {
-	t.Run("spec 10 #1", func(t *testing.T) {
+	t.Run("spec 10 #1 every scenario has a test", func(t *testing.T) {
 		root := filepath.Join("..", "..")
 		entries, err := readChecklists(filepath.Join(root, "docs", "compatibility"))
 		if err != nil {

@@ -12,12 +12,15 @@ import (
 	"strings"
 )
 
-// testName matches the name of a line's test inside a string literal. What follows the name is the third group, which must be empty: a
-// test is named exactly like its line.
-var testName = regexp.MustCompile(`^spec (\d\d) (#|scenario )\d+(.*)$`)
+// testName splits the name of a checklist test into the line's ID and the rest, which must match description.
+var testName = regexp.MustCompile(`^(spec \d\d (?:#|scenario )\d+)(.*)$`)
 
-// testNames maps the name of a line to the places (file:line) of the string literals in test files below root that are this name. It
-// walks into nested modules and past folders that hold nothing of ours.
+// description is restricted because a slash would start a nested test, and because t.TempDir copies characters such
+// as commas and dollar signs into paths that tests write into configuration files.
+var description = regexp.MustCompile(`^( [\w.'-]+)+$`)
+
+// testNames maps the ID of each checklist line to the positions of the string literals that name its tests. It reads
+// the test files below root, including those of nested modules.
 func testNames(root string) (map[string][]string, error) {
 	names := make(map[string][]string)
 	err := filepath.WalkDir(root, func(path string, item fs.DirEntry, err error) error {
@@ -64,9 +67,10 @@ func namesOf(path string, names map[string][]string) error {
 		if match == nil {
 			continue
 		}
-		if match[3] != "" {
-			return fmt.Errorf("%s: a test named %q: the name must end with the number", files.Position(pos), text)
+		if !description.MatchString(match[2]) {
+			return fmt.Errorf("%s: test name %q needs a description after the number, in letters, digits and _.'-",
+				files.Position(pos), text)
 		}
-		names[text] = append(names[text], files.Position(pos).String())
+		names[match[1]] = append(names[match[1]], files.Position(pos).String())
 	}
 }

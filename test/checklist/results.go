@@ -28,9 +28,8 @@ type event struct {
 	Elapsed                       float64 // seconds
 }
 
-// ranTest matches the element of a subtest's path that names a line: spaces became underscores, and a name used twice under one parent got
-// a number.
-var ranTest = regexp.MustCompile(`^spec_(\d\d)_(#|scenario_)(\d+)(#\d+)?$`)
+// ranTest matches a checklist test in go test output, where spaces have become underscores.
+var ranTest = regexp.MustCompile(`^spec_(\d\d)_(#|scenario_)(\d+)_.+$`)
 
 // readOutcomes adds the outcomes in the go test -json output of one file.
 func readOutcomes(path string, outcomes map[string]outcome) error {

@@ -12,7 +12,7 @@ func TestAuthentication(t *testing.T) {
 	t.Parallel()
 	s := start(t, `authorization { timeout: 10, users: [ {user: a, password: pa} ] }`)
 	check(t, s, []line{
-		{"spec 01 #46", func(t *testing.T, s *server.Server) {
+		{"spec 01 #46 operations before CONNECT violate authorization", func(t *testing.T, s *server.Server) {
 			for _, first := range []string{"PING\r\n", "SUB a 1\r\n", wire.Pub("a", "hi"), "PONG\r\n", "+OK\r\n", "UNSUB 1\r\n", "\r\n", "GET / HTTP/1.1\r\n\r\n", "P"} {
 				c := wire.Open(t, s.Addr())
 				c.Send(first)
@@ -22,7 +22,7 @@ func TestAuthentication(t *testing.T) {
 			c.Send("COFFEE\r\n")
 			c.ExpectFatal(unknownOperation)
 		}},
-		{"spec 01 #47", func(t *testing.T, s *server.Server) {
+		{"spec 01 #47 wrong credentials close the connection", func(t *testing.T, s *server.Server) {
 			for _, members := range []string{`"user":"a","pass":"wrong"`, `"user":"b","pass":"pa"`, `"user":"a"`, `"pass":"pa"`, `"auth_token":"pa"`, `"lang":"none"`} {
 				c := wire.Open(t, s.Addr())
 				c.Send(wire.Login(members), "SUB a 1\r\n")
@@ -35,7 +35,7 @@ func TestAuthentication(t *testing.T) {
 
 func TestAuthenticationTimeout(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #48", func(t *testing.T) {
+	t.Run("spec 01 #48 missing CONNECT times out", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, `authorization { timeout: 0.5, user: a, password: pa }`)
 		for name, input := range map[string]string{"silent": "", "half a verb": "CONN", "half a line": "CONNECT {\"user\":\"a\",\"pass\":\"pa\""} {
@@ -49,7 +49,7 @@ func TestAuthenticationTimeout(t *testing.T) {
 			})
 		}
 	})
-	t.Run("spec 01 #49", func(t *testing.T) {
+	t.Run("spec 01 #49 no CONNECT timeout without authentication", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, `authorization { timeout: 0.1 }`)
 		c := wire.Open(t, s.Addr())
@@ -68,7 +68,7 @@ authorization { timeout: 10, users: [
 no_auth_user: guest
 `)
 	check(t, s, []line{
-		{"spec 01 #50", func(t *testing.T, s *server.Server) {
+		{"spec 01 #50 no_auth_user may skip CONNECT", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.Sync()
 			// As that user, and with the defaults of a connection without CONNECT.

@@ -22,10 +22,10 @@ func TestClients(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 01 #129", clientSession},
-		{"spec 01 #130", secondAuthErrorEnds},
-		{"spec 01 #131", softErrors},
-		{"spec 01 #133", resubscribe},
+		{"spec 01 #129 stock clients work unchanged", clientSession},
+		{"spec 01 #130 nats.go gives up after two equal auth errors", secondAuthErrorEnds},
+		{"spec 01 #131 nats.go survives permission and limit errors", softErrors},
+		{"spec 01 #133 clients resubscribe after a restart", resubscribe},
 	} {
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()

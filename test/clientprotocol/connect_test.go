@@ -10,7 +10,7 @@ import (
 func TestConnect(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, ""), []line{
-		{"spec 01 #34", func(t *testing.T, s *server.Server) {
+		{"spec 01 #34 CONNECT JSON is parsed leniently", func(t *testing.T, s *server.Server) {
 			for _, document := range []string{`{}`, `null`, ` { "nobody" : {"knows":[1,2]}, "verbose" : true } `, `{"verbose":false,"verbose":true}`} {
 				c := wire.Open(t, s.Addr())
 				c.Send("CONNECT ", document, "\r\n")
@@ -27,7 +27,7 @@ func TestConnect(t *testing.T) {
 			c.Send("CONNECT {\"VERBOSE\":false,\"Pedantic\":false,\"hEaDers\":true}\r\nSUB case 1\r\n", wire.HPub("case", "NATS/1.0\r\n\r\n", ""))
 			c.Expect(wire.HMsg("case 1", "NATS/1.0\r\n\r\n", ""))
 		}},
-		{"spec 01 #35", func(t *testing.T, s *server.Server) {
+		{"spec 01 #35 CONNECT defaults", func(t *testing.T, s *server.Server) {
 			for _, login := range []string{"", "CONNECT {}\r\n"} {
 				c := wire.Open(t, s.Addr())
 				if c.Send(login); login != "" {
@@ -41,14 +41,14 @@ func TestConnect(t *testing.T) {
 				c.ExpectClosed()
 			}
 		}},
-		{"spec 01 #36", func(t *testing.T, s *server.Server) {
+		{"spec 01 #36 invalid protocol version is rejected", func(t *testing.T, s *server.Server) {
 			for _, protocol := range []string{"2", "-1"} {
 				c := wire.Open(t, s.Addr())
 				c.Send(wire.Login(`"protocol":` + protocol))
 				c.ExpectFatal("invalid client protocol")
 			}
 		}},
-		{"spec 01 #37", func(t *testing.T, s *server.Server) {
+		{"spec 01 #37 no_responders requires headers", func(t *testing.T, s *server.Server) {
 			for _, members := range []string{`"no_responders":true`, `"no_responders":true,"headers":false`} {
 				c := wire.Open(t, s.Addr())
 				c.Send(wire.Login(members))
@@ -56,7 +56,7 @@ func TestConnect(t *testing.T) {
 			}
 			wire.Ready(t, s.Addr(), withNoResponders)
 		}},
-		{"spec 01 #38", func(t *testing.T, s *server.Server) {
+		{"spec 01 #38 account fields in CONNECT are rejected", func(t *testing.T, s *server.Server) {
 			for _, members := range []string{`"account":"A"`, `"account":"$G"`, `"new_account":true`} {
 				c := wire.Open(t, s.Addr())
 				c.Send(wire.Login(members))
@@ -64,7 +64,7 @@ func TestConnect(t *testing.T) {
 			}
 			wire.Ready(t, s.Addr(), `"account":"","new_account":false`)
 		}},
-		{"spec 01 #39", func(t *testing.T, s *server.Server) {
+		{"spec 01 #39 tls_required on a plain listener is accepted", func(t *testing.T, s *server.Server) {
 			wire.Ready(t, s.Addr(), `"tls_required":true`)
 		}},
 	})
@@ -78,7 +78,7 @@ const twoAccounts = `accounts {
 func TestSecondConnect(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, twoAccounts), []line{
-		{"spec 01 #40", func(t *testing.T, s *server.Server) {
+		{"spec 01 #40 second CONNECT drops subscriptions", func(t *testing.T, s *server.Server) {
 			other := wire.Ready(t, s.Addr(), `"user":"b","pass":"pb"`)
 			other.Send("SUB back 1\r\n")
 			other.Sync()
@@ -100,7 +100,7 @@ func TestSecondConnect(t *testing.T) {
 			inA.Expect(wire.NoResponders("again", "reply", "1"))
 			c.Sync()
 		}},
-		{"spec 01 #41", func(t *testing.T, s *server.Server) {
+		{"spec 01 #41 failing second CONNECT closes the connection", func(t *testing.T, s *server.Server) {
 			for _, members := range []string{`"pass":"wrong"`, `"user":"nobody"`, `"user":"","pass":""`} {
 				c := wire.Ready(t, s.Addr(), `"user":"a","pass":"pa"`)
 				c.Send("CONNECT {", members, "}\r\n", wire.Pub("again", "no"))

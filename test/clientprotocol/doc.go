@@ -1,5 +1,4 @@
-// Package clientprotocol holds the tests of the checklist of docs/compatibility/01-client-protocol.md:
-// what one server shows to a client over a plain TCP connection. Each line is a subtest named
-// `spec 01 #N`; the files follow the checklist's headings. They talk to the real program over raw
-// sockets, unless the line names a client.
+// Package clientprotocol tests the NATS client protocol of one server, as listed in
+// docs/compatibility/01-client-protocol.md. The tests start the trellis binary and use raw sockets, unless the
+// checklist line names a client library. The files follow the checklist's headings.
 package clientprotocol

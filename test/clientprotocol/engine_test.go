@@ -12,7 +12,7 @@ import (
 
 // TestLargeClose runs beside no other test, because it looks at single delays.
 func TestLargeClose(t *testing.T) {
-	t.Run("spec 01 #137", func(t *testing.T) {
+	t.Run("spec 01 #137 closing 100k subscriptions does not stall others", func(t *testing.T) {
 		s := start(t, "")
 		// A busy machine delays one of them; a broker that stalls delays all.
 		least := slowestWhileClosing(t, s)

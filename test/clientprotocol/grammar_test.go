@@ -23,25 +23,25 @@ func everyVerb(prefix string) (session, answer string) {
 func TestGrammar(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, ""), []line{
-		{"spec 01 #1", verbsInAnyCase},
-		{"spec 01 #2", blanks},
-		{"spec 01 #3", func(t *testing.T, s *server.Server) {
+		{"spec 01 #1 verbs are case-insensitive", verbsInAnyCase},
+		{"spec 01 #2 runs of spaces and tabs separate fields", blanks},
+		{"spec 01 #3 CONNECT needs no space before its JSON", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.Send("CONNECT{\"verbose\":false}\r\nSUB blank 1\r\nPING\r\n")
 			c.Expect("PONG\r\n")
 		}},
-		{"spec 01 #4", func(t *testing.T, s *server.Server) {
+		{"spec 01 #4 bare LF ends a control line", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.Send("SUB lf 1\nPUB lf 2\nhi\r\nUNSUB 1\nPING\nNOPE\n")
 			c.Expect("+OK\r\n+OK\r\nMSG lf 1 2\r\nhi\r\n+OK\r\nPONG\r\n")
 			c.ExpectFatal(unknownOperation)
 		}},
-		{"spec 01 #5", func(t *testing.T, s *server.Server) {
+		{"spec 01 #5 bare LF after a payload closes the connection", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("PUB a 2\r\nhi\nPING\r\n")
 			c.ExpectFatal(unknownOperation)
 		}},
-		{"spec 01 #6", func(t *testing.T, s *server.Server) {
+		{"spec 01 #6 input may arrive one byte at a time", func(t *testing.T, s *server.Server) {
 			session, answer := everyVerb("bytes")
 			whole := wire.Open(t, s.Addr())
 			whole.Send(session)
@@ -50,43 +50,43 @@ func TestGrammar(t *testing.T) {
 			bytewise.SendBytes(session)
 			bytewise.Expect(answer)
 		}},
-		{"spec 01 #7", splitAnywhere},
-		{"spec 01 #8", func(t *testing.T, s *server.Server) {
+		{"spec 01 #7 CRLF may be split between reads", splitAnywhere},
+		{"spec 01 #8 unknown operations close the connection", func(t *testing.T, s *server.Server) {
 			refused(t, s, "\r\n", " PING\r\n", "\tPING\r\n", "GET / HTTP/1.1\r\n\r\n", "FOO\r\n", "PUBX a 0\r\n\r\n")
 		}},
-		{"spec 01 #9", func(t *testing.T, s *server.Server) {
+		{"spec 01 #9 server-only verbs are rejected", func(t *testing.T, s *server.Server) {
 			refused(t, s, "MSG a 1 2\r\nhi\r\n", "HMSG a 1 2 4\r\nhihi\r\n", "RMSG $G a 2\r\nhi\r\n", "LS+ a\r\n", "RS+ $G a\r\n", "A+ $G\r\n")
 		}},
-		{"spec 01 #10", func(t *testing.T, s *server.Server) {
+		{"spec 01 #10 text after PING or PONG or OK is ignored", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("PINGxyz\r\nPONG xyz\r\n+OK\r\n+OK and more\r\nping me\nPING\r\n")
 			c.Expect("PONG\r\nPONG\r\nPONG\r\n")
 			c.Sync()
 		}},
-		{"spec 01 #11", func(t *testing.T, s *server.Server) {
+		{"spec 01 #11 ERR and INFO from a client", func(t *testing.T, s *server.Server) {
 			closedSilently(t, s, "-ERR 'x'\r\n", "INFO {x\r\n")
 			c := wire.Ready(t, s.Addr())
 			c.Send("INFO {}\r\n")
 			c.Sync()
 		}},
-		{"spec 01 #12", func(t *testing.T, s *server.Server) {
+		{"spec 01 #12 wrong argument count closes silently", func(t *testing.T, s *server.Server) {
 			closedSilently(t, s,
 				"SUB \r\n", "SUB a\r\n", "SUB a b c d\r\n",
 				"UNSUB \r\n", "UNSUB 1 2 3\r\n",
 				"PUB \r\n", "PUB a\r\n", "PUB a b c 0\r\n\r\n",
 				"HPUB \r\n", "HPUB a 12\r\n", "HPUB a b c 12 12\r\n")
 		}},
-		{"spec 01 #13", sizes},
-		{"spec 01 #14", payloadLength},
-		{"spec 01 #15", controlLineLimit},
-		{"spec 01 #16", controlLineLimitOfEveryLine},
-		{"spec 01 #17", func(t *testing.T, s *server.Server) {
+		{"spec 01 #13 malformed sizes close silently", sizes},
+		{"spec 01 #14 payload longer or shorter than announced", payloadLength},
+		{"spec 01 #15 max_control_line is an exact bound", controlLineLimit},
+		{"spec 01 #16 control line limit covers CONNECT and partial lines", controlLineLimitOfEveryLine},
+		{"spec 01 #17 PING with a long tail is answered", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("PING", strings.Repeat("x", 5000), "\n")
 			c.Expect("PONG\r\n")
 			c.Sync()
 		}},
-		{"spec 01 #18", func(t *testing.T, s *server.Server) {
+		{"spec 01 #18 operations before a parse error take effect", func(t *testing.T, s *server.Server) {
 			other := watch(t, s, "before.>")
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB before.* 1\r\n", wire.Pub("before.error", "yes"), "FOO\r\n", wire.Pub("before.error", "no"))
@@ -97,14 +97,14 @@ func TestGrammar(t *testing.T) {
 			later.Send(wire.Pub("before.later", ""))
 			other.Expect(wire.Msg("before.later", "1", ""))
 		}},
-		{"spec 01 #19", func(t *testing.T, s *server.Server) {
+		{"spec 01 #19 half-closed client still receives", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB half 1\r\n", wire.Pub("half", "hi"), "PING\r\n")
 			c.CloseWrite()
 			c.Expect(wire.Msg("half", "1", "hi"), "PONG\r\n")
 			c.ExpectClosed()
 		}},
-		{"spec 01 #20", func(t *testing.T, s *server.Server) {
+		{"spec 01 #20 subjects carry arbitrary bytes", func(t *testing.T, s *server.Server) {
 			const odd = "a\x00b.\x01\x0b\x0c\x7f.\xff\xfe.\xc3("
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB ", odd, " 1\r\nSUB a\x00b.*.> \x00q\xff 2\xf0\r\n", wire.PubReply(odd, "r\x00\xff", "x\x00y\r\nz"))

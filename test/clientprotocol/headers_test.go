@@ -12,14 +12,14 @@ import (
 func TestHeaders(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, ""), []line{
-		{"spec 01 #89", func(t *testing.T, s *server.Server) {
+		{"spec 01 #89 HPUB without header support closes silently", func(t *testing.T, s *server.Server) {
 			for _, login := range []string{"", wire.Login(), wire.Login(`"headers":false`)} {
 				c := wire.Open(t, s.Addr())
 				c.Send(login, wire.HPub("h", "NATS/1.0\r\n\r\n", "hi"))
 				c.ExpectClosed()
 			}
 		}},
-		{"spec 01 #90", func(t *testing.T, s *server.Server) {
+		{"spec 01 #90 header blocks are carried unchanged", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr(), withHeaders)
 			c.Send("SUB bytes 1\r\n")
 			for _, headers := range []string{
@@ -34,10 +34,10 @@ func TestHeaders(t *testing.T) {
 			c.Expect(wire.Msg("bytes", "1", "hi"), wire.MsgReply("bytes", "1", "reply", "hi"))
 			c.Sync()
 		}},
-		{"spec 01 #91", func(t *testing.T, s *server.Server) {
+		{"spec 01 #91 invalid header sizes close silently", func(t *testing.T, s *server.Server) {
 			closedSilently(t, s, "HPUB h 12 11\r\nNATS/1.0\r\n\r\n\r\n", "HPUB h 1 0\r\n\r\n", "HPUB h -1 5\r\n", "HPUB h 5 -1\r\n", "HPUB h 12\r\n", "HPUB h r 12 \r\n", "HPUB h x 5\r\n")
 		}},
-		{"spec 01 #92", func(t *testing.T, s *server.Server) {
+		{"spec 01 #92 receiver without headers gets the body only", func(t *testing.T, s *server.Server) {
 			plain := watch(t, s, "strip")
 			silent := wire.Open(t, s.Addr())
 			silent.Send("SUB strip 1\r\n")
@@ -49,7 +49,7 @@ func TestHeaders(t *testing.T) {
 				receiver.Sync()
 			}
 		}},
-		{"spec 01 #93", func(t *testing.T, s *server.Server) {
+		{"spec 01 #93 headers count toward max_payload", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr(), withHeaders)
 			headers := "NATS/1.0\r\n" + strings.Repeat("Name: "+strings.Repeat("v", 1016)+"\r\n", 100) + "\r\n"
 			c.Send("SUB large 1\r\n", wire.HPub("large", headers, "body"))

@@ -18,14 +18,14 @@ import (
 func TestInfo(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, ""), []line{
-		{"spec 01 #21", func(t *testing.T, s *server.Server) {
+		{"spec 01 #21 INFO is sent on accept", func(t *testing.T, s *server.Server) {
 			c := wire.Dial(t, s.Addr())
 			if line := c.Next(); !strings.HasPrefix(line, "INFO {") || strings.Count(line, "\n") != 1 || !strings.HasSuffix(line, "}\r\n") && !strings.HasSuffix(line, "} \r\n") {
 				t.Fatalf("not one INFO line: %q", line)
 			}
 			c.Sync()
 		}},
-		{"spec 01 #22", func(t *testing.T, s *server.Server) {
+		{"spec 01 #22 required INFO fields are present", func(t *testing.T, s *server.Server) {
 			info := wire.Open(t, s.Addr()).Info()
 			for key, form := range map[string]string{
 				"server_id": `^N[A-Z2-7]{55}$`, "version": `^\d+\.\d+\.\d+$`, "go": `^go1\.`, "host": `^127\.0\.0\.1$`,
@@ -47,7 +47,7 @@ func TestInfo(t *testing.T) {
 				t.Error("proto is missing")
 			}
 		}},
-		{"spec 01 #23", func(t *testing.T, s *server.Server) {
+		{"spec 01 #23 proto is 1 and client_id increases", func(t *testing.T, s *server.Server) {
 			last := 0.0
 			for range 5 {
 				info := wire.Open(t, s.Addr()).Info()
@@ -61,7 +61,7 @@ func TestInfo(t *testing.T) {
 				last = id
 			}
 		}},
-		{"spec 01 #26", func(t *testing.T, s *server.Server) {
+		{"spec 01 #26 second INFO follows the first PONG", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.Send(wire.Login(`"protocol":1`), "PING\r\n")
 			c.Expect("PONG\r\n")
@@ -79,7 +79,7 @@ func TestInfo(t *testing.T) {
 				t.Errorf("the first INFO tells of a login: %v", first)
 			}
 		}},
-		{"spec 01 #27", func(t *testing.T, s *server.Server) {
+		{"spec 01 #27 later PINGs bring no INFO", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.Send(wire.Login(`"protocol":1`), "PING\r\n")
 			c.Expect("PONG\r\n")
@@ -90,7 +90,7 @@ func TestInfo(t *testing.T) {
 			c.Sync()
 			c.Sync()
 		}},
-		{"spec 01 #28", func(t *testing.T, s *server.Server) {
+		{"spec 01 #28 protocol 0 gets no asynchronous INFO", func(t *testing.T, s *server.Server) {
 			for _, login := range []string{"", wire.Login(), wire.Login(`"protocol":0`)} {
 				c := wire.Open(t, s.Addr())
 				c.Send(login)
@@ -98,7 +98,7 @@ func TestInfo(t *testing.T) {
 				c.Sync()
 			}
 		}},
-		{"spec 01 #29", func(t *testing.T, s *server.Server) {
+		{"spec 01 #29 nothing is sent between CONNECT and the first PONG", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.ShowPings()
 			c.Send("CONNECT {\"protocol\":1}\r\n")
@@ -110,7 +110,7 @@ func TestInfo(t *testing.T) {
 			c.Expect("PONG\r\n")
 			c.ExpectInfo()
 		}},
-		{"spec 01 #30", func(t *testing.T, s *server.Server) {
+		{"spec 01 #30 every INFO has headers and max_payload", func(t *testing.T, s *server.Server) {
 			c := wire.Open(t, s.Addr())
 			c.Send(wire.Login(`"protocol":1`), "PING\r\n")
 			c.Expect("PONG\r\n")
@@ -125,7 +125,7 @@ func TestInfo(t *testing.T) {
 
 func TestInfoOfUsers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #24", func(t *testing.T) {
+	t.Run("spec 01 #24 auth_required reflects the configuration", func(t *testing.T) {
 		t.Parallel()
 		users := start(t, `authorization { users: [ {user: a, password: b} ] }`)
 		if got := wire.Open(t, users.Addr()).Info()["auth_required"]; got != true {
@@ -142,7 +142,7 @@ func TestInfoOfUsers(t *testing.T) {
 			t.Errorf("with no_auth_user auth_required of the second INFO is %v", got)
 		}
 	})
-	t.Run("spec 01 #25", func(t *testing.T) {
+	t.Run("spec 01 #25 nonce is sent only when needed", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, fmt.Sprintf(`authorization { users: [ {nkey: %s} ] }`, userKey(t)))
 		first := wire.Open(t, s.Addr()).Info()["nonce"]
@@ -162,7 +162,7 @@ func TestInfoOfUsers(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 01 #31", func(t *testing.T) {
+	t.Run("spec 01 #31 second INFO shows the account payload limit", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, `accounts { A { users: [ {user: a, password: a} ], limits { max_payload: 100 } } }`)
 		c := wire.Open(t, s.Addr())
@@ -173,7 +173,7 @@ func TestInfoOfUsers(t *testing.T) {
 			t.Errorf("max_payload was %v, is %v in account %v", c.Info()["max_payload"], info["max_payload"], info["remote_account"])
 		}
 	})
-	t.Run("spec 01 #32", func(t *testing.T) {
+	t.Run("spec 01 #32 acc_is_sys marks system account users", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, "system_account: SYS\naccounts { SYS { users: [ {user: s, password: s} ] } }\n")
 		c := wire.Open(t, s.Addr())
@@ -183,7 +183,7 @@ func TestInfoOfUsers(t *testing.T) {
 			t.Errorf("acc_is_sys is %v, remote_account %v", info["acc_is_sys"], info["remote_account"])
 		}
 	})
-	t.Run("spec 01 #33", func(t *testing.T) {
+	t.Run("spec 01 #33 client_advertise changes host and port", func(t *testing.T) {
 		t.Parallel()
 		full := wire.Open(t, start(t, `client_advertise: "broker.example:1234"`).Addr()).Info()
 		if full["host"] != "broker.example" || full["port"] != 1234.0 {

@@ -8,7 +8,7 @@ import (
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #117", func(t *testing.T) {
+	t.Run("spec 01 #117 shutdown closes without an error", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, "")
 		conns := []*wire.Conn{wire.Open(t, s.Addr()), wire.Ready(t, s.Addr()), watch(t, s, "a", "b")}

@@ -10,7 +10,7 @@ import (
 
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #51", func(t *testing.T) {
+	t.Run("spec 01 #51 max_connections rejects further clients", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, "max_connections: 2")
 		first, second := wire.Ready(t, s.Addr()), wire.Ready(t, s.Addr())
@@ -23,7 +23,7 @@ func TestLimits(t *testing.T) {
 			wire.Open(t, start(t, "max_connections: "+none).Addr()).ExpectFatal("maximum connections exceeded")
 		}
 	})
-	t.Run("spec 01 #52", func(t *testing.T) {
+	t.Run("spec 01 #52 account connection limit", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, `accounts {
   A { users: [ {user: a, password: a} ], limits { max_connections: 2 } }
@@ -41,7 +41,7 @@ func TestLimits(t *testing.T) {
 		first.Sync()
 		wire.Ready(t, s.Addr(), login)
 	})
-	t.Run("spec 01 #54", func(t *testing.T) {
+	t.Run("spec 01 #54 max_subscriptions rejects the excess SUB", func(t *testing.T) {
 		t.Parallel()
 		const exceeded = "maximum subscriptions exceeded"
 		c := wire.Ready(t, start(t, "max_subscriptions: 2").Addr())
@@ -56,7 +56,7 @@ func TestLimits(t *testing.T) {
 		c.Expect(wire.Msg("subs.c", "3", "c"))
 		c.Sync()
 	})
-	t.Run("spec 01 #55", func(t *testing.T) {
+	t.Run("spec 01 #55 max_subscription_tokens limits only SUB", func(t *testing.T) {
 		t.Parallel()
 		c := wire.Ready(t, start(t, "max_subscription_tokens: 3").Addr())
 		c.Send("SUB t.a.b.c 1\r\n")
@@ -72,7 +72,7 @@ func TestLimits(t *testing.T) {
 func TestPayloadLimit(t *testing.T) {
 	t.Parallel()
 	const exceeded = "Maximum Payload Violation"
-	t.Run("spec 01 #98", func(t *testing.T) {
+	t.Run("spec 01 #98 max_payload is an exact bound", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, "max_payload: 1000")
 		full := strings.Repeat("\x00\r\n\xff", 250)
@@ -90,7 +90,7 @@ func TestPayloadLimit(t *testing.T) {
 		standard.ExpectFatal(exceeded)
 		s.WaitFor("maximum payload exceeded: 1001 vs 1000")
 	})
-	t.Run("spec 01 #99", func(t *testing.T) {
+	t.Run("spec 01 #99 payload limit covers HPUB and accounts", func(t *testing.T) {
 		t.Parallel()
 		const headers = "NATS/1.0\r\n\r\n"
 		body := strings.Repeat("x", 100-len(headers))

@@ -173,15 +173,15 @@ func TestMessageTracing(t *testing.T) {
 	t.Parallel()
 	s := start(t, tracedAccounts)
 	check(t, s, []line{
-		{"spec 01 #120", testTraced},
-		{"spec 01 #121", testTracedOnly},
-		{"spec 01 #122", func(t *testing.T, s *server.Server) {
+		{"spec 01 #120 trace event lists ingress and egress", testTraced},
+		{"spec 01 #121 trace-only message is not delivered", testTracedOnly},
+		{"spec 01 #122 trace-only without destination is ignored", func(t *testing.T, s *server.Server) {
 			c, r := tracer(t, s, "a", "t122"), tracer(t, s, "a", "s122")
 			c.Send(wire.HPub("s122", block(only), "x"))
 			r.Expect(wire.HMsg("s122 T", block(only), "x"))
 			c.Sync()
 		}},
-		{"spec 01 #123", func(t *testing.T, s *server.Server) {
+		{"spec 01 #123 invalid trace destination", func(t *testing.T, s *server.Server) {
 			r := tracer(t, s, "a", "s123")
 			c := tracer(t, s, "a", "t123.>")
 			for _, dest := range []string{"t123..a", "t123.*", "t123.>", ".t123", "t123.a b"} {
@@ -193,7 +193,7 @@ func TestMessageTracing(t *testing.T) {
 			c.Sync()
 			r.Sync()
 		}},
-		{"spec 01 #124", func(t *testing.T, s *server.Server) {
+		{"spec 01 #124 forbidden trace destination drops the message", func(t *testing.T, s *server.Server) {
 			r := tracer(t, s, "a", "s124")
 			c := tracer(t, s, "limited", "t124")
 			for _, dest := range []string{"denied.dest", "_GR_.x", "$NRG.x"} {
@@ -205,10 +205,10 @@ func TestMessageTracing(t *testing.T) {
 			c.Sync()
 			r.Sync()
 		}},
-		{"spec 01 #125", testTraceParent},
-		{"spec 01 #126", testTraceEncodings},
-		{"spec 01 #127", testTraceOversize},
-		{"spec 01 #128", testTraceTool},
+		{"spec 01 #125 sampled traceparent traces to the account", testTraceParent},
+		{"spec 01 #126 trace events are compressed on request", testTraceEncodings},
+		{"spec 01 #127 oversize traced message yields an event", testTraceOversize},
+		{"spec 01 #128 nats trace prints the path", testTraceTool},
 		{"mappings", testTracedMappings},
 		{"permissions", testTracedPermissions},
 		{"refusals", testTracedRefusals},

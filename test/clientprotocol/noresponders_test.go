@@ -15,7 +15,7 @@ authorization { users: [ {user: u, password: p, permissions: { publish: { deny: 
 no_auth_user: u
 `)
 	check(t, s, []line{
-		{"spec 01 #94", func(t *testing.T, s *server.Server) {
+		{"spec 01 #94 request without subscribers gets 503", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr(), withNoResponders)
 			c.Send("SUB inbox.exact 1\r\nSUB inbox.wild.* w\r\n")
 			c.Send(wire.PubReply("nobody", "inbox.exact", "hi"))
@@ -32,7 +32,7 @@ no_auth_user: u
 			c.Expect(wire.NoResponders("nobody", "inbox.exact", "1"), wire.Msg("inbox.exact", "1", "real"))
 			c.Sync()
 		}},
-		{"spec 01 #95", func(t *testing.T, s *server.Server) {
+		{"spec 01 #95 cases without a 503", func(t *testing.T, s *server.Server) {
 			other := watch(t, s, "box.other")
 			c := wire.Ready(t, s.Addr(), withNoResponders)
 			c.Send("SUB box.queue q 1\r\nSUB box.closed 2\r\n", wire.PubReply("nobody", "box.queue", ""), wire.PubReply("nobody", "box.other", ""), wire.Pub("nobody", ""))
@@ -46,7 +46,7 @@ no_auth_user: u
 			quiet.Send("SUB box.quiet 1\r\n", wire.PubReply("nobody", "box.quiet", ""))
 			quiet.Sync()
 		}},
-		{"spec 01 #96", func(t *testing.T, s *server.Server) {
+		{"spec 01 #96 503 when only a no-echo publisher subscribes", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr(), withNoResponders, noEcho)
 			c.Send("SUB own 1\r\nSUB own q 2\r\nSUB own.box 3\r\n", wire.PubReply("own", "own.box", ""))
 			c.Expect(wire.NoResponders("own", "own.box", "3"))

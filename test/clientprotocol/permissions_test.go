@@ -27,8 +27,8 @@ func login(t *testing.T, s *server.Server, user string, members ...string) *wire
 func TestPermissions(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, permissions), []line{
-		{"spec 01 #105", publishRefused},
-		{"spec 01 #107", func(t *testing.T, s *server.Server) {
+		{"spec 01 #105 denied publish keeps the connection open", publishRefused},
+		{"spec 01 #107 denied subscribe keeps the connection open", func(t *testing.T, s *server.Server) {
 			c := login(t, s, "sub")
 			for _, subject := range []string{"elsewhere", "deep", "deep.secret", ">", "*", "news.*", "only.*.*", "*.x", "q\"uote\\\xff"} {
 				quoted := map[string]string{"q\"uote\\\xff": `q\"uote\\\xff`}[subject]
@@ -56,7 +56,7 @@ func TestPermissions(t *testing.T) {
 			s.WaitFor(`Subscription Violation - Subject "elsewhere", SID 1`)
 			s.WaitFor(`Subscription Violation - Subject "elsewhere", Queue: "some.q", SID 1`)
 		}},
-		{"spec 01 #108", func(t *testing.T, s *server.Server) {
+		{"spec 01 #108 queue permissions allow only named groups", func(t *testing.T, s *server.Server) {
 			c := login(t, s, "queue")
 			c.Send("SUB q.x 1\r\n")
 			c.ExpectErr(`Permissions Violation for Subscription to "q.x"`)
@@ -72,7 +72,7 @@ func TestPermissions(t *testing.T) {
 			c.Expect(wire.Msg("q.x", "1", "v1"))
 			c.Sync()
 		}},
-		{"spec 01 #109", func(t *testing.T, s *server.Server) {
+		{"spec 01 #109 denied subjects are filtered from wildcards", func(t *testing.T, s *server.Server) {
 			c := login(t, s, "filter")
 			c.Send("SUB f.* 1\r\nSUB f.> q 2\r\nSUB f.* dq 3\r\n")
 			c.Sync()
@@ -93,8 +93,8 @@ func TestPermissions(t *testing.T) {
 			}
 			c.Sync()
 		}},
-		{"spec 01 #110", allowResponses},
-		{"spec 01 #111", reservedSubjects},
+		{"spec 01 #110 allow_responses permits one reply", allowResponses},
+		{"spec 01 #111 reserved subjects and replies are rejected", reservedSubjects},
 	})
 }
 

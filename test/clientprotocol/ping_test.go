@@ -12,7 +12,7 @@ import (
 func TestPing(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, ""), []line{
-		{"spec 01 #64", func(t *testing.T, s *server.Server) {
+		{"spec 01 #64 PONG follows earlier deliveries", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB ping 1\r\nPING\r\n", wire.Pub("ping", "1"), "PING\r\nPING\r\n", wire.Pub("ping", "2"), wire.Pub("ping", "3"), "PING\r\n")
 			c.Expect("PONG\r\n", wire.Msg("ping", "1", "1"), "PONG\r\nPONG\r\n", wire.Msg("ping", "1", "2"), wire.Msg("ping", "1", "3"), "PONG\r\n")
@@ -20,7 +20,7 @@ func TestPing(t *testing.T) {
 			c.Expect(strings.Repeat("PONG\r\n", 1000))
 			c.Sync()
 		}},
-		{"spec 01 #65", func(t *testing.T, s *server.Server) {
+		{"spec 01 #65 first server PING comes after two seconds", func(t *testing.T, s *server.Server) {
 			// At the earliest 2 s, at the latest 2.4 s after CONNECT.
 			server.Punctual(t, 1900*time.Millisecond, 3*time.Second, func() {
 				c := wire.Open(t, s.Addr())
@@ -63,7 +63,7 @@ func repeat(t *testing.T, c *wire.Conn, operation string, every time.Duration) (
 
 func TestPingTimer(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #66", func(t *testing.T) {
+	t.Run("spec 01 #66 only quiet clients are pinged", func(t *testing.T) {
 		t.Parallel()
 		const interval = time.Second
 		s := start(t, `ping_interval: "1s"`)
@@ -92,7 +92,7 @@ func TestPingTimer(t *testing.T) {
 			publisher.Expect("PONG\r\n")
 		})
 	})
-	t.Run("spec 01 #67", func(t *testing.T) {
+	t.Run("spec 01 #67 unanswered PINGs close a stale connection", func(t *testing.T) {
 		t.Parallel()
 		const interval = 500 * time.Millisecond
 		s := start(t, "ping_interval: \"500ms\"\nping_max: 2\n")

@@ -23,7 +23,7 @@ func TestProxyProtocol(t *testing.T) {
 		c.Expect("PONG\r\n")
 		return c.ExpectInfo()["client_ip"]
 	}
-	t.Run("spec 01 #62", func(t *testing.T) {
+	t.Run("spec 01 #62 PROXY header sets the client address", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, proxied)
 		for want, headers := range map[string][]string{
@@ -42,7 +42,7 @@ func TestProxyProtocol(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 01 #63", func(t *testing.T) {
+	t.Run("spec 01 #63 PROXY local and direct and malformed connections", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, proxied)
 		for _, header := range []string{"", "PROXY UNKNOWN\r\n", "PROXY UNKNOWN 1 2 3 4\r\n", v2(0x20, 0), v2(0x21, 0x01)} {

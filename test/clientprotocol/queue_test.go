@@ -13,7 +13,7 @@ import (
 func TestQueueGroups(t *testing.T) {
 	t.Parallel()
 	check(t, start(t, ""), []line{
-		{"spec 01 #83", func(t *testing.T, s *server.Server) {
+		{"spec 01 #83 one delivery per queue group", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB work 1\r\nSUB work 2\r\nSUB work red 3\r\nSUB work red 4\r\nSUB work blue 5\r\nSUB work blue 6\r\nSUB work Blue 7\r\n")
 			for i := range 50 {
@@ -34,7 +34,7 @@ func TestQueueGroups(t *testing.T) {
 			}
 			c.Sync()
 		}},
-		{"spec 01 #84", func(t *testing.T, s *server.Server) {
+		{"spec 01 #84 queue groups span subject patterns", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB group.* q 1\r\nSUB group.b q 2\r\nSUB group.> q 3\r\n")
 			bySID := map[string]int{}
@@ -47,8 +47,8 @@ func TestQueueGroups(t *testing.T) {
 				t.Errorf("deliveries by sid: %v", bySID)
 			}
 		}},
-		{"spec 01 #85", uniformlyRandom},
-		{"spec 01 #86", func(t *testing.T, s *server.Server) {
+		{"spec 01 #85 queue delivery is uniformly random", uniformlyRandom},
+		{"spec 01 #86 no-echo publisher is skipped in its group", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr(), noEcho)
 			c.Send("SUB mine q 1\r\nSUB mine q 2\r\nSUB mine q 3\r\n")
 			c.Sync()
@@ -61,7 +61,7 @@ func TestQueueGroups(t *testing.T) {
 			}
 			c.Sync()
 		}},
-		{"spec 01 #87", func(t *testing.T, s *server.Server) {
+		{"spec 01 #87 exhausted queue member is skipped", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			const messages = 200
 			c.Send("SUB limited q 1\r\nUNSUB 1 5\r\nSUB limited q 2\r\nUNSUB 2 7\r\nSUB limited q 3\r\n")
@@ -75,7 +75,7 @@ func TestQueueGroups(t *testing.T) {
 				t.Errorf("deliveries by sid: %v", bySID)
 			}
 		}},
-		{"spec 01 #88", func(t *testing.T, s *server.Server) {
+		{"spec 01 #88 reserved queue name is rejected", func(t *testing.T, s *server.Server) {
 			c := wire.Ready(t, s.Addr())
 			c.Send("SUB internal _sys_ 1\r\n")
 			c.ExpectErr(`Permissions Violation for Subscription to "internal" using queue "_sys_"`)

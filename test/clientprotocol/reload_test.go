@@ -25,7 +25,7 @@ func TestReload(t *testing.T) {
 	t.Parallel()
 	const joe, ann = `"user":"joe","pass":"s"`, `"user":"ann","pass":"s"`
 	users := func(entries string) string { return "authorization { users: [ " + entries + " ] }\n" }
-	t.Run("spec 01 #112", func(t *testing.T) {
+	t.Run("spec 01 #112 reload removes forbidden subscriptions", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, users("{user: joe, password: s}"))
 		c := wire.Ready(t, s.Addr(), joe)
@@ -41,7 +41,7 @@ func TestReload(t *testing.T) {
 		c.Send("SUB a 1\r\n", wire.Pub("a", "y"))
 		c.Expect(wire.Msg("a", "1", "y"))
 	})
-	t.Run("spec 01 #118", func(t *testing.T) {
+	t.Run("spec 01 #118 reload disconnects changed and deleted users", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, users("{user: joe, password: s}, {user: ann, password: s}, {user: sue, password: s}"))
 		changed, deleted, other := wire.Ready(t, s.Addr(), joe), wire.Ready(t, s.Addr(), ann), wire.Ready(t, s.Addr(), `"user":"sue","pass":"s"`)
@@ -50,7 +50,7 @@ func TestReload(t *testing.T) {
 		deleted.ExpectClosed()
 		other.Sync()
 	})
-	t.Run("spec 01 #119", func(t *testing.T) {
+	t.Run("spec 01 #119 reloaded max_payload applies to open connections", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, "max_payload: 100\n")
 		c, larger := wire.Ready(t, s.Addr()), wire.Ready(t, s.Addr())
@@ -65,7 +65,7 @@ func TestReload(t *testing.T) {
 
 func TestLameDuck(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #115", func(t *testing.T) {
+	t.Run("spec 01 #115 lame duck mode drains clients", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, "lame_duck_duration: \"30s\"\nlame_duck_grace_period: \"1s\"\n")
 		c := wire.Open(t, s.Addr())

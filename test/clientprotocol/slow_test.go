@@ -53,7 +53,7 @@ func noError(t *testing.T, got string) {
 
 func TestSlowConsumers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 01 #100", func(t *testing.T) {
+	t.Run("spec 01 #100 max_pending closes a slow consumer", func(t *testing.T) {
 		t.Parallel()
 		const pending = 1 << 20
 		s := start(t, fmt.Sprintf("max_payload: 65536\nmax_pending: %d\n", pending))
@@ -74,7 +74,7 @@ func TestSlowConsumers(t *testing.T) {
 			t.Error("the slow consumer got everything")
 		}
 	})
-	t.Run("spec 01 #101", func(t *testing.T) {
+	t.Run("spec 01 #101 write_deadline closes a blocked consumer", func(t *testing.T) {
 		t.Parallel()
 		s := start(t, `write_deadline: "500ms"`)
 		slow, publisher := asleep(t, s, "slow"), wire.Ready(t, s.Addr())
@@ -83,11 +83,11 @@ func TestSlowConsumers(t *testing.T) {
 		publisher.Sync()
 		noError(t, slow.Drain())
 	})
-	t.Run("spec 01 #102", stallIsBounded)
-	t.Run("over TLS, spec 01 #102", stallIsBoundedOverTLS)
-	t.Run("spec 01 #103", noStall)
-	t.Run("after a reload, spec 01 #103", noStallAfterReload)
-	t.Run("spec 01 #104", memoryOfDeadReceiver)
+	t.Run("spec 01 #102 producer stall is bounded", stallIsBounded)
+	t.Run("spec 01 #102 producer stall is bounded over TLS", stallIsBoundedOverTLS)
+	t.Run("spec 01 #103 no_fast_producer_stall drops instead", noStall)
+	t.Run("spec 01 #103 no_fast_producer_stall applies after a reload", noStallAfterReload)
+	t.Run("spec 01 #104 memory for a dead receiver is bounded", memoryOfDeadReceiver)
 }
 
 // gate is the limit of a queue whose producers are stalled when three quarters of it are full.

@@ -45,7 +45,7 @@ func serves(t *testing.T, c *wire.Conn) {
 }
 
 func TestTLS(t *testing.T) {
-	t.Run("spec 01 #56", func(t *testing.T) {
+	t.Run("spec 01 #56 TLS handshake follows a plain INFO", func(t *testing.T) {
 		t.Parallel()
 		s, client := withTLS(t, "", "")
 		c := wire.Open(t, s.Addr())
@@ -60,7 +60,7 @@ func TestTLS(t *testing.T) {
 		natsgo.Publish(t, nc, "b", "over TLS")
 		natsgo.Expect(t, sub, "b", "over TLS")
 	})
-	t.Run("spec 01 #57", func(t *testing.T) {
+	t.Run("spec 01 #57 plain bytes or silence on a TLS listener close it", func(t *testing.T) {
 		t.Parallel()
 		s, _ := withTLS(t, "timeout: 1", "")
 		for _, says := range []string{"", wire.Login() + "PING\r\n", "\x16\x03"} {
@@ -73,7 +73,7 @@ func TestTLS(t *testing.T) {
 			})
 		}
 	})
-	t.Run("spec 01 #58", func(t *testing.T) {
+	t.Run("spec 01 #58 allow_non_tls serves both kinds of client", func(t *testing.T) {
 		t.Parallel()
 		s, client := withTLS(t, "timeout: 1", "allow_non_tls: true")
 		c := wire.Open(t, s.Addr())
@@ -91,7 +91,7 @@ func TestTLS(t *testing.T) {
 		silent.ExpectSilence(1500 * time.Millisecond)
 		serves(t, silent)
 	})
-	t.Run("spec 01 #59", func(t *testing.T) {
+	t.Run("spec 01 #59 handshake_first sends no clear text", func(t *testing.T) {
 		t.Parallel()
 		s, client := withTLS(t, "handshake_first: true, timeout: 1", "allow_non_tls: true")
 		c, info := secureFirst(t, s.Addr(), client)
@@ -107,7 +107,7 @@ func TestTLS(t *testing.T) {
 		nc := natsgo.Connect(t, s.Addr(), nats.Secure(client), nats.TLSHandshakeFirst())
 		natsgo.Flush(t, nc)
 	})
-	t.Run("spec 01 #60", func(t *testing.T) {
+	t.Run("spec 01 #60 handshake_first falls back after a delay", func(t *testing.T) {
 		t.Parallel()
 		for _, delay := range []string{"auto", `"300ms"`} {
 			s, client := withTLS(t, "handshake_first: "+delay, "")
@@ -121,7 +121,7 @@ func TestTLS(t *testing.T) {
 			natsgo.Flush(t, natsgo.Connect(t, s.Addr(), nats.Secure(client), nats.TLSHandshakeFirst()))
 		}
 	})
-	t.Run("spec 01 #61", func(t *testing.T) {
+	t.Run("spec 01 #61 connection_rate_limit throttles handshakes", func(t *testing.T) {
 		t.Parallel()
 		s, client := withTLS(t, "connection_rate_limit: 2", "")
 		refused := false

@@ -17,7 +17,7 @@ func TestVerbose(t *testing.T) {
 		return c
 	}
 	check(t, s, []line{
-		{"spec 01 #42", func(t *testing.T, _ *server.Server) {
+		{"spec 01 #42 verbose mode acknowledges operations", func(t *testing.T, _ *server.Server) {
 			c := verbose(t)
 			for _, operation := range []string{
 				"SUB ok 1\r\n", "SUB ok 1\r\n", "SUB ok queue 2\r\n", "UNSUB 1\r\n", "UNSUB 2 5\r\n", "UNSUB 99\r\n", "UNSUB 99 1\r\n",
@@ -31,12 +31,12 @@ func TestVerbose(t *testing.T) {
 			c.Expect("PONG\r\n")
 			c.Sync()
 		}},
-		{"spec 01 #43", func(t *testing.T, _ *server.Server) {
+		{"spec 01 #43 OK precedes delivery to self", func(t *testing.T, _ *server.Server) {
 			c := verbose(t)
 			c.Send("SUB order 1\r\n", wire.Pub("order", "a"), wire.HPub("order", "NATS/1.0\r\n\r\n", "b"), "PING\r\n")
 			c.Expect("+OK\r\n+OK\r\n", wire.Msg("order", "1", "a"), "+OK\r\n", wire.HMsg("order 1", "NATS/1.0\r\n\r\n", "b"), "PONG\r\n")
 		}},
-		{"spec 01 #44", func(t *testing.T, _ *server.Server) {
+		{"spec 01 #44 rejected operations get no OK", func(t *testing.T, _ *server.Server) {
 			c := verbose(t)
 			for operation, text := range map[string]string{
 				wire.Pub("closed.a", "hi"):                    `Permissions Violation for Publish to "closed.a"`,
@@ -51,7 +51,7 @@ func TestVerbose(t *testing.T) {
 				c.Sync()
 			}
 		}},
-		{"spec 01 #45", func(t *testing.T, _ *server.Server) {
+		{"spec 01 #45 pedantic mode reports invalid publish subjects", func(t *testing.T, _ *server.Server) {
 			c := wire.Ready(t, s.Addr(), `"user":"u","pass":"p","pedantic":true`)
 			c.Send("SUB pedantic.* 1\r\n")
 			for _, subject := range []string{"pedantic.*", "pedantic.>"} {

@@ -117,7 +117,7 @@ func (term *terminal) code() int {
 
 func TestPasswordTyped(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 4", passwordTyped)
+	t.Run("spec 10 scenario 4 several users with hashed passwords", passwordTyped)
 }
 
 func passwordTyped(t *testing.T) {

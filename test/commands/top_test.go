@@ -54,7 +54,7 @@ var orders = []string{
 
 func TestTop(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 11", func(t *testing.T) {
+	t.Run("spec 10 scenario 11 watching a server live", func(t *testing.T) {
 		s, port := monitored(t)
 		traffic(t, s)
 		t.Run("snapshot", func(t *testing.T) { topSnapshot(t, port) })

@@ -65,7 +65,7 @@ func mode(t *testing.T, path string, want os.FileMode) {
 
 func TestFiles(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #93", func(t *testing.T) {
+	t.Run("spec 02 #93 log and pid and ports files", func(t *testing.T) {
 		s := logTo(t, "server.log", server.Options{Args: []string{"-P", "server.pid", "--ports_file_dir", "."}})
 		mode(t, s.Path("server.log"), 0o640)
 		mode(t, s.Path("server.pid"), 0o600)
@@ -110,7 +110,7 @@ func TestFiles(t *testing.T) {
 			t.Errorf("exit %d", code)
 		}
 	})
-	t.Run("spec 02 #94", func(t *testing.T) {
+	t.Run("spec 02 #94 ports file lists active listeners", func(t *testing.T) {
 		s := server.Start(t, server.Options{Args: []string{"--ports_file_dir", "."}})
 		ports := portsOf(t, s)
 		if len(ports) != 1 || !slices.Equal(ports["nats"], []string{"nats://" + s.Addr()}) {
@@ -169,7 +169,7 @@ func answers(t *testing.T, url string) bool {
 
 func TestProfiling(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #51", func(t *testing.T) {
+	t.Run("spec 02 #51 profiling on a random port", func(t *testing.T) {
 		s := server.Start(t, server.Options{Args: []string{"--profile", "-1", "--auth", "s3cr3t"}, Config: "prof_block_rate: 5\n"})
 		s.WaitForAt("WRN", "Block profiling is enabled (rate 5), this may have a performance impact")
 		base := "http://127.0.0.1:" + strings.TrimPrefix(s.WaitForAt("INF", "profiling port: ").Text, "profiling port: ") + "/debug/pprof/"

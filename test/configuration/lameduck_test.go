@@ -42,7 +42,7 @@ func leave(t *testing.T, s *server.Server) {
 
 func TestLameDuck(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #119", func(t *testing.T) {
+	t.Run("spec 02 #119 lame duck closes listeners and notifies clients", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: patient})
 		c, old := informed(t, s), wire.Ready(t, s.Addr())
 		leave(t, s)
@@ -60,7 +60,7 @@ func TestLameDuck(t *testing.T) {
 		s.Signal(os.Interrupt)
 		s.Wait()
 	})
-	t.Run("spec 02 #120", func(t *testing.T) {
+	t.Run("spec 02 #120 lame duck without clients exits at once", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: patient})
 		leave(t, s)
 		if code := s.Wait(); code != 0 {
@@ -68,7 +68,7 @@ func TestLameDuck(t *testing.T) {
 		}
 		s.WaitForAt("INF", "Server Exiting..")
 	})
-	t.Run("spec 02 #121", func(t *testing.T) {
+	t.Run("spec 02 #121 lame duck spreads closes after the grace period", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: brief})
 		const many = 6
 		closed := make(chan int, many)
@@ -101,7 +101,7 @@ func TestLameDuck(t *testing.T) {
 		s.WaitForAt("INF", "Closing existing clients")
 		t.Logf("closed in the order %v", order) // random: core/broker looks at that with more of them
 	})
-	t.Run("spec 02 #122", func(t *testing.T) {
+	t.Run("spec 02 #122 signals during lame duck mode", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: patient})
 		c := informed(t, s)
 		leave(t, s)
@@ -117,7 +117,7 @@ func TestLameDuck(t *testing.T) {
 		}
 		c.ExpectClosed()
 	})
-	t.Run("spec 02 #123", func(t *testing.T) {
+	t.Run("spec 02 #123 lame duck durations are validated", func(t *testing.T) {
 		for config, want := range map[string]string{
 			"lame_duck_duration: \"29s\"\n":                                      "server.conf:1:0: invalid lame_duck_duration of 29s, minimum is 30 seconds",
 			"lame_duck_grace_period: \"-1s\"\n":                                  "server.conf:1:0: invalid lame_duck_grace_period, needs to be positive",

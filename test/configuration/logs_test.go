@@ -61,7 +61,7 @@ func receive(t *testing.T, conn *net.UDPConn, text string) []string {
 
 func TestLogs(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #88", func(t *testing.T) {
+	t.Run("spec 02 #88 log line format", func(t *testing.T) {
 		onStderr := server.Start(t, server.Options{Args: []string{"-DV"}})
 		inFile := logTo(t, "server.log", server.Options{Args: []string{"-DV"}})
 		for _, s := range []*server.Server{onStderr, inFile} {
@@ -85,7 +85,7 @@ func TestLogs(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #90", func(t *testing.T) {
+	t.Run("spec 02 #90 fatal log lines exit with code 1", func(t *testing.T) {
 		taken := server.Start(t, server.Options{})
 		want := "Error listening on port: " + taken.Addr() + `, "listen tcp`
 		fails := func(args ...string) *server.Server {
@@ -126,7 +126,7 @@ func TestLogs(t *testing.T) {
 			t.Errorf("exit %d, stderr %q", code, wrong.Stderr())
 		}
 	})
-	t.Run("spec 02 #118", func(t *testing.T) {
+	t.Run("spec 02 #118 unusable log destination is reported", func(t *testing.T) {
 		for args, want := range map[string]string{
 			"-l no/server.log":       `^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d{6} error opening file: open no/server.log: .*\n$`,
 			"-r ftp://127.0.0.1:1":   `^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d{6} error invalid network type: "ftp"\n$`,
@@ -144,7 +144,7 @@ func TestLogs(t *testing.T) {
 
 func TestRotation(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #91", func(t *testing.T) {
+	t.Run("spec 02 #91 log rotation by size", func(t *testing.T) {
 		const limit, keep = 3000, 3
 		s := logTo(t, "server.log", server.Options{
 			Config: fmt.Sprintf("debug: true\nlogfile_size_limit: %d\nlogfile_max_num: %d\n", limit, keep),

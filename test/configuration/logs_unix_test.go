@@ -18,7 +18,7 @@ import (
 
 func TestReopen(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #91", func(t *testing.T) {
+	t.Run("spec 02 #91 rotation continues after a reopen", func(t *testing.T) {
 		s := logTo(t, "server.log", server.Options{Config: "debug: true\nlogfile_size_limit: 2000\nlogfile_max_num: 2\n"})
 		s.Signal(syscall.SIGUSR1)
 		s.WaitForFile("server.log", "File log re-opened")
@@ -32,7 +32,7 @@ func TestReopen(t *testing.T) {
 			t.Errorf("%v, files %v", err, entries)
 		}
 	})
-	t.Run("spec 02 #92", func(t *testing.T) {
+	t.Run("spec 02 #92 SIGUSR1 reopens the log file", func(t *testing.T) {
 		s := logTo(t, "server.log", server.Options{Args: []string{"-D"}})
 		c := wire.Ready(t, s.Addr())
 		for i := range 3 {
@@ -58,7 +58,7 @@ func TestReopen(t *testing.T) {
 
 func TestReloadOfLogs(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #105", func(t *testing.T) {
+	t.Run("spec 02 #105 log options are reloaded", func(t *testing.T) {
 		conn := syslogd(t)
 		s := server.Start(t, server.Options{Config: "debug: true\n"})
 		reload := func(config string) {
@@ -94,7 +94,7 @@ func TestReloadOfLogs(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #118", func(t *testing.T) {
+	t.Run("spec 02 #118 unusable log destination is reported", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: "debug: true\n"})
 		for option, why := range map[string]string{
 			`log_file: "no/server.log"`:             "error opening file: open no/server.log: ",
@@ -116,7 +116,7 @@ func TestReloadOfLogs(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #93", func(t *testing.T) {
+	t.Run("spec 02 #93 reload moves the pid and ports files", func(t *testing.T) {
 		dir := t.TempDir()
 		s := server.Start(t, server.Options{Config: "pid_file: \"a.pid\"\nports_file_dir: \".\"\n"})
 		portsOf(t, s)

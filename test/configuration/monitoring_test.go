@@ -15,7 +15,7 @@ import (
 
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #43", func(t *testing.T) {
+	t.Run("spec 02 #43 varz shows the digest and load time", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: "debug: false", Args: web.AnyPort})
 		v := web.Of(s, t).Object("/varz")
@@ -31,7 +31,7 @@ func TestMonitoring(t *testing.T) {
 			t.Errorf("without a file: config_digest %v", digest)
 		}
 	})
-	t.Run("spec 02 #51", func(t *testing.T) {
+	t.Run("spec 02 #51 port -1 picks a random port", func(t *testing.T) {
 		t.Parallel()
 		seen := make(map[string]bool)
 		for range 2 {
@@ -45,7 +45,7 @@ func TestMonitoring(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #59", func(t *testing.T) {
+	t.Run("spec 02 #59 default limits and intervals", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Args: web.AnyPort})
 		v := web.Of(s, t).Object("/varz")
@@ -61,7 +61,7 @@ func TestMonitoring(t *testing.T) {
 			t.Errorf("INFO says max_payload %v", info["max_payload"])
 		}
 	})
-	t.Run("spec 02 #64", func(t *testing.T) {
+	t.Run("spec 02 #64 http_base_path is normalised", func(t *testing.T) {
 		t.Parallel()
 		for raw, at := range map[string]string{"nats//x/../mon/": "/nats/mon", "/a": "/a", "a/b/": "/a/b", "..//../c": "/c"} {
 			site := web.Of(server.Start(t, server.Options{Config: fmt.Sprintf("http_base_path: %q", raw), Args: web.AnyPort}), t)
@@ -80,7 +80,7 @@ func TestMonitoring(t *testing.T) {
 			t.Errorf("the top: reported as %v", v["http_base_path"])
 		}
 	})
-	t.Run("spec 02 #65", func(t *testing.T) {
+	t.Run("spec 02 #65 conflicting monitoring ports are fatal", func(t *testing.T) {
 		t.Parallel()
 		for config, text := range map[string]string{
 			"http_port: 8222, https_port: 8223": "Can't start monitoring: can't specify both HTTP (8222) and HTTPs (8223) ports",
@@ -95,7 +95,7 @@ func TestMonitoring(t *testing.T) {
 		}
 	})
 	// The flags and the options that say where monitoring is.
-	t.Run("spec 02 #49", func(t *testing.T) {
+	t.Run("spec 02 #49 monitoring flags and their aliases", func(t *testing.T) {
 		t.Parallel()
 		for _, o := range []server.Options{
 			{Args: []string{"-m", "-1"}}, {Args: []string{"--m", "-1"}}, {Args: []string{"-http_port", "-1"}}, {Args: []string{"--http_port=-1"}},

@@ -26,7 +26,7 @@ func trusting(public ...string) string {
 
 func TestReloadedProxies(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #116", func(t *testing.T) {
+	t.Run("spec 02 #116 reload adds and removes proxies", func(t *testing.T) {
 		a, b := realm.NewKey(t, nkeys.CreateServer), realm.NewKey(t, nkeys.CreateUser)
 		s := server.Start(t, server.Options{Config: "debug: false\n"})
 		direct := wire.Ready(t, s.Addr())

@@ -54,13 +54,13 @@ func stays(t *testing.T, s *server.Server, config, why string) {
 
 func TestReloadRefused(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #102", func(t *testing.T) {
+	t.Run("spec 02 #102 reload needs a configuration file", func(t *testing.T) {
 		s := server.Start(t, server.Options{})
 		s.Signal(syscall.SIGHUP)
 		s.WaitForAt("ERR", "Failed to reload server configuration: can only reload config when a file is provided using -c or --config")
 		wire.Ready(t, s.Addr())
 	})
-	t.Run("spec 02 #103", func(t *testing.T) {
+	t.Run("spec 02 #103 invalid reload changes nothing", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: "max_payload: 100\nauthorization { users: [ {user: joe, password: s} ] }\n"})
 		joe := wire.Ready(t, s.Addr(), as("joe", "s"))
 		stays(t, s, "max_payload: 200\na=1# c\n", "Parse error on line 2: '")
@@ -79,7 +79,7 @@ func TestReloadRefused(t *testing.T) {
 		joe.ExpectFatal("Maximum Payload Violation")
 		wire.Ready(t, s.Addr(), as("joe", "s"))
 	})
-	t.Run("spec 02 #104", func(t *testing.T) {
+	t.Run("spec 02 #104 one unsupported change rejects the whole reload", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: "debug: false\n"})
 		stays(t, s, "max_payload: 100\nserver_name: other\ndebug: true\nauthorization { token: t }\n", "config reload not supported for ServerName: old=, new=other")
 		c := wire.Ready(t, s.Addr())
@@ -96,7 +96,7 @@ func TestReloadRefused(t *testing.T) {
 
 func TestReloadOptions(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #105", func(t *testing.T) {
+	t.Run("spec 02 #105 each option is reloaded or refused", func(t *testing.T) {
 		t.Run("applied", appliedOptions)
 		t.Run("refused", refusedOptions)
 	})
@@ -202,7 +202,7 @@ func refusedOptions(t *testing.T) {
 
 func TestReloadEnds(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #106", func(t *testing.T) {
+	t.Run("spec 02 #106 reload logs and updates the digest", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: "http: \"127.0.0.1:-1\"\n"})
 		before := varz(t, s)
 		const next = "http: \"127.0.0.1:-1\"\nmax_payload: 100\n"
@@ -218,7 +218,7 @@ func TestReloadEnds(t *testing.T) {
 			t.Errorf("varz shows %+v, before %+v", after, before)
 		}
 	})
-	t.Run("spec 02 #112", func(t *testing.T) {
+	t.Run("spec 02 #112 random ports survive a reload", func(t *testing.T) {
 		const ports = "listen: \"127.0.0.1:-1\"\nhttp: \"127.0.0.1:-1\"\n"
 		s := server.Start(t, server.Options{Listen: "none", Config: ports})
 		varz(t, s)
@@ -230,7 +230,7 @@ func TestReloadEnds(t *testing.T) {
 			t.Errorf("varz shows %+v", v)
 		}
 	})
-	t.Run("spec 02 #117", func(t *testing.T) {
+	t.Run("spec 02 #117 flags still win after a reload", func(t *testing.T) {
 		s := server.Start(t, server.Options{
 			Config: "max_payload: 100\n",
 			Args:   []string{"-n", "flagged", "--user", "joe", "--pass", "s", "-D=false", "--max_traced_msg_len", "7", "--client_advertise", "h:9"},
@@ -283,7 +283,7 @@ func users(entries ...string) string {
 
 func TestReloadedConnections(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #108", func(t *testing.T) {
+	t.Run("spec 02 #108 reload disconnects changed users", func(t *testing.T) {
 		const joe, ann, eve, sue = "{user: joe, password: s}", "{user: ann, password: s}", "{user: eve, password: s}", "{user: sue, password: s}"
 		s := server.Start(t, server.Options{Config: users(joe, ann, eve, sue)})
 		var conns []*wire.Conn
@@ -339,7 +339,7 @@ func TestReloadedConnections(t *testing.T) {
 			c.Sync()
 		}
 	})
-	t.Run("spec 02 #109", func(t *testing.T) {
+	t.Run("spec 02 #109 reduced permissions drop only subscriptions", func(t *testing.T) {
 		joe := func(allowed string) string {
 			return users("{user: joe, password: s, permissions: {subscribe: "+allowed+"}}", "{user: ann, password: s}")
 		}
@@ -362,7 +362,7 @@ func TestReloadedConnections(t *testing.T) {
 		c.Expect(wire.Msg("foo.b", "4", "3"))
 		c.Sync()
 	})
-	t.Run("spec 02 #110", func(t *testing.T) {
+	t.Run("spec 02 #110 lowered max_connections closes the excess", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: "max_connections: 5\n"})
 		var conns []*wire.Conn
 		for range 5 {

@@ -13,7 +13,7 @@ func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #61", func(t *testing.T) {
+	t.Run("spec 02 #61 max_connections 0 rejects all clients", func(t *testing.T) {
 		for _, key := range []string{"max_connections", "max_conn"} {
 			for _, value := range []string{"0", "-1"} {
 				s := server.Start(t, server.Options{Config: key + ": " + value + "\n"})
@@ -27,7 +27,7 @@ func TestLimits(t *testing.T) {
 
 func TestTrace(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 02 #95", func(t *testing.T) {
+	t.Run("spec 02 #95 traces redact secrets and truncate payloads", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: `
 trace: true
 max_traced_msg_len: 5

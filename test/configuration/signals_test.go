@@ -65,7 +65,7 @@ func ownProgram(t *testing.T) (path string) {
 func TestSignals(t *testing.T) {
 	t.Parallel()
 	program := server.Binary(t)
-	t.Run("spec 02 #97", func(t *testing.T) {
+	t.Run("spec 02 #97 SIGINT and SIGTERM shut down cleanly", func(t *testing.T) {
 		for s, text := range map[os.Signal]string{os.Interrupt: "interrupt", syscall.SIGTERM: "terminated"} {
 			p := server.Start(t, server.Options{})
 			p.Signal(s)
@@ -77,7 +77,7 @@ func TestSignals(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #98", func(t *testing.T) {
+	t.Run("spec 02 #98 signal flag finds its target", func(t *testing.T) {
 		program := ownProgram(t)
 		name := filepath.Base(program)
 		refused(t, program, "reload", "no "+name+" processes running")
@@ -112,7 +112,7 @@ func TestSignals(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 02 #99", func(t *testing.T) {
+	t.Run("spec 02 #99 signal names", func(t *testing.T) {
 		tests := []struct {
 			word, logged string
 			code         int // -1: killed, -2: goes on
@@ -136,7 +136,7 @@ func TestSignals(t *testing.T) {
 			refused(t, program, strings.ToUpper(test.word)+"="+pid, fmt.Sprintf("unknown signal %q", strings.ToUpper(test.word)))
 		}
 	})
-	t.Run("spec 02 #100", func(t *testing.T) {
+	t.Run("spec 02 #100 pid file with a trailing newline", func(t *testing.T) {
 		s := server.Start(t, server.Options{})
 		s.Write("server.pid", strconv.Itoa(s.PID())+"\n")
 		delivered(t, program, "quit="+s.Path("server.pid"))

@@ -33,7 +33,7 @@ func TestTLSReload(t *testing.T) {
 	t.Parallel()
 	ca := certstest.NewAuthority(t, "root")
 	serial := func(p *certstest.Pair) string { return p.Certificate.Leaf.SerialNumber.String() }
-	t.Run("spec 02 #111", func(t *testing.T) {
+	t.Run("spec 02 #111 reload replaces TLS settings for new connections", func(t *testing.T) {
 		pair := ca.Issue(t, certstest.Localhost())
 		config := tlsBlock(pair, ca, "")
 		s := server.Start(t, server.Options{Config: config})

@@ -20,7 +20,7 @@ func TestTLSFlags(t *testing.T) {
 	ca := certstest.NewAuthority(t, "root")
 	pair := ca.Issue(t, certstest.Localhost())
 	client := ca.Issue(t, certstest.Named("CN=client"))
-	t.Run("spec 02 #49", func(t *testing.T) {
+	t.Run("spec 02 #49 TLS flags and their aliases", func(t *testing.T) {
 		for _, dash := range []string{"-", "--"} {
 			s := server.Start(t, server.Options{Args: []string{dash + "tls", dash + "tlscert", pair.CertFile, dash + "tlskey=" + pair.KeyFile}})
 			wire.ReadySecure(t, s.Addr(), ca.Client(nil))
@@ -33,7 +33,7 @@ func TestTLSFlags(t *testing.T) {
 			_ = wire.Open(t, s.Addr()).ExpectRefusal(ca.Client(nil))
 		}
 	})
-	t.Run("spec 02 #54", func(t *testing.T) {
+	t.Run("spec 02 #54 TLS flags override the file", func(t *testing.T) {
 		s := server.Start(t, server.Options{Config: tlsBlock(pair, ca, ""), Args: []string{"--tls=false"}})
 		wire.Ready(t, s.Addr())
 		failed := server.Launch(t, server.Options{Args: []string{"--tlsverify"}})
@@ -48,7 +48,7 @@ func TestAuthenticationTimeout(t *testing.T) {
 	ca := certstest.NewAuthority(t, "root")
 	pair := ca.Issue(t, certstest.Localhost())
 	const auth = "authorization { token: t }\n"
-	t.Run("spec 02 #66", func(t *testing.T) {
+	t.Run("spec 02 #66 default authorization timeout", func(t *testing.T) {
 		for _, test := range []struct {
 			config string
 			secure bool

@@ -44,7 +44,7 @@ func TestConsumersAcrossAccounts(t *testing.T) {
 	s := start(t, strings.Replace(tenants, "%v", "false", 1))
 	a := connect(t, s, "a:p")
 	stream := a.stream(5, nil)
-	t.Run("spec 06 #125", func(t *testing.T) {
+	t.Run("spec 06 #125 pull and ack work through imports", func(t *testing.T) {
 		b := connect(t, s, "b:p")
 		js, err := jetstream.NewWithAPIPrefix(b.conn, "A.API")
 		b.check(err)
@@ -85,7 +85,7 @@ func TestConsumersAcrossAccounts(t *testing.T) {
 			t.Errorf("%+v, %v", i, err)
 		}
 	})
-	t.Run("spec 06 #18", func(t *testing.T) {
+	t.Run("spec 06 #18 max_consumers counts only ordinary consumers", func(t *testing.T) {
 		_, err := stream.CreateConsumer(a.ctx, jetstream.ConsumerConfig{Durable: "third", AckPolicy: jetstream.AckExplicitPolicy})
 		a.check(err)
 		_, err = stream.CreateConsumer(a.ctx, jetstream.ConsumerConfig{Durable: "fourth"})
@@ -109,7 +109,7 @@ func TestConsumersAcrossAccounts(t *testing.T) {
 
 func TestLongAcknowledgements(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #56", func(t *testing.T) {
+	t.Run("spec 06 #56 v2 ack subjects carry domain and account hash", func(t *testing.T) {
 		for domain, token := range map[string]string{"": "_", "domain: D": "D"} {
 			s := start(t, "feature_flags { js_ack_fc_v2: true }\njetstream { store_dir: data\n"+domain+" }")
 			c := connect(t, s, "")

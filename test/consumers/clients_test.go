@@ -29,7 +29,7 @@ func TestConsumersOfClients(t *testing.T) {
 	c := connect(t, s, "")
 	const messages = 3000
 	stream := c.stream(messages, nil)
-	t.Run("spec 06 #122", func(t *testing.T) {
+	t.Run("spec 06 #122 nats.go consume and fetch calls work", func(t *testing.T) {
 		for name, test := range map[string]func(client, jetstream.Consumer){
 			"consume": func(c client, consumer jetstream.Consumer) {
 				got := make(chan jetstream.Msg, messages)
@@ -161,7 +161,7 @@ func TestConsumersOfClients(t *testing.T) {
 			}
 		})
 	})
-	t.Run("spec 06 #121", func(t *testing.T) {
+	t.Run("spec 06 #121 legacy ordered consumer recovers from deletion", func(t *testing.T) {
 		c := connect(t, s, "")
 		sub, err := c.old.SubscribeSync("s.>", nats.OrderedConsumer(), nats.IdleHeartbeat(200*time.Millisecond))
 		c.check(err)
@@ -184,7 +184,7 @@ func TestConsumersOfClients(t *testing.T) {
 
 func TestWatchers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #123", func(t *testing.T) {
+	t.Run("spec 06 #123 key-value watch ends its initial phase", func(t *testing.T) {
 		s := start(t, "")
 		c := connect(t, s, "")
 		bucket, err := c.js.CreateKeyValue(c.ctx, jetstream.KeyValueConfig{Bucket: "B", History: 3})

@@ -1,3 +1,3 @@
-// Package consumers tests consumers as clients see them, through the program: part 06 of the checklists. What one stream shows is tested
-// beside its code, in plugins/jetstream.
+// Package consumers tests JetStream consumers with stock clients, across accounts and across restarts, as listed in
+// docs/compatibility/06-jetstream-consumers.md. Most lines of that checklist are tested in plugins/jetstream.
 package consumers

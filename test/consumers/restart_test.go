@@ -48,7 +48,7 @@ func TestRestart(t *testing.T) {
 			c = connect(t, s, "")
 			stream, err = c.js.Stream(c.ctx, "S")
 			c.check(err)
-			t.Run("spec 06 #113", func(t *testing.T) {
+			t.Run("spec 06 #113 consumer state survives a restart", func(t *testing.T) {
 				after := c.info(stream, "D")
 				if after.Delivered.Consumer != 5 || after.AckFloor.Stream != 1 || after.NumAckPending != 1 || after.NumPending != 4 || !after.Created.Equal(before.Created) {
 					t.Errorf("%+v, before %+v", after, before)
@@ -60,7 +60,7 @@ func TestRestart(t *testing.T) {
 					t.Error("a consumer that was kept in memory is there")
 				}
 			})
-			t.Run("spec 06 #114", func(t *testing.T) {
+			t.Run("spec 06 #114 overdue messages are redelivered after a restart", func(t *testing.T) {
 				d, err := stream.Consumer(c.ctx, "D")
 				c.check(err)
 				got := make(chan jetstream.Msg, 10)
@@ -91,7 +91,7 @@ func (c client) info(stream jetstream.Stream, name string) *jetstream.ConsumerIn
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 06 #94", func(t *testing.T) {
+	t.Run("spec 06 #94 shutdown ends waiting requests", func(t *testing.T) {
 		s := start(t, "")
 		c := connect(t, s, "")
 		stream := c.stream(0, nil)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestScenario(t *testing.T) {
-	t.Run("spec 10 scenario 23", func(t *testing.T) {
+	t.Run("spec 10 scenario 23 container image and service manager", func(t *testing.T) {
 		t.Run("image", testImage)
 		t.Run("unit", testUnit)
 		t.Run("unit of nats-server", testUsualUnit)

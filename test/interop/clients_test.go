@@ -78,7 +78,7 @@ var clients = []client{
 }
 
 func TestClients(t *testing.T) {
-	t.Run("spec 01 #129", func(t *testing.T) {
+	t.Run("spec 01 #129 stock clients work unchanged", func(t *testing.T) {
 		for _, c := range clients {
 			t.Run(c.name, func(t *testing.T) {
 				if os.Getenv(enable) == "" {

@@ -13,7 +13,7 @@ import (
 
 // What the tool does with consumers. A step is skipped where the tool is not installed.
 func TestConsumersByTool(t *testing.T) {
-	t.Run("spec 06 #124", func(t *testing.T) {
+	t.Run("spec 06 #124 nats consumer commands work", func(t *testing.T) {
 		broker := server.Start(t, server.Options{Config: "jetstream { store_dir: data }"})
 		nc := natsgo.Connect(t, broker.URL(""))
 		js, err := jetstream.New(nc)

@@ -46,7 +46,7 @@ func TestStreamsByTool(t *testing.T) {
 		{"stream purge S --keep 50 -f", "Messages: 50"},
 		{"stream copy S T --subjects t", "Stream T was created"},
 	})
-	t.Run("spec 05 #77", func(t *testing.T) {
+	t.Run("spec 05 #77 nats CLI backs up and restores a stream", func(t *testing.T) {
 		steps(t, [][2]string{
 			{"consumer add S C --pull --ack explicit --defaults", "C"},
 			{"consumer next S C --count 3", "message453"},

@@ -12,7 +12,7 @@ import (
 
 // The command-line tool of NATS is made of the calls of nats.go that this test makes. Where the tool itself is installed, it is run too.
 func TestCommandLineTool(t *testing.T) {
-	t.Run("spec 01 #132", func(t *testing.T) {
+	t.Run("spec 01 #132 basic nats CLI commands work", func(t *testing.T) {
 		broker := server.Start(t, server.Options{})
 		nc := natsgo.Connect(t, broker.URL(""))
 		if rtt, err := nc.RTT(); err != nil || rtt <= 0 {

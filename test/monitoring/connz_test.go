@@ -67,7 +67,7 @@ func closed(t *testing.T, site *web.Site, n int) []web.Object {
 
 func TestConnzPages(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #22", func(t *testing.T) {
+	t.Run("spec 04 #22 connz defaults", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		z := site.Object("/connz")
@@ -82,7 +82,7 @@ func TestConnzPages(t *testing.T) {
 			t.Errorf("order %v", ids(t, z))
 		}
 	})
-	t.Run("spec 04 #23", func(t *testing.T) {
+	t.Run("spec 04 #23 out-of-range limit and offset", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 3)
@@ -94,7 +94,7 @@ func TestConnzPages(t *testing.T) {
 			t.Error("a page behind the end has no list")
 		}
 	})
-	t.Run("spec 04 #24", func(t *testing.T) {
+	t.Run("spec 04 #24 connz pages with limit and offset", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 5)
@@ -105,7 +105,7 @@ func TestConnzPages(t *testing.T) {
 			t.Errorf("listed %v of %v", got, all)
 		}
 	})
-	t.Run("spec 04 #29", func(t *testing.T) {
+	t.Run("spec 04 #29 cid selects one connection", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		clients := several(t, s, 3)
@@ -123,7 +123,7 @@ func TestConnzPages(t *testing.T) {
 		envelope(t, site.Object(path+"&state=any"), 1, 3, 0, 1)
 		envelope(t, site.Object("/connz?cid=0"), 2, 2, 0, 1024)
 	})
-	t.Run("spec 04 #30", func(t *testing.T) {
+	t.Run("spec 04 #30 unknown account gives an empty connz", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 1)
@@ -137,7 +137,7 @@ func TestConnzPages(t *testing.T) {
 
 func TestConnzStates(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #27", func(t *testing.T) {
+	t.Run("spec 04 #27 stop and reason sort only closed connections", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		clients := several(t, s, 3)
@@ -159,7 +159,7 @@ func TestConnzStates(t *testing.T) {
 			t.Errorf("by the reason: %s", names)
 		}
 	})
-	t.Run("spec 04 #28", func(t *testing.T) {
+	t.Run("spec 04 #28 state any lists open and closed", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 2)[0].Close()
@@ -175,7 +175,7 @@ func TestConnzStates(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #36", func(t *testing.T) {
+	t.Run("spec 04 #36 closed entries keep reason and subscriptions", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		c := several(t, s, 1)[0]
@@ -200,7 +200,7 @@ func TestConnzStates(t *testing.T) {
 			t.Errorf("what it was subscribed to: %v", subs)
 		}
 	})
-	t.Run("spec 04 #37", func(t *testing.T) {
+	t.Run("spec 04 #37 max_closed_clients keeps the newest", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, noSystem+"max_closed_clients: 3")
 		for i := range 5 {
@@ -210,7 +210,7 @@ func TestConnzStates(t *testing.T) {
 		}
 		site.Until("/connz?state=closed", func(z web.Object) bool { return slices.Equal(ids(t, z), []int64{3, 4, 5}) })
 	})
-	t.Run("spec 04 #38", func(t *testing.T) {
+	t.Run("spec 04 #38 closed entries name the close reason", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "authorization { user: u, password: p }")
 		refused := wire.Open(t, s.Addr())
@@ -240,7 +240,7 @@ func names(t *testing.T, z web.Object) string {
 
 func TestConnzOrder(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #25", func(t *testing.T) {
+	t.Run("spec 04 #25 connz sort orders", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		clients := several(t, s, 3)
@@ -280,7 +280,7 @@ func TestConnzOrder(t *testing.T) {
 			t.Errorf("by round trip: %v", rtts)
 		}
 	})
-	t.Run("spec 04 #26", func(t *testing.T) {
+	t.Run("spec 04 #26 unknown sort option gives 400", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for _, sort := range []string{"foo", "CID", "cid ", "msgs"} {
@@ -306,7 +306,7 @@ const tenants = `accounts {
 func TestConnzIdentity(t *testing.T) {
 	t.Parallel()
 	private := []string{"authorized_user", "account", "jwt", "tls_peer_certs", "name_tag", "issuer_key", "tags"}
-	t.Run("spec 04 #31", func(t *testing.T) {
+	t.Run("spec 04 #31 connz filters by user", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, tenants)
 		for _, user := range []string{"ann", "bob", "cat"} {
@@ -323,7 +323,7 @@ func TestConnzIdentity(t *testing.T) {
 		envelope(t, site.Object("/connz?acc=A&user=ann"), 1, 2, 0, 1024)
 		envelope(t, site.Object("/connz?user=ann"), 1, 3, 0, 1024)
 	})
-	t.Run("spec 04 #32", func(t *testing.T) {
+	t.Run("spec 04 #32 identity is hidden without auth", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, tenants)
 		wire.Ready(t, s.Addr(), `"user":"ann","pass":"p"`)
@@ -338,7 +338,7 @@ func TestConnzIdentity(t *testing.T) {
 			t.Errorf("shown when asked for: %v", c)
 		}
 	})
-	t.Run("spec 04 #33", func(t *testing.T) {
+	t.Run("spec 04 #33 auth shows identity and hides secrets", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "authorization { token: s3cr3t-token }")
 		wire.Ready(t, s.Addr(), `"auth_token":"s3cr3t-token"`)
@@ -398,7 +398,7 @@ func TestConnzNKey(t *testing.T) {
 
 func TestConnzRows(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #35", func(t *testing.T) {
+	t.Run("spec 04 #35 connz lists subscriptions on request", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 1)[0].Sync()
@@ -433,7 +433,7 @@ func TestConnzRows(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #39", func(t *testing.T) {
+	t.Run("spec 04 #39 rtt is a duration string", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		c := wire.Open(t, s.Addr())

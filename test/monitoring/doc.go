@@ -1,3 +1,3 @@
-// Package monitoring holds the lines of docs/compatibility/04-monitoring-system-events.md, asked of the running program. Each line is a
-// subtest named `spec 04 #N`. What is written about the members of documents stands in shapes_test.go, one line for each.
+// Package monitoring tests the HTTP monitoring endpoints and the system account's events and services, as listed in
+// docs/compatibility/04-monitoring-system-events.md. The expected fields of each JSON response are in shapes_test.go.
 package monitoring

@@ -21,7 +21,7 @@ const notFound = "404 page not found\n"
 
 func TestPaths(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #1", func(t *testing.T) {
+	t.Run("spec 04 #1 known paths are served and others are 404", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for path, status := range pages {
@@ -43,7 +43,7 @@ func TestPaths(t *testing.T) {
 			t.Errorf("//varz: status %d, %v", a.Status, a.Header)
 		}
 	})
-	t.Run("spec 04 #2", func(t *testing.T) {
+	t.Run("spec 04 #2 http_base_path moves all endpoints", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "http_base_path: nats")
 		for path, status := range pages {
@@ -68,7 +68,7 @@ func TestPaths(t *testing.T) {
 			t.Errorf("base path %v, counted %v", v["http_base_path"], v["http_req_stats"])
 		}
 	})
-	t.Run("spec 04 #3", func(t *testing.T) {
+	t.Run("spec 04 #3 conflicting HTTP settings fail the start", func(t *testing.T) {
 		t.Parallel()
 		for text, args := range map[string][]string{
 			"Can't start monitoring: can't specify both HTTP (8222) and HTTPs (8223) ports": {"-m", "8222", "-ms", "8223"},
@@ -85,7 +85,7 @@ func TestPaths(t *testing.T) {
 
 func TestAnswers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #5", func(t *testing.T) {
+	t.Run("spec 04 #5 JSON responses carry content type and CORS", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for path := range documents {
@@ -105,7 +105,7 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("/debug/vars: %v", h)
 		}
 	})
-	t.Run("spec 04 #6", func(t *testing.T) {
+	t.Run("spec 04 #6 callback wraps the response as JSONP", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		paths := []string{"/ipqueuesz?all=1"}
@@ -136,7 +136,7 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("the first of two callbacks does not count: %.40q", a.Body)
 		}
 	})
-	t.Run("spec 04 #7", func(t *testing.T) {
+	t.Run("spec 04 #7 POST and HEAD work like GET", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for _, method := range []string{http.MethodPost, http.MethodOptions, http.MethodPut} {
@@ -164,7 +164,7 @@ func TestCounting(t *testing.T) {
 	requests := func(t *testing.T, site *web.Site) web.Object {
 		return site.Object("/varz")["http_req_stats"].(web.Object)
 	}
-	t.Run("spec 04 #8", func(t *testing.T) {
+	t.Run("spec 04 #8 subscriptionsz is an alias of subsz", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		site.Get("/subsz")
@@ -174,7 +174,7 @@ func TestCounting(t *testing.T) {
 			t.Errorf("counted %v", counted)
 		}
 	})
-	t.Run("spec 04 #9", func(t *testing.T) {
+	t.Run("spec 04 #9 debug endpoints are not counted", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for path := range pages {
@@ -192,7 +192,7 @@ func TestCounting(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #10", func(t *testing.T) {
+	t.Run("spec 04 #10 counting of requests with bad parameters", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for _, path := range []string{"/connz?limit=x", "/routez?subs=x", "/subsz?limit=x", "/leafz?subs=x", "/connz?sort=x"} {
@@ -209,7 +209,7 @@ func TestCounting(t *testing.T) {
 
 func TestParameters(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #11", func(t *testing.T) {
+	t.Run("spec 04 #11 bad connz parameters give 400", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for path, text := range map[string]string{
@@ -239,7 +239,7 @@ func TestParameters(t *testing.T) {
 			site.Get(path)
 		}
 	})
-	t.Run("spec 04 #12", func(t *testing.T) {
+	t.Run("spec 04 #12 subs detail is accepted per endpoint", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for _, path := range []string{"/connz", "/routez", "/gatewayz"} {
@@ -255,7 +255,7 @@ func TestParameters(t *testing.T) {
 
 func TestDebug(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #62", func(t *testing.T) {
+	t.Run("spec 04 #62 expvar is served and pprof is separate", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Args: []string{"-m", "-1", "--profile", "-1", "--user", "a", "--pass", "s3cr3t"}})
 		site := web.Of(s, t)

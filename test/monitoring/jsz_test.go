@@ -56,7 +56,7 @@ accounts {
 			t.Errorf("%s describes %q, want %q", path, got, want)
 		}
 	}
-	t.Run("spec 04 #51", func(t *testing.T) {
+	t.Run("spec 04 #51 jsz detail options", func(t *testing.T) {
 		expect("/jsz?config=1")
 		expect("/jsz?acc=A", "A")
 		expect("/jsz?consumers=1", "A", "B")
@@ -67,9 +67,9 @@ accounts {
 			t.Errorf("%v", about)
 		}
 	})
-	t.Run("spec 04 #52", func(t *testing.T) { expect("/jsz?accounts=1&limit=1&offset=1", "B") })
-	t.Run("spec 04 #53", func(t *testing.T) { expect("/jsz?leader-only=1") })
-	t.Run("spec 04 #54", func(t *testing.T) {
+	t.Run("spec 04 #52 jsz pages accounts", func(t *testing.T) { expect("/jsz?accounts=1&limit=1&offset=1", "B") })
+	t.Run("spec 04 #53 jsz leader-only on a single server", func(t *testing.T) { expect("/jsz?leader-only=1") })
+	t.Run("spec 04 #54 reserved memory of an unlimited account", func(t *testing.T) {
 		a := site.Get("/jsz?acc=A").Body
 		if !strings.Contains(a, `"reserved_memory": 18446744073709551615`) {
 			t.Error(a)
@@ -79,7 +79,7 @@ accounts {
 			t.Errorf("%v", b)
 		}
 	})
-	t.Run("spec 04 #55", func(t *testing.T) {
+	t.Run("spec 04 #55 jsz raft option adds leader counts", func(t *testing.T) {
 		z := site.Object("/jsz?raft=1")
 		if z["streams_leader"] != z["streams"] || z["consumers_leader"] != z["consumers"] || z["streams"] == nil {
 			t.Errorf("%v", z)
@@ -88,7 +88,7 @@ accounts {
 			t.Error("leaders are told of unasked")
 		}
 	})
-	t.Run("spec 04 #99", func(t *testing.T) {
+	t.Run("spec 04 #99 account JSZ describes one account", func(t *testing.T) {
 		nc := natsgo.Connect(t, s.URL("s:s"))
 		for account, want := range map[string]string{
 			"A": `"id":"A"`, "C": `account \"C\" not jetstream enabled`, "NOBODY": `account \"NOBODY\" not found`,

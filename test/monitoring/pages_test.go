@@ -20,7 +20,7 @@ import (
 
 func TestSubsz(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #45", func(t *testing.T) {
+	t.Run("spec 04 #45 subsz statistics and list and test", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, noSystem+tenants)
 		ann, cat := wire.Ready(t, s.Addr(), `"user":"ann","pass":"p"`), wire.Ready(t, s.Addr(), `"user":"cat","pass":"p"`)
@@ -65,7 +65,7 @@ func TestSubsz(t *testing.T) {
 			site.Refused("/subsz?test="+escaped(subject), http.StatusBadRequest, "invalid test subject, must be valid publish subject: "+subject)
 		}
 	})
-	t.Run("spec 04 #46", func(t *testing.T) {
+	t.Run("spec 04 #46 subsz for an unknown account is empty", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 1)[0].Send("SUB a 1\r\n")
@@ -80,7 +80,7 @@ func TestSubsz(t *testing.T) {
 
 func TestAccounts(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #47", func(t *testing.T) {
+	t.Run("spec 04 #47 accountz lists accounts", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, tenants)
 		z := site.Object("/accountz")
@@ -103,7 +103,7 @@ func TestAccounts(t *testing.T) {
 			t.Errorf("without a system account: %v", z)
 		}
 	})
-	t.Run("spec 04 #49", func(t *testing.T) {
+	t.Run("spec 04 #49 accstatz omits idle accounts", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, tenants)
 		if list := web.List(t, site.Object("/accstatz"), "account_statz"); len(list) != 0 {
@@ -135,7 +135,7 @@ func TestAccounts(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #56", func(t *testing.T) {
+	t.Run("spec 04 #56 healthz reports ok", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for _, query := range []string{"", "?js-enabled-only=1", "?js-server-only=1", "?js-enabled=true", "?details=1", "?account=x&stream=y&consumer=z"} {
@@ -144,7 +144,7 @@ func TestHealth(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #57", func(t *testing.T) {
+	t.Run("spec 04 #57 healthz options need their parents", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for query, body := range map[string]string{
@@ -158,7 +158,7 @@ func TestHealth(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #58", func(t *testing.T) {
+	t.Run("spec 04 #58 healthz reports unknown assets", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "jetstream { store_dir: state }\n")
 		js, err := natsgo.Connect(t, s.URL("")).JetStream()
@@ -190,7 +190,7 @@ func TestHealth(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #59", func(t *testing.T) {
+	t.Run("spec 04 #59 healthz fails in lame duck mode", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		several(t, s, 1)
@@ -217,7 +217,7 @@ func TestHealth(t *testing.T) {
 func TestWithoutPeers(t *testing.T) {
 	t.Parallel()
 	_, site := start(t, "")
-	t.Run("spec 04 #50", func(t *testing.T) {
+	t.Run("spec 04 #50 jsz without JetStream reports disabled", func(t *testing.T) {
 		z := site.Object("/jsz")
 		if z["disabled"] != true {
 			t.Errorf("%v", z)
@@ -229,7 +229,7 @@ func TestWithoutPeers(t *testing.T) {
 	t.Run("jsz of leaders only", func(t *testing.T) {
 		site.Refused("/jsz?leader-only=1", 400, "filtered response: not leader")
 	})
-	t.Run("spec 04 #61", func(t *testing.T) {
+	t.Run("spec 04 #61 ipqueuesz lists queues on request", func(t *testing.T) {
 		for _, query := range []string{"", "?queues=x"} {
 			if a := site.Get("/ipqueuesz" + query); a.Body != "{}" {
 				t.Errorf("%s: %s", query, a.Body)

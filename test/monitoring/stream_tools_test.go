@@ -23,7 +23,7 @@ func TestToolsOfStreams(t *testing.T) {
 	if _, err := ann.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), natsgo.Patience); err != nil {
 		t.Fatal(err)
 	}
-	t.Run("spec 04 #105", func(t *testing.T) {
+	t.Run("spec 04 #105 nats server commands work", func(t *testing.T) {
 		has(t, data(t, admin, toAll+"JSZ", `{"accounts":true,"streams":true,"consumer":true,"config":true}`), "account_details streams consumers api total")
 		for _, args := range [][]string{
 			{"server", "report", "jetstream"}, {"server", "request", "jetstream"}, {"server", "request", "jetstream-health"}, {"server", "list"}, {"server", "stream-check"},
@@ -34,8 +34,10 @@ func TestToolsOfStreams(t *testing.T) {
 		tool(t, s, "ann", "server", "check", "jetstream")
 		tool(t, s, "ann", "server", "check", "stream", "--stream", "S")
 	})
-	t.Run("spec 04 #106", func(t *testing.T) { tool(t, s, "ann", "account", "info") })
-	t.Run("spec 04 #107", func(t *testing.T) {
+	t.Run("spec 04 #106 nats account commands work for ordinary users", func(t *testing.T) {
+		tool(t, s, "ann", "account", "info")
+	})
+	t.Run("spec 04 #107 nats watch and events and top get live data", func(t *testing.T) {
 		events := follow(t, ann, "$JS.EVENT.ADVISORY.>", "$JS.EVENT.METRIC.>")
 		if _, err := ann.Request("$JS.API.STREAM.INFO.S", nil, natsgo.Patience); err != nil {
 			t.Fatal(err)
@@ -45,7 +47,7 @@ func TestToolsOfStreams(t *testing.T) {
 		}
 		has(t, member(t, ask(t, admin, "$SYS.REQ.SERVER.PING", ""), "statsz"), "jetstream")
 	})
-	t.Run("spec 04 #108", func(t *testing.T) {
+	t.Run("spec 04 #108 nats audit gathers and analyses", func(t *testing.T) {
 		for name, body := range map[string]string{"EXPVARZ": "{}", "PROFILEZ": `{"name":"heap"}`} {
 			data(t, admin, own(admin, name), body)
 		}

@@ -12,7 +12,7 @@ import (
 
 func TestSystemAccount(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #63", func(t *testing.T) {
+	t.Run("spec 04 #63 default system account and its imports", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		if v := site.Object("/varz"); v["system_account"] != "$SYS" {
@@ -31,7 +31,7 @@ func TestSystemAccount(t *testing.T) {
 			t.Errorf("user %v", u)
 		}
 	})
-	t.Run("spec 04 #64", func(t *testing.T) {
+	t.Run("spec 04 #64 no_system_account disables system requests", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, noSystem+tenants)
 		if v := site.Object("/varz"); v["system_account"] != nil {
@@ -42,7 +42,7 @@ func TestSystemAccount(t *testing.T) {
 			nobody(t, nc, "$SYS.REQ."+name)
 		}
 	})
-	t.Run("spec 04 #65", func(t *testing.T) {
+	t.Run("spec 04 #65 ordinary users cannot reach server services", func(t *testing.T) {
 		t.Parallel()
 		s, _ := administer(t, administered)
 		nc := as(t, s, "ann")
@@ -53,7 +53,7 @@ func TestSystemAccount(t *testing.T) {
 			nobody(t, nc, subject)
 		}
 	})
-	t.Run("spec 04 #66", func(t *testing.T) {
+	t.Run("spec 04 #66 CONNZ shows only the caller's account", func(t *testing.T) {
 		t.Parallel()
 		s, _ := administer(t, administered)
 		ann := as(t, s, "ann")
@@ -65,7 +65,7 @@ func TestSystemAccount(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #67", func(t *testing.T) {
+	t.Run("spec 04 #67 STATZ shows only the caller's account", func(t *testing.T) {
 		t.Parallel()
 		s, _ := administer(t, administered)
 		ann := as(t, s, "ann")
@@ -76,7 +76,7 @@ func TestSystemAccount(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #68", func(t *testing.T) {
+	t.Run("spec 04 #68 system exports are scoped by account token", func(t *testing.T) {
 		t.Parallel()
 		const exports = `exports: [ {stream: "$SYS.ACCOUNT.*.>", account_token_position: 3},
 			{service: "$SYS.REQ.ACCOUNT.*.*", response: stream, account_token_position: 4} ]`

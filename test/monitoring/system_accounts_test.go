@@ -15,7 +15,7 @@ import (
 
 func TestSystemAccountServices(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #48", func(t *testing.T) {
+	t.Run("spec 04 #48 account detail shows mappings and imports", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, `accounts {
 			$SYS { users: [ {user: sys, password: p} ] }
@@ -42,7 +42,7 @@ func TestSystemAccountServices(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #98", func(t *testing.T) {
+	t.Run("spec 04 #98 account STATZ skips unused accounts", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		as(t, s, "ann")
@@ -58,7 +58,7 @@ func TestSystemAccountServices(t *testing.T) {
 		}
 		silent(t, admin, "$SYS.REQ.ACCOUNT.PING.STATZ", `{"accounts":["B"]}`)
 	})
-	t.Run("spec 04 #100", func(t *testing.T) {
+	t.Run("spec 04 #100 CONNS for another account gets no response", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		as(t, s, "ann")
@@ -72,7 +72,7 @@ func TestSystemAccountServices(t *testing.T) {
 		silent(t, admin, "$SYS.REQ.ACCOUNT.B.CONNS", "")
 		silent(t, admin, "$SYS.REQ.ACCOUNT.NOBODY.CONNS", "")
 	})
-	t.Run("spec 04 #101", func(t *testing.T) {
+	t.Run("spec 04 #101 USER.INFO returns user and permissions", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: `accounts { A { users: [ {user: ann, password: p, permissions: {
 			publish: {allow: ["a.>", "$SYS.REQ.USER.INFO"], deny: b}, subscribe: {allow: ["foo q", "_INBOX.>"]}, allow_responses: {max: 3, expires: "5s"}
@@ -98,7 +98,7 @@ func TestSystemAccountServices(t *testing.T) {
 			t.Errorf("%d more answers, %v", n, err)
 		}
 	})
-	t.Run("spec 04 #102", func(t *testing.T) {
+	t.Run("spec 04 #102 SUBSCRIBERS counts subscriptions", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, `accounts {
 			$SYS { users: [ {user: sys, password: p} ], exports: [ {service: "$SYS.DEBUG.SUBSCRIBERS"} ] }
@@ -140,7 +140,7 @@ func holds(list any, want ...string) bool {
 
 func TestSystemUsers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 03 #15", func(t *testing.T) {
+	t.Run("spec 03 #15 token users are redacted", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: `authorization { token: s3cr3t-token }`})
 		nc := natsgo.Connect(t, s.URL("s3cr3t-token"))
@@ -155,7 +155,7 @@ func TestSystemUsers(t *testing.T) {
 			t.Errorf("event %v", e)
 		}
 	})
-	t.Run("spec 03 #50", func(t *testing.T) {
+	t.Run("spec 03 #50 failed login publishes a server event", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.SERVER.*.CLIENT.AUTH.ERR")
@@ -165,7 +165,7 @@ func TestSystemUsers(t *testing.T) {
 			t.Errorf("event %v", e)
 		}
 	})
-	t.Run("spec 03 #51", func(t *testing.T) {
+	t.Run("spec 03 #51 unknown user event goes to the global account", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: administered + "\nno_auth_user: eve\nauthorization { users: [ {user: eve, password: p} ] }"})
 		eve, ann := as(t, s, "eve"), as(t, s, "ann")
@@ -179,7 +179,7 @@ func TestSystemUsers(t *testing.T) {
 			t.Errorf("%d events in the intended account, %v", n, err)
 		}
 	})
-	t.Run("spec 03 #52", func(t *testing.T) {
+	t.Run("spec 03 #52 every connection publishes DISCONNECT", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered+"\nauthorization { timeout: 0.2 }")
 		next := follow(t, admin, "$SYS.ACCOUNT.*.DISCONNECT")
@@ -199,7 +199,7 @@ func TestSystemUsers(t *testing.T) {
 			t.Errorf("unknown verb: %v", e)
 		}
 	})
-	t.Run("spec 03 #53", func(t *testing.T) {
+	t.Run("spec 03 #53 CONNECT event describes the client", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.ACCOUNT.*.CONNECT")
@@ -209,7 +209,7 @@ func TestSystemUsers(t *testing.T) {
 			t.Errorf("client %v", c)
 		}
 	})
-	t.Run("spec 03 #74", func(t *testing.T) {
+	t.Run("spec 03 #74 USER.INFO describes the caller", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: `accounts { A { default_permissions: {publish: {deny: x}}, users: [ {user: ann, password: p} ] } }`})
 		z := data(t, as(t, s, "ann"), "$SYS.REQ.USER.INFO", "")

@@ -31,7 +31,7 @@ func done(t *testing.T, answer web.Object) {
 
 func TestSystemCommands(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #95", func(t *testing.T) {
+	t.Run("spec 04 #95 KICK closes a client", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.ACCOUNT.A.DISCONNECT")
@@ -51,7 +51,7 @@ func TestSystemCommands(t *testing.T) {
 			silent(t, admin, own(admin, "LDM"), body)
 		}
 	})
-	t.Run("spec 04 #96", func(t *testing.T) {
+	t.Run("spec 04 #96 LDM notifies one client", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		c := wire.Ready(t, s.Addr(), `"user":"ann","pass":"p","protocol":1`)
@@ -70,7 +70,7 @@ func TestSystemCommands(t *testing.T) {
 			t.Errorf("nobody: %d %s", code, got)
 		}
 	})
-	t.Run("spec 01 #116", func(t *testing.T) {
+	t.Run("spec 01 #116 LDM and KICK affect one client", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		first, second := wire.Ready(t, s.Addr(), `"user":"ann","pass":"p","protocol":1`), wire.Ready(t, s.Addr(), `"user":"bob","pass":"p","protocol":1`)
@@ -84,7 +84,7 @@ func TestSystemCommands(t *testing.T) {
 		first.ExpectClosed()
 		second.Sync() // it was sent nothing before
 	})
-	t.Run("spec 04 #97", func(t *testing.T) {
+	t.Run("spec 04 #97 RELOAD rereads the configuration", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		before := moment(t, data(t, admin, toAll+"VARZ", ""), "config_load_time")
@@ -96,7 +96,7 @@ func TestSystemCommands(t *testing.T) {
 		}
 		silent(t, admin, own(admin, "RELOAD"), `{"server_name":"other"}`)
 	})
-	t.Run("spec 02 #107", func(t *testing.T) {
+	t.Run("spec 02 #107 reload through the system account", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		done(t, ask(t, admin, own(admin, "RELOAD"), "{}"))

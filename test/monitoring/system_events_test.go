@@ -31,7 +31,7 @@ func refusedLogin(t *testing.T, s *server.Server, user string) {
 
 func TestSystemEvents(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #69", func(t *testing.T) {
+	t.Run("spec 04 #69 connect events are published in order", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.>")
@@ -49,7 +49,7 @@ func TestSystemEvents(t *testing.T) {
 			t.Errorf("then %v", e)
 		}
 	})
-	t.Run("spec 04 #70", func(t *testing.T) {
+	t.Run("spec 04 #70 disconnect events carry counters and reason", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		ann := as(t, s, "ann")
@@ -71,7 +71,7 @@ func TestSystemEvents(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #71", func(t *testing.T) {
+	t.Run("spec 04 #71 direction of sent counters", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		ann, bob := as(t, s, "ann"), as(t, s, "bob")
@@ -89,7 +89,7 @@ func TestSystemEvents(t *testing.T) {
 		counted(t, e.Object, "sent", 1, 4)
 		counted(t, e.Object, "received", 2, 5)
 	})
-	t.Run("spec 04 #72", func(t *testing.T) {
+	t.Run("spec 04 #72 global account publishes no CONNS", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, "accounts { $SYS { users: [ {user: sys, password: p} ] } }")
 		next := follow(t, admin, "$SYS.ACCOUNT.>", "$SYS.SERVER.ACCOUNT.>")
@@ -100,7 +100,7 @@ func TestSystemEvents(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #74", func(t *testing.T) {
+	t.Run("spec 04 #74 bad password publishes an auth error event", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.ACCOUNT.>", "$SYS.SERVER.*.CLIENT.AUTH.ERR")
@@ -113,7 +113,7 @@ func TestSystemEvents(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #81", func(t *testing.T) {
+	t.Run("spec 04 #81 advisories start with type and id and time", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.ACCOUNT.>", "$SYS.SERVER.ACCOUNT.>", "$SYS.SERVER.*.CLIENT.AUTH.ERR")
@@ -126,7 +126,7 @@ func TestSystemEvents(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #82", func(t *testing.T) {
+	t.Run("spec 04 #82 server sequence and flags", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.ACCOUNT.>", "$SYS.SERVER.>")
@@ -156,7 +156,7 @@ func skipStatsz(next func() event) event {
 
 func TestSystemStatistics(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #79", func(t *testing.T) {
+	t.Run("spec 04 #79 PING without reply broadcasts STATSZ", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		next := follow(t, admin, "$SYS.SERVER.*.STATSZ")

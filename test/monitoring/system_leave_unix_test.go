@@ -9,7 +9,7 @@ import (
 
 func TestSystemLeave(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #80", func(t *testing.T) {
+	t.Run("spec 04 #80 SHUTDOWN and LAMEDUCK carry the server object", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered+"\nlame_duck_grace_period: 20s\nlame_duck_duration: 30s")
 		next := follow(t, admin, "$SYS.SERVER.*.LAMEDUCK", "$SYS.SERVER.*.SHUTDOWN")

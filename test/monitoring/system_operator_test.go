@@ -26,7 +26,7 @@ func TestSystemOperator(t *testing.T) {
 		c.Permissions.Pub.Deny.Add("x")
 	})
 	nc := natsgo.Connect(t, s.URL(""), u.Option())
-	t.Run("spec 03 #53", func(t *testing.T) {
+	t.Run("spec 03 #53 CONNECT event describes a JWT user", func(t *testing.T) {
 		e := next()
 		c := member(t, e.Object, "client")
 		if e.subject != "$SYS.ACCOUNT."+a.Public+".CONNECT" || c["user"] != u.Public || c["acc"] != a.Public || c["jwt"] != u.JWT || c["issuer_key"] != a.Public ||

@@ -29,7 +29,7 @@ func keys(o web.Object) string { return strings.Join(slices.Sorted(maps.Keys(o))
 
 func TestSystemServices(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #84", func(t *testing.T) {
+	t.Run("spec 04 #84 services answer by id and by PING", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		id := admin.ConnectedServerId()
@@ -56,7 +56,7 @@ func TestSystemServices(t *testing.T) {
 		silent(t, admin, own(admin, "JSZ"), `{"leader_only":true}`)
 		data(t, admin, toAll+"JSZ", `{"leader_only":false}`)
 	})
-	t.Run("spec 04 #85", func(t *testing.T) {
+	t.Run("spec 04 #85 shapes of PING and STATSZ and IDZ", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		for _, subject := range []string{"$SYS.REQ.SERVER.PING", toAll + "STATSZ", toServer + admin.ConnectedServerId() + ".STATSZ"} {
@@ -73,7 +73,7 @@ func TestSystemServices(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #86", func(t *testing.T) {
+	t.Run("spec 04 #86 malformed request bodies give 400", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		for _, body := range []string{"{bad", `{"limit":"x"}`, `{"server_name":7}`, `{"tags":"a"}`, "[]", " "} {
@@ -88,7 +88,7 @@ func TestSystemServices(t *testing.T) {
 			t.Errorf("unknown keys and other case: %v", z)
 		}
 	})
-	t.Run("spec 04 #87", func(t *testing.T) {
+	t.Run("spec 04 #87 option errors give 500", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		for _, test := range []struct{ name, body, want string }{
@@ -102,7 +102,7 @@ func TestSystemServices(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #88", func(t *testing.T) {
+	t.Run("spec 04 #88 requests without reply are ignored", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		cat := as(t, s, "cat")
@@ -132,7 +132,7 @@ func TestSystemServices(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #89", func(t *testing.T) {
+	t.Run("spec 04 #89 server filters select responders", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		for _, filter := range []string{
@@ -150,14 +150,14 @@ func TestSystemServices(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #90", func(t *testing.T) {
+	t.Run("spec 04 #90 active_servers counts the responders", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		if s := member(t, ask(t, admin, "$SYS.REQ.SERVER.PING", ""), "statsz"); web.Number(t, s, "active_servers") != 1 {
 			t.Errorf("statistics %v", s)
 		}
 	})
-	t.Run("spec 04 #91", func(t *testing.T) {
+	t.Run("spec 04 #91 responses are compressed on request", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		for accepts, want := range map[string]string{
@@ -172,7 +172,7 @@ func TestSystemServices(t *testing.T) {
 			object(t, decoded(t, admin, toAll+"IDZ", accepts, ""))
 		}
 	})
-	t.Run("spec 04 #92", func(t *testing.T) {
+	t.Run("spec 04 #92 CONNZ takes numeric state and subject filter", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		ann, bob := as(t, s, "ann"), as(t, s, "bob")
@@ -191,7 +191,7 @@ func TestSystemServices(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #93", func(t *testing.T) {
+	t.Run("spec 04 #93 HEALTHZ reports inside data", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		if z := data(t, admin, toAll+"HEALTHZ", ""); z["status"] != "ok" || web.Number(t, z, "status_code") != 200 {
@@ -203,7 +203,7 @@ func TestSystemServices(t *testing.T) {
 			t.Errorf("health %v", answer)
 		}
 	})
-	t.Run("spec 04 #94", func(t *testing.T) {
+	t.Run("spec 04 #94 PROFILEZ returns a profile or an error", func(t *testing.T) {
 		t.Parallel()
 		_, admin := administer(t, administered)
 		for _, body := range []string{`{"name":"goroutine"}`, `{"name":"heap"}`, `{"name":"goroutine","debug":1}`, `{"name":"cpu","duration":1000000}`} {

@@ -30,7 +30,7 @@ func tool(t *testing.T, s *server.Server, user string, args ...string) {
 
 func TestSystemTools(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #105", func(t *testing.T) {
+	t.Run("spec 04 #105 nats server commands work", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		first := member(t, ask(t, admin, "$SYS.REQ.SERVER.PING", "{}"), "statsz")
@@ -53,7 +53,7 @@ func TestSystemTools(t *testing.T) {
 			tool(t, s, "sys", args...)
 		}
 	})
-	t.Run("spec 04 #106", func(t *testing.T) {
+	t.Run("spec 04 #106 nats account commands work for ordinary users", func(t *testing.T) {
 		t.Parallel()
 		s, _ := administer(t, administered)
 		ann := as(t, s, "ann")
@@ -69,7 +69,7 @@ func TestSystemTools(t *testing.T) {
 			tool(t, s, "ann", args...)
 		}
 	})
-	t.Run("spec 04 #107", func(t *testing.T) {
+	t.Run("spec 04 #107 nats watch and events and top get live data", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		servers, accounts := follow(t, admin, "$SYS.SERVER.*.STATSZ"), follow(t, admin, "$SYS.ACCOUNT.*.SERVER.CONNS")
@@ -89,7 +89,7 @@ func TestSystemTools(t *testing.T) {
 // A client that was kicked is among those that are over.
 func TestSystemKickedIsSeen(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #38", func(t *testing.T) {
+	t.Run("spec 04 #38 kicked client is listed as closed", func(t *testing.T) {
 		t.Parallel()
 		s, admin := administer(t, administered)
 		c := wire.Ready(t, s.Addr(), `"user":"ann","pass":"p"`)
@@ -105,7 +105,7 @@ func TestSystemKickedIsSeen(t *testing.T) {
 // Requests to a service that is measured yield a metric each, however they end.
 func TestSystemLatency(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #104", func(t *testing.T) {
+	t.Run("spec 04 #104 one latency metric per request", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Config: `accounts {
 			A { users: [ {user: ann, password: p} ], exports: [ {service: svc, latency: {sampling: 100, subject: lat}} ] }

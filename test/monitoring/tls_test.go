@@ -59,7 +59,7 @@ func TestTLS(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"spec 04 #4", func(t *testing.T) {
+		{"spec 04 #4 HTTPS needs no client certificate", func(t *testing.T) {
 			var varz struct {
 				TLSVerify bool `json:"tls_verify"`
 			}
@@ -67,7 +67,7 @@ func TestTLS(t *testing.T) {
 				t.Error("tls_verify is false")
 			}
 		}},
-		{"spec 04 #19", func(t *testing.T) {
+		{"spec 04 #19 varz shows certificate expiry", func(t *testing.T) {
 			w := watch(t, "")
 			var varz map[string]any
 			w.ask(t, "/varz", nil, &varz)
@@ -89,7 +89,7 @@ func TestTLS(t *testing.T) {
 				t.Errorf("without TLS tls_cert_not_after is %v", got)
 			}
 		}},
-		{"spec 04 #40", connections},
+		{"spec 04 #40 connz shows TLS details", connections},
 	} {
 		t.Run(line.name, line.test)
 	}

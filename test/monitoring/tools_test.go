@@ -25,7 +25,7 @@ func portOf(site *web.Site) string { return site.URL()[strings.LastIndex(site.UR
 func TestTools(t *testing.T) {
 	t.Parallel()
 	// What nats-top reads: the questions it asks, and the members it needs of the answers.
-	t.Run("spec 04 #109", func(t *testing.T) {
+	t.Run("spec 04 #109 nats-top runs with every sort order", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, "")
 		c := several(t, s, 2)[0]
@@ -49,7 +49,7 @@ func TestTools(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #110", func(t *testing.T) {
+	t.Run("spec 04 #110 responses decode into the nats-server types", func(t *testing.T) {
 		t.Parallel()
 		s, site := start(t, `server_tags: [a], server_metadata: {b: c}`)
 		clients := several(t, s, 3)

@@ -11,7 +11,7 @@ import (
 
 func TestVarz(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 04 #13", func(t *testing.T) {
+	t.Run("spec 04 #13 varz has all fixed fields", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		v := site.Object("/varz")
@@ -30,7 +30,7 @@ func TestVarz(t *testing.T) {
 			t.Errorf("feature flags %v", flags)
 		}
 	})
-	t.Run("spec 04 #14", func(t *testing.T) {
+	t.Run("spec 04 #14 units of durations in varz", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "ping_interval: 30s, write_deadline: 1500ms, authorization { timeout: 1.5, user: a, password: b }")
 		v := site.Object("/varz")
@@ -41,7 +41,7 @@ func TestVarz(t *testing.T) {
 			t.Errorf("auth_timeout %v, tls_timeout %v, auth_required %v", v["auth_timeout"], v["tls_timeout"], v["auth_required"])
 		}
 	})
-	t.Run("spec 04 #17", func(t *testing.T) {
+	t.Run("spec 04 #17 varz statistics start at zero", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		v := site.Object("/varz")
@@ -56,7 +56,7 @@ func TestVarz(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 04 #18", func(t *testing.T) {
+	t.Run("spec 04 #18 server tags are lower-cased", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, `server_tags: ["Foo:BAR", " az:1 "], server_metadata: {Rack: "R7"}, server_name: edge`)
 		v := site.Object("/varz")
@@ -67,7 +67,7 @@ func TestVarz(t *testing.T) {
 			t.Errorf("metadata %v, name %v", v["metadata"], v["server_name"])
 		}
 	})
-	t.Run("spec 04 #21", func(t *testing.T) {
+	t.Run("spec 04 #21 request statistics include the current request", func(t *testing.T) {
 		t.Parallel()
 		_, site := start(t, "")
 		for want := range int64(3) {

@@ -145,7 +145,7 @@ func fill(ctx context.Context, t *testing.T, js jetstream.JetStream) {
 // The store of streams is exchanged by a word of the configuration, by a command, and live.
 func TestBackendSwapped(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 24", func(t *testing.T) {
+	t.Run("spec 10 scenario 24 storage backend swapped by configuration", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
 		defer cancel()
 		guest, err := filepath.Abs("../../examples/guests/shelf/shelf.wasm")

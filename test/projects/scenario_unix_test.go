@@ -24,7 +24,7 @@ import (
 
 // What somebody does who needs an authenticator and a transform of their own: begin projects, write the drivers, run them, exchange them.
 func TestOwnPlugins(t *testing.T) {
-	t.Run("spec 10 scenario 25", func(t *testing.T) {
+	t.Run("spec 10 scenario 25 custom authenticator and WASM transform", func(t *testing.T) {
 		runtimes.LargeGuest(t)
 		t.Run("authenticator as a process", func(t *testing.T) {
 			d := newDoor(t, "go", `process: "./badge"`, "{}")

@@ -14,7 +14,7 @@ import (
 // of the tree of options, so it tells a difference in any of them.
 func TestForms(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 #4", func(t *testing.T) {
+	t.Run("spec 10 #4 configuration files also run as TOML", func(t *testing.T) {
 		secret := hash(t, "secret")
 		for _, f := range []file{single, users, hashedToken, perms, full, run} {
 			f = f.with("@HASH@", secret).with("@DEREK@", secret).with("@ROUTE@", secret).with("@PORT@", "4222")

@@ -158,7 +158,7 @@ func behind(t *testing.T, s *server.Server) *wire.Conn {
 
 func TestLines(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 #2", func(t *testing.T) {
+	t.Run("spec 10 #2 log lines have their level and text", func(t *testing.T) {
 		all := append(linesOfTLS(t), lines...)
 		for _, line := range all {
 			t.Run(line.event, func(t *testing.T) {

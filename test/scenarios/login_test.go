@@ -33,7 +33,7 @@ timeout = 1
 
 func TestOneLogin(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 3", func(t *testing.T) {
+	t.Run("spec 10 scenario 3 one user or token from flags or a file", func(t *testing.T) {
 		for _, dash := range []string{"-", "--"} {
 			file{name: "user flags " + dash}.everywhere(t, []string{"userpass"}, func(t *testing.T, o server.Options) {
 				o.Args = []string{dash + "DV", dash + "user", "foo", dash + "pass", "bar-secret"}
@@ -123,7 +123,7 @@ var hashedToken = file{name: "token",
 
 func TestSeveralUsers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 4", func(t *testing.T) {
+	t.Run("spec 10 scenario 4 several users with hashed passwords", func(t *testing.T) {
 		t.Run("passwd", func(t *testing.T) {
 			out, err := exec.Command(server.Binary(t), "passwd").Output()
 			if err != nil || !regexp.MustCompile(`^pass: \S{22}\nbcrypt hash: \$2a\$11\$\S{53}\n$`).Match(out) {

@@ -25,7 +25,7 @@ var quiet = file{name: "quiet",
 
 func TestLogs(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 9", func(t *testing.T) {
+	t.Run("spec 10 scenario 9 log destinations and rotation", func(t *testing.T) {
 		t.Run("file and rotation", logMovedAway)
 		t.Run("without time", logWithoutTime)
 		t.Run("syslog", logToSyslog)

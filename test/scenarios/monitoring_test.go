@@ -19,7 +19,7 @@ import (
 
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 2", func(t *testing.T) {
+	t.Run("spec 10 scenario 2 monitoring endpoints for a web page", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Args: web.AnyPort})
 		inOrder(t, s, "Starting http monitor on 127.0.0.1:", "Listening for client connections on 127.0.0.1:", "Server is ready")
@@ -39,7 +39,7 @@ func TestMonitoring(t *testing.T) {
 		}
 		t.Run("rows", func(t *testing.T) { rows(t, site) })
 		t.Run("callback", func(t *testing.T) { callbacks(t, site) })
-		t.Run("spec 10 #3", func(t *testing.T) { olderNames(t, site) })
+		t.Run("spec 10 #3 differences from older servers", func(t *testing.T) { olderNames(t, site) })
 		t.Run("crowd", func(t *testing.T) { crowd(t, s, site) })
 		for text, args := range map[string][]string{
 			"can't specify both HTTP (8222) and HTTPs (8223) ports": {"-m", "8222", "-ms", "8223"},
@@ -184,7 +184,7 @@ func crowd(t *testing.T, s *server.Server, site *web.Site) {
 // What scenarios 3 and 6 look for in the monitoring pages.
 func TestWatchedScenarios(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 3", func(t *testing.T) {
+	t.Run("spec 10 scenario 3 token login seen through monitoring", func(t *testing.T) {
 		t.Parallel()
 		s := server.Start(t, server.Options{Args: append([]string{"-DV", "-auth", "S3Cr3T0k3n!"}, web.AnyPort...)})
 		natsgo.Connect(t, "nats://S3Cr3T0k3n!@"+s.Addr())
@@ -200,7 +200,7 @@ func TestWatchedScenarios(t *testing.T) {
 			t.Errorf("auth_required %v, auth_timeout %v", v["auth_required"], v["auth_timeout"])
 		}
 	})
-	t.Run("spec 10 scenario 6", func(t *testing.T) {
+	t.Run("spec 10 scenario 6 sample limits seen through monitoring", func(t *testing.T) {
 		t.Parallel()
 		config := "net: localhost, port: -1, http_port: -1\nauthorization { user: derek, password: p, timeout: 1 }" + limits
 		s := server.Start(t, server.Options{Config: config, Listen: "none"})

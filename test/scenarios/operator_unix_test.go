@@ -32,7 +32,7 @@ resolver = "URL(%URL%/jwt/v1/accounts/)"
 // What nsc writes into its folder is written by the test.
 func TestOperator(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 13", func(t *testing.T) {
+	t.Run("spec 10 scenario 13 operator with an account server", func(t *testing.T) {
 		operatorFile.in(t, operated)
 		t.Run("as a process", func(t *testing.T) { operatorFile.at(t, asProcess, "jwt").in(t, operated) }) // modules have no network
 	})

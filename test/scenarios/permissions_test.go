@@ -60,7 +60,7 @@ var rightsOf = map[string]rights{
 
 func TestSubjectPermissions(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 5", func(t *testing.T) {
+	t.Run("spec 10 scenario 5 subject permissions of four users", func(t *testing.T) {
 		perms.everywhere(t, []string{"userpass"}, func(t *testing.T, o server.Options) {
 			s := server.Start(t, o)
 			joe := admits(t, s, login("joe", "foo"))

@@ -19,7 +19,7 @@ import (
 // The files are those that nsc generates; what nsc sends is sent by a client.
 func TestResolvers(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 14", func(t *testing.T) {
+	t.Run("spec 10 scenario 14 memory and directory resolvers", func(t *testing.T) {
 		resolvers := func(t *testing.T, chain string) {
 			t.Run("memory", func(t *testing.T) { memoryResolver(t, chain) })
 			t.Run("directory", func(t *testing.T) { directoryResolver(t, chain) })

@@ -88,7 +88,7 @@ var run = file{name: "run",
 
 func TestCompleteSample(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 6", func(t *testing.T) {
+	t.Run("spec 10 scenario 6 the complete sample file", func(t *testing.T) {
 		derek, route := hash(t, "T0pS3cr3t"), hash(t, "T0pS3cr3tT00!")
 		full.with("@DEREK@", derek).with("@ROUTE@", route).in(t, func(t *testing.T, o server.Options) {
 			s, _ := checked(t, o)

@@ -16,7 +16,7 @@ import (
 
 func TestSlowAndSilent(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 10", func(t *testing.T) {
+	t.Run("spec 10 scenario 10 slow and silent consumers", func(t *testing.T) {
 		t.Parallel()
 		t.Run("pending bytes", slowBySize)
 		t.Run("write deadline", slowByTime)

@@ -14,7 +14,7 @@ import (
 
 func TestFirstStart(t *testing.T) {
 	t.Parallel()
-	t.Run("spec 10 scenario 1", func(t *testing.T) {
+	t.Run("spec 10 scenario 1 first start and the raw protocol", func(t *testing.T) {
 		t.Run("start", startWithoutFile)
 		t.Run("version and help", versionAndHelp)
 		t.Run("by hand", protocolByHand)

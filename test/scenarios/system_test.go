@@ -93,7 +93,7 @@ func everything(t *testing.T, nc *nats.Conn) (<-chan *nats.Msg, *nats.Subscripti
 }
 
 func TestSystemEvents(t *testing.T) {
-	t.Run("spec 10 scenario 12", func(t *testing.T) {
+	t.Run("spec 10 scenario 12 system events and services", func(t *testing.T) {
 		systemFile.in(t, func(t *testing.T, o server.Options) {
 			s := server.Start(t, o)
 			admin, user := natsgo.Connect(t, s.URL("admin:changeit")), natsgo.Connect(t, s.URL("a:a"))

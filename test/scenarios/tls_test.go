@@ -65,7 +65,7 @@ func TestTLS(t *testing.T) {
 	local.RSA = true
 	pair := ca.Issue(t, local)
 	sample := tlsFile.keys(pair).with("@HASH@", hash(t, "T0pS3cr3t"))
-	t.Run("spec 10 scenario 7", func(t *testing.T) {
+	t.Run("spec 10 scenario 7 TLS for clients and monitoring", func(t *testing.T) {
 		sample.fields("", "").in(t, func(t *testing.T, o server.Options) {
 			o.Listen, o.Args = "none", []string{"-D"}
 			secured(t, server.Start(t, o), ca)
@@ -212,7 +212,7 @@ func TestClientCertificates(t *testing.T) {
 	c := ca.Issue(t, certstest.Leaf{Emails: []string{"other@nats.io", "derek@nats.io"}})
 	d := ca.Issue(t, certstest.Named("CN=nobody", "OU=CNCF"))
 	files := func(f file) file { return f.keys(ca.Issue(t, certstest.Localhost())).with("@CA@", ca.File) }
-	t.Run("spec 10 scenario 8", func(t *testing.T) {
+	t.Run("spec 10 scenario 8 client certificates mapped to users", func(t *testing.T) {
 		verified := func(t *testing.T, s *server.Server) {
 			wire.ReadySecure(t, s.Addr(), ca.Client(a))
 			_ = wire.Open(t, s.Addr()).ExpectRefusal(ca.Client(e))

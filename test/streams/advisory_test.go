@@ -23,7 +23,7 @@ func next(t *testing.T, sub *nats.Subscription) (subject string, d document) {
 func TestAdvisories(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, "server_name: n1\njetstream { store_dir: data, domain: D }")
-	t.Run("spec 05 #128", func(t *testing.T) {
+	t.Run("spec 05 #128 stream advisories", func(t *testing.T) {
 		c := c.in(t)
 		sub := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.STREAM.>")
 		c.create("S", "")
@@ -38,7 +38,7 @@ func TestAdvisories(t *testing.T) {
 			d.has("type", "io.nats.jetstream.advisory.v1.stream_action", "stream", "S", "action", want.action, "domain", "D")
 		}
 	})
-	t.Run("spec 05 #129", func(t *testing.T) {
+	t.Run("spec 05 #129 API audit advisory", func(t *testing.T) {
 		// An advisory follows its response, so that of an earlier request could still arrive on a shared server.
 		_, c := start(t, "server_name: n1\njetstream { store_dir: data, domain: D }")
 		sub := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.API")

@@ -25,7 +25,7 @@ const (
 func TestAtomicBatch(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #104", func(t *testing.T) {
+	t.Run("spec 05 #104 atomic batch is invisible until commit", func(t *testing.T) {
 		c := c.in(t)
 		c.create("A", `"subjects":["a.*"],"allow_atomic":true,"allow_rollup_hdrs":true,"allow_msg_ttl":true`)
 		before := c.stored("a.old", "", "Nats-Msg-Id: known")
@@ -133,7 +133,7 @@ func TestAtomicLimits(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
 	_, hasty := start(t, "jetstream { store_dir: data, limits { batch { timeout: 100ms } } }")
-	t.Run("spec 05 #105", func(t *testing.T) {
+	t.Run("spec 05 #105 atomic batch limits and timeout", func(t *testing.T) {
 		c := c.in(t)
 		c.create("S", `"allow_atomic":true`)
 		fill := func(id string) {

@@ -46,7 +46,7 @@ func check(t *testing.T, err error) {
 func TestKeyValue(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #130", func(t *testing.T) {
+	t.Run("spec 05 #130 key-value operations of stock clients", func(t *testing.T) {
 		ctx, js := library(t, c)
 		create := func() (jetstream.KeyValue, error) {
 			return js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "b", History: 3, LimitMarkerTTL: time.Second})
@@ -108,7 +108,7 @@ func TestKeyValue(t *testing.T) {
 		}
 		check(t, js.DeleteKeyValue(ctx, "b"))
 	})
-	t.Run("spec 05 #131", func(t *testing.T) {
+	t.Run("spec 05 #131 key-value conflicts give 10071", func(t *testing.T) {
 		ctx, js := library(t, c)
 		kv := must(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "k"}))(t)
 		must(kv.Create(ctx, "a", nil))(t)
@@ -125,7 +125,7 @@ func TestKeyValue(t *testing.T) {
 func TestObjectStore(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #132", func(t *testing.T) {
+	t.Run("spec 05 #132 object store operations of stock clients", func(t *testing.T) {
 		ctx, js := library(t, c)
 		store := must(js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "o"}))(t)
 		content := make([]byte, 1<<20+17)

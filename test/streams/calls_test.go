@@ -11,7 +11,7 @@ import (
 func TestNamesAndLists(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #57", func(t *testing.T) {
+	t.Run("spec 05 #57 subject filter selects streams", func(t *testing.T) {
 		c := c.in(t)
 		c.create("F1", `"subjects":["f.*.x"]`)
 		c.create("F2", `"subjects":["g"]`)
@@ -19,7 +19,7 @@ func TestNamesAndLists(t *testing.T) {
 		c.done("STREAM.NAMES", `{"subject":"none"}`).has("streams", "null", "total", "0")
 		c.done("STREAM.LIST", `{"subject":"none"}`).has("streams", "[]")
 	})
-	t.Run("spec 05 #56", func(t *testing.T) {
+	t.Run("spec 05 #56 names and list are sorted and paged", func(t *testing.T) {
 		c := c.in(t)
 		const many = 1026
 		for i := range many - 2 {
@@ -40,7 +40,7 @@ func TestNamesAndLists(t *testing.T) {
 func TestStreamCalls(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #58", func(t *testing.T) {
+	t.Run("spec 05 #58 only info has a cluster block", func(t *testing.T) {
 		c := c.in(t)
 		c.create("S", "").has("cluster", "")
 		c.done("STREAM.INFO.S", "").has("cluster", `{"leader":"n1"}`, "total", "0", "offset", "0", "limit", "0", "alternates", "")
@@ -49,7 +49,7 @@ func TestStreamCalls(t *testing.T) {
 			t.Error(list)
 		}
 	})
-	t.Run("spec 05 #59", func(t *testing.T) {
+	t.Run("spec 05 #59 subjects_filter lists subject counts", func(t *testing.T) {
 		c := c.in(t)
 		c.create("SUBJ", `"subjects":["u.*"]`)
 		for _, name := range []string{"u.c", "u.a", "u.b", "u.a"} {
@@ -60,7 +60,7 @@ func TestStreamCalls(t *testing.T) {
 		c.done("STREAM.INFO.SUBJ", `{"subjects_filter":"u.x"}`).has("state/subjects", "", "total", "0", "limit", "0")
 		c.done("STREAM.INFO.SUBJ", `{"subjects_filter":">","offset":9}`).has("state/subjects", "", "total", "3")
 	})
-	t.Run("spec 05 #60", func(t *testing.T) {
+	t.Run("spec 05 #60 deleted_details lists interior deletes", func(t *testing.T) {
 		c := c.in(t)
 		c.create("DEL", "")
 		for range 6 {
@@ -72,7 +72,7 @@ func TestStreamCalls(t *testing.T) {
 		c.done("STREAM.INFO.DEL", `{"deleted_details":true}`).has("state/deleted", "[3,5]", "state/num_deleted", "2", "state/first_seq", "2")
 		c.done("STREAM.INFO.DEL", "").has("state/deleted", "", "state/num_deleted", "2")
 	})
-	t.Run("spec 05 #61", func(t *testing.T) {
+	t.Run("spec 05 #61 first and last sequence of empty streams", func(t *testing.T) {
 		c := c.in(t)
 		c.create("NEW", "").has("state/first_seq", "0", "state/last_seq", "0")
 		c.create("FIRST", `"first_seq":100`).has("state/first_seq", "100", "state/last_seq", "99")
@@ -86,7 +86,7 @@ func TestStreamCalls(t *testing.T) {
 			t.Error("the last time is forgotten")
 		}
 	})
-	t.Run("spec 05 #62", func(t *testing.T) {
+	t.Run("spec 05 #62 purge by sequence and keep and filter", func(t *testing.T) {
 		c := c.in(t)
 		for i, test := range []struct{ body, purged, left string }{
 			{`{"seq":3}`, "2", "[3 4 5 6]"}, {`{"seq":1}`, "0", "[1 2 3 4 5 6]"}, {`{"keep":2}`, "4", "[5 6]"},
@@ -113,7 +113,7 @@ func TestStreamCalls(t *testing.T) {
 		c.create("P", "")
 		c.refused("STREAM.PURGE.P", `{"seq":2,"keep":1}`, 10003, "bad request")
 	})
-	t.Run("spec 05 #63", func(t *testing.T) {
+	t.Run("spec 05 #63 purge beyond the end advances the sequence", func(t *testing.T) {
 		c := c.in(t)
 		c.create("FAR", "")
 		for range 10 {
@@ -125,14 +125,14 @@ func TestStreamCalls(t *testing.T) {
 			t.Errorf("the next message is %s", seq)
 		}
 	})
-	t.Run("spec 05 #64", func(t *testing.T) {
+	t.Run("spec 05 #64 deny_purge and deny_delete", func(t *testing.T) {
 		c := c.in(t)
 		c.create("DENY", `"deny_purge":true,"deny_delete":true`)
 		c.stored("DENY", "")
 		c.refused("STREAM.PURGE.DENY", "", 10110, "stream purge not permitted")
 		c.refused("STREAM.MSG.DELETE.DENY", `{"seq":1}`, 10057, "message delete not permitted")
 	})
-	t.Run("spec 05 #67", func(t *testing.T) {
+	t.Run("spec 05 #67 deleting a deleted message fails", func(t *testing.T) {
 		c := c.in(t)
 		for _, kind := range []string{"file", "memory"} {
 			name := "GONE" + kind
@@ -158,7 +158,7 @@ func TestMessageGet(t *testing.T) {
 	middle := time.Now().UTC().Format(time.RFC3339Nano)
 	c.stored("g.b", "two")
 	c.stored("g.a", "")
-	t.Run("spec 05 #65", func(t *testing.T) {
+	t.Run("spec 05 #65 message get variants and conflicts", func(t *testing.T) {
 		c := c.in(t)
 		for body, seq := range map[string]string{
 			`{"seq":1}`: "1", `{"last_by_subj":"g.a"}`: "3", `{"last_by_subj":"g.*"}`: "3", `{"last_by_subj":"g.b"}`: "2",
@@ -181,7 +181,7 @@ func TestMessageGet(t *testing.T) {
 			c.refused("STREAM.MSG.GET.G", body, 10037, "no message found")
 		}
 	})
-	t.Run("spec 05 #66", func(t *testing.T) {
+	t.Run("spec 05 #66 empty payload has no data key", func(t *testing.T) {
 		if d := c.in(t).done("STREAM.MSG.GET.G", `{"seq":3}`); contains(d.text, `"data"`) {
 			t.Error(d.text)
 		}

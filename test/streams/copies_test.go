@@ -16,7 +16,7 @@ func TestCopies(t *testing.T) {
 	c.stored("o.a", "first")
 	c.create("M", `"mirror":{"name":"O"},"mirror_direct":true`)
 	c.holds(t, "M", "1")
-	t.Run("spec 05 #87", func(t *testing.T) {
+	t.Run("spec 05 #87 direct get needs allow_direct or mirror_direct", func(t *testing.T) {
 		c := c.in(t)
 		c.create("CLOSED", `"allow_direct":false`)
 		c.nobody("$JS.API.DIRECT.GET.CLOSED", `{"seq":1}`)
@@ -30,7 +30,7 @@ func TestCopies(t *testing.T) {
 			return streams["O"] && streams["M"]
 		})
 	})
-	t.Run("spec 05 #51", func(t *testing.T) {
+	t.Run("spec 05 #51 removing the mirror promotes the stream", func(t *testing.T) {
 		c := c.in(t)
 		c.refused("STREAM.UPDATE.M", `{"name":"M","mirror":{"name":"O","filter_subject":"o.a"}}`, 10055, "stream mirror configuration can not be updated")
 		c.nobody("M", "")
@@ -39,7 +39,7 @@ func TestCopies(t *testing.T) {
 			t.Errorf("the next message of the former mirror is %s", seq)
 		}
 	})
-	t.Run("spec 05 #118", func(t *testing.T) {
+	t.Run("spec 05 #118 invalid mirror and source settings", func(t *testing.T) {
 		rules := map[int]bool{
 			10143: true, 10034: true, 10031: true, 10173: true, 10198: true, 10209: true, 10186: true, 10187: true, 10150: true, 10144: true, 10151: true, 10145: true,
 			10154: true, 10146: true, 10152: true, 10147: true, 10142: true, 10141: true, 10140: true, 10030: true, 10046: true, 10213: true, 10215: true, 10216: true,
@@ -61,7 +61,7 @@ func TestCopies(t *testing.T) {
 			`stream external api prefix "a.*" must be a valid subject without wildcards`)
 		c.create("BOTH", `"mirror":{"name":"NOPE","opt_start_seq":5,"opt_start_time":"2020-01-01T00:00:00Z"}`)
 	})
-	t.Run("spec 05 #124", func(t *testing.T) {
+	t.Run("spec 05 #124 cycles are rejected", func(t *testing.T) {
 		c := c.in(t)
 		for _, copying := range []string{`"mirror":{"name":"C"}`, `"sources":[{"name":"C"}]`, `"subjects":["c.*"],"sources":[{"name":"C","filter_subject":"c.a"}]`} {
 			c.refused("STREAM.CREATE.C", `{"name":"C",`+copying+`}`, 10052, "detected cycle")
@@ -76,7 +76,7 @@ func TestCopyingGoesOn(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
-	t.Run("spec 05 #123", func(t *testing.T) {
+	t.Run("spec 05 #123 copying resumes after a restart", func(t *testing.T) {
 		c := c.in(t)
 		c.create("O", "")
 		publish := func(c *client, from, to int) {

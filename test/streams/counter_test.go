@@ -9,7 +9,7 @@ func TestCounters(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
-	t.Run("spec 05 #103", func(t *testing.T) {
+	t.Run("spec 05 #103 counters add increments", func(t *testing.T) {
 		c := c.in(t)
 		c.create("C", `"subjects":["c.*"],"allow_msg_counter":true,"allow_direct":true,"allow_atomic":true`)
 		const large = "123456789012345678901234567890"
@@ -71,7 +71,7 @@ func TestCounters(t *testing.T) {
 func TestSourcedCounters(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #125", func(t *testing.T) {
+	t.Run("spec 05 #125 sourced counters aggregate", func(t *testing.T) {
 		c := c.in(t)
 		for _, origin := range []string{"EU", "US"} {
 			c.create(origin, `"subjects":["`+origin+`.*"],"allow_msg_counter":true`)

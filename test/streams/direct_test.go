@@ -65,7 +65,7 @@ func TestDirectGet(t *testing.T) {
 		c.stored(name, fmt.Sprint("body", i+1), "K: v", "K: w")
 	}
 	c.done("STREAM.MSG.DELETE.D", `{"seq":4}`)
-	t.Run("spec 05 #78", func(t *testing.T) {
+	t.Run("spec 05 #78 direct get status lines", func(t *testing.T) {
 		c := c.in(t)
 		for _, test := range []struct{ subject, body, want string }{
 			{"D", "", "408 Empty Request"}, {"D", "{}", "408 Empty Request"}, {"D", `{"no_hdr":true}`, "408 Empty Request"}, {"D", "{", "408 Malformed Request"},
@@ -86,7 +86,7 @@ func TestDirectGet(t *testing.T) {
 			t.Error(all[0])
 		}
 	})
-	t.Run("spec 05 #79", func(t *testing.T) {
+	t.Run("spec 05 #79 direct get appends four headers", func(t *testing.T) {
 		m := c.in(t).direct("D", `{"seq":1,"unknown":1}`)[0]
 		if string(m.Data) != "body1" || len(m.Header) != 5 || len(m.Header["K"]) != 2 || m.Header.Get("Nats-Stream") != "D" ||
 			m.Header.Get("Nats-Subject") != "d.a" || m.Header.Get("Nats-Sequence") != "1" {
@@ -96,7 +96,7 @@ func TestDirectGet(t *testing.T) {
 			t.Error(at, err)
 		}
 	})
-	t.Run("spec 05 #80", func(t *testing.T) {
+	t.Run("spec 05 #80 batch get ends with EOB", func(t *testing.T) {
 		all := c.in(t).direct("D", `{"seq":2,"batch":3}`)
 		if len(all) != 4 || sequences(all) != "2 3 5" {
 			t.Fatalf("%d answers, messages %s", len(all), sequences(all))
@@ -111,12 +111,12 @@ func TestDirectGet(t *testing.T) {
 			t.Error(sequences(all))
 		}
 	})
-	t.Run("spec 05 #81", func(t *testing.T) {
+	t.Run("spec 05 #81 max_bytes still returns one message", func(t *testing.T) {
 		if all := c.in(t).direct("D", `{"seq":1,"batch":5,"max_bytes":1}`); sequences(all) != "1" || len(all) != 2 {
 			t.Error(sequences(all), len(all))
 		}
 	})
-	t.Run("spec 05 #82", func(t *testing.T) {
+	t.Run("spec 05 #82 multi_last returns the last per subject", func(t *testing.T) {
 		all := c.in(t).direct("D", `{"multi_last":["d.a","d.b"]}`)
 		if last := all[len(all)-1]; sequences(all) != "5 6" || last.Header.Get("Nats-UpTo-Sequence") != "6" || last.Header.Get("Nats-Num-Pending") != "0" {
 			t.Error(sequences(all), last)
@@ -132,7 +132,7 @@ func TestDirectGet(t *testing.T) {
 			t.Error(all[0])
 		}
 	})
-	t.Run("spec 05 #83", func(t *testing.T) {
+	t.Run("spec 05 #83 multi_last as of a sequence or time", func(t *testing.T) {
 		c := c.in(t)
 		if all := c.direct("D", `{"multi_last":["d.>"],"up_to_seq":3}`); sequences(all) != "2 3" || all[2].Header.Get("Nats-UpTo-Sequence") != "3" {
 			t.Error(sequences(all), all[len(all)-1])
@@ -144,7 +144,7 @@ func TestDirectGet(t *testing.T) {
 			t.Error(sequences(all))
 		}
 	})
-	t.Run("spec 05 #84", func(t *testing.T) {
+	t.Run("spec 05 #84 multi_last is limited to 1024 subjects", func(t *testing.T) {
 		c := c.in(t)
 		c.create("MANY", `"subjects":["m.>"],"allow_direct":true,"storage":"memory"`)
 		for i := range 1025 {
@@ -161,7 +161,7 @@ func TestDirectGet(t *testing.T) {
 			t.Errorf("%d answers", len(all))
 		}
 	})
-	t.Run("spec 05 #85", func(t *testing.T) {
+	t.Run("spec 05 #85 subject form returns the last message", func(t *testing.T) {
 		c := c.in(t)
 		if m := c.direct("D.d.b", "")[0]; m.Header.Get("Nats-Sequence") != "5" {
 			t.Error(m)
@@ -173,7 +173,7 @@ func TestDirectGet(t *testing.T) {
 			t.Error(m)
 		}
 	})
-	t.Run("spec 05 #86", func(t *testing.T) {
+	t.Run("spec 05 #86 no_hdr omits the header block", func(t *testing.T) {
 		c := c.in(t)
 		if m := c.direct("D", `{"seq":1,"no_hdr":true}`)[0]; len(m.Header) != 0 || string(m.Data) != "body1" {
 			t.Error(m)

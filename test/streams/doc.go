@@ -1,2 +1,3 @@
-// Package streams tests streams as clients see them: part 05 of the checklists.
+// Package streams tests JetStream streams through real clients, as listed in
+// docs/compatibility/05-jetstream-streams.md.
 package streams

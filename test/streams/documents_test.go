@@ -21,7 +21,7 @@ func TestDocumentedAccounts(t *testing.T) {
 	as := func(a *realm.Account) *client {
 		return &client{t, natsgo.Connect(t, s.URL(""), a.User().Option())}
 	}
-	t.Run("spec 05 #27", func(t *testing.T) {
+	t.Run("spec 05 #27 JWT tiers set the limits", func(t *testing.T) {
 		c := as(a).in(t)
 		c.create("S", `"max_bytes":300`)
 		d := c.done("INFO", "")

@@ -15,11 +15,12 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 )
 
-// Errors that are provoked by tests of their own, since they need another server than this one.
+// provokedElsewhere maps errors that need a different server to the checklist line or test that covers them.
 var provokedElsewhere = map[int]string{
-	10023: "spec 05 #24", 10120: "spec 05 #27", 10194: "spec 05 #138", 10195: "TestOfflineConsumers of plugins/jetstream",
-	10169: "spec 05 #103", 10170: "spec 05 #103", 10172: "spec 05 #103",
-	10189: "spec 05 #108", 10190: "spec 05 #108", 10191: "spec 05 #108", 10192: "spec 05 #108", 10203: "spec 05 #108", 10212: "spec 05 #108", 10223: "spec 05 #108",
+	10023: "05 #24", 10120: "05 #27", 10194: "05 #138", 10195: "TestOfflineConsumers of plugins/jetstream",
+	10169: "05 #103", 10170: "05 #103", 10172: "05 #103",
+	10189: "05 #108", 10190: "05 #108", 10191: "05 #108", 10192: "05 #108",
+	10203: "05 #108", 10212: "05 #108", 10223: "05 #108",
 }
 
 const errorsConfig = `server_name: n1

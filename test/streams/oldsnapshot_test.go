@@ -78,7 +78,7 @@ func TestOldSnapshots(t *testing.T) {
 	check(t, frames.Close())
 
 	_, c := start(t, streams)
-	t.Run("spec 05 #76", func(t *testing.T) {
+	t.Run("spec 05 #76 restore of v2 and v1 snapshots", func(t *testing.T) {
 		c := c.in(t)
 		c.restore("NEW", `{"config":{"name":"NEW"},"state":{}}`, packed.Bytes()).isError(10062, "restore failed: stream names do not match")
 		d := c.restore("OLD", `{"config":{"name":"OLD","subjects":["old.>"]},"state":{}}`, packed.Bytes())

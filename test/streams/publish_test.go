@@ -26,7 +26,7 @@ func (c *client) header(stream, seq string) string {
 func TestPublish(t *testing.T) {
 	t.Parallel()
 	s, c := start(t, streams)
-	t.Run("spec 05 #88", func(t *testing.T) {
+	t.Run("spec 05 #88 shape of publish acks", func(t *testing.T) {
 		c := c.in(t)
 		c.create("ACK", `"max_msg_size":3`)
 		if ack := c.publish("ACK", "x"); ack.text != `{"stream":"ACK","seq":1}` {
@@ -36,15 +36,15 @@ func TestPublish(t *testing.T) {
 			t.Error(ack.text)
 		}
 	})
-	t.Run("spec 05 #89", func(t *testing.T) {
+	t.Run("spec 05 #89 no_ack streams never reply", func(t *testing.T) {
 		c := c.in(t)
 		c.create("MUTE", `"no_ack":true,"max_msg_size":3`)
 		c.unanswered("MUTE", "x")
 		c.unanswered("MUTE", "xxxx")
 		c.done("STREAM.INFO.MUTE", "").has("state/messages", "1")
 	})
-	t.Run("spec 05 #90", func(t *testing.T) { c.in(t).nobody("nobody.here", "x") })
-	t.Run("spec 05 #91", func(t *testing.T) {
+	t.Run("spec 05 #90 publish without a stream gets 503", func(t *testing.T) { c.in(t).nobody("nobody.here", "x") })
+	t.Run("spec 05 #91 expectation headers are checked", func(t *testing.T) {
 		c := c.in(t)
 		c.create("EXP", `"subjects":["e.*"]`)
 		c.stored("e.a", "")
@@ -68,7 +68,7 @@ func TestPublish(t *testing.T) {
 		c.done("STREAM.PURGE.EXP", `{"filter":"e.new"}`)
 		c.stored("e.new", "", "Nats-Expected-Last-Subject-Sequence: 0")
 	})
-	t.Run("spec 05 #92", func(t *testing.T) {
+	t.Run("spec 05 #92 expected sequence for a wildcard subject", func(t *testing.T) {
 		c := c.in(t)
 		c.create("WILD", `"subjects":["w.>"]`)
 		c.stored("w.a.1", "")
@@ -80,7 +80,7 @@ func TestPublish(t *testing.T) {
 		c.stored("w.c", "", "Nats-Expected-Last-Subject-Sequence: 0", other+"else.where")
 		c.publish("w.c", "", other+"w.a.1").isError(10193, "missing sequence for expected last sequence per subject")
 	})
-	t.Run("spec 05 #94", func(t *testing.T) {
+	t.Run("spec 05 #94 id is accepted again after the window", func(t *testing.T) {
 		c := c.in(t)
 		c.create("IDS", `"duplicate_window":100000000`)
 		c.stored("IDS", "", "Nats-Msg-Id: a")
@@ -91,7 +91,7 @@ func TestPublish(t *testing.T) {
 			t.Errorf("a stream with sources recognised a duplicate: %s", seq)
 		}
 	})
-	t.Run("spec 05 #95", func(t *testing.T) {
+	t.Run("spec 05 #95 order of publish checks", func(t *testing.T) {
 		c := c.in(t)
 		c.create("ORDER", "")
 		c.stored("ORDER", "", "Nats-Msg-Id: a")
@@ -100,7 +100,7 @@ func TestPublish(t *testing.T) {
 		c.publish("ORDER", "", "Nats-Msg-Id: a", "Nats-Expected-Last-Sequence: 9").isError(10071, "")
 		c.publish("ORDER", "", "Nats-Msg-Id: a", "Nats-Rollup: x").has("duplicate", "true")
 	})
-	t.Run("spec 05 #96", func(t *testing.T) {
+	t.Run("spec 05 #96 headers are stored unchanged", func(t *testing.T) {
 		c := c.in(t)
 		c.create("HDR", "")
 		w := wire.Ready(t, s.Addr(), `"headers":true`)
@@ -118,7 +118,7 @@ func TestPublish(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 05 #97", func(t *testing.T) {
+	t.Run("spec 05 #97 header and message size limits", func(t *testing.T) {
 		c := c.in(t)
 		c.create("BIG", "")
 		c.stored("BIG", "", "A: "+strings.Repeat("x", 65535-len("NATS/1.0\r\nA: \r\n\r\n")))
@@ -127,12 +127,12 @@ func TestPublish(t *testing.T) {
 		c.stored("SMALL", "0123456789", "A: b")
 		c.publish("SMALL", "0123456789abc", "A: b").isError(10054, "message size exceeds maximum allowed")
 	})
-	t.Run("spec 05 #98", func(t *testing.T) {
+	t.Run("spec 05 #98 publishers cannot set the source header", func(t *testing.T) {
 		c := c.in(t)
 		c.create("SRC", "")
 		c.publish("SRC", "", "Nats-Stream-Source: X 1").isError(10227, "message stream source header is not allowed")
 	})
-	t.Run("spec 05 #99", func(t *testing.T) {
+	t.Run("spec 05 #99 rollup purges earlier messages", func(t *testing.T) {
 		c := c.in(t)
 		c.create("ROLL", `"subjects":["r.*"],"allow_rollup_hdrs":true`)
 		for _, name := range []string{"r.a", "r.a", "r.b"} {
@@ -148,7 +148,7 @@ func TestPublish(t *testing.T) {
 		c.create("FLAT", "")
 		c.publish("FLAT", "", "Nats-Rollup: sub").isError(10111, "rollup not permitted")
 	})
-	t.Run("spec 05 #107", func(t *testing.T) {
+	t.Run("spec 05 #107 fast batch needs allow_batched", func(t *testing.T) {
 		c := c.in(t)
 		c.create("FAST", "")
 		inbox := nats.NewInbox() + ".id.10.ok.1.2.$FI"
@@ -162,7 +162,7 @@ func TestPublish(t *testing.T) {
 		}
 		document{t, string(m.Data)}.isError(10205, "batch publish is disabled")
 	})
-	t.Run("spec 05 #110", func(t *testing.T) {
+	t.Run("spec 05 #110 republish adds headers and precedes the ack", func(t *testing.T) {
 		c := c.in(t)
 		c.create("REP", `"subjects":["rep.*"],"republish":{"src":"rep.*","dest":"again.{{wildcard(1)}}"}`)
 		c.create("REPH", `"subjects":["reph"],"republish":{"src":"reph","dest":"bare","headers_only":true}`)
@@ -192,7 +192,7 @@ func TestPublish(t *testing.T) {
 		natsgo.Expect(t, sub, "again.z", "five")
 		natsgo.Expect(t, sub, inbox, `{"stream":"REP","seq":4}`)
 	})
-	t.Run("spec 05 #111", func(t *testing.T) {
+	t.Run("spec 05 #111 subject transform changes the stored subject", func(t *testing.T) {
 		c := c.in(t)
 		for i, test := range []struct{ source, destination, sent, stored string }{
 			{"t.*.*", "x.$2.$1", "t.a.b", "x.b.a"}, {"t.*.*", "x.{{wildcard(2)}}", "t.a.b", "x.b"}, {"t.>", "x.>", "t.a.b", "x.a.b"},
@@ -228,7 +228,7 @@ func TestExpiry(t *testing.T) {
 		t.Helper()
 		until(t, name+" is empty", func() bool { return c.in(t).call("STREAM.INFO."+name, "").get("state/messages") == "0" })
 	}
-	t.Run("spec 05 #100", func(t *testing.T) {
+	t.Run("spec 05 #100 per-message TTL expires messages", func(t *testing.T) {
 		c := c.in(t)
 		c.create("TTL", `"allow_msg_ttl":true`)
 		for _, ttl := range []string{"1", "1s", "1.5s", "1000ms"} {
@@ -241,7 +241,7 @@ func TestExpiry(t *testing.T) {
 		c.create("NOTTL", "")
 		c.publish("NOTTL", "", "Nats-TTL: 1s").isError(10166, "per-message TTL is disabled")
 	})
-	t.Run("spec 05 #101", func(t *testing.T) {
+	t.Run("spec 05 #101 only a TTL of never outlives max_age", func(t *testing.T) {
 		c := c.in(t)
 		c.create("AGE", `"allow_msg_ttl":true,"max_age":300000000`)
 		began := time.Now()
@@ -255,7 +255,7 @@ func TestExpiry(t *testing.T) {
 		until(t, "only one is left", func() bool { return c.call("STREAM.INFO.AGE", "").get("state/messages") == "1" })
 		c.done("STREAM.INFO.AGE", "").has("state/first_seq", "2")
 	})
-	t.Run("spec 05 #102", func(t *testing.T) {
+	t.Run("spec 05 #102 expiry leaves a delete marker", func(t *testing.T) {
 		c := c.in(t)
 		c.create("MARK", `"subjects":["k.*"],"subject_delete_marker_ttl":1000000000,"max_age":300000000`)
 		c.stored("k.a", "x")
@@ -274,7 +274,7 @@ func TestExpiry(t *testing.T) {
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #112", func(t *testing.T) {
+	t.Run("spec 05 #112 interest stream without consumers stores nothing", func(t *testing.T) {
 		c := c.in(t)
 		c.create("INT", `"retention":"interest"`)
 		if seq := c.stored("INT", "") + c.stored("INT", ""); seq != "12" {
@@ -282,7 +282,7 @@ func TestLimits(t *testing.T) {
 		}
 		c.done("STREAM.INFO.INT", "").has("state/messages", "0", "state/first_seq", "3", "state/last_seq", "2")
 	})
-	t.Run("spec 05 #115", func(t *testing.T) {
+	t.Run("spec 05 #115 discard old keeps the newest", func(t *testing.T) {
 		c := c.in(t)
 		c.create("OLD", `"max_msgs":2,"max_bytes":200`)
 		for range 3 {
@@ -292,7 +292,7 @@ func TestLimits(t *testing.T) {
 		c.stored("OLD", strings.Repeat("x", 200))
 		c.done("STREAM.INFO.OLD", "").has("state/messages", "0", "state/last_seq", "4")
 	})
-	t.Run("spec 05 #116", func(t *testing.T) {
+	t.Run("spec 05 #116 discard new rejects at the limits", func(t *testing.T) {
 		c := c.in(t)
 		c.create("FULL", `"subjects":["n.*"],"discard":"new","max_msgs":2,"max_msgs_per_subject":1`)
 		c.stored("n.a", "")
@@ -306,7 +306,7 @@ func TestLimits(t *testing.T) {
 		c.publish("m.a", "").isError(10077, "maximum messages per subject exceeded")
 		c.stored("m.a", "", "Nats-Rollup: sub")
 	})
-	t.Run("spec 05 #117", func(t *testing.T) {
+	t.Run("spec 05 #117 byte accounting for file and memory", func(t *testing.T) {
 		c := c.in(t)
 		c.create("SF", "")
 		c.create("SM", `"storage":"memory"`)

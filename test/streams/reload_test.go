@@ -16,7 +16,7 @@ func TestReload(t *testing.T) {
 		}
 	}
 	const done, refused = "Reloaded server configuration", "Failed to reload server configuration: config reload not supported for "
-	t.Run("spec 02 #114", func(t *testing.T) {
+	t.Run("spec 02 #114 JetStream limits grow and JetStream toggles", func(t *testing.T) {
 		c := c.in(t)
 		c.create("S", "")
 		c.stored("S", "x")

@@ -29,7 +29,7 @@ func TestRestart(t *testing.T) {
 	before := c.done("STREAM.INFO.S", `{"deleted_details":true,"subjects_filter":">"}`)
 	s.Kill()
 	s, c = begin()
-	t.Run("spec 05 #133", func(t *testing.T) {
+	t.Run("spec 05 #133 acknowledged state survives SIGKILL", func(t *testing.T) {
 		c := c.in(t)
 		after := c.done("STREAM.INFO.S", `{"deleted_details":true,"subjects_filter":">"}`)
 		after.has("state", before.get("state"), "created", info.get("created"), "config", before.get("config"))
@@ -40,7 +40,7 @@ func TestRestart(t *testing.T) {
 			t.Errorf("the next message is %s", seq)
 		}
 	})
-	t.Run("spec 05 #93", func(t *testing.T) {
+	t.Run("spec 05 #93 duplicate id returns the original sequence", func(t *testing.T) {
 		c := c.in(t)
 		c.publish("s.1", "", "Nats-Msg-Id: 7").has("duplicate", "true", "seq", "8") // purged
 		c.publish("s.1", "", "Nats-Msg-Id: 150").has("duplicate", "true", "seq", "151")
@@ -69,7 +69,7 @@ func TestAsyncPersistMode(t *testing.T) {
 	}
 	s.Kill()
 	s = server.Start(t, server.Options{Config: streams, Dir: dir})
-	t.Run("spec 05 #135", func(t *testing.T) {
+	t.Run("spec 05 #135 async persist loses only the tail", func(t *testing.T) {
 		c := connect(t, s, "")
 		d := c.done("STREAM.INFO.ASYNC", "")
 		if last, err := strconv.Atoi(d.get("state/last_seq")); err != nil || last > acked || d.get("state/messages") != d.get("state/last_seq") {
@@ -81,7 +81,7 @@ func TestAsyncPersistMode(t *testing.T) {
 func TestSyncing(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data, sync_interval: always }"})
-	t.Run("spec 05 #134", func(t *testing.T) {
+	t.Run("spec 05 #134 sync always acknowledges after fsync", func(t *testing.T) {
 		// What the driver promises of each class is tested with it.
 		if line := s.WaitFor("Storage opened store=default"); !contains(line.Text, "survives=power") {
 			t.Error(line.Text)

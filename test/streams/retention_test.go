@@ -32,7 +32,7 @@ func (c *client) holds(t *testing.T, stream, messages string) {
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 05 #113", func(t *testing.T) {
+	t.Run("spec 05 #113 interest message goes after the last ack", func(t *testing.T) {
 		c := c.in(t)
 		c.create("I", `"subjects":["i.*"],"retention":"interest"`)
 		c.consumer("I", "ONE", "")
@@ -53,7 +53,7 @@ func TestRetention(t *testing.T) {
 		c.done("CONSUMER.DELETE.I.TWO", "")
 		c.holds(t, "I", "0")
 	})
-	t.Run("spec 05 #114", func(t *testing.T) {
+	t.Run("spec 05 #114 work queue message goes after the first ack", func(t *testing.T) {
 		c := c.in(t)
 		c.create("W", `"subjects":["w.*"],"retention":"workqueue"`)
 		for range 3 {
@@ -75,7 +75,7 @@ func TestRetention(t *testing.T) {
 			c.refused("CONSUMER.CREATE.W", `{"stream_name":"W","config":{`+config+`}}`, code, "")
 		}
 	})
-	t.Run("spec 05 #53", func(t *testing.T) {
+	t.Run("spec 05 #53 consumer_limits must fit existing consumers", func(t *testing.T) {
 		c := c.in(t)
 		c.create("L", "")
 		c.consumer("L", "WAITS", `,"max_ack_pending":50`)

@@ -35,7 +35,7 @@ func TestSchedules(t *testing.T) {
 	dir := t.TempDir()
 	s, c := startIn(t, dir)
 	c.create("T", `"subjects":["in.*","out.*"],"allow_msg_schedules":true,"allow_msg_ttl":true,"allow_direct":true`).has("config/allow_rollup_hdrs", "true")
-	t.Run("spec 05 #109", func(t *testing.T) {
+	t.Run("spec 05 #109 scheduled messages carry schedule headers", func(t *testing.T) {
 		c := c.in(t)
 		c.stored("in.once", "once", past, toTarget, "Nats-Msg-Id: m", "Mine: kept", "Nats-Schedule-TTL: 5m", "Nats-Schedule-Rollup: sub")
 		header := c.last(t, "out.a", is("once"))
@@ -49,7 +49,7 @@ func TestSchedules(t *testing.T) {
 		}
 		c.refused("STREAM.MSG.GET.T", `{"last_by_subj":"in.once"}`, 10037, "")
 	})
-	t.Run("spec 05 #108", func(t *testing.T) {
+	t.Run("spec 05 #108 message schedules and their errors", func(t *testing.T) {
 		c := c.in(t)
 		c.stored("in.every", "every", "Nats-Schedule: @every 1s", "Nats-Schedule-Target: out.every")
 		next := "Nats-Schedule-Next: " + time.Now().UTC().Format("2006")

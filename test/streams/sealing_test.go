@@ -36,7 +36,7 @@ func TestSealing(t *testing.T) {
 	}
 	there := func(c *client) { c.done("STREAM.MSG.GET.HIDDEN", `{"seq":1}`).has("message/subject", "secret.place") }
 	gone := func(c *client) { c.refused("STREAM.INFO.HIDDEN", "", 10059, "") }
-	t.Run("spec 05 #136", func(t *testing.T) {
+	t.Run("spec 05 #136 encrypted store is unreadable without its key", func(t *testing.T) {
 		with(t, "key: one", func(c *client) {
 			c.create("HIDDEN", `"subjects":["secret.place"]`)
 			c.stored("secret.place", "treasure", "Where: island")
@@ -50,7 +50,7 @@ func TestSealing(t *testing.T) {
 		with(t, "strict: true", gone)
 		with(t, "key: one", there)
 	})
-	t.Run("spec 05 #137", func(t *testing.T) {
+	t.Run("spec 05 #137 key and cipher rotation keep streams readable", func(t *testing.T) {
 		with(t, "key: two, prev_key: one, cipher: aes", func(c *client) {
 			there(c)
 			c.stored("secret.place", "more")

@@ -89,13 +89,13 @@ func TestSnapshots(t *testing.T) {
 	}
 	info := c.done("STREAM.INFO.S", `{"deleted_details":true}`)
 
-	t.Run("spec 05 #68", func(t *testing.T) {
+	t.Run("spec 05 #68 snapshot needs a literal deliver subject", func(t *testing.T) {
 		c := c.in(t)
 		c.refused("STREAM.SNAPSHOT.S", `{"deliver_subject":"","chunk_size":1}`, 10015, "deliver subject not valid")
 		c.refused("STREAM.SNAPSHOT.S", `{"deliver_subject":"a.*"}`, 10015, "deliver subject not valid")
 	})
 	b := c.snapshot("S", `,"chunk_size":1024`)
-	t.Run("spec 05 #69", func(t *testing.T) {
+	t.Run("spec 05 #69 full chunks carry an ack subject", func(t *testing.T) {
 		whole := regexp.MustCompile(`^\$JS\.SNAPSHOT\.ACK\.S\.\w+\.1024\.(\d+)$`)
 		for i, reply := range b.replies {
 			last := i == len(b.replies)-1
@@ -108,7 +108,7 @@ func TestSnapshots(t *testing.T) {
 			t.Errorf("%d parts, end %v", len(b.parts), b.end)
 		}
 	})
-	t.Run("spec 05 #70", func(t *testing.T) {
+	t.Run("spec 05 #70 snapshot ends with an empty message", func(t *testing.T) {
 		if b.end.Header.Get("Status") != "204" {
 			t.Errorf("end %v", b.end)
 		}
@@ -116,7 +116,7 @@ func TestSnapshots(t *testing.T) {
 			t.Errorf("%d parts, end %v", len(small.parts), small.end)
 		}
 	})
-	t.Run("spec 05 #71", func(t *testing.T) {
+	t.Run("spec 05 #71 snapshot is an S2 archive with a sentinel", func(t *testing.T) {
 		content, err := io.ReadAll(s2.NewReader(bytes.NewReader(b.content())))
 		check(t, err)
 		if !bytes.HasPrefix(content, []byte("NATSARC1\x0astate.json")) && !bytes.Contains(content[:40], []byte("state.json")) || !bytes.HasSuffix(content, make([]byte, 5)) {
@@ -125,18 +125,18 @@ func TestSnapshots(t *testing.T) {
 		b.document.in(t).has("config/metadata", `{"_nats.req.level":"0","a":"b"}`, "state/consumer_count", "1", "state/last_seq", "60")
 	})
 	request := fmt.Sprintf(`{"config":%s,"state":%s}`, b.get("config"), b.get("state"))
-	t.Run("spec 05 #74", func(t *testing.T) {
+	t.Run("spec 05 #74 restore rejects conflicts and empty requests", func(t *testing.T) {
 		c := c.in(t)
 		c.refused("STREAM.RESTORE.S", request, 10130, "stream name already in use, cannot restore")
 		c.refused("STREAM.RESTORE.X", request, 10056, "")
 		c.refused("STREAM.RESTORE.X", "", 10003, "")
 	})
 	c.done("STREAM.DELETE.S", "")
-	t.Run("spec 05 #72", func(t *testing.T) {
+	t.Run("spec 05 #72 restore acknowledges each chunk", func(t *testing.T) {
 		d := c.in(t).restore("S", request, b.content())
 		d.has("type", typePrefix+"stream_create_response", "error", "", "did_create", "", "state/messages", "57", "config/metadata/_nats.ver", "2.15.2")
 	})
-	t.Run("spec 05 #73", func(t *testing.T) {
+	t.Run("spec 05 #73 snapshot and restore keep all state", func(t *testing.T) {
 		c := c.in(t)
 		again := c.done("STREAM.INFO.S", `{"deleted_details":true}`)
 		again.has("state", info.get("state"), "config", info.get("config"))
@@ -156,7 +156,7 @@ func TestSnapshots(t *testing.T) {
 		d := c.restore("OTHER", `{"config":{"name":"OTHER","subjects":["other.>"]},"state":{}}`, b.content())
 		d.has("error", "", "config/subjects", `["other.>"]`, "state/first_seq", "2", "state/last_seq", "60")
 	})
-	t.Run("spec 05 #75", func(t *testing.T) {
+	t.Run("spec 05 #75 restore rejects garbage and times out", func(t *testing.T) {
 		c := c.in(t)
 		c.restore("BAD", `{"config":{"name":"BAD"},"state":{}}`, []byte("garbage that is no archive at all")).isError(10062, "restore failed: s2: corrupt input")
 		c.restore("BAD", `{"config":{"name":"BAD"},"state":{}}`, nil).isError(10062, "restore failed: EOF")
@@ -200,7 +200,7 @@ func (d document) in(tb testing.TB) document { return document{tb, d.text} }
 func TestSnapshotOfConsumers(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, streams)
-	t.Run("spec 06 #119", func(t *testing.T) {
+	t.Run("spec 06 #119 snapshot keeps consumer state", func(t *testing.T) {
 		c := c.in(t)
 		c.create("S", "")
 		for range 9 {

@@ -20,7 +20,7 @@ func hash(t testing.TB, text string) string {
 }
 
 func TestMatches(t *testing.T) {
-	t.Run("spec 03 #13", func(t *testing.T) {
+	t.Run("spec 03 #13 bcrypt prefixes are recognised", func(t *testing.T) {
 		made := hash(t, "S3cr3t-words")
 		for _, prefix := range []string{"$2a$", "$2b$", "$2x$", "$2y$"} {
 			stored := Of(prefix + made[len(prefix):])

@@ -22,7 +22,8 @@ func TestForms(t *testing.T) {
 		want     string
 	}{
 		{"local time", text(config.Logging{Time: true}), false, levelInfo, "x", "[7] 2026/11/20 01:02:03.000004 [INF] x\n"},
-		{"spec 02 #89", text(config.Logging{Time: true, TimeUTC: true}), false, levelInfo, "x", "[7] 2026/11/19 23:02:03.000004 [INF] x\n"},
+		{"spec 02 #89 log time options", text(config.Logging{Time: true, TimeUTC: true}), false, levelInfo, "x",
+			"[7] 2026/11/19 23:02:03.000004 [INF] x\n"},
 		{"no time", text(config.Logging{TimeUTC: true}), false, levelError, "x", "[7] [ERR] x\n"},
 		{"lines in a line", text(config.Logging{}), false, levelWarn, "a\nb", `[7] [WRN] a\nb` + "\n"},
 		{"colours INF", text(config.Logging{}), true, levelInfo, "x", "[7] [\x1b[32mINF\x1b[0m] x\n"},

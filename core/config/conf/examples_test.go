@@ -19,7 +19,7 @@ func TestExamples(t *testing.T) {
 		"$EX_HTTP":   "127.0.0.1:24051",
 		"$EX_ROUTES": `["nats://127.0.0.1:24053", "nats://127.0.0.1:24054"]`,
 	}
-	t.Run("spec 02 #124", func(t *testing.T) {
+	t.Run("spec 02 #124 example files give the expected results", func(t *testing.T) {
 		for _, example := range []struct{ name, digest string }{
 			{"9.01", "sha256:e79599d77f7f65e4f1f87698768e00c1bb3dae36ecf97491a31ef91edb5f0635"},
 			{"9.02", "sha256:dd485b916db46ea4cb69815c0781db838a104943cf8d62e357a65d354ed0d5f2"},

@@ -26,7 +26,7 @@ func TestIncludes(t *testing.T) {
 		name  string
 		rules []rule
 	}{
-		{name: "spec 02 #26", rules: []rule{
+		{name: "spec 02 #26 includes merge and nest", rules: []rule{
 			{text: "include a.conf", json: `{"x":1}`},
 			{text: "INCLUDE 'a.conf'\nInclude \"my file.conf\"; y=2", json: `{"f":1,"x":1,"y":2}`},
 			{text: "include sub/b.conf", json: `{"x":1,"z":{"w":2}}`},
@@ -59,7 +59,7 @@ func TestIncludes(t *testing.T) {
 			{text: "include ping.conf", failure: "error parsing include file 'ping.conf', error parsing include file 'sub/pong.conf', error parsing include file '../ping.conf', the file includes itself"},
 			{text: "include main.conf", failure: "error parsing include file 'main.conf', error parsing include file 'test.conf', the file includes itself"},
 		}},
-		{name: "spec 02 #27", rules: []rule{
+		{name: "spec 02 #27 missing include names its path", rules: []rule{
 			{text: "include none.conf", failure: notFound("none.conf", "none.conf")},
 			{text: "include './x/../none.conf'", failure: notFound("./x/../none.conf", "none.conf")},
 			{text: "include /etc/none.conf", failure: notFound("/etc/none.conf", "etc/none.conf")},
@@ -72,7 +72,7 @@ func TestIncludes(t *testing.T) {
 }
 
 func TestPositions(t *testing.T) {
-	t.Run("spec 02 #32", func(t *testing.T) {
+	t.Run("spec 02 #32 values carry file and line and column", func(t *testing.T) {
 		world := files{"dir/sub/b.conf": "p=1\n  'q' {r=2}"}
 		const text = "a=1; \"b\"=2\nc=3\n  m {d=4, 'e'=[x, \"y\", [z], {f=1}]}\ninclude sub/b.conf\ng=\"two\nlines\"; h=1"
 		root, err := Parse("dir/a.conf", []byte(text), nil, world.read)

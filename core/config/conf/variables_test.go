@@ -26,7 +26,7 @@ func TestVariables(t *testing.T) {
 		name  string
 		rules []rule
 	}{
-		{name: "spec 02 #21", rules: []rule{
+		{name: "spec 02 #21 variable scopes", rules: []rule{
 			{text: "x=1\na=$x", json: `{"a":1,"x":1}`},
 			{text: "x=1\nm {x=2;a=$x;n {a=$x}}\na=$x", json: `{"a":1,"m":{"a":2,"n":{"a":2},"x":2},"x":1}`},
 			{text: "x=1\nm {a=$x;x=2;b=$x}", json: `{"m":{"a":1,"b":2,"x":2},"x":1}`},
@@ -39,18 +39,18 @@ func TestVariables(t *testing.T) {
 			{text: `a="$x",b=a$x,c='$x',d=\x24x`, json: `{"a":"$x","b":"a$x","c":"$x","d":"$x"}`},
 			{text: "\"x y\"=1\n'p.q-1'=2\na=$p.q-1", json: `{"a":2,"p.q-1":2,"x y":1}`},
 		}},
-		{name: "spec 02 #22", rules: []rule{
+		{name: "spec 02 #22 environment values are parsed", rules: []rule{
 			{text: "a=$N\nb=$FLAG\nc=$TEXT\nd=$EMPTY\ne=$ADDRESS", json: `{"a":3000,"b":true,"c":"a b","d":"","e":"127.0.0.1:80"}`},
 			{text: "a=$LIST\nb=$MAP\nc=$CHAIN\nd=$HASH\ne=$BLOCK", json: `{"a":[1,3000,"x"],"b":{"a":1,"b":3000},"c":3000,"d":"$2a$10$x","e":"\nx\n"}`},
 			{text: "a=[$N,$LIST]", json: `{"a":[3000,[1,3000,"x"]]}`},
 			{text: "a=$REST", json: `{"a":"a"}`},
 		}},
-		{name: "spec 02 #23", rules: []rule{
+		{name: "spec 02 #23 bcrypt hashes are not variables", rules: []rule{
 			{text: "a=$2a$10$abc./def\nb=[$2a$11$x]", json: `{"a":"$2a$10$abc./def","b":["$2a$11$x"]}`},
 			{text: "a=$2b$10$abc", failure: unknown("2b$10$abc")},
 			{text: "a='$2y$10$abc'", json: `{"a":"$2y$10$abc"}`},
 		}},
-		{name: "spec 02 #24", rules: []rule{
+		{name: "spec 02 #24 variable errors name the line", rules: []rule{
 			{text: "a=$NONE", failure: unknown("NONE")},
 			{text: "\n\na=[1,\n$NONE]", failure: "variable reference for 'NONE' on line 4 can not be found"},
 			{text: "a=$", failure: unknown("")},
@@ -64,7 +64,7 @@ func TestVariables(t *testing.T) {
 			{text: "a=$PING", failure: unparsable("PING", unparsable("PONG", unparsable("PING", "variable reference cycle for 'PING'")))},
 			{text: "a=$INCLUDE", failure: unparsable("INCLUDE", "error parsing include file 'x.conf', open x.conf: file does not exist")},
 		}},
-		{name: "spec 02 #25", rules: []rule{
+		{name: "spec 02 #25 maps and arrays are inserted by value", rules: []rule{
 			{text: "l=[1,2]\nm {a=1}\nb=$l\nc=$m\nd=[$l,$m]", json: `{"b":[1,2],"c":{"a":1},"d":[[1,2],{"a":1}],"l":[1,2],"m":{"a":1}}`},
 			{text: "m {a=1}\nn=$m\nm {a=2}", json: `{"m":{"a":2},"n":{"a":1}}`},
 		}},

@@ -20,7 +20,7 @@ func parse(t *testing.T, text string) *option.Value {
 }
 
 func TestDigest(t *testing.T) {
-	t.Run("spec 02 #42", func(t *testing.T) {
+	t.Run("spec 02 #42 digest ignores comments and order", func(t *testing.T) {
 		for _, test := range []struct{ text, json, digest string }{
 			{"", `{}`, "sha256:ca3d163bab055381827226140568f3bef7eaac187cebd76878e0b63e9e442356"},
 			{"port: 4222", `{"port":4222}`, "sha256:797533ebd0dfba7d34a0f9337ecf147e442871f48ddfd07ed751575a5737267e"},

@@ -43,7 +43,7 @@ func refused(t *testing.T, place ConsumerPlace, text string, want *Error, descri
 }
 
 func TestConsumerDefaults(t *testing.T) {
-	t.Run("spec 06 #21", func(t *testing.T) {
+	t.Run("spec 06 #21 consumer defaults", func(t *testing.T) {
 		c := accepted(t, ConsumerPlace{}, `{}`)
 		if c.DeliverPolicy != DeliverAll || c.AckPolicy != AckNone || c.ReplayPolicy != ReplayInstant || c.MaxDeliver != -1 || c.MaxWaiting != 512 {
 			t.Errorf("got %+v", c)
@@ -53,7 +53,7 @@ func TestConsumerDefaults(t *testing.T) {
 			t.Errorf("written as %s (%v)", written, err)
 		}
 	})
-	t.Run("spec 06 #22", func(t *testing.T) {
+	t.Run("spec 06 #22 ack wait and max ack pending defaults", func(t *testing.T) {
 		for _, policy := range []string{"explicit", "all"} {
 			c := accepted(t, ConsumerPlace{}, `{"ack_policy":"`+policy+`"}`)
 			if c.AckWait != 30*time.Second || c.MaxAckPending != 1000 {
@@ -61,21 +61,21 @@ func TestConsumerDefaults(t *testing.T) {
 			}
 		}
 	})
-	t.Run("spec 06 #23", func(t *testing.T) {
+	t.Run("spec 06 #23 non-positive max_deliver means unlimited", func(t *testing.T) {
 		for _, given := range []string{"0", "-5", "-1"} {
 			if c := accepted(t, ConsumerPlace{}, `{"max_deliver":`+given+`}`); c.MaxDeliver != -1 {
 				t.Errorf("%s became %d", given, c.MaxDeliver)
 			}
 		}
 	})
-	t.Run("spec 06 #24", func(t *testing.T) {
+	t.Run("spec 06 #24 backoff sets ack_wait and fits max_deliver", func(t *testing.T) {
 		c := accepted(t, ConsumerPlace{}, `{"ack_policy":"explicit","ack_wait":7,"backoff":[3000,4000],"max_deliver":2}`)
 		if c.AckWait != 3000 {
 			t.Errorf("ack wait is %v", c.AckWait)
 		}
 		refused(t, ConsumerPlace{}, `{"ack_policy":"explicit","backoff":[1,2,3],"max_deliver":2}`, ErrConsumerMaxDeliverBackoff, "max deliver is required to be > length of backoff values")
 	})
-	t.Run("spec 06 #28", func(t *testing.T) {
+	t.Run("spec 06 #28 undefined and unknown policy values", func(t *testing.T) {
 		if c := accepted(t, ConsumerPlace{}, `{"deliver_policy":"undefined"}`); c.DeliverPolicy != DeliverAll {
 			t.Errorf("got %v", c.DeliverPolicy)
 		}
@@ -84,7 +84,7 @@ func TestConsumerDefaults(t *testing.T) {
 		}
 		refused(t, ConsumerPlace{}, `{"priority_policy":"xx"}`, ErrInvalidJSON, "")
 	})
-	t.Run("spec 06 #37", func(t *testing.T) {
+	t.Run("spec 06 #37 flow_control ack policy rules", func(t *testing.T) {
 		c := accepted(t, ConsumerPlace{}, `{"ack_policy":"flow_control","deliver_subject":"to","idle_heartbeat":5000000000}`)
 		if !c.FlowControl || c.IdleHeartbeat != time.Second || c.MaxAckPending != 1000 || c.AckWait != 0 {
 			t.Errorf("got %+v", c)
@@ -103,7 +103,7 @@ func TestConsumerDefaults(t *testing.T) {
 }
 
 func TestConsumerMode(t *testing.T) {
-	t.Run("spec 06 #25", func(t *testing.T) {
+	t.Run("spec 06 #25 push settings are validated", func(t *testing.T) {
 		refused(t, ConsumerPlace{}, `{"deliver_subject":"to.*"}`, ErrConsumerDeliverToWildcards, "")
 		refused(t, ConsumerPlace{}, `{"deliver_subject":"to..me"}`, ErrConsumerInvalidDeliverSubject, "")
 		refused(t, ConsumerPlace{}, `{"deliver_subject":"orders.new"}`, ErrConsumerDeliverCycle, "")
@@ -113,7 +113,7 @@ func TestConsumerMode(t *testing.T) {
 		refused(t, ConsumerPlace{}, `{"deliver_subject":"to","flow_control":true}`, ErrConsumerWithFlowControlNeedsHeartbeats, "")
 		accepted(t, ConsumerPlace{}, `{"deliver_subject":"orders.new.one","idle_heartbeat":100000000,"flow_control":true}`)
 	})
-	t.Run("spec 06 #26", func(t *testing.T) {
+	t.Run("spec 06 #26 pull settings are validated", func(t *testing.T) {
 		refused(t, ConsumerPlace{}, `{"rate_limit_bps":1}`, ErrConsumerPullWithRateLimit, "")
 		refused(t, ConsumerPlace{}, `{"idle_heartbeat":1000000000}`, ErrConsumerHBRequiresPush, "")
 		refused(t, ConsumerPlace{}, `{"flow_control":true}`, ErrConsumerFCRequiresPush, "")
@@ -121,14 +121,14 @@ func TestConsumerMode(t *testing.T) {
 		refused(t, ConsumerPlace{Stream: &StreamConfig{Retention: WorkQueueRetention}}, `{}`, ErrConsumerPullRequiresAck, "")
 		refused(t, ConsumerPlace{MaxRequestBatch: 10}, `{"max_batch":11}`, ErrConsumerMaxRequestBatchExceeded, "consumer max request batch exceeds server limit of 10")
 	})
-	t.Run("spec 06 #32", func(t *testing.T) {
+	t.Run("spec 06 #32 replica counts on a single server", func(t *testing.T) {
 		refused(t, ConsumerPlace{}, `{"num_replicas":-1}`, ErrReplicasCountCannotBeNegative, "")
 		refused(t, ConsumerPlace{}, `{"num_replicas":2}`, ErrConsumerReplicasExceedsStream, "")
 		if c := accepted(t, ConsumerPlace{}, `{"num_replicas":1}`); c.Replicas != 1 {
 			t.Errorf("got %d", c.Replicas)
 		}
 	})
-	t.Run("spec 06 #33", func(t *testing.T) {
+	t.Run("spec 06 #33 direct consumers are ephemeral and push", func(t *testing.T) {
 		refused(t, ConsumerPlace{}, `{"direct":true}`, ErrConsumerDirectRequiresPush, "")
 		refused(t, ConsumerPlace{}, `{"direct":true,"deliver_subject":"to","durable_name":"d"}`, ErrConsumerDirectRequiresEphemeral, "")
 	})
@@ -136,7 +136,7 @@ func TestConsumerMode(t *testing.T) {
 
 func TestConsumerLimits(t *testing.T) {
 	stream := &StreamConfig{ConsumerLimits: ConsumerLimits{MaxAckPending: 50, InactiveThreshold: 10 * time.Second}}
-	t.Run("spec 06 #34", func(t *testing.T) {
+	t.Run("spec 06 #34 stream limits default and cap settings", func(t *testing.T) {
 		limited := ConsumerPlace{Stream: stream}
 		c := accepted(t, limited, `{"ack_policy":"explicit","durable_name":"d"}`)
 		if c.MaxAckPending != 50 || c.InactiveThreshold != 10*time.Second {
@@ -147,7 +147,7 @@ func TestConsumerLimits(t *testing.T) {
 		accepted(t, limited, `{"ack_policy":"explicit","max_ack_pending":-1}`)
 		refused(t, limited, `{"deliver_subject":"to"}`, ErrConsumerMaxPendingAckPolicyRequired, "")
 	})
-	t.Run("spec 06 #35", func(t *testing.T) {
+	t.Run("spec 06 #35 server limits default and cap settings", func(t *testing.T) {
 		limited := ConsumerPlace{MaxAckPending: 20, MaxRequestBatch: 30}
 		if c := accepted(t, limited, `{"ack_policy":"explicit"}`); c.MaxAckPending != 20 || c.MaxRequestBatch != 30 {
 			t.Errorf("got %d and %d", c.MaxAckPending, c.MaxRequestBatch)
@@ -155,7 +155,7 @@ func TestConsumerLimits(t *testing.T) {
 		refused(t, limited, `{"ack_policy":"explicit","max_ack_pending":21}`, ErrConsumerMaxPendingAckExcess, "")
 		refused(t, limited, `{"max_batch":31}`, ErrConsumerMaxRequestBatchExceeded, "")
 	})
-	t.Run("spec 06 #38", func(t *testing.T) {
+	t.Run("spec 06 #38 metadata and description and sampling limits", func(t *testing.T) {
 		pair := func(n int) string { return `{"metadata":{"k":"` + strings.Repeat("v", n) + `"}}` }
 		accepted(t, ConsumerPlace{}, pair(128<<10-1))
 		refused(t, ConsumerPlace{}, pair(128<<10), ErrConsumerMetadataLength, "consumer metadata exceeds maximum size of 128KB")
@@ -169,14 +169,16 @@ func TestConsumerLimits(t *testing.T) {
 }
 
 func TestConsumerFilters(t *testing.T) {
-	t.Run("spec 06 #29", func(t *testing.T) { accepted(t, ConsumerPlace{}, `{"filter_subject":"elsewhere"}`) })
-	t.Run("spec 06 #30", func(t *testing.T) {
+	t.Run("spec 06 #29 filter may lie outside the stream", func(t *testing.T) {
+		accepted(t, ConsumerPlace{}, `{"filter_subject":"elsewhere"}`)
+	})
+	t.Run("spec 06 #30 overlapping filters are rejected", func(t *testing.T) {
 		for _, filters := range []string{`"foo.*","foo.a"`, `"foo.a","foo.*"`, `"foo.a","foo.a"`, `"foo.>","foo.*.b"`, `"foo.*","foo.*"`} {
 			refused(t, ConsumerPlace{}, `{"filter_subjects":[`+filters+`]}`, ErrConsumerOverlappingSubjectFilters, "")
 		}
 		accepted(t, ConsumerPlace{}, `{"filter_subjects":["foo.*.b","foo.a.*"]}`)
 	})
-	t.Run("spec 06 #31", func(t *testing.T) {
+	t.Run("spec 06 #31 invalid filters are rejected", func(t *testing.T) {
 		refused(t, ConsumerPlace{}, `{"filter_subject":"a","filter_subjects":["b"]}`, ErrConsumerDuplicateFilterSubjects, "")
 		refused(t, ConsumerPlace{}, `{"filter_subjects":["b",""]}`, ErrConsumerEmptyFilter, "")
 		refused(t, ConsumerPlace{}, `{"filter_subject":"a..b"}`, ErrStreamInvalidConfig, "invalid subject")
@@ -185,7 +187,7 @@ func TestConsumerFilters(t *testing.T) {
 }
 
 func TestConsumerStart(t *testing.T) {
-	t.Run("spec 06 #27", func(t *testing.T) {
+	t.Run("spec 06 #27 conflicting start options", func(t *testing.T) {
 		const sequence, at = `,"opt_start_seq":7`, `,"opt_start_time":"2024-01-02T03:04:05Z"`
 		for _, c := range []struct{ policy, options, problem string }{
 			{"all", sequence, "deliver all, but optional start sequence is also set"},
@@ -211,7 +213,7 @@ func TestConsumerStart(t *testing.T) {
 }
 
 func TestPedanticConsumers(t *testing.T) {
-	t.Run("spec 06 #36", func(t *testing.T) {
+	t.Run("spec 06 #36 pedantic mode rejects instead of correcting", func(t *testing.T) {
 		limited := ConsumerPlace{MaxRequestBatch: 5, Stream: &StreamConfig{ConsumerLimits: ConsumerLimits{MaxAckPending: 9, InactiveThreshold: time.Minute}}}
 		for _, c := range []struct {
 			place              ConsumerPlace
@@ -251,7 +253,7 @@ func TestConsumerUpdateRules(t *testing.T) {
 			t.Errorf("%s to %s: %v, want %s", from, to, err, problem)
 		}
 	}
-	t.Run("spec 06 #39", func(t *testing.T) {
+	t.Run("spec 06 #39 immutable settings are rejected on update", func(t *testing.T) {
 		check(t, pull, `{"deliver_policy":"new"}`, "deliver policy can not be updated")
 		check(t, pull, `{"mem_storage":true}`, "storage type can not be updated")
 		check(t, push, `{"deliver_subject":"to","direct":true}`, "direct can not be updated")
@@ -264,7 +266,7 @@ func TestConsumerUpdateRules(t *testing.T) {
 		check(t, push, `{"deliver_subject":"to","idle_heartbeat":1000000000,"flow_control":true}`, "flow control can not be updated")
 		check(t, pull, `{"max_waiting":7}`, "max waiting can not be updated")
 	})
-	t.Run("spec 06 #40", func(t *testing.T) {
+	t.Run("spec 06 #40 pull and push cannot be converted", func(t *testing.T) {
 		check(t, pull, `{"deliver_subject":"to"}`, "can not update pull consumer to push based")
 		check(t, `{"deliver_subject":"to"}`, pull, "can not update push consumer to pull based")
 	})
