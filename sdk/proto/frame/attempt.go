@@ -39,7 +39,7 @@ func readRemote(r *row, text string) netip.AddrPort {
 }
 
 // parseRemote is netip.ParseAddrPort, in one function for IPv4: a guest in Go pays for each that
-// it enters (docs/performance.md, "Guests in Go").
+// it enters (docs/rationale.md, "WASM guests").
 func parseRemote(text string) (netip.AddrPort, error) {
 	var address, number uint32 // the parts so far, and the one that is read
 	parts, digits := 0, 0
