@@ -4,6 +4,9 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
 )
 
 // spareHeap is how many bytes of garbage the collector leaves at least, before it collects again.
@@ -41,4 +44,25 @@ func pace(live, scanned uint64) int {
 		return ordinaryPace
 	}
 	return int(ordinaryPace * (scanned + spareHeap) / live)
+}
+
+// smallHeap is the heap size, in bytes, below which returning memory after the start is not worth a collection.
+const smallHeap = 32 << 20
+
+// heapComponent returns to the operating system the memory that was needed only to load the streams. The runtime
+// would keep it for a heap that grows as large again.
+func heapComponent() node.Component {
+	return node.Component{
+		Name:    "heap",
+		Enabled: func(o *config.Options) bool { return o.JetStream != nil && o.JetStream.Enabled },
+		Ready:   func(*config.Options) { go returnMemory() },
+	}
+}
+
+func returnMemory() {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	if m.HeapSys-m.HeapReleased > smallHeap {
+		debug.FreeOSMemory()
+	}
 }

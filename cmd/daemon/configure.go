@@ -5,9 +5,8 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/plugins/transforms"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -31,7 +30,7 @@ func (p Process) test(command *config.CommandLine, registry *host.Registry) int 
 	if err != nil {
 		return p.fail(err)
 	}
-	if _, err := readOperators(o); err != nil {
+	if _, err := node.ReadOperators(o); err != nil {
 		return p.fail(err)
 	}
 	warn(p.Stderr, unchecked)
@@ -46,32 +45,7 @@ func (p Process) configure(command *config.CommandLine, registry *host.Registry)
 		return nil, err
 	}
 	warn(p.Stderr, warnings)
-	if err := admit(o, nil); err != nil {
-		return nil, err
-	}
-	_, err = Plan(o, registry)
-	return o, err
-}
-
-// Plan finds out whether a program with these drivers could open those that options ask
-// for, without running any that is not compiled in. An error about the configuration is an
-// *option.InvalidError; unchecked says what could not be found out.
-func Plan(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
-	plugins := host.Inspect(registry)
-	_, authenticators := plugins.Plan(o)
-	_, stores := store.NewPlan(o, plugins)
-	_, transformers := transforms.NewPlan(o, plugins)
-	var all option.Report
-	for _, err := range []error{authenticators, stores, transformers} {
-		var invalid *option.InvalidError
-		if errors.As(err, &invalid) {
-			all.Errors = append(all.Errors, invalid.Report.Errors...)
-			all.Warnings = append(all.Warnings, invalid.Report.Warnings...)
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	return plugins.Unchecked(), all.Err()
+	return o, node.Resolve(o, registry)
 }
 
 // read returns the options that the configuration file says, with the flags over
@@ -89,19 +63,4 @@ func (p Process) read(command *config.CommandLine) (o *config.Options, warnings 
 		o, warnings = loaded, report.Lines()
 	}
 	return o, warnings, command.Overrides.Apply(o)
-}
-
-// admit refuses options that this program cannot run with, or that contradict each
-// other, and completes the rest. before is the options in force, nil at the start.
-func admit(o, before *config.Options) error {
-	if err := refuseMissing(o.Features()); err != nil {
-		return err
-	}
-	if err := o.Validate(); err != nil {
-		return err
-	}
-	if err := admitOperator(o); err != nil {
-		return err
-	}
-	return admitAnonymous(o, before)
 }

@@ -1,15 +1,9 @@
-// Package daemon is the broker's program as a library.
+// Package daemon runs a server as a process, with the flags, files, log lines, signals and exit codes of nats-server.
 //
-// [Main] is the whole of a main function: it takes the drivers that are compiled
-// in and does what nats-server's program does, with the same flags, files, log
-// lines, signals and exit codes (configuration, command line and process).
-// cmd/trellis calls it with the drivers that Trellis brings; a program with
-// drivers of its own is ten lines that call it with others.
+// [Main] is a complete main function that takes the drivers to compile in. cmd/trellis passes the built-in ones. A
+// program with its own list links only the storage drivers and plugin runtimes on that list.
 //
-// The package owns the process around a broker: the command line and its help,
-// the order of a start, signals, reloads, the pid file, the ports file, the
-// profiler, and the translation of core/config's options into what core/broker,
-// core/account and plugins/host are made from. The log is that of package logging.
-// The package decides what each option of a part that is not compiled in means:
-// the start is refused by name.
+// The package owns the command line and its help, signals, the service manager, the pid file, the ports file, the
+// profiler and the pacing of the garbage collector. Package logging writes its log. To run a server inside another
+// program, use package server.
 package daemon

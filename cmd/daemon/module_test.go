@@ -9,6 +9,8 @@ import (
 	"testing"
 )
 
+const module = "github.com/trellismq/trellis"
+
 const ownProgram = `package main
 
 import (

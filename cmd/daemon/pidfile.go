@@ -9,22 +9,37 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
 )
 
-// Of a pid file that is created.
 const pidFileMode fs.FileMode = 0o600
 
-// writePIDFile writes the number of the process to the configured file, over
-// whatever an earlier process left there (process, pid file).
-func (s *server) writePIDFile() error {
-	f, err := openPIDFile(s.options.Files.PID)
-	if err != nil {
-		return fmt.Errorf("Could not write pidfile: %w", err)
+// pidFileComponent writes the process id to the configured file, replacing its contents. A reload that changes the
+// path writes the new file and leaves the old one.
+func pidFileComponent(log node.Logger) node.Component {
+	return node.Component{
+		Name: "pid file",
+		Start: func(_ context.Context, o *config.Options) error {
+			f, err := openPIDFile(o.Files.PID)
+			if err == nil {
+				err = f.fill()
+			}
+			if err != nil {
+				return fmt.Errorf("Could not write pidfile: %w", err)
+			}
+			return nil
+		},
+		Prepare: func(_ context.Context, old, next *config.Options) (config.Change, error) {
+			if next.Files.PID == old.Files.PID {
+				return nil, nil
+			}
+			f, err := openPIDFile(next.Files.PID)
+			if err != nil {
+				return nil, fmt.Errorf("Could not write pidfile: %w", err)
+			}
+			return pidFileChange{log, f}, nil
+		},
 	}
-	if err := f.fill(); err != nil {
-		return fmt.Errorf("Could not write pidfile: %w", err)
-	}
-	return nil
 }
 
 // pidFile is a file that is about to receive the process id.
@@ -70,25 +85,9 @@ func (f *pidFile) discard() error {
 	return err
 }
 
-// pidFileOwner writes another pid file when there is to be one. The first one
-// stays.
-type pidFileOwner struct{ *server }
-
-// Prepare implements config.Owner.
-func (s pidFileOwner) Prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
-	if next.Files.PID == old.Files.PID {
-		return nil, nil
-	}
-	f, err := openPIDFile(next.Files.PID)
-	if err != nil {
-		return nil, fmt.Errorf("Could not write pidfile: %w", err)
-	}
-	return pidFileChange{s.server, f}, nil
-}
-
 // pidFileChange is a file ready to receive the process id.
 type pidFileChange struct {
-	*server
+	log  node.Logger
 	file *pidFile
 }
 

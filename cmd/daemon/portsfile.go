@@ -12,32 +12,57 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
 )
 
-// openPorts are the URLs of the open listeners, as programs read them in the ports
-// file (process, ports file).
+// portsFile writes the server's URLs to a file in ports_file_dir, for programs that start it on random ports.
+type portsFile struct {
+	log      node.Logger
+	program  string // name of the executable, which begins the file's name
+	node     *node.Node
+	profiler *profiler
+}
+
+func (f *portsFile) component() node.Component {
+	return node.Component{
+		Name:  "ports file",
+		Ready: f.write,
+		Prepare: func(_ context.Context, old, next *config.Options) (config.Change, error) {
+			if next.Files.PortsDir == old.Files.PortsDir {
+				return nil, nil
+			}
+			return node.OnCommit(func() {
+				f.remove(old)
+				f.write(next)
+			}), nil
+		},
+		Stop: func(context.Context) { f.remove(f.node.Options()) },
+	}
+}
+
+// openPorts is the content of the ports file.
 type openPorts struct {
 	NATS       []string `json:"nats,omitempty"`
 	Monitoring []string `json:"monitoring,omitempty"`
 	Profile    []string `json:"profile,omitempty"`
 }
 
-// ports collects where the server listens with these options.
-func (s *server) ports(o *config.Options) openPorts {
+func (f *portsFile) ports(o *config.Options) openPorts {
 	scheme := "nats"
 	if o.Client.TLS != nil && !o.Client.AllowNonTLS {
 		scheme = "tls"
 	}
-	p := openPorts{NATS: urlsOf(scheme, s.broker.Addr())}
-	if s.monitor != nil {
+	addresses := f.node.Addresses()
+	p := openPorts{NATS: urlsOf(scheme, addresses.Clients)}
+	if addresses.Monitoring != nil {
 		scheme := "http"
 		if o.Monitoring.TLSPort != 0 {
 			scheme = "https"
 		}
-		p.Monitoring = urlsOf(scheme, s.monitor.Addr())
+		p.Monitoring = urlsOf(scheme, addresses.Monitoring)
 	}
-	if s.profiler != nil {
-		p.Profile = urlsOf("http", s.profiler.listener.Addr())
+	if f.profiler.listener != nil {
+		p.Profile = urlsOf("http", f.profiler.listener.Addr())
 	}
 	return p
 }
@@ -68,34 +93,32 @@ func urlsOf(scheme string, at net.Addr) []string {
 	return urls
 }
 
-// Of a ports file.
 const portsFileMode fs.FileMode = 0o644
 
-// portsFilePath is the path of the ports file, empty when none is wanted.
-func (s *server) portsFilePath(o *config.Options) string {
+// path returns "" if no ports file is configured.
+func (f *portsFile) path(o *config.Options) string {
 	if o.Files.PortsDir == "" {
 		return ""
 	}
-	return filepath.Join(o.Files.PortsDir, fmt.Sprintf("%s_%d.ports", s.program, os.Getpid()))
+	return filepath.Join(o.Files.PortsDir, fmt.Sprintf("%s_%d.ports", f.program, os.Getpid()))
 }
 
-// writePortsFile tells programs where the server listens, if that is wanted. A
-// server that cannot write it serves all the same.
-func (s *server) writePortsFile(o *config.Options) {
-	path := s.portsFilePath(o)
+// write logs an error and carries on: the server works without the file.
+func (f *portsFile) write(o *config.Options) {
+	path := f.path(o)
 	if path == "" {
 		return
 	}
-	text, err := json.Marshal(s.ports(o))
+	text, err := json.Marshal(f.ports(o))
 	if err == nil {
 		err = replaceFile(path, text)
 	}
 	if err != nil {
-		s.log.Errorf("Error writing ports file (%s): %v", path, err)
+		f.log.Errorf("Error writing ports file (%s): %v", path, err)
 	}
 }
 
-// replaceFile writes a file that others wait for: they find all of it or nothing.
+// replaceFile writes a file atomically.
 func replaceFile(path string, text []byte) error {
 	beside := path + ".new"
 	err := os.WriteFile(beside, text, portsFileMode)
@@ -108,28 +131,13 @@ func replaceFile(path string, text []byte) error {
 	return err
 }
 
-// removePortsFile takes back what writePortsFile wrote.
-func (s *server) removePortsFile(o *config.Options) {
-	path := s.portsFilePath(o)
+func (f *portsFile) remove(o *config.Options) {
+	path := f.path(o)
 	if path == "" {
 		return
 	}
-	// It is not there when it could not be written, which was told then.
+	// The file is missing if writing it failed, which was logged then.
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Errorf("Error cleaning up ports file %s: %v", path, err)
+		f.log.Errorf("Error cleaning up ports file %s: %v", path, err)
 	}
-}
-
-// portsFileOwner moves the ports file to another directory.
-type portsFileOwner struct{ *server }
-
-// Prepare implements config.Owner.
-func (s portsFileOwner) Prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
-	if next.Files.PortsDir == old.Files.PortsDir {
-		return nil, nil
-	}
-	return step(func() {
-		s.removePortsFile(old)
-		s.writePortsFile(next)
-	}), nil
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/tlsmap"
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 var drivers = Drivers{Auth: []auth.Driver{nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}}}

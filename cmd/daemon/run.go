@@ -13,6 +13,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/buildinfo"
+	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -37,7 +39,7 @@ func Run(ctx context.Context, p Process, drivers Drivers) int {
 	}
 	switch {
 	case command.Version:
-		printVersion(p.Stdout, p.Program, currentBuild())
+		printVersion(p.Stdout, p.Program, buildinfo.Current())
 		return exitOK
 	case command.Help:
 		printUsage(p.Stdout)
@@ -86,8 +88,10 @@ func (p Process) fail(err error) int {
 	return exitFailed
 }
 
-// serve runs a server until it is to end.
-func (p Process) serve(ctx context.Context, command *config.CommandLine, o *config.Options, registry *host.Registry) int {
+// serve runs a server until a signal or ctx ends it.
+func (p Process) serve(
+	ctx context.Context, command *config.CommandLine, o *config.Options, registry *host.Registry,
+) int {
 	program := filepath.Base(cmp.Or(p.Program, name))
 	log, err := logging.Open(&o.Logging, logging.Process{Name: program, PID: os.Getpid(), Stderr: p.Stderr})
 	if err != nil {
@@ -96,32 +100,43 @@ func (p Process) serve(ctx context.Context, command *config.CommandLine, o *conf
 	}
 	defer log.Close()
 	ctx, quit := context.WithCancel(ctx)
-	attention := newAttention(quit, log)
-	attention.heed(ctx, p.Signals)
-	defer attention.wait()
+	signals := newSignalHandler(quit, log)
+	signals.receive(ctx, p.Signals)
+	defer signals.wait()
 	defer quit()
-	s := newServer(o, log, registry, program)
-	s.quit = quit
+	c := node.Config{
+		Options: o, File: command.Config, Registry: registry, Log: log, Quit: quit,
+		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
+	}
 	if command.Config != "" {
-		s.reread = func() (*config.Options, error) {
+		c.Load = func() (*config.Options, error) {
 			o, _, err := p.read(command)
-			s.keepPrivateDir(o)
 			return o, err
 		}
 	}
-	if err := s.start(ctx, command.Config); err != nil && ctx.Err() == nil {
+	n := newNode(ctx, c, program)
+	if err := n.Start(); err != nil && ctx.Err() == nil {
 		logFatal(log, err)
-		s.stop()
+		n.Shutdown()
 		return exitFailed
 	}
 	if p.Ready != nil && ctx.Err() == nil {
 		p.Ready()
 	}
-	attention.attend(ctx, s)
+	signals.serve(ctx, n)
 	log.Noticef("Initiating Shutdown...")
-	s.stop()
+	n.Shutdown()
 	log.Noticef("Server Exiting..")
 	return exitOK
+}
+
+// newNode returns a server with the components that manage the process.
+func newNode(ctx context.Context, c node.Config, program string) *node.Node {
+	profiler := &profiler{log: c.Log}
+	ports := &portsFile{log: c.Log, program: program, profiler: profiler}
+	c.Process = []node.Component{profiler.component(), pidFileComponent(c.Log), ports.component(), heapComponent()}
+	ports.node = node.New(ctx, c)
+	return ports.node
 }
 
 // warn prints what a configuration is warned about, one line each.

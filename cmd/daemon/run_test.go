@@ -15,9 +15,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 func TestTestMode(t *testing.T) {
@@ -77,7 +77,7 @@ func TestRefusals(t *testing.T) {
 	t.Run("features", func(t *testing.T) {
 		file := write(t, "max_payload: 100\nleafnodes {}\n\nmqtt {}\n")
 		code, _, stderr := execute(t, "-c", file, "--cluster", "nats://127.0.0.1:-1")
-		want := "trellis: this program was built without features that it is asked for:\n" +
+		want := "trellis: the configuration uses features that are not implemented yet:\n" +
 			"option \"cluster\" needs \"cluster\"\n" +
 			file + ":2:1: option \"leafnodes\" needs \"leafnodes\"\n" +
 			file + ":4:1: option \"mqtt\" needs \"mqtt\"\n"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 // A service manager that waits for it is told once clients are let in.

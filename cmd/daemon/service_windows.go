@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 )
 
-// orders is what each signal asks for, and each control of the service manager.
-var orders = map[os.Signal]order{
-	os.Interrupt:    orderQuit,
-	syscall.SIGTERM: orderTerm,
+// actions maps signals and service controls to actions.
+var actions = map[os.Signal]action{
+	os.Interrupt:    actionQuit,
+	syscall.SIGTERM: actionTerm,
 
-	control(svc.Stop):        orderQuit,
-	control(svc.Shutdown):    orderQuit,
-	control(svc.ParamChange): orderReload,
-	control(controlReopen):   orderReopen,
-	control(controlLameDuck): orderLameDuck,
+	control(svc.Stop):        actionQuit,
+	control(svc.Shutdown):    actionQuit,
+	control(svc.ParamChange): actionReload,
+	control(controlReopen):   actionReopen,
+	control(controlLameDuck): actionLameDuck,
 }
 
 // accepted are the controls that the manager may send; it sends those that are not
@@ -144,7 +144,7 @@ func answer(r svc.ChangeRequest, signals chan<- os.Signal, status chan<- svc.Sta
 	case svc.Stop, svc.Shutdown:
 		status <- svc.Status{State: svc.StopPending}
 	}
-	if _, known := orders[control(r.Cmd)]; known {
+	if _, known := actions[control(r.Cmd)]; known {
 		signals <- control(r.Cmd)
 	}
 }

@@ -2,62 +2,57 @@ package daemon
 
 import (
 	"context"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
+	"github.com/trellismq/trellis/internal/node"
 )
 
-// order is what a signal asks a running server to do (process, signals).
-type order uint8
+// action is what a signal asks the server to do.
+type action uint8
 
 const (
-	orderQuit     order = iota // end
-	orderTerm                  // end, unless the server is leaving already
-	orderReopen                // open the log file again
-	orderLameDuck              // leave
-	orderReload                // read the configuration again
+	actionQuit     action = iota // shut down
+	actionTerm                   // shut down, unless in lame duck mode
+	actionReopen                 // reopen the log file
+	actionLameDuck               // enter lame duck mode
+	actionReload                 // reload the configuration
 )
 
-// handled are the signals that a process is to be told of.
-func handled() []os.Signal {
-	var signals []os.Signal
-	for s := range orders {
-		signals = append(signals, s)
-	}
-	return signals
-}
+// handled returns the signals that the process subscribes to.
+func handled() []os.Signal { return slices.Collect(maps.Keys(actions)) }
 
-// attention turns signals into what the server does. What ends it takes effect at
-// once, whatever else is under way; the rest is carried out one at a time by
-// whoever calls attend, and the same order given again before its turn is one.
-type attention struct {
-	quit context.CancelFunc // ends the server
+// signalHandler turns signals into actions. A shutdown takes effect at once. Other actions run one at a time in serve,
+// and a repeated signal is merged with one that is still pending.
+type signalHandler struct {
+	quit context.CancelFunc // begins the shutdown
 	log  *logging.Log
-	// leaving is set as soon as lame duck mode is asked for: service managers send
-	// SIGTERM right after that.
-	leaving atomic.Bool
-	waiting [orderReload + 1]chan struct{}
-	heeding sync.WaitGroup
+	// lameDuck is set when the signal arrives, because service managers send SIGTERM right after it.
+	lameDuck   atomic.Bool
+	pending    [actionReload + 1]chan struct{}
+	goroutines sync.WaitGroup
 }
 
-func newAttention(quit context.CancelFunc, log *logging.Log) *attention {
-	a := &attention{quit: quit, log: log}
-	for i := range a.waiting {
-		a.waiting[i] = make(chan struct{}, 1)
+func newSignalHandler(quit context.CancelFunc, log *logging.Log) *signalHandler {
+	h := &signalHandler{quit: quit, log: log}
+	for i := range h.pending {
+		h.pending[i] = make(chan struct{}, 1)
 	}
-	return a
+	return h
 }
 
-// heed takes signals until ctx ends; wait returns after that.
-func (a *attention) heed(ctx context.Context, signals <-chan os.Signal) {
-	a.heeding.Go(func() {
+// receive dispatches signals in the background until ctx ends.
+func (h *signalHandler) receive(ctx context.Context, signals <-chan os.Signal) {
+	h.goroutines.Go(func() {
 		for {
 			select {
 			case s := <-signals:
-				a.log.Noticef("Trapped %q signal", s)
-				a.take(orders[s])
+				h.log.Noticef("Trapped %q signal", s)
+				h.dispatch(actions[s])
 			case <-ctx.Done():
 				return
 			}
@@ -65,38 +60,39 @@ func (a *attention) heed(ctx context.Context, signals <-chan os.Signal) {
 	})
 }
 
-func (a *attention) wait() { a.heeding.Wait() }
+func (h *signalHandler) wait() { h.goroutines.Wait() }
 
-func (a *attention) take(o order) {
+func (h *signalHandler) dispatch(a action) {
 	switch {
-	case o == orderQuit, o == orderTerm && !a.leaving.Load():
-		a.quit()
+	case a == actionQuit, a == actionTerm && !h.lameDuck.Load():
+		h.quit()
 		return
-	case o == orderTerm:
-		return // the server is on its way out and takes the time it was given
-	case o == orderLameDuck && a.leaving.Swap(true):
+	case a == actionTerm:
+		return // lame duck mode keeps its full duration
+	case a == actionLameDuck && h.lameDuck.Swap(true):
 		return
 	}
 	select {
-	case a.waiting[o] <- struct{}{}:
-	default: // is waiting already
+	case h.pending[a] <- struct{}{}:
+	default: // already pending
 	}
 }
 
-// attend carries out what s is asked to do until ctx ends.
-func (a *attention) attend(ctx context.Context, s *server) {
+// serve runs pending actions until ctx ends.
+func (h *signalHandler) serve(ctx context.Context, n *node.Node) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.waiting[orderReopen]:
-			s.log.Reopen()
-		case <-a.waiting[orderReload]:
-			_ = s.reloadConfiguration(ctx) // it is in the log
-		case t := <-s.turns:
-			t.done <- t.do(ctx)
-		case <-a.waiting[orderLameDuck]:
-			a.leave(ctx, s)
+		case <-h.pending[actionReopen]:
+			h.log.Reopen()
+		case <-h.pending[actionReload]:
+			_ = n.Reload(ctx) // the node logs the outcome
+		case <-h.pending[actionLameDuck]:
+			h.goroutines.Go(func() {
+				n.LameDuck()
+				h.quit()
+			})
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// orders is what each signal asks for.
-var orders = map[os.Signal]order{
-	os.Interrupt:    orderQuit,
-	syscall.SIGTERM: orderTerm,
+// actions maps signals to actions.
+var actions = map[os.Signal]action{
+	os.Interrupt:    actionQuit,
+	syscall.SIGTERM: actionTerm,
 }

@@ -17,20 +17,20 @@ func TestTermAfterLameDuck(t *testing.T) {
 	}
 	defer log.Close()
 	for _, c := range []struct {
-		name   string
-		orders []order
-		quits  bool
+		name    string
+		actions []action
+		quits   bool
 	}{
-		{"lame duck, then term", []order{orderLameDuck, orderTerm}, false},
-		{"lame duck twice, then term", []order{orderLameDuck, orderLameDuck, orderTerm}, false},
-		{"lame duck, then quit", []order{orderLameDuck, orderQuit}, true},
-		{"reload, then term", []order{orderReload, orderTerm}, true},
+		{"lame duck, then term", []action{actionLameDuck, actionTerm}, false},
+		{"lame duck twice, then term", []action{actionLameDuck, actionLameDuck, actionTerm}, false},
+		{"lame duck, then quit", []action{actionLameDuck, actionQuit}, true},
+		{"reload, then term", []action{actionReload, actionTerm}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			quit := false
-			a := newAttention(func() { quit = true }, log)
-			for _, o := range c.orders {
-				a.take(o)
+			a := newSignalHandler(func() { quit = true }, log)
+			for _, o := range c.actions {
+				a.dispatch(o)
 			}
 			if quit != c.quits {
 				t.Errorf("ended: %t, want %t", quit, c.quits)

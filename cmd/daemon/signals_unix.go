@@ -7,11 +7,11 @@ import (
 	"syscall"
 )
 
-// orders is what each signal asks for.
-var orders = map[os.Signal]order{
-	syscall.SIGINT:  orderQuit,
-	syscall.SIGTERM: orderTerm,
-	syscall.SIGUSR1: orderReopen,
-	syscall.SIGUSR2: orderLameDuck,
-	syscall.SIGHUP:  orderReload,
+// actions maps signals to actions.
+var actions = map[os.Signal]action{
+	syscall.SIGINT:  actionQuit,
+	syscall.SIGTERM: actionTerm,
+	syscall.SIGUSR1: actionReopen,
+	syscall.SIGUSR2: actionLameDuck,
+	syscall.SIGHUP:  actionReload,
 }

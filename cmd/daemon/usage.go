@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -94,7 +95,7 @@ func optionOf(f *config.Flag) *option.Option {
 func isCompiledIn(f *config.Flag) bool {
 	block, _, _ := strings.Cut(f.Option, ".")
 	o := config.Table().Lookup(block)
-	return o == nil || o.Feature == "" || compiledIn[o.Feature]
+	return o == nil || o.Feature == "" || node.Implements(o.Feature)
 }
 
 func isZero(value any) bool {

@@ -2,12 +2,12 @@ package daemon
 
 import (
 	"crypto/tls"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/buildinfo"
 )
 
 // documented are the flags of nats-server, all names of one flag together
@@ -54,7 +54,7 @@ func TestFlags(t *testing.T) {
 		}
 	})
 	t.Run("spec 02 #46 version flags print the version", func(t *testing.T) {
-		want := "trellis: v" + currentBuild().version + ", NATS v2.15.2\n"
+		want := "trellis: v" + buildinfo.Current().Version + ", NATS v2.15.2\n"
 		for _, arg := range []string{"-v", "--version", "version", "VERSION"} {
 			if code, stdout, stderr := execute(t, arg); code != exitOK || stdout != want || stderr != "" {
 				t.Errorf("%s: exit %d, stdout %q, stderr %q", arg, code, stdout, stderr)
@@ -194,34 +194,5 @@ func TestUsageSaysWhatIsMissing(t *testing.T) {
 		if len(line) > usageWidth+1 {
 			t.Errorf("long line: %s", line)
 		}
-	}
-}
-
-func TestBuild(t *testing.T) {
-	const revision = "0123456789abcdef"
-	tests := []struct {
-		name string
-		info debug.BuildInfo
-		want build
-	}{
-		{"release", debug.BuildInfo{
-			Main:     debug.Module{Path: module, Version: "v1.2.3"},
-			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: revision}},
-		}, build{"1.2.3", "0123456"}},
-		{"working copy", debug.BuildInfo{Main: debug.Module{Path: module, Version: "(devel)"}}, build{version: "0.0.0-devel"}},
-		{"another program", debug.BuildInfo{
-			Main:     debug.Module{Path: "example.com/broker", Version: "v9.9.9"},
-			Deps:     []*debug.Module{{Path: "example.com/other", Version: "v8.0.0"}, {Path: module, Version: "v1.2.3"}},
-			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: revision}},
-		}, build{version: "1.2.3"}},
-		{"unknown", debug.BuildInfo{Main: debug.Module{Path: "example.com/broker"}}, build{version: "0.0.0-devel"}},
-	}
-	for _, test := range tests {
-		if got := buildOf(&test.info); got != test.want {
-			t.Errorf("%s: %+v, want %+v", test.name, got, test.want)
-		}
-	}
-	if text := (build{}).commitText(); text != "not set" {
-		t.Errorf("an unknown commit is shown as %q", text)
 	}
 }

@@ -68,8 +68,12 @@ type entry struct {
 
 // NewKeeper makes the keeper of a set of accounts. Close ends it.
 func NewKeeper(chain Chain, set *account.Set, log Logger) *Keeper {
-	system := clock.System()
-	k := &Keeper{Chain: chain, set: set, log: log, wheel: clock.NewWheel(system), now: system.Now, known: make(map[string]*entry)}
+	return NewKeeperWithClock(chain, set, log, clock.System())
+}
+
+// NewKeeperWithClock is NewKeeper with the clock that decides when accounts and activations expire.
+func NewKeeperWithClock(chain Chain, set *account.Set, log Logger, c clock.Clock) *Keeper {
+	k := &Keeper{Chain: chain, set: set, log: log, wheel: clock.NewWheel(c), now: c.Now, known: make(map[string]*entry)}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
 }

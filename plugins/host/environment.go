@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
 )
@@ -16,7 +17,9 @@ import (
 type Environment struct {
 	// Log takes what drivers have to say; default: nobody.
 	Log Logger
-	// Now is the broker's time; default: the machine's.
+	// Clock schedules the drivers' ticks; default: the system clock.
+	Clock clock.Clock
+	// Now is the broker's time; default: that of Clock.
 	Now func() time.Time
 	// Recheck makes the broker judge again the connections whose identity it
 	// answers true for. It must not wait for that. Default: nothing happens.
@@ -38,8 +41,11 @@ type Environment struct {
 }
 
 func (e *Environment) setDefaults() {
+	if e.Clock == nil {
+		e.Clock = clock.System()
+	}
 	if e.Now == nil {
-		e.Now = time.Now
+		e.Now = e.Clock.Now
 	}
 	if e.Recheck == nil {
 		e.Recheck = func(func(*auth.Identity) bool) {}

@@ -18,17 +18,22 @@ func (g *generation) beginTicks() (end func()) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
+	clock, interval := g.environment.Clock, g.description.Tick
+	next := clock.Now().Add(interval)
 	go func() {
 		defer close(ended)
-		due := time.NewTicker(g.description.Tick)
-		defer due.Stop()
 		for {
+			due, release := clock.After(next.Sub(clock.Now()))
 			select {
-			case <-due.C:
-				g.tick(ctx)
+			case <-due:
+				release()
 			case <-ctx.Done():
+				release()
 				return
 			}
+			// Like a time.Ticker, keep the cadence and drop the ticks that were missed.
+			next = next.Add(clock.Now().Sub(next).Truncate(interval) + interval)
+			g.tick(ctx)
 		}
 	}()
 	return func() {

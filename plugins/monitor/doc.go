@@ -11,5 +11,5 @@
 // What the figures are it asks of core/broker and core/config; it changes
 // nothing, and no delivery waits for it. Endpoints of features that a server does
 // not have answer their documents empty, so that readers find them from the first
-// day. cmd/daemon makes it.
+// day. The server makes it.
 package monitor

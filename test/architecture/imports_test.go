@@ -14,6 +14,9 @@ type importRule struct {
 	standard bool
 }
 
+// nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
+const nodePackage = "internal/node"
+
 // importRules stand from the particular to the general: the first whose folder contains a package is the one for it. A folder always may
 // import itself.
 var importRules = []importRule{
@@ -21,6 +24,7 @@ var importRules = []importRule{
 	{folder: "sdk/proto", ours: []string{"sdk"}},
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
+	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
 	{folder: "internal", standard: true},
 	{folder: "core", ours: []string{"sdk", "internal"}},
 	{folder: "wasm/fuel", standard: true},
@@ -28,8 +32,9 @@ var importRules = []importRule{
 	{folder: "storage-drivers", ours: []string{"sdk", "internal"}},
 	{folder: "auth-drivers", ours: []string{"sdk", "internal"}},
 	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
+	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
 	{folder: "cmd", ours: []string{""}},
-	{folder: "examples", ours: []string{"cmd", "core", "sdk", "auth-drivers", "storage-drivers"}},
+	{folder: "examples", ours: []string{"cmd", "server", "core", "sdk", "auth-drivers", "storage-drivers"}},
 	{folder: "test", ours: []string{""}},
 }
 
@@ -62,6 +67,8 @@ func violation(rule importRule, importing, imported string) string {
 		return ""
 	case strings.HasPrefix(inner, "test/") && !within(importing, "test"):
 		return "imports " + inner + " outside of a test"
+	case inner == nodePackage && !slices.Contains([]string{"server", "cmd", "test"}, rule.folder):
+		return "imports " + inner
 	case within(inner, rule.folder):
 		return ""
 	case !slices.ContainsFunc(rule.ours, func(folder string) bool { return within(inner, folder) }):
@@ -147,6 +154,9 @@ func TestViolation(t *testing.T) {
 		{"cmd/trellis", "github.com/nats-io/nats-server/v2/server", false},
 		{"test/interop", module + "/test/server", true},
 		{"core/broker", "C", false},
+		{"server", module + "/internal/node", true},
+		{"storage-drivers/file", module + "/internal/node", false},
+		{"internal/node", module + "/storage-drivers/file", false},
 	} {
 		rule, known := ruleFor(test.importing)
 		if !known {

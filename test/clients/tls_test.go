@@ -222,7 +222,7 @@ func TestTLSRevokedLater(t *testing.T) {
 	if code := s.Wait(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	s.WaitForAt("ERR", "The server ends: ")
+	s.WaitForAt("ERR", "Shutting down: ")
 }
 
 // Clients that were revoked are kept out.

@@ -63,7 +63,7 @@ func TestSealing(t *testing.T) {
 func TestSyncInterval(t *testing.T) {
 	t.Parallel()
 	s, c := start(t, "jetstream { store_dir: data, sync_interval: 30s }")
-	s.WaitForAt("WRN", "Streams are forced to disk every 30s only")
+	s.WaitForAt("WRN", "Streams are synced to disk only every 30s")
 	c.create("S", "")
 	c.stored("S", "x")
 }

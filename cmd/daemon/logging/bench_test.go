@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 // What a line of the protocol costs the goroutine that logs it, while as many

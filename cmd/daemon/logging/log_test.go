@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 func TestLevels(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 // waitUntil waits until a condition holds that nobody announces.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 // reloaded goes over to other options.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/cmd/daemon/internal/transcript"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/test/freeport"
+	"github.com/trellismq/trellis/test/transcript"
 )
 
 func TestSyslogAddresses(t *testing.T) {

@@ -1,0 +1,70 @@
+package buildinfo
+
+import (
+	"runtime/debug"
+	"strings"
+	"sync"
+)
+
+// Name is the product's name in logs and messages, whatever the executable is called.
+const Name = "trellis"
+
+const module = "github.com/trellismq/trellis"
+
+// unversioned is the version of a program built from a working copy.
+const unversioned = "0.0.0-devel"
+
+// Build identifies the source of a program.
+type Build struct {
+	Version string // of Trellis, without the v
+	Commit  string // first 7 digits of the revision, empty when unknown
+}
+
+// Current returns the build of the running program.
+func Current() Build { return current() }
+
+var current = sync.OnceValue(func() Build {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return Build{Version: unversioned}
+	}
+	return buildOf(info)
+})
+
+// buildOf finds Trellis as the main module or as a dependency.
+func buildOf(info *debug.BuildInfo) Build {
+	if info.Main.Path == module {
+		return Build{Version: versionText(info.Main.Version), Commit: revision(info.Settings)}
+	}
+	for _, dependency := range info.Deps {
+		if dependency.Path == module {
+			return Build{Version: versionText(dependency.Version)}
+		}
+	}
+	return Build{Version: unversioned}
+}
+
+func versionText(v string) string {
+	if v == "" || v == "(devel)" {
+		return unversioned
+	}
+	return strings.TrimPrefix(v, "v")
+}
+
+func revision(settings []debug.BuildSetting) string {
+	const digits = 7
+	for _, s := range settings {
+		if s.Key == "vcs.revision" && len(s.Value) >= digits {
+			return s.Value[:digits]
+		}
+	}
+	return ""
+}
+
+// CommitText returns the commit as the log shows it.
+func (b Build) CommitText() string {
+	if b.Commit == "" {
+		return "not set"
+	}
+	return b.Commit
+}

@@ -1,0 +1,2 @@
+// Package buildinfo reports which version of Trellis a program was built from.
+package buildinfo

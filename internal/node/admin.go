@@ -1,0 +1,128 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/system"
+)
+
+const (
+	// adminSocketMode restricts the socket to the owner of the process.
+	adminSocketMode fs.FileMode = 0o600
+	// maxAdminRequest is the largest request body, in bytes.
+	maxAdminRequest = 1 << 20
+)
+
+// AdminResponse is the JSON body of a response on the admin socket: data or an error.
+type AdminResponse struct {
+	Data  any    `json:"data,omitempty"`
+	Error string `json:"error,omitempty"`
+}
+
+// adminSocket serves the system account's server endpoints to local commands, as in POST /PLUGIN.STATUS. Backups are
+// available only here.
+type adminSocket struct {
+	*Node
+	path   string
+	server *http.Server // nil unless it listens
+}
+
+func adminComponent(n *Node) Component {
+	a := &adminSocket{Node: n}
+	return Component{
+		Name:    "admin",
+		Enabled: func(o *config.Options) bool { return o.Files.AdminSocket != "" },
+		Start:   a.start,
+		Stop:    a.stop,
+	}
+}
+
+func (a *adminSocket) start(_ context.Context, o *config.Options) error {
+	a.path = o.Files.AdminSocket
+	listener, err := listenPrivately(a.path)
+	if err != nil {
+		return fmt.Errorf("cannot listen on the admin socket: %w", err)
+	}
+	mux := http.NewServeMux()
+	for _, e := range a.endpoints() {
+		mux.Handle("POST /"+e.Name(), endpointHandler(e))
+	}
+	mux.HandleFunc("POST /"+BackupVerb, a.serveBackup)
+	server := &http.Server{Handler: mux}
+	a.server = server
+	a.background.Go(func() {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			a.log.Errorf("Error serving the admin socket: %v", err)
+		}
+	})
+	return nil
+}
+
+func (a *adminSocket) stop(context.Context) {
+	if a.server == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	if a.server.Shutdown(ctx) != nil {
+		_ = a.server.Close() // aborts the responses that are still in progress
+	}
+	a.server = nil
+	if err := os.Remove(a.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		a.log.Errorf("Cannot remove the admin socket: %v", err)
+	}
+}
+
+// listenPrivately binds the socket in a private directory and moves it into place after setting its mode, so that other
+// users can never connect. It replaces a stale socket.
+func listenPrivately(path string) (net.Listener, error) {
+	if conn, err := net.Dial("unix", path); err == nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("%s: another server is listening on it", path)
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(path), ".admin-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // at worst an empty directory remains
+	staged := filepath.Join(dir, "s")
+	l, err := net.Listen("unix", staged)
+	if err != nil {
+		return nil, err
+	}
+	l.(*net.UnixListener).SetUnlinkOnClose(false)
+	if err = os.Chmod(staged, adminSocketMode); err == nil {
+		err = os.Rename(staged, path)
+	}
+	if err != nil {
+		_ = l.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+func endpointHandler(e system.Endpoint) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxAdminRequest))
+		var response AdminResponse
+		if err == nil {
+			response.Data, err = e.Answer(body)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if err != nil {
+			response = AdminResponse{Error: err.Error()}
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		_ = json.NewEncoder(w).Encode(response) // the client may have disconnected
+	})
+}

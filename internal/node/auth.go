@@ -1,0 +1,159 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/accounts"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/sdk/auth"
+	sdk "github.com/trellismq/trellis/sdk/host"
+)
+
+const (
+	// jwtReloadTimeout bounds how long a reload waits for account JWTs. Slower ones are fetched on first use.
+	jwtReloadTimeout = 5 * time.Second
+	// jwtLookupTimeout bounds how long a monitoring request waits for an account JWT.
+	jwtLookupTimeout = 2 * time.Second
+)
+
+// authentication owns the accounts and the authenticator chain. They are one component because each needs the other:
+// the chain resolves the system account at the start, and a reload defines accounts before users are bound to them.
+type authentication struct{ *Node }
+
+func authComponent(n *Node) Component {
+	a := authentication{n}
+	return Component{
+		Name:     "auth",
+		Features: []string{config.FeatureAuthCallout},
+		Start:    a.start,
+		Prepare:  a.prepare,
+		Stop:     a.stop,
+		Monitor: func(s *monitor.Source) {
+			s.Described, s.Authenticators = a.accountJWT, a.authenticatorStats
+		},
+	}
+}
+
+func (a authentication) start(ctx context.Context, o *config.Options) error {
+	a.accounts = account.NewSet()
+	a.plugins = host.NewPlugins(a.config.Registry, a.log, CacheDir())
+	a.auth = host.NewAuthentication(a.plugins, host.Environment{
+		Log:     a.log,
+		Clock:   a.clock,
+		Recheck: func(selects func(*auth.Identity) bool) { a.jwtAccounts.Recheck(selects) },
+		Refresh: func(account string) { a.jwtAccounts.Refresh(account) },
+		Load:    func(ctx context.Context, account string) error { return a.jwtAccounts.Load(ctx, account) },
+		Broker:  func() *broker.Broker { return a.broker },
+		Server:  serverDescription(o),
+	})
+	a.jwtAccounts = accounts.NewKeeperWithClock(a.auth, a.accounts, a.log, a.clock)
+	a.jwtAccounts.Share = systemImports(o)
+	a.jwtAccounts.Defined = func(defined *auth.Account) { applyJWTLimits(a.Node, defined) }
+	if err := applyInitial(ctx, a.auth, o); err != nil {
+		return fmt.Errorf("cannot open the authenticators: %w", err)
+	}
+	if operatorMode(o) && o.System.Account != "" && !o.System.Disabled {
+		// Only the cause is logged here. prepareAccounts reports that the account is missing.
+		if err := a.jwtAccounts.Load(ctx, o.System.Account); err != nil {
+			a.log.Errorf("System account: %v", err)
+		}
+	}
+	change, err := a.prepareAccounts(o)
+	if err != nil {
+		return err
+	}
+	change.Commit()
+	return nil
+}
+
+func (a authentication) prepareAccounts(o *config.Options) (*account.Change, error) {
+	definitions, err := accountDefinitions(o)
+	if err != nil {
+		return nil, err
+	}
+	return a.accounts.Prepare(definitions)
+}
+
+func (a authentication) prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
+	accounts, err := a.prepareAccounts(next)
+	if err != nil {
+		return nil, err
+	}
+	chain, err := a.auth.Prepare(ctx, old, next)
+	if err != nil {
+		return nil, err
+	}
+	change := &authChange{a.Node, accounts, chain}
+	if operatorMode(old) != operatorMode(next) || !slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
+		change.Abort()
+		return nil, errors.New("config reload not supported for TrustedOperators")
+	}
+	return change, nil
+}
+
+// authChange is a prepared reload of the accounts and the authenticator chain.
+type authChange struct {
+	node     *Node
+	accounts *account.Change
+	chain    config.Change // nil if the chain is unchanged
+}
+
+// Commit implements config.Change.
+func (c *authChange) Commit() {
+	c.accounts.Commit()
+	c.node.broker.Retire(c.accounts.Removed())
+	if c.chain != nil {
+		c.chain.Commit()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), jwtReloadTimeout)
+	defer cancel()
+	c.node.jwtAccounts.Reload(ctx)
+}
+
+// Abort implements config.Change.
+func (c *authChange) Abort() {
+	if c.chain != nil {
+		c.chain.Abort()
+	}
+}
+
+func (a authentication) stop(ctx context.Context) {
+	a.jwtAccounts.Close()
+	if err := a.auth.Close(ctx); err != nil {
+		a.log.Errorf("Error closing the authenticators: %v", err)
+	}
+}
+
+// serverDescription returns what auth drivers learn about the server from the configuration.
+func serverDescription(o *config.Options) sdk.Server {
+	s := sdk.Server{Version: broker.NATSVersion, Host: o.Client.Host, Tags: o.Identity.Tags}
+	if o.Cluster != nil {
+		s.Cluster = o.Cluster.Name
+	}
+	return s
+}
+
+func (a authentication) accountJWT(name string) (monitor.Described, bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), jwtLookupTimeout)
+	defer cancel()
+	d, ok := a.jwtAccounts.Described(ctx, name)
+	return monitor.Described{
+		Document: string(d.Document), Updated: d.Updated, Expired: d.Expired, Incomplete: d.Incomplete,
+	}, ok
+}
+
+func (a authentication) authenticatorStats() []monitor.Authenticator {
+	all := []monitor.Authenticator{}
+	for _, u := range a.auth.Usage() {
+		all = append(all, monitor.Authenticator(u))
+	}
+	return all
+}

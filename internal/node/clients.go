@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/trellismq/trellis/core/certs"
+	"github.com/trellismq/trellis/core/config"
+)
+
+// clients owns the NATS client listener and its connections.
+type clients struct{ *Node }
+
+func clientsComponent(n *Node) Component {
+	c := clients{n}
+	return Component{
+		Name:    "clients",
+		Listen:  c.listen,
+		Prepare: c.prepare,
+		Stop:    func(context.Context) { n.broker.Shutdown() },
+		ListenersDown: func() []string {
+			if n.broker.Accepting() {
+				return nil
+			}
+			return []string{"server"}
+		},
+	}
+}
+
+func (c clients) listen(o *config.Options) error {
+	if err := c.broker.Start(); err != nil {
+		return err
+	}
+	addr, listening := c.broker.Addr().(*net.TCPAddr)
+	if !listening {
+		return nil
+	}
+	c.log.Noticef("Listening for client connections on %s", net.JoinHostPort(o.Client.Host, strconv.Itoa(addr.Port)))
+	if o.Client.ProxyProtocol {
+		c.log.Noticef("PROXY protocol enabled for client connections")
+	}
+	c.logTLS(&o.Client)
+	return nil
+}
+
+func (c clients) logTLS(l *config.Listener) {
+	if l.TLS == nil {
+		return
+	}
+	first := l.TLS.HandshakeFirst.Enabled && l.TLS.HandshakeFirst.Fallback == 0
+	if l.AllowNonTLS && !first {
+		c.log.Noticef("TLS available for client connections")
+	} else {
+		c.log.Noticef("TLS required for client connections")
+	}
+	if first {
+		c.log.Warnf(`Clients that are not using "TLS Handshake First" option will fail to connect`)
+	}
+}
+
+// prepare applies the connection limits and TLS settings, and disconnects clients whose keys are no longer pinned.
+func (c clients) prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
+	change, err := c.broker.Prepare(c.brokerOptions(next))
+	if err != nil {
+		return nil, err
+	}
+	return OnCommit(func() {
+		change.Commit()
+		if pinned := pinnedCerts(next); len(pinned) > 0 && !slices.Equal(pinned, pinnedCerts(old)) {
+			closed := c.broker.CloseUncertified(func(s *tls.ConnectionState) bool { return certs.Pinned(s, pinned) })
+			c.log.Noticef("Disconnect %d clients due to pinned certs reload", closed)
+		}
+	}), nil
+}
+
+func pinnedCerts(o *config.Options) []string {
+	if o.Client.TLS == nil {
+		return nil
+	}
+	return o.Client.TLS.PinnedCerts
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// jetStreamAccounts returns the limits of the configured accounts that use JetStream. If only the system account is
+// configured, the default account uses it.
+func jetStreamAccounts(o *config.Options) map[string]jetstream.AccountLimits {
+	all := make(map[string]jetstream.AccountLimits)
+	useDefault := !operatorMode(o)
+	for _, a := range o.Accounts {
+		if a.Name != o.System.Account && a.Name != config.SystemAccount {
+			useDefault = false
+		}
+		if l := a.JetStream; l != nil {
+			all[a.Name] = jetstream.AccountLimits{Limits: api.Limits{
+				MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore,
+				MaxStreams: int(l.MaxStreams), MaxConsumers: int(l.MaxConsumers),
+				MaxAckPending: int(l.MaxAckPending), MaxBytesRequired: l.MaxBytesRequired,
+				MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, DiskMaxStreamBytes: l.DiskMaxStreamBytes,
+			}}
+		}
+	}
+	if useDefault {
+		all[config.DefaultAccount] = jetstream.AccountLimits{Limits: api.Unlimited()}
+	}
+	return all
+}
+
+// jwtLimits returns the JetStream limits of an account JWT.
+func jwtLimits(a *auth.Account) (l jetstream.AccountLimits) {
+	for _, s := range a.Streams {
+		limits := api.Limits{
+			MaxMemory: s.MaxMemory, MaxStorage: s.MaxStorage,
+			MaxStreams: int(s.MaxStreams), MaxConsumers: int(s.MaxConsumers),
+			MaxAckPending: int(orUnlimited(s.MaxAckPending)), MaxBytesRequired: s.BytesRequired,
+			MemoryMaxStreamBytes: orUnlimited(s.MaxStreamMemory),
+			DiskMaxStreamBytes:   orUnlimited(s.MaxStreamStorage),
+		}
+		if s.Tier == "" {
+			l.Limits = limits
+			continue
+		}
+		if l.Tiers == nil {
+			l.Tiers = make(map[string]api.Limits)
+		}
+		l.Tiers[s.Tier] = limits
+	}
+	return l
+}
+
+// orUnlimited returns -1 for an optional limit that a JWT leaves unset.
+func orUnlimited(limit int64) int64 {
+	if limit <= 0 {
+		return -1
+	}
+	return limit
+}
+
+// applyJWTLimits enables or disables JetStream for an account according to its current JWT.
+func applyJWTLimits(n *Node, a *auth.Account) {
+	js := n.jetstream.Load()
+	if js == nil || a.Name == n.broker.SystemAccount() {
+		return
+	}
+	if len(a.Streams) == 0 {
+		js.Disable(a.Name)
+		return
+	}
+	js.Enable(a.Name, jwtLimits(a))
+}
+
+// accountLoadTimeout bounds how long a start waits for the JWTs of accounts that own streams.
+const accountLoadTimeout = 5 * time.Second
+
+// enableJWTAccounts applies the limits of all loaded accounts, and loads the accounts that own streams.
+func (s jetStreamService) enableJWTAccounts(ctx context.Context, js *jetstream.JetStream) {
+	for _, a := range s.jwtAccounts.Known() {
+		applyJWTLimits(s.Node, a)
+	}
+	ctx, cancel := context.WithTimeout(ctx, accountLoadTimeout)
+	defer cancel()
+	for _, name := range js.Waiting() {
+		if err := s.jwtAccounts.Load(ctx, name); err != nil {
+			s.log.Warnf("Streams of account [%s] are offline until its JWT is loaded: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/monitor"
+)
+
+// streamStats returns all streams for /metrics, ordered by account and name.
+func (s jetStreamService) streamStats() []monitor.StreamStats {
+	js := s.jetstream.Load()
+	if js == nil {
+		return nil
+	}
+	var all []monitor.StreamStats
+	for _, account := range js.Report(jetstream.Detail{Streams: true, Consumers: true, Configurations: true}) {
+		for i := range account.Streams {
+			all = append(all, streamStatsOf(account.Name, &account.Streams[i]))
+		}
+	}
+	return all
+}
+
+func streamStatsOf(account string, r *jetstream.StreamReport) monitor.StreamStats {
+	stats := monitor.StreamStats{
+		Account: account, Name: r.Name, Messages: r.State.Messages, Bytes: r.State.Bytes,
+		MaxMessages: r.Config.MaxMsgs, MaxBytes: r.Config.MaxBytes,
+		FirstSeq: r.State.FirstSeq, LastSeq: r.State.LastSeq, Subjects: r.State.NumSubjects,
+	}
+	if r.Mirror != nil {
+		stats.Mirror = new(sourceStatsOf(r.Mirror))
+	}
+	for _, source := range r.Sources {
+		stats.Sources = append(stats.Sources, sourceStatsOf(source))
+	}
+	for _, c := range r.Consumers {
+		stats.Consumers = append(stats.Consumers, monitor.ConsumerStats{
+			Name: c.Name, Description: c.Config.Description, Durable: c.Config.Durable != "",
+			DeliveredConsumerSeq: c.Delivered.Consumer, DeliveredStreamSeq: c.Delivered.Stream,
+			AckFloorConsumerSeq: c.AckFloor.Consumer, AckFloorStreamSeq: c.AckFloor.Stream,
+			AckPending: c.NumAckPending, Redelivered: c.NumRedelivered, Waiting: c.NumWaiting, Pending: c.NumPending,
+			LastDelivery: c.Delivered.LastActive, LastAck: c.AckFloor.LastActive,
+		})
+	}
+	return stats
+}
+
+func sourceStatsOf(info *api.SourceInfo) monitor.SourceStats {
+	stats := monitor.SourceStats{Name: info.Name, Lag: info.Lag, Active: info.Active}
+	if e := info.External; e != nil {
+		stats.APIPrefix, stats.DeliverPrefix = e.APIPrefix, e.DeliverPrefix
+	}
+	return stats
+}

@@ -1,0 +1,122 @@
+package node
+
+import (
+	"math"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// jsz returns the data for /jsz, or nil while JetStream is disabled.
+func (s jetStreamService) jsz(o monitor.JszOptions) *monitor.Streams {
+	js := s.jetstream.Load()
+	if js == nil {
+		return nil
+	}
+	settings := js.InForce()
+	report := &monitor.Streams{
+		Config: jetStreamConfig(s.Options(), &settings),
+		Limits: monitor.JetStreamLimits{
+			MaxRequestBatch: settings.MaxRequestBatch, MaxAckPending: settings.MaxAckPending,
+			MaxDuplicates: settings.MaxWindow, DefaultMaxConsumers: settings.MaxConsumers,
+		},
+	}
+	reports := js.Report(jetstream.Detail{
+		Streams: o.Streams, Consumers: o.Consumers, Hidden: o.DirectConsumers, Configurations: o.Config,
+	})
+	stats := &report.Stats
+	for i := range reports {
+		r := &reports[i]
+		u := &r.Usage
+		stats.Memory += u.Memory
+		stats.Storage += u.Storage
+		stats.ReservedMemory += u.ReservedMemory
+		stats.ReservedStorage += u.ReservedStorage
+		report.Streams += u.Streams
+		report.Consumers += u.Consumers
+		report.Messages += r.Messages
+		report.Accounts = append(report.Accounts, s.accountStats(r))
+	}
+	stats.Accounts, stats.API = len(reports), apiStats(js.Calls())
+	return report
+}
+
+func (s jetStreamService) accountStats(r *jetstream.AccountReport) monitor.AccountStreams {
+	a := monitor.AccountStreams{Name: r.Name, ID: r.Name}
+	if state, known := s.broker.InspectAccount(r.Name); known && state.Label != "" {
+		a.Name = state.Label
+	}
+	a.Memory, a.Storage = r.Usage.Memory, r.Usage.Storage
+	a.ReservedMemory = reservedBytes(r.Usage.Limits.MaxMemory)
+	a.ReservedStorage = reservedBytes(r.Usage.Limits.MaxStorage)
+	a.API = apiStats(r.Calls)
+	if len(r.Streams) > 0 {
+		a.Streams = r.Streams
+	}
+	return a
+}
+
+// reservedBytes returns an account's limit as /jsz reports it: the largest value means unlimited.
+func reservedBytes(limit int64) uint64 {
+	if limit < 0 {
+		return math.MaxUint64
+	}
+	return uint64(limit)
+}
+
+func apiStats(c api.Calls) monitor.JetStreamAPIStats {
+	return monitor.JetStreamAPIStats{Level: c.Level, Total: c.Total, Errors: c.Errors}
+}
+
+func jetStreamConfig(o *config.Options, settings *jetstream.Settings) monitor.JetStreamConfig {
+	c := monitor.JetStreamConfig{
+		MaxMemory: settings.MaxMemory, MaxStore: settings.MaxFile, StoreDir: store.Directory(o),
+		Strict: !settings.Lax, CompressOK: true, SyncAlways: true,
+	}
+	if j := o.JetStream; j != nil {
+		c.Domain, c.UniqueTag = j.Domain, j.UniqueTag
+		if j.SyncsSeldom() {
+			c.SyncInterval, c.SyncAlways = j.Sync.Interval, false
+		}
+	}
+	return c
+}
+
+// queueStats returns the lengths of the API request queues.
+func (s jetStreamService) queueStats() map[string]monitor.IPQueue {
+	report := make(map[string]monitor.IPQueue)
+	if js := s.jetstream.Load(); js != nil {
+		for name, q := range js.Queues() {
+			report[name] = monitor.IPQueue{Pending: q.Waiting, InProgress: q.Working}
+		}
+	}
+	return report
+}
+
+// health returns the failed health checks, and false while JetStream is not running.
+func (s jetStreamService) health(o monitor.HealthzOptions) ([]monitor.HealthError, bool) {
+	js := s.jetstream.Load()
+	if js == nil {
+		return nil, false
+	}
+	var all []monitor.HealthError
+	for _, c := range js.Health(o.Account, o.Stream, o.Consumer) {
+		kind := monitor.HealthAccount
+		switch {
+		case c.Account == "":
+			kind = monitor.HealthJetStream
+		case c.Consumer != "":
+			kind = monitor.HealthConsumer
+		case c.Stream != "":
+			kind = monitor.HealthStream
+		}
+		all = append(all, monitor.HealthError{
+			Type: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Consumer,
+			Error: c.Text, Missing: c.Missing, Warning: c.Warning,
+		})
+	}
+	return all, true
+}

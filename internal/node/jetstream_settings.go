@@ -1,0 +1,66 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"runtime/debug"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+const (
+	defaultMaxConsumers = 1000
+	defaultMaxRequests  = 10_000
+)
+
+// jetStreamSettings returns the server-wide JetStream settings.
+func jetStreamSettings(o *config.Options) jetstream.Settings {
+	j := o.JetStream
+	settings := jetstream.Settings{
+		Lax: !j.Strict, MaxMemory: j.MaxMemory, MaxFile: j.MaxFile,
+		MaxConsumers: defaultMaxConsumers, MaxBuffered: j.MaxBufferedSize,
+	}
+	settings.MaxRequests = int(cmp.Or(j.RequestQueueLimit, defaultMaxRequests))
+	settings.MaxInfos = cmp.Or(int(j.InfoQueueLimit), settings.MaxRequests)
+	if settings.MaxMemory == config.Unset {
+		settings.MaxMemory = defaultLimit(min(machineMemory(), debug.SetMemoryLimit(-1)))
+	}
+	if settings.MaxFile == config.Unset {
+		settings.MaxFile = defaultLimit(freeSpace(store.Directory(o)))
+	}
+	if l := j.Limits; l != nil {
+		settings.MaxWindow = l.DuplicateWindow
+		settings.MaxAckPending, settings.MaxRequestBatch = int(l.MaxAckPending), int(l.MaxRequestBatch)
+		settings.MaxConsumers = int(cmp.Or(l.DefaultMaxConsumers, defaultMaxConsumers))
+		if b := l.Batch; b != nil {
+			settings.MaxStreamBatches, settings.MaxBatches = int(b.MaxInflightPerStream), int(b.MaxInflightTotal)
+			settings.MaxBatchMessages, settings.BatchPatience = int(b.MaxMsgs), b.Timeout
+		}
+	}
+	return settings
+}
+
+// defaultLimit returns three quarters of the available bytes, or no limit if they are unknown.
+func defaultLimit(bytes int64) int64 {
+	if bytes <= 0 {
+		return config.Unset
+	}
+	return bytes / 4 * 3
+}
+
+// checkLimitChange refuses the changes of max_memory_store and max_file_store that a reload cannot apply.
+func checkLimitChange(old, next int64) error {
+	switch {
+	case old == next:
+		return nil
+	case old == config.Unset:
+		return errors.New("config reload not supported for jetstream dynamic max memory and store")
+	case next == config.Unset:
+		return errors.New("config reload not supported for jetstream max memory and max store")
+	case next < old:
+		return errors.New("config reload not supported for decreasing jetstream max memory and store")
+	}
+	return nil
+}

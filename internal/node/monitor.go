@@ -1,0 +1,106 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/buildinfo"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/system"
+)
+
+// drainTimeout bounds how long HTTP responses in progress may delay a shutdown.
+const drainTimeout = time.Second
+
+// monitoring owns the monitor, which collects data from all components, and its HTTP listener.
+type monitoring struct{ *Node }
+
+func monitorComponent(n *Node) Component {
+	m := monitoring{n}
+	return Component{
+		Name:     "monitor",
+		Features: []string{config.FeatureMonitoring},
+		Start: func(_ context.Context, o *config.Options) error {
+			n.monitor = monitor.New(m.source())
+			if err := m.serveHTTP(o); err != nil {
+				return fmt.Errorf("Can't start monitoring: %w", err)
+			}
+			return nil
+		},
+		Stop:      m.stop,
+		Endpoints: func() []system.Endpoint { return serverEndpoints(n.monitor) },
+	}
+}
+
+func (m monitoring) source() monitor.Source {
+	source := monitor.Source{
+		Broker: m.broker,
+		Options: func() (*config.Options, time.Time) {
+			loaded := m.current.Load()
+			return loaded.options, loaded.at
+		},
+		Commit:      buildinfo.Current().Commit,
+		CommandLine: m.config.CommandLine,
+		Down:        m.listenersDown,
+		Now:         m.clock.Now,
+	}
+	for _, c := range m.components {
+		if c.Monitor != nil {
+			c.Monitor(&source)
+		}
+	}
+	return source
+}
+
+func (m monitoring) listenersDown() []string {
+	var down []string
+	for _, c := range m.components {
+		if c.ListenersDown != nil && c.enabled(m.Options()) {
+			down = append(down, c.ListenersDown()...)
+		}
+	}
+	return down
+}
+
+// serveHTTP opens the HTTP or HTTPS listener, if one is configured.
+func (m monitoring) serveHTTP(o *config.Options) error {
+	c := &o.Monitoring
+	port, scheme := c.Port, "http"
+	var secure *tls.Config
+	switch {
+	case c.Port == 0 && c.TLSPort == 0:
+		return nil
+	case c.Port != 0 && c.TLSPort != 0:
+		return fmt.Errorf("can't specify both HTTP (%d) and HTTPs (%d) ports", c.Port, c.TLSPort)
+	case c.TLSPort != 0 && o.Client.TLS == nil:
+		return errors.New("TLS cert and key required for HTTPS")
+	case c.TLSPort != 0:
+		port, scheme, secure = c.TLSPort, "https", m.certificates.Monitoring()
+	}
+	host := cmp.Or(c.Host, o.Client.Host)
+	listener, err := m.monitor.Listen(monitor.ListenOptions{
+		Host: host, Port: int(port), TLS: secure, BasePath: c.BasePath, Errorf: m.log.Errorf,
+	})
+	if err != nil {
+		return err
+	}
+	m.http = listener
+	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(host, strconv.Itoa(listener.Port())))
+	return nil
+}
+
+func (m monitoring) stop(context.Context) {
+	if m.http == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	m.http.Close(ctx)
+}

@@ -1,0 +1,271 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/certs"
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/accounts"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/plugins/transforms"
+)
+
+// stopTimeout bounds how long drivers may take to close.
+const stopTimeout = 10 * time.Second
+
+// Life cycle errors.
+var (
+	ErrNotStarted = errors.New("server is not started")
+	ErrStarted    = errors.New("server is already started")
+	ErrShutdown   = errors.New("server is shut down")
+)
+
+// Logger is the server's log. As a config.Owner it applies the logging options of a reload.
+type Logger interface {
+	broker.Logger
+	config.Owner
+}
+
+// Loader reads the configuration. Each call returns new options.
+type Loader func() (*config.Options, error)
+
+// Config describes a node. Options, Registry, Log and Quit are required.
+type Config struct {
+	// Options have passed [Resolve].
+	Options *config.Options
+	// File names the configuration file in the log, if there is one.
+	File string
+	// Load reads the configuration for a reload. Without it, reloads fail.
+	Load     Loader
+	Registry *host.Registry
+	Log      Logger
+	// Quit asks the node's owner to call Shutdown, for example after the server's certificate was revoked. It must not
+	// block.
+	Quit func()
+
+	// DontListen opens no client port, so that only in-process connections are served.
+	DontListen bool
+	// TemporaryStore puts streams in a temporary directory, which Shutdown removes, unless store_dir is configured.
+	TemporaryStore bool
+	// CommandLine is what monitoring reports as the program's arguments.
+	CommandLine []string
+	// Process holds the components for process-wide matters, such as the pid file.
+	Process []Component
+	Hooks
+}
+
+// Node is one server. Its exported methods are safe for concurrent use.
+type Node struct {
+	config     Config
+	log        Logger
+	clock      clock.Clock
+	components []Component
+	current    atomic.Pointer[loadedOptions]
+
+	ctx        context.Context // ends when shutdown begins
+	cancel     context.CancelFunc
+	background sync.WaitGroup // goroutines that Shutdown waits for
+	shutdown   sync.Once
+	serving    atomic.Bool // Start has succeeded
+
+	// control is a lock whose waiters can give up. It serializes Start, reloads and Shutdown, and guards the fields of
+	// this group.
+	control    chan struct{}
+	begun      bool   // Start was called
+	started    []bool // by index in components
+	load       Loader
+	privateDir string // store directory chosen by the server; usually empty
+
+	// Each of these is set by the Start of one component and used by later ones.
+	certificates *certs.Keeper
+	keys         *broker.Keys
+	accounts     *account.Set
+	plugins      *host.Plugins
+	auth         *host.Authentication
+	jwtAccounts  *accounts.Keeper
+	stores       *store.Stores
+	broker       *broker.Broker
+	transforms   *transforms.Transforms
+	monitor      *monitor.Monitor
+	http         *monitor.Listener                   // nil without a monitoring port
+	system       atomic.Pointer[system.System]       // nil without a system account
+	engine       *engine.Engine                      // nil while no enabled component uses it
+	engineLoad   time.Duration                       // how long it took to open the engine
+	jetstream    atomic.Pointer[jetstream.JetStream] // nil while JetStream is disabled
+}
+
+// loadedOptions are the active options and the time they were applied. They are immutable.
+type loadedOptions struct {
+	options *config.Options
+	at      time.Time
+}
+
+// New returns a node that has acquired nothing yet. Cancelling ctx interrupts a start or reload in progress and
+// refuses later ones; the owner must still call Shutdown.
+func New(ctx context.Context, c Config) *Node {
+	n := &Node{config: c, log: c.Log, clock: c.Clock, load: c.Load, control: make(chan struct{}, 1)}
+	if n.clock == nil {
+		n.clock = clock.System()
+	}
+	n.ctx, n.cancel = context.WithCancel(ctx)
+	n.components = n.newComponents()
+	n.started = make([]bool, len(n.components))
+	n.setOptions(c.Options)
+	return n
+}
+
+// Options returns the active options, which must not be modified.
+func (n *Node) Options() *config.Options { return n.current.Load().options }
+
+func (n *Node) setOptions(o *config.Options) { n.current.Store(&loadedOptions{o, n.clock.Now()}) }
+
+// Start returns when the server accepts clients. After an error, the caller must call Shutdown.
+func (n *Node) Start() error {
+	return n.exclusively(context.Background(), func() error {
+		if n.begun {
+			return ErrStarted
+		}
+		n.begun = true
+		o := n.Options()
+		var enabled []int
+		for i := range n.components {
+			if n.components[i].enabled(o) {
+				enabled = append(enabled, i)
+			}
+		}
+		if err := n.startComponents(enabled, o); err != nil {
+			return err
+		}
+		n.serving.Store(true)
+		n.log.Noticef("Server is ready")
+		return nil
+	})
+}
+
+// startComponents runs the three start phases for the components at the given indexes.
+func (n *Node) startComponents(indexes []int, o *config.Options) error {
+	for _, i := range indexes {
+		n.started[i] = true
+		if start := n.components[i].Start; start != nil {
+			if err := start(n.ctx, o); err != nil {
+				return err
+			}
+		}
+	}
+	for _, i := range indexes {
+		if listen := n.components[i].Listen; listen != nil {
+			if err := listen(o); err != nil {
+				return err
+			}
+		}
+	}
+	for _, i := range indexes {
+		if ready := n.components[i].Ready; ready != nil {
+			ready(o)
+		}
+	}
+	return nil
+}
+
+// stopComponents stops the started components that match, in reverse order.
+func (n *Node) stopComponents(matches func(*Component) bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	for i, c := range slices.Backward(n.components) {
+		if n.started[i] && matches(&c) {
+			n.started[i] = false
+			if c.Stop != nil {
+				c.Stop(ctx)
+			}
+		}
+	}
+}
+
+// Shutdown stops all components and returns when they have stopped. It may be called more than once.
+func (n *Node) Shutdown() {
+	n.shutdown.Do(func() {
+		n.cancel()
+		n.control <- struct{}{} // never released
+		n.stopComponents(func(*Component) bool { return true })
+		n.background.Wait()
+	})
+}
+
+// LameDuck closes the client listener and disconnects the clients gradually. It returns when none is left or the node
+// shuts down. The caller then calls Shutdown.
+func (n *Node) LameDuck() {
+	err := n.whileServing(context.Background(), func() error {
+		for i, c := range n.components {
+			if n.started[i] && c.LameDuck != nil {
+				c.LameDuck()
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		o := n.Options().LameDuck
+		n.broker.Leave(n.ctx, broker.LameDuck{Grace: o.GracePeriod, Duration: o.Duration})
+	}
+}
+
+// exclusively runs do under the control lock. It stops waiting for the lock when ctx ends or shutdown begins.
+func (n *Node) exclusively(ctx context.Context, do func() error) error {
+	select {
+	case n.control <- struct{}{}:
+		defer func() { <-n.control }()
+	case <-n.ctx.Done():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if n.ctx.Err() != nil {
+		return ErrShutdown
+	}
+	return do()
+}
+
+// whileServing is exclusively for operations that need a started server.
+func (n *Node) whileServing(ctx context.Context, do func() error) error {
+	return n.exclusively(ctx, func() error {
+		if !n.serving.Load() {
+			return ErrNotStarted
+		}
+		return do()
+	})
+}
+
+// Broker returns the broker, or nil until Start has succeeded.
+func (n *Node) Broker() *broker.Broker {
+	if !n.serving.Load() {
+		return nil
+	}
+	return n.broker
+}
+
+// Addresses are the addresses of a node's listeners. A listener that is not configured has a nil address.
+type Addresses struct {
+	Clients    net.Addr
+	Monitoring net.Addr
+}
+
+// Addresses may be called from a component's Ready function, and by anyone once Start has succeeded.
+func (n *Node) Addresses() Addresses {
+	a := Addresses{Clients: n.broker.Addr()}
+	if n.http != nil {
+		a.Monitoring = n.http.Addr()
+	}
+	return a
+}

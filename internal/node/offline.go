@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// WithOfflineStreams calls do with the streams of the account owner while no server runs. The configured limits apply.
+// New streams go to the named store unless they name another.
+func WithOfflineStreams(
+	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.Resting) error,
+) (err error) {
+	limits, enabled := jetStreamAccounts(o)[owner]
+	if operatorMode(o) { // only a running server can fetch the account's JWT
+		limits.Limits, enabled = api.Unlimited(), owner != config.DefaultAccount
+	}
+	if !enabled || !jetStreamEnabled(o) {
+		return fmt.Errorf("JetStream is not enabled for account %q", owner)
+	}
+	b, err := offlineBroker(o, owner)
+	if err != nil {
+		return err
+	}
+	defer b.Shutdown()
+	e, err := engine.Open(ctx, in)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, e.Close(context.WithoutCancel(ctx))) }()
+	js, err := jetstream.Start(jetstream.Options{
+		Broker: b, Engine: e, Clock: clock.System(), Log: in.Log,
+		Domain: o.JetStream.Domain, Settings: jetStreamSettings(o),
+		Store: func(api.Storage) string { return store },
+	})
+	if err != nil {
+		return err
+	}
+	defer js.Close()
+	streams := js.Rest(owner, limits)
+	defer streams.Close()
+	return do(streams)
+}
+
+// offlineBroker returns a broker with one account and no listener.
+func offlineBroker(o *config.Options, name string) (*broker.Broker, error) {
+	accounts := account.NewSet()
+	change, err := accounts.Prepare(account.Definitions{
+		Accounts: []account.Definition{{Name: name, Limits: account.Unlimited()}},
+	})
+	if err != nil {
+		return nil, err
+	}
+	change.Commit()
+	configured := configuredBrokerOptions(o)
+	return broker.New(broker.Options{
+		DontListen: true, Accounts: accounts, MaxPayload: configured.MaxPayload, MaxPending: configured.MaxPending,
+	})
+}

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/conf"
+)
+
+var errNoConfigFile = errors.New("can only reload config when a file is provided using -c or --config")
+
+// Reload reads the configuration again and applies all of it or none of it. It logs the outcome. The context bounds
+// only the wait for an earlier reload.
+func (n *Node) Reload(ctx context.Context) error {
+	return n.whileServing(ctx, func() error { return n.reload(n.load) })
+}
+
+// ReloadFrom is Reload with another source, which later reloads use too if this one succeeds.
+func (n *Node) ReloadFrom(ctx context.Context, load Loader) error {
+	return n.whileServing(ctx, func() error { return n.reload(load) })
+}
+
+func (n *Node) reload(load Loader) error {
+	var next *config.Options
+	err := errNoConfigFile
+	if load != nil {
+		next, err = load()
+	}
+	if err == nil {
+		err = n.apply(next)
+	}
+	if err != nil {
+		n.log.Errorf("Failed to reload server configuration: %s", withPosition(err))
+		return err
+	}
+	n.load = load
+	n.log.Noticef("Reloaded server configuration (%s)", next.Digest)
+	return nil
+}
+
+// withPosition returns the text of err on one line, followed by the position if it is a syntax error.
+func withPosition(err error) string {
+	text := strings.TrimSuffix(err.Error(), "\n")
+	var syntax *conf.SyntaxError
+	if errors.As(err, &syntax) {
+		text += " (" + syntax.Pos.String() + ")"
+	}
+	return text
+}
+
+// apply switches all components to the next options, or changes nothing and returns the reason.
+func (n *Node) apply(next *config.Options) error {
+	old := n.Options()
+	if !hasStoreDir(next) {
+		next.StoreDir = n.privateDir
+	}
+	if err := validate(next, old); err != nil {
+		return err
+	}
+	owners := []config.Owner{committing(func() {
+		// The differences are logged first, so that they reach the old log destination.
+		for _, line := range config.ReloadLines(config.Diff(old, next)) {
+			n.log.Noticef("%s", line)
+		}
+		n.stopComponents(func(c *Component) bool { return !c.enabled(next) })
+	})}
+	for i, c := range n.components {
+		switch {
+		case !c.enabled(next):
+		case !c.enabled(old):
+			owners = append(owners, committing(func() {
+				if err := n.startComponents([]int{i}, next); err != nil {
+					n.log.Errorf("%v", err)
+				}
+			}))
+		case c.Prepare != nil:
+			owners = append(owners, prepareFunc(c.Prepare))
+		}
+	}
+	if err := config.Reload(n.ctx, owners, old, next); err != nil {
+		return err
+	}
+	n.setOptions(next)
+	return nil
+}
+
+// committing returns an owner that prepares nothing and runs commit when the reload is committed.
+func committing(commit func()) config.Owner {
+	return prepareFunc(func(context.Context, *config.Options, *config.Options) (config.Change, error) {
+		return OnCommit(commit), nil
+	})
+}

@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/system"
+)
+
+// systemService publishes server events and serves requests in the system account.
+type systemService struct {
+	*Node
+	cached atomic.Pointer[cachedIdentity]
+}
+
+// cachedIdentity is the server's identity and the options it was built from.
+type cachedIdentity struct {
+	options  *config.Options
+	identity *system.Identity
+}
+
+func systemComponent(n *Node) Component {
+	s := &systemService{Node: n}
+	return Component{
+		Name:     "system",
+		Features: []string{config.FeatureSystemAccount, config.FeatureMessageTrace},
+		Start:    s.start,
+		LameDuck: func() {
+			if service := n.system.Load(); service != nil {
+				service.LameDuck()
+			}
+		},
+		Stop: func(context.Context) {
+			if service := n.system.Load(); service != nil {
+				service.Close()
+			}
+		},
+	}
+}
+
+func (s *systemService) start(context.Context, *config.Options) error {
+	if s.accounts.System() == nil {
+		return nil
+	}
+	service, err := system.Start(system.Options{
+		Broker: s.broker, Clock: s.clock, Log: s.log,
+		Identity:          s.identity,
+		Statistics:        func(servers int) any { return s.monitor.Statsz(servers) },
+		AccountStatistics: func(account string) (any, bool) { return s.monitor.AccountStat(account) },
+		Server:            s.endpoints(),
+		Account:           accountEndpoints(s.monitor),
+		Reload:            s.Reload,
+	})
+	s.system.Store(service)
+	return err
+}
+
+// identity returns the same pointer until the options change, as system.Options requires.
+func (s *systemService) identity() *system.Identity {
+	o := s.Options()
+	if cached := s.cached.Load(); cached != nil && cached.options == o {
+		return cached.identity
+	}
+	identity := &system.Identity{
+		Name: s.broker.Name(), Host: o.Client.Host, ID: s.broker.ID(), Version: broker.NATSVersion,
+		Tags: o.Identity.Tags, Metadata: o.Identity.Metadata, FeatureFlags: featureFlags(o),
+	}
+	if jetStreamEnabled(o) {
+		identity.JetStream, identity.Domain = true, o.JetStream.Domain
+	}
+	s.cached.Store(&cachedIdentity{o, identity})
+	return identity
+}
+
+// featureFlags returns the effective value of every known feature flag.
+func featureFlags(o *config.Options) map[string]bool {
+	flags := maps.Clone(config.KnownFeatureFlags)
+	for name := range flags {
+		if value, set := o.Identity.FeatureFlags[name]; set {
+			flags[name] = value
+		}
+	}
+	return flags
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/plugins/transforms"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// transformsComponent owns the transform pipeline.
+func transformsComponent(n *Node) Component {
+	var features []string
+	for _, hook := range transform.HookNames() {
+		features = append(features, config.FeatureTransformHooks+hook)
+	}
+	return Component{
+		Name:     "transforms",
+		Features: features,
+		Start: func(ctx context.Context, o *config.Options) error {
+			getBroker := func() *broker.Broker { return n.broker }
+			n.transforms = transforms.NewTransforms(n.plugins, getBroker, n.clock.Now, host.NewLog(n.log))
+			if err := applyInitial(ctx, n.transforms, o); err != nil {
+				return fmt.Errorf("cannot open the transforms: %w", err)
+			}
+			return nil
+		},
+		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
+			return n.transforms.Prepare(ctx, old, next)
+		},
+		Stop: func(ctx context.Context) {
+			if err := n.transforms.Close(ctx); err != nil {
+				n.log.Errorf("Error closing the transforms: %v", err)
+			}
+		},
+		Monitor: func(s *monitor.Source) {
+			s.Transforms = func() []monitor.Transform { return allTransformStats(n.transforms) }
+			s.Explain = func(o monitor.TransformzOptions) []monitor.Transform { return explain(n.transforms, o) }
+		},
+		Endpoints: func() []system.Endpoint {
+			return []system.Endpoint{
+				system.About("TRANSFORMZ", func(o monitor.TransformzOptions) (any, error) {
+					return n.monitor.Transformz(o)
+				}),
+				system.About("PLUGIN.QUARANTINE", func(r pluginRequest) (any, error) {
+					return n.transforms.Quarantine(strings.TrimPrefix(r.Name, "transform/"))
+				}),
+			}
+		},
+	}
+}
+
+func allTransformStats(t *transforms.Transforms) []monitor.Transform {
+	var all []monitor.Transform
+	for _, u := range t.Usage() {
+		all = append(all, transformStats(u))
+	}
+	return all
+}
+
+func transformStats(u transforms.Usage) monitor.Transform {
+	return monitor.Transform{
+		Name: u.Name, Driver: u.Driver, Calls: u.Calls, Messages: u.Messages, Failures: u.Failures,
+		Quarantined: u.Quarantined, CallTime: u.CallTime, MessageTime: u.MessageTime,
+	}
+}
+
+// explainTimeout bounds how long /transformz waits for the transforms' results.
+const explainTimeout = 2 * time.Second
+
+// explain returns the transforms that a message on the given subject would pass, in order.
+func explain(t *transforms.Transforms, o monitor.TransformzOptions) []monitor.Transform {
+	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
+	defer cancel()
+	query := transforms.Question{Subject: o.Subject, Account: o.Account, Connection: auth.ConnectionType(o.Kind)}
+	var all []monitor.Transform
+	for _, e := range t.Explain(ctx, query) {
+		stats := transformStats(e.Usage)
+		stats.On, stats.Subject = e.Hook.String(), e.Subject
+		stats.DependsOn, stats.Becomes = e.Dependence.String(), e.Becomes
+		if e.Dependence != transform.OnMessage {
+			stats.Answer = e.Answer.String()
+		}
+		all = append(all, stats)
+	}
+	return all
+}
