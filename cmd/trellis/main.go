@@ -1,55 +1,10 @@
 package main
 
 import (
-	"github.com/trellismq/trellis/auth-drivers/callout"
-	"github.com/trellismq/trellis/auth-drivers/jwt"
-	"github.com/trellismq/trellis/auth-drivers/nkey"
-	"github.com/trellismq/trellis/auth-drivers/tlsmap"
-	"github.com/trellismq/trellis/auth-drivers/token"
-	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/cmd/commands"
-	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/process"
-	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/storage-drivers/file"
-	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
-	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
-	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
-	"github.com/trellismq/trellis/wasm"
+	"github.com/trellismq/trellis/server"
 )
 
-// A program with other drivers is a main function like this one with another
-// list: a driver left out makes it smaller, and a driver of your own, from any
-// module, is one more entry (examples/auth-badge, docs/plugins/auth.md).
-func main() {
-	commands.Main(daemon.Drivers{
-		Auth: []auth.Driver{
-			jwt.Driver{},
-			nkey.Driver{},
-			tlsmap.Driver{},
-			userpass.Driver{},
-			token.Driver{},
-			callout.Driver{},
-		},
-		Storage: []storage.Driver{
-			file.Driver{},
-			memory.Driver{},
-			sqlite.Driver{},
-			postgres.Driver{},
-			mysql.Driver{},
-		},
-		Transform: []transform.Driver{
-			mapping.Driver{},
-		},
-		Runtimes: []host.Runtime{
-			process.NewPrograms(),
-			process.NewAddresses(),
-			wasm.Runtime{},
-		},
-	})
-}
+// For a program with other drivers, pass another list: leave a driver out to make the program smaller, or add one from
+// any module (examples/auth-badge, docs/plugins/auth.md).
+func main() { commands.Main(server.BuiltinDrivers()) }

@@ -1,2 +1,2 @@
-// Command embedded runs a broker inside a Go program and talks to it without a socket.
+// Command embedded runs a server with JetStream inside a Go program and talks to it without a socket.
 package main

@@ -1,49 +1,68 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/server"
 )
 
+// configuration keeps streams in memory. Name the driver file, sqlite, postgres or mysql to keep them on restart.
+const configuration = `
+jetstream {}
+storage { main { driver: memory } }
+mappings { "legacy.orders.*": "orders.{{wildcard(1)}}" }
+`
+
 func main() {
-	if err := run(os.Stdout); err != nil {
+	if err := run(context.Background(), os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "embedded:", err)
 		os.Exit(1)
 	}
 }
 
-// run prints a message that went through a broker inside this process.
-func run(out io.Writer) error {
-	b, err := broker.New(broker.Options{DontListen: true})
-	if err != nil {
-		return err
-	}
-	if err := b.Start(); err != nil {
-		return err
-	}
-	defer b.Shutdown()
-
-	nc, err := nats.Connect("", nats.InProcessServer(b))
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	done := make(chan struct{})
-	_, err = nc.Subscribe("hello", func(msg *nats.Msg) {
-		fmt.Fprintf(out, "%s: %s\n", msg.Subject, msg.Data)
-		close(done)
+// run stores a message in a server inside this process, and prints it.
+func run(ctx context.Context, out io.Writer) error {
+	srv, err := server.New(server.Options{
+		Config:     configuration,
+		DontListen: true,
+		Logger:     slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
 	if err != nil {
 		return err
 	}
-	if err := nc.Publish("hello", []byte("from the same process")); err != nil {
+	if err := srv.Start(); err != nil {
 		return err
 	}
-	<-done
-	return nil
+	defer srv.Shutdown()
+
+	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return err
+	}
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}})
+	if err != nil {
+		return err
+	}
+	ack, err := js.Publish(ctx, "legacy.orders.new", []byte("from the same process"))
+	if err != nil {
+		return err
+	}
+	msg, err := stream.GetMsg(ctx, ack.Sequence)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(out, "%s: %s\n", msg.Subject, msg.Data)
+	return err
 }

@@ -7,10 +7,10 @@ import (
 
 func TestEmbedded(t *testing.T) {
 	var out bytes.Buffer
-	if err := run(&out); err != nil {
+	if err := run(t.Context(), &out); err != nil {
 		t.Fatal(err)
 	}
-	if want := "hello: from the same process\n"; out.String() != want {
+	if want := "orders.new: from the same process\n"; out.String() != want {
 		t.Errorf("printed %q, want %q", out.String(), want)
 	}
 }

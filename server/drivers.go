@@ -1,0 +1,54 @@
+package server
+
+import (
+	"github.com/trellismq/trellis/auth-drivers/callout"
+	"github.com/trellismq/trellis/auth-drivers/jwt"
+	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/tlsmap"
+	"github.com/trellismq/trellis/auth-drivers/token"
+	"github.com/trellismq/trellis/auth-drivers/userpass"
+	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/process"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
+	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
+	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
+	"github.com/trellismq/trellis/wasm"
+)
+
+// Drivers lists the auth, storage and transform drivers and the plugin runtimes that a configuration can name.
+type Drivers = host.Drivers
+
+// BuiltinDrivers returns the drivers and runtimes of the trellis program. The caller may add to the lists.
+func BuiltinDrivers() Drivers {
+	return Drivers{
+		Auth: []auth.Driver{
+			jwt.Driver{},
+			nkey.Driver{},
+			tlsmap.Driver{},
+			userpass.Driver{},
+			token.Driver{},
+			callout.Driver{},
+		},
+		Storage: []storage.Driver{
+			file.Driver{},
+			memory.Driver{},
+			sqlite.Driver{},
+			postgres.Driver{},
+			mysql.Driver{},
+		},
+		Transform: []transform.Driver{
+			mapping.Driver{},
+		},
+		Runtimes: []host.Runtime{
+			process.NewPrograms(),
+			process.NewAddresses(),
+			wasm.Runtime{},
+		},
+	}
+}
