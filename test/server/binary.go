@@ -20,7 +20,10 @@ import (
 // BinaryVariable is the environment variable that names the program under test.
 const BinaryVariable = "TRELLIS_TEST_BINARY"
 
-const program = "github.com/trellismq/trellis/cmd/trellis"
+const (
+	shippedProgram   = "github.com/trellismq/trellis/cmd/trellis"
+	replayingProgram = "github.com/trellismq/trellis/test/server/replaying"
+)
 
 // built is the program made by this test run: at most one, whichever test asks first.
 var built struct {
@@ -127,12 +130,9 @@ func moduleRoot() (string, error) {
 
 func compile(path string) error {
 	args := append([]string{"build", "-ldflags=-w", "-o", path}, raceFlag...)
+	program := shippedProgram
 	if built.replaying {
-		overlay, err := replayOverlay(built.dir)
-		if err != nil {
-			return err
-		}
-		args = append(args, "-overlay", overlay)
+		program = replayingProgram
 	}
 	if out, err := exec.Command("go", append(args, program)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", program, err, out)
