@@ -13,8 +13,8 @@ import (
 // errNothingToTest: -t was given without a file.
 var errNothingToTest = errors.New("must specify [-c, --config] option to check configuration file syntax")
 
-// test answers -t: it reads the file and says what is wrong with it. Flags, and
-// the rules for a start, do not matter (configuration, test mode).
+// test implements -t: it reports the errors in the file, ignoring flags. Options of unimplemented features get a
+// warning but no failing exit code, because nats-server accepts the file.
 func (p Process) test(command *config.CommandLine, registry *host.Registry) int {
 	if command.Config == "" {
 		return p.fail(errNothingToTest)
@@ -34,7 +34,12 @@ func (p Process) test(command *config.CommandLine, registry *host.Registry) int 
 		return p.fail(err)
 	}
 	warn(p.Stderr, unchecked)
-	fmt.Fprintf(p.Stderr, "%s: configuration file %s is valid (%s)\n", name, command.Config, o.Digest)
+	caveat := ""
+	for _, f := range node.MissingFeatures(o) {
+		fmt.Fprintf(p.Stderr, "%v needs %q, which is not implemented yet\n", f, f.Name)
+		caveat = ", but this build would refuse to start with it"
+	}
+	fmt.Fprintf(p.Stderr, "%s: configuration file %s is valid (%s)%s\n", name, command.Config, o.Digest, caveat)
 	return exitOK
 }
 

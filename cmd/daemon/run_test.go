@@ -51,6 +51,17 @@ func TestTestMode(t *testing.T) {
 		expect(t, exitOK, "is valid", "-t", "-c", large)
 		expect(t, exitFailed, "trellis: max_payload (104857600) cannot be higher than max_pending (67108864)\n", "-c", large)
 	})
+	t.Run("warns about each unimplemented option", func(t *testing.T) {
+		file := write(t, "max_payload: 100\nleafnodes {}\n\nmqtt {}\nhttp_port: 8222\n")
+		code, _, stderr := execute(t, "-t", "-c", file)
+		want := file + `:2:1: option "leafnodes" needs "leafnodes", which is not implemented yet` + "\n" +
+			file + `:4:1: option "mqtt" needs "mqtt", which is not implemented yet` + "\n" +
+			"trellis: configuration file " + file + " is valid (" + digestOf(t, file) + ")" +
+			", but this build would refuse to start with it\n"
+		if code != exitOK || stderr != want {
+			t.Errorf("exit %d, stderr:\n%s\nwant:\n%s", code, stderr, want)
+		}
+	})
 	t.Run("settings of drivers", func(t *testing.T) {
 		expect(t, exitFailed, `unknown authenticator driver "ldap"`, "-t", "-c", write(t, "auth: [{driver: ldap}]\n"))
 		expect(t, exitFailed, `auth ldap: this program has no runtime "process"`, "-t", "-c", write(t, "auth: [{process: ldap}]\n"))

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/server"
@@ -60,7 +61,13 @@ func checked(t *testing.T, o server.Options) (*server.Server, string) {
 	o.Listen, o.Args = "none", []string{"-t"}
 	s := server.Launch(t, o)
 	code := s.Wait()
-	form := regexp.MustCompile(`^` + name + `: configuration file ` + regexp.QuoteMeta(o.File) + ` is valid \((sha256:[0-9a-f]{64})\)\n$`)
+	file, warning, caveat := regexp.QuoteMeta(o.File), "", ""
+	if strings.HasPrefix(o.File, full.name+".") {
+		warning = file + `:\d+:\d+: option "cluster" needs "cluster", which is not implemented yet\n`
+		caveat = ", but this build would refuse to start with it"
+	}
+	valid := name + `: configuration file ` + file + ` is valid \((sha256:[0-9a-f]{64})\)`
+	form := regexp.MustCompile(`^` + warning + valid + caveat + `\n$`)
 	found := form.FindStringSubmatch(s.Stderr())
 	if code != 0 || s.Stdout() != "" || found == nil {
 		t.Fatalf("exit code %d, stdout %q, stderr %q", code, s.Stdout(), s.Stderr())

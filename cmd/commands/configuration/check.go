@@ -79,7 +79,8 @@ func refusals(o *config.Options, registry *host.Registry) []option.Complaint {
 	var missing *daemon.MissingError
 	if errors.As(daemon.Missing(o), &missing) {
 		for _, f := range missing.Features {
-			all = append(all, option.Complaint{Pos: f.Pos, Text: fmt.Sprintf("option %q needs %q, which this program was built without", f.Option, f.Name)})
+			text := fmt.Sprintf("option %q needs %q, which is not implemented yet", f.Option, f.Name)
+			all = append(all, option.Complaint{Pos: f.Pos, Text: text})
 		}
 	}
 	_, err := daemon.Plan(o, registry)
