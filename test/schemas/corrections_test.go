@@ -5,8 +5,14 @@ import "slices"
 // systemAnswer is how nats-server turns the system account away. No schema is published for it.
 const systemAnswer = answerType + "system_response"
 
+// removeConsumerPeer has no published schema either. It has the members of the same response for streams.
+const removeConsumerPeer = answerType + "consumer_remove_peer_response"
+
 // borrowed are the types whose schemas stand in for those that are missing.
-var borrowed = map[string]string{systemAnswer: answerType + "stream_delete_response"}
+var borrowed = map[string]string{
+	systemAnswer:       answerType + "stream_delete_response",
+	removeConsumerPeer: answerType + "stream_remove_peer_response",
+}
 
 // corrections are of schemas that contradict what nats-server sends and jsm.go reads.
 var corrections = map[string]func(schema map[string]any){
@@ -16,6 +22,8 @@ var corrections = map[string]func(schema map[string]any){
 	answerType + "stream_names_response": paddedError, answerType + "stream_list_response": paddedError,
 	answerType + "consumer_names_response": paddedError, answerType + "consumer_list_response": paddedError,
 	answerType + "consumer_pause_response": paddedError, systemAnswer: onlyRefusal,
+	answerType + "account_purge_response": paddedError,
+	removeConsumerPeer:                    func(schema map[string]any) { property(schema, "type")["const"] = removeConsumerPeer },
 }
 
 // numbered: a sequence is a number and not a text.
