@@ -26,6 +26,8 @@ type options struct {
 	trellis   string
 	nats      string
 	storage   string
+	baseline  string // binary of the Trellis build to compare with
+	disable   string // fast paths that the baseline runs without
 	open      bool
 	markdown  bool
 	futex     bool
@@ -66,6 +68,9 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.trellis, "trellis", "", "binary of trellis, instead of building it")
 	flags.StringVar(&o.nats, "nats", "", "binary of nats-server, instead of building it")
 	flags.StringVar(&o.storage, "store", "", "compare trellis that keeps streams in this, "+strings.Join(storageNames(), " or ")+", with trellis that has its own files, instead of with nats-server")
+	flags.StringVar(&o.baseline, "baseline", "", "compare with this binary of trellis instead of with nats-server")
+	flags.StringVar(&o.disable, "disable", "",
+		"compare with trellis without these fast paths (comma-separated names, or all) instead of with nats-server")
 	flags.BoolVar(&o.open, "open", false, "start the servers without accounts, users and permissions")
 	flags.BoolVar(&o.markdown, "markdown", false, "print Markdown")
 	flags.BoolVar(&o.futex, "futex", false, "count futex calls per request instead, with perf or strace")
@@ -95,6 +100,8 @@ func (o options) check() error {
 		return fmt.Errorf("-gen is raw, nats.go or both, not %q", o.generator)
 	case !slices.Contains([]string{"trellis", "nats", "both"}, o.server):
 		return fmt.Errorf("-server is trellis, nats or both, not %q", o.server)
+	case o.hasBaseline() && (o.server != "both" || o.storage != ""):
+		return errors.New("-baseline and -disable choose both servers, so -server and -store cannot be used with them")
 	case o.storage != "" && o.server == "nats":
 		return errors.New("-store is about trellis")
 	case o.storage != "" && storages[o.storage] == nil:
@@ -126,7 +133,7 @@ func (o options) programs(ctx context.Context, dir string) ([]program, error) {
 		{"nats", natsName, o.nats, buildNats},
 		{"trellis", trellisName, o.trellis, buildTrellis},
 	} {
-		if o.server != s.flag && o.server != "both" || o.storage != "" && s.name == natsName {
+		if o.server != s.flag && o.server != "both" || (o.storage != "" || o.hasBaseline()) && s.name == natsName {
 			continue
 		}
 		var p program
@@ -141,6 +148,9 @@ func (o options) programs(ctx context.Context, dir string) ([]program, error) {
 		}
 		p.open = o.open
 		all = append(all, p)
+	}
+	if o.hasBaseline() {
+		return o.withBaseline(all[0])
 	}
 	if o.storage != "" {
 		return all[0].beside(o.storage), nil

@@ -29,6 +29,9 @@ type program struct {
 	storage string   // where it keeps them, one of storages; empty for its own files
 	// more is added to its configuration.
 	more []byte
+	// baseline marks the Trellis build that another one is compared with.
+	baseline bool
+	disabled string // fast paths to turn off
 }
 
 // buildTrellis builds the program of the module that holds this one. The bench
@@ -97,7 +100,7 @@ func (b program) describe() string {
 	if settings["vcs.modified"] == "true" && !strings.Contains(version, "dirty") {
 		version += " with uncommitted changes"
 	}
-	return fmt.Sprintf("%s %s, %s", b.name, version, info.GoVersion)
+	return fmt.Sprintf("%s %s, %s", b.title(), version, info.GoVersion)
 }
 
 // existing returns the program at a path that was given by hand.
@@ -110,4 +113,19 @@ func existing(name, path string) (program, error) {
 		return program{}, fmt.Errorf("binary of %s: %w", name, err)
 	}
 	return program{name: name, path: path}, nil
+}
+
+// title returns the program's name in tables.
+func (b program) title() string {
+	title := b.name
+	if b.baseline {
+		title = "baseline"
+	}
+	if b.disabled != "" {
+		title += " without " + b.disabled
+	}
+	if b.storage != "" {
+		title += " with " + b.storage
+	}
+	return title
 }

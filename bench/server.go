@@ -139,6 +139,7 @@ type server struct {
 
 	name   string
 	argv   []string
+	env    []string      // added to the environment
 	log    string        // file with what the server printed
 	exited chan struct{} // closed when the process has ended
 }
@@ -180,6 +181,7 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 		return nil, err
 	}
 	s := &server{addr: addr, name: b.name, log: base + ".log", argv: append(wrap, b.path, "-c", config)}
+	s.env = []string{fastPathVariable + "=" + b.disabled}
 	if err := s.launch(ctx); err != nil {
 		return nil, err
 	}
@@ -194,7 +196,7 @@ func (s *server) launch(ctx context.Context) error {
 	}
 	defer out.Close()
 	cmd := exec.CommandContext(ctx, s.argv[0], s.argv[1:]...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout, cmd.Stderr, cmd.Env = out, out, append(os.Environ(), s.env...)
 	// A group of its own, so that a tracer goes together with what it traces.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

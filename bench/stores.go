@@ -29,11 +29,3 @@ func (p program) beside(storage string) []program {
 	other.storage = storage
 	return []program{p, other}
 }
-
-// title is what tables call the program.
-func (p program) title() string {
-	if p.storage == "" {
-		return p.name
-	}
-	return p.name + " with " + p.storage
-}
