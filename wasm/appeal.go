@@ -43,7 +43,7 @@ func (i *instance) rule(a *frame.Appeal, r *frame.Ruling) (err error) {
 	case frame.Unseal:
 		r.Data, err = h.Unseal(a.Data, a.Key)
 	default:
-		err = fmt.Errorf("%s is nothing that the broker does", a.Call)
+		err = fmt.Errorf("unknown host call %s", a.Call)
 	}
 	return err
 }

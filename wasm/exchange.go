@@ -11,9 +11,9 @@ import (
 )
 
 var (
-	errForgets    = errors.New("the store keeps nothing on disk, another module would begin without all that it holds")
+	errForgets    = errors.New("the store is volatile, replacing its module would lose all data")
 	errOtherStore = errors.New("the module is not a store of the same name, capabilities and limits")
-	errExchanged  = fmt.Errorf("%w: its module was exchanged", storage.ErrStopped)
+	errExchanged  = fmt.Errorf("%w: its module was replaced", storage.ErrStopped)
 )
 
 // restart has the stores that are open go on in the module as it is now.
@@ -71,7 +71,7 @@ func (a *applier) exchange(fresh *program) error {
 // continues returns why a store that was opened cannot take the place of one that ended in a state.
 func continues(o *storage.Opening, final storage.State) error {
 	if o.Previous != final {
-		return fmt.Errorf("the new module finds something else in the store: %+v, and not %+v", o.Previous, final)
+		return fmt.Errorf("the new module found a different store state: %+v, expected %+v", o.Previous, final)
 	}
 	return o.Unwritable
 }

@@ -54,7 +54,7 @@ func TestExchangeOfAStore(t *testing.T) {
 	must(p.Restart(t.Context()))
 	goesOn()
 	must(os.WriteFile(path, bytes.Replace(module, []byte("miscounts by 0"), []byte("miscounts by 1"), 1), 0o600))
-	if err := p.Restart(t.Context()); err == nil || !strings.Contains(err.Error(), "finds something else") {
+	if err := p.Restart(t.Context()); err == nil || !strings.Contains(err.Error(), "found a different store state") {
 		t.Fatalf("a module that miscounts: %v", err)
 	}
 	goesOn()
@@ -65,7 +65,7 @@ func TestNoExchangeOfAStoreInMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Restart(t.Context()); err == nil || !strings.Contains(err.Error(), "nothing on disk") {
+	if err := p.Restart(t.Context()); err == nil || !strings.Contains(err.Error(), "the store is volatile") {
 		t.Error(err)
 	}
 }

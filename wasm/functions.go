@@ -73,7 +73,7 @@ var functions = map[string]function{
 // errMemory ends a call that names memory which the guest does not have.
 type errMemory struct{}
 
-func (errMemory) Error() string { return "a function of the host was given memory that is not there" }
+func (errMemory) Error() string { return "out-of-bounds memory passed to a host function" }
 
 // piece is memory of the guest.
 func (i *instance) piece(at, size uint64) []byte {

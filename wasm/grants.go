@@ -13,16 +13,16 @@ import (
 
 var (
 	clockOption = option.Switch("clock").
-			Doc("The module may read the clock. Without it, it is told the time of the call.")
+			Doc("Allow reading the clock. Otherwise the module sees the time of the call.")
 	randomOption = option.Switch("random").
-			Doc("The module gets randomness. Without it, guests in Go have the same numbers in each instance.")
-	logOption   = option.Switch("log").Doc("The module may write to the log, at most 100 lines a second.")
-	stateOption = option.Size("state").Unit("bytes").Doc("Memory that the instances of the module share, as keys and values.")
+			Doc("Allow randomness. Otherwise Go guests get the same numbers in every instance.")
+	logOption   = option.Switch("log").Doc("Allow logging, at most 100 lines per second.")
+	stateOption = option.Size("state").Unit("bytes").Doc("Size of the key-value state shared by the module's instances.")
 	filesOption = option.Custom("files", option.TypeTextOrList, readFileGrant).
-			Doc("Folder that the module may read and write, or a list of single files that it may read.")
-	metricsOption = option.Switch("metrics").Doc("The module may count, by up to 100 names of its own, for /pluginz and /metrics.")
+			Doc("Folder that the module may read and write, or a list of files that it may read.")
+	metricsOption = option.Switch("metrics").Doc("Allow up to 100 named counters, shown in /pluginz and /metrics.")
 	grantsTable   = option.NewTable(clockOption, randomOption, logOption, stateOption, filesOption, metricsOption)
-	grantsOption  = option.Block("grants", grantsTable).Doc("What the module may do beside answering. Nothing else is there for it.")
+	grantsOption  = option.Block("grants", grantsTable).Doc("Capabilities granted to the module; it has no others.")
 )
 
 // grants are what a guest may do beside answering.
@@ -91,16 +91,16 @@ func (g *grants) check(imported []api.FunctionDefinition) error {
 		known, ok := functionNamed(module, name)
 		switch {
 		case !ok:
-			return fmt.Errorf("%w: it imports %s from %s, which is not there for guests", ErrGuest, name, module)
+			return fmt.Errorf("%w: it imports %s from %s, which the broker does not provide", ErrGuest, name, module)
 		case known.parameters != nil && (!slices.Equal(known.parameters, f.ParamTypes()) || !slices.Equal(known.results, f.ResultTypes())):
-			return fmt.Errorf("%w: it imports %s from %s with other parameters or results", ErrGuest, name, module)
+			return fmt.Errorf("%w: it imports %s from %s with the wrong signature", ErrGuest, name, module)
 		case known.grant != "" && !g.has(known.grant) && !slices.Contains(missing, known.grant):
 			missing = append(missing, known.grant)
 		}
 	}
 	if missing != nil {
 		slices.Sort(missing)
-		return fmt.Errorf("it needs what is not granted: %s", strings.Join(missing, ", "))
+		return fmt.Errorf("missing grants: %s", strings.Join(missing, ", "))
 	}
 	return nil
 }

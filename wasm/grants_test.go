@@ -93,7 +93,7 @@ func TestRefusals(t *testing.T) {
 	}
 	for name, test := range map[string]struct{ path, settings, want string }{
 		"missing":         {"testdata/none.wasm", `{}`, "no such file"},
-		"not granted":     {"testdata/granted.wasm", `{"grants": {"clock": true}}`, "not granted: files, log, metrics, random, state"},
+		"not granted":     {"testdata/granted.wasm", `{"grants": {"clock": true}}`, "missing grants: files, log, metrics, random, state"},
 		"foreign":         {"testdata/foreign.wasm", `{}`, "imports getpid from env"},
 		"other digest":    {"testdata/hostile.wasm", `{"sha256": "` + strings.Repeat("11", 32) + `"}`, "checksum"},
 		"too little room": {"testdata/hostile.wasm", `{"limits": {"memory": "64K"}}`, "memory"},

@@ -100,10 +100,10 @@ func checkExports(exports map[string]api.FunctionDefinition) error {
 	if exports[exportMarker] == nil {
 		for name := range exports {
 			if version, found := strings.CutPrefix(name, markerPrefix); found {
-				return fmt.Errorf("%w: it was made for version %s of the guest ABI, this broker serves version %d: build it with a kit of this version", ErrGuest, version, frame.Version)
+				return fmt.Errorf("%w: it was built for version %s of the guest ABI, this broker supports version %d: rebuild it with a matching kit", ErrGuest, version, frame.Version)
 			}
 		}
-		return fmt.Errorf("%w: it does not export %s, which says by which version of the rules it was made", ErrGuest, exportMarker)
+		return fmt.Errorf("%w: it does not export the ABI version marker %s", ErrGuest, exportMarker)
 	}
 	for name, signature := range signatures {
 		f := exports[name]
@@ -112,7 +112,7 @@ func checkExports(exports map[string]api.FunctionDefinition) error {
 		case f == nil:
 			return fmt.Errorf("%w: it does not export the function %s", ErrGuest, name)
 		case !slices.Equal(f.ParamTypes(), signature.parameters) || !slices.Equal(f.ResultTypes(), signature.results):
-			return fmt.Errorf("%w: its function %s has other parameters or results", ErrGuest, name)
+			return fmt.Errorf("%w: its function %s has the wrong signature", ErrGuest, name)
 		}
 	}
 	return nil

@@ -43,8 +43,8 @@ func TestOtherVersions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for marker, want := range map[string]string{
-		"trellis_abi_0": "it was made for version 0 of the guest ABI, this broker serves version 1",
-		"trellis_abi_2": "it was made for version 2 of the guest ABI, this broker serves version 1",
+		"trellis_abi_0": "it was built for version 0 of the guest ABI, this broker supports version 1",
+		"trellis_abi_2": "it was built for version 2 of the guest ABI, this broker supports version 1",
 		"another_abi_1": "it does not export trellis_abi_1",
 	} {
 		path := filepath.Join(t.TempDir(), "other.wasm")

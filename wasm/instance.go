@@ -108,7 +108,7 @@ func (i *instance) begin(ctx context.Context) {
 // makeRoom returns size bytes of the guest's memory for a question. They are valid until the guest runs.
 func (i *instance) makeRoom(size int) ([]byte, error) {
 	if uint64(size) > uint64(i.program.limits.memory) {
-		return nil, fmt.Errorf("%d bytes are more than the module's memory can have", size)
+		return nil, fmt.Errorf("%d bytes exceed the module's memory limit", size)
 	}
 	if uint32(size) > i.room {
 		i.refill(i.program.limits.fuel)
@@ -122,7 +122,7 @@ func (i *instance) makeRoom(size int) ([]byte, error) {
 	}
 	b, ok := i.memory.Read(i.at, i.room)
 	if !ok {
-		return nil, fmt.Errorf("%w: its buffer of %d bytes at %d is not in its memory", ErrAnswer, i.room, i.at)
+		return nil, fmt.Errorf("%w: its buffer of %d bytes at %d is out of bounds", ErrAnswer, i.room, i.at)
 	}
 	return b[:0], nil
 }
@@ -153,7 +153,7 @@ func (i *instance) ask(f api.Function, size int, budget int64) ([]byte, error) {
 	}
 	head, ok := i.memory.Read(at, frame.HeaderSize)
 	if !ok {
-		return nil, fmt.Errorf("%w: its answer at %d is not in its memory", ErrAnswer, at)
+		return nil, fmt.Errorf("%w: its result at %d is out of bounds", ErrAnswer, at)
 	}
 	h, err := frame.ReadHeader(head)
 	if err != nil {
@@ -161,7 +161,7 @@ func (i *instance) ask(f api.Function, size int, budget int64) ([]byte, error) {
 	}
 	answer, ok := i.memory.Read(at, h.Size)
 	if !ok {
-		return nil, fmt.Errorf("%w: its answer of %d bytes at %d is not in its memory", ErrAnswer, h.Size, at)
+		return nil, fmt.Errorf("%w: its result of %d bytes at %d is out of bounds", ErrAnswer, h.Size, at)
 	}
 	return answer, nil
 }

@@ -22,30 +22,30 @@ const (
 
 var (
 	memoryOption = option.Size("memory").Default(64 << 20).Unit("bytes").
-			Doc("Memory that an instance of the module can have.").
+			Doc("Maximum memory of one instance.").
 			Check(func(n *option.Node, v int64) {
 			if v < pageSize || v > maxMemory {
 				n.Errorf("memory: %d bytes, expected 64K to 4G", v)
 			}
 		})
 	fuelOption = option.Number("fuel").Unit("units").
-			Doc("Work that the module may do for one message or one call; 10 million, about 1 ms, by default, and a hundred times that for modules that import functions. All of the broker can have to wait as long as that for a module that imports nothing and does not end; for others it waits 1 ms at most.").
+			Doc("Instruction budget per message or call; default: 10 million (about 1 ms), or 100 times that for modules with imports. A runaway module without imports can pause the broker for its whole budget, others for 1 ms.").
 			Check(func(n *option.Node, v int64) {
 			if v < 1000 {
 				n.Errorf("fuel: %d units, expected 1000 or more", v)
 			}
 		})
 	instancesOption = option.Number("instances").
-			Doc("How many instances of the module there can be for one account; by default two for each processor.").
+			Doc("Maximum instances per account; default: two per CPU.").
 			Check(func(n *option.Node, v int64) {
 			if v < 1 || v > 1024 {
 				n.Errorf("instances: %d, expected 1 to 1024", v)
 			}
 		})
 	timeoutOption = option.Duration("timeout").Default(2 * time.Second).
-			Doc("How long a call may take when the module uses functions of the broker.")
+			Doc("Timeout of a call, for modules that use host functions.")
 	limitsTable  = option.NewTable(memoryOption, fuelOption, instancesOption, timeoutOption)
-	limitsOption = option.Block("limits", limitsTable).Doc("What the module may use.")
+	limitsOption = option.Block("limits", limitsTable).Doc("Resource limits of the module.")
 )
 
 // limits are what one module may use.

@@ -72,7 +72,7 @@ func (g *guest) describe(ctx context.Context) (m artefact.Manifest, err error) {
 		return m, err
 	}
 	if r.Manifest == nil {
-		return m, fmt.Errorf("%w: it has no manifest, and does not answer with one", artefact.ErrNoManifest)
+		return m, fmt.Errorf("%w: it has no manifest and does not return one from Describe", artefact.ErrNoManifest)
 	}
 	return m, json.Unmarshal(r.Manifest, &m)
 }

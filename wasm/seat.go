@@ -71,7 +71,7 @@ func (s *seat) log(level slog.Level, line []byte, attributes ...any) {
 	case lines < linesPerSecond:
 		s.host.Log().Log(context.Background(), level, string(bytes.ToValidUTF8(line[:min(len(line), maxLine)], []byte("?"))), attributes...)
 	case lines == linesPerSecond:
-		s.host.Log().Warn("the module writes too much: for a second, nothing more is taken")
+		s.host.Log().Warn("the module exceeds its log rate limit, dropping lines for one second")
 	}
 }
 

@@ -31,13 +31,13 @@ func WithManifest(module []byte, m artefact.Manifest) ([]byte, error) {
 		return nil, err
 	}
 	if len(module) < preambleSize {
-		return nil, fmt.Errorf("%w: it is cut off", ErrGuest)
+		return nil, fmt.Errorf("%w: it is truncated", ErrGuest)
 	}
 	out := bytes.Clone(module[:preambleSize])
 	for rest := module[preambleSize:]; len(rest) > 0; {
 		s, next, ok := nextSection(rest)
 		if !ok {
-			return nil, fmt.Errorf("%w: a section is cut off", ErrGuest)
+			return nil, fmt.Errorf("%w: a section is truncated", ErrGuest)
 		}
 		if s.name != ManifestSection {
 			out = append(out, rest[:len(rest)-len(next)]...)

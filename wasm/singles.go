@@ -32,7 +32,7 @@ func newSingles(paths []string) (singles, error) {
 			return nil, err
 		}
 		if !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s is no regular file; a folder is granted without a list", p)
+			return nil, fmt.Errorf("%s is not a regular file; to grant a folder, do not use a list", p)
 		}
 		if other, taken := s[guestName(p)]; taken {
 			return nil, fmt.Errorf("%s and %s have the same name for the module", other, p)

@@ -24,7 +24,7 @@ const (
 )
 
 // errLost is why a store that kept everything in its memory cannot be reopened after its instance failed.
-var errLost = fmt.Errorf("%w: what the module had in its memory is lost", storage.ErrStopped)
+var errLost = fmt.Errorf("%w: the module's in-memory data is lost", storage.ErrStopped)
 
 // storageDriver makes stores of a guest.
 type storageDriver struct {

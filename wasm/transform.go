@@ -171,7 +171,7 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 		return fmt.Errorf("%w: %w", ErrAnswer, err)
 	}
 	if answer.Answered() != at+n {
-		return fmt.Errorf("%w: %d answers about %d messages", ErrAnswer, answer.Answered()-at, n)
+		return fmt.Errorf("%w: %d results for %d messages", ErrAnswer, answer.Answered()-at, n)
 	}
 	t.learn(i, budget, n)
 	return nil

@@ -8,27 +8,27 @@ import (
 
 var (
 	issuerOption = option.Text("issuer").Required().
-			Doc("Public account key that signs the service's answers and users.").
+			Doc("Public account key that signs the service's responses and user JWTs.").
 			Check(func(n *option.Node, key string) {
 			if !nkeys.IsValidPublicAccountKey(key) {
 				n.Errorf("%q is not a valid public account key", key)
 			}
 		})
 	accountOption = option.Text("account").
-			Doc("Account in which the service listens; the default account when absent.")
+			Doc("Account of the service; default: the global account.")
 	usersOption = option.Texts("auth_users").Required().
-			Doc("Names and nkeys of users that the service is not asked about: its own.")
+			Doc("User names and nkeys that bypass the callout.")
 	xkeyOption = option.Text("xkey").
-			Doc("Public curve key of the service; requests are sealed for it.").
+			Doc("Public curve key of the service; requests are encrypted with it.").
 			Check(func(n *option.Node, key string) {
 			if key != "" && !nkeys.IsValidPublicCurveKey(key) {
 				n.Errorf("%q is not a valid public curve key", key)
 			}
 		})
 	allowedOption = option.Texts("allowed_accounts").
-			Doc("Accounts that the service has a say about, beside the default account; all when absent.")
+			Doc("Accounts delegated to the service besides the global account; default: all.")
 	accountsOption = option.Texts("accounts").Required().
-			Doc("Accounts that the service may let people into.")
+			Doc("Accounts that the service may bind users to.")
 
 	table = option.NewTable(issuerOption, accountOption, usersOption, xkeyOption, allowedOption, accountsOption)
 )

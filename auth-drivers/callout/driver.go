@@ -21,7 +21,7 @@ type Driver struct{}
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:    "callout",
-		Summary: "a service in an account decides who is let in",
+		Summary: "delegates authentication to an auth callout service",
 		Reads: []auth.AttemptField{
 			auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsNKey, auth.ReadsSignature,
 			auth.ReadsTLS, auth.ReadsRemote,

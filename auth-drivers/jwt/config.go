@@ -26,16 +26,16 @@ var (
 			Doc("Public keys of operators, instead of their JWTs.").
 			Check(eachKey("public operator key", nkeys.IsValidPublicOperatorKey))
 	systemOption = option.Text("system_account").
-			Doc("Public key of the system account; it needs no JWT to let its users in.")
+			Doc("Public key of the system account; its users can connect before its JWT is known.")
 	resolverOption = option.Block("resolver", resolverTable).
-			Doc("Where account JWTs come from; the preloaded ones when absent.")
+			Doc("Account resolver; default: the preloaded JWTs.")
 	preloadOption = option.TextMap("preload").
 			Doc("Account JWTs by public account key.")
 	pinnedOption = option.TextOrList("pinned_accounts").
-			Doc("Only users of these accounts, and of the system account, are let in; empty means all.").
+			Doc("Accept only users of these accounts and the system account; default: all.").
 			Check(eachKey("public account key", nkeys.IsValidPublicAccountKey))
 	sentinelOption = option.Text("default_sentinel").
-			Doc("User JWT for clients that show none.")
+			Doc("User JWT for clients that send none.")
 
 	table = option.NewTable(operatorOption, trustedOption, systemOption, resolverOption, preloadOption, pinnedOption, sentinelOption)
 )
@@ -51,12 +51,12 @@ var (
 			}
 		})
 	urlOption     = option.Text("url").Doc("URL that account keys are appended to; url only.")
-	tlsOption     = option.Block("tls", tlsTable).Doc("How to verify the web server; url only.")
+	tlsOption     = option.Block("tls", tlsTable).Doc("TLS settings for the URL; url only.")
 	dirOption     = option.Text("dir").Doc("Directory of the JWTs; full and cache only.")
-	limitOption   = option.Number("limit").Doc("JWTs to keep; full and cache only.")
+	limitOption   = option.Number("limit").Doc("Maximum number of stored JWTs; full and cache only.")
 	ttlOption     = option.Duration("ttl").Doc("Time since the last use after which a JWT is dropped; cache only.")
 	timeoutOption = option.Duration("timeout").Default(defaultTimeout).
-			Doc("Time a look-up may take.")
+			Doc("Timeout of a lookup.")
 	deleteOption = option.Switch("allow_delete").Doc("Accounts may be deleted by a signed request; full only.")
 	hardOption   = option.Switch("hard_delete").Doc("Deleted files are removed, not renamed; full only.")
 
@@ -64,10 +64,10 @@ var (
 )
 
 var (
-	caOption       = option.Text("ca_file").Doc("Certificates of authorities.")
-	certOption     = option.Text("cert_file").Doc("Certificate to show.")
+	caOption       = option.Text("ca_file").Doc("CA certificates.")
+	certOption     = option.Text("cert_file").Doc("Client certificate.")
 	keyOption      = option.Text("key_file").Doc("Key of that certificate.")
-	insecureOption = option.Switch("insecure").Doc("The server is not verified.")
+	insecureOption = option.Switch("insecure").Doc("Skip verification of the server's certificate.")
 
 	tlsTable = option.NewTable(caOption, certOption, keyOption, insecureOption)
 )

@@ -137,7 +137,7 @@ func (a *authenticator) judgeIssued(ctx context.Context, before *auth.Identity, 
 	scope, known := in.signers.scope(before.Issuer)
 	switch {
 	case !known:
-		return reject(auth.TermsChanged, "account %s has not the signing key %s any more", in.account.Name, before.Issuer), nil
+		return reject(auth.TermsChanged, "account %s no longer has the signing key %s", in.account.Name, before.Issuer), nil
 	case scope.name() != i.scope:
 		return reject(auth.TermsChanged, "the scope of the signing key %s has changed", before.Issuer), nil
 	case in.revoked.IsRevoked(before.Key, time.Unix(i.issued, 0)):

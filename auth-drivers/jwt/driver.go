@@ -22,7 +22,7 @@ type Driver struct{}
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:    "jwt",
-		Summary: "users and accounts described by JWTs that an operator stands behind",
+		Summary: "operator mode: users and accounts defined by JWTs",
 		Reads: []auth.AttemptField{
 			auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsNKey, auth.ReadsSignature, auth.ReadsJWT,
 			auth.ReadsTLS, auth.ReadsRemote,
@@ -44,7 +44,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	}
 	keys := trustedOption.Get(settings)
 	if len(operators) == 0 && len(keys) == 0 {
-		return nil, errors.New("neither an operator nor a trusted key: nobody's account would count")
+		return nil, errors.New("neither an operator nor a trusted key is configured")
 	}
 	a := &authenticator{
 		host: h, trust: newTrust(operators, keys), system: systemOption.Get(settings),

@@ -91,7 +91,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	}
 	switch {
 	case claims.Subject != key:
-		return nil, invalid("the JWT is that of %q", claims.Subject)
+		return nil, invalid("the JWT belongs to %q", claims.Subject)
 	case !t.issuers[claims.Issuer]:
 		return nil, invalid("the issuer %q is not trusted", claims.Issuer)
 	case claims.Expires != 0 && claims.Expires <= now.Unix():

@@ -15,7 +15,7 @@ import (
 // maxExpansion is how many subjects the tags of a user may expand one permission list to.
 const maxExpansion = 4096
 
-var errExpansion = fmt.Errorf("the template comes to more than %d subjects", maxExpansion)
+var errExpansion = fmt.Errorf("the template expands to more than %d subjects", maxExpansion)
 
 // placeholder matches a function call in a permission template.
 var placeholder = regexp.MustCompile(`\{\{[^}]+\}\}`)

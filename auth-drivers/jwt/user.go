@@ -22,7 +22,7 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	user, text := a.shown(attempt)
 	if user == nil {
 		if attempt.JWT != "" {
-			return reject(auth.BadCredentials, "the JWT cannot be read as that of a user"), nil
+			return reject(auth.BadCredentials, "cannot decode the user JWT"), nil
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
@@ -38,7 +38,7 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 		key = user.Issuer
 	}
 	if len(a.pinned) > 0 && !slices.Contains(a.pinned, key) {
-		return reject(auth.UnknownCredentials, "account %s is not among those that are let in", key), nil
+		return reject(auth.UnknownCredentials, "account %s is not a pinned account", key), nil
 	}
 	in, err := a.forUser(ctx, key, attempt.Before != nil)
 	if err != nil {
@@ -111,9 +111,9 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 	before, live := attempt.Before, lives(attempt.Before, user)
 	switch {
 	case !known && live:
-		return reject(auth.TermsChanged, "account %s has not the signing key %s any more", r.account.Name, user.Issuer)
+		return reject(auth.TermsChanged, "account %s no longer has the signing key %s", r.account.Name, user.Issuer)
 	case !known:
-		return reject(auth.UnknownCredentials, "account %s has not the signing key %s", r.account.Name, user.Issuer)
+		return reject(auth.UnknownCredentials, "account %s does not have the signing key %s", r.account.Name, user.Issuer)
 	case live && before.Proof != scope.name():
 		return reject(auth.TermsChanged, "the scope of the signing key %s has changed", user.Issuer)
 	}
@@ -134,7 +134,7 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 	case granted.Payload < jwt.NoLimit:
 		return reject(auth.BadCredentials, "user %s: invalid payload limit %d", user.Subject, granted.Payload)
 	case granted.BearerToken && r.disallowBearer:
-		return reject(auth.BadCredentials, "account %s lets no bearer tokens in", r.account.Name)
+		return reject(auth.BadCredentials, "account %s does not allow bearer tokens", r.account.Name)
 	case !granted.BearerToken && !signed(user.Subject, attempt):
 		return reject(auth.BadCredentials, "user %s: missing or wrong signature", user.Subject)
 	case r.revoked.IsRevoked(user.Subject, grants.Unix(user.IssuedAt)):

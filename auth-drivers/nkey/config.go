@@ -9,7 +9,7 @@ import (
 
 var (
 	keyOption = option.Text("nkey").Required().
-			Doc("Public key of the user, U and 55 more characters.").
+			Doc("Public user nkey.").
 			Check(func(n *option.Node, key string) {
 			if !nkeys.IsValidPublicUserKey(key) {
 				n.Errorf("Not a valid public nkey for a user")
@@ -18,7 +18,7 @@ var (
 
 	usersOption = option.Blocks("users", option.NewTable(append(auth.TermsRows(), keyOption)...)).
 			Required().
-			Doc("Users, each with a public key and what they may do.").
+			Doc("Users with their public keys and permissions.").
 			Check(unique)
 
 	table = option.NewTable(usersOption)

@@ -46,7 +46,7 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 		return refused("no client certificate"), nil
 	}
 	if attempt.User != "" && !attempt.Default {
-		a.host.Log().Warn("the certificate names the user, the one in CONNECT is ignored", "user", attempt.User)
+		a.host.Log().Warn("user is taken from the certificate, the user in CONNECT is ignored", "user", attempt.User)
 	}
 	user := a.users.find(namesOf(attempt.TLS.PeerCertificates[0]), attempt.Type)
 	if user == nil {

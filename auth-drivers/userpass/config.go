@@ -7,7 +7,7 @@ import (
 
 var (
 	requirePassword = option.Switch("require_password").
-			Doc("Users without a password cannot log in by name: they are selected by certificate elsewhere.")
+			Doc("Refuse login by name for users without a password, which are meant for certificate mapping.")
 
 	table = option.NewTable(roster.Option, requirePassword)
 )

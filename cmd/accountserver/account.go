@@ -86,7 +86,7 @@ func (s *Server) posted(w http.ResponseWriter, r *http.Request) (string, error) 
 	case s.store.readOnly:
 		why = "the store is read-only"
 	case s.operator.Load() == nil:
-		why = "no JWT is taken without an operator"
+		why = "cannot accept JWTs without an operator"
 	}
 	if why != "" {
 		w.Header().Set("Allow", http.MethodGet)
@@ -161,7 +161,7 @@ func (s *Server) sign(ctx context.Context, d *document) (submission, error) {
 		return submission{pending: answer}, nil
 	}
 	if signed.key != d.key || !s.trusted(signed.issuer) {
-		return submission{}, &refusal{http.StatusInternalServerError, "error signing JWT", fmt.Errorf("the service answered with a JWT of %s signed by %s", signed.key, signed.issuer)}
+		return submission{}, &refusal{http.StatusInternalServerError, "error signing JWT", fmt.Errorf("the service returned a JWT of %s signed by %s", signed.key, signed.issuer)}
 	}
 	return submission{document: signed}, valid(claims)
 }
@@ -173,7 +173,7 @@ func valid(claims jwt.Claims) error {
 	if !issues.IsBlocking(true) {
 		return nil
 	}
-	lines := []string{"The JWT was not stored, since there are issues with it:"}
+	lines := []string{"The JWT was not stored because it is invalid:"}
 	for _, issue := range issues.Issues {
 		lines = append(lines, "\t - "+issue.Description)
 	}

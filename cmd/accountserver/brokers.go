@@ -54,7 +54,7 @@ func (s *Server) connect(ctx context.Context) error {
 		nats.Name(name), nats.NoEcho(), nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
 		nats.MaxReconnects(int(o.MaxReconnects)), nats.ReconnectWait(o.ReconnectWait), nats.Timeout(o.ConnectTimeout),
 		nats.ConnectHandler(func(nc *nats.Conn) { s.log.Noticef("Connected to NATS at %s", nc.ConnectedUrlRedacted()) }),
-		nats.ReconnectHandler(func(nc *nats.Conn) { s.log.Noticef("Connected to NATS at %s again", nc.ConnectedUrlRedacted()) }),
+		nats.ReconnectHandler(func(nc *nats.Conn) { s.log.Noticef("Reconnected to NATS at %s", nc.ConnectedUrlRedacted()) }),
 		nats.ReconnectErrHandler(s.unreachable()),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
@@ -64,7 +64,7 @@ func (s *Server) connect(ctx context.Context) error {
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Warnf("NATS: %v", err) }),
 		nats.ClosedHandler(func(*nats.Conn) {
 			if ctx.Err() == nil {
-				s.log.Errorf("No more attempts to connect to NATS are made: nobody is told of changes")
+				s.log.Errorf("Giving up connecting to NATS: changes will not be published")
 			}
 		}),
 	}
@@ -98,7 +98,7 @@ func (s *Server) unreachable() nats.ConnErrHandler {
 	return func(_ *nats.Conn, err error) {
 		if text := err.Error(); text != last {
 			last = text
-			s.log.Warnf("Cannot connect to NATS, and go on trying: %v", err)
+			s.log.Warnf("Cannot connect to NATS, retrying: %v", err)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func (b *brokers) answer(m *nats.Msg, key string, failure error) {
 	}
 	text, err := json.Marshal(document)
 	if err != nil {
-		b.log.Errorf("answering %s: %v", m.Subject, err)
+		b.log.Errorf("responding to %s: %v", m.Subject, err)
 		return
 	}
 	b.respond(m, text)
@@ -235,7 +235,7 @@ func (b *brokers) answer(m *nats.Msg, key string, failure error) {
 
 func (b *brokers) respond(m *nats.Msg, text []byte) {
 	if err := m.Respond(text); err != nil {
-		b.log.Warnf("answering %s: %v", m.Subject, err)
+		b.log.Warnf("responding to %s: %v", m.Subject, err)
 	}
 }
 

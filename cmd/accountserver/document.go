@@ -26,7 +26,7 @@ type document struct {
 
 var (
 	errTooLarge = fmt.Errorf("a JWT has at most %d bytes", jwt.MaxTokenSize)
-	errOther    = errors.New("it is the JWT of another account")
+	errOther    = errors.New("the JWT belongs to another account")
 )
 
 func readDocument(text string) (*document, error) {

@@ -74,20 +74,20 @@ type Signing struct {
 }
 
 var tlsSchema = option.NewSchema([]option.Binding[*TLS]{
-	option.Into(option.Text("cert").Alias("cert_file").Doc("PEM file of the certificate to show."), func(t *TLS) *string { return &t.Cert }),
+	option.Into(option.Text("cert").Alias("cert_file").Doc("PEM file of the certificate."), func(t *TLS) *string { return &t.Cert }),
 	option.Into(option.Text("key").Alias("key_file").Doc("PEM file of its private key."), func(t *TLS) *string { return &t.Key }),
-	option.Into(option.Text("root").Alias("ca_file").Doc("PEM file of the authorities that may have signed the other side's certificate."), func(t *TLS) *string { return &t.Root }),
+	option.Into(option.Text("root").Alias("ca_file").Doc("PEM file of the CAs for the peer's certificate."), func(t *TLS) *string { return &t.Root }),
 }).Check(func(t *TLS, n *option.Node) {
 	if (t.Cert == "") != (t.Key == "") {
-		n.Errorf("cert and key belong together")
+		n.Errorf("cert and key must be set together")
 	}
 })
 
 var httpSchema = option.NewSchema([]option.Binding[*HTTP]{
 	option.Into(option.Text("host").Default("localhost").Doc("Host to listen on."), func(h *HTTP) *string { return &h.Host }),
 	option.Into(option.Number("port").Default(9090).Check(checkPort).Doc("Port to listen on; -1 picks a free one."), func(h *HTTP) *int64 { return &h.Port }),
-	option.Into(milliseconds("readtimeout").Default(5*time.Second).Doc("Time for a whole request to arrive."), func(h *HTTP) *time.Duration { return &h.ReadTimeout }),
-	option.Into(milliseconds("writetimeout").Default(5*time.Second).Doc("Time for a whole answer."), func(h *HTTP) *time.Duration { return &h.WriteTimeout }),
+	option.Into(milliseconds("readtimeout").Default(5*time.Second).Doc("Timeout for reading a request."), func(h *HTTP) *time.Duration { return &h.ReadTimeout }),
+	option.Into(milliseconds("writetimeout").Default(5*time.Second).Doc("Timeout for writing a response."), func(h *HTTP) *time.Duration { return &h.WriteTimeout }),
 	option.Into(option.Struct("tls", tlsSchema).Doc("Serve HTTPS."), func(h *HTTP) **TLS { return &h.TLS }),
 }).Check(func(h *HTTP, n *option.Node) {
 	if h.TLS != nil && h.TLS.Cert == "" {
@@ -97,9 +97,9 @@ var httpSchema = option.NewSchema([]option.Binding[*HTTP]{
 
 var natsSchema = option.NewSchema([]option.Binding[*NATS]{
 	option.Into(option.TextOrList("servers").Doc("URLs of brokers."), func(c *NATS) *[]string { return &c.Servers }),
-	option.Into(milliseconds("connecttimeout").Default(5*time.Second).Doc("Time for an attempt to connect."), func(c *NATS) *time.Duration { return &c.ConnectTimeout }),
-	option.Into(milliseconds("reconnectwait").Fallback(time.Second).Doc("Time between attempts to connect, and between comparisons with resolvers."), func(c *NATS) *time.Duration { return &c.ReconnectWait }),
-	option.Into(option.Number("maxreconnects").Default(-1).Doc("Attempts in a row; -1 is any number."), func(c *NATS) *int64 { return &c.MaxReconnects }),
+	option.Into(milliseconds("connecttimeout").Default(5*time.Second).Doc("Connection timeout."), func(c *NATS) *time.Duration { return &c.ConnectTimeout }),
+	option.Into(milliseconds("reconnectwait").Fallback(time.Second).Doc("Delay between connection attempts, and between syncs with resolvers."), func(c *NATS) *time.Duration { return &c.ReconnectWait }),
+	option.Into(option.Number("maxreconnects").Default(-1).Doc("Maximum reconnect attempts; -1 is unlimited."), func(c *NATS) *int64 { return &c.MaxReconnects }),
 	option.Into(option.Text("usercredentials").Doc("File with the credentials of a user of the system account."), func(c *NATS) *string { return &c.UserCredentials }),
 	option.Into(option.Struct("tls", tlsSchema).Doc("Certificates for the connection to brokers."), func(c *NATS) **TLS { return &c.TLS }),
 })
@@ -107,7 +107,7 @@ var natsSchema = option.NewSchema([]option.Binding[*NATS]{
 var storeSchema = option.NewSchema([]option.Binding[*Store]{
 	option.Into(option.Text("nsc").Doc("Folder of an operator in the stores of nsc, which is only read."), func(s *Store) *string { return &s.NSC }),
 	option.Into(option.Text("dir").Fallback(".").Doc("Directory of the JWTs."), func(s *Store) *string { return &s.Dir }),
-	option.Into(option.Switch("readonly").Doc("Take no new JWTs."), func(s *Store) *bool { return &s.ReadOnly }),
+	option.Into(option.Switch("readonly").Doc("Do not accept new JWTs."), func(s *Store) *bool { return &s.ReadOnly }),
 	option.Into(option.Switch("shard").Doc("Keep files in sub-directories named after the last two characters of the key."), func(s *Store) *bool { return &s.Shard }),
 	option.Into(milliseconds("cleanupinterval").Doc("Time between removals of expired JWTs; 0 is never."), func(s *Store) *time.Duration { return &s.CleanupInterval }),
 })
@@ -116,33 +116,33 @@ var loggingSchema = option.NewSchema([]option.Binding[*Logging]{
 	option.Into(option.Switch("time").Default(true).Doc("Put time stamps before log lines."), func(l *Logging) *bool { return &l.Time }),
 	option.Into(option.Switch("debug").Doc("Log debugging lines."), func(l *Logging) *bool { return &l.Debug }),
 	option.Into(option.Switch("trace").Doc("Log every request."), func(l *Logging) *bool { return &l.Trace }),
-	option.Into(option.Switch("colors").Default(true).Deprecated("it changes nothing: the log has colours where it is read on a terminal").
+	option.Into(option.Switch("colors").Default(true).Deprecated("it has no effect: the log is coloured on a terminal").
 		Doc("Accepted, without effect."), func(l *Logging) *bool { return &l.Colors }),
-	option.Into(option.Switch("pid").Default(true).Deprecated("it changes nothing: log lines always have the process id").
+	option.Into(option.Switch("pid").Default(true).Deprecated("it has no effect: log lines always have the process id").
 		Doc("Accepted, without effect."), func(l *Logging) *bool { return &l.PID }),
 })
 
 const defaultMaxPack = 10000
 
 var schema = option.NewSchema([]option.Binding[*Options]{
-	option.Into(option.Struct("http", httpSchema).Doc("Where requests are served."), func(o *Options) **HTTP { return &o.HTTP }),
-	option.Into(option.Struct("nats", natsSchema).Doc("Brokers that are told of changes."), func(o *Options) **NATS { return &o.NATS }),
+	option.Into(option.Struct("http", httpSchema).Doc("HTTP listener."), func(o *Options) **HTTP { return &o.HTTP }),
+	option.Into(option.Struct("nats", natsSchema).Doc("Brokers to notify of changes."), func(o *Options) **NATS { return &o.NATS }),
 	option.Into(option.Struct("store", storeSchema).Doc("Where account JWTs are kept."), func(o *Options) **Store { return &o.Store }),
-	option.Into(option.Struct("logging", loggingSchema).Doc("What is logged."), func(o *Options) **Logging { return &o.Logging }),
-	option.Into(option.Text("operatorjwtpath").Doc("File with the operator's JWT; without it no JWT is taken."), func(o *Options) *string { return &o.OperatorFile }),
+	option.Into(option.Struct("logging", loggingSchema).Doc("Logging options."), func(o *Options) **Logging { return &o.Logging }),
+	option.Into(option.Text("operatorjwtpath").Doc("File with the operator's JWT; required for accepting JWTs."), func(o *Options) *string { return &o.OperatorFile }),
 	option.Into(option.Text("systemaccountjwtpath").Doc("File with the system account's JWT, which is served when the store does not have it."),
 		func(o *Options) *string { return &o.SystemAccountFile }),
 }, option.Within(func(o *Options) *Replication { return &o.Replication },
-	option.Into(option.Text("primary").Doc("URL of an account server to take JWTs from at the start."), func(r *Replication) *string { return &r.Primary }),
-	option.Into(milliseconds("replicationtimeout").Default(5*time.Second).Doc("Time for that."), func(r *Replication) *time.Duration { return &r.Timeout }),
+	option.Into(option.Text("primary").Doc("URL of an account server to replicate from at start."), func(r *Replication) *string { return &r.Primary }),
+	option.Into(milliseconds("replicationtimeout").Default(5*time.Second).Doc("Timeout of that replication."), func(r *Replication) *time.Duration { return &r.Timeout }),
 	option.Into(option.Number("maxreplicationpack").Default(defaultMaxPack).Check(func(n *option.Node, most int64) {
 		if most < 0 {
 			n.Errorf("maxreplicationpack must not be negative")
 		}
-	}).Doc("Most JWTs to take, or to give, at a time."), func(r *Replication) *int64 { return &r.MaxPack }),
+	}).Doc("Maximum JWTs per pack."), func(r *Replication) *int64 { return &r.MaxPack }),
 ), option.Within(func(o *Options) *Signing { return &o.Signing },
-	option.Into(option.Text("signrequestsubject").Doc("Subject of the service that signs JWTs which accounts signed themselves."), func(s *Signing) *string { return &s.Subject }),
-	option.Into(milliseconds("signrequesttimeout").Default(time.Second).Doc("Time that the service may take."), func(s *Signing) *time.Duration { return &s.Timeout }),
+	option.Into(option.Text("signrequestsubject").Doc("Subject of the service that signs self-signed account JWTs."), func(s *Signing) *string { return &s.Subject }),
+	option.Into(milliseconds("signrequesttimeout").Default(time.Second).Doc("Timeout of the signing service."), func(s *Signing) *time.Duration { return &s.Timeout }),
 )).Check(func(o *Options, n *option.Node) {
 	// Blocks that are not written hold their defaults.
 	if o.HTTP == nil {
@@ -177,7 +177,7 @@ func milliseconds(name string) *option.Of[time.Duration] {
 			n.Errorf("%s is a number of milliseconds or a duration", n.Key)
 		}
 		if err != nil || d < 0 {
-			n.Errorf("%s is no duration: %s", n.Key, n)
+			n.Errorf("%s is not a duration: %s", n.Key, n)
 		}
 		return d
 	})
@@ -185,7 +185,7 @@ func milliseconds(name string) *option.Of[time.Duration] {
 
 func checkPort(n *option.Node, port int64) {
 	if port < -1 || port > 65535 {
-		n.Errorf("%d is no port", port)
+		n.Errorf("%d is not a valid port", port)
 	}
 }
 

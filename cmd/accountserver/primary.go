@@ -15,16 +15,16 @@ import (
 func (s *Server) copyPrimary(ctx context.Context) {
 	r := s.options.Replication
 	if s.store.readOnly {
-		s.log.Warnf("Nothing is taken from the primary: %v", errReadOnly)
+		s.log.Warnf("Not replicating from the primary: %v", errReadOnly)
 		return
 	}
 	url := fmt.Sprintf("%s/jwt/v1/pack?max=%d", strings.TrimSuffix(r.Primary, "/"), r.MaxPack)
 	n, err := s.download(ctx, url)
 	if err != nil {
-		s.log.Warnf("Cannot take JWTs from the primary, and begin with what is stored: %v", err)
+		s.log.Warnf("Cannot replicate from the primary, using the stored JWTs: %v", err)
 		return
 	}
-	s.log.Noticef("Took %d JWTs from the primary %s", n, r.Primary)
+	s.log.Noticef("Replicated %d JWTs from the primary %s", n, r.Primary)
 }
 
 // download merges a pack and returns its number of lines.
@@ -41,7 +41,7 @@ func (s *Server) download(ctx context.Context, url string) (int, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("%s answers %s", request.URL.Redacted(), response.Status)
+		return 0, fmt.Errorf("%s returned %s", request.URL.Redacted(), response.Status)
 	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, 2*jwt.MaxTokenSize)

@@ -57,7 +57,7 @@ func nested(text, prefix string) (string, error) {
 	_, rest, _ := strings.Cut(text, ".")
 	claims, _, found := strings.Cut(rest, ".")
 	if !found {
-		return "", fmt.Errorf("%q is no JWT", text)
+		return "", fmt.Errorf("%q is not a JWT", text)
 	}
 	return opened(claims, prefix)
 }

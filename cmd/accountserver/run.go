@@ -25,10 +25,10 @@ func Run(ctx context.Context, load func() (*Options, error), again <-chan os.Sig
 			log.Close()
 			return nil
 		case <-again:
-			log.Noticef("Reading the configuration again")
+			log.Noticef("Reloading the configuration")
 			next, nextLog, err := prepare(load, stderr)
 			if err != nil {
-				log.Errorf("The server goes on as it was: %v", err)
+				log.Errorf("Reload failed, keeping the previous configuration: %v", err)
 				continue
 			}
 			current.Stop()

@@ -103,7 +103,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	s.announceStore()
 	if len(s.options.NATS.Servers) == 0 {
-		s.log.Noticef("no NATS server is configured: nobody is told of changes")
+		s.log.Noticef("no NATS server is configured: changes will not be published")
 	} else if err := s.connect(ctx); err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.running.Go(func() { s.cleanUp(ctx, every) })
 	}
 	s.log.Noticef("Server is ready")
-	s.log.Noticef("The configuration of a broker names it like this:")
+	s.log.Noticef("Use this in the broker configuration:")
 	s.log.Noticef("  resolver: URL(%s/jwt/v1/accounts/)", s.URL())
 	return nil
 }
@@ -127,7 +127,7 @@ func (s *Server) announceStore() {
 	}
 	s.log.Noticef("Serving %d accounts of the %s%s %s", len(s.store.list()), access, kind, s.store.root)
 	if s.operator.Load() == nil {
-		s.log.Noticef("no operator is configured: new JWTs are not taken")
+		s.log.Noticef("no operator is configured: new JWTs are not accepted")
 	}
 }
 

@@ -62,7 +62,7 @@ func (w *watcher) run(ctx context.Context) {
 			return
 		case event := <-w.notify.Events:
 			if event.Name == w.parent() && (event.Has(fsnotify.Remove) || event.Has(fsnotify.Rename)) {
-				w.failed(fmt.Errorf("watching %s: it is gone, and changes are not noticed any more", event.Name))
+				w.failed(fmt.Errorf("watching %s: it was removed, changes are no longer detected", event.Name))
 			}
 			idle := len(waiting) == 0
 			for _, path := range w.concerned(event) {

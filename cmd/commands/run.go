@@ -45,7 +45,7 @@ func run(ctx context.Context, root *cli.Command, args []string, s streams) int {
 		if wrong.hint != "" {
 			fmt.Fprintln(s.err, wrong.hint)
 		}
-		fmt.Fprintf(s.err, "%q tells how it is used.\n", wrong.command+" --help")
+		fmt.Fprintf(s.err, "Run %q for usage.\n", wrong.command+" --help")
 		if wrong.command == root.Name {
 			return exitFailed // as nats-server answers a word that it does not know
 		}

@@ -76,7 +76,7 @@ func printUsage(w io.Writer, drivers daemon.Drivers) {
 		fmt.Fprintf(w, "    %-33s %s.\n", cmd.Name, cmd.Usage)
 	}
 	fmt.Fprintf(w, "    %-33s %s.\n", "completion", completionUsage)
-	fmt.Fprintf(w, "\n\"%s help COMMAND\" tells more about a command.\n", root.Name)
+	fmt.Fprintf(w, "\nRun \"%s help COMMAND\" for details.\n", root.Name)
 }
 
 // daemonFlags are the flags of the daemon, for completion only: with a flag as its
@@ -93,7 +93,7 @@ func daemonFlags() []cli.Flag {
 	return flags
 }
 
-const completionUsage = "print the script that makes a shell complete commands and flags"
+const completionUsage = "print a shell completion script"
 
 // completion finishes the command that the library makes.
 func completion(cmd *cli.Command) {
@@ -105,7 +105,7 @@ func completion(cmd *cli.Command) {
 func version(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "version",
-		Usage: "show the version of the program and of the protocols that it speaks",
+		Usage: "show the program and protocol versions",
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			daemon.Run(ctx, daemon.Process{
 				Args:   []string{"--version"},

@@ -18,7 +18,7 @@ type answer struct {
 	raw []byte
 }
 
-var errNotAuthorised = errors.New("the answer is signed by somebody whom the authority did not authorise to sign answers")
+var errNotAuthorised = errors.New("OCSP response is signed by an unauthorized responder")
 
 // readAnswer reads what a responder, or a file, says about leaf and checks that it
 // is said with the authority of issuer.
@@ -49,15 +49,15 @@ func (v validity) until(a *answer) time.Time {
 }
 
 // errNotInForce: an answer does not hold yet, or not any more.
-var errNotInForce = errors.New("the answer is not in force")
+var errNotInForce = errors.New("OCSP response is outside its validity period")
 
 // check returns an error when the answer does not hold at a time.
 func (v validity) check(a *answer, now time.Time) error {
 	switch until := v.until(a); {
 	case a.ThisUpdate.After(now.Add(v.skew)):
-		return fmt.Errorf("%w: it holds from %s on only", errNotInForce, a.ThisUpdate.Format(time.RFC3339))
+		return fmt.Errorf("%w: not valid before %s", errNotInForce, a.ThisUpdate.Format(time.RFC3339))
 	case !until.IsZero() && until.Before(now.Add(-v.skew)):
-		return fmt.Errorf("%w: it was good until %s", errNotInForce, until.Format(time.RFC3339))
+		return fmt.Errorf("%w: expired at %s", errNotInForce, until.Format(time.RFC3339))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ const (
 
 var (
 	errNoResponder = errors.New("no available OCSP responders: neither the certificate nor the configuration names one")
-	errUnreachable = errors.New("no OCSP responder gave an answer")
+	errUnreachable = errors.New("no OCSP responder replied")
 )
 
 // asker asks responders over HTTP. Safe for concurrent use.

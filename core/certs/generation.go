@@ -174,10 +174,10 @@ func (g *generation) warn(log Logger, now time.Time) {
 		case now.After(c.Leaf.NotAfter):
 			log.Warnf("Certificate at '%s' expired on %s, clients will not accept it", file, c.Leaf.NotAfter.Format(time.RFC3339))
 		case now.Before(c.Leaf.NotBefore):
-			log.Warnf("Certificate at '%s' is valid from %s on only, clients will not accept it", file, c.Leaf.NotBefore.Format(time.RFC3339))
+			log.Warnf("Certificate at '%s' is not valid before %s, clients will not accept it", file, c.Leaf.NotBefore.Format(time.RFC3339))
 		}
 	}
 	if len(g.block.PinnedCerts) > 0 && !g.block.Verify {
-		log.Warnf("pinned_certs without verify lets no client in, as none is asked for its certificate")
+		log.Warnf("pinned_certs without verify rejects all clients, because no certificate is requested")
 	}
 }

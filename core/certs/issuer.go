@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-var errNoIssuer = errors.New("no issuers found: the authority that signed the certificate is neither behind it in its file nor in ca_file")
+var errNoIssuer = errors.New("no issuers found: the issuing CA is neither in the certificate file nor in ca_file")
 
 // issuerOf finds who signed a certificate of ours: in the chain it came with, else
 // among the authorities, nil for those of the system.

@@ -84,7 +84,7 @@ func (p *peerCheck) verifyChain(chain []*x509.Certificate) error {
 				p.report(Finding{Peer: chain[0], Link: c, Reason: reason})
 				return err
 			}
-			p.log.Warnf("Let in all the same, as warn_only is set: %v", err)
+			p.log.Warnf("Peer allowed because warn_only is set: %v", err)
 		}
 	}
 	return nil
@@ -105,7 +105,7 @@ func overHTTP(urls []string) []string {
 type StatusError struct{ Status int } // of golang.org/x/crypto/ocsp
 
 // Error returns the text for the log.
-func (e *StatusError) Error() string { return "its authority says: " + statusText(e.Status) }
+func (e *StatusError) Error() string { return "OCSP status is " + statusText(e.Status) }
 
 // verifyLink returns an error unless the certificate is good in the eyes of its
 // issuer, as the cache or a responder tells.
@@ -126,7 +126,7 @@ func (p *peerCheck) verifyLink(c, issuer *x509.Certificate, responders []string)
 		p.cache.put(c, fresh, rules.until(fresh))
 		return p.judge(fresh)
 	case errors.Is(err, errUnreachable) && p.settings.AllowWhenCAUnreachable && (cached == nil || cached.Status != ocsp.Revoked):
-		p.log.Warnf("Let in all the same, as allow_when_ca_unreachable is set: [%s]: %v", c.Subject, err)
+		p.log.Warnf("Peer allowed because allow_when_ca_unreachable is set: [%s]: %v", c.Subject, err)
 		return nil
 	default:
 		return err

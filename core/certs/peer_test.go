@@ -65,13 +65,13 @@ func TestPeerCheck(t *testing.T) {
 	}{
 		{"good", "true", ocsp.Good, 0, "", ""},
 		{"not checked", "{ verify: false }", ocsp.Revoked, 0, "", ""},
-		{"revoked", "true", ocsp.Revoked, 0, refused + ": its authority says: revoked", ""},
-		{"unknown", "true", ocsp.Unknown, 0, refused + ": its authority says: unknown", ""},
+		{"revoked", "true", ocsp.Revoked, 0, refused + ": OCSP status is revoked", ""},
+		{"unknown", "true", ocsp.Unknown, 0, refused + ": OCSP status is unknown", ""},
 		{"unknown is good", "{ verify: true, unknown_is_good: true }", ocsp.Unknown, 0, "", ""},
-		{"warned about", "{ verify: true, warn_only: true }", ocsp.Revoked, 0, "", "as warn_only is set"},
+		{"warned about", "{ verify: true, warn_only: true }", ocsp.Revoked, 0, "", "because warn_only is set"},
 		{"unreachable", "true", ocsp.Good, http.StatusBadGateway, refused + ": " + errUnreachable.Error(), ""},
 		{"unreachable is allowed", "{ verify: true, allow_when_ca_unreachable: true }", ocsp.Good, http.StatusBadGateway, "",
-			"as allow_when_ca_unreachable is set"},
+			"because allow_when_ca_unreachable is set"},
 		{"revoked is not unreachable", "{ verify: true, allow_when_ca_unreachable: true }", ocsp.Revoked, 0, refused, ""},
 	} {
 		c := newChecked(t)
@@ -94,7 +94,7 @@ func TestPeerCheckChains(t *testing.T) {
 	meet(t, server, c.ca.Client(silent)).want(t, "names no responder", "")
 	meet(t, server, c.ca.Client(linked)).want(t, "its authority is good", "")
 	c.responder.Set(between.Pair(), ocsp.Revoked)
-	meet(t, server, c.ca.Client(linked)).want(t, "its authority was revoked", "[CN=between,O=Tests]: its authority says: revoked")
+	meet(t, server, c.ca.Client(linked)).want(t, "its authority was revoked", "[CN=between,O=Tests]: OCSP status is revoked")
 }
 
 // What is found against a peer is reported: the link at fault, then that the peer is
@@ -168,14 +168,14 @@ func TestPeerCheckClocks(t *testing.T) {
 		fault      string
 	}{
 		{"within the tolerance", "true", 20 * time.Second, time.Hour, ""},
-		{"beyond", "true", 10 * time.Minute, time.Hour, "holds from"},
+		{"beyond", "true", 10 * time.Minute, time.Hour, "not valid before"},
 		{"tolerated", "{ verify: true, allowed_clockskew: 1h }", 10 * time.Minute, time.Hour, ""},
-		{"without tolerance", "{ verify: true, allowed_clockskew: 0 }", 20 * time.Second, time.Hour, "holds from"},
+		{"without tolerance", "{ verify: true, allowed_clockskew: 0 }", 20 * time.Second, time.Hour, "not valid before"},
 		{"no such tolerance", "{ verify: true, allowed_clockskew: -1 }", 20 * time.Second, time.Hour, ""},
-		{"late", "true", -2 * time.Hour, time.Hour, "was good until"},
+		{"late", "true", -2 * time.Hour, time.Hour, "expired at"},
 		{"open, recent", "true", -30 * time.Minute, 0, ""},
-		{"open, for no time", "{ verify: true, cache_ttl_when_next_update_unset: 0 }", -time.Minute, 0, "was good until"},
-		{"open, too old", "{ verify: true, cache_ttl_when_next_update_unset: 60 }", -30 * time.Minute, 0, "was good until"},
+		{"open, for no time", "{ verify: true, cache_ttl_when_next_update_unset: 0 }", -time.Minute, 0, "expired at"},
+		{"open, too old", "{ verify: true, cache_ttl_when_next_update_unset: 60 }", -30 * time.Minute, 0, "expired at"},
 	} {
 		c.responder.Clock(func() time.Time { return time.Now().Add(test.ahead) })
 		c.responder.Valid(test.valid)
@@ -220,7 +220,7 @@ func TestPeerCache(t *testing.T) {
 	}
 	last := newKeeper(t, Environment{Clock: manual})
 	meet(t, last.apply(t, text), c.ca.Client(c.client)).want(t, "without a cache", errUnreachable.Error())
-	if !strings.Contains(last.log.text(), "begins anew") {
+	if !strings.Contains(last.log.text(), "empty OCSP peer cache") {
 		t.Errorf("logged\n%s", last.log.text())
 	}
 }

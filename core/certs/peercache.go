@@ -78,7 +78,7 @@ func newPeerCache(settings *config.OCSPCache, env Environment) *peerCache {
 		err = json.Unmarshal(raw, &c.answers)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		env.Log.Warnf("The OCSP peer cache begins anew, as %s cannot be read: %v", c.file(), err)
+		env.Log.Warnf("Starting with an empty OCSP peer cache, cannot read %s: %v", c.file(), err)
 	}
 	if c.answers == nil {
 		c.answers = make(map[string]cachedAnswer)

@@ -119,12 +119,12 @@ func (s *staple) watch(ctx context.Context) {
 		case err != nil:
 			delay = retryDelay(failures)
 			failures++
-			s.env.Log.Errorf("No new OCSP status of certificate '%s', asking again in %s: %v", s.file, delay, err)
+			s.env.Log.Errorf("No new OCSP status of certificate '%s', retrying in %s: %v", s.file, delay, err)
 		case s.strict && a.Status == ocsp.Unknown:
 			// The authority has lost its memory, which says nothing about the certificate.
 			delay = retryDelay(failures)
 			failures++
-			s.env.Log.Errorf("OCSP status of certificate '%s' is unknown, asking again in %s", s.file, delay)
+			s.env.Log.Errorf("OCSP status of certificate '%s' is unknown, retrying in %s", s.file, delay)
 		default:
 			failures = 0
 			s.answer.Store(a)
@@ -141,12 +141,12 @@ func (s *staple) watch(ctx context.Context) {
 func (s *staple) received(a *answer) time.Duration {
 	delay := renewalDelay(a, s.env.Clock.Now())
 	if a.Status == ocsp.Good {
-		s.env.Log.Noticef("OCSP status of certificate '%s' is good, next update %s, asking again in %s", s.file, nextUpdate(a), delay)
+		s.env.Log.Noticef("OCSP status of certificate '%s' is good, next update %s, checking again in %s", s.file, nextUpdate(a), delay)
 	} else {
-		s.env.Log.Errorf("OCSP status of certificate '%s' is %s, asking again in %s", s.file, statusText(a.Status), delay)
+		s.env.Log.Errorf("OCSP status of certificate '%s' is %s, checking again in %s", s.file, statusText(a.Status), delay)
 	}
 	if err := keep(s.kept, a); err != nil {
-		s.env.Log.Warnf("The OCSP status of certificate '%s' could not be kept: %v", s.file, err)
+		s.env.Log.Warnf("The OCSP status of certificate '%s' could not be saved: %v", s.file, err)
 	}
 	return delay
 }

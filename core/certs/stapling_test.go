@@ -145,9 +145,9 @@ func TestStapleRenewal(t *testing.T) {
 	k := newKeeper(t, Environment{Clock: manual})
 	c := k.apply(t, s.text(""))
 	began := manual.Now()
-	k.log.await(t, "asking again in 30m0s", 1)
+	k.log.await(t, "checking again in 30m0s", 1)
 	manual.Step()
-	k.log.await(t, "asking again in 30m0s", 2)
+	k.log.await(t, "checking again in 30m0s", 2)
 	if got := manual.Now().Sub(began); got != 30*time.Minute {
 		t.Errorf("renewed after %s", got)
 	}
@@ -247,7 +247,7 @@ func TestStapleNotKept(t *testing.T) {
 	}
 	k := newKeeper(t, Environment{})
 	c := k.apply(t, s.text(fmt.Sprintf("store_dir: %q", file)))
-	k.log.await(t, "could not be kept", 1)
+	k.log.await(t, "could not be saved", 1)
 	if got := s.shown(t, c); got != "good" {
 		t.Errorf("shows %q", got)
 	}

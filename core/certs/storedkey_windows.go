@@ -41,7 +41,7 @@ type storedKey struct {
 	public crypto.PublicKey
 }
 
-var errNotOurs = errors.New("the key is lent, not given")
+var errNotOurs = errors.New("the key handle is not owned by the caller")
 
 // acquireKey returns the key of a certificate in a store. Windows takes the handle
 // back when nobody needs the key any more.

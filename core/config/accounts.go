@@ -50,7 +50,7 @@ var accountSchema = option.NewSchema([]option.Binding[*Account]{
 		Doc("Users of the account; names and nkeys are unique in the whole configuration."),
 		func(a *Account) *[]*User { return &a.Users }),
 	option.Into(auth.PermissionsOption("default_permissions").
-		Doc("Permissions of users that have none of their own."),
+		Doc("Permissions of users that have none configured."),
 		func(a *Account) **auth.Permissions { return &a.DefaultPermissions }),
 	option.Into(exportsOption(),
 		func(a *Account) *[]*Export { return &a.Exports }),
@@ -163,16 +163,16 @@ type AccountLimits struct {
 
 var accountLimitsSchema = option.NewSchema([]option.Binding[*AccountLimits]{
 	option.Into(option.Number("max_connections").Alias("max_conn").Default(-1).
-		Doc("Connections at a time; -1 is no limit."),
+		Doc("Maximum connections; -1 is unlimited."),
 		func(l *AccountLimits) *int64 { return &l.MaxConnections }),
 	option.Into(option.Number("max_subscriptions").Alias("max_subs").Default(-1).
-		Doc("Subscriptions per connection; -1 is no limit."),
+		Doc("Maximum subscriptions per connection; -1 is unlimited."),
 		func(l *AccountLimits) *int64 { return &l.MaxSubscriptions }),
 	option.Into(option.Number("max_payload").Alias("max_pay").Default(-1).Unit("bytes").
-		Doc("Largest message; -1 is no limit."),
+		Doc("Maximum message size; -1 is unlimited."),
 		func(l *AccountLimits) *int64 { return &l.MaxPayload }),
 	option.Into(option.Number("max_leafnodes").Alias("max_leafs").Default(-1).
-		Doc("Leaf node connections at a time; -1 is no limit."),
+		Doc("Maximum leaf node connections; -1 is unlimited."),
 		func(l *AccountLimits) *int64 { return &l.MaxLeafNodes }),
 }).Unknown(`Unknown field "{key}" parsing account limits`)
 
@@ -196,29 +196,29 @@ func accountSize(name string) *option.Of[int64] {
 
 var accountJetStreamSchema = option.NewSchema([]option.Binding[*AccountJetStream]{
 	option.Into(accountSize("max_memory").Alias("max_mem", "mem", "memory").
-		Doc("Memory for streams; -1 is no limit."),
+		Doc("Maximum memory for streams; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.MaxMemory }),
 	option.Into(accountSize("max_store").Alias("max_file", "max_disk", "store", "disk").
-		Doc("Disk space for streams; -1 is no limit."),
+		Doc("Maximum disk space for streams; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.MaxStore }),
 	option.Into(accountCount("max_streams").Alias("streams").
-		Doc("Streams; -1 is no limit."),
+		Doc("Maximum streams; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.MaxStreams }),
 	option.Into(accountCount("max_consumers").Alias("consumers").
-		Doc("Consumers per stream; -1 is no limit."),
+		Doc("Maximum consumers per stream; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.MaxConsumers }),
 	option.Into(option.Switch("max_bytes_required").Alias("max_stream_bytes", "max_bytes").
 		Otherwise(`Expected a parseable bool for "{key}", got {value}`).
-		Doc("Streams must state the bytes they may hold."),
+		Doc("Require max_bytes on every stream."),
 		func(j *AccountJetStream) *bool { return &j.MaxBytesRequired }),
 	option.Into(accountSize("mem_max_stream_bytes").Alias("memory_max_stream_bytes").
-		Doc("Bytes of one stream in memory; -1 is no limit."),
+		Doc("Maximum size of a memory stream; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.MemoryMaxStreamBytes }),
 	option.Into(accountSize("disk_max_stream_bytes").Alias("store_max_stream_bytes").
-		Doc("Bytes of one stream on disk; -1 is no limit."),
+		Doc("Maximum size of a file stream; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.DiskMaxStreamBytes }),
 	option.Into(accountCount("max_ack_pending").
-		Doc("Unacknowledged messages per consumer; -1 is no limit."),
+		Doc("Maximum unacknowledged messages per consumer; -1 is unlimited."),
 		func(j *AccountJetStream) *int64 { return &j.MaxAckPending }),
 	option.Into(option.Text("cluster_traffic").
 		Otherwise(`Expected 'system' or 'owner' string value for "{key}", got {value}`).
@@ -244,7 +244,7 @@ func accountJetStreamOption() *option.Of[*AccountJetStream] {
 		}
 		return nil
 	}).
-		Doc("Whether the account may use JetStream, and how much of it.")
+		Doc("Enables JetStream for the account, optionally with limits.")
 }
 
 // readEnabled reads the boolean and the words that switch JetStream.

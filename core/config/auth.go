@@ -29,22 +29,22 @@ type Authenticator struct {
 
 var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Place { return &a.Place }), []option.Binding[*Authenticator]{
 	option.Into(option.TextOrList("accounts").
-		Doc("Accounts that the driver may answer for; all but the system account when not set."),
+		Doc("Accounts that the driver may bind users to; default: all but the system account."),
 		func(a *Authenticator) *[]string { return &a.Accounts }),
 	option.Into(option.TextOrList("users").
-		Doc("Names of the users that the driver is asked about, * for any characters; everybody when not set. Nobody else notices when it fails."),
+		Doc("User name patterns (* is a wildcard) that the driver handles; default: all. Its failures affect no other users."),
 		func(a *Authenticator) *[]string { return &a.Users }),
 	option.Into(option.Text("serves").
-		Doc("Driver in whose place a process, module or address stands: it gets the users that the configuration has for that one."),
+		Doc("Built-in driver that this plugin replaces; the plugin receives that driver's configured users."),
 		func(a *Authenticator) *string { return &a.Serves }),
 	option.Into(option.DurationOrSeconds("timeout").
-		Doc("Time the driver may take to answer; the authentication timeout when not set."),
+		Doc("Timeout of one call; default: the authentication timeout."),
 		func(a *Authenticator) *time.Duration { return &a.Timeout }),
 	option.Into(option.DurationOrSeconds("cache").
-		Doc("How long the driver's answers are kept, so that it is not asked again by those who show the same; not at all when not set. For drivers that state a cache key."),
+		Doc("How long results are cached; default: no caching. The driver must declare a cache key."),
 		func(a *Authenticator) *time.Duration { return &a.Cache }),
 	option.Into(option.Raw("config", "settings of the driver", option.Map).
-		Doc("Settings of the driver; its own documentation describes them."),
+		Doc("Driver settings; see the driver's documentation."),
 		func(a *Authenticator) **option.Value { return &a.Config }),
 }).Keep(func(a *Authenticator) **option.Settings { return &a.Written }).
 	IgnoreUnknown().
@@ -57,7 +57,7 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 			n.Errorf("cache of an authenticator must not be negative")
 		}
 		if a.Serves != "" && (a.Driver != "" || a.Config != nil) {
-			n.Errorf("serves is for a process, wasm or address without config of its own")
+			n.Errorf("serves requires process, wasm or address, and no config")
 		}
 	})
 
@@ -72,11 +72,11 @@ var pluginRows = []option.Binding[*Options]{
 		})
 	}).
 		Fields(authenticatorSchema.Table()).
-		Doc("Chain of authenticators, asked in this order. Without it the chain follows from the users that are configured."),
+		Doc("Authenticator chain, tried in order; default: derived from the configured users."),
 		func(o *Options) *[]*Authenticator { return &o.Auth }),
 	option.Into(option.Raw("storage", "block", option.Map).
 		Feature(FeatureStorageDrivers).
-		Doc("Stores by name, each with its driver, and which is the default."),
+		Doc("Named stores with their drivers, and the default store."),
 		func(o *Options) **option.Value { return &o.Storage }),
 	option.Into(transformsOption(),
 		func(o *Options) *[]*Transform { return &o.Transforms }),

@@ -44,7 +44,7 @@ var authorizationSchema = option.NewSchema([]option.Binding[*Authorization]{
 	option.Into(option.Text("token").Secret().
 		Reloaded("Reloaded: authorization token").
 		Flag(groupAuthorization, "token", "auth").
-		Doc("Token that every client shows, plain or bcrypt."),
+		Doc("Token required of every client, plain or bcrypt."),
 		func(a *Authorization) *string { return &a.Token }),
 	option.Into(authTimeout("authorization").
 		ReloadedAs(inSeconds("Reloaded: authorization timeout")),
@@ -54,12 +54,12 @@ var authorizationSchema = option.NewSchema([]option.Binding[*Authorization]{
 		Doc("Users with passwords or nkeys."),
 		func(a *Authorization) *[]*User { return &a.Users }),
 	option.Into(auth.PermissionsOption("default_permissions").Alias("default_permission", "permissions").
-		Doc("Permissions of users that have none of their own."),
+		Doc("Permissions of users that have none configured."),
 		func(a *Authorization) **auth.Permissions { return &a.DefaultPermissions }),
 	option.Into(option.Struct("auth_callout", calloutSchema).Alias("auth_hook").
 		Refused("AuthCallout").Feature(FeatureAuthCallout).
 		Otherwise("Expected authorization callout to be a map/struct, got {value}").
-		Doc("Service that decides who may connect."),
+		Doc("Auth callout service."),
 		func(a *Authorization) **Callout { return &a.Callout }),
 	option.Into(option.Switch("proxy_required").
 		Refused("ProxyRequired").
@@ -96,7 +96,7 @@ func authTimeout(block string) *option.Of[time.Duration] {
 				"possibly caused by unquoted duration; use '1m' instead of 1m, for example", n, d.Seconds())
 		}
 		return d
-	}).Doc("Time to authenticate, in seconds or as a duration.")
+	}).Doc("Authentication timeout, in seconds or as a duration.")
 }
 
 // readTimeout reads seconds with the messages of the named block.
@@ -133,14 +133,14 @@ var calloutSchema = option.NewSchema([]option.Binding[*Callout]{
 				n.Errorf("Expected callout user to be a valid public account nkey, got %q", key)
 			}
 		}).
-		Doc("Public account nkey that signs the answers."),
+		Doc("Public account nkey that signs responses."),
 		func(c *Callout) *string { return &c.Issuer }),
 	option.Into(option.Text("account").Alias("acc").Fallback(DefaultAccount).
 		Doc("Account in which the service listens."),
 		func(c *Callout) *string { return &c.Account }),
 	option.Into(option.Texts("auth_users").Alias("users").
 		Otherwise("Expected auth_users field to be an array, got {type}").
-		Doc("Users and nkeys that are let in without asking."),
+		Doc("Users and nkeys that bypass the callout."),
 		func(c *Callout) *[]string { return &c.AuthUsers }),
 	option.Into(option.Text("xkey").Alias("key").
 		Check(func(n *option.Node, key string) {
@@ -152,7 +152,7 @@ var calloutSchema = option.NewSchema([]option.Binding[*Callout]{
 		func(c *Callout) *string { return &c.XKey }),
 	option.Into(option.Texts("allowed_accounts").
 		Otherwise("Expected allowed accounts field to be an array, got {type}").
-		Doc("Accounts that the service may decide about; all when not set."),
+		Doc("Accounts whose users are delegated to the service; default: all."),
 		func(c *Callout) *[]string { return &c.AllowedAccounts }),
 }).
 	Unknown(`Unknown field "{key}" parsing authorization callout`).

@@ -189,7 +189,7 @@ var refusals = []struct {
 	{"", "auth: { driver: a }", []string{`1:0: expected auth to be a list of blocks, got map[string]interface {}`}},
 	{"", "transforms: {}", []string{"1:0: expected transforms to be a list of blocks, got map[string]interface {}"}},
 	{"", "transforms: [ a ]", []string{"1:14: expected a transform to be a block, got string"}},
-	{"", "transforms: [ {name: a, driver: b, process: c, on: publish, subjects: a} ]", []string{"1:14: a transform is named by exactly one of driver, process, wasm and address"}},
+	{"", "transforms: [ {name: a, driver: b, process: c, on: publish, subjects: a} ]", []string{"1:14: a transform needs exactly one of driver, process, wasm and address"}},
 	{"", "transforms: [ {name: a, driver: b, on: nowhere, subjects: a} ]", []string{`1:35: unknown hook "nowhere", want one of: publish, import, export, deliver, ingest`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a..b} ]", []string{`1:48: "a..b" is not a valid subject`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a, kinds: [x], on_error: y, timeout: \"-1s\"} ]", []string{
@@ -198,10 +198,10 @@ var refusals = []struct {
 		`1:73: unknown choice "y", want one of: pass, drop, reject`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a}, {name: a, driver: b, on: publish, subjects: a} ]", []string{`1:62: two transforms are named "a"`}},
 	{"", "auth: [ {driver: a, args: []} ]", []string{`1:20: unknown field "args"`}},
-	{"", "auth: [ {timeout: 1s} ]", []string{`1:8: an authenticator is named by exactly one of driver, process, wasm and address`}},
+	{"", "auth: [ {timeout: 1s} ]", []string{`1:8: an authenticator needs exactly one of driver, process, wasm and address`}},
 	{"", "auth: [ {driver: a, cache: \"-1s\"} ]", []string{`1:8: cache of an authenticator must not be negative`}},
-	{"", "auth: [ {driver: a, serves: b} ]", []string{`1:8: serves is for a process, wasm or address without config of its own`}},
-	{"", "auth: [ {driver: a, wasm: b} ]", []string{`1:8: an authenticator is named by exactly one of driver, process, wasm and address`}},
+	{"", "auth: [ {driver: a, serves: b} ]", []string{`1:8: serves requires process, wasm or address, and no config`}},
+	{"", "auth: [ {driver: a, wasm: b} ]", []string{`1:8: an authenticator needs exactly one of driver, process, wasm and address`}},
 	{"", "cache_memory: -1", []string{`1:0: cache_memory can not be negative`}},
 }
 

@@ -60,19 +60,19 @@ var clusterSchema = option.NewSchema([]option.Binding[*Cluster]{
 				n.Errorf("cluster name is reserved")
 			}
 		}).
-		Doc("Name of the cluster; generated when not set."),
+		Doc("Cluster name; generated if not set."),
 		func(c *Cluster) *string { return &c.Name }),
 	option.Through(option.Listen("listen").
 		Refused("cluster host").
-		Doc("Address to listen on for other servers of the cluster."),
+		Doc("Listen address for routes."),
 		func(c *Cluster, a option.Address) { listenOn(&c.Host, &c.Port, a) }),
 	option.Into(option.Text("host").Alias("net").Fallback("0.0.0.0").
 		Refused("cluster host").
-		Doc("Host to listen on for other servers of the cluster."),
+		Doc("Listen host for routes."),
 		func(c *Cluster) *string { return &c.Host }),
 	option.Into(option.Number("port").
 		Refused("cluster port").
-		Doc("Port to listen on for other servers of the cluster; 0 is off, -1 picks a free one."),
+		Doc("Listen port for routes; 0 disables, -1 picks a free port."),
 		func(c *Cluster) *int64 { return &c.Port }),
 	option.Into(option.Custom("routes", option.TypeTexts, func(n *option.Node) []*url.URL {
 		return readURLs(n, "route")
@@ -82,36 +82,36 @@ var clusterSchema = option.NewSchema([]option.Binding[*Cluster]{
 		Doc("URLs of other servers of the cluster."),
 		func(c *Cluster) *[]*url.URL { return &c.Routes }),
 	option.Into(peerAuthorization("Cluster", clusterAuthorizationRows).
-		Doc("User and password that other servers show."),
+		Doc("Credentials required of routes."),
 		func(c *Cluster) **PeerAuthorization { return &c.Authorization }),
 	option.Into(auth.PermissionsOption("permissions").
 		Check(staticOnly).
-		Doc("Subjects that pass between the servers: import and export."),
+		Doc("Import and export permissions of routes."),
 		func(c *Cluster) **auth.Permissions { return &c.Permissions }),
 	option.Into(option.Struct("tls", peerTLS).
-		Doc("TLS between the servers; certificates are always demanded."),
+		Doc("TLS for routes; client certificates are always required."),
 		func(c *Cluster) **TLS { return &c.TLS }),
 	option.Into(option.Text("cluster_advertise").Alias("advertise").
 		Flag(groupCluster, "host[:port]", "cluster_advertise").
-		Doc("Address told to other servers instead of host and port."),
+		Doc("Address advertised to other servers instead of host and port."),
 		func(c *Cluster) *string { return &c.Advertise }),
 	option.Into(option.Switch("no_advertise").
 		Flag(groupCluster, "", "no_advertise").
-		Doc("Do not tell clients about other servers."),
+		Doc("Do not advertise other servers to clients."),
 		func(c *Cluster) *bool { return &c.NoAdvertise }),
 	option.Into(option.Number("connect_retries").
 		Flag(groupCluster, "number", "connect_retries").
-		Doc("Attempts to reach a server that others told of."),
+		Doc("Connection attempts for a discovered route."),
 		func(c *Cluster) *int64 { return &c.ConnectRetries }),
 	option.Into(option.Switch("connect_backoff").
-		Doc("Wait longer after each failed attempt, up to 30s."),
+		Doc("Back off between attempts, up to 30s."),
 		func(c *Cluster) *bool { return &c.ConnectBackoff }),
 	option.Into(option.Number("pool_size").Fallback(3).
-		Doc("Connections to each server; -1 is a single one."),
+		Doc("Route pool size per server; -1 disables pooling."),
 		func(c *Cluster) *int64 { return &c.PoolSize }),
 	option.Into(option.TextOrList("accounts").
 		Otherwise("error parsing accounts: unsupported type {type}").
-		Doc("Accounts with a connection of their own."),
+		Doc("Accounts that get a dedicated route."),
 		func(c *Cluster) *[]string { return &c.Accounts }),
 	option.Into(compressionOption(CompressionFast).Default(Compression{Mode: CompressionAccept}),
 		func(c *Cluster) *Compression { return &c.Compression }),
@@ -121,13 +121,13 @@ var clusterSchema = option.NewSchema([]option.Binding[*Cluster]{
 				n.Warnf("Cluster 'ping_interval' will reset to %v which is the max for routes", maxRoutePing)
 			}
 		}).
-		Doc("Interval of pings between servers, at most 30s; that of clients when not set."),
+		Doc("Ping interval of routes, at most 30s; default: that of clients."),
 		func(c *Cluster) *time.Duration { return &c.PingInterval }),
 	option.Into(option.Number("ping_max").
-		Doc("Unanswered pings after which a connection is closed; that of clients when not set."),
+		Doc("Unanswered pings before a route is closed; default: that of clients."),
 		func(c *Cluster) *int64 { return &c.PingMax }),
 	option.Into(option.DurationOrSeconds("write_deadline").
-		Doc("Time a write to another server may take; that of clients when not set."),
+		Doc("Write deadline of routes; default: that of clients."),
 		func(c *Cluster) *time.Duration { return &c.WriteDeadline }),
 	option.Into(writeTimeout(),
 		func(c *Cluster) *WriteTimeout { return &c.WriteTimeout }),
@@ -148,7 +148,7 @@ var clusterAuthorizationRows = []option.Binding[*PeerAuthorization]{
 	option.Into(auth.PermissionsOption("permissions").
 		Deprecated(`setting "permissions" within cluster authorization block is deprecated`).
 		Check(staticOnly).
-		Doc("Subjects that pass between the servers; belongs into the cluster block."),
+		Doc("Deprecated: set permissions in the cluster block."),
 		func(a *PeerAuthorization) **auth.Permissions { return &a.Permissions }),
 }
 
@@ -163,10 +163,10 @@ func peerAuthorization(title string, more []option.Binding[*PeerAuthorization]) 
 	}
 	return option.Struct("authorization", option.NewSchema([]option.Binding[*PeerAuthorization]{
 		option.Into(option.Text("user").Alias("username").
-			Doc("Name that the other server shows."),
+			Doc("User name required of the other server."),
 			func(a *PeerAuthorization) *string { return &a.User }),
 		option.Into(option.Text("password").Alias("pass").Secret().
-			Doc("Password that the other server shows."),
+			Doc("Password required of the other server."),
 			func(a *PeerAuthorization) *string { return &a.Password }),
 		option.Into(authTimeout("authorization"),
 			func(a *PeerAuthorization) *time.Duration { return &a.Timeout }),

@@ -78,11 +78,11 @@ var exportTable = option.NewTable(
 	option.Text("stream").Doc("Subject of an exported stream."),
 	option.Text("service").Doc("Subject of an exported service."),
 	option.Texts("accounts").Doc("Accounts that may import; every account when not set."),
-	option.Number("account_token_position").Doc("Token of the subject, from 1, that must be the importing account's name."),
+	option.Number("account_token_position").Doc("Position, from 1, of the subject token that must equal the importing account's name."),
 	responseOption,
 	thresholdOption,
 	latencyOption,
-	option.Switch("allow_trace").Doc("Traces may follow a request into the service."),
+	option.Switch("allow_trace").Doc("Allow message traces to continue into the service."),
 )
 
 var responseOption = option.Custom("response", option.TypeText, func(n *option.Node) ResponseType {
@@ -96,7 +96,7 @@ var responseOption = option.Custom("response", option.TypeText, func(n *option.N
 	}
 	n.Errorf("Unknown response type: %q", n)
 	return ""
-}).Alias("response_type").Doc("How the service answers: single, stream or chunked.")
+}).Alias("response_type").Doc("Response type: single, stream or chunked.")
 
 var thresholdOption = option.Custom("threshold", option.TypeDuration, func(n *option.Node) time.Duration {
 	d, err := time.ParseDuration(n.String())
@@ -105,10 +105,10 @@ var thresholdOption = option.Custom("threshold", option.TypeDuration, func(n *op
 	}
 	return d
 }).Alias("response_threshold", "response_max_time", "response_time").
-	Doc("Time after which an answer no longer counts.")
+	Doc("Time after which responses are dropped.")
 
 var latencyOption = option.Custom("latency", "string or block", readLatency).
-	Doc("Subject for response times, or a block of subject and sampling (percent, or headers).")
+	Doc("Latency tracking subject, or a block with subject and sampling (percent or headers).")
 
 // readExport returns nil when the entry holds no usable export.
 func readExport(n *option.Node) *Export {

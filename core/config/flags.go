@@ -108,9 +108,9 @@ func (o *Options) cluster() *Cluster {
 }
 
 var loggingFlags = []*Flag{
-	logFlag("Log debugging lines and the protocol.", func(l *Logging, on bool) { l.Debug, l.Trace = on, on }, "DV"),
-	logFlag("Log the protocol, that of the system account included.", func(l *Logging, on bool) { l.Trace, l.TraceVerbose = on, on }, "VV"),
-	logFlag("Log debugging lines and the protocol, that of the system account included.", func(l *Logging, on bool) {
+	logFlag("Enable debug and protocol trace logging.", func(l *Logging, on bool) { l.Debug, l.Trace = on, on }, "DV"),
+	logFlag("Trace the protocol, including the system account.", func(l *Logging, on bool) { l.Trace, l.TraceVerbose = on, on }, "VV"),
+	logFlag("Enable debug logging and trace the protocol, including the system account.", func(l *Logging, on bool) {
 		l.Debug, l.Trace, l.TraceVerbose = on, on, on
 	}, "DVV"),
 }
@@ -128,7 +128,7 @@ func logFlag(doc string, set func(l *Logging, on bool), names ...string) *Flag {
 var jetStreamFlags = []*Flag{
 	{
 		Names: []string{"js", "jetstream"}, Group: groupJetStream, Option: "jetstream",
-		Doc:  "Switch streams on.",
+		Doc:  "Enable JetStream.",
 		kind: option.Bool,
 		apply: func(o *Options, v *option.Value) error {
 			if o.JetStream == nil {
@@ -140,7 +140,7 @@ var jetStreamFlags = []*Flag{
 	},
 	{
 		Names: []string{"sd", "store_dir"}, Value: "dir", Group: groupJetStream, Option: "store_dir",
-		Doc:  "Directory for data.",
+		Doc:  "Storage directory.",
 		kind: option.String,
 		apply: func(o *Options, v *option.Value) error {
 			o.StoreDir = v.Text
@@ -156,20 +156,20 @@ var jetStreamFlags = []*Flag{
 // [Overrides.applyTLS].
 var tlsFlags = []*Flag{
 	{Names: []string{"tls"}, Group: groupTLS, Option: "tls", kind: option.Bool,
-		Doc: "TLS for clients, without verifying them; false switches a tls block of the file off."},
+		Doc: "Enable TLS without verifying clients; false disables the file's tls block."},
 	{Names: []string{"tlsverify"}, Group: groupTLS, Option: "tls.verify", kind: option.Bool,
-		Doc: "TLS for clients, whose certificates are verified."},
+		Doc: "Enable TLS and verify client certificates."},
 	{Names: []string{"tlscert"}, Value: "file", Group: groupTLS, Option: "tls.cert_file", kind: option.String,
 		Doc: "PEM file of the certificate."},
 	{Names: []string{"tlskey"}, Value: "file", Group: groupTLS, Option: "tls.key_file", kind: option.String,
 		Doc: "PEM file of the private key."},
 	{Names: []string{"tlscacert"}, Value: "file", Group: groupTLS, Option: "tls.ca_file", kind: option.String,
-		Doc: "PEM file of the authorities that sign the clients' certificates."},
+		Doc: "PEM file of the CAs for client certificates."},
 }
 
 var clusterFlags = []*Flag{
 	{Names: []string{"cluster", "cluster_listen"}, Value: "url", Group: groupCluster, Option: "cluster.listen", kind: option.String,
-		Doc:   "Listen for other servers of the cluster: nats://[user:password@]host:port. An empty value switches the cluster off.",
+		Doc:   "Listen for routes: nats://[user:password@]host:port. An empty value disables clustering.",
 		apply: applyClusterURL, hide: hideUserInfo},
 	{Names: []string{"routes"}, Value: "url,...", Group: groupCluster, Option: "cluster.routes", kind: option.String,
 		Doc:   "URLs of other servers of the cluster.",

@@ -43,40 +43,40 @@ var gatewaySchema = option.NewSchema([]option.Binding[*Gateway]{
 		Doc("Name of this server's cluster."),
 		func(g *Gateway) *string { return &g.Name }),
 	option.Through(option.Listen("listen").
-		Doc("Address to listen on for other clusters."),
+		Doc("Listen address for gateways."),
 		func(g *Gateway, a option.Address) { listenOn(&g.Host, &g.Port, a) }),
 	option.Into(option.Text("host").Alias("net").Fallback("0.0.0.0").
-		Doc("Host to listen on for other clusters."),
+		Doc("Listen host for gateways."),
 		func(g *Gateway) *string { return &g.Host }),
 	option.Into(option.Number("port").
-		Doc("Port to listen on for other clusters; -1 picks a free one."),
+		Doc("Listen port for gateways; -1 picks a free port."),
 		func(g *Gateway) *int64 { return &g.Port }),
 	option.Into(peerAuthorization("Gateway", nil).
-		Doc("User and password that other clusters show."),
+		Doc("Credentials required of gateways."),
 		func(g *Gateway) **PeerAuthorization { return &g.Authorization }),
 	option.Into(option.Struct("tls", peerTLS).
-		Doc("TLS between clusters; certificates are always demanded."),
+		Doc("TLS for gateways; client certificates are always required."),
 		func(g *Gateway) **TLS { return &g.TLS }),
 	option.Into(option.Text("advertise").
-		Doc("Address told to other clusters instead of host and port."),
+		Doc("Address advertised to other clusters instead of host and port."),
 		func(g *Gateway) *string { return &g.Advertise }),
 	option.Into(option.Number("connect_retries").
-		Doc("Attempts to reach a cluster that others told of."),
+		Doc("Connection attempts for a discovered gateway."),
 		func(g *Gateway) *int64 { return &g.ConnectRetries }),
 	option.Into(option.Switch("connect_backoff").
-		Doc("Wait longer after each failed attempt, up to 30s."),
+		Doc("Back off between attempts, up to 30s."),
 		func(g *Gateway) *bool { return &g.ConnectBackoff }),
 	option.Into(option.Switch("reject_unknown_cluster").Alias("reject_unknown").
 		Doc("Refuse clusters that are not listed."),
 		func(g *Gateway) *bool { return &g.RejectUnknown }),
 	option.Into(option.DurationOrSeconds("write_deadline").
-		Doc("Time a write to another cluster may take; that of clients when not set."),
+		Doc("Write deadline of gateways; default: that of clients."),
 		func(g *Gateway) *time.Duration { return &g.WriteDeadline }),
 	option.Into(writeTimeout(),
 		func(g *Gateway) *WriteTimeout { return &g.WriteTimeout }),
 	option.Into(option.Custom("gateways", option.TypeBlocks, readGateways).
 		Fields(remoteGatewaySchema.Table()).
-		Doc("The other clusters."),
+		Doc("Remote gateways."),
 		func(g *Gateway) *[]*RemoteGateway { return &g.Remotes }),
 })
 
@@ -91,7 +91,7 @@ var remoteGatewaySchema = option.NewSchema([]option.Binding[*RemoteGateway]{
 		Doc("URLs of servers of the other cluster."),
 		func(r *RemoteGateway, urls []*url.URL) { r.URLs = append(r.URLs, urls...) }),
 	option.Into(option.Struct("tls", peerTLS).
-		Doc("TLS to the other cluster; that of the gateway block when not set."),
+		Doc("TLS for this remote; default: that of the gateway block."),
 		func(r *RemoteGateway) **TLS { return &r.TLS }),
 })
 

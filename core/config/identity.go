@@ -32,7 +32,7 @@ var identityRows = option.Within(func(o *Options) *Identity { return &o.Identity
 		Refused("ServerName").
 		Flag(groupServer, "name", "n", "name", "server_name").
 		Check(noBlanks("server name cannot contain spaces")).
-		Doc("Unique name of the server; its id when not set."),
+		Doc("Unique server name; default: the server id."),
 		func(i *Identity) *string { return &i.Name }),
 	option.Into(option.TextOrList("server_tags").
 		Reloaded("Reloaded: tags").
@@ -47,7 +47,7 @@ var identityRows = option.Within(func(o *Options) *Identity { return &o.Identity
 		func(i *Identity) *map[string]string { return &i.Metadata }),
 	option.Into(option.Custom("feature_flags", "map of booleans", readFeatureFlags).
 		Refused("FeatureFlags").
-		Doc("Opt in to or out of behaviour that changes between versions, by name."),
+		Doc("Named switches for behaviour that changes between versions."),
 		func(i *Identity) *map[string]bool { return &i.FeatureFlags }),
 )
 

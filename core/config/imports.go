@@ -41,7 +41,7 @@ func importsOption() *option.Of[[]*Import] {
 		}
 		return imports
 	}).Fields(importTable).
-		Doc("Streams and services of other accounts.")
+		Doc("Streams and services imported from other accounts.")
 }
 
 // source names what is imported.
@@ -63,8 +63,8 @@ func sourceOption(kind, title string) *option.Of[*source] {
 }
 
 var sourceTable = option.NewTable(
-	option.Text("account").Doc("Account that exports."),
-	option.Text("subject").Doc("Subject, as the other account publishes it."),
+	option.Text("account").Doc("Exporting account."),
+	option.Text("subject").Doc("Subject in the exporting account."),
 )
 
 var (
@@ -77,8 +77,8 @@ var importTable = option.NewTable(
 	serviceSource,
 	option.Text("prefix").Doc("Prefix of the local subject of a stream."),
 	option.Text("to").Doc("Local subject."),
-	option.Switch("share").Doc("Tell the service about the requesting client."),
-	option.Switch("allow_trace").Doc("Traces may follow a message through the stream."),
+	option.Switch("share").Doc("Share the requesting client's details with the service."),
+	option.Switch("allow_trace").Doc("Allow message traces to continue through the import."),
 )
 
 // readImport returns nil when the entry holds no usable import.

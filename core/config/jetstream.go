@@ -81,19 +81,19 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 	option.Into(option.Switch("enabled").Alias("enable").Default(true).
 		Otherwise("Expected 'true' or 'false' for bool value, got '{value}'").
 		Reloaded("Reloaded: JetStream").
-		Doc("Whether JetStream is on."),
+		Doc("Enables JetStream."),
 		func(j *JetStream) *bool { return &j.Enabled }),
 	option.Into(option.Text("store_dir").Alias("storedir", "store").
 		Refused("jetstream storage directory").
-		Doc("Directory for data; the data goes to its subdirectory jetstream."),
+		Doc("Storage directory; data goes into its jetstream subdirectory."),
 		func(j *JetStream) *string { return &j.StoreDir }),
 	option.Into(option.Size("max_memory_store").Alias("max_mem_store", "max_mem").Default(Unset).
 		ReloadedAs(func(v int64) string { return "Reloaded: JetStream max_mem_store = " + FormatSize(v) }).
-		Doc("Memory for streams; three quarters of the machine's when not set, 0 is none."),
+		Doc("Maximum memory for streams; default: 75% of system memory; 0 allows none."),
 		func(j *JetStream) *int64 { return &j.MaxMemory }),
 	option.Into(option.Size("max_file_store").Alias("max_file").Default(Unset).
 		ReloadedAs(func(v int64) string { return "Reloaded: JetStream max_file_store = " + FormatSize(v) }).
-		Doc("Disk space for streams; what is free when not set, 0 is none."),
+		Doc("Maximum disk space for streams; default: the free space; 0 allows none."),
 		func(j *JetStream) *int64 { return &j.MaxFile }),
 	option.Into(option.Text("domain").
 		Refused("JetStreamDomain").
@@ -101,23 +101,23 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		func(j *JetStream) *string { return &j.Domain }),
 	option.Into(option.Text("key").Alias("ek", "encryption_key").Secret().
 		Refused("JetStreamKey").
-		Doc("Key that encrypts what is stored."),
+		Doc("Key for encryption at rest."),
 		func(j *JetStream) *string { return &j.Key }),
 	option.Into(option.Text("prev_key").Alias("prev_ek", "prev_encryption_key").Secret().
 		Refused("JetStreamOldKey").
-		Doc("Key that data was encrypted with before."),
+		Doc("Previous encryption key, for rotation."),
 		func(j *JetStream) *string { return &j.PreviousKey }),
 	option.Into(option.Custom("cipher", option.TypeText, readCipher).
 		Refused("JetStreamCipher").
-		Doc("Cipher of the encryption: chacha or aes."),
+		Doc("Encryption cipher: chacha or aes."),
 		func(j *JetStream) *Cipher { return &j.Cipher }),
 	option.Into(option.Custom("sync_interval", "duration or always", readSync).Alias("sync").Default(Sync{Interval: 2 * time.Minute}).
 		Refused("SyncInterval").
-		Doc("How often stored data is forced to disk."),
+		Doc("Interval between syncs to disk."),
 		func(j *JetStream) *Sync { return &j.Sync }),
 	option.Into(option.Text("extension_hint").
 		Refused("JetStreamExtHint").
-		Doc("will_extend or no_extend: whether the JetStream domain reaches over leaf nodes."),
+		Doc("will_extend or no_extend: whether the JetStream domain extends over leaf nodes."),
 		func(j *JetStream) *string { return &j.ExtensionHint }),
 	option.Into(option.Text("unique_tag").
 		Refused("JetStreamUniqueTag").
@@ -131,23 +131,23 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		func(j *JetStream) *bool { return &j.Strict }),
 	option.Into(option.Size("max_outstanding_catchup").Fallback(64<<20).
 		Refused("JetStreamMaxCatchup").
-		Doc("Data on its way to replicas that catch up."),
+		Doc("Maximum outstanding bytes for replica catch-up."),
 		func(j *JetStream) *int64 { return &j.MaxCatchup }),
 	option.Into(option.Size("max_buffered_size").Fallback(128<<20).
 		Refused("StreamMaxBufferedSize").
-		Doc("Bytes that may wait to be stored, per stream."),
+		Doc("Maximum bytes queued for storage, per stream."),
 		func(j *JetStream) *int64 { return &j.MaxBufferedSize }),
 	option.Into(jetStreamCount("max_buffered_msgs").Fallback(100000).
 		Refused("StreamMaxBufferedMsgs").
-		Doc("Taken for the sake of existing configurations: max_buffered_size alone says how much may wait."),
+		Doc("Accepted for compatibility; only max_buffered_size limits the queue."),
 		func(j *JetStream) *int64 { return &j.MaxBufferedMsgs }),
 	option.Into(jetStreamCount("request_queue_limit").Fallback(10000).
 		Refused("JetStreamRequestQueueLimit").
-		Doc("Requests that may wait."),
+		Doc("Maximum queued API requests."),
 		func(j *JetStream) *int64 { return &j.RequestQueueLimit }),
 	option.Into(jetStreamCount("info_queue_limit").
 		Refused("JetStreamInfoQueueLimit").
-		Doc("Requests for information that may wait; as request_queue_limit when not set."),
+		Doc("Maximum queued info requests; default: request_queue_limit."),
 		func(j *JetStream) *int64 { return &j.InfoQueueLimit }),
 	option.Into(jetStreamCount("meta_compact").
 		Doc("Entries of the meta log after which a snapshot is made."),
@@ -165,12 +165,12 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 				n.Errorf("Expected an absolute size for \"max_concurrent_io\" between 4 and 8192, got %d", v)
 			}
 		}).
-		Doc("Reads and writes of files at a time, 4 to 8192."),
+		Doc("Maximum concurrent file operations, 4 to 8192."),
 		func(j *JetStream) *int64 { return &j.MaxConcurrentIO }),
 	option.Into(option.Struct("limits", jetStreamLimitsSchema).
 		Reloaded("Reloaded: JetStream limits").
 		Otherwise("Expected a map to define JetStreamLimits, got {type}").
-		Doc("Limits of all accounts together."),
+		Doc("Server-wide JetStream limits."),
 		func(j *JetStream) **JetStreamLimits { return &j.Limits }),
 	option.Into(option.Struct("tpm", tpmSchema).
 		Refused("JetStreamTpm").
@@ -196,16 +196,16 @@ var jetStreamRows = []option.Binding[*Options]{
 		return j
 	}).
 		Feature(FeatureJetStream).
-		Doc("Streams: on, off, or a block. An empty block switches them on."),
+		Doc("Enables JetStream: on, off or a block. An empty block enables it."),
 		func(o *Options) **JetStream { return &o.JetStream }),
 	option.Into(option.Text("store_dir").Alias("storedir").
 		Refused("jetstream storage directory").
-		Doc("Directory for data; the same as store_dir in the jetstream block."),
+		Doc("Storage directory; same as jetstream.store_dir."),
 		func(o *Options) *string { return &o.StoreDir }),
 	option.Into(option.TextMap("default_js_domain").
 		Refused("JsAccDefaultDomain").Feature(FeatureJetStream).
 		Otherwise("error default_js_domain config: unsupported type {type}").
-		Doc("JetStream domain by account, for clients that name none."),
+		Doc("Default JetStream domain per account."),
 		func(o *Options) *map[string]string { return &o.DefaultJSDomain }),
 }
 
@@ -263,35 +263,35 @@ type BatchLimits struct {
 
 var jetStreamLimitsSchema = option.NewSchema([]option.Binding[*JetStreamLimits]{
 	option.Into(option.Number("max_ack_pending").
-		Doc("Unacknowledged messages per consumer."),
+		Doc("Maximum unacknowledged messages per consumer."),
 		func(l *JetStreamLimits) *int64 { return &l.MaxAckPending }),
 	option.Into(option.Number("max_ha_assets").
-		Doc("Replicated streams and consumers that a server takes."),
+		Doc("Maximum replicated streams and consumers per server."),
 		func(l *JetStreamLimits) *int64 { return &l.MaxHAAssets }),
 	option.Into(option.Number("max_request_batch").
-		Doc("Messages in one pull request."),
+		Doc("Maximum batch size of a pull request."),
 		func(l *JetStreamLimits) *int64 { return &l.MaxRequestBatch }),
 	option.Into(option.Duration("duplicate_window").
-		Doc("Longest window in which duplicates are recognised."),
+		Doc("Maximum duplicate window."),
 		func(l *JetStreamLimits) *time.Duration { return &l.DuplicateWindow }),
 	option.Into(option.Number("default_max_consumers").Fallback(1000).
-		Doc("Consumers per stream that states none; -1 is no limit."),
+		Doc("Consumer limit for streams that set none; -1 is unlimited."),
 		func(l *JetStreamLimits) *int64 { return &l.DefaultMaxConsumers }),
 	option.Into(option.Struct("batch", batchLimitsSchema).
 		Otherwise("Expected a map to define batch limits, got {type}").
-		Doc("Limits of batches that are published together."),
+		Doc("Limits of batch publishing."),
 		func(l *JetStreamLimits) **BatchLimits { return &l.Batch }),
 })
 
 var batchLimitsSchema = option.NewSchema([]option.Binding[*BatchLimits]{
 	option.Into(option.Number("max_inflight_per_stream").
-		Doc("Batches under way per stream; 50 atomic or 1000 fast ones when not set."),
+		Doc("Maximum open batches per stream; default: 50 atomic or 1000 fast."),
 		func(l *BatchLimits) *int64 { return &l.MaxInflightPerStream }),
 	option.Into(option.Number("max_inflight_total").
-		Doc("Batches under way; 1000 atomic or 50000 fast ones when not set."),
+		Doc("Maximum open batches in total; default: 1000 atomic or 50000 fast."),
 		func(l *BatchLimits) *int64 { return &l.MaxInflightTotal }),
 	option.Into(option.Number("max_msgs").Fallback(1000).
-		Doc("Messages in a batch."),
+		Doc("Maximum messages per batch."),
 		func(l *BatchLimits) *int64 { return &l.MaxMsgs }),
 	option.Into(option.Duration("timeout").Fallback(10*time.Second).
 		Doc("Time after which an unfinished batch is dropped."),
@@ -321,7 +321,7 @@ var tpmSchema = option.NewSchema([]option.Binding[*TPM]{
 		Doc("Platform configuration register that the keys are bound to."),
 		func(t *TPM) *int64 { return &t.PCR }),
 	option.Into(option.Custom("cipher", option.TypeText, readCipher).
-		Doc("Cipher of the encryption: chacha or aes."),
+		Doc("Encryption cipher: chacha or aes."),
 		func(t *TPM) *Cipher { return &t.Cipher }),
 })
 

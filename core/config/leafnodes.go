@@ -36,42 +36,42 @@ type LeafNodes struct {
 var leafSchema = option.NewSchema([]option.Binding[*LeafNodes]{
 	option.Through(option.Listen("listen").
 		Refused("Host").
-		Doc("Address to listen on for leaf nodes."),
+		Doc("Listen address for leaf nodes."),
 		func(l *LeafNodes, a option.Address) { listenOn(&l.Host, &l.Port, a) }),
 	option.Into(option.Text("host").Alias("net").Fallback("0.0.0.0").
 		Refused("Host").
-		Doc("Host to listen on for leaf nodes."),
+		Doc("Listen host for leaf nodes."),
 		func(l *LeafNodes) *string { return &l.Host }),
 	option.Into(option.Number("port").
 		Refused("Port").
-		Doc("Port to listen on for leaf nodes; 0 is off, -1 picks a free one."),
+		Doc("Listen port for leaf nodes; 0 disables, -1 picks a free port."),
 		func(l *LeafNodes) *int64 { return &l.Port }),
 	option.Into(option.Struct("authorization", leafAuthorizationSchema).
-		Doc("Who may connect as a leaf node."),
+		Doc("Authorization of leaf nodes."),
 		func(l *LeafNodes) **LeafAuthorization { return &l.Authorization }),
 	option.Into(option.Struct("tls", serverTLS).
 		Doc("TLS for leaf nodes."),
 		func(l *LeafNodes) **TLS { return &l.TLS }),
 	option.Into(option.Text("leafnode_advertise").Alias("advertise").
 		Refused("Advertise").
-		Doc("Address told to leaf nodes instead of host and port."),
+		Doc("Address advertised to leaf nodes instead of host and port."),
 		func(l *LeafNodes) *string { return &l.Advertise }),
 	option.Into(option.Switch("no_advertise").
 		Refused("NoAdvertise").
-		Doc("Do not tell leaf nodes about other servers."),
+		Doc("Do not advertise other servers to leaf nodes."),
 		func(l *LeafNodes) *bool { return &l.NoAdvertise }),
 	option.Into(option.Text("min_version").Alias("minimum_version").
 		Refused("MinVersion").
 		Check(checkMinVersion).
-		Doc("Lowest version of servers that may connect, at least 2.8.0."),
+		Doc("Minimum server version of leaf nodes, at least 2.8.0."),
 		func(l *LeafNodes) *string { return &l.MinVersion }),
 	option.Into(option.DurationOrSeconds("reconnect").Alias("reconnect_delay", "reconnect_interval").Fallback(time.Second).
 		Refused("ReconnectInterval").
-		Doc("Pause between attempts to reach a remote."),
+		Doc("Delay between attempts to connect to a remote."),
 		func(l *LeafNodes) *time.Duration { return &l.Reconnect }),
 	option.Into(option.DurationOrSeconds("dial_timeout").Fallback(time.Second).
 		Refused("DialTimeout").
-		Doc("Time to reach a remote."),
+		Doc("Timeout for connecting to a remote."),
 		func(l *LeafNodes) *time.Duration { return &l.DialTimeout }),
 	option.Into(compressionOption(CompressionAuto).Default(Compression{Mode: CompressionAuto}).
 		ReloadedAs(func(c Compression) string {
@@ -80,11 +80,11 @@ var leafSchema = option.NewSchema([]option.Binding[*LeafNodes]{
 		func(l *LeafNodes) *Compression { return &l.Compression }),
 	option.Into(option.Switch("isolate_leafnode_interest").Alias("isolate").
 		Refused("IsolateLeafnodeInterest").
-		Doc("Do not tell leaf nodes about the interest of other leaf nodes."),
+		Doc("Do not propagate interest between leaf nodes."),
 		func(l *LeafNodes) *bool { return &l.IsolateInterest }),
 	option.Into(option.DurationOrSeconds("write_deadline").
 		Refused("WriteDeadline").
-		Doc("Time a write to a leaf node may take; that of clients when not set."),
+		Doc("Write deadline of leaf nodes; default: that of clients."),
 		func(l *LeafNodes) *time.Duration { return &l.WriteDeadline }),
 	option.Into(writeTimeout().Refused("WriteTimeout"),
 		func(l *LeafNodes) *WriteTimeout { return &l.WriteTimeout }),
@@ -146,11 +146,11 @@ type LeafUser struct {
 var leafAuthorizationSchema = option.NewSchema([]option.Binding[*LeafAuthorization]{
 	option.Into(option.Text("user").Alias("username").
 		Refused("Username").
-		Doc("Name that a leaf node shows."),
+		Doc("User name required of leaf nodes."),
 		func(a *LeafAuthorization) *string { return &a.User }),
 	option.Into(option.Text("password").Alias("pass").Secret().
 		Refused("Password").
-		Doc("Password that a leaf node shows."),
+		Doc("Password required of leaf nodes."),
 		func(a *LeafAuthorization) *string { return &a.Password }),
 	option.Into(option.Text("nkey").
 		Refused("Nkey").
@@ -163,7 +163,7 @@ var leafAuthorizationSchema = option.NewSchema([]option.Binding[*LeafAuthorizati
 		func(a *LeafAuthorization) *string { return &a.NKey }),
 	option.Into(option.Text("account").
 		Refused("Account").
-		Doc("Account that leaf nodes are bound to; the default account when not set."),
+		Doc("Account that leaf nodes are bound to; default: the global account."),
 		func(a *LeafAuthorization) *string { return &a.Account }),
 	option.Into(authTimeout("authorization").
 		Refused("AuthTimeout"),
@@ -196,10 +196,10 @@ var leafAuthorizationSchema = option.NewSchema([]option.Binding[*LeafAuthorizati
 
 var leafUserSchema = option.NewSchema([]option.Binding[*LeafUser]{
 	option.Into(option.Text("user").Alias("username").
-		Doc("Name that a leaf node shows."),
+		Doc("User name required of leaf nodes."),
 		func(u *LeafUser) *string { return &u.User }),
 	option.Into(option.Text("password").Alias("pass").Secret().
-		Doc("Password that a leaf node shows."),
+		Doc("Password required of leaf nodes."),
 		func(u *LeafUser) *string { return &u.Password }),
 	option.Into(option.Text("account").
 		Doc("Account that the leaf node is bound to."),

@@ -59,46 +59,46 @@ const (
 var limitRows = option.Within(func(o *Options) *Limits { return &o.Limits },
 	option.Into(option.Number("max_connections").Alias("max_conn").Default(65536).
 		Reloaded("Reloaded: max_connections = %v").
-		Doc("Client connections at a time; 0 or less refuses every client."),
+		Doc("Maximum client connections; 0 or less refuses all clients."),
 		func(l *Limits) *int64 { return &l.MaxConnections }),
 	option.Into(option.Number("max_subscriptions").Alias("max_subs").
 		Refused("MaxSubs").
-		Doc("Subscriptions per connection; 0 is no limit."),
+		Doc("Maximum subscriptions per connection; 0 is unlimited."),
 		func(l *Limits) *int64 { return &l.MaxSubscriptions }),
 	option.Into(option.Number("max_subscription_tokens").Alias("max_sub_tokens").
 		Refused("MaxSubTokens").
 		Check(subscriptionTokens).
-		Doc("Tokens per subscription subject, 1 to 255; no limit when not set."),
+		Doc("Maximum tokens in a subscription subject, 1 to 255; default: unlimited."),
 		func(l *Limits) *int64 { return &l.MaxSubscriptionTokens }),
 	option.Into(option.Number("max_control_line").Fallback(4096).Unit("bytes").
 		Reloaded("Reloaded: max_control_line = %v").
 		Check(fits32).
-		Doc("Longest protocol line."),
+		Doc("Maximum length of a protocol line."),
 		func(l *Limits) *int64 { return &l.MaxControlLine }),
 	option.Into(option.Number("max_payload").Fallback(1<<20).Unit("bytes").
 		Reloaded("Reloaded: max_payload = %v").
 		Check(fits32).
-		Doc("Largest message, header included; -1 is no limit."),
+		Doc("Maximum message size, including headers; -1 is unlimited."),
 		func(l *Limits) *int64 { return &l.MaxPayload }),
 	option.Into(option.Number("max_pending").Fallback(64<<20).Unit("bytes").
 		Refused("MaxPending").
-		Doc("Output that may wait for a connection before it is closed as a slow consumer."),
+		Doc("Maximum pending output per connection; beyond it a slow consumer is closed."),
 		func(l *Limits) *int64 { return &l.MaxPending }),
 	option.Into(option.Number("max_closed_clients").Fallback(10000).
 		Refused("MaxClosedClients").
-		Doc("Closed connections that monitoring remembers."),
+		Doc("Closed connections kept for monitoring."),
 		func(l *Limits) *int64 { return &l.MaxClosedClients }),
 	option.Into(option.DurationOrSeconds("ping_interval").Fallback(2*time.Minute).
 		Reloaded("Reloaded: ping_interval = %v").
-		Doc("Interval of pings to connections."),
+		Doc("Interval between server pings."),
 		func(l *Limits) *time.Duration { return &l.PingInterval }),
 	option.Into(option.Number("ping_max").Fallback(2).
 		Reloaded("Reloaded: ping_max = %v").
-		Doc("Unanswered pings after which a connection is closed."),
+		Doc("Unanswered pings before a connection is closed."),
 		func(l *Limits) *int64 { return &l.PingMax }),
 	option.Into(option.DurationOrSeconds("write_deadline").Fallback(10*time.Second).
 		Reloaded("Reloaded: write_deadline = %v").
-		Doc("Time a write to a connection may take."),
+		Doc("Timeout of a write to a connection."),
 		func(l *Limits) *time.Duration { return &l.WriteDeadline }),
 	option.Into(writeTimeout().Refused("WriteTimeout"),
 		func(l *Limits) *WriteTimeout { return &l.WriteTimeout }),
@@ -109,15 +109,15 @@ var limitRows = option.Within(func(o *Options) *Limits { return &o.Limits },
 			}
 			return "Reloaded: fast producers will be stalled"
 		}).
-		Doc("Never slow a producer down for the sake of slow consumers."),
+		Doc("Never stall producers for slow consumers."),
 		func(l *Limits) *bool { return &l.NoFastProducerStall }),
 	option.Into(option.Switch("no_header_support").
 		Refused("NoHeaderSupport").
-		Doc("Switch message headers off."),
+		Doc("Disable message headers."),
 		func(l *Limits) *bool { return &l.NoHeaders }),
 	option.Into(option.Switch("disable_sublist_cache").Alias("no_sublist_cache").
 		Refused("NoSublistCache").
-		Doc("Switch the cache of subject matches off."),
+		Doc("Disable the subject match cache."),
 		func(l *Limits) *bool { return &l.NoSublistCache }),
 	option.Into(option.Size("cache_memory").Fallback(64<<20).
 		Refused("CacheMemory").
@@ -126,15 +126,15 @@ var limitRows = option.Within(func(o *Options) *Limits { return &o.Limits },
 				n.Errorf("%s can not be negative", n.Key)
 			}
 		}).
-		Doc("Memory that all caches of subjects may hold together."),
+		Doc("Total memory for subject match caches."),
 		func(l *Limits) *int64 { return &l.CacheMemory }),
 	option.Into(option.Number("connect_error_reports").Fallback(3600).
 		Reloaded("Reloaded: connect_error_reports = %v").
-		Doc("Log the first and every n-th failed attempt to reach another server."),
+		Doc("Log the first and every n-th failed connection attempt to another server."),
 		func(l *Limits) *int64 { return &l.ConnectErrorReports }),
 	option.Into(option.Number("reconnect_error_reports").Fallback(1).
 		Reloaded("Reloaded: reconnect_error_reports = %v").
-		Doc("Log the first and every n-th failed attempt to reach another server again."),
+		Doc("Log the first and every n-th failed reconnection attempt to another server."),
 		func(l *Limits) *int64 { return &l.ReconnectErrorReports }),
 )
 
@@ -152,7 +152,7 @@ func writeTimeout() *option.Of[WriteTimeout] {
 		n.Errorf("write_timeout must be 'default', 'close' or 'retry'")
 		return ""
 	}).Default(WriteTimeoutDefault).
-		Doc("What becomes of a connection that missed its write deadline: default (close clients, retry for other servers), close or retry.")
+		Doc("Action after a missed write deadline: close, retry, or default (close clients, retry servers).")
 }
 
 func fits32(n *option.Node, v int64) {

@@ -30,22 +30,22 @@ func (l *Listener) Address() string {
 var listenerRows = option.Within(func(o *Options) *Listener { return &o.Client },
 	option.Through(option.Listen("listen").
 		Refused("Host").
-		Doc("Address to listen on for clients: host:port, :port or a port. Explicit host and port win."),
+		Doc("Listen address for clients: host:port, :port or a port. Explicit host and port take precedence."),
 		func(l *Listener, a option.Address) { listenOn(&l.Host, &l.Port, a) }),
 	option.Into(option.Text("host").Alias("net").Fallback("0.0.0.0").
 		Refused("Host").
 		Flag(groupServer, "host", "a", "addr", "net").
-		Doc("Host to listen on for clients."),
+		Doc("Listen host for clients."),
 		func(l *Listener) *string { return &l.Host }),
 	option.Into(option.Number("port").Fallback(4222).
 		Refused("Port").
 		Flag(groupServer, "port", "p", "port").
-		Doc("Port to listen on for clients; -1 picks a free one."),
+		Doc("Listen port for clients; -1 picks a free port."),
 		func(l *Listener) *int64 { return &l.Port }),
 	option.Into(option.Text("client_advertise").
 		Reloaded("Reload: client_advertise = %v").
 		Flag(groupServer, "host[:port]", "client_advertise").
-		Doc("Address told to clients and other servers instead of host and port."),
+		Doc("Address advertised to clients and other servers instead of host and port."),
 		func(l *Listener) *string { return &l.Advertise }),
 	option.Into(option.Struct("tls", serverTLS).
 		ReloadedAs(func(t *TLS) string {
@@ -54,7 +54,7 @@ var listenerRows = option.Within(func(o *Options) *Listener { return &o.Client }
 			}
 			return "Reloaded: tls = enabled"
 		}).
-		Doc("TLS for client connections. An empty block switches TLS on."),
+		Doc("TLS for client connections. An empty block enables TLS."),
 		func(l *Listener) **TLS { return &l.TLS }),
 	option.Into(option.Switch("allow_non_tls").
 		Refused("AllowNonTLS").

@@ -37,30 +37,30 @@ var loggingRows = option.Within(func(o *Options) *Logging { return &o.Logging },
 	option.Into(option.Switch("debug").
 		Reloaded("Reloaded: debug = %v").
 		Flag(groupLogging, "", "D", "debug").
-		Doc("Log debugging lines."),
+		Doc("Enable debug logging."),
 		func(l *Logging) *bool { return &l.Debug }),
 	option.Into(option.Switch("trace").
 		Reloaded("Reloaded: trace = %v").
 		Flag(groupLogging, "", "V", "trace").
-		Doc("Log the protocol."),
+		Doc("Trace the protocol."),
 		func(l *Logging) *bool { return &l.Trace }),
 	option.Into(option.Switch("trace_verbose").
 		Reloaded("Reloaded: trace_verbose = %v").
-		Doc("Log the protocol, that of the system account included."),
+		Doc("Trace the protocol, including the system account."),
 		func(l *Logging) *bool { return &l.TraceVerbose }),
 	option.Into(option.Switch("trace_headers").
 		Reloaded("Reloaded: trace_headers = %v").
-		Doc("Log the protocol, with headers instead of payloads."),
+		Doc("Trace the protocol with headers instead of payloads."),
 		func(l *Logging) *bool { return &l.TraceHeaders }),
 	option.Into(option.Switch("logtime").Default(true).
 		Reloaded("Reloaded: logtime = %v").
 		Flag(groupLogging, "", "T", "logtime").
-		Doc("Put time stamps before log lines."),
+		Doc("Add timestamps to log lines."),
 		func(l *Logging) *bool { return &l.Time }),
 	option.Into(option.Switch("logtime_utc").
 		Reloaded("Reloaded: logtime_utc = %v").
 		Flag(groupLogging, "", "logtime_utc").
-		Doc("Time stamps in UTC instead of local time."),
+		Doc("Log timestamps in UTC instead of local time."),
 		func(l *Logging) *bool { return &l.TimeUTC }),
 	option.Into(option.Text("log_format").Default(LogText).
 		Reloaded("Reloaded: log_format = %v").
@@ -80,11 +80,11 @@ var loggingRows = option.Within(func(o *Options) *Logging { return &o.Logging },
 	option.Into(option.Number("log_size_limit").Alias("logfile_size_limit").Unit("bytes").
 		Refused("LogSizeLimit").
 		Flag(groupLogging, "bytes", "log_size_limit").
-		Doc("Size after which the log file is rotated; 0 is never."),
+		Doc("Size at which the log file is rotated; 0 disables rotation."),
 		func(l *Logging) *int64 { return &l.SizeLimit }),
 	option.Into(option.Number("log_max_num").Alias("logfile_max_num").
 		Refused("LogMaxFiles").
-		Doc("Log files to keep, the current one included; 0 keeps all."),
+		Doc("Log files to keep, including the current one; 0 keeps all."),
 		func(l *Logging) *int64 { return &l.MaxFiles }),
 	option.Into(option.Switch("syslog").
 		Reloaded("Reloaded: syslog = %v").
@@ -99,7 +99,7 @@ var loggingRows = option.Within(func(o *Options) *Logging { return &o.Logging },
 	option.Into(option.Number("max_traced_msg_len").Unit("bytes").
 		Reloaded("Reloaded: max_traced_msg_len = %v").
 		Flag(groupLogging, "bytes", "max_traced_msg_len").
-		Doc("Bytes of a payload that a trace shows; 0 is all."),
+		Doc("Maximum payload bytes shown in a trace; 0 is unlimited."),
 		func(l *Logging) *int64 { return &l.MaxTracedMessage }),
 )
 
@@ -121,7 +121,7 @@ var fileRows = option.Within(func(o *Options) *Files { return &o.Files },
 	option.Into(option.Text("pid_file").Alias("pidfile").
 		Reloaded("Reloaded: pid_file = %v").
 		Flag(groupServer, "file", "P", "pid").
-		Doc("File that receives the process id."),
+		Doc("File to write the process id to."),
 		func(f *Files) *string { return &f.PID }),
 	option.Into(option.Text("ports_file_dir").
 		Reloaded("Reloaded: ports_file_dir = %v").
@@ -130,6 +130,6 @@ var fileRows = option.Within(func(o *Options) *Files { return &o.Files },
 		func(f *Files) *string { return &f.PortsDir }),
 	option.Into(option.Text("admin_socket").
 		Refused("AdminSocket").
-		Doc("Socket in the file system through which the owner's commands steer the server: trellis plugin reload, trellis store backup."),
+		Doc("Path of the Unix socket for admin commands such as trellis plugin reload and trellis store backup."),
 		func(f *Files) *string { return &f.AdminSocket }),
 )

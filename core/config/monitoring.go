@@ -34,16 +34,16 @@ var monitoringRows = option.Within(func(o *Options) *Monitoring { return &o.Moni
 	option.Into(option.Number("http_port").Alias("monitor_port").
 		Refused("HTTPPort").Feature(FeatureMonitoring).
 		Flag(groupServer, "port", "m", "http_port").
-		Doc("Port of HTTP monitoring on the clients' host; -1 picks a free one."),
+		Doc("HTTP monitoring port on the client host; -1 picks a free port."),
 		func(m *Monitoring) *int64 { return &m.Port }),
 	option.Into(option.Number("https_port").
 		Refused("HTTPSPort").Feature(FeatureMonitoring).
 		Flag(groupServer, "port", "ms", "https_port").
-		Doc("Port of HTTPS monitoring on the clients' host; -1 picks a free one."),
+		Doc("HTTPS monitoring port on the client host; -1 picks a free port."),
 		func(m *Monitoring) *int64 { return &m.TLSPort }),
 	option.Into(option.Text("http_base_path").Fallback("/").
 		Refused("HTTPBasePath").
-		Doc("Path under which the monitoring pages are served."),
+		Doc("Base path of the monitoring endpoints."),
 		func(m *Monitoring) *string { return &m.BasePath }),
 	option.Into(option.Number("metrics_limit").Default(1000).
 		Reloaded("Reloaded: metrics_limit = %v").
@@ -53,15 +53,15 @@ var monitoringRows = option.Within(func(o *Options) *Monitoring { return &o.Moni
 			}
 		}).
 		Doc("How many JetStream accounts, streams, consumers and sources each have series in /metrics; "+
-			"0 leaves the totals."),
+			"0 leaves only the totals."),
 		func(m *Monitoring) *int64 { return &m.MetricsLimit }),
 	option.Into(option.Number("prof_port").
 		Refused("ProfPort").
 		Flag(groupProfiling, "port", "profile").
-		Doc("Port of the profiler over HTTP; -1 picks a free one."),
+		Doc("HTTP port of the Go profiler; -1 picks a free port."),
 		func(m *Monitoring) *int64 { return &m.ProfilePort }),
 	option.Into(option.Number("prof_block_rate").
 		Reloaded("Reloaded: prof_block_rate = %v").
-		Doc("Rate of the block profile; above 0 it costs performance."),
+		Doc("Block profiling rate; values above 0 cost performance."),
 		func(m *Monitoring) *int64 { return &m.ProfileBlockRate }),
 )

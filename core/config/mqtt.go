@@ -31,13 +31,13 @@ type MQTT struct {
 
 var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 	option.Through(option.Listen("listen").
-		Doc("Address to listen on for MQTT connections."),
+		Doc("Listen address for MQTT."),
 		func(m *MQTT, a option.Address) { listenOn(&m.Host, &m.Port, a) }),
 	option.Into(option.Text("host").Alias("net").Fallback("0.0.0.0").
-		Doc("Host to listen on for MQTT connections."),
+		Doc("Listen host for MQTT."),
 		func(m *MQTT) *string { return &m.Host }),
 	option.Into(option.Number("port").
-		Doc("Port to listen on for MQTT connections; 0 is off, -1 picks a free one."),
+		Doc("Listen port for MQTT; 0 disables, -1 picks a free port."),
 		func(m *MQTT) *int64 { return &m.Port }),
 	option.Into(option.Struct("tls", serverTLS).
 		Doc("TLS for MQTT connections."),
@@ -45,14 +45,14 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 	option.Into(frontAuthorization(),
 		func(m *MQTT) **FrontAuthorization { return &m.Authorization }),
 	option.Into(option.Text("no_auth_user").
-		Doc("User that stands for clients which show no credentials."),
+		Doc("User for clients without credentials."),
 		func(m *MQTT) *string { return &m.NoAuthUser }),
 	option.Into(option.DurationOrSeconds("ack_wait").Alias("ackwait").Fallback(30*time.Second).AlwaysReloads().
 		Reloaded("Reloaded: MQTT ack_wait = %v").
 		Doc("Time after which an unacknowledged message is delivered again."),
 		func(m *MQTT) *time.Duration { return &m.AckWait }),
 	option.Into(option.DurationOrSeconds("js_api_timeout").Alias("api_timeout").Fallback(5*time.Second).
-		Doc("Time JetStream may take to answer."),
+		Doc("Timeout of JetStream API requests."),
 		func(m *MQTT) *time.Duration { return &m.JSAPITimeout }),
 	option.Into(option.Number("max_ack_pending").Alias("max_pending", "max_inflight").Fallback(1024).AlwaysReloads().
 		Reloaded("Reloaded: MQTT max_ack_pending = %v").
@@ -61,14 +61,14 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 				n.Errorf("invalid value %d, should in [0..65535] range", v)
 			}
 		}).
-		Doc("Unacknowledged messages per subscription."),
+		Doc("Maximum unacknowledged messages per subscription."),
 		func(m *MQTT) *int64 { return &m.MaxAckPending }),
 	option.Into(option.Text("js_domain").
 		Doc("JetStream domain that holds the sessions."),
 		func(m *MQTT) *string { return &m.JSDomain }),
 	option.Into(option.Number("stream_replicas").AlwaysReloads().
 		Reloaded("Reloaded: MQTT stream_replicas = %v").
-		Doc("Replicas of the streams; by the size of the cluster, at most 3, when not set."),
+		Doc("Stream replicas; default: the cluster size, at most 3."),
 		func(m *MQTT) *int64 { return &m.Replicas }),
 	option.Through(option.Custom("consumer_replicas", "anything", func(*option.Node) any { return nil }).
 		Deprecated("consumer replicas setting ignored in this server version").
@@ -86,6 +86,6 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 		Doc("Close clients that publish with QoS 2."),
 		func(m *MQTT) *bool { return &m.RejectQoS2Publish }),
 	option.Into(option.Switch("downgrade_qos2_subscribe").
-		Doc("Grant QoS 1 where QoS 2 is asked for."),
+		Doc("Downgrade QoS 2 subscriptions to QoS 1."),
 		func(m *MQTT) *bool { return &m.DowngradeQoS2Subscribe }),
 })

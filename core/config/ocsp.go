@@ -38,11 +38,11 @@ const (
 var ocspRows = option.Within(func(o *Options) *OCSP { return &o.OCSP },
 	option.Into(option.Custom("ocsp", "boolean, or block of mode and url", readStapling).
 		Reloaded("Reloaded: OCSP").
-		Doc("Staple proofs that the server's certificates were not revoked: auto, always, must or never."),
+		Doc("OCSP stapling mode: auto, always, must or never."),
 		func(o *OCSP) *Stapling { return &o.Stapling }),
 	option.Into(option.StructOr("ocsp_cache", "boolean or block", ocspCacheSchema, readOCSPCache).
 		Reloaded("Reloaded OCSP peer cache").
-		Doc("Cache of answers about peers' certificates."),
+		Doc("Cache of OCSP responses for peer certificates."),
 		func(o *OCSP) **OCSPCache { return &o.Cache }),
 )
 
@@ -111,13 +111,13 @@ var ocspCacheSchema = option.NewSchema([]option.Binding[*OCSPCache]{
 			}
 		}).
 		Normal(strings.ToLower).
-		Doc("Where answers are kept: local or none."),
+		Doc("Cache type: local or none."),
 		func(c *OCSPCache) *string { return &c.Type }),
 	option.Into(option.Text("local_store").Fallback("_rc_").
 		Doc("Directory of the local store."),
 		func(c *OCSPCache) *string { return &c.LocalStore }),
 	option.Into(option.Switch("preserve_revoked").
-		Doc("Keep answers about revoked certificates for good."),
+		Doc("Never evict responses for revoked certificates."),
 		func(c *OCSPCache) *bool { return &c.PreserveRevoked }),
 	option.Into(option.Seconds("save_interval").Fallback(5*time.Minute).
 		Normal(func(d time.Duration) time.Duration { return max(d, time.Second) }).
@@ -172,22 +172,22 @@ var ocspPeerSchema = option.NewSchema([]option.Binding[*OCSPPeer]{
 		Doc("Check the certificates of clients and leaf nodes."),
 		func(p *OCSPPeer) *bool { return &p.Verify }),
 	option.Into(ocspSeconds("ca_timeout", 2*time.Second).Fallback(2*time.Second).
-		Doc("Time an authority may take to answer."),
+		Doc("Timeout of a request to the OCSP responder."),
 		func(p *OCSPPeer) *time.Duration { return &p.CATimeout }),
 	option.Into(ocspSeconds("allowed_clockskew", 30*time.Second).
-		Doc("Difference of clocks that is tolerated."),
+		Doc("Allowed clock skew."),
 		func(p *OCSPPeer) *time.Duration { return &p.AllowedClockSkew }),
 	option.Into(ocspSwitch("warn_only").
-		Doc("Log revoked certificates, but let them in."),
+		Doc("Log revoked certificates but accept them."),
 		func(p *OCSPPeer) *bool { return &p.WarnOnly }),
 	option.Into(ocspSwitch("unknown_is_good").
-		Doc("Let in certificates that the authority does not know."),
+		Doc("Accept certificates with the status unknown."),
 		func(p *OCSPPeer) *bool { return &p.UnknownIsGood }),
 	option.Into(ocspSwitch("allow_when_ca_unreachable").
-		Doc("Let certificates in when the authority does not answer."),
+		Doc("Accept certificates if the responder is unreachable."),
 		func(p *OCSPPeer) *bool { return &p.AllowWhenCAUnreachable }),
 	option.Into(ocspSeconds("cache_ttl_when_next_update_unset", time.Hour).
-		Doc("How long an answer without a next update holds."),
+		Doc("Cache lifetime of a response without a next update time."),
 		func(p *OCSPPeer) *time.Duration { return &p.TTLUnsetNextUpdate }),
 }).Unknown(`error parsing tls peer config, unknown field ["{key}"]`).Strict()
 

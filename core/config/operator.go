@@ -46,7 +46,7 @@ var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator
 		func(o *Operator) *[]string { return &o.TrustedKeys }),
 	option.Into(option.Custom("resolver", "MEMORY, URL(...), or block", readResolver).Alias("account_resolver", "accounts_resolver").
 		Feature(FeatureOperator).Fields(resolverTable).
-		Doc("Where account JWTs come from."),
+		Doc("Account resolver."),
 		func(o *Operator) **Resolver { return &o.Resolver }),
 	option.Into(option.Struct("resolver_tls", serverTLS).
 		Feature(FeatureOperator).
@@ -63,7 +63,7 @@ var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator
 		func(o *Operator) *[]string { return &o.PinnedAccounts }),
 	option.Into(option.Text("default_sentinel").
 		Reloaded("Reloaded: default_sentinel = %v").Feature(FeatureOperator).
-		Doc("Bearer JWT used for clients that show none."),
+		Doc("Bearer JWT for clients that send none."),
 		func(o *Operator) *string { return &o.DefaultSentinel }),
 )
 
@@ -95,10 +95,10 @@ type Resolver struct {
 var resolverTable = option.NewTable(
 	option.Text("type").Doc("full, cache or memory."),
 	option.Text("dir").Doc("Directory of the JWTs."),
-	option.Number("limit").Doc("JWTs to keep."),
+	option.Number("limit").Doc("Maximum number of stored JWTs."),
 	option.Duration("interval").Doc("Interval of synchronisation with other servers; full only."),
 	option.Duration("ttl").Doc("Time after which a JWT is dropped; cache only."),
-	option.Duration("timeout").Doc("Time other servers may take to answer."),
+	option.Duration("timeout").Doc("Timeout of a lookup from other servers."),
 	option.Switch("allow_delete").Doc("Accounts may be deleted; full only."),
 	option.Switch("hard_delete").Doc("Delete files instead of renaming them; full only."),
 ).IgnoreUnknown()

@@ -76,7 +76,7 @@ var systemRows = option.Within(func(o *Options) *System { return &o.System },
 	option.Into(option.Text("system_account").Alias("system").
 		Refused("SystemAccount").Feature(FeatureSystemAccount).
 		Otherwise("system account name must be a string").
-		Doc("Account that carries server events and services; \"$SYS\" is created when none is named."),
+		Doc("Account for server events and services; default: \"$SYS\" is created."),
 		func(s *System) *string { return &s.Account }),
 	option.Into(option.Switch("no_system_account").Alias("no_system", "no_sys_acc").
 		Refused("NoSystemAccount").
@@ -84,7 +84,7 @@ var systemRows = option.Within(func(o *Options) *System { return &o.System },
 		func(s *System) *bool { return &s.Disabled }),
 	option.Into(option.Text("no_auth_user").
 		Refused("NoAuthUser").
-		Doc("User or nkey that stands for clients which show no credentials."),
+		Doc("User or nkey for clients without credentials."),
 		func(s *System) *string { return &s.NoAuthUser }),
 )
 

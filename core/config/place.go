@@ -57,19 +57,19 @@ func (p *Place) Named() int {
 func PlaceRows[P any](at func(P) *Place) []option.Binding[P] {
 	return option.Within(at,
 		option.Into(option.Text("driver").
-			Doc("Name of a driver that is compiled in."),
+			Doc("Name of a compiled-in driver."),
 			func(p *Place) *string { return &p.Driver }),
 		option.Into(option.Text(processKey).
-			Doc("Path of a program that is a driver and runs as a process of its own. What else can be set: plugin.process."),
+			Doc("Path of a plugin executable. Further options: plugin.process."),
 			func(p *Place) *string { return &p.Process }),
 		option.Into(option.Text(wasmKey).
-			Doc("Path of a WASM module that is a driver. What else can be set: plugin.wasm."),
+			Doc("Path of a WASM module. Further options: plugin.wasm."),
 			func(p *Place) *string { return &p.WASM }),
 		option.Into(option.Text(addressKey).
-			Doc("Address of a driver that somebody else runs. What else can be set: plugin.address."),
+			Doc("Address of a remote plugin. Further options: plugin.address."),
 			func(p *Place) *string { return &p.Address }),
 		option.Into(option.Switch("required").Default(true).
-			Doc("Whether the server may start only with this driver. Without one that is not required, attempts that reach an authenticator fail, and messages have what on_error says; it is tried again every ten seconds."),
+			Doc("If false, the server starts even if the plugin fails to load, and retries every 10s. Meanwhile logins that reach it fail and messages follow on_error."),
 			func(p *Place) *bool { return &p.Required }),
 	)
 }
@@ -79,11 +79,11 @@ func PlaceRows[P any](at func(P) *Place) []option.Binding[P] {
 func (p *Place) Settle(what string, table *option.Table, block *option.Node) {
 	p.Pos = block.Pos
 	if p.Named() != 1 {
-		block.Errorf("%s is named by exactly one of driver, process, wasm and address", what)
+		block.Errorf("%s needs exactly one of driver, process, wasm and address", what)
 		return
 	}
 	if p.Driver != "" && !p.Required {
-		block.Errorf("%s that is compiled in is always there: required is for process, wasm and address", what)
+		block.Errorf("%s that is compiled in cannot set required: it applies to process, wasm and address", what)
 	}
 	if p.Driver == "" {
 		p.Beside = &option.Value{Kind: option.Map, Pos: block.Pos}

@@ -20,7 +20,7 @@ var proxyRows = []option.Binding[*Options]{
 	option.Into(option.Custom("proxies", option.TypeBlock, readProxies).
 		Fields(proxiesTable).
 		ReloadedBy(reloadedProxies).
-		Doc("Proxies that may vouch for clients."),
+		Doc("Trusted proxies."),
 		func(o *Options) **Proxies { return &o.Proxies }),
 }
 

@@ -70,15 +70,15 @@ var remoteSchema = option.NewSchema([]option.Binding[*Remote]{
 		Doc("URLs of the remote; the default port is 7422."),
 		func(r *Remote) *[]*url.URL { return &r.URLs }),
 	option.Into(option.Text("account").Alias("local").Fallback(DefaultAccount).
-		Doc("Account that is connected."),
+		Doc("Local account bound to the remote."),
 		func(r *Remote) *string { return &r.Account }),
 	option.Into(option.Text("credentials").Alias("creds").
 		Normal(expandPath).
-		Doc("Credentials file; ~ and variables of the environment are expanded."),
+		Doc("Credentials file; ~ and environment variables are expanded."),
 		func(r *Remote) *string { return &r.Credentials }),
 	option.Into(option.Text("nkey").Alias("seed").Secret().
 		Check(checkSeed).
-		Doc("Seed of the nkey to show."),
+		Doc("Nkey seed to authenticate with."),
 		func(r *Remote) *string { return &r.NKey }),
 	option.Into(option.Struct("tls", serverTLS).
 		Doc("TLS to the remote."),
@@ -90,10 +90,10 @@ var remoteSchema = option.NewSchema([]option.Binding[*Remote]{
 		Doc("Try the URLs in the order written."),
 		func(r *Remote) *bool { return &r.NoRandomize }),
 	option.Into(denyOption("deny_imports", "deny_import").
-		Doc("Subjects that do not come in from the remote."),
+		Doc("Subjects not imported from the remote."),
 		func(r *Remote) *[]string { return &r.DenyImports }),
 	option.Into(denyOption("deny_exports", "deny_export").
-		Doc("Subjects that do not go out to the remote."),
+		Doc("Subjects not exported to the remote."),
 		func(r *Remote) *[]string { return &r.DenyExports }),
 	option.Into(compressionOption(CompressionAuto).Default(Compression{Mode: CompressionAuto}),
 		func(r *Remote) *Compression { return &r.Compression }),
@@ -104,29 +104,29 @@ var remoteSchema = option.NewSchema([]option.Binding[*Remote]{
 		Doc("Do not mask frames of a WebSocket connection to the remote."),
 		func(r *Remote) *bool { return &r.WSNoMasking }),
 	option.Into(option.Custom("jetstream_cluster_migrate", "boolean or block", readMigrate).Alias("js_cluster_migrate").
-		Doc("Move leaders away while the remote cannot be reached; a block sets leader_migrate_delay."),
+		Doc("Migrate leaders away while the remote is unreachable; a block sets leader_migrate_delay."),
 		func(r *Remote) *JetStreamMigrate { return &r.MigrateJS }),
 	option.Into(option.Switch("isolate_leafnode_interest").Alias("isolate").
-		Doc("Do not tell the remote about the interest of other leaf nodes."),
+		Doc("Do not send other leaf nodes' interest to the remote."),
 		func(r *Remote) *bool { return &r.IsolateInterest }),
 	option.Into(option.Switch("request_isolation").
-		Doc("Ask the remote not to tell of the interest of other leaf nodes."),
+		Doc("Ask the remote not to send other leaf nodes' interest."),
 		func(r *Remote) *bool { return &r.RequestIsolation }),
 	option.Into(option.DurationOrSeconds("first_info_timeout").Fallback(time.Second).
-		Doc("Time the remote may take to send its first line."),
+		Doc("Timeout for the remote's first INFO."),
 		func(r *Remote) *time.Duration { return &r.FirstInfoTimeout }),
 	option.Into(option.DurationOrSeconds("dial_timeout").
-		Doc("Time to reach the remote; that of the leafnodes block when not set."),
+		Doc("Connection timeout; default: that of the leafnodes block."),
 		func(r *Remote) *time.Duration { return &r.DialTimeout }),
 	option.Into(option.Switch("disabled").
 		Doc("Do not connect."),
 		func(r *Remote) *bool { return &r.Disabled }),
 	option.Into(option.Switch("ignore_discovered_servers").
-		Doc("Use only the URLs written here."),
+		Doc("Ignore discovered URLs."),
 		func(r *Remote) *bool { return &r.IgnoreDiscovered }),
 	option.Into(option.Struct("proxy", remoteProxySchema).
 		Otherwise("Expected proxy to be a map, got {type}").
-		Doc("HTTP proxy on the way to the remote."),
+		Doc("HTTP proxy for connecting to the remote."),
 		func(r *Remote) **RemoteProxy { return &r.Proxy }),
 }).Check(func(r *Remote, n *option.Node) {
 	r.Pos = n.Pos
@@ -247,7 +247,7 @@ func readMigrate(n *option.Node) JetStreamMigrate {
 }
 
 var migrateTable = option.NewTable(
-	option.DurationOrSeconds("leader_migrate_delay").Doc("Time before a leader moves."),
+	option.DurationOrSeconds("leader_migrate_delay").Doc("Delay before leaders migrate."),
 )
 
 var remoteProxySchema = option.NewSchema([]option.Binding[*RemoteProxy]{
@@ -261,7 +261,7 @@ var remoteProxySchema = option.NewSchema([]option.Binding[*RemoteProxy]{
 		Doc("Password of the proxy."),
 		func(p *RemoteProxy) *string { return &p.Password }),
 	option.Into(option.DurationOrSeconds("timeout").
-		Doc("Time to reach the proxy."),
+		Doc("Timeout for connecting to the proxy."),
 		func(p *RemoteProxy) *time.Duration { return &p.Timeout }),
 	option.Into(option.Struct("tls", proxyTLS).
 		Doc("TLS to the proxy."),

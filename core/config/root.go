@@ -42,14 +42,14 @@ func Table() *option.Table { return root().Table() }
 var authorizationRows = []option.Binding[*Options]{
 	option.Into(option.Struct("authorization", authorizationSchema).
 		Flat().
-		Doc("Who may connect to the default account."),
+		Doc("Authorization for the global account."),
 		func(o *Options) **Authorization { return &o.Authorization }),
 	option.Into(accountsOption().
 		ReloadedBy(reloadedAccounts).
-		Doc("Accounts: each has subjects of its own. A list of names, or a block per account."),
+		Doc("Accounts, each with its own subject space: a list of names, or a block per account."),
 		func(o *Options) *[]*Account { return &o.Accounts }),
 	option.Into(mapping.Option().
-		Doc("Subject mappings of the default account."),
+		Doc("Subject mappings of the global account."),
 		func(o *Options) *[]*mapping.Setting { return &o.Mappings }),
 }
 
@@ -68,7 +68,7 @@ var serverRows = []option.Binding[*Options]{
 	option.Into(option.Struct("leafnodes", leafSchema).Alias("leaf").
 		RefusedWithin("LeafNode").Permanent("LeafNode").Feature(FeatureLeafNodes).
 		Otherwise("Expected map to define a leafnode, got {type}").
-		Doc("Leaf nodes that connect here, and servers to connect to as a leaf node."),
+		Doc("Inbound leaf nodes and outbound remotes."),
 		func(o *Options) **LeafNodes { return &o.LeafNodes }),
 	option.Into(option.Struct("websocket", webSocketSchema).Alias("ws").
 		Refused("Websocket").Feature(FeatureWebSocket).

@@ -135,36 +135,36 @@ var tlsPeerRows = []option.Binding[*TLS]{
 		func(t *TLS) *string { return &t.KeyFile }),
 	option.Into(tlsText("ca_file").AlwaysReloads().
 		Reloaded("Reloaded: tls = enabled").
-		Doc("PEM file of the authorities that sign the peers' certificates; the system's when not set."),
+		Doc("PEM file of the CAs for peer certificates; default: the system's."),
 		func(t *TLS) *string { return &t.CAFile }),
 	option.Into(option.Custom("certs", option.TypeBlocks, readKeyPairs).Alias("certificates").AlwaysReloads().
 		Reloaded("Reloaded: tls = enabled").
 		Fields(keyPairTable).
-		Doc("Several pairs of cert_file and key_file; the server name that a client asks for picks one."),
+		Doc("List of cert_file and key_file pairs, selected by SNI."),
 		func(t *TLS) *[]KeyPair { return &t.Pairs }),
 	option.Into(tlsSwitch("insecure").
-		Doc("Do not verify the server that is connected to."),
+		Doc("Skip verification of the server's certificate."),
 		func(t *TLS) *bool { return &t.Insecure }),
 	option.Into(option.Custom("timeout", option.TypeSeconds, func(n *option.Node) time.Duration {
 		return readTimeout(n, "tls")
 	}).Fallback(defaultTLSTimeout).
 		ReloadedAs(inSeconds("Reloaded: tls timeout")).
-		Doc("Time for the handshake, in seconds or as a duration."),
+		Doc("Handshake timeout, in seconds or as a duration."),
 		func(t *TLS) *time.Duration { return &t.Timeout }),
 	option.Into(option.Custom("cipher_suites", option.TypeTexts, readCipherSuites).
 		Reloaded("Reloaded: tls = enabled").
-		Doc("Cipher suites in the order preferred."),
+		Doc("Cipher suites in order of preference."),
 		func(t *TLS) *[]uint16 { return &t.CipherSuites }),
 	option.Into(tlsSwitch("allow_insecure_cipher_suites").
 		Doc("Permit cipher suites that are known to be weak."),
 		func(t *TLS) *bool { return &t.AllowInsecure }),
 	option.Into(option.Custom("curve_preferences", option.TypeTexts, readCurves).
 		Reloaded("Reloaded: tls = enabled").
-		Doc("Curves in the order preferred."),
+		Doc("Curves in order of preference."),
 		func(t *TLS) *[]tls.CurveID { return &t.Curves }),
 	option.Into(option.Custom("min_version", option.TypeText, readMinVersion).Default(tls.VersionTLS12).
 		Reloaded("Reloaded: tls = enabled").
-		Doc("Lowest TLS version, \"1.2\" or \"1.3\"."),
+		Doc("Minimum TLS version, \"1.2\" or \"1.3\"."),
 		func(t *TLS) *TLSVersion { return &t.MinVersion }),
 	option.Into(option.Text("cert_store").
 		Otherwise("expected 'cert_store' to be a valid non-empty string").
@@ -174,7 +174,7 @@ var tlsPeerRows = []option.Binding[*TLS]{
 	option.Into(option.Text("cert_match_by").
 		Otherwise("expected 'cert_match_by' to be a valid non-empty string").
 		Check(checkCertMatchBy).
-		Doc("What cert_match is compared with: issuer, subject or thumbprint."),
+		Doc("Field that cert_match is compared with: issuer, subject or thumbprint."),
 		func(t *TLS) *string { return &t.Store.MatchBy }),
 	option.Into(option.Text("cert_match").
 		Otherwise("expected 'cert_match' to be a valid non-empty string").
@@ -183,7 +183,7 @@ var tlsPeerRows = []option.Binding[*TLS]{
 				n.Errorf("expected 'cert_match' to be a valid non-empty string")
 			}
 		}).
-		Doc("What picks the certificate in the store."),
+		Doc("Value that selects the certificate in the store."),
 		func(t *TLS) *string { return &t.Store.Match }),
 	option.Into(option.Switch("cert_match_skip_invalid").
 		Otherwise("expected 'cert_match_skip_invalid' to be a boolean").
@@ -191,7 +191,7 @@ var tlsPeerRows = []option.Binding[*TLS]{
 		func(t *TLS) *bool { return &t.Store.SkipInvalid }),
 	option.Into(option.TextOrList("ca_certs_match").
 		Otherwise("error parsing ca_cert_match: unsupported type {type}").
-		Doc("Authorities in the store."),
+		Doc("CA certificates to take from the store."),
 		func(t *TLS) *[]string { return &t.Store.CAs }),
 }
 
@@ -199,27 +199,27 @@ var tlsPeerRows = []option.Binding[*TLS]{
 var tlsRows = append(tlsPeerRows[:len(tlsPeerRows):len(tlsPeerRows)],
 	option.Into(tlsSwitch("verify").
 		Reloaded("Reloaded: tls = enabled").
-		Doc("Demand a certificate of the peer."),
+		Doc("Require and verify a client certificate."),
 		func(t *TLS) *bool { return &t.Verify }),
 	option.Into(tlsSwitch("verify_and_map").
 		Refused("TLSMap").
-		Doc("Demand a certificate of the client and take the user from it."),
+		Doc("Require a client certificate and map it to a user."),
 		func(t *TLS) *bool { return &t.VerifyAndMap }),
 	option.Into(option.Custom("pinned_certs", option.TypeTexts, readPinnedCerts).AlwaysReloads().
 		ReloadedAs(func(pinned []string) string { return fmt.Sprintf("Reloaded: %d pinned_certs", len(pinned)) }).
-		Doc("Hex SHA-256 sums of the public keys that peers may have."),
+		Doc("Hex SHA-256 digests of the allowed peer public keys."),
 		func(t *TLS) *[]string { return &t.PinnedCerts }),
 	option.Into(option.Custom("handshake_first", "boolean, auto, or duration", readHandshakeFirst).Alias("first", "immediate").
 		ReloadedBy(handshakeFirstLines).
-		Doc("Start TLS before INFO; auto sends INFO after all when the client waits for it for 50ms, a duration after that time."),
+		Doc("Start TLS before INFO. With auto (50ms) or a duration, INFO is sent in clear if the client has not started by then."),
 		func(t *TLS) *HandshakeFirst { return &t.HandshakeFirst }),
 	option.Into(option.Number("connection_rate_limit").
 		Refused("TLSRateLimit").
 		Otherwise("error parsing tls config, 'connection_rate_limit' wrong type").
-		Doc("Handshakes per second on the client port; 0 is any number."),
+		Doc("Maximum handshakes per second on the client port; 0 is unlimited."),
 		func(t *TLS) *int64 { return &t.RateLimit }),
 	option.Into(option.StructOr("ocsp_peer", "boolean or block", ocspPeerSchema, readOCSPPeer).
-		Doc("Ask the authority whether a peer's certificate was revoked."),
+		Doc("Check peer certificates for revocation by OCSP."),
 		func(t *TLS) **OCSPPeer { return &t.OCSPPeer }),
 )
 

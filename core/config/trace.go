@@ -18,7 +18,7 @@ type Trace struct {
 func traceOption() *option.Of[*Trace] {
 	return option.Custom("msg_trace", "subject, or block of dest and sampling", readTrace).
 		Alias("trace_dest").
-		Doc("Where messages that ask to be traced are traced to, and how many of them.")
+		Doc("Destination subject and sampling rate of message traces.")
 }
 
 func readTrace(n *option.Node) *Trace {

@@ -57,42 +57,42 @@ var connectionTypes = []auth.ConnectionType{
 
 var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { return &t.Place }), []option.Binding[*Transform]{
 	option.Into(option.Text("name").Required().
-		Doc("Name in the log, and in what publishers are told."),
+		Doc("Name used in logs and in errors sent to publishers."),
 		func(t *Transform) *string { return &t.Name }),
 	option.Into(option.TextOrList("on").Required().
 		Check(eachOf("hook", transform.HookNames())).
-		Doc("Where messages meet it: publish, import, export, deliver, ingest; one or a list."),
+		Doc("One or more hooks: publish, import, export, deliver, ingest."),
 		func(t *Transform) *[]string { return &t.On }),
 	option.Into(option.TextOrList("subjects").Required().
 		Check(patterns).
-		Doc("Subjects, or patterns, of the messages it is shown; one or a list."),
+		Doc("One or more subject patterns that select messages."),
 		func(t *Transform) *[]string { return &t.Subjects }),
 	option.Into(option.TextOrList("accounts").
-		Doc("Accounts whose messages it is shown; all but the system account when not set."),
+		Doc("Accounts that the transform applies to; default: all but the system account."),
 		func(t *Transform) *[]string { return &t.Accounts }),
 	option.Into(option.TextOrList("kinds").
 		Normal(upper).
 		Check(eachOf("connection type", texts(connectionTypes))).
-		Doc("Types of the connections that messages come by, or go to on deliver, as in allowed_connection_types; all when not set."),
+		Doc("Connection types of the publisher, or of the subscriber on deliver, as in allowed_connection_types; default: all."),
 		func(t *Transform) *[]string { return &t.Kinds }),
 	option.Into(option.Text("on_error").Default(string(RejectOnError)).
 		Check(func(n *option.Node, choice string) {
 			eachOf("choice", []string{string(PassOnError), string(DropOnError), string(RejectOnError)})(n, []string{choice})
 		}).
-		Doc("What becomes of messages that it does not answer: pass, drop or reject."),
+		Doc("Action for messages on which the transform fails: pass, drop or reject."),
 		func(t *Transform) *string { return (*string)(&t.OnError) }),
 	option.Into(option.Number("order").
-		Doc("Of two transforms the one with the lower number comes first, with equal ones the one written first."),
+		Doc("Position in the pipeline: lower numbers run first, ties in file order."),
 		func(t *Transform) *int64 { return &t.Order }),
 	option.Into(option.TextOrList("emit").
 		Check(patterns).
-		Doc("Subjects, or patterns, that it may give messages; those it is shown when not set."),
+		Doc("Subject patterns that the transform may emit on; default: its subjects."),
 		func(t *Transform) *[]string { return &t.Emit }),
 	option.Into(option.DurationOrSeconds("timeout").
-		Doc("Time a call may take; 2s for drivers that wait for something outside, when not set."),
+		Doc("Timeout of one call; default: 2s for drivers that may block."),
 		func(t *Transform) *time.Duration { return &t.Timeout }),
 	option.Into(option.Raw("config", "settings of the driver", option.Map).
-		Doc("Settings of the driver; its own documentation describes them."),
+		Doc("Driver settings; see the driver's documentation."),
 		func(t *Transform) **option.Value { return &t.Config }),
 }).Keep(func(t *Transform) **option.Settings { return &t.Written }).
 	IgnoreUnknown().
@@ -156,5 +156,5 @@ func transformsOption() *option.Of[[]*Transform] {
 		return transforms
 	}).
 		Fields(transformSchema.Table()).
-		Doc("Transforms of messages on their way.")
+		Doc("Message transform pipeline.")
 }

@@ -80,10 +80,10 @@ var userSchema = option.NewSchema([]option.Binding[*User]{
 		Doc("Password, plain or bcrypt."),
 		func(u *User) *string { return &u.Password }),
 	option.Into(auth.PermissionsOption("permissions").Alias("permission", "authorization").
-		Doc("What the user may publish and subscribe; everything, or the block's default_permissions, when not set."),
+		Doc("Publish and subscribe permissions; default: the block's default_permissions, or unrestricted."),
 		func(u *User) **auth.Permissions { return &u.Permissions }),
 	option.Into(auth.ConnectionTypesOption("allowed_connection_types").Alias("connection_types", "clients").
-		Doc("Ways in which the user may connect: STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS."),
+		Doc("Allowed connection types: STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS."),
 		func(u *User) *[]auth.ConnectionType { return &u.ConnectionTypes }),
 	option.Into(auth.SourcesOption(),
 		func(u *User) *[]netip.Prefix { return &u.Sources }),

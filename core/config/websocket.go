@@ -48,7 +48,7 @@ var frontAuthorizationSchema = option.NewSchema([]option.Binding[*FrontAuthoriza
 		Doc("Password of the single user."),
 		func(a *FrontAuthorization) *string { return &a.Password }),
 	option.Into(option.Text("token").Secret().
-		Doc("Token that every client shows."),
+		Doc("Token required of every client."),
 		func(a *FrontAuthorization) *string { return &a.Token }),
 	option.Into(authTimeout("authorization"),
 		func(a *FrontAuthorization) *time.Duration { return &a.Timeout }),
@@ -61,19 +61,19 @@ func frontAuthorization() *option.Of[*FrontAuthorization] {
 
 var webSocketSchema = option.NewSchema([]option.Binding[*WebSocket]{
 	option.Through(option.Listen("listen").
-		Doc("Address to listen on for WebSocket connections."),
+		Doc("Listen address for WebSocket."),
 		func(w *WebSocket, a option.Address) { listenOn(&w.Host, &w.Port, a) }),
 	option.Into(option.Text("host").Alias("net").Fallback("0.0.0.0").
-		Doc("Host to listen on for WebSocket connections."),
+		Doc("Listen host for WebSocket."),
 		func(w *WebSocket) *string { return &w.Host }),
 	option.Into(option.Number("port").
-		Doc("Port to listen on for WebSocket connections; 0 is off, -1 picks a free one."),
+		Doc("Listen port for WebSocket; 0 disables, -1 picks a free port."),
 		func(w *WebSocket) *int64 { return &w.Port }),
 	option.Into(option.Text("advertise").
-		Doc("Address told to clients instead of host and port."),
+		Doc("Address advertised to clients instead of host and port."),
 		func(w *WebSocket) *string { return &w.Advertise }),
 	option.Into(option.Switch("no_tls").
-		Doc("Do without TLS; required when there is no tls block."),
+		Doc("Disable TLS; required if there is no tls block."),
 		func(w *WebSocket) *bool { return &w.NoTLS }),
 	option.Into(option.Struct("tls", serverTLS).
 		Doc("TLS for WebSocket connections."),
@@ -84,10 +84,10 @@ var webSocketSchema = option.NewSchema([]option.Binding[*WebSocket]{
 	option.Into(option.TextOrList("allowed_origins").
 		Alias("allowed_origin", "allow_origins", "allow_origin", "origins", "origin").
 		Otherwise("error parsing allowed origins: unsupported type {type}").
-		Doc("Origins that pages may come from; any when not set."),
+		Doc("Allowed origins; default: any."),
 		func(w *WebSocket) *[]string { return &w.AllowedOrigins }),
 	option.Into(option.Custom("handshake_timeout", option.TypeSeconds, readHandshakeTimeout).
-		Doc("Time for the upgrade of a connection, in seconds or as a duration."),
+		Doc("Timeout of the HTTP upgrade, in seconds or as a duration."),
 		func(w *WebSocket) *time.Duration { return &w.HandshakeTimeout }),
 	option.Into(option.Switch("compression").Alias("compress").
 		Doc("Offer compression of messages."),
@@ -95,7 +95,7 @@ var webSocketSchema = option.NewSchema([]option.Binding[*WebSocket]{
 	option.Into(frontAuthorization(),
 		func(w *WebSocket) **FrontAuthorization { return &w.Authorization }),
 	option.Into(option.Text("no_auth_user").
-		Doc("User that stands for clients which show no credentials."),
+		Doc("User for clients without credentials."),
 		func(w *WebSocket) *string { return &w.NoAuthUser }),
 	option.Into(option.Text("jwt_cookie").
 		Doc("Cookie that holds a user JWT."),
@@ -110,10 +110,10 @@ var webSocketSchema = option.NewSchema([]option.Binding[*WebSocket]{
 		Doc("Cookie that holds a token."),
 		func(w *WebSocket) *string { return &w.TokenCookie }),
 	option.Into(option.Custom("headers", option.TypeTextMap, readHeaders).
-		Doc("Headers added to the answer that upgrades a connection."),
+		Doc("Headers added to the upgrade response."),
 		func(w *WebSocket) *map[string]string { return &w.Headers }),
 	option.Into(option.DurationOrSeconds("ping_interval").
-		Doc("Interval of pings; that of clients when not set."),
+		Doc("Ping interval; default: that of clients."),
 		func(w *WebSocket) *time.Duration { return &w.PingInterval }),
 })
 

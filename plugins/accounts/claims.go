@@ -171,7 +171,7 @@ func (c *claims) respond(reply string, body []byte) {
 		return
 	}
 	if err := c.service.Publish(c.options.System, reply, "", nil, body); err != nil {
-		c.keeper.log.Debugf("Answer to a request about account documents: %v", err)
+		c.keeper.log.Debugf("Error responding to a claims request: %v", err)
 	}
 }
 
@@ -215,7 +215,7 @@ func (c *claims) answer(reply string, o outcome) {
 func (c *claims) respondJSON(reply string, answer any) {
 	body, err := json.Marshal(answer)
 	if err != nil {
-		c.keeper.log.Errorf("Answer to a request about account documents: %v", err)
+		c.keeper.log.Errorf("Error responding to a claims request: %v", err)
 		return
 	}
 	c.respond(reply, body)
@@ -260,7 +260,7 @@ func (k *Keeper) save(ctx context.Context, account string, document []byte, by a
 func (c *claims) lookup(ctx context.Context, reply, account string) {
 	document, err := c.keeper.Document(ctx, account)
 	if err != nil {
-		c.keeper.log.Debugf("Look-up of account %s: %v", account, err)
+		c.keeper.log.Debugf("Error looking up account %s: %v", account, err)
 	}
 	c.respond(reply, document)
 }
@@ -269,7 +269,7 @@ func (c *claims) lookup(ctx context.Context, reply, account string) {
 func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 	kept, err := c.keeper.List(ctx)
 	if err != nil {
-		c.keeper.log.Errorf("Comparison of account documents: %v", err)
+		c.keeper.log.Errorf("Error syncing account JWTs: %v", err)
 		return
 	}
 	if ours := sum(kept); string(ours[:]) != string(theirs) {
@@ -299,7 +299,7 @@ func sum(kept []auth.Kept) [sha256.Size]byte {
 func (c *claims) list(ctx context.Context, reply string) {
 	kept, err := c.keeper.List(ctx)
 	if err != nil {
-		c.keeper.log.Errorf("List of account documents: %v", err)
+		c.keeper.log.Errorf("Error listing account JWTs: %v", err)
 		return
 	}
 	answer := struct {

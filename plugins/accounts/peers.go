@@ -121,7 +121,7 @@ func (p *peers) merge(account string, document []byte) {
 	ctx, cancel := context.WithTimeout(p.keeper.ctx, answerTime)
 	defer cancel()
 	if _, err := p.keeper.save(ctx, account, document, auth.Copied); err != nil {
-		p.keeper.log.Errorf("Merge of the document of account %s: %v", account, err)
+		p.keeper.log.Errorf("Error merging the JWT of account %s: %v", account, err)
 	}
 }
 
@@ -135,7 +135,7 @@ func (p *peers) compare() {
 	defer cancel()
 	kept, err := p.keeper.List(ctx)
 	if err != nil {
-		p.keeper.log.Errorf("Comparison of account documents: %v", err)
+		p.keeper.log.Errorf("Error syncing account JWTs: %v", err)
 	} else if p.options.Role == Full {
 		ours := sum(kept)
 		if err := p.service.Publish(p.options.System, packSubject, p.inbox+packToken, nil, ours[:]); err != nil {
@@ -160,7 +160,7 @@ func (k *Keeper) fetch(ctx context.Context, account string) bool {
 	}
 	_, err := k.Save(ctx, account, document, auth.Copied)
 	if err != nil {
-		k.log.Errorf("Document of account %s from another server: %v", account, err)
+		k.log.Errorf("Error fetching the JWT of account %s from another server: %v", account, err)
 	}
 	return err == nil
 }

@@ -12,7 +12,7 @@ import (
 
 // ErrNotServing is returned for an attempt before the first configuration is
 // committed and after Close.
-var ErrNotServing = errors.New("authentication is not serving")
+var ErrNotServing = errors.New("authentication is not running")
 
 // Authentication answers attempts with the chain of the configuration that was
 // committed last. It is safe for concurrent use; Prepare and what comes of it

@@ -103,8 +103,8 @@ func TestAnswersAreKept(t *testing.T) {
 		{"nobody again", 0, auth.Attempt{}, "reject: unknown credentials", 1},
 		{"error", 0, auth.Attempt{User: "broken"}, "error: authenticator directory: directory is down", 1},
 		{"error again", 0, auth.Attempt{User: "broken"}, "error: authenticator directory: directory is down", 1},
-		{"what it may not answer", 0, auth.Attempt{User: "admin", Password: "right"}, `error: authenticator directory: accepted "admin" into account "$SYS", for which it may not answer`, 1},
-		{"what it may not answer again", 0, auth.Attempt{User: "admin", Password: "right"}, `error: authenticator directory: accepted "admin" into account "$SYS", for which it may not answer`, 1},
+		{"what it may not answer", 0, auth.Attempt{User: "admin", Password: "right"}, `error: authenticator directory: accepted "admin" into account "$SYS", which is not among its accounts`, 1},
+		{"what it may not answer again", 0, auth.Attempt{User: "admin", Password: "right"}, `error: authenticator directory: accepted "admin" into account "$SYS", which is not among its accounts`, 1},
 	} {
 		now = now.Add(step.wait)
 		before := d.asked.Load()
@@ -205,7 +205,7 @@ func TestEqualAttemptsShareACall(t *testing.T) {
 		}
 		in := auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{User: "ann", Key: "ann"}}
 
-		attempt(time.Second, "reject authenticator directory: no answer in time")
+		attempt(time.Second, "reject authenticator directory: timed out")
 		attempt(time.Minute, "accept <nil>")
 		attempt(time.Minute, "accept <nil>")
 		asked(1, 0)
@@ -220,8 +220,8 @@ func TestEqualAttemptsShareACall(t *testing.T) {
 		if err := d.host.Announce(sdk.Change{}); err != nil {
 			t.Fatal(err)
 		}
-		attempt(time.Second, "reject authenticator directory: no answer in time")
-		attempt(time.Minute, "reject authenticator directory: no answer in time") // by the driver's timeout
+		attempt(time.Second, "reject authenticator directory: timed out")
+		attempt(time.Minute, "reject authenticator directory: timed out") // by the driver's timeout
 		asked(3, 0)
 		waiting.Wait()
 		asked(3, 1)

@@ -11,7 +11,7 @@ import (
 )
 
 // errNoAnswer is the answer of a driver whose goroutine ended without one.
-var errNoAnswer = errors.New("ended without an answer")
+var errNoAnswer = errors.New("exited without a result")
 
 // answer is what a driver made of an attempt, found to be one that it may give.
 type answer struct {
@@ -68,7 +68,7 @@ const lastWord = 100 * time.Millisecond
 // late is the answer of a driver whose time is over: none, but whose business that is
 // it may still say.
 func (c *call) late(ctx context.Context) answer {
-	late := answer{err: fmt.Errorf("no answer in time: %w", context.Cause(ctx))}
+	late := answer{err: fmt.Errorf("timed out: %w", context.Cause(ctx))}
 	select {
 	case <-c.answered:
 		late.verdict.Account = c.verdict.Account

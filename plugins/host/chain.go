@@ -78,12 +78,12 @@ func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.V
 		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != rescuer.name {
 			return auth.Verdict{Outcome: auth.Reject}, failure
 		}
-		rescuer.seat.log.Warn("A local user is let in past a plugin that fails", "user", attempt.User, "error", failure)
+		rescuer.seat.log.Warn("Local user accepted despite a failed plugin", "user", attempt.User, "error", failure)
 	}
 	if verdict.Outcome != auth.NotMine {
 		return verdict, nil
 	}
-	return auth.Verdict{Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no authenticator knows the credentials"}, nil
+	return auth.Verdict{Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no authenticator recognizes the credentials"}, nil
 }
 
 // serving returns the link that can go on serving what is planned, or nil.

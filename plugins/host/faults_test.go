@@ -32,7 +32,7 @@ func TestFailsClosed(t *testing.T) {
 		{"goroutine ends", "", func(context.Context, string, *auth.Attempt) (auth.Verdict, error) {
 			runtime.Goexit()
 			return auth.Verdict{}, nil
-		}, "error: authenticator faulty: ended without an answer"},
+		}, "error: authenticator faulty: exited without a result"},
 		{"timeout", `, timeout: "1ms"`, func(ctx context.Context, _ string, _ *auth.Attempt) (auth.Verdict, error) {
 			<-ctx.Done()
 			return auth.Verdict{}, ctx.Err()
@@ -40,8 +40,8 @@ func TestFailsClosed(t *testing.T) {
 		{"unknown outcome", "", func(context.Context, string, *auth.Attempt) (auth.Verdict, error) {
 			return auth.Verdict{Outcome: 77, Identity: &auth.Identity{User: "x"}}, nil
 		}, "error: authenticator faulty: unknown outcome 77"},
-		{"nobody accepted", "", accept(nil), "error: authenticator faulty: accepted without saying whom"},
-		{"system account", "", accept(&auth.Identity{User: "x", Account: "$SYS"}), `error: authenticator faulty: accepted "x" into account "$SYS", for which it may not answer`},
+		{"nobody accepted", "", accept(nil), "error: authenticator faulty: accepted without an identity"},
+		{"system account", "", accept(&auth.Identity{User: "x", Account: "$SYS"}), `error: authenticator faulty: accepted "x" into account "$SYS", which is not among its accounts`},
 		{"account that is not listed", ", accounts: [A, B]", accept(&auth.Identity{User: "x", Account: "C"}), `error: authenticator faulty: accepted "x" into account "C"`},
 		{"default account that is not listed", ", accounts: [A, B]", accept(&auth.Identity{User: "x"}), `error: authenticator faulty: accepted "x" into account "$G"`},
 		{"account that is listed", ", accounts: [A, B]", accept(&auth.Identity{User: "x", Account: "B"}), "x in B by faulty"},
@@ -68,7 +68,7 @@ func TestChainWithSystemAccountOfAnotherName(t *testing.T) {
 	a := serving(t, Environment{}, `accounts { OPS {} }
 		system_account: OPS
 		auth: [ { driver: fake } ]`, &fake{name: "fake", answer: letIn("x", "OPS")})
-	if got := says(a, new(auth.Attempt)); !strings.Contains(got, `account "OPS", for which it may not answer`) {
+	if got := says(a, new(auth.Attempt)); !strings.Contains(got, `account "OPS", which is not among its accounts`) {
 		t.Error(got)
 	}
 }

@@ -101,11 +101,11 @@ func (g *generation) checked(verdict auth.Verdict) (auth.Verdict, error) {
 	case verdict.Outcome != auth.Accept:
 		return auth.Verdict{}, fmt.Errorf("unknown outcome %d", verdict.Outcome)
 	case verdict.Identity == nil:
-		return auth.Verdict{}, errors.New("accepted without saying whom")
+		return auth.Verdict{}, errors.New("accepted without an identity")
 	}
 	id := *verdict.Identity
 	if !g.scope.allows(id.Account) {
-		return auth.Verdict{}, fmt.Errorf("accepted %q into account %q, for which it may not answer", id.User, bound(id.Account))
+		return auth.Verdict{}, fmt.Errorf("accepted %q into account %q, which is not among its accounts", id.User, bound(id.Account))
 	}
 	if err := id.Permissions.Validate(); err != nil {
 		return auth.Verdict{}, fmt.Errorf("permissions of %q: %w", id.User, err)

@@ -92,7 +92,7 @@ func callout(o *config.Options) *need {
 		accounts = append(accounts, a.Name)
 	}
 	return &need{
-		driver: calloutDriver, what: "connections that a service decides about", pos: t.pos,
+		driver: calloutDriver, what: "auth callout connections", pos: t.pos,
 		settings: t.block(
 			t.field("issuer", t.text(c.Issuer)), t.field("account", t.text(c.Account)), t.field("xkey", t.text(c.XKey)),
 			t.field("auth_users", texts(t, c.AuthUsers, asText)), t.field("allowed_accounts", texts(t, c.AllowedAccounts, asText)),

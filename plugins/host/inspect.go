@@ -13,7 +13,7 @@ import (
 )
 
 // errInspected is why a driver does not open of which only the manifest was read.
-var errInspected = errors.New("the plugin was only looked at")
+var errInspected = errors.New("the plugin was only inspected, not loaded")
 
 // Unchecked lists the plugins whose settings could not be checked, because they say nothing
 // of themselves unless they run.

@@ -37,8 +37,8 @@ func (p *Plugins) Absent() []string {
 // What keeps a plugin from being renewed.
 var (
 	ErrNoPlugin   = errors.New("no such plugin")
-	ErrNoExchange = errors.New("its runtime cannot exchange the plugin of a store that is open")
-	ErrAmbiguous  = errors.New("several plugins have this name, say which contract: CONTRACT/NAME")
+	ErrNoExchange = errors.New("the runtime cannot reload the plugin of an open store")
+	ErrAmbiguous  = errors.New("ambiguous plugin name, use CONTRACT/NAME")
 )
 
 // Renew has a plugin's place taken by a fresh one of the same artefact, whatever that is by
@@ -135,5 +135,5 @@ func (p *Plugins) named(name string) (*Plugin, error) {
 	case len(found) > 1:
 		return nil, fmt.Errorf("%q: %w", name, ErrAmbiguous)
 	}
-	return nil, fmt.Errorf("%q: %w, there are: %s", name, ErrNoPlugin, names(p.loaded))
+	return nil, fmt.Errorf("%q: %w, available: %s", name, ErrNoPlugin, names(p.loaded))
 }

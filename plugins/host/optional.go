@@ -73,9 +73,9 @@ func (o *optional) miss(reason error) (*absence, error) {
 	o.absent++
 	o.since, o.reason = time.Now(), reason
 	if o.log != nil {
-		o.log("it is not there, and not required: %v", reason)
+		o.log("optional plugin is unavailable: %v", reason)
 	}
-	return &absence{o, fmt.Errorf("the plugin is not there: %w", reason)}, nil
+	return &absence{o, fmt.Errorf("the plugin is unavailable: %w", reason)}, nil
 }
 
 // absence is what was opened in the place of a plugin.

@@ -91,11 +91,11 @@ func (p *planner) explicit(o *config.Options) {
 		}
 		added := p.add(cmp.Or(entry.Serves, called(&entry.Place)), &entry.Place, settings, l)
 		if added != nil && l.cache > 0 && len(added.description.CacheKey) == 0 {
-			p.report.Errorf(entry.Written.PosOf("cache"), "answers of the authenticator %q cannot be kept: it does not say what they depend on", added.name)
+			p.report.Errorf(entry.Written.PosOf("cache"), "results of the authenticator %q cannot be cached: it declares no cache key", added.name)
 		}
 	}
 	for _, n := range p.needs {
-		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which the chain in \"auth\" does not hold", n.what, n.driver)
+		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which is missing from \"auth\"", n.what, n.driver)
 	}
 }
 

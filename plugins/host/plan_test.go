@@ -76,7 +76,7 @@ func TestPlanMistakes(t *testing.T) {
 		{"unknown driver", `auth: [ { driver: ldap } ]`, []string{`:2:9: unknown authenticator driver "ldap", this program has: fake, nkey, tlsmap, token, userpass`}},
 		{
 			"the chain lacks the driver", block + `auth: [ { driver: fake } ]`,
-			[]string{`:2:1: users with a password need the authenticator driver "userpass", which the chain in "auth" does not hold`},
+			[]string{`:2:1: users with a password need the authenticator driver "userpass", which is missing from "auth"`},
 		},
 		{
 			"the chain's driver has other users", block + `auth: [ { driver: userpass, config: { users: [ { user: c } ] } } ]`,
@@ -88,7 +88,7 @@ func TestPlanMistakes(t *testing.T) {
 		},
 		{
 			"cache without a key", "auth: [\n { driver: fake,\n cache: 30s }\n]",
-			[]string{`:4:2: answers of the authenticator "fake" cannot be kept: it does not say what they depend on`},
+			[]string{`:4:2: results of the authenticator "fake" cannot be cached: it declares no cache key`},
 		},
 		{
 			"everything at once",

@@ -88,7 +88,7 @@ func (p *Plugins) Transform(at *config.Place, name string, report *option.Report
 		return nil, ""
 	}
 	if found.Transform == nil {
-		report.Errorf(at.Pos, "%s transforms no messages", found.Location)
+		report.Errorf(at.Pos, "%s has no transform driver", found.Location)
 	}
 	return found.Transform, found.Origin
 }
@@ -103,7 +103,7 @@ func (p *Plugins) Storage(at *config.Place, name string, report *option.Report) 
 		return nil, ""
 	}
 	if found.Storage == nil {
-		report.Errorf(at.Pos, "%s stores nothing", found.Location)
+		report.Errorf(at.Pos, "%s has no storage driver", found.Location)
 	}
 	return found.Storage, found.Origin
 }
@@ -118,7 +118,7 @@ func (p *Plugins) authenticator(at *config.Place, name string, report *option.Re
 		return registered{}, ""
 	}
 	if found.Auth == nil {
-		report.Errorf(at.Pos, "%s authenticates nobody", found.Location)
+		report.Errorf(at.Pos, "%s has no authenticator driver", found.Location)
 		return registered{}, ""
 	}
 	return registered{found.Auth, found.Auth.Describe()}, found.Origin

@@ -56,7 +56,7 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {
-			return nil, fmt.Errorf("the authenticator driver %q describes what cannot be: %w", d.Name, err)
+			return nil, fmt.Errorf("the authenticator driver %q has an invalid description: %w", d.Name, err)
 		}
 	}
 	for _, driver := range drivers.Storage {
@@ -71,7 +71,7 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {
-			return nil, fmt.Errorf("the transform driver %q describes what cannot be: %w", d.Name, err)
+			return nil, fmt.Errorf("the transform driver %q has an invalid description: %w", d.Name, err)
 		}
 	}
 	return r, nil

@@ -30,7 +30,7 @@ func statusOf(err error) int {
 // else could be a script of somebody else's.
 var callbackName = regexp.MustCompile(`^[A-Za-z_$][0-9A-Za-z_$.]{0,127}$`)
 
-var errCallback = &ParameterError{Text: "Error decoding callback: not the name of a function"}
+var errCallback = &ParameterError{Text: "Error decoding callback: not a valid function name"}
 
 // callbackOf is the function that the answer is to be passed to (JSONP), empty
 // for plain JSON.

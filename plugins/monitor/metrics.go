@@ -88,13 +88,13 @@ func newCollector(m *Monitor) *collector {
 		plugins:  describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
 		logins:   describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
-			"What the plugin counts itself; the label figure is its name for that.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
+			"Counters defined by the plugin, named by the label figure.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
 		health: prometheus.NewDesc(prometheus.BuildFQName(namespace, "healthz", "status"),
-			"0 while the server is healthy, 1 otherwise; the label says what is wrong.", []string{"server_id", "value"}, nil),
+			"0 if the server is healthy, 1 otherwise; the label gives the error.", []string{"server_id", "value"}, nil),
 	}
 	for _, name := range []string{"server_id", "server_name", "version"} {
 		c.facts[name] = prometheus.NewDesc(prometheus.BuildFQName(namespace, "varz", name),
-			"Always 1; the label has the text.", []string{"server_id", "value"}, nil)
+			"Always 1; the value is in the label.", []string{"server_id", "value"}, nil)
 	}
 	return c
 }

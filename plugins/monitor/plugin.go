@@ -81,17 +81,17 @@ func (s *Source) authenticators() []Authenticator {
 
 // pluginMetrics are the figures of a plugin.
 var pluginMetrics = []metric[*Plugin]{
-	{"running", "1 while the plugin answers, 0 otherwise.", gauge, func(p *Plugin) float64 { return truth(p.State == pluginRunning) }},
+	{"running", "1 if the plugin is responding, 0 otherwise.", gauge, func(p *Plugin) float64 { return truth(p.State == pluginRunning) }},
 	{"instances", "Processes, or instances of a module.", gauge, func(p *Plugin) float64 { return float64(p.Instances) }},
-	{"restarts", "Times that another took the place of one that failed.", counter, func(p *Plugin) float64 { return float64(p.Restarts) }},
-	{"memory_bytes", "Memory that it holds, as far as known.", gauge, func(p *Plugin) float64 { return float64(p.Memory) }},
+	{"restarts", "Restarts after a failure.", counter, func(p *Plugin) float64 { return float64(p.Restarts) }},
+	{"memory_bytes", "Memory used by the plugin, if known.", gauge, func(p *Plugin) float64 { return float64(p.Memory) }},
 }
 
 // authenticatorMetrics are the figures of an authenticator.
 var authenticatorMetrics = []metric[*Authenticator]{
-	{"asked", "Attempts that it was asked about.", counter, func(a *Authenticator) float64 { return float64(a.Asked) }},
-	{"accepted", "Attempts that it accepted.", counter, func(a *Authenticator) float64 { return float64(a.Accepted) }},
-	{"rejected", "Attempts that it rejected.", counter, func(a *Authenticator) float64 { return float64(a.Rejected) }},
-	{"failures", "Attempts that it gave no answer to.", counter, func(a *Authenticator) float64 { return float64(a.Failures) }},
-	{"call_seconds", "Time that an answer takes, on average.", gauge, func(a *Authenticator) float64 { return a.CallTime.Seconds() }},
+	{"asked", "Login attempts sent to the authenticator.", counter, func(a *Authenticator) float64 { return float64(a.Asked) }},
+	{"accepted", "Login attempts accepted.", counter, func(a *Authenticator) float64 { return float64(a.Accepted) }},
+	{"rejected", "Login attempts rejected.", counter, func(a *Authenticator) float64 { return float64(a.Rejected) }},
+	{"failures", "Login attempts that ended in an error or timeout.", counter, func(a *Authenticator) float64 { return float64(a.Failures) }},
+	{"call_seconds", "Average call duration in seconds.", gauge, func(a *Authenticator) float64 { return a.CallTime.Seconds() }},
 }

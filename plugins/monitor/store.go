@@ -31,18 +31,18 @@ func (s *Source) stores() []Store {
 
 // storeMetrics are the figures of a store.
 var storeMetrics = []metric[*Store]{
-	{"online", "1 while the store takes batches, 0 otherwise.", gauge, func(s *Store) float64 { return truth(s.State == storeOnline) }},
-	{"sealed", "1 if what is stored is encrypted.", gauge, func(s *Store) float64 { return truth(s.Sealed) }},
+	{"online", "1 if the store is writable, 0 otherwise.", gauge, func(s *Store) float64 { return truth(s.State == storeOnline) }},
+	{"sealed", "1 if the store is encrypted.", gauge, func(s *Store) float64 { return truth(s.Sealed) }},
 	{"logs", "Logs in the store.", gauge, func(s *Store) float64 { return float64(s.Logs) }},
-	{"epoch", "Times that the store was opened, ever.", counter, func(s *Store) float64 { return float64(s.Epoch) }},
-	{"waiting_bytes", "Bytes on their way to the store.", gauge, func(s *Store) float64 { return float64(s.Waiting) }},
-	{"batches", "Batches that were done.", counter, func(s *Store) float64 { return float64(s.Batches) }},
-	{"records", "Records that were done.", counter, func(s *Store) float64 { return float64(s.Records) }},
-	{"bytes", "Bytes of these batches.", counter, func(s *Store) float64 { return float64(s.Bytes) }},
+	{"epoch", "Times the store has been opened since its creation.", counter, func(s *Store) float64 { return float64(s.Epoch) }},
+	{"waiting_bytes", "Bytes queued for the store.", gauge, func(s *Store) float64 { return float64(s.Waiting) }},
+	{"batches", "Batches committed.", counter, func(s *Store) float64 { return float64(s.Batches) }},
+	{"records", "Records committed.", counter, func(s *Store) float64 { return float64(s.Records) }},
+	{"bytes", "Bytes committed.", counter, func(s *Store) float64 { return float64(s.Bytes) }},
 	{"refused", "Batches that were refused.", counter, func(s *Store) float64 { return float64(s.Refused) }},
-	{"reopened", "Times that the store was taken up again after a failure.", counter, func(s *Store) float64 { return float64(s.Reopened) }},
-	{"verified_bytes", "Bytes read again to look for damage.", counter, func(s *Store) float64 { return float64(s.Verified) }},
-	{"damaged", "Findings of damage.", counter, func(s *Store) float64 { return float64(s.Damaged) }},
+	{"reopened", "Reopens after a failure.", counter, func(s *Store) float64 { return float64(s.Reopened) }},
+	{"verified_bytes", "Bytes verified by scrubbing.", counter, func(s *Store) float64 { return float64(s.Verified) }},
+	{"damaged", "Damaged items found.", counter, func(s *Store) float64 { return float64(s.Damaged) }},
 }
 
 func truth(holds bool) float64 {

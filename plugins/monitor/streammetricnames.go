@@ -97,7 +97,7 @@ var consumerMetrics = []metric[*ConsumerStats]{
 		func(c *ConsumerStats) int { return c.AckPending }),
 	gaugeOf("num_redelivered", "Unacknowledged messages that were delivered more than once.",
 		func(c *ConsumerStats) int { return c.Redelivered }),
-	gaugeOf("num_waiting", "Pull requests that wait.", func(c *ConsumerStats) int { return c.Waiting }),
+	gaugeOf("num_waiting", "Waiting pull requests.", func(c *ConsumerStats) int { return c.Waiting }),
 	gaugeOf("num_pending", "Messages not yet delivered.", func(c *ConsumerStats) uint64 { return c.Pending }),
 }
 

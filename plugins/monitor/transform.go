@@ -30,9 +30,9 @@ func (s *Source) transforms() []Transform {
 // transformMetrics are the figures of a transform.
 var transformMetrics = []metric[*Transform]{
 	{"calls", "Calls of the transform.", counter, func(t *Transform) float64 { return float64(t.Calls) }},
-	{"messages", "Messages that it was shown.", counter, func(t *Transform) float64 { return float64(t.Messages) }},
-	{"failures", "Calls that left messages without an answer.", counter, func(t *Transform) float64 { return float64(t.Failures) }},
-	{"quarantined", "Messages that made it fail.", counter, func(t *Transform) float64 { return float64(t.Quarantined) }},
-	{"call_seconds", "Time that a call takes, on average.", gauge, func(t *Transform) float64 { return t.CallTime.Seconds() }},
-	{"message_seconds", "Time that a message takes, on average.", gauge, func(t *Transform) float64 { return t.MessageTime.Seconds() }},
+	{"messages", "Messages passed to the transform.", counter, func(t *Transform) float64 { return float64(t.Messages) }},
+	{"failures", "Calls that left messages without a result.", counter, func(t *Transform) float64 { return float64(t.Failures) }},
+	{"quarantined", "Messages on which the transform failed.", counter, func(t *Transform) float64 { return float64(t.Quarantined) }},
+	{"call_seconds", "Average call duration in seconds.", gauge, func(t *Transform) float64 { return t.CallTime.Seconds() }},
+	{"message_seconds", "Average time per message in seconds.", gauge, func(t *Transform) float64 { return t.MessageTime.Seconds() }},
 }

@@ -63,7 +63,7 @@ func answerTransformz(m *Monitor, q *query) (any, error) {
 // Transformz tells of transforms. The error says what is wrong with the options.
 func (m *Monitor) Transformz(o TransformzOptions) (*Transformz, error) {
 	if o.Subject != "" && !subject.ValidPublish(o.Subject) {
-		return nil, fmt.Errorf("no subject of a message: %q", o.Subject)
+		return nil, fmt.Errorf("not a valid publish subject: %q", o.Subject)
 	}
 	z := &Transformz{envelope: m.envelope(), Transforms: []TransformInfo{}}
 	all := m.source.transforms()

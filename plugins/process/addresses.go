@@ -31,15 +31,15 @@ func NewAddresses() *Addresses {
 
 var (
 	certOption = option.Text("cert_file").Required().
-			Doc("File with the certificate that the broker shows, PEM.")
+			Doc("PEM file of the broker's client certificate.")
 	keyOption = option.Text("key_file").Required().
-			Doc("File with its key, PEM.")
+			Doc("PEM file of its private key.")
 	caOption = option.Text("ca_file").Required().
-			Doc("File with the authorities that sign the plugin's certificate, PEM.")
+			Doc("PEM file of the CAs for the plugin's certificate.")
 	serverOption = option.Text("server_name").
-			Doc("Name that the plugin's certificate is for; the host of the address when not set.")
+			Doc("Expected name in the plugin's certificate; default: the host of the address.")
 	tlsOption = option.Block("tls", option.NewTable(certOption, keyOption, caOption, serverOption)).
-			Doc("How broker and plugin know each other. Only a socket of this machine does without.")
+			Doc("Mutual TLS; required except on a Unix socket.")
 
 	addressTable = option.NewTable(tlsOption, startOption)
 )
@@ -86,7 +86,7 @@ var _ place = (*server)(nil)
 const socketPrefix = "unix:"
 
 // errNoTLS is why a plugin is not asked over a network.
-var errNoTLS = errors.New(`over the network broker and plugin know each other by certificates: a block "tls" is missing`)
+var errNoTLS = errors.New(`a plugin on the network requires mutual TLS: the "tls" block is missing`)
 
 func newServer(a *artefact.Artefact) (*server, error) {
 	s := &server{address: a.Location, target: "passthrough:///" + a.Location, credentials: insecure.NewCredentials()}
@@ -113,7 +113,7 @@ func newServer(a *artefact.Artefact) (*server, error) {
 	}
 	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(), ServerName: serverOption.Get(settings), MinVersion: tls.VersionTLS12}
 	if !config.RootCAs.AppendCertsFromPEM(authorities) {
-		return nil, fmt.Errorf("%s holds no certificate", caOption.Get(settings))
+		return nil, fmt.Errorf("%s contains no certificate", caOption.Get(settings))
 	}
 	s.credentials = credentials.NewTLS(config)
 	return s, nil

@@ -65,7 +65,7 @@ func (c *child) Start(context.Context) error {
 	}
 	c.group = newGroup(c.command.Process, c.log)
 	if err := c.limits.apply(c.command.Process.Pid); err != nil {
-		c.log.Warn("The plugin runs without its limits", "error", err)
+		c.log.Warn("Could not apply resource limits to the plugin", "error", err)
 	}
 	go func() {
 		c.err = c.group.wait(c.command)
@@ -104,7 +104,7 @@ func (c *child) end() {
 		select {
 		case <-c.exited:
 		case <-time.After(patience):
-			c.log.Warn("The plugin did not end and is killed", "pid", c.ID())
+			c.log.Warn("Plugin did not exit, killing it", "pid", c.ID())
 			c.group.kill()
 		}
 	})
@@ -142,7 +142,7 @@ func (*child) HostToPlugin(network, address string) (string, string, error) {
 }
 
 // errExited is why a process is not there any more that ended without an error.
-var errExited = errors.New("it has exited")
+var errExited = errors.New("process exited")
 
 // reason says why a process that has ended did.
 func (c *child) reason() error {

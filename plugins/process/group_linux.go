@@ -48,7 +48,7 @@ type group struct {
 func newGroup(p *os.Process, log *slog.Logger) group {
 	g := group{leader: p.Pid}
 	if err := g.tie(); err != nil {
-		log.Warn("What the plugin starts may outlive a broker that is killed", "error", err)
+		log.Warn("Child processes of the plugin may outlive a killed broker", "error", err)
 	}
 	return g
 }

@@ -75,7 +75,7 @@ func TestStubbornPlugin(t *testing.T) {
 		t.Errorf("close: %v", err)
 	}
 	ended(t, pid)
-	if !strings.Contains(seen.log.Logged(), "is killed") {
+	if !strings.Contains(seen.log.Logged(), "killing it") {
 		t.Errorf("logged\n%s", seen.log.Logged())
 	}
 }

@@ -27,7 +27,7 @@ func (g group) terminate() { _ = syscall.Kill(-g.leader, syscall.SIGTERM) }
 
 func (g group) kill() { _ = syscall.Kill(-g.leader, syscall.SIGKILL) }
 
-var errNoLimits = errors.New("this system has no way to limit another process")
+var errNoLimits = errors.New("process limits are not supported on this system")
 
 func (l limits) apply(int) error {
 	if l == (limits{}) {

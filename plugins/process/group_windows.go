@@ -28,7 +28,7 @@ func newGroup(p *os.Process, log *slog.Logger) group {
 		err = join(job, p.Pid)
 	}
 	if err != nil {
-		log.Warn("What the plugin starts may outlive it", "error", err)
+		log.Warn("Child processes of the plugin may outlive it", "error", err)
 	}
 	return group{job}
 }

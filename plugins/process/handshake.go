@@ -13,7 +13,7 @@ import (
 // HandshakeError says that a program is no plugin, or none for this broker.
 type HandshakeError struct{ Reason string }
 
-func (e *HandshakeError) Error() string { return "it cannot be used as a plugin: " + e.Reason }
+func (e *HandshakeError) Error() string { return "not a usable plugin: " + e.Reason }
 
 // maxHandshake is how long the line may be: it may hold a certificate.
 const maxHandshake = 16 << 10
@@ -53,15 +53,15 @@ func check(line string) error {
 	line = strings.TrimSpace(line)
 	parts := strings.Split(line, "|")
 	if len(parts) < 5 || parts[0] != "1" {
-		return &HandshakeError{fmt.Sprintf("instead of saying where it listens it printed %.80q", line)}
+		return &HandshakeError{fmt.Sprintf("expected a handshake line, got %.80q", line)}
 	}
 	version, err := strconv.Atoi(parts[1])
 	if err != nil || version != proto.Version {
 		return &HandshakeError{fmt.Sprintf(
-			"it speaks version %s of the protocol, this broker speaks version %d: build it with the sdk of this broker's version", parts[1], proto.Version)}
+			"plugin uses protocol version %s, this broker uses version %d: rebuild it with a matching SDK", parts[1], proto.Version)}
 	}
 	if parts[4] != "grpc" {
-		return &HandshakeError{fmt.Sprintf("it speaks %q, this broker speaks grpc", parts[4])}
+		return &HandshakeError{fmt.Sprintf("plugin uses %q, this broker requires grpc", parts[4])}
 	}
 	return nil
 }

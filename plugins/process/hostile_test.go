@@ -25,11 +25,11 @@ func TestProgramsThatDoNotStart(t *testing.T) {
 		"exits":           {"", "exit status 7: no licence"},
 		"panics":          {"", "exit status 2: panic: out of cheese"},
 		"is mute":         {short, "within 300ms"},
-		"babbles":         {"", `it printed "Hello, I am a plugin!"`},
-		"floods":          {"", `it printed "xxxx`},
-		"is of version 0": {"", "it speaks version 0 of the protocol, this broker speaks version 1"},
-		"is of version 2": {"", "it speaks version 2 of the protocol, this broker speaks version 1"},
-		"is older":        {"", `it speaks "netrpc", this broker speaks grpc`},
+		"babbles":         {"", `expected a handshake line, got "Hello, I am a plugin!"`},
+		"floods":          {"", `expected a handshake line, got "xxxx`},
+		"is of version 0": {"", "plugin uses protocol version 0, this broker uses version 1"},
+		"is of version 2": {"", "plugin uses protocol version 2, this broker uses version 1"},
+		"is older":        {"", `plugin uses "netrpc", this broker requires grpc`},
 		"lies":            {`, "start_timeout": "5s"`, "/nowhere"}, // it has to start in that time, and to be found out
 	} {
 		t.Run(behaviour, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestOtherVersionsByAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = NewAddresses().Load(t.Context(), &artefact.Artefact{Name: "auth/test", Location: "unix:" + socket, Settings: settings})
-	if refused := new(HandshakeError); !errors.As(err, &refused) || !strings.Contains(err.Error(), "does not speak version 1") {
+	if refused := new(HandshakeError); !errors.As(err, &refused) || !strings.Contains(err.Error(), "does not support protocol version 1") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -76,7 +76,7 @@ func TestFilesThatAreNoPrograms(t *testing.T) {
 		"missing":        {filepath.Join(dir, "missing"), `{}`, "no such file", os.ErrNotExist},
 		"not executable": {text, `{}`, "exec format error", nil},
 		"no interpreter": {script, `{}`, "no such file", nil},
-		"another sum":    {text, `{"sha256": "` + strings.Repeat("ab", 32) + `"}`, "checksum is wrong", artefact.ErrSum},
+		"another sum":    {text, `{"sha256": "` + strings.Repeat("ab", 32) + `"}`, "checksum mismatch", artefact.ErrSum},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := loadFile(t, test.path, test.settings)

@@ -113,7 +113,7 @@ func (l *lane) forget(id uint64) {
 }
 
 // errLaneEnded is why nothing comes over a lane that the plugin has ended without an error.
-var errLaneEnded = errors.New("the plugin answers no more")
+var errLaneEnded = errors.New("the plugin stopped responding")
 
 // why says why there is no answer: what sending says is less than what listening does.
 func (l *lane) why(sent error) error {

@@ -119,9 +119,9 @@ func (p *program) explain(ctx context.Context, process *child, err error) error 
 	case process.stdout.failed != nil:
 		return process.stdout.failed
 	case !process.stdout.said && process.killed.Load():
-		return fmt.Errorf("it did not say where it listens within %v: %w", p.timeout, process.reason())
+		return fmt.Errorf("no handshake within %v: %w", p.timeout, process.reason())
 	case !process.stdout.said:
-		return fmt.Errorf("it did not say where it listens: %w", process.reason())
+		return fmt.Errorf("no handshake: %w", process.reason())
 	}
 	return errors.Join(err, process.reason())
 }

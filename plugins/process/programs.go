@@ -25,15 +25,15 @@ var (
 	argsOption = option.Texts("args").
 			Doc("Arguments of the program.")
 	envOption = option.TextMap("env").Secret().
-			Doc("Variables of the program's environment. It has no others; a secret is a reference to one of the broker's own.")
+			Doc("The plugin's complete environment. Pass secrets as $NAME references.")
 	memoryOption = option.Size("memory").
-			Doc("Bytes of data that the process may have.")
+			Doc("Maximum data size of the process.")
 	filesOption = option.Number("open_files").Unit("files").
-			Doc("Files and connections that the process may have open at a time.")
+			Doc("Maximum open file descriptors.")
 	limitsOption = option.Block("limits", option.NewTable(memoryOption, filesOption)).
-			Doc("What the process may use, enforced on Linux.")
+			Doc("Resource limits, enforced on Linux.")
 	startOption = option.Duration("start_timeout").Default(defaultPace.start).
-			Doc("Time that the program may take until the driver is open.")
+			Doc("Timeout for starting the process and opening the driver.")
 
 	programTable = option.NewTable(artefact.SumOption, argsOption, envOption, limitsOption, startOption)
 )

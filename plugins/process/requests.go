@@ -48,7 +48,7 @@ func (s *session) answer(request *pluginpb.Request) (*pluginpb.Answer, error) {
 	case *pluginpb.Request_Unseal:
 		return data(s.host.Unseal(r.Unseal.GetData(), r.Unseal.GetSender()))
 	}
-	return nil, fmt.Errorf("this broker does not know the request: %w", host.ErrNotGranted)
+	return nil, fmt.Errorf("unknown host request: %w", host.ErrNotGranted)
 }
 
 func data(bytes []byte, err error) (*pluginpb.Answer, error) {

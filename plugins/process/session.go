@@ -47,7 +47,7 @@ type session struct {
 }
 
 // errMute is the error for a plugin that does not answer as it has to.
-var errMute = errors.New("the plugin did not answer to being opened")
+var errMute = errors.New("the plugin did not respond to Open")
 
 // openSession opens the driver over a connection, which then is the session's to close.
 func openSession(ctx context.Context, c *connection, o *opening) (*session, error) {
@@ -158,7 +158,7 @@ func (s *session) why() error {
 }
 
 // errNotClosed is why a driver is not known to have closed properly.
-var errNotClosed = errors.New("the plugin ended before it had closed")
+var errNotClosed = errors.New("the plugin exited before Close completed")
 
 // end closes the driver, and the connection. It returns what the driver said at the end.
 func (s *session) end(ctx context.Context) (*pluginpb.Closed, error) {

@@ -30,7 +30,7 @@ type source struct {
 
 // ask finds out what the plugin at a place says of itself.
 func ask(ctx context.Context, where place, p pace) (artefact.Manifest, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, p.start, fmt.Errorf("no answer within %v", p.start))
+	ctx, cancel := context.WithTimeoutCause(ctx, p.start, fmt.Errorf("no response within %v", p.start))
 	defer cancel()
 	c, err := where.connect(ctx)
 	if err != nil {
@@ -39,7 +39,7 @@ func ask(ctx context.Context, where place, p pace) (artefact.Manifest, error) {
 	defer c.close()
 	answer, err := pluginpb.NewPluginClient(c.conn).Describe(ctx, new(pluginpb.DescribeRequest))
 	if status.Code(err) == codes.Unimplemented { // one that is reached by address has printed no version
-		return artefact.Manifest{}, &HandshakeError{fmt.Sprintf("it does not speak version %d of the protocol, as this broker does", proto.Version)}
+		return artefact.Manifest{}, &HandshakeError{fmt.Sprintf("plugin does not support protocol version %d", proto.Version)}
 	}
 	if err != nil {
 		return artefact.Manifest{}, told(ctx, err)

@@ -40,14 +40,14 @@ func (d *storageDriver) Open(ctx context.Context, settings *option.Settings, h h
 }
 
 // errForgets is why a store is not exchanged that keeps everything in its process.
-var errForgets = errors.New("the store keeps nothing on disk, another plugin would begin without all that it holds")
+var errForgets = errors.New("the store is volatile, replacing its plugin would lose all data")
 
 // unchanged holds what a store said when it was opened against what the plugin before it had said at the end.
 func unchanged(closed *pluginpb.Closed, opened *pluginpb.Opened) error {
 	var before, after frame.Reply
 	err := cmp.Or(frame.ReadReply(closed.GetState(), frame.Close, &before), frame.ReadReply(opened.GetOpening(), frame.Open, &after))
 	if err == nil && before.State != after.Opening.Previous {
-		err = fmt.Errorf("the store there holds something else: %+v, and not %+v", after.Opening.Previous, before.State)
+		err = fmt.Errorf("the new plugin found a different store state: %+v, expected %+v", after.Opening.Previous, before.State)
 	}
 	return err
 }

@@ -18,7 +18,7 @@ import (
 
 // ErrStopped is the error of calls into a plugin that failed so often that it is not started
 // again.
-var ErrStopped = errors.New("the plugin failed too often and is not started again")
+var ErrStopped = errors.New("the plugin failed too often and will not be restarted")
 
 // errClosed is the error of calls into a driver that is closed.
 var errClosed = errors.New("the driver is closed")
@@ -135,7 +135,7 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 			s.status.Restarts++
 			s.mu.Unlock()
 			s.turn(artefact.Running, current, nil)
-			s.log.Info("The plugin serves again", "pid", current.pid)
+			s.log.Info("Plugin recovered", "pid", current.pid)
 		}
 		if told != nil {
 			told <- reason
@@ -150,12 +150,12 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 // due tells when it is time for another start; after too many failures it never is.
 func (s *supervisor) due(failures int, reason error) <-chan time.Time {
 	if failures > s.pace.starts {
-		s.log.Error("The plugin failed too often and is not started again", "failures", failures, "error", reason)
+		s.log.Error("Plugin failed too often and will not be restarted", "failures", failures, "error", reason)
 		s.turn(artefact.Stopped, nil, reason)
 		return nil
 	}
 	wait := s.pace.wait(failures)
-	s.log.Error("The plugin is gone and is started again", "error", reason, "in", wait.Round(time.Millisecond))
+	s.log.Error("Plugin is down, restarting it", "error", reason, "in", wait.Round(time.Millisecond))
 	return time.After(wait)
 }
 
@@ -182,7 +182,7 @@ func (s *supervisor) watch(ctx context.Context, current *session) (told chan<- e
 }
 
 // errRenewed is why a plugin is closed that is well.
-var errRenewed = errors.New("it is exchanged")
+var errRenewed = errors.New("the plugin is being replaced")
 
 // exchange has another plugin take the place of one that is well. That one stays until the driver is open in the other, and a
 // store there holds what it held here; else the driver is opened in the old plugin again, which is returned with the reason.
@@ -210,9 +210,9 @@ func (s *supervisor) exchange(ctx context.Context, old *session) (*session, erro
 	again, failed := openSession(reopening, old.connection, s.opening)
 	if failed != nil {
 		old.connection.close()
-		return nil, fmt.Errorf("%w; the old plugin does not open again: %w", err, failed)
+		return nil, fmt.Errorf("%w; reopening the old plugin failed: %w", err, failed)
 	}
-	s.log.Error("The old plugin goes on: the fresh one cannot take its place", "error", err)
+	s.log.Error("Keeping the old plugin: the new one could not take over", "error", err)
 	return again, err
 }
 
@@ -247,7 +247,7 @@ func (s *supervisor) restart(ctx context.Context) error {
 }
 
 // errHangs is why a plugin is killed that lives.
-var errHangs = errors.New("it does not answer")
+var errHangs = errors.New("plugin is not responding")
 
 // check asks the plugin whether it still answers.
 func (s *supervisor) check(ctx context.Context, current *session) error {
@@ -278,7 +278,7 @@ func (s *supervisor) session(ctx context.Context) (*session, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("the plugin is not there: %w", reason)
+			return nil, fmt.Errorf("the plugin is unavailable: %w", reason)
 		}
 	}
 }

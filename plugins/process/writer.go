@@ -137,7 +137,7 @@ func (w *writer) listen() {
 			err = frame.ReadReply(m.GetFrame(), frame.Apply, &reply)
 		}
 		if err != nil {
-			w.fail(fmt.Errorf("the plugin is gone, and it is not known which batches are done: %w", err))
+			w.fail(fmt.Errorf("the plugin is down and the outcome of pending batches is unknown: %w", err))
 			return
 		}
 		w.finish(uint64(max(reply.Applied, 0)))

@@ -50,7 +50,7 @@ type introduction struct {
 func introduce(i *Identity) (*introduction, error) {
 	text, err := json.Marshal(i)
 	if err != nil {
-		return nil, fmt.Errorf("what the server says of itself: %w", err)
+		return nil, fmt.Errorf("encoding server info: %w", err)
 	}
 	members := append(bytes.TrimSuffix(text, []byte("}")), i.capabilities()...)
 	return &introduction{i, slices.Clip(members)}, nil

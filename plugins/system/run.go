@@ -66,7 +66,7 @@ func (s *System) run() {
 func (s *System) confess(before uint64) uint64 {
 	now := s.watch.Dropped()
 	if now > before {
-		s.Log.Warnf("%d events of connections were not published: they came faster than they could be", now-before)
+		s.Log.Warnf("Dropped %d connection events: the event queue was full", now-before)
 	}
 	return now
 }

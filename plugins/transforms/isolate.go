@@ -45,7 +45,7 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 		i.search(answered, n, err)
 	}
 	if i.lost != nil {
-		s.seat.log.Error("messages without an answer", "error", i.lost)
+		s.seat.log.Error("messages without a result", "error", i.lost)
 	}
 	return i.lost
 }

@@ -17,8 +17,8 @@ import (
 var (
 	errInvalidSubject = errors.New("invalid subject")
 	errInvalidHeader  = errors.New("invalid header")
-	errSubject        = errors.New("emitted on a subject that it may not emit on")
-	errReserved       = errors.New("emitted a subject that is reserved")
+	errSubject        = errors.New("emitted a subject outside its emit list")
+	errReserved       = errors.New("emitted a reserved subject")
 )
 
 // checkOutput validates every message that the transformer produced, for all hooks and runtimes. An input message with

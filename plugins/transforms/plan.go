@@ -68,15 +68,15 @@ func (p *planned) check(report *option.Report) {
 	p.settings = p.description.Options.Read(option.NewNode("config", settings.Pos, settings, report))
 	for _, name := range p.On {
 		if hook, _ := transform.HookNamed(name); p.description.Hooks&hook == 0 {
-			report.Errorf(p.Written.PosOf("on"), "the driver %q does not serve on %s, but on: %s", p.description.Name, name, p.description.Hooks)
+			report.Errorf(p.Written.PosOf("on"), "the driver %q does not support the hook %s, only: %s", p.description.Name, name, p.description.Hooks)
 		}
 	}
 	if slices.Contains(p.On, transform.OnIngest.String()) && len(p.Kinds) > 0 {
-		report.Errorf(p.Written.PosOf("kinds"), "messages on ingest are of no kind of connection")
+		report.Errorf(p.Written.PosOf("kinds"), "kinds cannot be used with the ingest hook")
 	}
 	for _, pattern := range p.Emit {
 		if reserved(pattern) {
-			report.Errorf(p.Written.PosOf("emit"), "%q is reserved: nothing may be emitted there", pattern)
+			report.Errorf(p.Written.PosOf("emit"), "%q is reserved and cannot be emitted", pattern)
 		}
 	}
 }

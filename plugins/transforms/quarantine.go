@@ -56,7 +56,7 @@ func (l *ledger) quarantine(log *slog.Logger, now time.Time, b *transform.Batch,
 		l.suppressed++
 		return
 	}
-	log.Error("a message makes the transform fail", "error", why, "on", q.On, "subject", q.Subject,
+	log.Error("transform failed on a message", "error", why, "on", q.On, "subject", q.Subject,
 		"bytes", len(m.Header)+len(m.Payload), "sha256", q.SHA256[:16], "others", l.suppressed)
 	l.told, l.suppressed = now, 0
 }

@@ -21,9 +21,9 @@ func TestPlans(t *testing.T) {
 		"unknown driver": {`driver: other, on: publish, subjects: a`, `t.conf:2:1: unknown transform driver "other", this program has: bysubject, fake`},
 		"process":        {`process: "./x", on: publish, subjects: a`, `t.conf:2:1: transform ./x: this program has no runtime "process"`},
 		"wasm":           {`wasm: "x.wasm", on: publish, subjects: a`, `t.conf:2:1: transform x.wasm: this program has no runtime "wasm"`},
-		"hook":           {`driver: fake, on: ingest, subjects: a`, `t.conf:2:27: the driver "fake" does not serve on ingest, but on: publish+deliver`},
+		"hook":           {`driver: fake, on: ingest, subjects: a`, `t.conf:2:27: the driver "fake" does not support the hook ingest, only: publish+deliver`},
 		"settings":       {`driver: fake, on: publish, subjects: a, config: { other: 1 }`, `unknown field "other"`},
-		"reserved":       {`driver: fake, on: publish, subjects: a, emit: ["b", "$SYS.>"]`, `t.conf:2:53: "$SYS.>" is reserved: nothing may be emitted there`},
+		"reserved":       {`driver: fake, on: publish, subjects: a, emit: ["b", "$SYS.>"]`, `t.conf:2:53: "$SYS.>" is reserved and cannot be emitted`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := NewPlan(options(t, configuration(test.inside)), drivers)

@@ -34,13 +34,13 @@ type Artefact struct {
 type Sum [sha256.Size]byte
 
 // ErrSum is returned for a file that is not what the configuration pins.
-var ErrSum = errors.New("checksum is wrong")
+var ErrSum = errors.New("checksum mismatch")
 
 // ParseSum reads 64 hexadecimal digits.
 func ParseSum(text string) (Sum, error) {
 	bytes, err := hex.DecodeString(text)
 	if err != nil || len(bytes) != sha256.Size {
-		return Sum{}, fmt.Errorf("%q is no SHA-256, expected %d hexadecimal digits", text, 2*sha256.Size)
+		return Sum{}, fmt.Errorf("%q is not a SHA-256 digest, expected %d hexadecimal digits", text, 2*sha256.Size)
 	}
 	return Sum(bytes), nil
 }
@@ -59,7 +59,7 @@ var SumOption = option.Custom("sha256", option.TypeText, func(n *option.Node) Su
 		n.Errorf("%v", err)
 	}
 	return sum
-}).Doc("SHA-256 that the file must have, as sha256sum prints it.")
+}).Doc("Required SHA-256 digest of the file, as printed by sha256sum.")
 
 // Read returns what the artefact's file holds, and its digest. The error is an ErrSum when
 // that is not the pinned one.
@@ -89,7 +89,7 @@ func (a *Artefact) Digest() (Sum, error) {
 
 func (a *Artefact) check(sum Sum) error {
 	if a.Sum != (Sum{}) && sum != a.Sum {
-		return fmt.Errorf("%s: %w: it has the SHA-256 %s, expected %s", a.Location, ErrSum, sum, a.Sum)
+		return fmt.Errorf("%s: %w: got SHA-256 %s, expected %s", a.Location, ErrSum, sum, a.Sum)
 	}
 	return nil
 }

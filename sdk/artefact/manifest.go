@@ -189,7 +189,7 @@ func (d *driverJSON) table() *option.Table {
 func (m *Manifest) Validate() error {
 	switch {
 	case m.Auth == nil && m.Transform == nil && m.Storage == nil:
-		return errors.New("it describes no driver of any contract")
+		return errors.New("it describes no driver")
 	case m.Auth != nil && m.Auth.Name == "", m.Storage != nil && m.Storage.Name == "":
 		return errors.New("a driver has no name")
 	}

@@ -85,7 +85,7 @@ func TestWrongManifests(t *testing.T) {
 		`{}`:           "no driver",
 		`{"auth": {}}`: "no name",
 		`{"auth": {"name": "a", "reads": ["x"]}}`:                                  "user, password",
-		`{"auth": {"name": "a", "tick": "1ms"}}`:                                   "at least a second",
+		`{"auth": {"name": "a", "tick": "1ms"}}`:                                   "minimum of one second",
 		`{"auth": {"name": "a", "tick": "often"}}`:                                 "often",
 		`{"auth": {"name": "a", "cache_key": ["user"]}}`:                           "does not read",
 		`{"transform": {"name": "a"}}`:                                             "hooks",

@@ -96,7 +96,7 @@ func (v vocabulary[V]) list(words []string, err *error) []V {
 		i := slices.IndexFunc(v, func(w word[V]) bool { return w.text == text })
 		if i < 0 {
 			if *err == nil {
-				*err = fmt.Errorf("unknown word %q, want one of: %s", text, v.text())
+				*err = fmt.Errorf("unknown value %q, want one of: %s", text, v.text())
 			}
 			continue
 		}

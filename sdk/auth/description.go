@@ -12,23 +12,23 @@ import (
 // fields that it does not read, or one although equal attempts may get different answers.
 func (d *Description) Validate() error {
 	if d.Tick != 0 && d.Tick < time.Second {
-		return fmt.Errorf("it ticks every %v: want at least a second between two", d.Tick)
+		return fmt.Errorf("tick interval %v is below the minimum of one second", d.Tick)
 	}
 	if len(d.CacheKey) == 0 {
 		return nil
 	}
 	for _, field := range d.CacheKey {
 		if field != ReadsClient && !slices.Contains(d.Reads, field) {
-			return errors.New("the cache key holds a field that the driver does not read")
+			return errors.New("the cache key contains a field that the driver does not read")
 		}
 	}
 	switch {
 	case slices.Contains(d.Reads, ReadsSignature):
-		return errors.New("a driver that reads signatures cannot have a cache key: no two are the same")
+		return errors.New("a driver that reads signatures cannot have a cache key: every signature differs")
 	case d.Capabilities&Reviews != 0:
-		return errors.New("a driver that reviews cannot have a cache key: its answers depend on those of others")
+		return errors.New("a driver that reviews cannot have a cache key: its results depend on other drivers")
 	case d.Capabilities&KeepsDocuments != 0:
-		return errors.New("a driver that keeps documents cannot have a cache key: its answers change with them")
+		return errors.New("a driver that keeps documents cannot have a cache key: its results depend on them")
 	}
 	return nil
 }

@@ -36,12 +36,12 @@ func PermissionsOption(name string) *option.Of[*Permissions] {
 
 var (
 	publishOption = subjectsOption("publish", ValidatePublish).Alias("pub", "import").
-			Doc("Subjects that may be published: allowed ones, or a block with allow and deny.")
+			Doc("Publish permissions: allowed subjects, or a block with allow and deny.")
 	subscribeOption = subjectsOption("subscribe", ValidateSubscribe).Alias("sub", "export").
-			Doc("Subjects that may be subscribed, each optionally followed by a queue group.")
+			Doc("Subscribe permissions; each subject may be followed by a queue group.")
 	responsesOption = option.Custom("allow_responses", "boolean or block", readResponses).
 			Alias("publish_allow_responses").Fields(responsesTable).
-			Doc("Allows answers to the requests that were delivered to the connection.")
+			Doc("Allow replies to requests that the connection received.")
 	permissionsTable = option.NewTable(publishOption, subscribeOption, responsesOption).
 				Unknown(`Unknown field "{key}" parsing permissions`)
 )
@@ -66,8 +66,8 @@ func subjectsOption(name string, valid func(entry string) error) *option.Of[Subj
 		}
 		return subjects
 	}
-	allow := option.Custom("allow", option.TypeTextOrList, list).Doc("Subjects that are allowed.")
-	deny := option.Custom("deny", option.TypeTextOrList, list).Doc("Subjects that are not allowed, even if allow holds them.")
+	allow := option.Custom("allow", option.TypeTextOrList, list).Doc("Allowed subjects.")
+	deny := option.Custom("deny", option.TypeTextOrList, list).Doc("Denied subjects; deny wins over allow.")
 	table := option.NewTable(allow, deny).
 		Unknown(`Unknown field name "{key}" parsing subject permissions, only 'allow' or 'deny' are permitted`)
 	return option.Custom(name, "subjects", func(n *option.Node) Subjects {
@@ -81,10 +81,10 @@ func subjectsOption(name string, valid func(entry string) error) *option.Of[Subj
 
 var (
 	maxOption = option.Number("max").Alias("max_msgs", "max_messages", "max_responses").
-			Fallback(DefaultMaxResponses).Doc("Answers per request; negative for any number.")
+			Fallback(DefaultMaxResponses).Doc("Maximum replies per request; negative is unlimited.")
 	expiresOption = option.Duration("expires").Alias("expiration", "ttl").
 			Fallback(DefaultResponseExpires).Otherwise("error parsing expires, not a duration string").
-			Doc("How long a request can be answered; negative for ever.")
+			Doc("Time limit for replying; negative is unlimited.")
 	responsesTable = option.NewTable(maxOption, expiresOption).
 			Unknown(`Unknown field "{key}" parsing permissions`)
 )

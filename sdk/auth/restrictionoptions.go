@@ -12,25 +12,25 @@ import (
 // from: one or a list.
 func SourcesOption() *option.Of[[]netip.Prefix] {
 	return option.Custom("source_networks", option.TypeTextOrList, readNetworks).Alias("src").
-		Doc("Networks in CIDR notation from which the connection may come; absent means all.")
+		Doc("Allowed source networks in CIDR notation; default: all.")
 }
 
 // TimesOption is the option that holds the times of day at which a credential
 // may be used.
 func TimesOption() *option.Of[[]TimeRange] {
 	return option.Custom("times", option.TypeBlocks, readTimes).Fields(timeRangeTable).
-		Doc("Times of day at which the connection may exist; absent means always. It is closed when they end.")
+		Doc("Allowed times of day; default: always. The connection is closed when a range ends.")
 }
 
 // LocationOption is the option that holds the time zone of [TimesOption].
 func LocationOption() *option.Of[*time.Location] {
 	return option.Custom("times_location", option.TypeText, readLocation).
-		Doc("Time zone of times, as named by the IANA; the machine's when absent.")
+		Doc("IANA time zone of times; default: local time.")
 }
 
 var (
-	startOption    = option.Custom("start", option.TypeText, readTimeOfDay).Required().Doc("First moment, HH:MM:SS.")
-	endOption      = option.Custom("end", option.TypeText, readTimeOfDay).Required().Doc("Last moment, HH:MM:SS. Earlier than start: the range spans midnight.")
+	startOption    = option.Custom("start", option.TypeText, readTimeOfDay).Required().Doc("Start time, HH:MM:SS.")
+	endOption      = option.Custom("end", option.TypeText, readTimeOfDay).Required().Doc("End time, HH:MM:SS. If earlier than start, the range spans midnight.")
 	timeRangeTable = option.NewTable(startOption, endOption)
 )
 

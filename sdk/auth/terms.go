@@ -31,16 +31,16 @@ func (t *Terms) Admit(attempt *Attempt, now time.Time, id Identity) Verdict {
 // The rows of terms. They are handles as well: one set serves every table.
 var (
 	accountOption = option.Text("account").
-			Doc("Account the connection is bound to; the default account when absent.")
+			Doc("Account of the user; default: the global account.")
 	permissionsOption = PermissionsOption("permissions").Alias("permission", "authorization").
-				Doc("What the connection may publish and subscribe; absent means the account's defaults.")
+				Doc("Publish and subscribe permissions; default: the account's.")
 	typesOption = ConnectionTypesOption("allowed_connection_types").Alias("connection_types", "clients").
-			Doc("Ways to connect that are allowed; absent means all.")
+			Doc("Allowed connection types; default: all.")
 	sourcesOption  = SourcesOption()
 	timesOption    = TimesOption()
 	locationOption = LocationOption()
 	proxyOption    = option.Switch("proxy_required").
-			Doc("Only connections that a trusted proxy vouches for are let in.")
+			Doc("Accept only connections through a trusted proxy.")
 )
 
 // TermsRows are the rows that a table of users adds to those of its own.

@@ -12,7 +12,7 @@ func Value(t testing.TB, text string) *option.Value {
 	t.Helper()
 	value, err := option.ParseJSON("", []byte(text))
 	if err != nil || value.Kind != option.Map {
-		t.Fatalf("settings are no JSON object: %v: %s", err, text)
+		t.Fatalf("settings are not a JSON object: %v: %s", err, text)
 	}
 	return value
 }

@@ -62,7 +62,7 @@ func (t *Table) UnmarshalJSON(text []byte) error {
 	for i, d := range list {
 		for _, name := range append([]string{d.Name}, d.Aliases...) {
 			if name == "" || seen[name] {
-				return fmt.Errorf("option %d has no name, or one that is taken: %q", i, name)
+				return fmt.Errorf("option %d has an empty or duplicate name: %q", i, name)
 			}
 			seen[name] = true
 		}

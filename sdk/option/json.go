@@ -107,7 +107,7 @@ func ParseJSON(file string, text []byte) (*Value, error) {
 	r := jsonReader{decoder: decoder, text: text, pos: Position{File: file, Line: 1, Column: 1}}
 	v, err := r.value()
 	if err == nil && len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 {
-		err = fmt.Errorf("something stands behind the value")
+		err = fmt.Errorf("unexpected data after the value")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%v: %w", r.at(), err)
@@ -157,7 +157,7 @@ func (r *jsonReader) value() (*Value, error) {
 		}
 		return r.object(pos)
 	}
-	return nil, fmt.Errorf("null is no setting")
+	return nil, fmt.Errorf("null is not a valid setting")
 }
 
 func (r *jsonReader) list(pos Position) (*Value, error) {

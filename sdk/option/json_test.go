@@ -54,8 +54,8 @@ func TestTreeAsJSON(t *testing.T) {
 func TestMistakesInJSON(t *testing.T) {
 	for text, want := range map[string]string{
 		"{\n \"a\": nul}":  "f.json:2",
-		"{\"a\": null}":    "null is no setting",
-		"{\"a\": 1} {}":    "something stands behind",
+		"{\"a\": null}":    "null is not a valid setting",
+		"{\"a\": 1} {}":    "unexpected data after",
 		"[1,\n2\n":         "f.json:2",
 		"":                 "EOF",
 		"{\"a\": 1e999}":   "range",

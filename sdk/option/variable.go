@@ -122,5 +122,5 @@ func (o *Option) blameVariable(n *Node, before int) {
 		return
 	}
 	n.report.Errors = n.report.Errors[:before]
-	n.Errorf("variable %s of the environment: %s", variable.Name, variable.SyntaxError)
+	n.Errorf("environment variable %s: %s", variable.Name, variable.SyntaxError)
 }

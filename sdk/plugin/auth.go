@@ -23,7 +23,7 @@ func (a authenticatorServer) called(ctx context.Context) (auth.Authenticator, *s
 		return nil, nil, err
 	}
 	if i.authenticator == nil {
-		return nil, nil, status.Error(codes.FailedPrecondition, "what is open is no authenticator")
+		return nil, nil, status.Error(codes.FailedPrecondition, "the open driver is not an authenticator")
 	}
 	return i.authenticator, i.seat, nil
 }

@@ -37,7 +37,7 @@ func newInstance(stream grpc.BidiStreamingServer[pluginpb.FromBroker, pluginpb.T
 var errNotServed = errors.New("the plugin does not serve this contract")
 
 // errSettings goes with complaints.
-var errSettings = errors.New("the settings are wrong")
+var errSettings = errors.New("invalid settings")
 
 // open opens the driver. What it returns beside an error may hold complaints.
 func (i *instance) open(ctx context.Context, d Drivers, request *pluginpb.OpenRequest) (opened *pluginpb.Opened, err error) {

@@ -72,9 +72,9 @@ func Run(d Drivers, args []string, stdout, stderr io.Writer) int {
 	case len(args) > 0 && args[0] == "listen":
 		err = listen(d, args[1:], stderr)
 	default:
-		fmt.Fprintln(stderr, "This program is a plugin: a broker runs it. By hand it can be started as")
-		fmt.Fprintln(stderr, "  manifest   to say what it is")
-		fmt.Fprintln(stderr, "  listen     to serve brokers by address; -help tells more")
+		fmt.Fprintln(stderr, "This program is a Trellis plugin, normally started by the broker. Commands:")
+		fmt.Fprintln(stderr, "  manifest   print the plugin's manifest")
+		fmt.Fprintln(stderr, "  listen     serve remote brokers; see -help")
 		return 2
 	}
 	if err != nil && !errors.Is(err, flag.ErrHelp) {

@@ -71,7 +71,7 @@ func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, plugi
 	}
 	request := first.GetOpen()
 	if request == nil {
-		return status.Error(codes.InvalidArgument, "the first message must say what to open")
+		return status.Error(codes.InvalidArgument, "the first message must be an open request")
 	}
 	i := newInstance(stream, s.log, request.GetNow())
 	listening := make(chan struct{})
@@ -143,5 +143,5 @@ func (s *server) called(ctx context.Context) (*instance, error) {
 	if i := s.instances[id]; i != nil {
 		return i, nil
 	}
-	return nil, status.Error(codes.FailedPrecondition, fmt.Sprintf("nothing is open as %d", id))
+	return nil, status.Error(codes.FailedPrecondition, fmt.Sprintf("no open driver with id %d", id))
 }

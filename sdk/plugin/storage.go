@@ -26,7 +26,7 @@ func (s storeServer) called(ctx context.Context) (storage.Store, error) {
 		return nil, err
 	}
 	if i.store == nil {
-		return nil, status.Error(codes.FailedPrecondition, "what is open is no store")
+		return nil, status.Error(codes.FailedPrecondition, "the open driver is not a store")
 	}
 	return i.store, nil
 }

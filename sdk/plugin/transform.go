@@ -31,7 +31,7 @@ func (t transformerServer) Transform(stream grpc.BidiStreamingServer[pluginpb.Fr
 		return err
 	}
 	if i.transformer == nil {
-		return status.Error(codes.FailedPrecondition, "what is open is no transformer")
+		return status.Error(codes.FailedPrecondition, "the open driver is not a transformer")
 	}
 	l := &lane{transformer: i.transformer, stream: stream, places: make(chan struct{}, maxBatches)}
 	defer l.working.Wait()

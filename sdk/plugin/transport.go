@@ -31,7 +31,7 @@ func newGRPCServer(options []grpc.ServerOption) *grpc.Server {
 		grpc.UnaryInterceptor(recoverCall), grpc.StreamInterceptor(recoverStream))...)
 }
 
-var errNoAuthority = errors.New("no certificate of an authority")
+var errNoAuthority = errors.New("no CA certificate found")
 
 // brokerTLS is the way to the certificates that the broker has given to the process; nil
 // when it gave none.
@@ -65,10 +65,10 @@ func mutualTLS(certificate, key, authorities []byte) (*tls.Config, error) {
 func listen(d Drivers, args []string, stderr io.Writer) error {
 	flags := flag.NewFlagSet("listen", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	address := flags.String("address", "127.0.0.1:4280", "where to listen: `HOST:PORT`, or unix:PATH")
+	address := flags.String("address", "127.0.0.1:4280", "listen address: `HOST:PORT` or unix:PATH")
 	cert := flags.String("cert", "", "`FILE` with the certificate of the plugin, PEM")
 	key := flags.String("key", "", "`FILE` with its key, PEM")
-	ca := flags.String("ca", "", "`FILE` with the authorities that sign the certificates of brokers, PEM")
+	ca := flags.String("ca", "", "`FILE` with the CAs for broker certificates, PEM")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 		}
 		options = append(options, grpc.Creds(credentials.NewTLS(config)))
 	case network != "unix":
-		return errors.New("over the network brokers and plugins know each other by certificates: give -cert, -key and -ca")
+		return errors.New("listening on the network requires mutual TLS: give -cert, -key and -ca")
 	}
 	listener, err := net.Listen(network, path)
 	if err != nil {

@@ -50,7 +50,7 @@ func DecodeAttempt(m *pluginpb.Attempt) (*auth.Attempt, error) {
 	if m.GetJudged() != nil {
 		judged, err := DecodeVerdict(m.GetJudged())
 		if err != nil {
-			return nil, fmt.Errorf("judged before: %w", err)
+			return nil, fmt.Errorf("previous verdict: %w", err)
 		}
 		a.Judged = &judged
 	}

@@ -15,7 +15,7 @@ var outcomes = map[auth.Outcome]pluginpb.Verdict_Outcome{
 }
 
 // errNoOutcome is the error of an answer that says nothing.
-var errNoOutcome = errors.New("answered without an outcome")
+var errNoOutcome = errors.New("verdict has no outcome")
 
 // EncodeVerdict encodes an answer, or an error and whose business that is.
 func EncodeVerdict(v *auth.Verdict, err error) *pluginpb.Verdict {
@@ -44,7 +44,7 @@ func DecodeVerdict(m *pluginpb.Verdict) (auth.Verdict, error) {
 	case pluginpb.Verdict_NONE:
 		return v, errNoOutcome
 	default:
-		return v, fmt.Errorf("answered with the unknown outcome %d", m.GetOutcome())
+		return v, fmt.Errorf("verdict has the unknown outcome %d", m.GetOutcome())
 	}
 	v.Identity, v.Reason = decodeIdentity(m.GetIdentity()), auth.Reason(m.GetReason())
 	v.Detail, v.Missing, v.Notice = m.GetDetail(), m.GetMissing(), m.GetNotice()

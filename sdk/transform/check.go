@@ -14,7 +14,7 @@ func (d *Description) Validate() error {
 	case d.Options == nil:
 		return errors.New("no table of options; a driver without settings has an empty one")
 	case d.Hooks == 0 || d.Hooks&^allHooks != 0:
-		return fmt.Errorf("hooks %#x: want one or more of those that there are", uint8(d.Hooks))
+		return fmt.Errorf("hooks %#x: want one or more known hooks", uint8(d.Hooks))
 	case d.Reads&^allParts != 0, d.Writes&^writable != 0:
 		return fmt.Errorf("reads %#x and writes %#x: want parts of a message", uint8(d.Reads), uint8(d.Writes))
 	case d.Expansion < 0 || d.Expansion > MostExpansion:
@@ -36,12 +36,12 @@ func (d *Description) Most() int { return max(d.Expansion, 1) }
 
 // What can be wrong with an answer.
 var (
-	ErrUnanswered  = errors.New("left messages unanswered")
-	ErrTooMany     = errors.New("answered more messages than it was shown")
+	ErrUnanswered  = errors.New("left messages without a result")
+	ErrTooMany     = errors.New("returned more results than messages")
 	ErrShares      = errors.New("shares of alternatives do not add up")
-	ErrAlternative = errors.New("gave alternatives to a message although its description does not say so")
-	ErrExpansion   = errors.New("gave more messages for one than its description allows")
-	ErrUndeclared  = errors.New("changed a part that its description does not name")
+	ErrAlternative = errors.New("returned alternatives without declaring subject+random")
+	ErrExpansion   = errors.New("returned more messages than its declared expansion")
+	ErrUndeclared  = errors.New("changed a part that it does not declare in writes")
 )
 
 // Check holds what a driver with this description answered about n messages against

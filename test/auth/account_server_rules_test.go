@@ -188,7 +188,7 @@ func copiesPrimary(t *testing.T) {
 	stranger := kept(t, realm.New(t), "-primary", primary.URL)
 	says(t, "of another operator", stranger.Get(pageOf(a)), http.StatusNotFound, "")
 	stranger.WaitForAt("WRN", "is not trusted")
-	kept(t, r, "-primary", "http://127.0.0.1:1").WaitForAt("WRN", "Cannot take JWTs from the primary")
+	kept(t, r, "-primary", "http://127.0.0.1:1").WaitForAt("WRN", "Cannot replicate from the primary")
 }
 
 func servesTLS(t *testing.T) {
@@ -328,7 +328,7 @@ func startsAgain(t *testing.T) {
 	} {
 		write(t, dir, name, mistake)
 		s.Signal(syscall.SIGHUP)
-		s.WaitForAt("ERR", "The server goes on as it was: "+text)
+		s.WaitForAt("ERR", "Reload failed, keeping the previous configuration: "+text)
 		says(t, "after a mistake", s.Get(pageOf(a)), http.StatusNotFound, "")
 	}
 	write(t, dir, name, "store { dir: two }\n")
@@ -371,12 +371,12 @@ func refusesConfiguration(t *testing.T) {
 	dir := t.TempDir()
 	for text, want := range map[string]string{
 		"store { dirr: x }":                          `accounts.conf:1:8: unknown field "dirr"`,
-		"http { port: 70000 }":                       "70000 is no port",
-		"http { tls { cert: x } }":                   "cert and key belong together",
+		"http { port: 70000 }":                       "70000 is not a valid port",
+		"http { tls { cert: x } }":                   "cert and key must be set together",
 		"http { tls { cert: x, key: y } }":           "http.tls: open x",
 		"nats { servers: [1] }":                      "a string",
-		"http { readtimeout: soon }":                 "readtimeout is no duration",
-		"store { cleanupinterval: -1 }":              "cleanupinterval is no duration",
+		"http { readtimeout: soon }":                 "readtimeout is not a duration",
+		"store { cleanupinterval: -1 }":              "cleanupinterval is not a duration",
 		"maxreplicationpack: -1":                     "must not be negative",
 		"operatorjwtpath: nowhere.jwt":               "nowhere.jwt",
 		"systemaccountjwtpath: accounts.conf":        "system account: accounts.conf",

@@ -189,7 +189,7 @@ func takesAccounts(t *testing.T) {
 	natsgo.Publish(t, admin, "$SYS.ACCOUNT."+a.Public+".CLAIMS.UPDATE", r.System.JWT())
 	natsgo.Flush(t, admin)
 	s.WaitFor("is not trusted")
-	s.WaitFor("it is the JWT of another account")
+	s.WaitFor("the JWT belongs to another account")
 	says(t, "forged", s.Get(pageOf(forged)), http.StatusNotFound, "")
 	says(t, "mixed up", s.Get(pageOf(a)), http.StatusOK, a.JWT())
 
@@ -349,7 +349,7 @@ func servesActivations(t *testing.T) {
 		exporter.JWT(): "bad activation JWT in request",
 		activationOf(t, realm.New(t).Account("X"), importer, "a"):                                        "untrusted activation JWT Issuer in request",
 		realm.Encode(t, jwt.NewActivationClaims(importer.Public), realm.NewKey(t, nkeys.CreateOperator)): "untrusted activation JWT Issuer in request",
-		realm.Encode(t, jwt.NewActivationClaims(importer.Public), exporter.Key):                          "issues",
+		realm.Encode(t, jwt.NewActivationClaims(importer.Public), exporter.Key):                          "it is invalid",
 	} {
 		says(t, "posting", s.Post("/jwt/v1/activations", body), http.StatusBadRequest, text)
 	}

@@ -11,7 +11,7 @@ func TestAccountServerOptions(t *testing.T) {
 		{args: []string{"account-server", "-dump"}, env: []string{"NATS_ACCOUNT_SERVER_CONFIG=" + path}},
 		{name: "nats-account-server", args: []string{"-dump", "-c", path}},
 	} {
-		c.run(t).expect(t, succeeds, "dir: by-file", "shard: true", "port: 9191", `"pid": it changes nothing`)
+		c.run(t).expect(t, succeeds, "dir: by-file", "shard: true", "port: 9191", `"pid": it has no effect`)
 	}
 	command{args: []string{"account-server", "-dump", "-c", path, "-dir", "by-flag", "-hp", "0.0.0.0:9292", "-nats", "a,b", "-DV"}}.run(t).
 		expect(t, succeeds, "dir: by-flag", "host: 0.0.0.0, port: 9292", "servers: [a b]", "debug: true, trace: true")

@@ -104,7 +104,7 @@ func TestBenchSub(t *testing.T) {
 	// Each message until both are there; the rest when they are.
 	for waiting := true; waiting; {
 		r := run(t, "request", "-s", s.URL(""), "load", "x", "-timeout", "10ms")
-		waiting = strings.Contains(r.stderr, "nobody listens")
+		waiting = strings.Contains(r.stderr, "no subscribers")
 	}
 	for range 1000 {
 		natsgo.Publish(t, nc, "load", "x")

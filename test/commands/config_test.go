@@ -108,8 +108,8 @@ storage { fast: {dsn: "hidden-word"}, default: main, main: {driver: postgres, ds
 
 func TestConfigDocs(t *testing.T) {
 	t.Parallel()
-	run(t, "config", "docs", "max_payload").expect(t, succeeds, "max_payload\n    Largest message", "type:     integer (bytes)", "default:  1048576", "reload:   yes")
-	run(t, "config", "docs", "MAX_PAYLOAD").expect(t, succeeds, "Largest message")
+	run(t, "config", "docs", "max_payload").expect(t, succeeds, "max_payload\n    Maximum message size", "type:     integer (bytes)", "default:  1048576", "reload:   yes")
+	run(t, "config", "docs", "MAX_PAYLOAD").expect(t, succeeds, "Maximum message size")
 	run(t, "config", "docs", "port").expect(t, succeeds, "port\n    Port to listen", "flags:    -p, -port")
 	run(t, "config", "docs", "cluster.authorization").expect(t, succeeds, "cluster.authorization\n", "options:")
 	run(t, "config", "docs", "users.password").expect(t, succeeds, "authorization.users.password", "accounts.users.password", "secret:")
@@ -192,8 +192,8 @@ cluster {
 	}
 
 	for text, want := range map[string]string{
-		"port: 1\nport: 2\n":               `the key "port", which stands there twice, cannot be written in TOML`,
-		"a { x: $PORT }\nPORT: 4333\n":     "something depends on the order of variables",
+		"port: 1\nport: 2\n":               `the duplicate key "port" cannot be written in TOML`,
+		"a { x: $PORT }\nPORT: 4333\n":     "which depends on the order of variables",
 		"include gone.conf\n":              "gone.conf",
 		"include server.conf\nport: {\n":   "Parse error",
 		"a {\n include server.conf\n}\n":   "includes itself",

@@ -97,9 +97,9 @@ func TestRequest(t *testing.T) {
 	if r := c.run(t).expect(t, succeeds); r.stdout != "ONE\nTWO\n" {
 		t.Errorf("printed %q", r.stdout)
 	}
-	run(t, "request", "-s", s.URL(""), "nobody", "x").expect(t, fails, `nobody listens on "nobody"`)
-	run(t, "request", "-s", s.URL(""), "silent", "x", "-timeout", "50ms").expect(t, fails, `no answer from "silent" within 50ms`)
-	run(t, "request", "-s", s.URL(""), "shout", "x", "-replies", "3", "-timeout", "2s").expect(t, fails, "2 of 3 answers came")
+	run(t, "request", "-s", s.URL(""), "nobody", "x").expect(t, fails, `no subscribers on "nobody"`)
+	run(t, "request", "-s", s.URL(""), "silent", "x", "-timeout", "50ms").expect(t, fails, `no reply from "silent" within 50ms`)
+	run(t, "request", "-s", s.URL(""), "shout", "x", "-replies", "3", "-timeout", "2s").expect(t, fails, "received 2 of 3 replies")
 }
 
 func TestLogins(t *testing.T) {
@@ -134,7 +134,7 @@ authorization { users: [
 		pub().expect(t, fails, "cannot connect to "+s.URL("")),
 		pub("-user", "ann", "-password", "wr0ng-word").expect(t, fails, "Authorization Violation"),
 		run(t, "pub", "-s", "nats://ann:wr0ng-word@"+s.Addr(), "a", "b").expect(t, fails),
-		run(t, "pub", "-s", "nats://ann:wr0ng-word@127.0.0.1:1", "a", "b").expect(t, fails, "cannot connect to nats://127.0.0.1:1: nothing listens there"),
+		run(t, "pub", "-s", "nats://ann:wr0ng-word@127.0.0.1:1", "a", "b").expect(t, fails, "cannot connect to nats://127.0.0.1:1: no server is listening"),
 	} {
 		if strings.Contains(r.stderr+r.stdout, "wr0ng") {
 			t.Errorf("a password is shown: %s", r.stderr)

@@ -68,7 +68,7 @@ func TestKeyWithLetters(t *testing.T) {
 	if !regexp.MustCompile(`^SU[A-Z2-7]{56}\nUA[A-Z2-7]{54}\n$`).MatchString(r.stdout) {
 		t.Errorf("got %q", r.stdout)
 	}
-	run(t, "nkey", "-gen", "user", "-pre", "no1").expect(t, fails, "cannot hold")
+	run(t, "nkey", "-gen", "user", "-pre", "no1").expect(t, fails, "cannot contain")
 	run(t, "nkey", "-gen", "user", "-pre", "abcdefgh", "-maxpre", "3").expect(t, fails, "none of 3 keys")
 }
 

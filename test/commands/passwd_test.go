@@ -54,7 +54,7 @@ func TestPasswordRead(t *testing.T) {
 		{"short", "foo\nfoo\n", "foo", succeeds, "warning: a password of less than 10 characters"},
 		{"different", "a long password\nanother password\n", "", fails, "the passwords do not match"},
 		{"nothing", "", "", fails, "reading the password"},
-		{"too long", strings.Repeat("x", 73), "", fails, "longer than the 72 bytes"},
+		{"too long", strings.Repeat("x", 73), "", fails, "limit of 72 bytes"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := command{args: []string{"passwd", "-p", "-c", "4"}, stdin: test.stdin}.run(t).expect(t, test.code, test.stderr)

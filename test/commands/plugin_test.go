@@ -24,12 +24,12 @@ func TestPluginCommands(t *testing.T) {
 		{[]string{"inspect", tenant}, succeeds, "tenant  string, required  Name of the tenant"},
 		{[]string{"inspect", "--json", tenant}, succeeds, `"dependence": "subject"`},
 		{[]string{"inspect", "nothing.wasm"}, fails, "nothing.wasm: no such file"},
-		{[]string{"inspect"}, misused, "say which program or module"},
+		{[]string{"inspect"}, misused, "a program or module is required"},
 		{[]string{"verify", tenant}, succeeds, "tenant.wasm: can be used"},
-		{[]string{"verify", "--sum", strings.Repeat("1", 64), tenant}, fails, "checksum is wrong"},
+		{[]string{"verify", "--sum", strings.Repeat("1", 64), tenant}, fails, "checksum mismatch"},
 		{[]string{"build", t.TempDir()}, misused, "it has no plugin.json"},
-		{[]string{"new", "transform"}, misused, "say a contract and a folder"},
-		{[]string{"explain"}, misused, "say one subject"},
+		{[]string{"new", "transform"}, misused, "a contract and a folder are required"},
+		{[]string{"explain"}, misused, "exactly one subject is required"},
 	} {
 		r := run(t, append([]string{"plugin"}, test.args...)...)
 		if r.code != test.code || !strings.Contains(r.stdout+r.stderr, test.want) {
@@ -76,7 +76,7 @@ func TestPluginExplain(t *testing.T) {
 			rest = after
 		}
 	}
-	if r := run(t, "plugin", "explain", "x", "--monitor", web.Of(s, t).URL()); !strings.Contains(r.stdout, "no transform sees messages on x") {
+	if r := run(t, "plugin", "explain", "x", "--monitor", web.Of(s, t).URL()); !strings.Contains(r.stdout, "no transform applies to x") {
 		t.Errorf("%s%s", r.stdout, r.stderr)
 	}
 }

@@ -118,7 +118,7 @@ func TestStoreCommands(t *testing.T) {
 			if got := in("backup", "--out", "a.backup").expect(t, succeeds, "backed up 1 log, 3 records").digest(t); got != digest {
 				t.Errorf("backed up %s of %s", got, digest)
 			}
-			in("restore", "--from", "a.backup").expect(t, fails, "it is there already, and would be replaced: say --replace")
+			in("restore", "--from", "a.backup").expect(t, fails, "it is there already, and would be replaced: use --replace")
 			if got := in("restore", "--from", "a.backup", "--replace").expect(t, succeeds, "restored 1 log, 3 records").digest(t); got != digest {
 				t.Errorf("restored %s of %s", got, digest)
 			}
@@ -130,7 +130,7 @@ func TestStoreCommands(t *testing.T) {
 				t.Errorf("exported %s, %v", got, err)
 			}
 			if sealed {
-				in("export", "--log", "ORDERS").expect(t, fails, "in a sealed store logs have no labels")
+				in("export", "--log", "ORDERS").expect(t, fails, "logs in a sealed store have only ids")
 			}
 			in("export", "--log", "OTHERS").expect(t, fails, `there is no log "OTHERS"`)
 		})
@@ -173,7 +173,7 @@ func TestStoreInspect(t *testing.T) {
 
 	// A store that was taken out of the configuration, and one that cannot be opened.
 	h.write(t, "server.conf", "store_dir: state\nstorage { default: new, new { driver: sqlite, file: new.db }\n broken { driver: sqlite, file: gone/x.db } }\n")
-	h.store(t, "inspect").expect(t, fails, "store main\n  offline: the configuration does not name it\n  logs in it: 1", "server.conf:3:", `store "broken"`, "cannot be opened: broken")
+	h.store(t, "inspect").expect(t, fails, "store main\n  offline: it is not configured\n  logs in it: 1", "server.conf:3:", `store "broken"`, "cannot be opened: broken")
 	stores = h.inspected(t)
 	if stores["main"]["logs_there"] != 1.0 || !strings.Contains(stores["broken"]["offline"].(string), "gone") {
 		t.Errorf("inspected %v", stores)
@@ -275,8 +275,8 @@ func TestStoreRepair(t *testing.T) {
 				t.Errorf("half of something is there: %s", names)
 			}
 
-			in("repair").expect(t, fails, found, "log "+ordersID+" loses the damaged records from 3 to 3", "nothing was changed: say --yes")
-			in("repair", "--from", "good.backup").expect(t, fails, "log "+ordersID+" gets 1 record from 3 to 3 out of the backup", "say --yes")
+			in("repair").expect(t, fails, found, "log "+ordersID+" loses the damaged records from 3 to 3", "nothing was changed: use --yes")
+			in("repair", "--from", "good.backup").expect(t, fails, "log "+ordersID+" gets 1 record from 3 to 3 out of the backup", "use --yes")
 			in("verify").expect(t, fails, found)
 			in("repair", "--from", "good.backup", "--yes").expect(t, succeeds, "gets 1 record")
 			in("verify").expect(t, succeeds, "3 records", "0 damaged")
@@ -310,7 +310,7 @@ func TestStoreRepairOfDocuments(t *testing.T) {
 		statement(t, h.path(store+".db"), damage)
 		h.store(t, "backup", "--store", store, "--out", "x.backup").expect(t, fails, "is damaged")
 		h.store(t, "verify", "--store", store).expect(t, fails, "2 documents: 1 damaged")
-		h.store(t, "repair", "--store", store, "--from", "good.backup", "--yes").expect(t, succeeds, `document "b" becomes what it is in the backup`)
+		h.store(t, "repair", "--store", store, "--from", "good.backup", "--yes").expect(t, succeeds, `document "b" is restored from the backup`)
 		h.store(t, "verify", "--store", store).expect(t, succeeds, "3 documents: 0 damaged")
 
 		statement(t, h.path(store+".db"), damage)
@@ -335,7 +335,7 @@ func TestStoreRepairFailsIfDamageStays(t *testing.T) {
 	h := newStorehouse(t)
 	h.store(t, "import", "--store", "archive", "--from", "orders.jsonl").expect(t, succeeds)
 	statement(t, h.path("archive.db"), "DELETE FROM records WHERE seq = 3")
-	h.store(t, "repair", "--store", "archive", "--yes").expect(t, fails, "nothing can be done here", "the store is damaged")
+	h.store(t, "repair", "--store", "archive", "--yes").expect(t, fails, "cannot repair ", "the store is damaged")
 }
 
 // What cannot be done is refused with the reason, and nothing half done is left.

@@ -77,8 +77,8 @@ func TestTop(t *testing.T) {
 		})
 		t.Run("keys", func(t *testing.T) { topKeys(t, port) })
 		t.Run("unreachable", func(t *testing.T) {
-			run(t, "top", "-s", "127.0.0.1", "-m", "1").expect(t, fails, "trellis: cannot reach the monitoring of http://127.0.0.1:1: ")
-			r := run(t, "top", "-s", "http://ann:s3cr3t@127.0.0.1:1").expect(t, fails, "cannot reach the monitoring of http://127.0.0.1:1: ")
+			run(t, "top", "-s", "127.0.0.1", "-m", "1").expect(t, fails, "trellis: cannot reach the monitoring port of http://127.0.0.1:1: ")
+			r := run(t, "top", "-s", "http://ann:s3cr3t@127.0.0.1:1").expect(t, fails, "cannot reach the monitoring port of http://127.0.0.1:1: ")
 			if strings.Contains(r.stderr, "s3cr3t") {
 				t.Errorf("a password is shown: %s", r.stderr)
 			}

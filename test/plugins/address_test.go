@@ -67,7 +67,7 @@ func TestAuthenticatorByAddress(t *testing.T) {
 	refused(t, s, "derek:wrong-secret")
 
 	stop()
-	s.WaitFor("is started again")
+	s.WaitFor("restarting it")
 	listening(t, append(files, "-address", address)...)
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("derek:derek-secret")))
 }
@@ -84,7 +84,7 @@ func TestAddressOnThisMachine(t *testing.T) {
 func TestAddressesThatFail(t *testing.T) {
 	for name, test := range map[string]struct{ entry, want string }{
 		"nobody there": {`address: "unix:/nowhere/s"`, "1:8: auth/s: unix:/nowhere/s: "},
-		"no TLS":       {`address: "127.0.0.1:1"`, `a block "tls" is missing`},
+		"no TLS":       {`address: "127.0.0.1:1"`, `the "tls" block is missing`},
 		"no address":   {`address: "plugin"`, "missing port in address"},
 		"no file":      {`address: "127.0.0.1:1", tls { cert_file: a, key_file: b, ca_file: c }`, "open a: no such file"},
 		"unknown":      {`address: "unix:/s", sha256: x`, `unknown field "sha256"`},

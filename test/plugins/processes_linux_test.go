@@ -69,7 +69,7 @@ func TestAuthenticatorIsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("carol:1234-5678")))
-	s.WaitFor("The plugin serves again")
+	s.WaitFor("Plugin recovered")
 	if after := children(t, s); len(after) != 1 || slices.Equal(before, after) {
 		t.Errorf("the processes are %d, they were %d", after, before)
 	}

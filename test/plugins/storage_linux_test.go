@@ -120,7 +120,7 @@ func TestStoreIsNotExchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, messages := children(t, s), 0
-	for version, reason := range map[string]string{"forgetful": "the store there holds something else", "nobody": "there is no plugin nobody"} {
+	for version, reason := range map[string]string{"forgetful": "found a different store state", "nobody": "there is no plugin nobody"} {
 		if err := publish(ctx, js, messages); err != nil {
 			t.Fatal(err)
 		}

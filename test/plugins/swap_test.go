@@ -166,7 +166,7 @@ func TestDeadlyMessage(t *testing.T) {
 			for _, payload := range []string{"1", "2", "3", "4"} {
 				natsgo.Expect(t, all, "a.b", payload)
 			}
-			s.WaitFor("a message makes the transform fail")
+			s.WaitFor("transform failed on a message")
 			var kept struct {
 				Reason  string
 				Payload []byte

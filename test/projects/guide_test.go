@@ -30,7 +30,7 @@ func TestFirstFiveMinutes(t *testing.T) {
 		t.Fatalf("no broker is started by\n%s", blocks[0][1])
 	}
 	folder := t.TempDir()
-	if out, err := terminal(t, folder, project).CombinedOutput(); err != nil || !strings.Contains(string(out), "keeps its contract") {
+	if out, err := terminal(t, folder, project).CombinedOutput(); err != nil || !strings.Contains(string(out), "conforms to its contract") {
 		t.Fatalf("%v\n%s%s", err, project, out)
 	}
 	s := server.Start(t, server.Options{Dir: filepath.Join(folder, "tenant"), Args: []string{"-c", strings.TrimSpace(broker)}})

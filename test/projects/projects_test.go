@@ -88,7 +88,7 @@ func TestProjects(t *testing.T) {
 				trellis(t, above, "plugin", "new", contract, "--lang", language, "mine")
 				folder := filepath.Join(above, "mine")
 				trellis(t, folder, "plugin", "build")
-				if out := trellis(t, folder, "plugin", "test", "--run", checks[contract]); !strings.Contains(out, "keeps its contract") {
+				if out := trellis(t, folder, "plugin", "test", "--run", checks[contract]); !strings.Contains(out, "conforms to its contract") {
 					t.Errorf("tested: %s", out)
 				}
 				serves[contract](t, server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf", "-sd", t.TempDir()}}))

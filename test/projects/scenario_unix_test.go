@@ -90,7 +90,7 @@ func newDoor(t *testing.T, language, place, runtime string) *door {
 	d := &door{folder: begun(t, "auth", language, "badge", "driver.go", runtime)}
 	put(t, d.folder, "badges.txt", badges)
 	trellis(t, d.folder, "plugin", "build")
-	if out := trellis(t, d.folder, "plugin", "test"); !strings.Contains(out, "keeps its contract") {
+	if out := trellis(t, d.folder, "plugin", "test"); !strings.Contains(out, "conforms to its contract") {
 		t.Errorf("tested: %s", out)
 	}
 	d.config = fmt.Sprintf(`
@@ -221,7 +221,7 @@ func (d *door) fails(t *testing.T) {
 	}
 	d.enter(t, "derek:derek-secret")
 	d.enter(t, "carol:1234-5678") // waits for the next process
-	d.WaitFor("The plugin serves again")
+	d.WaitFor("Plugin recovered")
 
 	if line := d.Reload(strings.Replace(d.config, `config: {`, `timeout: "100ms", config: {`, 1)); line.Level != "INF" {
 		t.Fatal(line.Raw)
@@ -243,7 +243,7 @@ func (d *door) fails(t *testing.T) {
 func ownTransform(t *testing.T) {
 	folder := begun(t, "transform", "go-wasm", "tenant", "tenant.go", "")
 	trellis(t, folder, "plugin", "build")
-	if out := trellis(t, folder, "plugin", "test"); !strings.Contains(out, "keeps its contract") {
+	if out := trellis(t, folder, "plugin", "test"); !strings.Contains(out, "conforms to its contract") {
 		t.Errorf("tested: %s", out)
 	}
 	config := `

@@ -115,7 +115,7 @@ func TestOlderCopyOfAStoreIsRefusedUntilRepaired(t *testing.T) {
 	s.Kill()
 	o.Config = strings.Replace(o.Config, "dir: data", "dir: copy", 1)
 	fails(t, o, s.Path("copy"), "NEW")
-	if out := trellis(t, o.Dir, "store", "repair", "-c", "server.conf", "--yes"); !strings.Contains(out, "given up") {
+	if out := trellis(t, o.Dir, "store", "repair", "-c", "server.conf", "--yes"); !strings.Contains(out, "is discarded") {
 		t.Errorf("repair printed %s", out)
 	}
 	startStreamServer(t, o).expectMessages("OLD", 1)

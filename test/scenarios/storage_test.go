@@ -261,7 +261,7 @@ func TestMissingStore(t *testing.T) {
 		}
 	}
 	s.Stop()
-	if out := trellis(t, s.Path(""), "store", "inspect", "-c", "server.conf"); !strings.Contains(out, "store archive\n  offline: the configuration does not name it\n  logs in it: 1") {
+	if out := trellis(t, s.Path(""), "store", "inspect", "-c", "server.conf"); !strings.Contains(out, "store archive\n  offline: it is not configured\n  logs in it: 1") {
 		t.Errorf("inspected\n%s", out)
 	}
 }

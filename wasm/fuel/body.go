@@ -189,7 +189,7 @@ func (b *body) payOperand(start int, rate rate) {
 func (b *body) enter(op byte, start int) {
 	b.immediate(takesBlockType)
 	if len(b.frames) == maxNesting {
-		b.fail(ErrLimit, start, "more than %d blocks within each other", maxNesting)
+		b.fail(ErrLimit, start, "more than %d nested blocks", maxNesting)
 	}
 	inside := frame{opcode: op, live: b.segment != unreachable}
 	if inside.live && op == opLoop {

@@ -242,7 +242,7 @@ func (m *module) readElements(r *reader) {
 		if flags&3 != 0 && flags&4 != 0 {
 			readReferenceType(r)
 		} else if start = r.at; flags&3 != 0 && r.byte() != 0 {
-			r.fail(ErrUnsupported, start, "elements that are no functions")
+			r.fail(ErrUnsupported, start, "elements that are not functions")
 		}
 		for range r.count() {
 			if flags&4 != 0 {

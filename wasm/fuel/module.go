@@ -113,7 +113,7 @@ func (m *module) section(r *reader) {
 		return
 	}
 	if r.err == nil && places[id] <= m.place {
-		r.fail(ErrMalformed, start, "section %d is not in its place", id)
+		r.fail(ErrMalformed, start, "section %d is out of order", id)
 		return
 	}
 	m.fillIn(places[id])

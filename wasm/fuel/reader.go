@@ -38,7 +38,7 @@ func (r *reader) byte() byte {
 // bytes reads n bytes, which stay part of the module.
 func (r *reader) bytes(n uint32) []byte {
 	if uint64(n) > uint64(r.end-r.at) {
-		r.fail(ErrMalformed, r.at, "%d bytes are announced and %d are left", n, r.end-r.at)
+		r.fail(ErrMalformed, r.at, "%d bytes declared, %d left", n, r.end-r.at)
 		return nil
 	}
 	start := r.at
@@ -93,7 +93,7 @@ func (r *reader) count() int {
 	start := r.at
 	n := r.u32()
 	if uint64(n) > uint64(r.end-r.at) {
-		r.fail(ErrMalformed, start, "%d elements are announced and %d bytes are left", n, r.end-r.at)
+		r.fail(ErrMalformed, start, "%d elements declared, %d bytes left", n, r.end-r.at)
 		return 0
 	}
 	return int(n)

@@ -56,7 +56,7 @@ func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
 	if granted.Locale != "" {
 		var err error
 		if r.Location, err = time.LoadLocation(granted.Locale); err != nil {
-			return nil, fmt.Errorf("location of the times: %w", err)
+			return nil, fmt.Errorf("time zone: %w", err)
 		}
 	}
 	return terms, nil

@@ -36,7 +36,7 @@ var (
 	// Option is the row "users".
 	Option = option.Blocks("users", option.NewTable(append(auth.TermsRows(), nameOption, passwordOption)...)).
 		Required().
-		Doc("Users, each with a name, a password, and what they may do.").
+		Doc("Users with their passwords and permissions.").
 		Check(unique)
 )
 

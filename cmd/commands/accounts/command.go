@@ -24,26 +24,26 @@ func Command() *cli.Command {
 	return &cli.Command{
 		Name:  "account-server",
 		Usage: "serve account JWTs to brokers that have a URL resolver",
-		Description: `Serves the JWTs of a directory, or of an operator's folder in the stores of nsc, over HTTP, and tells brokers over NATS what changed. Flags overrule the file.
+		Description: `Serves account JWTs over HTTP from a directory or an nsc operator folder, and publishes changes to brokers over NATS. Flags override the file.
 
    trellis account-server -nsc ~/.local/share/nats/nsc/stores/OPERATOR
    trellis account-server -dir jwts -operator operator.jwt -nats nats://localhost:4222 -creds sys.creds
 
-SIGHUP has it read everything again.`,
+SIGHUP reloads the configuration and the JWTs.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "c", Aliases: []string{"config"}, TakesFile: true, Sources: cli.EnvVars(variable), Usage: "configuration `FILE`"},
 			&cli.StringFlag{Name: "nsc", TakesFile: true, Usage: "serve the operator's folder `DIR` of nsc, read-only"},
 			&cli.StringFlag{Name: "dir", TakesFile: true, Usage: "serve, and store in, the directory `DIR`"},
-			&cli.BoolFlag{Name: "ro", Usage: "take no new JWTs"},
-			&cli.StringFlag{Name: "operator", TakesFile: true, Usage: "`FILE` with the operator's JWT; who it trusts may store JWTs"},
+			&cli.BoolFlag{Name: "ro", Usage: "do not accept new JWTs"},
+			&cli.StringFlag{Name: "operator", TakesFile: true, Usage: "`FILE` with the operator's JWT; JWTs signed by its keys are accepted"},
 			&cli.StringFlag{Name: "hp", Usage: "listen on `HOST:PORT` (default: localhost:9090)"},
-			&cli.StringFlag{Name: "nats", Usage: "`URL` of a broker that is told of changes, or several with commas between"},
+			&cli.StringFlag{Name: "nats", Usage: "comma-separated broker `URL` list to notify of changes"},
 			&cli.StringFlag{Name: "creds", TakesFile: true, Usage: "`FILE` with the credentials of a user of the brokers' system account"},
-			&cli.StringFlag{Name: "primary", Usage: "`URL` of an account server to take JWTs from at the start"},
+			&cli.StringFlag{Name: "primary", Usage: "`URL` of an account server to replicate from at start"},
 			&cli.BoolFlag{Name: "D", Usage: "log debugging lines"},
 			&cli.BoolFlag{Name: "V", Usage: "log every request"},
 			&cli.BoolFlag{Name: "DV", Usage: "both"},
-			&cli.BoolFlag{Name: "dump", Usage: "print the options in force, and end"},
+			&cli.BoolFlag{Name: "dump", Usage: "print the effective options and exit"},
 		},
 		Action: run,
 	}
@@ -51,10 +51,10 @@ SIGHUP has it read everything again.`,
 
 func run(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Args().Present() {
-		return usage.Errorf("%q does not belong here", cmd.Args().First())
+		return usage.Errorf("unexpected argument %q", cmd.Args().First())
 	}
 	if cmd.IsSet("nsc") && cmd.IsSet("dir") {
-		return usage.Errorf("-nsc and -dir exclude each other")
+		return usage.Errorf("-nsc and -dir are mutually exclusive")
 	}
 	load := func() (*accountserver.Options, error) { return options(cmd) }
 	if cmd.Bool("dump") {
@@ -118,7 +118,7 @@ func address(h *accountserver.HTTP, text string) error {
 	}
 	number, err := strconv.ParseInt(port, 10, 32)
 	if err != nil || number < -1 || number > 65535 {
-		return usage.Errorf("-hp: %s is no port", port)
+		return usage.Errorf("-hp: %s is not a valid port", port)
 	}
 	h.Host, h.Port = host, number
 	return nil

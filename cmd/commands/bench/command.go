@@ -20,33 +20,33 @@ func Command() *cli.Command {
 		Name:  "bench",
 		Usage: "put load on a server and measure it",
 		Commands: []*cli.Command{
-			kind("pub", "publish as fast as the server takes it", pub,
-				`With -subscribers the same command also receives, and tells how long messages took.
+			kind("pub", "publish as fast as the server accepts", pub,
+				`With -subscribers the command also subscribes and reports latencies.
 
    trellis bench pub load.test -clients 4 -msgs 1M -size 128
    trellis bench pub load.test -subscribers 2 -csv result.csv`,
-				sizeFlag(), &cli.IntFlag{Name: "subscribers", Usage: "receive with `N` connections more, each all messages"}),
+				sizeFlag(), &cli.IntFlag{Name: "subscribers", Usage: "add `N` subscriber connections, each receiving all messages"}),
 			kind("sub", "receive what others publish", sub,
 				`Each client waits for -msgs messages; the time counts from its first one.
 
    trellis bench sub load.test -msgs 1M`),
 			kind("request", "send requests, one after the other on each connection", request,
-				`The command answers the requests itself, unless -responders is 0.
+				`The command replies to the requests itself, unless -responders is 0.
 
    trellis bench request load.echo -clients 8 -msgs 100k`,
 				sizeFlag(),
-				&cli.IntFlag{Name: "responders", Value: 1, Usage: "answer with `N` connections, a queue group"},
-				&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second, Usage: "wait this `TIME` for an answer"}),
+				&cli.IntFlag{Name: "responders", Value: 1, Usage: "reply with a queue group of `N` connections"},
+				&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second, Usage: "wait this `TIME` for a reply"}),
 		},
 	}
 }
 
 func kind(name, about string, roles func(cmd *cli.Command, l load) []role, description string, flags ...cli.Flag) *cli.Command {
 	flags = append([]cli.Flag{
-		&cli.StringFlag{Name: "msgs", Value: "100k", Usage: "`NUMBER` of messages, all clients together (of sub: each)"},
+		&cli.StringFlag{Name: "msgs", Value: "100k", Usage: "total `NUMBER` of messages (for sub: per client)"},
 		&cli.IntFlag{Name: "clients", Value: 1, Usage: "use `N` connections"},
 		&cli.StringFlag{Name: "csv", TakesFile: true, Usage: "write the result to `FILE` as well; - is standard output, without the table"},
-		&cli.BoolFlag{Name: "no-progress", Usage: "show no progress bar; there is none outside of a terminal"},
+		&cli.BoolFlag{Name: "no-progress", Usage: "hide the progress bar, which is shown only on a terminal"},
 	}, flags...)
 	return &cli.Command{
 		Name: name, Usage: about, ArgsUsage: "SUBJECT", Description: description,
@@ -69,7 +69,7 @@ type load struct {
 
 func loadOf(cmd *cli.Command) (load, error) {
 	if cmd.Args().Len() != 1 || cmd.Args().First() == "" {
-		return load{}, usage.Errorf("one subject is needed")
+		return load{}, usage.Errorf("exactly one subject is required")
 	}
 	l := load{subject: cmd.Args().First(), clients: cmd.Int("clients")}
 	msgs, err := number("msgs", cmd.String("msgs"), 1)

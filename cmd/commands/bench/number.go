@@ -16,12 +16,12 @@ func number(flag, text string, least int) (int, error) {
 	if suffix := text[len(digits):]; suffix != "" {
 		known := false
 		if factor, known = option.Multiplier(suffix); !known {
-			return 0, usage.Errorf("-%s: %q is no number such as 500, 10k or 64kb", flag, text)
+			return 0, usage.Errorf("-%s: %q is not a number such as 500, 10k or 64kb", flag, text)
 		}
 	}
 	n, err := strconv.ParseInt(digits, 10, 32)
 	if err != nil || n > math.MaxInt32/factor || n*factor < int64(least) {
-		return 0, usage.Errorf("-%s: %q is no number such as 500, 10k or 64kb", flag, text)
+		return 0, usage.Errorf("-%s: %q is not a number such as 500, 10k or 64kb", flag, text)
 	}
 	return int(n * factor), nil
 }

@@ -95,7 +95,7 @@ func receive(ctx context.Context, s *nats.Subscription, share int, began time.Ti
 			return nil
 		}
 		if msg, err = s.NextMsg(quiet); err != nil {
-			return ended(ctx, fmt.Errorf("%d of %d messages came, then none for %v: %w", got, share, quiet, err))
+			return ended(ctx, fmt.Errorf("received %d of %d messages, then none for %v: %w", got, share, quiet, err))
 		}
 	}
 }

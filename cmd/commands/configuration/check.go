@@ -22,9 +22,9 @@ import (
 func checkCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "check",
-		Usage:     "tell everything that is wrong with a configuration file",
+		Usage:     "report all errors and warnings in a configuration file",
 		ArgsUsage: "FILE",
-		Description: `Errors and warnings are printed to standard output, one each line, with file, line and column. The exit code is 0 only when there are none. An error is what "trellis -t -c FILE" refuses, and what a start would refuse besides.
+		Description: `Prints errors and warnings to standard output with file, line and column, and exits with 0 only if there are none. It runs the checks of "trellis -t -c FILE" and those of a server start.
 
    trellis config check server.conf`,
 		Flags: []cli.Flag{fileFlag()},

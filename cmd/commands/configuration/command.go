@@ -28,11 +28,11 @@ func fileOf(cmd *cli.Command) (string, error) {
 		return name, nil
 	}
 	if cmd.Args().Len() != 1 || cmd.IsSet("c") {
-		return "", usage.Errorf("one configuration file is needed")
+		return "", usage.Errorf("exactly one configuration file is required")
 	}
 	return cmd.Args().First(), nil
 }
 
 func fileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "c", Aliases: []string{"config"}, TakesFile: true, Usage: "configuration `FILE`; it can stand without the flag, too"}
+	return &cli.StringFlag{Name: "c", Aliases: []string{"config"}, TakesFile: true, Usage: "configuration `FILE`; the flag name may be omitted"}
 }

@@ -46,7 +46,7 @@ func convertCommand() *cli.Command {
 }
 
 // ErrOtherMeaning: the result would not mean what the original means.
-var ErrOtherMeaning = errors.New("the other syntax would give it another meaning: something depends on the order of variables or includes")
+var ErrOtherMeaning = errors.New("conversion would change the meaning, which depends on the order of variables or includes")
 
 // convert writes a file, or prints it when target is empty.
 func convert(out, errs io.Writer, file, target string) error {

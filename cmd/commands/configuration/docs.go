@@ -22,7 +22,7 @@ func docsCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "docs",
 		Usage:     "explain one option, or all",
 		ArgsUsage: "[OPTION]",
-		Description: `OPTION is a name, with the blocks around it or without. Settings of stores, and of the storage drivers that are compiled in, are options, too. Without OPTION the whole reference is printed, in Markdown.
+		Description: `OPTION is an option name, with or without its enclosing blocks; store and storage driver settings count too. Without OPTION the whole reference is printed as Markdown.
 
    trellis config docs max_payload
    trellis config docs storage.NAME.dsn
@@ -35,7 +35,7 @@ func docsCommand(drivers daemon.Drivers) *cli.Command {
 			case 1:
 				return explain(out, every(drivers), cmd.Args().First())
 			}
-			return usage.Errorf("one option is explained at a time")
+			return usage.Errorf("only one option can be explained at a time")
 		},
 		ShellComplete: func(_ context.Context, cmd *cli.Command) {
 			var paths []string

@@ -22,9 +22,9 @@ import (
 func showCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "show",
-		Usage:     "show what a server would run with, and where each value comes from",
+		Usage:     "show the effective configuration and the source of each value",
 		ArgsUsage: "[FILE] [FLAGS OF THE SERVER]",
-		Description: `Prints a line for each option: its path, its value, and the file, line and column that set it, or that a flag or the default did. Secrets are blanked. Variables have their values, included files are read.
+		Description: `Prints each option with its value and its source: a file position, a flag or the default. Secrets are redacted; variables and includes are resolved.
 
    trellis config show server.conf
    trellis config show -c server.conf -p 4333 -D`,

@@ -20,7 +20,7 @@ import (
 const patience = 5 * time.Second
 
 // errHalfCertificate: one of a certificate and its key is missing.
-var errHalfCertificate = usage.Errorf("-tlscert and -tlskey belong together")
+var errHalfCertificate = usage.Errorf("-tlscert and -tlskey must be used together")
 
 // Dialer makes connections as the flags of one command say.
 type Dialer struct {
@@ -60,7 +60,7 @@ type Error struct {
 func (e *Error) Error() string {
 	reason := strings.TrimPrefix(e.Err.Error(), "nats: ")
 	if errors.Is(e.Err, nats.ErrNoServers) {
-		reason = "nothing listens there, or it does not answer"
+		reason = "no server is listening or responding"
 	}
 	return fmt.Sprintf("cannot connect to %s: %s", e.Servers, reason)
 }

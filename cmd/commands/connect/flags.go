@@ -13,7 +13,7 @@ const category = "Connection"
 func Flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "server", Aliases: []string{"s"}, Value: nats.DefaultURL, Category: category,
-			Sources: cli.EnvVars("NATS_URL"), Usage: "`URL` of the server, or of several with commas between"},
+			Sources: cli.EnvVars("NATS_URL"), Usage: "server `URL`, or a comma-separated list"},
 		&cli.StringFlag{Name: "creds", Category: category, TakesFile: true,
 			Sources: cli.EnvVars("NATS_CREDS"), Usage: "`FILE` of credentials: a JWT and its seed"},
 		&cli.StringFlag{Name: "nkey", Category: category, TakesFile: true,
@@ -21,7 +21,7 @@ func Flags() []cli.Flag {
 		&cli.StringFlag{Name: "user", Category: category,
 			Sources: cli.EnvVars("NATS_USER"), Usage: "`NAME` of the user"},
 		&cli.StringFlag{Name: "password", Aliases: []string{"pass"}, Category: category, HideDefault: true,
-			Sources: cli.EnvVars("NATS_PASSWORD"), Usage: "`PASSWORD` of the user; asked for when there is a terminal"},
+			Sources: cli.EnvVars("NATS_PASSWORD"), Usage: "`PASSWORD` of the user; prompted for on a terminal"},
 		&cli.StringFlag{Name: "token", Category: category, HideDefault: true,
 			Sources: cli.EnvVars("NATS_TOKEN"), Usage: "`TOKEN` to show"},
 		&cli.StringFlag{Name: "tlscert", Category: category, TakesFile: true,
@@ -29,7 +29,7 @@ func Flags() []cli.Flag {
 		&cli.StringFlag{Name: "tlskey", Category: category, TakesFile: true,
 			Sources: cli.EnvVars("NATS_KEY"), Usage: "PEM `FILE` of its private key"},
 		&cli.StringFlag{Name: "tlscacert", Aliases: []string{"tlsca"}, Category: category, TakesFile: true,
-			Sources: cli.EnvVars("NATS_CA"), Usage: "PEM `FILE` of the authorities that may have signed the server's certificate"},
+			Sources: cli.EnvVars("NATS_CA"), Usage: "PEM `FILE` of the CAs for the server's certificate"},
 		&cli.BoolFlag{Name: "tlsfirst", Category: category, Usage: "begin with the TLS handshake, for handshake_first"},
 		&cli.BoolFlag{Name: "insecure", Category: category, Usage: "do not verify the server's certificate"},
 	}

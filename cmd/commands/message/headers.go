@@ -23,7 +23,7 @@ func headers(lines []string) (nats.Header, error) {
 		name, value, found := strings.Cut(line, ":")
 		name = strings.TrimSpace(name)
 		if !found || name == "" || strings.ContainsAny(name, " \t") || strings.ContainsAny(line, "\r\n") {
-			return nil, usage.Errorf("%q is no header of the form \"Name: value\"", line)
+			return nil, usage.Errorf("%q is not a header of the form \"Name: value\"", line)
 		}
 		h[name] = append(h[name], strings.TrimSpace(value))
 	}

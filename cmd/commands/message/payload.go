@@ -36,7 +36,7 @@ func payloads(cmd *cli.Command) (subject string, each iter.Seq2[[]byte, error], 
 	case len(args) == 0 || args[0] == "":
 		return "", nil, errNoSubject
 	case len(args) > 2:
-		return "", nil, usage.Errorf("%q does not belong to the message: put quotes around a message of several words", args[2])
+		return "", nil, usage.Errorf("unexpected argument %q: quote a message of several words", args[2])
 	case len(args) == 2 && cmd.Bool("lines"):
 		return "", nil, errLinesAlone
 	case len(args) == 2:

@@ -21,12 +21,12 @@ func Pub() *cli.Command {
 		Name:      "pub",
 		Usage:     "publish messages",
 		ArgsUsage: "SUBJECT [MESSAGE]",
-		Description: `Without MESSAGE, what standard input holds is published. The command ends when the server has taken everything in, and fails when it refused something.
+		Description: `Without MESSAGE, standard input is published. The command exits when the server has received everything, and fails if it refused a message.
 
    trellis pub orders.new '{"id": 7}' -H "Trace: 1f"
    tail -f app.log | trellis pub logs.app -lines`,
 		Flags: append(append(payloadFlags(),
-			&cli.StringFlag{Name: "reply", Usage: "`SUBJECT` that answers go to"},
+			&cli.StringFlag{Name: "reply", Usage: "reply `SUBJECT`"},
 			&cli.DurationFlag{Name: "sleep", HideDefault: true, Usage: "wait this `TIME` between messages"},
 		), connect.Flags()...),
 		Action: pub,

@@ -17,16 +17,16 @@ func Request() *cli.Command {
 	return &cli.Command{
 		Name:      "request",
 		Aliases:   []string{"req"},
-		Usage:     "send a request and print the answer",
+		Usage:     "send a request and print the reply",
 		ArgsUsage: "SUBJECT [MESSAGE]",
-		Description: `Without MESSAGE, what standard input holds is the request. It fails when nobody answers.
+		Description: `Without MESSAGE, standard input is the request. The command fails if there is no reply.
 
    trellis request time.now ''
    trellis request fleet.ping '' -replies 0 -timeout 1s`,
 		Flags: append(append(payloadFlags(),
-			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second, Usage: "wait this `TIME` for answers"},
-			&cli.IntFlag{Name: "replies", Value: 1, Usage: "wait for `N` answers to each request; 0 takes all that come within -timeout"},
-			&cli.BoolFlag{Name: "raw", Usage: "print nothing but the payloads, a line each"},
+			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second, Usage: "wait this `TIME` for replies"},
+			&cli.IntFlag{Name: "replies", Value: 1, Usage: "wait for `N` replies to each request; 0 collects all within -timeout"},
+			&cli.BoolFlag{Name: "raw", Usage: "print only the payloads, one per line"},
 		), connect.Flags()...),
 		Action: request,
 	}
@@ -82,7 +82,7 @@ func (a *asker) ask(ctx context.Context, body []byte) error {
 		case errors.Is(err, context.DeadlineExceeded):
 			return a.unanswered(got)
 		case errors.Is(err, nats.ErrNoResponders):
-			return fmt.Errorf("nobody listens on %q: %w", a.subject, err)
+			return fmt.Errorf("no subscribers on %q: %w", a.subject, err)
 		case err != nil:
 			return err
 		}
@@ -101,7 +101,7 @@ func (a *asker) unanswered(got int) error {
 		return err
 	}
 	if got > 0 {
-		return fmt.Errorf("%d of %d answers came within %v", got, a.replies, a.timeout)
+		return fmt.Errorf("received %d of %d replies within %v", got, a.replies, a.timeout)
 	}
-	return fmt.Errorf("no answer from %q within %v", a.subject, a.timeout)
+	return fmt.Errorf("no reply from %q within %v", a.subject, a.timeout)
 }

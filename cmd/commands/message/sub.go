@@ -22,15 +22,15 @@ func Sub() *cli.Command {
 		Name:      "sub",
 		Usage:     "subscribe and print messages",
 		ArgsUsage: "SUBJECT...",
-		Description: `Prints messages until it is interrupted, -count have come or -timeout is over. It fails when -count was given and fewer came.
+		Description: `Prints messages until it is interrupted, -count is reached or -timeout expires. It fails if fewer than -count arrived.
 
    trellis sub 'orders.>'
    trellis sub logs.app -raw -count 10 > ten.log`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "queue", Usage: "share the messages with the other members of the queue group `NAME`"},
-			&cli.IntFlag{Name: "count", HideDefault: true, Usage: "end after `N` messages"},
-			&cli.DurationFlag{Name: "timeout", HideDefault: true, Usage: "end after this `TIME`"},
-			&cli.BoolFlag{Name: "raw", Usage: "print nothing but the payloads, a line each"},
+			&cli.StringFlag{Name: "queue", Usage: "join the queue group `NAME`"},
+			&cli.IntFlag{Name: "count", HideDefault: true, Usage: "exit after `N` messages"},
+			&cli.DurationFlag{Name: "timeout", HideDefault: true, Usage: "exit after this `TIME`"},
+			&cli.BoolFlag{Name: "raw", Usage: "print only the payloads, one per line"},
 		}, connect.Flags()...),
 		Action: sub,
 	}
@@ -148,7 +148,7 @@ func (r *receiver) receive(ctx context.Context) error {
 			return err
 		case <-ctx.Done():
 			if r.wanted > 0 {
-				return fmt.Errorf("%d of %s came", r.printer.printed, terminal.Counted(r.wanted, "message"))
+				return fmt.Errorf("received %d of %s", r.printer.printed, terminal.Counted(r.wanted, "message"))
 			}
 			return nil
 		}

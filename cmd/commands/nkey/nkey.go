@@ -38,7 +38,7 @@ A file that is called - is standard input.`,
 			&cli.StringFlag{Name: "verify", TakesFile: true, Usage: "verify `FILE` with the key in -inkey or -pubin and the signature in -sigfile"},
 			&cli.StringFlag{Name: "sigfile", TakesFile: true, Usage: "`FILE` with a signature"},
 			&cli.StringFlag{Name: "e", TakesFile: true, Usage: "`FILE` that randomness is read from, for -gen"},
-			&cli.StringFlag{Name: "pre", Usage: "search for a public key whose second to next characters are `LETTERS`"},
+			&cli.StringFlag{Name: "pre", Usage: "search for a public key with `LETTERS` after its first character"},
 			&cli.IntFlag{Name: "maxpre", Value: defaultAttempts, Usage: "give up the search after `N` keys"},
 			&cli.BoolFlag{Name: "v", Hidden: true, Usage: "show the version"},
 		},
@@ -88,7 +88,7 @@ var types = map[string]nkeys.PrefixByte{
 func generate(ctx context.Context, cmd *cli.Command, out io.Writer) error {
 	kind, known := types[cmd.String("gen")]
 	if !known {
-		return usage.Errorf("there is no type %q of keys: user, account, server, cluster, operator, curve", cmd.String("gen"))
+		return usage.Errorf("unknown key type %q, want user, account, server, cluster, operator or curve", cmd.String("gen"))
 	}
 	entropy := rand.Reader
 	if name := cmd.String("e"); name != "" {

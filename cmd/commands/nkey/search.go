@@ -14,7 +14,7 @@ import (
 func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, letters string, attempts int) (key, error) {
 	letters = strings.ToUpper(letters)
 	if strings.Trim(letters, alphabet) != "" {
-		return nil, fmt.Errorf("a public key cannot hold %q: its characters are A to Z and 2 to 7", letters)
+		return nil, fmt.Errorf("a public key cannot contain %q: its characters are A to Z and 2 to 7", letters)
 	}
 	for range max(attempts, 1) {
 		if ctx.Err() != nil {
@@ -22,7 +22,7 @@ func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, lette
 		}
 		k, err := create(kind, entropy)
 		if err != nil {
-			return nil, fmt.Errorf("making a key: %w", err)
+			return nil, fmt.Errorf("generating a key: %w", err)
 		}
 		public, err := k.PublicKey()
 		if err != nil {
@@ -32,7 +32,7 @@ func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, lette
 			return k, nil
 		}
 	}
-	return nil, fmt.Errorf("none of %d keys has %q behind its first letter", attempts, letters)
+	return nil, fmt.Errorf("none of %d keys has %q after its first letter", attempts, letters)
 }
 
 // alphabet holds the characters of an encoded key.

@@ -28,7 +28,7 @@ const (
 
 var (
 	errDiffer  = errors.New("the passwords do not match")
-	errTooLong = fmt.Errorf("the password is longer than the %d bytes that bcrypt looks at", maxLength)
+	errTooLong = fmt.Errorf("the password exceeds bcrypt's limit of %d bytes", maxLength)
 )
 
 // Command returns the command passwd.
@@ -43,7 +43,7 @@ func Command() *cli.Command {
 With -p the password is asked for, twice and without showing it. When the input is no terminal, it is the first line.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "p", Usage: "hash a password that is typed in, or read from standard input"},
-			&cli.IntFlag{Name: "c", Value: defaultCost, Usage: fmt.Sprintf("`COST` of the hash, %d to %d; one more doubles the time that a check takes", bcrypt.MinCost, bcrypt.MaxCost)},
+			&cli.IntFlag{Name: "c", Value: defaultCost, Usage: fmt.Sprintf("bcrypt `COST`, %d to %d; each step doubles the time of a check", bcrypt.MinCost, bcrypt.MaxCost)},
 		},
 		Action: run,
 	}
@@ -52,7 +52,7 @@ With -p the password is asked for, twice and without showing it. When the input 
 func run(ctx context.Context, cmd *cli.Command) error {
 	cost := cmd.Int("c")
 	if cost < bcrypt.MinCost || cost > bcrypt.MaxCost {
-		return usage.Errorf("the cost is %d to %d, not %d", bcrypt.MinCost, bcrypt.MaxCost, cost)
+		return usage.Errorf("the cost must be %d to %d, not %d", bcrypt.MinCost, bcrypt.MaxCost, cost)
 	}
 	out, errs := cmd.Root().Writer, cmd.Root().ErrWriter
 	var password string
@@ -107,7 +107,7 @@ func random() (string, error) {
 	for i := range password {
 		n, err := rand.Int(rand.Reader, big.NewInt(int64(len(alphabet))))
 		if err != nil {
-			return "", fmt.Errorf("making a password: %w", err)
+			return "", fmt.Errorf("generating a password: %w", err)
 		}
 		password[i] = alphabet[n.Int64()]
 	}

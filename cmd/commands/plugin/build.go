@@ -21,9 +21,9 @@ import (
 func buildCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "build",
-		Usage:     "build a plugin, and write what it says of itself into it or beside it",
+		Usage:     "build a plugin and write its manifest",
 		ArgsUsage: "[FOLDER]",
-		Description: `FOLDER is a project that "trellis plugin new" has made, or any with a file plugin.json; the current one if there is none.
+		Description: `FOLDER is a project with a plugin.json, as created by "trellis plugin new". The default is the current folder.
 
    trellis plugin build geo`,
 		Action: func(ctx context.Context, cmd *cli.Command) error {

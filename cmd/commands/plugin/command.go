@@ -10,7 +10,7 @@ import (
 func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "plugin",
-		Usage: "write, build, test, inspect, serve and exchange drivers that are not compiled in",
+		Usage: "create, build, test, inspect, serve and reload plugins",
 		Commands: []*cli.Command{
 			newCommand(), buildCommand(drivers), testCommand(drivers), inspectCommand(drivers), verifyCommand(drivers),
 			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(), serveCommand(drivers),

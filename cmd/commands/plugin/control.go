@@ -27,12 +27,12 @@ func reachFlags() []cli.Flag {
 	}, connect.Flags()...)
 }
 
-const reached = `The server is reached by its admin socket (option admin_socket), or else by its system account, as a client.`
+const reached = `The command connects to the server's admin_socket, or else as a client of the system account.`
 
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "status",
-		Usage: "show the plugins of a running server, and how they are",
+		Usage: "show the status of a running server's plugins",
 		Description: reached + `
 
    trellis plugin status -c server.conf
@@ -64,9 +64,9 @@ func showStatus(ctx context.Context, cmd *cli.Command) error {
 func reloadCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "reload",
-		Usage:     "exchange a plugin of a running server for what its file is by now",
+		Usage:     "reload a plugin of a running server from its file",
 		ArgsUsage: "NAME",
-		Description: `The fresh plugin is started beside the old one, and takes over when it is ready; no client notices. If it does not start, the old one stays. NAME is what "trellis plugin status" shows, with the contract or without. ` + reached + `
+		Description: `Starts the new plugin beside the old one and switches over when it is ready; clients stay connected. If it fails to start, the old one stays. NAME is as in "trellis plugin status"; the contract prefix is optional. ` + reached + `
 
    trellis plugin reload -c server.conf redact`,
 		Flags: reachFlags(),
@@ -79,7 +79,7 @@ func reloadCommand() *cli.Command {
 func quarantineCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "quarantine",
-		Usage:     "show the last messages that made a transform of a running server fail",
+		Usage:     "show the last messages on which a transform failed",
 		ArgsUsage: "NAME",
 		Description: `Each is a line of JSON with the reason, the oldest first; header and payload are in base64. ` + reached + `
 
@@ -99,7 +99,7 @@ func quarantineCommand() *cli.Command {
 // askAbout is ask about the plugin that the argument names.
 func askAbout(ctx context.Context, cmd *cli.Command, verb string, data any) error {
 	if cmd.Args().Len() != 1 {
-		return usage.Errorf("say which plugin")
+		return usage.Errorf("a plugin name is required")
 	}
 	return ask(ctx, cmd, verb, map[string]string{"name": cmd.Args().First()}, data)
 }
@@ -180,7 +180,7 @@ func askSystem(ctx context.Context, cmd *cli.Command, verb string, body []byte, 
 	defer nc.Close()
 	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+"."+verb, body)
 	if errors.Is(err, nats.ErrNoResponders) {
-		return errors.New("nobody answers: is the user in the system account?")
+		return errors.New("no response: is the user in the system account?")
 	}
 	if err != nil {
 		return err

@@ -23,21 +23,21 @@ import (
 func explainCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "explain",
-		Usage:     "tell which transforms a message meets, in which order, and what they cost",
+		Usage:     "show the transforms that apply to a subject, their order and their cost",
 		ArgsUsage: "SUBJECT",
-		Description: `A running server is asked: over its monitoring port, or as a user of its system account. Costs are averages of what was measured since it started.
+		Description: `Queries a running server through its monitoring port or its system account. Costs are averages since the server started.
 
    trellis plugin explain orders.new --monitor http://localhost:8222
    trellis plugin explain orders.new --account SHOP --user admin`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "account", Usage: "`NAME` of the account that the message is in; the default one when not set"},
-			&cli.StringFlag{Name: "kind", Usage: "`KIND` of the connection that it comes by, or goes to, as in allowed_connection_types; STANDARD when not set"},
-			&cli.StringFlag{Name: "monitor", Usage: "`URL` of the monitoring port, to ask there"},
-			&cli.BoolFlag{Name: "json", Usage: "print the answer as it is"},
+			&cli.StringFlag{Name: "account", Usage: "`NAME` of the message's account; default: the global account"},
+			&cli.StringFlag{Name: "kind", Usage: "`KIND` of the publishing or subscribing connection, as in allowed_connection_types; default: STANDARD"},
+			&cli.StringFlag{Name: "monitor", Usage: "`URL` of the monitoring port to query"},
+			&cli.BoolFlag{Name: "json", Usage: "print the raw response"},
 		}, connect.Flags()...),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 1 {
-				return usage.Errorf("say one subject")
+				return usage.Errorf("exactly one subject is required")
 			}
 			o := monitor.TransformzOptions{Subject: cmd.Args().First(), Account: cmd.String("account"), Kind: strings.ToUpper(cmd.String("kind"))}
 			ask := askByNATS
@@ -56,7 +56,7 @@ func explainCommand() *cli.Command {
 				Transforms []monitor.TransformInfo `json:"transforms"`
 			}
 			if err := json.Unmarshal(document, &met); err != nil {
-				return fmt.Errorf("the answer is none: %w", err)
+				return fmt.Errorf("invalid response: %w", err)
 			}
 			return explain(cmd.Root().Writer, o.Subject, met.Transforms)
 		},
@@ -103,7 +103,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	}
 	m, err := nc.Request("$SYS.REQ.SERVER.PING.TRANSFORMZ", question, answerTime)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
-		return nil, errors.New("the server does not answer: the user has to be one of the system account; --monitor asks otherwise")
+		return nil, errors.New("no response: connect as a user of the system account, or use --monitor")
 	}
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 		} `json:"error"`
 	}
 	if err := json.Unmarshal(m.Data, &answer); err != nil {
-		return nil, fmt.Errorf("the answer is none: %w", err)
+		return nil, fmt.Errorf("invalid response: %w", err)
 	}
 	if answer.Error != nil {
 		return nil, errors.New(answer.Error.Description)
@@ -126,7 +126,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 // explain tells of transforms in the order in which a message meets them.
 func explain(out io.Writer, subject string, met []monitor.TransformInfo) error {
 	if len(met) == 0 {
-		_, err := fmt.Fprintf(out, "no transform sees messages on %s\n", subject)
+		_, err := fmt.Fprintf(out, "no transform applies to %s\n", subject)
 		return err
 	}
 	rows := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -151,7 +151,7 @@ func answers(t *monitor.TransformInfo) string {
 func cost(t *monitor.TransformInfo) string {
 	switch {
 	case t.Answer != "":
-		return "none: asked once for each subject"
+		return "none: cached per subject"
 	case t.MessageTime == 0:
 		return "not measured yet"
 	}

@@ -21,15 +21,15 @@ import (
 func inspectCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "inspect",
-		Usage:     "tell what a plugin is: its contract, its settings, what it may do, its checksum",
+		Usage:     "show a plugin's contract, settings, required grants and checksum",
 		ArgsUsage: "FILE",
 		Description: `FILE is a program or a WASM module. It is run only if it has no manifest.
 
    trellis plugin inspect geo.wasm`,
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "json", Usage: "print the manifest as it is"}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "json", Usage: "print the raw manifest"}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 1 {
-				return usage.Errorf("say which program or module")
+				return usage.Errorf("a program or module is required")
 			}
 			out := cmd.Root().Writer
 			h, err := hold(drivers, cmd.Args().First(), nil, slog.New(slog.DiscardHandler))
@@ -120,7 +120,7 @@ func settings(out io.Writer, table *option.Table) {
 // tellGrants tells what the plugin may do without any grant in a configuration.
 func (h *held) tellGrants(ctx context.Context, out io.Writer) error {
 	if h.runtime.Name() == processRuntime {
-		fmt.Fprintln(out, "\nmay do what the user may who runs the broker: a process is no sandbox")
+		fmt.Fprintln(out, "\nruns with the privileges of the broker's user: a process is not sandboxed")
 		return nil
 	}
 	p, err := h.load(ctx)
@@ -129,7 +129,7 @@ func (h *held) tellGrants(ctx context.Context, out io.Writer) error {
 	}
 	fmt.Fprintln(out)
 	if len(p.Grants) == 0 {
-		fmt.Fprintln(out, "may do nothing but answer")
+		fmt.Fprintln(out, "needs no grants")
 		return nil
 	}
 	for _, g := range p.Grants {

@@ -19,13 +19,13 @@ import (
 func listCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "list",
-		Usage: "list drivers: those of this program, or those that a configuration asks for",
-		Description: `If the admin socket of the configuration answers, the plugins of that server follow, and how they are.
+		Usage: "list the compiled-in drivers, or those of a configuration",
+		Description: `If the configuration's admin socket responds, the status of that server's plugins follows.
 
    trellis plugin list
    trellis plugin list -c server.conf
    trellis plugin list --socket admin.sock`,
-		Flags: []cli.Flag{configFlag(), &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of a running server: list its plugins, and how they are"}},
+		Flags: []cli.Flag{configFlag(), &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of a running server whose plugins to list"}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.String("socket") != "" {
 				return showStatus(ctx, cmd)

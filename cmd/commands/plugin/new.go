@@ -15,9 +15,9 @@ import (
 func newCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "new",
-		Usage:     "begin a plugin: a project that builds without a network",
+		Usage:     "create a plugin project that builds offline",
 		ArgsUsage: "auth|storage|transform FOLDER",
-		Description: `The folder is made, and names the plugin. Beside the source lie its configuration, its cases for "trellis plugin test", and all that it is built of but the language's own tools.
+		Description: `Creates the folder, whose name becomes the plugin's name. It contains the source, a configuration, test cases and all dependencies except the language's toolchain.
 
    trellis plugin new transform --lang c geo
    cd geo && trellis plugin build && trellis plugin test && trellis -c geo.conf`,
@@ -26,7 +26,7 @@ func newCommand() *cli.Command {
 		},
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 2 {
-				return usage.Errorf("say a contract and a folder")
+				return usage.Errorf("a contract and a folder are required")
 			}
 			folder := cmd.Args().Get(1)
 			absolute, err := filepath.Abs(folder)

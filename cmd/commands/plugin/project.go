@@ -32,7 +32,7 @@ func openProject(folder string) (*project, error) {
 	path := filepath.Join(folder, projectFile)
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, usage.Errorf("%s is no project of a plugin: it has no %s", folder, projectFile)
+		return nil, usage.Errorf("%s is not a plugin project: it has no %s", folder, projectFile)
 	}
 	if err != nil {
 		return nil, err

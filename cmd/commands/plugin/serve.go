@@ -15,13 +15,13 @@ import (
 func serveCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "serve",
-		Usage:     "be a plugin: a driver that is compiled into this program, in a process of its own",
+		Usage:     "run a compiled-in driver as a plugin process",
 		ArgsUsage: "auth/NAME|transform/NAME|storage/NAME [manifest|listen ...]",
 		Description: `A broker runs this command when its configuration says so:
 
    auth: [ { process: trellis, args: [plugin, serve, auth/userpass], config: { ... } } ]
 
-By hand it says what the plugin is, or serves brokers that reach it by address:
+Run directly, it prints the manifest or serves remote brokers:
 
    trellis plugin serve auth/userpass manifest
    trellis plugin serve auth/userpass listen -address 0.0.0.0:4280 -cert p.pem -key p-key.pem -ca brokers.pem`,
@@ -29,7 +29,7 @@ By hand it says what the plugin is, or serves brokers that reach it by address:
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			args := cmd.Args().Slice()
 			if len(args) == 0 {
-				return usage.Errorf("say which driver: auth/NAME, transform/NAME or storage/NAME")
+				return usage.Errorf("a driver is required: auth/NAME, transform/NAME or storage/NAME")
 			}
 			if args[0] == "-h" || args[0] == "--help" {
 				return cli.ShowSubcommandHelp(cmd)
@@ -70,7 +70,7 @@ func choose(drivers daemon.Drivers, which string) (plugin.Drivers, error) {
 			}
 		}
 	default:
-		return plugin.Drivers{}, usage.Errorf("there is no contract %q, but auth, transform and storage", contract)
+		return plugin.Drivers{}, usage.Errorf("unknown contract %q, want auth, transform or storage", contract)
 	}
 	return plugin.Drivers{}, fmt.Errorf("there is no driver %s/%s, this program has: %s", contract, name, strings.Join(known, ", "))
 }

@@ -21,7 +21,7 @@ func testCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "test",
 		Usage:     "run the conformance test of its contract on a plugin",
 		ArgsUsage: "[FOLDER]",
-		Description: `The test goes through everything that the broker counts on, and through the cases of the project. FOLDER is that of a project, as for "trellis plugin build"; what was built last is tested.
+		Description: `Runs the conformance suite of the contract and the cases of the project on the last build. FOLDER is a project, as for "trellis plugin build".
 With --plugin and --cases any plugin can be tested:
 
    trellis plugin test geo
@@ -30,7 +30,7 @@ With --plugin and --cases any plugin can be tested:
 			&cli.StringFlag{Name: "plugin", TakesFile: true, Usage: "program or module `FILE`"},
 			&cli.StringFlag{Name: "cases", TakesFile: true, Usage: "`FILE` of settings and cases"},
 			&cli.StringFlag{Name: "run", Usage: "run only tests whose names match `PATTERN`"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "tell of all tests, and what they log"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests and their logs"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			artefact, cases, err := tested(cmd)
@@ -51,7 +51,7 @@ With --plugin and --cases any plugin can be tested:
 			}
 			return runTest(cmd, filepath.Base(artefact), func(t *testing.T) {
 				if suite.Run(t, p); !t.Failed() {
-					fmt.Fprintf(cmd.Root().Writer, "%s keeps its contract\n", artefact)
+					fmt.Fprintf(cmd.Root().Writer, "%s conforms to its contract\n", artefact)
 				}
 			})
 		},
@@ -62,7 +62,7 @@ With --plugin and --cases any plugin can be tested:
 func tested(cmd *cli.Command) (artefact, cases string, err error) {
 	artefact, cases = cmd.String("plugin"), cmd.String("cases")
 	if (artefact == "") != (cases == "") || artefact != "" && cmd.Args().Len() > 0 {
-		return "", "", usage.Errorf("say --plugin and --cases, or a project")
+		return "", "", usage.Errorf("give --plugin and --cases, or a project")
 	}
 	if artefact != "" {
 		return artefact, cases, nil

@@ -15,16 +15,16 @@ import (
 func verifyCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "verify",
-		Usage:     "find out whether this broker could use a plugin",
+		Usage:     "check that this broker can load a plugin",
 		ArgsUsage: "FILE...",
-		Description: `Each program or module is loaded as the broker would do it, which runs a program shortly. The checksum can be pinned in the configuration, as sha256 beside the plugin; with --sum it is compared.
+		Description: `Loads each program or module as the broker would, which briefly runs a program. --sum compares the checksum, which the option sha256 can pin in the configuration.
 
    trellis plugin verify geo.wasm --sum sha256:61b8...`,
 		Flags: []cli.Flag{&cli.StringFlag{Name: "sum", Usage: "`CHECKSUM` that the file must have"}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			files := cmd.Args().Slice()
 			if len(files) == 0 || len(files) > 1 && cmd.String("sum") != "" {
-				return usage.Errorf("say which program or module; a checksum is that of one")
+				return usage.Errorf("a program or module is required, and exactly one with --sum")
 			}
 			for _, file := range files {
 				h, err := hold(drivers, file, nil, slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))

@@ -22,8 +22,8 @@ import (
 func backupCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
-		Usage: "write everything in a store into a file",
-		Description: `What is sealed in the store is plain in the backup: keep it as safe as the key. The file is there under its name only when it is complete. A server that runs is asked through its admin socket (option admin_socket) for what the store holds at one moment, and goes on serving.
+		Usage: "back up a store to a file",
+		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its name only when complete. A running server is backed up through its admin_socket, consistently and without stopping.
 
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
@@ -53,20 +53,20 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 func restoreCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "restore",
-		Usage: "write what is in a backup into a store",
-		Description: `The backup is read as a whole first: a damaged one is refused before anything is written. Afterwards what was written is read and compared.
+		Usage: "restore a backup into a store",
+		Description: `The whole backup is verified before anything is written. The restored data is then read back and compared.
 
    trellis store restore -c server.conf --store main --from main.backup`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
 			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "backup `FILE`"},
-			&cli.BoolFlag{Name: "replace", Usage: "take the place of logs and documents that the store has already"},
+			&cli.BoolFlag{Name: "replace", Usage: "replace existing logs and documents"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
 			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
 				report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
 				if errors.Is(err, transfer.ErrExists) {
-					return fmt.Errorf("%w: say --replace if that is meant", err)
+					return fmt.Errorf("%w: use --replace to overwrite it", err)
 				}
 				if err != nil {
 					return err
@@ -173,11 +173,11 @@ func logOf(ctx context.Context, in *store.Store, name string, alsoCalled func(st
 	case err != nil:
 		return nil, err
 	case len(found) == 0 && in.Sealed():
-		return nil, fmt.Errorf("there is no log %q; in a sealed store logs have no labels, only identities", name)
+		return nil, fmt.Errorf("there is no log %q; logs in a sealed store have only ids, no labels", name)
 	case len(found) == 0:
 		return nil, fmt.Errorf("there is no log %q", name)
 	case len(found) > 1:
-		return nil, fmt.Errorf("%d logs have the label %q: name one by its identity", len(found), name)
+		return nil, fmt.Errorf("%d logs have the label %q: select one by its id", len(found), name)
 	}
 	return &found[0], nil
 }

@@ -23,8 +23,8 @@ import (
 func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "store",
-		Usage: "look into stores, verify, repair, back up and move what they hold",
-		Description: `The stores are those of the storage block of a configuration file. These commands open them themselves: stop the server first. Only backup works while it runs.
+		Usage: "inspect, verify, repair, back up and migrate stores",
+		Description: `These commands open the stores of a configuration file directly, so stop the server first. Only backup works while it runs.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{

@@ -20,14 +20,14 @@ import (
 func inspectCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "inspect",
-		Usage: "tell what is in the stores of a configuration",
-		Description: `For each store: its driver, what its acknowledged messages survive, whether it is sealed, and its logs with what is damaged or was cut off. A store that cannot be opened is told with the reason, as are stores that logs lie in although the configuration does not name them. The exit code is 0 only when every store could be opened.
+		Usage: "show the contents of the configured stores",
+		Description: `Shows each store's driver, durability class and encryption, and its logs with any damage or truncation. It also reports stores that cannot be opened, and unconfigured stores that hold logs. The exit code is 0 only if every store could be opened.
 
    trellis store inspect -c server.conf
    trellis store inspect -c server.conf --store main --json`,
 		Flags: []cli.Flag{
 			configFlag(),
-			&cli.StringFlag{Name: "store", Usage: "`NAME` of the one store to look into; all when not set"},
+			&cli.StringFlag{Name: "store", Usage: "`NAME` of the store to inspect; default: all"},
 			&cli.BoolFlag{Name: "json", Usage: "print a JSON document"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
@@ -107,7 +107,7 @@ func (s *shelf) inspect(ctx context.Context, only string) ([]contents, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		if only == "" {
-			all = append(all, contents{Name: name, Offline: "the configuration does not name it", LogsThere: missing[name]})
+			all = append(all, contents{Name: name, Offline: "it is not configured", LogsThere: missing[name]})
 		}
 	}
 	if failed != nil {

@@ -18,8 +18,8 @@ import (
 func exportCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "export",
-		Usage: "write a stream as an archive, or a log as lines of JSON",
-		Description: `A stream becomes a folder that "nats stream restore" takes, with its consumers; so does the log of its messages, unless --lines is said. Of any other log, the first line is about the log, each other one is a record: its sequence, time (RFC 3339, with nanoseconds), subject, header and payload, the last two in base64.
+		Usage: "export a stream as an archive, or a log as JSON lines",
+		Description: `A stream, or the log of its messages without --lines, becomes a folder for "nats stream restore", with its consumers. Any other log becomes JSON lines: a description, then each record with sequence, time (RFC 3339 with nanoseconds), subject, and base64 header and payload.
 
    trellis store export -c server.conf --stream ORDERS --out orders
    trellis store export -c server.conf --log ORDERS --lines > orders.jsonl`,
@@ -27,19 +27,19 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 			configFlag(), storeFlag(),
 			accountFlag(),
 			&cli.StringFlag{Name: "stream", Usage: "`NAME` of the stream to write"},
-			&cli.StringFlag{Name: "log", Usage: "`LOG` to write: its identity, its label or the name of its stream"},
+			&cli.StringFlag{Name: "log", Usage: "`LOG` to write: its id, its label or the name of its stream"},
 			&cli.BoolFlag{Name: "lines", Usage: "write lines of JSON even if the log is a stream"},
 			&cli.StringFlag{Name: "out", TakesFile: true, Usage: "`FILE` to write; standard output when not set. For a stream, the folder to make"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
 			if (cmd.String("stream") == "") == (cmd.String("log") == "") {
-				return usage.Errorf("say either --stream or --log")
+				return usage.Errorf("give either --stream or --log")
 			}
 			if cmd.String("log") != "" {
 				return s.exportLog(ctx, cmd)
 			}
 			if cmd.IsSet("store") || cmd.Bool("lines") {
-				return usage.Errorf("--store and --lines go with --log")
+				return usage.Errorf("--store and --lines require --log")
 			}
 			return s.exportStream(ctx, cmd, cmd.String("account"), cmd.String("stream"))
 		}),
@@ -68,7 +68,7 @@ func (s *shelf) exportLog(ctx context.Context, cmd *cli.Command) error {
 		return exportLines(ctx, cmd, session, l)
 	}
 	if where, ok := s.catalogue.Where(l.ID); ok && where != opened.Name() {
-		return fmt.Errorf("stream %q is served from store %q: say that as --store, or --lines for this copy", name.Stream, where)
+		return fmt.Errorf("stream %q is served from store %q: give that as --store, or use --lines for this copy", name.Stream, where)
 	}
 	return s.exportStream(ctx, cmd, name.Account, name.Stream)
 }
@@ -86,8 +86,8 @@ func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *
 func importCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "import",
-		Usage: "make a stream of an archive, or a log of lines of JSON",
-		Description: `A folder is one of export or of "nats stream backup"; the account must have no stream of that name. The lines in a file are those of export. A log of that identity must not be there. All lines are read before anything is written.
+		Usage: "import a stream from an archive, or a log from JSON lines",
+		Description: `A folder comes from export or "nats stream backup", a file from export. The stream or log must not exist yet. All lines are validated before anything is written.
 
    trellis store import -c server.conf --from orders
    trellis store import -c server.conf --store archive --from orders.jsonl`,

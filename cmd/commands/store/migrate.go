@@ -15,7 +15,7 @@ func migrateCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "migrate",
 		Usage: "copy everything from one store to another",
-		Description: `The source is only read, and left as it is. The target may hold other logs. A migration that was interrupted goes on where it was when it is run again. In the end both sides are read and compared, the digests are printed, and the server will use the copies. What the target has already is replaced if it is an older copy; a log that the server uses there and that says something else is refused.
+		Description: `The source is not changed, and the target may hold other logs. Run the command again to resume an interrupted migration. At the end both sides are compared, their digests are printed, and the server switches to the copies. An older copy in the target is replaced; a different log that is in use there is refused.
 
    trellis store migrate -c server.conf --from main --to archive`,
 		Flags: []cli.Flag{

@@ -32,7 +32,7 @@ func orOnline(offline cli.ActionFunc) cli.ActionFunc {
 			return err
 		}
 		if served.socket == "" {
-			return fmt.Errorf("%w: one that has an admin_socket can be backed up while it runs", served)
+			return fmt.Errorf("%w: a running server can be backed up if it has an admin_socket", served)
 		}
 		var report *transfer.Report
 		err := whole(cmd.String("out"), func(file io.Writer) (err error) {
@@ -51,7 +51,7 @@ func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progres
 	defer progress.end()
 	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?store="+url.QueryEscape(name), nil)
 	if err != nil {
-		return nil, fmt.Errorf("the stores are in use, and no server answers: %w", err)
+		return nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
 	}
 	defer response.Body.Close() //nolint:errcheck // it was read
 	if response.StatusCode != http.StatusOK {

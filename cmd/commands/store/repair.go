@@ -19,16 +19,16 @@ import (
 )
 
 // errUnconfirmed: what would be done was printed.
-var errUnconfirmed = errors.New("nothing was changed: say --yes to do this")
+var errUnconfirmed = errors.New("nothing was changed: use --yes to apply")
 
-var errMissingWithBackup = errors.New("whole logs are missing: bring them back with `trellis store restore`, " +
-	"or give them up by repairing without --from")
+var errMissingWithBackup = errors.New("whole logs are missing: restore them with `trellis store restore`, " +
+	"or discard them by repairing without --from")
 
 func repairCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "repair",
-		Usage: "put damaged records back from a backup, and give up what is lost",
-		Description: `Looks for damage as verify does. Damaged records and documents that a backup has are put back from it. What is left is given up: damaged records and documents are removed, ends that were cut off are accepted, and logs that are missing leave the catalogue. Without --yes it is only said what would be done.
+		Usage: "restore damaged records from a backup, and discard the rest",
+		Description: `Finds damage as verify does, and restores damaged records and documents from the backup. It removes those that the backup lacks, accepts truncated log ends, and drops missing logs from the catalogue. Without --yes it only prints the plan.
 
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
@@ -82,7 +82,7 @@ func (s *shelf) giveUp(out io.Writer, missing []storage.LogID) error {
 		if err := s.catalogue.Forget(id); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "log %v is missing, and is given up\n", id)
+		fmt.Fprintf(out, "log %v is missing and is discarded\n", id)
 	}
 	return nil
 }
@@ -132,11 +132,11 @@ func (r *repair) plan() {
 			r.records(&d)
 		default:
 			r.incurable = true
-			fmt.Fprintf(r.out, "about %s nothing can be done here: %s\n", d.Where, d.Why)
+			fmt.Fprintf(r.out, "cannot repair %s: %s\n", d.Where, d.Why)
 		}
 	}
 	for _, l := range r.found.cuts {
-		fmt.Fprintf(r.out, "log %v goes on after %d\n", l.ID, l.Cut.After)
+		fmt.Fprintf(r.out, "log %v continues after %d\n", l.ID, l.Cut.After)
 		r.ops = append(r.ops, storage.Op{Kind: storage.Accept, Log: l.ID})
 	}
 }
@@ -144,7 +144,7 @@ func (r *repair) plan() {
 // document puts a document back, or gives it up.
 func (r *repair) document(stored []byte) {
 	if spare := r.documents[string(stored)]; spare != nil {
-		fmt.Fprintf(r.out, "document %q becomes what it is in the backup\n", spare.Key)
+		fmt.Fprintf(r.out, "document %q is restored from the backup\n", spare.Key)
 		r.ops = append(r.ops, storage.Op{Kind: storage.Put, Document: *spare})
 		return
 	}

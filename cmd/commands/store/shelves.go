@@ -62,7 +62,7 @@ func (l lasting) Place(id storage.LogID, name, label string) error {
 // keeps fails for a store that forgets.
 func keeps(s *store.Store) error {
 	if s.Description().Capabilities&storage.Persistent == 0 {
-		return fmt.Errorf("store %q keeps nothing when this command ends", s.Name())
+		return fmt.Errorf("store %q is volatile and keeps nothing after this command", s.Name())
 	}
 	return nil
 }

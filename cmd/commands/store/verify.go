@@ -22,8 +22,8 @@ var errDamaged = errors.New("the store is damaged")
 func verifyCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "verify",
-		Usage: "read everything in a store and compare it with its checksums",
-		Description: `Whatever is damaged or was cut off is printed, a line each. The exit code is 0 only when nothing is.
+		Usage: "verify all checksums of a store",
+		Description: `Prints a line for each damaged or truncated item. The exit code is 0 only if there is none.
 
    trellis store verify -c server.conf --store main`,
 		Flags: []cli.Flag{configFlag(), storeFlag()},

@@ -109,7 +109,7 @@ var userInfo = regexp.MustCompile(`//[^/]*@`)
 func baseURL(host string, port, securePort int) (string, error) {
 	if strings.Contains(host, "://") {
 		if _, err := url.Parse(host); err != nil {
-			return "", usage.Errorf("-s is no URL")
+			return "", usage.Errorf("-s is not a valid URL")
 		}
 		return strings.TrimRight(host, "/"), nil
 	}
@@ -118,7 +118,7 @@ func baseURL(host string, port, securePort int) (string, error) {
 		scheme, port = "https", securePort
 	}
 	if port < 1 || port > 65535 {
-		return "", usage.Errorf("%d is no port", port)
+		return "", usage.Errorf("%d is not a valid port", port)
 	}
 	return scheme + "://" + net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(port)), nil
 }
@@ -137,7 +137,7 @@ func tlsConfig(cmd *cli.Command) (*tls.Config, error) {
 	}
 	cert, key := cmd.String("cert"), cmd.String("key")
 	if (cert == "") != (key == "") {
-		return nil, usage.Errorf("-cert and -key belong together")
+		return nil, usage.Errorf("-cert and -key must be used together")
 	}
 	if cert != "" {
 		pair, err := pemfile.LoadX509KeyPair(cert, key)
@@ -200,7 +200,7 @@ func (s *source) get(ctx context.Context, path string, parameters url.Values, in
 		if errors.As(err, &wrapped) {
 			err = wrapped.Err
 		}
-		return fmt.Errorf("cannot reach the monitoring of %s: %w", s.shown, err)
+		return fmt.Errorf("cannot reach the monitoring port of %s: %w", s.shown, err)
 	}
 	defer answer.Body.Close()
 	body, err := io.ReadAll(answer.Body)
@@ -208,10 +208,10 @@ func (s *source) get(ctx context.Context, path string, parameters url.Values, in
 	case err != nil:
 		return fmt.Errorf("reading %s%s: %w", s.shown, path, err)
 	case answer.StatusCode != http.StatusOK:
-		return fmt.Errorf("%s%s answers %s: %s", s.shown, path, answer.Status, strings.TrimSpace(string(body)))
+		return fmt.Errorf("%s%s returned %s: %s", s.shown, path, answer.Status, strings.TrimSpace(string(body)))
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("%s%s is not the monitoring of a NATS server: %w", s.shown, path, err)
+		return fmt.Errorf("%s%s is not a NATS monitoring endpoint: %w", s.shown, path, err)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // Causes that an Error can have, besides those of package syntax.
 var (
 	// ErrUndefined: nothing above has the variable's name, nor has the environment.
-	ErrUndefined = errors.New("is not written above and not in the environment")
+	ErrUndefined = errors.New("is defined neither earlier in the file nor in the environment")
 	// ErrNotFinite: the value is an infinity or not a number.
 	ErrNotFinite = errors.New("a float must be finite")
 	// ErrInclude: include is neither a string nor a list of strings.

@@ -78,7 +78,7 @@ func (f *formatter) table(path []string, m *option.Value) error {
 		_, included := syntax.IncludeOf(field)
 		switch again := seen[field.Key]; {
 		case again && !included:
-			return unwritable(field.Pos, fmt.Sprintf("the key %q, which stands there twice,", field.Key))
+			return unwritable(field.Pos, fmt.Sprintf("the duplicate key %q", field.Key))
 		case included && path == nil:
 		case included:
 			return unwritable(field.Pos, "an include inside a block")

@@ -12,7 +12,7 @@ const maxDepth = 1000
 // Reasons for which a document cannot be located.
 var (
 	errDepth      = errors.New("tables and arrays are nested too deeply")
-	errUnexpected = errors.New("this is not TOML")
+	errUnexpected = errors.New("invalid TOML")
 )
 
 // key is one part of a dotted key, and the offset of its first character, which

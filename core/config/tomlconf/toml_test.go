@@ -138,7 +138,7 @@ func collectPositions(positions map[string]string, path string, value *option.Va
 
 func TestReferences(t *testing.T) {
 	undefined := func(at, name string) string {
-		return fmt.Sprintf("test.toml:%s: $%s is not written above and not in the environment (write \"$$%s\" for the text itself)", at, name, name)
+		return fmt.Sprintf("test.toml:%s: $%s is defined neither earlier in the file nor in the environment (write \"$$%s\" for the text itself)", at, name, name)
 	}
 	files{"$PORT": "4222", "$LIST": "[1, $PORT]", "$TEXT": "abc", "$SELF": "$SELF", "$BAD": "a b"}.check(t, []rule{
 		{text: "x = 1\na = '$x'", json: `{"a":1,"x":1}`},
@@ -189,7 +189,7 @@ func TestIncludes(t *testing.T) {
 		{text: "x = 0\ninclude = 'b.toml'", json: `{"t":{"y":2},"x":1}`},
 		{text: "include = 'b.toml'\nx = 0\n[t]\nv = 3", json: `{"t":{"v":3},"x":0}`},
 		{text: "t.u = 1\ninclude = 'b.toml'\nt.v = 3", json: `{"t":{"v":3},"x":1}`},
-		{text: "x = 0\ninclude = 'uses.toml'", failure: "test.toml:2:12: include \"uses.toml\": uses.toml:1:0: $x is not written above and not in the environment (write \"$$x\" for the text itself)"},
+		{text: "x = 0\ninclude = 'uses.toml'", failure: "test.toml:2:12: include \"uses.toml\": uses.toml:1:0: $x is defined neither earlier in the file nor in the environment (write \"$$x\" for the text itself)"},
 		{text: "include.a = 1", json: `{"include":{"a":1}}`},
 		{text: "[t]\ninclude = 'b.toml'", json: `{"t":{"include":"b.toml"}}`},
 		{text: "[include]\na = 1", json: `{"include":{"a":1}}`},

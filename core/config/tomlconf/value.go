@@ -33,7 +33,7 @@ func (b *builder) value(t *table, raw any, at place, pos option.Position) (*opti
 	case map[string]any:
 		return b.inlineTable(t, raw, at, pos)
 	default:
-		return nil, &Error{Pos: pos, Err: fmt.Errorf("a value of type %T is not known here", raw)}
+		return nil, &Error{Pos: pos, Err: fmt.Errorf("unsupported value type %T", raw)}
 	}
 }
 

@@ -15,7 +15,7 @@ type Driver struct{}
 var _ transform.Driver = Driver{}
 
 var (
-	mappingsOption = Option().Required().Doc("Subjects, or patterns, and what replaces them.")
+	mappingsOption = Option().Required().Doc("Source subject patterns and their destinations.")
 	clusterOption  = option.Text("cluster").Doc("Cluster whose destinations are used.")
 	driverTable    = option.NewTable(mappingsOption, clusterOption)
 )
@@ -24,7 +24,7 @@ var (
 func (Driver) Describe() transform.Description {
 	return transform.Description{
 		Name:       "mapping",
-		Summary:    "subjects replaced by others, by weight and with parts of what they replace",
+		Summary:    "subject mappings with weights and wildcard functions",
 		Hooks:      transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver | transform.OnIngest,
 		Reads:      transform.Subject,
 		Writes:     transform.Subject,

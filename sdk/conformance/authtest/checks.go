@@ -85,7 +85,7 @@ func (s *Suite) keepsSecrets(t *testing.T, settings string, c Case, said ...stri
 		}
 	}
 	for _, leak := range conformance.Leaks(secrets, said...) {
-		t.Errorf("a secret is told: %s", leak)
+		t.Errorf("a secret is leaked: %s", leak)
 	}
 }
 

@@ -145,7 +145,7 @@ func (c *Case) faults(verdict auth.Verdict, err error) []string {
 	fault(id.User == "", "the identity has no user")
 	fault(id.Key == "", "the identity has no key")
 	fault(strings.ContainsFunc(id.Name, unicode.IsControl), "the user's name is not a line of text")
-	fault(id.Bearer && id.Delegated, "a service decided, and what was shown is enough")
+	fault(id.Bearer && id.Delegated, "a delegated identity cannot be a bearer identity")
 	fault(id.Generation != 0 || id.Driver != "", "generation and driver are the host's to fill in")
 	fault(id.Permissions.Validate() != nil, "the identity's permissions are not valid")
 	if c.Identity != nil {

@@ -64,7 +64,7 @@ func (s *Suite) keepsSecrets(t *testing.T, settings string, said ...string) {
 	t.Helper()
 	secrets := conformance.Secrets(s.Driver.Describe().Options, conformance.Value(t, settings))
 	for _, leak := range conformance.Leaks(secrets, said...) {
-		t.Errorf("a secret is told: %s", leak)
+		t.Errorf("a secret is leaked: %s", leak)
 	}
 }
 

@@ -99,7 +99,7 @@ func (r *AnswerReader) Read(b []byte, a *transform.Answer) error {
 		}
 	}
 	if len(r.changes) > 0 {
-		return &Error{rest.at, "more messages are announced than there are"}
+		return &Error{rest.at, "fewer messages than declared"}
 	}
 	return rest.finish()
 }
@@ -116,13 +116,13 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 	}
 	verdict, flags := transform.Verdict(head[0]), head[2]
 	if flags&^(flagOnce|flagMore) != 0 || head[3] != 0 {
-		return &Error{rest.at, "flags that nobody knows"}
+		return &Error{rest.at, "unknown flags"}
 	}
 	if verdict == failed {
 		return &FailureError{string(m.Subject)}
 	}
 	if verdict != transform.Replaced && (len(r.changes) > 0 || flags&flagMore != 0) {
-		return &Error{rest.at, "what takes the place of a message ends early"}
+		return &Error{rest.at, "replacement message is truncated"}
 	}
 	if verdict == transform.Unanswered {
 		a.Skip()

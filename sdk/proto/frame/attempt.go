@@ -33,7 +33,7 @@ func readRemote(r *row, text string) netip.AddrPort {
 	}
 	read, err := parseRemote(text)
 	if err != nil {
-		r.fail("%q is no address", text)
+		r.fail("%q is not an address", text)
 	}
 	return read
 }

@@ -151,7 +151,7 @@ func ReadReply(b []byte, call Call, a *Reply) error {
 		return err
 	}
 	if answered != call {
-		return &Error{6, fmt.Sprintf("an answer to %s, asked was %s", answered, call)}
+		return &Error{6, fmt.Sprintf("got a response to %s, expected %s", answered, call)}
 	}
 	reply(&a.row, call, a)
 	return a.row.close()

@@ -62,7 +62,7 @@ func (r *row) begin(b []byte) {
 		last, at = number, end
 	}
 	if at != len(b) {
-		r.fail("a field is cut off")
+		r.fail("truncated field")
 	} else if !r.ordered {
 		r.first = 0
 	}

@@ -67,7 +67,7 @@ func (e *Error) Error() string {
 // ReadHeader reads the header of the frame that b begins with. The frame may be longer than b.
 func ReadHeader(b []byte) (Header, error) {
 	if len(b) < HeaderSize {
-		return Header{}, &Error{len(b), "the header is cut off"}
+		return Header{}, &Error{len(b), "truncated header"}
 	}
 	h := Header{
 		Size: binary.LittleEndian.Uint32(b), Kind: Kind(b[5]),
@@ -109,7 +109,7 @@ func open(b []byte, kind Kind) (Header, items, error) {
 	case err != nil:
 		return h, items{}, err
 	case uint64(h.Size) > uint64(len(b)):
-		return h, items{}, &Error{0, fmt.Sprintf("%d bytes, of which %d are there", h.Size, len(b))}
+		return h, items{}, &Error{0, fmt.Sprintf("%d bytes declared, %d present", h.Size, len(b))}
 	case h.Kind != kind:
 		return h, items{}, &Error{5, fmt.Sprintf("%s, expected %s", h.Kind, kind)}
 	}
@@ -143,12 +143,12 @@ func (i *items) part(bytes uint64) []byte {
 func length(b []byte) uint64 { return uint64(binary.LittleEndian.Uint32(b)) }
 
 // cutOff is the error for an item that goes on behind the end of its frame.
-func (i *items) cutOff() error { return &Error{i.at, "an item is cut off"} }
+func (i *items) cutOff() error { return &Error{i.at, "truncated item"} }
 
 // finish reports what stands behind the last item.
 func (i *items) finish() error {
 	if i.at != len(i.frame) {
-		return &Error{i.at, fmt.Sprintf("%d bytes behind the last item", len(i.frame)-i.at)}
+		return &Error{i.at, fmt.Sprintf("%d bytes after the last item", len(i.frame)-i.at)}
 	}
 	return nil
 }

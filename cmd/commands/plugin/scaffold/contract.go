@@ -55,12 +55,12 @@ const (
 // contracts are the cases, and how the plugin stands in a configuration, by contract. PLACE
 // stands for the artefact.
 var contracts = map[string]struct{ cases, configuration string }{
-	"transform": {tenantCases, `# What is published on orders.> goes on under the name of a tenant.
+	"transform": {tenantCases, `# Prefixes subjects on orders.> with the name of a tenant.
 transforms: [
   { name: NAME, PLACE, on: publish, subjects: "orders.>", emit: "ACME.orders.>", config: { tenant: acme } }
 ]
 `},
-	"auth": {phraseCases, `# Who knows the phrase is let in, under any name.
+	"auth": {phraseCases, `# Accepts any user name with the phrase as its password.
 auth: [
   { PLACE, config: { phrase: "open sesame" } }
 ]
@@ -76,7 +76,7 @@ storage: {
 
 // steered is the part of the configuration that lets commands reach the broker.
 const steered = `
-# Here "trellis plugin status -c NAME.conf" and "trellis plugin reload -c NAME.conf" reach the broker.
+# The socket for "trellis plugin status -c NAME.conf" and "trellis plugin reload -c NAME.conf".
 admin_socket: "NAME.sock"
 `
 

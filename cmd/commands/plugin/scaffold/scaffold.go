@@ -54,11 +54,11 @@ var validName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,60}$`)
 func (p *Project) Write(folder string) error {
 	switch kit := kits[p.Language]; {
 	case !validName.MatchString(p.Name):
-		return fmt.Errorf("%q is no name for a plugin: want lower-case letters, digits and dashes", p.Name)
+		return fmt.Errorf("%q is not a valid plugin name: want lower-case letters, digits and dashes", p.Name)
 	case served[p.Contract] == nil:
-		return fmt.Errorf("there is no contract %q, but %s", p.Contract, strings.Join(Contracts(), ", "))
+		return fmt.Errorf("unknown contract %q, want one of: %s", p.Contract, strings.Join(Contracts(), ", "))
 	case kit == nil || !slices.Contains(served[p.Contract], p.Language):
-		return fmt.Errorf("there is no kit for %s in %q, but in %s", p.Contract, p.Language, strings.Join(served[p.Contract], ", "))
+		return fmt.Errorf("there is no kit for %s in %q, only in %s", p.Contract, p.Language, strings.Join(served[p.Contract], ", "))
 	}
 	if entries, err := os.ReadDir(folder); len(entries) > 0 {
 		return fmt.Errorf("%s is not empty", folder)

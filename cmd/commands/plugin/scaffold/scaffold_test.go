@@ -82,8 +82,8 @@ func TestRefusals(t *testing.T) {
 		folder  string
 		want    string
 	}{
-		"name":     {Project{"Geo", "transform", "c"}, "new", `"Geo" is no name for a plugin`},
-		"contract": {Project{"geo", "routing", "c"}, "new", `there is no contract "routing", but auth, storage, transform`},
+		"name":     {Project{"Geo", "transform", "c"}, "new", `"Geo" is not a valid plugin name`},
+		"contract": {Project{"geo", "routing", "c"}, "new", `unknown contract "routing", want one of: auth, storage, transform`},
 		"language": {Project{"geo", "transform", "cobol"}, "new", `there is no kit for transform in "cobol", but in assemblyscript, c, go, go-wasm, rust`},
 		"kit":      {Project{"geo", "storage", "rust"}, "new", `there is no kit for storage in "rust", but in c, go, go-wasm`},
 		"folder":   {Project{"geo", "transform", "c"}, full, "is not empty"},
