@@ -106,7 +106,7 @@ func TestAVariableThatIsNoValueIsReportedWithoutItsText(t *testing.T) {
 	for _, text := range []string{"port = '$V'", "authorization = { users = '$V' }"} {
 		_, report := loadWith(t, "a.toml", text, "[ {user: a, password: hunter2}")
 		got := report.String()
-		if !strings.Contains(got, "variable V of the environment: Parse error") || strings.Contains(got, "hunter2") {
+		if !strings.Contains(got, "environment variable V: Parse error") || strings.Contains(got, "hunter2") {
 			t.Errorf("%s: got %q", text, got)
 		}
 	}

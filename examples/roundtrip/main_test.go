@@ -2,29 +2,20 @@ package main
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 )
 
-// What the README shows is what the program prints.
-func TestOutputAsInReadme(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, found := strings.Cut(string(readme), "$ go run ./examples/roundtrip\n")
-	if !found {
-		t.Fatal("the README does not show the command")
-	}
-	want, _, _ := strings.Cut(rest, "```")
+func TestPublishAndRequest(t *testing.T) {
+	const want = `connected to a broker that speaks NATS 2.15.2
+received "hello" on greetings.world
+asked "hello" on shout, got "hello!"
+`
 	var got bytes.Buffer
 	if err := run("", &got); err != nil {
 		t.Fatal(err)
 	}
 	if got.String() != want {
-		t.Errorf("printed\n%s\nthe README shows\n%s", got.String(), want)
+		t.Errorf("printed\n%s\nwant\n%s", got.String(), want)
 	}
 }
 

@@ -90,7 +90,7 @@ func TestWrongManifests(t *testing.T) {
 		`{"auth": {"name": "a", "cache_key": ["user"]}}`:                           "does not read",
 		`{"transform": {"name": "a"}}`:                                             "hooks",
 		`{"transform": {"name": "a", "hooks": ["publish"], "dependence": "moon"}}`: "subject+random",
-		`{"storage": {"name": "a", "options": [{}]}}`:                              "no name",
+		`{"storage": {"name": "a", "options": [{}]}}`:                              "empty or duplicate name",
 	} {
 		if err := json.Unmarshal([]byte(text), new(artefact.Manifest)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)

@@ -84,8 +84,8 @@ func TestRefusals(t *testing.T) {
 	}{
 		"name":     {Project{"Geo", "transform", "c"}, "new", `"Geo" is not a valid plugin name`},
 		"contract": {Project{"geo", "routing", "c"}, "new", `unknown contract "routing", want one of: auth, storage, transform`},
-		"language": {Project{"geo", "transform", "cobol"}, "new", `there is no kit for transform in "cobol", but in assemblyscript, c, go, go-wasm, rust`},
-		"kit":      {Project{"geo", "storage", "rust"}, "new", `there is no kit for storage in "rust", but in c, go, go-wasm`},
+		"language": {Project{"geo", "transform", "cobol"}, "new", `there is no kit for transform in "cobol", only in assemblyscript, c, go, go-wasm, rust`},
+		"kit":      {Project{"geo", "storage", "rust"}, "new", `there is no kit for storage in "rust", only in c, go, go-wasm`},
 		"folder":   {Project{"geo", "transform", "c"}, full, "is not empty"},
 	} {
 		t.Run(name, func(t *testing.T) {
