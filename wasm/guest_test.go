@@ -45,7 +45,7 @@ func TestOtherVersions(t *testing.T) {
 	for marker, want := range map[string]string{
 		"trellis_abi_0": "it was built for version 0 of the guest ABI, this broker supports version 1",
 		"trellis_abi_2": "it was built for version 2 of the guest ABI, this broker supports version 1",
-		"another_abi_1": "it does not export trellis_abi_1",
+		"another_abi_1": "it does not export the ABI version marker trellis_abi_1",
 	} {
 		path := filepath.Join(t.TempDir(), "other.wasm")
 		if err := os.WriteFile(path, bytes.Replace(module, []byte("trellis_abi_1"), []byte(marker), 1), 0o600); err != nil {

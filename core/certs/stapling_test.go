@@ -158,9 +158,9 @@ func TestStapleRenewal(t *testing.T) {
 		failures++
 		k.log.await(t, "No new OCSP status", failures)
 	}
-	for _, delay := range []string{"again in 5s:", "again in 10s:", "again in 20s:", "again in 5m20s:", "again in 10m0s:"} {
-		if !strings.Contains(k.log.text(), delay) {
-			t.Errorf("not asked %s\n%s", delay, k.log.text())
+	for _, delay := range []string{"in 5s:", "in 10s:", "in 20s:", "in 5m20s:", "in 10m0s:"} {
+		if !strings.Contains(k.log.text(), "retrying "+delay) {
+			t.Errorf("no retry %s\n%s", delay, k.log.text())
 		}
 	}
 	if got := s.shown(t, c); got != "" {

@@ -93,7 +93,8 @@ func query(ctx context.Context, database string, out io.Writer) error {
 	}
 	defer db.Close()
 	var subject, payload string
-	row := db.QueryRowContext(ctx, "SELECT subject, payload FROM messages WHERE log = 'ORDERS'")
+	const statement = "SELECT subject, payload FROM messages WHERE log = 'jetstream $G/ORDERS messages'"
+	row := db.QueryRowContext(ctx, statement)
 	if err := row.Scan(&subject, &payload); err != nil {
 		return fmt.Errorf("querying %s: %w", database, err)
 	}

@@ -110,7 +110,7 @@ func TestConfigDocs(t *testing.T) {
 	t.Parallel()
 	run(t, "config", "docs", "max_payload").expect(t, succeeds, "max_payload\n    Maximum message size", "type:     integer (bytes)", "default:  1048576", "reload:   yes")
 	run(t, "config", "docs", "MAX_PAYLOAD").expect(t, succeeds, "Maximum message size")
-	run(t, "config", "docs", "port").expect(t, succeeds, "port\n    Port to listen", "flags:    -p, -port")
+	run(t, "config", "docs", "port").expect(t, succeeds, "port\n    Listen port", "flags:    -p, -port")
 	run(t, "config", "docs", "cluster.authorization").expect(t, succeeds, "cluster.authorization\n", "options:")
 	run(t, "config", "docs", "users.password").expect(t, succeeds, "authorization.users.password", "accounts.users.password", "secret:")
 	run(t, "config", "docs", "max_paylod").expect(t, fails, `there is no option "max_paylod"; did you mean "max_payload"?`)

@@ -67,7 +67,7 @@ func TestSub(t *testing.T) {
 		t.Errorf("printed %q", r.stdout)
 	}
 
-	run(t, "sub", "-s", s.URL(""), "quiet", "-count", "1", "-timeout", "50ms").expect(t, fails, "0 of 1 message came")
+	run(t, "sub", "-s", s.URL(""), "quiet", "-count", "1", "-timeout", "50ms").expect(t, fails, "received 0 of 1 message")
 	run(t, "sub", "-s", s.URL(""), "quiet", "-timeout", "50ms").expect(t, succeeds)
 	run(t, "sub", "-s", s.URL(""), "not..good").expect(t, fails, "not..good")
 }

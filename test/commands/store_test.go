@@ -156,7 +156,7 @@ func TestStoreInspect(t *testing.T) {
 	t.Parallel()
 	h := newStorehouse(t)
 	h.store(t, "import", "--from", "orders.jsonl").expect(t, succeeds)
-	h.store(t, "import", "--from", "orders.jsonl", "--store", "memory").expect(t, fails, `store "memory" keeps nothing`)
+	h.store(t, "import", "--from", "orders.jsonl", "--store", "memory").expect(t, fails, `store "memory" is volatile`)
 	text := h.store(t, "inspect").expect(t, succeeds, "store main (file), serves default, streaming, replicated", "store memory (memory), serves memory")
 	if row := regexp.MustCompile(ordersID + ` +2 +9 +3 .* ORDERS`); !row.MatchString(text.stdout) {
 		t.Errorf("no row of the log in\n%s", text.stdout)
@@ -205,7 +205,7 @@ func TestStoreMigrate(t *testing.T) {
 	h.store(t, "migrate", "--from", "archive", "--to", "main").expect(t, succeeds)
 
 	h.store(t, "migrate", "--from", "main", "--to", "main").expect(t, misused, "cannot be copied to itself")
-	h.store(t, "migrate", "--from", "main", "--to", "memory").expect(t, fails, `store "memory" keeps nothing`)
+	h.store(t, "migrate", "--from", "main", "--to", "memory").expect(t, fails, `store "memory" is volatile`)
 	h.store(t, "migrate", "--from", "main", "--to", "nowhere").expect(t, fails, `there is no store "nowhere"`)
 }
 

@@ -188,7 +188,7 @@ func TestTopAsks(t *testing.T) {
 	mu.Lock()
 	broken = true
 	mu.Unlock()
-	at = term.waitFor(at, "answers 503 Service Unavailable: gone fishing")
+	at = term.waitFor(at, "returned 503 Service Unavailable: gone fishing")
 	mu.Lock()
 	broken = false
 	mu.Unlock()

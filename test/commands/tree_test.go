@@ -46,7 +46,7 @@ func TestHelp(t *testing.T) {
 // A word that is no command ends the program as it ends nats-server, with a hint.
 func TestUnknownCommand(t *testing.T) {
 	t.Parallel()
-	run(t, "pasword").expect(t, fails, "trellis: unrecognized command: \"pasword\"\n", `Did you mean "passwd"?`, `"trellis --help" tells`)
+	run(t, "pasword").expect(t, fails, "trellis: unrecognized command: \"pasword\"\n", `Did you mean "passwd"?`, `Run "trellis --help" for usage`)
 }
 
 func TestWrongUse(t *testing.T) {

@@ -71,7 +71,7 @@ func TestPluginReload(t *testing.T) {
 	}
 	natsgo.Publish(t, nc, "orders.3", "c")
 	natsgo.Expect(t, all, "emca.orders.3", "c")
-	if output, ok := command(t, dir, "plugin", "reload", "--socket", "admin", "other"); ok || !strings.Contains(output, "no such plugin, there are: transform/prefix") {
+	if output, ok := command(t, dir, "plugin", "reload", "--socket", "admin", "other"); ok || !strings.Contains(output, "no such plugin, available: transform/prefix") {
 		t.Errorf("reload prints\n%s", output)
 	}
 
