@@ -197,7 +197,7 @@ func takesAccounts(t *testing.T) {
 	broker.Kill()
 	s.WaitFor("Disconnected from NATS")
 	broker = server.Start(t, server.Options{Config: r.Config(s.Resolver()), Listen: address})
-	s.WaitFor("again")
+	s.WaitFor("Reconnected to NATS")
 	told = natsgo.Subscribe(t, administrator(t, broker, r), "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	posts(t, s, a)
 	natsgo.Expect(t, told, "$SYS.ACCOUNT."+a.Public+".CLAIMS.UPDATE", a.JWT())
