@@ -331,6 +331,25 @@ func TestStreamsAndDriversUseTheInjectedClock(t *testing.T) {
 	}
 }
 
+func TestAckWaitEndsOnTheInjectedClock(t *testing.T) {
+	t.Parallel()
+	clock := clocktest.NewAt(time.Now())
+	nc := connect(t, servertest.Start(t, server.Options{JetStream: true, Clock: clock}))
+	publish(t, nc)
+	config := jetstream.ConsumerConfig{Durable: "C", AckWait: time.Minute}
+	consumer := must(must(jetstream.New(nc))(t).CreateConsumer(patient(t), "S", config))(t)
+	must(consumer.Next(jetstream.FetchMaxWait(transcript.Patience)))(t)
+	clock.Elapse(time.Minute - time.Second)
+	if early, ok := <-must(consumer.FetchNoWait(1))(t).Messages(); ok {
+		t.Fatalf("redelivered before the ack wait ended: %s", early.Reply())
+	}
+	clock.Elapse(2 * time.Second)
+	again := must(consumer.Next(jetstream.FetchMaxWait(transcript.Patience)))(t)
+	if n := must(again.Metadata())(t).NumDelivered; n != 2 {
+		t.Errorf("delivery %d, want 2", n)
+	}
+}
+
 func TestLameDuckShutdownWarnsClientsFirst(t *testing.T) {
 	t.Parallel()
 	clock := clocktest.New()

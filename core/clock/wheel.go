@@ -58,6 +58,9 @@ func NewWheel(c Clock) *Wheel {
 		}
 	}
 	go w.run()
+	if v, ok := c.(Virtual); ok {
+		v.Track(w)
+	}
 	return w
 }
 
@@ -83,14 +86,18 @@ func (w *Wheel) Arm(t *Timer, d time.Duration, fn func(now time.Time)) {
 	t.fn = fn
 	t.due = max(due, w.mu.now+1)
 	w.linkLocked(t)
-	poke := !w.mu.closed && t.due < w.mu.wake
-	if poke {
-		select {
-		case w.poke <- struct{}{}:
-		default:
-		}
+	if !w.mu.closed && t.due < w.mu.wake {
+		w.pokeLocked()
 	}
 	w.mu.Unlock()
+}
+
+// pokeLocked wakes the goroutine of a wheel that is not closed.
+func (w *Wheel) pokeLocked() {
+	select {
+	case w.poke <- struct{}{}:
+	default:
+	}
 }
 
 // Stop disarms t. It does not wait for a call that has begun.

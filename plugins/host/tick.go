@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/tenure"
 )
 
@@ -18,21 +19,13 @@ func (g *generation) beginTicks() (end func()) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
-	clock, interval := g.environment.Clock, g.description.Tick
-	next := clock.Now().Add(interval)
+	c, interval := g.environment.Clock, g.description.Tick
+	next := c.Now().Add(interval)
 	go func() {
 		defer close(ended)
-		for {
-			due, release := clock.After(next.Sub(clock.Now()))
-			select {
-			case <-due:
-				release()
-			case <-ctx.Done():
-				release()
-				return
-			}
+		for sleepUntil(ctx, c, next) {
 			// Like a time.Ticker, keep the cadence and drop the ticks that were missed.
-			next = next.Add(clock.Now().Sub(next).Truncate(interval) + interval)
+			next = next.Add(c.Now().Sub(next).Truncate(interval) + interval)
 			g.tick(ctx)
 		}
 	}()
@@ -40,6 +33,25 @@ func (g *generation) beginTicks() (end func()) {
 		cancel()
 		<-ended
 	}
+}
+
+// sleepUntil returns true at the deadline, or false when ctx ends.
+func sleepUntil(ctx context.Context, c clock.Clock, deadline time.Time) bool {
+	for ctx.Err() == nil {
+		now := c.Now()
+		if !now.Before(deadline) {
+			return true
+		}
+		due, release := c.After(deadline.Sub(now))
+		if c.Now().Sub(now) < clock.Tick { // otherwise a virtual clock has jumped, and the wait would end late
+			select {
+			case <-due:
+			case <-ctx.Done():
+			}
+		}
+		release()
+	}
+	return false
 }
 
 // tick calls Tick once. What goes wrong is logged, unless that is because the driver is about to be closed.
