@@ -13,8 +13,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -29,6 +31,7 @@ type asked struct {
 type callout struct {
 	*server.Server
 	t      *testing.T
+	clock  *clocktest.Manual // nil for a server on real time
 	issuer nkeys.KeyPair
 	curve  nkeys.KeyPair // of the service, nil when requests are in the open
 	// conn is the service's own connection.
@@ -68,7 +71,11 @@ func startCallout(t *testing.T, more string, prepare ...func(*callout)) *callout
 	if c.curve != nil {
 		more += " xkey: " + publicKey(t, c.curve)
 	}
-	c.Server = start(t, calloutConfig(publicKey(t, c.issuer), more))
+	if config := calloutConfig(publicKey(t, c.issuer), more); c.clock != nil {
+		c.Server = startAt(t, c.clock, config)
+	} else {
+		c.Server = start(t, config)
+	}
 	c.listen(c.URL("service:s"))
 	return c
 }
@@ -300,21 +307,26 @@ func TestCallout(t *testing.T) {
 			}
 		}},
 		{"spec 03 #146 callout expiry and time ranges disconnect", func(t *testing.T) {
-			c := startCallout(t, "", func(c *callout) {
-				c.user = func(u *jwt.UserClaims) {
-					u.Expires = ready(t).Add(lifetime / 2).Unix()
+			for _, limit := range []func(u *jwt.UserClaims, now time.Time){
+				func(u *jwt.UserClaims, now time.Time) {
+					u.Expires = now.Add(lifetime).Unix()
 					u.Src.Add("192.0.2.0/24")
-				}
-			})
-			accepted(t, c.Server, password("nobody", "s")).ExpectFatal("User Authentication Expired")
-			timed := startCallout(t, "", func(c *callout) {
-				c.user = func(u *jwt.UserClaims) {
-					now := time.Now().UTC()
+				},
+				func(u *jwt.UserClaims, now time.Time) {
 					u.Locale = "UTC"
-					u.Times = []jwt.TimeRange{{Start: now.Add(-time.Minute).Format(time.TimeOnly), End: now.Add(lifetime / 2).Format(time.TimeOnly)}}
-				}
-			})
-			accepted(t, timed.Server, password("nobody", "s")).ExpectFatal("User Authentication Expired")
+					u.Times = []jwt.TimeRange{{
+						Start: now.Add(-time.Minute).Format(time.TimeOnly), End: now.Add(lifetime).Format(time.TimeOnly),
+					}}
+				},
+			} {
+				c := startCallout(t, "", func(c *callout) {
+					c.clock = virtual.NewClock()
+					c.user = func(u *jwt.UserClaims) { limit(u, c.clock.Now().UTC()) }
+				})
+				conn := accepted(t, c.Server, password("nobody", "s"))
+				outlive(c.clock, conn)
+				conn.ExpectFatal("User Authentication Expired")
+			}
 		}},
 	} {
 		t.Run(line.name, func(t *testing.T) {

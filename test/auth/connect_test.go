@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -140,10 +140,14 @@ accounts { A { users: [ {user: a, password: a} ] }, SYS { users: [ {user: s, pas
 // timesOut expects a silent connection to be closed this long after it was made.
 func timesOut(t *testing.T, config string, after time.Duration) {
 	t.Helper()
-	s := start(t, config)
-	server.Punctual(t, after, after+time.Second, func() {
-		wire.Open(t, s.Addr()).ExpectFatal("Authentication Timeout")
-	})
+	clock := virtual.NewClock()
+	s := startAt(t, clock, config)
+	silent, justInTime := wire.Open(t, s.Addr()), wire.Open(t, s.Addr())
+	clock.Elapse(after - tick)
+	justInTime.Send(wire.Login(`"auth_token":"t"`))
+	justInTime.Sync()
+	clock.Elapse(tick)
+	silent.ExpectFatal("Authentication Timeout")
 }
 
 func noAuthUserBeforeConnect(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -151,10 +152,17 @@ func TestExchange(t *testing.T) {
 		}},
 		{"spec 03 #93 singleton and streamed responses", responseTypes},
 		{"spec 03 #94 late response is dropped", func(t *testing.T) {
-			a, b := service(t, `{ service: svc, threshold: "50ms" }`, `{ service: { account: A, subject: svc } }`)
+			clock := virtual.NewClock()
+			s := startAt(t, clock, parties(
+				"A", `exports: [ { service: svc, threshold: "50ms" } ]`,
+				"B", `imports: [ { service: { account: A, subject: svc } } ]`))
+			a, b := &responder{in(t, s, "a", hears)}, in(t, s, "b", asks)
+			a.Send("SUB svc 1\r\n")
+			a.Sync()
 			b.Send("SUB inbox 1\r\n", wire.PubReply("svc", "inbox", "q"))
 			reply := a.request(t, "svc").reply
-			a.ExpectSilence(200 * time.Millisecond)
+			clock.Elapse(200 * time.Millisecond)
+			a.Sync()
 			a.Send(wire.Pub(reply, "late"))
 			a.Sync()
 			b.Sync()

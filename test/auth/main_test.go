@@ -5,10 +5,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -19,6 +23,27 @@ const notAuthorized = "Authorization Violation"
 func start(t *testing.T, config string) *server.Server {
 	t.Helper()
 	return server.Start(t, server.Options{Config: config})
+}
+
+// startAt runs a server in this process on a virtual clock.
+func startAt(t *testing.T, clock *clocktest.Manual, config string) *server.Server {
+	t.Helper()
+	return virtual.Start(t, clock, server.Options{Config: config})
+}
+
+// lifetime is how long expiring JWTs are valid, in virtual time.
+const lifetime = 20 * time.Second
+
+// tick is the resolution of the server's timers.
+const tick = clock.Tick
+
+// outlive lets a lifetime pass, and checks that the connections are still open just before its end.
+func outlive(clock *clocktest.Manual, open ...*wire.Conn) {
+	clock.Elapse(lifetime - tick)
+	for _, c := range open {
+		c.Sync()
+	}
+	clock.Elapse(2 * tick)
 }
 
 // password is the members of a CONNECT that log a user in.

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -149,11 +150,12 @@ func TestLiveConnections(t *testing.T) {
 		{"spec 03 #56 account expiry disconnects its clients", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
-			server.Binary(t) // built before the time runs
-			a.Claims.Expires = ready(t).Add(lifetime / 2).Unix()
-			s := memory(t, r, a)
+			clock := virtual.NewClock()
+			a.Claims.Expires = clock.Now().Add(lifetime).Unix()
+			s := startAt(t, clock, r.Memory(a))
 			u := a.User()
 			live := enter(t, s, u)
+			outlive(clock, live)
 			live.ExpectFatal("Account Authentication Expired")
 			shutOut(t, s, u)
 			a.Claims.Expires = 0

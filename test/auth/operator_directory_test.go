@@ -15,9 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 )
 
 // full is the resolver of most tests: it compares with others ten times a second.
@@ -30,6 +32,23 @@ func lookupOf(a *realm.Account) string { return "$SYS.REQ.ACCOUNT." + a.Public +
 // stored is the path of an account's file in the resolver's directory.
 func stored(s *server.Server, a *realm.Account) string {
 	return filepath.Join(s.Path("jwts"), a.Public+".jwt")
+}
+
+// expectRemoval preloads an account into a directory resolver, and expects its file to last for one lifetime.
+func expectRemoval(t *testing.T, clock *clocktest.Manual, r *realm.Realm, a *realm.Account, resolver string) {
+	t.Helper()
+	dir := t.TempDir()
+	startAt(t, clock, r.Config(fmt.Sprintf("{ %s, dir: %q }", resolver, dir), r.System, a))
+	file := filepath.Join(dir, a.Public+".jwt")
+	clock.Elapse(lifetime - tick)
+	if _, err := os.Stat(file); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the file to disappear", func() bool {
+		clock.Elapse(time.Second) // the resolver scans periodically, on a goroutine of its own
+		_, err := os.Stat(file)
+		return os.IsNotExist(err)
+	})
 }
 
 // pack asks for all documents, as nsc pull does, and returns the lines.
@@ -162,15 +181,9 @@ func TestFullResolver(t *testing.T) {
 		{"spec 03 #128 expired JWT files are removed", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
-			a.Claims.Expires = ready(t).Add(lifetime / 2).Unix()
-			s := start(t, r.Config(full(""), r.System, a))
-			if _, err := os.Stat(stored(s, a)); err != nil {
-				t.Fatal(err)
-			}
-			await(t, "the file to disappear", func() bool {
-				_, err := os.Stat(stored(s, a))
-				return os.IsNotExist(err)
-			})
+			clock := virtual.NewClock()
+			a.Claims.Expires = clock.Now().Add(lifetime).Unix()
+			expectRemoval(t, clock, r, a, "type: full, interval: 1s")
 		}},
 		{"spec 03 #129 system user can push without a stored account", func(t *testing.T) {
 			r := realm.New(t)
@@ -385,11 +398,7 @@ func TestCacheResolver(t *testing.T) {
 		{"a cache forgets what nobody uses", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
-			s := start(t, r.Config(cache("ttl: 500ms"), r.System, a))
-			await(t, "the file to disappear", func() bool {
-				_, err := os.Stat(stored(s, a))
-				return os.IsNotExist(err)
-			})
+			expectRemoval(t, virtual.NewClock(), r, a, "type: cache, ttl: "+lifetime.String())
 		}},
 	} {
 		t.Run(line.name, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -96,9 +97,10 @@ func TestOperatorStart(t *testing.T) {
 	t.Run("spec 01 #53 expired and revoked credentials disconnect", func(t *testing.T) {
 		t.Parallel()
 		revoking, ending := r.Account("revoking"), r.Account("ending")
-		end := ready(t).Add(lifetime).Unix()
+		clock := virtual.NewClock()
+		end := clock.Now().Add(lifetime).Unix()
 		ending.Claims.Expires = end
-		s := start(t, r.Memory(a, revoking, ending))
+		s := startAt(t, clock, r.Memory(a, revoking, ending))
 		ended := a.User(func(u *jwt.UserClaims) { u.Expires = end })
 		revoked, left := revoking.User(), ending.User()
 		conns := map[string]*wire.Conn{
@@ -107,6 +109,7 @@ func TestOperatorStart(t *testing.T) {
 		}
 		revoking.Claims.Revoke(revoked.Public)
 		push(t, s, r, revoking)
+		outlive(clock, conns["User Authentication Expired"], conns["Account Authentication Expired"])
 		for text, c := range conns {
 			c.ExpectFatal(text)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -54,7 +55,8 @@ func TestUserJWT(t *testing.T) {
 	a := r.Account("A")
 	a.Claims.Tags.Add("region:eu")
 	signing, unbound := a.SigningKey(), a.SigningKey()
-	s := start(t, r.Memory(a))
+	config := r.Memory(a)
+	s := start(t, config)
 	noon := time.Now()
 	clock := func(d time.Duration) string { return noon.Add(d).UTC().Format(time.TimeOnly) }
 	for _, line := range []struct {
@@ -83,12 +85,11 @@ func TestUserJWT(t *testing.T) {
 		}},
 		{"spec 03 #36 JWT expiry closes the connection", func(t *testing.T) {
 			t.Parallel()
-			end := ready(t).Add(lifetime / 2).Unix()
-			c := enter(t, s, a.User(with(func(u *jwt.UserClaims) { u.Expires = end })))
+			timer := virtual.NewClock()
+			end := timer.Now().Add(lifetime).Unix()
+			c := enter(t, startAt(t, timer, config), a.User(with(func(u *jwt.UserClaims) { u.Expires = end })))
+			outlive(timer, c)
 			c.ExpectFatal("User Authentication Expired")
-			if late := time.Since(time.Unix(end, 0)); late < 0 || late > lifetime {
-				t.Errorf("closed %v after the end", late)
-			}
 		}},
 		{"spec 03 #37 source networks are enforced", func(t *testing.T) {
 			shutOut(t, s, a.User(with(func(u *jwt.UserClaims) { u.Src.Add("10.0.0.0/8", "192.168.1.1/32") })))
@@ -106,7 +107,10 @@ func TestUserJWT(t *testing.T) {
 			enter(t, s, a.User(hours("UTC", clock(-11*time.Hour), clock(11*time.Hour))))
 			shutOut(t, s, a.User(hours("UTC", clock(time.Hour), clock(13*time.Hour))))
 			shutOut(t, s, a.User(hours("Asia/Tokyo", clock(-time.Hour), clock(time.Hour)))) // nine hours off
-			c := enter(t, s, a.User(hours("UTC", clock(-time.Hour), ready(t).Add(lifetime/2).UTC().Format(time.TimeOnly))))
+			timer := virtual.NewClock()
+			end := timer.Now().Add(lifetime).UTC().Format(time.TimeOnly)
+			c := enter(t, startAt(t, timer, config), a.User(hours("UTC", clock(-time.Hour), end)))
+			outlive(timer, c)
 			c.ExpectFatal("User Authentication Expired")
 		}},
 		{"spec 03 #39 unknown connection types are ignored", func(t *testing.T) {
@@ -291,17 +295,6 @@ func TestAccountsOfUsers(t *testing.T) {
 	}
 }
 
-// ready is the time as soon as a server can be started at once: building its program may take longer than what expires lasts.
-func ready(t testing.TB) time.Time {
-	t.Helper()
-	server.Binary(t)
-	return time.Now()
-}
-
-// lifetime is how long what expires in a test is valid: enough for a server to start
-// and its clients to log in on a machine with other things to do.
-const lifetime = 20 * time.Second
-
 // Accounts of one operator exchange what their JWTs say, and nothing else.
 func TestExchangeByJWT(t *testing.T) {
 	t.Parallel()
@@ -325,7 +318,8 @@ func TestExchangeByJWT(t *testing.T) {
 			}
 			return realm.Encode(t, claims, by)
 		}
-		end := ready(t).Add(lifetime)
+		clock := virtual.NewClock()
+		end := clock.Now().Add(lifetime)
 		importer.Claims.Imports.Add(
 			&jwt.Import{Account: exporter.Public, Subject: "news.a", Type: jwt.Stream, Token: token(importer, exporter.Key, "news.*", jwt.Stream, time.Time{})},
 			&jwt.Import{Account: exporter.Public, Subject: "news.b", Type: jwt.Stream, Token: token(importer, signing, "news.b", jwt.Stream, end)},
@@ -336,7 +330,7 @@ func TestExchangeByJWT(t *testing.T) {
 			&jwt.Import{Account: exporter.Public, Subject: "news.c", Type: jwt.Stream, Token: token(stranger, exporter.Key, "news.c", jwt.Stream, time.Now().Add(-time.Hour))},
 			&jwt.Import{Account: exporter.Public, Subject: "open", Type: jwt.Stream},
 		)
-		s := start(t, r.Memory(exporter, importer, stranger))
+		s := startAt(t, clock, r.Memory(exporter, importer, stranger))
 		in, out, none := enter(t, s, importer.User()), enter(t, s, exporter.User()), enter(t, s, stranger.User())
 		in.Send("SUB > 1\r\n")
 		none.Send("SUB > 1\r\n")
@@ -351,6 +345,10 @@ func TestExchangeByJWT(t *testing.T) {
 		in.Expect(wire.Msg("ask", "1", "5"))
 		out.Expect(wire.Msg("svc", "1", "5"))
 
+		clock.Elapse(lifetime - tick)
+		out.Send(wire.Pub("news.b", "last"))
+		in.Expect(wire.Msg("news.b", "1", "last"))
+		clock.Elapse(2 * tick)
 		await(t, "the token to expire", func() bool {
 			out.Send(wire.Pub("news.b", "6"), wire.Pub("news.a", "7"))
 			first := in.Next()
@@ -360,9 +358,6 @@ func TestExchangeByJWT(t *testing.T) {
 			}
 			return true
 		})
-		if early := time.Until(end); early > time.Second {
-			t.Errorf("not imported %v before its token expires", early)
-		}
 
 		exporter.Claims.Exports[0].Revoke(importer.Public)
 		push(t, s, r, exporter)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -146,7 +147,7 @@ func TestPermissions(t *testing.T) {
 				c.Sync()
 			}
 		}},
-		{"spec 03 #67 allow_responses limits count and time", func(t *testing.T) { responsesExpire(t, s) }},
+		{"spec 03 #67 allow_responses limits count and time", responsesExpire},
 		{"spec 03 #68 allow_responses forbids other publishes", func(t *testing.T) {
 			c, admin := as(t, s, "only"), as(t, s, "admin")
 			c.Send("SUB r.only 1\r\n")
@@ -196,7 +197,9 @@ func TestPermissions(t *testing.T) {
 	}
 }
 
-func responsesExpire(t *testing.T, s *server.Server) {
+func responsesExpire(t *testing.T) {
+	clock := virtual.NewClock()
+	s := startAt(t, clock, permissions)
 	admin, c := as(t, s, "admin"), as(t, s, "responses")
 	c.Send("SUB r.service 1\r\n")
 	c.Sync()
@@ -207,8 +210,7 @@ func responsesExpire(t *testing.T, s *server.Server) {
 	for _, payload := range []string{"1", "2"} {
 		admin.Expect(wire.Msg("r.box67.a", "1", payload))
 	}
-	// The right to the late reply ends by itself; only the clock can show it.
-	<-time.After(3200 * time.Millisecond)
+	clock.Elapse(3*time.Second + tick)
 	publishRefused(c, "r.box67.late")
 	admin.Sync()
 }

@@ -1,6 +1,7 @@
 package clientprotocol
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -37,23 +38,29 @@ func TestAuthenticationTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 01 #48 missing CONNECT times out", func(t *testing.T) {
 		t.Parallel()
-		s := start(t, `authorization { timeout: 0.5, user: a, password: pa }`)
-		for name, input := range map[string]string{"silent": "", "half a verb": "CONN", "half a line": "CONNECT {\"user\":\"a\",\"pass\":\"pa\""} {
+		inputs := map[string]string{
+			"silent": "", "half a verb": "CONN", "half a line": `CONNECT {"user":"a","pass":"pa"`,
+		}
+		for name, input := range inputs {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				server.Punctual(t, 500*time.Millisecond, 1900*time.Millisecond, func() {
-					c := wire.Open(t, s.Addr())
-					c.Send(input)
-					c.ExpectFatal("Authentication Timeout")
-				})
+				s, clock := startVirtual(t, `authorization { timeout: 0.5, user: a, password: pa }`)
+				c, justInTime := wire.Open(t, s.Addr()), wire.Open(t, s.Addr())
+				c.Send(input)
+				justInTime.Send(input)
+				clock.Elapse(500*time.Millisecond - tick)
+				justInTime.Send(strings.TrimPrefix(`CONNECT {"user":"a","pass":"pa","verbose":false}`+"\r\n", input))
+				justInTime.Sync()
+				clock.Elapse(tick)
+				c.ExpectFatal("Authentication Timeout")
 			})
 		}
 	})
 	t.Run("spec 01 #49 no CONNECT timeout without authentication", func(t *testing.T) {
 		t.Parallel()
-		s := start(t, `authorization { timeout: 0.1 }`)
+		s, clock := startVirtual(t, `authorization { timeout: 0.1 }`)
 		c := wire.Open(t, s.Addr())
-		c.ExpectSilence(time.Second)
+		clock.Elapse(time.Second)
 		c.Sync()
 	})
 }

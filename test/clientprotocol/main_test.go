@@ -4,7 +4,10 @@ import (
 	"os"
 	"testing"
 
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -23,6 +26,16 @@ func start(t *testing.T, config string) *server.Server {
 	t.Helper()
 	return server.Start(t, server.Options{Config: config})
 }
+
+// startVirtual runs a server in this process on a virtual clock.
+func startVirtual(t *testing.T, config string) (*server.Server, *clocktest.Manual) {
+	t.Helper()
+	clock := virtual.NewClock()
+	return virtual.Start(t, clock, server.Options{Config: config}), clock
+}
+
+// tick is the resolution of the server's timers.
+const tick = clock.Tick
 
 // line is one line of the checklist, tested on a server of its group.
 type line struct {

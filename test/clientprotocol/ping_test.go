@@ -20,93 +20,100 @@ func TestPing(t *testing.T) {
 			c.Expect(strings.Repeat("PONG\r\n", 1000))
 			c.Sync()
 		}},
-		{"spec 01 #65 first server PING comes after two seconds", func(t *testing.T, s *server.Server) {
-			// At the earliest 2 s, at the latest 2.4 s after CONNECT.
-			server.Punctual(t, 1900*time.Millisecond, 3*time.Second, func() {
-				c := wire.Open(t, s.Addr())
-				c.ShowPings()
-				c.Send(wire.Login())
-				defer repeat(t, c, wire.Pub("busy", "hi"), 50*time.Millisecond)()
-				c.Expect("PING\r\n")
-			})
-		}},
 	})
-}
-
-// repeat writes the operation again and again until the returned function is called.
-func repeat(t *testing.T, c *wire.Conn, operation string, every time.Duration) (stop func()) {
-	done, stopped := make(chan struct{}), make(chan error)
-	go func() {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-done:
-				stopped <- nil
-				return
-			case <-tick.C:
-				if err := c.Write(operation); err != nil {
-					<-done
-					stopped <- err
-					return
-				}
-			}
-		}
-	}()
-	return func() {
-		close(done)
-		if err := <-stopped; err != nil {
-			t.Errorf("repeating %q: %v", operation, err)
-		}
-	}
 }
 
 func TestPingTimer(t *testing.T) {
 	t.Parallel()
+	t.Run("spec 01 #65 first server PING comes after two seconds", func(t *testing.T) {
+		t.Parallel()
+		// At the earliest 2 s, at the latest 2.4 s after CONNECT, even if the client is busy.
+		s, clock := startVirtual(t, "")
+		c := wire.Ready(t, s.Addr())
+		c.ShowPings()
+		clock.Elapse(2*time.Second - tick)
+		c.Send(wire.Pub("busy", "hi"))
+		c.Sync()
+		clock.Elapse(400*time.Millisecond + tick)
+		c.Expect("PING\r\n")
+	})
 	t.Run("spec 01 #66 only quiet clients are pinged", func(t *testing.T) {
 		t.Parallel()
-		const interval = time.Second
-		s := start(t, `ping_interval: "1s"`)
-		server.Punctual(t, 4*interval-interval/10, 5*interval+interval/2, func() {
-			publisher, receiver := wire.Open(t, s.Addr()), wire.Open(t, s.Addr())
-			for _, c := range []*wire.Conn{publisher, receiver} {
-				c.ShowPings()
-				c.Send(wire.Login())
+		const interval, step = time.Second, 50 * time.Millisecond
+		s, clock := startVirtual(t, `ping_interval: "1s", trace: true`)
+		begun := clock.Now()
+		publisher, receiver := wire.Ready(t, s.Addr()), watch(t, s, "tick")
+		publisher.ShowPings()
+		receiver.ShowPings()
+		// publish lets a step pass and sends a message. It reports whether the receiver got a PING before that.
+		publish := func() (pinged bool) {
+			clock.Elapse(step)
+			publisher.Send(wire.Pub("tick", ""))
+			op := receiver.Next()
+			if pinged = op == "PING\r\n"; pinged {
+				op = receiver.Next()
 			}
-			receiver.Send("SUB tick 1\r\n")
-			stop := repeat(t, publisher, wire.Pub("tick", ""), interval/20)
-			// The first PING comes even to the busy.
-			publisher.Expect("PING\r\n")
-			publisher.Send("PONG\r\n")
+			if op != wire.Msg("tick", "1", "") {
+				t.Fatalf("the receiver got %q", op)
+			}
+			return pinged
+		}
+		for i := range 4 {
+			earliest := time.Duration(i+1) * interval
+			latest := earliest + interval/5 + step
+			for !publish() && clock.Now().Sub(begun) <= latest {
+			}
+			if at := clock.Now().Sub(begun); at < earliest || at > latest {
+				t.Fatalf("PING %d: %v have passed, want %v to %v", i+1, at, earliest, latest)
+			}
+			// A late answer: were it taken for activity, the next PING would not come in time.
 			for range 4 {
-				for receiver.Next() != "PING\r\n" {
+				if publish() {
+					t.Fatal("two PINGs in one interval")
 				}
-				// A late answer: were it taken for activity, the next PING would not come in time.
-				for range 3 {
-					receiver.Expect(wire.Msg("tick", "1", ""))
-				}
-				receiver.Send("PONG\r\n")
 			}
-			stop()
-			publisher.Send("PING\r\n")
-			publisher.Expect("PONG\r\n")
-		})
+			receiver.Send("PONG\r\n")
+			if i == 0 { // the first PING comes even to a busy client
+				publisher.Expect("PING\r\n")
+				publisher.Send("PONG\r\n")
+			}
+			// Wait until the server has read the PONG. Any operation sent for that purpose would count as activity.
+			awaitPongs(t, s, i+2)
+		}
+		publisher.Sync()
 	})
 	t.Run("spec 01 #67 unanswered PINGs close a stale connection", func(t *testing.T) {
 		t.Parallel()
 		const interval = 500 * time.Millisecond
-		s := start(t, "ping_interval: \"500ms\"\nping_max: 2\n")
-		for name, login := range map[string]string{"after CONNECT": wire.Login(), "without CONNECT": ""} {
+		for name, open := range map[string]func(testing.TB, string) *wire.Conn{
+			"after CONNECT":   func(tb testing.TB, addr string) *wire.Conn { return wire.Ready(tb, addr) },
+			"without CONNECT": wire.Open,
+		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				server.Punctual(t, 3*interval-interval/10, 6*interval, func() {
-					c := wire.Open(t, s.Addr())
-					c.ShowPings()
-					c.Send(login)
-					c.Expect("PING\r\nPING\r\n")
-					c.ExpectFatal("Stale Connection")
-				})
+				s, clock := startVirtual(t, "ping_interval: \"500ms\"\nping_max: 2\n")
+				c, justInTime := open(t, s.Addr()), open(t, s.Addr())
+				c.ShowPings()
+				justInTime.ShowPings()
+				clock.Elapse(3*interval - tick)
+				justInTime.Expect("PING\r\nPING\r\n")
+				justInTime.Sync()
+				c.Expect("PING\r\nPING\r\n")
+				clock.Elapse(interval/5 + tick)
+				c.ExpectFatal("Stale Connection")
 			})
 		}
 	})
+}
+
+// awaitPongs waits until the server's trace shows that it has read n PONGs.
+func awaitPongs(t *testing.T, s *server.Server, n int) {
+	t.Helper()
+	deadline := time.Now().Add(server.Patience)
+	for strings.Count(s.Stderr(), "<<- [PONG]") < n {
+		if time.Now().After(deadline) {
+			t.Fatalf("the server did not read %d PONGs:\n%s", n, s.Stderr())
+		}
+		time.Sleep(time.Millisecond)
+	}
 }

@@ -6,15 +6,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 )
-
-// restart runs a server again on what another one has stored.
-func restart(t *testing.T, s *server.Server) *server.Server {
-	t.Helper()
-	return server.Start(t, server.Options{Config: "jetstream { store_dir: '" + s.Path("data") + "' }"})
-}
 
 func TestRestart(t *testing.T) {
 	t.Parallel()
@@ -24,7 +20,7 @@ func TestRestart(t *testing.T) {
 			s := start(t, "")
 			c := connect(t, s, "")
 			stream := c.stream(9, nil)
-			config := jetstream.ConsumerConfig{Durable: "D", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Second}
+			config := jetstream.ConsumerConfig{Durable: "D", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Minute}
 			d, err := stream.CreateConsumer(c.ctx, config)
 			c.check(err)
 			_, err = stream.CreateConsumer(c.ctx, jetstream.ConsumerConfig{Name: "E", AckPolicy: jetstream.AckExplicitPolicy, InactiveThreshold: time.Hour})
@@ -44,7 +40,10 @@ func TestRestart(t *testing.T) {
 			before := c.info(stream, "D")
 			end(s)
 
-			s = restart(t, s)
+			// The ack wait ends while no server runs.
+			clock := clocktest.NewAt(time.Now().Add(2 * config.AckWait))
+			s = virtual.Start(t, clock, server.Options{Config: "jetstream { store_dir: '" + s.Path("data") + "' }"})
+			clock.Elapse(time.Second)
 			c = connect(t, s, "")
 			stream, err = c.js.Stream(c.ctx, "S")
 			c.check(err)

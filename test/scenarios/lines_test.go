@@ -12,8 +12,10 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -31,7 +33,8 @@ type line struct {
 	config string
 	args   []string
 	do     func(t *testing.T, s *server.Server)
-	want   []string // patterns of "[LVL] text", in this order
+	timed  func(t *testing.T, s *server.Server, clock *clocktest.Manual) // like do, on a virtual clock
+	want   []string                                                      // patterns of "[LVL] text", in this order
 }
 
 var lines = []line{
@@ -102,9 +105,10 @@ var lines = []line{
 			`\[INF\] ` + client + `Slow Consumer State: WriteDeadline of 20ms exceeded with \d+ chunks of \d+ total bytes\.`,
 			`\[INF\] ` + client + `Slow Consumer Recovered: Flush took \d+\.\d{3}s with \d+ chunks of \d+ total bytes\.`}},
 	{event: "silent client", args: []string{"-D"}, config: "ping_interval: \"500ms\", ping_max: 1\n",
-		do: func(t *testing.T, s *server.Server) {
+		timed: func(t *testing.T, s *server.Server, clock *clocktest.Manual) {
 			c := wire.Ready(t, s.Addr())
 			c.ShowPings()
+			clock.Elapse(2 * time.Second)
 			for c.Next() != wire.Err("Stale Connection") {
 			}
 		},
@@ -163,7 +167,15 @@ func TestLines(t *testing.T) {
 		for _, line := range all {
 			t.Run(line.event, func(t *testing.T) {
 				t.Parallel()
-				s := server.Start(t, server.Options{Config: line.config, Args: line.args})
+				o := server.Options{Config: line.config, Args: line.args}
+				if line.timed != nil {
+					clock := virtual.NewClock()
+					s := virtual.Start(t, clock, o)
+					line.timed(t, s, clock)
+					waitForLines(t, s, line.want)
+					return
+				}
+				s := server.Start(t, o)
 				if line.do != nil {
 					line.do(t, s)
 				}

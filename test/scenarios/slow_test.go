@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/web"
 	"github.com/trellismq/trellis/test/wire"
 )
@@ -120,18 +121,21 @@ func slowByTime(t *testing.T) {
 
 func silent(t *testing.T) {
 	t.Parallel()
-	s := server.Start(t, server.Options{Config: `ping_interval: "1s", ping_max: 2`, Args: web.AnyPort})
+	clock := virtual.NewClock()
+	s := virtual.Start(t, clock, server.Options{Config: `ping_interval: "1s", ping_max: 2`, Args: web.AnyPort})
 	site := web.Of(s, t)
 	idle := web.Number(t, site.Object("/varz"), "subscriptions") // the server's own
 	c := wire.Ready(t, s.Addr(), `"name":"silent"`)
 	c.ShowPings()
 	c.Send("SUB foo 1\r\n")
-	start := time.Now()
+	c.Sync()
+	clock.Elapse(2900 * time.Millisecond)
 	c.Expect("PING\r\n", "PING\r\n")
-	c.ExpectFatal("Stale Connection")
-	if took := time.Since(start); took < 2500*time.Millisecond || took > 20*time.Second {
-		t.Errorf("closed after %v", took)
+	if web.Number(t, site.Object("/varz"), "stale_connections") != 0 {
+		t.Error("closed before the third interval had passed")
 	}
+	clock.Elapse(400 * time.Millisecond)
+	c.ExpectFatal("Stale Connection")
 	if got := gone(t, site, "silent"); got["reason"] != "Stale Connection" {
 		t.Errorf("reason %v", got["reason"])
 	}

@@ -32,19 +32,26 @@ type Options struct {
 	Args    []string // further arguments
 	Env     []string // further NAME=value pairs
 	Dir     string   // working directory; default: a fresh one that the test removes
+
+	// InProcess, if set, runs in place of a child process; see package test/virtual. Program and Env are ignored, and
+	// Dir is not the working directory.
+	InProcess RunFunc
 }
 
 // Server is one run of the program. All methods may be called from any goroutine, those that can
 // fail the test only from the test's own.
 type Server struct {
 	tb     testing.TB
-	cmd    *exec.Cmd
+	pid    int
+	signal func(os.Signal) error
 	dir    string
 	file   string // name of the configuration file, empty when there is none
 	addr   string
 	stderr *log
 	stdout bytes.Buffer
 	exited chan struct{} // closed after the process ended and its output was read
+
+	exitCode int // valid once exited is closed
 }
 
 // listening is what the log says before the address of the client listener.
@@ -67,26 +74,36 @@ func Launch(tb testing.TB, o Options) *Server {
 	if s.dir == "" {
 		s.dir = tb.TempDir()
 	}
-	s.cmd = exec.Command(cmp.Or(o.Program, Binary(tb)), s.arguments(o)...)
-	s.cmd.Dir = s.dir
-	s.cmd.Env = append(os.Environ(), o.Env...)
-	s.cmd.Stdout = &s.stdout
-	adopt(s.cmd)
-	pipe, err := s.cmd.StderrPipe()
-	if err != nil {
-		tb.Fatal(err)
+	if o.InProcess != nil {
+		s.runInProcess(o.InProcess, s.arguments(o))
+	} else {
+		s.runChild(o)
 	}
-	if err := s.cmd.Start(); err != nil {
-		tb.Fatal(err)
-	}
-	go func() {
-		s.stderr.read(pipe)
-		// The exit code is read from ProcessState; a failing exit is for the test to judge.
-		_ = s.cmd.Wait()
-		close(s.exited)
-	}()
 	tb.Cleanup(s.cleanup)
 	return s
+}
+
+func (s *Server) runChild(o Options) {
+	s.tb.Helper()
+	cmd := exec.Command(cmp.Or(o.Program, Binary(s.tb)), s.arguments(o)...)
+	cmd.Dir = s.dir
+	cmd.Env = append(os.Environ(), o.Env...)
+	cmd.Stdout = &s.stdout
+	adopt(cmd)
+	pipe, err := cmd.StderrPipe()
+	if err != nil {
+		s.tb.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		s.tb.Fatal(err)
+	}
+	s.pid, s.signal = cmd.Process.Pid, cmd.Process.Signal
+	go func() {
+		s.stderr.read(pipe)
+		_ = cmd.Wait() // a failing exit is for the test to judge
+		s.exitCode = cmd.ProcessState.ExitCode()
+		close(s.exited)
+	}()
 }
 
 // arguments writes the configuration file and returns the command line.
@@ -96,6 +113,9 @@ func (s *Server) arguments(o Options) []string {
 		s.file = cmp.Or(o.File, "server.conf")
 		s.Write(s.file, o.Config)
 		args = append(args, "-c", s.file)
+		if o.InProcess != nil {
+			args[1] = s.Path(s.file)
+		}
 	}
 	listen := o.Listen
 	if listen == "" {
@@ -134,7 +154,7 @@ func (s *Server) URL(credentials string) string {
 }
 
 // PID returns the process id.
-func (s *Server) PID() int { return s.cmd.Process.Pid }
+func (s *Server) PID() int { return s.pid }
 
 // Log returns the lines written to stderr so far.
 func (s *Server) Log() []Line {
@@ -193,7 +213,7 @@ func (s *Server) Reload(config string) Line {
 // Signal sends a signal to the process.
 func (s *Server) Signal(sig os.Signal) {
 	s.tb.Helper()
-	if err := s.cmd.Process.Signal(sig); err != nil {
+	if err := s.signal(sig); err != nil {
 		s.tb.Fatalf("signal %v: %v", sig, err)
 	}
 }
@@ -220,7 +240,7 @@ func (s *Server) Wait() int {
 	case <-time.After(Patience):
 		s.tb.Fatalf("the program did not end within %s; its log:\n%s", Patience, s.stderr)
 	}
-	return s.cmd.ProcessState.ExitCode()
+	return s.exitCode
 }
 
 // Stdout returns what an ended process wrote to its standard output.
@@ -234,15 +254,16 @@ func (s *Server) Stdout() string {
 func (s *Server) Stderr() string { return s.stderr.String() }
 
 func (s *Server) cleanup() {
-	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := s.signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		s.tb.Errorf("ending the program: %v", err)
 	}
 	select {
 	case <-s.exited:
 	case <-time.After(Patience):
 		s.tb.Errorf("the program ignored SIGTERM; its log:\n%s", s.stderr)
-		_ = s.cmd.Process.Kill()
-		<-s.exited
+		if s.signal(os.Kill) == nil {
+			<-s.exited
+		}
 	}
 	for _, line := range s.Log() {
 		if strings.HasPrefix(line.Raw, "panic: ") || strings.HasPrefix(line.Raw, "fatal error: ") || line.Raw == "WARNING: DATA RACE" {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/enginetest"
 )
@@ -16,17 +15,9 @@ import (
 func main() {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	ctx := node.WithHooks(context.Background(), node.Hooks{OpenEngine: openEngine})
+	ctx := node.WithHooks(context.Background(), node.Hooks{OpenEngine: enginetest.Opener})
 	os.Exit(daemon.Run(ctx, daemon.Process{
 		Program: os.Args[0], Args: os.Args[1:], Environment: os.LookupEnv,
 		Stdout: os.Stdout, Stderr: os.Stderr, Signals: signals,
 	}, server.BuiltinDrivers()))
-}
-
-func openEngine(ctx context.Context, o engine.Options) (*engine.Engine, func(context.Context) error, error) {
-	e, err := enginetest.Open(ctx, o)
-	if err != nil {
-		return nil, nil, err
-	}
-	return e.Engine, e.Close, nil
 }
