@@ -160,3 +160,25 @@ func BenchmarkOverhead(b *testing.B) {
 		runtime.KeepAlive(store)
 	}
 }
+
+// BenchmarkPurge removes all of five million records.
+func BenchmarkPurge(b *testing.B) {
+	s, p := &numbered{store: newStore(0)}, newPublisher(1, 1000, 128)
+	ops := p.batch.Ops
+	submit := func(ops ...storage.Op) {
+		if p.batch.Ops = ops; s.submit(p) != nil {
+			b.Fatal(p.failure)
+		}
+	}
+	submit(storage.Op{Kind: storage.Create, Log: p.log})
+	for b.Loop() {
+		b.StopTimer()
+		for range 5000 {
+			p.batch.Ops = ops
+			p.fill()
+			submit(ops[0])
+		}
+		b.StartTimer()
+		submit(storage.Op{Kind: storage.TruncateBefore, Log: p.log, Seq: p.last + 1})
+	}
+}
