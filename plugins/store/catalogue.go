@@ -22,7 +22,7 @@ import (
 
 // Catalogue says which log lies in which store. It is a small text file: a line per change,
 // each with its CRC-32C; it is synced before the log that it is about
-// gets its first record, and written anew when it is opened. Safe for concurrent use.
+// gets its first record, and written anew when it is opened or most of its lines are obsolete. Safe for concurrent use.
 //
 // Whoever has it open has locked its directory. That keeps a command from the stores of a running server also
 // where a driver does not: one that can be fenced would be taken away from the server.
@@ -34,9 +34,10 @@ type Catalogue struct {
 	path string // empty: it is not kept
 	lock *flock.Flock
 
-	mu    sync.Mutex
-	file  *os.File
-	where map[storage.LogID]placing
+	mu        sync.Mutex
+	file      *os.File
+	where     map[storage.LogID]placing
+	forgotten int // logs, since the file was written anew
 }
 
 // placing is where a log lies, and what it is called.
@@ -96,6 +97,9 @@ func (c *Catalogue) load() (damage, err error) {
 		}
 	}
 	if err := c.rewrite(); err != nil {
+		if c.file != nil {
+			err = errors.Join(err, c.file.Close())
+		}
 		return nil, fmt.Errorf("writing the catalogue of logs: %w", err)
 	}
 	return damage, nil
@@ -183,16 +187,22 @@ func (c *Catalogue) rewrite() error {
 		return err
 	}
 	_, err = file.WriteString(text.String())
-	err = errors.Join(err, file.Sync(), file.Close())
-	if err == nil {
-		err = fsync.Rename(fresh, c.path)
-	}
-	if err != nil {
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		_ = os.Remove(fresh) // the disk may be full
 		return err
 	}
-	c.file, err = os.OpenFile(c.path, os.O_WRONLY|os.O_APPEND, 0)
-	return err
+	if c.file != nil {
+		_ = c.file.Close() // the new file says all that it does; Windows replaces no open file
+	}
+	renaming := fsync.Rename(fresh, c.path)
+	if file, err = os.OpenFile(c.path, os.O_WRONLY|os.O_APPEND, 0); err == nil {
+		c.file = file // else the closed one stays, and makes every write fail
+	}
+	return errors.Join(renaming, err)
 }
+
+// rewriteFrom is how many logs are forgotten before the file is written anew, unless it lists more.
+const rewriteFrom = 1000
 
 func (c *Catalogue) sorted() []storage.LogID {
 	ids := make([]storage.LogID, 0, len(c.where))
@@ -235,6 +245,10 @@ func (c *Catalogue) Forget(id storage.LogID) error {
 		return nil
 	}
 	_, err := c.file.WriteString(line('-', id, placing{store: p.store}))
+	if c.forgotten++; err == nil && c.forgotten >= max(rewriteFrom, len(c.where)) {
+		c.forgotten = 0
+		_ = c.rewrite() // the old file goes on serving, or the next write reports the error
+	}
 	return err
 }
 

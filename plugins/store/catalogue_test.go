@@ -109,3 +109,26 @@ func FuzzCatalogue(f *testing.F) {
 		}
 	})
 }
+
+func TestCatalogueDoesNotGrowWithDeletedLogs(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c, _ := openCatalogue(t, dir)
+	if err := c.Place(storage.LogID{1}, "main", "kept"); err != nil {
+		t.Fatal(err)
+	}
+	for range rewriteFrom {
+		if err := errors.Join(c.Place(storage.LogID{2}, "main", "deleted"), c.Forget(storage.LogID{2})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(c.Place(storage.LogID{3}, "other", ""), c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(filepath.Join(dir, catalogueName)); err != nil || info.Size() > 200 {
+		t.Errorf("the file is %v, %v", info, err)
+	}
+	if c, err := openCatalogue(t, dir); err != nil || says(c) != "main;;other;" {
+		t.Errorf("it says %q, %v", says(c), err)
+	}
+}
