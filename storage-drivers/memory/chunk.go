@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"sort"
 
+	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -35,8 +36,10 @@ type chunk struct {
 	taken   int      // bytes of the page that the live ones take, with their index
 }
 
+var useRegions = fastpath.Enabled("memory-regions")
+
 func (rs *regions) newChunk(size int) *chunk {
-	if size == largestChunk {
+	if useRegions && size == largestChunk {
 		if page, r := rs.take(); r != nil {
 			return &chunk{page: page, region: r}
 		}

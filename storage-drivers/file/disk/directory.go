@@ -11,6 +11,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/internal/fsync"
 )
 
@@ -109,12 +110,17 @@ type osFile struct {
 	bypass bypass
 }
 
+var (
+	cachedRead   = fastpath.Enabled("cached-read")
+	writeThrough = fastpath.Enabled("journal-write-through")
+)
+
 // atOnceMost is how many bytes are copied without telling the scheduler.
 const atOnceMost = 64 << 10
 
 // ReadAt implements [File].
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
-	if len(p) > 0 && len(p) <= atOnceMost && readAtOnce(f.fd, p, off) {
+	if cachedRead && len(p) > 0 && len(p) <= atOnceMost && readAtOnce(f.fd, p, off) {
 		return len(p), nil
 	}
 	return f.File.ReadAt(p, off)
@@ -122,6 +128,9 @@ func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
 
 // WriteThrough implements [File].
 func (f *osFile) WriteThrough(p []byte, off int64) (int, error) {
+	if !writeThrough {
+		return f.WriteAt(p, off)
+	}
 	return f.bypass.write(f.File, p, off)
 }
 

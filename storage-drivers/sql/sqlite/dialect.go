@@ -10,9 +10,12 @@ import (
 	sqlite "modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
+
+var prefillLog = fastpath.Enabled("sqlite-wal-prefill")
 
 // dialect is SQLite's, for the database in a file.
 func dialect(file string, always bool) *rowstore.Dialect {
@@ -25,10 +28,11 @@ func dialect(file string, always bool) *rowstore.Dialect {
 		Prepare:    func(ctx context.Context, conn *sql.Conn) (storage.Class, error) { return durability(ctx, conn, always) },
 		Fault:      fault,
 	}
-	if always {
-		d.Committing = (&room{path: file + "-wal"}).keep
-	} else {
+	switch {
+	case !always:
 		d.Sync = checkpoint
+	case prefillLog:
+		d.Committing = (&room{path: file + "-wal"}).keep
 	}
 	return d
 }

@@ -1,6 +1,10 @@
 package rowstore
 
-import "context"
+import (
+	"context"
+
+	"github.com/trellismq/trellis/internal/fastpath"
+)
 
 // bulk inserts many rows with few statements.
 type bulk struct {
@@ -17,9 +21,11 @@ const unnestRows = 1000
 // bulkBytes is what a statement of more than one row holds at most: databases have a limit above it.
 const bulkBytes = 4 << 20
 
+var arrayInsert = fastpath.Enabled("sql-array-insert")
+
 // bulk makes the statements for a table.
 func (t *tables) bulk(into target) (b bulk) {
-	if t.Arrays != nil {
+	if arrayInsert && t.Arrays != nil {
 		b.unnest = t.unnest(into)
 		return b
 	}
