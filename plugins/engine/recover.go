@@ -36,6 +36,9 @@ func (s *Stream) sit(store string, session *Session, number uint64) {
 	if most := s.limits.Batch / 2; most > 0 {
 		s.full = min(s.full, most)
 	}
+	if most := session.Opening.BatchBytes; most > 0 {
+		s.full = min(s.full, most)
+	}
 }
 
 // disconnect ends the session.

@@ -47,6 +47,7 @@ type Plan struct {
 	Stores []Planned
 	roles  [roles]string
 	dir    string // of the catalogue; empty: none is kept
+	limit  int64  // max_file in bytes; 0 if it is not set
 }
 
 // Planned is a store that is to be open.
@@ -154,6 +155,9 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := planner{drivers: drivers, plan: &Plan{dir: stateDir(o)}}
 	if o.Storage == nil && (o.JetStream == nil || !o.JetStream.Enabled) {
 		return p.plan, nil
+	}
+	if o.JetStream != nil {
+		p.plan.limit = max(o.JetStream.MaxFile, 0)
 	}
 	p.read(o)
 	p.assign()

@@ -231,7 +231,7 @@ func (s *Store) goOnline(ctx context.Context, opening storage.Opening) {
 func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []verdict) {
 	s.counts.Reopened++
 	s.checkRollbackLocked(opening.Previous)
-	opening.Gauge = s.opening.Gauge
+	opening.Gauge, opening.BatchBytes = s.opening.Gauge, s.opening.BatchBytes
 	s.opening = opening
 	s.epoch, s.number = opening.Epoch, 0
 	var rest, stay []*flight

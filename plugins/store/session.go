@@ -61,7 +61,10 @@ func (s *Store) Session() (*Session, storage.Opening) {
 	defer s.mu.Unlock()
 	session := &Session{store: s, epoch: s.nextEpochLocked(), closed: s.closing}
 	s.sessions[session] = struct{}{}
-	opening := storage.Opening{Epoch: session.epoch, Class: s.opening.Class, Damage: s.opening.Damage, Gauge: s.opening.Gauge}
+	opening := storage.Opening{
+		Epoch: session.epoch, Class: s.opening.Class, Damage: s.opening.Damage,
+		Gauge: s.opening.Gauge, BatchBytes: s.opening.BatchBytes,
+	}
 	if s.phase == offline {
 		opening.Unwritable = s.cause
 		session.stopped = stoppedBy(s.cause)

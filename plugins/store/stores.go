@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/storelimit"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -22,6 +24,7 @@ type Stores struct {
 	drivers Drivers
 	clock   clock.Clock
 	log     *slog.Logger
+	limit   atomic.Int64 // of the plan, for drivers to read at any time
 
 	mu        sync.RWMutex
 	plan      *Plan // what is open
@@ -75,10 +78,20 @@ type change struct {
 	fresh     map[string]*opened
 	held      map[string][]placed // in the fresh ones
 	catalogue *Catalogue          // nil: the one there is
+	committed atomic.Bool
+}
+
+// limit is the size limit for the stores that this change opens. Once it is committed, they follow later reloads.
+func (c *change) limit() int64 {
+	if c.committed.Load() {
+		return c.stores.limit.Load()
+	}
+	return c.plan.limit
 }
 
 // add opens the stores that are new, and finds out what they hold.
 func (c *change) add(ctx context.Context) error {
+	ctx = storelimit.With(ctx, c.limit)
 	for _, planned := range c.plan.Stores {
 		held := c.stores.open[planned.Name]
 		switch {
@@ -199,6 +212,8 @@ func (c *change) Commit() {
 		volatile = nil
 	}
 	s.plan = c.plan
+	s.limit.Store(c.plan.limit)
+	c.committed.Store(true)
 	var idle *Catalogue
 	if len(c.plan.Stores) == 0 {
 		idle, s.catalogue = s.catalogue, nil
@@ -210,6 +225,7 @@ func (c *change) Commit() {
 			s.log.Error("The catalogue of logs could not be written", "error", err)
 		}
 	}
+	c.held = nil // the stores keep c for its limit
 	if volatile != nil {
 		s.log.Warn("The default store is volatile: new streams with file storage are lost at the next restart",
 			"store", volatile.planned.Name)

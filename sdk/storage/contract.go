@@ -155,6 +155,9 @@ type Opening struct {
 	Damage []Damage
 	// Gauge may be nil. That of Open serves for as long as the store is open; it does not reach the host from a process or a module.
 	Gauge Gauge
+	// BatchBytes, if not 0, asks the host to keep batches below so many bytes where it has the choice. Larger ones are
+	// taken all the same. Like Gauge, it comes from Open, and only from a driver that is compiled in.
+	BatchBytes int `json:"-"`
 }
 
 // State is a store at a moment between two batches.

@@ -75,7 +75,7 @@ func (s *bench) submit(batch *storage.Batch, done func(error)) error {
 }
 
 // warm writes all files of the journal once and leaves segments to be used again, as it is in a store that has been running
-// for a while, and closes the store.
+// for a while.
 func (s *bench) warm(b *testing.B) {
 	b.Helper()
 	const size = 900 // larger records do not go through the journal
@@ -84,10 +84,11 @@ func (s *bench) warm(b *testing.B) {
 	p.publish(warmJournal * 4 / (16 * size))
 	p.note(s.submit(&storage.Batch{Ops: []storage.Op{{Kind: storage.Drop, Log: p.log}}}, p.note))
 	p.note(s.Sync(context.Background()))
-	s.close(b)
-	if p.err != nil {
-		b.Fatal(p.err)
+	opening, err := s.Reopen(context.Background()) // a checkpoint; closing would remove the files
+	if err = errors.Join(p.err, err); err != nil {
+		b.Fatal(err)
 	}
+	s.opening, s.number = opening, 0
 }
 
 const warmJournal = 64 << 20
@@ -96,8 +97,9 @@ const warmJournal = 64 << 20
 func openWarm(b *testing.B) *bench {
 	b.Helper()
 	dir, sizes := benchDir(b), fmt.Sprintf(`, "journal_size": %d`, warmJournal)
-	openBench(b, dir, sizes).warm(b)
-	return openBench(b, dir, sizes)
+	s := openBench(b, dir, sizes)
+	s.warm(b)
+	return s
 }
 
 // publisher appends batches to its logs in turn. With keep, its only log has no more records than that.

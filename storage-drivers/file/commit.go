@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
@@ -63,7 +64,7 @@ func (s *Store) Submit(batch *storage.Batch, done func(error)) error {
 		return fmt.Errorf("%w: batch of epoch %d, the store is at %d", storage.ErrFenced, batch.Epoch, s.epoch)
 	case batch.Number != s.number+1:
 		return fmt.Errorf("%w: number %d after %d", storage.ErrMalformed, batch.Number, s.number)
-	case s.waiting > 0 && s.waiting+size > s.buffer:
+	case s.waiting > 0 && int64(s.waiting+size) > s.fitted.buffer:
 		return storage.ErrBusy
 	}
 	s.take(batch, done, size, refusal)
@@ -123,6 +124,8 @@ func (s *Store) wake() {
 	}
 }
 
+var gatherWriters = fastpath.Enabled("gather-writers")
+
 // committer commits what nobody else commits, until the store rests.
 func (s *Store) committer(ctx context.Context) {
 	defer s.running.Done()
@@ -139,7 +142,9 @@ func (s *Store) committer(ctx context.Context) {
 		// And a sync keeps this processor from them until the runtime notices.
 		for more := true; more; more = s.commit() > 0 {
 			s.serveSyncRequest()
-			storage.Gather(math.MaxInt, s.gathered)
+			if gatherWriters {
+				storage.Gather(math.MaxInt, s.gathered)
+			}
 		}
 		s.giveBack()
 	}
@@ -208,7 +213,11 @@ func (s *Store) commit() int {
 
 // persist makes a group what readers see, and durable if that is asked.
 func (s *Store) persist(g *group) error {
-	file, im := s.ring.Position().File, s.image.Load()
+	im := s.image.Load()
+	if err := s.makeRoom(im, int64(len(g.buf))); err != nil {
+		return err
+	}
+	file := s.ring.Position().File
 	buf, err := s.write(im, g)
 	if err = errors.Join(err, s.landed()); err != nil {
 		return err
@@ -217,7 +226,8 @@ func (s *Store) persist(g *group) error {
 	if err := im.Apply(journal.Frames(buf), g.batches, last, s.ring.Position()); err != nil {
 		return err
 	}
-	if behind := s.behind.Add(g.placed); s.ring.Position().File != file || im.Erasing() || behind >= s.journal {
+	behind := s.behind.Add(g.placed)
+	if s.ring.Position().File != file || im.Erasing() || behind >= s.fitted.journal {
 		s.needCheckpoint()
 	}
 	im.Throttle()

@@ -29,13 +29,13 @@ var (
 			}
 		})
 	journalOption = option.Size("journal_size").Default(128 << 20).
-			Doc("Size of a file of the journal; there are up to four.").
+			Doc("Largest size of a journal file; there are up to four.").
 			Check(within("journal_size", 64<<10, 4<<30))
 	segmentOption = option.Size("segment_size").Default(64 << 20).
-			Doc("Size at which a log goes on in another file.").
+			Doc("Largest size of a segment file.").
 			Check(within("segment_size", 16<<10, 1<<30))
 	reserveOption = option.Size("reserve").Default(1 << 30).
-			Doc("Bytes of files that are not needed any more and are kept for being overwritten, which is faster than a new file.").
+			Doc("Most bytes of spare segment files, which are kept for reuse while writing is heavy.").
 			Check(within("reserve", 0, 1<<50))
 	compressionOption = option.Text("compression").Default(compressionNone).
 				Doc("s2: complete segments of all logs are compressed. none: only those of logs that ask for it, as streams with compression do.").

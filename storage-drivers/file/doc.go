@@ -7,6 +7,9 @@
 // checkpoints (package checkpoint) say how far the segments stand for the journal, whose files are then
 // written again. README.md tells the format byte by byte.
 //
+// The keeper goroutine makes the checkpoints and gives space back: it compacts segments, removes spare files and shrinks
+// the journal. Under a size limit, writers wait for it; see budget.go.
+//
 // After any error of the disk nothing is acknowledged any more, and reads go on from the image. Reopen does
 // what an opening does: it takes the last checkpoint and what the journal holds after it up to
 // the last group that was done, and begins a new epoch with a checkpoint of its own, so that nothing an

@@ -70,14 +70,18 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host
 		return nil, storage.Opening{}, err
 	}
 	capacity, _ := space()
-	s := newStore(configure(settings, capacity), place, h.Log())
+	s := newStore(ctx, configure(settings, capacity), place, h.Log())
 	s.gauge.space = space
+	initial := s.budget(nil)
 	opening, err := s.start(ctx)
 	if err != nil {
 		return nil, storage.Opening{}, errors.Join(err, s.release(), unlock())
 	}
 	s.unlock = unlock
 	opening.Gauge = s.Crowded
+	if initial.limited {
+		opening.BatchBytes = int(min(initial.overhead/16, int64(limits.Batch)))
+	}
 	return s, opening, nil
 }
 

@@ -144,12 +144,16 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 		return nil, err
 	}
 	s.id, s.serial = latest.Store, latest.Serial
+	sizes := s.fitted
 	if s.files == nil {
-		if s.files, err = segment.OpenFiles(s.disk, segmentsDir, s.maxOpen, s.reserve, s.segment); err != nil {
+		if s.files, err = segment.OpenFiles(s.disk, segmentsDir, s.maxOpen, sizes.reserve, sizes.segment); err != nil {
 			return nil, err
 		}
 	}
-	settings := image.Settings{Store: s.id, SegmentSize: uint32(s.segment), Compress: s.compress, Seal: fresh}
+	settings := image.Settings{
+		Store: s.id, SegmentSize: uint32(sizes.segment), Compress: s.compress, Seal: fresh,
+		InlineFrom: s.thresholds.InlineFrom,
+	}
 	im, err := image.Load(settings, s.files, latest.Content)
 	if err != nil {
 		return nil, err
@@ -259,7 +263,7 @@ func (s *Store) beginEpoch(im *image.Image, mark image.Mark, replayed []uint64) 
 		return err
 	}
 	if s.ring == nil {
-		ring, err := journal.Open(s.disk, journalDir, s.id, s.journal)
+		ring, err := journal.Open(s.disk, journalDir, s.id, s.fitted.journal)
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
@@ -21,11 +22,13 @@ const (
 	maxBehind = 3
 )
 
+var writeOnce = fastpath.Enabled("write-once")
+
 // place writes large rows of records into their segments, and leaves in g.rest what the journal needs of the group then. It reports false if there are none. The
 // caller has the role.
 func (s *Store) place(im *image.Image, g *group) (bool, error) {
 	least := int(min(placeSize, s.segment/32))
-	if g.large < least || s.behind.Load() > maxBehind*s.journal {
+	if !writeOnce || g.large < least || s.behind.Load() > maxBehind*s.journal {
 		return false, nil
 	}
 	if g.rest == nil {
@@ -76,4 +79,13 @@ func (s *Store) settlePlaced() error {
 	clear(s.loose)
 	s.loose = s.loose[:0]
 	return err
+}
+
+// releasePlaced syncs the journal if files with placed records wait for that. Until then they are in use, and cannot be
+// removed; with sync: interval that may be minutes. The caller has the role.
+func (s *Store) releasePlaced() error {
+	if len(s.loose) == 0 {
+		return nil
+	}
+	return s.ring.Sync()
 }

@@ -8,10 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/storelimit"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
@@ -34,6 +36,9 @@ type Store struct {
 	unlock func() error
 	gauge  gauge
 
+	limiter    limiter
+	thresholds tuning.Thresholds
+
 	id      [16]byte
 	slots   *checkpoint.Slots
 	files   *segment.Files
@@ -52,7 +57,12 @@ type Store struct {
 	halt    func()        // ends the goroutines; nil if there are none
 	running sync.WaitGroup
 
+	keeperEnded    chan struct{} // closed when the keeper of this epoch has ended
+	rotationWanted atomic.Bool   // whoever has the role is to rotate the journal
+	rotated        atomic.Bool   // that was done, and no checkpoint has followed
+
 	mu       sync.Mutex
+	fitted   sizes // changed only by the holder of the role, who may read it without mu
 	front    *front
 	open     *group // what is being gathered
 	current  *group // what is being committed; of whoever has the role, nil otherwise
@@ -71,12 +81,14 @@ type Store struct {
 	syncWanted *syncRequest // for the holder of the role; nil if there is none
 }
 
-func newStore(c config, d disk.Disk, log *slog.Logger) *Store {
+func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Store {
 	s := &Store{
 		config: c, disk: d, log: log,
 		kick: make(chan struct{}, 1), request: make(chan struct{}, 1),
-		open: &group{id: 1}, spare: &group{},
+		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx),
+		limiter: limiter{limit: storelimit.From(ctx), progress: make(chan struct{}, 1)},
 	}
+	s.fitted = s.budget(nil).sizes
 	s.committing = s.commitHere
 	return s
 }
@@ -102,6 +114,13 @@ func (s *Store) fail(err error) {
 	s.mu.Unlock()
 	s.ring.Fail(err)
 	s.image.Load().Stop()
+}
+
+// failure is the disk error that has stopped the store, or nil.
+func (s *Store) failure() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.broken
 }
 
 // diskError gives an error of the disk its meaning.
@@ -171,7 +190,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	switch {
 	case err != nil:
 	case broken == nil:
-		err = diskError(s.save(s.image.Load(), closedMark))
+		err = diskError(s.saveClosed(s.image.Load()))
 	case loose:
 		err = fmt.Errorf("deferred batches may be lost: %w", broken)
 	}

@@ -182,7 +182,7 @@ func (s *Slots) write(i int, c *Checkpoint) error {
 		_, err = file.WriteAt(c.head(), 0)
 	}
 	if err == nil {
-		err = file.Sync()
+		err = finish(file, headSize+int64(len(c.Content)))
 	}
 	if err = errors.Join(err, file.Close()); err == nil && !s.listed[i] {
 		err = s.disk.SyncDir("") // the file may be new, or made when this had failed
@@ -192,4 +192,27 @@ func (s *Slots) write(i int, c *Checkpoint) error {
 	}
 	s.listed[i] = true
 	return nil
+}
+
+// slack is how many bytes a file may keep beyond one and a half times its checkpoint. With them, a checkpoint that
+// grows a little can still be written on a full disk.
+const slack = 64 << 10
+
+// finish syncs a file whose checkpoint ends at an offset. What a longer one left behind it is overwritten, since it may
+// hold erased records, and then cut off if it is much.
+func finish(file disk.File, end int64) error {
+	size, err := file.Size()
+	if err != nil {
+		return err
+	}
+	zeros := make([]byte, min(max(size-end, 0), 1<<20))
+	for at := end; at < size; at += int64(len(zeros)) {
+		if _, err := file.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
+			return err
+		}
+	}
+	if err := file.Sync(); err != nil || size <= end+end/2+slack {
+		return err
+	}
+	return file.Truncate(end + slack/2) // need not be durable
 }

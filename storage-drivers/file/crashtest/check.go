@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -22,6 +23,8 @@ type Check struct {
 	Losses  int    // random losses at each of these, besides the simple ones
 	Nested  int    // one of so many disks loses power again, while it recovers and afterwards; none if zero
 	States  *States
+	// Pause lets time pass, now and then, for what a store does in the background. It needs a virtual clock; nil for none.
+	Pause func(time.Duration)
 }
 
 // States counts different disks. It is safe for concurrent use.
@@ -94,6 +97,10 @@ func (c *Check) play(s *session) error {
 }
 
 func (c *Check) turn(s *session) error {
+	if c.Pause != nil && s.random.IntN(10) == 0 {
+		// In whole seconds, so that the next batches meet what a timer of the store begins.
+		c.Pause([]time.Duration{1, 10, 11, 12, 30}[s.random.IntN(5)] * time.Second)
+	}
 	switch n := s.random.IntN(100); {
 	case n == 0:
 		return s.restart()

@@ -19,9 +19,7 @@ func losePower(t *testing.T, want int, checks ...Check) {
 		checks[i].States = states
 	}
 	var played atomic.Uint64
-	if n, err := strconv.ParseUint(os.Getenv("CRASHTEST_SEED"), 10, 64); err == nil {
-		played.Store(n)
-	}
+	played.Store(firstSeed())
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
@@ -37,6 +35,11 @@ func losePower(t *testing.T, want int, checks ...Check) {
 	took := time.Since(began)
 	t.Logf("%d histories, %d disks opened, %d of them different, %.0f/s",
 		played.Load(), states.Opened(), states.Distinct(), float64(states.Opened())/took.Seconds())
+}
+
+func firstSeed() uint64 {
+	n, _ := strconv.ParseUint(os.Getenv("CRASHTEST_SEED"), 10, 64)
+	return n
 }
 
 func TestSimpleStore(t *testing.T) {

@@ -27,7 +27,9 @@ var (
 )
 
 // driver opens stores of the file driver.
-func driver(s sizes) Opener {
+func driver(s sizes) Opener { return driverWith(context.Background(), s) }
+
+func driverWith(ctx context.Context, s sizes) Opener {
 	text := option.Value{Kind: option.String, Text: "unused"}
 	number := func(name string, n int64) option.Field {
 		return option.Field{Key: name, Value: &option.Value{Kind: option.Int, Int: n}}
@@ -43,7 +45,7 @@ func driver(s sizes) Opener {
 		if err := report.Err(); err != nil {
 			return nil, storage.Opening{}, err
 		}
-		return driver.Open(context.Background(), settings, new(conformance.Host))
+		return driver.Open(ctx, settings, new(conformance.Host))
 	}
 }
 

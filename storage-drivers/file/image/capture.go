@@ -32,7 +32,12 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 	if change != nil {
 		change(&c.Mark)
 	}
+	inline := im.chooseInline()
 	for s := range im.dirty {
+		if inline[s] {
+			continue // it stays dirty, and so in reach of WriteBehind when memory is short
+		}
+		delete(im.dirty, s)
 		before := s.Tail()
 		s.Mark()
 		im.held += int64(s.Tail() - before)
@@ -42,9 +47,8 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 		c.unsaved = append(c.unsaved, s)
 		im.captured[s] = false
 	}
-	clear(im.dirty)
 	im.peak = 0
-	c.logs = im.appendLogs(nil)
+	c.logs = im.appendLogs(nil, inline)
 	c.docs = make([]*storage.Document, 0, len(im.docs))
 	im.keys.from("", func(d *storage.Document) bool {
 		c.docs = append(c.docs, d)
@@ -114,9 +118,10 @@ func appendBytes[B ~string | ~[]byte](b []byte, part B) []byte {
 	return append(b, part...)
 }
 
-func (im *Image) appendLogs(b []byte) []byte {
+func (im *Image) appendLogs(b []byte, inline map[*segment.Segment]bool) []byte {
 	b = binary.AppendUvarint(b, uint64(len(im.logs)))
 	im.order.from(storage.LogID{}, func(l *log) bool {
+		l.inlined = inline[l.open()]
 		b = l.appendTo(b)
 		return true
 	})
@@ -158,12 +163,17 @@ func (l *log) appendTo(b []byte) []byte {
 		b = binary.AppendUvarint(b, r.First)
 		b = binary.AppendUvarint(b, r.Last)
 	}
-	b = binary.AppendUvarint(b, uint64(len(l.patches)))
-	for _, seq := range slices.Sorted(maps.Keys(l.patches)) {
-		b = binary.AppendUvarint(b, seq)
-		b = appendBytes(b, l.patches[seq])
+	kept := slices.Clone(l.segments)
+	if l.inlined {
+		b, kept = appendInline(b, kept)
+	} else {
+		b = binary.AppendUvarint(b, uint64(len(l.patches)))
+		for _, seq := range slices.Sorted(maps.Keys(l.patches)) {
+			b = binary.AppendUvarint(b, seq)
+			b = appendBytes(b, l.patches[seq])
+		}
 	}
-	kept := slices.DeleteFunc(slices.Clone(l.segments), func(s *segment.Segment) bool { return s.End() == segment.Page })
+	kept = slices.DeleteFunc(kept, func(s *segment.Segment) bool { return s.End() == segment.Page })
 	b = binary.AppendUvarint(b, uint64(len(kept)))
 	for _, s := range kept {
 		b = s.AppendState(b)
@@ -253,6 +263,15 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 			return nil, fmt.Errorf("%w: %w", errCheckpoint, err)
 		}
 		d.b = rest
+		if open := l.open(); open != nil && open.File == 0 {
+			im.seal(l, open, open.Tail()) // a program that does not know inline segments has added another
+		}
+		if s.Lost && s.File == 0 {
+			if err := im.loadInline(l, s); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		im.files.Known(s.File)
 		s.Sealed = s.Sealed || im.settings.Seal
 		im.untidy = im.untidy || s.Sealed && im.overdue(l, s)

@@ -1,7 +1,10 @@
 package image
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -9,26 +12,43 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// compactChunk is how much of a segment that is written anew is in memory.
+// compactChunk is how much of a segment that is being rewritten is in memory.
 const compactChunk = 1 << 20
 
-// Compact writes segments of a log anew as one: a segment that is mostly holes, has records that were put back or are to be overwritten, or is to be
-// compressed; or two that are small. It reports whether it found any. Their files are free after the next capture. An error changes nothing.
-func (im *Image) Compact(ctx context.Context) (bool, error) {
-	c := im.candidates()
-	if c == nil {
-		return false, nil
-	}
-	fresh, err := im.rewrite(ctx, c)
-	if err != nil {
-		im.files.Recycle([]uint64{fresh.File})
-		return true, err
-	}
-	im.replace(c, fresh)
-	return true, nil
+// compaction copies the live records of adjacent segments of a log into one.
+//
+// Nothing on disk refers to the copy before the next checkpoint, which syncs it first. The old files stay as they are
+// until that checkpoint is durable. So a crash at any point leaves either the old segments or the new one.
+type compaction struct {
+	log    *log
+	old    []*segment.Segment
+	inline bool  // the copy stays in memory
+	needed int64 // bytes to copy
+	waste  int64 // bytes to gain
+
+	// Set by prepare.
+	pack    bool
+	erased  uint64 // as the image had it
+	records int
 }
 
-// Untidy tells, once, that Compact has something to do which should not wait until more is written.
+func (c *compaction) add(s *segment.Segment, waste int64) {
+	c.old = append(c.old, s)
+	c.needed += s.Needed()
+	c.waste += waste
+}
+
+// yield is the bytes gained per byte copied.
+func (c *compaction) yield() float64 { return float64(c.waste) / float64(c.needed+segment.Page) }
+
+// Compact runs one routine compaction, and reports whether it found any. The old files are free after the next capture.
+// An error changes nothing.
+func (im *Image) Compact(ctx context.Context) (bool, error) {
+	done, err := im.Plan(Routine).Run(ctx, 0, math.MaxInt64, func() bool { return false })
+	return done || err != nil, err
+}
+
+// Untidy tells, once, that a routine plan has something to do which should not wait until more is written.
 func (im *Image) Untidy() bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -37,81 +57,90 @@ func (im *Image) Untidy() bool {
 	return untidy
 }
 
-func (im *Image) compresses(l *log) bool { return im.settings.Compress || l.compress }
-
-// overdue tells whether a complete segment is to be written anew whatever it holds.
-func (im *Image) overdue(l *log, s *segment.Segment) bool {
-	return s.Tainted || im.compresses(l) && !s.Packed()
-}
-
-// compaction is segments of a log that are being written anew.
-type compaction struct {
-	log    *log
-	old    []*segment.Segment
-	pack   bool
-	erased uint64 // as the image had it at the beginning
-}
-
-// candidates finds segments to write anew. Those with damage are left alone: they may be of use to
-// whoever repairs them.
-func (im *Image) candidates() *compaction {
-	im.mu.RLock()
-	defer im.mu.RUnlock()
-	if im.over() {
-		return nil
-	}
-	for _, l := range im.logs {
-		patched := l.patched()
-		for i, s := range l.segments {
-			if !l.movable(s) {
-				continue
-			}
-			if s.Sparse() || im.overdue(l, s) || patched.touches(span(s)) {
-				return &compaction{l, []*segment.Segment{s}, im.compresses(l), im.erased}
-			}
-			if i > 0 && s.Small() && l.segments[i-1].Small() && l.movable(l.segments[i-1]) {
-				return &compaction{l, []*segment.Segment{l.segments[i-1], s}, im.compresses(l), im.erased}
-			}
+// Run runs the next compactions: at least one, and more while they fit into budget bytes and interrupt returns false.
+// It drops those that need more than room bytes of new files, and those that fail. It reports whether it replaced any
+// segment, whose file is free after the next capture, and the first error.
+func (p *Plan) Run(ctx context.Context, budget, room int64, interrupt func() bool) (replaced bool, err error) {
+	for used := int64(0); !p.Empty() && ctx.Err() == nil; p.jobs = p.jobs[1:] {
+		c := p.jobs[0]
+		size := c.needed + 2*segment.Page
+		if used > 0 && (used+size > min(budget, room) || interrupt()) {
+			break
+		}
+		if size > room && !c.inline || !p.image.prepare(c) {
+			continue
+		}
+		used += size
+		fresh, failed := p.image.rewrite(ctx, c)
+		if failed == nil {
+			replaced = p.image.replace(c, fresh) || replaced
+			continue
+		}
+		if fresh.File != 0 {
+			p.image.files.Spend(fresh.File)
+			p.image.files.Recycle([]uint64{fresh.File})
+		}
+		if !errors.Is(failed, storage.ErrNoLog) { // else it was dropped meanwhile
+			err = cmp.Or(err, failed)
 		}
 	}
-	return nil
+	return replaced, err
 }
 
-// patched is where records were put back.
-func (l *log) patched() ranges {
-	var set ranges
-	for seq := range l.patches {
-		set = set.add(storage.Range{First: seq, Last: seq})
+// locate finds the old segments in their log, or returns -1 if one of them is gone.
+func (im *Image) locate(c *compaction) int {
+	l := c.log
+	at := slices.Index(l.segments, c.old[0])
+	if at < 0 || im.logs[l.id] != l || at+len(c.old) > len(l.segments) ||
+		!slices.Equal(l.segments[at:at+len(c.old)], c.old) {
+		return -1
 	}
-	return set
+	return at
 }
 
-// span is from the first record of a segment that lives to the last.
-func span(s *segment.Segment) storage.Range {
-	first, _ := s.First()
-	return storage.Range{First: first, Last: s.Last()}
+// prepare reports whether a compaction can still be done, and seals its last segment if that is open.
+func (im *Image) prepare(c *compaction) bool {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	last := c.old[len(c.old)-1]
+	if im.over() || im.locate(c) < 0 || last.Count() == 0 || !last.Sealed && c.log.placing {
+		return false
+	}
+	if !last.Sealed {
+		before := last.Tail()
+		last.Seal()
+		im.grown(last, before)
+	}
+	c.pack, c.erased = im.compresses(c.log) && !c.inline, im.erased
+	for _, s := range c.old {
+		c.records += s.Count()
+	}
+	return true
 }
 
-// movable tells whether a segment is complete and without damage.
-func (l *log) movable(s *segment.Segment) bool {
-	return s.Sealed && s.Count() > 0 && s.Tail() == 0 && !l.damage.touches(span(s))
-}
-
-// rewrite copies the records of segments that live into a new one, which nobody sees yet.
+// rewrite copies the live records into a new segment, which nobody sees yet.
 func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, error) {
-	l, old := c.log, c.old
-	head := segment.Head{Store: im.settings.Store, Log: l.id, File: im.files.Take(), Life: newLife()}
-	fresh := segment.New(head, im.settings.SegmentSize)
-	if c.pack {
-		fresh = segment.NewPacked(head, im.settings.SegmentSize)
-	}
 	im.mu.RLock()
-	first, last := span(old[0]).First, span(old[len(old)-1]).Last
+	first, last := span(c.old[0]).First, span(c.old[len(c.old)-1]).Last
+	capacity := im.settings.SegmentSize
 	im.mu.RUnlock()
+	head := segment.Head{Store: im.settings.Store, Log: c.log.id, Life: newLife()}
+	switch {
+	case c.inline:
+	case c.needed < int64(capacity)/4:
+		head.File = im.files.TakeNew()
+	default:
+		head.File = im.files.Take()
+	}
+	fresh := segment.New(head, capacity)
+	if c.pack {
+		fresh = segment.NewPacked(head, capacity)
+	}
 	var f storage.Frame
 	var record []byte
-	q := storage.Query{Log: l.id, From: first, To: last, Fields: storage.AllFields}
-	for f.More = true; f.More; q.From = f.Next {
+	q := storage.Query{Log: c.log.id, From: first, To: last, Fields: storage.AllFields}
+	// If the first or the last segment has been emptied meanwhile, the range is wrong, and replace discards the copy.
+	for f.More = first > 0 && last > 0; f.More; q.From = f.Next {
 		if err := ctx.Err(); err != nil {
 			return fresh, err
 		}
@@ -122,14 +151,21 @@ func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, 
 			record = frame.AppendRecord(record[:0], &f.Records[i])
 			fresh.Add(f.Records[i].Seq, record)
 		}
-		if fresh.Tail() >= compactChunk || c.pack && !f.More { // no record shares a piece with the index, which is made anew from them if it is damaged
+		// No record shares a compressed piece with the index, which is rebuilt from the records if it is damaged.
+		if !c.inline && (fresh.Tail() >= compactChunk || c.pack && !f.More) {
 			if err := im.writeOut(fresh); err != nil {
 				return fresh, err
 			}
 		}
 	}
+	if c.inline {
+		return fresh, nil
+	}
 	fresh.Seal()
-	return fresh, im.writeOut(fresh)
+	if err := im.writeOut(fresh); err != nil {
+		return fresh, err
+	}
+	return fresh, fresh.Cut(im.files)
 }
 
 // writeOut writes what a segment that nobody else sees holds in memory.
@@ -145,20 +181,61 @@ func (im *Image) writeOut(s *segment.Segment) error {
 	return nil
 }
 
-// replace puts a segment in the place of those that it was made from, if they are still there, without what was removed
-// from them meanwhile. What lives in them has not changed.
-func (im *Image) replace(c *compaction, fresh *segment.Segment) {
+// replace puts a copy in the place of the old segments, without the records that were removed from them meanwhile. It
+// reports false, and retires the copy, if one of them is gone.
+func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 	l, old := c.log, c.old
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	at := slices.Index(l.segments, old[0])
-	if at < 0 || im.logs[l.id] != l || at+len(old) > len(l.segments) || !slices.Equal(l.segments[at:at+len(old)], old) {
+	at := im.locate(c)
+	if c.inline {
+		if at >= 0 && at+len(old) < len(l.segments) {
+			fresh.Seal() // records were appended meanwhile, and only the last segment may be open
+		}
+		im.grown(fresh, 0)
+	}
+	if at < 0 || !im.catchUp(c, fresh) {
 		im.retire(fresh)
-		return
+		return false
+	}
+	if len(l.patches) > 0 {
+		fresh.Ascend(0, func(p segment.Place) bool {
+			delete(l.patches, p.Seq)
+			return true
+		})
+	}
+	im.uncount(l)
+	for _, s := range old {
+		l.records, l.size = l.records-uint64(s.Count()), l.size-s.Bytes()
+		if c.pack && s.File != 0 {
+			im.files.Spend(s.File)
+		}
+		im.retire(s)
+	}
+	l.records, l.size = l.records+uint64(fresh.Count()), l.size+fresh.Bytes()
+	l.segments = slices.Replace(l.segments, at, at+len(old), fresh)
+	im.recount(l)
+	im.sweep(l)
+	return true
+}
+
+// catchUp removes from a copy what was removed from the old segments while it was made. It reports whether
+// the copy has all their records.
+func (im *Image) catchUp(c *compaction, fresh *segment.Segment) bool {
+	records := 0
+	for _, s := range c.old {
+		records += s.Count()
+	}
+	if records == c.records && records == fresh.Count() {
+		return true // sealed segments only lose records
 	}
 	var gone []uint64
+	old := c.old
 	fresh.Ascend(0, func(p segment.Place) bool {
-		if !slices.ContainsFunc(old, func(s *segment.Segment) bool { _, ok := s.Find(p.Seq); return ok }) {
+		for len(old) > 1 && old[0].Last() < p.Seq {
+			old = old[1:]
+		}
+		if _, ok := old[0].Find(p.Seq); !ok {
 			gone = append(gone, p.Seq)
 		}
 		return true
@@ -170,21 +247,6 @@ func (im *Image) replace(c *compaction, fresh *segment.Segment) {
 	for _, seq := range gone {
 		fresh.Remove(seq, seq, erase)
 	}
-	fresh.RemoveAfter(old[len(old)-1].Last()) // the log may have been truncated, and have these sequences again
-	fresh.Ascend(0, func(p segment.Place) bool {
-		delete(l.patches, p.Seq)
-		return true
-	})
-	im.uncount(l)
-	for _, s := range old {
-		l.records, l.size = l.records-uint64(s.Count()), l.size-s.Bytes()
-		if c.pack {
-			im.files.Spend(s.File)
-		}
-		im.retire(s)
-	}
-	l.records, l.size = l.records+uint64(fresh.Count()), l.size+fresh.Bytes()
-	l.segments = slices.Replace(l.segments, at, at+len(old), fresh)
-	im.recount(l)
-	im.sweep(l)
+	fresh.RemoveAfter(c.old[len(c.old)-1].Last()) // the log may have been truncated, and have these sequences again
+	return fresh.Count() == records
 }

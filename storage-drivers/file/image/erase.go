@@ -34,7 +34,7 @@ func (im *Image) erase(p segment.Place) {
 func (im *Image) Erasing() bool {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
-	return len(im.erasures) > 0
+	return len(im.erasures) > 0 || im.inlineStale
 }
 
 // Erase overwrites what was to be overwritten at the time of the capture, and makes that durable. The capture must be durable: it

@@ -20,6 +20,8 @@ type Settings struct {
 	SegmentSize uint32
 	Compress    bool // all logs, not only those that ask for it
 	Seal        bool // segments that were loaded are not added to, as after a store that was not closed
+	// InlineFrom is the number of logs from which small ones are kept in the checkpoint, without a file; 0 for never.
+	InlineFrom int
 }
 
 // Mark is a moment in the life of a store.
@@ -61,8 +63,15 @@ type Image struct {
 	erased   uint64   // records that were to be overwritten, ever
 	untidy   bool     // see Untidy
 	retired  []uint64 // files that are not needed after the next capture is durable
-	failed   error    // a segment could not be written: nothing more is written
-	closed   bool
+	placing  []*log   // that Place has reserved room in, until the group is applied
+
+	inlined     int64 // bytes of records that the last capture has itself
+	inlineStale bool  // one of them was erased since
+
+	observed map[*segment.Segment]observation // by the last periodic Plan
+
+	failed error // a segment could not be written: nothing more is written
+	closed bool
 }
 
 // New makes an empty image.
@@ -113,6 +122,20 @@ func (im *Image) Unwritten() int64 {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
 	return im.held
+}
+
+// Retired tells whether files wait for the next capture to be free.
+func (im *Image) Retired() bool {
+	im.mu.RLock()
+	defer im.mu.RUnlock()
+	return len(im.retired) > 0
+}
+
+// Resize changes the size of the segments that are begun from now on.
+func (im *Image) Resize(segmentSize uint32) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	im.settings.SegmentSize = segmentSize
 }
 
 // Shrunk is by how many bytes the records have become less since the last capture. Their room is not free before the next one.
@@ -182,6 +205,10 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 		im.retired = append(im.retired, file)
 	}
 	clear(im.detached)
+	for _, l := range im.placing {
+		l.placing = false
+	}
+	im.placing = nil
 	im.mark.Applied, im.mark.Position = last, after
 	if im.lowOnMemory() {
 		im.changed.Broadcast()

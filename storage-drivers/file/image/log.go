@@ -22,6 +22,8 @@ type log struct {
 	records  uint64 // that live, in all segments
 	size     uint64 // what they count for
 	compress bool   // its last append asked for that
+	placing  bool   // Place has reserved room in its open segment, which must stay open until that is applied
+	inlined  bool   // the last capture has records of it
 	cut      *storage.Cut
 	damage   ranges
 	// patches are the records that were put back in the place of damaged ones, as a frame has them,
@@ -119,6 +121,8 @@ func (im *Image) grown(s *segment.Segment, before int) {
 // remove removes a range of records.
 func (im *Image) remove(l *log, r storage.Range, erase bool) {
 	l.forget(r)
+	im.inlineStale = im.inlineStale || erase && l.inlined
+	emptied := false
 	for i := l.at(r.First); i < len(l.segments); i++ {
 		s := l.segments[i]
 		if first, ok := s.First(); !ok || first > r.Last {
@@ -129,8 +133,11 @@ func (im *Image) remove(l *log, r storage.Range, erase bool) {
 			removed = im.erase
 		}
 		l.change(s, func() { s.Remove(r.First, r.Last, removed) })
+		emptied = emptied || s.Count() == 0
 	}
-	im.sweep(l)
+	if emptied {
+		im.sweep(l)
+	}
 }
 
 // change does something to a segment of a log and keeps the log's numbers right.
@@ -187,14 +194,18 @@ func (im *Image) truncateBefore(l *log, seq uint64) {
 		return
 	}
 	l.forget(storage.Range{Last: seq - 1})
+	emptied := false
 	for _, s := range l.segments {
 		if first, ok := s.First(); !ok || first >= seq {
 			break
 		}
 		l.change(s, func() { s.RemoveBefore(seq) })
+		emptied = emptied || s.Count() == 0
 	}
 	l.last = max(l.last, seq-1)
-	im.sweep(l)
+	if emptied {
+		im.sweep(l)
+	}
 }
 
 func (im *Image) truncateAfter(l *log, seq uint64) {

@@ -79,6 +79,10 @@ func (im *Image) reserve(frames []byte, batches int, logs map[storage.LogID]*pla
 	if err := im.drain(logs); err != nil {
 		return journal, nil, err
 	}
+	for _, p := range logs {
+		p.log.placing = true
+		im.placing = append(im.placing, p.log)
+	}
 	var rows []*segment.Row
 	journal, start := frame.Begin(journal)
 	err := eachOp(frames, batches, frame.ReadKnown, func(op *frame.Op) error {

@@ -84,10 +84,8 @@ func Empty(d disk.Disk, dir string) (bool, error) {
 func LastEpoch(d disk.Disk, dir string, store Store) (uint64, error) {
 	var last uint64
 	err := eachFile(d, dir, store, func(f *file) error {
-		h, whole, err := (&replay{file: f, at: Position{Offset: Page}}).load()
-		if whole {
-			last = max(last, h.epoch)
-		}
+		h, _, err := (&replay{file: f, at: Position{Offset: Page}}).load() // Trim may have cut the group's body off
+		last = max(last, h.epoch)
 		return err
 	})
 	return last, err
@@ -241,6 +239,7 @@ func (p *replay) end() (End, error) {
 		return end, err
 	}
 	if h.follows(p.at) {
+		p.size = max(p.size, int64(h.pages)*Page)
 		end.Why = fmt.Sprintf("group %d is not whole", p.at.Number)
 		end.Bytes = int64(h.length)
 		p.lost(p.buf[min(HeaderSize, len(p.buf)):min(HeaderSize+int(h.length), len(p.buf))])

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
@@ -31,7 +32,10 @@ type Ring struct {
 	disk  disk.Disk
 	dir   string
 	store Store
-	size  int64 // of a file
+
+	size    atomic.Int64 // of a file
+	bytes   atomic.Int64 // length of all files
+	written atomic.Int64 // bytes of groups with batches, ever
 
 	// Elsewhere makes durable what the groups tell of and do not have, if it is set. It belongs to each sync, and comes last: what it waits for may be on its
 	// way meanwhile.
@@ -60,7 +64,8 @@ type Ring struct {
 // Open opens the files of a journal for writing. Files that are not what they should be are
 // left alone.
 func Open(d disk.Disk, dir string, store Store, size int64) (*Ring, error) {
-	r := &Ring{disk: d, dir: dir, store: store, size: size, next: 1}
+	r := &Ring{disk: d, dir: dir, store: store, next: 1}
+	r.size.Store(size)
 	r.released.L = &r.mu
 	entries, err := d.List(dir)
 	if err != nil {
@@ -80,6 +85,7 @@ func Open(d disk.Disk, dir string, store Store, size int64) (*Ring, error) {
 			return nil, errors.Join(r.wrap(id, err), r.Close())
 		}
 		r.free = append(r.free, f)
+		r.bytes.Add(f.written)
 	}
 	if err := d.SyncDir(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("journal: %w", err), r.Close())
@@ -124,6 +130,7 @@ func (r *Ring) dropBad() error {
 	r.free = slices.DeleteFunc(r.free, func(f *file) bool {
 		if f.bad != nil {
 			err = errors.Join(err, f.Close())
+			r.bytes.Add(-f.written)
 		}
 		return f.bad != nil
 	})
@@ -136,11 +143,13 @@ func (r *Ring) takeFree(epoch, number uint64) (*file, error) {
 		return nil, err
 	}
 	if len(r.free) == 0 {
-		f, err := createFile(r.disk, r.dir, r.store, r.next, r.size)
+		f, err := createFile(r.disk, r.dir, r.store, r.next, r.size.Load())
 		if err != nil {
+			_ = r.disk.Remove(fileName(r.dir, r.next)) // what was written of it; else the next attempt overwrites it
 			return nil, r.wrap(r.next, err)
 		}
 		r.next++
+		r.bytes.Add(f.written)
 		r.free = append(r.free, f)
 	}
 	f := r.free[0]
@@ -210,11 +219,12 @@ func (r *Ring) writePages(p []byte) (err error) {
 
 func (r *Ring) write(group []byte, first uint64, batches int) ([]byte, error) {
 	length := len(group) - HeaderSize
-	if r.at.Offset > Page && r.at.Offset+padded(length)+Page > r.size {
+	if r.at.Offset > Page && r.at.Offset+padded(length)+Page > r.size.Load() {
 		if err := r.turn(); err != nil {
 			return group, err
 		}
 	}
+	r.written.Add(padded(length))
 	return r.put(group, header{
 		kind: kindFrames, first: first, length: uint32(length), batches: uint32(batches),
 		bodySum: crc32.Checksum(group[HeaderSize:], castagnoli),
@@ -229,6 +239,9 @@ func Frames(group []byte) []byte {
 // put writes a group where the last one ended.
 func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	end := r.at.Offset + padded(len(group)-HeaderSize)
+	if before := r.current.written; end >= before {
+		defer func() { r.bytes.Add(r.current.written - before) }()
+	}
 	if err := r.extend(end); err != nil {
 		return group, r.fail(err)
 	}
@@ -246,10 +259,11 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	return group, nil
 }
 
-// extend fills the file with zeros behind a group that is going to end beyond it. That is durable before the group says so.
+// extend fills the file with zeros behind a group that is going to reach its end. That is durable before the group says
+// so. The group thus begins within the old length, where a replay finds it even if the file is cut back to that.
 func (r *Ring) extend(end int64) error {
-	to := min(end+fillStep, r.size)
-	if end <= r.current.written || to <= end {
+	to := min(end+fillStep, r.size.Load())
+	if end < r.current.written || to <= end {
 		return nil
 	}
 	if err := r.current.fill(end, to); err != nil || r.Unhurried {
@@ -316,7 +330,13 @@ func (r *Ring) turn() error {
 	if err != nil {
 		return err
 	}
-	if _, err = r.put(make([]byte, HeaderSize, Page), header{kind: kindTurn, first: f.id}); err == nil {
+	return r.turnTo(f)
+}
+
+// turnTo is turn to a file from takeFree.
+func (r *Ring) turnTo(f *file) error {
+	_, err := r.put(make([]byte, HeaderSize, Page), header{kind: kindTurn, first: f.id})
+	if err == nil {
 		err = r.Sync()
 	}
 	r.mu.Lock()
@@ -351,8 +371,8 @@ func (r *Ring) Release(p Position) {
 		for _, f := range r.used[:i] {
 			if f.bad == nil {
 				r.free = append(r.free, f)
-			} else if f.Close() == nil {
-				_ = r.disk.Remove(fileName(r.dir, f.id)) // else the next Open finds it
+			} else {
+				r.remove(f)
 			}
 		}
 		r.used = slices.Delete(r.used, 0, i)

@@ -31,7 +31,7 @@ func (w *watched) Hasten(off, n int64) { w.hastened = append(w.hastened, [2]int6
 func watch(t *testing.T) (*Ring, *watched) {
 	t.Helper()
 	r := ring(t, faulty.New())
-	r.size = 8 * hastenStep
+	r.Resize(8 * hastenStep)
 	begin(t, r, 1, 1)
 	w := &watched{File: r.current.File}
 	r.current.File = w

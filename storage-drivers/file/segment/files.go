@@ -22,24 +22,28 @@ const suffix = ".segment"
 type Files struct {
 	disk disk.Disk
 	dir  string
-	max  int   // files open, beyond those in use
-	keep int64 // bytes of free files
-	size int64 // of a file that was used in full, for counting the above
+	max  int // files open, beyond those in use
 
-	mu    sync.Mutex
-	open  map[uint64]*File
-	idle  list.List       // of *File: open and in use by nobody, those used last in front
-	free  []uint64        // to be overwritten
-	spent map[uint64]bool // to be removed rather than overwritten, when they are handed back
-	next  uint64
-	trial []uint64      // taken since Try; nil unless that is going on
-	fresh bool          // files were made since the directory was synced
-	lost  error         // of a sync: nobody knows what is durable since
-	much  chan struct{} // told that much was written
-	since int           // bytes written since then
+	mu      sync.Mutex
+	keep    int64 // bytes of spares
+	size    int64 // of a file that was used in full, for counting the above
+	open    map[uint64]*File
+	idle    list.List        // of *File: open and in use by nobody, those used last in front
+	spares  []spare          // the newest last
+	spent   map[uint64]bool  // to be removed rather than overwritten, when they are handed back
+	removed map[uint64]bool  // closed, and still to be unlinked
+	sizes   map[uint64]int64 // length of each file
+	bytes   int64            // their sum
+	next    uint64
+	trial   []uint64      // taken since Try; nil unless that is going on
+	fresh   bool          // files were made since the directory was synced
+	lost    error         // of a sync: nobody knows what is durable since
+	much    chan struct{} // told that much was written
+	since   int           // bytes written since then
 
-	syncing sync.Mutex // held by Sync
-	listing sync.Mutex // held while the directory is synced
+	syncing   sync.Mutex // held by Sync
+	listing   sync.Mutex // held while the directory is synced
+	unlinking sync.Mutex // held by unlink and Retain; taken before mu
 }
 
 // behindSize is how many bytes are written before SyncBehind has them synced.
@@ -50,6 +54,7 @@ type File struct {
 	disk.File
 	ID uint64
 
+	files    *Files
 	users    int
 	readOnly bool
 	dirty    bool // written since the last sync
@@ -73,7 +78,11 @@ func (file *File) settle() error {
 
 // OpenFiles reads the directory. Every file counts as in use until Retain.
 func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, error) {
-	f := &Files{disk: d, dir: dir, max: maxOpen, keep: keep, size: size, open: make(map[uint64]*File), spent: make(map[uint64]bool), next: 1, much: make(chan struct{}, 1)}
+	f := &Files{
+		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1, much: make(chan struct{}, 1),
+		open: make(map[uint64]*File), spent: make(map[uint64]bool), removed: make(map[uint64]bool),
+		sizes: make(map[uint64]int64),
+	}
 	entries, err := d.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("segments: %w", err)
@@ -81,6 +90,8 @@ func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, 
 	for _, entry := range entries {
 		if id, ok := fileID(entry.Name); ok {
 			f.next = max(f.next, id+1)
+			f.sizes[id] = entry.Size
+			f.bytes += entry.Size
 		}
 	}
 	return f, nil
@@ -99,57 +110,6 @@ func fileID(name string) (uint64, bool) {
 
 // Place says where a file is, for messages.
 func (f *Files) Place(id uint64) string { return f.disk.Place(f.name(id)) }
-
-// Take picks a file for a new segment: one that is free, else a new one. Nothing is done on disk.
-func (f *Files) Take() uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	id := f.next
-	if n := len(f.free); n > 0 {
-		id, f.free = f.free[n-1], f.free[:n-1]
-	} else {
-		f.next++
-	}
-	if f.trial != nil {
-		f.trial = append(f.trial, id)
-	}
-	return id
-}
-
-// Try begins something that may be given up. undo removes the files that are taken from now on, unless Confirm was called first.
-func (f *Files) Try() (undo func()) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.trial = []uint64{}
-	return func() { f.removeAll(&f.trial) }
-}
-
-// Confirm says that a checkpoint may name any file that was taken.
-func (f *Files) Confirm() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.trial = nil
-}
-
-// Shrink removes the free files, so that the disk has room for others.
-func (f *Files) Shrink() { f.removeAll(&f.free) }
-
-// removeAll removes the files of a list that mu guards, and empties it.
-func (f *Files) removeAll(ids *[]uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, id := range *ids {
-		f.remove(id)
-	}
-	*ids = nil
-}
-
-// Known says that a file belongs to a segment, even if it is not there.
-func (f *Files) Known(id uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.next = max(f.next, id+1)
-}
 
 // Use opens a file, if it is not open, for the time until Done. A file that is only to be read
 // needs no disk that can be written.
@@ -179,6 +139,9 @@ func (f *Files) Use(id uint64, mode disk.Mode) (*File, error) {
 }
 
 func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
+	if f.removed[id] {
+		return nil, &fs.PathError{Op: "open", Path: f.Place(id), Err: fs.ErrNotExist}
+	}
 	wanted := mode
 	if mode == disk.ReadOnly {
 		mode = disk.Existing
@@ -186,11 +149,11 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 	opened, err := f.disk.Open(f.name(id), mode)
 	if err == nil {
 		f.fresh = f.fresh || mode == disk.Create
-		return &File{File: opened, ID: id}, nil
+		return &File{File: opened, ID: id, files: f}, nil
 	}
 	if wanted == disk.ReadOnly && !errors.Is(err, fs.ErrNotExist) {
 		if opened, second := f.disk.Open(f.name(id), wanted); second == nil {
-			return &File{File: opened, ID: id, readOnly: true}, nil
+			return &File{File: opened, ID: id, files: f, readOnly: true}, nil
 		}
 	}
 	return nil, err
@@ -365,7 +328,7 @@ func (f *Files) syncEach(dirty []*File) error {
 	var running sync.WaitGroup
 	if len(dirty) >= manyFiles { // the syncs then share the file system's journal commits
 		for _, file := range dirty {
-			file.Hasten(0, f.size)
+			file.Hasten(0, f.Size(file.ID))
 		}
 	}
 	errs := make([]error, min(syncers, 1+len(dirty)/manyFiles))
@@ -387,79 +350,9 @@ func (f *Files) settle(file *File) error {
 	return nil
 }
 
-// Spend has a file removed when it is handed back, whatever room there is for free ones.
-func (f *Files) Spend(id uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.spent[id] = true
-}
-
-// Recycle hands files back: the next segments overwrite them, once nobody uses them any more. Beyond the bytes to keep they
-// are removed.
-func (f *Files) Recycle(ids []uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.recycle(ids)
-}
-
-func (f *Files) recycle(ids []uint64) {
-	for _, id := range ids {
-		if file := f.open[id]; file != nil && file.users > 0 {
-			file.retired = true
-			continue
-		}
-		f.release(id)
-	}
-}
-
-// release puts a file among the free ones, or removes it.
-func (f *Files) release(id uint64) {
-	if file := f.open[id]; file != nil {
-		file.retired, file.dirty = false, false
-	}
-	if !f.spent[id] && int64(len(f.free)+1)*f.size <= f.keep {
-		f.free = append(f.free, id)
-		return
-	}
-	f.remove(id)
-}
-
-// remove removes a file. One that cannot be removed stays, and is found again when the store is opened.
-func (f *Files) remove(id uint64) {
-	delete(f.spent, id)
-	file := f.open[id]
-	if file != nil && file.element != nil {
-		file.dirty = false
-		if f.close(file) != nil {
-			return
-		}
-	}
-	if file == nil || file.users == 0 {
-		_ = f.disk.Remove(f.name(id)) // found again at the next opening
-	}
-}
-
-// Retain says which files are in use; all others of the directory are free.
-func (f *Files) Retain(used map[uint64]bool) error {
-	entries, err := f.disk.List(f.dir)
-	if err != nil {
-		return fmt.Errorf("segments: %w", err)
-	}
-	var ids []uint64
-	for _, entry := range entries {
-		if id, ok := fileID(entry.Name); ok && !used[id] {
-			ids = append(ids, id)
-		}
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.free = f.free[:0] // a file must not be among them twice
-	f.recycle(ids)
-	return nil
-}
-
 // Close closes all files. Nobody may use one.
 func (f *Files) Close() error {
+	f.unlink()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var err error

@@ -211,6 +211,10 @@ func (s *Segment) Descend(from uint64, visit func(Place) bool) bool {
 
 // Remove removes the records of a range that live, and tells removed, if it is not nil, where each was.
 func (s *Segment) Remove(first, last uint64, removed func(Place)) {
+	if removed == nil && len(s.runs) > 0 && first <= s.runs[0].seq && last >= s.Last() {
+		s.removeAll()
+		return
+	}
 	for _, r := range s.runs[s.runAt(first):] {
 		if r.seq > last {
 			break
@@ -230,6 +234,9 @@ func (s *Segment) Remove(first, last uint64, removed func(Place)) {
 	}
 	s.trim()
 }
+
+// removeAll removes all records without visiting them.
+func (s *Segment) removeAll() { s.runs, s.count, s.bytes = s.runs[:0], 0, 0 }
 
 func (s *Segment) kill(entry uint32) {
 	s.bytes -= s.size(entry)
@@ -265,6 +272,10 @@ func (r *run) cutFirst(n uint32) {
 
 // RemoveBefore removes all records below a sequence.
 func (s *Segment) RemoveBefore(seq uint64) {
+	if seq > s.Last() {
+		s.removeAll()
+		return
+	}
 	i := s.runAt(seq)
 	for k := range i {
 		s.forget(s.runs[k].entry, s.runs[k].n)
@@ -307,16 +318,3 @@ func (s *Segment) forget(entry, n uint32) {
 		}
 	}
 }
-
-// Sparse tells whether more of a sealed segment is wasted than lives.
-func (s *Segment) Sparse() bool {
-	live := s.live()
-	waste := uint64(s.end-Page) - live
-	return s.Sealed && !s.Lost && waste > live && waste > Page
-}
-
-// Small tells whether the records of a sealed segment that live take less than a quarter of one.
-func (s *Segment) Small() bool { return s.Sealed && s.live() < uint64(s.Capacity)/4 }
-
-// live is what the records that live take.
-func (s *Segment) live() uint64 { return s.bytes + uint64(s.count)*frame.HeaderSize }

@@ -1,0 +1,56 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/storage-drivers/file/disk"
+	"github.com/trellismq/trellis/storage-drivers/file/frame"
+)
+
+// Needed is the most that the live records take in a file of their own, without the file's header and padding.
+func (s *Segment) Needed() int64 {
+	live := int64(s.live())
+	return live + 2*int64(s.count) + live>>13 + blockHead // an index entry has two bytes below 16 KiB
+}
+
+// Waste is how many bytes shorter a file of the given length would be if it held only the live records.
+func (s *Segment) Waste(length int64) int64 {
+	needed := s.Needed()
+	if s.Packed() {
+		plain := int64(s.end - Page)
+		return int64(float64(length-Page) * float64(max(plain-needed, 0)) / float64(max(plain, 1)))
+	}
+	return max(length-Page-(needed+Page-1)/Page*Page, 0)
+}
+
+// Cut truncates the file of a sealed, written segment behind its last page. It may have held a longer one before.
+func (s *Segment) Cut(files *Files) error {
+	length := (int64(s.end) + Page - 1) / Page * Page
+	if s.Packed() || files.Size(s.File) <= length {
+		return nil
+	}
+	file, err := files.Use(s.File, disk.Existing)
+	if err != nil {
+		return fmt.Errorf("segment: %w", err)
+	}
+	err = file.Truncate(length)
+	files.Wrote(file, 0)
+	if err = errors.Join(err, files.Done(file)); err != nil {
+		return fmt.Errorf("truncating %s: %w", files.Place(s.File), err)
+	}
+	return nil
+}
+
+// Sparse tells whether more of a sealed segment is wasted than lives.
+func (s *Segment) Sparse() bool {
+	live := s.live()
+	waste := uint64(s.end-Page) - live
+	return s.Sealed && !s.Lost && waste > live && waste > Page
+}
+
+// Small tells whether the records of a sealed segment that live take less than a quarter of one.
+func (s *Segment) Small() bool { return s.Sealed && s.live() < uint64(s.Capacity)/4 }
+
+// live is what the records that live take.
+func (s *Segment) live() uint64 { return s.bytes + uint64(s.count)*frame.HeaderSize }

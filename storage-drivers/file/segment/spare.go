@@ -1,0 +1,233 @@
+package segment
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The life of a file: Take gives it to a segment, Recycle hands it back, and then it is a spare that Take gives out
+// again, or it is removed. Files also counts their sizes.
+
+// spare is a file that waits to be overwritten.
+type spare struct {
+	id  uint64
+	age int // calls of Expire since it became one
+}
+
+// Take picks a file for a new segment: a spare, else a new one. Nothing is done on disk.
+func (f *Files) Take() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	id := f.next
+	if n := len(f.spares); n > 0 {
+		id, f.spares = f.spares[n-1].id, f.spares[:n-1]
+	} else {
+		f.next++
+	}
+	if f.trial != nil {
+		f.trial = append(f.trial, id)
+	}
+	return id
+}
+
+// TakeNew is Take for a small segment, which would waste most of a spare. It must not be called during Try.
+func (f *Files) TakeNew() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.next++
+	return f.next - 1
+}
+
+// Try begins something that may be given up. undo removes the files that are taken from now on, unless Confirm was
+// called first.
+func (f *Files) Try() (undo func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.trial = []uint64{}
+	return func() {
+		defer f.unlink()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for _, id := range f.trial {
+			f.remove(id)
+		}
+		f.trial = nil
+	}
+}
+
+// Confirm says that a checkpoint may name any file that was taken.
+func (f *Files) Confirm() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.trial = nil
+}
+
+// Known says that a file belongs to a segment, even if it is not there.
+func (f *Files) Known(id uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.next = max(f.next, id+1)
+}
+
+// Spend has a file removed when it is handed back, whatever room there is for spares.
+func (f *Files) Spend(id uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.spent[id] = true
+}
+
+// Recycle hands files back. Once nobody reads them they become spares, or are removed if there are enough.
+func (f *Files) Recycle(ids []uint64) {
+	defer f.unlink()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.recycle(ids)
+}
+
+func (f *Files) recycle(ids []uint64) {
+	for _, id := range ids {
+		if file := f.open[id]; file != nil && file.users > 0 {
+			file.retired = true
+			continue
+		}
+		f.release(id)
+	}
+}
+
+// release makes a file a spare, or removes it. A file that is much longer than a segment is not kept: the next segment
+// would leave the rest of it unused.
+func (f *Files) release(id uint64) {
+	if file := f.open[id]; file != nil {
+		file.retired, file.dirty = false, false
+	}
+	size := f.sizes[id]
+	if f.spent[id] || size > f.size+f.size/8+2*Page || int64(len(f.spares)+1)*f.size > f.keep {
+		f.remove(id)
+		return
+	}
+	f.spares = append(f.spares, spare{id: id})
+}
+
+// Resize changes the size of a full segment, and how many bytes of spares are kept from now on.
+func (f *Files) Resize(size, keep int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.size, f.keep = size, keep
+}
+
+// Shrink removes all spares.
+func (f *Files) Shrink() { f.Expire(0) }
+
+// Expire removes the spares that have not been taken during the last maxAge calls.
+func (f *Files) Expire(maxAge int) {
+	defer f.unlink()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range f.spares {
+		f.spares[i].age++
+	}
+	f.spares = slices.DeleteFunc(f.spares, func(s spare) bool {
+		if s.age <= maxAge {
+			return false
+		}
+		f.remove(s.id)
+		return true
+	})
+}
+
+// remove closes a file and leaves it to unlink. One that is in use stays, and is found again by Retain.
+func (f *Files) remove(id uint64) {
+	delete(f.spent, id)
+	if file := f.open[id]; file != nil {
+		file.dirty = false
+		if file.users > 0 || f.close(file) != nil {
+			return
+		}
+	}
+	f.removed[id] = true
+}
+
+// unlink takes removed files off the disk. It runs without mu, since unlinking a large file is slow.
+func (f *Files) unlink() {
+	f.unlinking.Lock()
+	defer f.unlinking.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id := range f.removed {
+		f.mu.Unlock()
+		_ = f.disk.Remove(f.name(id)) // a file that stays is found again by Retain
+		f.mu.Lock()
+		delete(f.removed, id)
+		f.bytes -= f.sizes[id]
+		delete(f.sizes, id)
+	}
+}
+
+// Retain says which files are in use; all others of the directory are handed back. Nothing may be written meanwhile.
+func (f *Files) Retain(used map[uint64]bool) error {
+	defer f.unlink()
+	f.unlinking.Lock() // a file that is being unlinked must not become a spare
+	defer f.unlinking.Unlock()
+	entries, err := f.disk.List(f.dir)
+	if err != nil {
+		return fmt.Errorf("segments: %w", err)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.sizes)
+	f.bytes = 0
+	var ids []uint64
+	for _, entry := range entries {
+		id, ok := fileID(entry.Name)
+		if !ok {
+			continue
+		}
+		f.sizes[id] = entry.Size
+		f.bytes += entry.Size
+		if !used[id] && !f.removed[id] {
+			ids = append(ids, id)
+		}
+	}
+	f.spares = f.spares[:0] // a file must not be among them twice
+	f.recycle(ids)
+	return nil
+}
+
+// Size is the length of one file in bytes, 0 if it has not been written.
+func (f *Files) Size(id uint64) int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.sizes[id]
+}
+
+// Usage returns the length of all files together, and how many of them are not spares.
+func (f *Files) Usage() (bytes int64, inUse int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.bytes, len(f.sizes) - len(f.spares)
+}
+
+// WriteAt implements io.WriterAt, and counts the growth of the file.
+func (file *File) WriteAt(p []byte, off int64) (int, error) {
+	f := file.files
+	f.mu.Lock()
+	if growth := off + int64(len(p)) - f.sizes[file.ID]; growth > 0 {
+		f.sizes[file.ID] += growth
+		f.bytes += growth
+	}
+	f.mu.Unlock()
+	return file.File.WriteAt(p, off)
+}
+
+// Truncate sets the length of the file, and counts the change.
+func (file *File) Truncate(size int64) error {
+	if err := file.File.Truncate(size); err != nil {
+		return err
+	}
+	f := file.files
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.bytes += size - f.sizes[file.ID]
+	f.sizes[file.ID] = size
+	return nil
+}
