@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// advertised is the address that clients are told of instead of the listener's.
+// advertised is the address that INFO gives in place of the listener's.
 type advertised struct {
 	host string // empty: the listener's
 	port int    // 0: the listener's
 }
 
-// AdvertiseError says that an address to be advertised is none.
+// AdvertiseError says that Options.ClientAdvertise is not a valid address.
 type AdvertiseError struct {
 	Value string
 	Err   error
@@ -25,7 +25,7 @@ func (e *AdvertiseError) Error() string {
 
 func (e *AdvertiseError) Unwrap() error { return e.Err }
 
-// parseAdvertise reads host or host:port. A port of 0 or -1 is the listener's.
+// parseAdvertise parses host or host:port. A port of 0 or -1 is the listener's.
 func parseAdvertise(text string) (advertised, error) {
 	host, port := text, "0"
 	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {
@@ -41,22 +41,4 @@ func parseAdvertise(text string) (advertised, error) {
 		return advertised{}, &AdvertiseError{text, err}
 	}
 	return advertised{strings.TrimSpace(host), max(n, 0)}, nil
-}
-
-// over is the address to tell of a listener.
-func (a advertised) over(host string, port int) (string, int) {
-	if a.host == "" {
-		return host, port
-	}
-	if a.port > 0 {
-		port = a.port
-	}
-	return a.host, port
-}
-
-// advertised is what the options say; nothing if that is no address, which New and
-// Prepare have looked at.
-func (o *Options) advertised() advertised {
-	a, _ := parseAdvertise(o.ClientAdvertise)
-	return a
 }

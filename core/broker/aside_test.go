@@ -436,7 +436,7 @@ func TestLoopsAreCut(t *testing.T) {
 	if n := swap.asked.Load(); n != 6 {
 		t.Errorf("asked %d times about 3 requests that two accounts hand on", n)
 	}
-	if !log.has("would go round between accounts") {
+	if !log.has("form a service import cycle") {
 		t.Error("not reported")
 	}
 }

@@ -1,302 +1,151 @@
 package broker
 
 import (
+	"cmp"
 	"crypto/tls"
 	"net/netip"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/internal/core/natsclient"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Client is one client connection: the session of a stock NATS client over any
-// transport. A transport feeds it with Ingest and EndBatch from one goroutine,
-// its own; everything else may come from anywhere.
-type Client struct {
-	broker *Broker
-	target Target
-	source Source
-	parser protocol.Parser
-	ctype  auth.ConnectionType
-	remote atomic.Pointer[netip.AddrPort] // another once a PROXY header was read
-	nonce  []byte
-	start  time.Time
+// Client is one client connection. Its transport calls Ingest, Await, Missing, EndBatch and Finish from one
+// goroutine; any goroutine may call the other methods.
+type Client session.Conn
 
-	// Of the transport's goroutine, or of the one that handles CONNECT while the
-	// transport waits for it.
-	options       connectOptions
-	expectConnect bool
-	connected     bool     // CONNECT was accepted
-	special       bool     // publishes need more than delivery: verbose, pedantic, traced
-	greeted       bool     // the INFO behind the first PONG was sent
-	registered    bool     // counted in its account
-	active        bool     // this batch had an operation that shows life: any but PONG
-	changed       bool     // this batch changed the subscriptions
-	transit       *transit // messages on their way through transformers; nil in most batches
-	inForce       *limits  // that the members below and the parser were set from
-	granted       *session // that the identity and the source were set from
+func (c *Client) conn() *session.Conn { return (*session.Conn)(c) }
 
-	identity   *auth.Identity
-	session    atomic.Pointer[session] // nil until credentials were accepted; set under mu
-	who        atomic.Pointer[identified]
-	maxPayload atomic.Int64
-	maxSubs    atomic.Int64
-	worked     atomic.Int64 // last publish or change of subscriptions, Unix ns
-	informed   atomic.Bool  // may get asynchronous INFO
-	expelled   atomic.Bool  // somebody is telling why the client is closed
-	// filtersStreams is set once a subscription enables the filter of stored subjects, until permissions are
-	// reviewed. See account.Permissions.EnablesStreamFilter.
-	filtersStreams atomic.Bool
-
-	secured   atomic.Pointer[tls.Conn] // nil in clear
-	certified bool                     // the certificate names the user
-	first     bool                     // the handshake came before INFO; may be read once secured is set
-	unread    int                      // bytes at hand from a violation of the protocol on
-
-	ping   pinger
-	authBy clock.Timer // CONNECT is due
-	expiry clock.Timer
-	linger clock.Timer // the rest of the output is due
-
-	mu struct {
-		sync.Mutex
-		closed bool
-		reason CloseReason
-		stop   time.Time
-		subs   map[string]*Subscription
-		final  map[string]*Subscription // subs, once closed
-		parked *parked
-	}
+// Conn describes a connection on a custom [Transport].
+type Conn struct {
+	Transport Transport
+	Type      auth.ConnectionType // default STANDARD
+	Remote    netip.AddrPort
 }
 
-// Status tells a transport how to go on after Ingest.
+// Attach adds a NATS client on a custom transport and sends it INFO. The transport then feeds the client, and calls
+// Finish at the end. A client over the connection limit is returned too; its first Ingest returns Closed.
+func (b *Broker) Attach(conn Conn) (*Client, error) {
+	c, err := b.sessions.Attach(new(b.nats.Protocol(cmp.Or(conn.Type, auth.Standard))), conn.Transport, conn.Remote)
+	return (*Client)(c), err
+}
+
+// Connections returns the number of client connections.
+func (b *Broker) Connections() int { return b.sessions.Len() }
+
+// Client returns the connection with an ID.
+func (b *Broker) Client(id uint64) (*Client, bool) {
+	c := b.sessions.Conn(id)
+	return (*Client)(c), c != nil
+}
+
+// AppendClients appends the connections to list in the order of their IDs. Some may be closing.
+func (b *Broker) AppendClients(list []*Client) []*Client {
+	conns := b.sessions.Conns()
+	list = slices.Grow(list, len(conns))
+	for _, c := range conns {
+		list = append(list, (*Client)(c))
+	}
+	return list
+}
+
+// Status tells a transport how to continue after Ingest.
 type Status uint8
 
 const (
-	// More: everything whole was taken; the rest must be offered again with more
-	// behind it.
-	More Status = iota
-	// Parked: nothing more may be offered before Await has returned, and the
-	// bytes offered must stay as they are until then.
-	Parked
-	// Closed: the connection is over. The transport calls Finish.
-	Closed
+	// More means that the unconsumed bytes must be offered again when more have arrived.
+	More = Status(netio.More)
+	// Parked means that the transport must call Await, and then offer the unconsumed bytes again.
+	Parked = Status(netio.Parked)
+	// Closed means that the connection is over. The transport calls Finish.
+	Closed = Status(netio.Closed)
 )
 
-// ID is the connection number.
-func (c *Client) ID() uint64 { return c.target.id }
-
-// Remote is where the client is; invalid for in-process connections.
-func (c *Client) Remote() netip.AddrPort { return *c.remote.Load() }
-
-// Target is the client as a receiver of messages.
-func (c *Client) Target() *Target { return &c.target }
-
-// Account is the name of the account the client is bound to.
-func (c *Client) Account() string { return c.source.space.account.Name() }
-
-// Ingest works through the operations at the start of p and answers how many
-// bytes it took.
+// Ingest executes the complete operations at the start of p, and returns the number of bytes consumed. The bytes must
+// not change until EndBatch.
 func (c *Client) Ingest(p []byte) (n int, status Status) {
-	if c.isClosed() {
-		return 0, Closed
-	}
-	if l := c.broker.limits.Load(); l != c.inForce {
-		c.adopt(l)
-	}
-	if s := c.session.Load(); s != c.granted {
-		c.assume(s)
-	}
-	c.source.enterRow()
-	c.source.now = c.broker.time.Now().UnixNano()
-	var op protocol.Op
-	for n < len(p) {
-		if c.expectConnect && p[n]|0x20 != 'c' {
-			c.suspectTLS(p[n:])
-			if status := c.withoutConnect(); status != More {
-				return n, status
-			}
-		}
-		k, err := c.parser.Next(p[n:], &op)
-		if err != nil {
-			c.suspectTLS(p[n:])
-			c.traceRefused(&op, err)
-			c.unread = len(p) - n
-			c.violation(err)
-			return n, Closed
-		}
-		if k == 0 {
-			break
-		}
-		n += k
-		if status := c.execute(&op); status != More {
-			return n, status
-		}
-	}
-	if c.transit.busy() {
-		return n, c.pump()
-	}
-	return n, More
+	n, s := c.conn().Ingest(p)
+	return n, Status(s)
 }
 
-// Missing tells how long the unfinished operation at the start of p is going to
-// be at least.
-func (c *Client) Missing(p []byte) int { return c.parser.Missing(p) }
+// Await blocks after Ingest has returned Parked, until the connection can continue or is closed.
+func (c *Client) Await() Status { return Status(c.conn().Await()) }
 
-// EndBatch sends what Ingest has brought about. After it the bytes offered
-// belong to the transport again.
-func (c *Client) EndBatch() {
-	if c.active {
-		c.active = false
-		c.ping.lastIn.Store(c.source.now)
+// Missing returns a lower bound for the length of the incomplete operation at the start of p.
+func (c *Client) Missing(p []byte) int { return c.conn().Missing(p) }
+
+// EndBatch writes the output that the calls of Ingest have caused.
+func (c *Client) EndBatch() { c.conn().EndBatch() }
+
+// Finish is the transport's last call, with its read error if there was one. Nothing writes to it afterwards.
+func (c *Client) Finish(err error) { c.conn().Finish(err) }
+
+// ID returns the connection ID.
+func (c *Client) ID() uint64 { return c.conn().ID() }
+
+// Remote returns the client's address, which is invalid for an in-process connection.
+func (c *Client) Remote() netip.AddrPort { return c.conn().Remote() }
+
+// Target returns the client as a receiver of messages.
+func (c *Client) Target() *Target { return (*Target)(c.conn().Target()) }
+
+// Account returns the name of the client's account.
+func (c *Client) Account() string { return c.conn().Account().Name() }
+
+// RTT returns the last round-trip time, or 0.
+func (c *Client) RTT() time.Duration { return c.conn().RTT() }
+
+// ConnectionState returns the result of the TLS handshake, or nil.
+func (c *Client) ConnectionState() *tls.ConnectionState { return c.conn().TLSState() }
+
+// Subscriptions returns the number of active subscriptions.
+func (c *Client) Subscriptions() int {
+	var st session.Stats
+	if c.conn().Inspect(&st); !st.Stop.IsZero() {
+		return 0
 	}
-	if c.changed || c.source.in.msgs > 0 {
-		c.changed = false
-		c.worked.Store(c.source.now)
-	}
-	c.source.endBatch()
-	c.endTransit()
-	c.source.leaveRow()
+	return st.Subscriptions
 }
 
-func (c *Client) execute(op *protocol.Op) Status {
-	if op.Kind == protocol.Pub || op.Kind == protocol.HPub {
-		return c.publish(op)
-	}
-	if c.transit.busy() {
-		if status := c.pump(); status != More {
-			c.transit.postpone(op, nil)
-			return status
-		}
-	}
-	return c.command(op)
+// String names the connection as log lines do.
+func (c *Client) String() string { return c.conn().String() }
+
+// IsOpen reports whether the connection has not been closed.
+func (c *Client) IsOpen() bool { return !c.conn().IsClosed() }
+
+// Reason returns why the connection was closed, or "" while it is open.
+func (c *Client) Reason() CloseReason { return CloseReason(c.conn().Reason()) }
+
+// Close closes the connection without an error to the client.
+func (c *Client) Close(reason CloseReason) { c.conn().Close(session.Reason(reason)) }
+
+// SendAway asks the client to move to another server, as lame duck mode does, and reports whether it can be asked.
+func (c *Client) SendAway() bool { return natsclient.SendLameDuck(c.conn()) }
+
+// Grant is a client's identity and permissions.
+type Grant struct {
+	Account string
+	Label   string // the account's display name
+	User    string // the name or key that it logged in with, never a secret
+	Name    string // the user's display name, from its JWT
+	// Permissions are the user's own or the account's default. Nil allows everything.
+	Permissions *auth.Permissions
+	Expires     time.Time // when the connection will be closed; zero for never
 }
 
-// command executes any operation that is not a publish.
-func (c *Client) command(op *protocol.Op) Status {
-	if c.target.traced.Load() {
-		c.traceIn(op)
+// Grant returns the client's current grant, and false before its login.
+func (c *Client) Grant() (Grant, bool) {
+	id, account, permissions, ok := c.conn().Grant()
+	if !ok {
+		return Grant{}, false
 	}
-	switch op.Kind {
-	case protocol.Ping:
-		c.active = true
-		c.answerPing()
-	case protocol.Pong:
-		c.ping.answered(c.broker.time.Now())
-	case protocol.Sub:
-		c.active, c.changed = true, true
-		c.subscribe(op)
-	case protocol.Unsub:
-		c.active, c.changed = true, true
-		c.unsubscribe(op)
-	case protocol.Connect:
-		return c.startConnect(op.Arg)
-	case protocol.Info:
-		return c.acceptInfo(op.Arg)
-	case protocol.Err:
-		c.errorf("Client Error %s", op.Arg)
-		c.close(ParseError)
-		return Closed
-	}
-	return More
-}
-
-// tell gives the client a line of the protocol, in order with its messages. It
-// is called by the goroutine that serves the client.
-func (c *Client) tell(line string) {
-	c.traceSent(line)
-	c.source.reply(line)
-}
-
-// send gives the client a line of the protocol from any goroutine.
-func (c *Client) send(line string) {
-	c.traceSent(line)
-	c.target.out.send([][]byte{[]byte(line)}, traffic{}, nil)
-}
-
-// fail tells the client why it is closed, and closes it. It is called by the
-// goroutine that serves the client, behind everything staged so far.
-func (c *Client) fail(text string, reason CloseReason) {
-	c.tell(string(protocol.AppendErr(nil, text)))
-	c.source.endBatch()
-	c.close(reason)
-}
-
-// expel does the same from any other goroutine. Of several that do so at a time, one tells.
-func (c *Client) expel(text string, reason CloseReason) {
-	if !c.expelled.Swap(true) {
-		c.bidFarewell(text, reason)
-	}
-}
-
-func (c *Client) bidFarewell(text string, reason CloseReason) {
-	c.send(string(protocol.AppendErr(nil, text)))
-	c.close(reason)
-}
-
-// lingerFor bounds how long a closing connection may take for its last bytes.
-const lingerFor = 2 * time.Second
-
-// Close ends the connection without an error to the client. Any goroutine.
-func (c *Client) Close(reason CloseReason) { c.close(reason) }
-
-func (c *Client) close(reason CloseReason) {
-	c.mu.Lock()
-	if c.mu.closed {
-		c.mu.Unlock()
-		return
-	}
-	c.mu.closed, c.mu.reason, c.mu.stop = true, reason, c.broker.time.Now()
-	subs, park := c.mu.subs, c.mu.parked
-	c.mu.subs, c.mu.final = nil, subs
-	c.mu.Unlock()
-
-	c.broker.withdraw(subs)
-	c.target.gone.Store(true)
-	wheel := c.broker.time.wheel
-	wheel.Stop(&c.ping.timer)
-	wheel.Stop(&c.authBy)
-	wheel.Stop(&c.expiry)
-	if park != nil {
-		park.abandon()
-	}
-	if reason.flushes() {
-		wheel.Arm(&c.linger, lingerFor, func(time.Time) { c.target.out.close(false) })
-	}
-	c.target.out.close(reason.flushes())
-}
-
-// Finish is called by the transport's goroutine as the last thing, before it
-// releases its descriptor: afterwards nobody writes to the transport any more.
-func (c *Client) Finish(err error) {
-	reason := ClientClosed
-	if err != nil {
-		reason = ReadError
-	}
-	if c.source.space != nil {
-		c.source.endBatch()
-	}
-	c.close(reason)
-	c.target.out.await()
-	c.broker.time.wheel.Stop(&c.linger)
-	c.endTransit()
-	c.source.close()
-	c.debugf("Client connection closed: %s", c.Reason())
-	c.broker.forget(c)
-}
-
-// Reason says why the connection was closed; empty while it is open.
-func (c *Client) Reason() CloseReason {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.mu.reason
-}
-
-func (c *Client) isClosed() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.mu.closed
+	var st session.Stats
+	c.conn().Inspect(&st)
+	return Grant{
+		Account: account.Name(), Label: account.Label(), User: st.User, Name: id.Name,
+		Permissions: permissions, Expires: id.Expires,
+	}, true
 }

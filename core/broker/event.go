@@ -2,142 +2,132 @@ package broker
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/core/session"
 )
 
-// EventKind is what happened to connections.
+// EventKind is the type of an [Event].
 type EventKind uint8
 
 // The kinds of events.
 const (
-	Connected    EventKind = iota // a client was let in
-	Disconnected                  // a connection is over, whether it was let in or not
-	Refused                       // credentials were not accepted, or are not any more
-	Population                    // an account has another number of connections than before
+	Connected    EventKind = iota // a client logged in
+	Disconnected                  // a connection ended, whether or not it logged in
+	Refused                       // credentials were refused or revoked
+	Population                    // an account's number of connections changed
 )
 
-// Event is one of the things that happen to connections (system account, events).
+// Event is a change in the state of a connection.
 type Event struct {
 	Kind    EventKind
 	Account string
-	// Connection is the client at that moment; nil for a Population. An event of kind
-	// Refused comes before the connection is closed.
+	// Connection is a snapshot of the client, and nil for Population. Refused precedes the close.
 	Connection *Connection
-	// Reason says why credentials were Refused, and Text what Account is told: the same,
-	// unless a service of that account decided.
+	// Reason is the close reason of Refused. Text is the explanation for Account: the same, unless a service of that
+	// account decided.
 	Reason CloseReason
 	Text   string
 }
 
-// WatchOptions say which events a watch is to get.
+// WatchOptions select the events of a [Watch].
 type WatchOptions struct {
-	// Wants is asked before an event is put together. It is called by the goroutine of
-	// the connection, from several of them at once, and must be quick.
+	// Wants is asked before an event is built. Connections call it concurrently, so it must be quick.
 	Wants func(kind EventKind, account string) bool
-	// Pending is how many events may wait for their reader; default 16,384. Those that
-	// come while as many wait are dropped.
+	// Pending is the capacity of the event queue; default 16,384. Events that do not fit are dropped.
 	Pending int
 }
 
 const defaultPendingEvents = 16 << 10
 
-// Watch is somebody's view of what happens to connections. It never holds one up.
+// Watch is a subscription to connection events. It never delays a connection.
 type Watch struct {
-	broker  *Broker
+	source  *events
 	wants   func(EventKind, string) bool
-	events  chan Event
+	queue   chan Event
 	dropped atomic.Uint64
 }
 
-// Watch begins to observe connections. Events of one connection come in order.
+// Watch subscribes to connection events. Those of one connection arrive in order.
 func (b *Broker) Watch(o WatchOptions) *Watch {
 	setDefault(&o.Pending, defaultPendingEvents)
-	w := &Watch{broker: b, wants: o.Wants, events: make(chan Event, o.Pending)}
-	b.rewatch(func(present []*Watch) []*Watch { return append(slices.Clone(present), w) })
+	w := &Watch{source: &b.events, wants: o.Wants, queue: make(chan Event, o.Pending)}
+	b.events.updateWatches(func(list []*Watch) []*Watch { return append(list, w) })
 	return w
 }
 
-// Events are those that happened and were wanted. The channel is never closed.
-func (w *Watch) Events() <-chan Event { return w.events }
+// Events returns the event queue, which is never closed.
+func (w *Watch) Events() <-chan Event { return w.queue }
 
-// Dropped is how many events did not fit.
+// Dropped returns the number of events that did not fit into the queue.
 func (w *Watch) Dropped() uint64 { return w.dropped.Load() }
 
-// Close ends the watch: afterwards Wants is not asked about anything that happens
-// later.
+// Close ends the subscription. Wants is not asked about later events.
 func (w *Watch) Close() {
-	w.broker.rewatch(func(present []*Watch) []*Watch {
-		return slices.DeleteFunc(slices.Clone(present), func(o *Watch) bool { return o == w })
+	w.source.updateWatches(func(list []*Watch) []*Watch {
+		return slices.DeleteFunc(list, func(o *Watch) bool { return o == w })
 	})
 }
 
-// rewatch replaces the list of watches.
-func (b *Broker) rewatch(change func(present []*Watch) []*Watch) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	var present []*Watch
-	if p := b.watches.Load(); p != nil {
-		present = *p
-	}
-	next := change(present)
-	b.watches.Store(&next)
+// events implements [session.Observer]. It feeds the watches and keeps the history of closed connections.
+type events struct {
+	watchesMu sync.Mutex // serializes updates
+	watches   atomic.Pointer[[]*Watch]
+
+	// These are guarded by the session registry's lock; see session.Manager.Snapshot.
+	closed closedRing
+	past   totals
 }
 
-// wanted returns who wants to know of an event.
-func (b *Broker) wanted(kind EventKind, accountName string) []*Watch {
-	all := b.watches.Load()
-	if all == nil {
-		return nil
+// updateWatches replaces the list with the result of update, which receives a copy.
+func (ev *events) updateWatches(update func([]*Watch) []*Watch) {
+	ev.watchesMu.Lock()
+	defer ev.watchesMu.Unlock()
+	ev.watches.Store(new(update(slices.Clone(ev.currentWatches()))))
+}
+
+func (ev *events) currentWatches() []*Watch {
+	if list := ev.watches.Load(); list != nil {
+		return *list
 	}
-	var wanted []*Watch
-	for _, w := range *all {
-		if w.wants(kind, accountName) {
-			wanted = append(wanted, w)
+	return nil
+}
+
+// emit queues e for the watches that want it, with a snapshot of c unless that is nil.
+func (ev *events) emit(e Event, c *session.Conn) {
+	for _, w := range ev.currentWatches() {
+		if !w.wants(e.Kind, e.Account) {
+			continue
 		}
-	}
-	return wanted
-}
-
-// happens tells those who want to know of an event, c being the client that it is
-// about, if any.
-func (b *Broker) happens(e Event, c *Client) {
-	wanted := b.wanted(e.Kind, e.Account)
-	if len(wanted) == 0 {
-		return
-	}
-	if c != nil {
-		e.Connection = c.last()
-	}
-	for _, w := range wanted {
+		if c != nil && e.Connection == nil {
+			e.Connection = (*Client)(c).detachedSnapshot()
+		}
 		select {
-		case w.events <- e:
+		case w.queue <- e:
 		default:
 			w.dropped.Add(1)
 		}
 	}
 }
 
-// populated tells that an account has another number of connections.
-func (b *Broker) populated(sp *space) {
-	b.happens(Event{Kind: Population, Account: sp.account.Name()}, nil)
+func (ev *events) Connected(c *session.Conn) {
+	ev.emit(Event{Kind: Connected, Account: c.Account().Name()}, c)
 }
 
-// Interested reports whether anybody would get a message on a subject in an account: by a subscription, or as the
-// response to a request that came through one or more service imports.
-func (b *Broker) Interested(accountName, subject string) bool {
-	sp, err := b.space(accountName)
-	if err != nil {
-		return false
+func (ev *events) AuthFailed(c *session.Conn, account string, reason session.Reason, text string) {
+	ev.emit(Event{Kind: Refused, Account: account, Reason: CloseReason(reason), Text: text}, c)
+}
+
+func (ev *events) ConnectionCountChanged(account string) {
+	ev.emit(Event{Kind: Population, Account: account}, nil)
+}
+
+func (ev *events) Disconnected(c *session.Conn) (removed func()) {
+	ev.emit(Event{Kind: Disconnected, Account: c.Account().Name()}, c)
+	last := (*Client)(c).detachedSnapshot()
+	return func() {
+		ev.past.add((*Client)(c).traffic())
+		ev.closed.add(last)
 	}
-	for range mostCalls + 1 {
-		if sp.interest.HasInterest(subject) {
-			return true
-		}
-		a := sp.pending.find([]byte(subject))
-		if a == nil {
-			break
-		}
-		sp, subject = a.requester, a.reply
-	}
-	return false
 }

@@ -1,24 +1,19 @@
 package broker
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject/mapping"
 )
 
-// AccountState is what can be said of one account at a moment (monitoring,
-// account statistics).
+// AccountState is a snapshot of one account.
 type AccountState struct {
 	Name     string
-	Label    string // what people call it
+	Label    string // the display name
 	Tags     []string
 	IsSystem bool
 
-	Connections    int // of clients, open
+	Connections    int // open client connections
 	Received, Sent account.Traffic
 	SlowConsumers  int64
 	Interest       InterestStats
@@ -38,8 +33,7 @@ func (b *Broker) InspectAccounts() []AccountState {
 	return list
 }
 
-// InspectAccount returns the state of one account, and whether there is one of
-// that name.
+// InspectAccount returns the state of one account, and whether it exists.
 func (b *Broker) InspectAccount(name string) (AccountState, bool) {
 	a, found := b.accounts.Lookup(name)
 	if !found {
@@ -55,29 +49,13 @@ func (b *Broker) inspectAccount(a *account.Account) AccountState {
 		Received: a.Received(), Sent: a.Sent(),
 		Exports: a.Exports(), Imports: a.Imports(), Mappings: a.MappingList(),
 	}
-	for _, sp := range b.selectSpaces(a.Name()) {
-		state.Interest = sp.stats()
+	if active := b.dispatcher.ActiveAccount(a.Name()); active != nil {
+		state.Interest = interestStats(active)
 	}
 	return state
 }
 
-// selectSpaces returns the subject space of an account that has been used, or of
-// all when the name is empty, ordered by name.
-func (b *Broker) selectSpaces(accountName string) []*space {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if accountName != "" {
-		if sp := b.mu.spaces[accountName]; sp != nil {
-			return []*space{sp}
-		}
-		return nil
-	}
-	list := slices.Collect(maps.Values(b.mu.spaces))
-	slices.SortFunc(list, func(a, b *space) int { return cmp.Compare(a.name, b.name) })
-	return list
-}
-
-// SystemAccount is the name of the system account, empty when there is none.
+// SystemAccount returns the name of the system account, or "".
 func (b *Broker) SystemAccount() string {
 	if system := b.accounts.System(); system != nil {
 		return system.Name()

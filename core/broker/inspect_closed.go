@@ -1,52 +1,51 @@
 package broker
 
-// maxClosedInterest is how many subscriptions of closed connections are
-// remembered in all. Connections that had more than the rest keep their number.
+import "slices"
+
+// maxClosedInterest bounds the subscriptions that are kept for all closed connections together. A connection that
+// loses its list keeps its count.
 const maxClosedInterest = 100_000
 
-// closedRing is the newest connections that are over. Entries never change once
-// they are in it, but that the oldest may lose their subscriptions.
+// closedRing is a ring buffer of the most recently closed connections. Its entries are immutable.
 type closedRing struct {
-	most     int
-	entries  []*Connection // at most most of them; once full, the oldest is at next
-	next     int
+	capacity int
+	entries  []*Connection
+	oldest   int // index in entries
 	interest int // subscriptions in entries
 }
 
 func (r *closedRing) add(c *Connection) {
-	if r.most == 0 {
+	if r.capacity == 0 {
 		return
 	}
 	if len(c.interest) > maxClosedInterest {
 		c.interest = nil
 	}
 	r.interest += len(c.interest)
-	if len(r.entries) < r.most {
+	if len(r.entries) < r.capacity {
 		r.entries = append(r.entries, c)
 	} else {
-		r.interest -= len(r.entries[r.next].interest)
-		r.entries[r.next] = c
-		r.next = (r.next + 1) % r.most
+		r.interest -= len(r.entries[r.oldest].interest)
+		r.entries[r.oldest] = c
+		r.oldest = (r.oldest + 1) % r.capacity
 	}
 	for i := 0; r.interest > maxClosedInterest; i++ {
-		r.strip((r.next + i) % len(r.entries))
+		r.dropInterest((r.oldest + i) % len(r.entries))
 	}
 }
 
-// strip replaces an entry by one without subscriptions.
-func (r *closedRing) strip(i int) {
+// dropInterest replaces an entry by a copy without subscriptions.
+func (r *closedRing) dropInterest(i int) {
 	if len(r.entries[i].interest) == 0 {
 		return
 	}
-	bare := *r.entries[i]
-	r.interest -= len(bare.interest)
-	bare.interest = nil
-	r.entries[i] = &bare
+	stripped := *r.entries[i]
+	r.interest -= len(stripped.interest)
+	stripped.interest = nil
+	r.entries[i] = &stripped
 }
 
-// all returns the entries, the oldest first.
+// all returns the entries, oldest first.
 func (r *closedRing) all() []*Connection {
-	list := make([]*Connection, 0, len(r.entries))
-	list = append(list, r.entries[r.next:]...)
-	return append(list, r.entries[:r.next]...)
+	return slices.Concat(r.entries[r.oldest:], r.entries[:r.oldest])
 }

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Connection is what can be said of one client connection at a moment
-// (monitoring, connz). It is a value of its own that does not change.
+// Connection is a snapshot of one client connection, as /connz shows it.
 type Connection struct {
 	ID     uint64
 	Kind   Kind
@@ -19,49 +20,46 @@ type Connection struct {
 	Remote netip.AddrPort // invalid for in-process connections
 
 	Start time.Time
-	// LastActivity is when it last published, subscribed, or was sent a message.
+	// LastActivity is when it last published, changed a subscription, or received a message.
 	LastActivity time.Time
-	// Stop is zero while the connection is open, and Reason empty.
+	// Stop and Reason are zero while the connection is open.
 	Stop   time.Time
 	Reason CloseReason
 
 	RTT           time.Duration   // 0 until measured
 	Pending       int64           // bytes that wait to be written
-	In, Out       account.Traffic // what it sent, what it was sent
-	Stalls        int64           // times that it was held back as a producer
-	Subscriptions int             // when it closed, for a closed one
+	In, Out       account.Traffic // from and to the client
+	Stalls        int64           // times that it was stalled as a producer
+	Subscriptions int             // for a closed connection, when it closed
 
-	Name, Lang, Version string // of the client library
+	Name, Lang, Version string // as the client gave them
 
 	Account string
-	// User is the name or the key it logged in with, never a secret; NKey says
-	// that it is a key.
+	// User is the name or key that it logged in with, never a secret. NKey says that it is a key.
 	User string
 	NKey bool
-	// JWT is the document that describes the user, Issuer the key that signed it, and
-	// UserName and Tags are its. Bearer says that whoever has it is let in.
+	// JWT is the user's JWT and Issuer its signing key. UserName and Tags come from it. Bearer says that the JWT
+	// alone is enough to log in.
 	JWT, Issuer string
 	Bearer      bool
 	UserName    string
 	Tags        []string
-	// AccountLabel is what people call the account.
+	// AccountLabel is the account's display name.
 	AccountLabel string
 
-	// TLSVersion is 0 without TLS. PeerCertificates are not kept of closed
-	// connections.
+	// TLSVersion is 0 without TLS. PeerCertificates is nil for a closed connection.
 	TLSVersion, TLSCipher uint16
 	TLSFirst              bool
 	PeerCertificates      []*x509.Certificate
 
-	client   *Client // nil for a closed one
-	interest []Interested
+	client   *Client      // nil in a detached snapshot
+	interest []Interested // of a detached snapshot
 }
 
 // IsOpen reports whether the connection was open.
 func (c *Connection) IsOpen() bool { return c.Stop.IsZero() }
 
-// Interest is what the connection has subscribed to, in no order: now, or when
-// it closed.
+// Interest returns the connection's current subscriptions, or its last ones, in no order.
 func (c *Connection) Interest() []Interested {
 	if c.client != nil {
 		return c.client.interest()
@@ -69,37 +67,37 @@ func (c *Connection) Interest() []Interested {
 	return c.interest
 }
 
-// Phase selects connections by whether they are over.
+// Phase selects open or closed connections.
 type Phase uint8
 
-// The phases, to be combined.
+// The phases, which can be combined.
 const (
 	OpenPhase Phase = 1 << iota
 	ClosedPhase
 )
 
-// InspectConnections yields every connection in one of the phases: those that are
-// open by number, then those that are over, of which the newest are remembered. What
-// is yielded is valid until the next one and must not be changed. No lock is held
-// meanwhile, and no connection kept waiting: each is looked at for a moment when its
-// turn comes.
+// InspectConnections yields the open connections by ID, and then the most recently closed ones. Each value is valid
+// until the next and must not be changed. The iteration holds no lock and delays no connection.
 func (b *Broker) InspectConnections(phases Phase) iter.Seq[*Connection] {
 	return func(yield func(*Connection) bool) {
-		b.mu.Lock()
-		clients := b.mu.clients.appendTo(nil)
-		var ended []*Connection
-		if phases&ClosedPhase != 0 {
-			ended = b.mu.ended.all()
-		}
-		b.mu.Unlock()
-		one := new(Connection)
-		for _, c := range clients {
-			c.Inspect(one)
-			if phases&one.phase() != 0 && !yield(one) {
+		var closed []*Connection
+		conns := b.sessions.Snapshot(func() {
+			if phases&ClosedPhase != 0 {
+				closed = b.events.closed.all()
+			}
+		})
+		snapshot := new(Connection)
+		for _, c := range conns {
+			(*Client)(c).Inspect(snapshot)
+			phase := ClosedPhase
+			if snapshot.IsOpen() {
+				phase = OpenPhase
+			}
+			if phases&phase != 0 && !yield(snapshot) {
 				return
 			}
 		}
-		for _, c := range ended {
+		for _, c := range closed {
 			if !yield(c) {
 				return
 			}
@@ -107,96 +105,42 @@ func (b *Broker) InspectConnections(phases Phase) iter.Seq[*Connection] {
 	}
 }
 
-// AppendClients appends the clients that are connected to a list, by number, and
-// looks at none of them: some may be closing.
-func (b *Broker) AppendClients(list []*Client) []*Client {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.mu.clients.appendTo(list)
-}
-
-// IsOpen reports whether nobody has closed the connection yet.
-func (c *Client) IsOpen() bool { return !c.isClosed() }
-
-// phase is the one that the connection was in.
-func (c *Connection) phase() Phase {
-	if c.IsOpen() {
-		return OpenPhase
-	}
-	return ClosedPhase
-}
-
-// flow is what the client brought and was sent.
-func (c *Client) flow() flow {
-	return flow{in: c.source.received.load(), out: c.target.out.delivered()}
-}
-
-// Inspect fills in the client as it stands at this moment.
+// Inspect fills in a snapshot of the client.
 func (c *Client) Inspect(to *Connection) {
-	f, pending := c.target.out.inspect()
+	var st session.Stats
+	c.conn().Inspect(&st)
 	*to = Connection{
-		ID: c.target.id, Kind: KindClient, Type: c.ctype, Remote: c.Remote(), Start: c.start,
-		RTT: c.RTT(), Pending: pending, In: c.source.received.load().public(), Out: f.public(),
-		Stalls: c.source.stall.count.Load(), client: c,
-	}
-	to.LastActivity = c.start
-	if last := max(c.worked.Load(), c.target.lastOut.Load()); last > c.start.UnixNano() {
-		to.LastActivity = time.Unix(0, last)
-	}
-	if id := c.who.Load(); id != nil {
-		to.Name, to.Lang, to.Version = id.name, id.lang, id.version
-		to.Account, to.User, to.NKey = id.account, id.authorized, id.nkey
+		ID: c.ID(), Kind: KindClient, Type: c.conn().Type(), Remote: c.Remote(),
+		Start: st.Start, LastActivity: st.LastActivity, Stop: st.Stop, Reason: CloseReason(st.Reason),
+		RTT: c.RTT(), Pending: st.Pending, In: account.Traffic(st.In), Out: account.Traffic(st.Out),
+		Stalls: st.Stalls, Subscriptions: st.Subscriptions, Name: st.Name, Lang: st.Lang, Version: st.Version,
+		Account: st.Account, AccountLabel: st.AccountLabel, User: st.User, NKey: st.NKey,
+		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags,
+		TLSFirst: st.TLSFirst, client: c,
 	}
 	if state := c.ConnectionState(); state != nil {
-		to.TLSVersion, to.TLSCipher, to.TLSFirst = state.Version, state.CipherSuite, c.first
-		to.PeerCertificates = state.PeerCertificates
-	}
-	if s := c.session.Load(); s != nil && s.identity != nil {
-		id := s.identity
-		to.Issuer, to.UserName, to.Tags, to.AccountLabel = id.Issuer, id.Name, id.Tags, s.account.Label()
-		if id.Issuer != "" && !id.Delegated {
-			to.JWT, to.Bearer = s.attempt.JWT, id.Bearer
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	to.Subscriptions = len(c.mu.subs)
-	if c.mu.closed {
-		to.Stop, to.Reason, to.Subscriptions = c.mu.stop, c.mu.reason, len(c.mu.final)
+		to.TLSVersion, to.TLSCipher, to.PeerCertificates = state.Version, state.CipherSuite, state.PeerCertificates
 	}
 }
 
-// last is what is remembered of the client once it is over.
-func (c *Client) last() *Connection {
-	last := new(Connection)
-	c.Inspect(last)
-	last.interest, last.client, last.PeerCertificates = c.interest(), nil, nil
-	return last
+// detachedSnapshot returns a snapshot that does not refer to the client.
+func (c *Client) detachedSnapshot() *Connection {
+	snapshot := new(Connection)
+	c.Inspect(snapshot)
+	snapshot.interest, snapshot.client, snapshot.PeerCertificates = c.interest(), nil, nil
+	return snapshot
 }
 
-// inspect is what was accepted for the target so far, and how much is queued.
-func (o *outbox) inspect() (accepted traffic, pending int64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.mu.sent, o.mu.pending
-}
-
-// authorizedUser is what monitoring calls a client by: its key, its name, or the
-// fact that it has a token.
-func authorizedUser(o *connectOptions, id *auth.Identity) string {
-	switch {
-	case id.Renamed:
-		return id.User
-	case o.NKey != "":
-		return o.NKey
-	case o.Token != "" && o.User == "":
-		return tokenUser
-	case id.User != "":
-		return id.User
-	default:
-		return o.User
+func (c *Client) interest() []Interested {
+	subs := c.conn().Subscriptions()
+	list := make([]Interested, len(subs))
+	for i, sub := range subs {
+		list[i] = inspectSubscription(sub)
 	}
+	return list
 }
 
-// tokenUser stands for a user known by a token, which is a secret.
-const tokenUser = "[REDACTED]"
+func (c *Client) traffic() (in, out outbox.Traffic) {
+	out, _ = c.conn().Target().Outbox().Stats()
+	return c.conn().Publisher().Source().Received(), out
+}

@@ -1,61 +1,65 @@
 package broker
 
 import (
-	"sync/atomic"
+	"cmp"
+	"slices"
 
-	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
-// Interested is one subscription (monitoring, subscription details).
+// Interested is a snapshot of one subscription.
 type Interested struct {
 	Account      string
-	AccountLabel string // what people call the account
+	AccountLabel string // the account's display name
 	Subject      string
 	Queue        string // empty for a plain subscription
 	SID          string
-	Connection   uint64 // its number
+	Connection   uint64 // its ID
 	Delivered    int64  // messages
-	Max          int64  // messages after which it ends, 0: none
+	Max          int64  // messages after which it expires; 0 for no limit
 }
 
-func (s *Subscription) inspect() Interested {
+func inspectSubscription(s *delivery.Subscription) Interested {
 	return Interested{
-		Account: s.Account(), AccountLabel: s.space.account.Label(), Subject: s.subject, Queue: s.queue, SID: string(s.key),
-		Connection: s.target.id, Delivered: s.delivered.Load(), Max: s.limit.Load(),
+		Account: s.Account().Name(), AccountLabel: s.Account().Label(), Subject: s.Subject(), Queue: s.Queue(),
+		SID: string(s.Key()), Connection: s.Target().ID(), Delivered: s.Delivered(), Max: s.Limit(),
 	}
 }
 
-// interest is what the client has subscribed to, or had when it closed.
-func (c *Client) interest() []Interested {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	subs := c.mu.subs
-	if c.mu.closed {
-		subs = c.mu.final
+// InspectInterest returns the subscriptions of clients and services in an account, or in all accounts if the name is
+// empty. A literal subject that is not empty selects those that it matches.
+func (b *Broker) InspectInterest(accountName, subject string) []Interested {
+	var accounts []*delivery.Account
+	if accountName == "" {
+		accounts = b.dispatcher.ActiveAccounts()
+		slices.SortFunc(accounts, func(a, b *delivery.Account) int { return cmp.Compare(a.Name(), b.Name()) })
+	} else if a := b.dispatcher.ActiveAccount(accountName); a != nil {
+		accounts = append(accounts, a)
 	}
-	list := make([]Interested, 0, len(subs))
-	for _, sub := range subs {
-		list = append(list, sub.inspect())
+	var list []Interested
+	for _, a := range accounts {
+		for _, sub := range findSubscriptions(a.Interest().ReverseMatch, cmp.Or(subject, ">")) {
+			if kind := sub.Target().Kind(); kind == delivery.KindClient || kind == delivery.KindService {
+				list = append(list, inspectSubscription(sub))
+			}
+		}
 	}
 	return list
 }
 
-// InterestStats are figures about the interest in an account, since its first
-// use (monitoring, subsz).
+// InterestStats are the statistics of /subsz for an account, since its first use.
 type InterestStats struct {
 	Subscriptions    int
 	Inserts, Removes uint64
-	// Lookups is how often somebody's interest in a subject was wanted, Misses
-	// how often the answer was not remembered from the message before.
+	// Lookups counts the subject lookups, and Misses those that no cache answered.
 	Lookups, Misses uint64
-	Cached          int // answers that are remembered, by all sources together
-	// MostReached is the largest number of receivers an answer had, Reached the
-	// sum over all Misses.
+	Cached          int // entries in the caches of all publishers
+	// MostReached is the largest number of receivers of one miss, and Reached the sum over all misses.
 	MostReached int
 	Reached     uint64
 }
 
-// Add adds the figures of another account.
+// Add adds the statistics of another account.
 func (s *InterestStats) Add(o InterestStats) {
 	s.Subscriptions += o.Subscriptions
 	s.Inserts += o.Inserts
@@ -67,64 +71,12 @@ func (s *InterestStats) Add(o InterestStats) {
 	s.Reached += o.Reached
 }
 
-// fanout counts the receivers of answers.
-type fanout struct {
-	most    atomic.Int64
-	reached atomic.Uint64
-}
-
-func (f *fanout) note(receivers int) {
-	n := int64(receivers)
-	f.reached.Add(uint64(n))
-	for most := f.most.Load(); n > most && !f.most.CompareAndSwap(most, n); most = f.most.Load() {
-	}
-}
-
-func (s *space) stats() InterestStats {
-	list := s.interest.Stats()
-	published := uint64(s.account.Received().Messages)
-	return InterestStats{
+func interestStats(a *delivery.Account) InterestStats {
+	list := a.Interest().Stats()
+	s := InterestStats{
 		Subscriptions: list.Entries, Inserts: list.Inserts, Removes: list.Removes,
-		Lookups: max(published, list.Matches), Misses: list.Matches,
-		Cached:      int(s.plans.Load()),
-		MostReached: int(s.fanout.most.Load()), Reached: s.fanout.reached.Load(),
+		Lookups: max(uint64(a.Received().Messages), list.Matches), Misses: list.Matches,
 	}
-}
-
-// local is the account's subscriptions that are of this server: of clients and
-// of services. A subject that is not empty selects those that a message on it
-// would reach.
-func (s *space) local(subject string) []Interested {
-	pattern := subject
-	if pattern == "" {
-		pattern = ">"
-	}
-	var found sublist.Result[*Subscription]
-	s.interest.ReverseMatch(pattern, &found)
-	var list []Interested
-	add := func(sub *Subscription) {
-		if kind := sub.target.kind; kind == KindClient || kind == KindService {
-			list = append(list, sub.inspect())
-		}
-	}
-	for _, sub := range found.Plain {
-		add(sub)
-	}
-	for i := range found.Queues {
-		for _, sub := range found.Queues[i].Members {
-			add(sub)
-		}
-	}
-	return list
-}
-
-// InspectInterest returns the subscriptions of clients and services in an account,
-// or in all when its name is empty, in no order. With a subject, which must not
-// have wildcards, only those that a message on it would reach.
-func (b *Broker) InspectInterest(accountName, subject string) []Interested {
-	var list []Interested
-	for _, sp := range b.selectSpaces(accountName) {
-		list = append(list, sp.local(subject)...)
-	}
-	return list
+	s.Cached, s.MostReached, s.Reached = a.MatchStats()
+	return s
 }

@@ -11,7 +11,7 @@ func numbersOf(r *closedRing) (ids []uint64) {
 
 func TestClosedRing(t *testing.T) {
 	t.Parallel()
-	r := closedRing{most: 3}
+	r := closedRing{capacity: 3}
 	for id := range uint64(5) {
 		r.add(&Connection{ID: id + 1})
 		if ids := numbersOf(&r); ids[len(ids)-1] != id+1 || len(ids) > 3 {
@@ -31,7 +31,7 @@ func TestClosedRing(t *testing.T) {
 // Connections with very many subscriptions do not fill the memory: the oldest lose theirs first.
 func TestClosedRingBoundsInterest(t *testing.T) {
 	t.Parallel()
-	r := closedRing{most: 4}
+	r := closedRing{capacity: 4}
 	for id := range uint64(6) {
 		r.add(&Connection{ID: id, Subscriptions: 40_000, interest: make([]Interested, 40_000)})
 		held := 0
@@ -49,16 +49,5 @@ func TestClosedRingBoundsInterest(t *testing.T) {
 	r.add(&Connection{ID: 9, interest: make([]Interested, maxClosedInterest+1)})
 	if last := r.all()[3]; last.ID != 9 || last.interest != nil {
 		t.Errorf("more than all together may have: %d", len(last.interest))
-	}
-}
-
-func TestFanout(t *testing.T) {
-	t.Parallel()
-	var f fanout
-	for _, n := range []int{2, 0, 7, 3} {
-		f.note(n)
-	}
-	if f.most.Load() != 7 || f.reached.Load() != 12 {
-		t.Errorf("most %d, reached %d", f.most.Load(), f.reached.Load())
 	}
 }

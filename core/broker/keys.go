@@ -6,8 +6,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Keys are what a server proves who it is with, and what others write to it with.
-// They are new at every start and never leave the process. Safe for concurrent use.
+// Keys are a server's signing key and encryption key. They are new at every start and never leave the process. They
+// are safe for concurrent use.
 type Keys struct {
 	server nkeys.KeyPair // of the public key id
 	curve  nkeys.KeyPair // of the public key xkey

@@ -5,17 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"strconv"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
-)
-
-// Bounds of the pause after a failed accept.
-const (
-	acceptPause    = 10 * time.Millisecond
-	acceptPauseMax = time.Second
 )
 
 // ListenError says that the client listener could not be opened.
@@ -30,39 +25,30 @@ func (e *ListenError) Error() string {
 
 func (e *ListenError) Unwrap() error { return e.Err }
 
-// Start opens the listener, unless the options say not to. When it returns
-// without an error, clients are served.
+// Start opens the client listener, unless Options.DontListen is set.
 func (b *Broker) Start() error {
-	if b.options.DontListen {
+	o := &b.options
+	if o.DontListen {
 		return nil
 	}
-	port := max(b.options.Port, 0)
-	address := net.JoinHostPort(b.options.Host, strconv.Itoa(port))
-	// Connections are checked by PING; the kernel's keep-alive would be a second
-	// clock, paid for in system calls per connection.
-	config := net.ListenConfig{KeepAlive: -1}
-	l, err := config.Listen(context.Background(), "tcp", address)
-	if err != nil {
+	address := net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0)))
+	_, err := b.sessions.Listen(session.ListenConfig{
+		Address: address, Protocol: b.nats.Protocol(auth.Standard), ProxyProtocol: o.ProxyProtocol,
+		TLS: func() *session.TLS { return b.nats.Settings().TLS },
+		Bound: func(l *netio.Listener) {
+			b.nats.SetPort(l.Addr().Port)
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.mu.listener = l
+		},
+	})
+	if err != nil && !errors.Is(err, ErrClosed) {
 		return &ListenError{Address: address, Err: err}
 	}
-	b.mu.Lock()
-	if b.mu.closed {
-		b.mu.Unlock()
-		l.Close()
-		return ErrClosed
-	}
-	if b.poller, err = newPoller(&b.serving); err != nil {
-		b.log.Warnf("Each connection takes a goroutine: %v", err)
-	}
-	b.mu.listener = l
-	b.port = l.Addr().(*net.TCPAddr).Port
-	b.serving.Add(1)
-	b.mu.Unlock()
-	go b.accept(l)
-	return nil
+	return err
 }
 
-// Addr is where the broker listens for clients; nil when it does not.
+// Addr returns the address of the client listener, or nil if there is none.
 func (b *Broker) Addr() net.Addr {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,7 +58,7 @@ func (b *Broker) Addr() net.Addr {
 	return b.mu.listener.Addr()
 }
 
-// URL is where clients on this machine reach the broker.
+// URL returns the URL at which clients on this machine reach the broker, or "" if it does not listen.
 func (b *Broker) URL() string {
 	addr, ok := b.Addr().(*net.TCPAddr)
 	if !ok {
@@ -85,82 +71,43 @@ func (b *Broker) URL() string {
 	return "nats://" + net.JoinHostPort(host, strconv.Itoa(addr.Port))
 }
 
-func (b *Broker) accept(l net.Listener) {
-	defer b.serving.Done()
-	pause := acceptPause
-	for {
-		conn, err := l.Accept()
-		switch {
-		case err == nil:
-			pause = acceptPause
-			b.receive(conn.(*net.TCPConn))
-		case errors.Is(err, net.ErrClosed):
-			return
-		default:
-			// Out of file descriptors, most likely: some will be free again.
-			b.log.Errorf("Error accepting a client connection: %v; trying again in %v", err, pause)
-			fired, release := b.time.After(pause)
-			select {
-			case <-fired:
-			case <-b.ctx.Done():
-			}
-			release()
-			pause = min(2*pause, acceptPauseMax)
-		}
-	}
+// Accepting reports whether the broker takes connections: after Start, and before lame duck mode or Shutdown.
+func (b *Broker) Accepting() bool {
+	return b.sessions.Accepting() && (b.options.DontListen || b.Addr() != nil)
 }
 
-// receive serves an accepted connection.
-func (b *Broker) receive(conn *net.TCPConn) {
-	s, err := newTCP(conn, b.poller)
-	if err != nil {
-		conn.Close() // it was closed before we looked
-		return
-	}
-	t := b.limits.Load().tls
-	if t == nil && !b.options.ProxyProtocol {
-		b.serve(conn, s, auth.Standard)
-		return
-	}
-	b.serving.Add(1)
-	go b.open(conn, s, t)
-}
-
-// serve serves a connection that speaks the client protocol from the first byte.
-func (b *Broker) serve(conn net.Conn, s socket, ctype auth.ConnectionType) {
-	c, err := b.Attach(Conn{Transport: s, Type: ctype, Remote: remoteOf(conn)})
-	if err != nil {
-		conn.Close()
-		return
-	}
-	b.serving.Add(1)
-	go s.read(c, &intake{modest: s.modest()}, func(err error) {
-		defer b.serving.Done()
-		c.Finish(err)
-		c.hangUp(s)
-	})
-}
-
-// remoteOf is the peer's address, with IPv4 in its own form.
-func remoteOf(conn net.Conn) netip.AddrPort {
-	a, ok := conn.RemoteAddr().(*net.TCPAddr)
-	if !ok {
-		return netip.AddrPort{}
-	}
-	ap := a.AddrPort()
-	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
-}
-
-// InProcessConn returns a connection to the broker that does not leave the
-// process. Clients use it like a socket.
+// InProcessConn returns a client connection that does not use the network.
 func (b *Broker) InProcessConn() (net.Conn, error) {
 	client, server := net.Pipe()
-	b.mu.Lock()
-	closed := b.mu.closed
-	b.mu.Unlock()
-	if closed {
+	conn, err := b.network.Adopt(server)
+	if err != nil {
 		return nil, ErrClosed
 	}
-	b.serve(server, newStream(server), auth.InProcess)
+	b.sessions.Serve(new(b.nats.Protocol(auth.InProcess)), conn)
 	return client, nil
+}
+
+// LameDuck sets the pace of lame duck mode.
+type LameDuck struct {
+	Grace    time.Duration // before the first client is closed
+	Duration time.Duration // until the last one is closed, including Grace
+}
+
+// Leave enters lame duck mode, for good. It closes the listener and asks clients to move to other servers. After the
+// grace period it closes the remaining ones, without an error, in random order over the rest of the duration. It
+// returns when that is done, there is no client, or ctx ends. The caller then calls Shutdown.
+func (b *Broker) Leave(ctx context.Context, l LameDuck) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(b.ctx, cancel)()
+	b.sessions.StopAccepting()
+	b.options.Logger.Noticef("Entering lame duck mode, stop accepting new clients")
+	if b.sessions.Len() == 0 {
+		return
+	}
+	b.nats.AnnounceLameDuck()
+	if b.clock.Sleep(ctx, l.Grace) {
+		b.options.Logger.Noticef("Closing existing clients")
+		b.sessions.CloseGradually(ctx, l.Duration-l.Grace)
+	}
 }

@@ -12,20 +12,18 @@ import (
 // Options configure a broker. The zero value of every field means its default.
 type Options struct {
 	Host string // listen address, default 0.0.0.0
-	Port int    // default 4222; -1: a free one
-	// DontListen starts without a listener: only in-process connections and
-	// transports that a program attaches itself.
+	Port int    // default 4222; -1 picks a free one
+	// DontListen opens no listener. In-process connections and Attach still work.
 	DontListen bool
-	// ProxyProtocol takes a PROXY header, version 1 or 2, for the address of the
-	// client that a proxy connected for.
+	// ProxyProtocol takes the client's address from a PROXY header of version 1 or 2.
 	ProxyProtocol   bool
-	ClientAdvertise string // host or host:port told to clients instead
+	ClientAdvertise string // host or host:port that INFO gives clients
 	ServerName      string // default: the server id
 	Keys            *Keys  // default: new ones
 	GitCommit       string
 	TLS             *TLS // of the listener; nil: plain connections only
 
-	MaxConnections        int   // default 65536; negative: nobody gets in
+	MaxConnections        int   // default 65536; negative admits no client
 	MaxSubscriptions      int   // per connection, default unlimited
 	MaxSubscriptionTokens int   // per subject, default unlimited
 	MaxControlLine        int   // bytes, default 4096
@@ -37,23 +35,21 @@ type Options struct {
 	TraceSystem           bool  // the system account's connections are traced, too
 
 	PingInterval  time.Duration // default 2 m
-	PingMax       int           // PINGs without an answer, default 2
+	PingMax       int           // unanswered PINGs, default 2
 	WriteDeadline time.Duration // default 10 s
 	WriteTimeout  WriteTimeout
-	AuthTimeout   time.Duration // default 2 s, with TLS a second more than its handshake has
+	AuthTimeout   time.Duration // default 2 s, with TLS its timeout plus 1 s
 
 	NoFastProducerStall bool
 	NoHeaderSupport     bool
-	// CacheMemory bounds, in bytes, what all connections together remember about
-	// where subjects go; default 64 MiB.
+	// CacheMemory bounds the subject match caches of all connections, in bytes; default 64 MiB.
 	CacheMemory int64
 
 	Accounts *account.Set // default: the default and the system account
-	// Authenticator decides who is let in; nil lets everybody in.
+	// Authenticator checks credentials; nil admits every client.
 	Authenticator Authenticator
-	// NoAuthUser stands in for clients that show no credentials. NoAuthIsNKey
-	// says that it names an nkey, ImpliedNoAuthUser that the operator did not ask
-	// for it, so that INFO does not show it.
+	// NoAuthUser is the user of clients that send no credentials. NoAuthIsNKey says that it is an nkey.
+	// ImpliedNoAuthUser says that the operator did not configure it, so INFO still requires authentication.
 	NoAuthUser        string
 	NoAuthIsNKey      bool
 	ImpliedNoAuthUser bool
@@ -61,8 +57,8 @@ type Options struct {
 	// for clients.
 	TrustedProxies []string
 
-	// JetStream and Domain are what clients are told of streams: whether there are any, and the domain
-	// that the server's belong to.
+	// JetStream and Domain only set those members of INFO, for a program that serves the JetStream API itself.
+	// They start nothing: for a server with JetStream, use package server.
 	JetStream bool
 	Domain    string
 
@@ -70,19 +66,17 @@ type Options struct {
 	Clock  clock.Clock // default: the machine's
 }
 
-// Authenticator decides who a connection is. It is called from a goroutine of
-// its own for each attempt, and must return when ctx ends.
+// Authenticator checks the credentials of connections. Authenticate runs on its own goroutine for each attempt, and
+// must return when ctx ends.
 type Authenticator interface {
 	Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error)
-	// Required reports whether clients have to show credentials at present. While
-	// they have not, every attempt is accepted.
+	// Required reports whether clients must currently send credentials. If not, it accepts every attempt.
 	Required() bool
-	// NeedsNonce reports whether connections are to be given a nonce to sign.
+	// NeedsNonce reports whether connections get a nonce to sign.
 	NeedsNonce() bool
 }
 
-// WriteTimeout says what happens to a client whose socket takes nothing for the
-// write deadline.
+// WriteTimeout is the policy for a client that misses the write deadline.
 type WriteTimeout uint8
 
 // The policies.
@@ -91,7 +85,7 @@ const (
 	RetryWrites
 )
 
-// Defaults (configuration, client listener and limits).
+// Defaults of [Options].
 const (
 	DefaultHost           = "0.0.0.0"
 	DefaultPort           = 4222
@@ -119,7 +113,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.PingMax, DefaultPingMax)
 	setDefault(&o.WriteDeadline, DefaultWriteDeadline)
 	if o.TLS != nil {
-		setDefault(&o.AuthTimeout, o.TLS.complete().Timeout+time.Second)
+		setDefault(&o.AuthTimeout, o.TLS.withDefaults().Timeout+time.Second)
 	}
 	setDefault(&o.AuthTimeout, DefaultAuthTimeout)
 	setDefault(&o.CacheMemory, DefaultCacheMemory)
@@ -135,42 +129,5 @@ func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
 		*field = value
-	}
-}
-
-// limits are the options that a reload may change while connections are open.
-type limits struct {
-	neverStall bool
-	// Of connections that come later.
-	tls         *TLS
-	authTimeout time.Duration
-	advertised  advertised
-	output      outboxLimits
-
-	maxConnections int
-	maxSubs        int
-	maxControlLine int
-	maxPayload     int
-	maxTraced      int
-	traceHeaders   bool
-	traceSystem    bool
-	pingInterval   time.Duration
-	pingMax        int
-	noAuthUser     string
-	noAuthIsNKey   bool
-	noAuthImplied  bool
-	jetStream      bool
-}
-
-func (o *Options) limits() *limits {
-	return &limits{
-		maxConnections: o.MaxConnections, maxSubs: o.MaxSubscriptions, maxControlLine: o.MaxControlLine,
-		maxPayload: o.MaxPayload, maxTraced: o.MaxTracedPayload,
-		traceHeaders: o.TraceHeaders, traceSystem: o.TraceSystem,
-		pingInterval: o.PingInterval, pingMax: o.PingMax,
-		neverStall: o.NoFastProducerStall,
-		tls:        o.TLS.complete(), authTimeout: o.AuthTimeout, advertised: o.advertised(),
-		output:     outboxLimits{maxPending: o.MaxPending, deadline: o.WriteDeadline},
-		noAuthUser: o.NoAuthUser, noAuthIsNKey: o.NoAuthIsNKey, noAuthImplied: o.ImpliedNoAuthUser, jetStream: o.JetStream,
 	}
 }

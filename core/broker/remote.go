@@ -1,71 +1,95 @@
 package broker
 
-import "time"
+import (
+	"sync"
+	"time"
 
-// RemoteOptions describe a remote.
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
+
+// Framer encodes messages for a [Remote]. A message is encoded once per distinct framer and key, so implementations
+// must be comparable with == and safe for concurrent use.
+type Framer interface {
+	// AppendFrame appends the encoding of m for the subscription with the given key. It must not keep m.
+	AppendFrame(dst []byte, key []byte, m *Message) []byte
+}
+
+// RemoteOptions describe a [Remote].
 type RemoteOptions struct {
 	Kind      Kind // router, gateway or leaf
 	Transport Transport
 	Framer    Framer
-	// Origin identifies the server behind the connection, never 0. Messages that
-	// come from an origin are not sent back to it.
+	// Origin identifies the other server and must not be 0. Messages from an origin are not sent back to it.
 	Origin     uint64
-	MaxPending int64         // bytes; default the broker's
-	Deadline   time.Duration // write deadline; default the broker's
-	// Gone is called once when the broker gives the connection up.
+	MaxPending int64         // bytes; default Options.MaxPending
+	Deadline   time.Duration // write deadline; default Options.WriteDeadline
+	// Gone is called once when the remote is closed.
 	Gone func(CloseReason)
 }
 
-// Remote is a connection to another server, as seen by delivery: it stands for
-// the interest of others, with weights, and brings their messages. What is said
-// on the connection is its transport's and its framer's matter. All methods are
-// safe for concurrent use.
+// Remote is a link to another system over a custom transport and framer. It holds that system's weighted interest and
+// publishes its messages. All methods are safe for concurrent use.
 type Remote struct {
-	participant
+	endpoint
 	gone func(CloseReason)
 }
 
-// NewRemote makes a remote. Close ends it.
+// NewRemote adds a remote. Close removes it.
 func (b *Broker) NewRemote(o RemoteOptions) (*Remote, error) {
 	setDefault(&o.MaxPending, b.options.MaxPending)
 	setDefault(&o.Deadline, b.options.WriteDeadline)
 	r := &Remote{gone: o.Gone}
-	r.init(b, o.Kind, o.Transport, r, &outboxLimits{maxPending: o.MaxPending, deadline: o.Deadline})
-	r.origin, r.target.framer = o.Origin, o.Framer
-	return r, b.enrol(r)
-}
-
-// Subscribe makes the remote a receiver of an account's messages, for weight
-// members of the queue group; the queue may be empty. Key is handed to the
-// framer. Subscribing again replaces weight and key.
-func (r *Remote) Subscribe(accountName, subject, queue string, weight int, key []byte) error {
-	return r.subscribe(accountName, subject, queue, max(weight, 1), key)
-}
-
-// Close ends the remote and interrupts its transport; what is queued is lost.
-func (r *Remote) Close() { r.end(ServerShutdown) }
-
-func (r *Remote) end(reason CloseReason) {
-	if !r.leave() {
-		return
+	config := delivery.TargetConfig{
+		Kind: delivery.Kind(o.Kind), Transport: o.Transport, Owner: (*remoteOwner)(r),
+		Limits: &outbox.Limits{MaxPending: o.MaxPending, Deadline: o.Deadline},
 	}
-	r.target.out.close(false)
-	r.broker.dismiss(r)
-	if r.gone != nil {
+	if o.Framer != nil {
+		config.Framer = publicFramer{o.Framer}
+	}
+	r.init(b, config)
+	r.origin = o.Origin
+	return r, b.endpoints.add(&r.endpoint, r.Close)
+}
+
+// Subscribe adds interest for weight members of a queue group, which may be empty. key is passed to the framer.
+// Subscribing again replaces weight and key.
+func (r *Remote) Subscribe(accountName, subject, queue string, weight int, key []byte) error {
+	return r.subscribe(accountName, delivery.SubscriptionConfig{Subject: subject, Queue: queue, Weight: weight, Key: key})
+}
+
+// Close removes the remote and interrupts its transport. Queued output is lost.
+func (r *Remote) Close() { r.closeFor(ServerShutdown) }
+
+func (r *Remote) closeFor(reason CloseReason) {
+	if r.close() && r.gone != nil {
 		r.gone(reason)
 	}
 }
 
-func (r *Remote) overLimit() { r.end(SlowPending) }
+// remoteOwner is a remote in the role of [outbox.Owner].
+type remoteOwner Remote
 
-func (r *Remote) overdue(backlog) bool {
-	if r.broker.options.WriteTimeout == RetryWrites {
-		return true
+func (r *remoteOwner) Overflow()                               { (*Remote)(r).closeFor(SlowPending) }
+func (r *remoteOwner) WriteFailed(error)                       { (*Remote)(r).closeFor(WriteError) }
+func (r *remoteOwner) Recovered(outbox.Backlog, time.Duration) {}
+
+func (r *remoteOwner) Overdue(outbox.Backlog) (keep bool) {
+	if keep = r.broker.options.WriteTimeout == RetryWrites; !keep {
+		(*Remote)(r).closeFor(SlowDeadline)
 	}
-	r.end(SlowDeadline)
-	return false
+	return keep
 }
 
-func (r *Remote) recovered(backlog, time.Duration) {}
+// messages pools the arguments of framers and inline handlers.
+var messages = sync.Pool{New: func() any { return new(Message) }}
 
-func (r *Remote) broken(error) { r.end(WriteError) }
+// publicFramer adapts a [Framer] to package delivery.
+type publicFramer struct{ framer Framer }
+
+func (f publicFramer) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
+	public := messages.Get().(*Message)
+	defer messages.Put(public)
+	*public = publicMessage(m)
+	return f.framer.AppendFrame(dst, key, public)
+}

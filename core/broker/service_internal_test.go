@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // Streams get all that is published to them through an inbox.
 func TestInboxAllocatesNothing(t *testing.T) {
 	handled := 0
 	in := inbox{handle: func(m *Message) { handled += len(m.Payload) }}
-	m := Message{Account: "ACCOUNT", Subject: []byte("orders.new"), Reply: []byte("_INBOX.1"), Payload: []byte("text")}
+	m := delivery.Message{Account: "ACCOUNT", Subject: []byte("orders.new"), Reply: []byte("_INBOX.1"), Payload: []byte("text")}
 	chunk := [][]byte{inboxFramer{}.AppendFrame(nil, nil, &m)}
 	allocated := testing.AllocsPerRun(100, func() {
 		if n, err := in.Write(chunk); n != len(chunk[0]) || err != nil {
@@ -28,7 +30,7 @@ func TestInboxJoinsWhatWasCut(t *testing.T) {
 	var all []byte
 	var want []string
 	for i := range 5 {
-		m := Message{Account: "ACCOUNT", Subject: []byte("orders.new"), Payload: fmt.Appendf(nil, "%0*d", 1+40*i, i)}
+		m := delivery.Message{Account: "ACCOUNT", Subject: []byte("orders.new"), Payload: fmt.Appendf(nil, "%0*d", 1+40*i, i)}
 		all = inboxFramer{}.AppendFrame(all, nil, &m)
 		want = append(want, string(m.Payload))
 	}
@@ -50,11 +52,11 @@ func TestInboxJoinsWhatWasCut(t *testing.T) {
 func TestInboxGathersLargeMessages(t *testing.T) {
 	t.Parallel()
 	var groups []int
-	handled := 0
-	in := inbox{queue: new(outbox), handle: func(*Message) { handled++ }, drained: func() { groups, handled = append(groups, handled), 0 }}
-	frame := inboxFramer{}.AppendFrame(nil, nil, &Message{Payload: make([]byte, gatherBytes/4)})
+	handled, pending := 0, int64(0)
+	in := inbox{pending: func() int64 { return pending }, handle: func(*Message) { handled++ }, drained: func() { groups, handled = append(groups, handled), 0 }}
+	frame := inboxFramer{}.AppendFrame(nil, nil, &delivery.Message{Payload: make([]byte, minBatchBytes/4)})
 	for left := 9; left > 0; left-- {
-		in.queue.mu.pending = int64(left * len(frame))
+		pending = int64(left * len(frame))
 		if _, err := in.Write([][]byte{frame}); err != nil {
 			t.Fatal(err)
 		}

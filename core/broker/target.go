@@ -1,43 +1,53 @@
 package broker
 
-import "sync/atomic"
+import "github.com/trellismq/trellis/internal/core/delivery"
 
-// Target is where messages can go: a client, a route, a service. Its interest
-// stands in the tries of the accounts it subscribed in; its output goes through
-// one outbox.
-type Target struct {
-	id     uint64
-	kind   Kind
-	framer Framer // nil: the client protocol
-	out    outbox
+// Kind is the type of connection behind a [Target].
+type Kind uint8
 
-	// headers is false for a client that did not negotiate headers: it gets
-	// message bodies only.
-	headers atomic.Bool
-	// traced is set while what is sent to the target is logged.
-	traced atomic.Bool
-	// lastOut is about when the target was last given a message, Unix ns.
-	lastOut atomic.Int64
-	// gone is set once the target takes nothing more and its interest is
-	// withdrawn.
-	gone atomic.Bool
-	// client is set for targets that are client connections.
-	client *Client
-	// service is set for targets that are services.
-	service *Service
+// The kinds.
+const (
+	KindClient  = Kind(delivery.KindClient)
+	KindRouter  = Kind(delivery.KindRouter)
+	KindGateway = Kind(delivery.KindGateway)
+	KindLeaf    = Kind(delivery.KindLeaf)
+	KindService = Kind(delivery.KindService) // in this process, such as JetStream or the system services
+)
+
+// Transport carries the output of a client or a remote. TryWrite and Write are called by one goroutine at a time,
+// and must neither keep nor change bufs.
+type Transport interface {
+	// TryWrite writes as much of bufs as it can without blocking, and returns the number of bytes written. A
+	// transport that cannot write without blocking returns zero. An error means that the connection is broken.
+	TryWrite(bufs [][]byte) (int, error)
+	// Write blocks until all of bufs are written or Interrupt is called, and returns the number of bytes written.
+	Write(bufs [][]byte) (int, error)
+	// Interrupt makes Write and the transport's reads return soon. Any goroutine may call it, more than once.
+	Interrupt()
 }
 
-// ID is the connection number, unique in this broker and increasing.
-func (t *Target) ID() uint64 { return t.id }
+// Target is a client, service or remote as a receiver of messages.
+type Target delivery.Target
 
-// Kind is what stands behind the target.
-func (t *Target) Kind() Kind { return t.kind }
+// ID returns the connection ID, which is unique in the broker and increases.
+func (t *Target) ID() uint64 { return (*delivery.Target)(t).ID() }
 
-// Sent counts the messages and the payload bytes accepted for the target.
+// Kind returns the target's kind.
+func (t *Target) Kind() Kind { return Kind((*delivery.Target)(t).Kind()) }
+
+// Sent returns the number of messages and payload bytes accepted for the target.
 func (t *Target) Sent() (msgs, bytes int64) {
-	n := t.out.delivered()
-	return n.msgs, n.bytes
+	sent, _ := (*delivery.Target)(t).Outbox().Stats()
+	return sent.Messages, sent.Bytes
 }
 
-// Pending is how many bytes wait to be written.
-func (t *Target) Pending() int64 { return t.out.pendingBytes() }
+// Pending returns the number of bytes that wait to be written.
+func (t *Target) Pending() int64 {
+	_, pending := (*delivery.Target)(t).Outbox().Stats()
+	return pending
+}
+
+// Source is the publishing side of a connection. It has no methods.
+//
+// Deprecated: publish through a [Service].
+type Source struct{}

@@ -4,35 +4,33 @@ import (
 	"crypto/tls"
 	"time"
 
-	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/internal/core/session"
 )
 
-// DefaultTLSTimeout bounds a TLS handshake unless the options say otherwise.
+// DefaultTLSTimeout is the default limit for a TLS handshake.
 const DefaultTLSTimeout = 2 * time.Second
 
-// TLS is how the client listener speaks TLS (client protocol, TLS on the client
-// port). Immutable: a reload brings another one, which holds for connections
-// that come later.
+// TLS configures TLS on the client listener. Do not change it after use; a reload passes a new one, which applies to
+// later connections.
 type TLS struct {
-	// Config is complete: certificates, client CAs, pinned keys, stapling, suites.
+	// Config holds the certificates, client CAs, pinned keys, stapling and cipher suites.
 	Config *tls.Config
-	// AllowPlain serves clients that do not begin a handshake without TLS.
+	// AllowPlain also serves clients that do not start a handshake.
 	AllowPlain bool
 	// First expects the handshake before INFO.
 	First bool
-	// Fallback is how long First waits for a client to begin the handshake,
-	// before the client is sent INFO in clear; 0: it is sent nothing in clear.
+	// Fallback is how long First waits for a handshake before it sends INFO in plain text. Zero never does.
 	Fallback time.Duration
-	// Timeout bounds the handshake, default 2 s.
+	// Timeout limits the handshake; default 2 s.
 	Timeout time.Duration
-	// MapUser says that the client's certificate names the user (verify_and_map).
+	// MapUser takes the user from the client's certificate (verify_and_map).
 	MapUser bool
-	// RateLimit is how many handshakes may begin per second; 0: any number.
+	// RateLimit is the number of handshakes that may start per second; 0 for no limit.
 	RateLimit int
 }
 
-// complete is t with its defaults.
-func (t *TLS) complete() *TLS {
+// withDefaults returns a copy of t with defaults set, or nil for nil.
+func (t *TLS) withDefaults() *TLS {
 	if t == nil {
 		return nil
 	}
@@ -41,43 +39,15 @@ func (t *TLS) complete() *TLS {
 	return &c
 }
 
-// describe says in INFO what clients have to expect.
-func (t *TLS) describe(i *Info) {
-	if t == nil {
-		return
+// CloseUncertified closes the TLS connections that certified rejects, as if their handshakes had failed, and returns
+// their number. It serves a reload that trusts fewer certificates.
+func (b *Broker) CloseUncertified(certified func(*tls.ConnectionState) bool) int {
+	closed := 0
+	for _, c := range b.sessions.Conns() {
+		if state := c.TLSState(); state != nil && !certified(state) {
+			c.Close(session.TLSHandshake)
+			closed++
+		}
 	}
-	i.TLSRequired, i.TLSAvailable = !t.AllowPlain, t.AllowPlain
-	i.TLSVerify = t.Config.ClientAuth == tls.RequireAndVerifyClientCert
-}
-
-// suspectTLS tells the operator why bytes that are not the client protocol's may
-// have come.
-func (c *Client) suspectTLS(p []byte) {
-	if len(p) > 1 && p[0] == recordHandshake && p[1] == majorVersion && c.broker.limits.Load().tls == nil {
-		c.errorf("the client begins a TLS handshake, but TLS is not configured")
-	}
-}
-
-// ConnectionState is what the TLS handshake established; nil on a connection that
-// has none, or not yet. Any goroutine.
-func (c *Client) ConnectionState() *tls.ConnectionState {
-	conn := c.secured.Load()
-	if conn == nil {
-		return nil
-	}
-	state := conn.ConnectionState()
-	return &state
-}
-
-// shown is what the handshake showed of the client.
-func (c *Client) shown() *auth.TLSState {
-	state := c.ConnectionState()
-	if state == nil {
-		return nil
-	}
-	s := &auth.TLSState{MapUser: c.certified, Version: state.Version, Cipher: state.CipherSuite}
-	if len(state.VerifiedChains) > 0 {
-		s.PeerCertificates = state.VerifiedChains[0] // behind its own, a client can send any certificate
-	}
-	return s
+	return closed
 }

@@ -4,7 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/bits"
+
+	"github.com/trellismq/trellis/internal/fastpath"
 )
+
+var canonicalPub = fastpath.Enabled("canonical-pub")
 
 // maxSizeDigits is how many digits a size may have (client protocol, lexical
 // rules): nine, so that no size overflows an int anywhere.
@@ -34,8 +38,10 @@ func (p *Parser) Next(b []byte, op *Op) (int, error) {
 	if len(b) >= 4 && b[3] == ' ' {
 		// The verb of almost every operation on a busy connection.
 		if v := binary.LittleEndian.Uint32(b) | 0x20202020; v == verbPub {
-			if n := p.usual(b, op); n > 0 {
-				return n, nil
+			if canonicalPub {
+				if n := p.usual(b, op); n > 0 {
+					return n, nil
+				}
 			}
 			return p.publish(b, 4, false, op)
 		}

@@ -25,6 +25,7 @@ var importRules = []importRule{
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
+	{folder: "internal/core", ours: []string{"core", "sdk", "internal"}},
 	{folder: "internal", standard: true},
 	{folder: "core", ours: []string{"sdk", "internal"}},
 	{folder: "wasm/fuel", standard: true},

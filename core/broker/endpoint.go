@@ -1,0 +1,237 @@
+package broker
+
+import (
+	"sync"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
+
+// maxSendBytes is the size at which Send ends one delivery batch and starts the next.
+const maxSendBytes = 256 << 10
+
+// endpoint is the common part of a service and a remote: one target that subscribes in any number of accounts, and a
+// source for each account that it publishes in.
+type endpoint struct {
+	broker *Broker
+	target delivery.Target
+	origin uint64
+	echo   bool
+
+	mu struct {
+		sync.Mutex
+		subs    map[string]*delivery.Subscription // by subscriptionKey
+		sources map[*delivery.Account]*delivery.Source
+		message delivery.Message // scratch
+		memory  []byte           // scratch that backs the messages being sent
+		closed  bool
+	}
+}
+
+func (e *endpoint) init(b *Broker, config delivery.TargetConfig) {
+	e.broker = b
+	e.target.Init(b.dispatcher, config)
+	e.target.SetHeaders(true)
+	e.mu.subs = make(map[string]*delivery.Subscription)
+	e.mu.sources = make(map[*delivery.Account]*delivery.Source)
+}
+
+// Target returns the endpoint as a receiver of messages.
+func (e *endpoint) Target() *Target { return (*Target)(&e.target) }
+
+func subscriptionKey(a *delivery.Account, subject, queue string) string {
+	return a.Name() + " " + subject + " " + queue
+}
+
+// subscribe adds a subscription, in place of one with the same account, subject and queue.
+func (e *endpoint) subscribe(accountName string, config delivery.SubscriptionConfig) error {
+	a, err := e.broker.dispatcher.Account(accountName)
+	if err != nil {
+		return err
+	}
+	config.Origin = e.origin
+	sub := delivery.NewSubscription(&e.target, a, config)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.mu.closed {
+		return ErrClosed
+	}
+	if err := sub.Insert(); err != nil {
+		return err
+	}
+	key := subscriptionKey(a, config.Subject, config.Queue)
+	if old := e.mu.subs[key]; old != nil {
+		old.Remove()
+	}
+	e.mu.subs[key] = sub
+	return nil
+}
+
+// Unsubscribe removes the subscription with this account, subject and queue, if there is one.
+func (e *endpoint) Unsubscribe(accountName, subject, queue string) error {
+	a, err := e.broker.dispatcher.Account(accountName)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	key := subscriptionKey(a, subject, queue)
+	if sub := e.mu.subs[key]; sub != nil {
+		delete(e.mu.subs, key)
+		sub.Remove()
+	}
+	return nil
+}
+
+func (e *endpoint) updateShadows(accounts map[*delivery.Account]bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, sub := range e.mu.subs {
+		if accounts[sub.Account()] {
+			sub.UpdateShadows()
+		}
+	}
+}
+
+// Publish sends a copy of a message in an account. reply may be empty and header nil. A subject or reply with white
+// space, or a malformed header, is an error.
+func (e *endpoint) Publish(accountName, subject, reply string, header, body []byte) error {
+	a, err := e.broker.dispatcher.Account(accountName)
+	if err != nil {
+		return err
+	}
+	m := delivery.BuildMessage(nil, a.Name(), []byte(subject), []byte(reply), header, body)
+	if err := m.Check(); err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	source, err := e.sourceLocked(a)
+	if err != nil {
+		return err
+	}
+	source.Begin()
+	e.mu.message = m
+	source.Publish(&e.mu.message)
+	source.End()
+	e.mu.message = delivery.Message{}
+	return nil
+}
+
+// Send sends messages in an account, in order, with one write per receiver. It keeps none of the slices. A message
+// with white space in its destination, or without To in its reply, is logged and skipped.
+func (e *endpoint) Send(accountName string, batch []Outgoing) error {
+	return e.send(accountName, batch, nil)
+}
+
+// send is Send. Small writes are deferred to the end of pollBatch, which must be nil or the calling goroutine's.
+func (e *endpoint) send(accountName string, batch []Outgoing, pollBatch *netio.PollBatch) error {
+	a, err := e.broker.dispatcher.Account(accountName)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	source, err := e.sourceLocked(a)
+	if err != nil {
+		return err
+	}
+	source.Begin()
+	source.DeferWrites(pollBatch)
+	for len(batch) > 0 {
+		size, n := 0, 0
+		for ; n < len(batch) && size < maxSendBytes; n++ {
+			size += batch[n].size()
+		}
+		e.sendLocked(source, batch[:n], size)
+		batch = batch[n:]
+	}
+	source.DeferWrites(nil)
+	source.End()
+	return nil
+}
+
+// sendLocked delivers and flushes messages that need size bytes in all.
+func (e *endpoint) sendLocked(source *delivery.Source, batch []Outgoing, size int) {
+	if cap(e.mu.memory) < size {
+		e.mu.memory = make([]byte, 0, size)
+	}
+	mem, m, accountName := e.mu.memory[:0], &e.mu.message, source.Account().Name()
+	for i := range batch {
+		o := &batch[i]
+		to, unchecked := o.To, []byte(nil) // the reply of a stored message is built from validated names
+		if len(to) == 0 {
+			to, unchecked = o.Subject, o.Reply
+		}
+		if err := delivery.CheckSubjects(to, unchecked); err != nil {
+			e.broker.options.Logger.Errorf("Message in account %q not sent: %v", accountName, err)
+			o.Reached = false
+			continue
+		}
+		*m = delivery.BuildMessage(mem, accountName, to, o.Reply, o.Header, o.Body)
+		mem = mem[o.size():o.size()]
+		if len(o.To) > 0 {
+			m.StoredSubject = delivery.SanitizeStored(o.Subject)
+		}
+		accepted, denied := source.Publish(m)
+		o.Reached = accepted || o.SkipDenied && denied
+	}
+	source.Flush()
+	*m = delivery.Message{}
+	if cap(e.mu.memory) > maxSendBytes {
+		e.mu.memory = nil
+	}
+}
+
+// size returns the bytes of scratch memory that sending the message takes.
+func (o *Outgoing) size() int {
+	return max(len(o.To), len(o.Subject)) + delivery.MessageSize(nil, o.Reply, o.Header, o.Body)
+}
+
+func (e *endpoint) sourceLocked(a *delivery.Account) (*delivery.Source, error) {
+	if e.mu.closed {
+		return nil, ErrClosed
+	}
+	source := e.mu.sources[a]
+	if source == nil {
+		source = new(delivery.Source)
+		source.Init(e.broker.dispatcher, delivery.SourceConfig{Kind: e.target.Kind(), Own: &e.target, Origin: e.origin})
+		source.SetEcho(e.echo)
+		source.Bind(a, nil)
+		e.mu.sources[a] = source
+	}
+	return source, nil
+}
+
+// traffic returns what the endpoint has published and received.
+func (e *endpoint) traffic() (in, out outbox.Traffic) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, source := range e.mu.sources {
+		in.Add(source.Received())
+	}
+	out, _ = e.target.Outbox().Stats()
+	return in, out
+}
+
+// close removes the endpoint and drops its queue. It reports false if it was already closed.
+func (e *endpoint) close() bool {
+	e.mu.Lock()
+	if e.mu.closed {
+		e.mu.Unlock()
+		return false
+	}
+	e.mu.closed = true
+	delivery.RemoveAll(e.mu.subs)
+	e.mu.subs = nil
+	e.target.MarkClosed()
+	for _, source := range e.mu.sources {
+		source.Close()
+	}
+	e.mu.Unlock()
+	e.broker.dispatcher.UnsubscribeGlobal(&e.target)
+	e.target.Outbox().Close(false)
+	e.broker.endpoints.remove(e)
+	return true
+}

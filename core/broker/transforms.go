@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// SetTransforms replaces the transform pipeline atomically. Messages in progress finish with the old one. released is
+// called once these stages have been replaced and no message uses them.
+func (b *Broker) SetTransforms(stages []passage.Stage, released func()) {
+	converted := make([]pipeline.Stage, len(stages))
+	for i, s := range stages {
+		converted[i] = pipeline.Stage(s)
+	}
+	b.dispatcher.SetStages(converted, released)
+}
+
+// Ingested is the result of the ingest transforms for one message.
+type Ingested struct {
+	// Messages replace the original. There are none if it was dropped or rejected.
+	Messages []transform.Message
+	// By is the transform that rejected the message or one made of it, and Reason its explanation.
+	By, Reason string
+}
+
+// Ingest runs the ingest transforms of an account on messages that a stream is about to store. It calls take for each
+// message in order, with its index; the result is valid during that call. Ingest blocks for slow transforms. To keep
+// a stream's order, call it for one batch after the other.
+func (b *Broker) Ingest(accountName string, batch []transform.Message, take func(n int, became Ingested)) error {
+	return b.dispatcher.Ingest(accountName, batch, func(n int, outputs []transform.Message, stage, reason string) {
+		take(n, Ingested{Messages: outputs, By: stage, Reason: reason})
+	})
+}
+
+// Ingests reports whether any account has ingest transforms.
+func (b *Broker) Ingests() bool { return b.dispatcher.HasIngestStages() }

@@ -1,0 +1,75 @@
+package delivery
+
+import (
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/core/sublist"
+)
+
+// Account is the routing state of an account that is in use.
+type Account struct {
+	*account.Account
+	name       string
+	interest   *sublist.List[*Subscription]
+	mappings   *mapping.Rules // those that cached matches were built from; guarded by Dispatcher.mu
+	imports    atomic.Pointer[imports]
+	responses  responseTable    // owed by the account's services
+	measured   measuredRequests // made by the account's requesters
+	replyToken []byte           // the second token of its services' reply subjects
+
+	blockedBytes  atomic.Int64 // of messages in blocking transform calls
+	cachedMatches atomic.Int64
+	fanout        fanoutStats
+
+	loggedLoop, loggedInvalidMapping atomic.Bool
+}
+
+// Interest returns the account's subscriptions. Callers may match and observe, but not change the list.
+func (a *Account) Interest() *sublist.List[*Subscription] { return a.interest }
+
+// HasReceiver reports whether a message on a subject would reach a subscription, directly or as the response to a
+// request that came through service imports.
+func (a *Account) HasReceiver(name string) bool {
+	for range maxImportDepth + 1 {
+		if a.interest.HasInterest(name) {
+			return true
+		}
+		r := a.responses.find([]byte(name))
+		if r == nil {
+			break
+		}
+		a, name = r.requester, r.reply
+	}
+	return false
+}
+
+// ImportsService reports whether the account imports a service on a subject that overlaps pattern.
+func (a *Account) ImportsService(pattern string) bool {
+	for _, service := range a.imports.Load().services {
+		if subject.Intersects(service.Local, pattern) {
+			return true
+		}
+	}
+	return false
+}
+
+// MatchStats returns the number of cached matches, and the maximum and sum of receivers over all computed matches.
+func (a *Account) MatchStats() (cached, maxFanout int, totalFanout uint64) {
+	return int(a.cachedMatches.Load()), int(a.fanout.max.Load()), a.fanout.total.Load()
+}
+
+// fanoutStats counts the receivers of matches.
+type fanoutStats struct {
+	max   atomic.Int64
+	total atomic.Uint64
+}
+
+func (f *fanoutStats) add(receivers int) {
+	n := int64(receivers)
+	f.total.Add(uint64(n))
+	for old := f.max.Load(); n > old && !f.max.CompareAndSwap(old, n); old = f.max.Load() {
+	}
+}

@@ -1,0 +1,157 @@
+package delivery
+
+// deliver sends m to the destinations of e, and reports whether any accepted it.
+func (s *Source) deliver(e *matchEntry, m *Message) bool {
+	switch e.shape {
+	case shapeNone:
+		return false
+	case shapeSingle:
+		s.output.endRun()
+		s.output.stage(&e.plain[0], m)
+	case shapeQueue:
+		s.output.endRun()
+		g := &e.queues[0]
+		s.output.stage(&g.members[s.randomBelow(g.preferred)], m)
+	case shapeFanout:
+		s.output.addToRun(e, m)
+	case shapeHooked:
+		return s.egress.add(e, m)
+	default:
+		s.output.endRun()
+		return s.deliverEach(e, m)
+	}
+	return true
+}
+
+// deliverStored is deliver for a message that may have a StoredSubject.
+func (s *Source) deliverStored(e *matchEntry, m *Message) bool {
+	if m.StoredSubject == nil {
+		return s.deliver(e, m)
+	}
+	if e.hooksApplyTo(s, m.StoredSubject) {
+		return s.egress.add(e, m)
+	}
+	s.output.endRun()
+	return s.deliverEach(e, m)
+}
+
+// deliverTraceable is deliver for a message that may be traced.
+func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
+	if s.trace == nil {
+		return s.deliver(e, m)
+	}
+	s.output.endRun()
+	if e.hooked {
+		return s.egress.add(e, m)
+	}
+	return s.deliverEach(e, m)
+}
+
+// deliverEach is the general case of deliver: it checks every destination. Egress hooks must have run.
+func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
+	accepted := false
+	for i := range e.plain {
+		accepted = s.offer(&e.plain[i], m) || accepted
+	}
+	for i := range e.queues {
+		accepted = s.offerGroup(&e.queues[i], m) || accepted
+	}
+	for i := range e.services {
+		accepted = s.importer.request(&e.services[i], m) || accepted
+	}
+	return e.response && s.importer.respond(e, m) || accepted
+}
+
+// offerGroup delivers m to one member. It tries the preferred members from a random start, and then the others.
+func (s *Source) offerGroup(g *queueGroup, m *Message) bool {
+	start := s.randomBelow(g.preferred)
+	for i := range g.preferred {
+		if s.offer(&g.members[(start+i)%g.preferred], m) {
+			return true
+		}
+	}
+	for i := g.preferred; i < len(g.members); i++ {
+		if s.offer(&g.members[i], m) {
+			return true
+		}
+	}
+	return false
+}
+
+// offer delivers m to d if nothing prevents that.
+func (s *Source) offer(d *destination, m *Message) bool {
+	if s.trace != nil {
+		return s.offerTraced(d, m)
+	}
+	return s.check(d, m) == deliverable && s.send(d, m)
+}
+
+// check returns the reason to skip d, if there is one.
+func (s *Source) check(d *destination, m *Message) skipReason {
+	t := d.sub.target
+	switch {
+	case t == s.own && !s.echo:
+		return skipNoEcho
+	case d.sub.closed.Load():
+		return skipUnsubscribed
+	case s.output.canStall() && t.out.Congested() && s.dispatcher.limits.Load().NoStall:
+		return skipCongested
+	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
+		return skipDenied
+	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
+		s.storedDenied = true
+		return skipDenied
+	}
+	return deliverable
+}
+
+// send stages m for d, and reports false if the subscription has reached its limit.
+func (s *Source) send(d *destination, m *Message) bool {
+	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
+		return s.egress.sendOutputs(d, m, outputs)
+	}
+	sub, last := d.sub, false
+	if limit := sub.limit.Load(); limit > 0 {
+		n := sub.delivered.Add(1)
+		if n > limit {
+			return false
+		}
+		last = n == limit
+		d.count-- // stage counts it again
+	}
+	subscriber := sub.target.subscriber
+	if subscriber != nil {
+		subscriber.Delivering(sub, d.localSubject(m), m)
+	}
+	s.output.stage(d, m)
+	if last {
+		subscriber.Expire(sub)
+	}
+	return true
+}
+
+// skipReason says why a destination does not get a message.
+type skipReason uint8
+
+const (
+	deliverable skipReason = iota
+	skipNoEcho
+	skipUnsubscribed
+	skipDenied
+	skipCongested
+	skipLimit
+	skipClosed
+)
+
+// String returns the text used in message traces.
+func (r skipReason) String() string {
+	return [...]string{
+		deliverable:      "",
+		skipNoEcho:       "Not delivered because of no echo",
+		skipUnsubscribed: "Not delivered because subscription is closed",
+		skipDenied:       "Not delivered because subscription denies this subject",
+		skipCongested:    "Not delivered because fast producer not stalled and consumer is slow",
+		skipLimit:        "Not delivered because auto-unsubscribe exceeded",
+		skipClosed:       "Not delivered because client is closed",
+	}[r]
+}

@@ -1,0 +1,173 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/timing"
+)
+
+// ErrNoAccount is returned for an account that is not defined.
+var ErrNoAccount = errors.New("account is not defined")
+
+// Logger receives the dispatcher's log lines.
+type Logger interface {
+	Warnf(format string, args ...any)
+	Errorf(format string, args ...any)
+	Debugf(format string, args ...any)
+}
+
+// Config is the fixed configuration of a [Dispatcher].
+type Config struct {
+	ServerName  string
+	Accounts    *account.Set
+	CacheMemory int64 // bytes for the match caches of all sources
+	Clock       *timing.Clock
+	Log         Logger
+	// PublishMetric publishes a service latency metric in an account.
+	PublishMetric func(account, subject string, document []byte) error
+}
+
+// Limits are the settings of a [Dispatcher] that a reload can change.
+type Limits struct {
+	MaxPayload int64 // bytes of header and body; negative for no limit
+	// NoStall drops messages for a congested receiver instead of stalling their producer.
+	NoStall bool
+}
+
+// Dispatcher is the state that all sources and targets of one server share. It is safe for concurrent use.
+type Dispatcher struct {
+	config      Config
+	ctx         context.Context // ends at shutdown
+	generations *sublist.Generations
+	replySuffix string // ends the reply subjects of measured requests
+
+	limits       atomic.Pointer[Limits]
+	pipeline     atomic.Pointer[pipeline.Pipeline] // nil without transforms
+	traceHandler atomic.Pointer[func(*msgtrace.Trace)]
+	cacheBudget  cacheBudget
+	blockedBytes atomic.Int64 // of messages in blocking transform calls
+	ingestChains chainPool
+	lastID       atomic.Uint64
+	stalls       atomic.Int64
+
+	mu struct {
+		sync.Mutex
+		accounts map[string]*Account
+		globals  []*globalSubscription
+	}
+}
+
+// NewDispatcher returns a dispatcher whose transform calls are cancelled when ctx ends.
+func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
+	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
+	d.replySuffix = ShortHash(config.ServerName) + measuredSuffix
+	d.cacheBudget.limit = config.CacheMemory
+	d.mu.accounts = make(map[string]*Account)
+	d.SetLimits(limits)
+	return d
+}
+
+// SetLimits replaces the limits. Sources must call Invalidate for NoStall to affect their cached matches.
+func (d *Dispatcher) SetLimits(l Limits) { d.limits.Store(&l) }
+
+// Clock returns the server's clock.
+func (d *Dispatcher) Clock() *timing.Clock { return d.config.Clock }
+
+// Stalls returns how often a producer was stalled.
+func (d *Dispatcher) Stalls() int64 { return d.stalls.Load() }
+
+// IsSystem reports whether a is the system account.
+func (d *Dispatcher) IsSystem(a *account.Account) bool { return a == d.config.Accounts.System() }
+
+// Account returns an account, and activates it on first use. The empty name means the default account.
+func (d *Dispatcher) Account(name string) (*Account, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.accountLocked(cmp.Or(name, account.Default))
+}
+
+func (d *Dispatcher) accountLocked(name string) (*Account, error) {
+	if a := d.mu.accounts[name]; a != nil {
+		return a, nil
+	}
+	definition, ok := d.config.Accounts.Lookup(name)
+	if !ok {
+		return nil, fmt.Errorf("account %q: %w", name, ErrNoAccount)
+	}
+	a := &Account{
+		Account: definition, name: name, interest: sublist.New[*Subscription](d.generations),
+		mappings: definition.Mappings(), replyToken: appendToken(nil),
+	}
+	d.mu.accounts[name] = a // before linking, since imports may form a cycle
+	if err := d.activateLocked(a); err != nil {
+		delete(d.mu.accounts, name)
+		return nil, err
+	}
+	return a, nil
+}
+
+func (d *Dispatcher) activateLocked(a *Account) error {
+	if _, err := d.linkImportsLocked(a); err != nil {
+		return err
+	}
+	for _, g := range d.mu.globals {
+		if err := g.subscribeLocked(a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ActiveAccount returns an account if it has been used, and otherwise nil.
+func (d *Dispatcher) ActiveAccount(name string) *Account {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.accounts[name]
+}
+
+// ActiveAccounts returns the accounts that have been used, in no order.
+func (d *Dispatcher) ActiveAccounts() []*Account {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Values(d.mu.accounts))
+}
+
+// RemoveAccounts forgets accounts that are no longer defined.
+func (d *Dispatcher) RemoveAccounts(removed []*account.Account) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, definition := range removed {
+		if a := d.mu.accounts[definition.Name()]; a != nil && a.Account == definition {
+			delete(d.mu.accounts, a.name)
+			for _, g := range d.mu.globals {
+				delete(g.subs, a)
+			}
+		}
+	}
+}
+
+// SetTraceHandler sets the function that publishes finished traces. With nil, no message is traced.
+func (d *Dispatcher) SetTraceHandler(handle func(*msgtrace.Trace)) {
+	if handle == nil {
+		d.traceHandler.Store(nil)
+		return
+	}
+	d.traceHandler.Store(&handle)
+}
+
+func (d *Dispatcher) publishTrace(t *msgtrace.Trace) {
+	if handle := d.traceHandler.Load(); handle != nil {
+		(*handle)(t)
+	}
+}

@@ -1,0 +1,187 @@
+package delivery
+
+import (
+	"context"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// maxHookChains bounds the chains that a source caches. There are many only if a transform reads the subscriber.
+const maxHookChains = 1024
+
+// egress runs the export, import and deliver transforms of one source.
+type egress struct {
+	source     *Source
+	chains     map[pipeline.HookPoint]*hookChain // of the source's pipeline
+	batch      *egressBatch                      // non-nil while output.run.entry is egressRun
+	rejections int                               // total number of rejected messages
+}
+
+// hookChain is a chain with the run that is being filled, if any.
+type hookChain struct {
+	*pipeline.Chain
+	run *pipeline.Run
+}
+
+// active reports whether the pipeline has any egress transforms.
+func (eg *egress) active() bool {
+	p := eg.source.pipeline
+	return eg.source.stagesActive() &&
+		len(p.At(transform.OnDeliver))+len(p.At(transform.OnImport))+len(p.At(transform.OnExport)) > 0
+}
+
+func (eg *egress) chainAt(at pipeline.HookPoint) *hookChain {
+	chain := eg.chains[at]
+	if chain == nil {
+		if eg.chains == nil || len(eg.chains) == maxHookChains {
+			eg.chains = make(map[pipeline.HookPoint]*hookChain)
+		}
+		chain = &hookChain{Chain: pipeline.NewChain(eg.source.pipeline, at)}
+		eg.chains[at] = chain
+	}
+	return chain
+}
+
+// add puts m into the batch, and reports whether it has a receiver, provided that no transform drops it.
+func (eg *egress) add(e *matchEntry, m *Message) bool {
+	hasReceiver := eg.hasReceiver(e, m)
+	out := &eg.source.output
+	if out.run.entry != &egressRun {
+		out.endRun()
+		out.run.entry, eg.batch = &egressRun, egressBatches.Get().(*egressBatch)
+	}
+	b := eg.batch
+	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m})
+	if len(b.items) == pipeline.MaxBatch {
+		out.endRun()
+	}
+	return hasReceiver
+}
+
+func (eg *egress) hasReceiver(e *matchEntry, m *Message) bool {
+	s := eg.source
+	for i := range e.plain {
+		if s.check(&e.plain[i], m) == deliverable {
+			return true
+		}
+	}
+	for i := range e.queues {
+		for j := range e.queues[i].members {
+			if s.check(&e.queues[i].members[j], m) == deliverable {
+				return true
+			}
+		}
+	}
+	for i := range e.services {
+		if r := &e.services[i]; r.entry.shape != shapeNone || r.service.Export.Latency != nil {
+			return true
+		}
+	}
+	return e.response && e.account(s).responses.find(e.subject) != nil
+}
+
+// deliver runs the hooks of the batch and delivers the results.
+func (eg *egress) deliver() {
+	s, b := eg.source, eg.batch
+	eg.batch = nil
+	b.execute(eg)
+	if s.sender == nil || !s.sender.IsClosed() {
+		for i := range b.items {
+			it := &b.items[i]
+			s.output.endRun()
+			s.deliverEach(it.entry, &it.message)
+			eg.reportRejection(it)
+		}
+	}
+	b.release()
+}
+
+// reportRejection informs the publisher if a hook rejected the message.
+func (eg *egress) reportRejection(it *egressItem) {
+	stage, reason, rejected := it.rejection()
+	if !rejected {
+		return
+	}
+	eg.rejections++
+	m := it.message
+	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
+		r := scope.account.responses.find(m.Reply)
+		if r == nil {
+			return
+		}
+		m.Reply = []byte(r.reply)
+		r.finish(statusNoResponders, nil)
+	}
+	if sender := eg.source.sender; sender != nil {
+		sender.Rejected(m.Subject, m.Reply, stage, reason)
+	}
+}
+
+// sendOutputs sends d the messages that its hooks made of m.
+func (eg *egress) sendOutputs(d *destination, m *Message, outputs *hookOutputs) bool {
+	sent := true
+	outputs.each(func(item *pipeline.Item) {
+		next := eg.apply(m, item)
+		if item.Changed&transform.Subject != 0 {
+			next.StoredSubject = eg.source.arena.Copy(item.Subject)
+		}
+		sent = eg.source.send(d, next) && sent
+	})
+	return sent
+}
+
+// apply returns m with the header, payload and reply of a hook's output. It is valid until the next call.
+func (eg *egress) apply(m *Message, item *pipeline.Item) *Message {
+	next := &m.transformed.batch.scratch
+	*next = *m
+	next.importParts(item.Changed&^transform.Subject, &item.Message, &eg.source.arena)
+	next.transformed = nil
+	return next
+}
+
+// MaxPayload implements [pipeline.Owner].
+func (eg *egress) MaxPayload() int64 { return eg.source.dispatcher.limits.Load().MaxPayload }
+
+// Report implements [pipeline.Owner].
+func (eg *egress) Report(stage string, err error) {
+	logf := eg.source.dispatcher.config.Log.Errorf
+	if sender := eg.source.sender; sender != nil {
+		logf = sender.Errorf
+	}
+	logf("Transform %s: %v", stage, err)
+}
+
+// Wait implements [pipeline.Owner]. It writes the staged output first. The wait ends if the publisher is closed.
+func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error) {
+	s := eg.source
+	if !s.dispatcher.reserveBlocked(s.account, bytes) {
+		return nil, nil, errBlockedBytes
+	}
+	s.output.writeStaged()
+	s.link.Detach()
+	ctx = s.dispatcher.ctx
+	if s.sender != nil {
+		ctx = connContext{ctx, s.sender.Done()}
+	}
+	return ctx, func() { s.dispatcher.releaseBlocked(s.account, bytes) }, nil
+}
+
+// connContext is a context that ends when a connection closes.
+type connContext struct {
+	context.Context
+	closed <-chan struct{}
+}
+
+func (c connContext) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (c connContext) Done() <-chan struct{}       { return c.closed }
+
+func (c connContext) Err() error {
+	select {
+	case <-c.closed:
+		return context.Canceled
+	default:
+		return nil
+	}
+}

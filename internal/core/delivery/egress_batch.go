@@ -1,0 +1,154 @@
+package delivery
+
+import (
+	"sync"
+
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// egressBatch is consecutive messages of one source that must pass egress hooks. They stay in the read buffer, pass
+// each hook together, and are then delivered in order.
+type egressBatch struct {
+	items   []egressItem
+	outputs []hookOutputs // of all items
+	open    []*hookChain  // those with a run at the current depth
+	runs    []*pipeline.Run
+	scratch Message // a transformed message
+}
+
+var egressBatches = sync.Pool{New: func() any { return new(egressBatch) }}
+
+// egressItem is one message of a batch.
+type egressItem struct {
+	batch   *egressBatch
+	entry   *matchEntry
+	message Message
+	first   int           // index of its first element in egressBatch.outputs
+	outputs []hookOutputs // by egressHook.index; set once all hooks have run
+}
+
+// hookOutputs locates what one message became at one hook: the outputs of count inputs of a run. It is zero if the
+// hook did not run for the message.
+type hookOutputs struct {
+	run          *pipeline.Run
+	first, count int
+}
+
+func (o *hookOutputs) each(do func(*pipeline.Item)) {
+	for n := o.first; n < o.first+o.count; n++ {
+		items := o.run.Outputs(n)
+		for i := range items {
+			do(&items[i])
+		}
+	}
+}
+
+// outputsOf returns what the message became at h, or nil if h did not run for it. Both may be nil.
+func (it *egressItem) outputsOf(h *egressHook) *hookOutputs {
+	if it == nil || h == nil || it.outputs[h.index].run == nil {
+		return nil
+	}
+	return &it.outputs[h.index]
+}
+
+// rejection reports whether any hook rejected the message or one made of it.
+func (it *egressItem) rejection() (stage, reason string, rejected bool) {
+	for _, o := range it.outputs {
+		for n := o.first; n < o.first+o.count; n++ {
+			if stage, reason, rejected = o.run.Rejection(n); rejected {
+				return stage, reason, true
+			}
+		}
+	}
+	return "", "", false
+}
+
+// execute runs all hooks, one depth after the other.
+func (b *egressBatch) execute(eg *egress) {
+	for i := range b.items {
+		it := &b.items[i]
+		it.first = len(b.outputs)
+		b.outputs = append(b.outputs, make([]hookOutputs, len(it.entry.hooks))...)
+	}
+	for depth := 0; b.startRuns(eg, depth); depth++ {
+		for _, chain := range b.open {
+			run := chain.run
+			chain.run = nil
+			run.Execute(eg.source.dispatcher.ctx)
+		}
+	}
+	for i := range b.items {
+		it := &b.items[i]
+		it.outputs, it.message.transformed = b.outputs[it.first:it.first+len(it.entry.hooks)], it
+	}
+}
+
+// startRuns adds every message to its hooks of one depth, and reports whether there were any.
+func (b *egressBatch) startRuns(eg *egress, depth int) bool {
+	b.open = b.open[:0]
+	for i := range b.items {
+		it := &b.items[i]
+		for _, h := range it.entry.hooks {
+			if h.depth != depth || h.resolved && it.message.StoredSubject == nil {
+				continue
+			}
+			if h.chain.run == nil {
+				h.chain.run = pipeline.NewRun(h.chain.Chain, eg)
+				b.open, b.runs = append(b.open, h.chain), append(b.runs, h.chain.run)
+			}
+			b.addToHook(h, it)
+		}
+	}
+	return len(b.open) > 0
+}
+
+// addToHook adds the message, or the outputs of the previous hook, to the run of h.
+func (b *egressBatch) addToHook(h *egressHook, it *egressItem) {
+	out := &b.outputs[it.first+h.index]
+	out.run = h.chain.run
+	add := func(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) {
+		n := out.run.Add(m, changed, firstStage, maxOutputs)
+		if out.count == 0 {
+			out.first = n
+		}
+		out.count++
+	}
+	stored := it.message.StoredSubject
+	if h.previous == nil {
+		var m transform.Message
+		it.message.exportParts(allParts, &m)
+		switch m.Subject = h.name; {
+		case stored != nil:
+			m.Subject = stored
+			add(m, 0, 0, pipeline.MaxOutputs)
+		case h.renamed:
+			add(m, transform.Subject, h.firstStage, pipeline.MaxOutputs)
+		default:
+			add(m, 0, h.firstStage, pipeline.MaxOutputs)
+		}
+		return
+	}
+	previous, total := b.outputs[it.first+h.previous.index], 0
+	previous.each(func(*pipeline.Item) { total++ })
+	previous.each(func(item *pipeline.Item) {
+		m := item.Message
+		switch {
+		case item.Changed&transform.Subject != 0:
+			m.Subject = h.boundary.translate(m.Subject)
+		case stored == nil:
+			m.Subject = h.name
+		}
+		if m.Subject != nil {
+			add(m, item.Changed, 0, pipeline.MaxOutputs/total)
+		}
+	})
+}
+
+func (b *egressBatch) release() {
+	for _, run := range b.runs {
+		run.Release()
+	}
+	*b = egressBatch{items: emptied(b.items), outputs: emptied(b.outputs), open: emptied(b.open), runs: emptied(b.runs)}
+	egressBatches.Put(b)
+}

@@ -1,0 +1,142 @@
+package delivery
+
+import (
+	"bytes"
+
+	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// egressHook holds the export, import or deliver transforms that some receivers of a match entry share. Hooks form
+// chains towards the receivers. They may change the subject that receivers see, but not who receives the message.
+type egressHook struct {
+	chain    *hookChain
+	previous *egressHook // nil for the first
+	depth    int         // number of hooks before it
+	index    int         // in matchEntry.hooks
+
+	// name is the subject of unchanged messages here. With renamed, it is the result of the stages before firstStage.
+	name       []byte
+	renamed    bool
+	firstStage int
+	local      []byte // the subject by which receivers' permissions judge the messages
+	resolved   bool   // every stage depends only on the subject and is already applied
+	boundary   boundary
+}
+
+// egressHookID identifies a hook within its entry.
+type egressHookID struct {
+	chain       *hookChain
+	previous    *egressHook
+	name, local string
+}
+
+// boundary translates subjects between the account of a hook and that of the previous one. The zero value changes
+// nothing.
+type boundary struct {
+	rewriting  *exchange.Rewriting
+	toExporter bool
+}
+
+// translate returns the subject on the other side, or nil if the import does not cover name.
+func (b *boundary) translate(name []byte) []byte {
+	switch {
+	case b.rewriting == nil:
+		return name
+	case b.toExporter && subject.Matches(b.rewriting.Local, name):
+		return b.rewriting.AppendRemote(nil, name)
+	case !b.toExporter && subject.Matches(b.rewriting.Remote, name):
+		return b.rewriting.AppendLocal(nil, name)
+	}
+	return nil
+}
+
+// startAt makes messages enter the hook at a stage, under the subject that they have by then.
+func (h *egressHook) startAt(stage int, name []byte) {
+	h.firstStage, h.renamed, h.name = stage, !bytes.Equal(name, h.name), name
+}
+
+// addHook adds h to the entry, or returns an equal hook that it already has.
+func (e *matchEntry) addHook(h egressHook) *egressHook {
+	id := egressHookID{h.chain, h.previous, string(h.name), string(h.local)}
+	if existing := e.hookIDs[id]; existing != nil {
+		return existing
+	}
+	if e.hookIDs == nil {
+		e.hookIDs = make(map[egressHookID]*egressHook)
+	}
+	if h.previous != nil {
+		h.depth = h.previous.depth + 1
+	}
+	h.index = len(e.hooks)
+	e.hookIDs[id] = &h
+	e.hooks = append(e.hooks, &h)
+	e.hooked = e.hooked || !h.resolved
+	return &h
+}
+
+// addAccountHook adds the import or export hook of an account, in which messages have the subject name. It returns
+// nil if that would be the first hook and change nothing.
+func (e *matchEntry) addAccountHook(
+	s *Source, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
+) *egressHook {
+	chain := s.egress.chainAt(pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType})
+	h := egressHook{chain: chain, previous: previous, name: name, local: name, boundary: b}
+	if previous == nil {
+		from, resolved, done := chain.Resolve(s.dispatcher.ctx, name)
+		if done && bytes.Equal(resolved, name) {
+			return nil
+		}
+		h.startAt(from, resolved)
+	}
+	return e.addHook(h)
+}
+
+// addServiceHooks adds the hooks between the importing account a and a service.
+func (e *matchEntry) addServiceHooks(s *Source, r *serviceRoute, a *Account) {
+	first := e.addAccountHook(s, transform.OnImport, a, nil, e.subject, boundary{})
+	r.hook = e.addAccountHook(s, transform.OnExport, r.service.exporter, first, r.entry.subject,
+		boundary{rewriting: r.service.Rewriting, toExporter: true})
+}
+
+// addSubscriberHooks adds the hooks before d, whose account knows the subject as name.
+func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) {
+	if d.shadow != nil {
+		stream := d.shadow.shadowOf.stream
+		first := e.addAccountHook(s, transform.OnExport, stream.exporter, nil, e.subject, boundary{})
+		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name, boundary{rewriting: stream.Rewriting})
+	}
+	subscriber := d.sub.target.subscriber
+	if subscriber == nil || len(s.pipeline.At(transform.OnDeliver)) == 0 {
+		return
+	}
+	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}
+	if s.pipeline.Reads(transform.OnDeliver)&transform.Subscriber != 0 {
+		at.Subscriber = subscriber.User()
+	}
+	h := egressHook{chain: s.egress.chainAt(at), previous: d.hook, name: name, local: name}
+	if h.previous == nil {
+		from, resolved, done := h.chain.Resolve(s.dispatcher.ctx, name)
+		if h.resolved = done; !done {
+			h.startAt(from, resolved)
+		} else if !bytes.Equal(resolved, name) {
+			d.name = resolved
+		}
+	}
+	d.hook = e.addHook(h)
+}
+
+// hooksApplyTo reports whether the entry's hooks must run for a message with the given StoredSubject.
+func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
+	for _, h := range e.hooks {
+		if h.previous != nil {
+			return true
+		}
+		if _, resolved, done := h.chain.Resolve(s.dispatcher.ctx, stored); !done || !bytes.Equal(resolved, stored) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,313 @@
+package delivery
+
+import (
+	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/fastpath"
+)
+
+// shape selects the delivery code for a match entry.
+type shape uint8
+
+const (
+	shapeNone    shape = iota
+	shapeSingle        // one plain destination
+	shapeQueue         // one queue group
+	shapeFanout        // several plain destinations
+	shapeGeneral       // any other mix, or destinations that need a check per message
+	shapeHooked        // egress hooks must run first
+)
+
+var (
+	directDelivery = fastpath.Enabled("direct-delivery")
+	fanoutRuns     = fastpath.Enabled("fanout-runs")
+)
+
+// noPolicy is a policy generation that no source has, so an entry that carries it is stale.
+const noPolicy = 0
+
+// Approximate sizes in bytes, for the cache budget.
+const (
+	entrySize       = 320
+	destinationSize = 128
+	egressHookSize  = 160
+)
+
+// matchEntry is everything that one source knows about one subject. It is valid while the interest and the source's
+// policy are unchanged. It holds nothing that depends on the single message or on counts.
+type matchEntry struct {
+	stamp    sublist.Stamp
+	policy   uint64
+	shape    shape
+	denied   bool // the source may publish here only as a response
+	reserved bool // the source may never publish here
+	checked  bool // a destination needs a check per message
+	response bool // the subject is the reply subject of an imported service
+	hooked   bool // an egress hook must run per message
+	subject  []byte
+	scope    *importScope // nil in the source's own account
+
+	mapping *cachedRewrite // the account's subject mapping, or nil
+
+	stage      *pipeline.Stage // the next publish transform, or nil
+	rewrite    *cachedRewrite  // the result of stage, if that depends only on the subject
+	firstStage int             // index of the first publish transform that may still apply
+	nextStage  int             // index of the one after stage
+
+	plain    []destination
+	frames   []frameGroup // plain, grouped by encoding
+	queues   []queueGroup
+	services []serviceRoute
+	hooks    []*egressHook
+	hookIDs  map[egressHookID]*egressHook // only while the entry is built
+
+	names []byte // backs the names and prefixes of destinations
+	size  int    // approximate bytes of memory
+}
+
+// destination is a subscription as one source sees it.
+type destination struct {
+	sub    *Subscription // never a shadow
+	shadow *Subscription // through which the messages come, or nil
+	hook   *egressHook   // the last before the subscriber, or nil
+	staged *staged
+	name   []byte // the subject that the receiver sees; nil if unchanged
+	prefix []byte // of MSG lines; see protocol.AppendPrefix
+	count  int64  // messages not yet added to sub.delivered
+}
+
+// frameGroup is destinations that receive identical bytes.
+type frameGroup []*destination
+
+// queueGroup is the members of a queue group, ordered by rank. A member of weight w appears w times.
+type queueGroup struct {
+	members   []destination
+	preferred int // number of members with the lowest rank
+}
+
+// build computes the entry for a subject in the source's own account. It reuses the entry's memory.
+func (e *matchEntry) build(s *Source, name []byte) {
+	e.reset(s, s.account, name)
+	e.reserved = !s.role().MayPublish(name)
+	e.denied = e.reserved || s.permissions != nil && !s.permissions.CanPublish(name)
+	e.findDestinations(s, s.account)
+	e.findStage(s)
+}
+
+// buildInScope computes the entry for a subject in the account of e.scope.
+func (e *matchEntry) buildInScope(s *Source, name []byte) {
+	e.reset(s, e.scope.account, name)
+	e.findDestinations(s, e.scope.account)
+}
+
+// reset takes the stamp, which must precede the match that it covers.
+func (e *matchEntry) reset(s *Source, a *Account, name []byte) {
+	e.flushCounts()
+	e.policy, e.stamp = s.policy, a.interest.Stamp(name)
+	e.subject = append(e.subject[:0], name...)
+}
+
+// rebuild computes the entry again for its subject.
+func (e *matchEntry) rebuild(s *Source) {
+	s.output.endRun()
+	if e.scope == nil {
+		e.build(s, e.subject)
+	} else {
+		e.buildInScope(s, e.subject)
+	}
+}
+
+func (e *matchEntry) fresh(s *Source) bool { return e.policy == s.policy && e.stamp.Fresh() }
+
+// refreshed rebuilds e if it is stale, and returns it.
+func (e *matchEntry) refreshed(s *Source) *matchEntry {
+	if !e.fresh(s) {
+		e.rebuild(s)
+	}
+	return e
+}
+
+// detached moves a scratch entry to its own memory, so that an egress batch can keep referring to it.
+func (e *matchEntry) detached() *matchEntry {
+	moved := *e
+	*e = matchEntry{}
+	return &moved
+}
+
+// account returns the account in which the entry delivers.
+func (e *matchEntry) account(s *Source) *Account {
+	if e.scope != nil {
+		return e.scope.account
+	}
+	return s.account
+}
+
+func (e *matchEntry) findDestinations(s *Source, a *Account) {
+	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
+	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
+	found := &s.matcher.result
+	a.interest.Match(subject.View(e.subject), found)
+	for _, sub := range found.Plain {
+		if e.reaches(s, sub) {
+			e.plain = append(e.plain, e.newDestination(s, sub))
+		}
+	}
+	for i := range found.Queues {
+		e.addQueueGroup(s, found.Queues[i].Members)
+	}
+	a.fanout.add(len(e.plain) + len(e.queues))
+	if len(e.plain) > 1 {
+		e.groupFrames()
+	}
+	e.size = entrySize + len(e.subject) + cap(e.names) + len(e.plain)*destinationSize + len(e.hooks)*egressHookSize
+	for i := range e.queues {
+		e.size += len(e.queues[i].members) * destinationSize
+	}
+	e.findServices(s, a)
+	e.hookIDs = nil
+	e.shape = e.chooseShape()
+}
+
+// reaches reports whether the source may send to sub. A request that entered through a service import does not leave
+// through a stream export.
+func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
+	return reaches[s.kind][sub.target.kind] && (sub.origin == 0 || sub.origin != s.origin) &&
+		(e.scope == nil || sub.shadowOf == nil) && !sub.skips(e.subject)
+}
+
+func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
+	d := destination{sub: sub, staged: s.output.stagedFor(sub.target)}
+	name := e.subject
+	if link := sub.shadowOf; link != nil {
+		name = e.keepName(link.stream.AppendLocal(e.names, e.subject))
+		d.name, d.sub, d.shadow = name, link.parent, sub
+		s.output.crossAccount = true
+	}
+	if s.egress.active() {
+		e.addSubscriberHooks(s, &d, name)
+		if d.name != nil {
+			name = d.name
+		}
+	}
+	if sub.target.framer == nil {
+		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
+	}
+	if d.sub.needsChecks() || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
+		e.checked = true
+	}
+	return d
+}
+
+// keepName takes the result of appending to e.names, and returns the appended bytes.
+func (e *matchEntry) keepName(extended []byte) []byte {
+	start := len(e.names)
+	e.names = extended
+	return extended[start:len(extended):len(extended)]
+}
+
+func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
+	var g queueGroup
+	if n := len(e.queues); n < cap(e.queues) {
+		g.members = e.queues[:n+1][n].members[:0]
+	}
+	for rank := range maxQueueRank + 1 {
+		for _, sub := range subs {
+			if e.reaches(s, sub) && queueRank(s.kind, sub.target.kind) == rank {
+				g.members = append(g.members, e.newDestination(s, sub))
+			}
+		}
+		if g.preferred == 0 {
+			g.preferred = len(g.members)
+		}
+	}
+	if len(g.members) > 0 {
+		e.queues = append(e.queues, g)
+	}
+}
+
+func (e *matchEntry) groupFrames() {
+	type encoding struct {
+		key, name string
+		headers   bool
+		framer    Framer
+	}
+	groups := make(map[encoding]int, len(e.plain))
+	for i := range e.plain {
+		d := &e.plain[i]
+		t := d.sub.target
+		enc := encoding{key: string(d.sub.key), name: string(d.name), headers: t.headers.Load(), framer: t.framer}
+		j, ok := groups[enc]
+		if !ok {
+			j = len(e.frames)
+			groups[enc] = j
+			e.frames = append(e.frames, nil)
+		}
+		e.frames[j] = append(e.frames[j], d)
+	}
+}
+
+func (e *matchEntry) chooseShape() shape {
+	switch plain, queues := len(e.plain), len(e.queues); {
+	case e.hooked:
+		return shapeHooked
+	case e.checked, len(e.services) > 0, e.response:
+		return shapeGeneral
+	case plain == 0 && queues == 0:
+		return shapeNone
+	case plain == 1 && queues == 0 && directDelivery:
+		return shapeSingle
+	case plain == 0 && queues == 1 && directDelivery:
+		return shapeQueue
+	case plain > 1 && queues == 0 && fanoutRuns:
+		return shapeFanout
+	default:
+		return shapeGeneral
+	}
+}
+
+// flushCounts adds the pending counts of all destinations to their subscriptions.
+func (e *matchEntry) flushCounts() {
+	e.mapping.flushCounts()
+	e.rewrite.flushCounts()
+	for i := range e.services {
+		e.services[i].entry.flushCounts()
+	}
+	for i := range e.plain {
+		e.plain[i].flushCount()
+	}
+	for i := range e.queues {
+		for j := range e.queues[i].members {
+			e.queues[i].members[j].flushCount()
+		}
+	}
+}
+
+func (d *destination) flushCount() {
+	if d.count > 0 {
+		d.sub.delivered.Add(d.count)
+		d.count = 0
+	}
+}
+
+// localSubject returns the subject by which the receiver's permissions judge m.
+func (d *destination) localSubject(m *Message) []byte {
+	switch {
+	case d.hook != nil:
+		return d.hook.local
+	case d.name != nil:
+		return d.name
+	}
+	return m.Subject
+}
+
+// view returns m with the receiver's subject and account. It uses scratch if they differ from those of m.
+func (d *destination) view(m, scratch *Message) *Message {
+	if d.name == nil {
+		return m
+	}
+	*scratch = *m
+	scratch.Subject, scratch.Account = d.name, d.sub.account.name
+	return scratch
+}

@@ -1,0 +1,61 @@
+package delivery
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/core/subject"
+)
+
+// globalSubscription is a service's subscription in every account, including future ones.
+type globalSubscription struct {
+	target *Target
+	config SubscriptionConfig
+	except []string
+	subs   map[*Account]*Subscription // guarded by Dispatcher.mu
+}
+
+// SubscribeGlobal subscribes t in every account, except to subjects that match one of the exceptions.
+func (d *Dispatcher) SubscribeGlobal(t *Target, config SubscriptionConfig, except []string) error {
+	for _, pattern := range append([]string{config.Subject}, except...) {
+		if !subject.ValidSubscription(pattern) {
+			return fmt.Errorf("subject %q cannot be subscribed to", pattern)
+		}
+	}
+	g := &globalSubscription{target: t, config: config, except: except, subs: make(map[*Account]*Subscription)}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.globals = append(d.mu.globals, g)
+	for _, a := range d.mu.accounts {
+		if err := g.subscribeLocked(a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// UnsubscribeGlobal removes all global subscriptions of t.
+func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.globals = slices.DeleteFunc(d.mu.globals, func(g *globalSubscription) bool {
+		if g.target != t {
+			return false
+		}
+		for _, sub := range g.subs {
+			sub.Remove()
+		}
+		return true
+	})
+}
+
+// subscribeLocked subscribes in one account. It adds no shadows, as the exporters have their own subscriptions.
+func (g *globalSubscription) subscribeLocked(a *Account) error {
+	sub := NewSubscription(g.target, a, g.config)
+	sub.except = g.except
+	if err := a.interest.Insert(sub); err != nil {
+		return err
+	}
+	g.subs[a] = sub
+	return nil
+}

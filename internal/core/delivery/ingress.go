@@ -1,0 +1,245 @@
+package delivery
+
+import (
+	"cmp"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// maxQueued is the number of messages at which the ingress queue is drained.
+const maxQueued = pipeline.MaxBatch
+
+// ingressQueue holds a publisher's messages while they pass publish transforms. It keeps their order and gives each
+// transform as many at once as it can. It exists for one batch; the messages stay in the read buffer.
+type ingressQueue struct {
+	publisher *Publisher
+	items     []ingressItem
+	head      int           // index of the first item that is not finished
+	replaced  []ingressItem // scratch: the items that replace the head
+	results   []publishResult
+	arena     buffer.Arena // backs the changed parts of messages until the batch ends
+	io        *transformCall
+	call      *blockingCall // in progress, or nil
+
+	// postponed is a message that arrived while the queue had to wait, and postponedEntry its entry or nil.
+	postponed      Message
+	postponedEntry *matchEntry
+}
+
+// ingressItem is a queued message.
+type ingressItem struct {
+	Message
+	stage     *pipeline.Stage   // to be called next, or that discarded it; nil if not yet looked up
+	nextStage int               // index of the publish transform after stage
+	result    int               // index in ingressQueue.results
+	verdict   transform.Verdict // Dropped or Rejected once it is discarded, and Unanswered until then
+	reason    string
+}
+
+var ingressQueues = sync.Pool{New: func() any { return &ingressQueue{io: new(transformCall)} }}
+
+func newIngressQueue(p *Publisher) *ingressQueue {
+	q := ingressQueues.Get().(*ingressQueue)
+	q.publisher = p
+	return q
+}
+
+func (q *ingressQueue) release() {
+	if q.call != nil {
+		q.endCall()
+	}
+	q.arena.Free()
+	*q = ingressQueue{
+		items: emptied(q.items), replaced: emptied(q.replaced), results: emptied(q.results), arena: q.arena, io: q.io,
+	}
+	ingressQueues.Put(q)
+}
+
+// busy reports whether messages are queued. q may be nil.
+func (q *ingressQueue) busy() bool { return q != nil && q.head < len(q.items) }
+
+// drain transforms and delivers the queued messages until none is left or a blocking call parks the connection.
+func (q *ingressQueue) drain() netio.Status {
+	for q.head < len(q.items) {
+		it := &q.items[q.head]
+		if it.verdict != transform.Unanswered {
+			q.discard(it)
+		} else if e := q.resolve(it); e == nil {
+			if status := q.callStage(q.batchSize()); status != netio.More {
+				return status
+			}
+		} else if e.rewrite != nil {
+			q.rewriteHead(e, e.rewrite.draw(&q.publisher.source))
+		} else {
+			q.deliver(e)
+		}
+	}
+	q.items, q.results, q.head = emptied(q.items), emptied(q.results), 0
+	return netio.More
+}
+
+// resolve sets the item's stage and returns nil if a transform must see the message. Otherwise it returns the entry.
+func (q *ingressQueue) resolve(it *ingressItem) *matchEntry {
+	if it.stage != nil {
+		return nil
+	}
+	e := q.publisher.source.matcher.lookupFrom(it.nextStage, it.Subject)
+	if e.stage == nil || e.rewrite != nil {
+		return e
+	}
+	it.stage, it.nextStage = e.stage, e.nextStage
+	return nil
+}
+
+// batchSize returns the number of consecutive items, from the head on, that go to the same stage.
+func (q *ingressQueue) batchSize() int {
+	n := 1
+	for ; n < pipeline.MaxBatch && q.head+n < len(q.items); n++ {
+		it := &q.items[q.head+n]
+		if it.verdict != transform.Unanswered || it.stage == nil && q.resolve(it) != nil ||
+			it.stage != q.items[q.head].stage {
+			break
+		}
+	}
+	return n
+}
+
+// deliver delivers the head, and the following items that have the same entry.
+func (q *ingressQueue) deliver(e *matchEntry) {
+	p := q.publisher
+	for {
+		it := &q.items[q.head]
+		q.head++
+		result := &q.results[it.result]
+		result.pending--
+		p.deliverTransformed(e, &it.Message, result)
+		p.complete(result, &it.Message)
+		if q.head == len(q.items) || !q.items[q.head].sameEntry(it) || !e.fresh(&p.source) {
+			return
+		}
+	}
+}
+
+// sameEntry reports whether the item has the same entry as one that has passed all its transforms.
+func (it *ingressItem) sameEntry(done *ingressItem) bool {
+	return it.stage == nil && it.nextStage == done.nextStage && string(it.Subject) == string(done.Subject)
+}
+
+// discard dequeues a dropped or rejected message, and reports a rejection to the sender.
+func (q *ingressQueue) discard(it *ingressItem) {
+	q.head++
+	result := &q.results[it.result]
+	result.pending--
+	if it.verdict == transform.Rejected && !result.rejected {
+		result.rejected = true
+		q.publisher.source.sender.Rejected(result.subject, it.Reply, it.stage.Name, it.reason)
+	}
+	q.publisher.complete(result, &it.Message)
+}
+
+// rewriteHead replaces the head by one outcome of the cached rewrite of e.
+func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
+	it, o := q.items[q.head], &e.rewrite.outcomes[choice]
+	it.stage, it.nextStage = e.stage, e.nextStage
+	switch {
+	case o.perMessage:
+		var r transform.Result
+		if answer := q.publisher.source.callPublishStage(e.stage, e.subject); choice < answer.Alternatives(0) {
+			answer.Read(0, choice, &r)
+		}
+		q.expand(&it, &r)
+	case o.verdict != transform.Unchanged && o.verdict != transform.Replaced:
+		it.stop(o.verdict, o.reason)
+		q.replaced = append(q.replaced, it)
+	case !q.split(&it, len(o.entries)):
+		q.replaced = append(q.replaced, it)
+	default:
+		for _, next := range o.entries {
+			it.Subject, it.nextStage, it.stage = q.arena.Copy(next.subject), next.firstStage, nil
+			q.replaced = append(q.replaced, it)
+		}
+	}
+	q.replaceHead(1)
+}
+
+// expand appends to replaced every message that a result makes of an item.
+func (q *ingressQueue) expand(it *ingressItem, r *transform.Result) {
+	if r.Messages > 1 && !q.split(it, r.Messages) {
+		q.replaced = append(q.replaced, *it)
+		return
+	}
+	for n := range max(r.Messages, 1) {
+		q.replaced = append(q.replaced, *it)
+		q.apply(&q.replaced[len(q.replaced)-1], r, n)
+	}
+}
+
+// apply turns an item into output n of a result.
+func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
+	switch r.Verdict {
+	case transform.Unchanged:
+		it.stage = nil
+	case transform.Replaced:
+		var out transform.Message
+		out.Header, out.Payload = it.Header(), it.Body()
+		parts := r.Alter(n, &out)
+		sender, size := q.publisher.source.sender, len(out.Header)+len(out.Payload)
+		if limit := sender.MaxPayload(); limit >= 0 && int64(size) > limit {
+			sender.Errorf("Transform %s: a message of %d bytes exceeds the maximum payload", it.stage.Name, size)
+			it.stop(transform.Unanswered, "")
+			return
+		}
+		it.importParts(parts, &out, &q.arena)
+		it.stage = nil
+	default:
+		it.stop(r.Verdict, string(r.Reason()))
+	}
+}
+
+// split records that an item becomes n messages. If that exceeds the limit, it fails the item and reports false.
+func (q *ingressQueue) split(it *ingressItem, n int) bool {
+	if n == 1 {
+		return true
+	}
+	result := &q.results[it.result]
+	if result.outputs+n > pipeline.MaxOutputs {
+		q.publisher.source.sender.Errorf("Transform %s: a message on %q becomes more than %d",
+			it.stage.Name, result.subject, pipeline.MaxOutputs)
+		it.stop(transform.Unanswered, "")
+		return false
+	}
+	result.outputs += n
+	result.pending += n - 1
+	return true
+}
+
+// stop applies a verdict of Dropped or Rejected, or for Unanswered the stage's failure policy. The sender is told when
+// the item reaches the head.
+func (it *ingressItem) stop(v transform.Verdict, reason string) {
+	if v == transform.Unanswered {
+		v, reason = it.stage.Failure, cmp.Or(reason, pipeline.NoResult)
+	}
+	if v == transform.Unchanged {
+		it.stage = nil
+	} else {
+		it.verdict, it.reason = v, reason
+	}
+}
+
+// replaceHead puts the replaced items in place of the first n.
+func (q *ingressQueue) replaceHead(n int) {
+	q.replaced = append(q.replaced, q.items[q.head+n:]...)
+	q.items, q.replaced, q.head = q.replaced, emptied(q.items), 0
+}
+
+// extended returns s with one more element. That is zero, provided that s was only shortened by emptied.
+func extended[T any](s []T) []T {
+	if len(s) < cap(s) {
+		return s[:len(s)+1]
+	}
+	return append(s, *new(T))
+}

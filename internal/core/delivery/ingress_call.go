@@ -1,0 +1,140 @@
+package delivery
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// blockingCall is a call of a publish transform on another goroutine. Its return or its deadline ends it.
+type blockingCall struct {
+	messages int
+	bytes    int64
+	deadline clock.Timer
+	done     chan struct{}
+	once     sync.Once
+	returned bool // valid after finish
+}
+
+func (c *blockingCall) finish(returned bool) {
+	c.once.Do(func() {
+		c.returned = returned
+		close(c.done)
+	})
+}
+
+// callStage passes the first n items to their stage. For a stage that may block it returns Parked. The transform's
+// error is not needed: a message without a result has failed.
+func (q *ingressQueue) callStage(n int) netio.Status {
+	s := &q.publisher.source
+	d, stage, io := s.dispatcher, q.items[q.head].stage, q.io
+	q.fillBatch(stage, n)
+	if stage.Timeout == 0 {
+		_ = stage.Transformer.Transform(d.ctx, &io.batch, &io.answer)
+		q.applyAnswer(n)
+		return netio.More
+	}
+	call := &blockingCall{messages: n, done: make(chan struct{})}
+	for i := range n {
+		call.bytes += int64(len(q.items[q.head+i].Payload))
+	}
+	if !d.reserveBlocked(s.account, call.bytes) {
+		s.sender.Errorf("Transform %s: %v", stage.Name, errBlockedBytes)
+		q.applyAnswer(n)
+		return netio.More
+	}
+	s.Flush()
+	s.link.Detach()
+	q.call = call
+	ctx, cancel := context.WithTimeout(d.ctx, stage.Timeout)
+	d.config.Clock.Arm(&call.deadline, stage.Timeout, func(time.Time) { call.finish(false) })
+	go func() {
+		defer cancel()
+		_ = stage.Transformer.Transform(ctx, &io.batch, &io.answer)
+		call.finish(true)
+	}()
+	return netio.Parked
+}
+
+// fillBatch makes the first n items the input of a call.
+func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
+	at, batch := q.publisher.source.publishHookPoint(), &q.io.batch
+	q.io.answer.Reset()
+	stage.ResetBatch(batch, &at)
+	batch.Messages = append(batch.Messages, make([]transform.Message, n)...)
+	for i := range n {
+		m := &batch.Messages[i]
+		q.items[q.head+i].exportParts(stage.Reads, m)
+		if stage.Timeout == 0 {
+			continue
+		}
+		for _, part := range [...]*[]byte{&m.Subject, &m.Reply, &m.Header, &m.Payload} {
+			if *part != nil { // the call may outlive the read buffer
+				*part = q.arena.Copy(*part)
+			}
+		}
+	}
+}
+
+// applyAnswer replaces the first n items by the results of a call. An item with one result is changed in place.
+func (q *ingressQueue) applyAnswer(n int) {
+	items, moved := q.items[q.head:q.head+n], 0
+	var r transform.Result
+	for i := range items {
+		q.io.answer.Read(i, 0, &r)
+		if r.Messages <= 1 {
+			q.apply(&items[i], &r, 0)
+			continue
+		}
+		q.replaced = append(q.replaced, items[moved:i]...)
+		q.expand(&items[i], &r)
+		moved = i + 1
+	}
+	clear(q.io.batch.Messages)
+	if moved > 0 {
+		q.replaced = append(q.replaced, items[moved:]...)
+		q.replaceHead(n)
+	}
+}
+
+// postpone keeps a message until the queue is empty. It keeps the entry too, since mapping the subject again would
+// skew weighted mappings.
+func (q *ingressQueue) postpone(e *matchEntry, m *Message) { q.postponed, q.postponedEntry = *m, e }
+
+// resume continues after a blocking call has ended. It may start the next one.
+func (q *ingressQueue) resume() {
+	p := q.publisher
+	call := q.endCall()
+	if !call.returned {
+		p.source.sender.Errorf("Transform %s: %v", q.items[q.head].stage.Name, pipeline.ErrTimeout)
+	}
+	q.applyAnswer(call.messages)
+	if q.drain() != netio.More || q.postponedEntry == nil {
+		return
+	}
+	e := q.postponedEntry
+	q.postponedEntry = nil
+	if e != &droppedEntry {
+		e.refreshed(&p.source)
+	}
+	if p.publishOrQueue(e, &q.postponed) == netio.More {
+		p.Drain()
+	}
+}
+
+// endCall stops waiting for the blocking call. A transform that has not returned keeps the memory it was given.
+func (q *ingressQueue) endCall() *blockingCall {
+	s, call := &q.publisher.source, q.call
+	q.call = nil
+	s.dispatcher.config.Clock.Stop(&call.deadline)
+	s.dispatcher.releaseBlocked(s.account, call.bytes)
+	if call.finish(false); !call.returned {
+		q.io, q.arena = new(transformCall), nil
+	}
+	return call
+}

@@ -1,0 +1,230 @@
+package delivery
+
+import (
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/fastpath"
+)
+
+const (
+	// maxDeferredSize is the largest output, in bytes, that may wait to share a write with other sources.
+	maxDeferredSize = 2 << 10
+	// maxPolledWrites is the number of targets above which a batch is too slow for the poller's goroutine.
+	maxPolledWrites = 32
+
+	// A call of Service.Try is slow if the batch has taken longer than slowTry by its end. It adds slowTryPenalty to
+	// a score that each quick call lowers by one. At maxSlowScore the connection leaves the poller.
+	slowTry        = 500 * time.Microsecond
+	slowTryPenalty = 4
+	maxSlowScore   = 32
+)
+
+var (
+	writeCoalescing = fastpath.Enabled("write-coalescing")
+	inlineRequests  = fastpath.Enabled("inline-requests")
+	inlinePublish   = fastpath.Enabled("inline-publish")
+)
+
+// output stages the bytes that one source sends in a batch, and writes them once per target.
+type output struct {
+	source   *Source
+	own      staged // for the source's own target
+	byTarget map[*Target]*staged
+	sweepAt  int            // size of byTarget at which closed targets are removed
+	touched  []*staged      // those with output in this batch
+	counted  []*destination // those with a pending count
+	size     int            // bytes staged for all targets
+	run      fanoutRun
+
+	deferred outbox.Deferred
+	// borrowedBatch is set while a service replies inline; small writes wait until that batch ends.
+	borrowedBatch *netio.PollBatch
+
+	stalled   time.Duration // in this batch
+	stalls    atomic.Int64
+	slowScore int
+
+	crossAccount bool           // some target may be in another account
+	sent         outbox.Traffic // not yet added to the account
+
+	renamed destination // scratch for a message with a StoredSubject
+	prefix  []byte      // backs renamed.prefix
+	view    *Message    // scratch for framers; nil until needed
+}
+
+// stagedFor returns the staging area for t.
+func (o *output) stagedFor(t *Target) *staged {
+	if t == o.source.own {
+		return &o.own
+	}
+	if st := o.byTarget[t]; st != nil {
+		return st
+	}
+	if o.byTarget == nil {
+		o.byTarget = make(map[*Target]*staged)
+	}
+	st := &staged{target: t}
+	o.byTarget[t] = st
+	return st
+}
+
+// flushCounts stages the current run, and adds the pending counts to their subscriptions.
+func (o *output) flushCounts() {
+	o.endRun()
+	for _, d := range o.counted {
+		d.flushCount()
+	}
+	o.counted = emptied(o.counted)
+}
+
+// flush writes everything and resets the per-batch state.
+func (o *output) flush() {
+	o.flushCounts()
+	o.writeAll()
+	o.size, o.stalled = 0, 0
+	if o.sent.Messages > 0 {
+		o.source.account.AddSent(o.sent.Messages, o.sent.Bytes)
+		o.sent = outbox.Traffic{}
+	}
+	if len(o.byTarget) > o.sweepAt {
+		for t := range o.byTarget {
+			if t.closed.Load() {
+				delete(o.byTarget, t)
+			}
+		}
+		o.sweepAt = 2*len(o.byTarget) + 64
+	}
+}
+
+// writeAll sends all staged output and frees its buffers. The system call is most of a small message's cost, so small
+// output is deferred until other sources have had the chance to add theirs.
+func (o *output) writeAll() {
+	s := o.source
+	if len(o.touched) > maxPolledWrites {
+		s.link.Detach()
+	}
+	if s.kind == KindService && len(o.touched) >= minParallelWrites && parallelWrites {
+		o.writeParallel()
+	}
+	for _, st := range o.touched {
+		if st.size > 0 && st.size <= maxDeferredSize && len(st.refs) == 0 && st.target.service == nil &&
+			!s.link.Alone() && writeCoalescing {
+			o.deferWrite(st)
+		}
+		o.write(st)
+		st.release()
+	}
+	o.touched = o.touched[:0]
+	if len(o.deferred) > 0 {
+		runtime.Gosched()
+		o.deferred.Flush()
+	}
+}
+
+// writeStaged sends all staged output in the middle of a batch.
+func (o *output) writeStaged() {
+	for _, st := range o.touched {
+		o.write(st)
+	}
+	o.size = 0
+}
+
+// write sends the output for one target.
+func (o *output) write(st *staged) {
+	if st.size > 0 {
+		o.send(st.target, st.gather(), st.traffic)
+		st.reset()
+	}
+}
+
+// deferWrite moves the output to the target's queue, if its outbox expects to merge it with other output.
+func (o *output) deferWrite(st *staged) {
+	list := &o.deferred
+	if o.borrowedBatch != nil {
+		list = &o.borrowedBatch.Deferred
+	} else if batch := o.source.link.PollBatch(); batch != nil {
+		list = &batch.Deferred
+	}
+	if st.target.out.Defer(st.gather(), st.traffic, list, o.borrowedBatch != nil) {
+		o.recordSent(st.target, st.traffic)
+		st.reset()
+	}
+}
+
+// send passes bufs to a target.
+func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
+	s := o.source
+	o.recordSent(t, n)
+	if t.service != nil && s.kind == KindClient && n.Messages == 1 && o.callService(t, bufs[0]) {
+		t.out.Count(n)
+		clear(bufs)
+		return
+	}
+	var producer outbox.Producer
+	if o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall {
+		producer = o
+	}
+	if t.out.Send(bufs, n, producer) == outbox.Refused {
+		t.service.Refuse(bufs)
+	}
+	clear(bufs)
+}
+
+// callService lets a service handle a single frame on this goroutine, and reports whether it did.
+func (o *output) callService(t *Target, frame []byte) bool {
+	link := o.source.link
+	shared := link.PollBatch() // with other connections, which must not be kept waiting
+	if link.Alone() {
+		shared = nil
+	}
+	if inlineRequests && t.service.Try(frame, shared) {
+		o.scoreTry()
+		return true
+	}
+	return inlinePublish && len(o.touched) == 1 && shared == nil && t.service.HandleInline(frame, link)
+}
+
+// scoreTry detaches a polled connection whose inline requests keep being slow, as with a store on a slow disk.
+func (o *output) scoreTry() {
+	s := o.source
+	switch {
+	case s.link.PollBatch() == nil:
+		return
+	case s.dispatcher.config.Clock.Now().UnixNano()-s.link.BatchTime > int64(slowTry):
+		o.slowScore += slowTryPenalty
+	case o.slowScore > 0:
+		o.slowScore--
+	}
+	if o.slowScore >= maxSlowScore {
+		o.slowScore = 0
+		s.link.Detach()
+	}
+}
+
+// recordSent updates the statistics for messages sent to t.
+func (o *output) recordSent(t *Target, n outbox.Traffic) {
+	if n.Messages == 0 {
+		return
+	}
+	t.lastDelivery.Store(o.source.link.BatchTime)
+	if t.service != nil {
+		return // accounts count only the traffic of connections
+	}
+	if o.crossAccount && t.subscriber != nil {
+		if a := t.subscriber.Account(); a != o.source.account.Account {
+			a.AddSent(n.Messages, n.Bytes)
+			return
+		}
+	}
+	o.sent.Add(n)
+}
+
+// emptied returns s with no elements and no references left behind.
+func emptied[T any](s []T) []T {
+	clear(s)
+	return s[:0]
+}

@@ -1,0 +1,55 @@
+package delivery
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/fastpath"
+)
+
+// minParallelWrites is the number of targets from which a service's output is written by two goroutines. It applies
+// to the acknowledgements of a group commit, whose writes take longer than everything else.
+const minParallelWrites = 6
+
+var parallelWrites = fastpath.Enabled("parallel-writes")
+
+// writeJob is gathered output for several targets, which goroutines take one at a time.
+type writeJob struct {
+	targets []*staged
+	next    atomic.Int32
+	pending sync.WaitGroup
+}
+
+// work writes until no target is left. A goroutine that starts late touches none.
+func (j *writeJob) work() {
+	for {
+		i := int(j.next.Add(1)) - 1
+		if i >= len(j.targets) {
+			return
+		}
+		if st := j.targets[i]; len(st.bufs) > 0 {
+			st.target.out.Send(st.bufs, st.traffic, nil)
+		}
+		j.pending.Done()
+	}
+}
+
+// writeParallel sends the output for all targets but services, and returns when that is done.
+func (o *output) writeParallel() {
+	j := &writeJob{targets: o.touched}
+	j.pending.Add(len(j.targets))
+	for _, st := range j.targets {
+		if st.size > 0 && st.target.service == nil {
+			st.gather()
+			o.recordSent(st.target, st.traffic)
+		}
+	}
+	go j.work()
+	j.work()
+	j.pending.Wait()
+	for _, st := range j.targets {
+		if len(st.bufs) > 0 {
+			st.reset()
+		}
+	}
+}

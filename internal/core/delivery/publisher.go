@@ -1,0 +1,308 @@
+package delivery
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+var inlineRewrite = fastpath.Enabled("inline-rewrite")
+
+// Sender is the connection behind a [Publisher]. It is called by the goroutine that serves the connection.
+type Sender interface {
+	// Name returns the name that the client gave, and RTT its last round-trip time.
+	Name() string
+	RTT() time.Duration
+	// Describe adds the details that a service import may share.
+	Describe(*RequestInfo)
+	// MaxPayload returns the connection's limit in bytes, negative for none.
+	MaxPayload() int64
+	// IsClosed reports whether the connection is closed, and Done returns a channel that is closed with it.
+	IsClosed() bool
+	Done() <-chan struct{}
+	// Errorf logs an error of the connection.
+	Errorf(format string, args ...any)
+	// UseResponse reports whether subject is the reply subject of a received request, and uses up one response.
+	UseResponse(subject []byte) bool
+
+	// Received is called for each message before its checks, if the inspect mode is on. subject is as published.
+	Received(m *Message, subject []byte)
+	// Accepted is called for each message that passed permissions and transforms, if the ack mode is on.
+	Accepted()
+	// DeniedSubject and DeniedReply report a permissions violation, and return its description.
+	DeniedSubject(subject []byte) string
+	DeniedReply(reply []byte) string
+	// Rejected reports that a transform rejected a message.
+	Rejected(subject, reply []byte, stage, reason string)
+	// NoResponders reports that a request had no receiver.
+	NoResponders(subject, reply []byte)
+}
+
+// Publisher is the source of a connection. It applies permissions, subject mappings, publish transforms and message
+// tracing, and reports each outcome to its [Sender], in order.
+type Publisher struct {
+	source  Source
+	queue   *ingressQueue // nil in a batch that has needed no publish transform
+	acks    bool
+	inspect bool // set whenever acks is
+}
+
+// Init prepares the publisher.
+func (p *Publisher) Init(d *Dispatcher, c SourceConfig, sender Sender) {
+	p.source.Init(d, c)
+	p.source.sender = sender
+}
+
+// Source returns the underlying source. Use the publisher's own End and Close.
+func (p *Publisher) Source() *Source { return &p.source }
+
+// SetModes turns the calls of Sender.Accepted and Sender.Received on or off.
+func (p *Publisher) SetModes(acks, inspect bool) { p.acks, p.inspect = acks, acks || inspect }
+
+// Publish takes a message with Subject, Reply, HeaderSize, Payload and Tail set. It may change m, but does not keep
+// it. If a transform has to be waited for, it returns Parked, and the caller must call Await before anything else.
+func (p *Publisher) Publish(m *Message) netio.Status {
+	mt := &p.source.matcher
+	e := mt.lookup(m.Subject)
+	if e.mapping != nil {
+		e = mt.applyMapping(e)
+	}
+	if e.stage != nil || p.queue != nil {
+		return p.publishOrQueue(e, m)
+	}
+	p.publishDirect(e, m)
+	return netio.More
+}
+
+// Drain completes the messages that wait for transforms. Call it before any other operation of the connection and
+// before End. It returns More or Parked.
+func (p *Publisher) Drain() netio.Status {
+	if !p.queue.busy() {
+		return netio.More
+	}
+	return p.queue.drain()
+}
+
+// Await blocks after Parked until the queued messages are complete. It returns More or Closed.
+func (p *Publisher) Await() netio.Status {
+	for q := p.queue; q != nil && q.call != nil; {
+		select {
+		case <-q.call.done:
+		case <-p.source.sender.Done():
+		}
+		if p.source.sender.IsClosed() {
+			return netio.Closed
+		}
+		q.resume()
+	}
+	return netio.More
+}
+
+// End ends the batch.
+func (p *Publisher) End() {
+	p.source.End()
+	if p.queue != nil {
+		p.queue.release()
+		p.queue = nil
+	}
+}
+
+// Close ends any batch and releases the caches.
+func (p *Publisher) Close() {
+	p.End()
+	p.source.Close()
+}
+
+// FindReplySubscription returns the connection's own plain subscription that matches reply, or nil.
+func (p *Publisher) FindReplySubscription(reply []byte) *Subscription {
+	if len(reply) == 0 {
+		return nil
+	}
+	s := &p.source
+	s.account.interest.Match(subject.View(reply), &s.matcher.result)
+	for _, sub := range s.matcher.result.Plain {
+		if sub.target == s.own {
+			return sub
+		}
+	}
+	return nil
+}
+
+// accept counts m, gives it the subject of e, and returns the subject that it was published on.
+func (p *Publisher) accept(e *matchEntry, m *Message) (published []byte) {
+	s := &p.source
+	published = m.Subject
+	m.Account, m.Subject, m.Connection = s.account.name, e.subject, s.own.id
+	s.count(m)
+	return published
+}
+
+// publishDirect publishes a message that no publish transform applies to.
+func (p *Publisher) publishDirect(e *matchEntry, m *Message) {
+	published := p.accept(e, m)
+	switch {
+	case m.HeaderSize > 0 && p.source.mayRequestTrace(m.Header()):
+		p.withTrace(e, m, published, func() { p.publishInspected(e, m, published) })
+	case p.inspect:
+		p.publishInspected(e, m, published)
+	case needsAuthorization(e, m) && !p.authorize(e, m):
+	case !p.source.deliver(e, m) && len(m.Reply) > 0:
+		p.source.sender.NoResponders(m.Subject, m.Reply)
+	}
+}
+
+// publishInspected is publishDirect with inspection, acknowledgement or tracing.
+func (p *Publisher) publishInspected(e *matchEntry, m *Message, published []byte) {
+	s := &p.source
+	if p.inspect {
+		s.sender.Received(m, published)
+	}
+	if needsAuthorization(e, m) && !p.authorize(e, m) {
+		return
+	}
+	hooked, rejections := e.hooked, s.egress.rejections
+	if p.acks && !hooked {
+		s.sender.Accepted()
+	}
+	accepted := s.deliverTraceable(e, m)
+	if p.acks && hooked { // an egress hook may still reject the message
+		if s.output.endRun(); s.egress.rejections == rejections {
+			s.sender.Accepted()
+		}
+	}
+	if !accepted && len(m.Reply) > 0 {
+		s.sender.NoResponders(m.Subject, m.Reply)
+	}
+}
+
+// publishOrQueue publishes a message that a publish transform applies to, or that may have to wait for queued ones.
+func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
+	unauthorized := needsAuthorization(e, m)
+	if p.queue.busy() && (e.stage == nil || e.rewrite != nil || unauthorized) {
+		if status := p.queue.drain(); status != netio.More {
+			p.queue.postpone(e, m)
+			return status
+		}
+	}
+	if e.stage == nil {
+		p.publishDirect(e, m)
+		return netio.More
+	}
+	published := p.accept(e, m)
+	if p.inspect {
+		p.source.sender.Received(m, published)
+	}
+	if unauthorized && !p.authorize(e, m) {
+		return netio.More
+	}
+	if e.rewrite != nil {
+		return p.publishRewritten(e, m, published)
+	}
+	if p.enqueue(e, m, published); len(p.queue.items) >= maxQueued {
+		return p.queue.drain()
+	}
+	return netio.More
+}
+
+// publishRewritten applies a cached rewrite. Usually that yields one message to which no further transform applies.
+func (p *Publisher) publishRewritten(e *matchEntry, m *Message, published []byte) netio.Status {
+	i := e.rewrite.draw(&p.source)
+	if o := &e.rewrite.outcomes[i]; len(o.entries) == 1 && !o.perMessage && inlineRewrite {
+		if next := o.entries[0].refreshed(&p.source); next.stage == nil {
+			m.Subject = next.subject
+			result := publishResult{subject: published}
+			p.deliverTransformed(next, m, &result)
+			p.complete(&result, m)
+			return netio.More
+		}
+	}
+	p.enqueue(e, m, published)
+	p.queue.rewriteHead(e, i)
+	return p.queue.drain()
+}
+
+// publishResult collects the fate of the messages that transforms made of one published message.
+type publishResult struct {
+	subject     []byte // as published
+	pending     int    // messages still queued
+	outputs     int    // messages made by splitting
+	rejected    bool   // the sender has been told
+	delivered   bool   // a message had a receiver
+	undelivered bool   // a message had none
+}
+
+// deliverTransformed delivers a message that has passed its publish transforms.
+func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publishResult) {
+	s := &p.source
+	rejections, accepted := s.egress.rejections, false
+	if m.HeaderSize > 0 && s.mayRequestTrace(m.Header()) {
+		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
+	} else {
+		accepted = s.deliver(e, m)
+	}
+	if accepted {
+		result.delivered = true
+	} else {
+		result.undelivered = true
+	}
+	if e.hooked && p.acks { // the acknowledgement depends on the egress hooks
+		s.output.endRun()
+		result.rejected = result.rejected || s.egress.rejections != rejections
+	}
+}
+
+// complete reports the result once none of its messages is pending. last is the latest of them.
+func (p *Publisher) complete(result *publishResult, last *Message) {
+	if result.pending > 0 || result.rejected {
+		return
+	}
+	if p.acks {
+		p.source.sender.Accepted()
+	}
+	if result.undelivered && !result.delivered && len(last.Reply) > 0 {
+		p.source.sender.NoResponders(last.Subject, last.Reply)
+	}
+}
+
+// enqueue appends m to the ingress queue, for the stage of e.
+func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
+	if p.queue == nil {
+		p.queue = newIngressQueue(p)
+	}
+	q := p.queue
+	q.results = extended(q.results)
+	result := &q.results[len(q.results)-1]
+	result.subject, result.pending = published, 1
+	q.items = extended(q.items)
+	it := &q.items[len(q.items)-1]
+	it.nextStage, it.stage, it.result, it.verdict = e.nextStage, e.stage, len(q.results)-1, transform.Unanswered
+	// Field by field: copying the whole struct would stall on the stores that have just filled it.
+	it.Account, it.Connection, it.Subject, it.Reply = m.Account, m.Connection, published, m.Reply
+	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
+	if string(e.subject) != string(published) { // mapped; e may be reused for another subject
+		it.Subject = q.arena.Copy(e.subject)
+	}
+}
+
+// needsAuthorization is a quick check whether a publish may be forbidden by its subject or by a reserved reply.
+func needsAuthorization(e *matchEntry, m *Message) bool {
+	reply := m.Reply
+	return e.denied || len(reply) > 0 && (reply[0] == '_' && len(reply) > 1 && reply[1] != 'I' || reply[0] == '$')
+}
+
+// authorize decides a publish for which needsAuthorization is true, and reports a violation to the sender.
+func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
+	s := &p.source
+	switch {
+	case e.reserved, e.denied && !s.sender.UseResponse(m.Subject):
+		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
+	case !s.role().MayReply(m.Reply):
+		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
+	default:
+		return true
+	}
+	return false
+}

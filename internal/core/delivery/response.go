@@ -1,0 +1,136 @@
+package delivery
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/core/clock"
+)
+
+// responseMapping leads from the reply subject that a service was given back to the requester's own.
+type responseMapping struct {
+	dispatcher *Dispatcher
+	exporter   *Account
+	subject    string // in exporter
+	requester  *Account
+	reply      string // in requester
+	export     *exchange.Export
+	latency    *measurement // nil if the request is not measured
+	expiry     clock.Timer
+}
+
+// responseTable holds an account's response mappings by subject.
+type responseTable struct {
+	mu       sync.Mutex
+	mappings map[string]*responseMapping
+}
+
+func (t *responseTable) find(subject []byte) *responseMapping {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mappings[string(subject)]
+}
+
+// add reports false if the subject is in use.
+func (t *responseTable) add(r *responseMapping) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mappings[r.subject] != nil {
+		return false
+	}
+	if t.mappings == nil {
+		t.mappings = make(map[string]*responseMapping)
+	}
+	t.mappings[r.subject] = r
+	return true
+}
+
+// remove reports whether r was present.
+func (t *responseTable) remove(r *responseMapping) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mappings[r.subject] != r {
+		return false
+	}
+	delete(t.mappings, r.subject)
+	return true
+}
+
+// mapResponse registers a response mapping for the request m.
+func (im *importer) mapResponse(route *serviceRoute, m *Message, latency *measurement) *responseMapping {
+	d := im.source.dispatcher
+	r := &responseMapping{
+		dispatcher: d, exporter: route.service.exporter, requester: im.source.account, reply: string(m.Reply),
+		export: route.service.Export, latency: latency,
+	}
+	if m.requester != nil {
+		r.requester, _ = d.Account(m.Account) // exists: the request has just passed it
+	}
+	for added := false; !added; added = r.exporter.responses.add(r) {
+		r.subject = d.newReplySubject(r.exporter, latency != nil)
+	}
+	if latency != nil {
+		r.requester.measured.add(r)
+	}
+	r.extend()
+	return r
+}
+
+// extend restarts the export's response threshold.
+func (r *responseMapping) extend() {
+	threshold := cmp.Or(r.export.Threshold, exchange.DefaultThreshold)
+	r.dispatcher.config.Clock.Arm(&r.expiry, threshold, func(time.Time) { r.finish(statusServiceTimeout, nil) })
+}
+
+// finish removes the mapping, and publishes the metric of a measured request.
+func (r *responseMapping) finish(status latencyStatus, responder *RequestInfo) {
+	if !r.exporter.responses.remove(r) {
+		return
+	}
+	r.dispatcher.config.Clock.Stop(&r.expiry)
+	if r.latency != nil {
+		r.requester.measured.remove(r)
+		r.latency.publish(status, responder)
+	}
+}
+
+const (
+	base62      = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	tokenLength = 6
+	// measuredSuffix follows the server's hash in the reply subject of a measured request.
+	measuredSuffix = ".T"
+)
+
+// newReplySubject returns a random reply subject for a service of exporter.
+func (d *Dispatcher) newReplySubject(exporter *Account, measured bool) string {
+	name := append(make([]byte, 0, 48), responsePrefix...)
+	name = appendToken(append(append(name, exporter.replyToken...), '.'))
+	if measured {
+		name = append(append(name, '.'), d.replySuffix...)
+	}
+	return string(name)
+}
+
+// appendToken appends a random subject token.
+func appendToken(dst []byte) []byte {
+	n := rand.Uint64()
+	for range tokenLength {
+		dst = append(dst, base62[n%uint64(len(base62))])
+		n /= uint64(len(base62))
+	}
+	return dst
+}
+
+// ShortHash returns the eight-character hash that NATS uses for the name of a server or account.
+func ShortHash(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	hash := sum[:8]
+	for i, b := range hash {
+		hash[i] = base62[int(b)%len(base62)]
+	}
+	return string(hash)
+}

@@ -1,0 +1,212 @@
+package delivery
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+)
+
+// maxImportDepth bounds the number of service imports that one request passes.
+const maxImportDepth = 32
+
+// Prefixes of reply subjects that the server interprets.
+const (
+	responsePrefix = "_R_."
+	ackPrefix      = "$JS.ACK."
+)
+
+// serviceRoute is a service import that matches an entry's subject.
+type serviceRoute struct {
+	service serviceImport
+	entry   *matchEntry // in the exporting account
+	hook    *egressHook // the last before the service, or nil
+	renamed *matchEntry // for the latest other subject that a transform produced
+}
+
+// importScope is the context of a match entry in an account other than the source's.
+type importScope struct {
+	account *Account
+	exports []*exchange.Export // that the request has passed, each at most once
+}
+
+// findServices finds the service imports of a that match the entry's subject.
+func (e *matchEntry) findServices(s *Source, a *Account) {
+	e.services = nil
+	e.response = bytes.HasPrefix(e.subject, []byte(responsePrefix))
+	for _, service := range a.imports.Load().services {
+		if !subject.Matches(service.Local, e.subject) {
+			continue
+		}
+		scope := &importScope{account: service.exporter}
+		if e.scope != nil {
+			scope.exports = slices.Clone(e.scope.exports)
+		}
+		if slices.Contains(scope.exports, service.Export) || len(scope.exports) >= maxImportDepth {
+			if !a.loggedLoop.Swap(true) {
+				s.dispatcher.config.Log.Warnf(
+					"Requests on %q in account %q form a service import cycle; they are not forwarded again",
+					e.subject, a.name)
+			}
+			continue
+		}
+		scope.exports = append(scope.exports, service.Export)
+		route := serviceRoute{service: service, entry: newScopedEntry(s, scope, service.AppendRemote(nil, e.subject))}
+		if s.egress.active() {
+			e.addServiceHooks(s, &route, a)
+		}
+		e.services = append(e.services, route)
+		e.size += route.entry.size
+	}
+}
+
+func newScopedEntry(s *Source, scope *importScope, name []byte) *matchEntry {
+	e := &matchEntry{scope: scope}
+	e.buildInScope(s, name)
+	e.findMapping(s, scope.account)
+	return e
+}
+
+// entryFor returns the entry for requests that have the given subject in the exporting account.
+func (r *serviceRoute) entryFor(s *Source, name []byte) *matchEntry {
+	if bytes.Equal(r.entry.subject, name) {
+		return r.entry
+	}
+	if r.renamed == nil || !bytes.Equal(r.renamed.subject, name) {
+		r.renamed = newScopedEntry(s, r.entry.scope, name)
+	}
+	return r.renamed
+}
+
+// importer carries one source's requests and responses across accounts.
+type importer struct {
+	source   *Source
+	response matchEntry   // scratch
+	lastInfo *RequestInfo // of the latest request, for reuse
+	spare    []*Message   // imports can nest, so one scratch message is not enough
+}
+
+// request forwards m to a service, and reports whether any receiver accepted it.
+func (im *importer) request(r *serviceRoute, m *Message) bool {
+	outputs := m.transformed.outputsOf(r.hook)
+	if outputs == nil {
+		return im.requestOn(r, r.entry, m)
+	}
+	accepted := true
+	outputs.each(func(item *pipeline.Item) {
+		accepted = im.requestOn(r, r.entryFor(im.source, item.Subject), im.source.egress.apply(m, item)) && accepted
+	})
+	return accepted
+}
+
+// requestOn is request with the entry for the subject in the exporting account.
+func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
+	s := im.source
+	if !e.fresh(s) {
+		e.rebuild(s)
+		e.findMapping(s, r.service.exporter)
+	}
+	if e.mapping != nil {
+		e = s.matcher.applyMapping(e)
+	}
+	if s.trace != nil {
+		return im.forwardTraced(r, e, m)
+	}
+	return im.forward(r, e, m)
+}
+
+// forward delivers a copy of m with a new reply subject and the request info header.
+func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
+	if e.shape == shapeNone && r.service.Export.Latency == nil {
+		return false
+	}
+	s := im.source
+	s.output.crossAccount = true
+	info := im.requestInfo(r, m)
+	latency := s.dispatcher.startMeasurement(r, m, info)
+	reply := m.Reply
+	var response *responseMapping
+	switch {
+	case len(reply) == 0:
+		latency.publish(statusNoReply, nil)
+	case !bytes.HasPrefix(reply, []byte(ackPrefix)):
+		response = im.mapResponse(r, m, latency)
+		reply = []byte(response.subject)
+	}
+	block := info.addTo(m.Header(), &s.arena)
+	request := im.borrow()
+	defer im.giveBack(request)
+	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
+	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
+	request.requester, request.Connection = info, m.Connection
+	if s.deliverTraceable(e, request) {
+		return true
+	}
+	if response != nil {
+		response.finish(statusNoResponders, nil)
+	}
+	return false
+}
+
+// respond delivers m to the requester that waits on the subject of e, and reports whether it was accepted.
+func (im *importer) respond(e *matchEntry, m *Message) bool {
+	r := e.account(im.source).responses.find(e.subject)
+	switch {
+	case r == nil: // too late
+		return false
+	case im.source.trace != nil:
+		return im.sendResponseTraced(r, e, m)
+	}
+	return im.sendResponse(r, m)
+}
+
+func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
+	s := im.source
+	if r.export.Response == exchange.Single || len(m.Payload) == 0 {
+		r.finish(statusOK, im.responderInfo(r))
+	} else {
+		r.extend()
+	}
+	s.output.crossAccount = true
+	s.output.endFanoutRun()
+	e := &im.response
+	if e.scope == nil || e.scope.account != r.requester {
+		e.scope = &importScope{account: r.requester}
+	}
+	e.buildInScope(s, []byte(r.reply))
+	// An account that imports ">" also imports its inboxes, but a response is no request to the same service.
+	e.services = slices.DeleteFunc(e.services, func(route serviceRoute) bool { return route.service.Export == r.export })
+	if e.hooked {
+		e = e.detached()
+	}
+	response := im.borrow()
+	defer im.giveBack(response)
+	*response = *m
+	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
+	if !bytes.HasPrefix(response.Reply, []byte(ackPrefix)) {
+		response.Reply = nil
+	}
+	if s.deliverStored(e, response) {
+		return true
+	}
+	r.finish(statusRequesterGone, nil)
+	return false
+}
+
+// borrow returns an empty scratch message, which giveBack takes.
+func (im *importer) borrow() *Message {
+	last := len(im.spare) - 1
+	if last < 0 {
+		return new(Message)
+	}
+	m := im.spare[last]
+	im.spare = im.spare[:last]
+	return m
+}
+
+func (im *importer) giveBack(m *Message) {
+	*m = Message{}
+	im.spare = append(im.spare, m)
+}

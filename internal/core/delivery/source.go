@@ -1,0 +1,195 @@
+package delivery
+
+import (
+	"math/rand/v2"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// Source publishes messages in one account. Call Init and Bind, and then publish in batches between Begin and End.
+// It belongs to one goroutine at a time; only Received and Stalls may be called by others.
+type Source struct {
+	dispatcher *Dispatcher
+	kind       Kind
+	origin     uint64
+	connType   auth.ConnectionType
+	link       *netio.Link
+	own        *Target // the target of the same connection, or nil
+	sender     Sender  // nil unless a Publisher owns the source
+	echo       bool    // own receives the source's messages
+
+	account     *Account
+	permissions *account.Permissions
+	// policy changes with everything besides interest that cached matches depend on. It is never noPolicy.
+	policy   uint64
+	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
+	inBatch  bool               // between Begin and End, during which pipeline is referenced
+
+	matcher  matcher
+	output   output
+	egress   egress
+	importer importer
+	random   rand.PCG
+	arena    buffer.Arena    // backs the messages created during the batch
+	trace    *msgtrace.Trace // of the message being delivered, or nil
+
+	// storedDenied is set when a receiver's permissions deny the StoredSubject of the message being delivered.
+	storedDenied bool
+
+	in       outbox.Traffic // not yet added to received
+	received outbox.Counter
+}
+
+// SourceConfig describes a [Source].
+type SourceConfig struct {
+	Kind Kind
+	// Own is the target of the same connection, or nil.
+	Own *Target
+	// Origin identifies the server that the messages come from. Subscriptions with that origin do not get them.
+	Origin uint64
+	// Type is the connection type that transforms see.
+	Type auth.ConnectionType
+	// Link is the connection's link to its socket, or nil if there is none.
+	Link *netio.Link
+}
+
+// Init prepares the source, with echo on.
+func (s *Source) Init(d *Dispatcher, c SourceConfig) {
+	s.dispatcher, s.kind, s.own, s.origin, s.connType, s.link = d, c.Kind, c.Own, c.Origin, c.Type, c.Link
+	if s.link == nil {
+		s.link = new(netio.Link)
+	}
+	s.echo = true
+	s.matcher.source, s.output.source, s.egress.source, s.importer.source = s, s, s, s
+	s.matcher.cache.budget = &d.cacheBudget
+	s.output.own.target = c.Own
+	s.random.Seed(rand.Uint64(), rand.Uint64())
+}
+
+// Bind moves the source to an account. Nil permissions allow everything.
+func (s *Source) Bind(a *Account, permissions *account.Permissions) {
+	s.account, s.permissions = a, permissions
+	s.matcher.cache.moveTo(a)
+	s.Invalidate()
+}
+
+// Account returns the account that the source is bound to.
+func (s *Source) Account() *Account { return s.account }
+
+// SetEcho sets whether the source's own target receives its messages.
+func (s *Source) SetEcho(on bool) {
+	s.echo = on
+	s.Invalidate()
+}
+
+// Invalidate makes the source rebuild its cached matches.
+func (s *Source) Invalidate() { s.policy++ }
+
+// Received returns the traffic of all finished batches.
+func (s *Source) Received() outbox.Traffic { return s.received.Load() }
+
+// Stalls returns how often the source was stalled by a congested receiver.
+func (s *Source) Stalls() int64 { return s.output.stalls.Load() }
+
+// Begin starts a batch, or resumes it after a wait. The whole batch uses the pipeline that is current at its start.
+func (s *Source) Begin() {
+	if !s.inBatch {
+		s.inBatch = true
+		s.usePipeline(s.dispatcher.acquirePipeline())
+	}
+	s.link.BatchTime = s.dispatcher.config.Clock.Now().UnixNano()
+}
+
+func (s *Source) usePipeline(p *pipeline.Pipeline) {
+	if p != s.pipeline {
+		s.pipeline, s.egress.chains = p, nil
+		s.matcher.clearStageCaches()
+		s.Invalidate()
+	}
+	if p != nil && p.Blocks() {
+		s.link.Detach()
+	}
+}
+
+// stagesActive reports whether transforms can run.
+func (s *Source) stagesActive() bool { return s.inBatch && s.pipeline != nil }
+
+// Publish delivers m without permission checks, subject mappings or publish transforms, and reports whether any
+// receiver accepted it. storedDenied says that a receiver's permissions deny the message's StoredSubject.
+func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
+	s.count(m)
+	s.storedDenied = false
+	accepted = s.deliverStored(s.matcher.lookup(m.Subject), m)
+	return accepted, s.storedDenied
+}
+
+func (s *Source) count(m *Message) {
+	s.in.Messages++
+	s.in.Bytes += int64(len(m.Payload))
+}
+
+// Reply stages protocol text for the source's own target, in order with its messages.
+func (s *Source) Reply(text string) { s.output.reply(text) }
+
+// DeferWrites moves small writes to the end of a poll batch that the calling goroutine serves. Nil turns that off.
+func (s *Source) DeferWrites(batch *netio.PollBatch) { s.output.borrowedBatch = batch }
+
+// Sync stages the messages that the source still holds, and updates the delivery counts of subscriptions. Call it
+// before changing subscriptions in the middle of a batch.
+func (s *Source) Sync() { s.output.flushCounts() }
+
+// Flush writes all staged output and updates the statistics. The source then holds no reference to its messages.
+func (s *Source) Flush() {
+	s.output.flush()
+	if len(s.arena) > 0 {
+		s.arena.Free()
+	}
+	if s.in.Messages > 0 {
+		s.received.Add(s.in)
+		if s.kind != KindService { // accounts count only the traffic of connections
+			s.account.AddReceived(s.in.Messages, s.in.Bytes)
+		}
+		s.in = outbox.Traffic{}
+	}
+}
+
+// End flushes and ends the batch.
+func (s *Source) End() {
+	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*minReferenceSize
+	s.Flush()
+	s.releasePipeline()
+}
+
+func (s *Source) releasePipeline() {
+	if s.stagesActive() {
+		s.pipeline.Release()
+	}
+	s.inBatch = false
+}
+
+// Close ends any batch and releases the caches.
+func (s *Source) Close() {
+	s.End()
+	s.matcher.clearStageCaches()
+	s.matcher.cache.clear()
+	s.output.byTarget = nil
+}
+
+// role describes the source for the rules of reserved subjects.
+func (s *Source) role() account.Publisher {
+	return account.Publisher{Client: s.kind == KindClient, System: s.dispatcher.IsSystem(s.account.Account)}
+}
+
+// randomBelow returns a random number in [0, n).
+func (s *Source) randomBelow(n int) int {
+	if n == 1 {
+		return 0
+	}
+	return int(s.random.Uint64() >> 33 * uint64(n) >> 31)
+}

@@ -1,0 +1,180 @@
+package delivery
+
+import (
+	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/fastpath"
+)
+
+// Sizes in bytes.
+const (
+	// maxStagedPerTarget and maxStaged trigger a write in the middle of a batch, so that the output is still in the
+	// processor's cache.
+	maxStagedPerTarget = 64 << 10
+	maxStaged          = 1 << 20
+	// minReferenceSize is the payload size from which a payload is written from the read buffer without a copy.
+	minReferenceSize = 4 << 10
+	// frameOverhead exceeds what a frame adds to its prefix, reply and payload.
+	frameOverhead = 64
+)
+
+var (
+	payloadReferences = fastpath.Enabled("payload-references")
+	tailReuse         = fastpath.Enabled("tail-reuse")
+)
+
+// staged is one source's unsent output for one target.
+type staged struct {
+	target  *Target
+	touched bool // listed in output.touched
+	buf     *buffer.Buffer
+	refs    []reference
+	size    int // bytes in buf and refs
+	traffic outbox.Traffic
+	bufs    [][]byte // scratch of gather
+}
+
+// reference is a payload that is written after the first at bytes of staged.buf.
+type reference struct {
+	at      int
+	payload []byte
+}
+
+// gather returns the output as a list of slices.
+func (st *staged) gather() [][]byte {
+	st.bufs = st.bufs[:0]
+	at := 0
+	for _, ref := range st.refs {
+		if ref.at > at {
+			st.bufs = append(st.bufs, st.buf.B[at:ref.at])
+		}
+		st.bufs = append(st.bufs, ref.payload)
+		at = ref.at
+	}
+	if at < len(st.buf.B) {
+		st.bufs = append(st.bufs, st.buf.B[at:])
+	}
+	return st.bufs
+}
+
+// reset drops the output and keeps the buffer.
+func (st *staged) reset() {
+	st.bufs, st.refs, st.buf.B = emptied(st.bufs), emptied(st.refs), st.buf.B[:0]
+	st.size, st.traffic = 0, outbox.Traffic{}
+}
+
+// release frees the buffer of an empty staging area.
+func (st *staged) release() {
+	st.touched = false
+	if st.buf != nil {
+		st.buf.Free()
+		st.buf = nil
+	}
+}
+
+// reserve makes room for n more bytes in st. It may write what st holds.
+func (o *output) reserve(st *staged, n int) {
+	if !st.touched {
+		st.touched = true
+		o.touched = append(o.touched, st)
+	}
+	if st.size+n > maxStagedPerTarget {
+		o.write(st)
+	}
+	switch {
+	case st.buf == nil:
+		st.buf = buffer.New(n)
+	case st.buf.Available() < n:
+		st.buf = st.buf.Grow(max(n, cap(st.buf.B)))
+	}
+}
+
+// commit records that n bytes were added to st.
+func (o *output) commit(st *staged, n int) {
+	st.size += n
+	if o.size += n; o.size >= maxStaged {
+		o.writeStaged()
+	}
+}
+
+// countFor adds n to the pending count of d.
+func (o *output) countFor(d *destination, n int64) {
+	if d.count == 0 {
+		o.counted = append(o.counted, d)
+	}
+	d.count += n
+}
+
+// stage adds m to the output for d.
+func (o *output) stage(d *destination, m *Message) {
+	st := d.staged
+	o.countFor(d, 1)
+	st.traffic.Messages++
+	st.traffic.Bytes += int64(len(m.Payload))
+	if m.StoredSubject != nil {
+		d = o.rename(d, m.StoredSubject)
+	}
+	if len(m.Payload) >= minReferenceSize && st.target.framer == nil && payloadReferences {
+		o.stageReference(d, m)
+		return
+	}
+	o.reserve(st, len(d.prefix)+len(m.Reply)+len(m.Payload)+frameOverhead)
+	before := len(st.buf.B)
+	st.buf.B = o.appendFrame(st.buf.B, d, m)
+	o.commit(st, len(st.buf.B)-before)
+}
+
+// rename returns a copy of d that shows the receiver another subject. It is valid until the next call.
+func (o *output) rename(d *destination, name []byte) *destination {
+	o.renamed = *d
+	o.renamed.name = name
+	if d.staged.target.framer == nil {
+		o.prefix = protocol.AppendPrefix(o.prefix[:0], name, d.sub.key)
+		o.renamed.prefix = o.prefix
+	}
+	return &o.renamed
+}
+
+// appendFrame appends m in the encoding of d's target.
+func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
+	t := d.staged.target
+	if t.framer != nil {
+		if o.view == nil {
+			o.view = new(Message)
+		}
+		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))
+	}
+	hasHeader := m.HeaderSize > 0
+	if m.Tail == nil || hasHeader && !t.headers.Load() || !tailReuse {
+		return protocol.AppendMessage(dst, d.prefix, m.Reply, m.HeaderSize, m.Payload, t.headers.Load())
+	}
+	prefix := d.prefix
+	if !hasHeader {
+		prefix = prefix[1:] // HMSG becomes MSG
+	}
+	return append(append(dst, prefix...), m.Tail...)
+}
+
+// stageReference stages the control line of m, and a reference to its payload and the CRLF after it.
+func (o *output) stageReference(d *destination, m *Message) {
+	st := d.staged
+	o.reserve(st, len(d.prefix)+len(m.Reply)+frameOverhead)
+	before := len(st.buf.B)
+	headerSize, payload := m.HeaderSize, m.Payload
+	if headerSize > 0 && !st.target.headers.Load() {
+		headerSize, payload = 0, m.Body()
+	}
+	st.buf.B = protocol.AppendMessageLine(st.buf.B, d.prefix, m.Reply, headerSize, len(payload))
+	payload = payload[:len(payload)+len(protocol.CRLF)]
+	st.refs = append(st.refs, reference{at: len(st.buf.B), payload: payload})
+	o.commit(st, len(st.buf.B)-before+len(payload))
+}
+
+// reply stages protocol text for the source's own target.
+func (o *output) reply(text string) {
+	o.endRun()
+	o.reserve(&o.own, len(text))
+	o.own.buf.B = append(o.own.buf.B, text...)
+	o.commit(&o.own, len(text))
+}

@@ -1,0 +1,134 @@
+package delivery
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/subject"
+)
+
+// Subscription is one entry in an account's interest list.
+type Subscription struct {
+	target  *Target
+	account *Account
+	subject string
+	queue   string
+	key     []byte
+	weight  int
+	origin  uint64
+	except  []string // subjects within subject that a global subscription skips
+
+	shadowOf *shadowLink // nil unless this is a shadow subscription
+	shadows  atomic.Pointer[[]*Subscription]
+
+	filtered atomic.Bool
+	closed   atomic.Bool
+	// delivered counts the messages of finished batches. It is exact at all times once limit is set.
+	delivered atomic.Int64
+	limit     atomic.Int64 // 0 for none
+}
+
+// SubscriptionConfig describes a [Subscription].
+type SubscriptionConfig struct {
+	Subject string
+	Queue   string // empty for a plain subscription
+	Key     []byte // passed to the framer; the sid of a NATS client. It is copied.
+	Weight  int    // queue members that the subscription stands for; default 1
+	Origin  uint64 // identifies the server that has the interest; 0 for this one
+}
+
+// NewSubscription returns a subscription that receives nothing until Insert is called.
+func NewSubscription(t *Target, a *Account, c SubscriptionConfig) *Subscription {
+	return &Subscription{
+		target: t, account: a, subject: c.Subject, queue: c.Queue, key: slices.Clone(c.Key),
+		weight: max(c.Weight, 1), origin: c.Origin,
+	}
+}
+
+// Subject returns the subscribed subject.
+func (s *Subscription) Subject() string { return s.subject }
+
+// Queue returns the queue group, or "".
+func (s *Subscription) Queue() string { return s.queue }
+
+// Key returns the key, which the caller must not change.
+func (s *Subscription) Key() []byte { return s.key }
+
+// Weight returns the number of queue members that the subscription stands for.
+func (s *Subscription) Weight() int { return s.weight }
+
+// Origin identifies the server that has the interest, 0 for this one.
+func (s *Subscription) Origin() uint64 { return s.origin }
+
+// Target returns the receiver.
+func (s *Subscription) Target() *Target { return s.target }
+
+// Account returns the account whose interest list holds the subscription.
+func (s *Subscription) Account() *Account { return s.account }
+
+// IsShadow reports whether the subscription represents a stream import in the exporting account.
+func (s *Subscription) IsShadow() bool { return s.shadowOf != nil }
+
+// Delivered returns the number of messages delivered.
+func (s *Subscription) Delivered() int64 { return s.delivered.Load() }
+
+// Limit returns the number of messages after which the subscription expires, or 0.
+func (s *Subscription) Limit() int64 { return s.limit.Load() }
+
+// SetLimit makes a client's subscription expire after n messages in total.
+func (s *Subscription) SetLimit(n int64) {
+	s.limit.Store(n)
+	s.Invalidate()
+}
+
+// SetFiltered sets whether Subscriber.Denies is asked about each message. After Insert it needs Invalidate.
+func (s *Subscription) SetFiltered(on bool) { s.filtered.Store(on) }
+
+// Invalidate makes sources rebuild the cached matches that contain the subscription.
+func (s *Subscription) Invalidate() { s.account.interest.InvalidateSubject(s.subject) }
+
+// Insert activates the subscription. For clients and services that includes the account's stream imports.
+func (s *Subscription) Insert() error {
+	if err := s.account.interest.Insert(s); err != nil {
+		return err
+	}
+	if len(s.account.imports.Load().streams) > 0 {
+		s.UpdateShadows()
+	}
+	return nil
+}
+
+// Remove deactivates the subscription and its shadows.
+func (s *Subscription) Remove() {
+	s.closed.Store(true)
+	_ = s.account.interest.Remove(s) // fails only if it was already removed
+	s.removeShadows()
+}
+
+// RemoveAll removes the subscriptions of a connection in batches.
+func RemoveAll(subs map[string]*Subscription) {
+	if len(subs) == 0 {
+		return
+	}
+	byAccount := make(map[*Account][]*Subscription, 1)
+	for _, sub := range subs {
+		sub.closed.Store(true)
+		byAccount[sub.account] = append(byAccount[sub.account], sub)
+		sub.removeShadows()
+	}
+	for a, batch := range byAccount {
+		a.interest.RemoveBatch(batch)
+	}
+}
+
+// needsChecks reports whether each message must be counted, checked or logged.
+func (s *Subscription) needsChecks() bool {
+	t := s.target
+	return s.filtered.Load() || s.limit.Load() > 0 || t.logged.Load() ||
+		t.subscriber != nil && t.subscriber.TracksReplies()
+}
+
+// skips reports whether a subject that the subscription matches is one of its exceptions.
+func (s *Subscription) skips(name []byte) bool {
+	return slices.ContainsFunc(s.except, func(pattern string) bool { return subject.Matches(pattern, name) })
+}

@@ -1,0 +1,113 @@
+package delivery
+
+import (
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// Target is a receiver of messages: a client, a service or another server. It is safe for concurrent use.
+type Target struct {
+	id         uint64
+	kind       Kind
+	framer     Framer     // nil for the NATS client protocol
+	subscriber Subscriber // nil unless the target is a client
+	service    Service    // nil unless the target is a service
+	out        outbox.Outbox
+
+	headers      atomic.Bool
+	logged       atomic.Bool
+	lastDelivery atomic.Int64 // Unix nanoseconds
+	closed       atomic.Bool
+}
+
+// Framer encodes messages for one protocol. A message is encoded once per distinct framer and key, so
+// implementations must be comparable and safe for concurrent use.
+type Framer interface {
+	// AppendFrame appends the encoding of m for the subscription with the given key. It must not keep m.
+	AppendFrame(dst, key []byte, m *Message) []byte
+}
+
+// Subscriber is the client connection behind a target. Publishers call it from their own goroutines.
+type Subscriber interface {
+	// Type, User and Name return the connection type, the authenticated user and the name that the client gave.
+	Type() auth.ConnectionType
+	User() string
+	Name() string
+	// Account returns the account that the client is bound to.
+	Account() *account.Account
+	// Denies reports whether permissions forbid a message on subject for a filtered subscription.
+	Denies(sub *Subscription, subject []byte) bool
+	// DeniesStored reports whether permissions forbid a stream's message that was stored under subject.
+	DeniesStored(sub *Subscription, subject []byte) bool
+	// TracksReplies reports whether Delivering must see every message, to permit responses.
+	TracksReplies() bool
+	// Delivering is called before a delivery, at least while TracksReplies or Target.Logged is true.
+	Delivering(sub *Subscription, subject []byte, m *Message)
+	// Expire removes a subscription that has reached its message limit.
+	Expire(sub *Subscription)
+}
+
+// Service is the in-process receiver behind a target. Its frames are those of the target's framer.
+type Service interface {
+	// Try offers a single frame on the publisher's goroutine, and reports whether it was handled. It must not block.
+	// Responses may be deferred to the end of batch, if that is not nil.
+	Try(frame []byte, batch *netio.PollBatch) bool
+	// HandleInline is like Try, but may block after it has called link.Detach.
+	HandleInline(frame []byte, link *netio.Link) bool
+	// Refuse receives the frames that did not fit into the service's queue.
+	Refuse(bufs [][]byte)
+	// Traces reports whether the service takes part in message traces.
+	Traces() bool
+	// Trace returns what a stream would do with m, or nil. key is that of the subscription.
+	Trace(key []byte, m *Message) *msgtrace.Stream
+}
+
+// TargetConfig describes a [Target].
+type TargetConfig struct {
+	Kind       Kind
+	Transport  outbox.Transport
+	Owner      outbox.Owner
+	Limits     *outbox.Limits
+	Framer     Framer     // nil for the NATS client protocol
+	Subscriber Subscriber // for KindClient
+	Service    Service    // for KindService
+}
+
+// Init prepares the target and gives it the next connection ID.
+func (t *Target) Init(d *Dispatcher, c TargetConfig) {
+	t.id, t.kind = d.lastID.Add(1), c.Kind
+	t.framer, t.subscriber, t.service = c.Framer, c.Subscriber, c.Service
+	t.out.Init(c.Transport, c.Owner, c.Limits, d.config.Clock)
+}
+
+// ID returns the connection ID, which is unique in the dispatcher and increases.
+func (t *Target) ID() uint64 { return t.id }
+
+// Kind returns the target's kind.
+func (t *Target) Kind() Kind { return t.kind }
+
+// Outbox returns the target's output queue.
+func (t *Target) Outbox() *outbox.Outbox { return &t.out }
+
+// Headers reports whether the target receives header blocks, or only bodies.
+func (t *Target) Headers() bool { return t.headers.Load() }
+
+// SetHeaders sets whether the target receives header blocks.
+func (t *Target) SetHeaders(on bool) { t.headers.Store(on) }
+
+// Logged reports whether the target's protocol is written to the trace log.
+func (t *Target) Logged() bool { return t.logged.Load() }
+
+// SetLogged sets whether the target's protocol is written to the trace log.
+func (t *Target) SetLogged(on bool) { t.logged.Store(on) }
+
+// LastDelivery returns the approximate time of the latest delivery, in Unix nanoseconds.
+func (t *Target) LastDelivery() int64 { return t.lastDelivery.Load() }
+
+// MarkClosed lets sources forget the target. Its subscriptions must have been removed.
+func (t *Target) MarkClosed() { t.closed.Store(true) }

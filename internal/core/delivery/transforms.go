@@ -1,0 +1,155 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Limits, in bytes, on the messages inside blocking transform calls. A call beyond them fails without being made.
+const (
+	maxBlockedPerAccount = 16 << 20
+	maxBlocked           = 64 << 20
+)
+
+var errBlockedBytes = errors.New("too many bytes wait for transformers")
+
+// SetStages replaces the transform pipeline atomically. Batches in progress finish with the old one. released is
+// called once these stages have been replaced and no batch uses them.
+func (d *Dispatcher) SetStages(stages []pipeline.Stage, released func()) {
+	var next *pipeline.Pipeline
+	if len(stages) > 0 {
+		next = pipeline.New(stages, released)
+	} else {
+		defer released()
+	}
+	if old := d.pipeline.Swap(next); old != nil {
+		old.Release()
+	}
+}
+
+// acquirePipeline returns a reference to the current pipeline, or nil if there is none.
+func (d *Dispatcher) acquirePipeline() *pipeline.Pipeline {
+	for {
+		if p := d.pipeline.Load(); p == nil || p.Acquire() {
+			return p
+		}
+	}
+}
+
+// SubscriberRenamed invalidates all cached matches if a deliver transform reads the subscriber's user name.
+func (d *Dispatcher) SubscriberRenamed() {
+	if p := d.pipeline.Load(); p != nil && p.Reads(transform.OnDeliver)&transform.Subscriber != 0 {
+		for _, a := range d.ActiveAccounts() {
+			a.interest.Invalidate()
+		}
+	}
+}
+
+// reserveBlocked reports whether n more bytes of an account may enter a blocking call.
+func (d *Dispatcher) reserveBlocked(a *Account, n int64) bool {
+	if own, all := a.blockedBytes.Add(n), d.blockedBytes.Add(n); own <= maxBlockedPerAccount && all <= maxBlocked {
+		return true
+	}
+	d.releaseBlocked(a, n)
+	return false
+}
+
+func (d *Dispatcher) releaseBlocked(a *Account, n int64) {
+	a.blockedBytes.Add(-n)
+	d.blockedBytes.Add(-n)
+}
+
+// HasIngestStages reports whether any account has ingest transforms.
+func (d *Dispatcher) HasIngestStages() bool {
+	p := d.pipeline.Load()
+	return p != nil && len(p.At(transform.OnIngest)) > 0
+}
+
+// IngestResult receives the outputs of message n, and the stage and reason of a rejection, if there was one.
+type IngestResult func(n int, outputs []transform.Message, stage, reason string)
+
+// Ingest runs the ingest transforms of an account on messages that a stream is about to store, and calls result for
+// each message in order. Outputs are valid during that call.
+func (d *Dispatcher) Ingest(accountName string, batch []transform.Message, result IngestResult) error {
+	p := d.acquirePipeline()
+	if p != nil {
+		defer p.Release()
+	}
+	if p == nil || len(p.At(transform.OnIngest)) == 0 {
+		for n := range batch {
+			result(n, batch[n:n+1:n+1], "", "")
+		}
+		return nil
+	}
+	a, err := d.Account(accountName)
+	if err != nil {
+		return err
+	}
+	chain := d.ingestChains.get(p, a.name)
+	defer d.ingestChains.put(p, chain)
+	run := pipeline.NewRun(chain, &ingestOwner{d, a})
+	defer run.Release()
+	for _, m := range batch {
+		run.Add(m, 0, 0, pipeline.MaxOutputs)
+	}
+	run.Execute(d.ctx)
+	var outputs []transform.Message
+	for n := range batch {
+		outputs = outputs[:0]
+		for _, item := range run.Outputs(n) {
+			outputs = append(outputs, item.Message)
+		}
+		stage, reason, _ := run.Rejection(n)
+		result(n, outputs, stage, reason)
+	}
+	return nil
+}
+
+// chainPool keeps idle ingest chains by account, so that their caches last.
+type chainPool struct {
+	mu       sync.Mutex
+	pipeline *pipeline.Pipeline // that the chains belong to
+	idle     map[string][]*pipeline.Chain
+}
+
+func (cp *chainPool) get(p *pipeline.Pipeline, account string) *pipeline.Chain {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	if idle := cp.idle[account]; cp.pipeline == p && len(idle) > 0 {
+		cp.idle[account] = idle[:len(idle)-1]
+		return idle[len(idle)-1]
+	}
+	return pipeline.NewChain(p, pipeline.HookPoint{Hook: transform.OnIngest, Account: account})
+}
+
+func (cp *chainPool) put(p *pipeline.Pipeline, c *pipeline.Chain) {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	if cp.pipeline != p {
+		cp.pipeline, cp.idle = p, make(map[string][]*pipeline.Chain)
+	}
+	cp.idle[c.Account] = append(cp.idle[c.Account], c)
+}
+
+// ingestOwner implements [pipeline.Owner] for the streams of one account.
+type ingestOwner struct {
+	dispatcher *Dispatcher
+	account    *Account
+}
+
+func (o *ingestOwner) MaxPayload() int64 { return o.dispatcher.limits.Load().MaxPayload }
+
+func (o *ingestOwner) Report(stage string, err error) {
+	o.dispatcher.config.Log.Errorf("Transform %s, for streams of account %q: %v", stage, o.account.name, err)
+}
+
+func (o *ingestOwner) Wait(bytes int64) (ctx context.Context, done func(), err error) {
+	if !o.dispatcher.reserveBlocked(o.account, bytes) {
+		return nil, nil, errBlockedBytes
+	}
+	return o.dispatcher.ctx, func() { o.dispatcher.releaseBlocked(o.account, bytes) }, nil
+}

@@ -1,0 +1,142 @@
+package msgtrace
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Trace records the path of one message. Its JSON form is the trace event without the "server" member.
+type Trace struct {
+	Account, Destination string // where the event is published
+	Accepts              string // the message's Accept-Encoding header
+	Only                 bool   // the message is traced but not delivered
+
+	request request
+	events  []any // the first is *ingress
+	now     func() time.Time
+}
+
+// New starts the trace of a message of size bytes with the given headers.
+func New(account string, h Headers, size int, now func() time.Time) *Trace {
+	return &Trace{
+		Account: account, Destination: h.Get(DestHeader), Accepts: h.Get(acceptHeader),
+		request: request{Header: h, Size: size}, now: now,
+	}
+}
+
+// MarshalJSON implements [json.Marshaler].
+func (t *Trace) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		Request request `json:"request"`
+		Events  []any   `json:"events"`
+	}{t.request, t.events})
+}
+
+type request struct {
+	Header Headers `json:"header,omitempty"`
+	Size   int     `json:"msgsize,omitempty"`
+}
+
+// step is the start of every event.
+type step struct {
+	Type string    `json:"type"`
+	Time time.Time `json:"ts"`
+}
+
+func (t *Trace) step(kind string) step { return step{kind, t.now().UTC()} }
+
+// Endpoint is the connection at which a message enters or leaves.
+type Endpoint struct {
+	Kind int    `json:"kind"` // 0 for a client
+	ID   uint64 `json:"cid"`
+	Name string `json:"name,omitempty"`
+}
+
+type ingress struct {
+	step
+	Endpoint
+	Account string `json:"acc"`
+	Subject string `json:"subj"`
+	Error   string `json:"error,omitempty"`
+}
+
+// Ingress records the publisher and the subject. It must be the first event.
+func (t *Trace) Ingress(from Endpoint, subject []byte) {
+	t.events = append(t.events, &ingress{step: t.step("in"), Endpoint: from, Account: t.Account, Subject: string(subject)})
+}
+
+// Refuse records why the message was not admitted. It does nothing on a nil Trace.
+func (t *Trace) Refuse(reason string) {
+	if t != nil {
+		t.events[0].(*ingress).Error = reason
+	}
+}
+
+// RefuseOversized records that the message announced size bytes, more than the limit.
+func (t *Trace) RefuseOversized(size int) {
+	t.request.Size = size
+	t.Refuse("maximum payload exceeded")
+}
+
+// Mapped records the result of a subject mapping, which is empty if the mapping dropped the message.
+func (t *Trace) Mapped(to []byte) {
+	t.events = append(t.events, struct {
+		step
+		To string `json:"to"`
+	}{t.step("sm"), string(to)})
+}
+
+// StreamExport records that the message enters an account that imports it.
+func (t *Trace) StreamExport(account string, to []byte) {
+	t.events = append(t.events, struct {
+		step
+		Account string `json:"acc"`
+		To      string `json:"to"`
+	}{t.step("se"), account, string(to)})
+}
+
+// ServiceImport records that the message is a request to a service of another account, or the response.
+func (t *Trace) ServiceImport(account string, from, to []byte) {
+	t.events = append(t.events, struct {
+		step
+		Account string `json:"acc"`
+		From    string `json:"from"`
+		To      string `json:"to"`
+	}{t.step("si"), account, string(from), string(to)})
+}
+
+// Egress is a delivery to a subscription, or the reason why there was none.
+type Egress struct {
+	Endpoint
+	Account string `json:"acc,omitempty"` // omitted if it is the account of the ingress
+	Subject string `json:"sub,omitempty"` // of the subscription
+	Queue   string `json:"queue,omitempty"`
+	Error   string `json:"error,omitempty"`
+}
+
+// Egress records a delivery.
+func (t *Trace) Egress(e Egress) {
+	if e.Account == t.Account {
+		e.Account = ""
+	}
+	t.events = append(t.events, struct {
+		step
+		Egress
+	}{t.step("eg"), e})
+}
+
+// Stream is what a stream does with the message. core/broker.StreamTrace, its public form, documents the fields.
+type Stream struct {
+	Stream     string `json:"stream"`
+	Subject    string `json:"subject,omitempty"`
+	NoInterest bool   `json:"nointerest,omitempty"`
+	Error      string `json:"error,omitempty"`
+}
+
+// Stream records that the message reaches a stream.
+func (t *Trace) Stream(s *Stream) {
+	t.events = append(t.events, struct {
+		step
+		*Stream
+	}{t.step("js"), s})
+}

@@ -1,0 +1,156 @@
+package natsclient
+
+import (
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/session"
+)
+
+// codec implements [session.Codec] for one connection.
+type codec struct {
+	server *Server
+	conn   *session.Conn
+
+	// These belong to the goroutine that serves the connection.
+	parser    protocol.Parser
+	message   delivery.Message // scratch
+	options   connectOptions
+	connected bool // CONNECT was accepted
+	ponged    bool // a PING after CONNECT was answered
+
+	takesInfo atomic.Bool // the client accepts asynchronous INFO
+	ping      pinger
+}
+
+func (s *Server) newCodec(conn *session.Conn) session.Codec {
+	c := &codec{server: s, conn: conn, options: defaultOptions}
+	conn.SetOptions(c.sessionOptions())
+	return c
+}
+
+// Decode implements [session.Codec].
+func (c *codec) Decode(p []byte) (n int, status netio.Status) {
+	c.parser.MaxPayload, c.parser.MaxControlLine = int(c.conn.MaxPayload()), c.server.settings.Load().MaxControlLine
+	var op protocol.Op
+	alive := false // the client sent something other than PONG
+	for n < len(p) && status == netio.More {
+		if c.conn.LoginPending() && p[n]|0x20 != 'c' {
+			c.explainTLS(p[n:])
+			status = c.loginWithoutConnect()
+			break
+		}
+		size, err := c.parser.Next(p[n:], &op)
+		if err != nil {
+			c.failParse(err, &op, p[n:])
+			status = netio.Closed
+			break
+		}
+		if size == 0 {
+			break
+		}
+		if op.Kind == protocol.Pub || op.Kind == protocol.HPub {
+			m := &c.message
+			m.Subject, m.Reply, m.HeaderSize, m.Payload, m.Tail = op.Subject, op.Reply, op.HeaderSize, op.Payload, op.Tail
+			status, alive = c.conn.PublishParsed(m), true
+		} else if status = c.conn.Drain(); status == netio.More {
+			status = c.execute(&op)
+			alive = alive || op.Kind == protocol.Ping || op.Kind == protocol.Sub || op.Kind == protocol.Unsub
+		} else {
+			break // the operation is parsed again after the wait
+		}
+		n += size
+	}
+	if alive {
+		c.ping.lastInput.Store(c.conn.Link().BatchTime)
+	}
+	return n, status
+}
+
+// Missing implements [session.Codec].
+func (c *codec) Missing(p []byte) int { return c.parser.Missing(p) }
+
+// execute runs an operation other than a publish.
+func (c *codec) execute(op *protocol.Op) netio.Status {
+	if c.traced() {
+		c.traceOperation(op)
+	}
+	switch op.Kind {
+	case protocol.Ping:
+		c.answerPing()
+	case protocol.Pong:
+		c.receivePong()
+	case protocol.Sub:
+		if err := c.conn.Subscribe(string(op.Subject), string(op.Queue), op.SID); err != nil {
+			c.conn.Report(err)
+		} else {
+			c.Accepted()
+		}
+	case protocol.Unsub:
+		c.conn.Unsubscribe(op.SID, int64(op.Max))
+		c.Accepted()
+	case protocol.Connect:
+		document := append([]byte(nil), op.Arg...)
+		return c.conn.Offload(func() { c.connect(document) })
+	case protocol.Info:
+		return c.ignoreInfo(op.Arg)
+	case protocol.Err:
+		c.conn.Errorf("Client Error %s", op.Arg)
+		c.conn.Close(session.ParseError)
+		return netio.Closed
+	}
+	return netio.More
+}
+
+// reply sends a line in order with the client's own messages.
+func (c *codec) reply(line string) {
+	c.traceSent(line)
+	c.conn.Reply(line)
+}
+
+// send sends a line from any goroutine.
+func (c *codec) send(line string) {
+	c.traceSent(line)
+	c.conn.Send(line)
+}
+
+// Received traces a published message, and checks its subject in pedantic mode.
+func (c *codec) Received(m *delivery.Message, published []byte) {
+	if c.traced() {
+		c.tracePublish(m)
+	}
+	if c.options.Pedantic && !subject.ValidPublish(published) {
+		c.conn.Report(session.ErrInvalidPublish)
+	}
+}
+
+// Accepted sends +OK in verbose mode.
+func (c *codec) Accepted() {
+	if c.options.Verbose {
+		c.reply(protocol.OKLine)
+	}
+}
+
+// Rejected answers a rejected request with status 403, if the client waits for a reply and takes headers.
+func (c *codec) Rejected(reply []byte, err *session.Error) (handled bool) {
+	sub := c.conn.Publisher().FindReplySubscription(reply)
+	if sub == nil || !c.conn.Target().Headers() {
+		return false
+	}
+	c.conn.Reply(string(protocol.AppendStatus(nil, reply, sub.Key(), "403 "+err.Detail)))
+	c.Accepted()
+	return true
+}
+
+// NoResponders answers a request with status 503, if the client asked for that and waits for a reply.
+func (c *codec) NoResponders(subject, reply []byte) {
+	if !c.options.NoResponders {
+		return
+	}
+	if sub := c.conn.Publisher().FindReplySubscription(reply); sub != nil {
+		c.conn.Reply(string(protocol.AppendNoResponders(nil, reply, sub.Key(), subject)))
+	}
+}

@@ -1,0 +1,127 @@
+package netio
+
+import (
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
+
+// peekSize is the size in bytes of each read before the handler takes over.
+const peekSize = 512
+
+// Conn is an accepted or dialled connection. Its owner may first negotiate with blocking calls, and then calls either
+// Serve, Abort or Close, once. It is not safe for concurrent use; its transport is.
+type Conn struct {
+	network *Network
+	conn    net.Conn // must not be used once the socket reads
+	socket  socket
+	remote  netip.AddrPort
+	tls     *tlsTransport // nil unless NegotiableTransport was called
+	peeked  []byte        // read but not yet consumed
+}
+
+// RemoteAddr returns the peer's address, which is invalid for a pipe.
+func (c *Conn) RemoteAddr() netip.AddrPort { return c.remote }
+
+// Transport returns the write side of a connection that negotiates nothing.
+func (c *Conn) Transport() outbox.Transport { return c.socket }
+
+// NegotiableTransport returns the write side of a connection that will peek, read a PROXY header or start TLS. It
+// writes plain text until a handshake begins, and its Interrupt ends any negotiation.
+func (c *Conn) NegotiableTransport() outbox.Transport {
+	if c.tls == nil {
+		c.tls = &tlsTransport{socket: c.socket}
+	}
+	return c.tls
+}
+
+// Peek waits up to timeout for the first unconsumed byte, and returns it without consuming it.
+func (c *Conn) Peek(timeout time.Duration) (byte, error) {
+	if len(c.peeked) == 0 {
+		if err := c.readMore(time.Now().Add(timeout)); err != nil {
+			return 0, err
+		}
+	}
+	return c.peeked[0], nil
+}
+
+// readMore appends one read to peeked.
+func (c *Conn) readMore(deadline time.Time) error {
+	if err := c.setDeadline(c.conn.SetReadDeadline, deadline); err != nil {
+		return err
+	}
+	at := len(c.peeked)
+	buf := append(c.peeked, make([]byte, peekSize)...)
+	n, err := c.conn.Read(buf[at:])
+	c.peeked = buf[:at+n]
+	return err
+}
+
+// setDeadline sets a deadline, and fails if that may have undone an Interrupt.
+func (c *Conn) setDeadline(set func(time.Time) error, deadline time.Time) error {
+	if err := set(deadline); err != nil {
+		return err
+	}
+	if c.tls.interrupted.Load() {
+		interrupt(c.conn)
+		return net.ErrClosed
+	}
+	return nil
+}
+
+// EndNegotiation clears the deadline of Peek or ReadProxyHeader before Serve. A handshake does that itself.
+func (c *Conn) EndNegotiation() error { return c.setDeadline(c.conn.SetDeadline, time.Time{}) }
+
+// Serve feeds h until the connection ends, then calls its Finish and closes the socket. It occupies the calling
+// goroutine, but returns early if the poller takes over.
+func (c *Conn) Serve(h Handler) {
+	var in input = &Reader{blocking: c.socket.blocking()}
+	end := func(err error) { c.finish(h, err) }
+	if c.tls != nil && c.tls.phase.Load() == encrypted {
+		r := &tlsReader{transport: c.tls, records: Reader{blocking: c.socket.blocking()}}
+		in, c.peeked = r, c.tls.records.in
+		end = func(err error) { c.finish(h, r.failure(err)) }
+	}
+	for len(c.peeked) > 0 {
+		n := copy(in.Space(), c.peeked)
+		c.peeked = c.peeked[n:]
+		if in.Feed(h, n) == Closed {
+			in.Release()
+			end(nil)
+			return
+		}
+	}
+	c.peeked = nil
+	c.socket.serve(h, in, end)
+}
+
+// Abort ends a connection whose negotiation failed: it calls the Finish of h and closes the socket.
+func (c *Conn) Abort(h Handler) { c.finish(h, nil) }
+
+func (c *Conn) finish(h Handler, err error) {
+	h.Finish(err)
+	c.close(h.Link().Reset && c.tls == nil)
+}
+
+// Close closes a connection that has no handler.
+func (c *Conn) Close() { c.close(false) }
+
+func (c *Conn) close(reset bool) {
+	if c.tls != nil {
+		c.tls.close()
+	}
+	c.socket.close(reset)
+	c.network.active.Done()
+}
+
+// remoteAddr returns the peer's address, with IPv4 addresses unmapped.
+func remoteAddr(conn net.Conn) netip.AddrPort {
+	tcp, ok := conn.RemoteAddr().(*net.TCPAddr)
+	if !ok {
+		return netip.AddrPort{}
+	}
+	addr := tcp.AddrPort()
+	return netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
+}

@@ -1,0 +1,85 @@
+//go:build linux && !ordinary
+
+package netio
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/fastpath"
+)
+
+const (
+	// maxSmallRead is the largest read, in bytes, that counts as light traffic.
+	maxSmallRead = 4 << 10
+	// heavyRead is the read size in bytes at which a polled connection gets its own goroutine. It rejoins the poller
+	// after readsAfterHeavy small reads.
+	heavyRead       = 16 << 10
+	readsAfterHeavy = 8
+	// readsAfterDetach is the same for a connection that detached. It grows by detachBackoff, up to maxReadsToJoin,
+	// when the connection detaches again soon.
+	readsAfterDetach = 16
+	detachBackoff    = 16
+	maxReadsToJoin   = 1 << 16
+	// A connection that is alone in soleBatches consecutive poll batches, less than soleGap apart, is cheaper to
+	// serve with its own goroutine. It rejoins after solePeriod, in case others have become active.
+	soleBatches = 64
+	soleGap     = 300 * time.Microsecond
+	solePeriod  = 200 * time.Millisecond
+	// busyBatches is the number of busy poll batches after which a connection leaves the runtime's poller.
+	busyBatches = 64
+)
+
+var (
+	soleConnection = fastpath.Enabled("sole-connection")
+	unregisterBusy = fastpath.Enabled("unregister-busy")
+)
+
+// load is a connection's recent traffic, which decides whether the poller serves it.
+type load struct {
+	smallReads  int   // consecutive small reads on its own goroutine
+	readsToJoin int   // small reads needed to join the poller
+	polls       int   // times served by the poller since it last detached
+	solePolls   int   // consecutive poll batches with no other connection
+	busyPolls   int   // busy poll batches
+	lastBatch   int64 // Unix nanoseconds
+}
+
+// noteRead records a read of n bytes, and reports whether the connection should join the poller.
+func (l *load) noteRead(n int) bool {
+	if l.smallReads++; n > maxSmallRead {
+		l.smallReads = 0
+	}
+	return l.smallReads >= l.readsToJoin
+}
+
+// noteSole records whether the connection was alone in a batch that began at now, and reports isSole.
+func (l *load) noteSole(b *PollBatch, now int64) bool {
+	gap := time.Duration(now - l.lastBatch)
+	l.lastBatch = now
+	if l.solePolls++; b.size != 1 || gap >= soleGap || !soleConnection {
+		l.solePolls = 0
+	}
+	return l.isSole()
+}
+
+// isSole reports whether the connection is the only busy one.
+func (l *load) isSole() bool { return l.solePolls >= soleBatches }
+
+// noteBusy records a poll batch, and reports whether the connection should leave the runtime's poller.
+func (l *load) noteBusy(b *PollBatch) bool {
+	if b.size < busyEvents || !unregisterBusy {
+		return false
+	}
+	l.busyPolls = (l.busyPolls + 1) % busyBatches
+	return l.busyPolls == 0
+}
+
+// noteDetach delays the connection's return to the poller.
+func (l *load) noteDetach() {
+	if l.polls < 4*l.readsToJoin {
+		l.readsToJoin = min(l.readsToJoin*detachBackoff, maxReadsToJoin)
+	} else {
+		l.readsToJoin = readsAfterDetach
+	}
+	l.polls = 0
+}

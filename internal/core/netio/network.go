@@ -1,0 +1,169 @@
+package netio
+
+import (
+	"context"
+	"errors"
+	"net"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/timing"
+)
+
+// Bounds of the back-off after a failed accept.
+const (
+	minAcceptBackoff = 10 * time.Millisecond
+	maxAcceptBackoff = time.Second
+)
+
+// Logger receives problems that concern no single connection.
+type Logger interface {
+	Warnf(format string, args ...any)
+	Errorf(format string, args ...any)
+}
+
+// Network owns what the listeners and connections of one server share. It is safe for concurrent use.
+type Network struct {
+	clock  *timing.Clock
+	log    Logger
+	ctx    context.Context
+	cancel context.CancelFunc
+	// handshakeSlots limits the TLS handshakes that compute at a time to the number of processors.
+	handshakeSlots chan struct{}
+	active         sync.WaitGroup // listeners, connections and poller goroutines
+
+	startPoller sync.Once
+	poller      *poller // nil if there is none
+
+	mu     sync.Mutex
+	closed bool
+}
+
+// NewNetwork returns a network without listeners.
+func NewNetwork(c *timing.Clock, log Logger) *Network {
+	n := &Network{clock: c, log: log, handshakeSlots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	return n
+}
+
+// Close closes all listeners and waits until every connection has finished. The caller must have told the handlers
+// to close.
+func (n *Network) Close() {
+	n.mu.Lock()
+	n.closed = true
+	n.mu.Unlock()
+	n.cancel()
+	n.startPoller.Do(func() {})
+	n.poller.close()
+	n.active.Wait()
+}
+
+// track adds a listener or connection for Close to wait for, and reports false if the network is closed.
+func (n *Network) track() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.closed {
+		n.active.Add(1)
+	}
+	return !n.closed
+}
+
+// sharedPoller returns the poller, which starts on first use.
+func (n *Network) sharedPoller() *poller {
+	n.startPoller.Do(func() {
+		var err error
+		if n.poller, err = newPoller(&n.active); err != nil {
+			n.log.Warnf("Using one goroutine per connection: %v", err)
+		}
+	})
+	return n.poller
+}
+
+// Dial opens a TCP connection. See [Network.Adopt].
+func (n *Network) Dial(ctx context.Context, address string) (*Conn, error) {
+	conn, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return n.Adopt(conn)
+}
+
+// Adopt takes over an open connection, and closes it on error. The caller must serve or close the result.
+func (n *Network) Adopt(conn net.Conn) (*Conn, error) {
+	if !n.track() {
+		conn.Close()
+		return nil, net.ErrClosed
+	}
+	c := &Conn{network: n, conn: conn, remote: remoteAddr(conn)}
+	var err error
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		c.socket, err = newTCPSocket(tcp, n.sharedPoller())
+	} else {
+		c.socket = newPortableSocket(conn)
+	}
+	if err != nil {
+		conn.Close()
+		n.active.Done()
+		return nil, err
+	}
+	return c, nil
+}
+
+// Listener accepts TCP connections for one protocol.
+type Listener struct {
+	network  *Network
+	listener net.Listener
+	kind     string
+	release  func() bool // cancels the close that Network.Close would trigger
+}
+
+// Listen opens a TCP listener. kind names its connections in log lines, as in "client".
+func (n *Network) Listen(kind, address string) (*Listener, error) {
+	// Protocols have their own pings. TCP keep-alive would cost extra system calls per connection.
+	listener, err := (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	n.sharedPoller() // needs descriptors, which may have run out by the first accept
+	release := context.AfterFunc(n.ctx, func() { listener.Close() })
+	return &Listener{network: n, listener: listener, kind: kind, release: release}, nil
+}
+
+// Addr returns the address that the listener is bound to.
+func (l *Listener) Addr() *net.TCPAddr { return l.listener.Addr().(*net.TCPAddr) }
+
+// Close stops accepting. Open connections stay open.
+func (l *Listener) Close() {
+	l.release()
+	l.listener.Close()
+}
+
+// Start passes each new connection to accept, which must not block, and must serve or close the connection.
+func (l *Listener) Start(accept func(*Conn)) {
+	if l.network.track() {
+		go l.acceptLoop(accept)
+	}
+}
+
+func (l *Listener) acceptLoop(accept func(*Conn)) {
+	n := l.network
+	defer n.active.Done()
+	backoff := minAcceptBackoff
+	for {
+		conn, err := l.listener.Accept()
+		switch {
+		case err == nil:
+			backoff = minAcceptBackoff
+			if c, err := n.Adopt(conn); err == nil { // otherwise the peer or the network has closed it
+				accept(c)
+			}
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // most likely out of file descriptors
+			n.log.Errorf("Error accepting a %s connection: %v; trying again in %v", l.kind, err, backoff)
+			n.clock.Sleep(n.ctx, backoff)
+			backoff = min(2*backoff, maxAcceptBackoff)
+		}
+	}
+}

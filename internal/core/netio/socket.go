@@ -1,0 +1,98 @@
+package netio
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
+
+// socket reads and writes one connection.
+type socket interface {
+	outbox.Transport
+	// serve feeds h through in until the connection ends, and then calls end. It returns earlier if another goroutine
+	// takes over.
+	serve(h Handler, in input, end func(err error))
+	// blocking reports whether reads hold their buffer while they wait.
+	blocking() bool
+	// close closes the connection, optionally with a TCP reset. Nothing may be reading or writing.
+	close(reset bool)
+}
+
+// portableSocket serves any net.Conn with its own goroutine.
+type portableSocket struct {
+	conn     net.Conn
+	tryWrite func(bufs [][]byte) (int, error) // nil if conn cannot write without blocking
+}
+
+func newPortableSocket(conn net.Conn) *portableSocket {
+	return &portableSocket{conn: conn, tryWrite: nonBlockingWriter(conn)}
+}
+
+func (s *portableSocket) serve(h Handler, in input, end func(err error)) {
+	err := s.readLoop(h, in)
+	in.Release()
+	end(err)
+}
+
+func (s *portableSocket) readLoop(h Handler, in input) error {
+	for {
+		n, err := s.conn.Read(in.Space())
+		if n > 0 && in.Feed(h, n) == Closed {
+			return nil
+		}
+		if err != nil {
+			return readFailure(err)
+		}
+		in.Shrink()
+	}
+}
+
+func (s *portableSocket) blocking() bool { return true }
+
+func (s *portableSocket) close(reset bool) {
+	if tcp, ok := s.conn.(*net.TCPConn); ok && reset {
+		_ = tcp.SetLinger(0) // fails only if the connection is gone
+	}
+	s.conn.Close()
+}
+
+// TryWrite implements [outbox.Transport].
+func (s *portableSocket) TryWrite(bufs [][]byte) (int, error) {
+	if s.tryWrite == nil {
+		return 0, nil
+	}
+	return s.tryWrite(bufs)
+}
+
+// Write implements [outbox.Transport].
+func (s *portableSocket) Write(bufs [][]byte) (int, error) {
+	total := 0
+	for _, b := range bufs {
+		n, err := s.conn.Write(b)
+		total += n
+		if err != nil {
+			return total, err
+		}
+	}
+	return total, nil
+}
+
+// Interrupt implements [outbox.Transport].
+func (s *portableSocket) Interrupt() { interrupt(s.conn) }
+
+// interrupt makes current and future reads and writes return.
+func interrupt(conn interface{ SetDeadline(time.Time) error }) {
+	_ = conn.SetDeadline(time.Unix(1, 0)) // fails only if the connection is closed
+}
+
+// readFailure returns err, or nil if it means that the peer closed the connection or that it was interrupted.
+func readFailure(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
+		return nil
+	}
+	return err
+}

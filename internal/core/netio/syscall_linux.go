@@ -1,0 +1,65 @@
+//go:build linux && !ordinary
+
+package netio
+
+import (
+	"syscall"
+	"unsafe"
+)
+
+// maxIovecs is the number of slices that one writev takes.
+const maxIovecs = 64
+
+// rawRead reads without notifying the Go scheduler.
+func rawRead(fd int, p []byte) (int, syscall.Errno) {
+	n, _, errno := syscall.RawSyscall6(sysReceive, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
+		uintptr(len(p)), 0, 0, 0)
+	return int(n), errno
+}
+
+// scheduledRead reads and notifies the Go scheduler, which wakes its monitor thread.
+func scheduledRead(fd int, p []byte) (int, syscall.Errno) {
+	n, _, errno := syscall.Syscall6(sysReceive, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
+		uintptr(len(p)), 0, 0, 0)
+	return int(n), errno
+}
+
+// peerClosed reports whether the peer will send nothing more.
+func peerClosed(fd int) bool {
+	const pollRDHUP, pollERR, pollHUP = 0x2000, 0x8, 0x10
+	poll := struct {
+		fd              int32
+		events, revents int16
+	}{fd: int32(fd), events: pollRDHUP}
+	var timeout syscall.Timespec
+	n, _, errno := syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1,
+		uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
+	return errno == 0 && n > 0 && poll.revents&(pollRDHUP|pollERR|pollHUP) != 0
+}
+
+// rawWrite writes up to maxIovecs slices with one call. It returns the bytes written and the bytes offered.
+func rawWrite(fd int, bufs [][]byte) (n, size int, errno syscall.Errno) {
+	if len(bufs) > 1 {
+		return rawWritev(fd, bufs)
+	}
+	p := bufs[0]
+	r, _, errno := syscall.RawSyscall6(sysSend, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
+		uintptr(len(p)), 0, 0, 0)
+	return int(r), len(p), errno
+}
+
+// rawWritev is not inlined, to keep its vector out of every writer's stack frame.
+//
+//go:noinline
+func rawWritev(fd int, bufs [][]byte) (n, size int, errno syscall.Errno) {
+	var vector [maxIovecs]syscall.Iovec
+	count := min(len(bufs), maxIovecs)
+	for i := range count {
+		vector[i].Base = unsafe.SliceData(bufs[i])
+		vector[i].SetLen(len(bufs[i]))
+		size += len(bufs[i])
+	}
+	r, _, errno := syscall.RawSyscall(syscall.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])),
+		uintptr(count))
+	return int(r), size, errno
+}

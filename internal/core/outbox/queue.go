@@ -1,0 +1,98 @@
+package outbox
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/buffer"
+)
+
+// chunkSize is the maximum size in bytes of a newly allocated chunk.
+const chunkSize = 64 << 10
+
+// chunk is a piece of queued output.
+type chunk struct {
+	buf    *buffer.Buffer
+	off    int       // bytes already written
+	queued time.Time // when its first byte was queued
+}
+
+// enqueueAndUnlock copies bufs to the end of the queue, if the limit allows.
+func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic) Result {
+	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending {
+		if o.limits.Refuse {
+			o.mu.Unlock()
+			return Refused
+		}
+		o.mu.closing = true
+		o.mu.Unlock()
+		o.owner.Overflow()
+		return Dropped
+	}
+	o.mu.sent.Add(n)
+	o.appendLocked(bufs)
+	o.mu.Unlock()
+	return Sent
+}
+
+// prependLocked queues the rest of a short write ahead of what other senders queued during that write.
+func (o *Outbox) prependLocked(bufs [][]byte) {
+	later := o.mu.queue
+	o.mu.queue = nil
+	o.appendLocked(bufs)
+	o.mu.queue = append(o.mu.queue, later...)
+}
+
+func (o *Outbox) appendLocked(bufs [][]byte) {
+	now := o.clock.Now()
+	for _, b := range bufs {
+		o.mu.pending += int64(len(b))
+		for len(b) > 0 {
+			last := len(o.mu.queue) - 1
+			if last < 0 || last == 0 && o.mu.busy || o.mu.queue[last].buf.Available() == 0 {
+				o.mu.queue = append(o.mu.queue, chunk{buf: buffer.New(min(len(b), chunkSize)), queued: now})
+				last++
+			}
+			dst := o.mu.queue[last].buf
+			n := min(len(b), dst.Available())
+			dst.B = append(dst.B, b[:n]...)
+			b = b[n:]
+		}
+	}
+	o.updateGateLocked()
+}
+
+// writeHeadLocked passes the first chunk to write, with the lock released, and removes the bytes written.
+func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bool, err error) {
+	head := &o.mu.queue[0]
+	o.head[0] = head.buf.B[head.off:]
+	o.mu.busy = true
+	o.mu.Unlock()
+	n, err := write(o.head[:])
+	o.mu.Lock()
+	o.mu.busy = false
+	o.head[0] = nil
+	head = &o.mu.queue[0] // the queue may have been reallocated
+	head.off += n
+	o.mu.pending -= int64(n)
+	o.mu.written += int64(n)
+	if o.mu.gate != nil && o.mu.pending <= o.limits.highWater() {
+		o.openGateLocked()
+	}
+	if head.off < len(head.buf.B) {
+		return false, err
+	}
+	head.buf.Free()
+	o.mu.queue[0] = chunk{}
+	if o.mu.queue = o.mu.queue[1:]; len(o.mu.queue) == 0 {
+		o.mu.first[0] = chunk{} // may hold a stale copy if the queue outgrew it
+		o.mu.queue = o.mu.first[:0]
+	}
+	return true, err
+}
+
+func (o *Outbox) dropQueueLocked() {
+	for i := range o.mu.queue {
+		o.mu.queue[i].buf.Free()
+	}
+	o.mu.queue, o.mu.pending = nil, 0
+}

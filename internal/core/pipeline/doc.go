@@ -1,0 +1,8 @@
+// Package pipeline runs messages through transforms.
+//
+// A [Pipeline] is one generation of configured transforms, grouped by hook. A [Chain] is its stages at one
+// [HookPoint], with a cache of results that depend only on the subject. A [Run] takes a batch of messages through a
+// chain: each stage sees its messages in order, and its output goes on to the later stages only.
+//
+// Package delivery decides which messages reach which chain. plugins/transforms validates what transforms return.
+package pipeline

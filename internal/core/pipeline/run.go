@@ -1,0 +1,262 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// ErrTimeout is reported for a transform that did not return in time.
+var ErrTimeout = errors.New("no answer in time")
+
+// Owner supplies the limits of a run and receives its errors.
+type Owner interface {
+	// MaxPayload returns the limit in bytes for header and payload of a changed message, negative for none.
+	MaxPayload() int64
+	// Wait is called before a blocking call with that many bytes of messages, and done after it. The call is
+	// abandoned when ctx ends. An error fails the call without making it.
+	Wait(bytes int64) (ctx context.Context, done func(), err error)
+	// Report receives failures that the transform cannot log itself.
+	Report(stage string, err error)
+}
+
+// Run takes messages through a chain. It belongs to one goroutine, and its outputs are valid until Release.
+type Run struct {
+	chain *Chain
+	owner Owner
+
+	inputs    []input
+	items     []Item
+	next      []Item // the items after the current stage
+	selected  []int  // indexes of the items that the current stage applies to
+	calls     []*call
+	usedCalls int
+}
+
+// input is the state of one added message.
+type input struct {
+	maxOutputs, outputs int
+	rejected            bool
+	stage, reason       string // of the first rejection
+	from, to            int    // its range in items after Execute
+}
+
+// Item is a message inside a run, or one of its outputs.
+type Item struct {
+	transform.Message
+	// Changed is the parts that differ from the original message.
+	Changed transform.Parts
+
+	input      int
+	firstStage int
+}
+
+var runs = sync.Pool{New: func() any { return new(Run) }}
+
+// NewRun starts a run on a chain.
+func NewRun(c *Chain, owner Owner) *Run {
+	r := runs.Get().(*Run)
+	r.chain, r.owner = c, owner
+	return r
+}
+
+// Release ends the run.
+func (r *Run) Release() {
+	clear(r.items)
+	clear(r.next)
+	clear(r.inputs)
+	*r = Run{inputs: r.inputs[:0], items: r.items[:0], next: r.next[:0], selected: r.selected[:0], calls: r.calls}
+	runs.Put(r)
+}
+
+// Add adds a message and returns its index. changed is the parts that earlier transforms changed, and firstStage the
+// index at which it enters the chain; see [Chain.Resolve].
+func (r *Run) Add(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) int {
+	n := len(r.inputs)
+	r.inputs = append(r.inputs, input{maxOutputs: maxOutputs, outputs: 1})
+	r.items = append(r.items, Item{Message: m, Changed: changed, input: n, firstStage: firstStage})
+	return n
+}
+
+// Execute runs all added messages through the chain.
+func (r *Run) Execute(ctx context.Context) {
+	for stage := range r.chain.stages {
+		if r.selectItems(stage) {
+			r.runStage(ctx, stage)
+		}
+	}
+	n := -1
+	for i := range r.items {
+		for n < r.items[i].input {
+			n++
+			r.inputs[n].from, r.inputs[n].to = i, i
+		}
+		r.inputs[n].to = i + 1
+	}
+}
+
+// Outputs returns the messages that input n became. There are none if it was dropped or rejected.
+func (r *Run) Outputs(n int) []Item { return r.items[r.inputs[n].from:r.inputs[n].to] }
+
+// Rejection reports whether a stage rejected input n or a message made of it.
+func (r *Run) Rejection(n int) (stage, reason string, rejected bool) {
+	in := &r.inputs[n]
+	return in.stage, in.reason, in.rejected
+}
+
+// selectItems finds the items that a stage applies to, and reports whether there are any.
+func (r *Run) selectItems(stage int) bool {
+	s, c := &r.chain.stages[stage], r.chain
+	r.selected = r.selected[:0]
+	var last []byte // subjects tend to repeat
+	applies := false
+	for i := range r.items {
+		item := &r.items[i]
+		if item.firstStage > stage {
+			continue
+		}
+		if last == nil || string(last) != string(item.Subject) {
+			last, applies = item.Subject, s.Concerns(c.Account, c.Connection, item.Subject)
+		}
+		if applies {
+			r.selected = append(r.selected, i)
+		}
+	}
+	return len(r.selected) > 0
+}
+
+// runStage replaces the selected items with the stage's results.
+func (r *Run) runStage(ctx context.Context, stage int) {
+	s := &r.chain.stages[stage]
+	copied := 0 // items already handled or moved to next
+	for selected := r.selected; len(selected) > 0; {
+		n := 1
+		var answer *transform.Answer
+		if s.Dependence == transform.OnMessage {
+			n = min(len(selected), MaxBatch)
+			answer = r.callStage(ctx, s, selected[:n])
+		}
+		for i, j := range selected[:n] {
+			r.next = append(r.next, r.items[copied:j]...)
+			copied = j + 1
+			if answer != nil {
+				r.apply(s, &r.items[j], answer.Result(i, 0))
+			} else {
+				r.apply(s, &r.items[j], r.subjectResult(ctx, stage, r.items[j].Subject))
+			}
+		}
+		selected = selected[n:]
+	}
+	r.next = append(r.next, r.items[copied:]...)
+	r.items, r.next = r.next, r.items[:0]
+}
+
+// callStage calls a transform that depends on whole messages.
+func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.Answer {
+	if r.usedCalls == len(r.calls) {
+		r.calls = append(r.calls, new(call))
+	}
+	c := r.calls[r.usedCalls]
+	c.answer.Reset()
+	s.ResetBatch(&c.batch, &r.chain.HookPoint)
+	for _, j := range items {
+		c.batch.Messages = append(c.batch.Messages, r.items[j].Message.Only(s.Reads))
+	}
+	if s.Timeout > 0 {
+		waitCtx, done, err := r.owner.Wait(c.size())
+		if err != nil {
+			r.owner.Report(s.Name, err)
+			return &c.answer
+		}
+		defer done()
+		ctx = waitCtx
+	}
+	if !s.invoke(ctx, c) {
+		r.calls[r.usedCalls] = new(call)
+		if ctx.Err() == nil {
+			r.owner.Report(s.Name, ErrTimeout)
+		}
+		return new(transform.Answer)
+	}
+	clear(c.batch.Messages)
+	r.usedCalls++
+	return &c.answer
+}
+
+// subjectResult picks one of the weighted results that a stage has for a subject.
+func (r *Run) subjectResult(ctx context.Context, stage int, subject []byte) transform.Result {
+	a := r.chain.cachedAnswer(ctx, stage, subject)
+	choice := 0
+	if n := a.Alternatives(0); n > 1 {
+		share := rand.IntN(transform.Whole)
+		for choice < n-1 && share >= a.Result(0, choice).Share {
+			share -= a.Result(0, choice).Share
+			choice++
+		}
+	}
+	if result := a.Result(0, choice); !result.Once {
+		return result
+	}
+	if a = r.chain.stages[stage].CallSubject(ctx, &r.chain.HookPoint, subject); choice < a.Alternatives(0) {
+		return a.Result(0, choice)
+	}
+	return transform.Result{}
+}
+
+// apply appends to next what a result makes of an item.
+func (r *Run) apply(s *Stage, item *Item, result transform.Result) {
+	switch result.Verdict {
+	case transform.Unchanged:
+		r.next = append(r.next, *item)
+	case transform.Replaced:
+		r.replace(s, item, result)
+	case transform.Dropped:
+	case transform.Rejected:
+		r.reject(s, item, string(result.Reason()))
+	default:
+		r.fail(s, item, string(result.Reason()))
+	}
+}
+
+func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
+	in := &r.inputs[item.input]
+	if result.Messages > 1 && in.outputs+result.Messages-1 > in.maxOutputs {
+		r.owner.Report(s.Name, fmt.Errorf("a message on %q becomes more than %d", item.Subject, MaxOutputs))
+		r.fail(s, item, "")
+		return
+	}
+	in.outputs += result.Messages - 1
+	limit := r.owner.MaxPayload()
+	for n := range result.Messages {
+		next := *item
+		next.Message = result.Message(n, item.Message)
+		next.Changed |= result.Changes(n)
+		if size := len(next.Header) + len(next.Payload); limit >= 0 && int64(size) > limit {
+			r.owner.Report(s.Name, fmt.Errorf("a message of %d bytes exceeds the maximum payload", size))
+			r.fail(s, item, "")
+			continue
+		}
+		r.next = append(r.next, next)
+	}
+}
+
+// fail applies the stage's failure policy. The reason may be empty.
+func (r *Run) fail(s *Stage, item *Item, reason string) {
+	switch s.Failure {
+	case transform.Unchanged:
+		r.next = append(r.next, *item)
+	case transform.Rejected:
+		r.reject(s, item, cmp.Or(reason, NoResult))
+	}
+}
+
+func (r *Run) reject(s *Stage, item *Item, reason string) {
+	if in := &r.inputs[item.input]; !in.rejected {
+		in.rejected, in.stage, in.reason = true, s.Name, reason
+	}
+}

@@ -1,0 +1,63 @@
+package session
+
+import (
+	"reflect"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// grant is the result of a login: the credentials, the identity and its permissions. It is immutable, except for the
+// counts in replies.
+type grant struct {
+	attempt     *auth.Attempt
+	identity    *auth.Identity
+	account     *account.Account
+	rules       *auth.Permissions // of the identity, or the account's default
+	permissions *account.Permissions
+	replies     *account.Replies // nil without allow_responses
+}
+
+// anonymous applies before a login.
+var anonymous = &grant{identity: new(auth.Identity)}
+
+// newGrant compiles the permissions of an identity. It reuses those of previous, which may be nil, if they are equal.
+func (m *Manager) newGrant(a *auth.Attempt, id *auth.Identity, in *account.Account, previous *grant) (*grant, error) {
+	g := &grant{attempt: a, identity: id, account: in, rules: in.Permits(id.Permissions)}
+	if previous != nil && reflect.DeepEqual(g.rules, previous.rules) {
+		g.rules, g.permissions, g.replies = previous.rules, previous.permissions, previous.replies
+		return g, nil
+	}
+	var err error
+	if g.permissions, err = m.compiler.Compile(g.rules); err != nil {
+		return nil, err
+	}
+	if r := g.permissions.Responses(); r != nil {
+		g.replies = account.NewReplies(*r)
+	}
+	return g, nil
+}
+
+// hasOwnUser reports whether the client logged in as an individual user, not with a shared secret or anonymously.
+func (g *grant) hasOwnUser() bool {
+	a := g.attempt
+	return g.identity.Key != "" && (a.User != "" || a.NKey != "" || a.TLS != nil && a.TLS.MapUser)
+}
+
+// Account returns the account that the connection is bound to. Any goroutine may call it.
+func (c *Conn) Account() *account.Account {
+	if g := c.login.grant.Load(); g != nil {
+		return g.account
+	}
+	return c.manager.defaultAccount.Account
+}
+
+// Grant returns the client's identity and effective permissions, which are nil if they allow everything. ok is false
+// before the login. Any goroutine may call it.
+func (c *Conn) Grant() (id *auth.Identity, in *account.Account, permissions *auth.Permissions, ok bool) {
+	g := c.login.grant.Load()
+	if g == nil {
+		return nil, nil, nil, false
+	}
+	return g.identity, g.account, g.rules, true
+}

@@ -1,0 +1,308 @@
+package session
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// maxNotice is the number of characters of an authenticator's notice that reach the client.
+const maxNotice = 200
+
+// login is the authentication state of one connection.
+type login struct {
+	conn  *Conn
+	nonce []byte
+	grant atomic.Pointer[grant] // nil before the login; stored under Conn.mu
+
+	// These belong to the goroutine that serves the connection.
+	pending bool              // credentials are required and not yet accepted
+	attempt *auth.Attempt     // the latest
+	applied *grant            // the one that the source and the limits reflect
+	counted *delivery.Account // whose connection count includes this one, or nil
+
+	timeout clock.Timer // for the credentials
+	expiry  clock.Timer // of the identity
+}
+
+func (l *login) init(c *Conn) {
+	m := c.manager
+	l.conn, l.pending = c, m.AuthRequired()
+	if l.pending && m.config.Authenticator.NeedsNonce() || len(m.settings.Load().TrustedProxies) > 0 {
+		var raw [11]byte // 15 characters
+		rand.Read(raw[:])
+		l.nonce = base64.RawURLEncoding.AppendEncode(nil, raw[:])
+	}
+}
+
+// Nonce returns the challenge that the client may sign, or nil.
+func (c *Conn) Nonce() []byte { return c.login.nonce }
+
+// LoginPending reports whether the client must log in before it does anything else.
+func (c *Conn) LoginPending() bool { return c.login.pending }
+
+// Authenticate checks credentials and binds the connection to the user's account, in place of any earlier login. On
+// failure it closes the connection and reports false. It blocks, so call it through Offload, and then call Establish.
+//
+// The codec fills in what the client sent. proxySignature is a trusted proxy's signature of the nonce, or "".
+func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) bool {
+	l, m := &c.login, c.manager
+	m.clock.Stop(&l.timeout)
+	if l.counted != nil {
+		c.subs.clear()
+		l.unbind()
+	}
+	c.SetRTT(m.clock.Now().Sub(c.started))
+	c.description.Store(newDescription(&credentials, anonymous.identity))
+	for {
+		generation := m.authGeneration.Load()
+		if !l.tryAuthenticate(credentials, proxySignature) {
+			return false
+		}
+		if m.authGeneration.Load() == generation {
+			return true
+		}
+		l.unbind() // the rules changed meanwhile, and the recheck may have missed this connection
+	}
+}
+
+// Establish completes a login with the client's options. It closes the connection and reports false if the user's JWT
+// allows no subscription, as nats-server does.
+func (c *Conn) Establish(o Options) bool {
+	if c.subs.limit.Load() == 0 && c.login.current().identity.Issuer != "" {
+		c.Errorf("%s", ErrMaxSubscriptions)
+		c.Fail(ErrMaxSubscriptions, TooManySubscriptions)
+		return false
+	}
+	c.SetOptions(o)
+	c.login.pending, c.link.Established = false, true
+	c.manager.config.Observer.Connected(c)
+	return true
+}
+
+// RefuseLogin closes the connection with an authorization error. detail goes to the debug log.
+func (c *Conn) RefuseLogin(detail string) {
+	c.login.reject(auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: detail})
+}
+
+// require closes the connection and reports false if a login is pending.
+func (l *login) require() bool {
+	if l.pending {
+		l.conn.RefuseLogin("the client did not log in first")
+	}
+	return !l.pending
+}
+
+func (l *login) startTimeout() {
+	if m := l.conn.manager; l.pending {
+		m.clock.Arm(&l.timeout, m.settings.Load().AuthTimeout, func(time.Time) { l.conn.Evict(ErrAuthTimeout, AuthTimeout) })
+	}
+}
+
+// current returns the grant that applies. Any goroutine may call it.
+func (l *login) current() *grant {
+	if g := l.grant.Load(); g != nil {
+		return g
+	}
+	return anonymous
+}
+
+func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
+	c, settings := l.conn, l.conn.manager.settings.Load()
+	a.ID, a.Type, a.Remote, a.TLS, a.Nonce = c.ID(), c.connType, c.Remote(), l.tlsState(), l.nonce
+	if settings.NoAuthUser != "" && a.User == "" && a.Password == "" && a.Token == "" && a.NKey == "" {
+		if a.Default = true; settings.NoAuthIsNKey {
+			a.NKey = settings.NoAuthUser
+		} else {
+			a.User = settings.NoAuthUser
+		}
+	}
+	l.attempt = &a
+	var trusted bool
+	if a.Proxy, trusted = settings.TrustedProxies.verify(l.nonce, proxySignature); !trusted {
+		l.reject(auth.Verdict{Reason: auth.ProxyNotTrusted, Detail: "the signature is not that of a trusted proxy"})
+		return false
+	}
+	verdict, err := c.manager.authenticate(&a)
+	if err != nil {
+		c.Errorf("authentication failed: %v", err)
+	}
+	if err != nil || verdict.Outcome != auth.Accept || verdict.Identity == nil {
+		l.reject(verdict)
+		return false
+	}
+	return l.bind(verdict.Identity)
+}
+
+// authenticate calls the authenticator.
+func (m *Manager) authenticate(a *auth.Attempt) (auth.Verdict, error) {
+	if m.config.Authenticator == nil {
+		return auth.Verdict{Outcome: auth.Accept, Identity: new(auth.Identity)}, nil
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, m.settings.Load().AuthTimeout)
+	defer cancel()
+	return m.config.Authenticator.Authenticate(ctx, a)
+}
+
+func (l *login) tlsState() *auth.TLSState {
+	state := l.conn.TLSState()
+	if state == nil {
+		return nil
+	}
+	s := &auth.TLSState{MapUser: l.conn.tls.Load().mapUser, Version: state.Version, Cipher: state.CipherSuite}
+	if len(state.VerifiedChains) > 0 {
+		s.PeerCertificates = state.VerifiedChains[0] // a client can append any certificate to its own
+	}
+	return s
+}
+
+// reject closes a connection whose login failed. Every reason looks the same to the client. A notice follows as a
+// second error, because client libraries match the first by its exact text.
+func (l *login) reject(verdict auth.Verdict) {
+	c := l.conn
+	reason := closeReason(verdict.Reason)
+	l.reportFailure(l.attempt, verdict, reason)
+	if verdict.Detail != "" {
+		c.Debugf("authentication refused: %s", verdict.Detail)
+	}
+	err := ErrAuthorization
+	if verdict.Notice != "" {
+		c.Report(err)
+		notice := fmt.Sprintf("%.*s", maxNotice, printable(verdict.Notice))
+		err = &Error{Code: err.Code, Text: err.Text + ": " + notice, Detail: notice}
+	}
+	c.Fail(err, reason)
+}
+
+// reportFailure logs refused credentials and informs the observer.
+func (l *login) reportFailure(a *auth.Attempt, verdict auth.Verdict, reason Reason) {
+	c := l.conn
+	c.Errorf("authentication error%s", redactedCredentials(a))
+	account, text := verdict.Account, verdict.Detail // set if a service of that account decided
+	if account == "" {
+		account, text = c.Account().Name(), string(reason)
+	}
+	c.manager.config.Observer.AuthFailed(c, account, reason, text)
+}
+
+func closeReason(reason auth.Reason) Reason {
+	switch reason {
+	case auth.ProxyRequired:
+		return ProxyRequired
+	case auth.ProxyNotTrusted:
+		return ProxyNotTrusted
+	}
+	return AuthFailure
+}
+
+// redactedCredentials describes an attempt, which may be nil, for the log.
+func redactedCredentials(a *auth.Attempt) string {
+	switch {
+	case a == nil || a.Default:
+		return ""
+	case a.NKey != "":
+		return fmt.Sprintf(" - Nkey %q", a.NKey)
+	case a.User != "":
+		return fmt.Sprintf(" - User %q", a.User)
+	case a.Token != "":
+		return fmt.Sprintf(" - Token %q", redacted)
+	}
+	return ""
+}
+
+// bind joins the identity's account, and applies its permissions and limits.
+func (l *login) bind(id *auth.Identity) bool {
+	c, m := l.conn, l.conn.manager
+	a, err := m.config.Dispatcher.Account(id.Account)
+	if err != nil {
+		c.Errorf("account of the user: %v", err)
+		c.Fail(ErrRegistration, MissingAccount)
+		return false
+	}
+	g, err := m.newGrant(l.attempt, id, a.Account, nil)
+	if err != nil {
+		c.Errorf("permissions of the user: %v", err)
+		c.Fail(ErrRegistration, AuthFailure)
+		return false
+	}
+	if err := a.Register(); err != nil {
+		c.Errorf("%s - Account:%s", ErrMaxAccountConnections, a.Name())
+		c.Fail(ErrMaxAccountConnections, TooManyInAccount)
+		return false
+	}
+	l.counted, l.applied = a, g
+	c.source().Bind(a, g.permissions)
+	l.applyLimits()
+	c.target.SetLogged(m.traces(a.Account))
+	c.description.Store(g.describe(m.AuthRequired()))
+	m.config.Observer.ConnectionCountChanged(a.Name())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.setGrantLocked(g)
+	return true
+}
+
+// unbind returns to the state before the login.
+func (l *login) unbind() {
+	c := l.conn
+	l.leaveAccount()
+	c.mu.Lock()
+	l.grant.Store(nil)
+	c.mu.Unlock()
+	l.applied = nil
+	c.source().Bind(c.manager.defaultAccount, nil)
+}
+
+// leaveAccount removes the connection from its account's count.
+func (l *login) leaveAccount() {
+	if a := l.counted; a != nil {
+		l.counted = nil
+		a.Unregister()
+		l.conn.manager.config.Observer.ConnectionCountChanged(a.Name())
+	}
+}
+
+// setGrantLocked publishes g and arms its expiry.
+func (l *login) setGrantLocked(g *grant) {
+	l.grant.Store(g)
+	clock := l.conn.manager.clock
+	if l.conn.mu.closed || g.identity.Expires.IsZero() {
+		clock.Stop(&l.expiry)
+		return
+	}
+	clock.Arm(&l.expiry, g.identity.Expires.Sub(clock.Now()), func(time.Time) { l.conn.Evict(ErrUserExpired, AuthExpired) })
+}
+
+// apply makes the source and the limits reflect a grant that a reload has replaced.
+func (l *login) apply(g *grant) {
+	c, old := l.conn, l.applied
+	if l.applied = g; g == nil || old == nil {
+		return
+	}
+	if old.identity.User != g.identity.User {
+		c.description.Store(g.describe(c.manager.AuthRequired()))
+		c.manager.config.Dispatcher.SubscriberRenamed()
+	}
+	if old.permissions != g.permissions {
+		c.source().Bind(c.source().Account(), g.permissions)
+	}
+	l.applyLimits()
+}
+
+// applyLimits computes the lowest of the server's, the account's and the user's limits.
+func (l *login) applyLimits() {
+	c, id := l.conn, anonymous.identity
+	if l.applied != nil {
+		id = l.applied.identity
+	}
+	settings, limits := c.manager.settings.Load(), c.source().Account().Limits()
+	c.maxPayload.Store(settings.payloadLimit(limits, id))
+	c.subs.limit.Store(settings.subscriptionLimit(limits, id))
+}

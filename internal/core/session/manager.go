@@ -1,0 +1,178 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/timing"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// ErrClosed is returned after the manager was shut down.
+var ErrClosed = errors.New("broker is shut down")
+
+// Logger receives log lines. core/broker.Logger, its public form, documents it.
+type Logger interface {
+	Noticef(format string, args ...any)
+	Warnf(format string, args ...any)
+	Errorf(format string, args ...any)
+	Debugf(format string, args ...any)
+	Tracef(format string, args ...any)
+	Debug() bool
+	Trace() bool
+}
+
+// Authenticator checks credentials. core/broker.Authenticator, its public form, documents it.
+type Authenticator interface {
+	Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error)
+	Required() bool
+	NeedsNonce() bool
+}
+
+// Observer receives connection events, from any goroutine. It must not block.
+type Observer interface {
+	// Connected reports a completed login.
+	Connected(c *Conn)
+	// AuthFailed reports refused or revoked credentials, before the connection closes. text is for the named account.
+	AuthFailed(c *Conn, account string, reason Reason, text string)
+	// Disconnected reports a finished connection, whether or not it logged in. removed is then called with the
+	// registry locked, as the connection leaves it.
+	Disconnected(c *Conn) (removed func())
+	// ConnectionCountChanged reports that an account gained or lost a connection.
+	ConnectionCountChanged(account string)
+}
+
+// Config is the fixed configuration of a [Manager].
+type Config struct {
+	Dispatcher    *delivery.Dispatcher
+	Network       *netio.Network
+	Authenticator Authenticator // nil admits every client
+	Observer      Observer
+	Log           Logger
+}
+
+// Manager owns the client connections of one server. It is safe for concurrent use.
+type Manager struct {
+	config         Config
+	ctx            context.Context // ends at shutdown
+	clock          *timing.Clock
+	defaultAccount *delivery.Account
+	compiler       account.Compiler
+
+	settings atomic.Pointer[Settings]
+	// authGeneration changes with anything that decides who may log in.
+	authGeneration atomic.Uint64
+	accepted       atomic.Uint64
+	slowConsumers  atomic.Int64
+	rechecks       sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		conns     registry
+		listeners []*netio.Listener
+		draining  bool
+		closed    bool
+	}
+}
+
+// NewManager returns a manager without listeners. Authentication calls are cancelled when ctx ends.
+func NewManager(ctx context.Context, config Config, settings Settings) (*Manager, error) {
+	m := &Manager{config: config, ctx: ctx, clock: config.Dispatcher.Clock()}
+	m.settings.Store(&settings)
+	var err error
+	m.defaultAccount, err = config.Dispatcher.Account(account.Default)
+	return m, err
+}
+
+// Dispatcher returns the server's dispatcher.
+func (m *Manager) Dispatcher() *delivery.Dispatcher { return m.config.Dispatcher }
+
+// Network returns the server's network.
+func (m *Manager) Network() *netio.Network { return m.config.Network }
+
+// Log returns the server's logger.
+func (m *Manager) Log() Logger { return m.config.Log }
+
+// Settings returns the current settings, which the caller must not change.
+func (m *Manager) Settings() *Settings { return m.settings.Load() }
+
+// AuthRequired reports whether clients must send credentials.
+func (m *Manager) AuthRequired() bool {
+	a := m.config.Authenticator
+	return a != nil && a.Required()
+}
+
+// Accepted returns the number of connections since the start.
+func (m *Manager) Accepted() uint64 { return m.accepted.Load() }
+
+// SlowConsumers returns the number of slow consumers since the start.
+func (m *Manager) SlowConsumers() int64 { return m.slowConsumers.Load() }
+
+// Len returns the number of connections.
+func (m *Manager) Len() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.conns.len()
+}
+
+// Conn returns the connection with an ID, or nil.
+func (m *Manager) Conn(id uint64) *Conn {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.conns.get(id)
+}
+
+// Conns returns the connections in the order of their IDs. Some may be closing.
+func (m *Manager) Conns() []*Conn { return m.Snapshot(func() {}) }
+
+// Snapshot is Conns, and calls locked while the registry is locked.
+func (m *Manager) Snapshot(locked func()) []*Conn {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	locked()
+	return m.mu.conns.all()
+}
+
+// register adds c, and reports whether it is within the connection limit.
+func (m *Manager) register(c *Conn) (admitted bool, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.mu.closed {
+		return false, ErrClosed
+	}
+	admitted = m.mu.conns.len() < m.settings.Load().MaxConnections
+	m.mu.conns.add(c.ID(), c)
+	m.accepted.Add(1)
+	return admitted, nil
+}
+
+func (m *Manager) unregister(c *Conn) {
+	removed := m.config.Observer.Disconnected(c)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.conns.remove(c.ID())
+	removed()
+}
+
+// traces reports whether the protocol of an account's connections is logged.
+func (m *Manager) traces(a *account.Account) bool {
+	return m.config.Log.Trace() && (m.settings.Load().TraceSystem || !m.config.Dispatcher.IsSystem(a))
+}
+
+// Shutdown closes the listeners and all connections, without an error to the clients. The manager's context must have
+// ended. Network.Close waits for the connections to finish.
+func (m *Manager) Shutdown() {
+	m.mu.Lock()
+	m.mu.closed = true
+	m.mu.Unlock()
+	m.StopAccepting()
+	for _, c := range m.Conns() {
+		c.Close(ServerShutdown)
+	}
+	m.rechecks.Wait()
+}

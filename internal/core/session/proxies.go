@@ -1,0 +1,45 @@
+package session
+
+import (
+	"encoding/base64"
+	"fmt"
+
+	"github.com/nats-io/nkeys"
+)
+
+// TrustedProxies holds, by public nkey, the proxies that may vouch for a client by signing its nonce.
+type TrustedProxies map[string]nkeys.KeyPair
+
+// ParseTrustedProxies parses public nkeys of any type.
+func ParseTrustedProxies(keys []string) (TrustedProxies, error) {
+	proxies := make(TrustedProxies, len(keys))
+	for _, public := range keys {
+		key, err := nkeys.FromPublicKey(public)
+		if err != nil {
+			return nil, fmt.Errorf("trusted proxy %q: %w", public, err)
+		}
+		proxies[public] = key
+	}
+	return proxies, nil
+}
+
+// verify returns the public key of the proxy that signed nonce. It returns "" and true if there is no signature or no
+// trusted proxy.
+func (t TrustedProxies) verify(nonce []byte, signature string) (public string, ok bool) {
+	if signature == "" || len(t) == 0 {
+		return "", true
+	}
+	raw, err := base64.RawURLEncoding.DecodeString(signature)
+	if err != nil || len(nonce) == 0 {
+		return "", false
+	}
+	for public, key := range t {
+		if key.Verify(nonce, raw) == nil {
+			return public, true
+		}
+	}
+	return "", false
+}
+
+// trusts reports whether a connection that came through a proxy may stay. The empty key means no proxy.
+func (t TrustedProxies) trusts(public string) bool { return public == "" || t[public] != nil }

@@ -1,0 +1,79 @@
+package session
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// receiver is a connection in the roles of [delivery.Subscriber] and [outbox.Owner]. Any goroutine calls it.
+type receiver Conn
+
+func (r *receiver) conn() *Conn { return (*Conn)(r) }
+
+func (r *receiver) Type() auth.ConnectionType         { return r.connType }
+func (r *receiver) User() string                      { return r.login.current().identity.User }
+func (r *receiver) Name() string                      { return r.conn().describe().name }
+func (r *receiver) Account() *account.Account         { return r.conn().Account() }
+func (r *receiver) TracksReplies() bool               { return r.login.current().replies != nil }
+func (r *receiver) Expire(sub *delivery.Subscription) { r.subs.remove(sub) }
+
+func (r *receiver) Denies(sub *delivery.Subscription, subject []byte) bool {
+	permissions := r.login.current().permissions
+	return permissions != nil && permissions.DeliveryDenied(subject, sub.Queue())
+}
+
+func (r *receiver) DeniesStored(sub *delivery.Subscription, subject []byte) bool {
+	return r.subs.filtersStored.Load() && r.Denies(sub, subject)
+}
+
+func (r *receiver) Delivering(sub *delivery.Subscription, subject []byte, m *delivery.Message) {
+	if len(m.Reply) > 0 {
+		if g := r.login.current(); g.replies != nil && !g.permissions.CanPublish(m.Reply) {
+			g.replies.Track(m.Reply, r.manager.clock.Now())
+		}
+	}
+	if r.target.Logged() {
+		r.codec.LogDelivery(sub, subject, m)
+	}
+}
+
+func (r *receiver) countSlowConsumer() {
+	r.manager.slowConsumers.Add(1)
+	r.Account().AddSlowConsumer()
+}
+
+func (r *receiver) Overflow() {
+	r.countSlowConsumer()
+	r.conn().Noticef("Slow Consumer Detected: MaxPending of %d Exceeded", r.target.Outbox().Limits().MaxPending)
+	r.conn().Close(SlowPending)
+}
+
+func (r *receiver) Overdue(b outbox.Backlog) (keep bool) {
+	const format = "Slow Consumer %s: WriteDeadline of %v exceeded with %d chunks of %d total bytes."
+	c, deadline := r.conn(), r.target.Outbox().Limits().Deadline
+	if r.manager.settings.Load().RetryWrites {
+		r.countSlowConsumer()
+		c.Noticef(format, "State", deadline, b.Chunks, b.Bytes)
+		return true
+	}
+	if r.description.Load() != nil || !r.manager.AuthRequired() {
+		r.countSlowConsumer()
+	}
+	c.Noticef(format, "Detected", deadline, b.Chunks, b.Bytes)
+	c.Close(SlowDeadline)
+	return false
+}
+
+func (r *receiver) Recovered(b outbox.Backlog, took time.Duration) {
+	r.conn().Noticef("Slow Consumer Recovered: Flush took %.3fs with %d chunks of %d total bytes.",
+		took.Seconds(), b.Chunks, b.Bytes)
+}
+
+func (r *receiver) WriteFailed(err error) {
+	r.conn().Debugf("Error writing to the client: %v", err)
+	r.conn().Close(WriteError)
+}

@@ -1,0 +1,122 @@
+package session
+
+import (
+	"cmp"
+	"sync"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// recheckWorkers is the number of connections that are authenticated again at a time.
+const recheckWorkers = 16
+
+// Recheck authenticates again, in the background, the connections whose identity selects accepts. It closes those
+// that fail or now belong to another account, and applies changed permissions to the others.
+func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
+	m.authGeneration.Add(1)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.mu.closed {
+		conns := m.mu.conns.all()
+		m.rechecks.Go(func() { recheckAll(conns, selects) })
+	}
+}
+
+func recheckAll(conns []*Conn, selects func(*auth.Identity) bool) {
+	var workers sync.WaitGroup
+	due := make(chan *Conn)
+	for range min(recheckWorkers, len(conns)) {
+		workers.Go(func() {
+			for c := range due {
+				c.login.recheck()
+			}
+		})
+	}
+	for _, c := range conns {
+		if g := c.login.grant.Load(); g != nil && selects(g.identity) {
+			due <- c
+		}
+	}
+	close(due)
+	workers.Wait()
+}
+
+func (l *login) recheck() {
+	c, g := l.conn, l.grant.Load()
+	if g == nil || c.IsClosed() {
+		return
+	}
+	attempt := *g.attempt
+	attempt.Before = g.identity
+	verdict, err := c.manager.authenticate(&attempt)
+	switch id := verdict.Identity; {
+	case c.manager.ctx.Err() != nil: // shutting down
+	case err != nil:
+		c.Errorf("authentication failed: %v", err)
+		l.revoke(g, ErrAuthorization, AuthFailure, verdict)
+	case verdict.Outcome != auth.Accept || id == nil:
+		l.lockOut(g, verdict)
+	case cmp.Or(id.Account, account.Default) != g.account.Name():
+		c.Close(ClientClosed)
+	default:
+		l.regrant(g, id)
+	}
+}
+
+// lockOut closes a connection whose credentials are no longer accepted.
+func (l *login) lockOut(g *grant, verdict auth.Verdict) {
+	if verdict.Detail != "" {
+		l.conn.Debugf("authentication refused: %s", verdict.Detail)
+	}
+	switch {
+	case verdict.Reason == auth.UnknownCredentials && g.hasOwnUser():
+		l.conn.Close(ClientClosed)
+	case verdict.Reason == auth.TermsChanged:
+		l.conn.Close(AuthFailure) // without an error, so that the client reconnects
+	case verdict.Reason == auth.Revoked:
+		l.revoke(g, ErrUserRevoked, CredentialsRevoked, verdict)
+	case verdict.Reason == auth.Expired:
+		l.revoke(g, ErrUserExpired, AuthExpired, verdict)
+	case verdict.Reason == auth.AccountExpired:
+		l.revoke(g, ErrAccountExpired, AuthExpired, verdict)
+	default:
+		l.revoke(g, ErrAuthorization, closeReason(verdict.Reason), verdict)
+	}
+}
+
+// revoke evicts a connection that logged in with g, and reports the failure.
+func (l *login) revoke(g *grant, err *Error, reason Reason, verdict auth.Verdict) {
+	if c := l.conn; !c.evicted.Swap(true) {
+		l.reportFailure(g.attempt, verdict, reason)
+		c.Send(c.codec.EncodeError(err))
+		c.Close(reason)
+	}
+}
+
+// regrant replaces g with a grant for id in the same account, unless the client has logged in again.
+func (l *login) regrant(g *grant, id *auth.Identity) {
+	c := l.conn
+	next, err := c.manager.newGrant(g.attempt, id, g.account, g)
+	if err != nil {
+		c.Errorf("permissions of the user: %v", err)
+		l.revoke(g, ErrAuthorization, AuthFailure, auth.Verdict{})
+		return
+	}
+	var revoked, kept []*delivery.Subscription
+	c.mu.Lock()
+	if l.grant.Load() == g && !c.mu.closed {
+		l.setGrantLocked(next)
+		if next.permissions != g.permissions {
+			revoked, kept = c.subs.reviewLocked(next.permissions)
+		}
+	}
+	c.mu.Unlock()
+	for _, sub := range kept {
+		sub.Invalidate()
+	}
+	for _, sub := range revoked {
+		c.subs.revoke(sub, id.User)
+	}
+}

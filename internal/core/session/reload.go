@@ -1,0 +1,139 @@
+package session
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"slices"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// Reload applies new settings, and the current account definitions, to open connections. It closes those above the
+// limits and those whose proxy is no longer trusted. It returns the accounts whose imports changed.
+func (m *Manager) Reload(s Settings) (relinked map[*delivery.Account]bool) {
+	m.settings.Store(&s)
+	m.authGeneration.Add(1)
+	conns := m.Conns()
+	relinked = m.refreshAccounts(conns)
+	for _, c := range conns {
+		c.target.SetLogged(m.traces(c.Account()))
+		c.login.review()
+	}
+	enforceAccountLimits(conns)
+	m.enforceServerLimit(conns, max(s.MaxConnections, 0))
+	return relinked
+}
+
+// UpdateAccounts applies the changed imports, mappings, limits and default permissions of accounts to their open
+// connections. It returns the accounts whose imports changed.
+func (m *Manager) UpdateAccounts(changed []*account.Account) (relinked map[*delivery.Account]bool) {
+	active := make(map[*account.Account]bool, len(changed))
+	for _, a := range changed {
+		if m.config.Dispatcher.ActiveAccount(a.Name()) != nil {
+			active[a] = true
+		}
+	}
+	if len(active) == 0 {
+		return nil // later logins see the new definitions
+	}
+	m.authGeneration.Add(1)
+	conns := m.Conns()
+	relinked = m.refreshAccounts(conns)
+	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return !active[c.login.current().account] })
+	for _, c := range conns {
+		c.login.review()
+		c.login.refreshLimits()
+	}
+	enforceAccountLimits(conns)
+	return relinked
+}
+
+// RemoveAccounts closes the connections of accounts that are no longer defined, without an error to the clients.
+func (m *Manager) RemoveAccounts(removed []*account.Account) {
+	if len(removed) == 0 {
+		return
+	}
+	m.authGeneration.Add(1)
+	m.config.Dispatcher.RemoveAccounts(removed)
+	for _, c := range m.Conns() {
+		if g := c.login.grant.Load(); g != nil && slices.Contains(removed, g.account) {
+			c.Close(ClientClosed)
+		}
+	}
+}
+
+func (m *Manager) refreshAccounts(conns []*Conn) map[*delivery.Account]bool {
+	relinked := m.config.Dispatcher.RefreshAccounts()
+	if len(relinked) > 0 {
+		for _, c := range conns {
+			c.subs.updateShadows(relinked)
+		}
+	}
+	return relinked
+}
+
+// review checks a connection against the current trusted proxies and its account's default permissions.
+func (l *login) review() {
+	switch g := l.grant.Load(); {
+	case g == nil:
+	case !l.conn.manager.settings.Load().TrustedProxies.trusts(g.attempt.Proxy):
+		l.revoke(g, ErrAuthorization, ProxyNotTrusted, auth.Verdict{})
+	case !reflect.DeepEqual(g.rules, g.account.Permits(g.identity.Permissions)):
+		l.regrant(g, g.identity)
+	}
+}
+
+// refreshLimits has the connection recompute its limits before its next operation. It closes a connection that has
+// reached a lowered subscription limit.
+func (l *login) refreshLimits() {
+	c := l.conn
+	c.mu.Lock()
+	g := l.grant.Load()
+	if g == nil || c.mu.closed {
+		c.mu.Unlock()
+		return
+	}
+	old, limit := c.subs.limit.Load(), c.manager.settings.Load().subscriptionLimit(g.account.Limits(), g.identity)
+	l.grant.Store(new(*g)) // a new pointer makes Ingest apply it
+	count := int64(len(c.subs.byID))
+	c.mu.Unlock()
+	if limit >= 0 && (old < 0 || limit < old) && count >= limit {
+		c.Errorf("%s", ErrMaxSubscriptions)
+		c.Evict(ErrMaxSubscriptions, TooManySubscriptions)
+	}
+}
+
+// enforceAccountLimits closes the newest connections of accounts that have too many. conns is ordered by ID.
+func enforceAccountLimits(conns []*Conn) {
+	counts := make(map[*account.Account]int64)
+	for _, c := range conns {
+		g := c.login.grant.Load()
+		if g == nil || c.IsClosed() {
+			continue
+		}
+		counts[g.account]++
+		if limit := g.account.Limits().MaxConnections; limit >= 0 && counts[g.account] > limit {
+			c.Errorf("%s - Account:%s", ErrMaxAccountConnections, g.account.Name())
+			c.Evict(ErrMaxAccountConnections, TooManyInAccount)
+		}
+	}
+}
+
+// enforceServerLimit closes random connections until limit are left.
+func (m *Manager) enforceServerLimit(conns []*Conn, limit int) {
+	excess := len(conns) - limit
+	if excess <= 0 {
+		return
+	}
+	shuffle(conns)
+	for _, c := range conns[:excess] {
+		c.evictForLimit()
+	}
+	m.config.Log.Noticef("Closed %d connections to fall within max_connections", excess)
+}
+
+func shuffle(conns []*Conn) {
+	rand.Shuffle(len(conns), func(i, j int) { conns[i], conns[j] = conns[j], conns[i] })
+}

@@ -1,0 +1,190 @@
+package session
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/delivery"
+)
+
+// subscriptions is the subscriptions of one connection.
+type subscriptions struct {
+	conn *Conn
+	// byID is guarded by Conn.mu. It does not change once the connection is closed.
+	byID  map[string]*delivery.Subscription
+	limit atomic.Int64 // negative for none
+	// filtersStored is set once a subscription enables the filter of stored subjects, until permissions are reviewed.
+	// See account.Permissions.EnablesStreamFilter.
+	filtersStored atomic.Bool
+}
+
+// Subscribe adds a subscription, or returns the error to report. queue may be empty. id is the framer's key and
+// identifies the subscription; if it is in use, the existing subscription stays.
+func (c *Conn) Subscribe(name, queue string, id []byte) *Error {
+	if c.login.pending {
+		return ErrAuthorization
+	}
+	c.active = true
+	sub := delivery.NewSubscription(&c.target, c.source().Account(),
+		delivery.SubscriptionConfig{Subject: name, Queue: queue, Key: id})
+	for {
+		g := c.login.current()
+		if err := c.subs.authorize(sub, g.permissions); err != nil {
+			return err
+		}
+		c.source().Sync()
+		if retry, err := c.subs.add(sub, g); !retry {
+			if err == ErrMaxSubscriptions {
+				c.Errorf("%s", err)
+			}
+			return err
+		}
+	}
+}
+
+// Unsubscribe removes a subscription once it has received limit messages in total, which may be at once.
+func (c *Conn) Unsubscribe(id []byte, limit int64) {
+	c.active = true
+	c.source().Sync()
+	c.mu.Lock()
+	sub := c.subs.byID[string(id)]
+	c.mu.Unlock()
+	switch {
+	case sub == nil:
+	case limit > sub.Delivered():
+		c.Debugf("Deferring actual UNSUB(%s): %d max, %d received", id, limit, sub.Delivered())
+		sub.SetLimit(limit)
+	default:
+		c.subs.remove(sub)
+	}
+}
+
+// Subscriptions returns the current subscriptions, or the last ones of a closed connection. Any goroutine may call it.
+func (c *Conn) Subscriptions() []*delivery.Subscription {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.subs.byID))
+}
+
+// authorize checks the permissions and the token limit, and sets up the delivery filters.
+func (s *subscriptions) authorize(sub *delivery.Subscription, permissions *account.Permissions) *Error {
+	c, name, queue := s.conn, sub.Subject(), sub.Queue()
+	allowed := account.MayQueue(queue) && (permissions == nil || permissions.CanSubscribe(name, queue))
+	switch maxTokens := c.manager.settings.Load().MaxSubscriptionTokens; {
+	case !allowed && queue == "":
+		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())
+		return violation(CodeSubscribeDenied, "Subscription to %q", name)
+	case !allowed:
+		c.Errorf("Subscription Violation - Subject %q, Queue: %q, SID %s", name, queue, sub.Key())
+		return violation(CodeSubscribeDenied, "Subscription to %q using queue %q", name, queue)
+	case maxTokens > 0 && subject.TokenCount(name) > maxTokens:
+		c.Errorf("Subscription Violation - Subject %q, SID %s: too many tokens", name, sub.Key())
+		return violation(CodeSubscribeDenied, "Subscription to %q, too many tokens", name)
+	}
+	sub.SetFiltered(permissions != nil && permissions.NeedsDeliveryFilter(name, queue))
+	if permissions.EnablesStreamFilter(name, queue) {
+		s.filtersStored.Store(true)
+	}
+	return nil
+}
+
+// add activates sub, unless the grant g that authorized it has been replaced. The limit is checked before the ID, so
+// that a repeated subscription at the limit fails too.
+func (s *subscriptions) add(sub *delivery.Subscription, g *grant) (retry bool, err *Error) {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch limit := s.limit.Load(); {
+	case c.mu.closed:
+		return false, nil
+	case c.login.current() != g:
+		return true, nil
+	case limit >= 0 && int64(len(s.byID)) >= limit:
+		return false, ErrMaxSubscriptions
+	case s.byID[string(sub.Key())] != nil:
+		return false, nil
+	case subject.HasSeparator([]byte(sub.Queue())), sub.Insert() != nil:
+		return false, ErrInvalidSubject
+	}
+	if s.byID == nil {
+		s.byID = make(map[string]*delivery.Subscription)
+	}
+	s.byID[string(sub.Key())] = sub
+	return false, nil
+}
+
+// remove ends one subscription. Any goroutine may call it.
+func (s *subscriptions) remove(sub *delivery.Subscription) {
+	c := s.conn
+	c.mu.Lock()
+	present := !c.mu.closed && s.byID[string(sub.Key())] == sub
+	if present {
+		delete(s.byID, string(sub.Key()))
+	}
+	c.mu.Unlock()
+	if present {
+		sub.Remove()
+		if c.target.Logged() {
+			c.codec.LogUnsubscribe(sub)
+		}
+	}
+}
+
+// clear ends all subscriptions, before another login.
+func (s *subscriptions) clear() {
+	var subs map[string]*delivery.Subscription
+	s.conn.mu.Lock()
+	if !s.conn.mu.closed {
+		subs, s.byID = s.byID, nil
+		s.filtersStored.Store(false)
+	}
+	s.conn.mu.Unlock()
+	delivery.RemoveAll(subs)
+}
+
+// reviewLocked applies new permissions, and returns the subscriptions that they forbid and those that stay.
+func (s *subscriptions) reviewLocked(permissions *account.Permissions) (revoked, kept []*delivery.Subscription) {
+	filtersStored := false
+	for id, sub := range s.byID {
+		name, queue := sub.Subject(), sub.Queue()
+		if !permissions.CanSubscribe(name, queue) {
+			delete(s.byID, id)
+			revoked = append(revoked, sub)
+			continue
+		}
+		sub.SetFiltered(permissions.NeedsDeliveryFilter(name, queue))
+		filtersStored = filtersStored || permissions.EnablesStreamFilter(name, queue)
+		kept = append(kept, sub)
+	}
+	s.filtersStored.Store(filtersStored)
+	return revoked, kept
+}
+
+// revoke removes a subscription that the user may no longer have, and informs the client.
+func (s *subscriptions) revoke(sub *delivery.Subscription, user string) {
+	label := fmt.Sprintf("%q (sid %q)", sub.Subject(), sub.Key())
+	if sub.Queue() != "" {
+		label = fmt.Sprintf("%q using queue %q (sid %q)", sub.Subject(), sub.Queue(), sub.Key())
+	}
+	sub.Remove()
+	s.conn.Noticef("Removed sub %s for User %q - not authorized", label, user)
+	s.conn.Send(s.conn.codec.EncodeError(violation(CodeSubscribeDenied, "Subscription to %s", label)))
+}
+
+// updateShadows applies the changed imports of accounts.
+func (s *subscriptions) updateShadows(accounts map[*delivery.Account]bool) {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	if s.conn.mu.closed {
+		return
+	}
+	for _, sub := range s.byID {
+		if accounts[sub.Account()] {
+			sub.UpdateShadows()
+		}
+	}
+}
