@@ -56,7 +56,7 @@ func Shelves(s OpenStores) engine.Stores { return node.NewStoreSet(s) }
 // AtRest calls do with the streams of the account owner while no server runs. The configured limits apply. New streams
 // go to the named store unless they name another.
 func AtRest(
-	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.Resting) error,
+	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.UnservedAccount) error,
 ) error {
 	return node.WithOfflineStreams(ctx, o, in, owner, store, do)
 }

@@ -16,7 +16,7 @@ func (s jetStreamService) jsz(o monitor.JszOptions) *monitor.Streams {
 	if js == nil {
 		return nil
 	}
-	settings := js.InForce()
+	settings := js.CurrentSettings()
 	report := &monitor.Streams{
 		Config: jetStreamConfig(s.Options(), &settings),
 		Limits: monitor.JetStreamLimits{

@@ -17,7 +17,7 @@ import (
 // WithOfflineStreams calls do with the streams of the account owner while no server runs. The configured limits apply.
 // New streams go to the named store unless they name another.
 func WithOfflineStreams(
-	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.Resting) error,
+	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.UnservedAccount) error,
 ) (err error) {
 	limits, enabled := jetStreamAccounts(o)[owner]
 	if operatorMode(o) { // only a running server can fetch the account's JWT
@@ -45,7 +45,7 @@ func WithOfflineStreams(
 		return err
 	}
 	defer js.Close()
-	streams := js.Rest(owner, limits)
+	streams := js.OpenUnserved(owner, limits)
 	defer streams.Close()
 	return do(streams)
 }

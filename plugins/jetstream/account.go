@@ -1,150 +1,191 @@
 package jetstream
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 )
 
-// account is an account that uses JetStream.
+// account holds the JetStream state of one account.
 type account struct {
 	js     *JetStream
 	name   string
 	limits atomic.Pointer[AccountLimits]
-	calls  calls
-	usage  usage
+	calls  callCounts
+	usage  storageBytes
 
-	// changing is held by whoever creates, updates or deletes streams, so that what was checked still holds.
-	changing sync.Mutex
+	interest      consumer.Interest
+	stopObserving func() // detaches interest from the broker
 
-	mu      sync.RWMutex
+	changeMu sync.Mutex // serializes creating, updating and deleting streams, so that checks hold until the change
+
+	mu      sync.RWMutex // guards the maps, which are keyed by stream name
 	streams map[string]*stream
-	offline map[string]*offline
-
-	listeners listeners
-	unobserve func() // ends what listeners are told
+	offline map[string]offlineStream
 }
 
+// offlineStream is a stored stream that cannot be served. It stays untouched until it is deleted.
+type offlineStream struct {
+	engine *engine.Stream // nil if its store is not configured
+	reason string
+}
+
+// newAccount returns an account whose only streams are those without a store. The caller holds js.mu.
 func newAccount(js *JetStream, name string, l *AccountLimits) *account {
-	a := &account{js: js, name: name, streams: make(map[string]*stream), offline: make(map[string]*offline)}
+	a := &account{js: js, name: name, streams: make(map[string]*stream), offline: make(map[string]offlineStream)}
 	a.limits.Store(l)
+	for _, s := range js.noStore[name] {
+		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
+	}
 	var err error
-	if a.unobserve, err = js.Broker.ObserveInterest(name, a.listeners.changed); err != nil {
-		js.Log.Error("Push consumers do not hear of those who listen", "account", name, "error", err)
-		a.unobserve = func() {}
+	if a.stopObserving, err = js.Broker.ObserveInterest(name, a.interest.Changed); err != nil {
+		js.Log.Error("Failed to observe subscriptions for push consumers", "account", name, "error", err)
+		a.stopObserving = func() {}
 	}
 	return a
 }
 
-// stream returns a stream, or says why there is none.
+func storeNotConfigured(store string) string { return fmt.Sprintf("store %q is not configured", store) }
+
+// engineName returns the engine's name for a stream of the account.
+func (a *account) engineName(stream string) engine.Name {
+	return engine.Name{Kind: frontendKind, Account: a.name, Stream: stream}
+}
+
+// stream returns a stream, or the API error that says why it is not available.
 func (a *account) stream(name string) (*stream, error) {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	if s := a.streams[name]; s != nil {
 		return s, nil
 	}
-	if o := a.offline[name]; o != nil {
+	if o, ok := a.offline[name]; ok {
 		return nil, api.ErrStreamOfflineReason.With(o.reason)
 	}
-	if store, ok := a.js.Engine.Veiled(engine.Name{Kind: kind, Account: a.name, Stream: name}); ok {
-		return nil, api.ErrStreamOfflineReason.With(notConfigured(store))
+	if store, ok := a.js.Engine.Veiled(a.engineName(name)); ok { // in a missing store that encrypts its names
+		return nil, api.ErrStreamOfflineReason.With(storeNotConfigured(store))
 	}
 	return nil, api.ErrStreamNotFound
 }
 
-// all returns the streams by name.
-func (a *account) all() []*stream {
-	a.mu.RLock()
-	all := make([]*stream, 0, len(a.streams))
-	for _, s := range a.streams {
-		all = append(all, s)
-	}
-	a.mu.RUnlock()
-	slices.SortFunc(all, func(s, t *stream) int { return strings.Compare(s.name, t.name) })
-	return all
-}
-
-// configuration returns that of a stream, nil when there is none.
-func (a *account) configuration(name string) *api.StreamConfig {
+// streamConfig returns the configuration of a served stream, or nil.
+func (a *account) streamConfig(name string) *api.StreamConfig {
 	s, err := a.stream(name)
 	if err != nil {
 		return nil
 	}
-	return s.configuration()
+	return s.Config()
+}
+
+// sortedStreams returns the served streams, sorted by name.
+func (a *account) sortedStreams() []*stream {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return slices.SortedFunc(maps.Values(a.streams), func(s, t *stream) int { return cmp.Compare(s.Name, t.Name) })
+}
+
+// offlineReasons maps the name of each offline stream to the reason. It returns nil if there are none.
+func (a *account) offlineReasons() map[string]string {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	if len(a.offline) == 0 {
+		return nil
+	}
+	reasons := make(map[string]string, len(a.offline))
+	for name, o := range a.offline {
+		reasons[name] = o.reason
+	}
+	return reasons
 }
 
 func (a *account) add(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.streams[s.name] = s
+	a.streams[s.Name] = s
 }
 
 func (a *account) remove(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.streams, s.name)
+	delete(a.streams, s.Name)
 }
 
-// adopt serves a stream that was found in a store.
-func (a *account) adopt(e *engine.Stream) error {
-	if len(e.Config()) == 0 { // it was being restored when the server stopped
-		e.Adopt(idle{})
-		return e.Delete(a.js.running)
+func (a *account) addOffline(e *engine.Stream, reason error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.offline[e.Name().Stream] = offlineStream{e, reason.Error()}
+}
+
+// incomplete reports whether a stored stream was being restored when the server stopped.
+func incomplete(e *engine.Stream) bool { return len(e.Config()) == 0 }
+
+// recoverStream serves a stream that the engine found in a store.
+func (a *account) recoverStream(e *engine.Stream) error {
+	if incomplete(e) {
+		e.Adopt(intake.Offline{})
+		return e.Delete(a.js.ctx)
 	}
-	config, err := decodeConfig(e.Config())
+	config, err := decodeStreamConfig(e.Config())
 	if err != nil {
-		a.shelve(e, err)
+		e.Adopt(intake.Offline{})
+		a.addOffline(e, err)
 		return err
 	}
-	s, err := a.frontOf(e, config)
+	s, err := a.wrapStored(e, config)
 	if err != nil {
 		return err
 	}
-	found := e.State()
+	lastWrite := time.Unix(0, e.State().LastTime) // before Adopt, which may store delete markers
 	if config.Sealed {
 		e.Seal()
 	}
-	s.copying.resumed = true
 	e.Adopt(s)
 	a.add(s)
-	if err := s.listen(); err != nil {
-		return fmt.Errorf("listening for stream %q: %w", s.name, err)
+	if err := s.start(); err != nil {
+		return fmt.Errorf("starting stream %q: %w", s.Name, err)
 	}
-	s.consumers.serve()
-	s.reschedule(found)
+	s.consumers.Start()
+	s.scheduler.Recover(lastWrite)
 	return nil
 }
 
-// frontOf makes the front of a stream that was found in a store. The engine does not know of it yet.
-func (a *account) frontOf(e *engine.Stream, config *api.StreamConfig) (*stream, error) {
-	s, err := a.newStream(config)
+// wrapStored builds the frontend of a stored stream and its consumers, without attaching it to the engine.
+func (a *account) wrapStored(e *engine.Stream, config *api.StreamConfig) (*stream, error) {
+	s, err := a.newStream(config, e)
 	if err != nil {
 		return nil, err
 	}
-	s.engine = e
-	s.consumers.adopt()
-	s.recount()
+	for _, c := range e.Consumers() {
+		if err := s.consumers.Recover(c); err != nil {
+			s.Log.Error("Failed to recover a consumer", "consumer", c.Name(), "error", err)
+		}
+	}
+	s.refreshUsage()
 	return s, nil
 }
 
-// close ends the serving of the account's streams and returns what the engine keeps of them.
-func (a *account) close() (held []*engine.Stream) {
-	a.unobserve()
-	for _, s := range a.all() {
+// close stops serving the account and returns its streams in the engine.
+func (a *account) close() (stored []*engine.Stream) {
+	a.stopObserving()
+	for _, s := range a.sortedStreams() {
 		s.close()
-		held = append(held, s.engine)
+		stored = append(stored, s.engine)
 	}
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	for _, o := range a.offline {
 		if o.engine != nil {
-			held = append(held, o.engine)
+			stored = append(stored, o.engine)
 		}
 	}
-	return held
+	return stored
 }

@@ -32,8 +32,8 @@ func TestAcknowledgements(t *testing.T) {
 		c, in := pulled(t, 3, `"ack_policy":"explicit"`)
 		for _, ack := range []string{"", "+ACK", "+OK"} {
 			m := in.next()
-			c.answer(m, ack)
-			c.answer(m, ack)
+			c.ack(m, ack)
+			c.ack(m, ack)
 		}
 		c.wantState(0, 0, 3, 3)
 	})
@@ -41,17 +41,17 @@ func TestAcknowledgements(t *testing.T) {
 		c, in := pulled(t, 1, `"ack_policy":"explicit"`)
 		for _, nak := range []string{"-NAK", "-NAK soon", `-NAK {"delay":x}`, "-NAK -5s"} {
 			m := in.expect("s.1")
-			c.answer(m, nak)
+			c.ack(m, nak)
 		}
 		for _, nak := range []string{`-NAK {"delay":300000000}`, "-NAK 300ms"} {
 			m := in.expect("s.1")
 			begun := time.Now()
-			c.answer(m, nak)
+			c.ack(m, nak)
 			in.expect("s.1")
 			if elapsed := time.Since(begun); elapsed < 300*time.Millisecond {
 				t.Errorf("%s: it came after %v", nak, elapsed)
 			}
-			c.answer(m, "-NAK")
+			c.ack(m, "-NAK")
 		}
 	})
 	t.Run("spec 06 #67 NAK delay may exceed ack_wait", func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestAcknowledgements(t *testing.T) {
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":100000000`)
 		in := c.pull("C", "100")
 		begun := manual.Now()
-		c.answer(in.expect("s.1"), "-NAK 500ms")
+		c.ack(in.expect("s.1"), "-NAK 500ms")
 		runClock(t, manual)
 		in.expect("s.1")
 		if elapsed := manual.Now().Sub(begun); elapsed < 500*time.Millisecond {
@@ -72,19 +72,19 @@ func TestAcknowledgements(t *testing.T) {
 		c.store(subjects(2)...)
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","ack_wait":400000000`)
 		in := c.pull("C", "100")
-		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.S.C")
+		advisories := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.S.C")
 		m := in.expect("s.1")
-		c.answer(in.expect("s.2"), "+TERM  no use ")
+		c.ack(in.expect("s.2"), "+TERM  no use ")
 		for range 4 {
 			manual.Advance(100 * time.Millisecond)
-			c.answer(m, "+WPI")
+			c.ack(m, "+WPI")
 		}
 		last := manual.Now()
 		again := line(in.advanceUntilNext(manual))
 		if elapsed := manual.Now().Sub(last); again != "s.1" || elapsed < 400*time.Millisecond {
 			t.Errorf("%q came %v after the last sign of progress", again, elapsed)
 		}
-		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1., "reason": "no use"})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1., "reason": "no use"})
 	})
 	t.Run("spec 06 #69 NXT acknowledges and pulls", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
@@ -101,13 +101,13 @@ func TestAcknowledgements(t *testing.T) {
 			}
 			in.nothing()
 		}
-		if p := position(t, m); p.stream != 7 {
-			t.Errorf("the last message was %d", p.stream)
+		if p := metadata(t, m); p.StreamSeq != 7 {
+			t.Errorf("the last message was %d", p.StreamSeq)
 		}
 	})
 	t.Run("spec 06 #70 unknown ack payloads have no effect", func(t *testing.T) {
 		c, in := pulled(t, 1, `"ack_policy":"explicit"`)
-		c.answer(in.next(), "hello")
+		c.ack(in.next(), "hello")
 		c.wantState(1, 0, 1, 0)
 	})
 	t.Run("spec 06 #71 acks of undelivered messages are ignored", func(t *testing.T) {
@@ -123,18 +123,18 @@ func TestAcknowledgements(t *testing.T) {
 	t.Run("spec 06 #72 ack all covers earlier messages", func(t *testing.T) {
 		c, in := pulled(t, 6, `"ack_policy":"all"`)
 		first := in.expect("s.1")
-		c.answer(in.expect("s.2", "s.3"), "")
+		c.ack(in.expect("s.2", "s.3"), "")
 		c.wantState(3, 0, 6, 3)
-		c.answer(first, "")
+		c.ack(first, "")
 		c.wantState(3, 0, 6, 3)
-		c.answer(in.expect("s.4", "s.5"), "+TERM")
+		c.ack(in.expect("s.4", "s.5"), "+TERM")
 		c.wantState(1, 0, 6, 5)
 	})
 	t.Run("spec 06 #73 ack none advances the floor on delivery", func(t *testing.T) {
 		c, in := pulled(t, 2, `"ack_policy":"none"`)
 		m := in.expect("s.1", "s.2")
 		c.wantState(0, 0, 2, 2)
-		if _, err := c.Request(m.Reply, nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := c.Request(m.Reply, nil, timeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("somebody listens to acknowledgements: %v", err)
 		}
 	})
@@ -144,11 +144,11 @@ func TestAcknowledgements(t *testing.T) {
 		c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.a"`)
 		in := c.pull("C", "3")
 		first, second, third := in.next(), in.next(), in.next()
-		c.answer(second, "")
+		c.ack(second, "")
 		c.wantState(2, 0, 3, 0)
-		c.answer(first, "")
+		c.ack(first, "")
 		c.wantState(1, 0, 3, 5)
-		c.answer(third, "")
+		c.ack(third, "")
 		c.wantState(0, 0, 3, 6)
 	})
 }
@@ -156,7 +156,7 @@ func TestAcknowledgements(t *testing.T) {
 func TestRedelivery(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 06 #75 redelivery order", func(t *testing.T) {
-		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		js, c := startManualStream(t)
 		c.store(subjects(8)...)
 		c.consumer("C", `"ack_policy":"explicit","ack_wait":500000000`)
 		in := c.pull("C", "6")
@@ -164,9 +164,9 @@ func TestRedelivery(t *testing.T) {
 		for range 6 {
 			all = append(all, in.next())
 		}
-		c.answer(all[4], "-NAK")
-		c.answer(all[1], "-NAK")
-		time.Sleep(700 * time.Millisecond)
+		c.ack(all[4], "-NAK")
+		c.ack(all[1], "-NAK")
+		c.expireAckWaits(js, 6)
 		in.pull("C", "8")
 		in.expect("s.5", "s.2", "s.1", "s.3", "s.4", "s.6", "s.7", "s.8")
 	})
@@ -188,24 +188,24 @@ func TestRedelivery(t *testing.T) {
 	})
 	t.Run("spec 06 #77 max_deliver stops redelivery with an advisory", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
-		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
+		advisories := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
 		c.store("s.1")
 		c.consumer("C", `"ack_policy":"explicit","ack_wait":100000000,"max_deliver":2`)
 		in := c.pull("C", "9")
 		m := in.expect("s.1", "s.1")
-		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.max_deliver", map[string]any{"stream_seq": 1., "deliveries": 2.})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.max_deliver", map[string]any{"stream_seq": 1., "deliveries": 2.})
 		in.nothing()
 		c.wantState(0, 1, 2, 1)
-		c.answer(m, "")
+		c.ack(m, "")
 		c.wantState(0, 0, 2, 1)
 	})
 	t.Run("spec 06 #78 max_deliver 1 counts no redeliveries", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
-		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
+		advisories := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
 		c.store("s.1")
 		c.consumer("C", `"ack_policy":"explicit","ack_wait":100000000,"max_deliver":1`)
 		c.pull("C", "9").expect("s.1")
-		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.max_deliver", map[string]any{"stream_seq": 1., "deliveries": 1.})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.max_deliver", map[string]any{"stream_seq": 1., "deliveries": 1.})
 		c.wantState(0, 0, 1, 1)
 	})
 }

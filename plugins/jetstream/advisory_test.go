@@ -34,10 +34,10 @@ func TestConsumerAdvisories(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1", "s.2")
 		const advisory, metric = "io.nats.jetstream.advisory.v1.", "io.nats.jetstream.metric.v1."
-		told := func(kind string) inbox { return c.listen("$JS.EVENT." + kind + ".S.C") }
-		created, deleted := told("ADVISORY.CONSUMER.CREATED"), told("ADVISORY.CONSUMER.DELETED")
-		paused, naked := told("ADVISORY.CONSUMER.PAUSE"), told("ADVISORY.CONSUMER.MSG_NAKED")
-		terminated, acked := told("ADVISORY.CONSUMER.MSG_TERMINATED"), told("METRIC.CONSUMER.ACK")
+		advisories := func(kind string) inbox { return c.listen("$JS.EVENT." + kind + ".S.C") }
+		created, deleted := advisories("ADVISORY.CONSUMER.CREATED"), advisories("ADVISORY.CONSUMER.DELETED")
+		paused, naked := advisories("ADVISORY.CONSUMER.PAUSE"), advisories("ADVISORY.CONSUMER.MSG_NAKED")
+		terminated, acked := advisories("ADVISORY.CONSUMER.MSG_TERMINATED"), advisories("METRIC.CONSUMER.ACK")
 
 		const until = "2200-01-01T00:00:00Z"
 		c.consumer("C", `"ack_policy":"explicit","sample_freq":"100%","pause_until":"`+until+`"`)
@@ -47,12 +47,12 @@ func TestConsumerAdvisories(t *testing.T) {
 
 		in := c.pull("C", "2")
 		first, second := in.next(), in.next()
-		c.answer(first, "-NAK")
+		c.ack(first, "-NAK")
 		c.wantAdvisory(naked, advisory+"nak", map[string]any{"consumer_seq": 1., "stream_seq": 1., "deliveries": 1.})
-		c.answer(second, "+TERM")
+		c.ack(second, "+TERM")
 		c.wantAdvisory(terminated, advisory+"terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1.})
 		begun := time.Now()
-		c.answer(c.pull("C", "").next(), "")
+		c.ack(c.pull("C", "").next(), "")
 		m := acked.next()
 		var sample api.ConsumerAckAdvisory
 		if err := json.Unmarshal(m.Data, &sample); err != nil || sample.Type != metric+"consumer_ack" || sample.ConsumerSeq != 3 || sample.StreamSeq != 1 || sample.Deliveries != 2 ||

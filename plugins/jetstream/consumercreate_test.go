@@ -178,7 +178,7 @@ func TestConsumerUpdate(t *testing.T) {
 		if i := c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.b"`); i.NumPending != 3 {
 			t.Errorf("%d pending", i.NumPending)
 		}
-		if p := position(t, c.pull("C", "").expect("s.b")); p.stream != 2 || p.pending != 2 {
+		if p := metadata(t, c.pull("C", "").expect("s.b")); p.StreamSeq != 2 || p.Pending != 2 {
 			t.Errorf("%+v", p)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 // goes waits until consumer C of stream S is deleted.
 func (c client) goes() {
 	c.Helper()
-	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(10 * time.Millisecond) {
+	for begun := time.Now(); time.Since(begun) < timeout; time.Sleep(10 * time.Millisecond) {
 		var r api.ConsumerNamesResponse
 		if c.call("CONSUMER.NAMES.S", "", &r); r.Total == 0 {
 			return
@@ -32,7 +32,7 @@ func TestInactivity(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 06 #110 push ephemeral expires without interest", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
-		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED.S.C")
+		advisories := c.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED.S.C")
 		in := c.listen("to.me")
 		c.consumer("C", `"deliver_subject":"to.me","inactive_threshold":300000000`)
 		c.store("s.1")
@@ -44,13 +44,13 @@ func TestInactivity(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.wantAfter(begun, 250*time.Millisecond)
-		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.consumer_action", map[string]any{"action": "delete"})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.consumer_action", map[string]any{"action": "delete"})
 	})
 	t.Run("spec 06 #111 pull consumer expires without requests", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"ack_policy":"explicit","inactive_threshold":300000000,"ack_wait":400000000`)
 		in := c.pull("C", "")
-		for deadline := time.Now().Add(patience); c.info("C").NumWaiting == 0; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(timeout); c.info("C").NumWaiting == 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatal("the pull request is not waiting")
 			}
@@ -94,11 +94,11 @@ func TestRetention(t *testing.T) {
 			t.Errorf("%d messages are stored", n)
 		}
 		a, b := c.pull("A", "").expect("s.a"), c.pull("B", "").expect("s.a")
-		c.answer(a, "")
+		c.ack(a, "")
 		if n := messages(c); n != 3 {
 			t.Errorf("%d messages are left while one is wanted", n)
 		}
-		c.answer(b, "")
+		c.ack(b, "")
 		if n := messages(c); n != 2 {
 			t.Errorf("%d messages are left when the last consumer is done with one", n)
 		}
@@ -117,13 +117,13 @@ func TestRetention(t *testing.T) {
 		c.notCreated("CREATE.S", `"ack_policy":"explicit"`, api.ErrConsumerWQMultipleUnfiltered)
 		c.notCreated("CREATE.S", `"ack_policy":"explicit","filter_subject":"s.a"`, api.ErrConsumerWQConsumerNotUnique)
 		c.store("s.1", "s.2", "s.3", "s.4", "s.5")
-		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
+		advisories := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
 		in := c.pull("C", "3")
-		c.answer(in.next(), "")
-		c.answer(in.next(), "+TERM")
+		c.ack(in.next(), "")
+		c.ack(in.next(), "+TERM")
 		in.next()
 		runClock(t, manual)
-		told.next()
+		advisories.next()
 		if n := messages(c); n != 3 {
 			t.Errorf("%d messages are left", n)
 		}
@@ -158,11 +158,11 @@ func TestRetention(t *testing.T) {
 	})
 	t.Run("spec 06 #80 deleting a pending message terminates it", func(t *testing.T) {
 		c, in := pulled(t, 2, `"ack_policy":"explicit"`)
-		told := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.S.C")
+		advisories := c.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.S.C")
 		in.expect("s.1", "s.2")
 		var r api.SuccessResponse
 		c.call("STREAM.MSG.DELETE.S", `{"seq":1}`, &r)
-		c.wantAdvisory(told, "io.nats.jetstream.advisory.v1.terminated", map[string]any{
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.terminated", map[string]any{
 			"consumer_seq": 1., "stream_seq": 1., "deliveries": 1., "reason": "Unacknowledged message was deleted",
 		})
 		c.wantState(1, 0, 2, 1)

@@ -14,7 +14,7 @@ func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 	sent := nats.Msg{Subject: "s.1", Data: []byte("s.1"), Header: nats.Header{"Mine": {"kept"}, "Nats-Msg-Id": {"original"}, "Nats-Expected-Stream": {"S"}}}
-	if _, err := c.RequestMsg(&sent, patience); err != nil {
+	if _, err := c.RequestMsg(&sent, timeout); err != nil {
 		t.Fatal(err)
 	}
 	c.store("s.2", "s.3")
@@ -24,8 +24,8 @@ func TestDeadLetters(t *testing.T) {
 	c.consumer("C", `"ack_policy":"explicit","ack_wait":100000000,"max_deliver":2,`+key+`"dead.s"}`)
 	in := c.pull("C", "9")
 	in.next()
-	c.answer(in.next(), "+TERM  no use ")
-	c.answer(in.next(), "")
+	c.ack(in.next(), "+TERM  no use ")
+	c.ack(in.next(), "")
 	runClock(t, manual)
 	in.expect("s.1")
 	time.Sleep(200 * time.Millisecond)
@@ -43,7 +43,7 @@ func TestDeadLetters(t *testing.T) {
 	if c.call("STREAM.CREATE.D", `{"name":"D","subjects":["dead.>"]}`, &r); r.Error != nil {
 		t.Fatal(r.Error)
 	}
-	for deadline := time.Now().Add(patience); stored("S") > 0; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); stored("S") > 0; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the work queue keeps what was given up")
 		}

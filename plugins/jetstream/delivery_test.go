@@ -20,11 +20,11 @@ func TestDelivery(t *testing.T) {
 		in := c.pull("C", "2")
 		in.next()
 		m := in.next()
-		p := position(t, m)
+		p := metadata(t, m)
 		if m.Subject != "s.a" || !strings.HasPrefix(m.Reply, "$JS.ACK.S.C.") || strings.Count(m.Reply, ".") != 8 {
 			t.Errorf("%s with reply %s", m.Subject, m.Reply)
 		}
-		if p.attempts != 1 || p.stream != 3 || p.consumer != 2 || p.pending != 0 || int64(p.stored) < begun || int64(p.stored) > time.Now().UnixNano() {
+		if p.Deliveries != 1 || p.StreamSeq != 3 || p.ConsumerSeq != 2 || p.Pending != 0 || int64(p.Timestamp) < begun || int64(p.Timestamp) > time.Now().UnixNano() {
 			t.Errorf("%+v", p)
 		}
 	})
@@ -36,10 +36,10 @@ func TestDelivery(t *testing.T) {
 			if i < 3 {
 				m.Reply = "$JS.ACK._.szMpdrwD." + short + more
 			}
-			c.answer(m, "")
+			c.ack(m, "")
 		}
 		c.wantState(0, 0, 4, 4)
-		if _, err := c.Request("$JS.ACK.X.S.C.1.1.1.1.1", nil, patience); err != nats.ErrNoResponders {
+		if _, err := c.Request("$JS.ACK.X.S.C.1.1.1.1.1", nil, timeout); err != nats.ErrNoResponders {
 			t.Errorf("ten tokens: %v", err)
 		}
 	})
@@ -48,13 +48,13 @@ func TestDelivery(t *testing.T) {
 		var last *nats.Msg
 		for _, want := range []uint64{2, 1, 0} {
 			last = in.next()
-			if p := position(t, last); p.pending != want {
-				t.Errorf("%d pending, want %d", p.pending, want)
+			if p := metadata(t, last); p.Pending != want {
+				t.Errorf("%d pending, want %d", p.Pending, want)
 			}
 		}
-		c.answer(last, "-NAK")
-		if p := position(t, in.next()); p.pending != 0 {
-			t.Errorf("%d pending when it comes again", p.pending)
+		c.ack(last, "-NAK")
+		if p := metadata(t, in.next()); p.Pending != 0 {
+			t.Errorf("%d pending when it comes again", p.Pending)
 		}
 	})
 	t.Run("spec 06 #59 consumer sequence has no gaps", func(t *testing.T) {
@@ -65,18 +65,18 @@ func TestDelivery(t *testing.T) {
 		for i := range 6 {
 			in.pull("C", "")
 			m := in.next()
-			if p := position(t, m); p.consumer != uint64(i+1) {
-				t.Errorf("delivery %d has number %d", i+1, p.consumer)
+			if p := metadata(t, m); p.ConsumerSeq != uint64(i+1) {
+				t.Errorf("delivery %d has number %d", i+1, p.ConsumerSeq)
 			}
 			if i%2 == 0 {
-				c.answer(m, "-NAK")
+				c.ack(m, "-NAK")
 			}
 		}
 	})
 	t.Run("spec 06 #60 headers_only removes the payload", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.plain")
-		if _, err := c.RequestMsg(&nats.Msg{Subject: "s.header", Header: nats.Header{"A": {"b"}}, Data: make([]byte, 1234)}, patience); err != nil {
+		if _, err := c.RequestMsg(&nats.Msg{Subject: "s.header", Header: nats.Header{"A": {"b"}}, Data: make([]byte, 1234)}, timeout); err != nil {
 			t.Fatal(err)
 		}
 		c.consumer("C", `"headers_only":true`)
@@ -107,8 +107,8 @@ func TestDelivery(t *testing.T) {
 		c.store("s.a", "s.a")
 		in := c.pull("C", "9")
 		for _, want := range []uint64{3, 4, 5, 6, 7} {
-			if p := position(t, in.next()); p.stream != want {
-				t.Errorf("got message %d, want %d", p.stream, want)
+			if p := metadata(t, in.next()); p.StreamSeq != want {
+				t.Errorf("got message %d, want %d", p.StreamSeq, want)
 			}
 		}
 	})

@@ -9,14 +9,14 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 )
 
-// tardy is a store that, once it is slow, answers reads when it is released.
-type tardy struct {
+// slowReads is a store that, once it is slow, answers reads when it is released.
+type slowReads struct {
 	storage.Store
 	slow    *atomic.Bool
 	release <-chan struct{}
 }
 
-func (s tardy) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+func (s slowReads) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	if s.slow.Load() {
 		select {
 		case <-s.release:
@@ -32,9 +32,9 @@ func TestDirectGetFromSlowStore(t *testing.T) {
 	t.Parallel()
 	var slow atomic.Bool
 	release := make(chan struct{})
-	_, c := startStreamBehind(t, `{"name": "S", "subjects": ["a"], "storage": "memory", "allow_direct": true}`,
-		func(s storage.Store) storage.Store { return tardy{s, &slow, release} })
-	if _, err := c.Request("a", []byte("x"), patience); err != nil {
+	_, c := startStreamWrapped(t, `{"name": "S", "subjects": ["a"], "storage": "memory", "allow_direct": true}`,
+		func(s storage.Store) storage.Store { return slowReads{s, &slow, release} })
+	if _, err := c.Request("a", []byte("x"), timeout); err != nil {
 		t.Fatal(err)
 	}
 	slow.Store(true)

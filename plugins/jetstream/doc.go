@@ -1,10 +1,31 @@
-// Package jetstream is what clients know as JetStream: the API on $JS.API, publishing into streams and reading from them. It stands in
-// front of the engine, which keeps the streams, and translates: requests and headers into what the engine knows, and
-// what comes of them into the answers that clients expect.
+// Package jetstream implements the JetStream protocol on top of the storage engine: the API on $JS.API, publishing to
+// streams, and consuming from them. It translates requests and headers into engine calls, and the results into the
+// responses that NATS clients expect.
 //
-// A [JetStream] serves all accounts of a broker. Each stream has a broker service of its own, by which publishers, readers
-// and consumers reach it, so that streams do not wait for each other; requests to the API come by one service for all and are
-// worked on by a few goroutines.
+// One [JetStream] serves all accounts of a broker. API requests arrive on one broker service and run on small worker
+// pools. Each stream has a broker service of its own for publishes and consumer traffic, so streams never wait for each
+// other.
 //
-// Locks are taken in this order: account.changing, account.mu. Neither is held while the engine calls.
+// # The path of a published message
+//
+// The stream's service goroutine copies the message into a write batch and validates it (publish.go, validate.go). When
+// the inbox is drained, it submits the batch to the engine. Once the store has committed the batch, the engine calls
+// back (frontend.go), and the stream sends the publish acks and wakes its consumers.
+//
+// # Layout
+//
+// This package holds accounts, streams, limits and the API endpoints. Each feature of a stream is a package below
+// internal that sees the stream only through a small interface:
+//
+//	consumer, delivery   consumers; pull queues, push flow control and pacing
+//	mirror               mirrors and sources
+//	batch                atomic and fast batches
+//	schedule, counter    message schedules; counter streams
+//	directget            direct gets
+//	snapshot             backup and restore
+//
+// They share the packages wire (formats), env (broker, clock, advisories), intake (write batches), document (stored
+// configurations) and nanotime. Package dispatch orders API requests.
+//
+// Lock order: JetStream.enableMu, account.changeMu, JetStream.mu, account.mu. The engine's callbacks take none of them.
 package jetstream

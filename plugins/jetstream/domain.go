@@ -6,34 +6,35 @@ import (
 
 	coreaccount "github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
-// everyMessage is the weight of a mapping that all messages follow.
-const everyMessage = 100
+// fullWeight is the weight of a mapping destination that receives every message.
+const fullWeight = 100
 
-// JoinDomain lets an account reach the API by the name of a domain as well, $JS.DOMAIN.API, and through
-// it the subjects of key-value buckets. Mappings that the account has for the same subjects stay.
+// JoinDomain adds the subject mappings with which an account reaches the API, key-value buckets and object stores as
+// $JS.<domain>.API. Mappings that the account already has for those subjects are kept.
 func JoinDomain(d *coreaccount.Definition, domain string) error {
-	for _, called := range []string{"INFO", "STREAM.>", "CONSUMER.>", "DIRECT.>", "META.>", "SERVER.>", "ACCOUNT.>"} {
-		if err := rename(d, domain, called, apiPrefix+called); err != nil {
+	for _, group := range []string{"INFO", "STREAM.>", "CONSUMER.>", "DIRECT.>", "META.>", "SERVER.>", "ACCOUNT.>"} {
+		if err := addDomainMapping(d, domain, group, wire.APIPrefix+group); err != nil {
 			return err
 		}
 	}
-	for _, space := range []string{"$KV.>", "$OBJ.>"} {
-		if err := rename(d, domain, space, space); err != nil {
+	for _, subjects := range []string{"$KV.>", "$OBJ.>"} {
+		if err := addDomainMapping(d, domain, subjects, subjects); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// rename maps a subject below the domain's API to another one.
-func rename(d *coreaccount.Definition, domain, below, destination string) error {
-	source := "$JS." + domain + ".API." + below
+// addDomainMapping maps $JS.<domain>.API.<suffix> to destination.
+func addDomainMapping(d *coreaccount.Definition, domain, suffix, destination string) error {
+	source := "$JS." + domain + ".API." + suffix
 	if slices.ContainsFunc(d.Mappings, func(m *mapping.Mapping) bool { return m.Source() == source }) {
 		return nil
 	}
-	m, err := mapping.New(source, []mapping.Destination{{Subject: destination, Weight: everyMessage}})
+	m, err := mapping.New(source, []mapping.Destination{{Subject: destination, Weight: fullWeight}})
 	if err != nil {
 		return fmt.Errorf("JetStream domain %q: %w", domain, err)
 	}

@@ -8,79 +8,78 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// Complaint is something that does not work, in the words that health checks know.
-type Complaint struct {
-	Account, Stream, Consumer string // what it is about; the last one that is not empty is at fault
-	Missing                   bool   // it was asked for, and there is none
-	Warning                   bool   // it is worth knowing, and no failure
-	Text                      string
+// HealthIssue is one finding of a health check.
+type HealthIssue struct {
+	// Account, Stream and Consumer locate the issue. The last one that is not empty is at fault.
+	Account, Stream, Consumer string
+	Missing                   bool   // the caller asked about something that does not exist
+	Warning                   bool   // the issue does not make the check fail
+	Text                      string // in the words of nats-server, where it has the same issue
 }
 
-// Health looks at the streams of all accounts, or at those that are asked for; empty names ask for nothing in particular.
-func (js *JetStream) Health(account, stream, consumer string) (all []Complaint) {
-	js.mu.RLock()
-	names, held := slices.Sorted(maps.Keys(js.accounts)), slices.Sorted(maps.Keys(js.held))
-	js.mu.RUnlock()
+// Health checks all accounts, or the named account, stream or consumer. An empty name selects all.
+func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIssue) {
 	if account != "" {
 		a := js.account(account)
-		if a == nil || len(a.all()) == 0 && a.offlineReasons() == nil {
-			return []Complaint{{Account: account, Missing: true, Text: fmt.Sprintf("JetStream account %q not found", account)}}
+		if a == nil || len(a.sortedStreams()) == 0 && a.offlineReasons() == nil {
+			text := fmt.Sprintf("JetStream account %q not found", account)
+			return []HealthIssue{{Account: account, Missing: true, Text: text}}
 		}
 		return a.health(stream, consumer)
 	}
-	for _, name := range held {
+	for _, name := range js.Waiting() {
 		if _, known := js.Broker.InspectAccount(name); !known {
 			text := fmt.Sprintf("JetStream account '%s' could not be resolved", name)
-			all = append(all, Complaint{Account: name, Warning: js.StaticAccounts, Text: text})
+			issues = append(issues, HealthIssue{Account: name, Warning: js.StaticAccounts, Text: text})
 		}
 	}
-	for _, name := range names {
-		if a := js.account(name); a != nil {
-			all = append(all, a.health("", "")...)
+	for _, a := range js.sortedAccounts() {
+		issues = append(issues, a.health("", "")...)
+	}
+	for _, storage := range []api.Storage{api.FileStorage, api.MemoryStorage} {
+		if js.storageFull(storage, 0) {
+			issues = append(issues, HealthIssue{Warning: true, Text: js.describeFull(storage)})
 		}
 	}
-	for _, kind := range []api.Storage{api.FileStorage, api.MemoryStorage} {
-		if js.full(kind, 0) {
-			all = append(all, Complaint{Warning: true, Text: js.excess(kind)})
-		}
-	}
-	return all
+	return issues
 }
 
-func (a *account) health(stream, consumer string) (all []Complaint) {
-	offline := a.offlineReasons()
-	for _, name := range slices.Sorted(maps.Keys(offline)) {
+func (a *account) health(stream, consumer string) (issues []HealthIssue) {
+	for _, name := range slices.Sorted(maps.Keys(a.offlineReasons())) {
 		if stream == "" || stream == name {
-			all = append(all, Complaint{Account: a.name, Stream: name, Text: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", a.name, name)})
+			text := fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", a.name, name)
+			issues = append(issues, HealthIssue{Account: a.name, Stream: name, Text: text})
 		}
 	}
 	if stream == "" {
-		for _, s := range a.all() {
-			all = append(all, s.health()...)
+		for _, s := range a.sortedStreams() {
+			issues = append(issues, s.health()...)
 		}
-		return all
+		return issues
 	}
 	s, err := a.stream(stream)
-	if err != nil {
-		if len(all) == 0 {
-			all = []Complaint{{Account: a.name, Stream: stream, Missing: true, Text: fmt.Sprintf("JetStream stream %q not found on account %q", stream, a.name)}}
-		}
-		return all
+	switch {
+	case err != nil && len(issues) > 0:
+		return issues
+	case err != nil:
+		text := fmt.Sprintf("JetStream stream %q not found on account %q", stream, a.name)
+		return []HealthIssue{{Account: a.name, Stream: stream, Missing: true, Text: text}}
 	}
-	if _, err := s.consumers.get(consumer); consumer != "" && err != nil {
+	if _, err := s.consumers.Get(consumer); consumer != "" && err != nil {
 		text := fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, a.name)
-		return []Complaint{{Account: a.name, Stream: stream, Consumer: consumer, Missing: true, Text: text}}
+		return []HealthIssue{{Account: a.name, Stream: stream, Consumer: consumer, Missing: true, Text: text}}
 	}
 	return s.health()
 }
 
-// health tells why the stream takes no messages, and why it has lost some.
-func (s *stream) health() (all []Complaint) {
+// health reports a stream that cannot be written or has lost messages.
+func (s *stream) health() (issues []HealthIssue) {
 	if err := s.engine.Refusing(); err != nil {
-		all = append(all, Complaint{Account: s.account, Stream: s.name, Text: fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.account, s.name, err)})
+		text := fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.Account, s.Name, err)
+		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Text: text})
 	}
 	if reason := s.engine.Lost().Reason; reason != "" {
-		all = append(all, Complaint{Account: s.account, Stream: s.name, Warning: true, Text: reason})
+		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Warning: true, Text: reason})
 	}
-	return all
+	return issues
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// doorman is a transformer that does what payloads say.
-type doorman struct{}
+// scripted is a transformer that does what payloads say.
+type scripted struct{}
 
-func (doorman) Transform(_ context.Context, b *transform.Batch, a *transform.Answer) error {
+func (scripted) Transform(_ context.Context, b *transform.Batch, a *transform.Answer) error {
 	for _, m := range b.Messages {
 		switch string(m.Payload) {
 		case "no":
@@ -28,20 +28,20 @@ func (doorman) Transform(_ context.Context, b *transform.Batch, a *transform.Ans
 	}
 	return nil
 }
-func (doorman) Close(context.Context) error { return nil }
+func (scripted) Close(context.Context) error { return nil }
 
 // Transformers see messages before a stream takes them, and publishers are told.
 func TestIngest(t *testing.T) {
 	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"],"storage":"memory"}`)
 	js.Broker.SetTransforms([]passage.Stage{{
-		Name: "doorman", Hook: transform.OnIngest, Transformer: doorman{}, Reads: transform.Payload, Failure: transform.Rejected,
+		Name: "scripted", Hook: transform.OnIngest, Transformer: scripted{}, Reads: transform.Payload, Failure: transform.Rejected,
 		Concerns: func(string, auth.ConnectionType, []byte) bool { return true },
 	}}, func() {})
 	for _, test := range []struct{ payload, answer string }{
-		{"x", `"seq":1`}, {"no", `rejected by doorman: not here`}, {"two", `"seq":2`}, {"y", `"seq":4`},
+		{"x", `"seq":1`}, {"no", `rejected by scripted: not here`}, {"two", `"seq":2`}, {"y", `"seq":4`},
 	} {
-		m, err := c.Request("s.1", []byte(test.payload), patience)
+		m, err := c.Request("s.1", []byte(test.payload), timeout)
 		if err != nil || !strings.Contains(string(m.Data), test.answer) {
 			t.Errorf("%s: answer %v, %v", test.payload, m, err)
 		}

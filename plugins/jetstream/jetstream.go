@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,20 +15,24 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
-// Options are what JetStream works with. All of it is needed.
+// Options are the dependencies and the initial settings of a [JetStream].
 type Options struct {
 	Broker *broker.Broker
-	// Engine that has found its streams. It is the caller's to close, after the JetStream.
+	// Engine must be open. The caller closes it, after the JetStream.
 	Engine *engine.Engine
 	Clock  clock.Clock
 	Log    *slog.Logger
-	// Store names the store in which new streams of a kind lie.
+	// Store returns the name of the default store for new streams of a storage type.
 	Store func(api.Storage) string
-	// Domain that the server belongs to; empty: none.
+	// Domain is the server's JetStream domain, or empty.
 	Domain string
-	// LongReplies name domain and account in the reply subjects of deliveries and of flow control.
+	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
 	LongReplies bool
 	// StaticAccounts says that the configuration lists all accounts. Streams of an unknown account are then leftovers,
 	// which health checks report as a warning. Otherwise the account may be one that a resolver fails to find.
@@ -35,122 +40,132 @@ type Options struct {
 	Settings
 }
 
-// Settings may change while JetStream serves.
+// Settings are the options that [JetStream.Configure] can change at run time.
 type Settings struct {
-	// Lax requests may have fields that nobody knows.
+	// Lax accepts API requests with unknown fields.
 	Lax bool
-	// MaxMemory and MaxFile bound what all streams of a kind take, in bytes.
+	// MaxMemory and MaxFile limit the bytes in all streams of a storage type. A negative value means no limit.
 	MaxMemory, MaxFile int64
-	// MaxWindow bounds the window in which duplicates are recognised; 0: no bound.
+	// MaxWindow limits a stream's duplicate window. 0 means no limit.
 	MaxWindow time.Duration
-	// MaxAckPending and MaxRequestBatch bound what consumers may ask for, and MaxConsumers how many of them a
-	// stream has that says nothing about it; 0: no bound.
+	// MaxAckPending and MaxRequestBatch limit what a consumer may configure. MaxConsumers limits the consumers of a
+	// stream that sets no limit itself. 0 means no limit.
 	MaxAckPending, MaxRequestBatch, MaxConsumers int
-	// MaxStreamBatches and MaxBatches bound how many batches of each kind a stream and the server have under way; 0: 50 and 1000 atomic ones,
-	// 1000 and 50000 fast ones.
+	// MaxStreamBatches and MaxBatches limit the open batches of each kind, per stream and per server. 0 selects 50 and
+	// 1,000 atomic batches, and 1,000 and 50,000 fast batches.
 	MaxStreamBatches, MaxBatches int
-	MaxBatchMessages             int           // in an atomic batch; 0: 1000
-	BatchPatience                time.Duration // how long a batch waits for its next message; 0: 10 s
-	// MaxBuffered is how many bytes of messages wait for a stream before it refuses more; 0: 128 MiB. It holds for streams that start.
+	// MaxBatchMessages limits the messages in an atomic batch. 0 selects 1,000.
+	MaxBatchMessages int
+	// BatchPatience is the timeout between two messages of a batch. 0 selects 10 seconds.
+	BatchPatience time.Duration
+	// MaxBuffered is how many bytes may wait in a stream's inbox before it rejects publishes. 0 selects 128 MiB. A
+	// change applies to streams that start afterwards.
 	MaxBuffered int64
-	// MaxRequests and MaxInfos are how many requests to the API may wait, those of the second kind change nothing; 0: no bound.
+	// MaxRequests and MaxInfos limit the waiting API requests: those that write, and those that only read. 0 means no
+	// limit.
 	MaxRequests, MaxInfos int
 }
 
-// JetStream serves streams. It is safe for concurrent use.
+// JetStream serves the streams of a broker. It is safe for concurrent use.
 type JetStream struct {
 	Options
+	env      *env.Server
 	settings atomic.Pointer[Settings]
-	service  *broker.Service // for requests to the API
-	wheel    *clock.Wheel
-	requests queue
-	infos    queue           // requests that change nothing
-	running  context.Context // ends with the serving
-	end      context.CancelFunc
-	asides   sync.WaitGroup // grows with mu held, and not after the end
-	calls    calls          // of all accounts
-	usage    usage          // of all accounts
 
-	fastBatches, atomicBatches atomic.Int64 // under way on all streams
-	staged                     atomic.Int64 // bytes of messages in the atomic ones
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup // background tasks; added to only under mu and before cancel
 
-	dispatcher dispatcher // feeds requests and infos
-	enabling   sync.Mutex // held while an account is enabled, disabled or purged; taken before mu
+	dispatcher            dispatch.Dispatcher
+	writeQueue, readQueue dispatch.Queue
 
-	toldFull [len(usage{})]atomic.Int64 // when, see tellFull
+	// Totals of all accounts.
+	calls      callCounts
+	usage      storageBytes
+	batchUsage batch.Usage
 
-	mu       sync.RWMutex
-	accounts map[string]*account
-	held     map[string][]*engine.Stream // of accounts that are not enabled
-	absent   map[string][]engine.Absent  // by account; does not change
+	fullLoggedAt [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
+
+	enableMu sync.Mutex // held while an account is enabled, disabled or purged
+
+	mu       sync.RWMutex                // guards the maps, which are keyed by account
+	accounts map[string]*account         // enabled accounts
+	unserved map[string][]*engine.Stream // streams of accounts that are not enabled, oldest first
+	noStore  map[string][]engine.Absent  // streams whose store is not configured; constant after Start
 }
 
-// kind is the name of this front among those of the engine.
-const kind = "js"
+// frontendKind identifies JetStream's streams among those of the engine.
+const frontendKind = "js"
 
-// Start serves the API and the streams that the engine has found. Accounts use it from Enable on.
+// Start starts the API. An account can use it, and its stored streams are served, once [JetStream.Enable] is called.
 func Start(o Options) (*JetStream, error) {
 	js := &JetStream{
-		Options: o, wheel: clock.NewWheel(o.Clock),
-		accounts: make(map[string]*account), held: make(map[string][]*engine.Stream), absent: make(map[string][]engine.Absent),
+		Options:  o,
+		env:      &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain},
+		accounts: make(map[string]*account),
+		unserved: make(map[string][]*engine.Stream),
+		noStore:  make(map[string][]engine.Absent),
 	}
-	js.running, js.end = context.WithCancel(context.Background())
+	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.settings.Store(&o.Settings)
 	for _, s := range o.Engine.Found() {
-		if name := s.Name(); name.Kind == kind {
-			js.held[name.Account] = append(js.held[name.Account], s)
+		if name := s.Name(); name.Kind == frontendKind {
+			js.unserved[name.Account] = append(js.unserved[name.Account], s)
 		}
 	}
 	for _, s := range o.Engine.Absent() {
-		if s.Name.Kind == kind {
-			js.absent[s.Name.Account] = append(js.absent[s.Name.Account], s)
+		if s.Name.Kind == frontendKind {
+			js.noStore[s.Name.Account] = append(js.noStore[s.Name.Account], s)
 		}
 	}
-	var err error
-	js.service, err = o.Broker.NewService(broker.ServiceOptions{Name: "jetstream", Handle: js.take, Trace: traceAPI})
+	service, err := o.Broker.NewService(broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI})
 	if err == nil {
-		err = js.service.SubscribeEverywhere(0, apiPrefix+">", apiPrefix+"DIRECT.GET.>", apiPrefix+"CONSUMER.MSG.NEXT.>")
+		js.env.Service = service
+		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
 	}
 	if err != nil {
-		js.wheel.Close()
+		js.env.Wheel.Close()
 		return nil, fmt.Errorf("starting JetStream: %w", err)
 	}
 	return js, nil
 }
 
-// Configure puts other settings into force.
+// Configure replaces the settings.
 func (js *JetStream) Configure(s Settings) { js.settings.Store(&s) }
 
-// Close ends the serving of all streams. What was acknowledged is durable; the engine stays open.
+// CurrentSettings returns the settings given to Start or to the last Configure.
+func (js *JetStream) CurrentSettings() Settings { return *js.settings.Load() }
+
+// Close stops the API and all streams. Every acknowledged message is durable. The engine stays open.
 func (js *JetStream) Close() {
 	js.mu.Lock()
-	js.end()
+	js.cancel()
 	js.mu.Unlock()
-	js.asides.Wait()
-	js.service.Close()
-	js.requests.close()
-	js.infos.close()
+	js.tasks.Wait()
+	js.env.Service.Close()
+	js.writeQueue.Close()
+	js.readQueue.Close()
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	for _, a := range js.accounts {
 		a.close()
 	}
-	js.wheel.Close()
+	js.env.Wheel.Close()
 }
 
-// aside does what takes long while JetStream serves, until the context ends.
-func (js *JetStream) aside(do func(context.Context)) {
+// background starts a long task, which Close cancels and waits for. After Close it does nothing.
+func (js *JetStream) background(task func(context.Context)) {
 	js.mu.Lock()
 	defer js.mu.Unlock()
-	if js.running.Err() == nil {
-		js.asides.Go(func() { do(js.running) })
+	if js.ctx.Err() == nil {
+		js.tasks.Go(func() { task(js.ctx) })
 	}
 }
 
-// Enable lets an account use JetStream within limits, or changes them.
+// Enable lets an account use JetStream and serves its stored streams. For an enabled account it replaces the limits.
 func (js *JetStream) Enable(name string, l AccountLimits) {
-	js.enabling.Lock()
-	defer js.enabling.Unlock()
+	js.enableMu.Lock()
+	defer js.enableMu.Unlock()
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	if a := js.accounts[name]; a != nil {
@@ -159,69 +174,71 @@ func (js *JetStream) Enable(name string, l AccountLimits) {
 	}
 	a := newAccount(js, name, &l)
 	js.accounts[name] = a
-	for _, s := range js.absent[name] {
-		a.miss(s)
-	}
-	for _, e := range js.newest(js.held[name]) {
-		if err := a.adopt(e); err != nil {
-			js.Log.Error("A stream cannot be served", "account", name, "stream", e.Name().Stream, "error", err)
+	for _, e := range js.dropShadowed(js.unserved[name]) {
+		if err := a.recoverStream(e); err != nil {
+			js.Log.Error("Failed to recover a stream", "account", name, "stream", e.Name().Stream, "error", err)
 		}
 	}
-	delete(js.held, name)
+	delete(js.unserved, name)
 }
 
-// newest takes those out of an account's streams, oldest first, whose name a later one has: a restored backup or a store that
-// is back may bring them. They stay in their stores as they are.
-func (js *JetStream) newest(streams []*engine.Stream) []*engine.Stream {
-	named := make(map[engine.Name]*engine.Stream)
+// dropShadowed removes the streams whose name a newer one has, which a restored backup or a reattached store can cause.
+// They stay in their stores untouched.
+func (js *JetStream) dropShadowed(streams []*engine.Stream) []*engine.Stream {
+	newest := make(map[engine.Name]*engine.Stream)
 	for _, e := range streams {
-		if len(e.Config()) > 0 { // else it never became a stream
-			named[e.Name()] = e
+		if !incomplete(e) {
+			newest[e.Name()] = e
 		}
 	}
 	return slices.DeleteFunc(streams, func(e *engine.Stream) bool {
 		name := e.Name()
-		older := len(e.Config()) > 0 && named[name] != e
-		if older {
-			js.Log.Error("A stream is not served: a newer one has its name", "account", name.Account, "stream", name.Stream)
+		shadowed := !incomplete(e) && newest[name] != e
+		if shadowed {
+			js.Log.Error("A stream is not served: a newer one has its name",
+				"account", name.Account, "stream", name.Stream)
 		}
-		return older
+		return shadowed
 	})
 }
 
-// Disable takes JetStream away from an account. Its streams are kept, and are back when it is enabled again.
+// Disable stops serving an account. Its streams are kept, and are served again after the next Enable.
 func (js *JetStream) Disable(name string) {
-	js.enabling.Lock()
-	defer js.enabling.Unlock()
+	js.enableMu.Lock()
+	defer js.enableMu.Unlock()
 	js.mu.Lock()
 	defer js.mu.Unlock()
-	a := js.accounts[name]
-	if a == nil {
-		return
+	if a := js.accounts[name]; a != nil {
+		delete(js.accounts, name)
+		js.setUnservedLocked(name, a.close())
 	}
-	delete(js.accounts, name)
-	js.holdLocked(name, a.close())
 }
 
-// holdLocked sets the streams that are kept for an account that is not enabled.
-func (js *JetStream) holdLocked(name string, streams []*engine.Stream) {
+func (js *JetStream) setUnservedLocked(account string, streams []*engine.Stream) {
 	if len(streams) == 0 {
-		delete(js.held, name)
+		delete(js.unserved, account)
 		return
 	}
-	js.held[name] = streams
+	js.unserved[account] = streams
 }
 
-// Waiting names the accounts that have streams and are not enabled.
+// Waiting returns the sorted names of the accounts that have stored streams and are not enabled.
 func (js *JetStream) Waiting() []string {
 	js.mu.RLock()
 	defer js.mu.RUnlock()
-	return slices.Sorted(maps.Keys(js.held))
+	return slices.Sorted(maps.Keys(js.unserved))
 }
 
-// account returns an account that may use JetStream, or nil.
+// account returns an enabled account, or nil.
 func (js *JetStream) account(name string) *account {
 	js.mu.RLock()
 	defer js.mu.RUnlock()
 	return js.accounts[name]
+}
+
+// sortedAccounts returns the enabled accounts, sorted by name.
+func (js *JetStream) sortedAccounts() []*account {
+	js.mu.RLock()
+	defer js.mu.RUnlock()
+	return slices.SortedFunc(maps.Values(js.accounts), func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 }

@@ -1,131 +1,148 @@
 package jetstream
 
 import (
-	"fmt"
+	"strconv"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// AccountLimits are what an account may use: flat limits, or one set for each number of replicas.
+// AccountLimits are the limits of an account: one set for all streams, or one tier for each number of replicas.
 type AccountLimits struct {
 	api.Limits
-	Tiers map[string]api.Limits // by "R" and the number of replicas; nil: Limits hold
+	// Tiers is keyed by "R" and the number of replicas. If it is nil, Limits applies.
+	Tiers map[string]api.Limits
 }
 
-// tier is the name of the limits for streams with a number of replicas.
+// tier returns the name of the tier for a number of replicas, or "" if the account has no tiers.
 func (l *AccountLimits) tier(replicas int) string {
 	if l.Tiers == nil {
 		return ""
 	}
-	return fmt.Sprintf("R%d", max(replicas, 1))
+	return "R" + strconv.Itoa(max(replicas, 1))
 }
 
-// of returns the limits for streams of a tier.
-func (l *AccountLimits) of(tier string) (api.Limits, error) {
+// forStream returns the limits that apply to a stream.
+func (l *AccountLimits) forStream(c *api.StreamConfig) (api.Limits, error) {
 	if l.Tiers == nil {
 		return l.Limits, nil
 	}
-	limits, ok := l.Tiers[tier]
+	limits, ok := l.Tiers[l.tier(c.Replicas)]
 	if !ok {
 		return limits, api.ErrNoLimits
 	}
 	return limits, nil
 }
 
-// room is a limit of bytes, negative for none, with the error when it is reached.
-type room struct {
-	limit int64
-	err   *api.Error
+// accountStorageLimit returns an account's limit for a storage type, which is negative if there is none.
+func accountStorageLimit(l *api.Limits, storage api.Storage) int64 {
+	if storage == api.MemoryStorage {
+		return l.MaxMemory
+	}
+	return l.MaxStorage
 }
 
-// admit tells why the account may not have a stream with a configuration, which need not be valid. old is the stream
-// that it replaces, nil for a new one.
-func (a *account) admit(c, old *api.StreamConfig) error {
-	l := a.limits.Load()
-	tier := l.tier(c.Replicas)
-	limits, err := l.of(tier)
+// reservation returns the bytes that a stream reserves by setting max_bytes.
+func reservation(c *api.StreamConfig) int64 { return max(c.MaxBytes, 0) }
+
+// checkReservation returns an error if a stream does not fit beside the other streams of the account and the server.
+// The configuration need not be valid yet.
+func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
+	limits, err := a.limits.Load().forStream(c)
 	if err != nil {
 		return err
 	}
-	streams, reserved := a.reserved(c, tier)
-	if old == nil && limits.MaxStreams > 0 && streams >= limits.MaxStreams {
+	others, reserved := a.reservedByOthers(c)
+	switch {
+	case isNew && limits.MaxStreams > 0 && others >= limits.MaxStreams:
 		return api.ErrMaximumStreamsLimit
-	}
-	if limits.MaxConsumers > 0 && c.MaxConsumers > limits.MaxConsumers {
+	case limits.MaxConsumers > 0 && c.MaxConsumers > limits.MaxConsumers:
 		return api.ErrMaximumConsumersLimit
 	}
-	return a.admitBytes(c, &limits, reserved)
+	exceeded := api.ErrStorageResourcesExceeded
+	if c.Storage == api.MemoryStorage {
+		exceeded = api.ErrMemoryResourcesExceeded
+	}
+	wanted := max(c.MaxBytes, 1)
+	if limit := accountStorageLimit(&limits, c.Storage); limit >= 0 && wanted > limit-reserved {
+		return exceeded
+	}
+	if old := a.streamConfig(c.Name); old != nil { // it keeps its reservation, also when it is created again
+		wanted = reservation(c) - reservation(old)
+	}
+	if limit := a.js.storageLimit(c.Storage); limit >= 0 && wanted > 0 && wanted > limit-a.js.reserved(c.Storage) {
+		return exceeded
+	}
+	return nil
 }
 
-// reserved counts the other streams of a tier, and the bytes that those of the same storage have reserved.
-func (a *account) reserved(c *api.StreamConfig, tier string) (streams int, bytes int64) {
+// reservedByOthers counts the other streams in a stream's tier, and the bytes that those of its storage type reserve.
+func (a *account) reservedByOthers(c *api.StreamConfig) (streams int, bytes int64) {
 	l := a.limits.Load()
-	for _, s := range a.all() {
-		other := s.configuration()
-		if s.name == c.Name || l.tier(other.Replicas) != tier {
-			continue
-		}
-		streams++
-		if other.Storage == c.Storage {
-			bytes += max(other.MaxBytes, 0)
+	for _, s := range a.sortedStreams() {
+		if other := s.Config(); s.Name != c.Name && l.tier(other.Replicas) == l.tier(c.Replicas) {
+			streams++
+			if other.Storage == c.Storage {
+				bytes += reservation(other)
+			}
 		}
 	}
 	return streams, bytes
 }
 
-// admitBytes checks what the stream reserves against the account's limit and the server's.
-func (a *account) admitBytes(c *api.StreamConfig, limits *api.Limits, reserved int64) error {
-	settings := a.js.settings.Load()
-	account := room{limits.MaxStorage, api.ErrStorageResourcesExceeded}
-	server := room{settings.MaxFile, api.ErrStorageResourcesExceeded}
-	if c.Storage == api.MemoryStorage {
-		account = room{limits.MaxMemory, api.ErrMemoryResourcesExceeded}
-		server = room{settings.MaxMemory, api.ErrMemoryResourcesExceeded}
+// reserved returns the bytes of a storage type that the streams of all accounts reserve.
+func (js *JetStream) reserved(storage api.Storage) (bytes int64) {
+	for _, a := range js.sortedAccounts() {
+		for _, s := range a.sortedStreams() {
+			if c := s.Config(); c.Storage == storage {
+				bytes += reservation(c)
+			}
+		}
 	}
-	wanted := max(c.MaxBytes, 1)
-	if account.limit >= 0 && wanted > account.limit-reserved {
-		return account.err
-	}
-	if old := a.configuration(c.Name); old != nil { // it has its share, also if it is created again
-		wanted = max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
-	}
-	if server.limit >= 0 && wanted > 0 && wanted > server.limit-a.js.reserved(c.Storage) {
-		return server.err
-	}
-	return nil
+	return bytes
 }
 
-// checkBytes tells whether the account lets a stream, whose configuration is complete, be so large.
-func (a *account) checkBytes(c *api.StreamConfig) error {
-	l := a.limits.Load()
-	limits, err := l.of(l.tier(c.Replicas))
+// checkMaxBytes checks max_bytes of a resolved configuration against the account's limits for a single stream.
+func (a *account) checkMaxBytes(c *api.StreamConfig) error {
+	limits, err := a.limits.Load().forStream(c)
 	if err != nil {
 		return err
 	}
-	most := limits.DiskMaxStreamBytes
+	limit := limits.DiskMaxStreamBytes
 	if c.Storage == api.MemoryStorage {
-		most = limits.MemoryMaxStreamBytes
+		limit = limits.MemoryMaxStreamBytes
 	}
 	switch {
 	case limits.MaxBytesRequired && c.MaxBytes <= 0:
 		return api.ErrStreamMaxBytesRequired
-	case most > 0 && c.MaxBytes > most:
+	case limit > 0 && c.MaxBytes > limit:
 		return api.ErrStreamMaxStreamBytesExceeded
 	}
 	return nil
 }
 
-// reserved is how many bytes the streams of all accounts have reserved in a kind of store.
-func (js *JetStream) reserved(kind api.Storage) int64 {
-	js.mu.RLock()
-	defer js.mu.RUnlock()
-	var bytes int64
-	for _, a := range js.accounts {
-		for _, s := range a.all() {
-			if c := s.configuration(); c.Storage == kind {
-				bytes += max(c.MaxBytes, 0)
-			}
-		}
+// accountLimits returns the account's limits for this stream, or zero limits if its tier has been removed.
+func (s *stream) accountLimits() api.Limits {
+	limits, _ := s.account.limits.Load().forStream(s.Config())
+	return limits
+}
+
+// ConsumerRules returns the limits of the stream, account and server that a consumer's configuration must meet.
+func (s *stream) ConsumerRules() *api.ConsumerPlace {
+	settings := s.js.settings.Load()
+	rules := &api.ConsumerPlace{
+		Stream: s.Config(), MaxAckPending: settings.MaxAckPending, MaxRequestBatch: settings.MaxRequestBatch,
 	}
-	return bytes
+	if limit := s.accountLimits().MaxAckPending; limit > 0 && (rules.MaxAckPending <= 0 || limit < rules.MaxAckPending) {
+		rules.MaxAckPending = limit
+	}
+	return rules
+}
+
+// MaxConsumers returns the lower of the stream's and the account's limit, or a negative number if neither has one.
+func (s *stream) MaxConsumers() int {
+	own := s.Config().MaxConsumers
+	if limit := s.accountLimits().MaxConsumers; limit >= 0 && (own < 0 || limit < own) {
+		return limit
+	}
+	return own
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 )
 
 // Consumers of a later version are kept and shown, and can be deleted.
@@ -27,7 +28,7 @@ func TestOfflineConsumers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.consumers.adoptOne(e); err == nil {
+		if err := s.consumers.Recover(e); err == nil {
 			t.Errorf("%s is served", name)
 		}
 	}
@@ -60,11 +61,11 @@ func TestOfflineStreams(t *testing.T) {
 	js, c := startStreamOf(t, `{"name":"S"}`)
 	find := func(name, document string) {
 		t.Helper()
-		e, err := js.Engine.Create(context.Background(), engine.Name{Kind: kind, Account: "$G", Stream: name}, engine.Settings{Store: "main"}, []byte(document), idle{})
+		e, err := js.Engine.Create(context.Background(), engine.Name{Kind: frontendKind, Account: "$G", Stream: name}, engine.Settings{Store: "main"}, []byte(document), intake.Offline{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := js.account("$G").adopt(e); err == nil {
+		if err := js.account("$G").recoverStream(e); err == nil {
 			t.Errorf("%s is served", document)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 func TestPriorities(t *testing.T) {
@@ -106,7 +107,7 @@ func TestPriorities(t *testing.T) {
 	t.Run("spec 06 #109 lower priority numbers are served first", func(t *testing.T) {
 		c := serve(t, "prioritized", 0)
 		late, a, b := c.pull("C", `{"group":"a","batch":2,"priority":3}`), c.pull("C", `{"group":"a","batch":2}`), c.pull("C", `{"group":"a","batch":2}`)
-		for deadline := time.Now().Add(patience); c.info("C").NumWaiting != 3; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(timeout); c.info("C").NumWaiting != 3; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				c.Fatal("not all requests have come")
 			}
@@ -127,7 +128,7 @@ func TestEndOfAPin(t *testing.T) {
 		c.consumer("C", pinned)
 		c.pull("C", `{"group":"a"}`).expect("s.1")
 		c.consumer("C", `"durable_name":"C"`)
-		if id := c.pull("C", "").expect("s.2").Header.Get(headerPin); id != "" {
+		if id := c.pull("C", "").expect("s.2").Header.Get(wire.HeaderPinID); id != "" {
 			t.Errorf("%s is still pinned", id)
 		}
 	})
@@ -135,7 +136,7 @@ func TestEndOfAPin(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1")
 		c.consumer("C", pinned+`,"priority_timeout":50000000`)
-		unpinned := c.listen(consumerAdvisory + "UNPINNED.S.C")
+		unpinned := c.listen(wire.AdvisoryPrefix + "CONSUMER.UNPINNED.S.C")
 		c.pull("C", `{"group":"a"}`).expect("s.1")
 		unpinned.next()
 	})

@@ -1,147 +1,229 @@
 package jetstream
 
 import (
-	"bytes"
-	"errors"
-	"sync"
-	"time"
+	"cmp"
+	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// batches are the batches of messages that no stream has.
-var batches = sync.Pool{New: func() any { return new(engine.Batch) }}
+// maxAckArena is the largest arena, in bytes, that a publisher keeps between commits.
+const maxAckArena = 64 << 10
 
-// take admits a published message and adds it to the intake. rejection, if not nil, is why it is refused whatever
-// else holds. It runs on the service's goroutine.
-func (s *stream) take(m *broker.Message, rejection error) {
-	s.company.note(m.Connection)
-	f := s.form.Load()
-	fast := bytes.HasSuffix(m.Reply, fastSuffix)
-	if fast && s.fast.restarts(m.Reply) || f.config.AllowSchedules && endsSchedule(m.Header()) {
-		s.flush() // the answer depends on the outcome of earlier messages
+// publisher is the write path of one stream: it turns published messages into write batches, and committed batches into
+// publish acks.
+type publisher struct {
+	stream  *stream
+	window  *intake.Window
+	acks    *wire.PubAcks
+	atomic  *batch.AtomicSet
+	fast    *batch.FastSet
+	backoff inlineBackoff
+
+	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
+	// publish.
+	batch       *engine.Batch       // validated and not submitted; nil if empty
+	ingestQueue []transform.Message // waiting for the ingest transforms
+	traffic     trafficStats
+
+	// Owned by the goroutine on which the engine reports commits.
+	out   []broker.Outgoing
+	arena []byte // subjects, headers and bodies of out; slices of it stay valid when it grows
+}
+
+func newPublisher(s *stream) *publisher {
+	p := &publisher{stream: s, window: intake.NewWindow(), acks: wire.NewPubAcks(s.Name, s.Domain)}
+	options := batch.Options{Env: s.Stream, Acks: p.acks, Usage: &s.js.batchUsage, Limits: s.js.batchLimits}
+	p.fast = batch.NewFastSet(options)
+	p.atomic = batch.NewAtomicSet(options, func(m *engine.Message, h *wire.PublishHeaders) {
+		s.validate(s.Config(), m, h, intake.Published)
+	})
+	return p
+}
+
+func (js *JetStream) batchLimits() batch.Limits {
+	s := js.settings.Load()
+	return batch.Limits{
+		PerStream: s.MaxStreamBatches, PerServer: s.MaxBatches, Messages: s.MaxBatchMessages, Timeout: s.BatchPatience,
 	}
-	if s.intake == nil {
-		s.intake = batches.Get().(*engine.Batch)
+}
+
+// handle accepts one published message from the inbox.
+func (p *publisher) handle(m *broker.Message) {
+	if len(p.ingestQueue) > 0 || p.stream.Broker.Ingests() {
+		p.queueForIngest(m)
+		return
 	}
-	stored := s.intake.Add(m.Subject, m.Header(), m.Body(), m.Reply)
-	var d directions
-	f.normalize(stored, &d)
-	if len(d.batch) > 0 && f.config.AllowAtomic {
+	p.add(m, nil)
+}
+
+// add validates a published message and copies it into the write batch. A rejected message goes through the engine too,
+// so that all publish acks stay in order. rejection, if not nil, rejects it unconditionally.
+func (p *publisher) add(m *broker.Message, rejection error) {
+	p.traffic.notePublish(m.Connection)
+	config := p.stream.config.Load()
+	fast := batch.IsFast(m.Reply)
+	if fast && p.fast.Restarts(m.Reply) || config.AllowSchedules && schedule.MayCancel(m.Header()) {
+		p.submit() // this message's outcome depends on those of earlier ones
+		p.window.Wait()
+	}
+	if p.batch == nil {
+		p.batch = intake.NewBatch()
+	}
+	added := p.batch.Add(m.Subject, m.Header(), m.Body(), m.Reply)
+	var h wire.PublishHeaders
+	config.normalize(added, &h)
+	if len(h.BatchID) > 0 && config.AllowAtomic {
 		if !fast {
-			s.stage(f.config, stored, &d)
+			p.addToAtomic(config.StreamConfig, added, &h)
 			return
 		}
-		d.batch = nil // the reply subject takes precedence
+		h.BatchID = nil // the reply subject takes precedence
 	}
-	stored.Refusals[engine.OnArrival] = rejection
-	s.admit(f.config, stored, &d, routePublish)
+	added.Refusals[engine.OnArrival] = rejection
+	p.stream.validate(config.StreamConfig, added, &h, intake.Published)
 	if fast {
-		s.fast.take(f.config, stored)
+		p.fast.Add(added, config.NoAck)
 	}
-	if f.config.NoAck {
-		stored.Reply = nil
+	if config.NoAck {
+		added.Reply = nil
 	}
 }
 
-// flush hands over the intake and waits until every message so far is answered.
-func (s *stream) flush() {
-	s.hand()
-	s.flight.await()
-}
-
-// stage deals with a message of an atomic batch. When it is the last one, the batch is handed over behind what came before it.
-func (s *stream) stage(c *api.StreamConfig, m *engine.Message, d *directions) {
+// addToAtomic stages a message of an atomic batch. m stays in the write batch only to carry the response. If it commits
+// the atomic batch, that is submitted after the messages that arrived before.
+func (p *publisher) addToAtomic(c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders) {
 	if c.NoAck {
 		m.Reply = nil
 	}
-	complete, err := s.atomic.take(c, m, d)
-	if err != nil {
-		m.Refusals[engine.OnArrival] = err
+	var complete *engine.Batch
+	err := checkSizeAndSeal(c, m)
+	if err != api.ErrStreamSealed && err != api.ErrStreamMessageExceedsMaximum { // other errors fail the whole batch
+		complete, err = p.atomic.Add(m, h)
+	}
+	if m.Refusals[engine.OnArrival] = cmp.Or(err, batch.ErrHandled); complete == nil {
 		return
 	}
-	m.Refusals[engine.OnArrival] = errDealt
-	if complete != nil {
-		m.Reply = nil // the batch has it
-		s.hand()
-		if c.AllowCounter {
-			for i := range complete.messages.Messages {
-				s.totals.prepare(s.js.running, complete.messages.Messages[i].Subject)
-			}
+	m.Reply = nil // the last message of the atomic batch has it
+	p.submit()
+	if c.AllowCounter {
+		for i := range complete.Messages {
+			p.stream.counters.Preload(p.stream.js.ctx, complete.Messages[i].Subject)
 		}
-		s.flight.enter(complete.messages)
-		s.engine.Append(complete.messages)
 	}
+	p.append(complete)
 }
 
-// drained hands over what came together.
-func (s *stream) drained() {
-	s.ingest()
-	if s.intake != nil && s.suitsHere() {
-		s.handHere(func() {})
+// drained runs when the inbox has no more messages for now.
+func (p *publisher) drained() {
+	p.runIngest()
+	if p.batch != nil && p.canCommitInline() {
+		p.commitInline(func() {})
 		return
 	}
-	s.hand()
+	p.submit()
 }
 
-// hereMost is the most that a batch weighs which the service's goroutine stores itself. Those who send more do not wait for each
-// acknowledgement, and what they send next is better decided while the disk is at work.
-const hereMost = 48 << 10
-
-// suitsHere tells whether the service's goroutine sees what came together through to its acknowledgements, which saves waking two others. It does
-// where it has nothing else to do: what is published meanwhile has to wait for the next sync anyway, but consumers need not.
-func (s *stream) suitsHere() bool {
-	return !s.service.Behind() && s.company.undisturbed() && weight(s.intake) <= hereMost && s.tolerance.lasts(s.now())
-}
-
-// suitsNow tells whether a message that is all its client has sent is dealt with on the client's goroutine, which waits for the
-// acknowledgement anyway. That is neither done where others have to be asked first, nor while the store is slow, as the client may send
-// something else meanwhile. Where several publish, what comes from them at a time is better stored at a time.
-func (s *stream) suitsNow(m *broker.Message) bool {
-	return m.Tag == tagPublish && s.company.alone(m.Connection) && len(m.Reply) > 0 && !s.broker.Ingests() && !s.configuration().AllowCounter &&
-		s.flight.free(len(m.Payload)+len(m.Subject)+len(m.Reply)+messageOverhead) && s.tolerance.lasts(s.now())
-}
-
-// takeNow deals with such a message.
-func (s *stream) takeNow(m *broker.Message, release func()) {
-	if s.take(m, nil); s.intake == nil { // it completed a batch
-		release()
-		return
-	}
-	s.handHere(release)
-}
-
-// handHere is hand for a goroutine that waits for the store. It calls release as soon as others may take messages.
-func (s *stream) handHere(release func()) {
-	b, began := s.intake, s.now()
-	s.intake = nil
-	s.flight.enter(b)
-	s.engine.AppendHere(b, release)
-	s.tolerance.note(began, time.Duration(s.now()-began))
-}
-
-// hand gives the engine what came and is not appended yet.
-func (s *stream) hand() {
-	if b := s.intake; b != nil {
-		s.intake = nil
-		s.flight.enter(b)
-		s.engine.Append(b)
+// submit hands the write batch to the engine, if there is one.
+func (p *publisher) submit() {
+	if b := p.batch; b != nil {
+		p.batch = nil
+		p.append(b)
 	}
 }
 
-// refusalOf is the error that publishers are told.
-func refusalOf(err error) *api.Error {
-	var sequence *engine.LastSequenceError
-	var id *engine.LastIDError
-	switch {
-	case errors.As(err, &sequence):
-		return api.ErrStreamWrongLastSequence.With(sequence.Last)
-	case errors.As(err, &id):
-		return api.ErrStreamWrongLastMsgID.With(id.Last)
-	case errors.Is(err, engine.ErrDuplicate):
-		return api.ErrAtomicPublishContainsDuplicateMessage
+// append hands a validated batch to the engine, after waiting for room in the window. Any goroutine may call it.
+func (p *publisher) append(b *engine.Batch) {
+	p.window.Acquire(b)
+	p.stream.engine.Append(b)
+}
+
+// committed sends the publish acks and republished messages of committed batches, and reports each outcome to the
+// feature that tagged the message.
+func (p *publisher) committed(batches []*engine.Batch) {
+	s, config := p.stream, p.stream.config.Load()
+	for _, b := range batches {
+		for i := range b.Messages {
+			m := &b.Messages[i]
+			if stored := m.Outcome.Time != 0; stored {
+				if config.republishMapping != nil {
+					p.out, p.arena = config.appendRepublished(p.out, p.arena, m)
+				}
+				if config.AllowSchedules {
+					s.scheduler.Stored(m)
+				}
+			}
+			p.respond(m)
+		}
 	}
-	return clientError(err, api.ErrStreamStoreFailed)
+	if len(p.out) > 0 {
+		s.Send(s.service, p.out)
+	}
+	clear(p.out)
+	p.out, p.arena = p.out[:0], p.arena[:0]
+	if cap(p.arena) > maxAckArena {
+		p.arena = nil
+	}
+	p.window.Release(len(batches))
+	for _, b := range batches {
+		intake.Recycle(b)
+	}
+}
+
+// respond adds the responses to one committed message to p.out.
+func (p *publisher) respond(m *engine.Message) {
+	switch tag := m.Tag.(type) {
+	case *batch.Fast:
+		p.fast.Committed(tag, m, &p.out)
+	case *batch.Atomic:
+		if len(m.Reply) > 0 {
+			p.out = append(p.out, p.atomic.Response(tag, m))
+		}
+	case *schedule.Entry:
+		p.stream.scheduler.Committed(tag, m.Outcome.Err)
+	case *mirror.Tag:
+		tag.Committed(m.Outcome.Err)
+	default:
+		if len(m.Reply) == 0 {
+			return
+		}
+		start := len(p.arena)
+		if m.Outcome.Err != batch.ErrHandled { // a staged message gets an empty response
+			p.arena = p.acks.Append(p.arena, m)
+		}
+		p.out = append(p.out, broker.Outgoing{Subject: m.Reply, Body: slices.Clip(p.arena[start:])})
+	}
+}
+
+// appendRepublished appends the republished form of a stored message to out, if the republish mapping applies to it.
+// The new subject and header are appended to arena.
+func (c *compiledConfig) appendRepublished(
+	out []broker.Outgoing, arena []byte, m *engine.Message,
+) ([]broker.Outgoing, []byte) {
+	start := len(arena)
+	arena, ok := c.republishMapping.Append(arena, m.Subject)
+	if !ok {
+		return out, arena
+	}
+	republished := broker.Outgoing{Subject: slices.Clip(arena[start:]), Body: m.Body}
+	start = len(arena)
+	w := header.Extend(arena, m.Header)
+	wire.AddStoredAt(&w, c.Name, m.Subject, m.Outcome.Seq, m.Outcome.Time)
+	w.AddUint(wire.HeaderLastSequence, m.Outcome.Previous)
+	if c.Republish.HeadersOnly {
+		w.AddUint(wire.HeaderMsgSize, uint64(len(m.Body)))
+		republished.Body = nil
+	}
+	arena = w.End()
+	republished.Header = slices.Clip(arena[start:])
+	return append(out, republished), arena
 }

@@ -34,7 +34,7 @@ func TestPull(t *testing.T) {
 		c := serve(t, 0, "")
 		c.consumer("P", `"deliver_subject":"to"`)
 		c.pull("P", "").expect("409 Consumer is push based")
-		if _, err := c.pull("none", "").NextMsg(patience); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := c.pull("none", "").NextMsg(timeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("an unknown consumer: %v", err)
 		}
 	})
@@ -137,8 +137,8 @@ func TestPull(t *testing.T) {
 		}
 		c.Flush()
 		c.store("s.1", "s.2")
-		if p := position(t, there.expect("s.1")); p.attempts != 1 {
-			t.Errorf("delivered %d times", p.attempts)
+		if p := metadata(t, there.expect("s.1")); p.Deliveries != 1 {
+			t.Errorf("delivered %d times", p.Deliveries)
 		}
 		there.expect("s.2")
 	})
@@ -170,7 +170,7 @@ func TestPull(t *testing.T) {
 		}
 		in.expect("412 Required Api Level")
 		next.Subject = "$JS.API.CONSUMER.INFO.S.C"
-		m, err := c.RequestMsg(next, patience)
+		m, err := c.RequestMsg(next, timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -185,9 +185,9 @@ func TestPull(t *testing.T) {
 		m := in.expect("s.1")
 		in.expect("s.2")
 		in.nothing()
-		c.answer(m, "-NAK")
+		c.ack(m, "-NAK")
 		in.expect("s.1")
-		c.answer(m, "")
+		c.ack(m, "")
 		in.expect("s.3")
 		in.nothing()
 	})
@@ -211,7 +211,7 @@ func TestWhatDoesNotFitBehindARedeliveryIsNotPending(t *testing.T) {
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
 	c.store(subjects(3)...)
-	c.answer(c.pull("C", "").expect("s.1"), "-NAK")
+	c.ack(c.pull("C", "").expect("s.1"), "-NAK")
 	c.pull("C", `{"batch":3,"max_bytes":1}`).expect("409 Message Size Exceeds MaxBytes 3 1")
 	if i := c.info("C"); i.NumAckPending != 1 || i.NumPending != 2 {
 		t.Errorf("%+v", i)

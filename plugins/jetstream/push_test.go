@@ -2,18 +2,20 @@ package jetstream
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 func TestPush(t *testing.T) {
 	t.Parallel()
 	serve := func(t *testing.T, messages int, config string) client {
-		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		_, c := startManualStream(t)
 		c.store(subjects(messages)...)
 		if config != "" {
 			c.consumer("C", `"durable_name":"C","deliver_subject":"to.me"`+config)
@@ -22,11 +24,7 @@ func TestPush(t *testing.T) {
 	}
 	bound := func(c client, want bool) {
 		c.Helper()
-		for deadline := time.Now().Add(patience); c.info("C").PushBound != want; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				c.Fatalf("it is not so that bound is %v", want)
-			}
-		}
+		c.await(fmt.Sprint("push_bound to be ", want), 0, func() bool { return c.info("C").PushBound == want })
 	}
 	t.Run("spec 06 #96 literal subscription activates push delivery", func(t *testing.T) {
 		c := serve(t, 2, `,"ack_policy":"explicit"`)
@@ -62,14 +60,16 @@ func TestPush(t *testing.T) {
 	t.Run("spec 06 #97 unsubscribe suspends push delivery", func(t *testing.T) {
 		c := serve(t, 1, `,"ack_policy":"explicit","idle_heartbeat":100000000`)
 		in := c.listen("to.me")
-		in.expect("s.1", "100 Idle Heartbeat 1 1")
+		in.expect("s.1")
+		in.expectAdvancing("100 Idle Heartbeat 1 1")
 		if err := in.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
 		bound(c, false)
 		all := c.listen("to.>")
 		c.store("s.2")
-		time.Sleep(200 * time.Millisecond)
+		c.clock.Advance(200 * time.Millisecond)
+		c.info("C") // the consumer has run since
 		all.nothing()
 		c.listen("to.me").expect("s.2")
 		c.wantState(2, 0, 2, 0)
@@ -77,7 +77,7 @@ func TestPush(t *testing.T) {
 	t.Run("spec 06 #98 deliver subject changes only when unbound", func(t *testing.T) {
 		c := serve(t, 3, `,"ack_policy":"explicit"`)
 		in := c.listen("to.me")
-		c.answer(in.expect("s.1"), "")
+		c.ack(in.expect("s.1"), "")
 		in.expect("s.2", "s.3")
 		const next = `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","deliver_subject":"to.you"}}`
 		c.refused("CONSUMER.CREATE.S.C", next, api.ErrConsumerNameExist)
@@ -87,7 +87,7 @@ func TestPush(t *testing.T) {
 		}
 		bound(c, false)
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","deliver_subject":"to.you"`)
-		if p := position(t, you.expect("s.2")); p.attempts != 2 || p.consumer != 4 {
+		if p := metadata(t, you.expect("s.2")); p.Deliveries != 2 || p.ConsumerSeq != 4 {
 			t.Errorf("%+v", p)
 		}
 		you.expect("s.3")
@@ -95,7 +95,9 @@ func TestPush(t *testing.T) {
 	t.Run("spec 06 #99 idle heartbeats carry positions", func(t *testing.T) {
 		c := serve(t, 1, `,"flow_control":true,"idle_heartbeat":100000000,"headers_only":false`)
 		in := c.listen("to.me")
-		if m := in.expect("s.1", "100 Idle Heartbeat 1 1", "100 Idle Heartbeat 1 1"); m.Header.Get(headerStalled) != "" {
+		in.expect("s.1")
+		m := in.expectAdvancing("100 Idle Heartbeat 1 1", "100 Idle Heartbeat 1 1")
+		if m.Header.Get(wire.HeaderStalled) != "" {
 			t.Errorf("stalled: %v", m.Header)
 		}
 	})
@@ -103,7 +105,7 @@ func TestPush(t *testing.T) {
 		c := serve(t, 0, `,"flow_control":true,"idle_heartbeat":100000000`)
 		body := make([]byte, 100<<10)
 		for range 30 {
-			if _, err := c.Request("s.1", body, patience); err != nil {
+			if _, err := c.Request("s.1", body, timeout); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -112,7 +114,12 @@ func TestPush(t *testing.T) {
 		messages := 0
 		stalled := func() (at string) {
 			for {
-				m := in.next()
+				var m *nats.Msg
+				if messages < 21 { // they fill the window without any time passing
+					m = in.next()
+				} else {
+					m = in.advanceUntilNext(c.clock)
+				}
 				switch {
 				case len(m.Data) > 0:
 					messages++
@@ -121,8 +128,8 @@ func TestPush(t *testing.T) {
 					if want := "100 FlowControl Request"; line(m) != want || messages != 11 {
 						t.Errorf("%s after %d messages", line(m), messages)
 					}
-				case m.Header.Get(headerStalled) != "":
-					return m.Header.Get(headerStalled)
+				case m.Header.Get(wire.HeaderStalled) != "":
+					return m.Header.Get(wire.HeaderStalled)
 				}
 			}
 		}
@@ -148,27 +155,27 @@ func TestPush(t *testing.T) {
 		c := serve(t, 0, "")
 		body := make([]byte, 100<<10)
 		for range 13 {
-			if _, err := c.Request("s.1", body, patience); err != nil {
+			if _, err := c.Request("s.1", body, timeout); err != nil {
 				t.Fatal(err)
 			}
 		}
 		c.consumer("C", `"deliver_subject":"to.me","rate_limit_bps":8192000`)
-		begun := time.Now()
+		begun := c.clock.Now()
 		in := c.listen("to.me")
 		for range 13 {
-			in.next()
+			in.advanceUntilNext(c.clock)
 		}
-		if elapsed := time.Since(begun); elapsed < 250*time.Millisecond {
+		if elapsed := c.clock.Now().Sub(begun); elapsed < 250*time.Millisecond {
 			t.Errorf("13 messages came within %v", elapsed)
 		}
 
 		c = serve(t, 1, "")
-		time.Sleep(300 * time.Millisecond)
+		c.clock.Advance(300 * time.Millisecond)
 		c.store("s.2")
 		c.consumer("C", `"deliver_subject":"to.me","replay_policy":"original"`)
-		begun = time.Now()
-		c.listen("to.me").expect("s.1", "s.2")
-		if elapsed := time.Since(begun); elapsed < 250*time.Millisecond {
+		begun = c.clock.Now()
+		c.listen("to.me").expectAdvancing("s.1", "s.2")
+		if elapsed := c.clock.Now().Sub(begun); elapsed < 250*time.Millisecond {
 			t.Errorf("it came after %v", elapsed)
 		}
 	})
@@ -182,12 +189,12 @@ func TestFlowControlAcks(t *testing.T) {
 		c.consumer("C", `"ack_policy":"flow_control","deliver_subject":"to.me","max_ack_pending":3`)
 		in := c.listen("to.me")
 		m := in.expect("s.1", "s.2", "s.3")
-		if _, err := c.Request(m.Reply, nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := c.Request(m.Reply, nil, timeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("somebody listens to acknowledgements: %v", err)
 		}
 		request := in.expect("100 FlowControl Request")
 		c.wantState(3, 0, 3, 0)
-		answer := nats.Msg{Subject: request.Reply, Header: nats.Header{headerLastConsumer: {"2"}, headerLastStream: {"2"}}}
+		answer := nats.Msg{Subject: request.Reply, Header: nats.Header{wire.HeaderLastConsumer: {"2"}, wire.HeaderLastStream: {"2"}}}
 		if err := c.PublishMsg(&answer); err != nil {
 			t.Fatal(err)
 		}

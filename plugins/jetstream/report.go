@@ -1,30 +1,28 @@
 package jetstream
 
 import (
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// Detail says what a report has beside sums. Consumers need streams.
+// Detail selects what a report contains besides totals. Consumers implies Streams.
 type Detail struct {
 	Streams, Consumers bool
-	Hidden             bool // those consumers too that mirrors and sources of others copy by
+	Hidden             bool // also the direct consumers of mirrors and sources
 	Configurations     bool
 }
 
-// AccountReport is what an account does with JetStream.
+// AccountReport describes an account's use of JetStream.
 type AccountReport struct {
 	Name     string
 	Usage    api.Usage
 	Calls    api.Calls
 	Messages uint64
-	Streams  []StreamReport // by name
+	Streams  []StreamReport // sorted by name
 }
 
-// StreamReport is a stream as those who run the server see it (monitoring, jsz).
+// StreamReport describes a stream in the format of the monitoring endpoint /jsz.
 type StreamReport struct {
 	Name      string              `json:"name"`
 	Created   time.Time           `json:"created"`
@@ -37,15 +35,9 @@ type StreamReport struct {
 	Sources   []*api.SourceInfo   `json:"sources,omitempty"`
 }
 
-// Report tells what accounts do, by name.
+// Report describes the enabled accounts, sorted by name.
 func (js *JetStream) Report(d Detail) []AccountReport {
-	js.mu.RLock()
-	accounts := make([]*account, 0, len(js.accounts))
-	for _, a := range js.accounts {
-		accounts = append(accounts, a)
-	}
-	js.mu.RUnlock()
-	slices.SortFunc(accounts, func(a, b *account) int { return strings.Compare(a.name, b.name) })
+	accounts := js.sortedAccounts()
 	reports := make([]AccountReport, len(accounts))
 	for i, a := range accounts {
 		reports[i] = a.report(d)
@@ -56,8 +48,8 @@ func (js *JetStream) Report(d Detail) []AccountReport {
 func (a *account) report(d Detail) AccountReport {
 	r := AccountReport{Name: a.name, Calls: api.Calls{Total: a.calls.total.Load(), Errors: a.calls.errors.Load()}}
 	r.Usage.Limits = a.limits.Load().Limits
-	for _, s := range a.all() {
-		s.addTo(&r.Usage)
+	for _, s := range a.sortedStreams() {
+		s.addUsage(&r.Usage)
 		r.Messages += s.engine.State().Messages
 		if d.Streams || d.Consumers {
 			r.Streams = append(r.Streams, s.report(d))
@@ -69,7 +61,7 @@ func (a *account) report(d Detail) AccountReport {
 func (s *stream) report(d Detail) StreamReport {
 	info := s.info()
 	r := StreamReport{
-		Name: s.name, Created: info.Created, Cluster: &api.ClusterInfo{Leader: s.broker.Name()}, State: info.State,
+		Name: s.Name, Created: info.Created, Cluster: &api.ClusterInfo{Leader: s.Broker.Name()}, State: info.State,
 		Mirror: info.Mirror, Sources: info.Sources,
 	}
 	if d.Configurations {
@@ -78,25 +70,34 @@ func (s *stream) report(d Detail) StreamReport {
 	if !d.Consumers {
 		return r
 	}
-	for _, c := range s.consumers.all() {
-		about := c.info()
+	for _, c := range s.consumers.All() {
+		info := c.Info()
 		if !d.Configurations {
-			about.Config = nil
+			info.Config = nil
 		}
 		switch {
-		case !c.hidden:
-			r.Consumers = append(r.Consumers, about)
+		case !c.Hidden():
+			r.Consumers = append(r.Consumers, info)
 		case d.Hidden:
-			r.Hidden = append(r.Hidden, about)
+			r.Hidden = append(r.Hidden, info)
 		}
 	}
 	return r
 }
 
-// Calls counts the requests to the API that were answered, of all accounts.
+// Calls counts the API responses of all accounts.
 func (js *JetStream) Calls() api.Calls {
 	return api.Calls{Level: api.Level, Total: js.calls.total.Load(), Errors: js.calls.errors.Load()}
 }
 
-// InForce are the settings by now.
-func (js *JetStream) InForce() Settings { return *js.settings.Load() }
+// QueueState counts the API requests that wait in a queue and those that are being processed.
+type QueueState struct{ Waiting, Working int }
+
+// Queues returns the state of the two API queues, under the names that nats-server gives them.
+func (js *JetStream) Queues() map[string]QueueState {
+	writes, reads := js.dispatcher.Stats(&js.writeQueue), js.dispatcher.Stats(&js.readQueue)
+	return map[string]QueueState{
+		"JetStream API queue":      {writes.Waiting, writes.Running},
+		"JetStream API info queue": {reads.Waiting, reads.Running},
+	}
+}

@@ -3,118 +3,182 @@ package jetstream
 import (
 	"bytes"
 	"context"
-	"strconv"
+	"encoding/json"
+	"errors"
 	"strings"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
-// apiPrefix begins the subjects of the API.
-const apiPrefix = "$JS.API."
-
-// request is a request to the API.
+// request is one API request. Its context ends when JetStream closes.
 type request struct {
 	context.Context
-	js      *JetStream
-	account *account // who asks; nil if that account does not use JetStream
-	from    string   // the account's name
-	client  uint64   // number of the connection, 0 if there is none
-	subject string
-	args    []string // tokens of the subject that stand where the endpoint has wildcards
-	header  []byte
-	body    []byte
-	reply   string
-	told    []byte // the header block of the answer, nil for none
-	// afterwards, if not nil, is called when the answer was sent.
-	afterwards func()
+	js          *JetStream
+	accountName string
+	account     *account // nil if JetStream is not enabled for it
+	connection  uint64   // 0 for a request from inside the server
+
+	subject, reply string
+	args           []string // see endpoint.args
+	header, body   []byte
+
+	// Set by handlers.
+	responseHeader []byte
+	afterResponse  func() // called once the response is sent
 }
 
-// take gets a message to the API, on the service's goroutine.
-func (js *JetStream) take(m *broker.Message) {
+// callCounts counts API responses.
+type callCounts struct{ total, errors atomic.Uint64 }
+
+func (c *callCounts) add(failed bool) {
+	c.total.Add(1)
+	if failed {
+		c.errors.Add(1)
+	}
+}
+
+// handle queues an API request. It runs on the goroutine of the API service.
+func (js *JetStream) handle(m *broker.Message) {
 	name := string(m.Subject)
-	e := endpointFor(strings.TrimPrefix(name, apiPrefix))
+	operation := strings.TrimPrefix(name, wire.APIPrefix)
+	e := findEndpoint(operation)
 	if e == nil {
-		return // who asks finds out by waiting
+		return // the client times out
 	}
 	r := &request{
-		js: js, account: js.account(m.Account), from: m.Account, client: m.Connection,
-		subject: name, args: e.args(strings.TrimPrefix(name, apiPrefix)),
-		header: bytes.Clone(m.Header()), body: bytes.Clone(m.Body()), reply: string(m.Reply),
+		js: js, accountName: m.Account, account: js.account(m.Account), connection: m.Connection,
+		subject: name, reply: string(m.Reply), args: e.args(operation),
+		header: bytes.Clone(m.Header()), body: bytes.Clone(m.Body()),
 	}
-	if r.account == nil && js.Broker.Takes(m.Account, apiPrefix+">") {
-		r.leave()
-		return
+	switch {
+	case r.account == nil && js.Broker.Takes(m.Account, wire.APIPrefix+">"):
+		r.leaveToExporter()
+	case !e.systemOnly || r.accountName == js.Broker.SystemAccount():
+		r.enqueue(e)
 	}
-	if e.system && r.from != js.Broker.SystemAccount() {
-		return
+}
+
+// leaveToExporter handles a request of an account that imports some of the API and has no JetStream itself. For a
+// subject that is not imported it responds "no responders": clients go on after that, where an error would stop them.
+func (r *request) leaveToExporter() {
+	if !r.js.Broker.Takes(r.accountName, r.subject) {
+		r.respond(header.AppendStatus(nil, "503"), nil)
 	}
-	settings := js.settings.Load()
-	queue, most := &js.requests, settings.MaxRequests
-	if e.reads {
-		queue, most = &js.infos, settings.MaxInfos
+}
+
+func (r *request) enqueue(e *endpoint) {
+	js, settings := r.js, r.js.settings.Load()
+	queue, limit := &js.writeQueue, settings.MaxRequests
+	if e.access == readsAccount || e.access == readsStream && !e.slow {
+		queue, limit = &js.readQueue, settings.MaxInfos
 	}
-	dropped := js.dispatcher.submit(&job{queue: queue, locks: r.orderLocks(e), work: func(ctx context.Context) {
+	job := &dispatch.Job{Queue: queue, Locks: dispatch.Locks(r.connection, r.accountName, r.arg(0), e.access)}
+	job.Run = func(ctx context.Context) {
 		r.Context = ctx
 		r.serve(e)
-	}}, most)
-	if dropped > 0 {
-		js.Log.Warn("Requests to the API came faster than they were answered, and were dropped", "requests", dropped)
-		js.tell(js.Broker.SystemAccount(), advisorySubject+"API.LIMIT_REACHED", func() any {
-			return &api.LimitAdvisory{Advisory: js.advisory(advisoryType + "api_limit_reached"), Server: js.Broker.Name(), Dropped: dropped}
+	}
+	if dropped := js.dispatcher.Submit(job, limit); dropped > 0 {
+		js.Log.Warn("The JetStream API queue is full; waiting requests were dropped", "requests", dropped)
+		js.env.PublishEvent(js.Broker.SystemAccount(), wire.AdvisoryPrefix+"API.LIMIT_REACHED", func() any {
+			advisory := js.env.NewAdvisory("api_limit_reached")
+			return &api.LimitAdvisory{Advisory: advisory, Server: js.Broker.Name(), Dropped: dropped}
 		})
 	}
 }
 
-// noResponders is what requesters are told if there is nobody to answer.
-const noResponders = "NATS/1.0 503" + crlf + crlf
-
-// leave has a request of an account that imports the API, or some of it, answered by its exporter, as if there were nobody
-// here: clients go on then where an error would stop them.
-func (r *request) leave() {
-	if r.reply == "" || r.js.Broker.Takes(r.from, r.subject) {
+// serve runs the handler, responds, and publishes the audit advisory.
+func (r *request) serve(e *endpoint) {
+	var response api.Answer
+	if r.accountName == r.js.Broker.SystemAccount() && e.pattern != "INFO" && !e.systemOnly {
+		response = errorResponse("system", api.ErrNotEnabledForAccount)
+	} else if response = e.handle(r); response == nil {
 		return
 	}
-	batch := []broker.Outgoing{{Subject: []byte(r.reply), Header: []byte(noResponders)}}
-	if err := r.js.service.Send(r.from, batch); err != nil {
-		r.js.Log.Debug("A request could not be refused", "subject", r.subject, "error", err)
+	text, err := json.Marshal(response)
+	if err != nil {
+		r.js.Log.Error("Failed to encode an API response", "subject", r.subject, "error", err)
+		return
+	}
+	failed := response.Head().Error != nil
+	counted := !e.quiet || failed
+	if counted { // before the response, so that the client's next request sees it counted
+		r.js.calls.add(failed)
+		if r.account != nil {
+			r.account.calls.add(failed)
+		}
+	}
+	r.respond(r.responseHeader, text)
+	if r.afterResponse != nil {
+		r.afterResponse()
+	}
+	if counted {
+		r.audit(text)
 	}
 }
 
-// decode reads the body.
-func (r *request) decode(into any) error {
-	return api.Decode(r.body, !r.js.settings.Load().Lax, into)
+func (r *request) respond(block, body []byte) {
+	if r.reply == "" {
+		return
+	}
+	response := []broker.Outgoing{{Subject: []byte(r.reply), Header: block, Body: body}}
+	if err := r.js.env.Service.Send(r.accountName, response); err != nil && !errors.Is(err, broker.ErrClosed) {
+		r.js.Log.Debug("Failed to send an API response", "subject", r.subject, "error", err)
+	}
 }
 
-// options reads a body that may say nothing, or something else.
-func (r *request) options(into any) error {
+func (r *request) audit(response []byte) {
+	r.js.env.PublishEvent(r.accountName, wire.AdvisoryPrefix+"API", func() any {
+		return &api.AuditAdvisory{
+			Advisory: r.js.env.NewAdvisory("api_audit"), Server: r.js.Broker.Name(), Client: r.clientInfo(),
+			Subject: r.subject, Request: string(r.body), Response: string(response),
+		}
+	})
+}
+
+func (r *request) clientInfo() *api.ClientInfo {
+	return r.js.env.ClientInfo(r.connection, r.accountName)
+}
+
+// arg returns an argument from the subject, or "" if the subject has fewer.
+func (r *request) arg(i int) string {
+	if i < len(r.args) {
+		return r.args[i]
+	}
+	return ""
+}
+
+func (r *request) decode(into any) error { return api.Decode(r.body, !r.js.settings.Load().Lax, into) }
+
+// decodeOptional is decode for an operation that ignores a body which is not a JSON object.
+func (r *request) decodeOptional(into any) error {
 	if !api.Optional(r.body) {
 		return nil
 	}
 	return r.decode(into)
 }
 
-// stream returns the stream that the first argument names.
-func (r *request) stream() (*stream, error) { return r.account.stream(r.args[0]) }
-
-// admissible tells why nobody looks at the request.
-func (r *request) admissible() error {
-	if tooNew(r.header) {
-		return api.ErrRequiredAPILevel
+// decodeRequired is decode for an operation that rejects an empty body.
+func (r *request) decodeRequired(into any) error {
+	if api.Blank(r.body) {
+		return api.ErrBadRequest
 	}
-	if r.account == nil {
-		return api.ErrNotEnabledForAccount
-	}
-	return nil
+	return r.decode(into)
 }
 
-// tooNew reports whether a request needs another level of the API than this.
-func tooNew(header []byte) bool {
-	value, found := headerValue(header, "Nats-Required-Api-Level")
-	if !found {
-		return false
+// stream returns the stream that the subject names.
+func (r *request) stream() (*stream, error) { return r.account.stream(r.arg(0)) }
+
+// consumer returns the consumer that the subject names.
+func (r *request) consumer() (*consumer.Consumer, error) {
+	s, err := r.stream()
+	if err != nil {
+		return nil, err
 	}
-	level, err := strconv.Atoi(subject.View(value))
-	return err != nil || level > api.Level
+	return s.consumers.Get(r.arg(1))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -17,16 +18,16 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 )
 
-// shelf is the one store of a test, as a server would have it.
-type shelf struct {
+// testStores holds the one store of a test.
+type testStores struct {
 	enginetest.Shelf
-	behind func(storage.Store) storage.Store // what the engine sees of it; nil: itself
+	wrap func(storage.Store) storage.Store // wraps the store; may be nil
 }
 
-func (s shelf) Open(ctx context.Context, name string) (engine.Session, error) {
+func (s testStores) Open(ctx context.Context, name string) (engine.Session, error) {
 	session, err := s.Shelf.Open(ctx, name)
-	if s.behind != nil {
-		session.Store = s.behind(session.Store)
+	if s.wrap != nil {
+		session.Store = s.wrap(session.Store)
 	}
 	return session, err
 }
@@ -38,33 +39,35 @@ func startStream(t testing.TB, config string) client {
 	return c
 }
 
-// startStreamOf is startStream for who needs what serves it, too.
+// startStreamOf is startStream for tests that also need the JetStream.
 func startStreamOf(t testing.TB, config string) (*JetStream, client) {
 	t.Helper()
-	return startStreamBehind(t, config, nil)
+	return startStreamWrapped(t, config, nil)
 }
 
-// startStreamBehind is startStreamOf with something between the stream and its store.
-func startStreamBehind(t testing.TB, config string, behind func(storage.Store) storage.Store) (*JetStream, client) {
+// startStreamWrapped is startStreamOf with a wrapper around the store.
+func startStreamWrapped(t testing.TB, config string, wrap func(storage.Store) storage.Store) (*JetStream, client) {
 	t.Helper()
-	return startStreamOn(t, config, memory.Driver{}, "{}", behind)
+	return startStreamOn(t, config, memory.Driver{}, "{}", wrap)
 }
 
-// startStreamOn is startStreamBehind with any driver. When the test ends, its command log is replayed.
-func startStreamOn(t testing.TB, config string, driver storage.Driver, settings string, behind func(storage.Store) storage.Store) (*JetStream, client) {
+// startStreamOn is startStreamWrapped with any driver. When the test ends, its command log is replayed.
+func startStreamOn(
+	t testing.TB, config string, driver storage.Driver, settings string, wrap func(storage.Store) storage.Store,
+) (*JetStream, client) {
 	t.Helper()
-	return startStreamWithClock(t, clock.System(), config, driver, settings, behind)
+	return startStreamWithClock(t, clock.System(), config, driver, settings, wrap)
 }
 
 // startStreamWithClock is startStreamOn with any clock.
 func startStreamWithClock(
 	t testing.TB, now clock.Clock, config string, driver storage.Driver, settings string,
-	behind func(storage.Store) storage.Store,
+	wrap func(storage.Store) storage.Store,
 ) (*JetStream, client) {
 	t.Helper()
 	ctx := context.Background()
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	stores := shelf{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, behind}
+	stores := testStores{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, wrap}
 	b := brokertest.Start(t, broker.Options{})
 	e, err := engine.Open(ctx, engine.Options{Stores: stores, Clock: now, Log: log})
 	if err != nil {
@@ -84,7 +87,8 @@ func startStreamWithClock(
 		}
 	})
 	js.Enable("$G", AccountLimits{Limits: api.Unlimited()})
-	c := client{t, natsgo.Connect(t, "nats://"+b.Addr().String())}
+	c := client{TB: t, Conn: natsgo.Connect(t, "nats://"+b.Addr().String())}
+	c.clock, _ = now.(*clocktest.Manual)
 	var r api.StreamResponse
 	if c.call("STREAM.CREATE.S", config, &r); r.Error != nil {
 		t.Fatal(r.Error)

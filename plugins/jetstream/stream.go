@@ -2,180 +2,149 @@ package jetstream
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/counter"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
 )
 
-// stream is a stream as clients know it. It is the engine's front, and owns the service by which messages come.
+// defaultMaxBuffered is the default of Settings.MaxBuffered.
+const defaultMaxBuffered = 128 << 20
+
+// tagPublish tags the subscriptions to the stream's subjects. All other tags belong to its consumers.
+const tagPublish uint32 = 0
+
+// stream serves one stream of the engine to clients. Its exported methods implement the engine's frontend and the
+// Stream interfaces of the internal packages.
 type stream struct {
+	*env.Stream
 	js      *JetStream
-	owner   *account
-	account string // the owner's name
-	name    string
-	broker  *broker.Broker
-	service *broker.Service
+	account *account
 	engine  *engine.Stream
-	wheel   *clock.Wheel
-	log     *slog.Logger
+	service *broker.Service // receives publishes and consumer traffic
+	config  atomic.Pointer[compiledConfig]
 
-	form      atomic.Pointer[form]
-	intake    *engine.Batch       // what came and is not appended yet; only the service's goroutine has it
-	arrived   []transform.Message // and were not shown to transformers yet; likewise
-	company   company
-	flight    flight
-	tolerance tolerance
-	settled   settled
-	fast      fastBatches
-	atomic    atomicBatches
-	totals    totals
-	schedules schedules
-	counted   atomic.Int64 // bytes in the usage of the account
-	uncounted bool         // it is not served any more; guarded by the lock of the engine's stream
-	opening   uint64       // what is told as the first sequence of a stream that never had a message: 0, or what its copy said
+	publisher *publisher
+	consumers *consumer.Set
+	upstreams *mirror.Set
+	scheduler *schedule.Scheduler
+	counters  *counter.Cache
+	// directGets is nil unless the configuration allows them. account.changeMu guards it.
+	directGets *directget.Service
 
-	consumers *consumers
-	copying   copying
+	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.usage
+	unaccounted    bool         // set for good by close; guarded by the lock of the engine's stream
 
-	reader *reader // nil while the stream answers no direct gets; guarded by owner.changing
+	// emptyFirstSeq is reported as the first sequence while the stream has never had a message: 0, or what its snapshot
+	// stated.
+	emptyFirstSeq uint64
 }
 
-// form is the configuration of a stream, with what follows from it. It never changes, only gives place to another one.
-type form struct {
-	config    *api.StreamConfig
-	transform *renaming // of what comes; nil: none
-	republish *renaming // nil: nothing is published again
-}
-
-func newForm(config *api.StreamConfig) (*form, error) {
-	f := &form{config: config}
-	var err error
-	if f.transform, err = newRenaming(config.SubjectTransform); err != nil {
-		return nil, err
-	}
-	if p := config.Republish; p != nil {
-		f.republish, err = newRenaming(&api.SubjectTransform{Source: p.Source, Destination: p.Destination})
-	}
-	return f, err
-}
-
-// newStream makes the front of a stream, which does not listen yet.
-func (a *account) newStream(config *api.StreamConfig) (*stream, error) {
-	f, err := newForm(config)
+// newStream builds the frontend of a stream, which has no subscriptions yet. existing is the engine's stream if it
+// comes from a store or a snapshot. If it is nil, the caller creates one and sets s.engine.
+func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (*stream, error) {
+	compiled, err := compileConfig(config)
 	if err != nil {
 		return nil, err
 	}
 	js := a.js
-	s := &stream{
-		js: js, owner: a, account: a.name, name: config.Name,
-		broker: js.Broker, wheel: js.wheel, log: js.Log.With("account", a.name, "stream", config.Name),
+	s := &stream{Stream: js.env.ForStream(a.name, config.Name), js: js, account: a, engine: existing}
+	s.config.Store(compiled)
+	s.publisher = newPublisher(s)
+	options := broker.ServiceOptions{
+		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Drained: s.publisher.drained, Trace: s.trace,
+		MaxPending: cmp.Or(js.settings.Load().MaxBuffered, defaultMaxBuffered),
+		Refusal: broker.Refusal{
+			Header: header.AppendStatus(nil, "429 Too Many Requests"),
+			Body:   s.publisher.acks.AppendError(nil, api.ErrStreamTooManyRequests),
+		},
 	}
-	s.form.Store(f)
-	s.consumers = newConsumers(s)
-	s.copying.stream = s
-	s.fast.stream, s.atomic.stream, s.totals.stream, s.schedules.stream = s, s, s, s
-	s.flight.init(mostInFlight)
-	s.settled.prefix = ackPrefix(config.Name, js.Domain)
-	s.service, err = js.Broker.NewService(broker.ServiceOptions{
-		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Now: s.takeNow, Suits: s.suitsNow, Drained: s.drained,
-		MaxPending: cmp.Or(js.settings.Load().MaxBuffered, defaultBuffered), Refusal: tooFast(config.Name),
-		Trace: s.trace,
-	})
-	if err != nil {
+	if inlinePublish {
+		options.Suits, options.Now = s.publisher.canPublishInline, s.publisher.publishInline
+	}
+	if s.service, err = js.Broker.NewService(options); err != nil {
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
+	s.consumers = consumer.NewSet(consumer.Options{
+		Env: s.Stream, Stream: s, Service: s.service, Interest: &a.interest, LongReplies: js.LongReplies,
+	})
+	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
+	s.scheduler = schedule.New(s.Stream, s)
+	s.counters = counter.NewCache(s.Stream, s)
 	return s, nil
 }
 
-// configuration is the one in force. It is not to be changed.
-func (s *stream) configuration() *api.StreamConfig { return s.form.Load().config }
+// Config returns the current configuration. The caller must not modify it.
+func (s *stream) Config() *api.StreamConfig { return s.config.Load().StreamConfig }
 
-// now is the time, in nanoseconds since 1970.
-func (s *stream) now() int64 { return s.js.Clock.Now().UnixNano() }
+// Engine returns the engine's stream.
+func (s *stream) Engine() *engine.Stream { return s.engine }
 
-// volatile reports whether nothing of the stream outlives the server.
-func (s *stream) volatile() bool { return s.configuration().Storage == api.MemoryStorage }
+// Go runs a task in the background until JetStream closes.
+func (s *stream) Go(task func(context.Context)) { s.js.background(task) }
 
-// What a message to the stream itself is for is said by the tag of the subscription.
-const tagPublish uint32 = 0
-
-// listen subscribes to what the stream captures, begins to copy its origins, and answers direct gets if it is to.
-func (s *stream) listen() error {
-	for _, subject := range s.configuration().Subjects {
-		if err := s.service.SubscribeTagged(tagPublish, s.account, subject, ""); err != nil {
+// start brings the subscriptions, the mirror or sources, and the direct get service in line with the configuration. It
+// is called again after each update.
+func (s *stream) start() (err error) {
+	config := s.Config()
+	for _, name := range config.Subjects {
+		if err := s.service.SubscribeTagged(tagPublish, s.Account, name, ""); err != nil {
 			return err
 		}
 	}
-	if err := s.copying.follow(s.configuration()); err != nil {
+	if err := s.upstreams.Configure(config); err != nil {
 		return err
 	}
-	return s.read()
+	if !config.AllowDirect {
+		s.stopDirectGets()
+	} else if s.directGets == nil {
+		s.directGets, err = directget.Start(s.Stream, s.engine, s.Name)
+	}
+	return err
 }
 
-// read has the stream answer direct gets, or not, as its configuration says.
-func (s *stream) read() error {
-	if !s.configuration().AllowDirect {
-		s.unread()
-		return nil
-	}
-	if s.reader != nil {
-		return nil
-	}
-	var err error
-	if s.reader, err = s.newReader(); err != nil {
-		return err
-	}
-	return s.reader.listen(s.name)
-}
-
-func (s *stream) unread() {
-	if s.reader != nil {
-		s.reader.close()
-		s.reader = nil
+func (s *stream) stopDirectGets() {
+	if s.directGets != nil {
+		s.directGets.Close()
+		s.directGets = nil
 	}
 }
 
-// handle deals with one message, on the service's goroutine.
+// handle routes one message of the stream's inbox. It runs on the service goroutine.
 func (s *stream) handle(m *broker.Message) {
-	switch {
-	case m.Tag != tagPublish:
-		s.company.disturb()
-		s.consumers.handle(m)
-	case len(s.arrived) > 0 || s.broker.Ingests():
-		s.arrive(m)
-	default:
-		s.take(m, nil)
+	if m.Tag == tagPublish {
+		s.publisher.handle(m)
+		return
 	}
+	s.publisher.traffic.noteConsumer()
+	s.consumers.Handle(m)
 }
 
-// send publishes messages in the account.
-func (s *stream) send(batch []broker.Outgoing) {
-	if err := s.service.Send(s.account, batch); err != nil {
-		s.log.Debug("messages could not be sent", "error", err)
-	}
-}
-
-// confirm answers with an empty message, if an answer is wanted.
-func (s *stream) confirm(reply []byte) {
-	if len(reply) > 0 {
-		s.send([]broker.Outgoing{{Subject: reply}})
-	}
-}
-
-// close ends the serving of the stream. The engine has it still.
+// close stops serving the stream. The engine keeps it.
 func (s *stream) close() {
-	s.copying.close()
-	s.consumers.close()
+	s.upstreams.Close()
+	s.consumers.Close()
 	s.service.Close()
-	s.fast.close()
-	s.atomic.close()
-	s.schedules.close()
-	s.uncount()
-	s.unread()
+	s.publisher.fast.DropAll()
+	s.publisher.atomic.DropAll()
+	s.scheduler.Close()
+	s.releaseUsage()
+	s.stopDirectGets()
+}
+
+// adviseAction publishes the advisory that the stream was created, updated or deleted.
+func (s *stream) adviseAction(event, action string) {
+	s.Advise(event, func() any {
+		return &api.StreamActionAdvisory{Advisory: s.NewAdvisory("stream_action"), Stream: s.Name, Action: action}
+	})
 }

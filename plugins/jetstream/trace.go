@@ -3,6 +3,8 @@ package jetstream
 import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // trace returns the JetStream event of a traced message. It runs on the publisher's goroutine, before the stream gets
@@ -11,17 +13,17 @@ func (s *stream) trace(m *broker.Message) *broker.StreamTrace {
 	if m.Tag != tagPublish {
 		return nil
 	}
-	f := s.form.Load()
+	config := s.config.Load()
 	candidate := new(engine.Batch).Add(m.Subject, m.Header(), m.Body(), m.Reply)
-	var d directions
-	f.normalize(candidate, &d)
-	candidate.Refusals[engine.OnArrival] = objection(f.config, candidate, &d)
-	direct(f.config, candidate, &d)
+	var h wire.PublishHeaders
+	config.normalize(candidate, &h)
+	candidate.Refusals[engine.OnArrival] = checkMessage(config.StreamConfig, candidate, &h, intake.Published)
+	applyHeaders(config.StreamConfig, candidate, &h)
 	wanted, err := s.engine.Preview(candidate)
 	if err != nil {
-		return &broker.StreamTrace{Stream: s.name, Error: refusalOf(err).Description}
+		return &broker.StreamTrace{Stream: s.Name, Error: wire.PublishError(err).Description}
 	}
-	return &broker.StreamTrace{Stream: s.name, Subject: string(candidate.Subject), NoInterest: !wanted}
+	return &broker.StreamTrace{Stream: s.Name, Subject: string(candidate.Subject), NoInterest: !wanted}
 }
 
 // traceAPI adds no event to a trace. Having it keeps the API from executing trace-only requests.

@@ -8,104 +8,93 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// What a message counts for besides its parts, by the kind of its stream's store.
-const (
-	fileOverhead       = 30
-	fileHeaderOverhead = 4 // with a header
-	memoryOverhead     = 16
-)
+// storageTypes is the number of values of [api.Storage].
+const storageTypes = 2
 
-// usage is how many bytes streams take, by the kind of their store.
-type usage [2]atomic.Int64
+// storageBytes counts bytes by storage type.
+type storageBytes [storageTypes]atomic.Int64
 
-// full reports whether streams of a kind, with bytes that do not count yet, take more than the server has for them.
-func (js *JetStream) full(kind api.Storage, uncounted int64) bool {
-	settings := js.settings.Load()
-	limit := settings.MaxFile
-	if kind == api.MemoryStorage {
-		limit = settings.MaxMemory
+// storageLimit returns the server's limit for a storage type, which is negative if there is none.
+func (js *JetStream) storageLimit(storage api.Storage) int64 {
+	if storage == api.MemoryStorage {
+		return js.settings.Load().MaxMemory
 	}
-	return limit >= 0 && js.usage[kind].Load()+uncounted > limit
+	return js.settings.Load().MaxFile
 }
 
-// excess says in words that streams of a kind are full.
-func (js *JetStream) excess(kind api.Storage) string {
-	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.usage[kind].Load(), limitOption(kind))
-}
-
-// limitOption is the option that limits the streams of a kind.
-func limitOption(kind api.Storage) string {
-	if kind == api.MemoryStorage {
+// storageOption returns the name of the configuration option that sets storageLimit.
+func storageOption(storage api.Storage) string {
+	if storage == api.MemoryStorage {
 		return "max_mem"
 	}
 	return "max_file"
 }
 
-// tellFull logs that streams of a kind are full, once in a minute at most.
-func (js *JetStream) tellFull(kind api.Storage) {
-	if minute := js.Clock.Now().Truncate(time.Minute).Unix(); js.toldFull[kind].Swap(minute) != minute {
-		js.Log.Warn("JetStream refuses messages", "reason", js.excess(kind))
+// storageFull reports whether the streams of a storage type, plus extra bytes, exceed the server's limit.
+func (js *JetStream) storageFull(storage api.Storage, extra int64) bool {
+	limit := js.storageLimit(storage)
+	return limit >= 0 && js.usage[storage].Load()+extra > limit
+}
+
+func (js *JetStream) describeFull(storage api.Storage) string {
+	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.usage[storage].Load(), storageOption(storage))
+}
+
+// logStorageFull logs a warning, at most once a minute.
+func (js *JetStream) logStorageFull(storage api.Storage) {
+	if minute := js.Clock.Now().Truncate(time.Minute).Unix(); js.fullLoggedAt[storage].Swap(minute) != minute {
+		js.Log.Warn("JetStream refuses messages", "reason", js.describeFull(storage))
 	}
 }
 
-// recount has what the stream takes by now count.
-func (s *stream) recount() { s.engine.Held(s.count) }
-
-// count has so many bytes of the stream count. It is called with the stream locked, or before it is there.
-func (s *stream) count(bytes int64) {
-	if s.uncounted {
-		return
-	}
-	kind := s.configuration().Storage
-	more := bytes - s.counted.Swap(bytes)
-	s.owner.usage[kind].Add(more)
-	s.js.usage[kind].Add(more)
-}
-
-// Shrunk implements engine.Front: other streams may have the room.
-func (s *stream) Shrunk(held int64) { s.count(held) }
-
-// Admit implements engine.Front: it tells whether the server and the account have room for a message, which counts
-// from now on. If the stream does not take it after all, the next count finds out.
-func (s *stream) Admit(size, held int64) error {
-	c := s.configuration()
-	if s.js.full(c.Storage, held-s.counted.Load()) {
-		s.count(held)
-		s.js.tellFull(c.Storage)
-		return api.ErrInsufficientResources
-	}
-	s.count(held + size)
-	err := s.owner.admitMessage(c, 0, 0)
-	if err != nil {
-		s.count(held)
-	}
-	return err
-}
-
-// admitMessage tells whether the account has room for a message of a stream, of which so many bytes do not count yet.
-func (a *account) admitMessage(c *api.StreamConfig, size, uncounted int64) error {
-	l := a.limits.Load()
-	limits, err := l.of(l.tier(c.Replicas))
+// checkUsage returns an error if the account's streams, plus extra bytes, exceed its limit for a stream with this
+// configuration.
+func (a *account) checkUsage(c *api.StreamConfig, extra int64) error {
+	limits, err := a.limits.Load().forStream(c)
 	if err != nil {
 		return err
 	}
-	limit := limits.MaxStorage
-	if c.Storage == api.MemoryStorage {
-		limit = limits.MaxMemory
-	}
-	if limit >= 0 && a.usage[c.Storage].Load()+uncounted+size > limit {
+	if limit := accountStorageLimit(&limits, c.Storage); limit >= 0 && a.usage[c.Storage].Load()+extra > limit {
 		return api.ErrAccountResourcesExceeded
 	}
 	return nil
 }
 
-// uncount takes a stream that is not served any more out of the usage, for good.
-func (s *stream) uncount() {
-	if s.engine == nil { // it could not be created
+// refreshUsage counts what the stream holds now, including uncommitted messages.
+func (s *stream) refreshUsage() { s.engine.Held(s.setUsage) }
+
+// setUsage sets the stream's part of the usage of the account and the server. The engine's stream must be locked.
+func (s *stream) setUsage(bytes int64) {
+	if s.unaccounted {
+		return
+	}
+	storage := s.Config().Storage
+	delta := bytes - s.accountedBytes.Swap(bytes)
+	s.account.usage[storage].Add(delta)
+	s.js.usage[storage].Add(delta)
+}
+
+// releaseUsage removes a closed stream from the usage, and makes later callbacks of the engine leave it out.
+func (s *stream) releaseUsage() {
+	if s.engine == nil { // creating it failed
 		return
 	}
 	s.engine.Held(func(int64) {
-		s.count(0)
-		s.uncounted = true
+		s.setUsage(0)
+		s.unaccounted = true
 	})
+}
+
+// addUsage adds the stream's committed bytes, its reservation and its consumers to a total.
+func (s *stream) addUsage(u *api.Usage) {
+	c, bytes := s.Config(), s.engine.State().Bytes
+	if c.Storage == api.MemoryStorage {
+		u.Memory += bytes
+		u.ReservedMemory += uint64(reservation(c))
+	} else {
+		u.Storage += bytes
+		u.ReservedStorage += uint64(reservation(c))
+	}
+	u.Streams++
+	u.Consumers += s.consumers.Count()
 }

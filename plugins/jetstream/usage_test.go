@@ -27,7 +27,7 @@ func TestAccountLimitIsNotOvershot(t *testing.T) {
 			}
 		}
 	}
-	answer, err := c.Request("s", body, patience)
+	answer, err := c.Request("s", body, timeout)
 	if err != nil {
 		t.Fatal(err)
 	}

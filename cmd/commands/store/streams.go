@@ -33,7 +33,7 @@ func accountFlag() cli.Flag {
 }
 
 // streams does something with those of the account, in whichever store they lie.
-func (s *shelf) streams(ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.Resting) error) error {
+func (s *shelf) streams(ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.UnservedAccount) error) error {
 	if err := s.openRest(ctx); err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, nam
 		return err
 	}
 	var about *api.RestoreRequest
-	err := s.streams(ctx, account, untouched{daemon.Shelves(s)}, "", func(r *jetstream.Resting) error {
+	err := s.streams(ctx, account, untouched{daemon.Shelves(s)}, "", func(r *jetstream.UnservedAccount) error {
 		return whole(filepath.Join(dir, archiveFile), func(to io.Writer) (err error) {
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()
@@ -79,7 +79,7 @@ func (s *shelf) importStream(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	err = s.load(ctx, cmd, filepath.Join(dir, archiveFile), func(file io.ReadSeeker, to target, progress *bar) error {
-		return s.streams(ctx, cmd.String("account"), lasting{daemon.Shelves(s), s}, to.store.Name(), func(r *jetstream.Resting) (err error) {
+		return s.streams(ctx, cmd.String("account"), lasting{daemon.Shelves(s), s}, to.store.Name(), func(r *jetstream.UnservedAccount) (err error) {
 			about.State, err = r.Import(ctx, about, file, progress.stream)
 			return err
 		})

@@ -1,0 +1,109 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// accountInfo handles INFO.
+func (r *request) accountInfo(response *api.AccountInfoResponse) error {
+	a := r.account
+	l := a.limits.Load()
+	info := &api.AccountInfo{
+		Usage:  api.Usage{Limits: l.Limits},
+		Domain: r.js.Domain,
+		API:    api.Calls{Level: api.Level, Total: a.calls.total.Load(), Errors: a.calls.errors.Load()},
+	}
+	if l.Tiers != nil {
+		info.Tiers = make(map[string]api.Usage, len(l.Tiers))
+		for tier, limits := range l.Tiers {
+			info.Tiers[tier] = api.Usage{Limits: limits}
+		}
+	}
+	for _, s := range a.sortedStreams() {
+		s.addUsage(&info.Usage)
+		if l.Tiers != nil {
+			tier := l.tier(s.Config().Replicas)
+			usage := info.Tiers[tier]
+			s.addUsage(&usage)
+			info.Tiers[tier] = usage
+		}
+	}
+	response.AccountInfo = info
+	return nil
+}
+
+type accountPurgeResponse struct {
+	api.Response
+	Initiated bool `json:"initiated,omitempty"`
+}
+
+// purgeAccount handles ACCOUNT.PURGE, which deletes every stream of an account, even one that is no longer configured.
+func (r *request) purgeAccount() api.Answer {
+	if header.Has(r.header, wire.HeaderRequestInfo) {
+		return nil // an export of the API does not hand out the rights of the system account
+	}
+	response := new(accountPurgeResponse)
+	response.Name("account_purge_response")
+	if err := r.js.purgeAccount(r, r.arg(0)); err != nil {
+		response.Error = wire.ClientError(err, api.ErrStreamDelete)
+	}
+	response.Initiated = response.Error == nil
+	return response
+}
+
+// purgeAccount deletes as many streams of an account as it can, and returns the first error.
+func (js *JetStream) purgeAccount(ctx context.Context, name string) error {
+	if api.HasPathSeparator(name) {
+		return api.ErrStreamGeneral.With("account name can not contain path separators")
+	}
+	js.enableMu.Lock()
+	defer js.enableMu.Unlock()
+	var errs []error
+	a := js.account(name)
+	js.Log.Info("Purging the streams of an account", "account", name, "enabled", a != nil)
+	if a != nil {
+		a.changeMu.Lock()
+		defer a.changeMu.Unlock()
+		for offline := range a.offlineReasons() {
+			errs = append(errs, a.deleteStream(ctx, offline))
+		}
+		for _, s := range a.sortedStreams() {
+			errs = append(errs, a.deleteStream(ctx, s.Name))
+		}
+	} else {
+		errs = append(errs, js.purgeUnserved(ctx, name))
+	}
+	if err := errors.Join(errs...); err != nil {
+		js.Log.Warn("Failed to purge some streams of an account", "account", name, "error", err)
+	}
+	return cmp.Or(errs...)
+}
+
+// purgeUnserved deletes the streams of an account that is not enabled. The caller holds js.enableMu.
+func (js *JetStream) purgeUnserved(ctx context.Context, name string) (err error) {
+	js.mu.RLock()
+	streams := js.unserved[name]
+	js.mu.RUnlock()
+	var remaining []*engine.Stream
+	for _, e := range streams {
+		e.Adopt(intake.Offline{})
+		if failure := e.Delete(ctx); failure != nil {
+			remaining, err = append(remaining, e), failure
+		}
+	}
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	js.setUnservedLocked(name, remaining)
+	if missing := js.noStore[name]; err == nil && len(missing) > 0 {
+		return api.ErrStreamOfflineReason.With(storeNotConfigured(missing[0].Store))
+	}
+	return err
+}

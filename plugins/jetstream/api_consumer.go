@@ -1,0 +1,198 @@
+package jetstream
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// createConsumer handles CONSUMER.CREATE, whose subject may also name the consumer and its filter.
+func (r *request) createConsumer(response *api.ConsumerResponse) error {
+	return r.createConsumerAt(api.ConsumerTarget{Stream: r.arg(0), Name: r.arg(1), Filter: r.arg(2)}, response)
+}
+
+// createDurable handles CONSUMER.DURABLE.CREATE.
+func (r *request) createDurable(response *api.ConsumerResponse) error {
+	return r.createConsumerAt(api.ConsumerTarget{Stream: r.arg(0), Name: r.arg(1), Durable: true}, response)
+}
+
+func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.ConsumerResponse) error {
+	var body api.ConsumerCreateRequest
+	if err := r.decode(&body); err != nil {
+		return err
+	}
+	if err := target.Apply(&body); err != nil {
+		return err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	if body.Config.Direct || body.Config.Sourcing {
+		if err := r.exchangeIdentity(s); err != nil {
+			return err
+		}
+	}
+	created, err := s.consumers.Create(r, &body)
+	r.afterResponse = created.Activate
+	if err != nil {
+		return wire.ClientError(err, api.ErrConsumerCreate)
+	}
+	response.ConsumerInfo = withServerVersion(created.Info)
+	return nil
+}
+
+// exchangeIdentity sends a mirror or source the identity of its upstream s, which changes when the stream is recreated.
+// It rejects a request whose offset refers to an earlier stream of the same name.
+func (r *request) exchangeIdentity(s *stream) error {
+	identity := wire.HashName(strconv.FormatInt(s.engine.Created().UnixNano(), 10))
+	if known := header.Get(r.header, wire.HeaderStreamIdentity); len(known) > 0 && string(known) != identity {
+		return api.ErrConsumerStreamIdentityMismatch.With(identity)
+	}
+	w := header.New(nil)
+	w.Add(wire.HeaderStreamIdentity, identity)
+	r.responseHeader = w.End()
+	return nil
+}
+
+// withServerVersion adds the metadata that responses about a single consumer have.
+func withServerVersion(info *api.ConsumerInfo) *api.ConsumerInfo {
+	info.Config = info.Config.Described(broker.NATSVersion)
+	return info
+}
+
+// consumerInfo handles CONSUMER.INFO.
+func (r *request) consumerInfo(response *api.ConsumerResponse) error {
+	if !api.Blank(r.body) {
+		return api.ErrNotEmptyRequest
+	}
+	c, err := r.consumer()
+	if err != nil {
+		return err
+	}
+	response.ConsumerInfo = withServerVersion(c.Info())
+	return nil
+}
+
+// deleteConsumer handles CONSUMER.DELETE.
+func (r *request) deleteConsumer(response *api.SuccessResponse) error {
+	if !api.Blank(r.body) {
+		return api.ErrNotEmptyRequest
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	response.Success = true
+	return s.consumers.Delete(r, r.arg(1))
+}
+
+// consumerNames handles CONSUMER.NAMES.
+func (r *request) consumerNames(response *api.ConsumerNamesResponse) error {
+	set, offset, err := r.consumerListing()
+	if err != nil {
+		return err
+	}
+	consumers, page := set.Page(offset, namesPerPage)
+	response.Page, response.Consumers = page, make([]string, len(consumers))
+	for i, c := range consumers {
+		response.Consumers[i] = c.Name()
+	}
+	return nil
+}
+
+// listConsumers handles CONSUMER.LIST.
+func (r *request) listConsumers(response *api.ConsumerListResponse) error {
+	set, offset, err := r.consumerListing()
+	if err != nil {
+		return err
+	}
+	consumers, page := set.Page(offset, infosPerPage)
+	response.Page, response.Consumers = page, make([]*api.ConsumerInfo, len(consumers))
+	for i, c := range consumers {
+		response.Consumers[i] = c.Info()
+	}
+	response.Offline = set.OfflineReasons()
+	response.Missing = slices.Sorted(maps.Keys(response.Offline))
+	return nil
+}
+
+// consumerListing returns the consumers to list and the requested offset.
+func (r *request) consumerListing() (set *consumer.Set, offset int, err error) {
+	var body api.ConsumerPageRequest
+	if err := r.decodeOptional(&body); err != nil {
+		return nil, 0, err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return nil, 0, err
+	}
+	return s.consumers, body.Offset, nil
+}
+
+// pauseConsumer handles CONSUMER.PAUSE.
+func (r *request) pauseConsumer(response *api.ConsumerPauseResponse) error {
+	var body api.ConsumerPauseRequest
+	if err := r.decodeOptional(&body); err != nil {
+		return err
+	}
+	c, err := r.consumer()
+	if err != nil {
+		return err
+	}
+	until := body.PauseUntil.UTC()
+	if err := c.Pause(r, until); err != nil {
+		return wire.ClientError(err, api.ErrConsumerStoreFailed)
+	}
+	response.PauseUntil = until
+	if now := r.js.Clock.Now(); now.Before(until) {
+		response.Paused, response.PauseRemaining = true, until.Sub(now)
+	}
+	return nil
+}
+
+// unpinConsumer handles CONSUMER.UNPIN.
+func (r *request) unpinConsumer(*api.Response) error {
+	var body api.ConsumerUnpinRequest
+	switch err := json.Unmarshal(r.body, &body); {
+	case err != nil:
+		return api.ErrInvalidJSON.With(err)
+	case body.Group == "":
+		return api.ErrInvalidJSON.With(errors.New("consumer group not specified"))
+	case !api.ValidPriorityGroup(body.Group):
+		return api.ErrConsumerInvalidGroupName
+	}
+	c, err := r.consumer()
+	if err != nil {
+		return err
+	}
+	return c.Unpin(body.Group)
+}
+
+// resetConsumer handles CONSUMER.RESET.
+func (r *request) resetConsumer(response *api.ConsumerResetResponse) error {
+	var body api.ConsumerResetRequest
+	if len(bytes.TrimSpace(r.body)) > 0 {
+		if err := json.Unmarshal(r.body, &body); err != nil {
+			return api.ErrInvalidJSON.With(err)
+		}
+	}
+	c, err := r.consumer()
+	if err != nil {
+		return err
+	}
+	if response.Sequence, err = c.Reset(r, body.Sequence); err != nil {
+		return err
+	}
+	response.ConsumerInfo = withServerVersion(c.Info())
+	return nil
+}

@@ -1,0 +1,156 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// snapshotStream handles STREAM.SNAPSHOT. The chunks follow the response.
+func (r *request) snapshotStream(response *api.SnapshotResponse) error {
+	if api.Blank(r.body) {
+		return api.ErrBadRequest
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	var body api.SnapshotRequest
+	if err := r.decode(&body); err != nil {
+		return err
+	}
+	if !subject.ValidPublish(body.DeliverSubject) {
+		return api.ErrSnapshotDeliverSubjectInvalid
+	}
+	taken, err := s.takeSnapshot(r, !body.NoConsumers)
+	if err != nil {
+		return wire.ClientError(err, api.ErrStreamSnapshot)
+	}
+	response.Config, response.State = s.Config(), &taken.State
+	client := r.clientInfo()
+	r.afterResponse = func() {
+		s.Go(func(ctx context.Context) { snapshot.Send(ctx, s.Stream, taken, &body, client) })
+	}
+	return nil
+}
+
+// takeSnapshot fixes the last sequence and the consumer states of a snapshot.
+func (s *stream) takeSnapshot(ctx context.Context, withConsumers bool) (taken *snapshot.Snapshot, err error) {
+	if err := s.engine.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	taken = &snapshot.Snapshot{Stream: s.engine, State: s.state()}
+	if withConsumers {
+		if taken.Consumers, err = s.consumers.Snapshot(taken.State.LastSeq); err != nil {
+			return nil, err
+		}
+	}
+	taken.State.Consumers = len(taken.Consumers)
+	return taken, nil
+}
+
+// restoreStream handles STREAM.RESTORE. It responds with the subject to send the chunks to.
+func (r *request) restoreStream(response *api.RestoreResponse) error {
+	var body api.RestoreRequest
+	if err := r.decodeRequired(&body); err != nil {
+		return err
+	}
+	c, a := &body.Config, r.account
+	if c.Name = cmp.Or(c.Name, r.arg(0)); c.Name != r.arg(0) {
+		return api.ErrStreamMismatch
+	}
+	if err := a.prepareRestore(c); err != nil {
+		return err
+	}
+	receiver, err := snapshot.Listen(r.js.env.ForStream(a.name, c.Name), r.clientInfo())
+	if err != nil {
+		return err
+	}
+	response.DeliverSubject = receiver.Subject
+	r.js.background(func(ctx context.Context) {
+		receiver.Run(ctx, func(ctx context.Context, from io.Reader) (func() *api.StreamInfo, error) {
+			s, err := a.restore(ctx, c, from, nil)
+			return s.detailedInfo, err
+		})
+	})
+	return nil
+}
+
+// prepareRestore resolves the configuration of a stream that is to be restored.
+func (a *account) prepareRestore(c *api.StreamConfig) error {
+	if api.HasPathSeparator(c.Name) {
+		return api.ErrStreamNameContainsPathSeparators
+	}
+	a.changeMu.Lock()
+	defer a.changeMu.Unlock()
+	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound {
+		return api.ErrStreamNameExistRestoreFailed
+	}
+	return a.resolveConfig(c, true, false)
+}
+
+// restore creates and serves a stream from an archive. After a failure nothing of it remains.
+func (a *account) restore(
+	ctx context.Context, c *api.StreamConfig, from io.Reader, progress snapshot.Progress,
+) (s *stream, err error) {
+	js := a.js
+	target := snapshot.Target{
+		Engine: js.Engine, Name: a.engineName(c.Name), Settings: js.engineSettings(c), Config: c,
+		MaxPayload: js.Broker.MaxPayload(),
+		Admit: func(size, held int64) error {
+			if js.storageFull(c.Storage, held) {
+				return api.ErrInsufficientResources
+			}
+			return a.checkUsage(c, held+size)
+		},
+	}
+	err = snapshot.Load(ctx, target, from, progress, func(loaded *snapshot.Loaded) (err error) {
+		s, err = a.serveRestored(ctx, c, loaded)
+		return err
+	})
+	return s, err
+}
+
+// serveRestored gives a loaded stream its consumers, limits and configuration, and serves it.
+func (a *account) serveRestored(ctx context.Context, c *api.StreamConfig, loaded *snapshot.Loaded) (*stream, error) {
+	a.changeMu.Lock()
+	defer a.changeMu.Unlock()
+	// Other streams may have been created while this one was loading.
+	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound {
+		return nil, api.ErrStreamNameExistRestoreFailed
+	}
+	if a.overlaps(c) {
+		return nil, api.ErrStreamSubjectOverlap
+	}
+	if err := a.checkReservation(c, true); err != nil {
+		return nil, err
+	}
+	s, err := a.newStream(c, loaded.Stream)
+	if err != nil {
+		return nil, err
+	}
+	s.emptyFirstSeq = loaded.FirstSeq
+	lastWrite := time.Unix(0, s.engine.State().LastTime)
+	s.engine.Adopt(s)
+	for _, saved := range loaded.Consumers {
+		if err := s.consumers.Restore(ctx, saved); err != nil {
+			s.close()
+			return nil, err
+		}
+	}
+	if err := s.engine.Update(ctx, a.js.engineSettings(c), wire.MustMarshal(c)); err != nil {
+		s.close()
+		return nil, err
+	}
+	a.add(s)
+	s.refreshUsage()
+	s.scheduler.Recover(lastWrite)
+	s.adviseAction("CREATED", "create")
+	return s, s.start()
+}

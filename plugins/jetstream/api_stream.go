@@ -1,0 +1,218 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// createStream handles STREAM.CREATE. Creating a stream again with the same configuration succeeds.
+func (r *request) createStream(response *api.StreamResponse) error {
+	var body api.StreamRequest
+	if err := r.decode(&body); err != nil {
+		return err
+	}
+	c, a := &body.StreamConfig, r.account
+	switch {
+	case c.Name != r.arg(0):
+		return api.ErrStreamMismatch
+	case api.HasPathSeparator(c.Name):
+		return api.ErrStreamNameContainsPathSeparators
+	case c.Sealed:
+		return api.ErrStreamInvalidConfig.With("stream configuration for create can not be sealed")
+	case c.MirrorDirect && c.Mirror == nil:
+		return api.ErrStreamInvalidConfig.With("stream has no mirror but does have mirror direct")
+	}
+	a.changeMu.Lock()
+	defer a.changeMu.Unlock()
+	if err := a.resolveConfig(c, true, body.Pedantic); err != nil {
+		return err
+	}
+	s, err := a.stream(c.Name)
+	switch {
+	case err == api.ErrStreamNotFound:
+		s, err = a.createStream(r, c)
+	case err == nil && !s.Config().Same(c):
+		err = api.ErrStreamNameExist
+	}
+	if err != nil {
+		return err
+	}
+	response.StreamInfo, response.DidCreate = s.detailedInfo(), true
+	return nil
+}
+
+// createStream creates and serves a stream with a resolved configuration. The caller holds a.changeMu.
+func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*stream, error) {
+	if err := c.CheckFilters(); err != nil {
+		return nil, err
+	}
+	if a.overlaps(c) {
+		return nil, api.ErrStreamSubjectOverlap
+	}
+	s, err := a.newStream(c, nil)
+	if err != nil {
+		return nil, wire.ClientError(err, api.ErrStreamCreate)
+	}
+	s.engine, err = a.js.Engine.Create(ctx, a.engineName(c.Name), a.js.engineSettings(c), wire.MustMarshal(c), s)
+	if err != nil {
+		s.close()
+		if errors.Is(err, engine.ErrOutOfRange) {
+			return nil, api.ErrStreamInvalidConfig.With(err)
+		}
+		s.Log.Error("Failed to create a stream", "error", err)
+		return nil, api.ErrStreamCreate.With("error creating store for stream")
+	}
+	a.add(s)
+	if err := s.start(); err != nil {
+		return nil, wire.ClientError(err, api.ErrStreamCreate)
+	}
+	s.adviseAction("CREATED", "create")
+	return s, nil
+}
+
+// overlaps reports whether another stream of the account captures some of a configuration's subjects.
+func (a *account) overlaps(c *api.StreamConfig) bool {
+	return slices.ContainsFunc(a.sortedStreams(), func(s *stream) bool {
+		return s.Name != c.Name && slices.ContainsFunc(c.Subjects, s.Config().Captures)
+	})
+}
+
+// updateStream handles STREAM.UPDATE.
+func (r *request) updateStream(response *api.StreamResponse) error {
+	var body api.StreamRequest
+	if err := r.decode(&body); err != nil {
+		return err
+	}
+	c, a := &body.StreamConfig, r.account
+	a.changeMu.Lock()
+	defer a.changeMu.Unlock()
+	if err := a.resolveConfig(c, false, body.Pedantic); err != nil {
+		return err
+	}
+	if c.Name != r.arg(0) {
+		return api.ErrStreamMismatch
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(c.Succeed(s.Config()), a.checkReservation(c, false), s.checkConsumerLimits(c)); err != nil {
+		return err
+	}
+	if a.overlaps(c) {
+		return api.ErrStreamSubjectOverlap
+	}
+	if err := s.update(r, c); err != nil {
+		return wire.ClientError(err, api.ErrStreamUpdate)
+	}
+	s.adviseAction("UPDATED", "modify")
+	response.StreamInfo = s.detailedInfo()
+	response.Domain = r.js.Domain
+	return nil
+}
+
+// checkConsumerLimits rejects new consumer limits that existing consumers exceed.
+func (s *stream) checkConsumerLimits(next *api.StreamConfig) error {
+	l := next.ConsumerLimits
+	if l == s.Config().ConsumerLimits {
+		return nil
+	}
+	var names []string
+	for _, c := range s.consumers.Visible() {
+		if config := c.Config(); l.InactiveThreshold > 0 && config.InactiveThreshold > l.InactiveThreshold ||
+			l.MaxAckPending > 0 && config.MaxAckPending > l.MaxAckPending {
+			names = append(names, c.Name())
+		}
+	}
+	if len(names) > 0 {
+		return api.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// update stores and applies a resolved configuration. The caller holds account.changeMu.
+func (s *stream) update(ctx context.Context, c *api.StreamConfig) error {
+	compiled, err := compileConfig(c)
+	if err != nil {
+		return err
+	}
+	old, store, settings := s.Config(), s.engine.Settings().Store, s.js.engineSettings(c)
+	if c.Metadata[storeKey] == old.Metadata[storeKey] && c.Storage == old.Storage {
+		settings.Store = store // also after a migration; a changed default applies only to new streams
+	}
+	if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
+		return err
+	}
+	if err := s.engine.Update(ctx, settings, wire.MustMarshal(c)); err != nil {
+		return err
+	}
+	s.config.Store(compiled)
+	if !c.AllowAtomic {
+		s.publisher.atomic.DropAll()
+	}
+	if !c.AllowBatched {
+		s.publisher.fast.DropAll()
+	}
+	for _, name := range old.Subjects {
+		if !slices.Contains(c.Subjects, name) {
+			if err := s.service.Unsubscribe(s.Account, name, ""); err != nil {
+				return err
+			}
+		}
+	}
+	return s.start()
+}
+
+// deleteStream handles STREAM.DELETE.
+func (r *request) deleteStream(response *api.SuccessResponse) error {
+	if !api.Blank(r.body) {
+		return api.ErrNotEmptyRequest
+	}
+	r.account.changeMu.Lock()
+	defer r.account.changeMu.Unlock()
+	response.Success = true
+	return r.account.deleteStream(r, r.arg(0))
+}
+
+// deleteStream deletes a stream, served or offline, with its consumers. The caller holds a.changeMu.
+func (a *account) deleteStream(ctx context.Context, name string) error {
+	a.mu.RLock()
+	o, isOffline := a.offline[name]
+	a.mu.RUnlock()
+	if isOffline {
+		return a.deleteOffline(ctx, name, o)
+	}
+	s, err := a.stream(name)
+	if err != nil {
+		return err
+	}
+	if err := s.engine.Delete(ctx); err != nil {
+		return wire.ClientError(err, api.ErrStreamDelete)
+	}
+	s.consumers.StreamDeleted()
+	s.upstreams.StreamDeleted()
+	s.close()
+	a.remove(s)
+	s.adviseAction("DELETED", "delete")
+	return nil
+}
+
+func (a *account) deleteOffline(ctx context.Context, name string, o offlineStream) error {
+	if o.engine == nil {
+		return api.ErrStreamOfflineReason.With(o.reason)
+	}
+	if err := o.engine.Delete(ctx); err != nil {
+		return wire.ClientError(err, api.ErrStreamDelete)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.offline, name)
+	return nil
+}

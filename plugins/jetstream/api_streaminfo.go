@@ -1,0 +1,188 @@
+package jetstream
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Page sizes of the API.
+const (
+	namesPerPage    = 1024
+	infosPerPage    = 256
+	subjectsPerPage = 100_000
+)
+
+// maxLostSequences is how many sequences of lost messages an info lists, so that a list of streams stays small.
+const maxLostSequences = 1000
+
+// streamNames handles STREAM.NAMES.
+func (r *request) streamNames(response *api.StreamNamesResponse) error {
+	found, err := r.listPage(namesPerPage)
+	for _, s := range found.streams {
+		response.Streams = append(response.Streams, s.Name)
+	}
+	response.Streams = slices.AppendSeq(response.Streams, maps.Keys(found.offline))
+	slices.Sort(response.Streams)
+	response.Page = found.page
+	response.Total += len(found.offline)
+	return err
+}
+
+// listStreams handles STREAM.LIST.
+func (r *request) listStreams(response *api.StreamListResponse) error {
+	found, err := r.listPage(infosPerPage)
+	for _, s := range found.streams {
+		info := s.info()
+		info.Domain = r.js.Domain
+		response.Streams = append(response.Streams, info)
+	}
+	response.Page = found.page
+	response.Offline, response.Missing = found.offline, slices.Sorted(maps.Keys(found.offline))
+	return err
+}
+
+// streamPage is one page of a listing.
+type streamPage struct {
+	streams []*stream
+	page    api.Page
+	offline map[string]string // reasons by name; nil if the request has a subject filter
+}
+
+func (r *request) listPage(limit int) (found streamPage, err error) {
+	var body api.StreamsRequest
+	if err := r.decodeOptional(&body); err != nil {
+		return found, err
+	}
+	all := r.account.sortedStreams()
+	if body.Subject != "" {
+		all = slices.DeleteFunc(all, func(s *stream) bool { return !s.Config().Captures(body.Subject) })
+	} else {
+		found.offline = r.account.offlineReasons()
+	}
+	offset := min(max(body.Offset, 0), len(all))
+	found.streams = all[offset:min(offset+limit, len(all))]
+	found.page = api.Page{Total: len(all), Offset: offset, Limit: limit}
+	return found, nil
+}
+
+// streamInfo handles STREAM.INFO.
+func (r *request) streamInfo(response *api.StreamInfoResponse) error {
+	var body api.StreamInfoRequest
+	if err := r.decodeOptional(&body); err != nil {
+		return err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	if err := s.engine.Barrier(r); err != nil && !errors.Is(err, engine.ErrStopped) {
+		return err
+	}
+	info := s.detailedInfo()
+	info.Domain, info.Cluster = r.js.Domain, &api.ClusterInfo{Leader: r.js.Broker.Name()}
+	if body.DeletedDetails {
+		info.State.Deleted = deletedSequences(s.engine)
+	}
+	if body.SubjectsFilter != "" {
+		info.State.Subjects, response.Page = subjectCounts(s.engine, body.SubjectsFilter, body.Offset)
+	}
+	response.StreamInfo = info
+	return nil
+}
+
+// info describes the stream for a listing.
+func (s *stream) info() *api.StreamInfo {
+	info := &api.StreamInfo{
+		Config: *s.Config(), Created: s.engine.Created().UTC(), State: s.state(), Now: s.Clock.Now().UTC(),
+	}
+	info.State.Lost = lostMessages(s.engine)
+	info.Mirror, info.Sources = s.upstreams.Info()
+	return info
+}
+
+// detailedInfo describes the stream for a response about it alone. Its metadata adds the server's version and, if the
+// stream rejects all messages, the reason. That reason reveals nothing about other accounts.
+func (s *stream) detailedInfo() *api.StreamInfo {
+	info := s.info()
+	metadata := api.DescribedMetadata(info.Config.Metadata, broker.NATSVersion)
+	if err := s.engine.Refusing(); err != nil {
+		metadata[api.RefusingKey] = wire.Redact(err).Error()
+	} else if storage := info.Config.Storage; s.js.storageFull(storage, 0) {
+		metadata[api.RefusingKey] = "the streams of the server hold more than " + storageOption(storage) + " allows"
+	}
+	info.Config.Metadata = metadata
+	return info
+}
+
+// state returns the stream's committed state.
+func (s *stream) state() api.StreamState {
+	current := s.engine.State()
+	state := api.StreamState{
+		Messages: current.Messages, Bytes: current.Bytes, FirstSeq: current.First, LastSeq: current.Last,
+		LastTime: nanotime.ToTime(current.LastTime), NumSubjects: int(current.Subjects), Consumers: s.consumers.Count(),
+	}
+	if current.Last == 0 {
+		state.FirstSeq = s.emptyFirstSeq
+	} else {
+		state.NumDeleted = int(current.Last + 1 - current.First - current.Messages)
+	}
+	var err error
+	if state.FirstTime, err = s.engine.FirstTime(s.js.ctx); err != nil {
+		s.Log.Warn("Failed to read the time of the first message", "error", err)
+	}
+	return state
+}
+
+// lostMessages describes the messages lost to a damaged store, or returns nil.
+func lostMessages(e *engine.Stream) *api.Lost {
+	loss := e.Lost()
+	if loss.Reason == "" {
+		return nil
+	}
+	lost := &api.Lost{Bytes: loss.Bytes, Reason: loss.Reason}
+	for _, r := range loss.Ranges {
+		for seq := r.First; seq <= r.Last && len(lost.Seqs) < maxLostSequences; seq++ {
+			lost.Seqs = append(lost.Seqs, seq)
+		}
+	}
+	return lost
+}
+
+// deletedSequences lists the sequences without a message between the first and the last message.
+func deletedSequences(e *engine.Stream) (seqs []uint64) {
+	for gap := range e.Gaps {
+		for seq := gap.First; seq <= gap.Last; seq++ {
+			seqs = append(seqs, seq)
+		}
+	}
+	return seqs
+}
+
+// subjectCounts returns the message counts of one page of the sorted subjects that match a filter.
+func subjectCounts(e *engine.Stream, filter string, offset int) (map[string]uint64, api.Page) {
+	all := make(map[string]uint64)
+	e.Subjects(filter, func(name []byte, count uint64) bool {
+		all[string(name)] = count
+		return true
+	})
+	if len(all) == 0 {
+		return nil, api.Page{}
+	}
+	page := api.Page{Total: len(all), Offset: max(offset, 0), Limit: subjectsPerPage}
+	if page.Offset == 0 && len(all) <= subjectsPerPage {
+		return all, page
+	}
+	names := slices.Sorted(maps.Keys(all))[min(page.Offset, len(all)):]
+	counts := make(map[string]uint64)
+	for _, name := range names[:min(subjectsPerPage, len(names))] {
+		counts[name] = all[name]
+	}
+	return counts, page
+}

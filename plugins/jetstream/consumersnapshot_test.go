@@ -1,0 +1,50 @@
+package jetstream
+
+import (
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+func TestConsumerSnapshotRestoresItsState(t *testing.T) {
+	t.Parallel()
+	js, c := startManualStream(t)
+	c.store(subjects(9)...)
+	c.consumer("C", `"ack_policy":"explicit","max_deliver":2,"ack_wait":500000000,"pause_until":"2020-01-01T00:00:00Z"`)
+	in := c.pull("C", "5")
+	c.ack(in.expect("s.1"), "")
+	given := in.expect("s.2") // it reaches max_deliver below
+	c.ack(in.expect("s.3"), "-NAK 1h")
+	c.ack(in.expect("s.4"), "")
+	in.expect("s.5")
+	c.expireAckWaits(js, 2)
+	c.pull("C", "2").expect("s.2", "s.5")
+	c.ack(given, "-NAK")
+	before := c.info("C")
+
+	s, err := js.account("$G").stream("S")
+	if err != nil {
+		t.Fatal(err)
+	}
+	saved, err := s.consumers.Snapshot(9)
+	if err != nil || len(saved) != 1 || saved[0].Name != "C" {
+		t.Fatalf("snapshot %v, %v", saved, err)
+	}
+	c.call("CONSUMER.DELETE.S.C", "", new(api.SuccessResponse))
+	if err := s.consumers.Restore(t.Context(), saved[0]); err != nil {
+		t.Fatal(err)
+	}
+	after := c.info("C")
+	for _, i := range []*api.ConsumerInfo{before, after} {
+		i.Created, i.Time, i.Delivered.LastActive, i.AckFloor.LastActive = time.Time{}, time.Time{}, time.Time{}, time.Time{}
+	}
+	if !before.Config.Same(after.Config) || !before.Config.PauseUntil.Equal(after.Config.PauseUntil) {
+		t.Errorf("%+v became %+v", before.Config, after.Config)
+	}
+	before.Config, after.Config = nil, nil
+	if before.Delivered != after.Delivered || before.AckFloor != after.AckFloor || before.NumAckPending != after.NumAckPending ||
+		before.NumRedelivered != after.NumRedelivered || before.NumPending != after.NumPending {
+		t.Errorf("%+v became %+v", before, after)
+	}
+}

@@ -1,0 +1,73 @@
+package jetstream
+
+import (
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// The methods in this file are the engine's callbacks. Admit, Shrunk, Marker and Ready run with the engine's stream
+// locked, so they must not block or call it.
+
+// Admit checks that the server and the account have room for a message of size bytes, and counts it. held is what the
+// stream holds without it. If the message is not stored after all, the next update corrects the count.
+func (s *stream) Admit(size, held int64) error {
+	c := s.Config()
+	if s.js.storageFull(c.Storage, held-s.accountedBytes.Load()) {
+		s.setUsage(held)
+		s.js.logStorageFull(c.Storage)
+		return api.ErrInsufficientResources
+	}
+	s.setUsage(held + size)
+	err := s.account.checkUsage(c, 0)
+	if err != nil {
+		s.setUsage(held)
+	}
+	return err
+}
+
+// Shrunk makes the bytes of removed messages available to other streams.
+func (s *stream) Shrunk(held int64) { s.setUsage(held) }
+
+// Settled receives committed batches, in the order in which they were submitted.
+func (s *stream) Settled(batches []*engine.Batch) {
+	s.refreshUsage() // before the acks, so that a publisher then sees its message in the account's usage
+	s.publisher.committed(batches)
+}
+
+// Marker returns the header of the delete marker that replaces the expired last message of a subject. An expired marker
+// and the tombstone of a purged key leave none.
+func (s *stream) Marker(_, expired []byte) (marker []byte, ok bool) {
+	ttl := s.Config().MarkerTTL
+	if ttl <= 0 || header.Has(expired, wire.HeaderMarkerReason) || string(header.Get(expired, "KV-Operation")) == "PURGE" {
+		return nil, false
+	}
+	w := header.New(nil)
+	w.Add(wire.HeaderMarkerReason, "MaxAge")
+	w.Add(wire.HeaderTTL, ttl.String())
+	w.Add(wire.HeaderRollup, wire.RollupSubject)
+	return w.End(), true
+}
+
+// Ready signals that a consumer may have messages.
+func (s *stream) Ready(c *engine.Consumer) { s.consumers.Notify(c) }
+
+// Happened receives the events that no request caused.
+func (s *stream) Happened(e engine.Event) {
+	switch {
+	case e.Consumer != nil:
+		s.consumers.HandleEvent(e)
+	case e.Kind == engine.Stopped:
+		s.Log.Error("The stream cannot be written", "error", e.Err)
+	case e.Kind == engine.Resumed:
+		s.Log.Info("The stream can be written again")
+	case e.Kind == engine.Marked:
+		if out, _ := s.config.Load().appendRepublished(nil, nil, e.Marker); len(out) > 0 {
+			s.Send(s.service, out)
+		}
+	}
+}
+
+// Durable reports whether the stream has to survive a restart.
+func (s *stream) Durable() bool { return s.Config().Storage == api.FileStorage }

@@ -1,0 +1,72 @@
+package jetstream
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// guard runs the scripted on ingest for subjects with a prefix.
+func guard(js *JetStream, prefix string) {
+	js.Broker.SetTransforms([]passage.Stage{{
+		Name: "scripted", Hook: transform.OnIngest, Transformer: scripted{}, Reads: transform.Payload,
+		Failure: transform.Rejected,
+		Concerns: func(_ string, _ auth.ConnectionType, subject []byte) bool {
+			return strings.HasPrefix(string(subject), prefix)
+		},
+	}}, func() {})
+}
+
+func (c client) hasBodies(stream string, bySequence map[int]string) {
+	c.Helper()
+	c.copied(stream, uint64(len(bySequence)))
+	for seq, want := range bySequence {
+		if got := string(c.message(stream, fmt.Sprintf(`{"seq":%d}`, seq)).Data); got != want {
+			c.Errorf("message %d of %s is %q, want %q", seq, stream, got, want)
+		}
+	}
+}
+
+func TestRenamedCopiesPassIngestTransforms(t *testing.T) {
+	t.Parallel()
+	js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"]}`)
+	for _, body := range []string{"one", "drop", "two", "no", "behind"} {
+		if _, err := c.Request("s.1", []byte(body), timeout); err != nil {
+			t.Fatal(err)
+		}
+	}
+	guard(js, "")
+	const renamed = `{"name":"S","subject_transforms":[{"src":"s.>","dest":"d.>"}]}`
+	c.create("D", `"sources":[`+renamed+`]`)
+	c.create("M", `"mirror":`+renamed)
+	c.create("SAME", `"mirror":{"name":"S"}`)
+	c.hasBodies("D", map[int]string{1: "one", 2: "first", 3: "second"})
+	c.hasBodies("M", map[int]string{1: "one", 3: "first"})
+	c.hasBodies("SAME", map[int]string{1: "one", 2: "drop", 3: "two", 4: "no", 5: "behind"})
+	c.stream("M", "the rejection in its info", func(i *api.StreamInfo) bool {
+		m := i.Mirror
+		return m.Lag == 2 && m.Error != nil && strings.Contains(m.Error.Description, "rejected by scripted")
+	})
+}
+
+func TestScheduledMessagesPassIngestTransforms(t *testing.T) {
+	t.Parallel()
+	js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"],"allow_msg_schedules":true}`)
+	guard(js, "s.target")
+	m := &nats.Msg{Subject: "s.schedule", Data: []byte("two"), Header: nats.Header{
+		wire.HeaderSchedule: {"@at " + time.Now().UTC().Format(time.RFC3339)}, wire.HeaderScheduleTarget: {"s.target"},
+	}}
+	if _, err := c.RequestMsg(m, timeout); err != nil {
+		t.Fatal(err)
+	}
+	c.hasBodies("S", map[int]string{2: "first", 3: "second"})
+}

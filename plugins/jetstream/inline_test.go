@@ -1,0 +1,79 @@
+package jetstream
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/natsgo"
+)
+
+// inlineCounter is a store that counts the inline commits that it is offered.
+type inlineCounter struct {
+	storage.Store
+	offers *atomic.Int64
+}
+
+func (s inlineCounter) Submit(b *storage.Batch, done func(error)) error {
+	if b.Lend != nil {
+		s.offers.Add(1)
+	}
+	return s.Store.Submit(b, done)
+}
+
+func TestInlineCommitsPauseWhileConsumersAreActive(t *testing.T) {
+	t.Parallel()
+	if !inlineServiceCommit {
+		t.Skip("the fast path is disabled")
+	}
+	var offers atomic.Int64
+	_, c := startStreamWrapped(t, `{"name":"S"}`, func(s storage.Store) storage.Store { return inlineCounter{s, &offers} })
+	other := client{TB: t, Conn: natsgo.Connect(t, c.ConnectedUrl())}
+	publish := func() { // alternating, so that neither is the sole publisher
+		c.store("S")
+		other.store("S")
+	}
+	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
+	for began := time.Now(); offers.Load() == 0; publish() {
+		if time.Since(began) > timeout {
+			t.Fatal("the stream never commits inline")
+		}
+	}
+	c.pull("C", "1").expect("S")
+	offers.Store(0)
+	for range publishOnlyRun/2 - 1 {
+		publish()
+	}
+	if n := offers.Load(); n > 0 {
+		t.Errorf("%d offers right after a consumer has asked", n)
+	}
+}
+
+func TestSlowCommitsSuspendInlineCommits(t *testing.T) {
+	t.Parallel()
+	const quick, slow, stuck = time.Millisecond, 10 * time.Millisecond, time.Second
+	for _, c := range []struct {
+		waits  []time.Duration
+		allows bool
+	}{
+		{nil, true},
+		{[]time.Duration{slow}, false},
+		{[]time.Duration{quick, slow}, true},
+		{[]time.Duration{quick, slow, slow}, false},
+		{[]time.Duration{quick, stuck}, false},
+		{append(slices.Repeat([]time.Duration{quick}, trustedRun), stuck), true},
+		{append(slices.Repeat([]time.Duration{quick}, trustedRun), stuck, slow), false},
+	} {
+		var p inlineBackoff
+		var now int64
+		for _, took := range c.waits {
+			p.record(now, took)
+			now += int64(took)
+		}
+		if p.allows(now) != c.allows || !p.allows(now+int64(backoffFactor*stuck)) {
+			t.Errorf("after %v at %d: inline commits resume at %d", c.waits, now, p.until.Load())
+		}
+	}
+}

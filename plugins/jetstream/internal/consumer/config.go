@@ -1,0 +1,58 @@
+package consumer
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// storedConfig is the document that the engine stores with a consumer's state.
+type storedConfig struct {
+	Created time.Time          `json:"created"`
+	Config  api.ConsumerConfig `json:"config"`
+}
+
+// encode requires a configuration that has passed [document.CheckStorable].
+func (s *storedConfig) encode() []byte { return wire.MustMarshal(s) }
+
+func decodeStoredConfig(text []byte) (*storedConfig, error) {
+	stored := new(storedConfig)
+	if err := document.Decode(text, stored); err != nil {
+		return nil, err
+	}
+	return stored, document.CheckLevel(stored.Config.Metadata)
+}
+
+var startPolicies = map[api.DeliverPolicy]engine.Start{
+	api.DeliverAll:             engine.StartWithAll,
+	api.DeliverLast:            engine.StartWithLast,
+	api.DeliverNew:             engine.StartWithNew,
+	api.DeliverByStartSequence: engine.StartAtSequence,
+	api.DeliverByStartTime:     engine.StartAtTime,
+	api.DeliverLastPerSubject:  engine.StartWithLastPerSubject,
+}
+
+// engineSettings translates a consumer's configuration for the engine.
+func (s *Set) engineSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
+	settings := engine.ConsumerSettings{
+		Start: startPolicies[c.DeliverPolicy], StartSeq: c.StartSequence, StartTime: c.Start(), Filters: c.Filters(),
+		Paused: c.PauseUntil, Hidden: c.Direct,
+		Volatile: s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage || c.Direct,
+	}
+	switch c.AckPolicy {
+	case api.AckNone:
+		settings.Ack = engine.AckNone
+		return settings
+	case api.AckAll, api.AckFlowControl:
+		settings.Ack = engine.AckAllBelow
+	case api.AckExplicit:
+		settings.Ack = engine.AckExplicit
+	}
+	settings.AckWait, settings.Backoff = c.AckWait, c.Backoff
+	settings.MaxDeliver, settings.MaxPending = c.MaxDeliver, c.MaxAckPending
+	settings.DeadLetters = c.Metadata[deadLetterKey] != ""
+	return settings
+}

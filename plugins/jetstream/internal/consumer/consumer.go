@@ -1,0 +1,170 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Consumer delivers the messages of a stream to clients. Its exported methods are safe for concurrent use. All times
+// held as int64 are Unix ns.
+type Consumer struct {
+	set     *Set
+	env     *env.Stream
+	engine  *engine.Consumer
+	name    string
+	created time.Time
+	hidden  bool   // a direct consumer of a mirror or source, which the API does not list
+	id      uint32 // unique in the set; part of the tags of its subscriptions
+
+	// The tokens that name the consumer in ack and flow control subjects, each with a final dot. shortPath is
+	// "<stream>.<consumer>."; longPath is "<domain>.<account hash>." and shortPath. Both are always accepted.
+	shortPath, longPath string
+	// The prefixes of the reply subjects that the consumer sends.
+	ackPrefix, flowPrefix string
+
+	config     atomic.Pointer[api.ConsumerConfig] // replaced, never modified
+	sampleRate atomic.Int64                       // percentage of acks that are published as metrics
+	activeAt   atomic.Int64                       // last request, ack or update by a client
+	ackedAt    atomic.Int64                       // last effective ack; 0 if none
+
+	ctx    context.Context // canceled when the consumer stops
+	cancel context.CancelFunc
+
+	mailbox mailbox
+
+	// The consumer's goroutine owns the remaining fields.
+	demand      delivery.Demand // pull or push
+	pull        *delivery.Pull  // nil for a push consumer
+	push        *delivery.Push  // nil for a pull consumer
+	out         delivery.Outbox
+	deadLetters deadLetters
+	deliveredAt int64  // last delivery; 0 if none
+	pausedUntil int64  // 0 unless paused
+	unserved    uint64 // connection of the latest pull request, until messages are next looked for; else 0
+	stopped     bool   // deleted, being deleted or shut down
+	timer       clock.Timer
+	timerAt     int64 // when timer fires; nanotime.Never if it is not armed
+}
+
+// newConsumer wraps a consumer of the engine. The result has no subscriptions yet.
+func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
+	c := &Consumer{
+		set: s, env: s.env, engine: e, name: e.Name(), created: stored.Created, hidden: stored.Config.Direct,
+		timerAt: nanotime.Never,
+	}
+	c.shortPath = s.env.Name + "." + c.name + "."
+	c.longPath = cmp.Or(s.env.Domain, "_") + "." + broker.ShortHash(s.env.Account) + "." + c.shortPath
+	path := c.shortPath
+	if s.longReplies {
+		path = c.longPath
+	}
+	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.touch()
+	c.deadLetters.consumer = c
+	if lastSeq := s.stream.Engine().State().Last; stored.Config.Push() {
+		c.push = delivery.NewPush(demandOwner{c}, &c.out, lastSeq)
+		c.demand = c.push
+	} else {
+		c.pull = delivery.NewPull(demandOwner{c}, &c.out, lastSeq)
+		c.demand = c.pull
+	}
+	c.applyConfig(&stored.Config)
+	e.EnableLive()
+	return c
+}
+
+// Name returns the consumer's name, which is unique in its stream.
+func (c *Consumer) Name() string { return c.name }
+
+// Config returns the current configuration. The caller must not modify it.
+func (c *Consumer) Config() *api.ConsumerConfig { return c.config.Load() }
+
+// Hidden reports whether this is a direct consumer, which the API does not list.
+func (c *Consumer) Hidden() bool { return c.hidden }
+
+// applyConfig makes a validated configuration, which the engine already has, the current one.
+func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
+	c.config.Store(config)
+	rate, _ := config.SampleRate() // validated
+	c.sampleRate.Store(int64(rate))
+	if c.pausedUntil = nanotime.From(config.PauseUntil); c.pausedUntil <= c.env.Now() {
+		c.pausedUntil = 0 // a pause in the past gets no advisory of its end
+	}
+	c.demand.Configure(config)
+	c.deadLetters.configure(config.Metadata[deadLetterKey])
+}
+
+// touch records client activity, which postpones deletion for inactivity, and returns the time.
+func (c *Consumer) touch() (now int64) {
+	now = c.env.Now()
+	c.activeAt.Store(now)
+	return now
+}
+
+func (c *Consumer) paused(now int64) bool { return now < c.pausedUntil }
+
+// Info returns the consumer's state as the API reports it. It waits for the consumer's goroutine.
+func (c *Consumer) Info() (info *api.ConsumerInfo) {
+	c.call(func() { info = c.info() })
+	return info
+}
+
+func (c *Consumer) info() *api.ConsumerInfo {
+	now, state, config := c.env.Now(), c.engine.State(), c.Config()
+	info := &api.ConsumerInfo{
+		Stream: c.env.Name, Name: c.name, Created: c.created, Config: config,
+		Delivered:     sequencePair(state.Delivered, c.deliveredAt),
+		AckFloor:      sequencePair(state.Floor, c.ackedAt.Load()),
+		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
+		PushBound: c.push != nil && c.hasSubscriber(), // push.Bound may lag behind the subscriptions
+		Time:      time.Unix(0, now).UTC(),
+	}
+	if config.MaxDeliver == 1 {
+		info.NumRedelivered = 0
+	}
+	if c.pull != nil {
+		c.pull.Tick(now)
+		c.pull.Prune()
+		info.NumWaiting = c.pull.Waiting()
+		if len(config.PriorityGroups) > 0 {
+			id, since := c.pull.Pin()
+			info.PriorityGroups = []api.PriorityGroupState{
+				{Group: config.PriorityGroups[0], PinnedClientID: id, Pinned: nanotime.ToTime(since)},
+			}
+		}
+	}
+	if c.paused(now) {
+		info.Paused, info.PauseRemaining = true, config.PauseUntil.Sub(info.Time)
+	}
+	return info
+}
+
+func sequencePair(p engine.Position, lastActive int64) api.SequencePair {
+	return api.SequencePair{Consumer: p.Consumer, Stream: p.Stream, LastActive: nanotime.ToTime(lastActive)}
+}
+
+// demandOwner adapts a Consumer to [delivery.Consumer].
+type demandOwner struct{ c *Consumer }
+
+func (o demandOwner) State() engine.ConsumerState { return o.c.engine.State() }
+func (o demandOwner) Pinned(id string)            { o.c.advisePinned(id) }
+func (o demandOwner) Unpinned(reason string)      { o.c.adviseUnpinned(reason) }
+func (o demandOwner) MaxMessageSize() int64       { return o.c.set.stream.MaxMessageSize() }
+func (o demandOwner) NewFlowSubject() string      { return o.c.flowPrefix + wire.RandomName()[:4] }
+
+func (o demandOwner) HasInterest(inbox []byte) bool {
+	return o.c.env.Broker.Interested(o.c.env.Account, subject.View(inbox))
+}

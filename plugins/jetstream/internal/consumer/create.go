@@ -1,0 +1,178 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"iter"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// maxNameLength is the longest consumer name, in bytes.
+const maxNameLength = 255
+
+// Created is the result of [Set.Create].
+type Created struct {
+	// Info describes a new consumer before its first delivery.
+	Info *api.ConsumerInfo
+	// Activate starts delivery. Call it after sending the response, so that no message overtakes the response. It is
+	// nil if an existing consumer was updated.
+	Activate func()
+}
+
+// Create creates a consumer, or updates the one of the same name.
+func (s *Set) Create(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
+	if r.Config.Direct && r.Config.Sourcing && r.Config.Name != "" {
+		return s.createForSource(ctx, r)
+	}
+	return s.createOrUpdate(ctx, r)
+}
+
+// createForSource creates the consumer through which a mirror or source copies this stream.
+//
+// With limits retention, each attempt gets a direct consumer of its own. With interest or work queue retention that
+// would lose messages between attempts, so the consumer is durable and acknowledges by flow control. A repeated request
+// rewinds it to its ack floor.
+func (s *Set) createForSource(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
+	c := &r.Config
+	if stream := s.stream.Config(); stream.Retention == api.LimitsRetention {
+		c.Name += "-" + wire.RandomName()
+		if limit := stream.ConsumerLimits.InactiveThreshold; limit > 0 {
+			c.InactiveThreshold = min(c.InactiveThreshold, limit)
+		}
+		return s.createOrUpdate(ctx, r)
+	}
+	c.Direct, c.Durable, c.AckPolicy = false, c.Name, api.AckFlowControl
+	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
+	existing, err := s.Get(c.Name)
+	if err != nil {
+		return s.createOrUpdate(ctx, r)
+	}
+	old := existing.Config()
+	c.DeliverPolicy, c.StartSequence, c.StartTime = old.DeliverPolicy, old.StartSequence, old.StartTime
+	result, err := s.createOrUpdate(ctx, r)
+	if err != nil {
+		return result, err
+	}
+	if _, err := existing.Reset(ctx, 0); err != nil {
+		return result, err
+	}
+	result.Info = existing.Info()
+	return result, nil
+}
+
+func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
+	config := r.Config
+	rules := s.stream.ConsumerRules()
+	if err := resolveConfig(&config, rules, r.Pedantic); err != nil {
+		return Created{}, err
+	}
+	s.changeMu.Lock()
+	defer s.changeMu.Unlock()
+	switch existing, err := s.Get(config.Name); {
+	case err == nil:
+		info, err := existing.update(ctx, &config, r.Action)
+		if err == nil && info.Paused {
+			existing.advisePause(config.PauseUntil)
+		}
+		return Created{Info: info}, err
+	case !errors.Is(err, api.ErrConsumerNotFound):
+		return Created{}, err
+	case r.Action == api.UpdateOnly:
+		return Created{}, api.ErrConsumerDoesNotExist
+	}
+	if err := s.checkNew(&config, rules.Stream); err != nil {
+		return Created{}, err
+	}
+	config.Stamp()
+	return s.createNew(ctx, &config)
+}
+
+// resolveConfig fills in the defaults of a configuration and validates it.
+func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedantic bool) error {
+	if err := config.Complete(rules, pedantic); err != nil {
+		return err
+	}
+	if err := document.CheckStorable(config); err != nil {
+		return err
+	}
+	if err := config.Check(rules); err != nil {
+		return err
+	}
+	return checkDeadLetterSubject(config, rules.Stream)
+}
+
+// checkNew returns an error if the stream cannot have this consumer in addition to its others.
+func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) error {
+	if limit := s.stream.MaxConsumers(); limit > 0 && countsForLimit(config) && s.countForLimit() >= limit {
+		return api.ErrMaximumConsumersLimit
+	}
+	if stream.Retention == api.WorkQueueRetention {
+		if err := config.CheckWorkQueue(s.configsExcept("")); err != nil {
+			return err
+		}
+	}
+	if len(config.Durable) > maxNameLength {
+		return api.ErrConsumerNameTooLong.With(maxNameLength)
+	}
+	if len(config.Name) > maxNameLength {
+		return api.ErrConsumerCreate.With("error creating store for consumer: its name is too long")
+	}
+	return nil
+}
+
+// countsForLimit reports whether a consumer counts towards max_consumers. Those of mirrors and sources do not.
+func countsForLimit(c *api.ConsumerConfig) bool { return !c.Direct && !c.Sourcing }
+
+// countForLimit returns the number of consumers that count towards max_consumers.
+func (s *Set) countForLimit() (n int) {
+	for config := range s.configsExcept("") {
+		if countsForLimit(config) {
+			n++
+		}
+	}
+	return n
+}
+
+// configsExcept iterates over the configurations of all consumers but the named one.
+func (s *Set) configsExcept(except string) iter.Seq[*api.ConsumerConfig] {
+	return func(yield func(*api.ConsumerConfig) bool) {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+		for name, c := range s.byName {
+			if name != except && !yield(c.Config()) {
+				return
+			}
+		}
+	}
+}
+
+// createNew stores and subscribes a consumer whose configuration has passed all checks.
+func (s *Set) createNew(ctx context.Context, config *api.ConsumerConfig) (Created, error) {
+	name := config.Name
+	for name == "" {
+		name = wire.RandomName()
+		if _, err := s.Get(name); err == nil {
+			name = ""
+		}
+	}
+	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
+	e, err := s.stream.Engine().AddConsumer(ctx, name, s.engineSettings(config), stored.encode())
+	if err != nil {
+		return Created{}, err
+	}
+	c := newConsumer(s, e, &stored)
+	info := c.info() // no other goroutine knows the consumer yet
+	s.add(c)
+	if err := c.subscribe(); err != nil {
+		return Created{}, err
+	}
+	c.adviseAction("CREATED", "create")
+	if nanotime.From(config.PauseUntil) > s.env.Now() {
+		c.advisePause(config.PauseUntil)
+	}
+	return Created{Info: info, Activate: c.activate}, nil
+}

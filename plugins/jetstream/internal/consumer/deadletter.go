@@ -1,0 +1,186 @@
+package consumer
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// deadLetterKey is the key in a consumer's metadata that names its dead-letter subject.
+const deadLetterKey = "trellis.dead_letter"
+
+// Headers that say where a dead letter comes from and why.
+const (
+	headerDeadStream     = "Trellis-Stream"
+	headerDeadSubject    = "Trellis-Subject"
+	headerDeadSequence   = "Trellis-Sequence"
+	headerDeadConsumer   = "Trellis-Consumer"
+	headerDeadDeliveries = "Trellis-Deliveries"
+	headerDeadReason     = "Trellis-Reason"
+)
+
+const (
+	maxDeadLettersInFlight = 64
+	deadLetterRetry        = 5 * time.Second
+	maxReasonLength        = 1024 // bytes of a client's +TERM reason that a dead letter keeps
+)
+
+var errNoDeadLetterStream = errors.New("no stream captures the subject")
+
+// deadLetters publishes the messages that reached max_deliver or were terminated to the dead-letter subject. The engine
+// retains each message until a stream has acknowledged its copy. The consumer's goroutine owns all fields but warnedAt.
+type deadLetters struct {
+	consumer *Consumer
+	subject  string // empty if the consumer has none
+	queued   []engine.Event
+	inFlight map[uint64]engine.Event // published and not acknowledged, by stream sequence
+	retryAt  int64                   // when to publish those in flight again
+	warnedAt int64                   // when a rejection was last logged; owned by the stream's service goroutine
+}
+
+// checkDeadLetterSubject validates the dead-letter subject of a configuration, if it has one.
+func checkDeadLetterSubject(c *api.ConsumerConfig, stream *api.StreamConfig) error {
+	to, ok := c.Metadata[deadLetterKey]
+	switch {
+	case !ok:
+		return nil
+	case !subject.ValidPublish(to) || strings.ContainsAny(to, " \t\r\n"):
+		return api.ErrStreamInvalidConfig.With("dead letter subject is not valid")
+	case stream.Captures(to):
+		return api.ErrStreamInvalidConfig.With("dead letter subject belongs to the stream of the consumer")
+	}
+	return nil
+}
+
+// configure sets the dead-letter subject. Publish acks arrive on <inbox prefix><stream>.<consumer>.<sequence>.
+func (d *deadLetters) configure(to string) {
+	if to != "" && d.subject == "" {
+		c := d.consumer
+		d.inFlight = make(map[uint64]engine.Event)
+		acks := wire.InboxPrefix + c.env.Name + ".*.*"
+		if err := c.set.service.SubscribeTagged(tagDeadLetterAck, c.env.Account, acks, ""); err != nil {
+			c.env.Log.Error("Failed to subscribe to dead-letter acknowledgements", "error", err)
+		}
+	}
+	d.subject = to
+}
+
+func (d *deadLetters) add(e engine.Event) {
+	if _, known := d.inFlight[e.Seq]; !known && d.subject != "" {
+		d.queued = append(d.queued, e)
+	}
+}
+
+// tick publishes queued and overdue dead letters, and returns when to call it again.
+func (d *deadLetters) tick(now int64) int64 {
+	if len(d.inFlight) > 0 && d.retryAt <= now {
+		d.queued = slices.AppendSeq(d.queued, maps.Values(d.inFlight))
+		clear(d.inFlight)
+	}
+	var firstErr error
+	for len(d.queued) > 0 && len(d.inFlight) < maxDeadLettersInFlight {
+		e := d.queued[0]
+		d.queued = d.queued[1:]
+		firstErr = cmp.Or(firstErr, d.publish(e))
+		d.inFlight[e.Seq] = e
+		d.retryAt = now + int64(deadLetterRetry)
+	}
+	if c := d.consumer; firstErr != nil {
+		c.env.Log.Warn("Failed to publish dead letters", "consumer", c.name, "subject", d.subject, "error", firstErr)
+	}
+	if len(d.inFlight) == 0 {
+		return nanotime.Never
+	}
+	return d.retryAt
+}
+
+// publish sends one dead letter. A message that has left the stream counts as done.
+func (d *deadLetters) publish(e engine.Event) error {
+	c := d.consumer
+	var page storage.Frame
+	_, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: e.Seq}, &page)
+	if errors.Is(err, engine.ErrNotFound) {
+		c.engine.Buried(e.Seq)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	m := &page.Records[0]
+	id := c.shortPath + strconv.FormatUint(e.Seq, 10)
+	w := header.New(nil)
+	w.Copy(m.Header, func(name []byte) bool { return header.HasPrefix(name, "Nats-") }) // meant for this stream only
+	w.Add(headerDeadStream, c.env.Name)
+	w.AddBytes(headerDeadSubject, m.Subject)
+	w.AddUint(headerDeadSequence, m.Seq)
+	w.Add(headerDeadConsumer, c.name)
+	w.AddUint(headerDeadDeliveries, uint64(e.Attempts))
+	w.Add(headerDeadReason, deadLetterReason(e))
+	w.Add(wire.HeaderMsgID, "dead."+id)
+	letter := []broker.Outgoing{
+		{Subject: []byte(d.subject), Reply: []byte(wire.InboxPrefix + id), Header: w.End(), Body: m.Payload},
+	}
+	if err := c.set.service.Send(c.env.Account, letter); err != nil {
+		return err
+	}
+	if !letter[0].Reached {
+		return errNoDeadLetterStream
+	}
+	return nil
+}
+
+// deadLetterReason returns the client's reason, shortened and without control characters, or a default.
+func deadLetterReason(e engine.Event) string {
+	switch {
+	case e.Reason != "":
+	case e.Kind == engine.Exhausted:
+		return "maximum deliveries"
+	default:
+		return "terminated"
+	}
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxReasonLength)], ""))
+}
+
+// handleDeadLetterAck releases a message once its dead letter is stored. After any other response, tick retries.
+func (s *Set) handleDeadLetterAck(m *broker.Message) {
+	tokens := strings.Split(string(m.Subject), ".")
+	c, err := s.Get(tokens[len(tokens)-2])
+	if err != nil {
+		return
+	}
+	var ack struct {
+		Stream string     `json:"stream"`
+		Error  *api.Error `json:"error"`
+	}
+	if err := json.Unmarshal(m.Body(), &ack); err != nil || ack.Error != nil || ack.Stream == "" {
+		if now := s.env.Now(); ack.Error != nil && now-c.deadLetters.warnedAt >= int64(deadLetterRetry) {
+			c.deadLetters.warnedAt = now
+			s.env.Log.Warn("A stream rejects dead letters",
+				"consumer", c.name, "destination", ack.Stream, "error", ack.Error)
+		}
+		return
+	}
+	seq := wire.ParseSequence([]byte(tokens[len(tokens)-1]))
+	c.engine.Buried(seq)
+	c.post(func() { delete(c.deadLetters.inFlight, seq) })
+}

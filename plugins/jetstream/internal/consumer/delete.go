@@ -1,0 +1,90 @@
+package consumer
+
+import (
+	"context"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Delete deletes the named consumer, which may be offline, with its stored state.
+func (s *Set) Delete(ctx context.Context, name string) error {
+	s.changeMu.Lock()
+	defer s.changeMu.Unlock()
+	s.mu.RLock()
+	c := s.byName[name]
+	o, isOffline := s.offline[name]
+	s.mu.RUnlock()
+	switch {
+	case c != nil:
+		return c.delete(ctx)
+	case !isOffline:
+		return api.ErrConsumerNotFound
+	}
+	if err := o.engine.Delete(ctx); err != nil {
+		return wire.ClientError(err, api.ErrConsumerStoreFailed)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.offline, name)
+	return nil
+}
+
+// delete requires Set.changeMu.
+func (c *Consumer) delete(ctx context.Context) error {
+	if err := c.engine.Delete(ctx); err != nil {
+		return err
+	}
+	c.stop(true)
+	return nil
+}
+
+// deleteInactive starts deleting a consumer that has reached its inactive threshold. It runs on the consumer's
+// goroutine, which deletion needs and which therefore must not wait for it.
+func (s *Set) deleteInactive(c *Consumer) {
+	c.stopped = true
+	go func() {
+		s.changeMu.Lock()
+		defer s.changeMu.Unlock()
+		if current, _ := s.Get(c.name); current != c {
+			return // already deleted
+		}
+		if err := c.delete(context.Background()); err != nil {
+			s.env.Log.Warn("Failed to delete an inactive consumer", "consumer", c.name, "error", err)
+			c.post(func() { c.stopped = false })
+		}
+	}()
+}
+
+// StreamDeleted stops all consumers after the engine has deleted them with their stream.
+func (s *Set) StreamDeleted() {
+	for _, c := range s.All() {
+		c.stop(true)
+	}
+}
+
+// Close stops serving all consumers. The engine keeps their state.
+func (s *Set) Close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	for _, c := range s.All() {
+		c.stop(false)
+	}
+}
+
+// stop removes the consumer from its set and returns when its waiting clients have been sent a final status.
+func (c *Consumer) stop(deleted bool) {
+	c.unsubscribe()
+	c.set.remove(c)
+	c.cancel() // interrupts a read from the store
+	c.call(func() {
+		c.stopped = true
+		c.demand.Stop(deleted)
+		c.flushOutbox()
+		c.env.Wheel.Stop(&c.timer)
+	})
+	if deleted {
+		c.adviseAction("DELETED", "delete")
+	}
+}

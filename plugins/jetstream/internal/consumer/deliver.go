@@ -1,0 +1,161 @@
+package consumer
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+)
+
+// step handles what is due, delivers one batch of messages and arms the timer. It reports whether clients want more
+// messages.
+func (c *Consumer) step() (starved bool) {
+	now := c.env.Now()
+	if c.timerAt <= now {
+		c.timerAt = nanotime.Never
+	}
+	if c.pausedUntil != 0 && c.pausedUntil <= now {
+		c.pausedUntil = 0
+		c.advisePause(c.Config().PauseUntil)
+	}
+	next := min(c.demand.Tick(now), c.deadLetters.tick(now))
+	starved = c.fillOutbox(now)
+	c.flushOutbox()
+	c.engine.Release(&c.out.Page)
+	if c.stopped {
+		return false
+	}
+	if c.pull != nil {
+		next = min(next, c.pull.Deadline()) // a delivery may have pinned a client
+	}
+	if c.pausedUntil != 0 {
+		next = min(next, c.pausedUntil)
+	}
+	if inactiveAt := c.inactiveAt(now); inactiveAt <= now {
+		c.set.deleteInactive(c)
+	} else {
+		next = min(next, inactiveAt)
+	}
+	c.wakeAt(next)
+	return starved
+}
+
+// fillOutbox assigns as many messages as the clients want, and reports whether new messages should wake the consumer.
+func (c *Consumer) fillOutbox(now int64) (starved bool) {
+	c.unserved = 0
+	wanted := c.demand.Wanted()
+	if wanted > 0 {
+		c.assign(wanted, now)
+		starved = true
+	} else {
+		c.demand.CaughtUp()
+		if starved = c.demand.AwaitsBacklog(); starved {
+			c.engine.Await()
+			if c.demand.Wanted() > 0 { // the backlog reached its threshold just before Await
+				c.wake(time.Time{})
+			}
+		}
+	}
+	if wanted == 0 || c.pull != nil && c.pull.Waiting() == 0 {
+		c.engine.Halt()
+	}
+	return starved
+}
+
+// assign reads up to limit messages from the stream and addresses each to a client.
+func (c *Consumer) assign(limit int, now int64) {
+	page := &c.out.Page
+	page.Tentative = true
+	if err := c.engine.Take(c.ctx, limit, page); err != nil {
+		return
+	}
+	if len(page.Deliveries) > 0 {
+		c.deliveredAt = now
+	}
+	headersOnly := c.Config().HeadersOnly
+	for i := range page.Deliveries {
+		d := &page.Deliveries[i]
+		m := c.out.Format(d, c.ackPrefix, headersOnly)
+		if !c.demand.Assign(&m, d, now) {
+			c.returnUnassigned(page.Deliveries[i:])
+			break
+		}
+	}
+	if page.More {
+		c.wake(time.Time{})
+	} else {
+		c.demand.CaughtUp()
+	}
+}
+
+// returnUnassigned gives the engine back messages that no client could take. First deliveries go back first and in a
+// call of their own, so that they count as never delivered.
+func (c *Consumer) returnUnassigned(deliveries []engine.Delivery) {
+	seqs := make([]uint64, len(deliveries))
+	redeliveries := 0
+	for i := range deliveries {
+		seqs[i] = deliveries[i].Seq
+		if deliveries[i].Attempts > 1 {
+			redeliveries = i + 1
+		}
+	}
+	c.engine.Return(seqs[redeliveries:])
+	if redeliveries > 0 {
+		c.engine.Return(seqs[:redeliveries])
+	}
+}
+
+// flushOutbox sends the outbox and gives the engine back the messages that reached no subscriber.
+func (c *Consumer) flushOutbox() {
+	if len(c.out.Messages) == 0 {
+		return
+	}
+	c.set.send(c.out.Messages)
+	var missed []uint64
+	for i, seq := range c.out.Seqs {
+		if m := &c.out.Messages[i]; seq != 0 && !m.Reached {
+			missed = append(missed, seq)
+			c.demand.Undeliverable(m.To)
+		}
+	}
+	if len(missed) > 0 {
+		c.engine.Return(missed)
+	}
+	c.out.Reset()
+}
+
+// wakeAt arms the timer, unless it fires earlier anyway.
+func (c *Consumer) wakeAt(t int64) {
+	if t >= c.timerAt {
+		return
+	}
+	c.timerAt = t
+	c.env.Wheel.Arm(&c.timer, time.Duration(t-c.env.Now()), c.wake)
+}
+
+// inactiveAt returns when the consumer is to be deleted for inactivity, or nanotime.Never. A bound subscriber, a
+// waiting pull request and a running ack wait all count as activity.
+func (c *Consumer) inactiveAt(now int64) int64 {
+	threshold := c.Config().InactiveThreshold
+	if threshold == 0 {
+		return nanotime.Never
+	}
+	activeAt := max(c.activeAt.Load(), c.deliveredAt)
+	if c.push != nil {
+		if c.push.Bound() {
+			return nanotime.Never
+		}
+		return nanotime.Add(activeAt, threshold)
+	}
+	deadline := nanotime.Add(max(activeAt, c.pull.LastExpiry()), threshold)
+	if deadline > now {
+		return deadline
+	}
+	if c.pull.Prune(); c.pull.Waiting() > 0 {
+		return nanotime.Add(now, threshold)
+	}
+	if lastAckWait := c.engine.State().Patience; !lastAckWait.IsZero() {
+		deadline = max(deadline, nanotime.Add(lastAckWait.UnixNano(), threshold))
+	}
+	return deadline
+}

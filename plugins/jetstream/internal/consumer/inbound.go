@@ -1,0 +1,183 @@
+package consumer
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// The tag of a subscription is the consumer's id shifted left by tagBits, plus one of these kinds. Ids start at 1.
+const (
+	tagAck uint32 = iota
+	tagPull
+	tagFlow
+
+	tagBits = 4
+)
+
+// tagDeadLetterAck tags the one subscription for the publish acks of all dead letters. Tag 0 is left to the stream.
+const tagDeadLetterAck uint32 = 1
+
+// Handle processes a message that arrived on a subscription of the set, that is, with a tag other than 0. It and the
+// handlers in this file run on the stream's service goroutine.
+func (s *Set) Handle(m *broker.Message) {
+	if m.Tag == tagDeadLetterAck {
+		s.handleDeadLetterAck(m)
+		return
+	}
+	s.mu.RLock()
+	c := s.byID[m.Tag>>tagBits]
+	s.mu.RUnlock()
+	kind := m.Tag & (1<<tagBits - 1)
+	if c == nil { // deleted since the message was queued
+		if kind == tagPull && len(m.Reply) > 0 {
+			s.send([]broker.Outgoing{wire.Status(m.Reply, s.stoppedStatus())})
+		}
+		return
+	}
+	switch kind {
+	case tagAck:
+		c.handleAck(m)
+	case tagPull:
+		c.handlePull(m.Connection, m.Body(), m.Reply, wire.NeedsNewerAPI(m.Header()))
+	case tagFlow:
+		c.handleFlowResponse(m)
+	}
+}
+
+// handleAck passes an acknowledgement to the engine. One with a reply subject is confirmed once it is durable.
+func (c *Consumer) handleAck(m *broker.Message) {
+	metadata, ok := wire.ParseMetadata(c.metadataTokens(m.Subject))
+	if !ok {
+		return
+	}
+	now := c.touch()
+	kind, argument := wire.ParseAck(m.Body())
+	ack := engine.Answer{Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq}
+	switch kind {
+	case wire.AckUnknown:
+		c.confirm(m.Reply)
+		return
+	case wire.Nak:
+		ack.Kind, ack.Delay = engine.Nak, wire.ParseNakDelay(argument)
+	case wire.AckProgress:
+		ack.Kind = engine.Progress
+	case wire.AckTerm:
+		ack.Kind, ack.Reason = engine.Term, string(argument)
+	}
+	var onDurable func(error)
+	if len(m.Reply) > 0 && kind != wire.AckNext {
+		reply := bytes.Clone(m.Reply)
+		onDurable = func(err error) {
+			if err == nil {
+				c.confirm(reply)
+			}
+		}
+	}
+	result := c.engine.Settle(ack, onDurable)
+	if result.Ahead && (kind == wire.Nak || kind == wire.AckProgress) {
+		c.confirm(m.Reply) // the message was never delivered, but confirming these two kinds promises nothing
+	}
+	if result.Effective {
+		c.recordAck(kind, &metadata, result.Given, now)
+	}
+	if kind == wire.AckNext {
+		c.handlePull(m.Connection, argument, m.Reply, false)
+	}
+}
+
+// metadataTokens strips the prefix and the consumer's short or long path from an ack subject.
+func (c *Consumer) metadataTokens(ackSubject []byte) []byte {
+	rest := ackSubject[len(wire.AckPrefix):]
+	if strings.HasPrefix(subject.View(rest), c.shortPath) {
+		return rest[len(c.shortPath):]
+	}
+	return rest[len(c.longPath):]
+}
+
+// confirm sends an empty response if the client asked for one.
+func (c *Consumer) confirm(reply []byte) {
+	if len(reply) > 0 {
+		c.set.send([]broker.Outgoing{{Subject: reply}})
+	}
+}
+
+// recordAck publishes the advisory or metric for an acknowledgement that took effect. The advisory for AckTerm follows
+// from an engine event instead.
+func (c *Consumer) recordAck(kind wire.AckKind, m *wire.Metadata, deliveredAt time.Time, now int64) {
+	d := api.ConsumerDelivery{ConsumerSeq: m.ConsumerSeq, StreamSeq: m.StreamSeq, Deliveries: m.Deliveries}
+	switch kind {
+	case wire.Nak:
+		c.adviseNak(d)
+	case wire.AckTerm:
+		c.ackedAt.Store(now)
+	case wire.Ack, wire.AckNext:
+		c.ackedAt.Store(now)
+		if rate := int(c.sampleRate.Load()); rate > 0 && rand.IntN(100) < rate {
+			c.publishAckMetric(d, time.Duration(now-deliveredAt.UnixNano()))
+		}
+	}
+}
+
+// handlePull parses a pull request and posts it to the consumer's goroutine.
+func (c *Consumer) handlePull(connection uint64, body, reply []byte, needsNewerAPI bool) {
+	if len(reply) == 0 {
+		return
+	}
+	request, err := api.ParsePullRequest(body)
+	inbox := bytes.Clone(reply)
+	c.post(func() {
+		var status string
+		switch {
+		case c.pull == nil:
+			status = wire.StatusPushBased
+		case needsNewerAPI:
+			status = wire.StatusRequiredAPILevel
+		case err != nil:
+			status = wire.StatusBadRequest + err.Error()
+		default:
+			status = c.admitPull(connection, request, inbox)
+		}
+		if status != "" {
+			c.out.AddStatus(wire.Status(inbox, status))
+		}
+	})
+}
+
+// admitPull queues a pull request or returns the status that rejects it. It runs on the consumer's goroutine.
+func (c *Consumer) admitPull(connection uint64, request api.PullRequest, inbox []byte) (status string) {
+	// Serve a request that the same connection sent just before, as would have happened had it come alone. Requests
+	// of different connections that arrive together still share one read of the stream.
+	if c.unserved == connection && connection != 0 && c.pull.Waiting() > 0 {
+		c.step()
+	}
+	c.unserved = connection
+	if c.stopped {
+		return c.set.stoppedStatus()
+	}
+	now := c.touch()
+	return c.pull.Admit(request, inbox, c.paused(now), now)
+}
+
+// handleFlowResponse handles the response to a flow control request. Under the ack policy flow_control it also
+// acknowledges all messages up to the one named in its headers.
+func (c *Consumer) handleFlowResponse(m *broker.Message) {
+	c.touch()
+	if c.Config().AckPolicy == api.AckFlowControl {
+		last := header.Get(m.Header(), wire.HeaderLastStream)
+		if seq := wire.ParseSequence(last); len(last) > 0 && seq != 0 {
+			consumerSeq := wire.ParseSequence(header.Get(m.Header(), wire.HeaderLastConsumer))
+			c.engine.Settle(engine.Answer{Seq: seq, Position: consumerSeq}, nil)
+		}
+	}
+	reply := string(m.Subject)
+	c.post(func() { c.push.ConfirmFlow(reply) })
+}

@@ -1,0 +1,199 @@
+package consumer
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Stream is what consumers need from their stream.
+type Stream interface {
+	Config() *api.StreamConfig
+	Engine() *engine.Stream
+	// ConsumerRules returns the limits of the stream, account and server that a consumer's configuration must meet.
+	ConsumerRules() *api.ConsumerPlace
+	// MaxConsumers returns how many consumers the stream may have; 0 or less means any number.
+	MaxConsumers() int
+	// MaxMessageSize returns the size in bytes of the largest message that the stream can hold.
+	MaxMessageSize() int64
+}
+
+// Options are the dependencies of a [Set].
+type Options struct {
+	Env    *env.Stream
+	Stream Stream
+	// Service is the stream's service. It must pass every message whose tag is not 0 to [Set.Handle].
+	Service *broker.Service
+	// Interest is shared by all streams of the account.
+	Interest *Interest
+	// LongReplies puts the domain and the account hash into ack and flow control subjects.
+	LongReplies bool
+}
+
+// Set holds the consumers of one stream. It is safe for concurrent use.
+type Set struct {
+	env         *env.Stream
+	stream      Stream
+	service     *broker.Service
+	interest    *Interest
+	longReplies bool
+
+	changeMu sync.Mutex // serializes creating, updating and deleting, so that checks hold until the change is made
+
+	mu      sync.RWMutex // guards the fields below
+	byName  map[string]*Consumer
+	byID    map[uint32]*Consumer
+	lastID  uint32
+	offline map[string]offlineConsumer // by name
+	closed  bool
+}
+
+// offlineConsumer is a stored consumer that this version cannot serve. It stays untouched until it is deleted.
+type offlineConsumer struct {
+	engine *engine.Consumer
+	reason string
+}
+
+// NewSet returns an empty set.
+func NewSet(o Options) *Set {
+	return &Set{
+		env: o.Env, stream: o.Stream, service: o.Service, interest: o.Interest, longReplies: o.LongReplies,
+		byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer),
+	}
+}
+
+// Recover adds a consumer that the engine found in the store; [Set.Start] then serves it. If its configuration is
+// unreadable or too new, the consumer is kept offline and the reason is returned.
+func (s *Set) Recover(e *engine.Consumer) error {
+	stored, err := decodeStoredConfig(e.Config())
+	if err == nil {
+		s.add(newConsumer(s, e, stored))
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.offline == nil {
+		s.offline = make(map[string]offlineConsumer)
+	}
+	s.offline[e.Name()] = offlineConsumer{e, err.Error()}
+	return err
+}
+
+// Start serves the recovered consumers.
+func (s *Set) Start() {
+	for _, c := range s.All() {
+		if err := c.start(); err != nil {
+			s.env.Log.Error("Failed to start a consumer", "consumer", c.name, "error", err)
+		}
+	}
+}
+
+// Get returns a consumer, or the API error that says why it is not available.
+func (s *Set) Get(name string) (*Consumer, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if c := s.byName[name]; c != nil {
+		return c, nil
+	}
+	if o, ok := s.offline[name]; ok {
+		return nil, api.ErrConsumerOfflineReason.With(o.reason)
+	}
+	return nil, api.ErrConsumerNotFound
+}
+
+// All returns the consumers, including hidden ones, sorted by name.
+func (s *Set) All() []*Consumer {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.SortedFunc(maps.Values(s.byName), func(a, b *Consumer) int { return strings.Compare(a.name, b.name) })
+}
+
+// Visible returns the consumers that are not hidden, sorted by name.
+func (s *Set) Visible() []*Consumer { return slices.DeleteFunc(s.All(), (*Consumer).Hidden) }
+
+// Count returns the number of visible consumers.
+func (s *Set) Count() int { return len(s.Visible()) }
+
+// Page returns up to limit visible consumers, sorted by name, from an offset.
+func (s *Set) Page(offset, limit int) ([]*Consumer, api.Page) {
+	all := s.Visible()
+	offset = min(max(offset, 0), len(all))
+	return all[offset:min(offset+limit, len(all))], api.Page{Total: len(all), Offset: offset, Limit: limit}
+}
+
+// OfflineReasons maps the name of each offline consumer to the reason. It returns nil if there are none.
+func (s *Set) OfflineReasons() map[string]string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if len(s.offline) == 0 {
+		return nil
+	}
+	reasons := make(map[string]string, len(s.offline))
+	for name, o := range s.offline {
+		reasons[name] = o.reason
+	}
+	return reasons
+}
+
+// Notify signals that a consumer may have messages. It does not block, so the stream may be locked.
+func (s *Set) Notify(e *engine.Consumer) {
+	s.mu.RLock()
+	c := s.byName[e.Name()]
+	s.mu.RUnlock()
+	if c != nil {
+		c.notify()
+	}
+}
+
+// HandleEvent processes an engine event that concerns a consumer.
+func (s *Set) HandleEvent(e engine.Event) {
+	c, err := s.Get(e.Consumer.Name())
+	if err != nil {
+		return
+	}
+	if e.Kind != engine.Disappeared && c.Config().Metadata[deadLetterKey] != "" {
+		c.post(func() { c.deadLetters.add(e) })
+	}
+	switch e.Kind {
+	case engine.Exhausted:
+		c.adviseMaxDeliveries(e)
+	case engine.Terminated:
+		c.adviseTerminated(e, e.Reason)
+	case engine.Disappeared:
+		c.adviseTerminated(e, "Unacknowledged message was deleted")
+	}
+}
+
+func (s *Set) add(c *Consumer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastID++
+	c.id = s.lastID
+	s.byName[c.name], s.byID[c.id] = c, c
+}
+
+func (s *Set) remove(c *Consumer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byName, c.name)
+	delete(s.byID, c.id)
+}
+
+func (s *Set) send(messages []broker.Outgoing) { s.env.Send(s.service, messages) }
+
+// stoppedStatus returns the status for a pull request to a consumer that is no longer served.
+func (s *Set) stoppedStatus() string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.closed {
+		return wire.StatusServerShutdown
+	}
+	return wire.StatusConsumerDeleted
+}

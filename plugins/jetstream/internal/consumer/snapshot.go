@@ -1,0 +1,117 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+)
+
+// Snapshot is one consumer in the snapshot of a stream.
+type Snapshot struct {
+	Name     string
+	Document []byte // JSON in the format that nats-server uses
+}
+
+// snapshotDocument is the decoded form of Snapshot.Document.
+type snapshotDocument struct {
+	Config api.ConsumerConfig `json:"config"`
+	State  snapshotState      `json:"state"`
+}
+
+// snapshotState is a consumer's ack state. Its maps are keyed by stream sequence.
+type snapshotState struct {
+	Delivered snapshotPosition           `json:"delivered"`
+	AckFloor  snapshotPosition           `json:"ack_floor"`
+	Pending   map[uint64]snapshotPending `json:"pending,omitempty"`
+	// Redelivered counts the deliveries after the first, also of messages that reached max_deliver.
+	Redelivered map[uint64]uint64 `json:"redelivered,omitempty"`
+}
+
+type snapshotPosition struct {
+	Consumer uint64 `json:"consumer_seq"`
+	Stream   uint64 `json:"stream_seq"`
+}
+
+// snapshotPending is an unacknowledged delivery. The format uses the Go field names as keys.
+type snapshotPending struct {
+	Sequence  uint64 // consumer sequence
+	Timestamp int64  // Unix ns
+}
+
+// Snapshot returns the visible consumers, sorted by name, as they would be if the stream ended at lastSeq.
+func (s *Set) Snapshot(lastSeq uint64) (all []Snapshot, err error) {
+	for _, c := range s.Visible() {
+		text, err := json.Marshal(&snapshotDocument{Config: *c.Config(), State: exportState(c.engine.Backup(lastSeq))})
+		if err != nil {
+			return nil, fmt.Errorf("consumer %q: %w", c.name, err)
+		}
+		all = append(all, Snapshot{c.name, text})
+	}
+	return all, nil
+}
+
+// Restore creates and starts a consumer from a snapshot.
+func (s *Set) Restore(ctx context.Context, from Snapshot) error {
+	var d snapshotDocument
+	if err := json.Unmarshal(from.Document, &d); err != nil {
+		return fmt.Errorf("consumer %q: %w", from.Name, err)
+	}
+	config, rules := &d.Config, s.stream.ConsumerRules()
+	config.Name = from.Name
+	if err := config.Complete(rules, false); err != nil {
+		return err
+	}
+	if err := cmp.Or(document.CheckStorable(config), config.Check(rules)); err != nil {
+		return fmt.Errorf("consumer %q: %w", from.Name, err)
+	}
+	config.Stamp()
+	s.changeMu.Lock()
+	defer s.changeMu.Unlock()
+	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
+	settings, state := s.engineSettings(config), importState(&d.State)
+	e, err := s.stream.Engine().RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)
+	if err != nil {
+		return err
+	}
+	c := newConsumer(s, e, &stored)
+	s.add(c)
+	return c.start()
+}
+
+func exportState(b engine.ConsumerBackup) snapshotState {
+	state := snapshotState{
+		Delivered: snapshotPosition(b.Delivered), AckFloor: snapshotPosition(b.Floor),
+		Pending: make(map[uint64]snapshotPending), Redelivered: make(map[uint64]uint64),
+	}
+	for _, m := range b.Unsettled {
+		if !m.GivenUp {
+			state.Pending[m.Seq] = snapshotPending{m.Position, m.Given.UnixNano()}
+		}
+		if m.Attempts > 1 {
+			state.Redelivered[m.Seq] = uint64(m.Attempts - 1)
+		}
+	}
+	return state
+}
+
+func importState(state *snapshotState) engine.ConsumerBackup {
+	b := engine.ConsumerBackup{Delivered: engine.Position(state.Delivered), Floor: engine.Position(state.AckFloor)}
+	for seq, p := range state.Pending {
+		b.Unsettled = append(b.Unsettled, engine.Unsettled{
+			Seq: seq, Position: p.Sequence, Given: time.Unix(0, p.Timestamp), Attempts: 1 + int(state.Redelivered[seq]),
+		})
+	}
+	for seq, n := range state.Redelivered {
+		if _, pending := state.Pending[seq]; !pending { // it reached max_deliver; the format has no consumer sequence
+			m := engine.Unsettled{Seq: seq, Position: 1, Attempts: 1 + int(n), GivenUp: true}
+			b.Unsettled = append(b.Unsettled, m)
+		}
+	}
+	return b
+}

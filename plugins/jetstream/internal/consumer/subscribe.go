@@ -1,0 +1,116 @@
+package consumer
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// subscription is a subject on which a consumer receives messages of one kind.
+type subscription struct {
+	kind    uint32
+	subject string
+}
+
+func (c *Consumer) subscriptions() (all []subscription) {
+	if !c.hidden {
+		all = append(all, subscription{tagPull, wire.PullPrefix + strings.TrimSuffix(c.shortPath, ".")})
+	}
+	config := c.Config()
+	if config.AckPolicy == api.AckExplicit || config.AckPolicy == api.AckAll {
+		all = append(all,
+			subscription{tagAck, wire.AckPrefix + c.shortPath + "*.*.*.*.*"},
+			subscription{tagAck, wire.AckPrefix + c.longPath + "*.*.*.*.>"})
+	}
+	if config.FlowControl {
+		all = append(all,
+			subscription{tagFlow, wire.FlowPrefix + c.shortPath + "*"},
+			subscription{tagFlow, wire.FlowPrefix + c.longPath + "*"})
+	}
+	return all
+}
+
+// start subscribes and begins to deliver.
+func (c *Consumer) start() error {
+	if err := c.subscribe(); err != nil {
+		return err
+	}
+	c.activate()
+	return nil
+}
+
+// subscribe starts receiving the messages of clients and the changes of interest in the deliver subject.
+func (c *Consumer) subscribe() (err error) {
+	c.set.interest.move(c, "", c.Config().DeliverSubject)
+	for _, sub := range c.subscriptions() {
+		err = errors.Join(err, c.set.service.SubscribeTagged(c.id<<tagBits|sub.kind, c.env.Account, sub.subject, ""))
+	}
+	return err
+}
+
+func (c *Consumer) unsubscribe() {
+	for _, sub := range c.subscriptions() {
+		_ = c.set.service.Unsubscribe(c.env.Account, sub.subject, "") // fails only if the account is gone
+	}
+	c.set.interest.move(c, c.Config().DeliverSubject, "")
+}
+
+// activate updates whether a push consumer is bound. The step that follows arms the consumer's timer.
+func (c *Consumer) activate() { c.post(c.updateBound) }
+
+// updateBound runs on the consumer's goroutine.
+func (c *Consumer) updateBound() {
+	if c.push == nil {
+		return
+	}
+	bound, now := c.hasSubscriber(), c.env.Now()
+	if !bound && c.push.Bound() {
+		c.activeAt.Store(now) // inactivity starts when the last subscriber leaves
+	}
+	c.push.SetBound(bound, now)
+}
+
+// hasSubscriber reports whether the deliver subject has a subscription without wildcards in the deliver group.
+func (c *Consumer) hasSubscriber() bool {
+	config := c.Config()
+	return c.env.Broker.Listens(c.env.Account, config.DeliverSubject, config.DeliverGroup)
+}
+
+// Interest notifies the push consumers of one account when their deliver subjects gain or lose a subscription. The
+// zero value is ready and safe for concurrent use.
+type Interest struct {
+	mu        sync.RWMutex
+	bySubject map[string][]*Consumer
+}
+
+// Changed is the callback for [broker.Broker.ObserveInterest].
+func (i *Interest) Changed(change broker.Interest) {
+	i.mu.RLock()
+	defer i.mu.RUnlock()
+	for _, c := range i.bySubject[change.Entry.Subject()] {
+		c.activate()
+	}
+}
+
+// move changes the subject that a consumer watches. Either subject may be empty.
+func (i *Interest) move(c *Consumer, from, to string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if rest := slices.DeleteFunc(i.bySubject[from], func(other *Consumer) bool { return other == c }); len(rest) > 0 {
+		i.bySubject[from] = rest
+	} else {
+		delete(i.bySubject, from)
+	}
+	if to == "" {
+		return
+	}
+	if i.bySubject == nil {
+		i.bySubject = make(map[string][]*Consumer)
+	}
+	i.bySubject[to] = append(i.bySubject[to], c)
+}

@@ -1,0 +1,149 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// update checks and applies a resolved configuration from a create request. The caller holds Set.changeMu.
+func (c *Consumer) update(
+	ctx context.Context, config *api.ConsumerConfig, action api.ConsumerAction,
+) (*api.ConsumerInfo, error) {
+	old := c.Config()
+	config.PauseUntil = old.PauseUntil // only Pause changes it
+	if action == api.CreateOnly {
+		if !old.Same(config) {
+			return nil, api.ErrConsumerAlreadyExists
+		}
+		return c.Info(), nil
+	}
+	if c.set.stream.Config().Retention == api.WorkQueueRetention && len(config.Filters()) > 0 {
+		if err := config.CheckUnique(c.set.configsExcept(c.name)); err != nil {
+			return nil, err
+		}
+	}
+	if err := old.CheckUpdate(config); err != nil {
+		return nil, err
+	}
+	if config.DeliverSubject != old.DeliverSubject && c.env.Broker.Interested(c.env.Account, old.DeliverSubject) {
+		return nil, api.ErrConsumerNameExist
+	}
+	config.Stamp()
+	if err := c.reconfigure(ctx, config); err != nil {
+		return nil, err
+	}
+	return c.Info(), nil
+}
+
+// reconfigure stores and applies a configuration that may replace the current one. The caller holds Set.changeMu.
+func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) error {
+	if err := document.CheckStorable(config); err != nil {
+		return err
+	}
+	stored := storedConfig{Created: c.created, Config: *config}
+	if err := c.engine.Update(ctx, c.set.engineSettings(config), stored.encode()); err != nil {
+		return err
+	}
+	if old := c.Config().DeliverSubject; old != config.DeliverSubject {
+		c.set.interest.move(c, old, config.DeliverSubject)
+		c.engine.Repeat()
+	}
+	c.call(func() {
+		c.applyConfig(config)
+		c.touch()
+		c.updateBound()
+	})
+	return nil
+}
+
+// Pause suspends delivery until a time. The zero time resumes it.
+func (c *Consumer) Pause(ctx context.Context, until time.Time) error {
+	c.set.changeMu.Lock()
+	defer c.set.changeMu.Unlock()
+	config := *c.Config()
+	changed := !config.PauseUntil.Equal(until)
+	config.PauseUntil = until
+	config.Stamp()
+	if err := c.reconfigure(ctx, &config); err != nil {
+		return err
+	}
+	if changed {
+		c.advisePause(until)
+	}
+	return nil
+}
+
+// Unpin releases the pinned client of a priority group.
+func (c *Consumer) Unpin(group string) (err error) {
+	c.call(func() { // on the consumer's goroutine no update can remove the groups after the check
+		if !slices.Contains(c.Config().PriorityGroups, group) {
+			err = api.ErrConsumerInvalidPriorityGroup
+			return
+		}
+		c.pull.Unpin()
+	})
+	return err
+}
+
+// Reset forgets all deliveries and restarts at a stream sequence, or after the ack floor if seq is 0. It returns the
+// sequence of the next delivery.
+func (c *Consumer) Reset(ctx context.Context, seq uint64) (uint64, error) {
+	c.set.changeMu.Lock()
+	defer c.set.changeMu.Unlock()
+	if seq == 0 {
+		seq = c.engine.State().Floor.Stream + 1
+	} else if err := c.checkReset(ctx, seq); err != nil {
+		return 0, err
+	}
+	if err := c.engine.Reset(ctx, seq); err != nil {
+		return 0, api.ErrConsumerInvalidReset.With(err)
+	}
+	c.ackedAt.Store(0)
+	c.call(func() {
+		c.deliveredAt = 0
+		if c.push != nil {
+			c.push.ResetFlow()
+		}
+	})
+	return seq, nil
+}
+
+// checkReset rejects a reset that could deliver messages which the deliver policy excludes.
+func (c *Consumer) checkReset(ctx context.Context, seq uint64) error {
+	switch config := c.Config(); config.DeliverPolicy {
+	case api.DeliverAll:
+		return nil
+	case api.DeliverByStartSequence:
+		if seq < config.StartSequence {
+			return api.ErrConsumerInvalidReset.With("below start seq")
+		}
+		return nil
+	case api.DeliverByStartTime:
+		first, err := firstSequenceSince(ctx, c.engine.Stream(), config.Start())
+		if err == nil && seq < first {
+			err = api.ErrConsumerInvalidReset.With("below start time")
+		}
+		return err
+	}
+	return api.ErrConsumerInvalidReset.With("not allowed")
+}
+
+// firstSequenceSince returns the sequence of the first message stored at or after t, or the next sequence if none was.
+func firstSequenceSince(ctx context.Context, stream *engine.Stream, t time.Time) (uint64, error) {
+	var page storage.Frame
+	_, err := stream.Get(ctx, &engine.Lookup{Select: engine.From, Since: t}, &page)
+	if errors.Is(err, engine.ErrNotFound) {
+		return stream.State().Last + 1, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return page.Records[0].Seq, nil
+}

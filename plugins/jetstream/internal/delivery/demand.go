@@ -1,0 +1,55 @@
+package delivery
+
+import (
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// MaxBatch is the largest number of messages that a consumer reads and sends at a time.
+const MaxBatch = 256
+
+// Demand represents the clients of one consumer. It writes deliveries and status messages to the consumer's outbox.
+type Demand interface {
+	// Configure applies a new configuration.
+	Configure(*api.ConsumerConfig)
+	// Tick handles the timeouts and heartbeats that are due, and returns when to call it again.
+	Tick(now int64) (next int64)
+	// Wanted returns how many messages the clients can take now, up to MaxBatch.
+	Wanted() int
+	// AwaitsBacklog reports whether a client would take messages once more of them are pending.
+	AwaitsBacklog() bool
+	// Assign addresses a message to a client and adds it to the outbox. It returns false if no client can take it.
+	Assign(m *broker.Outgoing, d *engine.Delivery, now int64) bool
+	// Undeliverable records that a message sent to this subject reached no subscriber.
+	Undeliverable(to []byte)
+	// CaughtUp records that the consumer has no more messages for now.
+	CaughtUp()
+	// Stop ends delivery because the consumer is deleted or, if not, because the server shuts down.
+	Stop(deleted bool)
+}
+
+// Consumer is what a Demand needs from the consumer that owns it.
+type Consumer interface {
+	// State takes the stream's lock, so a Demand calls it only when the result matters.
+	State() engine.ConsumerState
+	// HasInterest reports whether a message sent to the inbox would reach a subscriber.
+	HasInterest(inbox []byte) bool
+	// Pinned and Unpinned announce a change of the pinned client.
+	Pinned(id string)
+	Unpinned(reason string)
+	// MaxMessageSize returns the size in bytes of the largest message that the stream can hold.
+	MaxMessageSize() int64
+	// NewFlowSubject returns a fresh reply subject for a flow control request.
+	NewFlowSubject() string
+}
+
+// newHeartbeat starts the header block of an idle heartbeat, from which clients detect lost deliveries.
+func newHeartbeat(state engine.ConsumerState) header.Writer {
+	w := wire.NewStatus(wire.StatusHeartbeat)
+	w.AddUint(wire.HeaderLastConsumer, state.Delivered.Consumer)
+	w.AddUint(wire.HeaderLastStream, state.Scanned)
+	return w
+}

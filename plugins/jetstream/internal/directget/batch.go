@@ -1,0 +1,123 @@
+package directget
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+const (
+	// maxSubjects is how many subjects a multi_last request may match.
+	maxSubjects = 1024
+	// defaultMaxBytes limits the response to a batch request without max_bytes.
+	defaultMaxBytes = 64 << 20
+
+	// A batch is read from the store and sent in pages of this size.
+	pageMessages = 256
+	pageBytes    = 1 << 20
+)
+
+// batchState tracks a response of several messages.
+type batchState struct {
+	reply        []byte
+	noHeaders    bool
+	messagesLeft int
+	bytesLeft    int
+
+	lastSeq uint64 // of the last message sent; 0 before the first
+	pending uint64 // matching messages after that one
+	total   uint64 // matching messages at the start
+	upToSeq uint64 // for multi_last: the stream's last sequence when the first page was read
+}
+
+// getBatch responds with consecutive matching messages.
+func (r *responder) getBatch(reply []byte, request *api.MsgGetRequest) {
+	q := Lookup(request)
+	q.Select, q.Count = engine.From, true
+	r.sendPages(q, statusNotFound, &batchState{
+		reply: reply, noHeaders: request.NoHeaders,
+		messagesLeft: request.Batch, bytesLeft: cmp.Or(request.MaxBytes, defaultMaxBytes),
+	})
+}
+
+// getLastOfEach responds with the last message of each matching subject.
+func (r *responder) getLastOfEach(reply []byte, request *api.MsgGetRequest) {
+	q := &engine.Lookup{
+		Select: engine.LatestOfEach, Filters: request.MultiLast, Seq: request.Seq, UpTo: request.UpToSeq,
+		Subjects: maxSubjects,
+	}
+	if request.StartTime != nil {
+		q.Since = nanotime.Clamp(*request.StartTime)
+	}
+	if request.UpToTime != nil {
+		q.Before = nanotime.Clamp(*request.UpToTime)
+	}
+	r.sendPages(q, statusNoResults, &batchState{
+		reply:        reply,
+		messagesLeft: cmp.Or(request.Batch, maxSubjects), bytesLeft: cmp.Or(request.MaxBytes, defaultMaxBytes),
+	})
+}
+
+// sendPages sends the result of a lookup page by page, then the end-of-batch status. notFound is the status for an
+// empty result.
+func (r *responder) sendPages(q *engine.Lookup, notFound string, b *batchState) {
+	for b.messagesLeft > 0 && b.bytesLeft > 0 {
+		q.Messages, q.Bytes = min(b.messagesLeft, pageMessages), min(b.bytesLeft, pageBytes)
+		found, err := r.stream.Get(r.ctx, q, &r.page)
+		if q.Select == engine.LatestOfEach { // all pages show the stream as the first one saw it
+			b.upToSeq = cmp.Or(b.upToSeq, found.UpTo)
+			q.UpTo, q.Before = b.upToSeq, time.Time{}
+		}
+		if err != nil {
+			if pastEnd := found.Subjects > 0 && errors.Is(err, engine.ErrNotFound); b.lastSeq == 0 && !pastEnd {
+				r.addError(b.reply, err, notFound)
+				return
+			}
+			break // the client has already had every page, or the rest was removed meanwhile
+		}
+		if b.pending = found.Left + uint64(len(r.page.Records)); b.lastSeq == 0 {
+			b.total = b.pending
+		}
+		for i := range r.page.Records {
+			r.addToBatch(b, &r.page.Records[i])
+		}
+		r.flush() // before the page is reused
+		if b.pending == 0 {
+			break
+		}
+		q.Seq, q.Since = b.lastSeq+1, time.Time{}
+	}
+	r.endBatch(b)
+}
+
+func (r *responder) addToBatch(b *batchState, m *storage.Record) {
+	b.pending--
+	response := broker.Outgoing{Subject: b.reply, Body: m.Payload}
+	if !b.noHeaders {
+		response.Header = r.headerOf(m, b)
+	}
+	r.out = append(r.out, response)
+	b.lastSeq = m.Seq
+	b.messagesLeft--
+	b.bytesLeft -= m.Size()
+}
+
+func (r *responder) endBatch(b *batchState) {
+	if b.noHeaders { // nats-server counts down only while it writes headers
+		b.pending = b.total
+	}
+	w := wire.NewStatus(statusEndOfBatch)
+	w.AddUint(wire.HeaderNumPending, b.pending)
+	w.AddUint(wire.HeaderLastSequence, b.lastSeq)
+	if b.upToSeq != 0 {
+		w.AddUint(wire.HeaderUpToSequence, b.upToSeq)
+	}
+	r.out = append(r.out, broker.Outgoing{Subject: b.reply, Header: w.End()})
+}

@@ -1,0 +1,115 @@
+package directget
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// maxArena is the largest arena, in bytes, that a responder keeps between requests.
+const maxArena = 64 << 10
+
+// responder holds the buffers in which one goroutine builds responses.
+type responder struct {
+	*Service
+	inline *broker.Message // the request, during an inline get; nil on the service goroutine
+	page   storage.Frame
+	out    []broker.Outgoing
+	arena  []byte // headers and bodies of out; slices of it stay valid when it grows
+}
+
+// handle serves one request on the service goroutine. Single responses wait in out until finish.
+func (r *responder) handle(m *broker.Message) {
+	if len(m.Reply) == 0 {
+		return
+	}
+	reply := bytes.Clone(m.Reply)
+	request, status := parseRequest(m)
+	switch {
+	case status != "":
+		r.out = append(r.out, wire.Status(reply, status))
+	case len(request.MultiLast) > 0:
+		r.getLastOfEach(reply, request)
+	case request.Batch > 0:
+		r.getBatch(reply, request)
+	default:
+		r.getOne(r.ctx, reply, Lookup(request), request.NoHeaders)
+	}
+}
+
+// getOne responds with one message. If an inline lookup fails, it returns false without responding, so that the service
+// goroutine can try again.
+func (r *responder) getOne(ctx context.Context, reply []byte, q *engine.Lookup, noHeaders bool) (served bool) {
+	if _, err := r.stream.Get(ctx, q, &r.page); err != nil {
+		if q.Now && !errors.Is(err, engine.ErrNotFound) {
+			return false
+		}
+		r.addError(reply, err, statusNotFound)
+		return true
+	}
+	m := &r.page.Records[0]
+	start := len(r.arena)
+	r.arena = append(r.arena, m.Payload...) // the next request reuses the page before this response is sent
+	response := broker.Outgoing{Subject: reply, Body: slices.Clip(r.arena[start:])}
+	if !noHeaders {
+		response.Header = r.headerOf(m, nil)
+	}
+	r.out = append(r.out, response)
+	return true
+}
+
+// addError responds to a failed lookup. notFound is the status for an empty result.
+func (r *responder) addError(reply []byte, err error, notFound string) {
+	status := notFound
+	switch {
+	case errors.Is(err, engine.ErrTooMany):
+		status = statusTooManyResults
+	case !errors.Is(err, engine.ErrNotFound):
+		r.env.Log.Warn("A direct get failed", "error", err)
+		status = "500 " + wire.Redact(err).Error()
+	}
+	r.out = append(r.out, wire.Status(reply, status))
+}
+
+// headerOf returns a message's stored headers plus its location. b is nil unless the message is part of a batch.
+func (r *responder) headerOf(m *storage.Record, b *batchState) []byte {
+	start := len(r.arena)
+	w := header.Extend(r.arena, m.Header)
+	wire.AddStoredAt(&w, r.env.Name, m.Subject, m.Seq, m.Time)
+	if b != nil {
+		w.AddUint(wire.HeaderNumPending, b.pending)
+		w.AddUint(wire.HeaderLastSequence, b.lastSeq)
+	}
+	r.arena = w.End()
+	return slices.Clip(r.arena[start:])
+}
+
+// finish sends the collected responses and releases an oversized arena.
+func (r *responder) finish() {
+	r.flush()
+	if cap(r.arena) > maxArena {
+		r.arena = nil
+	}
+}
+
+func (r *responder) flush() {
+	switch {
+	case len(r.out) == 0:
+		return
+	case r.inline == nil:
+		r.env.Send(r.service, r.out)
+	default:
+		if err := r.service.Answer(r.inline, r.out); err != nil {
+			r.env.Log.Debug("Failed to respond to a direct get", "error", err)
+		}
+	}
+	clear(r.out)
+	r.out, r.arena = r.out[:0], r.arena[:0]
+}

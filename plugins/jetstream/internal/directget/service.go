@@ -1,0 +1,113 @@
+package directget
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// inlineDirectGet enables the fast path that serves a get for the last message of a literal subject on the requester's
+// goroutine, which saves waking the service goroutine. If the store is slow or fails, the service goroutine serves it.
+var inlineDirectGet = fastpath.Enabled("inline-direct-get")
+
+// queueGroup lets a stream and its mirrors share the requests.
+const queueGroup = "_sys_"
+
+// Tags of the two subscriptions.
+const (
+	tagGet     uint32 = iota // the body says what to get
+	tagGetLast               // the subject of the request ends with the subject whose last message to get
+)
+
+// Service serves direct gets from one stream. It has its own broker service, so publishers never wait for readers.
+type Service struct {
+	env       *env.Stream
+	stream    *engine.Stream
+	service   *broker.Service
+	ctx       context.Context // canceled by Close
+	cancel    context.CancelFunc
+	responder responder      // of the service goroutine
+	deadline  sharedDeadline // of inline gets
+}
+
+// Start serves the direct gets addressed to the stream called name. That is the stream's own name or, for a mirror,
+// the name of its upstream.
+func Start(e *env.Stream, stream *engine.Stream, name string) (*Service, error) {
+	s := &Service{env: e, stream: stream}
+	s.responder.Service = s
+	options := broker.ServiceOptions{
+		Name: "direct gets of " + e.Name, Handle: s.responder.handle, Drained: s.responder.finish,
+	}
+	if inlineDirectGet {
+		options.Try = s.tryInline
+	}
+	var err error
+	if s.service, err = e.Broker.NewService(options); err != nil {
+		return nil, err
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	err = errors.Join(
+		s.service.SubscribeTagged(tagGet, e.Account, wire.DirectGetPrefix+name, queueGroup),
+		s.service.SubscribeTagged(tagGetLast, e.Account, wire.DirectGetPrefix+name+".>", queueGroup))
+	if err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close stops serving and interrupts reads in progress.
+func (s *Service) Close() {
+	s.cancel()
+	s.service.Close()
+}
+
+// inlineResponders are the responders of inline gets, any number of which may run at once.
+var inlineResponders = sync.Pool{New: func() any { return new(responder) }}
+
+// tryInline serves a request on the requester's goroutine if it can, and reports whether it did.
+func (s *Service) tryInline(m *broker.Message) bool {
+	if m.Tag != tagGetLast || len(m.Reply) == 0 || len(m.Payload) > 0 || subject.HasWildcard(subject.View(m.Subject)) {
+		return false
+	}
+	r := inlineResponders.Get().(*responder)
+	defer inlineResponders.Put(r)
+	r.Service, r.inline = s, m
+	q := engine.Lookup{Select: engine.Latest, Filters: []string{subject.View(wantedSubject(m.Subject))}, Now: true}
+	served := r.getOne(s.deadline.context(s.ctx, time.Now()), m.Reply, &q, false)
+	r.finish()
+	r.Service, r.inline = nil, nil
+	return served
+}
+
+// inlineTimeout is the least time that an inline get may wait for the store; the most is twice that.
+const inlineTimeout = 5 * time.Millisecond
+
+// sharedDeadline gives one context to all inline gets that start at about the same time. A timer for each would cost
+// more than most of the gets.
+type sharedDeadline struct {
+	mu      sync.Mutex
+	ctx     context.Context
+	cancel  context.CancelFunc // never called: the context ends by itself or with its parent
+	created time.Time
+}
+
+// context returns a context that ends after one to two times inlineTimeout. parent must be the same in every call,
+// and now is real time, as contexts use.
+func (d *sharedDeadline) context(parent context.Context, now time.Time) context.Context {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ctx == nil || now.Sub(d.created) >= inlineTimeout {
+		d.ctx, d.cancel = context.WithTimeout(parent, 2*inlineTimeout)
+		d.created = now
+	}
+	return d.ctx
+}

@@ -1,0 +1,56 @@
+package env
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/clock"
+)
+
+// Server holds the facilities that all streams of a server share.
+type Server struct {
+	Broker  *broker.Broker
+	Service *broker.Service // receives API requests, and sends their responses and all advisories
+	Clock   clock.Clock
+	Wheel   *clock.Wheel
+	Log     *slog.Logger
+	Domain  string // empty if the server is in no JetStream domain
+}
+
+// Now returns the current time in Unix ns.
+func (s *Server) Now() int64 { return s.Clock.Now().UnixNano() }
+
+// Sleep waits for d on the server's clock. It returns the context's error if that ends first.
+func (s *Server) Sleep(ctx context.Context, d time.Duration) error {
+	fired, release := s.Clock.After(d)
+	defer release()
+	select {
+	case <-fired:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Stream is a Server as seen from one stream.
+type Stream struct {
+	*Server
+	Account string
+	Name    string
+	Log     *slog.Logger // adds the account and the stream to each record
+}
+
+// ForStream returns the environment of a stream.
+func (s *Server) ForStream(account, name string) *Stream {
+	return &Stream{Server: s, Account: account, Name: name, Log: s.Log.With("account", account, "stream", name)}
+}
+
+// Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the
+// service or the account is gone, which is logged and otherwise ignored.
+func (s *Stream) Send(service *broker.Service, messages []broker.Outgoing) {
+	if err := service.Send(s.Account, messages); err != nil {
+		s.Log.Debug("Failed to send messages", "error", err)
+	}
+}

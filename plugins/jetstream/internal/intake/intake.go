@@ -1,0 +1,45 @@
+package intake
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// Route is the way by which a message enters a stream.
+type Route uint8
+
+// The routes.
+const (
+	Published Route = iota // by a client, alone or in a batch; also dead letters and republished messages
+	Sourced                // copied from a source
+	Mirrored               // copied from the upstream of a mirror
+	Scheduled              // produced by a message schedule
+)
+
+// ErrDropped is the outcome of a copied or scheduled message that an ingest transform dropped. The message counts as
+// processed and is not retried.
+var ErrDropped = errors.New("dropped by a transform")
+
+var batches = sync.Pool{New: func() any { return new(engine.Batch) }}
+
+// NewBatch returns an empty write batch from the pool.
+func NewBatch() *engine.Batch { return batches.Get().(*engine.Batch) }
+
+// Recycle returns a committed write batch to the pool. Its messages must not be used afterwards.
+func Recycle(b *engine.Batch) {
+	b.Reset()
+	batches.Put(b)
+}
+
+// Offline is the engine's frontend for a stream that is not served. It rejects messages and ignores events.
+type Offline struct{}
+
+func (Offline) Admit(_, _ int64) error            { return api.ErrStreamOffline }
+func (Offline) Shrunk(int64)                      {}
+func (Offline) Settled([]*engine.Batch)           {}
+func (Offline) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
+func (Offline) Ready(*engine.Consumer)            {}
+func (Offline) Happened(engine.Event)             {}

@@ -1,0 +1,83 @@
+package intake
+
+import (
+	"sync"
+
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+const (
+	// WindowBytes is how many bytes a stream may have submitted to the engine and not yet committed.
+	WindowBytes = 32 << 20
+	// MessageOverhead estimates the bytes of memory that an uncommitted message takes besides its parts.
+	MessageOverhead = 256
+)
+
+// Window applies backpressure: it blocks the writers of a stream while WindowBytes are in flight. Publishers then
+// stall as they do for any slow subscriber. It is safe for concurrent use.
+type Window struct {
+	mu        sync.Mutex
+	released  sync.Cond // broadcast when batches commit
+	bytes     int       // in flight
+	sizes     []int     // of the batches in flight, oldest first
+	committed uint64    // batches so far
+}
+
+// NewWindow returns an empty window.
+func NewWindow() *Window {
+	w := new(Window)
+	w.released.L = &w.mu
+	return w
+}
+
+// Size returns the bytes that a batch occupies in a window.
+func Size(b *engine.Batch) int {
+	size := 0
+	for i := range b.Messages {
+		m := &b.Messages[i]
+		size += len(m.Subject) + len(m.Header) + len(m.Body) + len(m.Reply) + MessageOverhead
+	}
+	return size
+}
+
+// Acquire waits for room and counts the batch as in flight. An empty window takes a batch of any size.
+func (w *Window) Acquire(b *engine.Batch) {
+	size := Size(b)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for !w.fitsLocked(size) {
+		w.released.Wait()
+	}
+	w.bytes += size
+	w.sizes = append(w.sizes, size)
+}
+
+// Fits reports whether Acquire would take a batch of this size without waiting.
+func (w *Window) Fits(size int) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.fitsLocked(size)
+}
+
+func (w *Window) fitsLocked(size int) bool { return w.bytes == 0 || w.bytes+size <= WindowBytes }
+
+// Release frees the room of the n oldest batches.
+func (w *Window) Release(n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, size := range w.sizes[:n] {
+		w.bytes -= size
+	}
+	w.sizes = append(w.sizes[:0], w.sizes[n:]...)
+	w.committed += uint64(n)
+	w.released.Broadcast()
+}
+
+// Wait blocks until the batches that are in flight now are released. Later batches do not prolong the wait.
+func (w *Window) Wait() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for target := w.committed + uint64(len(w.sizes)); w.committed < target; {
+		w.released.Wait()
+	}
+}

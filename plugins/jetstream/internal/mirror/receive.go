@@ -1,0 +1,141 @@
+package mirror
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// handle processes one message of the current session. It and the other handlers run on the service goroutine.
+func (w *worker) handle(m *broker.Message) {
+	s := w.session.Load()
+	if s == nil || m.Tag>>tagBits != s.number || s.ended.Load() {
+		return
+	}
+	if m.Tag == s.tag(tagResponse) {
+		select {
+		case s.responses <- response{bytes.Clone(m.Header()), bytes.Clone(m.Body())}:
+		default:
+		}
+		return
+	}
+	w.activeAt.Store(w.env.Now())
+	if metadata, ok := wire.ParseAckSubject(m.Reply); ok {
+		w.handleDelivery(s, m, &metadata)
+	} else if status, _ := header.Status(m.Header()); bytes.HasPrefix(status, []byte("100")) {
+		w.submit()
+		w.handleControl(s, m)
+	}
+}
+
+// handleControl processes a heartbeat or flow control request. It responds only after the earlier messages are stored,
+// because the response may acknowledge them and let the upstream remove them.
+func (w *worker) handleControl(s *session, m *broker.Message) {
+	reply := m.Reply
+	if len(reply) == 0 { // a heartbeat
+		last, ok := header.Lookup(m.Header(), wire.HeaderLastConsumer)
+		if ok && wire.ParseSequence(last) != s.consumerSeq {
+			s.fail(errGap)
+			return
+		}
+		if reply = header.Get(m.Header(), wire.HeaderStalled); len(reply) == 0 {
+			return
+		}
+	}
+	fields := header.New(nil)
+	fields.AddUint(wire.HeaderLastConsumer, s.consumerSeq)
+	if s.streamSeq > 0 {
+		fields.AddUint(wire.HeaderLastStream, s.streamSeq)
+	}
+	confirmation := broker.Outgoing{Subject: bytes.Clone(reply), Header: fields.End()}
+	w.progress.afterCommit(func() {
+		if !s.ended.Load() {
+			w.send(confirmation)
+		}
+	})
+}
+
+// handleDelivery adds a message of the upstream to the write batch.
+func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata) {
+	if at.ConsumerSeq != s.consumerSeq+1 {
+		s.fail(errGap)
+		return
+	}
+	s.consumerSeq, s.streamSeq = at.ConsumerSeq, at.StreamSeq
+	if !w.progress.begin(at.StreamSeq) {
+		w.lag.Store(at.Pending)
+		return
+	}
+	if w.batch == nil {
+		w.batch = intake.NewBatch()
+	}
+	copied := w.batch.Add(mapSubject(w.filters, m.Subject), w.copyHeader(m, at.StreamSeq, s.identity), m.Body(), nil)
+	tag := &Tag{
+		worker: w, session: s, offset: engine.Bookmark{Name: w.offsetName, Identity: s.identity, Seq: at.StreamSeq},
+		pending: at.Pending, mapped: !bytes.Equal(copied.Subject, m.Subject),
+	}
+	copied.Tag, copied.Chain = tag, &s.chain
+	if w.isMirror {
+		copied.Seq, copied.Time = at.StreamSeq, int64(at.Timestamp)
+	} else {
+		copied.Bookmark = &tag.offset
+	}
+}
+
+// submit appends the write batch to the stream.
+func (w *worker) submit() {
+	b := w.batch
+	if b == nil {
+		return
+	}
+	w.batch = nil
+	route := intake.Sourced
+	if w.isMirror {
+		route = intake.Mirrored
+	}
+	w.stream.Append(b, route, needsIngest)
+}
+
+// Tag is the [engine.Message.Tag] of a copied message.
+type Tag struct {
+	worker  *worker
+	session *session
+	offset  engine.Bookmark
+	pending uint64 // later messages on the upstream when this one was delivered
+	mapped  bool   // its subject was changed
+}
+
+// needsIngest reports whether a copied message has to pass the ingest transforms. It has passed them already if it
+// comes from the same account and keeps its subject.
+func needsIngest(m *engine.Message) bool {
+	t := m.Tag.(*Tag)
+	return t.mapped || t.worker.upstream.External != nil
+}
+
+// Committed records the outcome of a copied message. Copying stops at a rejected message and is retried from there.
+func (t *Tag) Committed(err error) {
+	w := t.worker
+	done := err == nil || errors.Is(err, intake.ErrDropped) || errors.Is(err, engine.ErrSequence) // or stored earlier
+	switch {
+	case t.session.rejected:
+		done = false
+	case done:
+		w.lag.Store(t.pending)
+		w.rejection.Store(nil)
+	default:
+		t.session.rejected = true
+		w.lag.Store(t.pending + 1)
+		reason := wire.PublishError(err)
+		if previous := w.rejection.Swap(reason); previous == nil || *previous != *reason {
+			w.env.Log.Warn("Copying is paused because the stream rejects a message",
+				"upstream", w.upstream.Name, "sequence", t.offset.Seq, "error", reason)
+		}
+		t.session.fail(errRejected)
+	}
+	w.progress.finish(t.offset.Seq, done)
+}

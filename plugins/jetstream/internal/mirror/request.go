@@ -1,0 +1,88 @@
+package mirror
+
+import (
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// send publishes a message in the stream's account and reports whether it reached a subscriber.
+func (w *worker) send(m broker.Outgoing) bool {
+	messages := []broker.Outgoing{m}
+	return w.service.Send(w.env.Account, messages) == nil && messages[0].Reached
+}
+
+// apiSubject returns the subject of an endpoint of the upstream's API.
+func (w *worker) apiSubject(endpoint string) []byte {
+	if e := w.upstream.External; e != nil && e.APIPrefix != "" {
+		return []byte(e.APIPrefix + "." + endpoint)
+	}
+	return []byte(wire.APIPrefix + endpoint)
+}
+
+// deleteConsumer asks the upstream to delete a consumer, and does not wait for the result.
+func (w *worker) deleteConsumer(name string) {
+	w.send(broker.Outgoing{Subject: w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + name)})
+}
+
+// consumerRequest returns the API request that creates the worker's consumer, or resets the configured one. Delivery
+// starts after offset, or at the configured start if offset is 0.
+func (w *worker) consumerRequest(s *session, offset uint64) (endpoint string, body []byte) {
+	u := w.upstream
+	if !w.ownsConsumer() {
+		var reset api.ConsumerResetRequest
+		if offset > 0 {
+			reset.Sequence = offset + 1
+		}
+		return "CONSUMER.RESET." + u.Name + "." + u.Consumer.Name, wire.MustMarshal(&reset)
+	}
+	config := api.ConsumerConfig{
+		Name: w.consumerName(), Metadata: w.consumerMetadata(), Direct: true, Sourcing: true,
+		DeliverSubject: s.deliver, DeliverPolicy: api.DeliverAll,
+		AckPolicy: api.AckNone, AckWait: 22 * time.Hour, MaxDeliver: 1,
+		FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: 10 * time.Second,
+	}
+	switch {
+	case offset > 0:
+		config.DeliverPolicy, config.StartSequence = api.DeliverByStartSequence, offset+1
+	case u.StartSeq > 0:
+		config.DeliverPolicy, config.StartSequence = api.DeliverByStartSequence, u.StartSeq
+	case u.StartTime != nil:
+		config.DeliverPolicy, config.StartTime = api.DeliverByStartTime, u.StartTime
+	}
+	endpoint = "CONSUMER.CREATE." + u.Name
+	if filters := filterSubjects(u); len(filters) == 1 {
+		endpoint += "." + config.Name + "." + filters[0] // an export may allow only this filter
+		config.FilterSubject = filters[0]
+	} else {
+		config.FilterSubjects = filters
+	}
+	return endpoint, wire.MustMarshal(&api.ConsumerCreateRequest{Stream: u.Name, Config: config})
+}
+
+// consumerName returns the name that the worker requests. It is the same after a restart, so that a durable consumer is
+// found again. The upstream adds a suffix to the name of an ephemeral one.
+func (w *worker) consumerName() string {
+	parts := []string{w.env.Name, w.env.Account, w.env.Domain}
+	if w.isMirror {
+		return "JS_MIRROR_" + wire.HashName(strings.Join(parts, " "))
+	}
+	parts = append(append(parts, w.label), filterSubjects(w.upstream)...)
+	return "JS_SRC_" + wire.HashName(strings.Join(parts, " "))
+}
+
+// consumerMetadata shows the upstream's operators which stream a consumer copies to.
+func (w *worker) consumerMetadata() map[string]string {
+	prefix := "_nats.src."
+	if w.isMirror {
+		prefix = "_nats.mirror."
+	}
+	metadata := map[string]string{prefix + "stream": w.env.Name, prefix + "acc": w.env.Account}
+	if w.env.Domain != "" {
+		metadata[prefix+"domain"] = w.env.Domain
+	}
+	return metadata
+}

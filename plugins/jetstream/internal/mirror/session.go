@@ -1,0 +1,175 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+const (
+	// createTimeout is how long the upstream may take to create a consumer.
+	createTimeout = 10 * time.Second
+	// removeTimeout is how long removing a worker waits for the response to an outstanding create request.
+	removeTimeout = time.Second
+)
+
+// The tag of a subscription is the session's number shifted left by tagBits, plus one of these kinds.
+const (
+	tagDelivery uint32 = iota
+	tagResponse
+
+	tagBits = 1
+)
+
+// session is one use of a consumer on the upstream, from the request that creates it to the first failure.
+type session struct {
+	number    uint32 // identifies late messages of earlier sessions
+	deliver   string // the consumer's deliver subject
+	reply     string // reply subject of the API request
+	responses chan response
+	failed    chan error  // receives the first failure
+	ended     atomic.Bool // nothing more is accepted or confirmed
+
+	// Set before the deliver subject is subscribed to.
+	consumer string // its name
+	identity string // of the upstream, which changes if that is recreated; empty if it sends none
+
+	chain    engine.Chain // keeps the engine from storing a message after a rejected one
+	rejected bool         // owned by the goroutine that commits
+
+	// The last delivery. Owned by the service goroutine.
+	consumerSeq, streamSeq uint64
+}
+
+// response is a response of the upstream's API.
+type response struct{ header, body []byte }
+
+func (s *session) tag(kind uint32) uint32 { return s.number<<tagBits | kind }
+
+// fail ends the session and wakes the run goroutine.
+func (s *session) fail(err error) {
+	s.ended.Store(true)
+	select {
+	case s.failed <- err:
+	default:
+	}
+}
+
+func (w *worker) newSession() *session {
+	s := &session{
+		number: 1, reply: wire.InboxPrefix + wire.RandomName(),
+		responses: make(chan response, 1), failed: make(chan error, 1),
+	}
+	if previous := w.session.Load(); previous != nil {
+		s.number = previous.number + 1
+	}
+	prefix := "$JS"
+	if e := w.upstream.External; e != nil && e.DeliverPrefix != "" {
+		prefix = e.DeliverPrefix
+	}
+	switch {
+	case !w.ownsConsumer():
+		s.deliver = w.upstream.Consumer.DeliverSubject
+	case w.isMirror:
+		s.deliver = prefix + ".M." + wire.RandomName()
+	default:
+		s.deliver = prefix + ".S." + wire.RandomName()
+	}
+	return s
+}
+
+// openSession makes the upstream deliver the messages after offset. A push consumer sends nothing until it has a
+// subscriber, so the session is complete when the first message arrives.
+func (w *worker) openSession(ctx context.Context, s *session, offset uint64) error {
+	w.session.Store(s)
+	if err := w.service.SubscribeTagged(s.tag(tagResponse), w.env.Account, s.reply, ""); err != nil {
+		return err
+	}
+	info, err := w.requestConsumer(ctx, s, offset)
+	if err != nil {
+		return err
+	}
+	if w.isMirror && !w.stream.Config().Sealed { // no message up to the consumer's start will arrive
+		if err := w.stream.Engine().Skip(ctx, info.Delivered.Stream); err != nil {
+			return err
+		}
+	}
+	w.lag.Store(info.NumPending)
+	if info.NumPending == 0 { // a rejected message has left the upstream
+		w.rejection.Store(nil)
+	}
+	w.activeAt.Store(w.env.Now())
+	return w.service.SubscribeTagged(s.tag(tagDelivery), w.env.Account, s.deliver, "")
+}
+
+// closeSession unsubscribes and deletes an ephemeral consumer, which would otherwise linger until it is inactive.
+func (w *worker) closeSession(s *session) {
+	s.ended.Store(true)
+	w.service.Unsubscribe(w.env.Account, s.deliver, "")
+	w.service.Unsubscribe(w.env.Account, s.reply, "")
+	if s.consumer != "" && w.ownsConsumer() && !w.durable.Load() {
+		w.deleteConsumer(s.consumer)
+	}
+}
+
+// requestConsumer creates or resets the consumer, and records its name and the upstream's identity in the session.
+func (w *worker) requestConsumer(ctx context.Context, s *session, offset uint64) (*api.ConsumerInfo, error) {
+	endpoint, body := w.consumerRequest(s, offset)
+	wasDurable := w.durable.Swap(w.ownsConsumer()) // assume that the request creates one, until the response is in
+	request := broker.Outgoing{
+		Subject: w.apiSubject(endpoint), Reply: []byte(s.reply), Header: w.progress.identityHeader(), Body: body,
+	}
+	if !w.send(request) {
+		w.durable.Store(wasDurable)
+		return nil, api.ErrStreamNotFound // no responders
+	}
+	r, err := w.awaitResponse(ctx, s, createTimeout)
+	if err != nil && context.Cause(ctx) == errRemoved { // the request to delete the consumer must not overtake this one
+		r, err = w.awaitResponse(context.WithoutCancel(ctx), s, removeTimeout)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var result api.ConsumerResponse
+	switch err := json.Unmarshal(r.body, &result); {
+	case err != nil:
+		return nil, fmt.Errorf("invalid response from the upstream: %w", err)
+	case result.Error != nil:
+		w.durable.Store(wasDurable)
+		if errors.Is(result.Error, api.ErrConsumerStreamIdentityMismatch) {
+			w.progress.reset(0, "") // the upstream was recreated, and its sequences start over
+		}
+		return nil, result.Error
+	case result.ConsumerInfo == nil:
+		return nil, errors.New("the upstream's response describes no consumer")
+	}
+	s.consumer = result.ConsumerInfo.Name
+	w.durable.Store(w.ownsConsumer() && result.ConsumerInfo.Config.Durable != "")
+	if identity, ok := header.Lookup(r.header, wire.HeaderStreamIdentity); ok {
+		s.identity = string(identity)
+		w.progress.setIdentity(s.identity)
+	}
+	return result.ConsumerInfo, nil
+}
+
+func (w *worker) awaitResponse(ctx context.Context, s *session, timeout time.Duration) (response, error) {
+	expired, release := w.env.Clock.After(timeout)
+	defer release()
+	select {
+	case r := <-s.responses:
+		return r, nil
+	case <-expired:
+		return response{}, errors.New("timeout waiting for the upstream to create a consumer")
+	case <-ctx.Done():
+		return response{}, ctx.Err()
+	}
+}

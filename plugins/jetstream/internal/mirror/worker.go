@@ -1,0 +1,211 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+)
+
+const (
+	// maxInbox is how many bytes from the upstream may wait for the worker. It exceeds the largest flow control window.
+	maxInbox = 96 << 20
+
+	firstAttemptDelay = 100 * time.Millisecond
+	retryStep         = time.Second // the delay grows by this with each failed attempt
+	maxRetryDelay     = 20 * time.Second
+
+	heartbeatInterval = time.Second
+	heartbeatTimeout  = 10 * time.Second
+
+	// maxDirectLag is how many messages a mirror may lack when it starts to serve direct gets for its upstream.
+	maxDirectLag = 10
+)
+
+// Reasons why a session ends.
+var (
+	errNoHeartbeat = errors.New("no heartbeat from the upstream")
+	errGap         = errors.New("messages from the upstream were missed")
+	errRejected    = errors.New("the stream rejected a copied message")
+	errRemoved     = errors.New("the mirror or source was removed")
+)
+
+// worker copies one upstream. Its run goroutine opens sessions, and its service goroutine receives the messages.
+type worker struct {
+	env      *env.Stream
+	stream   Stream
+	upstream *api.StreamSource
+	isMirror bool
+	service  *broker.Service
+	cancel   context.CancelCauseFunc
+	done     chan struct{} // closed when run returns
+
+	filters    []filter
+	label      string // identifies the upstream in the source header
+	rules      string // describes the filters in the source header
+	offsetName string // key under which the engine stores the source offset
+
+	session  atomic.Pointer[session] // the latest one; nil before the first
+	progress progress
+
+	activeAt  atomic.Int64              // last contact with the upstream, Unix ns; 0 if none
+	lag       atomic.Uint64             // messages on the upstream that are not stored yet
+	openErr   atomic.Pointer[api.Error] // why the upstream has no consumer
+	rejection atomic.Pointer[api.Error] // why the stream rejects the next message
+	durable   atomic.Bool               // the upstream may have a durable consumer that the worker must delete
+
+	// Owned by the service goroutine.
+	batch       *engine.Batch // received and not submitted
+	headerBuf   []byte        // scratch space for a header block
+	locationBuf []byte        // scratch space for the value of the source header
+
+	directGets *directget.Service // for the upstream's name; nil if not serving. Owned by the run goroutine
+}
+
+// startWorker requires s.mu.
+func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, error) {
+	w := &worker{env: s.env, stream: s.stream, upstream: upstream, isMirror: isMirror, done: make(chan struct{})}
+	var err error
+	if w.filters, err = compileFilters(upstream); err != nil {
+		return nil, err
+	}
+	w.label, w.rules = sourceLabel(upstream), sourceRules(w.filters)
+	w.offsetName = w.label + " " + w.rules
+	w.progress.init()
+	w.durable.Store(w.ownsConsumer() && s.resuming)
+	w.service, err = s.env.Broker.NewService(broker.ServiceOptions{
+		Name: "copy of " + upstream.Name, MaxPending: maxInbox, NoEcho: true, Handle: w.handle, Drained: w.submit,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("copying stream %q: %w", upstream.Name, err)
+	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	w.cancel = cancel
+	go w.run(ctx)
+	return w, nil
+}
+
+// ownsConsumer reports whether the worker creates its consumer. Otherwise the configuration names an existing one.
+func (w *worker) ownsConsumer() bool { return w.upstream.Consumer == nil }
+
+// close stops the worker and leaves its durable consumer in place.
+func (w *worker) close() {
+	w.cancel(nil)
+	w.service.Close()
+	<-w.done
+}
+
+// remove stops the worker for good. It deletes its durable consumer, which would retain messages on the upstream,
+// unless one of the successors uses the same one.
+func (w *worker) remove(successors []*worker) {
+	w.cancel(errRemoved)
+	<-w.done
+	defer w.service.Close()
+	if !w.durable.Load() {
+		return
+	}
+	for _, next := range successors {
+		if next.ownsConsumer() && next.consumerName() == w.consumerName() {
+			next.durable.Store(true)
+			return
+		}
+	}
+	w.deleteConsumer(w.consumerName())
+}
+
+// run runs one session after another, with a growing delay after failures, until the context ends.
+func (w *worker) run(ctx context.Context) {
+	defer close(w.done)
+	defer w.serveDirectGets(false)
+	failures := 0
+	for delay := firstAttemptDelay; w.env.Sleep(ctx, delay) == nil; {
+		err := w.runSession(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		var apiErr *api.Error
+		switch {
+		case errors.As(err, &apiErr):
+			w.openErr.Store(apiErr)
+			failures++
+		case w.stream.Config().Sealed: // sealing is final, and retries only refresh the lag
+			failures++
+		default:
+			failures = 1
+		}
+		delay = min(time.Duration(failures)*retryStep, maxRetryDelay)
+		w.env.Log.Debug("Restarting a mirror or source", "upstream", w.upstream.Name, "reason", err)
+	}
+}
+
+// runSession opens a session and monitors it. It returns why the session ended.
+func (w *worker) runSession(ctx context.Context) error {
+	if err := w.progress.drain(ctx); err != nil {
+		return err
+	}
+	offset, err := w.loadOffset(ctx)
+	if err != nil {
+		return err
+	}
+	s := w.newSession()
+	defer w.closeSession(s)
+	if err := w.openSession(ctx, s, offset); err != nil {
+		return err
+	}
+	w.openErr.Store(nil)
+	for {
+		tick, release := w.env.Clock.After(heartbeatInterval)
+		select {
+		case <-ctx.Done():
+			release()
+			return ctx.Err()
+		case err := <-s.failed:
+			release()
+			return err
+		case now := <-tick:
+			if now.UnixNano()-w.activeAt.Load() > int64(heartbeatTimeout) {
+				return errNoHeartbeat
+			}
+			if w.isMirror && w.lag.Load() <= maxDirectLag {
+				w.serveDirectGets(w.stream.Config().MirrorDirect)
+			}
+		}
+	}
+}
+
+// serveDirectGets starts or stops serving the direct gets that are addressed to the upstream.
+func (w *worker) serveDirectGets(on bool) {
+	switch {
+	case on && w.directGets == nil:
+		var err error
+		if w.directGets, err = directget.Start(w.env, w.stream.Engine(), w.upstream.Name); err != nil {
+			w.env.Log.Warn("Failed to serve direct gets for the upstream", "upstream", w.upstream.Name, "error", err)
+		}
+	case !on && w.directGets != nil:
+		w.directGets.Close()
+		w.directGets = nil
+	}
+}
+
+func (w *worker) info() *api.SourceInfo {
+	u := w.upstream
+	info := &api.SourceInfo{
+		Name: u.Name, External: u.External, FilterSubject: u.FilterSubject, Transforms: u.Transforms,
+		Lag: w.lag.Load(), Active: -1, Error: cmp.Or(w.openErr.Load(), w.rejection.Load()),
+	}
+	if activeAt := w.activeAt.Load(); activeAt != 0 {
+		info.Active = time.Duration(max(w.env.Now()-activeAt, 0))
+	}
+	if !w.isMirror {
+		info.Seq, _ = w.progress.offset()
+	}
+	return info
+}

@@ -1,0 +1,212 @@
+package schedule
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// retryDelay is how long a schedule waits after its message could not be read or stored.
+const retryDelay = time.Second
+
+// Stream is what a scheduler needs from its stream.
+type Stream interface {
+	Config() *api.StreamConfig
+	Engine() *engine.Stream
+	// Append validates a batch and submits it to the engine. needsIngest selects the messages that pass the ingest
+	// transforms first. When a message is committed, the stream calls [Scheduler.Committed] with its tag.
+	Append(b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool)
+	// Go runs a task in the background. Its context ends when JetStream closes.
+	Go(task func(context.Context))
+}
+
+// Scheduler fires the schedules of one stream. It is safe for concurrent use.
+type Scheduler struct {
+	env    *env.Stream
+	stream Stream
+
+	mu        sync.Mutex
+	bySubject map[string]*Entry     // nil until the first schedule
+	queue     *btree.BTreeG[*Entry] // entries that are not firing, by due time
+	timer     clock.Timer           // fires at the head of the queue
+
+	recoverTimer clock.Timer
+}
+
+// Entry is one active schedule, and the [engine.Message.Tag] of the messages that it produces.
+type Entry struct {
+	subject string
+	seq     uint64 // of the message that defines it
+	due     time.Time
+	next    time.Time // while it is firing: the following due time, or zero if this is the last
+}
+
+// New returns a scheduler without schedules.
+func New(e *env.Stream, stream Stream) *Scheduler { return &Scheduler{env: e, stream: stream} }
+
+// Close stops the timers.
+func (s *Scheduler) Close() {
+	s.env.Wheel.Stop(&s.recoverTimer)
+	s.env.Wheel.Stop(&s.timer)
+}
+
+// Stored updates the schedules for a newly stored message, which may define, cancel or overwrite one.
+func (s *Scheduler) Stored(m *engine.Message) {
+	if len(m.Replaces) > 0 {
+		s.remove(m.Replaces)
+	}
+	if !header.Has(m.Header, wire.HeaderSchedule) {
+		s.remove(m.Subject)
+	} else if d, err := parseDefinition(m.Header); err == nil {
+		s.add(string(m.Subject), m.Outcome.Seq, d.pattern.after(time.Unix(0, m.Outcome.Time)))
+	}
+}
+
+// Committed requeues or ends a schedule after the outcome of a message that it produced.
+func (s *Scheduler) Committed(e *Entry, err error) {
+	var replaced *engine.LastSequenceError
+	switch stored := err == nil || errors.Is(err, intake.ErrDropped); {
+	case errors.As(err, &replaced), stored && e.next.IsZero():
+		s.end(e)
+	case stored:
+		s.requeue(e, e.next)
+	default:
+		s.env.Log.Warn("A scheduled message was not stored", "subject", e.subject, "error", err)
+		s.requeue(e, s.env.Clock.Now().Add(retryDelay))
+	}
+}
+
+// add activates a schedule, unless its subject already has a later one.
+func (s *Scheduler) add(name string, seq uint64, due time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.bySubject == nil {
+		s.bySubject = make(map[string]*Entry)
+		s.queue = btree.NewBTreeGOptions(func(a, b *Entry) bool {
+			return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.subject, b.subject)) < 0
+		}, btree.Options{NoLocks: true})
+	}
+	if old := s.bySubject[name]; old != nil {
+		if old.seq > seq {
+			return
+		}
+		s.queue.Delete(old)
+	}
+	e := &Entry{subject: name, seq: seq, due: due}
+	s.bySubject[name] = e
+	s.queue.Set(e)
+	s.armLocked()
+}
+
+// remove ends the schedule of a subject, if it has one.
+func (s *Scheduler) remove(name []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.bySubject[string(name)]; e != nil {
+		s.queue.Delete(e)
+		delete(s.bySubject, e.subject)
+	}
+}
+
+// requeue queues an entry that has fired, unless it was replaced meanwhile.
+func (s *Scheduler) requeue(e *Entry, due time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.bySubject[e.subject] == e {
+		e.due = due
+		s.queue.Set(e)
+		s.armLocked()
+	}
+}
+
+// end forgets an entry that has fired, unless it was replaced meanwhile.
+func (s *Scheduler) end(e *Entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.bySubject[e.subject] == e {
+		delete(s.bySubject, e.subject)
+	}
+}
+
+func (s *Scheduler) armLocked() {
+	if first, ok := s.queue.Min(); ok {
+		s.env.Wheel.Arm(&s.timer, first.due.Sub(s.env.Clock.Now()), func(time.Time) { s.stream.Go(s.fire) })
+	}
+}
+
+// popDue takes the due entries out of the queue.
+func (s *Scheduler) popDue(now time.Time) (due []*Entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for first, ok := s.queue.Min(); ok && !first.due.After(now); first, ok = s.queue.Min() {
+		s.queue.Delete(first)
+		due = append(due, first)
+	}
+	s.armLocked()
+	return due
+}
+
+// fire appends the messages of all due schedules to the stream.
+func (s *Scheduler) fire(ctx context.Context) {
+	now := s.env.Clock.Now()
+	due := s.popDue(now)
+	if len(due) == 0 || s.stream.Config().Sealed {
+		return
+	}
+	b := intake.NewBatch()
+	for _, e := range due {
+		if err := s.produce(ctx, e, now, b); errors.Is(err, engine.ErrNotFound) {
+			s.end(e)
+		} else if err != nil {
+			s.env.Log.Warn("Failed to read a schedule", "subject", e.subject, "error", err)
+			s.requeue(e, now.Add(retryDelay))
+		}
+	}
+	s.stream.Append(b, intake.Scheduled, func(*engine.Message) bool { return true })
+}
+
+// produce adds the message of one schedule to a batch. It is stored only if the schedule is still the last message on
+// its subject.
+func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *engine.Batch) error {
+	var own, source storage.Frame
+	stream := s.stream.Engine()
+	if _, err := stream.Get(ctx, &engine.Lookup{Select: engine.Exactly, Seq: e.seq}, &own); err != nil {
+		return err
+	}
+	content := &own.Records[0]
+	d, err := parseDefinition(content.Header)
+	if err != nil {
+		return err
+	}
+	if d.source != "" {
+		_, err := stream.Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: []string{d.source}}, &source)
+		if err == nil {
+			content = &source.Records[0]
+		} else if !errors.Is(err, engine.ErrNotFound) {
+			return err
+		}
+	}
+	if e.next = (time.Time{}); d.pattern.repeats() {
+		e.next = d.pattern.next(e.due, now)
+	}
+	m := b.Add([]byte(d.target), d.producedHeader(e.subject, content.Header, e.next), content.Payload, nil)
+	m.Tag = e
+	m.Expect = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: e.seq, Filter: b.Keep([]byte(e.subject))}
+	if e.next.IsZero() {
+		m.Replaces = m.Expect.Filter
+	}
+	return nil
+}

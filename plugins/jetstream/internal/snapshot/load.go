@@ -1,0 +1,225 @@
+package snapshot
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/archive"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Target describes the stream that [Load] creates.
+type Target struct {
+	Engine     *engine.Engine
+	Name       engine.Name
+	Settings   engine.Settings
+	Config     *api.StreamConfig
+	MaxPayload int // of the server, in bytes
+	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
+	// stream holds already, which counts nowhere yet.
+	Admit func(size, held int64) error
+}
+
+// Loaded is a stream that has its messages, but neither its limits, its consumers nor a stored configuration. The
+// missing configuration marks it as incomplete if the server stops.
+type Loaded struct {
+	Stream    *engine.Stream
+	FirstSeq  uint64 // as the archive states it; 0 if it does not
+	Consumers []consumer.Snapshot
+}
+
+// Load reads an archive into a new stream and passes that to finish, which puts it into service. If anything fails, the
+// stream is deleted.
+func Load(ctx context.Context, t Target, from io.Reader, progress Progress, finish func(*Loaded) error) error {
+	l := &loader{ctx: ctx, target: t, progress: progress, window: intake.NewWindow(), rejected: make(chan error, 1)}
+	err := l.load(from)
+	if err == nil {
+		err = finish(&l.Loaded)
+	}
+	if err != nil && l.Stream != nil {
+		if cleanup := l.Stream.Delete(context.WithoutCancel(ctx)); cleanup != nil {
+			err = errors.Join(err, cleanup)
+		}
+	}
+	return err
+}
+
+// loader is the engine's frontend for a stream while it is being loaded.
+type loader struct {
+	intake.Offline
+	Loaded
+	ctx      context.Context
+	target   Target
+	progress Progress
+
+	lastSeq  uint64 // the highest sequence that the original stream ever assigned
+	lastTime time.Time
+	removed  []uint64 // sequences to remove after loading
+
+	batch      *engine.Batch // not submitted yet
+	batchBytes int
+	window     *intake.Window
+	rejected   chan error // receives the first reason why a message was not stored
+}
+
+// Admit implements the engine's frontend.
+func (l *loader) Admit(size, held int64) error { return l.target.Admit(size, held) }
+
+// Settled implements the engine's frontend.
+func (l *loader) Settled(batches []*engine.Batch) {
+	for _, b := range batches {
+		for i := range b.Messages {
+			if err := b.Messages[i].Outcome.Err; err != nil {
+				select {
+				case l.rejected <- err:
+				default:
+				}
+			}
+		}
+		intake.Recycle(b)
+	}
+	l.window.Release(len(batches))
+}
+
+func (l *loader) load(from io.Reader) error {
+	for item, err := range archive.Read(from) {
+		if err == nil {
+			err = l.handle(item)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if l.Stream == nil {
+		return io.ErrUnexpectedEOF
+	}
+	if err := l.commit(); err != nil {
+		return err
+	}
+	return l.restoreGaps()
+}
+
+func (l *loader) handle(item *archive.Item) error {
+	switch item.Kind {
+	case archive.State:
+		var state api.StreamState
+		if err := json.Unmarshal(item.Document, &state); err != nil {
+			return err
+		}
+		l.FirstSeq, l.lastSeq, l.lastTime = state.FirstSeq, state.LastSeq, state.LastTime
+		return l.create(state.FirstSeq, time.Time{})
+	case archive.Config: // the older format
+		var old struct {
+			Name     string    `json:"name"`
+			Created  time.Time `json:"created"`
+			FirstSeq uint64    `json:"first_seq"`
+		}
+		if err := json.Unmarshal(item.Document, &old); err != nil {
+			return err
+		}
+		if old.Name != l.target.Config.Name {
+			return errors.New("stream names do not match")
+		}
+		return l.create(old.FirstSeq, old.Created)
+	case archive.Consumer:
+		l.Consumers = append(l.Consumers, consumer.Snapshot{Name: item.Name, Document: bytes.Clone(item.Document)})
+	case archive.Message:
+		return l.addMessage(item)
+	case archive.Removal:
+		l.lastSeq = max(l.lastSeq, item.Seq)
+		l.removed = append(l.removed, item.Seq)
+	}
+	return nil
+}
+
+// create creates the stream without the settings that would reject or remove messages while they are loaded.
+func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
+	s := l.target.Settings
+	s.Retention, s.MaxMessages, s.MaxBytes, s.MaxPerSubject, s.MaxAge = engine.Limits, 0, 0, 0, 0
+	s.DiscardNew, s.DiscardNewPerSubject, s.Marker, s.Sealed = false, false, 0, false
+	s.FirstSequence, s.Created = max(firstSeq, 1), created
+	l.Stream, err = l.target.Engine.Create(l.ctx, l.target.Name, s, nil, l)
+	return err
+}
+
+func (l *loader) addMessage(item *archive.Item) error {
+	config, size, limit := l.target.Config, len(item.Header)+len(item.Payload), l.target.MaxPayload
+	if config.MaxMsgSize > 0 {
+		limit = min(limit, int(config.MaxMsgSize))
+	}
+	if size > limit {
+		return fmt.Errorf("message %d has %d bytes, more than %d", item.Seq, size, limit)
+	}
+	if l.batch == nil {
+		l.batch = intake.NewBatch()
+	}
+	m := l.batch.Add([]byte(item.Name), item.Header, item.Payload, nil)
+	m.Seq, m.Time, m.ID = item.Seq, item.Time, header.Get(m.Header, wire.HeaderMsgID)
+	if ttl := header.Get(m.Header, wire.HeaderTTL); len(ttl) > 0 && config.AllowMsgTTL && !config.Sealed {
+		m.TTL, _ = wire.ParseTTL(ttl) // an invalid TTL had no effect in the original stream either
+	}
+	l.lastSeq = max(l.lastSeq, item.Seq)
+	if l.batchBytes += size; len(l.batch.Messages) >= pageMessages || l.batchBytes >= pageBytes {
+		return l.submit()
+	}
+	return nil
+}
+
+// submit hands the batch to the engine. It returns the rejection of an earlier message, if there was one.
+func (l *loader) submit() error {
+	if b := l.batch; b != nil {
+		l.batch, l.batchBytes = nil, 0
+		l.progress.report(len(b.Messages))
+		l.window.Acquire(b)
+		l.Stream.Append(b)
+	}
+	select {
+	case err := <-l.rejected:
+		return err
+	default:
+		return nil
+	}
+}
+
+// commit submits the batch and waits for the outcome of every message. Only then may another frontend take over.
+func (l *loader) commit() error {
+	if err := l.submit(); err != nil {
+		return err
+	}
+	if err := l.Stream.Barrier(l.ctx); err != nil {
+		return err
+	}
+	l.window.Wait()
+	return l.submit()
+}
+
+// restoreGaps removes the messages that the archive marks as removed, and restores the last sequence and time.
+func (l *loader) restoreGaps() error {
+	if l.Stream.State().Last < l.lastSeq { // the last message is gone: store a placeholder and remove it
+		l.batch, l.progress = intake.NewBatch(), nil
+		m := l.batch.Add([]byte(l.target.Config.Name), nil, nil, nil)
+		if m.Seq = l.lastSeq; !l.lastTime.IsZero() {
+			m.Time = l.lastTime.UnixNano()
+		}
+		l.removed = append(l.removed, l.lastSeq)
+		if err := l.commit(); err != nil {
+			return err
+		}
+	}
+	for _, seq := range l.removed {
+		if err := l.Stream.Remove(l.ctx, seq, false); err != nil && !errors.Is(err, engine.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// ClientError converts any error to the API error that a client receives. An error that is not an API error becomes
+// the description of fallback.
+func ClientError(err error, fallback *api.Error) *api.Error {
+	return api.AsError(Redact(err), fallback)
+}
+
+// PublishError converts the reason why a message was rejected to the API error that its publisher receives.
+func PublishError(err error) *api.Error {
+	var sequence *engine.LastSequenceError
+	var id *engine.LastIDError
+	switch {
+	case errors.As(err, &sequence):
+		return api.ErrStreamWrongLastSequence.With(sequence.Last)
+	case errors.As(err, &id):
+		return api.ErrStreamWrongLastMsgID.With(id.Last)
+	case errors.Is(err, engine.ErrDuplicate):
+		return api.ErrAtomicPublishContainsDuplicateMessage
+	}
+	return ClientError(err, api.ErrStreamStoreFailed)
+}
+
+// Redact removes a storage driver's own text from an error. That text names hosts, users and paths, and belongs in the
+// log only.
+func Redact(err error) error {
+	var damage *storage.DamageError
+	switch {
+	case errors.Is(err, engine.ErrSealed):
+		return api.ErrStreamSealed
+	case errors.Is(err, engine.ErrStopped), errors.Is(err, storage.ErrStopped):
+		for _, cause := range []error{storage.ErrFull, storage.ErrFenced, storage.ErrTooLarge} {
+			if errors.Is(err, cause) {
+				return fmt.Errorf("%w: %w", engine.ErrStopped, cause)
+			}
+		}
+		return fmt.Errorf("%w: its store cannot be written", engine.ErrStopped)
+	case errors.As(err, &damage):
+		return fmt.Errorf("%w: it is damaged from %d to %d",
+			engine.ErrUnreadable, damage.Range.First, damage.Range.Last)
+	case errors.Is(err, engine.ErrUnreadable):
+		return engine.ErrUnreadable
+	}
+	return err
+}

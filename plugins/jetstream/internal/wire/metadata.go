@@ -1,0 +1,71 @@
+package wire
+
+import (
+	"bytes"
+	"math"
+	"strconv"
+)
+
+// Metadata describes one delivery. It forms the last five tokens of the delivery's reply subject, and so comes back
+// in the subject of the acknowledgement:
+//
+//	$JS.ACK.<stream>.<consumer>.<metadata>
+//	$JS.ACK.<domain>.<account hash>.<stream>.<consumer>.<metadata>[.<ignored>]
+type Metadata struct {
+	Deliveries  uint64 // of this message to this consumer, including this one
+	StreamSeq   uint64
+	ConsumerSeq uint64
+	Timestamp   uint64 // when the message was stored, Unix ns
+	Pending     uint64 // messages that the consumer has not delivered yet
+}
+
+// Append appends the five tokens.
+func (m *Metadata) Append(dst []byte) []byte {
+	for i, n := range [...]uint64{m.Deliveries, m.StreamSeq, m.ConsumerSeq, m.Timestamp, m.Pending} {
+		if i > 0 {
+			dst = append(dst, '.')
+		}
+		dst = strconv.AppendUint(dst, n, 10)
+	}
+	return dst
+}
+
+// ParseMetadata parses the five tokens and ignores any that follow.
+func ParseMetadata(tokens []byte) (m Metadata, ok bool) {
+	for _, field := range [...]*uint64{&m.Deliveries, &m.StreamSeq, &m.ConsumerSeq, &m.Timestamp, &m.Pending} {
+		digits := 0
+		for digits < len(tokens) && tokens[digits] != '.' {
+			d := uint64(tokens[digits]) - '0'
+			if d > 9 || *field > (math.MaxUint64-d)/10 {
+				return Metadata{}, false
+			}
+			*field = *field*10 + d
+			digits++
+		}
+		if digits == 0 {
+			return Metadata{}, false
+		}
+		tokens = tokens[min(digits+1, len(tokens)):]
+	}
+	return m, true
+}
+
+// ParseAckSubject returns the metadata in a whole reply subject of either form.
+func ParseAckSubject(reply []byte) (m Metadata, ok bool) {
+	const shortPrefix, longPrefix, metadata = 4, 6, 5 // tokens
+	if !bytes.HasPrefix(reply, []byte(AckPrefix)) {
+		return m, false
+	}
+	skip := shortPrefix
+	if bytes.Count(reply, []byte{'.'})+1 != shortPrefix+metadata {
+		skip = longPrefix
+	}
+	for range skip {
+		dot := bytes.IndexByte(reply, '.')
+		if dot < 0 {
+			return m, false
+		}
+		reply = reply[dot+1:]
+	}
+	return ParseMetadata(reply)
+}

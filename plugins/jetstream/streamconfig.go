@@ -1,0 +1,115 @@
+package jetstream
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+)
+
+// storeKey is the key in a stream's metadata that names its store.
+const storeKey = "trellis.store"
+
+// Bytes that a message counts for besides its subject, header and body. They match nats-server, so that limits and
+// reported sizes do.
+const (
+	fileOverhead       = 30
+	fileHeaderOverhead = 4 // in addition, for a message with a header
+	memoryOverhead     = 16
+)
+
+// compiledConfig is a stream's configuration with its compiled subject mappings. It is replaced, never modified.
+type compiledConfig struct {
+	*api.StreamConfig
+	inputMapping     *intake.Mapping // subject_transform; nil if none
+	republishMapping *intake.Mapping // nil if the stream republishes nothing
+}
+
+func compileConfig(config *api.StreamConfig) (*compiledConfig, error) {
+	c := &compiledConfig{StreamConfig: config}
+	var err error
+	if c.inputMapping, err = intake.NewMapping(config.SubjectTransform); err != nil {
+		return nil, err
+	}
+	if p := config.Republish; p != nil {
+		c.republishMapping, err = intake.NewMapping(&api.SubjectTransform{Source: p.Source, Destination: p.Destination})
+	}
+	return c, err
+}
+
+// decodeStreamConfig decodes the document that the engine stores with a stream. An error is the reason why the stream
+// is offline.
+func decodeStreamConfig(text []byte) (*api.StreamConfig, error) {
+	config := new(api.StreamConfig)
+	if err := document.Decode(text, config); err != nil {
+		return nil, err
+	}
+	return config, document.CheckLevel(config.Metadata)
+}
+
+// resolveConfig fills in the defaults of a stream's configuration and validates it. The limits that depend on the
+// account's other streams are checked only for a new stream.
+func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error {
+	if err := document.CheckStorable(c); err != nil {
+		return api.ErrStreamInvalidConfig.With(err)
+	}
+	if isNew {
+		if err := a.checkReservation(c, true); err != nil {
+			return err
+		}
+	}
+	rules := &api.StreamRules{Pedantic: pedantic, MaxWindow: a.js.settings.Load().MaxWindow, Stream: a.streamConfig}
+	if err := c.Complete(rules); err != nil {
+		return err
+	}
+	if err := a.checkMaxBytes(c); err != nil {
+		return err
+	}
+	if c.Replicas > 1 {
+		return api.ErrStreamReplicasNotSupported
+	}
+	if isNew {
+		return a.js.checkDurability(context.Background(), c, a.js.Store(c.Storage), a.js.engineSettings(c).Store)
+	}
+	return nil
+}
+
+// checkDurability refuses to put a stream with file storage into a volatile store. from is its present store, or the
+// default one for a new stream. If that is volatile too, the operator has chosen so and no guarantee is lowered.
+func (js *JetStream) checkDurability(ctx context.Context, c *api.StreamConfig, from, to string) error {
+	if c.Storage != api.FileStorage || to == from || !js.Engine.Volatile(ctx, to) || js.Engine.Volatile(ctx, from) {
+		return nil
+	}
+	return api.ErrStreamInvalidConfig.With(fmt.Sprintf("store %q loses its data at a restart and cannot hold a stream "+
+		"with file storage: name a durable store in the metadata %s", to, storeKey))
+}
+
+var retentionPolicies = map[api.Retention]engine.Retention{
+	api.LimitsRetention:    engine.Limits,
+	api.InterestRetention:  engine.Interest,
+	api.WorkQueueRetention: engine.WorkQueue,
+}
+
+// engineSettings translates a stream's configuration for the engine.
+func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
+	s := engine.Settings{
+		Store: c.Metadata[storeKey], Retention: retentionPolicies[c.Retention],
+		MaxMessages: c.MaxMsgs, MaxBytes: c.MaxBytes, MaxPerSubject: c.MaxPerSubject, MaxAge: c.MaxAge,
+		DiscardNew: c.Discard == api.DiscardNew, DiscardNewPerSubject: c.DiscardNewPerSubject,
+		Duplicates: c.Window, FirstSequence: c.FirstSeq, Sealed: c.Sealed,
+		Expiring: c.AllowMsgTTL, Marker: c.MarkerTTL.Truncate(time.Second),
+		Overhead: fileOverhead, HeaderOverhead: fileHeaderOverhead,
+		Deferred: c.PersistMode == api.AsyncPersistMode, Compress: c.Compression == api.S2Compression,
+	}
+	if c.Storage == api.MemoryStorage {
+		s.Overhead, s.HeaderOverhead = memoryOverhead, 0
+	}
+	if s.Store == "" {
+		s.Store = js.Store(c.Storage)
+	}
+	return s
+}

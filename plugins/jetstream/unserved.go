@@ -1,0 +1,89 @@
+package jetstream
+
+import (
+	"context"
+	"io"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
+)
+
+// UnservedAccount lets tools back up and restore the streams of an account that is not enabled. Its stored streams
+// accept no messages and deliver none, and nothing in them expires.
+type UnservedAccount struct{ account *account }
+
+// Progress is called from time to time with how many messages of a stream are done, and how many it has.
+type Progress func(stream string, done, of uint64)
+
+// OpenUnserved opens the streams of an account that is not enabled. Close the result before the JetStream.
+func (js *JetStream) OpenUnserved(name string, l AccountLimits) *UnservedAccount {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	a := newAccount(js, name, &l)
+	js.unserved[name] = js.dropShadowed(js.unserved[name])
+	for _, e := range js.unserved[name] {
+		if incomplete(e) {
+			continue
+		}
+		if err := a.addUnserved(e); err != nil {
+			a.addOffline(e, err)
+		}
+	}
+	return &UnservedAccount{a}
+}
+
+// addUnserved adds a stored stream without attaching it to the engine.
+func (a *account) addUnserved(e *engine.Stream) error {
+	config, err := decodeStreamConfig(e.Config())
+	if err != nil {
+		return err
+	}
+	s, err := a.wrapStored(e, config)
+	if err == nil {
+		a.add(s)
+	}
+	return err
+}
+
+// Export writes the archive that STREAM.SNAPSHOT would send, and returns the request that restores it.
+func (u *UnservedAccount) Export(
+	ctx context.Context, name string, to io.Writer, progress Progress,
+) (*api.RestoreRequest, error) {
+	s, err := u.account.stream(name)
+	if err != nil {
+		return nil, err
+	}
+	taken, err := s.takeSnapshot(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	restore := &api.RestoreRequest{Config: *s.Config(), State: taken.State}
+	return restore, taken.Write(ctx, to, progress.accumulate(restore))
+}
+
+// Import creates a stream from an archive, as STREAM.RESTORE would, and returns its state.
+func (u *UnservedAccount) Import(
+	ctx context.Context, restore *api.RestoreRequest, from io.Reader, progress Progress,
+) (api.StreamState, error) {
+	if err := u.account.prepareRestore(&restore.Config); err != nil {
+		return api.StreamState{}, err
+	}
+	s, err := u.account.restore(ctx, &restore.Config, from, progress.accumulate(restore))
+	if err != nil {
+		return api.StreamState{}, err
+	}
+	return s.state(), nil
+}
+
+// Close releases the streams. The engine keeps them.
+func (u *UnservedAccount) Close() { u.account.close() }
+
+// accumulate turns reports of single pages into reports of the total so far.
+func (p Progress) accumulate(restore *api.RestoreRequest) snapshot.Progress {
+	done := uint64(0)
+	return func(messages int) {
+		done += uint64(messages)
+		p(restore.Config.Name, done, restore.State.Messages)
+	}
+}
