@@ -15,13 +15,15 @@ type figures struct {
 // maxFigures is how many names a module can have.
 const maxFigures = 100
 
-var figureName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,63}$`)
+var figureName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-z][a-z0-9_]{0,63}$`)
+})
 
 // add reports false when there is no such figure, and cannot be.
 func (f *figures) add(name []byte, n uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, known := f.counts[string(name)]; !known && (len(f.counts) >= maxFigures || !figureName.Match(name)) {
+	if _, known := f.counts[string(name)]; !known && (len(f.counts) >= maxFigures || !figureName().Match(name)) {
 		return false
 	}
 	if f.counts == nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -15,13 +16,15 @@ import (
 
 // activationHash is the form of the name of an activation token: base32 of a SHA-256
 // sum.
-var activationHash = regexp.MustCompile(`^[A-Z2-7]{52}====$`)
+var activationHash = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Z2-7]{52}====$`)
+})
 
 // activation answers with an activation token.
 func (s *Server) activation(w http.ResponseWriter, r *http.Request) error {
 	none := &refusal{http.StatusNotFound, "no matching activation JWT", nil}
 	hash := r.PathValue("hash")
-	if s.store.nsc || !activationHash.MatchString(hash) {
+	if s.store.nsc || !activationHash().MatchString(hash) {
 		return none
 	}
 	text, err := readJWT(s.store.file(hash))

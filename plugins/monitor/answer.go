@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"sync"
 )
 
 // StatusError is a refusal that has an HTTP status of its own.
@@ -28,7 +29,9 @@ func statusOf(err error) int {
 
 // callbackName is what the name of a function in a page may look like. Anything
 // else could be a script of somebody else's.
-var callbackName = regexp.MustCompile(`^[A-Za-z_$][0-9A-Za-z_$.]{0,127}$`)
+var callbackName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z_$][0-9A-Za-z_$.]{0,127}$`)
+})
 
 var errCallback = &ParameterError{Text: "Error decoding callback: not a valid function name"}
 
@@ -36,7 +39,7 @@ var errCallback = &ParameterError{Text: "Error decoding callback: not a valid fu
 // for plain JSON.
 func callbackOf(q *query) (string, error) {
 	name := q.text("callback")
-	if name != "" && !callbackName.MatchString(name) {
+	if name != "" && !callbackName().MatchString(name) {
 		return "", errCallback
 	}
 	return name, nil

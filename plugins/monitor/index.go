@@ -3,6 +3,7 @@ package monitor
 import (
 	"html/template"
 	"net/http"
+	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
 )
@@ -13,7 +14,11 @@ var listed = []string{
 	"stacksz", "debug/vars", "metrics",
 }
 
-var indexPage = template.Must(template.New("index").Parse(`<!DOCTYPE html>
+var indexPage = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("index").Parse(indexSource))
+})
+
+const indexSource = `<!DOCTYPE html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -32,7 +37,7 @@ var indexPage = template.Must(template.New("index").Parse(`<!DOCTYPE html>
 <p><a href="https://docs.nats.io/running-a-nats-service/nats_admin/monitoring">Help</a></p>
 </body>
 </html>
-`))
+`
 
 // index serves the page that links to the others, which lie below base.
 func (m *Monitor) index(base string) http.Handler {
@@ -40,7 +45,7 @@ func (m *Monitor) index(base string) http.Handler {
 		m.requests.add("/")
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		// The reader may be gone.
-		_ = indexPage.Execute(w, map[string]any{
+		_ = indexPage().Execute(w, map[string]any{
 			"Name": m.source.Broker.Name(), "Version": broker.NATSVersion, "Base": base, "Pages": listed,
 		})
 	})

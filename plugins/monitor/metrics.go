@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -145,6 +146,11 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 // metrics serves everything for Prometheus, with what the Go runtime and the
 // operating system say of the process.
 func (m *Monitor) metrics() http.Handler {
+	handler := sync.OnceValue(m.newMetricsHandler) // the registry is built at the first scrape
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })
+}
+
+func (m *Monitor) newMetricsHandler() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(
 		newCollector(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Project is what a new project is to be.
@@ -48,12 +49,14 @@ var served = map[string][]string{
 	"transform": {"assemblyscript", "c", "go", "go-wasm", "rust"},
 }
 
-var validName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,60}$`)
+var validName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-z][a-z0-9-]{0,60}$`)
+})
 
 // Write makes the project in a folder that does not exist, or is empty.
 func (p *Project) Write(folder string) error {
 	switch kit := kits[p.Language]; {
-	case !validName.MatchString(p.Name):
+	case !validName().MatchString(p.Name):
 		return fmt.Errorf("%q is not a valid plugin name: want lower-case letters, digits and dashes", p.Name)
 	case served[p.Contract] == nil:
 		return fmt.Errorf("unknown contract %q, want one of: %s", p.Contract, strings.Join(Contracts(), ", "))
