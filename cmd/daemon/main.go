@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/resident"
 	"github.com/trellismq/trellis/plugins/host"
 )
 
@@ -31,6 +32,7 @@ func Main(drivers Drivers) {
 		Stdout:      os.Stdout,
 		Stderr:      os.Stderr,
 		Signals:     signals,
+		Ready:       resident.UnmapExecutable,
 	}, drivers))
 }
 

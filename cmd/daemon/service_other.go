@@ -16,7 +16,11 @@ const notifyVariable = "NOTIFY_SOCKET"
 // that wants to know.
 func supervise(p Process, drivers Drivers) int {
 	if socket := p.variable(notifyVariable); socket != "" {
+		ready := p.Ready
 		p.Ready = func() {
+			if ready != nil {
+				ready()
+			}
 			if err := notify(socket, "READY=1"); err != nil {
 				fmt.Fprintf(p.Stderr, "%s: cannot tell the service manager that the server is ready: %v\n", name, err)
 			}

@@ -1,0 +1,37 @@
+//go:build !race
+
+package configuration
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/server"
+)
+
+func TestIdleServerIsSmall(t *testing.T) {
+	t.Parallel()
+	const limitKB = 24_000
+	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data }"})
+	// The server trims its resident set just after it logs that it is ready.
+	for deadline := time.Now().Add(server.Patience); ; time.Sleep(5 * time.Millisecond) {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rest, _ := strings.Cut(string(status), "VmRSS:")
+		var kb int
+		if _, err := fmt.Sscan(rest, &kb); err != nil {
+			t.Fatal(err)
+		}
+		if kb <= limitKB {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%d kB are resident, want at most %d", kb, limitKB)
+		}
+	}
+}
