@@ -29,7 +29,8 @@ func Example() {
 	defer nc.Close()
 	ctx := context.Background()
 	js, _ := jetstream.New(nc)
-	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}); err != nil {
+	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
+	if err != nil {
 		log.Fatal(err)
 	}
 	ack, err := js.Publish(ctx, "orders.new", []byte("one teapot"))

@@ -132,7 +132,8 @@ func TestShutdownReleasesEverything(t *testing.T) {
 			s.Shutdown()
 		},
 		"after a failed start": func() {
-			s := must(server.New(server.Options{Config: text, JetStream: true, Port: taken.Addr().(*net.TCPAddr).Port}))(t)
+			port := taken.Addr().(*net.TCPAddr).Port
+			s := must(server.New(server.Options{Config: text, JetStream: true, Port: port}))(t)
 			if err := s.Start(); err == nil || !strings.Contains(err.Error(), "Error listening on port") {
 				t.Errorf("Start on a port in use: %v", err)
 			}

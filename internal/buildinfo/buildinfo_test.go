@@ -19,8 +19,11 @@ func TestBuild(t *testing.T) {
 		{"working copy", debug.BuildInfo{Main: debug.Module{Path: module, Version: "(devel)"}},
 			Build{Version: "0.0.0-devel"}},
 		{"another program", debug.BuildInfo{
-			Main:     debug.Module{Path: "example.com/broker", Version: "v9.9.9"},
-			Deps:     []*debug.Module{{Path: "example.com/other", Version: "v8.0.0"}, {Path: module, Version: "v1.2.3"}},
+			Main: debug.Module{Path: "example.com/broker", Version: "v9.9.9"},
+			Deps: []*debug.Module{
+				{Path: "example.com/other", Version: "v8.0.0"},
+				{Path: module, Version: "v1.2.3"},
+			},
 			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: revision}},
 		}, Build{Version: "1.2.3"}},
 		{"unknown", debug.BuildInfo{Main: debug.Module{Path: "example.com/broker"}}, Build{Version: "0.0.0-devel"}},

@@ -170,7 +170,8 @@ func TestFailedStartStopsOnlyTheComponentsItReached(t *testing.T) {
 }
 
 func TestEngineOpensForAFrontendOtherThanJetStream(t *testing.T) {
-	o := options(t, fmt.Sprintf("listen: \"127.0.0.1:-1\"\nstore_dir: %q\nstorage { m { driver: memory } }", t.TempDir()))
+	o := options(t, fmt.Sprintf("listen: \"127.0.0.1:-1\"\nstore_dir: %q\nstorage { m { driver: memory } }",
+		t.TempDir()))
 	registry, err := host.NewRegistry(host.Drivers{Storage: []storage.Driver{memory.Driver{}}})
 	if err != nil {
 		t.Fatal(err)

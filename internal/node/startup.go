@@ -92,7 +92,8 @@ func configurationComponent(n *Node) Component {
 				n.log.Noticef("Using configuration file: %s (%s)", n.config.File, o.Digest)
 			}
 			if o.Limits.MaxPayload > largePayload {
-				n.log.Warnf("Maximum payloads over 8.00 MB are generally discouraged and could lead to poor performance")
+				n.log.Warnf("Maximum payloads over 8.00 MB are generally discouraged " +
+					"and could lead to poor performance")
 			}
 			if system := n.accounts.System(); system != nil && o.Account(system.Name()) == nil {
 				n.log.Debugf("Created system account: %q", system.Name())

@@ -115,6 +115,30 @@ func TestPluginsDoNotImportEachOther(t *testing.T) {
 	}
 }
 
+// A program that passes its own driver list to daemon.Main must not pay for the built-in stores and runtimes.
+func TestDaemonLinksNoStoreOrRuntime(t *testing.T) {
+	imports := make(map[string][]string)
+	for _, p := range packages(t) {
+		imports[p.ImportPath] = p.Imports
+	}
+	linked := []string{module + "/cmd/daemon"}
+	for i := 0; i < len(linked); i++ {
+		for _, imported := range imports[linked[i]] {
+			inner, ours := strings.CutPrefix(imported, module+"/")
+			if !ours || slices.Contains(linked, imported) {
+				continue
+			}
+			linked = append(linked, imported)
+			if within(inner, "storage-drivers") || within(inner, "wasm") || within(inner, "plugins/process") {
+				t.Errorf("%s imports %s", linked[i], inner)
+			}
+		}
+	}
+	if !slices.Contains(linked, module+"/"+nodePackage) {
+		t.Errorf("the search missed %s", nodePackage)
+	}
+}
+
 // pluginOf returns the name of the plugin whose folder a package lies in.
 func pluginOf(path string) (string, bool) {
 	parts := strings.SplitN(path, "/", 3)
