@@ -15,6 +15,9 @@
 // prepared bytes, [natsClient] from the published Go client. A measurement of a
 // load gives a [sample]; a [table] reduces samples to medians.
 //
+// The scale suite (-scale) has a vocabulary of its own: it fills a [state] on a
+// [site] at two sizes, and each [probe] measures one row of a [scaleTable].
+//
 // bench is a module of its own so that the servers it compares with never
 // become dependencies of the product. It needs Linux: CPU clocks of other
 // processes, /proc, and the futex count have no portable form.

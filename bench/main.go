@@ -32,6 +32,8 @@ type options struct {
 	markdown  bool
 	futex     bool
 	list      bool
+	scale     bool
+	size      float64 // of the scale suite, as a fraction of the full size
 }
 
 func main() {
@@ -74,6 +76,8 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.open, "open", false, "start the servers without accounts, users and permissions")
 	flags.BoolVar(&o.markdown, "markdown", false, "print Markdown")
 	flags.BoolVar(&o.futex, "futex", false, "count futex calls per request instead, with perf or strace")
+	flags.BoolVar(&o.scale, "scale", false, "run the scale suite: operations and disk use at sizes N and 10 N")
+	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale suite by this")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
@@ -94,6 +98,10 @@ func (o options) check() error {
 		return errors.New("-rounds must be at least 1")
 	case o.timing.window <= 0:
 		return errors.New("-time must be positive")
+	case !(o.size > 0 && o.size <= 100):
+		return errors.New("-size must be above 0 and at most 100")
+	case o.scale && o.futex:
+		return errors.New("-scale and -futex cannot be used together")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -165,19 +173,31 @@ func (o options) scenarios() []scenario {
 	})
 }
 
+// names returns the names of the scenarios, or of the rows of the scale suite, that were asked for.
+func (o options) names() (names []string) {
+	if !o.scale {
+		for _, s := range o.scenarios() {
+			names = append(names, s.name)
+		}
+		return names
+	}
+	for _, s := range o.states() {
+		for _, p := range s.probes {
+			names = append(names, s.rowName(p))
+		}
+	}
+	return names
+}
+
 // bench does what the command line says: results to out, progress to log.
 func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
-	chosen := o.scenarios()
-	if len(chosen) == 0 {
+	names := o.names()
+	if len(names) == 0 {
 		return fmt.Errorf("no scenario matches %q; -list shows their names", o.run)
 	}
 	if o.list {
-		for _, s := range chosen {
-			if _, err := fmt.Fprintln(out, s.name); err != nil {
-				return err
-			}
-		}
-		return nil
+		_, err := fmt.Fprintln(out, strings.Join(names, "\n"))
+		return err
 	}
 
 	dir, err := os.MkdirTemp("", "trellis-bench-")
@@ -192,12 +212,15 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	if o.futex {
 		return reportFutex(ctx, out, programs, dir)
 	}
+	if o.scale {
+		return benchScale(ctx, o, programs, dir, out, log)
+	}
 	report := report{out: out, markdown: o.markdown}
 	report.preface(programs, o)
 	c := comparison{programs: programs, rounds: o.rounds, timing: o.timing, dir: dir, log: log}
 	var failed error
 	for _, g := range o.generators() {
-		t, err := c.run(ctx, g, chosen)
+		t, err := c.run(ctx, g, o.scenarios())
 		failed = errors.Join(failed, err)
 		report.results(g, t)
 	}

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // The names of the two servers, as flags, tables and messages use them.
@@ -32,6 +33,8 @@ type program struct {
 	// baseline marks the Trellis build that another one is compared with.
 	baseline bool
 	disabled string // fast paths to turn off
+	// startTimeout replaces readyWithin, unless it is 0.
+	startTimeout time.Duration
 }
 
 // buildTrellis builds the program of the module that holds this one. The bench

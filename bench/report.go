@@ -21,17 +21,21 @@ func (r *report) printf(format string, args ...any) {
 
 // preface says what is compared, where and how.
 func (r *report) preface(programs []program, o options) {
-	facts := machine()
-	for _, p := range programs {
-		facts = append(facts, "Server: "+p.describe())
-	}
 	configured := "accounts, users and permissions on"
 	if o.open {
 		configured = "open servers, without accounts, users and permissions"
 	}
-	facts = append(facts, fmt.Sprintf("Method: rounds in turn, %d of them, new servers for each measurement, %v of warm-up, %v of measurement; %s; statistics on",
-		o.rounds, o.timing.warmup, o.timing.window, configured))
-	for _, fact := range facts {
+	r.facts(programs, fmt.Sprintf("rounds in turn, %d of them, new servers for each measurement, %v of warm-up, "+
+		"%v of measurement; %s; statistics on", o.rounds, o.timing.warmup, o.timing.window, configured))
+}
+
+// facts describes the machine, the servers and the method.
+func (r *report) facts(programs []program, method string) {
+	facts := machine()
+	for _, p := range programs {
+		facts = append(facts, "Server: "+p.describe())
+	}
+	for _, fact := range append(facts, "Method: "+method) {
 		if r.markdown {
 			fact = "- " + fact
 		}

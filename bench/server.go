@@ -115,6 +115,9 @@ func (a address) configuration() []byte {
 		if a.streams.sync != "" {
 			text = fmt.Appendf(text, "  sync_interval: %s\n", a.streams.sync)
 		}
+		if a.streams.maxFile != "" {
+			text = fmt.Appendf(text, "  max_file: %s\n", a.streams.maxFile)
+		}
 		text = append(text, "}\n"...)
 	}
 	if a.open {
@@ -129,7 +132,8 @@ func (a address) configuration() []byte {
 
 // A keeping says how a server keeps its streams.
 type keeping struct {
-	sync string // sync_interval of its configuration, empty for none
+	sync    string // sync_interval of its configuration, empty for none
+	maxFile string // max_file of its configuration, empty for the default
 }
 
 // A server is a running broker.
@@ -142,6 +146,8 @@ type server struct {
 	env    []string      // added to the environment
 	log    string        // file with what the server printed
 	exited chan struct{} // closed when the process has ended
+
+	startTimeout time.Duration
 }
 
 // startServer starts the binary on a free port of the loopback interface and
@@ -181,6 +187,7 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 		return nil, err
 	}
 	s := &server{addr: addr, name: b.name, log: base + ".log", argv: append(wrap, b.path, "-c", config)}
+	s.startTimeout = cmp.Or(b.startTimeout, readyWithin)
 	s.env = []string{fastPathVariable + "=" + b.disabled}
 	if err := s.launch(ctx); err != nil {
 		return nil, err
@@ -229,7 +236,7 @@ func (s *server) end(signal syscall.Signal) {
 }
 
 func (s *server) awaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, s.startTimeout)
 	defer cancel()
 	retry := time.NewTicker(5 * time.Millisecond)
 	defer retry.Stop()
@@ -242,7 +249,7 @@ func (s *server) awaitReady(ctx context.Context) error {
 		case <-s.exited:
 			return fmt.Errorf("the server ended before it was ready: %w", err)
 		case <-ctx.Done():
-			return fmt.Errorf("the server was not ready after %v: %w", readyWithin, err)
+			return fmt.Errorf("the server was not ready after %v: %w", s.startTimeout, err)
 		case <-retry.C:
 		}
 	}

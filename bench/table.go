@@ -115,41 +115,42 @@ func (t table) disturbance() string {
 
 // writeText writes the table in aligned columns.
 func (t table) writeText(w io.Writer) error {
-	all := t.cells()
+	_, err := fmt.Fprintf(w, "%s%s\n%s\n", formatCells(t.cells(), false), t.legend(), t.disturbance())
+	return err
+}
+
+// writeMarkdown writes the table for a page.
+func (t table) writeMarkdown(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%s\n%s\n%s\n", formatCells(t.cells(), true), t.legend(), t.disturbance())
+	return err
+}
+
+// formatCells lays out a table, whose first line is its head, as Markdown or in aligned columns.
+func formatCells(all [][]string, markdown bool) string {
+	var text strings.Builder
+	if markdown {
+		for i, line := range all {
+			fmt.Fprintf(&text, "| %s |\n", strings.Join(line, " | "))
+			if i == 0 {
+				fmt.Fprintf(&text, "|%s\n", strings.Repeat("---|", len(line)))
+			}
+		}
+		return text.String()
+	}
 	widths := make([]int, len(all[0]))
 	for _, line := range all {
 		for i, cell := range line {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
-	var text strings.Builder
 	for _, line := range all {
+		var padded string
 		for i, cell := range line {
-			if i == len(line)-1 {
-				text.WriteString(cell)
-				break
-			}
-			fmt.Fprintf(&text, "%-*s  ", widths[i], cell)
+			padded += fmt.Sprintf("%-*s  ", widths[i], cell)
 		}
-		text.WriteByte('\n')
+		text.WriteString(strings.TrimRight(padded, " ") + "\n")
 	}
-	fmt.Fprintf(&text, "%s\n%s\n", t.legend(), t.disturbance())
-	_, err := io.WriteString(w, text.String())
-	return err
-}
-
-// writeMarkdown writes the table for a page.
-func (t table) writeMarkdown(w io.Writer) error {
-	var text strings.Builder
-	for i, line := range t.cells() {
-		fmt.Fprintf(&text, "| %s |\n", strings.Join(line, " | "))
-		if i == 0 {
-			fmt.Fprintf(&text, "|%s\n", strings.Repeat("---|", len(line)))
-		}
-	}
-	fmt.Fprintf(&text, "\n%s\n%s\n", t.legend(), t.disturbance())
-	_, err := io.WriteString(w, text.String())
-	return err
+	return text.String()
 }
 
 // median returns the middle of the values, the mean of the two in the middle
