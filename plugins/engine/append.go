@@ -1,207 +1,198 @@
 package engine
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Append decides about the messages of a batch, and has those that nothing speaks against stored. It takes the batch over, and does
-// not wait; Front.Settled gives it back.
+// Append checks the messages of a batch and stores those that pass. It does not wait: the stream owns the batch until
+// it hands it to Frontend.Settled.
 func (s *Stream) Append(b *Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.appendBatchLocked(b)
+	(&appender{stream: s}).appendBatch(b)
 }
 
-func (s *Stream) appendBatchLocked(b *Batch) {
-	st := s.openLocked()
-	if s.stopped == nil {
-		s.crowded = s.gauge.Crowded()
-		now := s.engine.clock.Now().UnixNano()
-		if b.Whole {
-			s.appendWholeLocked(st, b, now)
-		} else {
-			st = s.appendEachLocked(b, now)
-		}
-		s.crowded = false // markers take the place of what is removed
+var inlineCommit = fastpath.Enabled("inline-commit")
+
+// AppendInline is Append for a caller that would wait for the result anyway. If the store is idle, the write and
+// Frontend.Settled run on the calling goroutine, which saves two wake-ups. It calls release as soon as others may
+// append. The batch has usually, but not always, completed when AppendInline returns.
+func (s *Stream) AppendInline(b *Batch, release func()) {
+	if !inlineCommit {
+		s.Append(b)
+		release()
+		return
 	}
-	st.batches = append(st.batches, b) // steps are settled in order: with the last one, all of it is
-	s.submitLocked()
+	w := &s.writer
+	var commit func()
+	w.queue.Inline(func() {
+		s.mu.Lock()
+		w.offerInline = true
+		(&appender{stream: s}).appendBatch(b)
+		commit = w.inlineCommit
+		w.offerInline, w.inlineCommit = false, nil
+		s.mu.Unlock()
+		release()
+	})
+	if commit != nil {
+		w.queue.Inline(commit)
+	}
 }
 
-// appendEachLocked decides about the messages one by one, and returns the step that the last one belongs to.
-func (s *Stream) appendEachLocked(b *Batch, now int64) *step {
-	st := s.openLocked()
+// Preview reports what Append would do with m now, and changes nothing. err is why it would be rejected; wanted is
+// false if an interest stream would drop it. Duplicate IDs, counters and the limits of Frontend.Admit are not checked.
+func (s *Stream) Preview(m *Message) (wanted bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := appender{stream: s}
+	err = cmp.Or(s.stopped, m.Refusals[OnArrival], a.checkSequences(m), m.Refusals[AfterSequences],
+		a.checkLastID(m), m.Refusals[AfterDuplicates])
+	if err != nil || a.unwanted(m, s.state.Last+1) {
+		return false, err
+	}
+	r := m.record(0, 0)
+	return true, cmp.Or(m.Refusals[AfterInterest], a.checkStreamLimits(m, sizeOf(&r), &reservation{}))
+}
+
+// Skip advances the last sequence to seq without storing messages, and returns when that is durable. It does nothing
+// if the stream has already reached seq.
+func (s *Stream) Skip(ctx context.Context, seq uint64) error {
+	s.mu.Lock()
+	if seq <= s.state.Last {
+		s.mu.Unlock()
+		return nil
+	}
+	if err := cmp.Or(s.mutableLocked(), checkSequence(seq)); err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	s.writer.batchLocked()
+	s.skipSequence(seq, s.state.LastTime)
+	return s.writer.commitAndUnlock(ctx)
+}
+
+// appender checks and stores the messages of one call. It exists only while the stream is locked.
+type appender struct {
+	stream     *Stream
+	wb         *writeBatch // receives the current message
+	now        int64       // Unix nanoseconds
+	lowOnSpace bool        // the store has no room for new messages
+}
+
+func (a *appender) appendBatch(b *Batch) {
+	s := a.stream
+	a.wb = s.writer.batchLocked()
+	if s.stopped == nil {
+		a.now, a.lowOnSpace = s.engine.now(), s.store.gauge.Crowded()
+		if b.Whole {
+			a.appendAtomic(b)
+		} else {
+			a.appendEach(b)
+		}
+	}
+	a.wb.appends = append(a.wb.appends, b) // write batches complete in order, so the last one stands for all
+	s.writer.submitLocked()
+}
+
+// appendEach appends the messages independently. They may span several write batches.
+func (a *appender) appendEach(b *Batch) {
+	s := a.stream
 	for i := range b.Messages {
 		m := &b.Messages[i]
-		if c := m.Chain; c != nil && c.broken {
+		if m.Chain != nil && m.Chain.broken {
 			m.Outcome = Outcome{Err: ErrChain}
 			continue
 		}
-		st = s.roomLocked(m.size())
-		m.Outcome = s.appendLocked(st, m, now)
+		a.wb = s.writer.batchWithRoomLocked(m.size())
+		m.Outcome = a.appendOne(m)
 		switch err := m.Outcome.Err; {
 		case err == nil && m.Bookmark != nil:
-			s.bookmarkLocked(st, *m.Bookmark)
+			s.sourceOffsets.update(a.wb, *m.Bookmark)
 		case err != nil && m.Chain != nil:
 			m.Chain.broken = !errors.Is(err, ErrSequence)
 		}
 	}
-	return st
 }
 
-// appendLocked decides about one message. The order of the checks is one that clients rely on.
-func (s *Stream) appendLocked(st *step, m *Message, now int64) Outcome {
+// appendOne checks and stores one message. Clients rely on the order of the checks.
+func (a *appender) appendOne(m *Message) Outcome {
+	s := a.stream
 	if err := m.Refusals[OnArrival]; err != nil {
 		return Outcome{Err: err}
 	}
 	if s.sealedLocked() {
 		return Outcome{Err: ErrSealed}
 	}
-	if m.Bookmark != nil && s.bookmarks.passed(m.Bookmark) {
+	if m.Bookmark != nil && s.sourceOffsets.covers(m.Bookmark) {
 		return Outcome{Err: ErrSequence}
 	}
-	if err := s.expectedLocked(m); err != nil {
+	if err := a.checkSequences(m); err != nil {
 		return Outcome{Err: err}
 	}
 	if err := m.Refusals[AfterSequences]; err != nil {
 		return Outcome{Err: err}
 	}
-	at := s.nextTimeLocked(now)
-	if m.Time != 0 {
-		at = m.Time
+	at := m.Time
+	if at == 0 {
+		at = s.nextTime(a.now)
 	}
-	if len(m.ID) > 0 && s.settings.Duplicates > 0 {
-		s.ids.forget(at - int64(s.settings.Duplicates))
-		if seq := s.ids.find(s.ids.hash(m.ID)); seq != 0 {
+	if a.deduplicates(m) {
+		s.duplicates.Expire(at - int64(s.settings.Duplicates))
+		if seq := s.duplicates.Find(s.duplicates.Hash(m.ID)); seq != 0 {
 			if m.Seq == 0 {
 				return Outcome{Seq: seq, Duplicate: true}
 			}
-			m.ID = nil // the stream that is copied has both, and the id is known already
+			m.ID = nil // the upstream stream has both messages, and the window has the ID already
 		}
 	}
-	if m.Expect.Which&ExpectLastID != 0 && string(m.Expect.LastID) != string(s.lastID) {
-		return Outcome{Err: &LastIDError{string(s.lastID)}}
+	if err := a.checkLastID(m); err != nil {
+		return Outcome{Err: err}
 	}
 	if err := m.Refusals[AfterDuplicates]; err != nil {
 		return Outcome{Err: err}
 	}
-	stored, err := s.storeLocked(st, m, at)
-	if err != nil {
-		return Outcome{Err: err}
+	outcome := a.admitAndStore(m, at)
+	if outcome.Err == nil {
+		a.rememberID(m, outcome.Seq, at)
 	}
-	s.rememberLocked(st, m, stored.Seq, at)
-	return stored
+	return outcome
 }
 
-// nextTimeLocked returns the time of a new message. Times increase strictly, also within a burst and after the clock
-// was set back, so that a time identifies one message.
-func (s *Stream) nextTimeLocked(now int64) int64 { return max(now, s.state.LastTime+1) }
+func (a *appender) deduplicates(m *Message) bool {
+	return len(m.ID) > 0 && a.stream.settings.Duplicates > 0
+}
 
-// rememberLocked notes the id of a message that was stored.
-func (s *Stream) rememberLocked(st *step, m *Message, seq uint64, at int64) {
+// rememberID records the ID of an accepted message as the last ID, and in the duplicate window.
+func (a *appender) rememberID(m *Message, seq uint64, at int64) {
+	s := a.stream
 	s.lastID = append(s.lastID[:0], m.ID...)
-	if len(m.ID) > 0 && s.settings.Duplicates > 0 {
-		id := s.ids.hash(m.ID)
-		s.ids.add(id, seq, at)
-		st.noteID(id, seq, at)
+	if a.deduplicates(m) {
+		entry := dedup.Entry{Hash: s.duplicates.Hash(m.ID), Seq: seq, Time: at}
+		s.duplicates.Add(entry)
+		a.wb.metadata.MessageID(entry)
 	}
 }
 
-// storeLocked gives a message its sequence and stores it, unless no consumer of a stream of interest wants it.
-func (s *Stream) storeLocked(st *step, m *Message, at int64) (Outcome, error) {
-	seq := s.state.Last + 1
-	if m.Seq != 0 {
-		if m.Seq < seq {
-			return Outcome{}, ErrSequence
-		}
-		seq = m.Seq
-	}
-	if seq > maxSequence {
-		return Outcome{}, checkSequence(seq)
-	}
-	if s.settings.Retention == Interest && !s.wantedLocked(m.Subject, seq) {
-		s.skipUnwantedLocked(st, m, seq, at)
-		return Outcome{Seq: seq}, nil
-	}
-	if m.Deriver != nil {
-		if err := m.Deriver.Derive(m, s.lastOfLocked(m.Subject, nil), seq); err != nil {
-			return Outcome{}, err
-		}
-	}
-	r := storage.Record{Seq: seq, Time: at, Subject: m.Subject, Header: m.Header, Payload: m.Body}
-	size := sizeOf(&r)
-	if err := s.admitLocked(m, &r, size); err != nil {
-		if m.Deriver != nil {
-			m.Deriver.Forget(m.Subject)
-		}
-		return Outcome{}, err
-	}
-	return s.writeLocked(st, m, &r, size), nil
-}
-
-// skipUnwantedLocked consumes the sequence of a message that no consumer has interest in. The message is not stored,
-// but still removes those that it replaces or rolls up.
-func (s *Stream) skipUnwantedLocked(st *step, m *Message, seq uint64, at int64) {
-	s.skipLocked(seq, at)
-	switch m.Rollup {
-	case RollupOfSubject:
-		s.clearLocked(st, m.Subject)
-	case RollupOfAll:
-		s.rollUpLocked(st, RollupOfAll, seq, none)
-	}
-	if len(m.Replaces) > 0 {
-		s.clearLocked(st, m.Replaces)
-	}
-}
-
-// admitLocked tells why there is no room for a message.
-func (s *Stream) admitLocked(m *Message, r *storage.Record, size uint32) error {
-	if err := s.takes(r); err != nil {
-		return err
-	}
-	if err := s.front.Admit(s.settings.accounted(size), int64(s.state.Bytes)); err != nil {
-		return err
-	}
-	if err := m.Refusals[AfterInterest]; err != nil {
-		return err
-	}
-	if s.settings.DiscardNew || s.settings.DiscardNewPerSubject {
-		return s.fullLocked(m, size, &room{})
-	}
-	return nil
-}
-
-// writeLocked stores a message that nothing speaks against, and removes what has to go for it.
-func (s *Stream) writeLocked(st *step, m *Message, r *storage.Record, size uint32) Outcome {
-	seq, at := r.Seq, r.Time
-	st.append(*r)
-	number, previous := s.add(r, size)
-	if m.TTL != 0 {
-		s.deadlines.tidy(s.index)
-		due := s.deadlines.add(seq, at, m.TTL)
-		st.noteDeadline(due)
-		s.alarmLocked(due.at)
-	}
-	if s.settings.MaxAge > 0 {
-		s.alarmLocked(endOfLife(at, s.settings.MaxAge))
-	}
-	s.rollUpLocked(st, m.Rollup, seq, number)
-	if len(m.Replaces) > 0 {
-		s.clearLocked(st, m.Replaces)
-	}
-	s.limitLocked(st, number)
-	return Outcome{Seq: seq, Time: at, Previous: previous}
-}
-
-// expectedLocked compares the sequences that a message expects.
-func (s *Stream) expectedLocked(m *Message) error {
-	e := &m.Expect
+// checkSequences checks the sequences that a message expects.
+func (a *appender) checkSequences(m *Message) error {
+	s, e := a.stream, &m.Expect
 	if e.Which&ExpectLastOfSubject != 0 {
-		if last := s.lastOfLocked(m.Subject, e.Filter); last != e.LastOfSubject {
+		var last uint64
+		if len(e.Filter) > 0 {
+			last = s.lastMatching(e.Filter)
+		} else {
+			last = s.index.LastOf(m.Subject)
+		}
+		if last != e.LastOfSubject {
 			return &LastSequenceError{last}
 		}
 	}
@@ -211,85 +202,158 @@ func (s *Stream) expectedLocked(m *Message) error {
 	return nil
 }
 
-// lastOfLocked is the sequence of the last message of a subject, or of all that match a filter if there is one; 0 if there is none.
-func (s *Stream) lastOfLocked(name, pattern []byte) uint64 {
-	if subject.HasWildcard(pattern) {
-		f := s.index.filter([]string{string(pattern)})
-		defer f.drop()
-		return s.index.previous(s.state.Last, f)
-	}
-	if len(pattern) > 0 {
-		name = pattern
-	}
-	return s.index.lastOf(name)
-}
-
-// fullLocked tells whether the stream has no room for a message behind others, and does not make any.
-func (s *Stream) fullLocked(m *Message, size uint32, before *room) error {
-	set := &s.settings
-	number, count := s.index.subjects.find(m.Subject), before.subjects[string(m.Subject)]
-	if number != none {
-		count += int64(s.index.subjects.entry(number).count)
-	}
-	replaces := set.MaxPerSubject > 0 && count >= set.MaxPerSubject
-	if replaces && set.DiscardNewPerSubject && m.Rollup == RollupNone {
-		return ErrMaxPerSubject
-	}
-	if !set.DiscardNew {
-		return nil
-	}
-	if set.MaxMessages > 0 && int64(s.state.Messages)+before.messages >= set.MaxMessages && !replaces {
-		return ErrMaxMessages
-	}
-	if set.MaxBytes > 0 && int64(s.state.Bytes)+before.bytes+set.accounted(size) >= set.MaxBytes {
-		if !replaces || number == none {
-			return ErrMaxBytes
-		}
-		if oldest, _ := s.index.get(s.index.first(number)); set.accounted(oldest.size) < set.accounted(size) {
-			return ErrMaxBytes
-		}
+func (a *appender) checkLastID(m *Message) error {
+	if lastID := a.stream.lastID; m.Expect.Which&ExpectLastID != 0 && string(m.Expect.LastID) != string(lastID) {
+		return &LastIDError{string(lastID)}
 	}
 	return nil
 }
 
-// takes tells why the store cannot have a record, whatever else there is.
-func (s *Stream) takes(r *storage.Record) error {
-	beyond := func(size, limit int) bool { return limit > 0 && size > limit }
-	switch l := &s.limits; {
-	case s.crowded:
-		return errCrowded
-	case beyond(r.Size(), l.Record), beyond(r.Size(), l.Batch/2):
+// admitAndStore assigns a sequence, checks that there is room, and stores the message with the time at.
+func (a *appender) admitAndStore(m *Message, at int64) Outcome {
+	s := a.stream
+	seq := s.state.Last + 1
+	if m.Seq != 0 {
+		if m.Seq < seq {
+			return Outcome{Err: ErrSequence}
+		}
+		seq = m.Seq
+	}
+	if err := checkSequence(seq); err != nil {
+		return Outcome{Err: err}
+	}
+	if a.unwanted(m, seq) {
+		return a.skip(m, seq, at)
+	}
+	if m.Deriver != nil {
+		if err := m.Deriver.Derive(m, s.index.LastOf(m.Subject), seq); err != nil {
+			return Outcome{Err: err}
+		}
+	}
+	r := m.record(seq, at)
+	if err := a.admit(m, &r); err != nil {
+		if m.Deriver != nil {
+			m.Deriver.Forget(m.Subject)
+		}
+		return Outcome{Err: err}
+	}
+	return a.store(m, &r)
+}
+
+// unwanted reports whether an interest stream has no consumer for a message.
+func (a *appender) unwanted(m *Message, seq uint64) bool {
+	return a.stream.settings.Retention == Interest && !a.stream.consumers.interestedLocked(m.Subject, seq)
+}
+
+// skip consumes the sequence of an unwanted message. The message is not stored, but still removes those that it
+// replaces or rolls up.
+func (a *appender) skip(m *Message, seq uint64, at int64) Outcome {
+	s := a.stream
+	s.skipSequence(seq, at)
+	switch m.Rollup {
+	case RollupOfSubject:
+		s.trimSubjectLocked(a.wb, s.index.Lookup(m.Subject), 0)
+	case RollupOfAll:
+		s.rollUpLocked(a.wb, RollupOfAll, seq, index.NoSubject)
+	}
+	if len(m.Replaces) > 0 {
+		s.trimSubjectLocked(a.wb, s.index.Lookup(m.Replaces), 0)
+	}
+	return Outcome{Seq: seq}
+}
+
+// admit returns an error if the store, the account or the stream has no room for a message.
+func (a *appender) admit(m *Message, r *storage.Record) error {
+	s, size := a.stream, sizeOf(r)
+	if err := a.checkStoreLimits(r); err != nil {
+		return err
+	}
+	if err := s.frontend.Admit(s.settings.charge(size), int64(s.state.Bytes)); err != nil {
+		return err
+	}
+	if err := m.Refusals[AfterInterest]; err != nil {
+		return err
+	}
+	if s.settings.DiscardNew || s.settings.DiscardNewPerSubject {
+		return a.checkStreamLimits(m, size, &reservation{})
+	}
+	return nil
+}
+
+// checkStoreLimits returns an error if the store is low on space or would refuse the record.
+func (a *appender) checkStoreLimits(r *storage.Record) error {
+	exceeds := func(size, limit int) bool { return limit > 0 && size > limit }
+	switch limits := &a.stream.store.limits; {
+	case a.lowOnSpace:
+		return errLowOnSpace
+	case exceeds(r.Size(), limits.Record), exceeds(r.Size(), limits.Batch/2):
 		return fmt.Errorf("%w: message of %d bytes", storage.ErrTooLarge, r.Size())
-	case beyond(len(r.Subject), l.Subject):
+	case exceeds(len(r.Subject), limits.Subject):
 		return fmt.Errorf("%w: subject of %d bytes", storage.ErrTooLarge, len(r.Subject))
-	case beyond(len(r.Header), l.Header):
+	case exceeds(len(r.Header), limits.Header):
 		return fmt.Errorf("%w: header of %d bytes", storage.ErrTooLarge, len(r.Header))
 	}
 	return nil
 }
 
-// skipLocked uses up a sequence for a message that is not stored.
-func (s *Stream) skipLocked(seq uint64, at int64) {
-	s.state.Last, s.state.LastTime = seq, at
-	if s.state.Messages == 0 {
-		s.state.First = seq + 1
-	}
+// reservation is the room that the earlier messages of an atomic batch will take.
+type reservation struct {
+	messages, bytes int64
+	perSubject      map[string]int64 // messages
 }
 
-// sizeOf is the size of a record as the index keeps it.
-func sizeOf(r *storage.Record) uint32 {
-	size := uint32(r.Size())
-	if len(r.Header) > 0 {
-		size |= headerBit
+// checkStreamLimits returns an error if a discard-new policy rejects a message.
+func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *reservation) error {
+	s, set := a.stream, &a.stream.settings
+	id, count := s.index.Lookup(m.Subject), reserved.perSubject[string(m.Subject)]
+	if id != index.NoSubject {
+		count += s.index.CountOf(id)
 	}
-	return size
+	evictsOldest := set.MaxPerSubject > 0 && count >= set.MaxPerSubject
+	if evictsOldest && set.DiscardNewPerSubject && m.Rollup == RollupNone {
+		return ErrMaxPerSubject
+	}
+	if !set.DiscardNew {
+		return nil
+	}
+	if set.MaxMessages > 0 && int64(s.state.Messages)+reserved.messages >= set.MaxMessages && !evictsOldest {
+		return ErrMaxMessages
+	}
+	if set.MaxBytes > 0 && int64(s.state.Bytes)+reserved.bytes+set.charge(size) >= set.MaxBytes {
+		if !evictsOldest || id == index.NoSubject {
+			return ErrMaxBytes
+		}
+		if oldest, _ := s.index.Get(s.index.FirstOf(id)); set.charge(oldest.Size) < set.charge(size) {
+			return ErrMaxBytes
+		}
+	}
+	return nil
 }
 
-// accounted is what a record counts for.
-func (s *Settings) accounted(size uint32) int64 {
-	bytes := int64(size&^headerBit) + int64(s.Overhead)
-	if size&headerBit != 0 {
-		bytes += int64(s.HeaderOverhead)
+// store adds an accepted message, and removes those that it replaces or pushes over a limit.
+func (a *appender) store(m *Message, r *storage.Record) Outcome {
+	s, wb := a.stream, a.wb
+	wb.appendMessage(*r)
+	id, previous := s.addMessage(r, sizeOf(r))
+	if m.TTL != 0 {
+		deadline := ttl.NewDeadline(r.Seq, r.Time, m.TTL)
+		s.deadlines.Compact(s.index)
+		s.deadlines.Add(deadline)
+		wb.metadata.Deadline(deadline)
+		s.expirer.scheduleLocked(deadline.At)
 	}
-	return bytes
+	if s.settings.MaxAge > 0 {
+		s.expirer.scheduleLocked(ttl.ExpiresAt(r.Time, s.settings.MaxAge))
+	}
+	if m.Rollup != RollupNone {
+		s.rollUpLocked(wb, m.Rollup, r.Seq, id)
+	}
+	if len(m.Replaces) > 0 {
+		s.trimSubjectLocked(wb, s.index.Lookup(m.Replaces), 0)
+	}
+	if s.settings.MaxPerSubject > 0 {
+		s.trimSubjectLocked(wb, id, s.settings.MaxPerSubject)
+	}
+	s.enforceLimitsLocked(wb)
+	return Outcome{Seq: r.Seq, Time: r.Time, Previous: previous}
 }

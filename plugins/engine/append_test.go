@@ -9,10 +9,10 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-var errFront = errors.New("refused by the front")
+var errFrontend = errors.New("refused by the frontend")
 
 // ask appends one message and tells what became of it.
-func (f *front) ask(s *engine.Stream, subject, body string, change func(*engine.Message)) engine.Outcome {
+func (f *frontend) tryPublish(s *engine.Stream, subject, body string, change func(*engine.Message)) engine.Outcome {
 	b := new(engine.Batch)
 	m := b.Add([]byte(subject), nil, []byte(body), nil)
 	if change != nil {
@@ -34,7 +34,7 @@ func TestExpectations(t *testing.T) {
 	for _, name := range []string{"a.1", "a.2", "b.1"} {
 		f.publish(t, s, name, "")
 	}
-	if o := f.ask(s, "a.1", "", func(m *engine.Message) { m.ID = []byte("x") }); o.Seq != 4 || o.Err != nil {
+	if o := f.tryPublish(s, "a.1", "", func(m *engine.Message) { m.ID = []byte("x") }); o.Seq != 4 || o.Err != nil {
 		t.Fatalf("%+v", o)
 	}
 	for _, c := range []struct {
@@ -47,7 +47,7 @@ func TestExpectations(t *testing.T) {
 		{engine.Expect{Which: engine.ExpectLastOfSubject, Filter: []byte("*.1"), LastOfSubject: 3}, "wrong last sequence: 4"},
 		{engine.Expect{Which: engine.ExpectLastID, LastID: []byte("y")}, "wrong last msg ID: x"},
 	} {
-		if o := f.ask(s, "new", "", expecting(c.expect)); o.Err == nil || o.Err.Error() != c.want {
+		if o := f.tryPublish(s, "new", "", expecting(c.expect)); o.Err == nil || o.Err.Error() != c.want {
 			t.Errorf("%+v: %+v, want %s", c.expect, o, c.want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestExpectations(t *testing.T) {
 		{Which: engine.ExpectLastOfSubject | engine.ExpectLastID, LastOfSubject: 5},
 		{Which: engine.ExpectLastOfSubject, Filter: []byte("b.>"), LastOfSubject: 3},
 	} {
-		if o := f.ask(s, "new", "", expecting(e)); o.Err != nil {
+		if o := f.tryPublish(s, "new", "", expecting(e)); o.Err != nil {
 			t.Errorf("%+v: %+v", e, o)
 		}
 	}
@@ -66,17 +66,17 @@ func TestExpectations(t *testing.T) {
 func TestOrderOfChecks(t *testing.T) {
 	t.Parallel()
 	s, f := open(t, engine.Settings{Duplicates: 1e9, MaxMessages: 1, DiscardNew: true})
-	f.ask(s, "a", "", func(m *engine.Message) { m.ID = []byte("x") })
+	f.tryPublish(s, "a", "", func(m *engine.Message) { m.ID = []byte("x") })
 	everything := func(from int) func(*engine.Message) {
 		return func(m *engine.Message) {
 			steps := []func(){
-				func() { m.Refusals[engine.OnArrival] = errFront },
+				func() { m.Refusals[engine.OnArrival] = errFrontend },
 				func() { m.Expect.Which |= engine.ExpectLast },
-				func() { m.Refusals[engine.AfterSequences] = errFront },
+				func() { m.Refusals[engine.AfterSequences] = errFrontend },
 				func() { m.ID = []byte("x") },
 				func() { m.Expect.Which |= engine.ExpectLastID },
-				func() { m.Refusals[engine.AfterDuplicates] = errFront },
-				func() { m.Refusals[engine.AfterInterest] = errFront },
+				func() { m.Refusals[engine.AfterDuplicates] = errFrontend },
+				func() { m.Refusals[engine.AfterInterest] = errFrontend },
 			}
 			for _, step := range steps[from:] {
 				step()
@@ -84,10 +84,10 @@ func TestOrderOfChecks(t *testing.T) {
 		}
 	}
 	for from, want := range []string{
-		errFront.Error(), "wrong last sequence: 1", errFront.Error(), "duplicate", "wrong last msg ID: x", errFront.Error(), errFront.Error(),
+		errFrontend.Error(), "wrong last sequence: 1", errFrontend.Error(), "duplicate", "wrong last msg ID: x", errFrontend.Error(), errFrontend.Error(),
 		engine.ErrMaxMessages.Error(),
 	} {
-		o := f.ask(s, "b", "", everything(from))
+		o := f.tryPublish(s, "b", "", everything(from))
 		got := "duplicate"
 		if !o.Duplicate {
 			got = fmt.Sprint(o.Err)
@@ -128,7 +128,7 @@ func TestDiscard(t *testing.T) {
 			for _, name := range []string{"a", "b", "a", "b"} {
 				f.publish(t, s, name, fill("y", 10))
 			}
-			o := f.ask(s, c.subject, c.body, func(m *engine.Message) { m.Rollup = c.rollup })
+			o := f.tryPublish(s, c.subject, c.body, func(m *engine.Message) { m.Rollup = c.rollup })
 			if !errors.Is(o.Err, c.err) || s.State().Messages != c.messages {
 				t.Errorf("%+v, then %+v", o, s.State())
 			}
@@ -144,7 +144,7 @@ func TestGivenSequences(t *testing.T) {
 		seq uint64
 		err error
 	}{{3, nil}, {7, nil}, {7, engine.ErrSequence}, {1 << 40, nil}} {
-		o := f.ask(s, "a", "", func(m *engine.Message) { m.Seq, m.Time = c.seq, int64(c.seq) })
+		o := f.tryPublish(s, "a", "", func(m *engine.Message) { m.Seq, m.Time = c.seq, int64(c.seq) })
 		if !errors.Is(o.Err, c.err) || c.err == nil && o.Seq != c.seq {
 			t.Errorf("%d: %+v", c.seq, o)
 		}

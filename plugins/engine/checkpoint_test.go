@@ -16,7 +16,7 @@ import (
 
 // counting is stores that count the messages that are read.
 type counting struct {
-	shelf
+	storeSet
 	messages int
 }
 
@@ -26,7 +26,7 @@ type countingStore struct {
 }
 
 func (c *counting) Open(ctx context.Context, name string) (engine.Session, error) {
-	s, err := c.shelf.Open(ctx, name)
+	s, err := c.storeSet.Open(ctx, name)
 	s.Store = &countingStore{s.Store, c}
 	return s, err
 }
@@ -45,23 +45,23 @@ func TestRestartReadsFewMessages(t *testing.T) {
 	ctx := context.Background()
 	for _, c := range []struct {
 		name string
-		stop func(*house)
+		stop func(*fixture)
 		most int
 	}{
-		{"in good order", (*house).close, 1 << 10},
-		{"killed", func(h *house) {
-			h.power.cut.Store(true)
+		{"in good order", (*fixture).close, 1 << 10},
+		{"killed", func(h *fixture) {
+			h.faults.cut.Store(true)
 			_ = h.engine.Close(ctx) // it cannot write any more
 		}, 1 << 12},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := &house{TB: t, stores: shelf{"main": openStore(t, "file", t.TempDir())}, front: newTaker()}
-			h.power = &power{shelf: h.stores}
+			h := &fixture{TB: t, stores: storeSet{"main": openStore(t, "file", t.TempDir())}, frontend: newEventFrontend()}
+			h.faults = &faultyStores{storeSet: h.stores}
 			var err error
-			if h.engine, err = engine.Open(ctx, engine.Options{Stores: h.power}); err != nil {
+			if h.engine, err = engine.Open(ctx, engine.Options{Stores: h.faults}); err != nil {
 				t.Fatal(err)
 			}
-			s, err := h.engine.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main", MaxPerSubject: 2}, nil, h.front)
+			s, err := h.engine.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main", MaxPerSubject: 2}, nil, h.frontend)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -71,17 +71,17 @@ func TestRestartReadsFewMessages(t *testing.T) {
 					b.Add(fmt.Append(nil, "a.", (turn*1000+i)*7%13_000), nil, []byte("body"), nil)
 				}
 				s.Append(b)
-				<-h.front.settled
+				<-h.frontend.settled
 			}
-			untilCheckpointed(t, h.front, s, h.stores)
+			untilCheckpointed(t, h.frontend, s, h.stores)
 			lived := s.Digest()
 			c.stop(h)
-			stores := &counting{shelf: h.stores}
+			stores := &counting{storeSet: h.stores}
 			e, err := engine.Open(ctx, engine.Options{Stores: stores})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if again := e.Found()[0].Digest(); again != lived {
+			if again := e.Recovered()[0].Digest(); again != lived {
 				t.Error("the stream is another one")
 			}
 			if stores.messages > c.most {
@@ -95,7 +95,7 @@ func TestRestartReadsFewMessages(t *testing.T) {
 }
 
 // A checkpoint that does not tell what the stream holds is worth nothing: the messages are.
-func TestUnfitCheckpoints(t *testing.T) {
+func TestMismatchedCheckpointsAreDropped(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	for name, spoil := range map[string]func(messages, checkpoints storage.LogInfo) []storage.Op{
@@ -121,8 +121,8 @@ func TestUnfitCheckpoints(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stores := shelf{"main": openStore(t, "memory", "")}
-			f := newTaker()
+			stores := storeSet{"main": openStore(t, "memory", "")}
+			f := newEventFrontend()
 			e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 			if err != nil {
 				t.Fatal(err)
@@ -152,7 +152,7 @@ func TestUnfitCheckpoints(t *testing.T) {
 				if e, err = engine.Open(ctx, o); err != nil {
 					t.Fatal(err)
 				}
-				s = e.Found()[0]
+				s = e.Recovered()[0]
 				s.Adopt(f)
 				if got := contentsKnown(t, s); got != want {
 					t.Errorf("the stream has %s, want %s\n%s", got, want, &said)
@@ -171,7 +171,7 @@ func TestUnfitCheckpoints(t *testing.T) {
 }
 
 // untilCheckpointed publishes until the only stream has a log of checkpoints: it is begun aside.
-func untilCheckpointed(t *testing.T, f *taker, s *engine.Stream, stores shelf) {
+func untilCheckpointed(t *testing.T, f *eventFrontend, s *engine.Stream, stores storeSet) {
 	t.Helper()
 	for {
 		f.publish(t, s, "a", "12345")
@@ -186,7 +186,7 @@ func untilCheckpointed(t *testing.T, f *taker, s *engine.Stream, stores shelf) {
 }
 
 // change does something to the logs of the only stream behind its back.
-func change(t *testing.T, stores shelf, how func(messages, checkpoints storage.LogInfo) []storage.Op) {
+func change(t *testing.T, stores storeSet, how func(messages, checkpoints storage.LogInfo) []storage.Op) {
 	t.Helper()
 	ctx := context.Background()
 	session, opening := stores["main"].Session()
@@ -207,7 +207,7 @@ func change(t *testing.T, stores shelf, how func(messages, checkpoints storage.L
 }
 
 // contentsOf is what the log of messages has.
-func contentsOf(t *testing.T, stores shelf) string {
+func contentsOf(t *testing.T, stores storeSet) string {
 	t.Helper()
 	ctx := context.Background()
 	logs, err := stores["main"].Logs(ctx, storage.LogID{}, 1)
@@ -240,12 +240,12 @@ func contentsKnown(t *testing.T, s *engine.Stream) string {
 func TestCheckpointsStayShort(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	stores := shelf{"main": openStore(t, "memory", "")}
+	stores := storeSet{"main": openStore(t, "memory", "")}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newTaker()
+	f := newEventFrontend()
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main", MaxPerSubject: 1}, nil, f)
 	if err != nil {
 		t.Fatal(err)

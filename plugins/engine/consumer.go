@@ -1,176 +1,205 @@
 package engine
 
 import (
-	"errors"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 
-// What consumers answer.
-var (
-	ErrConsumerExists = errors.New("consumer exists already")
-	ErrConsumerGone   = errors.New("consumer was deleted")
-)
-
-// Consumer is a view of a stream that knows which messages it has handed out and which of them are done. It is safe for
-// concurrent use.
+// Consumer delivers the messages of a stream and tracks their acknowledgements. It is safe for concurrent use.
 type Consumer struct {
-	stream *Stream
-	name   string
-
-	taking sync.Mutex // held while messages are taken; locked before Stream.mu
+	stream  *Stream
+	name    string
+	fetchMu sync.Mutex // serializes Fetch; locked before Stream.mu
 
 	// Guarded by Stream.mu.
-	created  time.Time
-	number   uint64 // in the log of consumers
-	revision uint64 // of the consumer's document
-	spare    spareDocument
-	settings ConsumerSettings
-	config   []byte
-	filter   *filter
-	ledger   *ledger
-	changes  changes // of the ledger, not in a step yet
-	noted    bool    // the stream knows that there are some
-	image    uint64  // the record of the log of consumers that has the latest image
-	imaged   uint64  // how much that log had got when it came
-	size     uint64  // bytes that it took
-	turn     uint64  // goes up when what is next may be another message than it was
-	rest     rest
-	live     liveState
-	lent     []uint64 // held until Release, by rising sequence
-	scanned  uint64   // there is nothing for the consumer up to here, or it has been delivered
-	dry      bool     // see scannedLocked
-	sated    bool     // the last take got all that it could take: what it scanned beyond that does not count as passed
-	idle     bool     // the front waits for Front.Ready
-	stalled  bool     // there were new messages, and too many are pending
-	gone     bool
-	timer    clock.Timer // calls wake
-	alarm    int64       // when it does; 0: never
+	created   time.Time
+	settings  ConsumerSettings
+	config    []byte // the frontend's
+	filter    *index.Filter
+	acks      *ackstate.State
+	tentative []uint64 // sorted sequences that were delivered with AckNone and stay held until Release
+	deleted   bool
+	timer     clock.Timer // calls wake
+	wakeAt    int64       // when timer fires, in Unix nanoseconds; 0: it is not armed
+
+	cursor    cursor
+	remaining remainingCount
+	live      liveDelivery
+	stored    storedConsumer
 }
 
-// ConsumerState is how far a consumer is.
+func newConsumer(s *Stream, name string) *Consumer {
+	c := &Consumer{stream: s, name: name}
+	c.cursor.consumer, c.remaining.consumer, c.live.consumer = c, c, c
+	return c
+}
+
+// Position is a point in both the consumer's sequence, which also counts redeliveries, and the stream's sequence.
+type Position struct{ Consumer, Stream uint64 }
+
+// ConsumerState is the progress of a consumer.
 type ConsumerState struct {
-	Delivered Position // the last delivery
-	Floor     Position // up to here everything is settled
-	Scanned   uint64   // the last sequence that was looked at
-	Remaining uint64   // messages that were never delivered
-	Pending   int      // delivered, and neither settled nor given up
-	Repeated  int      // delivered more than once and not settled
-	Queued    int      // of those pending: to be delivered again as soon as somebody takes them
-	// Patience is when the last ack wait ends; zero if there is none.
+	Delivered Position // of the last delivery
+	Floor     Position // the ack floor: no message up to here is pending
+	Scanned   uint64   // highest stream sequence that the consumer has passed, whether or not it matched
+	Remaining uint64   // matching messages that were never delivered
+	Pending   int      // delivered messages that are neither acknowledged nor exhausted
+	Repeated  int      // unacknowledged messages that were delivered more than once
+	Queued    int      // pending messages that the next fetch will redeliver
+	// Patience is the time at which the last ack wait or delay ends; zero if none is running.
 	Patience time.Time
 }
 
-// Name is the consumer's name, unique in its stream.
+// Name returns the consumer's name, which is unique in its stream.
 func (c *Consumer) Name() string { return c.name }
 
-// Stream is what it consumes.
+// Stream returns the consumer's stream.
 func (c *Consumer) Stream() *Stream { return c.stream }
 
-// Created is when the consumer was created.
+// Created returns the consumer's creation time.
 func (c *Consumer) Created() time.Time { return c.created }
 
-// Settings are those in force.
+// Settings returns the current settings.
 func (c *Consumer) Settings() ConsumerSettings {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
 	return c.settings
 }
 
-// Config is the document that the front gave to AddConsumer or Update.
+// Config returns the frontend's configuration, as passed to AddConsumer or Update.
 func (c *Consumer) Config() []byte {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
 	return c.config
 }
 
-// State tells how far the consumer is, with what is not durable yet.
+// State returns the consumer's progress, including uncommitted changes.
 func (c *Consumer) State() ConsumerState {
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !c.gone && s.stopped == nil {
-		c.expireLocked(s.engine.clock.Now().UnixNano())
+	if c.usableLocked() == nil {
+		c.expireLocked(s.engine.now())
 	}
-	l := c.ledger
+	acks := c.acks
 	state := ConsumerState{
-		Delivered: l.delivered, Floor: l.floor(), Scanned: c.passedLocked(), Remaining: c.remainingLocked(),
-		Pending: l.pending, Repeated: l.redelivered, Queued: l.queue.count,
+		Delivered: Position(acks.Delivered()), Floor: Position(acks.Floor()),
+		Scanned: c.cursor.passedLocked(), Remaining: c.remaining.getLocked(),
+		Pending: acks.NumPending(), Repeated: acks.NumRedelivered(), Queued: acks.NumQueued(),
 	}
-	if at := l.patience(); at != 0 {
+	if at := acks.LastDeadline(); at != 0 {
 		state.Patience = time.Unix(0, at)
 	}
 	return state
 }
 
-// passedLocked is the last sequence that the consumer has looked at, or would have if there had been anything for it.
-func (c *Consumer) passedLocked() uint64 {
-	if c.sated {
-		return c.ledger.next - 1
+// usableLocked returns an error if the consumer is deleted or its stream has stopped.
+func (c *Consumer) usableLocked() error {
+	if c.deleted {
+		return ErrConsumerGone
 	}
-	passed := max(c.scanned, c.ledger.next-1)
-	if c.idle && c.dry {
-		passed = max(passed, c.stream.consumers.told)
-	}
-	return passed
+	return c.stream.stopped
 }
 
-// pausedLocked tells whether nothing is delivered for now.
 func (c *Consumer) pausedLocked(now time.Time) bool { return now.Before(c.settings.Paused) }
 
-// room is how many new messages may be delivered before some are settled.
-func (c *Consumer) room() int {
+// windowLocked returns how many new messages MaxPending still allows.
+func (c *Consumer) windowLocked() int {
 	if c.settings.MaxPending <= 0 || c.settings.Ack == AckNone {
 		return math.MaxInt
 	}
-	return max(0, c.settings.MaxPending-c.ledger.pending)
+	return max(0, c.settings.MaxPending-c.acks.NumPending())
 }
 
-// readyLocked tells the front, if it waits for that, that there may be something to take.
-func (c *Consumer) readyLocked() {
-	if c.idle {
-		c.busyLocked()
-		c.stream.front.Ready(c)
+// propagateLocked must follow every change of the acknowledgement state. It releases acknowledged messages, reports
+// exhausted ones, schedules the write of the changes, wakes the frontend and arms the timer.
+func (c *Consumer) propagateLocked() {
+	s, acks := c.stream, c.acks
+	for _, seq := range acks.Acked {
+		s.consumers.releaseLocked(seq)
 	}
-}
-
-// movedLocked looks after what a change of the ledger means for others.
-func (c *Consumer) movedLocked() {
-	s, l := c.stream, c.ledger
-	for _, seq := range l.settled {
-		if m, ok := s.index.get(seq); ok {
-			s.releaseLocked(m)
+	for _, seq := range acks.NewlyExhausted {
+		if d, ok := acks.Get(seq); ok {
+			c.emitLocked(Exhausted, d)
 		}
 	}
-	for _, seq := range l.spent {
-		if place := l.find(seq); place != 0 {
-			c.tellLocked(l.get(place), Exhausted)
-		}
-	}
-	l.settled, l.spent = l.settled[:0], l.spent[:0]
-	s.consumers.careful = min(s.consumers.careful, c.carefulLocked())
-	if c.changes.size() > 0 && !c.noted {
-		c.noted = true
-		s.consumers.changed = append(s.consumers.changed, c)
-		s.laterLocked()
-	}
-	if l.queue.count > 0 || c.stalled && c.room() > 0 {
-		c.stalled = false
+	acks.Acked, acks.NewlyExhausted = acks.Acked[:0], acks.NewlyExhausted[:0]
+	s.consumers.trackLocked(c)
+	s.consumers.log.markDirtyLocked(c)
+	if acks.NumQueued() > 0 || c.cursor.blocked && c.windowLocked() > 0 {
+		c.cursor.blocked = false
 		if !c.pausedLocked(s.engine.clock.Now()) {
-			c.readyLocked()
+			c.cursor.notifyLocked()
 		}
 	}
 	c.armLocked()
 }
 
-// vanishLocked forgets a delivery whose message has left the stream.
-func (c *Consumer) vanishLocked(place uint32) {
-	d := *c.ledger.get(place)
-	c.ledger.drop(place)
-	if d.pending() {
-		c.tellLocked(&d, Disappeared)
+// emitLocked reports an event about a delivery to the frontend.
+func (c *Consumer) emitLocked(kind EventKind, d ackstate.Delivery) {
+	c.stream.writer.emitLocked(Event{
+		Kind: kind, Consumer: c, Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts),
+	})
+}
+
+// dropRemovedLocked ends the delivery of a message that has left the stream, and reports whether there was one.
+func (c *Consumer) dropRemovedLocked(seq uint64) bool {
+	d, ok := c.acks.Get(seq)
+	if !ok {
+		return false
+	}
+	if c.acks.Drop(seq); d.Pending() {
+		c.emitLocked(Disappeared, d)
+	}
+	return true
+}
+
+// invalidateLocked discards everything cached about the undelivered messages, after the position or filter changed.
+func (c *Consumer) invalidateLocked() {
+	c.live.dropLocked(len(c.live.retained))
+	c.cursor.resetLocked()
+	c.remaining.valid = false
+	c.stream.consumers.trackedFrom = 0
+}
+
+// expireLocked queues the redeliveries that are due at now, in Unix nanoseconds.
+func (c *Consumer) expireLocked(now int64) {
+	c.acks.Expire(now)
+	c.propagateLocked()
+}
+
+// armLocked sets the timer for the next redelivery or the end of a pause. It never postpones the timer: an early
+// wake-up just arms the next one, so most acknowledgements need not read the clock.
+func (c *Consumer) armLocked() {
+	e := c.stream.engine
+	at, ok := c.acks.NextDeadline()
+	end := c.settings.Paused
+	if !end.IsZero() && (!ok || end.Before(time.Unix(0, at))) && c.pausedLocked(e.clock.Now()) {
+		at, ok = int64(end.Sub(time.Unix(0, 0))), true // unlike UnixNano, this saturates
+	}
+	if !ok || c.wakeAt != 0 && c.wakeAt <= at {
+		return
+	}
+	c.wakeAt = at
+	e.wheel.Arm(&c.timer, time.Unix(0, at).Sub(e.clock.Now()), func(time.Time) { e.tasks.Go(c.wake) })
+}
+
+// wake handles the timer.
+func (c *Consumer) wake() {
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.wakeAt = 0; c.usableLocked() != nil {
+		return
+	}
+	now := s.engine.clock.Now()
+	c.expireLocked(now.UnixNano())
+	if !c.settings.Paused.IsZero() && !c.pausedLocked(now) {
+		c.cursor.notifyLocked()
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-func liveConsumer(t *testing.T, stream engine.Settings, settings engine.ConsumerSettings) (*house, *engine.Consumer) {
+func liveConsumer(t *testing.T, stream engine.Settings, settings engine.ConsumerSettings) (*fixture, *engine.Consumer) {
 	t.Parallel()
-	h := newHouse(t, "memory", stream)
+	h := newFixture(t, "memory", stream)
 	c := h.consumer("C", settings)
 	c.EnableLive()
 	h.expect(c, 9)
@@ -32,8 +32,8 @@ func TestLiveConsumerIsWokenForAMessageThatLeftInItsOwnBatch(t *testing.T) {
 	b.Add([]byte("a"), nil, []byte("value"), nil)
 	b.Add([]byte("other"), nil, nil, nil)
 	h.stream.Append(b)
-	<-h.front.ready
-	if d := h.take(c, 9).Deliveries; len(d) != 1 || string(d[0].Payload) != "value" {
+	<-h.frontend.ready
+	if d := h.fetch(c, 9).Deliveries; len(d) != 1 || string(d[0].Payload) != "value" {
 		t.Errorf("%+v", d)
 	}
 }
@@ -49,7 +49,7 @@ func TestHaltedConsumerGetsOnlyWhatIsStored(t *testing.T) {
 func TestConsumerThatFallsBehindRetainsNothing(t *testing.T) {
 	h, c := liveConsumer(t, engine.Settings{MaxPerSubject: 1}, engine.ConsumerSettings{})
 	for range 20 {
-		h.front.publish(t, h.stream, "a", strings.Repeat("x", 512<<10))
+		h.frontend.publish(t, h.stream, "a", strings.Repeat("x", 512<<10))
 	}
 	h.expect(c, 99, 20)
 }

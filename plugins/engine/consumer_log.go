@@ -1,101 +1,142 @@
 package engine
 
 import (
-	"encoding/binary"
-	"fmt"
-	"math"
+	"container/list"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// The changes of all consumers of a stream go to one log, several in each record: the number of a consumer, the length of its changes,
-// the changes. From time to time a consumer writes an image of its ledger in place of changes, so that what
-// is older can go.
-
+// The oldest snapshot is rewritten when the log after it exceeds both of the first two limits.
 const (
-	leastKept  = 256 << 10 // bytes of the log below which nobody writes an image
-	mostImage  = 4         // bytes of the log for each byte of images, above which they do
-	mostImages = 64 << 10  // bytes of images in one step, and one more image
+	minConsumerLogBytes      = 256 << 10
+	consumerLogAmplification = 4        // times the size of all snapshots
+	snapshotBytesPerBatch    = 64 << 10 // a write batch takes no further snapshot once it has this many bytes of them
 )
 
-// noteLocked puts what consumers have changed into a step.
-func (s *Stream) noteLocked(st *step) {
-	k := &s.consumers
-	if len(k.changed) == 0 {
+// consumerLog writes the changes of all stored consumers of a stream to one log, with one record per write batch. To
+// keep the log short, consumers take turns writing a snapshot, and the records before the oldest snapshot are
+// truncated.
+type consumerLog struct {
+	stream     *Stream
+	lastID     uint64 // highest consumer ID assigned
+	lastRecord uint64
+	written    uint64      // bytes appended since the log was loaded, plus its size then
+	liveBytes  uint64      // total size of the consumers' latest snapshots
+	byAge      list.List   // of *Consumer, the one with the oldest snapshot first
+	dirty      []*Consumer // those with changes that are in no write batch yet
+}
+
+// storedConsumer is a consumer's state in the store.
+type storedConsumer struct {
+	id       uint64 // in the consumer log
+	revision uint64 // of its document
+	document storedDocument
+	changes  ackstate.Changes // not in a write batch yet
+	dirty    bool             // it is in consumerLog.dirty
+
+	// The latest snapshot:
+	record uint64        // sequence of the record that has it
+	offset uint64        // consumerLog.written at its end
+	bytes  uint64        // its size
+	age    *list.Element // in consumerLog.byAge
+}
+
+// storedLocked yields the stored consumers.
+func (l *consumerLog) storedLocked(yield func(*Consumer) bool) {
+	for e := l.byAge.Front(); e != nil && yield(e.Value.(*Consumer)); e = e.Next() {
+	}
+}
+
+// markDirtyLocked schedules the write of a consumer's changes, if it has any.
+func (l *consumerLog) markDirtyLocked(c *Consumer) {
+	if !c.stored.dirty && !c.stored.changes.Empty() {
+		c.stored.dirty = true
+		l.dirty = append(l.dirty, c)
+		l.stream.writer.flushLaterLocked()
+	}
+}
+
+// collectLocked moves the changes of all dirty consumers into a write batch.
+func (l *consumerLog) collectLocked(wb *writeBatch) {
+	if len(l.dirty) == 0 {
 		return
 	}
-	for i, c := range k.changed {
-		k.changed[i] = nil
-		c.noted = false
-		if !c.gone && c.changes.size() > 0 {
-			k.logged += st.note(c.number, c.changes.bytes())
+	for _, c := range l.dirty {
+		if !c.deleted && !c.stored.changes.Empty() {
+			l.appendLocked(wb, c, c.stored.changes.Bytes())
 		}
-		c.changes.reset()
+		c.stored.changes.Reset()
+		c.stored.dirty = false
 	}
-	k.changed = k.changed[:0]
-	s.shortenLocked(st)
+	l.dirty = emptied(l.dirty)
+	l.compactLocked(wb)
 }
 
-// shortenLocked has the consumers whose images are the oldest write new ones if the log has become long, and gives up what is
-// before all images.
-func (s *Stream) shortenLocked(st *step) {
-	k := &s.consumers
-	written := uint64(0)
-	for len(k.all) > 0 && written < mostImages && k.logged-k.all[0].imaged > max(leastKept, mostImage*k.images) {
-		c := k.all[0]
-		copy(k.all, k.all[1:])
-		k.all[len(k.all)-1] = c
-		written += c.writeLocked(st)
-	}
-	if written > 0 {
-		first := s.notes + 1
-		for _, c := range k.all {
-			first = min(first, c.image)
-		}
-		st.others = append(st.others, storage.Op{Kind: storage.TruncateBefore, Log: s.id.log(consumersLog), Seq: first})
-	}
-}
-
-// writeLocked writes an image of the consumer, in place of changes that were not written yet, and returns how many bytes that took.
-func (c *Consumer) writeLocked(st *step) uint64 {
-	k := &c.stream.consumers
-	c.changes.reset()
-	size := uint64(0)
-	c.image = math.MaxUint64
-	if !c.settings.Volatile {
-		var image changes
-		c.ledger.image(image.put)
-		size = st.note(c.number, image.bytes())
-		c.image = c.stream.notes + 1
-	}
-	k.images += size - c.size
-	k.logged += size
-	c.size, c.imaged = size, k.logged
+// appendLocked adds a section to the write batch's record, and returns its size.
+func (l *consumerLog) appendLocked(wb *writeBatch, c *Consumer, encoded []byte) uint64 {
+	before := len(wb.consumerRecord)
+	wb.consumerRecord = ackstate.AppendSection(wb.consumerRecord, c.stored.id, encoded)
+	size := uint64(len(wb.consumerRecord) - before)
+	l.written += size
 	return size
 }
 
-// note adds changes of one consumer, and returns how many bytes that takes.
-func (st *step) note(number uint64, written []byte) uint64 {
-	before := len(st.consumers)
-	st.consumers = binary.AppendUvarint(st.consumers, number)
-	st.consumers = binary.AppendUvarint(st.consumers, uint64(len(written)))
-	st.consumers = append(st.consumers, written...)
-	return uint64(len(st.consumers) - before)
+// compactLocked rewrites the oldest snapshots if the log is too long, and truncates it.
+func (l *consumerLog) compactLocked(wb *writeBatch) {
+	for start := l.written; l.byAge.Len() > 0; {
+		oldest := l.byAge.Front().Value.(*Consumer)
+		tooLong := l.written-oldest.stored.offset > max(minConsumerLogBytes, consumerLogAmplification*l.liveBytes)
+		if !tooLong || l.written-start >= snapshotBytesPerBatch {
+			if l.written > start {
+				wb.addOps(storeio.TruncateBefore(l.stream.id.Log(layout.Consumers), oldest.stored.record))
+			}
+			return
+		}
+		l.snapshotLocked(wb, oldest)
+	}
 }
 
-// readNotes hands over what a record of the log says of each consumer.
-func readNotes(record []byte, use func(number uint64, written []byte) error) error {
-	for len(record) > 0 {
-		number, n := binary.Uvarint(record)
-		size, m := binary.Uvarint(record[max(n, 0):])
-		if n <= 0 || m <= 0 || size > uint64(len(record)-n-m) {
-			return fmt.Errorf("%w: a record of consumers is cut off", errChange)
-		}
-		record = record[n+m:]
-		if err := use(number, record[:size]); err != nil {
-			return err
-		}
-		record = record[size:]
+// snapshotLocked writes a snapshot of a stored consumer, which supersedes its unwritten changes.
+func (l *consumerLog) snapshotLocked(wb *writeBatch, c *Consumer) {
+	c.stored.changes.Reset()
+	l.noteSnapshotLocked(c, l.lastRecord+1, l.appendLocked(wb, c, c.acks.Snapshot()))
+}
+
+// noteSnapshotLocked records that the log ends with a consumer's snapshot of some bytes.
+func (l *consumerLog) noteSnapshotLocked(c *Consumer, record, bytes uint64) {
+	st := &c.stored
+	l.liveBytes += bytes - st.bytes
+	st.record, st.offset, st.bytes = record, l.written, bytes
+	if st.age == nil {
+		st.age = l.byAge.PushBack(c)
+	} else {
+		l.byAge.MoveToBack(st.age)
 	}
-	return nil
+}
+
+// saveLocked adds a consumer's snapshot and document to a write batch.
+func (l *consumerLog) saveLocked(wb *writeBatch, c *Consumer) {
+	l.snapshotLocked(wb, c)
+	st := &c.stored
+	st.revision++
+	document := consumerDocument{st.id, st.record, c.created, c.settings, c.config}
+	wb.putDocument(l.stream.id.ConsumerKey(c.name), document, st.revision, &st.document)
+}
+
+// forgetLocked stops keeping the records of a deleted consumer.
+func (l *consumerLog) forgetLocked(c *Consumer) {
+	if st := &c.stored; st.age != nil {
+		l.byAge.Remove(st.age)
+		l.liveBytes -= st.bytes
+		st.age, st.bytes = nil, 0
+	}
+}
+
+// nextRecordLocked assigns the next sequence of the log to a payload.
+func (l *consumerLog) nextRecordLocked(payload []byte) storage.Record {
+	l.lastRecord++
+	return storage.Record{Seq: l.lastRecord, Payload: payload}
 }

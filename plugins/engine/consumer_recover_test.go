@@ -13,22 +13,22 @@ import (
 // A consumer goes on elsewhere as it would have here.
 func TestConsumerBackup(t *testing.T) {
 	t.Parallel()
-	from, to := newHouse(t, "memory", engine.Settings{}), newHouse(t, "memory", engine.Settings{})
+	from, to := newFixture(t, "memory", engine.Settings{}), newFixture(t, "memory", engine.Settings{})
 	to.clock.Advance(time.Hour)
 	settings := engine.ConsumerSettings{AckWait: 2 * time.Hour, MaxDeliver: 2}
-	for _, h := range []*house{from, to} {
+	for _, h := range []*fixture{from, to} {
 		h.publish("a", "a", "a", "a", "a", "a")
 	}
 	c := from.consumer("c", settings)
 	from.expect(c, 5, 1, 2, 3, 4, 5)
-	from.settle(c, engine.Nak, 2, 4)
+	from.ack(c, engine.Nak, 2, 4)
 	from.expect(c, 2, 2, 4)
-	from.settle(c, engine.Nak, 4)
-	from.settle(c, engine.Ack, 1)
+	from.ack(c, engine.Nak, 4)
+	from.ack(c, engine.Ack, 1)
 	backup := c.Backup(4)
 	if want := (engine.ConsumerBackup{
 		Delivered: engine.Position{Consumer: 7, Stream: 4}, Floor: engine.Position{Consumer: 1, Stream: 1},
-		Unsettled: []engine.Unsettled{
+		Unsettled: []engine.UnackedMessage{
 			{Seq: 2, Position: 2, Given: from.clock.Now(), Attempts: 2},
 			{Seq: 3, Position: 3, Given: from.clock.Now(), Attempts: 1},
 			{Seq: 4, Position: 4, Given: from.clock.Now(), Attempts: 2, GivenUp: true},
@@ -36,7 +36,7 @@ func TestConsumerBackup(t *testing.T) {
 	}); fmt.Sprint(backup) != fmt.Sprint(want) {
 		t.Fatalf("%+v, want %+v", backup, want)
 	}
-	backup.Unsettled = append(backup.Unsettled, engine.Unsettled{Seq: 9, Position: 1, Attempts: 1}, engine.Unsettled{Seq: 3, Position: 4, Attempts: 7}, engine.Unsettled{})
+	backup.Unsettled = append(backup.Unsettled, engine.UnackedMessage{Seq: 9, Position: 1, Attempts: 1}, engine.UnackedMessage{Seq: 3, Position: 4, Attempts: 7}, engine.UnackedMessage{})
 	d, err := to.stream.RestoreConsumer(context.Background(), "d", settings, nil, backup)
 	if err != nil {
 		t.Fatal(err)
@@ -52,44 +52,44 @@ func TestConsumerBackup(t *testing.T) {
 }
 
 // A consumer goes on when its store does, with what the store knows of it.
-func TestConsumerAfterTrouble(t *testing.T) {
+func TestConsumerResumesAfterStoreFailure(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{Retention: engine.WorkQueue})
+		h := newFixture(t, driver, engine.Settings{Retention: engine.WorkQueue})
 		h.publish("a", "a", "a", "a")
 		c := h.consumer("c", engine.ConsumerSettings{AckWait: time.Hour})
 		volatile := h.consumer("v", engine.ConsumerSettings{Ack: engine.AckNone, Volatile: true, Filters: []string{"b"}})
 		h.expect(volatile, 1)
 		h.expect(c, 3, 1, 2, 3)
-		h.settle(c, engine.Ack, 1)
-		h.power.weak.Store(true)
+		h.ack(c, engine.Ack, 1)
+		h.faults.full.Store(true)
 		durable := make(chan error, 1)
-		c.Settle(engine.Answer{Seq: 2}, func(err error) { durable <- err })
+		c.Acknowledge(engine.Acknowledgement{Seq: 2}, func(err error) { durable <- err })
 		if err := <-durable; !errors.Is(err, engine.ErrStopped) {
 			t.Errorf("confirmed with %v", err)
 		}
-		if e := <-h.front.events; e.Kind != engine.Stopped {
+		if e := <-h.frontend.events; e.Kind != engine.Stopped {
 			t.Errorf("%+v", e)
 		}
-		if err := c.Take(context.Background(), 1, new(engine.Page)); !errors.Is(err, engine.ErrStopped) {
+		if err := c.Fetch(context.Background(), 1, new(engine.Page)); !errors.Is(err, engine.ErrStopped) {
 			t.Errorf("took from a stream that has stopped: %v", err)
 		}
-		h.power.weak.Store(false)
-		for len(h.front.events) == 0 {
+		h.faults.full.Store(false)
+		for len(h.frontend.events) == 0 {
 			h.clock.Advance(100 * time.Millisecond)
 			time.Sleep(time.Millisecond) // time for others; the loop ends by what they do
 		}
-		if e := <-h.front.events; e.Kind != engine.Resumed {
+		if e := <-h.frontend.events; e.Kind != engine.Resumed {
 			t.Errorf("%+v", e)
 		}
 		h.clock.Advance(2 * time.Hour)
 		h.expect(c, 5, 2, 3, 4)
-		h.settle(c, engine.Ack, 2, 3, 4)
+		h.ack(c, engine.Ack, 2, 3, 4)
 		if state := h.stream.State(); state.Messages != 0 {
 			t.Errorf("%+v", state)
 		}
 		h.publish("b")
-		for got := (*engine.Consumer)(nil); got != volatile; got = <-h.front.ready {
+		for got := (*engine.Consumer)(nil); got != volatile; got = <-h.frontend.ready {
 			continue
 		}
 		h.expect(volatile, 1, 5)
@@ -99,15 +99,15 @@ func TestConsumerAfterTrouble(t *testing.T) {
 // A message that cannot be read holds up nobody.
 func TestConsumerPassesDamage(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{Retention: engine.WorkQueue})
+	h := newFixture(t, "memory", engine.Settings{Retention: engine.WorkQueue})
 	h.publish("a", "a", "a", "a")
 	c := h.consumer("c", engine.ConsumerSettings{AckWait: time.Hour})
-	h.power.worn.Store(2)
+	h.faults.damaged.Store(2)
 	h.expect(c, 5, 1, 3, 4)
-	h.power.worn.Store(3)
-	h.settle(c, engine.Nak, 3, 4)
+	h.faults.damaged.Store(3)
+	h.ack(c, engine.Nak, 3, 4)
 	h.expect(c, 5, 4)
-	h.settle(c, engine.Ack, 1, 4)
+	h.ack(c, engine.Ack, 1, 4)
 	if state := h.stream.State(); state.Messages != 2 || c.State().Pending != 0 {
 		t.Errorf("%+v, %+v", state, c.State())
 	}

@@ -12,14 +12,14 @@ import (
 func TestWorkQueue(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{Retention: engine.WorkQueue})
+		h := newFixture(t, driver, engine.Settings{Retention: engine.WorkQueue})
 		h.publish("a", "a", "b", "a")
 		c := h.consumer("c", engine.ConsumerSettings{Filters: []string{"a"}, MaxDeliver: 1})
 		h.expect(c, 5, 1, 2, 4)
-		h.settle(c, engine.Ack, 2)
-		h.settle(c, engine.Nak, 4)
+		h.ack(c, engine.Ack, 2)
+		h.ack(c, engine.Nak, 4)
 		h.event(engine.Exhausted, c, 4)
-		h.settle(c, engine.Term, 1)
+		h.ack(c, engine.Term, 1)
 		h.event(engine.Terminated, c, 1)
 		h.restart()
 		if state := h.stream.State(); state.Messages != 2 || state.First != 3 {
@@ -36,7 +36,7 @@ func TestWorkQueue(t *testing.T) {
 func TestInterest(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{Retention: engine.Interest})
+		h := newFixture(t, driver, engine.Settings{Retention: engine.Interest})
 		expect := func(what string, seqs ...uint64) {
 			t.Helper()
 			if err := h.stream.Barrier(context.Background()); err != nil {
@@ -59,15 +59,15 @@ func TestInterest(t *testing.T) {
 		h.expect(none, 4, 1, 2, 3, 4)
 		h.expect(all, 5, 1, 2, 3, 4, 5)
 		h.expect(a, 5, 1, 3, 5)
-		h.settle(all, engine.Ack, 4)
+		h.ack(all, engine.Ack, 4)
 		expect("acknowledged by one", 1, 3, 5)
-		h.settle(a, engine.Ack, 3)
+		h.ack(a, engine.Ack, 3)
 		expect("acknowledged by the other", 1, 5)
 		if err := a.Delete(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		expect("the other is gone", 5)
-		h.settle(all, engine.Ack, 5)
+		h.ack(all, engine.Ack, 5)
 		expect("delivery is to come", 5)
 		h.expect(none, 1, 5)
 		expect("delivered")
@@ -76,7 +76,7 @@ func TestInterest(t *testing.T) {
 
 func TestConsumersAndPurges(t *testing.T) {
 	t.Parallel()
-	purge := func(h *house, p engine.Purge) {
+	purge := func(h *fixture, p engine.Purge) {
 		h.Helper()
 		if _, err := h.stream.Purge(context.Background(), p); err != nil {
 			h.Fatal(err)
@@ -98,7 +98,7 @@ func TestConsumersAndPurges(t *testing.T) {
 		{"another subject", engine.Purge{Filter: "b"}, engine.Position{Consumer: 2, Stream: 2}, engine.Position{Consumer: 1, Stream: 1}, 2, 2, 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			h := newHouse(t, "memory", engine.Settings{})
+			h := newFixture(t, "memory", engine.Settings{})
 			h.publish("a", "b", "a", "b", "a", "b")
 			all := h.consumer("all", engine.ConsumerSettings{})
 			a := h.consumer("a", engine.ConsumerSettings{Filters: []string{"a"}})
@@ -115,31 +115,31 @@ func TestConsumersAndPurges(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range test.events {
-				if e := <-h.front.events; e.Kind != engine.Disappeared {
+				if e := <-h.frontend.events; e.Kind != engine.Disappeared {
 					t.Errorf("%+v", e)
 				}
 			}
-			if len(h.front.events) > 0 {
-				t.Errorf("another event: %+v", <-h.front.events)
+			if len(h.frontend.events) > 0 {
+				t.Errorf("another event: %+v", <-h.frontend.events)
 			}
 		})
 	}
 }
 
-// What nobody could deal with is not lost: it stays until the front says that it is elsewhere.
+// What nobody could deal with is not lost: it stays until the frontend says that it is elsewhere.
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{Retention: engine.WorkQueue})
+		h := newFixture(t, driver, engine.Settings{Retention: engine.WorkQueue})
 		h.publish("a", "a", "a")
 		c := h.consumer("c", engine.ConsumerSettings{MaxDeliver: 1, DeadLetters: true})
 		h.expect(c, 3, 1, 2, 3)
-		h.settle(c, engine.Term, 1)
-		h.settle(c, engine.Nak, 2)
-		h.settle(c, engine.Ack, 3)
+		h.ack(c, engine.Term, 1)
+		h.ack(c, engine.Nak, 2)
+		h.ack(c, engine.Ack, 3)
 		h.event(engine.Terminated, c, 1)
 		h.event(engine.Exhausted, c, 2)
-		h.settle(c, engine.Ack, 1, 2)
+		h.ack(c, engine.Ack, 1, 2)
 		h.restart()
 		c = h.stream.Consumer("c")
 		h.event(engine.Terminated, c, 1)
@@ -150,7 +150,7 @@ func TestDeadLetters(t *testing.T) {
 			if state := h.stream.State(); state.Messages != uint64(2-left) {
 				t.Errorf("%+v", state)
 			}
-			c.Buried(seq)
+			c.DeadLettered(seq)
 			if err := h.stream.Barrier(context.Background()); err != nil {
 				t.Fatal(err)
 			}
@@ -160,8 +160,8 @@ func TestDeadLetters(t *testing.T) {
 		}
 		h.publish("a", "a")
 		h.expect(c, 2, 4, 5)
-		h.settle(c, engine.Term, 4)
-		h.settle(c, engine.Nak, 5)
+		h.ack(c, engine.Term, 4)
+		h.ack(c, engine.Nak, 5)
 		settings := c.Settings()
 		settings.DeadLetters = false
 		if err := c.Update(context.Background(), settings, nil); err != nil {

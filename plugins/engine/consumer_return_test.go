@@ -8,7 +8,7 @@ import (
 
 func TestReturnAfterOneHasLeftTheStream(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{MaxMessages: 3})
+	h := newFixture(t, "memory", engine.Settings{MaxMessages: 3})
 	h.publish("a", "b", "c")
 	c := h.consumer("c", engine.ConsumerSettings{Ack: engine.AckNone})
 	h.expect(c, 3, 1, 2, 3)

@@ -3,63 +3,79 @@ package engine
 import (
 	"math"
 	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 )
 
-// ConsumerSettings are what a consumer hands out and how it is acknowledged.
+// ConsumerSettings configures a consumer.
 type ConsumerSettings struct {
 	Start     Start
-	StartSeq  uint64    // of StartAtSequence
-	StartTime time.Time // of StartAtTime
-	Filters   []string  // subscriptions, none of which covers another; none: every message
+	StartSeq  uint64    // for StartAtSequence
+	StartTime time.Time // for StartAtTime
+	Filters   []string  // subject patterns, none of which covers another; none: all subjects
 
 	Ack AckPolicy
-	// AckWait is how long a delivered message may stay unacknowledged until it is delivered again; 0 or lower: for ever. Backoff
-	// takes its place: the first entry counts after the first delivery, and so on; the last one repeats.
+	// AckWait is how long a message may stay unacknowledged before it is redelivered; 0 or less: forever. Backoff
+	// overrides it: its first entry applies to the first delivery, and so on, and its last entry repeats.
 	AckWait    time.Duration
 	Backoff    []time.Duration
-	MaxDeliver int // deliveries of one message; 0 or lower: no limit
-	MaxPending int // messages delivered and not acknowledged, above which no new ones are delivered; 0 or lower: no limit
+	MaxDeliver int // deliveries per message; 0 or less: unlimited
+	MaxPending int // no new messages are delivered while this many await acknowledgement; 0 or less: unlimited
 
-	Paused      time.Time // until then nothing is delivered
-	Volatile    bool      // nothing of it is stored
-	Hidden      bool      // it belongs to a copy of the stream: it is not listed
-	DeadLetters bool      // what is exhausted or terminated waits for Consumer.Buried
+	Paused      time.Time // nothing is delivered before this time
+	Volatile    bool      // the consumer is not stored
+	Hidden      bool      // the consumer feeds a mirror or source, and the frontend does not list it
+	DeadLetters bool      // exhausted and terminated messages are held until Consumer.DeadLettered
 }
 
-// Start says with which message a consumer begins. It counts when the consumer is made.
+// Start selects the first message of a new consumer.
 type Start uint8
 
-// The starts.
+// The start positions.
 const (
-	StartWithAll            Start = iota // the first message there is
-	StartWithLast                        // the last message that the filters have; without filters, the last sequence
-	StartWithNew                         // the next to come
-	StartAtSequence                      // ConsumerSettings.StartSeq, also if it is yet to come
-	StartAtTime                          // the first message that is not older than ConsumerSettings.StartTime
-	StartWithLastPerSubject              // the last message of each subject, then all that come
+	StartWithAll            Start = iota // the first message
+	StartWithLast                        // the last matching message; without filters, the last sequence
+	StartWithNew                         // the next message to arrive
+	StartAtSequence                      // ConsumerSettings.StartSeq, even if the stream has not reached it
+	StartAtTime                          // the first message at or after ConsumerSettings.StartTime
+	StartWithLastPerSubject              // the last message of each subject, and then all new ones
 )
 
-// AckPolicy says what settles a message.
+// AckPolicy says what acknowledges a message.
 type AckPolicy uint8
 
-// The policies.
+// The acknowledgement policies.
 const (
 	AckExplicit AckPolicy = iota // its own acknowledgement
 	AckNone                      // its delivery
-	AckAllBelow                  // its own or that of one delivered later
+	AckAllBelow                  // its own acknowledgement, or that of a higher sequence
 )
 
-// terms are the rules of the ledger.
-func (c *ConsumerSettings) terms() terms {
-	t := terms{ack: c.Ack, letters: c.DeadLetters}
+// policy returns the settings that the acknowledgement state needs.
+func (c *ConsumerSettings) policy() ackstate.Policy {
+	p := ackstate.Policy{DeadLetters: c.DeadLetters}
+	switch c.Ack {
+	case AckNone:
+		p.Mode = ackstate.AckNone
+	case AckAllBelow:
+		p.Mode = ackstate.AckAll
+	}
 	switch {
 	case len(c.Backoff) > 0:
-		t.waits = c.Backoff
+		p.AckWaits = c.Backoff
 	case c.AckWait > 0:
-		t.waits = []time.Duration{c.AckWait}
+		p.AckWaits = []time.Duration{c.AckWait}
 	}
 	if c.MaxDeliver > 0 {
-		t.maxDeliver = uint32(min(c.MaxDeliver, math.MaxInt32))
+		p.MaxDeliver = uint32(min(c.MaxDeliver, math.MaxInt32))
 	}
-	return t
+	return p
+}
+
+// patterns returns the filters, or ">" if there are none.
+func (c *ConsumerSettings) patterns() []string {
+	if len(c.Filters) == 0 {
+		return []string{">"}
+	}
+	return c.Filters
 }

@@ -6,16 +6,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
 func TestConsumer(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{})
+		h := newFixture(t, driver, engine.Settings{})
 		h.publish("a.1", "a.2", "b.1", "a.1", "b.2")
 		c := h.consumer("c", engine.ConsumerSettings{Filters: []string{"a.*"}, AckWait: time.Hour})
-		page := h.take(c, 2)
+		page := h.fetch(c, 2)
 		if len(page.Deliveries) != 2 || !page.More {
 			t.Fatalf("took %d, more: %v", len(page.Deliveries), page.More)
 		}
@@ -25,11 +26,11 @@ func TestConsumer(t *testing.T) {
 		}
 		h.expect(c, 10, 4)
 		h.publish("b.1", "a.3")
-		if got := <-h.front.ready; got != c {
+		if got := <-h.frontend.ready; got != c {
 			t.Errorf("%v is ready", got)
 		}
-		h.settle(c, engine.Nak, 2)
-		h.settle(c, engine.Ack, 1)
+		h.ack(c, engine.Nak, 2)
+		h.ack(c, engine.Ack, 1)
 		h.restart()
 		c = h.stream.Consumer("c")
 		if string(c.Config()) != "config of c" || len(h.stream.Consumers()) != 1 {
@@ -49,7 +50,7 @@ func TestConsumer(t *testing.T) {
 // Whoever waits for messages hears of each that it wants, and of no other.
 func TestConsumersWait(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{})
+	h := newFixture(t, "memory", engine.Settings{})
 	waiting := make(map[*engine.Consumer]string)
 	for i := range 20 {
 		filter := fmt.Sprint("a.", i)
@@ -59,7 +60,7 @@ func TestConsumersWait(t *testing.T) {
 	}
 	for i := range 20 {
 		h.publish(fmt.Sprint("a.", i))
-		c := <-h.front.ready
+		c := <-h.frontend.ready
 		if waiting[c] != fmt.Sprint("a.", i) {
 			t.Fatalf("a.%d woke who waits for %q", i, waiting[c])
 		}
@@ -70,25 +71,28 @@ func TestConsumersWait(t *testing.T) {
 // Who waits for messages gets them without the store being asked.
 func TestTail(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{})
+	if !fastpath.Enabled("tail-cache") {
+		t.Skip("the cache is turned off")
+	}
+	h := newFixture(t, "memory", engine.Settings{})
 	a := h.consumer("a", engine.ConsumerSettings{})
 	b := h.consumer("b", engine.ConsumerSettings{Filters: []string{"b"}})
 	h.expect(a, 1)
 	h.expect(b, 1)
 	for seq := uint64(1); seq < 100; seq += 3 {
-		reads := h.power.reads.Load()
+		reads := h.faults.reads.Load()
 		h.publish("a")
-		<-h.front.ready
-		page := h.take(a, 1)
+		<-h.frontend.ready
+		page := h.fetch(a, 1)
 		if d := page.Deliveries[0]; d.Seq != seq || string(d.Payload) != "body of a" {
 			t.Fatalf("delivery %+v", d)
 		}
-		if h.power.reads.Load() != reads {
+		if h.faults.reads.Load() != reads {
 			t.Fatalf("the store was asked for %d", seq)
 		}
 		h.publish("b", "a")
-		<-h.front.ready
-		<-h.front.ready
+		<-h.frontend.ready
+		<-h.frontend.ready
 		h.expect(a, 5, seq+1, seq+2)
 		h.expect(b, 5, seq+1)
 	}
@@ -96,7 +100,7 @@ func TestTail(t *testing.T) {
 
 func TestConsumerStarts(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{})
+	h := newFixture(t, "memory", engine.Settings{})
 	h.publish("a", "b", "a", "c", "b", "c")
 	if err := h.stream.Remove(context.Background(), 1, false); err != nil {
 		t.Fatal(err)
@@ -136,21 +140,21 @@ func TestConsumerStarts(t *testing.T) {
 
 func TestConsumerIsFull(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{})
+	h := newFixture(t, "memory", engine.Settings{})
 	h.publish("a", "a", "a", "a", "a")
 	c := h.consumer("c", engine.ConsumerSettings{MaxPending: 2})
 	h.expect(c, 5, 1, 2)
-	h.settle(c, engine.Nak, 1)
-	<-h.front.ready
+	h.ack(c, engine.Nak, 1)
+	<-h.frontend.ready
 	h.expect(c, 5, 1)
-	h.settle(c, engine.Ack, 1)
-	<-h.front.ready
+	h.ack(c, engine.Ack, 1)
+	<-h.frontend.ready
 	h.expect(c, 5, 3)
 	settings := c.Settings()
 	settings.MaxPending = 3
 	if err := c.Update(context.Background(), settings, nil); err != nil {
 		t.Fatal(err)
 	}
-	<-h.front.ready
+	<-h.frontend.ready
 	h.expect(c, 5, 4)
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// Nobody has to ask for messages whose time has come: the front is told.
+// Nobody has to ask for messages whose time has come: the frontend is told.
 func TestConsumerTimes(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{})
+	h := newFixture(t, "memory", engine.Settings{})
 	h.publish("a", "b")
 	c := h.consumer("c", engine.ConsumerSettings{Backoff: []time.Duration{time.Second, time.Minute}, MaxDeliver: 3})
 	h.expect(c, 5, 1, 2)
-	h.settle(c, engine.Ack, 1)
+	h.ack(c, engine.Ack, 1)
 	for _, wait := range []time.Duration{time.Second, time.Minute} {
 		h.pass(wait, c)
 		h.expect(c, 5, 2)
@@ -32,7 +32,7 @@ func TestConsumerTimes(t *testing.T) {
 func TestConsumerPauses(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{})
+		h := newFixture(t, driver, engine.Settings{})
 		h.publish("a")
 		c := h.consumer("c", engine.ConsumerSettings{Paused: h.clock.Now().Add(time.Minute)})
 		h.expect(c, 1)

@@ -1,92 +1,164 @@
 package engine
 
-import "github.com/trellismq/trellis/sdk/storage"
+import (
+	"sync"
 
-func newContents(id identity) contents {
-	return contents{state: State{First: 1}, index: newIndex(), ids: newIDs(id), deadlines: newDeadlines(), bookmarks: make(bookmarks)}
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
+	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// contents is the memory state of a stream, apart from its consumers. It includes uncommitted changes, and is replaced
+// as a whole when the stream is loaded from its store.
+type contents struct {
+	settings    Settings
+	config      []byte // the frontend's
+	revision    uint64 // of the stream's document
+	destination string // the store that the stream must move to; empty: none
+
+	state         State
+	index         *index.Index
+	lastID        []byte // message ID of the last message; empty if it had none
+	duplicates    *dedup.Window
+	deadlines     *ttl.Deadlines
+	sourceOffsets sourceOffsets
+
+	metadata    metadataLog
+	checkpoints checkpointer
 }
 
-// add takes a record into the index and the state. It returns the number of its subject and the
-// sequence of the message before it with the same one, 0 if there is none.
-func (c *contents) add(r *storage.Record, size uint32) (number uint32, previous uint64) {
-	number, previous = c.index.add(r.Seq, r.Subject, size)
-	c.count(r.Seq, size)
+func newContents(s *Stream) contents {
+	c := contents{
+		state: State{First: 1}, index: index.New(), duplicates: dedup.NewWindow(s.id), deadlines: ttl.New(),
+		sourceOffsets: make(sourceOffsets), checkpoints: checkpointer{stream: s},
+	}
+	c.index.Background = func(task func(sync.Locker)) { s.engine.tasks.Go(func() { task(&s.mu) }) }
+	return c
+}
+
+// addMessage adds a record to the index and the state. It returns the ID and the previous sequence of its subject.
+func (c *contents) addMessage(r *storage.Record, size index.Size) (id index.SubjectID, previous uint64) {
+	id, previous = c.index.Add(r.Seq, r.Subject, size)
+	c.countMessage(r.Seq, size)
 	c.state.LastTime = r.Time
-	c.state.Subjects = uint64(c.index.subjects.count)
-	c.checkpoints.behind += int(size &^ headerBit)
-	return number, previous
+	c.checkpoints.log.Appended(size.Bytes())
+	return id, previous
 }
 
-// enter is add for what a checkpoint tells of a message.
-func (c *contents) enter(seq uint64, number, size uint32) {
-	c.index.enter(seq, number, size)
-	c.count(seq, size)
-}
-
-// count takes a message into the state that is behind all others.
-func (c *contents) count(seq uint64, size uint32) {
+// countMessage updates the state for the newest message of the index.
+func (c *contents) countMessage(seq uint64, size index.Size) {
 	if c.state.Messages == 0 {
 		c.state.First = seq
 	}
 	c.state.Messages++
-	c.state.Bytes += uint64(c.settings.accounted(size))
-	c.state.Last = seq
+	c.state.Bytes += uint64(c.settings.charge(size))
+	c.state.Last, c.state.Subjects = seq, uint64(c.index.NumSubjects())
 }
 
-// remove takes a message out of them.
-func (c *contents) remove(seq uint64) bool {
-	m, ok := c.index.remove(seq)
+// removeMessage removes a message from the index and the state, and reports whether it existed.
+func (c *contents) removeMessage(seq uint64) bool {
+	m, ok := c.index.Remove(seq)
 	if !ok {
 		return false
 	}
-	if c.deadlines.never.Len() > 0 {
-		c.deadlines.never.Delete(seq)
-	}
+	c.deadlines.Removed(seq)
 	c.state.Messages--
-	c.state.Bytes -= uint64(c.settings.accounted(m.size))
-	c.state.Subjects = uint64(c.index.subjects.count)
+	c.state.Bytes -= uint64(c.settings.charge(m.Size))
+	c.state.Subjects = uint64(c.index.NumSubjects())
 	switch {
 	case c.state.Messages == 0:
 		c.state.First = c.state.Last + 1
 	case seq == c.state.First:
-		c.state.First = c.index.next(seq+1, nil)
+		c.state.First = c.index.Next(seq+1, nil)
 	}
 	return true
 }
 
-// noteLast has a step tell of the last message what its record does not, or would not because it has gone.
-func (c *contents) noteLast(st *step) {
-	if c.noted == c.state.Last {
-		return
-	}
-	if _, there := c.index.get(c.state.Last); !there || len(c.lastID) > 0 {
-		st.noteLast(c.state.Last, c.state.LastTime, c.lastID)
-		c.noted = c.state.Last
+// skipSequence advances the last sequence and its time, in Unix nanoseconds, without storing a message.
+func (c *contents) skipSequence(seq uint64, at int64) {
+	c.state.Last, c.state.LastTime = seq, at
+	if c.state.Messages == 0 {
+		c.state.First = seq + 1
 	}
 }
 
-// replay takes what the log of the index says. All messages are there already.
-func (c *contents) replay(d *delta) {
-	switch d.kind {
-	case deltaID:
-		c.ids.renew(d.hash, d.seq, d.at)
-	case deltaForget:
-		c.ids.forget(d.at)
-	case deltaDeadline:
-		if _, ok := c.index.get(d.seq); ok {
-			c.deadlines.due.Set(deadline{d.at, d.seq})
+// nextTime returns the time for a new message. Times increase strictly, also within a burst and after the clock was
+// set back, so that a time identifies one message.
+func (c *contents) nextTime(now int64) int64 { return max(now, c.state.LastTime+1) }
+
+// lastMatching returns the last sequence whose subject matches a pattern, or 0.
+func (c *contents) lastMatching(pattern []byte) uint64 {
+	if !subject.HasWildcard(pattern) {
+		return c.index.LastOf(pattern)
+	}
+	f := c.index.NewFilter(string(pattern))
+	defer f.Release()
+	return c.index.Previous(c.state.Last, f)
+}
+
+// The metadata log is replaced by a snapshot when it has reached both of these.
+const (
+	minMetadataBytes      = 1 << 20
+	metadataAmplification = 4 // times the size of the previous snapshot
+)
+
+// metadataLog tracks the stream's metadata log. See package metalog.
+type metadataLog struct {
+	lastRecord    uint64
+	lastMessage   uint64 // sequence in the newest LastMessage entry
+	bytes         int    // size of the log
+	snapshotBytes int    // its size right after the last snapshot
+}
+
+func (l *metadataLog) needsSnapshot() bool {
+	return l.bytes >= max(minMetadataBytes, metadataAmplification*l.snapshotBytes)
+}
+
+// logLastMessage records the last message if the message log does not suffice: the message has an ID, or is not there.
+func (c *contents) logLastMessage(out *metalog.Encoder) {
+	if last := c.state.Last; c.metadata.lastMessage != last && (len(c.lastID) > 0 || !c.index.Contains(last)) {
+		out.LastMessage(last, c.state.LastTime, c.lastID)
+		c.metadata.lastMessage = last
+	}
+}
+
+// snapshotMetadata replaces the entries in out with all metadata that is still live.
+func (c *contents) snapshotMetadata(out *metalog.Encoder) {
+	out.Reset()
+	c.duplicates.Expire(c.state.LastTime - int64(c.settings.Duplicates))
+	for id := range c.duplicates.All() {
+		out.MessageID(id)
+		out.SplitIfFull()
+	}
+	for deadline := range c.deadlines.All(c.index) {
+		out.Deadline(deadline)
+		out.SplitIfFull()
+	}
+	c.sourceOffsets.log(out, c.sourceOffsets.names())
+	out.LastMessage(c.state.Last, c.state.LastTime, c.lastID)
+	c.metadata.lastMessage, c.metadata.bytes, c.metadata.snapshotBytes = c.state.Last, out.Len(), out.Len()
+}
+
+// replayMetadata applies an entry of the metadata log. The index must be complete.
+func (c *contents) replayMetadata(e *metalog.Entry) {
+	switch e.Kind {
+	case metalog.MessageID:
+		c.duplicates.Replay(dedup.Entry{Hash: e.Hash, Seq: e.Seq, Time: e.Time})
+	case metalog.ExpireIDs:
+		c.duplicates.Expire(e.Time)
+	case metalog.Deadline, metalog.NeverExpires:
+		if c.index.Contains(e.Seq) {
+			c.deadlines.Add(ttl.Deadline{At: e.Time, Seq: e.Seq})
 		}
-	case deltaNever:
-		if _, ok := c.index.get(d.seq); ok {
-			c.deadlines.never.Insert(d.seq)
-		}
-	case deltaBookmark:
-		c.bookmarks.set(Bookmark{Name: string(d.name), Identity: string(d.id), Seq: d.seq})
-	case deltaLast:
-		if d.seq >= c.state.Last {
-			c.state.Last, c.state.LastTime = d.seq, d.at
-			c.lastID = append(c.lastID[:0], d.id...)
-			c.noted = d.seq
+	case metalog.SourceOffset:
+		c.sourceOffsets.set(SourceOffset{Name: string(e.Name), Identity: string(e.ID), Seq: e.Seq})
+	case metalog.LastMessage:
+		if e.Seq >= c.state.Last {
+			c.state.Last, c.state.LastTime, c.metadata.lastMessage = e.Seq, e.Time, e.Seq
+			c.lastID = append(c.lastID[:0], e.ID...)
 		}
 	}
 }

@@ -6,68 +6,56 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"hash"
-	"slices"
-	"strings"
 )
 
-// Digest is a hash of all that the stream knows of its messages and consumers. A stream that was rebuilt from its store has the same as the one that wrote
-// it.
+// Digest returns a hash of the stream's stored state: settings, index, metadata and stored consumers. A stream that
+// was loaded from its store has the same digest as the one that wrote it.
 func (s *Stream) Digest() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := digest{sha256.New()}
-	d.value(s.name, s.created.UnixNano(), s.settings, s.config, s.state, s.bookmarks)
-	d.text(s.lastID)
-	for m := range s.index.messages(0, nil) {
-		d.text(s.index.subjects.name(m.subject))
-		d.numbers(m.seq, uint64(m.size))
+	d.json(s.name, s.created.UnixNano(), s.settings, s.config, s.state, s.sourceOffsets)
+	d.bytes(s.lastID)
+	for m := range s.index.Messages(0, nil) {
+		d.bytes(s.index.Name(m.Subject))
+		d.uints(m.Seq, uint64(m.Size))
 	}
-	s.ids.each(func(e *idEntry, at int64) {
-		if at > s.state.LastTime-int64(s.settings.Duplicates) {
-			d.numbers(e.hash[0], e.hash[1], e.seq, uint64(at))
+	for id := range s.duplicates.All() {
+		if id.Time > s.state.LastTime-int64(s.settings.Duplicates) {
+			d.uints(id.Hash[0], id.Hash[1], id.Seq, uint64(id.Time))
 		}
-	})
-	s.deadlines.due.Scan(func(each deadline) bool {
-		if _, ok := s.index.get(each.seq); ok {
-			d.numbers(uint64(each.at), each.seq)
+	}
+	for deadline := range s.deadlines.All(s.index) {
+		if deadline.At != 0 {
+			d.uints(uint64(deadline.At))
 		}
-		return true
-	})
-	d.numbers(s.deadlines.never.Keys()...)
-	s.digestConsumersLocked(d)
-	return hex.EncodeToString(d.Sum(nil))
-}
-
-func (s *Stream) digestConsumersLocked(d digest) {
-	all := slices.Clone(s.consumers.all)
-	slices.SortFunc(all, func(a, b *Consumer) int { return strings.Compare(a.name, b.name) })
-	for _, c := range all {
+		d.uints(deadline.Seq)
+	}
+	for _, c := range s.consumers.sortedLocked() {
 		if !c.settings.Volatile {
-			var image changes
-			c.ledger.image(image.put)
-			d.value(c.name, c.number, c.created.UnixNano(), c.settings, c.config)
-			d.text(image.bytes())
+			d.json(c.name, c.stored.id, c.created.UnixNano(), c.settings, c.config)
+			d.bytes(c.acks.Snapshot())
 		}
 	}
+	return hex.EncodeToString(d.Sum(nil))
 }
 
 type digest struct{ hash.Hash }
 
-func (d digest) numbers(all ...uint64) {
-	for _, n := range all {
-		_, _ = d.Write(binary.LittleEndian.AppendUint64(nil, n))
+func (d digest) uints(values ...uint64) {
+	for _, v := range values {
+		_, _ = d.Write(binary.LittleEndian.AppendUint64(nil, v)) // a hash never fails
 	}
 }
 
-func (d digest) text(text []byte) {
-	d.numbers(uint64(len(text)))
-	_, _ = d.Write(text)
+func (d digest) bytes(b []byte) {
+	d.uints(uint64(len(b)))
+	_, _ = d.Write(b)
 }
 
-// value adds plain values.
-func (d digest) value(values ...any) {
+func (d digest) json(values ...any) {
 	for _, v := range values {
-		text, _ := json.Marshal(v) // plain values can always be written
-		d.text(text)
+		text, _ := json.Marshal(v) // these values have been stored as JSON
+		d.bytes(text)
 	}
 }

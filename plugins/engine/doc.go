@@ -1,17 +1,28 @@
-// Package engine keeps streams: rows of messages with subjects, their limits, and how far their consumers are. It
-// knows no API subject and no client: fronts such as JetStream stand before it.
+// Package engine stores streams of messages and tracks their consumers. It enforces limits, retention, deduplication
+// and expiry. It knows no API subjects and no clients: a protocol layer such as JetStream is a [Frontend] to it.
 //
-// A [Stream] has one owner of its state, its mutex. What is decided under it is applied to memory at once and put, as
-// operations, into one batch of the store that the stream lies in. Nobody sees it before that batch is done:
-// acknowledgements, deliveries and answers wait for the committed position. If a batch fails, the stream
-// forgets what it had in memory and rebuilds itself from the store.
+// # Writes
 //
-// A stream occupies in its store the document "s/<identity>", one document for each consumer, and a few logs. [Stores] gives
-// access to them.
+// Every change to a [Stream] is validated and applied to memory under the stream's mutex, and added to the stream's
+// open write batch, which becomes one atomic batch of the store. Clients see a change only once that batch is
+// committed: publish acknowledgements, deliveries and lookups all wait for it. If a batch fails, the stream stops,
+// discards its memory state and reloads it from the store. The storage batches are therefore the complete record of
+// everything that the engine decides.
 //
-// A [Consumer] hands out the messages of a stream, many at a time, and is told what became of them. What it knows is its ledger,
-// a state machine whose changes go to a log of the stream.
+// # Consumers
 //
-// Locks are taken in this order: Engine.mu, Consumer.taking, Stream.mu, Stream.settling.mu. A front may be called with Stream.mu held where
-// [Front] says so, and must not call the stream then.
+// A [Consumer] delivers the messages that match its filters, a [Page] at a time, and tracks their acknowledgements.
+// The changes of all stored consumers of a stream go to one log, in the same batches as the messages.
+//
+// # Structure
+//
+// A Stream is made of components that share its mutex: the writer (write batches), the reader (lookups and caches),
+// the consumer set, the expirer, the checkpointer, the mover and recovery. The data structures and encodings are in
+// internal packages that know nothing of streams or locks; internal/layout describes what a stream occupies in its
+// store.
+//
+// # Locks
+//
+// The lock order is Engine.mu, Consumer.fetchMu, Stream.mu, the commit queue's lock. A method whose name ends in
+// Locked requires Stream.mu. Some methods of a [Frontend] are called with Stream.mu held.
 package engine

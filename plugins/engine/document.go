@@ -1,55 +1,138 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
+	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// document is what the store knows of a stream besides its logs.
-type document struct {
-	Name     Name
-	Created  time.Time
-	Settings Settings
-	Config   []byte // the front's
-	To       string // the store that it is moving to, if it is
+// streamDocument is the stored form of a stream's name and settings, in JSON.
+type streamDocument struct {
+	Name        Name
+	Created     time.Time
+	Settings    Settings
+	Config      []byte // the frontend's
+	Destination string `json:"To"` // the store that the stream is moving to, if any
 }
 
-// documentLocked has a step keep what is said of the stream.
-func (s *Stream) documentLocked(st *step) {
-	s.revision++
-	value, err := json.Marshal(document{s.name, s.created, s.settings, s.config, s.destination})
+// consumerDocument is the stored form of a consumer's settings, in JSON.
+type consumerDocument struct {
+	ID          uint64 `json:"Number"` // identifies the consumer in the consumer log
+	FirstRecord uint64 `json:"Since"`  // earlier records of that log belong to other settings or another consumer
+	Created     time.Time
+	Settings    ConsumerSettings
+	Config      []byte // the frontend's
+}
+
+// storedDocument is the last committed document of a stream or consumer, or nil. Recovery needs it, because the
+// settings in memory may come from a write that failed.
+type storedDocument = atomic.Pointer[storage.Document]
+
+// putDocument adds the write of a document to the batch. Once committed, the document is also kept in *stored.
+func (wb *writeBatch) putDocument(key []byte, document any, revision uint64, stored *storedDocument) {
+	value, err := json.Marshal(document)
 	if err != nil {
-		panic(fmt.Sprintf("a stream's settings cannot be written: %v", err)) // they are plain values
+		panic(fmt.Sprintf("encoding document %q: %v", key, err)) // checkDocument has accepted these values
 	}
-	s.putLocked(st, storage.Document{Key: s.id.document(), Value: value, Revision: s.revision}, &s.spare)
+	d := storage.Document{Key: key, Value: value, Revision: revision}
+	wb.addOps(storage.Op{Kind: storage.Put, Document: d})
+	wb.onComplete(func(err error) {
+		if err == nil {
+			stored.Store(&d)
+		}
+	})
 }
 
-// label is what those see who look into the store.
-func (n Name) label(which byte) string {
-	return fmt.Sprintf("%s %s/%s %s", n.Kind, n.Account, n.Stream, [...]string{messagesLog: "messages", consumersLog: "consumers", indexLog: "index", checkpointLog: "checkpoints"}[which])
+func decodeDocument[T any](d *storage.Document) (document T, err error) {
+	if err := json.Unmarshal(d.Value, &document); err != nil {
+		return document, fmt.Errorf("document %q: %w", d.Key, err)
+	}
+	return document, nil
 }
 
-// Names tells whose messages the logs of a store are, also where they have no labels.
+// saveDocumentLocked adds the stream's document to a write batch.
+func (s *Stream) saveDocumentLocked(wb *writeBatch) {
+	s.revision++
+	document := streamDocument{s.name, s.created, s.settings, s.config, s.destination}
+	wb.putDocument(s.id.StreamKey(), document, s.revision, &s.document)
+}
+
+// Names returns the stream that each message log of a store belongs to. It works without log labels.
 func Names(ctx context.Context, store storage.Store) (map[storage.LogID]Name, error) {
-	documents, err := documentsFrom(ctx, store, []byte(streamDocuments))
+	documents, err := storeio.Documents(ctx, store, []byte(layout.StreamPrefix))
 	if err != nil {
 		return nil, err
 	}
 	names := make(map[storage.LogID]Name)
-	for _, d := range documents {
-		var kept document
-		id, err := identityOf(streamDocuments, d.Key)
-		if err == nil {
-			err = json.Unmarshal(d.Value, &kept)
-		}
+	for i := range documents {
+		id, err := layout.ParseKey(layout.StreamPrefix, documents[i].Key)
 		if err != nil {
-			return nil, fmt.Errorf("document %q: %w", d.Key, err)
+			return nil, fmt.Errorf("document %q: %w", documents[i].Key, err)
 		}
-		names[id.log(messagesLog)] = kept.Name
+		document, err := decodeDocument[streamDocument](&documents[i])
+		if err != nil {
+			return nil, err
+		}
+		names[id.Log(layout.Messages)] = document.Name
 	}
 	return names, nil
+}
+
+// A write that the store refuses stops the stream. So requests are checked against the store's limits before they
+// change any state.
+
+func checkSequence(seq uint64) error {
+	if seq > layout.MaxSequence {
+		return fmt.Errorf("%w: sequence %d, the maximum is %d", ErrOutOfRange, seq, uint64(layout.MaxSequence))
+	}
+	return nil
+}
+
+func checkSize(what string, size, limit int) error {
+	if limit > 0 && size > limit {
+		return fmt.Errorf("%w: %s takes %d bytes in the store, the maximum is %d", ErrOutOfRange, what, size, limit)
+	}
+	return nil
+}
+
+// checkDocument returns an error if a store with these limits would refuse the document.
+func checkDocument(limits *storage.Limits, key []byte, document any) error {
+	value, err := json.Marshal(document)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrOutOfRange, err) // a time beyond the year 9999
+	}
+	return cmp.Or(
+		checkSize("the name", len(key), cmp.Or(limits.Key, storage.MaxKey)),
+		checkSize("the configuration", len(value), cmp.Or(limits.Document, storage.MaxDocument)),
+	)
+}
+
+// checkSettingsLocked returns an error if the stream cannot be stored with these settings.
+func (s *Stream) checkSettingsLocked(settings Settings, config []byte) error {
+	document := streamDocument{Name: s.name, Created: s.created, Settings: settings, Config: config}
+	if settings.Store != s.store.name {
+		document.Settings.Store, document.Destination = s.store.name, settings.Store
+	}
+	return cmp.Or(
+		checkSize("the name", len(s.name.label(layout.Checkpoints)), s.store.limits.Label), // the longest label
+		checkDocument(&s.store.limits, s.id.StreamKey(), document),
+	)
+}
+
+// checkSettingsLocked returns an error if a consumer cannot be stored with these settings.
+func (cs *consumerSet) checkSettingsLocked(name string, settings ConsumerSettings, config []byte) error {
+	if settings.Volatile {
+		return nil
+	}
+	s := cs.stream
+	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config}
+	return checkDocument(&s.store.limits, s.id.ConsumerKey(name), longest)
 }

@@ -9,21 +9,21 @@ import (
 )
 
 // An id may come again whenever its time is over, and a stream that is read from its store knows it once.
-func TestIDsWhoseTimeIsOver(t *testing.T) {
+func TestExpiredIDsCanBeReused(t *testing.T) {
 	t.Parallel()
-	stores, manual := shelf{"main": openStore(t, "memory", "")}, clocktest.New()
+	stores, manual := storeSet{"main": openStore(t, "memory", "")}, clocktest.New()
 	e, err := engine.Open(t.Context(), engine.Options{Stores: stores, Clock: manual})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, settings := newFront(), engine.Settings{Store: "main", Duplicates: time.Second}
+	f, settings := newFrontend(), engine.Settings{Store: "main", Duplicates: time.Second}
 	s, err := e.Create(t.Context(), engine.Name{Kind: "test", Account: "A", Stream: "S"}, settings, nil, f)
 	if err != nil {
 		t.Fatal(err)
 	}
 	publish := func() {
 		t.Helper()
-		if o := f.ask(s, "a", "", func(m *engine.Message) { m.ID = []byte("daily") }); o.Duplicate || o.Err != nil {
+		if o := f.tryPublish(s, "a", "", func(m *engine.Message) { m.ID = []byte("daily") }); o.Duplicate || o.Err != nil {
 			t.Fatalf("%+v", o)
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-type durableFront struct{ engine.Front }
+type durableFrontend struct{ engine.Frontend }
 
-func (durableFront) Durable() bool { return true }
+func (durableFrontend) Durable() bool { return true }
 
 // logLines passes each log line to a channel, and drops what does not fit.
 type logLines chan string
@@ -23,25 +23,25 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// The name of the target may have come to stand for a volatile store since the front has accepted the move.
+// The name of the target may have come to stand for a volatile store since the frontend has accepted the move.
 func TestPendingMoveOfADurableStreamSkipsAVolatileStore(t *testing.T) {
 	t.Parallel()
 	stores, lines := newCatalogued(t), make(logLines, 16)
-	stores.shelf["main"] = openStore(t, "file", t.TempDir())
+	stores.storeSet["main"] = openStore(t, "file", t.TempDir())
 	e, err := engine.Open(t.Context(), engine.Options{Stores: stores, Log: slog.New(slog.NewTextHandler(lines, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer e.Close(t.Context())
 	name := engine.Name{Kind: "test", Account: "A", Stream: "S"}
-	s, err := e.Create(t.Context(), name, engine.Settings{Store: "main"}, nil, durableFront{newFront()})
+	s, err := e.Create(t.Context(), name, engine.Settings{Store: "main"}, nil, durableFrontend{newFrontend()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Update(t.Context(), engine.Settings{Store: "other"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if line := <-lines; !strings.Contains(line, "has to survive a restart") || s.Settings().Store != "main" {
+	if line := <-lines; !strings.Contains(line, "must survive a restart") || s.Settings().Store != "main" {
 		t.Errorf("the stream lies in %q, and the log says %s", s.Settings().Store, line)
 	}
 }

@@ -1,84 +1,106 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/engine/internal/cache"
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Options is what an engine is made of.
+// Options configures an engine.
 type Options struct {
 	Stores Stores
-	Clock  clock.Clock  // default: the machine's
-	Log    *slog.Logger // default: none
+	Clock  clock.Clock  // default: the system clock
+	Log    *slog.Logger // default: no logging
 
-	pace pace
+	// For tests:
+	checkpointTuning   checkpoint.Tuning
+	treatAllPersistent bool
 }
 
-// Engine keeps the streams of a server. It is safe for concurrent use.
+// Memory limits of the caches of all streams together, in bytes.
+const (
+	tailBudget  = 64 << 20 // includes the messages that live consumers retain
+	valueBudget = 32 << 20
+)
+
+// Engine owns the streams of a server. It is safe for concurrent use.
 type Engine struct {
-	stores  Stores
-	clock   clock.Clock
-	log     *slog.Logger
-	tails   atomic.Int64 // bytes in the tails of all streams
-	recent  atomic.Int64 // and in what they keep of what was asked for
-	wheel   *clock.Wheel // on the same clock
-	steps   sync.Pool    // of *step
-	pace    pace
-	running context.Context // ends with the engine
-	end     context.CancelFunc
-	tasks   sync.WaitGroup // what goes on without a caller
+	stores             Stores
+	clock              clock.Clock
+	wheel              *clock.Wheel
+	log                *slog.Logger
+	checkpointTuning   checkpoint.Tuning
+	treatAllPersistent bool
+
+	tailBudget, valueBudget cache.Budget
+	batchPool               sync.Pool // of *writeBatch
+
+	ctx    context.Context // cancelled by Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup // background goroutines
+
+	// Set by Open:
+	recovered     []*Stream // by creation time
+	offline       []OfflineStream
+	offlineHashes map[string]string // store names by LabelHash, for offline streams whose labels are encrypted
 
 	mu      sync.Mutex
-	streams map[identity]*Stream
-	found   []*Stream // recovered, in the order of their creation
-	absent  []Absent
-	veiled  map[string]string // stores that are not there, by the veils of their streams; does not change
+	streams map[layout.StreamID]*Stream
 }
 
-// Open makes an engine and finds the streams in its stores. Each of them serves as soon as it is adopted.
+// Open returns an engine with the streams that exist in its stores. Each of them starts serving when it is adopted.
 func Open(ctx context.Context, o Options) (*Engine, error) {
-	e := &Engine{stores: o.Stores, clock: o.Clock, log: o.Log, pace: o.pace, streams: make(map[identity]*Stream)}
+	e := &Engine{
+		stores: o.Stores, clock: o.Clock, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
+		checkpointTuning:   cmp.Or(o.checkpointTuning, checkpoint.DefaultTuning),
+		treatAllPersistent: o.treatAllPersistent,
+		streams:            make(map[layout.StreamID]*Stream),
+	}
 	if e.clock == nil {
 		e.clock = clock.System()
 	}
-	if e.log == nil {
-		e.log = slog.New(slog.DiscardHandler)
-	}
-	if e.pace == (pace{}) {
-		e.pace = defaultPace
-	}
 	e.wheel = clock.NewWheel(e.clock)
-	e.running, e.end = context.WithCancel(context.Background())
-	if err := e.recover(ctx); err != nil {
+	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	if err := e.discover(ctx); err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
 	}
 	return e, nil
 }
 
-// Found are the streams that were in the stores when the engine was opened.
-func (e *Engine) Found() []*Stream { return e.found }
+// Recovered returns the streams that Open found in the stores, oldest first.
+func (e *Engine) Recovered() []*Stream { return e.recovered }
 
-// Streams are those that there are now, in no order.
+// Streams returns the current streams, in no particular order.
 func (e *Engine) Streams() []*Stream {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Collect(maps.Values(e.streams))
 }
 
-// Absent are the streams that lie in stores which are not there. They are back when the engine is opened with them.
-func (e *Engine) Absent() []Absent { return e.absent }
+// Volatile reports whether a store exists and loses its contents when the process ends.
+func (e *Engine) Volatile(ctx context.Context, store string) bool {
+	session, err := e.stores.Open(ctx, store)
+	if err != nil {
+		return false
+	}
+	_ = storeio.Close(ctx, session) // nothing was written
+	return session.Description.Capabilities&storage.Persistent == 0
+}
 
-// ErrClosed: the engine was closed.
-var ErrClosed = errors.New("engine was closed")
-
-// Close ends the engine when all that was decided is durable. Its streams must not be used any more.
+// Close waits until all changes are durable and shuts the engine down. Its streams must not be used afterwards.
 func (e *Engine) Close(ctx context.Context) error {
 	e.mu.Lock()
 	all := slices.Collect(maps.Values(e.streams))
@@ -86,28 +108,28 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.mu.Unlock()
 	var errs []error
 	for _, s := range all {
-		s.checkpoint(ctx)
-		errs = append(errs, s.close(ctx))
+		catchUpCheckpoints(ctx, s)
+		errs = append(errs, s.writer.close(ctx))
 	}
 	e.wheel.Close()
-	e.end()
+	e.cancel()
 	e.tasks.Wait()
 	for _, s := range all {
-		errs = append(errs, s.disconnect(ctx))
+		errs = append(errs, s.store.close(ctx))
 	}
 	return errors.Join(errs...)
 }
 
-// close has the stream refuse everything from now on, and returns when what it took before is durable.
-func (s *Stream) close(ctx context.Context) error {
-	s.mu.Lock()
-	if s.stopped != nil {
-		defer s.mu.Unlock()
-		return nil // whoever waited was told
+// now returns the current time in Unix nanoseconds.
+func (e *Engine) now() int64 { return e.clock.Now().UnixNano() }
+
+// sleep waits for a duration. It returns false if the engine was closed.
+func (e *Engine) sleep(d time.Duration) bool {
+	elapsed, stop := e.clock.After(d)
+	defer stop()
+	select {
+	case <-elapsed:
+	case <-e.ctx.Done():
 	}
-	s.submitLocked()
-	w := s.awaitLocked(s.position)
-	s.stopped = ErrClosed
-	s.mu.Unlock()
-	return s.await(ctx, w)
+	return e.ctx.Err() == nil
 }

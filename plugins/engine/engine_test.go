@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/test/enginetest"
 )
 
-type shelf = enginetest.Shelf
+type storeSet = enginetest.Shelf
 
 // openStore opens a store of a driver by its name. What the file driver writes is in dir.
 func openStore(t testing.TB, driver, dir string) *enginetest.Store {
@@ -30,24 +30,24 @@ func openDriver(t testing.TB, driver storage.Driver, text string) *enginetest.St
 	return enginetest.OpenStore(t, driver, text, slog.New(slog.DiscardHandler))
 }
 
-// front collects what it is given back.
-type front struct{ settled chan *engine.Batch }
+// frontend collects what it is given back.
+type frontend struct{ settled chan *engine.Batch }
 
-func newFront() *front { return &front{make(chan *engine.Batch, 1000)} }
+func newFrontend() *frontend { return &frontend{make(chan *engine.Batch, 1000)} }
 
-func (*front) Admit(_, _ int64) error { return nil }
-func (f *front) Settled(batches []*engine.Batch) {
+func (*frontend) Admit(_, _ int64) error { return nil }
+func (f *frontend) Settled(batches []*engine.Batch) {
 	for _, b := range batches {
 		f.settled <- b
 	}
 }
-func (*front) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
-func (*front) Shrunk(int64)                      {}
-func (*front) Ready(*engine.Consumer)            {}
-func (*front) Happened(engine.Event)             {}
+func (*frontend) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
+func (*frontend) Shrunk(int64)                      {}
+func (*frontend) Ready(*engine.Consumer)            {}
+func (*frontend) Happened(engine.Event)             {}
 
 // publish appends a message and waits for it.
-func (f *front) publish(t testing.TB, s *engine.Stream, subject, body string) uint64 {
+func (f *frontend) publish(t testing.TB, s *engine.Stream, subject, body string) uint64 {
 	t.Helper()
 	b := new(engine.Batch)
 	b.Add([]byte(subject), nil, []byte(body), nil)
@@ -65,12 +65,12 @@ func TestStream(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			ctx := context.Background()
 			dir := t.TempDir()
-			stores := shelf{"main": openStore(t, driver, dir)}
+			stores := storeSet{"main": openStore(t, driver, dir)}
 			e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 			if err != nil {
 				t.Fatal(err)
 			}
-			f := newFront()
+			f := newFrontend()
 			s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, []byte("config"), f)
 			if err != nil {
 				t.Fatal(err)
@@ -133,7 +133,7 @@ func TestStream(t *testing.T) {
 			if e, err = engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed()); err != nil {
 				t.Fatal(err)
 			}
-			s = e.Found()[0]
+			s = e.Recovered()[0]
 			s.Adopt(f)
 			check(s)
 			if seq := f.publish(t, s, "b", "after"); seq != 11 {

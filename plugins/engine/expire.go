@@ -2,197 +2,205 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 const (
-	// expiryPause is the least time between two passes, so that many messages go at once.
-	expiryPause = 250 * time.Millisecond
-	// expiryStep is how many messages go in one step, and how long others wait for the lock.
-	expiryStep = 1 << 12
-	// longestLife is as far as times are looked ahead; much more does not fit into their numbers.
-	longestLife = 100 * 365 * 24 * time.Hour
+	minExpiryInterval = 250 * time.Millisecond // between two passes, so that each removes many messages
+	expiryBatchSize   = 1 << 12                // messages removed per write batch and lock acquisition
 )
 
-// endOfLife is when something expires that began at a time.
-func endOfLife(at int64, life time.Duration) int64 { return at + int64(min(life, longestLife)) }
-
-// alarmLocked has messages removed when the first of them expires. The time is in nanoseconds since 1970; 0: none does.
-func (s *Stream) alarmLocked(at int64) {
-	if at == 0 || s.alarm != 0 && s.alarm <= at {
-		return
-	}
-	s.alarm = at
-	e := s.engine
-	wait := max(time.Duration(at-e.clock.Now().UnixNano()), 0)
-	e.wheel.Arm(&s.expiry, wait, func(time.Time) { e.tasks.Go(func() { s.expire(e.running) }) })
+// expirer removes the messages that have reached the stream's MaxAge or their own TTL. All its times are in Unix
+// nanoseconds.
+type expirer struct {
+	stream *Stream
+	timer  clock.Timer
+	due    int64  // when timer fires; 0: it is not armed
+	agedTo uint64 // the messages below this sequence are exempt from MaxAge, or removed
 }
 
-// expire removes what has expired.
-func (s *Stream) expire(ctx context.Context) {
-	now := s.engine.clock.Now().UnixNano()
-	next, err := s.age(ctx, now)
+// scheduleLocked makes sure that a pass runs no later than at. It ignores 0.
+func (x *expirer) scheduleLocked(at int64) {
+	if at == 0 || x.due != 0 && x.due <= at {
+		return
+	}
+	x.due = at
+	e := x.stream.engine
+	e.wheel.Arm(&x.timer, max(time.Duration(at-e.now()), 0), func(time.Time) { e.tasks.Go(func() { x.run(e.ctx) }) })
+}
+
+// run removes the expired messages and schedules the next pass.
+func (x *expirer) run(ctx context.Context) {
+	s := x.stream
+	now := s.engine.now()
+	next, err := x.expireByAge(ctx, now)
 	if err == nil {
-		err = s.expireDue(ctx, now)
+		err = x.expireByTTL(ctx, now)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alarm = 0
+	x.due = 0
 	if s.mutableLocked() != nil {
 		return
 	}
-	soonest := now + int64(expiryPause)
+	earliest := now + int64(minExpiryInterval)
 	if err != nil {
-		s.engine.log.Error("Expired messages stay for now", "account", s.name.Account, "stream", s.name.Stream, "error", err)
-		s.alarmLocked(soonest)
+		s.logger().Error("Failed to remove expired messages, will retry", "error", err)
+		x.scheduleLocked(earliest)
 	}
 	if next == 0 && s.settings.MaxAge > 0 && s.state.Messages > 0 {
-		next = endOfLife(now, s.settings.MaxAge) // they came after the pass
+		next = ttl.ExpiresAt(now, s.settings.MaxAge) // messages may have arrived during the pass
 	}
-	if next != 0 {
-		s.alarmLocked(max(next, soonest))
-	}
-	if next = s.deadlines.next(); next != 0 {
-		s.alarmLocked(max(next, soonest))
+	for _, at := range [...]int64{next, s.deadlines.Next()} {
+		if at != 0 {
+			x.scheduleLocked(max(at, earliest))
+		}
 	}
 }
 
-// age removes the messages that are older than the stream keeps them, and returns when the next one will be.
-func (s *Stream) age(ctx context.Context, now int64) (next int64, err error) {
+// expireByAge removes the messages older than MaxAge, and returns when the next one will be, or 0.
+func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err error) {
+	s := x.stream
 	s.mu.Lock()
-	most, from := int64(s.settings.MaxAge), max(s.state.First, s.aged)
+	maxAge, from := s.settings.MaxAge, max(s.state.First, x.agedTo)
 	s.mu.Unlock()
-	if most <= 0 {
+	if maxAge <= 0 {
 		return 0, nil
 	}
-	// Times rise with the sequences.
-	end, err := s.since(ctx, time.Unix(0, now-most+1))
+	end, err := s.reader.firstSince(ctx, time.Unix(0, now-int64(maxAge)+1))
 	if err != nil {
 		return 0, err
 	}
 	for from < end {
-		s.mu.Lock()
 		var seqs []uint64
-		for m := range s.index.messages(from, nil) {
-			if m.seq >= end || len(seqs) == expiryStep {
-				break
-			}
-			if from = m.seq + 1; !s.deadlines.never.Contains(m.seq) {
-				seqs = append(seqs, m.seq)
-			}
-		}
-		if len(seqs) < expiryStep {
-			from = end
-		}
-		s.mu.Unlock()
-		if err := s.goExpired(ctx, seqs); err != nil {
+		seqs, from = x.listAged(from, end)
+		if err := x.remove(ctx, seqs); err != nil {
 			return 0, err
 		}
 	}
 	s.mu.Lock()
-	s.aged = end
+	x.agedTo = end
 	s.mu.Unlock()
-	var f storage.Frame
-	if err := s.store.Read(ctx, &storage.Query{Log: s.id.log(messagesLog), From: end, MaxRecords: 1}, &f); err != nil || len(f.Records) == 0 {
+	oldest, ok, err := s.reader.timeFrom(ctx, end, 0)
+	if !ok {
 		return 0, err
 	}
-	return endOfLife(f.Records[0].Time, time.Duration(most)), nil
+	return ttl.ExpiresAt(oldest.Time, maxAge), nil
 }
 
-// expireDue removes the messages whose own time has come.
-func (s *Stream) expireDue(ctx context.Context, now int64) error {
-	var seqs []uint64
+// listAged returns up to expiryBatchSize sequences in [from, end) that are subject to MaxAge, and where to continue.
+func (x *expirer) listAged(from, end uint64) (seqs []uint64, next uint64) {
+	s := x.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for m := range s.index.Messages(from, nil) {
+		if m.Seq >= end || len(seqs) == expiryBatchSize {
+			return seqs, m.Seq
+		}
+		if !s.deadlines.Exempt(m.Seq) {
+			seqs = append(seqs, m.Seq)
+		}
+	}
+	return seqs, end
+}
+
+// expireByTTL removes the messages whose own deadline has passed.
+func (x *expirer) expireByTTL(ctx context.Context, now int64) error {
+	s := x.stream
+	var due []uint64
 	s.mu.Lock()
 	if !s.sealedLocked() {
-		seqs = s.deadlines.pop(now)
+		due = s.deadlines.PopDue(now)
 	}
 	s.mu.Unlock()
-	for len(seqs) > 0 {
-		n := min(len(seqs), expiryStep)
-		if err := s.goExpired(ctx, seqs[:n]); err != nil {
+	for seqs := range slices.Chunk(due, expiryBatchSize) {
+		if err := x.remove(ctx, seqs); err != nil {
 			return err
 		}
-		seqs = seqs[n:]
 	}
 	return nil
 }
 
-// goExpired removes messages that have expired. If there are to be markers, one comes for each subject that loses its last message.
-func (s *Stream) goExpired(ctx context.Context, seqs []uint64) error {
+// remove removes expired messages. If the stream uses delete markers, each subject that loses its last message gets
+// one. A marker depends on the header of that message, so it is read first.
+func (x *expirer) remove(ctx context.Context, seqs []uint64) error {
+	s := x.stream
 	s.mu.Lock()
 	if err := s.mutableLocked(); err != nil {
 		s.mu.Unlock()
 		return err
 	}
-	var last []uint64 // of their subjects
-	st := s.openLocked()
+	var needMarker []uint64
+	wb := s.writer.batchLocked()
 	for _, seq := range seqs {
-		if m, ok := s.index.get(seq); ok && s.settings.Marker > 0 && s.index.subjects.entry(m.subject).count == 1 {
-			last = append(last, seq)
+		if m, ok := s.index.Get(seq); ok && s.settings.Marker > 0 && s.index.CountOf(m.Subject) == 1 {
+			needMarker = append(needMarker, seq)
 		} else if ok {
-			s.removeLocked(st, seq)
+			s.removeLocked(wb, seq)
 		}
 	}
-	s.submitLocked()
+	s.writer.submitLocked()
 	s.mu.Unlock()
-	for len(last) > 0 {
+	for len(needMarker) > 0 {
 		var f storage.Frame
-		q := storage.Query{Log: s.id.log(messagesLog), Seqs: last, Fields: storage.Subject | storage.Header}
+		q := storage.Query{Log: s.id.Log(layout.Messages), Seqs: needMarker, Fields: storage.Subject | storage.Header}
 		if err := s.store.Read(ctx, &q, &f); err != nil {
 			return err
 		}
-		s.mark(f.Records)
-		if !f.More {
-			return nil
+		if x.replaceWithMarkers(f.Records); !f.More {
+			break
 		}
-		last = last[f.Next:]
+		needMarker = needMarker[f.Next:]
 	}
 	return nil
 }
 
-// mark removes messages and puts markers in their place.
-func (s *Stream) mark(records []storage.Record) {
+// replaceWithMarkers removes messages, and stores a marker for each that is still the last of its subject.
+func (x *expirer) replaceWithMarkers(records []storage.Record) {
+	s := x.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mutableLocked() != nil {
 		return
 	}
-	st := s.openLocked()
-	now := s.engine.clock.Now().UnixNano()
+	// Markers take the place of removed messages, so they are stored even if the store is low on space.
+	a := appender{stream: s, wb: s.writer.batchLocked(), now: s.engine.now()}
 	for i := range records {
 		r := &records[i]
-		m, ok := s.index.get(r.Seq)
+		m, ok := s.index.Get(r.Seq)
 		if !ok {
 			continue
 		}
-		alone := s.index.subjects.entry(m.subject).count == 1
-		s.removeLocked(st, r.Seq)
-		if !alone {
+		wasLast := s.index.CountOf(m.Subject) == 1
+		if s.removeLocked(a.wb, r.Seq); !wasLast {
 			continue
 		}
-		if header, ok := s.front.Marker(r.Subject, r.Header); ok {
-			s.markLocked(st, r, header, s.nextTimeLocked(now))
+		if header, ok := s.frontend.Marker(r.Subject, r.Header); ok {
+			a.storeMarker(r, header)
 		}
 	}
-	s.submitLocked()
+	s.writer.submitLocked()
 }
 
-// markLocked stores the marker for a message that is gone, and has the front told when it is durable.
-func (s *Stream) markLocked(st *step, gone *storage.Record, header []byte, at int64) {
-	m := &Message{Subject: gone.Subject, Header: header, TTL: s.settings.Marker}
-	var err error
-	if m.Outcome, err = s.storeLocked(st, m, at); err != nil {
-		s.engine.log.Warn("No marker for an expired message", "account", s.name.Account, "stream", s.name.Stream,
-			"subject", string(gone.Subject), "error", err)
+// storeMarker stores the delete marker for an expired message, and reports it to the frontend once committed.
+func (a *appender) storeMarker(expired *storage.Record, header []byte) {
+	s := a.stream
+	m := &Message{Subject: expired.Subject, Header: header, TTL: s.settings.Marker}
+	if m.Outcome = a.admitAndStore(m, s.nextTime(a.now)); m.Outcome.Err != nil {
+		s.logger().Warn("Failed to store a delete marker", "subject", string(m.Subject), "error", m.Outcome.Err)
 		return
 	}
-	m.Outcome.Previous = gone.Seq
-	front := s.front
-	st.after = append(st.after, func(err error) {
+	m.Outcome.Previous = expired.Seq
+	frontend := s.frontend
+	a.wb.onComplete(func(err error) {
 		if err == nil && m.Outcome.Time != 0 {
-			front.Happened(Event{Kind: Marked, Marker: m})
+			frontend.Happened(Event{Kind: Marked, Marker: m})
 		}
 	})
 }

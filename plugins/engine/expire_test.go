@@ -10,15 +10,15 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// marking is a front that wants markers for all messages but markers.
-type marking struct{ *taker }
+// marking is a frontend that wants markers for all messages but markers.
+type marking struct{ *eventFrontend }
 
 func (marking) Marker(_, header []byte) ([]byte, bool) {
 	return []byte("marker"), !bytes.Equal(header, []byte("marker"))
 }
 
 // passes lets time pass until the stream has some number of messages left.
-func (h *house) passes(left uint64) {
+func (h *fixture) passes(left uint64) {
 	h.Helper()
 	begun := h.clock.Now()
 	for h.stream.State().Messages != left {
@@ -31,7 +31,7 @@ func (h *house) passes(left uint64) {
 }
 
 // goAfter lets some time pass, in which no message may go, and another second, after which there must be some number of them left.
-func (h *house) goAfter(d time.Duration, left uint64) {
+func (h *fixture) goAfter(d time.Duration, left uint64) {
 	h.Helper()
 	before := h.stream.State().Messages
 	h.clock.Advance(d - time.Millisecond)
@@ -53,14 +53,14 @@ func expiring(ttl time.Duration) func(*engine.Message) {
 	return func(m *engine.Message) { m.TTL = ttl }
 }
 
-func TestMessagesGoForTheirAge(t *testing.T) {
+func TestMessagesExpireByAge(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{MaxAge: time.Minute})
+		h := newFixture(t, driver, engine.Settings{MaxAge: time.Minute})
 		h.publish("a", "b")
 		h.clock.Advance(10 * time.Second)
-		h.front.ask(h.stream, "a", "", expiring(engine.Never))
-		h.front.ask(h.stream, "a", "", expiring(time.Hour))
+		h.frontend.tryPublish(h.stream, "a", "", expiring(engine.Never))
+		h.frontend.tryPublish(h.stream, "a", "", expiring(time.Hour))
 		h.publish("c")
 		h.goAfter(50*time.Second, 3)
 		h.passes(1)
@@ -73,12 +73,12 @@ func TestMessagesGoForTheirAge(t *testing.T) {
 	})
 }
 
-func TestMessagesGoWhenTheirTimeHasCome(t *testing.T) {
+func TestMessagesExpireByTTL(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newHouse(t, driver, engine.Settings{Expiring: true})
+		h := newFixture(t, driver, engine.Settings{Expiring: true})
 		for _, seconds := range []time.Duration{30, 10, 0, 20, 40} {
-			h.front.ask(h.stream, "a", "", expiring(seconds*time.Second))
+			h.frontend.tryPublish(h.stream, "a", "", expiring(seconds*time.Second))
 		}
 		h.goAfter(10*time.Second, 4)
 		h.restart()
@@ -87,8 +87,8 @@ func TestMessagesGoWhenTheirTimeHasCome(t *testing.T) {
 		h.close()
 		h.clock.Advance(15 * time.Second)
 		h.open()
-		h.stream = h.engine.Found()[0]
-		h.stream.Adopt(h.front)
+		h.stream = h.engine.Recovered()[0]
+		h.stream.Adopt(h.frontend)
 		if err := h.stream.Barrier(context.Background()); err != nil {
 			t.Fatal(err)
 		}
@@ -100,8 +100,8 @@ func TestMessagesGoWhenTheirTimeHasCome(t *testing.T) {
 
 func TestMarkers(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{MaxAge: time.Minute, Marker: 10 * time.Second})
-	h.stream.Adopt(marking{h.front})
+	h := newFixture(t, "memory", engine.Settings{MaxAge: time.Minute, Marker: 10 * time.Second})
+	h.stream.Adopt(marking{h.frontend})
 	h.publish("a", "a", "b")
 	h.clock.Advance(time.Millisecond) // their times are nanoseconds apart: no pass falls between them
 	h.passes(2)                       // a marker for each of the subjects
@@ -112,10 +112,10 @@ func TestMarkers(t *testing.T) {
 	h.goAfter(9900*time.Millisecond, 0)
 }
 
-func TestLivesOfCenturies(t *testing.T) {
+func TestVeryLongLifetimes(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t, "memory", engine.Settings{Expiring: true, MaxAge: engine.Never})
-	h.front.ask(h.stream, "a", "", expiring(engine.Never-time.Hour))
-	h.front.ask(h.stream, "a", "", expiring(time.Minute))
+	h := newFixture(t, "memory", engine.Settings{Expiring: true, MaxAge: engine.Never})
+	h.frontend.tryPublish(h.stream, "a", "", expiring(engine.Never-time.Hour))
+	h.frontend.tryPublish(h.stream, "a", "", expiring(time.Minute))
 	h.goAfter(time.Minute, 1)
 }

@@ -4,38 +4,37 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 )
 
-// Ledgers are the images of what the stored consumers know, by name. The same images mean the same knowledge.
-func (s *Stream) Ledgers() map[string]string {
+// AckSnapshots returns the snapshots of the stored consumers as text, by name. Equal snapshots mean equal states.
+func (s *Stream) AckSnapshots() map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	images := make(map[string]string)
-	for _, c := range s.consumers.all {
-		if !c.settings.Volatile {
-			var image changes
-			c.ledger.image(image.put)
-			images[c.name] = told(image.bytes())
-		}
+	snapshots := make(map[string]string)
+	for c := range s.consumers.log.storedLocked {
+		snapshots[c.name] = ackstate.Describe(c.acks.Snapshot())
 	}
-	return images
+	return snapshots
 }
 
-// OftenCheckpointed makes an engine write checkpoints after few messages, on any store. One that does not fit ends the test.
+// OftenCheckpointed makes an engine write checkpoints after a few messages, on any store, and panic if one is unusable.
 func (o Options) OftenCheckpointed() Options {
-	o.pace = pace{piece: 3, log: 200, always: true}
-	o.Log = slog.New(strict{slog.DiscardHandler})
+	o.checkpointTuning, o.treatAllPersistent = checkpoint.Tuning{ChunkMessages: 3, MinLogBytes: 200}, true
+	o.Log = slog.New(strictHandler{slog.DiscardHandler})
 	return o
 }
 
-// strict is a log in which nothing may stand of checkpoints.
-type strict struct{ slog.Handler }
+// strictHandler panics when a checkpoint mismatch is logged.
+type strictHandler struct{ slog.Handler }
 
-func (strict) Enabled(context.Context, slog.Level) bool { return true }
+func (strictHandler) Enabled(context.Context, slog.Level) bool { return true }
 
-func (strict) Handle(_ context.Context, r slog.Record) error {
+func (strictHandler) Handle(_ context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool {
-		if err, ok := a.Value.Any().(error); ok && errors.Is(err, errCheckpoint) {
+		if err, ok := a.Value.Any().(error); ok && errors.Is(err, checkpoint.ErrMismatch) {
 			panic(err)
 		}
 		return true
@@ -43,16 +42,16 @@ func (strict) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-func (h strict) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h strictHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 
-// Messages visits what the index has.
+// Messages visits the entries of the index.
 func (s *Stream) Messages(visit func(seq uint64, subject []byte)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for m := range s.index.messages(0, nil) {
-		visit(m.seq, s.index.subjects.name(m.subject))
+	for m := range s.index.Messages(0, nil) {
+		visit(m.Seq, s.index.Name(m.Subject))
 	}
 }
 
-// Recent is how many bytes all streams keep of what was asked for.
-func (e *Engine) Recent() int64 { return e.recent.Load() }
+// CachedValueBytes returns the size of the value caches of all streams.
+func (e *Engine) CachedValueBytes() int64 { return e.valueBudget.Used() }

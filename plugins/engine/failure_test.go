@@ -18,8 +18,8 @@ import (
 // smallFiles makes the file driver write checkpoints and recycle files after little data.
 const smallFiles = `{"dir": "/", "journal_size": 65536, "segment_size": 16384, "reserve": 65536}`
 
-func openDisk(t testing.TB, d *faulty.Disk) shelf {
-	return shelf{"main": openDriver(t, file.Driver{Disk: d}, smallFiles)}
+func openDisk(t testing.TB, d *faulty.Disk) storeSet {
+	return storeSet{"main": openDriver(t, file.Driver{Disk: d}, smallFiles)}
 }
 
 // A disk that is full, and emptied again, needs no restart. What was acknowledged is there, and can be read all the time.
@@ -32,7 +32,7 @@ func TestFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newTaker()
+	f := newEventFrontend()
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, nil, f)
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestFullDisk(t *testing.T) {
 	acknowledged := make(map[uint64]string)
 	publish := func() error {
 		body := strings.Repeat(fmt.Sprint(len(acknowledged)), 500)
-		o := f.ask(s, "a", body, nil)
+		o := f.tryPublish(s, "a", body, nil)
 		if o.Err == nil {
 			acknowledged[o.Seq] = body
 		}
@@ -102,7 +102,7 @@ func TestLossOfPower(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFront()
+	f := newFrontend()
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"},
 		engine.Settings{Store: "main", MaxMessages: 40, MaxPerSubject: 7, Duplicates: time.Hour, Expiring: true}, nil, f)
 	if err != nil {
@@ -154,7 +154,7 @@ func TestLossOfPower(t *testing.T) {
 		if err != nil {
 			t.Fatalf("after %d operations: %v", p.Done(), err)
 		}
-		got := e.Found()[0].Digest()
+		got := e.Recovered()[0].Digest()
 		if got != history[at].digest && (at+1 == len(history) || got != history[at+1].digest) {
 			t.Fatalf("after %d operations of the disk, and %d of the stream, it is neither as before nor as behind the next", p.Done(), at)
 		}

@@ -13,31 +13,31 @@ import (
 	"pgregory.net/rapid"
 )
 
-// plainStream is what a stream with consumers means: lists, gone through from end to end each time.
-type plainStream struct {
+// naiveStream is what a stream with consumers means: lists, gone through from end to end each time.
+type naiveStream struct {
 	settings  engine.Settings
-	messages  []plainMessage
+	messages  []naiveMessage
 	last      uint64
-	consumers map[string]*plainConsumer
+	consumers map[string]*naiveConsumer
 }
 
-type plainMessage struct {
+type naiveMessage struct {
 	seq     uint64
 	subject string
 }
 
-type plainConsumer struct {
+type naiveConsumer struct {
 	engine.ConsumerSettings
 	next      uint64
 	delivered engine.Position
-	given     []*plainGiven // by sequence
-	queued    int           // numbers those that are to be given again, in order
-	first     int           // likewise, before all others
+	given     []*naiveDelivery // by sequence
+	queued    int              // numbers those that are to be given again, in order
+	first     int              // likewise, before all others
 	chosen    map[uint64]bool
 	chosenTo  uint64 // up to here only chosen messages are wanted
 }
 
-type plainGiven struct {
+type naiveDelivery struct {
 	seq, position uint64
 	attempts      int
 	queued        int       // when it is its turn to be given again; 0: not yet
@@ -45,22 +45,22 @@ type plainGiven struct {
 	exhausted     bool
 }
 
-func (c *plainConsumer) wants(m plainMessage) bool {
+func (c *naiveConsumer) wants(m naiveMessage) bool {
 	return (m.seq > c.chosenTo || c.chosen[m.seq]) &&
 		(len(c.Filters) == 0 || slices.ContainsFunc(c.Filters, func(f string) bool { return matches(f, m.subject) }))
 }
 
 func matches(filter, name string) bool { return subject.Matches(filter, name) }
 
-func (c *plainConsumer) find(seq uint64) int {
-	return slices.IndexFunc(c.given, func(g *plainGiven) bool { return g.seq == seq })
+func (c *naiveConsumer) find(seq uint64) int {
+	return slices.IndexFunc(c.given, func(g *naiveDelivery) bool { return g.seq == seq })
 }
 
-func (c *plainConsumer) holds(m plainMessage) bool {
+func (c *naiveConsumer) holds(m naiveMessage) bool {
 	return m.seq >= c.next && c.wants(m) || c.find(m.seq) >= 0
 }
 
-func (c *plainConsumer) pending() (n int) {
+func (c *naiveConsumer) pending() (n int) {
 	for _, g := range c.given {
 		if !g.exhausted {
 			n++
@@ -70,7 +70,7 @@ func (c *plainConsumer) pending() (n int) {
 }
 
 // again is what happens to a message that was not acknowledged.
-func (c *plainConsumer) again(g *plainGiven) {
+func (c *naiveConsumer) again(g *naiveDelivery) {
 	if c.MaxDeliver > 0 && g.attempts >= c.MaxDeliver {
 		g.exhausted, g.queued = true, 0
 		return
@@ -79,7 +79,7 @@ func (c *plainConsumer) again(g *plainGiven) {
 	g.queued = c.queued
 }
 
-func (c *plainConsumer) expire(now time.Time) {
+func (c *naiveConsumer) expire(now time.Time) {
 	for _, g := range c.given {
 		if g.queued == 0 && !g.exhausted && !g.due.IsZero() && !now.Before(g.due) {
 			c.again(g)
@@ -87,7 +87,7 @@ func (c *plainConsumer) expire(now time.Time) {
 	}
 }
 
-func (c *plainConsumer) wait(g *plainGiven, now time.Time) {
+func (c *naiveConsumer) wait(g *naiveDelivery, now time.Time) {
 	g.queued, g.due = 0, time.Time{}
 	if c.AckWait > 0 {
 		g.due = now.Add(c.AckWait)
@@ -95,19 +95,19 @@ func (c *plainConsumer) wait(g *plainGiven, now time.Time) {
 }
 
 // remove takes messages out, and what consumers know of them.
-func (s *plainStream) remove(gone func(plainMessage) bool) {
+func (s *naiveStream) remove(gone func(naiveMessage) bool) {
 	s.messages = slices.DeleteFunc(s.messages, gone)
 	for _, c := range s.consumers {
-		c.given = slices.DeleteFunc(c.given, func(g *plainGiven) bool {
-			return !slices.ContainsFunc(s.messages, func(m plainMessage) bool { return m.seq == g.seq })
+		c.given = slices.DeleteFunc(c.given, func(g *naiveDelivery) bool {
+			return !slices.ContainsFunc(s.messages, func(m naiveMessage) bool { return m.seq == g.seq })
 		})
 	}
 }
 
 // release removes those of some messages that nobody holds.
-func (s *plainStream) release(seqs ...uint64) {
+func (s *naiveStream) release(seqs ...uint64) {
 	if s.settings.Retention != engine.Limits {
-		s.remove(func(m plainMessage) bool {
+		s.remove(func(m naiveMessage) bool {
 			if !slices.Contains(seqs, m.seq) {
 				return false
 			}
@@ -121,7 +121,7 @@ func (s *plainStream) release(seqs ...uint64) {
 	}
 }
 
-func (s *plainStream) sweep() {
+func (s *naiveStream) sweep() {
 	if s.settings.Retention == engine.Interest {
 		var all []uint64
 		for _, m := range s.messages {
@@ -131,10 +131,10 @@ func (s *plainStream) sweep() {
 	}
 }
 
-func (s *plainStream) publish(subject string) {
+func (s *naiveStream) publish(subject string) {
 	s.last++
-	m := plainMessage{s.last, subject}
-	if s.settings.Retention == engine.Interest && !slices.ContainsFunc(slices.Collect(maps.Values(s.consumers)), func(c *plainConsumer) bool { return c.holds(m) }) {
+	m := naiveMessage{s.last, subject}
+	if s.settings.Retention == engine.Interest && !slices.ContainsFunc(slices.Collect(maps.Values(s.consumers)), func(c *naiveConsumer) bool { return c.holds(m) }) {
 		return
 	}
 	s.messages = append(s.messages, m)
@@ -143,18 +143,18 @@ func (s *plainStream) publish(subject string) {
 		for _, m := range slices.Backward(s.messages) {
 			if m.subject == subject {
 				if left++; left > most {
-					s.remove(func(o plainMessage) bool { return o == m })
+					s.remove(func(o naiveMessage) bool { return o == m })
 				}
 			}
 		}
 	}
 	if most := int(s.settings.MaxMessages); most > 0 && len(s.messages) > most {
 		first := s.messages[len(s.messages)-most].seq
-		s.remove(func(m plainMessage) bool { return m.seq < first })
+		s.remove(func(m naiveMessage) bool { return m.seq < first })
 	}
 }
 
-func (s *plainStream) first() uint64 {
+func (s *naiveStream) first() uint64 {
 	if len(s.messages) == 0 {
 		return s.last + 1
 	}
@@ -162,17 +162,17 @@ func (s *plainStream) first() uint64 {
 }
 
 // take gives up to n messages, as sequence, position and attempts.
-func (s *plainStream) take(c *plainConsumer, n int, now time.Time) (taken [][3]uint64) {
+func (s *naiveStream) take(c *naiveConsumer, n int, now time.Time) (taken [][3]uint64) {
 	c.expire(now)
 	pending := c.pending()
-	give := func(g *plainGiven) {
+	give := func(g *naiveDelivery) {
 		c.delivered.Consumer++
 		g.attempts++
 		c.wait(g, now)
 		taken = append(taken, [3]uint64{g.seq, c.delivered.Consumer, uint64(g.attempts)})
 	}
 	for len(taken) < n {
-		var next *plainGiven
+		var next *naiveDelivery
 		for _, g := range c.given {
 			if g.queued != 0 && (next == nil || g.queued < next.queued) {
 				next = g
@@ -192,7 +192,7 @@ func (s *plainStream) take(c *plainConsumer, n int, now time.Time) (taken [][3]u
 			break
 		}
 		pending++
-		g := &plainGiven{seq: m.seq}
+		g := &naiveDelivery{seq: m.seq}
 		give(g)
 		g.position = c.delivered.Consumer
 		c.delivered.Stream, c.next = m.seq, m.seq+1
@@ -208,12 +208,12 @@ func (s *plainStream) take(c *plainConsumer, n int, now time.Time) (taken [][3]u
 	return taken
 }
 
-func (s *plainStream) answer(c *plainConsumer, a engine.Answer, now time.Time) {
+func (s *naiveStream) answer(c *naiveConsumer, a engine.Acknowledgement, now time.Time) {
 	i := c.find(a.Seq)
 	switch a.Kind {
 	case engine.Ack, engine.Term:
 		var settled []uint64
-		c.given = slices.DeleteFunc(c.given, func(g *plainGiven) bool {
+		c.given = slices.DeleteFunc(c.given, func(g *naiveDelivery) bool {
 			if g.seq == a.Seq || c.Ack == engine.AckAllBelow && g.seq < a.Seq && a.Seq < c.next {
 				settled = append(settled, g.seq)
 				return true
@@ -237,7 +237,7 @@ func (s *plainStream) answer(c *plainConsumer, a engine.Answer, now time.Time) {
 	}
 }
 
-func (s *plainStream) purge(p engine.Purge) {
+func (s *naiveStream) purge(p engine.Purge) {
 	end := s.last + 1
 	if p.Before != 0 {
 		end = min(end, p.Before)
@@ -251,7 +251,7 @@ func (s *plainStream) purge(p engine.Purge) {
 	if p.Keep > 0 {
 		end = 0
 	}
-	s.remove(func(m plainMessage) bool { return m.seq < end && (p.Filter == "" || matches(p.Filter, m.subject)) })
+	s.remove(func(m naiveMessage) bool { return m.seq < end && (p.Filter == "" || matches(p.Filter, m.subject)) })
 	for _, c := range s.consumers {
 		next := s.last + 1
 		for _, m := range slices.Backward(s.messages) {
@@ -270,12 +270,12 @@ func (s *plainStream) purge(p engine.Purge) {
 	}
 }
 
-func (c *plainConsumer) within(filter string) bool {
+func (c *naiveConsumer) within(filter string) bool {
 	return len(c.Filters) > 0 && !slices.ContainsFunc(c.Filters, func(f string) bool { return !subject.SubsetOf(f, filter) })
 }
 
 // state is what the stream should say of the consumer.
-func (s *plainStream) state(c *plainConsumer) engine.ConsumerState {
+func (s *naiveStream) state(c *naiveConsumer) engine.ConsumerState {
 	state := engine.ConsumerState{Delivered: c.delivered, Floor: c.delivered, Pending: c.pending()}
 	for _, g := range slices.Backward(c.given) {
 		if !g.exhausted {
@@ -299,21 +299,21 @@ func (s *plainStream) state(c *plainConsumer) engine.ConsumerState {
 // history is a stream, and what it means.
 type history struct {
 	*rapid.T
-	*house
-	plain *plainStream
+	*fixture
+	naive *naiveStream
 	made  int // consumers, ever
 }
 
 func (h *history) now() time.Time { return h.clock.Now() }
 
 // one draws a consumer, if there is one.
-func (h *history) one() (string, *plainConsumer, *engine.Consumer) {
-	names := slices.Sorted(maps.Keys(h.plain.consumers))
+func (h *history) one() (string, *naiveConsumer, *engine.Consumer) {
+	names := slices.Sorted(maps.Keys(h.naive.consumers))
 	if len(names) == 0 {
 		h.Skip("there is no consumer")
 	}
 	name := rapid.SampledFrom(names).Draw(h.T, "consumer")
-	return name, h.plain.consumers[name], h.stream.Consumer(name)
+	return name, h.naive.consumers[name], h.stream.Consumer(name)
 }
 
 func (h *history) must(err error) {
@@ -340,7 +340,7 @@ func (h *history) consumerSettings() engine.ConsumerSettings {
 }
 
 func (h *history) add() {
-	if len(h.plain.consumers) > 3 {
+	if len(h.naive.consumers) > 3 {
 		h.Skip("there are enough")
 	}
 	h.made++
@@ -348,16 +348,16 @@ func (h *history) add() {
 	settings := h.consumerSettings()
 	_, err := h.stream.AddConsumer(context.Background(), name, settings, nil)
 	h.must(err)
-	c := &plainConsumer{ConsumerSettings: settings, next: h.plain.first()}
+	c := &naiveConsumer{ConsumerSettings: settings, next: h.naive.first()}
 	if settings.Start == engine.StartWithLastPerSubject {
-		c.choose(h.plain)
+		c.choose(h.naive)
 	}
 	c.delivered.Stream = c.next - 1
-	h.plain.consumers[name] = c
+	h.naive.consumers[name] = c
 }
 
 // choose has a new consumer begin with the last message of each subject.
-func (c *plainConsumer) choose(s *plainStream) {
+func (c *naiveConsumer) choose(s *naiveStream) {
 	c.next = s.last + 1
 	last := make(map[string]bool)
 	c.chosen = make(map[uint64]bool)
@@ -371,33 +371,33 @@ func (c *plainConsumer) choose(s *plainStream) {
 }
 
 func (h *history) update() {
-	_, plain, c := h.one()
-	settings := plain.ConsumerSettings
+	_, naive, c := h.one()
+	settings := naive.ConsumerSettings
 	settings.Filters = rapid.SampledFrom(filters).Draw(h.T, "filters")
 	settings.MaxPending = rapid.SampledFrom([]int{0, 1, 4}).Draw(h.T, "max pending")
 	h.must(c.Update(context.Background(), settings, nil))
-	if !slices.Equal(settings.Filters, plain.Filters) {
-		plain.next = c.State().Scanned + 1 // how far it has looked depends on who was quicker
+	if !slices.Equal(settings.Filters, naive.Filters) {
+		naive.next = c.State().Scanned + 1 // how far it has looked depends on who was quicker
 	}
-	plain.ConsumerSettings = settings
-	if h.plain.settings.Retention == engine.Interest {
-		plain.given = slices.DeleteFunc(plain.given, func(g *plainGiven) bool {
-			return !slices.ContainsFunc(h.plain.messages, func(m plainMessage) bool { return m.seq == g.seq && plain.wants(m) })
+	naive.ConsumerSettings = settings
+	if h.naive.settings.Retention == engine.Interest {
+		naive.given = slices.DeleteFunc(naive.given, func(g *naiveDelivery) bool {
+			return !slices.ContainsFunc(h.naive.messages, func(m naiveMessage) bool { return m.seq == g.seq && naive.wants(m) })
 		})
 	}
-	h.plain.sweep()
+	h.naive.sweep()
 }
 
 func (h *history) take() {
-	name, plain, c := h.one()
+	name, naive, c := h.one()
 	if rapid.Bool().Draw(h.T, "await") {
 		c.Await()
 	}
 	n := rapid.IntRange(1, 6).Draw(h.T, "messages")
-	want := h.plain.take(plain, n, h.now())
+	want := h.naive.take(naive, n, h.now())
 	var got [][3]uint64
 	for len(got) < n {
-		page := h.house.take(c, n-len(got))
+		page := h.fixture.fetch(c, n-len(got))
 		for _, d := range page.Deliveries {
 			got = append(got, [3]uint64{d.Seq, d.Position, uint64(d.Attempts)})
 		}
@@ -414,12 +414,12 @@ func (h *history) take() {
 			seqs = append(seqs, m[0])
 		}
 		c.Return(seqs)
-		h.plain.takeBack(plain, seqs)
+		h.naive.takeBack(naive, seqs)
 	}
 }
 
 // takeBack undoes the last deliveries, which reached nobody.
-func (s *plainStream) takeBack(c *plainConsumer, seqs []uint64) {
+func (s *naiveStream) takeBack(c *naiveConsumer, seqs []uint64) {
 	last := slices.IsSorted(seqs) && seqs[len(seqs)-1] == c.delivered.Stream && c.next == c.delivered.Stream+1
 	for i, seq := range seqs {
 		if c.Ack != engine.AckNone {
@@ -428,7 +428,7 @@ func (s *plainStream) takeBack(c *plainConsumer, seqs []uint64) {
 		}
 	}
 	if last {
-		c.given = slices.DeleteFunc(c.given, func(g *plainGiven) bool { return g.seq >= seqs[0] })
+		c.given = slices.DeleteFunc(c.given, func(g *naiveDelivery) bool { return g.seq >= seqs[0] })
 		c.next, c.delivered = seqs[0], engine.Position{Consumer: c.delivered.Consumer - uint64(len(seqs)), Stream: seqs[0] - 1}
 		return
 	}
@@ -442,80 +442,80 @@ func (s *plainStream) takeBack(c *plainConsumer, seqs []uint64) {
 }
 
 func (h *history) answer() {
-	_, plain, c := h.one()
-	if plain.Ack == engine.AckNone {
+	_, naive, c := h.one()
+	if naive.Ack == engine.AckNone {
 		h.Skip("nobody answers")
 	}
-	a := engine.Answer{
-		Kind:     rapid.SampledFrom([]engine.AnswerKind{engine.Ack, engine.Ack, engine.Ack, engine.Nak, engine.Nak, engine.Progress, engine.Term}).Draw(h.T, "answer"),
-		Seq:      rapid.Uint64Range(1, plain.delivered.Stream+1).Draw(h.T, "seq"),
-		Position: plain.delivered.Consumer,
+	a := engine.Acknowledgement{
+		Kind:     rapid.SampledFrom([]engine.AckKind{engine.Ack, engine.Ack, engine.Ack, engine.Nak, engine.Nak, engine.Progress, engine.Term}).Draw(h.T, "answer"),
+		Seq:      rapid.Uint64Range(1, naive.delivered.Stream+1).Draw(h.T, "seq"),
+		Position: naive.delivered.Consumer,
 		Delay:    time.Duration(rapid.IntRange(0, 4).Draw(h.T, "delay")) * time.Second,
 	}
-	if len(plain.given) > 0 && rapid.IntRange(0, 9).Draw(h.T, "known") > 0 {
-		a.Seq = rapid.SampledFrom(plain.given).Draw(h.T, "of").seq
+	if len(naive.given) > 0 && rapid.IntRange(0, 9).Draw(h.T, "known") > 0 {
+		a.Seq = rapid.SampledFrom(naive.given).Draw(h.T, "of").seq
 	}
-	c.Settle(a, nil)
-	h.plain.answer(plain, a, h.now())
+	c.Acknowledge(a, nil)
+	h.naive.answer(naive, a, h.now())
 }
 
 func (h *history) purge() {
 	p := engine.Purge{Filter: rapid.SampledFrom([]string{"", "", "a.*", "*.1", "c"}).Draw(h.T, "purged")}
 	switch rapid.IntRange(0, 2).Draw(h.T, "how") {
 	case 1:
-		p.Before = rapid.Uint64Range(1, h.plain.last+1).Draw(h.T, "before")
+		p.Before = rapid.Uint64Range(1, h.naive.last+1).Draw(h.T, "before")
 	case 2:
 		p.Keep = rapid.Uint64Range(1, 5).Draw(h.T, "keep")
 	}
 	_, err := h.stream.Purge(context.Background(), p)
 	h.must(err)
-	h.plain.purge(p)
+	h.naive.purge(p)
 }
 
 // again makes the stream anew from its store, where everything has to be as it was lived through.
 func (h *history) again(stop func()) {
 	h.must(h.stream.Barrier(context.Background()))
-	before := h.stream.Ledgers()
+	before := h.stream.AckSnapshots()
 	stop()
 	h.open()
-	h.stream = h.engine.Found()[0]
-	h.stream.Adopt(h.front)
-	if after := h.stream.Ledgers(); !maps.Equal(before, after) {
+	h.stream = h.engine.Recovered()[0]
+	h.stream.Adopt(h.frontend)
+	if after := h.stream.AckSnapshots(); !maps.Equal(before, after) {
 		h.Fatalf("the store makes %v out of %v", after, before)
 	}
-	maps.DeleteFunc(h.plain.consumers, func(_ string, c *plainConsumer) bool { return c.Volatile })
+	maps.DeleteFunc(h.naive.consumers, func(_ string, c *naiveConsumer) bool { return c.Volatile })
 	h.must(h.stream.Barrier(context.Background()))
-	h.plain.sweep()
+	h.naive.sweep()
 }
 
 // crash ends the engine where it stands.
 func (h *history) crash() {
-	h.power.cut.Store(true)
+	h.faults.cut.Store(true)
 	_ = h.engine.Close(context.Background())
 }
 
 func (h *history) check() {
 	h.must(h.stream.Barrier(context.Background()))
-	if state := h.stream.State(); state.Messages != uint64(len(h.plain.messages)) || state.First != h.plain.first() || state.Last != h.plain.last {
-		h.Fatalf("stream %+v, want %+v", state, h.plain.messages)
+	if state := h.stream.State(); state.Messages != uint64(len(h.naive.messages)) || state.First != h.naive.first() || state.Last != h.naive.last {
+		h.Fatalf("stream %+v, want %+v", state, h.naive.messages)
 	}
-	for name, c := range h.plain.consumers {
+	for name, c := range h.naive.consumers {
 		c.expire(h.now())
-		got, want := h.stream.Consumer(name).State(), h.plain.state(c)
+		got, want := h.stream.Consumer(name).State(), h.naive.state(c)
 		got.Patience, got.Scanned = time.Time{}, 0
 		if got != want {
 			h.Fatalf("%s is at\n%+v, want\n%+v", name, got, want)
 		}
 	}
-	for len(h.front.events) > 0 {
-		<-h.front.events
+	for len(h.frontend.events) > 0 {
+		<-h.frontend.events
 	}
-	for len(h.front.ready) > 0 {
-		<-h.front.ready
+	for len(h.frontend.ready) > 0 {
+		<-h.frontend.ready
 	}
 }
 
-// Whatever happens to a stream, it and its consumers are what the plain one is, also after they were read from the store.
+// Whatever happens to a stream, it and its consumers are what the naive one is, also after they were read from the store.
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -524,14 +524,14 @@ func TestHistories(t *testing.T) {
 			MaxMessages:   rapid.SampledFrom([]int64{0, 0, 20}).Draw(rt, "max messages"),
 			MaxPerSubject: rapid.SampledFrom([]int64{0, 0, 3}).Draw(rt, "max per subject"),
 		}
-		h := &history{T: rt, house: build(t, openStore(t, "memory", ""), settings), plain: &plainStream{settings: settings, consumers: make(map[string]*plainConsumer)}}
+		h := &history{T: rt, fixture: build(t, openStore(t, "memory", ""), settings), naive: &naiveStream{settings: settings, consumers: make(map[string]*naiveConsumer)}}
 		defer h.close()
 		h.add()
 		publish := func(*rapid.T) {
 			for range rapid.IntRange(1, 6).Draw(rt, "messages") {
 				subject := rapid.SampledFrom(subjects).Draw(rt, "subject")
-				h.house.publish(subject)
-				h.plain.publish(subject)
+				h.fixture.publish(subject)
+				h.naive.publish(subject)
 			}
 		}
 		rt.Repeat(map[string]func(*rapid.T){
@@ -550,16 +550,16 @@ func TestHistories(t *testing.T) {
 			"delete": func(*rapid.T) {
 				name, _, c := h.one()
 				h.must(c.Delete(context.Background()))
-				delete(h.plain.consumers, name)
-				h.plain.sweep()
+				delete(h.naive.consumers, name)
+				h.naive.sweep()
 			},
 			"remove": func(*rapid.T) {
-				if len(h.plain.messages) == 0 {
+				if len(h.naive.messages) == 0 {
 					rt.Skip("there is none")
 				}
-				m := rapid.SampledFrom(h.plain.messages).Draw(rt, "message")
+				m := rapid.SampledFrom(h.naive.messages).Draw(rt, "message")
 				h.must(h.stream.Remove(context.Background(), m.seq, false))
-				h.plain.remove(func(o plainMessage) bool { return o == m })
+				h.naive.remove(func(o naiveMessage) bool { return o == m })
 			},
 			"restart": func(*rapid.T) { h.again(h.close) },
 			"crash":   func(*rapid.T) { h.again(h.crash) },

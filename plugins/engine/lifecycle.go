@@ -5,46 +5,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ErrDeleted: the stream was deleted.
-var ErrDeleted = errors.New("stream was deleted")
-
-// Create makes a stream. The config is a document of the front's own that is kept with it.
-func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config []byte, f Front) (*Stream, error) {
-	id, first := newIdentity(), max(settings.FirstSequence, 1)
-	created := settings.Created
+// Create makes a stream, and returns when it is durable. The engine stores config for the frontend without reading it.
+func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config []byte, f Frontend) (*Stream, error) {
+	created, first := settings.Created, max(settings.FirstSequence, 1)
 	if settings.Created = (time.Time{}); created.IsZero() {
 		created = e.clock.Now()
 	}
-	s := &Stream{engine: e, id: id, name: n, created: created, front: f, contents: newContents(id)}
-	s.settings, s.config, s.index.aside = settings, config, s.aside
-	s.state = State{First: first, Last: first - 1}
-	if err := s.connect(ctx, settings.Store); err != nil {
+	s := newStream(e, layout.NewStreamID(), n, created)
+	s.frontend, s.settings, s.config, s.state = f, settings, config, State{First: first, Last: first - 1}
+	if err := s.store.open(ctx, s, settings.Store); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkSequence(first), s.checkStreamLocked(settings, config)); err != nil {
-		return nil, errors.Join(err, s.disconnect(ctx))
-	}
-	for which := messagesLog; which <= indexLog; which++ {
-		if err := e.stores.Place(s.id.log(byte(which)), settings.Store, n.label(byte(which))); err != nil {
-			return nil, errors.Join(err, s.disconnect(ctx))
-		}
-	}
-	s.mu.Lock()
-	st := s.openLocked()
-	st.others = s.createLogs(st.others)
-	s.documentLocked(st)
-	if first > 1 {
-		st.others = append(st.others, storage.Op{Kind: storage.TruncateBefore, Log: s.id.log(messagesLog), Seq: first})
-	}
-	s.submitted, s.noted = s.state, s.state.Last
-	if err := s.finishLocked(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("creating stream %q: %w", n.Stream, err), s.disconnect(ctx))
+	if err := s.create(ctx); err != nil {
+		return nil, errors.Join(err, s.store.close(ctx))
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -52,140 +33,181 @@ func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config [
 	return s, nil
 }
 
-// createLogs appends the operations that create the logs which every stream has.
-func (s *Stream) createLogs(ops []storage.Op) []storage.Op {
-	for which := messagesLog; which <= indexLog; which++ {
-		ops = append(ops, storage.Op{Kind: storage.Create, Log: s.id.log(byte(which)), Label: s.name.label(byte(which))})
-	}
-	return ops
-}
-
-// Update gives the stream other settings, and returns when they are durable. Lowered limits act at once. What a message counts for and the
-// first sequence stay those of the creation. If they name another store, the stream moves there while it serves.
-func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) error {
-	if settings.Store != "" && settings.Store != s.Settings().Store {
-		if err := s.engine.reachable(ctx, settings.Store); err != nil {
-			return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
-		}
-	}
-	s.mu.Lock()
-	if s.stopped != nil {
-		defer s.mu.Unlock()
-		return s.stopped
-	}
-	before := s.settings
-	settings.Overhead, settings.HeaderOverhead, settings.FirstSequence = before.Overhead, before.HeaderOverhead, before.FirstSequence
-	if err := s.checkStreamLocked(settings, config); err != nil {
-		s.mu.Unlock()
+// create writes the logs and the document of a new stream.
+func (s *Stream) create(ctx context.Context) error {
+	first := s.state.First
+	if err := cmp.Or(checkSequence(first), s.checkSettingsLocked(s.settings, s.config)); err != nil {
 		return err
 	}
-	if s.destination = settings.Store; settings.Store == s.place {
-		s.destination = ""
-	}
-	settings.Store = s.place
-	s.settings, s.config = settings, config
-	if settings.Duplicates > before.Duplicates { // ids whose time is over do not come back
-		upTo := max(s.engine.clock.Now().UnixNano(), s.state.LastTime) - int64(before.Duplicates)
-		s.ids.forget(upTo)
-		s.openLocked().noteForget(upTo)
-	}
-	if settings.Retention != before.Retention {
-		for _, c := range s.consumers.all {
-			c.attach()
+	for _, log := range layout.RequiredLogs {
+		if err := s.place(log, s.store.name); err != nil {
+			return err
 		}
-		s.sweepLocked(s.state.First)
-	}
-	lowered := settings.MaxPerSubject > 0 && (before.MaxPerSubject <= 0 || settings.MaxPerSubject < before.MaxPerSubject)
-	if lowered && !s.sealedLocked() {
-		s.index.subjects.each(func(number uint32) bool {
-			s.limitSubjectLocked(s.roomLocked(0), number)
-			return true
-		})
-	}
-	st := s.roomLocked(0)
-	s.trimLocked(st)
-	s.documentLocked(st)
-	if err := s.finishLocked(ctx); err != nil {
-		return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
 	}
 	s.mu.Lock()
-	s.relocateLocked()
-	s.mu.Unlock()
-	if settings.MaxAge != before.MaxAge || settings.Sealed != before.Sealed {
-		s.expire(ctx)
+	wb := s.writer.batchLocked()
+	wb.addOps(s.createLogOps(layout.RequiredLogs[:]...)...)
+	s.saveDocumentLocked(wb)
+	if first > 1 {
+		wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Messages), first))
+	}
+	s.writer.submitted, s.metadata.lastMessage = s.state, s.state.Last
+	if err := s.writer.commitAndUnlock(ctx); err != nil {
+		return fmt.Errorf("creating stream %q: %w", s.name.Stream, err)
 	}
 	return nil
 }
 
-// reachable tells why a stream cannot lie in a store.
-func (e *Engine) reachable(ctx context.Context, store string) error {
+// createLogOps returns the operations that create some of the stream's logs.
+func (s *Stream) createLogOps(logs ...layout.Log) (ops []storage.Op) {
+	for _, log := range logs {
+		ops = append(ops, storage.Op{Kind: storage.Create, Log: s.id.Log(log), Label: s.name.label(log)})
+	}
+	return ops
+}
+
+// place records in the catalogue that one of the stream's logs is in a store.
+func (s *Stream) place(log layout.Log, store string) error {
+	return s.engine.stores.Place(s.id.Log(log), store, s.name.label(log))
+}
+
+// Adopt attaches a frontend to a recovered stream and starts serving it. The messages that expired while it was not
+// served are removed before Adopt returns.
+func (s *Stream) Adopt(f Frontend) {
+	e := s.engine
+	s.mu.Lock()
+	s.frontend = f
+	if s.stopped != nil { // the store is read-only for now
+		s.recovery.startLocked()
+		s.mu.Unlock()
+		return
+	}
+	s.consumers.serveLocked()
+	s.mover.startLocked()
+	s.mu.Unlock()
+	s.expirer.run(e.ctx)
+	e.tasks.Go(func() { catchUpCheckpoints(e.ctx, s) })
+}
+
+// Update replaces the settings, and returns when they are durable. Lowered limits apply at once. Overhead,
+// HeaderOverhead and FirstSequence keep their values. If Store changes, the stream moves in the background.
+func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) error {
+	if settings.Store != "" && settings.Store != s.Settings().Store {
+		if err := s.engine.checkStore(ctx, settings.Store); err != nil {
+			return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
+		}
+	}
+	s.mu.Lock()
+	old := s.settings
+	settings.Overhead, settings.HeaderOverhead = old.Overhead, old.HeaderOverhead
+	settings.FirstSequence = old.FirstSequence
+	if err := cmp.Or(s.stopped, s.checkSettingsLocked(settings, config)); err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	if s.destination = settings.Store; settings.Store == s.store.name {
+		s.destination = ""
+	}
+	settings.Store = s.store.name
+	s.settings, s.config = settings, config
+	s.applySettingsLocked(&old)
+	if err := s.writer.commitAndUnlock(ctx); err != nil {
+		return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
+	}
+	s.mu.Lock()
+	s.mover.startLocked()
+	s.mu.Unlock()
+	if settings.MaxAge != old.MaxAge || settings.Sealed != old.Sealed {
+		s.expirer.run(ctx)
+	}
+	return nil
+}
+
+// applySettingsLocked brings the stream's contents in line with new settings, and saves these.
+func (s *Stream) applySettingsLocked(old *Settings) {
+	set, w := &s.settings, &s.writer
+	if set.Duplicates > old.Duplicates { // a longer window must not revive expired IDs
+		upTo := max(s.engine.now(), s.state.LastTime) - int64(old.Duplicates)
+		s.duplicates.Expire(upTo)
+		w.batchLocked().metadata.ExpireIDs(upTo)
+	}
+	if set.Retention != old.Retention {
+		s.consumers.retentionChangedLocked()
+	}
+	lowered := set.MaxPerSubject > 0 && (old.MaxPerSubject <= 0 || set.MaxPerSubject < old.MaxPerSubject)
+	if lowered && !s.sealedLocked() {
+		for id := range s.index.Subjects(index.NoSubject, nil) {
+			s.trimSubjectLocked(w.batchWithRoomLocked(0), id, set.MaxPerSubject)
+		}
+	}
+	wb := w.batchWithRoomLocked(0)
+	s.enforceLimitsLocked(wb)
+	s.saveDocumentLocked(wb)
+}
+
+// checkStore returns an error if a store cannot be opened.
+func (e *Engine) checkStore(ctx context.Context, store string) error {
 	session, err := e.stores.Open(ctx, store)
 	if err != nil {
 		return err
 	}
-	return closeSession(ctx, session)
+	return storeio.Close(ctx, session)
 }
 
-// Delete removes the stream with all it holds, and returns when that is durable. Its consumers are gone then.
+// Delete removes the stream with its messages and consumers, and returns when that is durable.
 func (s *Stream) Delete(ctx context.Context) error {
 	s.mu.Lock()
 	if s.stopped != nil {
 		defer s.mu.Unlock()
 		return s.stopped
 	}
-	s.submitLocked()
-	st := s.openLocked()
-	for which := messagesLog; which <= indexLog; which++ {
-		st.others = append(st.others, storage.Op{Kind: storage.Drop, Log: s.id.log(byte(which))})
+	s.writer.submitLocked()
+	wb := s.writer.batchLocked()
+	for _, log := range layout.RequiredLogs {
+		wb.addOps(storage.Op{Kind: storage.Drop, Log: s.id.Log(log)})
 	}
-	st.others = append(st.others, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: s.id.document()}})
-	if k := &s.checkpoints; k.phase == checkpointsKept || k.phase == checkpointsUnfit {
-		st.others = append(st.others, storage.Op{Kind: storage.Drop, Log: s.id.log(checkpointLog)})
+	wb.addOps(storeio.DeleteDocument(s.id.StreamKey()))
+	s.checkpoints.dropLocked(wb)
+	for c := range s.consumers.log.storedLocked {
+		wb.addOps(storeio.DeleteDocument(s.id.ConsumerKey(c.name)))
 	}
-	s.checkpoints.phase = checkpointsEnd
-	for _, c := range s.consumers.all {
-		if !c.settings.Volatile {
-			st.others = append(st.others, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: s.id.consumer(c.name)}})
-		}
-	}
-	left := make(chan error, 1)
-	st.after = append(st.after, func(err error) { s.deleted(err, left) })
-	s.submitLocked()
+	result := make(chan error, 1)
+	wb.onComplete(func(err error) { s.finishDelete(err, result) })
+	s.writer.submitLocked()
 	s.stopped = ErrDeleted
 	s.mu.Unlock()
-	_ = s.store.Sync(ctx) // what went wrong is told by the step
+	_ = s.store.Sync(ctx) // a failure is reported through result
 	select {
-	case err := <-left:
+	case err := <-result:
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("deleting stream %q: %w", s.name.Stream, ctx.Err())
 	}
 }
 
-// deleted is called when the store has dropped the stream, or why it has not.
-func (s *Stream) deleted(err error, left chan<- error) {
+// finishDelete handles the result of the batch that deletes the stream.
+func (s *Stream) finishDelete(err error, result chan<- error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		s.stopped = nil // it is taken up again now, as after any other failure
-		left <- fmt.Errorf("deleting stream %q: %w", s.name.Stream, err)
+		s.stopped = nil // recovery takes over, as after any other failed batch
+		result <- fmt.Errorf("deleting stream %q: %w", s.name.Stream, err)
 		return
 	}
-	for _, c := range slices.Clone(s.consumers.all) {
-		c.endLocked()
+	for _, c := range s.consumers.byName {
+		c.closeLocked()
 	}
-	s.engine.tasks.Go(func() { left <- s.leave() })
+	s.engine.tasks.Go(func() { result <- s.engine.unregister(s) })
 }
 
-// leave makes the engine forget the stream.
-func (s *Stream) leave() error {
-	e := s.engine
+// unregister removes a deleted stream from the engine and the catalogue.
+func (e *Engine) unregister(s *Stream) error {
 	e.mu.Lock()
 	delete(e.streams, s.id)
 	e.mu.Unlock()
-	errs := []error{s.disconnect(e.running)}
-	for which := messagesLog; which <= checkpointLog; which++ {
-		errs = append(errs, e.stores.Forget(s.id.log(byte(which))))
+	errs := []error{s.store.close(e.ctx)}
+	for log := layout.Messages; log <= layout.Checkpoints; log++ {
+		errs = append(errs, e.stores.Forget(s.id.Log(log)))
 	}
 	return errors.Join(errs...)
 }

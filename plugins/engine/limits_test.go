@@ -25,12 +25,12 @@ func (n narrow) Describe() storage.Description {
 func TestLimitsOfStore(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	stores := shelf{"main": openDriver(t, narrow{}, "{}")}
+	stores := storeSet{"main": openDriver(t, narrow{}, "{}")}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newTaker()
+	f := newEventFrontend()
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, nil, f)
 	if err != nil {
 		t.Fatal(err)
@@ -66,12 +66,12 @@ func TestLimitsOfStore(t *testing.T) {
 func TestDamagedMessageAtStart(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	stores := &power{shelf: shelf{"main": openStore(t, "memory", "")}}
+	stores := &faultyStores{storeSet: storeSet{"main": openStore(t, "memory", "")}}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFront()
+	f := newFrontend()
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, nil, f)
 	if err != nil {
 		t.Fatal(err)
@@ -82,11 +82,11 @@ func TestDamagedMessageAtStart(t *testing.T) {
 	if err := enginetest.Close(t, e, stores); err != nil {
 		t.Fatal(err)
 	}
-	stores.worn.Store(2)
+	stores.damaged.Store(2)
 	if e, err = engine.Open(ctx, engine.Options{Stores: stores}); err != nil {
 		t.Fatal(err)
 	}
-	if got := e.Found()[0].State(); got.Messages != 3 || got.Last != 4 {
+	if got := e.Recovered()[0].State(); got.Messages != 3 || got.Last != 4 {
 		t.Errorf("%+v", got)
 	}
 	if err := e.Close(ctx); err != nil {

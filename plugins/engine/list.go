@@ -1,98 +1,76 @@
 package engine
 
 import (
-	"context"
-	"fmt"
-	"time"
-
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// listed is how many subjects or gaps are listed before others may lock the stream.
-const listed = 1 << 12
+// listChunk is the number of subjects or gaps collected per lock acquisition.
+const listChunk = 1 << 12
 
-// Subjects visits the subjects that match a filter and have messages, with how many those are, in no order, until visit returns false. The name
-// is valid during the call. Subjects that come or go meanwhile may be left out.
+// Subjects visits the subjects that match a filter, with their message counts, in no particular order, until visit
+// returns false. The name is valid only during the call. Subjects that come or go meanwhile may be missed.
 func (s *Stream) Subjects(filter string, visit func(name []byte, count uint64) bool) {
-	var names []byte
-	var ends []int
-	var counts []uint64
 	s.mu.Lock()
 	x := s.index
-	f := x.filter([]string{filter})
+	f := x.NewFilter(filter)
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
-		f.drop()
-		s.mu.Unlock()
+		defer s.mu.Unlock()
+		f.Release()
 	}()
-	for number, last := uint32(1), false; !last; {
-		names, ends, counts = names[:0], ends[:0], counts[:0]
+	type item struct {
+		end   int // of the name in names
+		count uint64
+	}
+	var names []byte
+	var items []item
+	for next, more := index.NoSubject, true; more; {
+		names, items, more = names[:0], items[:0], false
 		s.mu.Lock()
-		all := x.subjects
-		for ; number <= all.made && len(ends) < listed; number++ {
-			e := all.entry(number)
-			if e.count == 0 || !f.wants(number) {
-				continue
+		for id := range x.Subjects(next, f) {
+			if next, more = id, len(items) == listChunk; more {
+				break
 			}
-			names = append(names, all.name(number)...)
-			ends = append(ends, len(names))
-			counts = append(counts, uint64(e.count))
+			names = append(names, x.Name(id)...)
+			items = append(items, item{len(names), uint64(x.CountOf(id))})
 		}
-		last = number > all.made
 		s.mu.Unlock()
 		start := 0
-		for i, end := range ends {
-			if !visit(names[start:end], counts[i]) {
+		for _, it := range items {
+			if !visit(names[start:it.end], it.count) {
 				return
 			}
-			start = end
+			start = it.end
 		}
 	}
 }
 
-// Gaps visits the ranges of sequences between the first and the last message that have no message, in order, until visit returns false.
+// Gaps visits, in order, the ranges of sequences without a message between the first and the last sequence, until
+// visit returns false.
 func (s *Stream) Gaps(visit func(storage.Range) bool) {
 	var gaps []storage.Range
-	for next, last := uint64(0), false; !last; {
+	for next, more := uint64(0), true; more; {
 		gaps = gaps[:0]
 		s.mu.Lock()
 		next = max(next, s.state.First)
-		for m := range s.index.messages(next, nil) {
-			if m.seq > next {
-				gaps = append(gaps, storage.Range{First: next, Last: m.seq - 1})
+		for m := range s.index.Messages(next, nil) {
+			if m.Seq > next {
+				gaps = append(gaps, storage.Range{First: next, Last: m.Seq - 1})
 			}
-			if next = m.seq + 1; len(gaps) == listed {
+			if next = m.Seq + 1; len(gaps) == listChunk {
 				break
 			}
 		}
-		if len(gaps) < listed {
-			last = true
-			if next <= s.state.Last {
-				gaps = append(gaps, storage.Range{First: next, Last: s.state.Last})
-			}
+		if more = len(gaps) == listChunk; !more && next <= s.state.Last {
+			gaps = append(gaps, storage.Range{First: next, Last: s.state.Last})
 		}
 		s.mu.Unlock()
-		for _, g := range gaps {
-			if !visit(g) {
+		for _, gap := range gaps {
+			if !visit(gap) {
 				return
 			}
 		}
 	}
-}
-
-// FirstTime is the time of the first message, zero if there is none.
-func (s *Stream) FirstTime(ctx context.Context) (time.Time, error) {
-	state := s.State()
-	if state.Messages == 0 {
-		return time.Time{}, nil
-	}
-	var f storage.Frame
-	if err := s.store.Read(ctx, &storage.Query{Log: s.id.log(messagesLog), From: state.First, MaxRecords: 1}, &f); err != nil {
-		return time.Time{}, fmt.Errorf("reading the first message of stream %q: %w", s.name.Stream, err)
-	}
-	if len(f.Records) == 0 {
-		return time.Time{}, nil
-	}
-	return time.Unix(0, f.Records[0].Time).UTC(), nil
 }

@@ -2,151 +2,188 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// load reads all that the store has of a stream, but for consumers. If there is no checkpoint that fits, that is every message.
-func (s *Stream) load(ctx context.Context) (contents, error) {
-	c, err := s.gather(ctx, true)
-	if !errors.Is(err, errCheckpoint) {
-		return c, err
+// reload replaces the stream's memory state, including its consumers, with what the store has.
+func (s *Stream) reload(ctx context.Context) error {
+	l := loader{stream: s}
+	err := l.load(ctx, true)
+	if errors.Is(err, checkpoint.ErrMismatch) {
+		s.logger().Warn("Checkpoint is unusable, reading all messages", "reason", err)
+		err = l.load(ctx, false)
+		l.checkpoints.phase = checkpointsInvalid
 	}
-	s.engine.log.Warn("All messages of a stream are read", "account", s.name.Account, "stream", s.name.Stream, "reason", err)
-	if c, err = s.gather(ctx, false); err == nil {
-		c.checkpoints.phase = checkpointsUnfit
-	}
-	return c, err
-}
-
-// gather is load with the help of checkpoints, or without it.
-func (s *Stream) gather(ctx context.Context, checkpointed bool) (contents, error) {
-	c := newContents(s.id)
-	kept, revision, err := s.readDocument(ctx)
 	if err != nil {
-		return c, err
+		return err
 	}
-	c.settings, c.config, c.revision = kept.Settings, kept.Config, revision
-	c.settings.Store, c.destination = s.place, kept.To
-	messages, err := s.logState(ctx, messagesLog)
-	if err != nil {
-		return c, err
-	}
-	s.noteLosses(&messages)
-	from := uint64(1)
-	if checkpointed {
-		if from, err = s.recall(ctx, &c, &messages); err != nil {
-			return c, err
-		}
-	}
-	if err := s.readMessages(ctx, &c, from); err != nil {
-		return c, err
-	}
-	c.state.Last = messages.Last
-	if err := s.loadDeltas(ctx, &c); err != nil {
-		return c, err
-	}
-	if c.state.Messages == 0 {
-		c.state.First = c.state.Last + 1
-	}
-	if c.checkpoints.phase == checkpointsKept && !c.fits(&messages) {
-		return c, errCheckpoint
-	}
-	return c, nil
-}
-
-// readMessages adds all messages from a sequence on. The first of them may be there already.
-func (s *Stream) readMessages(ctx context.Context, c *contents, from uint64) error {
-	var damage *storage.DamageError
-	err := storage.EachRecord(ctx, &s.store, s.id.log(messagesLog), storage.Range{First: from}, func(page []storage.Record) error {
-		for i := range page {
-			r, size := &page[i], sizeOf(&page[i])
-			if r.Seq > c.state.Last {
-				c.add(r, size)
-				continue
-			}
-			m, ok := c.index.get(r.Seq)
-			if !ok || m.size != size || string(c.index.subjects.name(m.subject)) != string(r.Subject) {
-				return fmt.Errorf("%w: message %d is another one", errCheckpoint, r.Seq)
-			}
-			c.state.LastTime = r.Time
-		}
-		return nil
-	})
-	if errors.As(err, &damage) && damage.Range.Last >= from { // the others are there nevertheless
-		s.engine.log.Error("Messages are lost: the store cannot read them", "account", s.name.Account, "stream", s.name.Stream,
-			"first", damage.Range.First, "last", damage.Range.Last, "error", err)
-		return s.readMessages(ctx, c, damage.Range.Last+1)
-	}
-	return err
-}
-
-// fits tells whether the messages are as many, and as large, as those in the store. The checkpoints know of all that were there when they were written, and
-// of those that have gone since; so whatever they might have missed shows here.
-func (c *contents) fits(messages *storage.LogState) bool {
-	bytes := uint64(0)
-	for m := range c.index.messages(0, nil) {
-		bytes += uint64(m.size &^ headerBit)
-	}
-	return c.state.Messages == messages.Count && (bytes == messages.Bytes || len(messages.Damage) > 0) && (messages.Count == 0 || c.state.First == messages.First) &&
-		c.state.Last >= c.checkpoints.upTo
-}
-
-// readDocument reads what the store has of the stream besides its logs.
-func (s *Stream) readDocument(ctx context.Context) (kept document, revision uint64, err error) {
-	key := s.id.document()
-	documents, err := s.store.Documents(ctx, key, append(s.id.document(), 0), 1)
-	if err != nil {
-		return kept, 0, err
-	}
-	if len(documents) == 0 {
-		return kept, 0, fmt.Errorf("there is no document %q", key)
-	}
-	if err := json.Unmarshal(documents[0].Value, &kept); err != nil {
-		return kept, 0, fmt.Errorf("document %q: %w", key, err)
-	}
-	s.spare.Store(&documents[0])
-	return kept, documents[0].Revision, nil
-}
-
-// logState tells how one of the stream's logs stands.
-func (s *Stream) logState(ctx context.Context, which byte) (storage.LogState, error) {
-	logs, err := s.store.Logs(ctx, s.id.log(which), 1)
-	if err != nil {
-		return storage.LogState{}, err
-	}
-	if len(logs) == 0 || logs[0].ID != s.id.log(which) {
-		return storage.LogState{}, fmt.Errorf("%w: %s", storage.ErrNoLog, s.name.label(which))
-	}
-	return logs[0].LogState, nil
-}
-
-// loadDeltas takes what the log of the index says.
-func (s *Stream) loadDeltas(ctx context.Context, c *contents) error {
-	return storage.EachRecord(ctx, &s.store, s.id.log(indexLog), storage.Range{First: 1}, func(page []storage.Record) error {
-		for i := range page {
-			c.deltas = page[i].Seq
-			c.logged += len(page[i].Payload)
-			if err := readDeltas(page[i].Payload, c.replay); err != nil {
-				return fmt.Errorf("record %d: %w", c.deltas, err)
-			}
-		}
-		return nil
-	})
-}
-
-// takeOver makes what was loaded what the stream knows, together with its consumers.
-func (s *Stream) takeOver(ctx context.Context, c contents) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.submitLocked() // what it has decided since it has stopped is refused
-	s.contents, s.submitted, s.aged = c, c.state, 0
-	s.index.aside = s.aside
-	s.settling.mu.Lock()
-	s.settling.committed, s.settling.position, s.settling.failed = c.state, s.position, nil
-	s.settling.mu.Unlock()
-	return s.rebuildConsumers(ctx)
+	s.writer.submitLocked() // changes made since the stream stopped are rejected
+	s.contents, s.writer.submitted, s.expirer.agedTo = l.contents, l.state, 0
+	s.writer.queue.Reset(l.state)
+	s.reader.tail.Clear()
+	s.reader.dropValuesLocked()
+	return s.consumers.loadLocked(ctx)
+}
+
+// loader builds a stream's contents from its store. It runs without the stream's lock and only reads the store.
+type loader struct {
+	stream *Stream
+	contents
+}
+
+// load reads the stream from scratch. Without useCheckpoints it reads every message.
+func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
+	s := l.stream
+	l.contents = newContents(s)
+	if err := l.readDocument(ctx); err != nil {
+		return err
+	}
+	messages, err := s.store.logState(ctx, s, layout.Messages)
+	if err != nil {
+		return err
+	}
+	if s.store.Losses.ObserveLog(&messages) {
+		s.logger().Error("Messages may be lost: the store was truncated", "after", messages.Cut.After)
+	}
+	from := uint64(1)
+	if useCheckpoints {
+		if from, err = l.readCheckpoints(ctx, &messages); err != nil {
+			return err
+		}
+	}
+	if err := l.readMessages(ctx, from); err != nil {
+		return err
+	}
+	l.state.Last = messages.Last
+	if err := l.readMetadata(ctx); err != nil {
+		return err
+	}
+	if l.state.Messages == 0 {
+		l.state.First = l.state.Last + 1
+	}
+	if l.checkpoints.phase == checkpointsActive && !l.matches(&messages) {
+		return checkpoint.ErrMismatch
+	}
+	return nil
+}
+
+func (l *loader) readDocument(ctx context.Context) error {
+	s := l.stream
+	documents, err := s.store.Documents(ctx, s.id.StreamKey(), append(s.id.StreamKey(), 0), 1)
+	if err != nil {
+		return err
+	}
+	if len(documents) == 0 {
+		return fmt.Errorf("document %q is missing", s.id.StreamKey())
+	}
+	document, err := decodeDocument[streamDocument](&documents[0])
+	if err != nil {
+		return err
+	}
+	s.document.Store(&documents[0])
+	l.settings, l.config, l.revision = document.Settings, document.Config, documents[0].Revision
+	l.settings.Store, l.destination = s.store.name, document.Destination
+	return nil
+}
+
+// eachRecord visits the records of one of the stream's logs from a sequence on, and stops at the first error.
+func (s *Stream) eachRecord(ctx context.Context, log layout.Log, from uint64, visit func(*storage.Record) error) error {
+	records := storage.Range{First: from}
+	return storage.EachRecord(ctx, &s.store, s.id.Log(log), records, func(page []storage.Record) error {
+		for i := range page {
+			if err := visit(&page[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// readCheckpoints restores the index from the checkpoint log, if there is one. It returns the sequence from which the
+// messages must be read. That is the last restored one, whose record supplies its time and verifies the checkpoint.
+func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState) (from uint64, err error) {
+	s := l.stream
+	state, err := s.store.logState(ctx, s, layout.Checkpoints)
+	switch {
+	case errors.Is(err, storage.ErrNoLog):
+		return 1, nil
+	case err != nil:
+		return 0, fmt.Errorf("%w: %w", checkpoint.ErrMismatch, err)
+	case state.Cut != nil && state.Cut.Acknowledged || len(state.Damage) > 0:
+		// An unacknowledged cut is harmless: the message log ends with the same batch.
+		return 0, fmt.Errorf("%w: the log is damaged", checkpoint.ErrMismatch)
+	}
+	reader := checkpoint.NewReader(state.Last, messages.Last)
+	if err := s.eachRecord(ctx, layout.Checkpoints, 1, reader.Read); err != nil {
+		return 0, fmt.Errorf("%w: %w", checkpoint.ErrMismatch, err)
+	}
+	if l.checkpoints.log, err = reader.Restore(l.index, messages.First); err != nil {
+		return 0, err
+	}
+	l.checkpoints.phase = checkpointsActive
+	for m := range l.index.Messages(0, nil) {
+		l.countMessage(m.Seq, m.Size)
+	}
+	if l.state.Messages == 0 {
+		return l.checkpoints.log.Covered() + 1, nil
+	}
+	return l.state.Last, nil
+}
+
+// readMessages indexes the messages from a sequence on, and skips damaged ones. It verifies those that a checkpoint
+// has already supplied.
+func (l *loader) readMessages(ctx context.Context, from uint64) error {
+	for {
+		err := l.stream.eachRecord(ctx, layout.Messages, from, l.readMessage)
+		var damage *storage.DamageError
+		if !errors.As(err, &damage) || damage.Range.Last < from {
+			return err
+		}
+		l.stream.logger().Error("Messages are lost: the store cannot read them",
+			"first", damage.Range.First, "last", damage.Range.Last, "error", err)
+		from = damage.Range.Last + 1
+	}
+}
+
+func (l *loader) readMessage(r *storage.Record) error {
+	if r.Seq > l.state.Last {
+		l.addMessage(r, sizeOf(r))
+		return nil
+	}
+	m, ok := l.index.Get(r.Seq)
+	if !ok || m.Size != sizeOf(r) || string(l.index.Name(m.Subject)) != string(r.Subject) {
+		return fmt.Errorf("%w: message %d differs", checkpoint.ErrMismatch, r.Seq)
+	}
+	l.state.LastTime = r.Time
+	return nil
+}
+
+func (l *loader) readMetadata(ctx context.Context) error {
+	return l.stream.eachRecord(ctx, layout.Metadata, 1, func(r *storage.Record) error {
+		l.metadata.lastRecord = r.Seq
+		l.metadata.bytes += len(r.Payload)
+		if err := metalog.Decode(r.Payload, l.replayMetadata); err != nil {
+			return fmt.Errorf("record %d: %w", r.Seq, err)
+		}
+		return nil
+	})
+}
+
+// matches compares the index with the totals of the message log. A checkpoint lists every message that existed when
+// it was written, so a removal that it has missed shows in the totals.
+func (l *loader) matches(messages *storage.LogState) bool {
+	bytes := uint64(0)
+	for m := range l.index.Messages(0, nil) {
+		bytes += uint64(m.Size.Bytes())
+	}
+	return l.state.Messages == messages.Count && (bytes == messages.Bytes || len(messages.Damage) > 0) &&
+		(messages.Count == 0 || l.state.First == messages.First) && l.state.Last >= l.checkpoints.log.Covered()
 }

@@ -1,37 +1,30 @@
 package engine
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 
-// Lookup says which messages are wanted.
+// Lookup is a query for Stream.Get.
 type Lookup struct {
 	Select  Selection
-	Filters []string // subjects, with wildcards; none: all
+	Filters []string // subject patterns; none: all subjects
 	Seq     uint64
-	Since   time.Time // From: the first message that is not older, instead of Seq
-	// UpTo has LatestOfEach answer as the stream was when this was its last message, Before as it was before a time; the
-	// zero values: as it is.
+	Since   time.Time // if set, replaces Seq with the first sequence at or after this time
+	// UpTo makes LatestOfEach ignore the messages above a sequence, and Before those at or after a time.
 	UpTo   uint64
 	Before time.Time
-	// Subjects, if above 0, has LatestOfEach fail with ErrTooMany if there are more.
+	// Subjects, if positive, makes LatestOfEach fail with ErrTooMany if more subjects match.
 	Subjects int
-	Messages int // the most in one page; 0: one
-	Bytes    int // the page ends with the message that makes it so large, by subjects, headers and bodies; 0: any
-	Count    bool
-	// Now has a page that nobody may know of yet fail with ErrNotYet, instead of waiting for the store.
+	Messages int  // maximum number of messages in the page; 0 means 1
+	Bytes    int  // the page ends with the message that brings it to this size; 0: no limit
+	Count    bool // From: set LookupResult.Left
+	// Now makes Get fail with ErrNotYet where it would wait for a commit.
 	Now bool
-}
-
-// LastOf is the sequence of the last message with a subject, durable or not; 0 if there is none.
-func (s *Stream) LastOf(subject []byte) uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lastOfLocked(subject, nil)
 }
 
 // Selection is the kind of a lookup.
@@ -40,110 +33,91 @@ type Selection uint8
 // The selections.
 const (
 	Exactly      Selection = iota // the message Seq
-	From                          // the first ones from Seq on
-	Latest                        // the last one
-	LatestOfEach                  // the last one of each subject, from Seq on and in that order
+	From                          // the first messages at or above Seq
+	Latest                        // the last message
+	LatestOfEach                  // the last message of each subject, in sequence order, at or above Seq
 )
 
-// Found tells about a page besides its records.
-type Found struct {
-	Left     uint64 // how many more messages there are behind it; only if Lookup.Count is set, and for LatestOfEach
-	UpTo     uint64 // LatestOfEach: the last message of the stream as it answered
-	Subjects int    // LatestOfEach: how many there are, those below Seq included
+// LookupResult describes the page that a lookup returned.
+type LookupResult struct {
+	Left     uint64 // matching messages after the page; set for LatestOfEach, and for From with Lookup.Count
+	UpTo     uint64 // LatestOfEach: the highest sequence that was considered
+	Subjects int    // LatestOfEach: the number of matching subjects, including those below Lookup.Seq
 }
 
-// Why there are no messages.
-var (
-	ErrNotFound = errors.New("no message found") // there is none of that kind
-	ErrTooMany  = errors.New("too many results")
-	ErrNotYet   = errors.New("not durable yet")
-)
+// maxPageMessages caps Lookup.Messages.
+const maxPageMessages = 1 << 12
 
-// mostLookup is how many messages are looked up for one page.
-const mostLookup = 1 << 12
+var literalLastLookup = fastpath.Enabled("literal-last-lookup")
 
-// find lists the sequences of a page, without more than the page can have.
-func (q *Lookup) find(x *index, last uint64) (seqs []uint64, found Found, err error) {
+// find returns the sequences of the page that a lookup selects. last is the stream's last sequence.
+func (q *Lookup) find(x *index.Index, last uint64) (seqs []uint64, result LookupResult, err error) {
 	if q.Select == Exactly {
-		if _, ok := x.get(q.Seq); ok {
+		if x.Contains(q.Seq) {
 			seqs = []uint64{q.Seq}
 		}
-		return seqs, found, nil
+		return seqs, result, nil
 	}
-	if q.Select == Latest && len(q.Filters) == 1 && !subject.HasWildcard(q.Filters[0]) {
-		// No filter: the set that it is has a bit for each subject that there is.
-		if seq := x.lastOf([]byte(q.Filters[0])); seq != 0 {
-			seqs = []uint64{seq}
-		}
-		return seqs, found, nil
+	if q.Select == Latest && literalLastLookup && len(q.Filters) == 1 && !subject.HasWildcard(q.Filters[0]) {
+		return nonZero(x.LastOf([]byte(q.Filters[0]))), result, nil // a key-value get needs no filter
 	}
-	f := x.filter(q.Filters)
-	defer f.drop()
+	f := x.NewFilter(q.Filters...)
+	defer f.Release()
 	switch q.Select {
 	case From:
-		seqs = q.row(x, f)
-		if q.Count && len(seqs) > 0 {
-			found.Left = x.matching(seqs[len(seqs)-1]+1, f)
-		}
+		seqs, result = q.findFrom(x, f)
 	case Latest:
-		if seq := x.previous(last, f); seq != 0 {
-			seqs = []uint64{seq}
-		}
+		seqs = nonZero(x.Previous(last, f))
 	case LatestOfEach:
-		found.UpTo = last
-		if q.UpTo != 0 {
-			found.UpTo = min(last, q.UpTo)
-		}
-		if seqs = x.latest(f, found.UpTo); q.Subjects > 0 && len(seqs) > q.Subjects {
-			return nil, found, ErrTooMany
-		}
-		found.Subjects = len(seqs)
-		first, _ := slices.BinarySearch(seqs, q.Seq)
-		seqs = seqs[first:]
-		n := q.fit(x, seqs)
-		found.Left = uint64(len(seqs) - n)
-		seqs = seqs[:n]
+		return q.findLatestOfEach(x, f, last)
 	}
-	return seqs, found, nil
+	return seqs, result, nil
 }
 
-// row lists the first messages from Seq on.
-func (q *Lookup) row(x *index, f *filter) (seqs []uint64) {
+// nonZero returns a list of seq alone, or an empty list for 0.
+func nonZero(seq uint64) []uint64 {
+	if seq == 0 {
+		return nil
+	}
+	return []uint64{seq}
+}
+
+// pageFull reports whether a page of this size is complete.
+func (q *Lookup) pageFull(messages, bytes int) bool {
+	return messages >= min(q.Messages, maxPageMessages) || q.Bytes > 0 && bytes >= q.Bytes
+}
+
+func (q *Lookup) findFrom(x *index.Index, f *index.Filter) (seqs []uint64, result LookupResult) {
 	bytes := 0
-	for m := range x.messages(q.Seq, f) {
-		seqs = append(seqs, m.seq)
-		if bytes += int(m.size &^ headerBit); len(seqs) >= min(q.Messages, mostLookup) || q.Bytes > 0 && bytes >= q.Bytes {
+	for m := range x.Messages(q.Seq, f) {
+		seqs = append(seqs, m.Seq)
+		if bytes += m.Size.Bytes(); q.pageFull(len(seqs), bytes) {
 			break
 		}
 	}
-	return seqs
-}
-
-// fit tells how many of the messages make a page.
-func (q *Lookup) fit(x *index, seqs []uint64) int {
-	bytes := 0
-	for i, seq := range seqs {
-		m, _ := x.get(seq)
-		if bytes += int(m.size &^ headerBit); i+1 >= min(q.Messages, mostLookup) || q.Bytes > 0 && bytes >= q.Bytes {
-			return i + 1
-		}
+	if q.Count && len(seqs) > 0 {
+		result.Left = x.Count(seqs[len(seqs)-1]+1, f)
 	}
-	return len(seqs)
+	return seqs, result
 }
 
-// latest lists the last message of each subject that a filter wants, none above a sequence.
-func (x *index) latest(f *filter, upTo uint64) (seqs []uint64) {
-	x.each(f, func(number uint32) {
-		e := x.subjects.entry(number)
-		seq := e.last
-		for seq > upTo {
-			p, _ := x.rows.find(seq)
-			seq = x.before(p)
-		}
-		if seq != 0 {
-			seqs = append(seqs, seq)
-		}
-	})
-	slices.Sort(seqs)
-	return seqs
+func (q *Lookup) findLatestOfEach(x *index.Index, f *index.Filter, last uint64) ([]uint64, LookupResult, error) {
+	result := LookupResult{UpTo: last}
+	if q.UpTo != 0 {
+		result.UpTo = min(last, q.UpTo)
+	}
+	seqs := x.LastPerSubject(result.UpTo, f)
+	if q.Subjects > 0 && len(seqs) > q.Subjects {
+		return nil, result, ErrTooMany
+	}
+	result.Subjects = len(seqs)
+	first, _ := slices.BinarySearch(seqs, q.Seq)
+	seqs = seqs[first:]
+	n := 0
+	for bytes := 0; n < len(seqs) && (n == 0 || !q.pageFull(n, bytes)); n++ {
+		m, _ := x.Get(seqs[n])
+		bytes += m.Size.Bytes()
+	}
+	result.Left = uint64(len(seqs) - n)
+	return seqs[:n], result, nil
 }

@@ -1,144 +1,133 @@
 package engine
 
 import (
-	"errors"
-	"fmt"
 	"math"
 	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Message is one that is to be appended.
+// Message is a message to append to a stream.
 type Message struct {
 	Subject, Header, Body []byte
-	Reply                 []byte // the front's
-	Tag                   any    // the front's
-	ID                    []byte // for duplicates; empty: none
-	// Seq and Time (nanoseconds since 1970) are given by those who copy another stream. 0: the next, and now.
+	Reply                 []byte // for the frontend; the engine ignores it
+	Tag                   any    // likewise
+	ID                    []byte // for deduplication; empty: none
+	// Seq and Time, in Unix nanoseconds, are set by a mirror or a restore. 0 means the next sequence, and now.
 	Seq  uint64
 	Time int64
-	TTL  time.Duration // 0: none of its own; Never
-	// Rollup says what the message takes the place of.
+	TTL  time.Duration // 0: none; see also Never
+	// Rollup selects earlier messages to remove when this one is stored.
 	Rollup Rollup
-	// Replaces is a subject whose messages go when this one is stored; empty: none.
+	// Replaces, if not empty, is a literal subject whose messages are removed when this one is stored.
 	Replaces []byte
 	Expect   Expect
-	Chain    *Chain // that the message belongs to; nil: none
-	// Bookmark, if not nil, says which message of another stream this is a copy of.
-	Bookmark *Bookmark
-	// Deriver, if not nil, makes header and body of the message.
+	Chain    *Chain // nil: none
+	// Bookmark, if not nil, is the message's position in the upstream stream that it was copied from.
+	Bookmark *SourceOffset
+	// Deriver, if not nil, computes the header and the body.
 	Deriver Deriver
-	// Refusals are what the front has against the message, each raised at its stage if nothing
-	// before it speaks against the message.
+	// Refusals are errors that the frontend found. Each rejects the message at its stage, unless an earlier check has.
 	Refusals [Stages]error
-	// Outcome is valid when the batch is settled.
+	// Outcome is valid once the batch is handed to Frontend.Settled.
 	Outcome Outcome
 }
 
-// Chain joins messages of which none is stored behind one that was refused. It belongs to the stream that they are appended to.
+// size returns the total length of subject, header and body.
+func (m *Message) size() int { return len(m.Subject) + len(m.Header) + len(m.Body) }
+
+// record returns the message as a record of the message log. The time is in Unix nanoseconds.
+func (m *Message) record(seq uint64, at int64) storage.Record {
+	return storage.Record{Seq: seq, Time: at, Subject: m.Subject, Header: m.Header, Payload: m.Body}
+}
+
+func sizeOf(r *storage.Record) index.Size { return index.NewSize(r.Size(), len(r.Header) > 0) }
+
+// Chain links messages that must be stored without gaps: after one is rejected, the later ones fail with ErrChain.
+// A Chain must be used with one stream only.
 type Chain struct{ broken bool }
 
-// Deriver makes messages of those that they come after. It is called with the stream locked, as [Front] says.
+// Deriver computes a message from its predecessor, as a counter does. It is called with the stream locked, so it must
+// be quick and must not call the stream.
 type Deriver interface {
-	// Derive gives a message its header and body when little speaks against it any more. last is the sequence of the last message with the same
-	// subject, 0 if there is none, and seq its own.
+	// Derive sets the header and body of a message that has passed most checks. last is the previous sequence of its
+	// subject, or 0, and seq is its own.
 	Derive(m *Message, last, seq uint64) error
-	// Forget tells that a message with a subject was not stored after Derive.
+	// Forget reports that a message on subject was rejected after Derive.
 	Forget(subject []byte)
 }
 
-func (m *Message) size() int { return len(m.Subject) + len(m.Header) + len(m.Body) }
-
-// Never is the TTL of a message that does not expire, whatever the maximal age is.
+// Never is the TTL of a message that does not expire, not even by the stream's MaxAge.
 const Never time.Duration = math.MaxInt64
 
-// Rollup says which messages one takes the place of.
+// Rollup selects the messages that a new one replaces.
 type Rollup uint8
 
-// The rollups.
+// The kinds of rollup.
 const (
 	RollupNone      Rollup = iota
-	RollupOfSubject        // of all with its subject
-	RollupOfAll            // of all in the stream
+	RollupOfSubject        // all messages with the same subject
+	RollupOfAll            // all messages of the stream
 )
 
-// Expect are conditions on the stream as the message finds it. Which of them hold is said by Which.
+// Expect holds conditions that the stream must meet for a message to be stored. Which selects the ones that apply.
 type Expect struct {
 	Which         Expectation
-	Last          uint64 // the sequence of the last message
-	LastOfSubject uint64 // that of the last with the same subject, 0 if there is none
-	Filter        []byte // LastOfSubject is about subjects that match it instead
-	LastID        []byte // the id of the last message, empty if it had none
+	Last          uint64 // the stream's last sequence
+	LastOfSubject uint64 // the last sequence of the message's subject; 0: it has no messages
+	Filter        []byte // if set, LastOfSubject refers to the subjects that match it
+	LastID        []byte // the ID of the last message; empty: it had none
 }
 
-// Expectation is a set of the members of [Expect].
+// Expectation is a set of the conditions in [Expect].
 type Expectation uint8
 
-// The expectations.
+// The conditions.
 const (
 	ExpectLast Expectation = 1 << iota
 	ExpectLastOfSubject
 	ExpectLastID
 )
 
-// Stage is when a refusal is raised. The checks of the stream come between.
+// Stage is a point between the stream's own checks of a message. See Message.Refusals.
 type Stage int
 
-// The stages.
+// The stages, in order.
 const (
-	OnArrival       Stage = iota // before any check of the stream
+	OnArrival       Stage = iota // before all checks
 	AfterSequences               // after the expected sequences
-	AfterDuplicates              // after duplicates and the expected last id
-	AfterInterest                // after messages that nobody wants have gone, and Front.Admit
+	AfterDuplicates              // after deduplication and the expected last ID
+	AfterInterest                // after the interest check and Frontend.Admit
 	Stages
 )
 
-// Outcome is what became of a message.
+// Outcome is the result of appending a message.
 type Outcome struct {
-	Seq       uint64 // its own, or that of the message it is a duplicate of
+	Seq       uint64 // the message's sequence, or the original's if it is a duplicate
 	Duplicate bool
-	Err       error // why it was not stored
-	// The time of a message that was stored, in nanoseconds since 1970, and the sequence of the one before it with the same
-	// subject, 0 if there was none.
+	Err       error // why it was rejected
+	// Time, in Unix nanoseconds, and Previous, the preceding sequence of the same subject or 0, are set only if the
+	// message was stored.
 	Time     int64
 	Previous uint64
 }
 
-// Why a message is not stored.
-var (
-	ErrMaxMessages   = errors.New("maximum messages exceeded")
-	ErrMaxBytes      = errors.New("maximum bytes exceeded")
-	ErrMaxPerSubject = errors.New("maximum messages per subject exceeded")
-	// ErrSequence: a given sequence is not above the last, or a bookmark not behind the one there is. The stream has had the message, so no chain breaks.
-	ErrSequence = errors.New("sequence is not above the last")
-	// ErrChain: another message was refused, without which this one is not to be stored.
-	ErrChain = errors.New("a message that it belongs to was refused")
-)
-
-// LastSequenceError says that another sequence was expected.
-type LastSequenceError struct{ Last uint64 }
-
-func (e *LastSequenceError) Error() string { return fmt.Sprintf("wrong last sequence: %d", e.Last) }
-
-// LastIDError says that the last message was expected to have another id.
-type LastIDError struct{ Last string }
-
-func (e *LastIDError) Error() string { return "wrong last msg ID: " + e.Last }
-
-// Batch is messages on their way into a stream, with the memory they lie in. It belongs to the front until Append and
-// from Settled on.
+// Batch is a list of messages to append, with the memory that holds them. The stream owns it from Append until
+// Frontend.Settled.
 type Batch struct {
 	Messages []Message
-	// Whole: all of the messages are stored, at once, or none of them. The last one tells then why, and the others ErrChain.
-	// Their sequences, times, chains and bookmarks are not looked at.
+	// Whole makes the batch atomic: either all messages are stored or none. On failure the last message has the reason
+	// and the others ErrChain. Seq, Time, Chain and Bookmark of the messages are ignored.
 	Whole  bool
-	space  []byte // what is left of the memory
+	free   []byte // the unused end of memory
 	memory []byte
 }
 
-// Add copies the parts of a message into the batch. The result is valid until the next Add.
+// Add copies a message into the batch. The result is valid until the next Add.
 func (b *Batch) Add(subject, header, body, reply []byte) *Message {
 	if n := len(b.Messages); n < cap(b.Messages) {
-		b.Messages = b.Messages[:n+1] // clear since Reset
+		b.Messages = b.Messages[:n+1] // zeroed by Reset
 	} else {
 		b.Messages = append(b.Messages, Message{})
 	}
@@ -147,31 +136,39 @@ func (b *Batch) Add(subject, header, body, reply []byte) *Message {
 	return m
 }
 
-// Keep copies bytes into the memory of the batch; what is empty stays nil.
+// Keep copies bytes into the batch's memory. It returns nil for an empty slice.
 func (b *Batch) Keep(bytes []byte) []byte {
 	if len(bytes) == 0 {
 		return nil
 	}
-	if len(b.space) < len(bytes) {
-		// Messages may lie in the old memory: it is left to them.
-		b.memory = make([]byte, max(2*len(b.memory), 1<<10, len(bytes)))
-		b.space = b.memory
+	if len(b.free) < len(bytes) {
+		b.memory = make([]byte, max(2*len(b.memory), 1<<10, len(bytes))) // earlier messages keep the old memory
+		b.free = b.memory
 	}
-	kept := b.space[:len(bytes):len(bytes)]
-	b.space = b.space[len(bytes):]
+	kept := b.free[:len(bytes):len(bytes)]
+	b.free = b.free[len(bytes):]
 	copy(kept, bytes)
 	return kept
 }
 
-// mostKept is how much memory a batch keeps for its next use.
-const mostKept = 1 << 20
+// maxReusedBatchBytes is the most memory that a Batch keeps across Reset.
+const maxReusedBatchBytes = 1 << 20
 
-// Reset empties the batch for its next use.
+// Reset empties the batch for reuse.
 func (b *Batch) Reset() {
 	clear(b.Messages)
 	b.Messages, b.Whole = b.Messages[:0], false
-	if len(b.memory) > mostKept {
+	if len(b.memory) > maxReusedBatchBytes {
 		b.memory = nil
 	}
-	b.space = b.memory
+	b.free = b.memory
+}
+
+// fail sets err as the outcome of every message that was not already rejected.
+func (b *Batch) fail(err error) {
+	for i := range b.Messages {
+		if o := &b.Messages[i].Outcome; o.Err == nil {
+			*o = Outcome{Err: err}
+		}
+	}
 }

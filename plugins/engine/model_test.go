@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/test/enginetest"
 )
 
-// plain is a stream as one would write it down without a thought for speed.
-type plain struct {
+// naive is a stream as one would write it down without a thought for speed.
+type naive struct {
 	set      engine.Settings
 	messages []storage.Record
 	last     uint64
@@ -24,7 +24,7 @@ type plain struct {
 	lastID   string
 }
 
-func (p *plain) bytes(r *storage.Record) int64 {
+func (p *naive) bytes(r *storage.Record) int64 {
 	size := int64(r.Size() + p.set.Overhead)
 	if len(r.Header) > 0 {
 		size += int64(p.set.HeaderOverhead)
@@ -32,7 +32,7 @@ func (p *plain) bytes(r *storage.Record) int64 {
 	return size
 }
 
-func (p *plain) state() engine.State {
+func (p *naive) state() engine.State {
 	s := engine.State{Messages: uint64(len(p.messages)), First: p.last + 1, Last: p.last}
 	subjects := make(map[string]bool)
 	for i := range p.messages {
@@ -47,7 +47,7 @@ func (p *plain) state() engine.State {
 }
 
 // remove removes the oldest messages that are so, leaving some of the newest of them.
-func (p *plain) remove(is func(*storage.Record) bool, leave int) (removed int) {
+func (p *naive) remove(is func(*storage.Record) bool, leave int) (removed int) {
 	matching := 0
 	for i := range p.messages {
 		if is(&p.messages[i]) {
@@ -71,7 +71,7 @@ func matching(pattern string) func(*storage.Record) bool {
 }
 
 // limit applies the limits.
-func (p *plain) limit() {
+func (p *naive) limit() {
 	if p.set.MaxPerSubject > 0 {
 		names := make(map[string]bool)
 		for i := range p.messages {
@@ -93,7 +93,7 @@ func (p *plain) limit() {
 }
 
 // full tells what speaks against a message if new ones are discarded.
-func (p *plain) full(r *storage.Record, rollup engine.Rollup) error {
+func (p *naive) full(r *storage.Record, rollup engine.Rollup) error {
 	var same []storage.Record
 	for _, other := range p.messages {
 		if string(other.Subject) == string(r.Subject) {
@@ -115,7 +115,7 @@ func (p *plain) full(r *storage.Record, rollup engine.Rollup) error {
 	return nil
 }
 
-func (p *plain) append(m *engine.Message) engine.Outcome {
+func (p *naive) append(m *engine.Message) engine.Outcome {
 	last := uint64(0)
 	for i := range p.messages {
 		if string(p.messages[i].Subject) == string(m.Subject) {
@@ -156,7 +156,7 @@ func (p *plain) append(m *engine.Message) engine.Outcome {
 	return engine.Outcome{Seq: r.Seq, Previous: last}
 }
 
-func (p *plain) purge(q engine.Purge) uint64 {
+func (p *naive) purge(q engine.Purge) uint64 {
 	is := all
 	if q.Filter != "" {
 		is = matching(q.Filter)
@@ -205,19 +205,19 @@ func drawMessage(t *rapid.T, last uint64) engine.Message {
 	return m
 }
 
-// Whatever is done to a stream, it holds what a plain list of messages would, and is the same after a restart.
+// Whatever is done to a stream, it holds what a naive list of messages would, and is the same after a restart.
 func TestModel(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	outer := t
 	rapid.Check(t, func(t *rapid.T) {
-		stores := shelf{"main": openStore(outer, "memory", "")}
+		stores := storeSet{"main": openStore(outer, "memory", "")}
 		e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := newFront()
-		p := &plain{set: drawSettings(t), ids: make(map[string]uint64)}
+		f := newFrontend()
+		p := &naive{set: drawSettings(t), ids: make(map[string]uint64)}
 		s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, p.set, nil, f)
 		if err != nil {
 			t.Fatal(err)
@@ -226,7 +226,7 @@ func TestModel(t *testing.T) {
 			if e, err = engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed()); err != nil {
 				t.Fatal(err)
 			}
-			s = e.Found()[0]
+			s = e.Recovered()[0]
 			s.Adopt(f)
 		}
 		t.Repeat(map[string]func(*rapid.T){
@@ -295,7 +295,7 @@ func TestModel(t *testing.T) {
 	})
 }
 
-func compare(t *rapid.T, s *engine.Stream, p *plain) {
+func compare(t *rapid.T, s *engine.Stream, p *naive) {
 	state := s.State()
 	state.LastTime = 0
 	if want := p.state(); state != want {

@@ -5,228 +5,231 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// A stream moves to another store while it serves: what it holds is copied, with what comes and goes meanwhile, until little is left. Then it is locked for a moment, gets
-// the rest and all that it knows besides, and the catalogue says that it lies there. Whatever happens before that, it is where it was; after it, the old
-// copy is worth nothing. Each of the stores has a document that tells that there may be such a copy.
-
-// move is a stream on its way to another store.
-type move struct {
-	stream *Stream
-	to     string
-	target Session
-	number uint64 // of the last batch in the target
-	copied uint64 // messages up to here are there
-
-	compress bool // as the settings said at the beginning
-
-	old       Session // of the store that the stream has left
-	oldNumber uint64
-}
+// A stream moves to another store while it keeps serving. Its messages are copied in passes, each with the appends and
+// removals that happened during the previous one. When little is left, the stream is locked, the rest is written
+// together with the metadata and consumers, and the catalogue is pointed at the new store. That update of the
+// catalogue is the commit point: before it the old copy is authoritative, and after it the new one. Both stores carry
+// a marker document during the move, so that the next start can delete whichever copy is stale.
 
 const (
-	fewLeft      = 1 << 12 // messages that are copied while others wait
-	mostPasses   = 20      // over what came meanwhile, before they wait for more than that
-	longestPause = 5 * time.Minute
+	finalPassMessages = 1 << 12 // a pass that copies no more than this is followed by the switch
+	maxMovePasses     = 20      // then the switch happens however much is left
+	maxMoveRetryDelay = 5 * time.Minute
 )
 
-// errElsewhere: the move is given up, since the stream is to lie somewhere else, or is gone.
-var errElsewhere = errors.New("stream is not to be moved any more")
+var (
+	errMoveCancelled  = errors.New("move was cancelled")
+	errVolatileTarget = errors.New("the stream must survive a restart, but the target store is volatile")
+)
 
-// relocate brings the stream to the store that its settings name, however often that has to be tried.
-func (s *Stream) relocate() {
-	e := s.engine
-	log := e.log.With("account", s.name.Account, "stream", s.name.Stream)
-	for wait := firstWait; ; wait = min(4*wait, longestPause) {
+// mover moves a stream to its destination store in the background.
+type mover struct {
+	stream   *Stream
+	running  bool            // a goroutine is in run
+	tracking bool            // a copy is in progress, so removals are collected
+	removed  []storage.Range // since the last takeRemovalsLocked
+}
+
+// startLocked starts moving the stream if it has a destination and no move is running.
+func (mv *mover) startLocked() {
+	if s := mv.stream; s.destination != "" && s.destination != s.store.name && !mv.running {
+		mv.running = true
+		s.engine.tasks.Go(mv.run)
+	}
+}
+
+// run retries until the stream is in its destination store, or is deleted or closed.
+func (mv *mover) run() {
+	s, e := mv.stream, mv.stream.engine
+	for delay := minRetryDelay; ; delay = min(4*delay, maxMoveRetryDelay) {
 		s.mu.Lock()
 		to := s.destination
-		if to == "" || to == s.place || errors.Is(s.stopped, ErrDeleted) || errors.Is(s.stopped, ErrClosed) {
-			s.moving = false
+		if to == "" || to == s.store.name || errors.Is(s.stopped, ErrDeleted) || errors.Is(s.stopped, ErrClosed) {
+			mv.running = false
 			s.mu.Unlock()
 			return
 		}
 		s.mu.Unlock()
-		err := s.moveTo(e.running, to)
+		err := mv.attempt(e.ctx, to)
 		if err == nil {
-			log.Info("Stream was moved to another store", "store", to)
+			s.logger().Info("Stream was moved to another store", "store", to)
 			continue
 		}
-		if !errors.Is(err, errElsewhere) && e.running.Err() == nil {
-			log.Warn("Stream stays in its store for now", "store", to, "error", err)
+		if !errors.Is(err, errMoveCancelled) && e.ctx.Err() == nil {
+			s.logger().Warn("Failed to move stream, will retry", "store", to, "error", err)
 		}
-		again, release := e.clock.After(wait)
-		select {
-		case <-again:
-		case <-e.running.Done():
-		}
-		release()
-		if e.running.Err() != nil {
+		if !e.sleep(delay) {
 			return
 		}
 	}
 }
 
-// relocateLocked begins that, unless it is under way.
-func (s *Stream) relocateLocked() {
-	if s.destination != "" && s.destination != s.place && !s.moving {
-		s.moving = true
-		s.engine.tasks.Go(s.relocate)
-	}
-}
-
-// moveTo tries it once.
-func (s *Stream) moveTo(ctx context.Context, to string) error {
-	target, err := s.engine.stores.Open(ctx, to)
+// attempt tries the move once, and deletes the copy that is stale afterwards.
+func (mv *mover) attempt(ctx context.Context, to string) error {
+	s := mv.stream
+	opened, err := s.engine.stores.Open(ctx, to)
 	if err != nil {
 		return err
 	}
-	m := &move{stream: s, to: to, target: target, compress: s.Settings().Compress}
-	if err = cmp.Or(target.Opening.Unwritable, s.checkTarget(&target)); err == nil {
+	m := &move{stream: s, to: to, opened: opened, target: numbered(&opened), compress: s.Settings().Compress}
+	if err = cmp.Or(opened.Opening.Unwritable, m.checkTarget()); err == nil {
 		err = m.run(ctx)
 	}
 	s.mu.Lock()
-	s.departed = nil
+	mv.tracking, mv.removed = false, nil
 	s.mu.Unlock()
 	if err != nil {
-		return errors.Join(err, discard(ctx, &m.target, s.id, &m.number), closeSession(ctx, target))
+		return errors.Join(err, m.target.Discard(ctx, s.id), storeio.Close(ctx, opened))
 	}
-	if err := errors.Join(discard(ctx, &m.old, s.id, &m.oldNumber), closeSession(ctx, m.old)); err != nil {
-		s.engine.log.Warn("The old copy of a stream stays until the next start", "stream", s.name.Stream, "error", err)
+	if err := errors.Join(m.source.Discard(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
+		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
-	s.checkpoint(ctx)
+	catchUpCheckpoints(ctx, s)
+	return nil
+}
+
+// trackRemovalsLocked records the removals of a write batch, if a copy is in progress.
+func (mv *mover) trackRemovalsLocked(removed []storage.Range) {
+	if mv.tracking {
+		mv.removed = append(mv.removed, removed...)
+	}
+}
+
+// takeRemovalsLocked returns the operations that repeat, in the copy, the removals since the last call.
+func (mv *mover) takeRemovalsLocked() (ops []storage.Op) {
+	log := mv.stream.id.Log(layout.Messages)
+	if len(mv.removed) > 0 {
+		sortRanges(mv.removed)
+		ops = append(ops, storage.Op{Kind: storage.Remove, Log: log, Ranges: mv.removed})
+	}
+	mv.removed = nil
+	return append(ops, storeio.TruncateBefore(log, mv.stream.state.First))
+}
+
+// move is one attempt to move a stream.
+type move struct {
+	stream   *Stream
+	to       string          // name of the target store
+	opened   Session         // of the target store
+	target   storeio.Session // writes to opened
+	source   storeio.Session // the stream's former session, after the switch
+	copied   uint64          // the target has the messages up to this sequence
+	compress bool
+}
+
+// checkTarget refuses a move that would make a durable stream volatile. The frontend checks that when the move is
+// requested, but the name may stand for another store by the time it is carried out.
+func (m *move) checkTarget() error {
+	s := m.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	frontend, ok := s.frontend.(durableFrontend)
+	if ok && s.store.persistent && m.opened.Description.Capabilities&storage.Persistent == 0 && frontend.Durable() {
+		return errVolatileTarget
+	}
 	return nil
 }
 
 func (m *move) run(ctx context.Context) error {
 	s := m.stream
-	if err := discard(ctx, &m.target, s.id, &m.number); err != nil {
+	if err := m.begin(ctx); err != nil {
 		return err
 	}
-	if err := m.do(ctx, s.createLogs([]storage.Op{m.mark()})...); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	if s.destination != m.to {
-		s.mu.Unlock()
-		return errElsewhere
-	}
-	s.departed = &departed{}
-	st := s.openLocked()
-	st.others = append(st.others, m.mark())
-	s.submitLocked()
-	s.mu.Unlock()
-	for range mostPasses {
-		if err := s.Barrier(ctx); err != nil { // what went until now is not read below
+	for range maxMovePasses {
+		if err := s.Barrier(ctx); err != nil { // so that the pass does not copy messages whose removal is in flight
 			return err
 		}
-		upTo := s.State().Last
-		left := upTo - m.copied
-		if err := m.copyUpTo(ctx, upTo); err != nil {
+		last := s.State().Last
+		behind := last - m.copied
+		if err := m.copyMessages(ctx, last); err != nil {
 			return err
 		}
 		s.mu.Lock()
-		gone := s.goneLocked()
+		removals := s.mover.takeRemovalsLocked()
 		s.mu.Unlock()
-		if err := m.do(ctx, gone...); err != nil {
+		if err := m.target.Apply(ctx, removals...); err != nil {
 			return err
 		}
-		if left <= fewLeft {
+		if behind <= finalPassMessages {
 			break
 		}
 	}
-	return m.finish(ctx)
+	return m.switchStores(ctx)
 }
 
-// mark is the document that says that the store may have a copy of the stream that is none.
-func (m *move) mark() storage.Op {
-	return storage.Op{Kind: storage.Put, Document: storage.Document{Key: m.stream.id.mark(), Revision: 1}}
-}
-
-// departed are the messages that have left a stream since it began to move.
-type departed struct{ ranges []storage.Range }
-
-// goneLocked are the operations that remove what has left the stream since the last call.
-func (s *Stream) goneLocked() (ops []storage.Op) {
-	log := s.id.log(messagesLog)
-	if gone := s.departed.ranges; len(gone) > 0 {
-		slices.SortFunc(gone, func(a, b storage.Range) int { return cmp.Compare(a.First, b.First) })
-		ops = append(ops, storage.Op{Kind: storage.Remove, Log: log, Ranges: gone})
-	}
-	s.departed.ranges = nil
-	return append(ops, storage.Op{Kind: storage.TruncateBefore, Log: log, Seq: s.state.First})
-}
-
-// do has the target apply operations, and returns when that is durable.
-func (m *move) do(ctx context.Context, ops ...storage.Op) error {
-	return apply(ctx, &m.target, &m.number, ops)
-}
-
-// apply is one batch of a session.
-func apply(ctx context.Context, session *Session, number *uint64, ops []storage.Op) error {
-	if len(ops) == 0 {
-		return nil
-	}
-	settled := make(chan error, 1)
-	batch := storage.Batch{Epoch: session.Opening.Epoch, Number: *number + 1, Ops: ops}
-	for {
-		err := session.Submit(&batch, func(err error) { settled <- err })
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, storage.ErrBusy) {
-			return err
-		}
-		if err := session.Sync(ctx); err != nil {
-			return err
-		}
-	}
-	*number++
-	_ = session.Sync(ctx) // what went wrong is told by the batch
-	return <-settled
-}
-
-// copyUpTo copies messages up to a sequence, and looks whether they have arrived as they are.
-func (m *move) copyUpTo(ctx context.Context, upTo uint64) error {
+// begin creates empty logs in the target, writes the marker to both stores, and starts tracking removals.
+func (m *move) begin(ctx context.Context) error {
 	s := m.stream
-	if upTo <= m.copied {
-		return nil
+	marker := storage.Op{Kind: storage.Put, Document: storage.Document{Key: s.id.MoveKey(), Revision: 1}}
+	if err := m.target.Discard(ctx, s.id); err != nil {
+		return err
 	}
-	log := s.id.log(messagesLog)
-	var there storage.Frame
-	err := storage.EachRecord(ctx, &s.store, log, storage.Range{First: m.copied + 1, Last: upTo}, func(page []storage.Record) error {
-		if err := m.do(ctx, storage.Op{Kind: storage.Append, Log: log, Records: page, Compress: m.compress}); err != nil {
-			return err
-		}
-		for len(page) > 0 {
-			q := storage.Query{Log: log, From: page[0].Seq, To: page[len(page)-1].Seq, Fields: storage.AllFields}
-			if err := m.target.Read(ctx, &q, &there); err != nil {
-				return err
-			}
-			for i := range there.Records {
-				if i == len(page) || there.Records[i].Seq != page[i].Seq || there.Records[i].Sum != storage.RecordSum(&page[i]) {
-					return fmt.Errorf("message %d has not arrived as it was", there.Records[i].Seq)
-				}
-			}
-			if len(there.Records) == 0 {
-				return fmt.Errorf("message %d has not arrived", page[0].Seq)
-			}
-			page = page[len(there.Records):]
-		}
-		return nil
-	})
-	if err == nil {
-		m.copied = upTo
+	ops := append([]storage.Op{marker}, s.createLogOps(layout.RequiredLogs[:]...)...)
+	if err := m.target.Apply(ctx, ops...); err != nil {
+		return err
 	}
-	return err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.destination != m.to {
+		return errMoveCancelled
+	}
+	s.mover.tracking = true
+	s.writer.batchLocked().addOps(marker)
+	s.writer.submitLocked()
+	return nil
 }
 
-// finish gives the target what is left while everybody waits, and has the stream lie there.
-func (m *move) finish(ctx context.Context) error {
+// copyMessages copies the messages up to last, and verifies the copies.
+func (m *move) copyMessages(ctx context.Context, last uint64) error {
+	if last <= m.copied {
+		return nil
+	}
+	s, log := m.stream, m.stream.id.Log(layout.Messages)
+	var scratch storage.Frame
+	copyPage := func(page []storage.Record) error {
+		op := storage.Op{Kind: storage.Append, Log: log, Records: page, Compress: m.compress}
+		if err := m.target.Apply(ctx, op); err != nil {
+			return err
+		}
+		return m.verify(ctx, page, &scratch)
+	}
+	missing := storage.Range{First: m.copied + 1, Last: last}
+	if err := storage.EachRecord(ctx, &s.store, log, missing, copyPage); err != nil {
+		return err
+	}
+	m.copied = last
+	return nil
+}
+
+// verify reads records back from the target and compares their checksums.
+func (m *move) verify(ctx context.Context, want []storage.Record, got *storage.Frame) error {
+	log := m.stream.id.Log(layout.Messages)
+	for ; len(want) > 0; want = want[len(got.Records):] {
+		q := storage.Query{Log: log, From: want[0].Seq, To: want[len(want)-1].Seq, Fields: storage.AllFields}
+		if err := m.target.Read(ctx, &q, got); err != nil {
+			return err
+		}
+		if len(got.Records) == 0 {
+			return fmt.Errorf("message %d is missing from the copy", want[0].Seq)
+		}
+		for i := range got.Records {
+			if r := &got.Records[i]; i == len(want) || r.Seq != want[i].Seq || r.Sum != storage.RecordSum(&want[i]) {
+				return fmt.Errorf("the copy of message %d differs from the original", r.Seq)
+			}
+		}
+	}
+	return nil
+}
+
+// switchStores completes the copy with the stream locked, and makes the target the stream's store.
+func (m *move) switchStores(ctx context.Context) error {
 	s := m.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,128 +239,90 @@ func (m *move) finish(ctx context.Context) error {
 	if err := m.copyRestLocked(ctx); err != nil {
 		return err
 	}
-	old, number := Session{Store: s.store.Store, Opening: storage.Opening{Epoch: s.epoch}}, s.number
-	if err := s.store.change(m.target.Store, func() error { return m.commitLocked(ctx) }); err != nil {
-		s.stopped = fmt.Errorf("%w: moving to store %q: %w", ErrStopped, m.to, err) // it has forgotten what it had written where
-		s.resuming = true
-		s.engine.tasks.Go(s.resume)
+	source := s.store.Session
+	if err := s.store.Switch(&m.target, func() error { return m.commitLocked(ctx) }); err != nil {
+		// The positions in the consumer and metadata logs now describe the target, so the stream must be reloaded.
+		s.stopped = fmt.Errorf("%w: moving to store %q: %w", ErrStopped, m.to, err)
+		s.recovery.startLocked()
 		return err
 	}
-	s.sit(m.to, &m.target, m.number)
-	s.checkpoints, s.index.subjects.named = checkpoints{}, nil
-	for which := consumersLog; which <= indexLog; which++ {
-		if err := s.engine.stores.Place(s.id.log(byte(which)), m.to, s.name.label(byte(which))); err != nil {
-			s.engine.log.Warn("The catalogue of logs is behind", "stream", s.name.Stream, "error", err)
+	m.source = source
+	s.store.describe(s.engine, m.to, &m.opened)
+	s.checkpoints.restartLocked()
+	for _, log := range [...]layout.Log{layout.Consumers, layout.Metadata} {
+		if err := s.place(log, m.to); err != nil {
+			s.logger().Warn("Failed to update the catalogue of logs", "error", err)
 		}
 	}
-	m.old, m.oldNumber = old, number
 	return nil
 }
 
-// drainLocked waits until the store has done all that was decided. Those who wait for it may be told later: that takes the lock.
+// drainLocked waits until the source store has written all changes. Their callbacks may still be outstanding, because
+// they need the stream's lock.
 func (m *move) drainLocked(ctx context.Context) error {
 	s := m.stream
-	for {
-		if s.stopped != nil || s.destination != m.to {
-			return errElsewhere
-		}
-		s.submitLocked()
-		if len(s.busy) == 0 {
-			if err := s.store.Sync(ctx); err != nil {
+	for s.stopped == nil && s.destination == m.to {
+		s.writer.submitLocked()
+		if len(s.writer.backlog) == 0 {
+			if err := s.store.Sync(ctx); err != nil || s.writer.queue.Stored() {
 				return err
 			}
-			if s.settling.idle() {
-				return nil
-			}
 		}
-		s.mu.Unlock() // somebody presses them on, or the stream is about to stop
+		s.mu.Unlock() // lets the backlog drain, or the stream stop
 		err := s.Barrier(ctx)
 		s.mu.Lock()
 		if err != nil {
 			return err
 		}
 	}
+	return errMoveCancelled
 }
 
-// idle tells whether the store has done all that it was given.
-func (w *settling) idle() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.failed == nil && !slices.ContainsFunc(w.steps, func(st *step) bool { return !st.finished || st.err != nil })
-}
-
-// copyRestLocked makes the messages in the target the same as those in the store.
+// copyRestLocked makes the target's messages equal to the source's, and compares their totals.
 func (m *move) copyRestLocked(ctx context.Context) error {
 	s := m.stream
-	if err := m.copyUpTo(ctx, s.state.Last); err != nil {
+	if err := m.copyMessages(ctx, s.state.Last); err != nil {
 		return err
 	}
-	if err := m.do(ctx, s.goneLocked()...); err != nil {
+	if err := m.target.Apply(ctx, s.mover.takeRemovalsLocked()...); err != nil {
 		return err
 	}
-	log := s.id.log(messagesLog)
-	here, err := s.store.Logs(ctx, log, 1)
+	log := s.id.Log(layout.Messages)
+	source, err := s.store.Logs(ctx, log, 1)
 	if err != nil {
 		return err
 	}
-	there, err := m.target.Logs(ctx, log, 1)
+	target, err := m.target.Logs(ctx, log, 1)
 	if err != nil {
 		return err
 	}
-	if a, b := &here[0], &there[0]; a.ID != b.ID || a.Count != b.Count || a.Bytes != b.Bytes {
-		return fmt.Errorf("the copy has %d messages of %d bytes, the stream %d of %d", b.Count, b.Bytes, a.Count, a.Bytes)
+	if a, b := &source[0], &target[0]; a.ID != b.ID || a.Count != b.Count || a.Bytes != b.Bytes {
+		return fmt.Errorf("the copy has %d messages of %d bytes, the stream %d of %d",
+			b.Count, b.Bytes, a.Count, a.Bytes)
 	}
 	return nil
 }
 
-// commitLocked writes what the stream knows besides its messages, all of it in one batch, and has the catalogue say where the stream lies.
+// commitLocked writes the metadata, consumers and documents to the target in one batch, and updates the catalogue.
 func (m *move) commitLocked(ctx context.Context) error {
 	s := m.stream
 	s.settings.Store, s.destination = m.to, ""
-	st := s.openLocked()
-	s.pictureLocked(st)
-	for _, c := range s.consumers.all {
+	wb := newWriteBatch(s)
+	defer wb.recycle()
+	s.snapshotMetadata(&wb.metadata)
+	for _, c := range s.consumers.sortedLocked() {
 		if !c.settings.Volatile {
-			c.writeLocked(st)
-			c.documentLocked(st)
+			s.consumers.log.saveLocked(wb, c)
 		}
 	}
-	s.documentLocked(st)
-	s.open = nil
-	st.state = s.state
-	st.prepare(s.state.First, storage.Durable)
-	err := m.do(ctx, st.batch.Ops...)
-	for _, tell := range st.after {
-		tell(err)
+	s.saveDocumentLocked(wb)
+	wb.buildLocked(s.state.First, storage.Durable)
+	err := m.target.Apply(ctx, wb.batch.Ops...)
+	for _, callback := range wb.callbacks {
+		callback(err)
 	}
-	st.retire()
 	if err != nil {
 		return err
 	}
-	return s.engine.stores.Place(s.id.log(messagesLog), m.to, s.name.label(messagesLog))
-}
-
-// discard removes all that a session's store has of a stream.
-func discard(ctx context.Context, session *Session, id identity, number *uint64) error {
-	logs, err := session.Logs(ctx, id.log(0), checkpointLog+1)
-	if err != nil {
-		return err
-	}
-	var ops []storage.Op
-	for _, l := range logs {
-		if identity(l.ID[:len(id)]) == id {
-			ops = append(ops, storage.Op{Kind: storage.Drop, Log: l.ID})
-		}
-	}
-	documents, err := documentsFrom(ctx, session, id.consumer(""))
-	if err != nil {
-		return err
-	}
-	for i := range documents {
-		ops = append(ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: documents[i].Key}})
-	}
-	for _, key := range [][]byte{id.document(), id.mark()} { // they need not be there
-		ops = append(ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: key}})
-	}
-	return apply(ctx, session, number, ops)
+	return s.place(layout.Messages, m.to)
 }

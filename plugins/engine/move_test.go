@@ -15,14 +15,14 @@ import (
 
 // catalogued is stores with a catalogue. They take no more batches after a number of them.
 type catalogued struct {
-	shelf
+	storeSet
 	mu    sync.Mutex
 	where map[storage.LogID]string
 	left  atomic.Int64
 }
 
 func newCatalogued(t *testing.T) *catalogued {
-	c := &catalogued{shelf: shelf{"main": openStore(t, "memory", ""), "other": openStore(t, "memory", "")}, where: make(map[storage.LogID]string)}
+	c := &catalogued{storeSet: storeSet{"main": openStore(t, "memory", ""), "other": openStore(t, "memory", "")}, where: make(map[storage.LogID]string)}
 	c.left.Store(1 << 40)
 	return c
 }
@@ -46,7 +46,7 @@ func (c *catalogued) Where(id storage.LogID) string {
 }
 
 func (c *catalogued) Open(ctx context.Context, name string) (engine.Session, error) {
-	s, err := c.shelf.Open(ctx, name)
+	s, err := c.storeSet.Open(ctx, name)
 	s.Store = &cataloguedStore{s.Store, c}
 	return s, err
 }
@@ -74,7 +74,7 @@ func (s *cataloguedStore) Reopen(ctx context.Context) (storage.Opening, error) {
 func (c *catalogued) logs(t *testing.T) map[string]int {
 	t.Helper()
 	all := make(map[string]int)
-	for name, s := range c.shelf {
+	for name, s := range c.storeSet {
 		logs, err := s.Logs(context.Background(), storage.LogID{}, 100)
 		if err != nil {
 			t.Fatal(err)
@@ -93,7 +93,7 @@ func TestMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFront()
+	f := newFrontend()
 	settings := engine.Settings{Store: "main", MaxPerSubject: 20, Duplicates: time.Hour}
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, settings, nil, f)
 	if err != nil {
@@ -107,14 +107,14 @@ func TestMove(t *testing.T) {
 	taken := uint64(0)
 	work := func() {
 		seq := f.publish(t, s, fmt.Sprint("a.", s.State().Last%7), "body")
-		if err := c.Take(ctx, 10, &page); err != nil {
+		if err := c.Fetch(ctx, 10, &page); err != nil {
 			t.Fatal(err)
 		}
 		for _, d := range page.Deliveries {
 			if taken++; d.Seq != taken || d.Attempts != 1 {
 				t.Fatalf("message %d comes for the %dth time, want %d", d.Seq, d.Attempts, taken)
 			}
-			c.Settle(engine.Answer{Seq: d.Seq}, nil)
+			c.Acknowledge(engine.Acknowledgement{Seq: d.Seq}, nil)
 		}
 		if taken != seq {
 			t.Fatalf("%d were taken after %d", taken, seq)
@@ -159,7 +159,7 @@ func TestInterruptedMoves(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := newFront()
+		f := newFrontend()
 		s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, engine.Settings{Store: "main"}, nil, f)
 		if err != nil {
 			t.Fatal(err)
@@ -181,10 +181,10 @@ func TestInterruptedMoves(t *testing.T) {
 		if e, err = engine.Open(ctx, engine.Options{Stores: stores}); err != nil {
 			t.Fatal(err)
 		}
-		if found := e.Found(); len(found) != 1 || found[0].State() != want || found[0].Consumer("c") == nil {
+		if found := e.Recovered(); len(found) != 1 || found[0].State() != want || found[0].Consumer("c") == nil {
 			t.Fatalf("cut off after %d batches: %d streams", after, len(found))
 		}
-		s = e.Found()[0]
+		s = e.Recovered()[0]
 		places[s.Settings().Store] = true
 		if logs := stores.logs(t); logs["main"]+logs["other"] != 3 {
 			t.Errorf("cut off after %d batches: logs %v", after, logs)

@@ -15,8 +15,8 @@ import (
 )
 
 // onDisk is a store of the file driver on a disk that can lose power.
-func onDisk(t testing.TB, d *faulty.Disk) shelf {
-	return shelf{"main": openDriver(t, file.Driver{Disk: d}, `{"dir": "d", "journal_size": "64k", "segment_size": "16k", "reserve": 0}`)}
+func onDisk(t testing.TB, d *faulty.Disk) storeSet {
+	return storeSet{"main": openDriver(t, file.Driver{Disk: d}, `{"dir": "d", "journal_size": "64k", "segment_size": "16k", "reserve": 0}`)}
 }
 
 // answers are the messages that a client has acknowledged, and those of which it knows that they are.
@@ -59,7 +59,7 @@ func losePower(t *testing.T, retention engine.Retention, random *rand.Rand) {
 	var pending []uint64
 	for turn := range 60 {
 		h.publish("a", "b")
-		for _, m := range h.take(c, random.IntN(4)+1).Deliveries {
+		for _, m := range h.fetch(c, random.IntN(4)+1).Deliveries {
 			pending = append(pending, m.Seq)
 		}
 		for range random.IntN(3) {
@@ -73,7 +73,7 @@ func losePower(t *testing.T, retention engine.Retention, random *rand.Rand) {
 			said.given[seq] = true
 			said.mu.Unlock()
 			if random.IntN(2) == 0 {
-				c.Settle(engine.Answer{Seq: seq}, nil)
+				c.Acknowledge(engine.Acknowledgement{Seq: seq}, nil)
 				if random.IntN(2) == 0 {
 					h.clock.Advance(time.Second) // what waits for company goes alone
 					time.Sleep(time.Millisecond) // time for that; the test does not depend on it
@@ -81,7 +81,7 @@ func losePower(t *testing.T, retention engine.Retention, random *rand.Rand) {
 			}
 			if random.IntN(2) == 0 { // perhaps for the second time
 				told := make(chan bool, 1)
-				c.Settle(engine.Answer{Seq: seq}, said.confirm(seq, told))
+				c.Acknowledge(engine.Acknowledgement{Seq: seq}, said.confirm(seq, told))
 				if random.IntN(2) == 0 {
 					<-told
 				}
@@ -99,16 +99,16 @@ func losePower(t *testing.T, retention engine.Retention, random *rand.Rand) {
 // survives looks at what a loss of power has left.
 func survives(t *testing.T, left *faulty.Disk, published uint64, given, confirmed map[uint64]bool) {
 	t.Helper()
-	h := &house{TB: t, clock: clocktest.New(), stores: onDisk(t, left), front: newTaker()}
+	h := &fixture{TB: t, clock: clocktest.New(), stores: onDisk(t, left), frontend: newEventFrontend()}
 	h.open()
 	defer h.close()
-	h.stream = h.engine.Found()[0]
-	h.stream.Adopt(h.front)
+	h.stream = h.engine.Recovered()[0]
+	h.stream.Adopt(h.frontend)
 	h.clock.Advance(2 * time.Hour)
 	c := h.stream.Consumer("c")
 	came := make(map[uint64]bool)
 	for {
-		page := h.take(c, 100)
+		page := h.fetch(c, 100)
 		for _, m := range page.Deliveries {
 			if confirmed[m.Seq] {
 				t.Errorf("%d was acknowledged for sure, and comes again", m.Seq)

@@ -4,85 +4,245 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/plugins/engine/internal/cache"
+	"github.com/trellismq/trellis/plugins/engine/internal/commit"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Get reads a page of messages into a frame. It fails with ErrNotFound if there is none. What it tells is durable.
-func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (Found, error) {
-	q, err := s.atTimes(ctx, q)
+// Get reads a page of messages into f. It fails with ErrNotFound if none matches. The result reflects only committed
+// changes, so Get may wait for the store.
+func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupResult, error) {
+	r := &s.reader
+	q, err := r.resolveTimes(ctx, q)
 	if err != nil {
-		return Found{}, err
+		return LookupResult{}, err
 	}
 	for {
 		s.mu.Lock()
-		seqs, found, err := q.find(s.index, s.state.Last)
-		w, kept := s.visibleLocked(seqs), s.recentLocked(q, seqs)
+		seqs, result, err := q.find(s.index, s.state.Last)
+		visible, values := r.watchVisibleLocked(seqs), r.valuesLocked(q, seqs)
 		s.mu.Unlock()
-		if err == nil && q.Now && w.settled != nil {
+		if err == nil && q.Now && !visible.Committed() {
 			err = ErrNotYet
 		}
 		if err == nil {
-			err = s.await(ctx, w)
+			err = visible.Wait(ctx, &s.store)
 		}
 		if err != nil {
-			return found, err
+			return result, err
 		}
 		if len(seqs) == 0 {
-			return found, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
+			return result, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
 		}
-		if err := s.readFound(ctx, seqs, kept, f); err != nil || len(f.Records) > 0 {
-			if f.More {
-				next, _ := slices.BinarySearch(seqs, f.Records[len(f.Records)-1].Seq+1)
-				found.Left += uint64(len(seqs) - next)
-			}
-			return found, err
+		if err := r.readCached(ctx, seqs, values, f); err != nil {
+			return result, err
 		}
-		// All of them were removed meanwhile.
+		if len(f.Records) == 0 {
+			continue // all of them were removed meanwhile
+		}
+		if f.More {
+			read, _ := slices.BinarySearch(seqs, f.Records[len(f.Records)-1].Seq+1)
+			result.Left += uint64(len(seqs) - read)
+		}
+		return result, nil
 	}
 }
 
-// readFound reads what a lookup has found, which may be kept or have to be.
-func (s *Stream) readFound(ctx context.Context, seqs []uint64, kept *recent, f *storage.Frame) error {
-	if kept != nil && kept.read(seqs[0], f) {
+// LastOf returns the last sequence of a literal subject, committed or not, or 0 if it has no messages.
+func (s *Stream) LastOf(subject []byte) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.index.LastOf(subject)
+}
+
+// FirstTime returns the time of the first message, or the zero time if the stream is empty.
+func (s *Stream) FirstTime(ctx context.Context) (time.Time, error) {
+	state := s.State()
+	if state.Messages == 0 {
+		return time.Time{}, nil
+	}
+	first, ok, err := s.reader.timeFrom(ctx, state.First, 0)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("reading the first message of stream %q: %w", s.name.Stream, err)
+	}
+	if !ok {
+		return time.Time{}, nil
+	}
+	return time.Unix(0, first.Time).UTC(), nil
+}
+
+// reader reads a stream's messages from its caches or its store.
+type reader struct {
+	stream   *Stream
+	tail     cache.Tail    // filled only while consumers are listening
+	tailGrew bool          // since the last ageTailLocked
+	values   *cache.Values // nil until needed
+}
+
+// read reads the messages seqs from the store, as many as fit one page. Some may have been removed.
+func (r *reader) read(ctx context.Context, seqs []uint64, f *storage.Frame) error {
+	q := storage.Query{Log: r.stream.id.Log(layout.Messages), Fields: storage.AllFields}
+	if first, last := seqs[0], seqs[len(seqs)-1]; last-first == uint64(len(seqs)-1) && slices.IsSorted(seqs) {
+		q.From, q.To = first, last
+	} else {
+		q.Seqs = seqs
+	}
+	return r.stream.store.Read(ctx, &q, f)
+}
+
+// readCached is read through a value cache, which may be nil.
+func (r *reader) readCached(ctx context.Context, seqs []uint64, values *cache.Values, f *storage.Frame) error {
+	if values != nil && values.Read(seqs[0], f) {
 		return nil
 	}
-	err := s.readAll(ctx, seqs, f)
-	if kept != nil && err == nil && len(f.Records) == 1 {
-		kept.keep(&f.Records[0])
+	err := r.read(ctx, seqs, f)
+	if values != nil && err == nil && len(f.Records) == 1 {
+		values.Add(&f.Records[0])
 	}
 	return err
 }
 
-// atTimes puts sequences in the place of times.
-func (s *Stream) atTimes(ctx context.Context, q *Lookup) (*Lookup, error) {
+var valueCache = fastpath.Enabled("value-cache")
+
+// valuesLocked returns the cache for the result of a lookup, or nil if it is not worth caching.
+func (r *reader) valuesLocked(q *Lookup, seqs []uint64) *cache.Values {
+	s := r.stream
+	if q.Select != Latest || len(seqs) != 1 || !s.store.persistent || !valueCache {
+		return nil
+	}
+	if r.values == nil {
+		r.values = cache.NewValues(&s.engine.valueBudget, s.engine.wheel)
+	}
+	return r.values
+}
+
+func (r *reader) dropValuesLocked() {
+	if r.values != nil {
+		r.values.Close()
+		r.values = nil
+	}
+}
+
+// watchVisibleLocked returns a waiter for the commit after which a client may learn that a lookup finds exactly seqs.
+func (r *reader) watchVisibleLocked(seqs []uint64) commit.Waiter {
+	w := &r.stream.writer
+	if len(seqs) > 0 && seqs[len(seqs)-1] <= w.queue.Committed().Last {
+		return w.queue.Watch(w.lastExplicit)
+	}
+	return w.queue.Watch(w.serial)
+}
+
+// resolveTimes returns the lookup with sequences in place of its times.
+func (r *reader) resolveTimes(ctx context.Context, q *Lookup) (*Lookup, error) {
 	if q.Since.IsZero() && q.Before.IsZero() {
 		return q, nil
 	}
-	at := *q
+	resolved := *q
 	if !q.Since.IsZero() {
-		seq, err := s.since(ctx, q.Since)
+		seq, err := r.firstSince(ctx, q.Since)
 		if err != nil {
 			return nil, err
 		}
-		at.Seq = seq
+		resolved.Seq = seq
 	}
 	if !q.Before.IsZero() {
-		seq, err := s.since(ctx, q.Before)
+		seq, err := r.firstSince(ctx, q.Before)
 		if err != nil {
 			return nil, err
 		}
-		if at.UpTo = seq - 1; at.UpTo < s.State().First {
-			return nil, fmt.Errorf("%w in stream %q before %v", ErrNotFound, s.name.Stream, q.Before)
+		if resolved.UpTo = seq - 1; resolved.UpTo < r.stream.State().First {
+			return nil, fmt.Errorf("%w in stream %q before %v", ErrNotFound, r.stream.name.Stream, q.Before)
 		}
 	}
-	return &at, nil
+	return &resolved, nil
 }
 
-// visibleLocked begins to wait until everybody may know that a lookup finds these messages and no others.
-func (s *Stream) visibleLocked(seqs []uint64) waiter {
-	if len(seqs) > 0 && seqs[len(seqs)-1] <= s.State().Last {
-		return s.awaitLocked(s.removed)
+// firstSince returns the sequence after the last message older than t. Times ascend with sequences, so this is a
+// binary search in the store.
+func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
+	s := r.stream
+	s.mu.Lock()
+	low, high := s.state.First, s.state.Last+1
+	s.mu.Unlock()
+	for low < high {
+		middle := low + (high-low)/2
+		probe, ok, err := r.timeFrom(ctx, middle, high-1)
+		if err != nil {
+			return 0, fmt.Errorf("searching for the first message since %v: %w", t, err)
+		}
+		if ok && time.Unix(0, probe.Time).Before(t) { // t may lie outside the range of UnixNano
+			low = probe.Seq + 1
+		} else {
+			high = middle
+		}
 	}
-	return s.awaitLocked(s.position)
+	return low, nil
+}
+
+// timeFrom reads the sequence and time of the first stored message in [from, to]. A to of 0 means no bound.
+func (r *reader) timeFrom(ctx context.Context, from, to uint64) (record storage.Record, ok bool, err error) {
+	var f storage.Frame
+	q := storage.Query{Log: r.stream.id.Log(layout.Messages), From: from, To: to, MaxRecords: 1}
+	if err := r.stream.store.Read(ctx, &q, &f); err != nil || len(f.Records) == 0 {
+		return storage.Record{}, false, err
+	}
+	return f.Records[0], true, nil
+}
+
+// extendTail copies the messages of a committed group into the tail cache.
+func (r *reader) extendTail(group commitGroup) {
+	for _, e := range group.Entries {
+		if e.Err != nil {
+			return
+		}
+	}
+	records := r.tail.Copy(func(yield func([]storage.Record) bool) {
+		for _, e := range group.Entries {
+			if !yield(e.Batch.records) {
+				return
+			}
+		}
+	})
+	if len(records) == 0 {
+		return
+	}
+	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.tail.Extend(group.Before.Last, group.After.Last, records)
+	r.tailGrew = true
+	s.writer.flushLaterLocked()
+}
+
+// ageTailLocked clears the tail cache, unless live consumers may not have had time to read its end.
+func (r *reader) ageTailLocked() {
+	if r.tailGrew && r.stream.consumers.live.Load() > 0 {
+		r.stream.writer.flushLaterLocked()
+	} else {
+		r.tail.Clear()
+	}
+	r.tailGrew = false
+}
+
+// cloneRecentLocked copies a message from the tail cache or from a write batch in flight. It returns false if only the
+// store has the message.
+func (r *reader) cloneRecentLocked(seq uint64) (clone storage.Record, ok bool) {
+	take := func(record *storage.Record) bool {
+		if ok = record != nil; ok {
+			clone = cache.Clone(&storage.Record{ // not Sum, which the store may be writing
+				Seq: record.Seq, Time: record.Time,
+				Subject: record.Subject, Header: record.Header, Payload: record.Payload,
+			})
+		}
+		return ok
+	}
+	w := &r.stream.writer
+	if !take(r.tail.Find(seq)) && (w.open == nil || !take(cache.Find(w.open.records, seq))) {
+		w.queue.Search(func(wb *writeBatch) bool { return take(cache.Find(wb.records, seq)) })
+	}
+	return clone, ok
 }

@@ -5,112 +5,127 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 
-// removeLocked takes a message out of the index and the state, and has the step remove it. It reports whether it was there.
-func (s *Stream) removeLocked(st *step, seq uint64) bool {
-	if s.consumers.live.Load() > 0 && !st.erase {
-		s.retainLocked(seq)
-	}
-	if seq >= s.consumers.careful {
-		if m, ok := s.index.get(seq); ok {
-			s.goingLocked(m)
-		}
-	}
-	return s.removeReleasedLocked(st, seq)
-}
-
-// removeReleasedLocked is removeLocked for a message that no consumer has use for.
-func (s *Stream) removeReleasedLocked(st *step, seq uint64) bool {
-	if !s.contents.remove(seq) {
-		return false
-	}
-	st.remove(seq)
-	return true
-}
-
-// rollUpLocked removes what a message that was appended takes the place of. A subject with wildcards, which may be published to, stands for
-// all that match it; that is how clients purge many keys of a bucket at once.
-func (s *Stream) rollUpLocked(st *step, r Rollup, seq uint64, number uint32) {
-	if r == RollupNone {
-		return
-	}
-	var f *filter
-	if r == RollupOfSubject {
-		name := s.index.subjects.name(number)
-		if !subject.HasWildcard(name) {
-			for e := s.index.subjects.entry(number); e.count > 1; {
-				s.removeLocked(st, s.index.first(number))
-			}
-			return
-		}
-		f = s.index.filter([]string{string(name)})
-		defer f.drop()
-	}
-	for old := s.index.next(s.state.First, f); old != 0 && old < seq; old = s.index.next(old+1, f) {
-		s.removeLocked(st, old)
-	}
-}
-
-// clearLocked removes all messages of a subject.
-func (s *Stream) clearLocked(st *step, name []byte) {
-	for number := s.index.subjects.find(name); number != none; number = s.index.subjects.find(name) {
-		s.removeLocked(st, s.index.first(number))
-	}
-}
-
-// limitLocked removes what is beyond the limits after a message of a subject was appended.
-func (s *Stream) limitLocked(st *step, number uint32) {
-	if s.settings.MaxPerSubject > 0 {
-		s.limitSubjectLocked(st, number)
-	}
-	s.trimLocked(st)
-}
-
-// limitSubjectLocked removes the oldest messages of a subject until it has no more than it may have.
-func (s *Stream) limitSubjectLocked(st *step, number uint32) {
-	for int64(s.index.subjects.entry(number).count) > s.settings.MaxPerSubject {
-		s.removeLocked(st, s.index.first(number))
-	}
-}
-
-// trimLocked removes the oldest messages until the limits of the stream hold. One that discards new messages loses none for them, even when they are
-// lowered below what it has: buckets of keys and objects are such streams.
-func (s *Stream) trimLocked(st *step) {
-	if s.settings.DiscardNew || s.sealedLocked() {
-		return
-	}
-	for s.state.Messages > 0 && (s.settings.MaxMessages > 0 && s.state.Messages > uint64(s.settings.MaxMessages) ||
-		s.settings.MaxBytes > 0 && s.state.Bytes > uint64(s.settings.MaxBytes)) {
-		s.removeLocked(st, s.state.First)
-	}
-}
-
-// Remove removes a message, and overwrites its bytes if that is asked and the store can.
+// Remove deletes a message, and returns when that is durable. With erase, the store overwrites its bytes if it can.
 func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 	s.mu.Lock()
-	if err := s.mutableLocked(); err != nil {
+	err := s.mutableLocked()
+	if err == nil && !s.index.Contains(seq) {
+		err = fmt.Errorf("%w: sequence %d", ErrNotFound, seq)
+	}
+	if err != nil {
 		s.mu.Unlock()
 		return err
 	}
-	if _, ok := s.index.get(seq); !ok {
-		defer s.mu.Unlock()
-		return fmt.Errorf("%w: sequence %d", ErrNotFound, seq)
+	s.writer.submitLocked() // erase applies to all removals of a batch
+	wb := s.writer.batchLocked()
+	if wb.erase = erase; erase {
+		s.reader.dropValuesLocked()
 	}
-	s.submitLocked() // nothing else is to be overwritten
-	st := s.openLocked()
-	if st.erase = erase; erase {
-		s.dropRecentLocked()
-	}
-	s.removeLocked(st, seq)
-	return s.finishLocked(ctx)
+	s.removeLocked(wb, seq)
+	return s.writer.commitAndUnlock(ctx)
 }
 
-// finishLocked submits what was decided, unlocks the stream, and waits until it is durable.
-func (s *Stream) finishLocked(ctx context.Context) error {
-	s.submitLocked()
-	s.removed = s.position
-	w := s.awaitLocked(s.position)
-	s.mu.Unlock()
-	return s.await(ctx, w)
+// Purge selects the messages that Stream.Purge removes.
+type Purge struct {
+	Filter string // only subjects that match; empty: all
+	Before uint64 // only sequences below this one; 0: all
+	Keep   uint64 // spare the newest so many of the selected messages
+}
+
+// Purge removes messages, and returns their number when that is durable. If there is no filter and Before lies beyond
+// the last sequence, the next message gets the sequence Before.
+func (s *Stream) Purge(ctx context.Context, p Purge) (uint64, error) {
+	s.mu.Lock()
+	err := s.mutableLocked()
+	if err == nil && p.Filter == "" {
+		err = checkSequence(p.Before)
+	}
+	if err != nil {
+		s.mu.Unlock()
+		return 0, err
+	}
+	before := s.state.Messages
+	s.writer.batchLocked()
+	s.purgeLocked(p)
+	purged := before - s.state.Messages
+	return purged, s.writer.commitAndUnlock(ctx)
+}
+
+func (s *Stream) purgeLocked(p Purge) {
+	var f *index.Filter
+	if p.Filter != "" {
+		f = s.index.NewFilter(p.Filter)
+		defer f.Release()
+	}
+	end := s.state.Last + 1
+	if p.Before != 0 {
+		end = min(end, p.Before)
+	}
+	for ; p.Keep > 0 && end > 0; p.Keep-- {
+		end = s.index.Previous(end-1, f)
+	}
+	skipsAhead := f == nil && p.Before > s.state.Last+1
+	if skipsAhead {
+		s.consumers.advanceAllLocked(p.Before)
+	} else if f == nil {
+		s.consumers.advanceAllLocked(end)
+	}
+	for seq := s.index.Next(s.state.First, f); seq != 0 && seq < end; seq = s.index.Next(seq+1, f) {
+		s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+	}
+	if f != nil {
+		s.consumers.advanceCoveredLocked(p.Filter)
+	}
+	if skipsAhead {
+		s.state.First, s.state.Last = p.Before, p.Before-1
+	}
+}
+
+// removeLocked removes a message, if it exists, and updates the consumers that still needed it.
+func (s *Stream) removeLocked(wb *writeBatch, seq uint64) {
+	s.consumers.beforeRemovalLocked(seq, wb.erase)
+	if s.removeMessage(seq) {
+		wb.removeMessage(seq)
+	}
+}
+
+// rollUpLocked removes the messages that the message seq, on the subject id, replaces. A published subject with
+// wildcards stands for all subjects that match it; that is how clients purge many keys of a bucket at once.
+func (s *Stream) rollUpLocked(wb *writeBatch, r Rollup, seq uint64, id index.SubjectID) {
+	var f *index.Filter
+	if r == RollupOfSubject {
+		name := s.index.Name(id)
+		if !subject.HasWildcard(name) {
+			s.trimSubjectLocked(wb, id, 1)
+			return
+		}
+		f = s.index.NewFilter(string(name))
+		defer f.Release()
+	}
+	for old := s.index.Next(s.state.First, f); old != 0 && old < seq; old = s.index.Next(old+1, f) {
+		s.removeLocked(wb, old)
+	}
+}
+
+// trimSubjectLocked removes the oldest messages of a subject until at most keep remain.
+func (s *Stream) trimSubjectLocked(wb *writeBatch, id index.SubjectID, keep int64) {
+	for id != index.NoSubject && s.index.CountOf(id) > keep {
+		s.removeLocked(wb, s.index.FirstOf(id))
+	}
+}
+
+// enforceLimitsLocked removes the oldest messages until MaxMessages and MaxBytes hold. A stream with DiscardNew, such
+// as a key-value or object bucket, loses no messages to these limits, even when they are lowered below its size.
+func (s *Stream) enforceLimitsLocked(wb *writeBatch) {
+	set, state := &s.settings, &s.state
+	if set.DiscardNew || s.sealedLocked() {
+		return
+	}
+	for state.Messages > 0 && (set.MaxMessages > 0 && state.Messages > uint64(set.MaxMessages) ||
+		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes)) {
+		s.removeLocked(wb, state.First)
+	}
 }

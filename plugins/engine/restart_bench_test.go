@@ -14,8 +14,8 @@ import (
 func BenchmarkRestart(b *testing.B) {
 	for _, c := range []struct{ messages, subjects int }{{1_000_000, 100_000}, {10_000_000, 1_000_000}} {
 		b.Run(fmt.Sprintf("%d of %d subjects", c.messages, c.subjects), func(b *testing.B) {
-			ctx, dir, f := context.Background(), b.TempDir(), newTaker()
-			stores := shelf{"main": openStore(b, "file", dir)}
+			ctx, dir, f := context.Background(), b.TempDir(), newEventFrontend()
+			stores := storeSet{"main": openStore(b, "file", dir)}
 			e, err := engine.Open(ctx, engine.Options{Stores: stores})
 			if err != nil {
 				b.Fatal(err)
@@ -49,7 +49,7 @@ func BenchmarkRestart(b *testing.B) {
 				if e, err = engine.Open(ctx, engine.Options{Stores: stores}); err != nil {
 					b.Fatal(err)
 				}
-				e.Found()[0].Adopt(f)
+				e.Recovered()[0].Adopt(f)
 				b.StopTimer()
 				b.ReportMetric(float64(held()-before)/float64(c.messages), "B/message")
 				b.StartTimer()
@@ -72,11 +72,11 @@ func held() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkAlone is one publisher who waits for each message: as it is, and when whoever appends lends the store its goroutine.
-func BenchmarkAlone(b *testing.B) {
+// BenchmarkSolePublisher is one publisher who waits for each message: as it is, and when whoever appends lends the store its goroutine.
+func BenchmarkSolePublisher(b *testing.B) {
 	for _, lends := range []bool{false, true} {
 		b.Run(fmt.Sprint("lends=", lends), func(b *testing.B) {
-			h := newHouse(b, "file", engine.Settings{})
+			h := newFixture(b, "file", engine.Settings{})
 			batch, body := new(engine.Batch), make([]byte, 128)
 			subject := []byte("orders.new")
 			b.ReportAllocs()
@@ -88,7 +88,7 @@ func BenchmarkAlone(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
-				batch = <-h.front.settled
+				batch = <-h.frontend.settled
 				batch.Reset()
 			}
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")

@@ -9,19 +9,19 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// A stream that was sealed by an earlier version lacks Settings.Sealed; its front calls Seal.
+// A stream that was sealed by an earlier version lacks Settings.Sealed; its frontend calls Seal.
 func TestSealKeepsWhatExpiredWhileTheEngineWasClosed(t *testing.T) {
 	t.Parallel()
-	h, ctx := newHouse(t, "memory", engine.Settings{Expiring: true}), context.Background()
-	h.front.ask(h.stream, "a", "", expiring(time.Second))
+	h, ctx := newFixture(t, "memory", engine.Settings{Expiring: true}), context.Background()
+	h.frontend.tryPublish(h.stream, "a", "", expiring(time.Second))
 	h.close()
 	h.clock.Advance(time.Minute)
 	h.open()
-	h.stream = h.engine.Found()[0]
+	h.stream = h.engine.Recovered()[0]
 	h.stream.Seal()
-	h.stream.Adopt(h.front)
+	h.stream.Adopt(h.frontend)
 	_, purged := h.stream.Purge(ctx, engine.Purge{})
-	for _, err := range []error{purged, h.stream.Remove(ctx, 1, false), h.front.ask(h.stream, "a", "", nil).Err} {
+	for _, err := range []error{purged, h.stream.Remove(ctx, 1, false), h.frontend.tryPublish(h.stream, "a", "", nil).Err} {
 		if !errors.Is(err, engine.ErrSealed) {
 			t.Errorf("got %v, want %v", err, engine.ErrSealed)
 		}

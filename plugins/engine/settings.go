@@ -1,45 +1,63 @@
 package engine
 
-import "time"
+import (
+	"time"
 
-// Name says whose a stream is.
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+)
+
+// Name identifies a stream.
 type Name struct {
-	Kind    string // which front it belongs to
+	Kind    string // the protocol that owns it
 	Account string
 	Stream  string
 }
 
-// Settings are what a stream keeps and for how long. Limits that are 0 or lower do not hold.
+// label returns the label of one of the stream's logs.
+func (n Name) label(log layout.Log) string { return layout.Label(n.Kind, n.Account, n.Stream, log) }
+
+// Settings configures a stream. A limit of 0 or less means no limit.
 type Settings struct {
-	Store         string // where it lies
+	Store         string // name of the store that holds the stream
 	Retention     Retention
 	MaxMessages   int64
-	MaxBytes      int64 // accounted, see Overhead
+	MaxBytes      int64 // including Overhead
 	MaxPerSubject int64 // messages
 	MaxAge        time.Duration
-	// DiscardNew refuses messages beyond MaxMessages and MaxBytes instead of removing the oldest;
-	// DiscardNewPerSubject those beyond MaxPerSubject.
+	// DiscardNew rejects messages beyond MaxMessages and MaxBytes instead of removing the oldest.
+	// DiscardNewPerSubject does the same for MaxPerSubject.
 	DiscardNew, DiscardNewPerSubject bool
-	Duplicates                       time.Duration // how long ids are remembered; 0: not at all
-	FirstSequence                    uint64        // of a new stream; 0 is 1
-	Created                          time.Time     // when a new stream was, if it was elsewhere before; zero: now. It is not kept here
-	Expiring                         bool          // messages may have a time to live of their own
-	Marker                           time.Duration // above 0: a marker takes the place of the last message of a subject that expires, for that long
-	// Overhead is what a message counts for besides its parts, HeaderOverhead what one with a header does in
-	// addition. They are those of the stream's creation.
+	Duplicates                       time.Duration // length of the duplicate window; 0: no deduplication
+	FirstSequence                    uint64        // of a new stream; 0 means 1
+	Created                          time.Time     // creation time of a restored stream; zero: now. Create clears it
+	Expiring                         bool          // messages may have their own TTL
+	// Marker, if positive, is the TTL of the delete marker that replaces the last message of a subject when it expires.
+	Marker time.Duration
+	// Overhead is the number of bytes that each message is charged beyond its subject, header and payload.
+	// HeaderOverhead is charged in addition if it has a header. Both are fixed at creation.
 	Overhead, HeaderOverhead int
-	Compress                 bool // the store is asked to compress messages
-	Deferred                 bool // messages are settled before they are durable
+	Compress                 bool // ask the store to compress messages
+	Deferred                 bool // commit messages without waiting for them to be durable
 	// Sealed freezes the messages: none is added, and none is removed by a limit, a TTL or an acknowledgement.
 	Sealed bool `json:",omitempty"`
 }
 
-// Retention says what removes messages besides limits.
+// charge returns the bytes that a message counts for in State.Bytes and in limits.
+func (s *Settings) charge(size index.Size) int64 {
+	bytes := int64(size.Bytes() + s.Overhead)
+	if size.HasHeader() {
+		bytes += int64(s.HeaderOverhead)
+	}
+	return bytes
+}
+
+// Retention says whether acknowledgements remove messages.
 type Retention uint8
 
-// The retentions.
+// The retention policies.
 const (
-	Limits    Retention = iota // nothing
-	Interest                   // they go when every consumer that wants them has them behind it
-	WorkQueue                  // they go when one consumer has them behind it
+	Limits    Retention = iota // only limits remove messages
+	Interest                   // a message stays while some consumer still needs it
+	WorkQueue                  // a message stays until a consumer has acknowledged it
 )

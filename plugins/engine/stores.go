@@ -2,29 +2,102 @@ package engine
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Stores are the stores that streams may lie in.
+// Stores gives the engine access to the configured stores, and to the catalogue that records which store has which log.
 type Stores interface {
-	// Open begins a session of a store, with epoch and numbers of its own: what one does wrongly never stops another.
+	// Open starts a session of a store. Each session has its own epoch and batch numbers, so the failure of one does
+	// not stop another.
 	Open(ctx context.Context, store string) (Session, error)
 	// Names lists the stores that may hold streams.
 	Names() []string
-	// Place notes, durably, where a log lies, and its label. It is called before the log is created.
+	// Place durably records the store and the label of a log. It is called before the log is created.
 	Place(id storage.LogID, store, label string) error
-	// Where tells what Place has noted, empty if that is unknown.
+	// Where returns the store that Place recorded for a log, or "".
 	Where(id storage.LogID) string
-	// Placed visits all that Place has noted. A label that may not be told is its [Veil], or empty.
+	// Placed visits the catalogue. The label of an encrypted log is its [LabelHash], or empty.
 	Placed(visit func(id storage.LogID, store, label string))
-	// Forget notes that a log is gone.
+	// Forget removes a log from the catalogue.
 	Forget(id storage.LogID) error
 }
 
-// Session is a store as one stream has it.
+// Session is one stream's connection to a store.
 type Session struct {
 	storage.Store
 	Opening     storage.Opening
 	Description storage.Description
 }
+
+// numbered returns the session, ready for its first batch.
+func numbered(s *Session) storeio.Session {
+	return storeio.Session{Store: s.Store, Epoch: s.Opening.Epoch}
+}
+
+// maxBatchBytes bounds the messages in one write batch, unless the store's limit is lower.
+const maxBatchBytes = 32 << 20
+
+// streamStore is the store that holds a stream. Stream.mu guards everything outside the Handle.
+type streamStore struct {
+	storeio.Handle
+	name       string
+	persistent bool // its contents survive the process
+	limits     storage.Limits
+	gauge      storage.Gauge
+	batchBytes int // a write batch holds at most this many bytes of messages, or a single larger one
+}
+
+// open starts the session of a new or recovered stream. If the store is read-only, the stream begins stopped.
+func (st *streamStore) open(ctx context.Context, s *Stream, name string) error {
+	session, err := s.engine.stores.Open(ctx, name)
+	if err != nil {
+		return fmt.Errorf("stream %q: %w", s.name.Stream, err)
+	}
+	st.Session = numbered(&session)
+	st.OnMissingLog = func() { s.engine.tasks.Go(s.recovery.probe) }
+	st.describe(s.engine, name, &session)
+	if err := session.Opening.Unwritable; err != nil {
+		s.stopped = fmt.Errorf("%w: %w", ErrStopped, err)
+	}
+	return nil
+}
+
+// describe takes over the properties of a store.
+func (st *streamStore) describe(e *Engine, name string, session *Session) {
+	st.name, st.limits, st.gauge = name, session.Description.Limits, session.Opening.Gauge
+	st.persistent = session.Description.Capabilities&storage.Persistent != 0 || e.treatAllPersistent
+	st.batchBytes = maxBatchBytes
+	for _, limit := range [...]int{st.limits.Batch / 2, session.Opening.BatchBytes} {
+		if limit > 0 {
+			st.batchBytes = min(st.batchBytes, limit)
+		}
+	}
+}
+
+func (st *streamStore) close(ctx context.Context) error { return storeio.Close(ctx, st.Store) }
+
+// logState returns the state of one of a stream's logs.
+func (st *streamStore) logState(ctx context.Context, s *Stream, log layout.Log) (storage.LogState, error) {
+	logs, err := st.Logs(ctx, s.id.Log(log), 1)
+	if err != nil {
+		return storage.LogState{}, err
+	}
+	if len(logs) == 0 || logs[0].ID != s.id.Log(log) {
+		return storage.LogState{}, fmt.Errorf("%w: %s", storage.ErrNoLog, s.name.label(log))
+	}
+	return logs[0].LogState, nil
+}
+
+// Loss describes the messages that a stream has lost to damage in its store.
+type Loss struct {
+	Ranges []storage.Range // unreadable sequences, sorted and not adjacent
+	Bytes  uint64          // size of a truncated end of the message log, whose sequences are unknown
+	Reason string          // of the latest finding; empty if nothing is lost
+}
+
+// Lost returns the losses found since the engine was opened. It does not read the store.
+func (s *Stream) Lost() Loss { return Loss(s.store.Losses.Loss()) }

@@ -16,14 +16,14 @@ import (
 )
 
 // open makes an engine with a stream in a store of the memory driver.
-func open(t testing.TB, settings engine.Settings) (*engine.Stream, *front) {
+func open(t testing.TB, settings engine.Settings) (*engine.Stream, *frontend) {
 	t.Helper()
-	_, s, f := openIn(t, shelf{"main": openStore(t, "memory", "")}, settings)
+	_, s, f := openIn(t, storeSet{"main": openStore(t, "memory", "")}, settings)
 	return s, f
 }
 
 // openIn makes an engine with a stream in the store "main".
-func openIn(t testing.TB, stores shelf, settings engine.Settings) (*engine.Engine, *engine.Stream, *front) {
+func openIn(t testing.TB, stores storeSet, settings engine.Settings) (*engine.Engine, *engine.Stream, *frontend) {
 	t.Helper()
 	ctx := context.Background()
 	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
@@ -31,7 +31,7 @@ func openIn(t testing.TB, stores shelf, settings engine.Settings) (*engine.Engin
 		t.Fatal(err)
 	}
 	settings.Store = "main"
-	f := newFront()
+	f := newFrontend()
 	s, err := e.Create(ctx, engine.Name{Kind: "test", Account: "A", Stream: "S"}, settings, nil, f)
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func checkDigests(t testing.TB, e *engine.Engine, stores enginetest.Stores) {
 }
 
 // get returns the sequences that a lookup finds.
-func get(t testing.TB, s *engine.Stream, q engine.Lookup) ([]uint64, engine.Found, error) {
+func get(t testing.TB, s *engine.Stream, q engine.Lookup) ([]uint64, engine.LookupResult, error) {
 	t.Helper()
 	var f storage.Frame
 	found, err := s.Get(context.Background(), &q, &f)

@@ -20,8 +20,8 @@ func (c *steppedClock) Now() time.Time { return c.Manual.Now().Add(time.Duration
 
 func TestTimesIncreaseAcrossRestartsAndClockSteps(t *testing.T) {
 	t.Parallel()
-	ctx, wall, f := context.Background(), &steppedClock{Manual: clocktest.New()}, newFront()
-	options := engine.Options{Stores: shelf{"main": openStore(t, "file", t.TempDir())}, Clock: wall}
+	ctx, wall, f := context.Background(), &steppedClock{Manual: clocktest.New()}, newFrontend()
+	options := engine.Options{Stores: storeSet{"main": openStore(t, "file", t.TempDir())}, Clock: wall}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -56,7 +56,7 @@ func TestTimesIncreaseAcrossRestartsAndClockSteps(t *testing.T) {
 		wall.offset.Add(-int64(time.Hour))
 		e, err = engine.Open(ctx, options)
 		must(err)
-		s = e.Found()[0]
+		s = e.Recovered()[0]
 		s.Adopt(f)
 	}
 	must(e.Close(ctx))

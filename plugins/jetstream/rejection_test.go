@@ -117,7 +117,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	if refused == nil {
 		t.Fatal("nothing was refused")
 	}
-	why := storage.ErrFull.Error() + ": what is left is kept for removing"
+	why := storage.ErrFull.Error() + ": the remaining space is reserved for deletions"
 	if c.wantRefusal(why); refused.Description != why {
 		t.Errorf("the publisher was told %v", refused)
 	}

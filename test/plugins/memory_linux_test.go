@@ -56,7 +56,7 @@ func TestStoreInMemoryIsKilledAndRead(t *testing.T) {
 	must(t, publish(t.Context(), js, 1))
 	killStore(t, s)
 	_, _ = stream.GetMsg(t.Context(), 1) // it is lost
-	s.WaitFor("Stream goes on")
+	s.WaitFor("Stream has resumed")
 	if info, err := js.AccountInfo(t.Context()); err != nil || info.Store != 0 {
 		t.Errorf("%+v, %v", info, err)
 	}

@@ -34,7 +34,7 @@ func TestStreamThatFillsTheDiskCanBeRemoved(t *testing.T) {
 	for ack.get("error") == "" {
 		ack = c.publish("S", body)
 	}
-	ack.isError(10077, "no space left for the store: what is left is kept for removing")
+	ack.isError(10077, "no space left for the store: the remaining space is reserved for deletions")
 	s.WaitFor("Storage is nearly full")
 	c.done("STREAM.INFO.S", "")
 	c.done("STREAM.PURGE.S", `{"keep":1}`)

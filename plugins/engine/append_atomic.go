@@ -1,0 +1,117 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// appendAtomic stores all messages of a batch in one write batch, or none of them. See Batch.Whole.
+func (a *appender) appendAtomic(b *Batch) {
+	s := a.stream
+	if err := a.checkAtomic(b); err != nil {
+		for i := range b.Messages {
+			m := &b.Messages[i]
+			if m.Outcome = (Outcome{Err: ErrChain}); m.Deriver != nil {
+				m.Deriver.Forget(m.Subject)
+			}
+		}
+		b.Messages[len(b.Messages)-1].Outcome.Err = err
+		return
+	}
+	for i := range b.Messages {
+		m := &b.Messages[i]
+		seq, at := s.state.Last+1, s.nextTime(a.now)
+		if a.unwanted(m, seq) {
+			m.Outcome = a.skip(m, seq, at)
+		} else {
+			r := m.record(seq, at)
+			m.Outcome = a.store(m, &r)
+		}
+		a.rememberID(m, seq, at)
+	}
+}
+
+// atomicCheck is the state that the earlier messages of an atomic batch would leave behind.
+type atomicCheck struct {
+	reservation
+	recordBytes int
+	ids         map[string]bool
+	derived     map[string]uint64 // by subject, the sequence of the last derived message
+}
+
+// checkAtomic returns the error of the first message that could not be stored after those before it.
+func (a *appender) checkAtomic(b *Batch) error {
+	s := a.stream
+	if s.sealedLocked() {
+		return ErrSealed
+	}
+	if err := checkSequence(s.state.Last + uint64(len(b.Messages))); err != nil {
+		return err
+	}
+	s.duplicates.Expire(s.nextTime(a.now) - int64(s.settings.Duplicates))
+	check := atomicCheck{
+		reservation: reservation{perSubject: make(map[string]int64)},
+		ids:         make(map[string]bool), derived: make(map[string]uint64),
+	}
+	for i := range b.Messages {
+		m := &b.Messages[i]
+		if err := a.checkAtomicConditions(m, &check); err != nil {
+			return err
+		}
+		if err := a.reserve(m, &check); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkAtomicConditions checks the expectations, the ID and the refusals of the next message, and derives its body.
+func (a *appender) checkAtomicConditions(m *Message, check *atomicCheck) error {
+	s := a.stream
+	last := s.state.Last + uint64(check.messages)
+	if check.messages > 0 && m.Expect.Which&ExpectLast != 0 && m.Expect.Last != last {
+		return &LastSequenceError{last}
+	}
+	if err := m.Refusals[OnArrival]; err != nil {
+		return err
+	}
+	if a.deduplicates(m) {
+		if check.ids[string(m.ID)] || s.duplicates.Find(s.duplicates.Hash(m.ID)) != 0 {
+			return ErrDuplicate
+		}
+		check.ids[string(m.ID)] = true
+	}
+	if err := cmp.Or(a.checkSequences(m), cmp.Or(m.Refusals[:]...)); err != nil || m.Deriver == nil {
+		return err
+	}
+	previous, inBatch := check.derived[string(m.Subject)]
+	if !inBatch {
+		previous = s.index.LastOf(m.Subject)
+	}
+	check.derived[string(m.Subject)] = last + 1
+	return m.Deriver.Derive(m, previous, last+1)
+}
+
+// reserve checks that there is room for the next message, and adds it to the reservation.
+func (a *appender) reserve(m *Message, check *atomicCheck) error {
+	s, r := a.stream, m.record(0, 0)
+	if err := a.checkStoreLimits(&r); err != nil {
+		return err
+	}
+	if check.recordBytes += r.Size(); s.store.limits.Batch > 0 && check.recordBytes > s.store.limits.Batch/2 {
+		return fmt.Errorf("%w: atomic batch of %d bytes", storage.ErrTooLarge, check.recordBytes)
+	}
+	charge := s.settings.charge(sizeOf(&r))
+	if err := s.frontend.Admit(check.bytes+charge, int64(s.state.Bytes)); err != nil {
+		return err
+	}
+	if err := a.checkStreamLimits(m, sizeOf(&r), &check.reservation); err != nil {
+		return err
+	}
+	check.messages++
+	check.bytes += charge
+	check.perSubject[string(m.Subject)]++
+	return nil
+}

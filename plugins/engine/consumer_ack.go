@@ -1,0 +1,195 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+)
+
+// Acknowledgement is a client's response to a delivery.
+type Acknowledgement struct {
+	Kind     AckKind
+	Seq      uint64        // stream sequence
+	Position uint64        // consumer sequence
+	Delay    time.Duration // Nak: time until the redelivery; 0 or less: none
+	Reason   string        // Term: the client's reason
+}
+
+// AckKind is the type of an acknowledgement.
+type AckKind uint8
+
+// The kinds of acknowledgements.
+const (
+	Ack      AckKind = iota // the message was processed
+	Nak                     // redeliver it
+	Progress                // restart its ack wait
+	Term                    // never redeliver it
+)
+
+// AckResult is the effect of an acknowledgement.
+type AckResult struct {
+	// Ahead reports that the message was not delivered yet. Nothing has changed, and there is nothing to confirm.
+	Ahead bool
+	// Effective reports that the message was unacknowledged and the acknowledgement was accepted.
+	Effective bool
+	Given     time.Time // of the message's last delivery or progress report
+	Attempts  int       // number of its deliveries
+}
+
+// Acknowledge applies an acknowledgement without waiting for the store. Unless the result is Ahead, a non-nil durable
+// is called when this and all earlier changes are durable, or with the reason why they are not. It runs on the
+// goroutine that calls Frontend.Settled.
+func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult {
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.deleted {
+		return AckResult{Ahead: true}
+	}
+	var r ackstate.Result
+	switch a.Kind {
+	case Ack:
+		r = c.acks.Ack(a.Seq)
+	case Nak:
+		r = c.acks.Nak(a.Seq, a.Position, a.Delay, s.engine.now())
+	case Progress:
+		r = c.acks.Progress(a.Seq, s.engine.now())
+	case Term:
+		if r = c.acks.Term(a.Seq); r.Effective {
+			s.writer.emitLocked(Event{
+				Kind: Terminated, Consumer: c, Seq: a.Seq, Position: a.Position, Attempts: r.Attempts, Reason: a.Reason,
+			})
+		}
+	}
+	c.propagateLocked()
+	if durable != nil && !r.Ahead {
+		s.writer.confirmLocked(durable)
+	}
+	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: r.Time, Attempts: r.Attempts}
+}
+
+// Return undoes deliveries that reached no client, so that they are the next to be fetched. With AckNone it works only
+// for the newest deliveries.
+func (c *Consumer) Return(seqs []uint64) {
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.deleted || len(seqs) == 0 {
+		return
+	}
+	switch {
+	case c.settings.Ack != AckNone:
+		c.acks.Return(seqs)
+		c.exhaustOverLimitLocked(len(seqs))
+	case c.areNewestDeliveriesLocked(seqs):
+		c.acks.Rewind(seqs)
+		if seqs[0] <= c.acks.SelectedTo() && !c.settings.Volatile {
+			// An earlier snapshot omits the part of the selection that had been delivered by then.
+			s.consumers.log.snapshotLocked(s.writer.batchLocked(), c)
+		}
+	}
+	c.invalidateLocked()
+	c.propagateLocked()
+	c.cursor.notifyLocked()
+}
+
+// areNewestDeliveriesLocked reports whether seqs are the last deliveries of a consumer with AckNone, which keeps no
+// record of them. Some may have left the stream since.
+func (c *Consumer) areNewestDeliveriesLocked(seqs []uint64) bool {
+	last := c.acks.Delivered()
+	if c.acks.Next() != last.Stream+1 || seqs[len(seqs)-1] != last.Stream || uint64(len(seqs)) > last.Consumer {
+		return false
+	}
+	for m := range c.matchingLocked(seqs[0]) {
+		if m.Seq > last.Stream {
+			break
+		}
+		if _, found := slices.BinarySearch(seqs, m.Seq); !found {
+			return false
+		}
+	}
+	return true
+}
+
+// Release ends the possibility to Return deliveries of a tentative page. It must be called before the next Fetch.
+func (c *Consumer) Release(p *Page) {
+	if !p.held {
+		return
+	}
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seqs := c.tentative
+	c.tentative, p.held = seqs[:0], false
+	if c.usableLocked() != nil {
+		return
+	}
+	for _, seq := range seqs {
+		if seq < c.acks.Next() { // it was not returned
+			s.consumers.releaseLocked(seq)
+		}
+	}
+}
+
+// RedeliverPending queues all pending messages for redelivery, in sequence order.
+func (c *Consumer) RedeliverPending() {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if c.deleted {
+		return
+	}
+	for d := range c.acks.Unacked {
+		if d.Pending() && d.Phase != ackstate.Queued {
+			c.acks.Retry(d.Seq)
+		}
+	}
+	c.cursor.epoch++
+	c.propagateLocked()
+}
+
+// exhaustOverLimitLocked exhausts those of the first n queued messages that have reached the delivery limit. Other
+// pending messages are checked when their ack wait or delay ends.
+func (c *Consumer) exhaustOverLimitLocked(n int) {
+	if c.acks.ExhaustOverLimit(n) {
+		c.cursor.epoch++
+	}
+}
+
+// With ConsumerSettings.DeadLetters, an Exhausted or Terminated event asks the frontend to store the message in
+// another stream. The consumer holds the message until then, so that a work queue cannot lose it, and repeats the
+// event after a restart.
+
+// DeadLettered releases an exhausted or terminated message, after the frontend has stored it as a dead letter.
+func (c *Consumer) DeadLettered(seq uint64) {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if d, ok := c.acks.Get(seq); ok && d.DeadLetterPending() && c.usableLocked() == nil {
+		c.acks.Drop(seq)
+		c.propagateLocked()
+	}
+}
+
+// emitDeadLettersLocked repeats the events of all pending dead letters.
+func (c *Consumer) emitDeadLettersLocked() {
+	for d := range c.acks.Unacked {
+		switch d.Phase {
+		case ackstate.DeadLetterExhausted:
+			c.emitLocked(Exhausted, d)
+		case ackstate.DeadLetterTerminated:
+			c.emitLocked(Terminated, d)
+		}
+	}
+}
+
+// cancelDeadLettersLocked treats the pending dead letters as a consumer without dead letters would have.
+func (c *Consumer) cancelDeadLettersLocked() {
+	for d := range c.acks.Unacked {
+		switch d.Phase {
+		case ackstate.DeadLetterExhausted:
+			c.acks.Exhaust(d.Seq)
+		case ackstate.DeadLetterTerminated:
+			c.acks.Drop(d.Seq)
+		}
+	}
+}

@@ -1,0 +1,273 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Delivery is a message as a consumer delivers it.
+type Delivery struct {
+	storage.Record
+	Position  uint64 // consumer sequence
+	Attempts  int    // number of deliveries of the message, including this one
+	Remaining uint64 // matching messages that were never delivered, after this one
+}
+
+// Page holds the result of a Fetch and the memory behind it. It belongs to the caller and can be reused. The zero Page
+// is ready to use.
+type Page struct {
+	Deliveries []Delivery
+	// More reports that another Fetch may find messages now. Otherwise the consumer calls Frontend.Ready when it may.
+	More bool
+	// Tentative is set by a caller that may Return some deliveries. Messages that their delivery acknowledges then stay
+	// in the stream until [Consumer.Release].
+	Tentative bool
+
+	held  bool // Release has work to do
+	frame storage.Frame
+	seqs  []uint64 // backs fetch.seqs
+}
+
+// Fetch delivers up to limit messages into p, redeliveries first. It may deliver fewer although more are available.
+// It may wait for the store, so it must not be called from Frontend.Ready.
+func (c *Consumer) Fetch(ctx context.Context, limit int, p *Page) error {
+	c.fetchMu.Lock()
+	defer c.fetchMu.Unlock()
+	for {
+		p.Deliveries, p.More = p.Deliveries[:0], false
+		f := fetch{consumer: c, page: p, limit: limit}
+		if done, err := f.plan(); done || err != nil {
+			return err
+		}
+		var damage *storage.DamageError
+		switch err := c.stream.reader.read(ctx, p.seqs, &p.frame); {
+		case errors.As(err, &damage):
+			f.skipDamaged(damage)
+		case err != nil:
+			return fmt.Errorf("consumer %q: %w", c.name, err)
+		case f.deliver():
+			return nil
+		}
+	}
+}
+
+// fetch is one attempt to fill a page. It plans the sequences under the stream's lock, reads them without it, and then
+// records those that are still deliverable as delivered.
+type fetch struct {
+	consumer *Consumer
+	page     *Page
+	limit    int
+
+	epoch        uint64 // of the consumer's cursor at planning time
+	redeliveries int    // the first so many planned sequences are redeliveries
+	end          uint64 // the stream's committed last sequence if the plan has every match up to it, or else 0
+}
+
+var tailCache = fastpath.Enabled("tail-cache")
+
+// plan chooses the sequences. It returns true if the fetch is complete: there is nothing to deliver, or the messages
+// came from the tail cache.
+func (f *fetch) plan() (done bool, err error) {
+	c, s, p := f.consumer, f.consumer.stream, f.page
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := c.usableLocked(); err != nil {
+		return false, err
+	}
+	if f.planLocked(); len(p.seqs) == 0 {
+		return true, nil
+	}
+	c.cursor.stopWaitingLocked()
+	switch inTail := s.reader.tail.Covers(p.seqs); {
+	case inTail && tailCache:
+		s.reader.tail.Read(p.seqs, &p.frame)
+		f.deliverLocked()
+	case !inTail && f.redeliveries == 0 && f.end == 0 && p.seqs[0] <= s.consumers.announced &&
+		len(c.live.retained) == 0:
+		c.live.setActiveLocked(false) // the consumer has fallen behind the tail
+	}
+	return len(p.Deliveries) > 0, nil
+}
+
+func (f *fetch) planLocked() {
+	c, p := f.consumer, f.page
+	p.seqs, f.epoch, c.cursor.caughtUp = p.seqs[:0], c.cursor.epoch, false
+	now := c.stream.engine.clock.Now()
+	c.expireLocked(now.UnixNano())
+	c.cursor.startWaitingLocked() // before the committed state is read, so that no later commit goes unannounced
+	if c.pausedLocked(now) {
+		c.live.setActiveLocked(false)
+		return
+	}
+	for seq := range c.acks.Queue {
+		if len(p.seqs) >= f.limit {
+			break
+		}
+		if c.stream.index.Contains(seq) {
+			p.seqs = append(p.seqs, seq)
+		} else {
+			c.dropRemovedLocked(seq)
+		}
+	}
+	if f.redeliveries = len(p.seqs); f.redeliveries < f.limit {
+		f.planNewLocked()
+	}
+}
+
+// planNewLocked adds first deliveries: the committed matching messages, merged with the retained ones.
+func (f *fetch) planNewLocked() {
+	c, p := f.consumer, f.page
+	c.acks.TrimSelection() // the previous page can no longer be returned
+	committed, window := c.stream.State().Last, c.windowLocked()
+	room := min(f.limit-f.redeliveries, window)
+	add := func(seq uint64) bool {
+		if planned := len(p.seqs) - f.redeliveries; planned == room {
+			if c.cursor.blocked = planned == window; window == 0 {
+				c.live.setActiveLocked(false)
+			}
+			return false
+		}
+		p.seqs = append(p.seqs, seq)
+		return true
+	}
+	retained := c.live.retained
+	addRetained := func(upTo uint64) bool {
+		for ; len(retained) > 0 && retained[0].Seq <= upTo; retained = retained[1:] {
+			if !add(retained[0].Seq) {
+				return false
+			}
+		}
+		return true
+	}
+	for m := range c.matchingLocked(max(c.acks.Next(), c.cursor.scanned+1)) {
+		if m.Seq > committed {
+			break
+		}
+		if !addRetained(m.Seq) || !add(m.Seq) {
+			return
+		}
+	}
+	if !addRetained(committed) {
+		return
+	}
+	f.end, c.cursor.filledLast = committed, len(p.seqs)-f.redeliveries == room
+	if len(p.seqs) == 0 {
+		c.cursor.reachedEndLocked(committed)
+	}
+}
+
+// currentLocked reports whether the plan is still valid.
+func (f *fetch) currentLocked() bool {
+	return f.consumer.usableLocked() == nil && f.consumer.cursor.epoch == f.epoch
+}
+
+// skipDamaged gives up on the first planned message, which the store cannot read, so that later ones are delivered.
+// The message stays in the stream.
+func (f *fetch) skipDamaged(damage error) {
+	c, s := f.consumer, f.consumer.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !f.currentLocked() {
+		return
+	}
+	seq := f.page.seqs[0]
+	s.logger().Error("Skipping a damaged message", "consumer", c.name, "sequence", seq, "error", damage)
+	if seq >= c.acks.Next() {
+		c.acks.SkipTo(seq + 1)
+	} else if c.acks.Holds(seq) {
+		c.acks.Exhaust(seq)
+	}
+	c.invalidateLocked()
+	c.propagateLocked()
+}
+
+// deliver records the messages that were read as delivered. It returns false if there are none, because they were
+// removed meanwhile or the plan is out of date.
+func (f *fetch) deliver() bool {
+	f.consumer.stream.mu.Lock()
+	defer f.consumer.stream.mu.Unlock()
+	if f.currentLocked() {
+		f.deliverLocked()
+	}
+	return len(f.page.Deliveries) > 0
+}
+
+func (f *fetch) deliverLocked() {
+	c, s, p := f.consumer, f.consumer.stream, f.page
+	if c.settings.Ack != AckNone {
+		c.acks.SetClock(s.engine.now())
+	}
+	c.remaining.getLocked() // brings the count up to date for each delivery
+	records, retained := p.frame.Records, c.live.retained
+	for i, seq := range p.seqs {
+		var record *storage.Record // nil if the message was removed before the read
+		truncated := len(records) == 0 && p.frame.More
+		if len(records) > 0 && records[0].Seq == seq {
+			record, records = &records[0], records[1:]
+		}
+		if len(retained) > 0 && retained[0].Seq == seq {
+			f.deliverRetainedLocked(&retained[0].Record)
+			retained = retained[1:]
+		} else if truncated {
+			break
+		} else if record != nil {
+			f.deliverStoredLocked(record, i < f.redeliveries)
+		}
+	}
+	c.live.dropBeforeLocked(c.acks.Next())
+	c.propagateLocked()
+	p.More = true
+	if f.end != 0 && !p.frame.More {
+		c.cursor.startWaitingLocked()
+		c.cursor.reachedEndLocked(f.end)
+		if p.More = s.State().Last != f.end; p.More {
+			c.cursor.stopWaitingLocked()
+		}
+	}
+}
+
+// deliverStoredLocked delivers one message, unless it was removed or acknowledged since the plan was made.
+func (f *fetch) deliverStoredLocked(r *storage.Record, redelivery bool) {
+	c, s := f.consumer, f.consumer.stream
+	attempts := 1
+	switch {
+	case !s.index.Contains(r.Seq):
+		return
+	case redelivery:
+		if attempts = c.acks.Redeliver(r.Seq); attempts == 0 {
+			return
+		}
+	case r.Seq < c.acks.Next():
+		return
+	default:
+		c.acks.Deliver(r.Seq)
+		c.remaining.count--
+	}
+	f.emitLocked(r, attempts)
+	if c.settings.Ack != AckNone || s.settings.Retention == Limits {
+		return
+	}
+	if f.page.Tentative {
+		c.tentative, f.page.held = append(c.tentative, r.Seq), true
+	} else {
+		s.consumers.releaseLocked(r.Seq)
+	}
+}
+
+// deliverRetainedLocked delivers the copy of a removed message. No acknowledgement is awaited for it.
+func (f *fetch) deliverRetainedLocked(r *storage.Record) {
+	f.consumer.acks.Deliver(r.Seq)
+	f.emitLocked(r, 1)
+	f.consumer.dropRemovedLocked(r.Seq)
+}
+
+// emitLocked adds the consumer's latest delivery to the page.
+func (f *fetch) emitLocked(r *storage.Record, attempts int) {
+	c := f.consumer
+	d := Delivery{*r, c.acks.Delivered().Consumer, attempts, c.remaining.count}
+	f.page.Deliveries = append(f.page.Deliveries, d)
+}

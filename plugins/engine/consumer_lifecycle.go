@@ -1,0 +1,277 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+)
+
+// AddConsumer creates a consumer, and returns when it is durable. The engine stores config for the frontend without
+// reading it.
+func (s *Stream) AddConsumer(
+	ctx context.Context, name string, settings ConsumerSettings, config []byte,
+) (*Consumer, error) {
+	if settings.Start != StartAtTime {
+		return s.consumers.create(ctx, name, settings, config, (*Consumer).startLocked)
+	}
+	first, err := s.reader.firstSince(ctx, settings.StartTime)
+	if err != nil {
+		return nil, err
+	}
+	return s.consumers.create(ctx, name, settings, config, func(c *Consumer) {
+		c.acks = ackstate.New(settings.policy(), max(first, s.state.First))
+	})
+}
+
+// startLocked gives a new consumer the acknowledgement state for any start position except StartAtTime.
+func (c *Consumer) startLocked() {
+	x, state := c.stream.index, c.stream.state
+	first := state.First
+	switch c.settings.Start {
+	case StartWithLast:
+		if len(c.settings.Filters) == 0 { // as in nats-server, even if that message was removed
+			first = max(first, state.Last)
+		} else {
+			first = max(first, x.Previous(state.Last, c.filter))
+		}
+	case StartWithNew:
+		first = state.Last + 1
+	case StartAtSequence:
+		first = max(first, min(c.settings.StartSeq, layout.MaxSequence+1))
+	}
+	c.acks = ackstate.New(c.settings.policy(), first)
+	if c.settings.Start == StartWithLastPerSubject {
+		c.acks.Select(x.LastPerSubject(state.Last, c.filter), state.Last)
+	}
+}
+
+// create adds a consumer, whose acknowledgement state start must set.
+func (cs *consumerSet) create(
+	ctx context.Context, name string, settings ConsumerSettings, config []byte, start func(*Consumer),
+) (*Consumer, error) {
+	s := cs.stream
+	s.mu.Lock()
+	err := s.stopped
+	if err == nil && cs.byName[name] != nil {
+		err = fmt.Errorf("%w: %q", ErrConsumerExists, name)
+	}
+	if err = cmp.Or(err, cs.checkSettingsLocked(name, settings, config)); err != nil {
+		s.mu.Unlock()
+		return nil, err
+	}
+	c := newConsumer(s, name)
+	c.created, c.settings, c.config = s.engine.clock.Now(), settings, config
+	c.filter = s.index.NewFilter(settings.Filters...)
+	cs.log.lastID++
+	c.stored.id = cs.log.lastID
+	start(c)
+	c.connectLocked()
+	cs.addLocked(c)
+	c.propagateLocked()
+	if err := c.saveAndUnlock(ctx); err != nil {
+		return nil, fmt.Errorf("creating consumer %q: %w", name, err)
+	}
+	return c, nil
+}
+
+// connectLocked makes the acknowledgement state report what the retention policy and the consumer log need.
+func (c *Consumer) connectLocked() {
+	c.acks.TrackAcked = c.stream.settings.Retention != Limits
+	if !c.settings.Volatile {
+		c.acks.Log = &c.stored.changes
+	}
+}
+
+// saveAndUnlock unlocks the stream. Unless the consumer is volatile, it first writes the consumer's document and
+// snapshot, and afterwards waits until they are durable.
+func (c *Consumer) saveAndUnlock(ctx context.Context) error {
+	s := c.stream
+	if c.settings.Volatile {
+		s.mu.Unlock()
+		return nil
+	}
+	s.consumers.log.saveLocked(s.writer.batchLocked(), c)
+	return s.writer.commitAndUnlock(ctx)
+}
+
+// ConsumerBackup is the acknowledgement state of a consumer, in a form that can be restored elsewhere.
+type ConsumerBackup struct {
+	Delivered, Floor Position
+	Unsettled        []UnackedMessage // by sequence
+}
+
+// UnackedMessage is a message that was delivered and is not acknowledged.
+type UnackedMessage struct {
+	Seq      uint64    // stream sequence
+	Position uint64    // consumer sequence of its first delivery
+	Given    time.Time // of its last delivery or progress report
+	Attempts int       // number of its deliveries
+	GivenUp  bool      // it will not be redelivered
+}
+
+// Backup returns the acknowledgement state, as if the stream ended at the sequence last.
+func (c *Consumer) Backup(last uint64) ConsumerBackup {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	b := ConsumerBackup{Delivered: Position(c.acks.Delivered()), Floor: Position(c.acks.Floor())}
+	b.Delivered.Stream, b.Floor.Stream = min(b.Delivered.Stream, last), min(b.Floor.Stream, last)
+	for d := range c.acks.Unacked {
+		if d.Seq > last {
+			break
+		}
+		b.Unsettled = append(b.Unsettled, UnackedMessage{
+			Seq: d.Seq, Position: d.ConsumerSeq, Given: time.Unix(0, d.Time), Attempts: int(d.Attempts),
+			GivenUp: !d.Pending(),
+		})
+	}
+	return b
+}
+
+// RestoreConsumer is AddConsumer with the state from a backup. Entries that are inconsistent, or concern messages that
+// the stream does not have, are ignored.
+func (s *Stream) RestoreConsumer(
+	ctx context.Context, name string, settings ConsumerSettings, config []byte, b ConsumerBackup,
+) (*Consumer, error) {
+	return s.consumers.create(ctx, name, settings, config, func(c *Consumer) {
+		var unacked []ackstate.Delivery
+		for _, m := range b.Unsettled {
+			if !s.index.Contains(m.Seq) || m.Attempts < 1 || uint64(m.Attempts) > math.MaxUint32 {
+				continue
+			}
+			d := ackstate.Delivery{
+				Seq: m.Seq, ConsumerSeq: m.Position, Time: m.Given.UnixNano(), Attempts: uint32(m.Attempts),
+			}
+			if m.GivenUp {
+				d.Phase = ackstate.Exhausted
+			}
+			unacked = append(unacked, d)
+		}
+		c.acks = ackstate.New(settings.policy(), 1)
+		c.acks.Restore(ackstate.Position{
+			Consumer: min(b.Delivered.Consumer, math.MaxInt64), Stream: min(b.Delivered.Stream, math.MaxInt64-1),
+		}, unacked)
+		if settings.Ack != AckNone {
+			c.acks.SetClock(s.engine.now())
+		}
+	})
+}
+
+// Update replaces the settings, and returns when they are durable. The start position is ignored, and new filters do
+// not apply to messages that the consumer has already passed.
+func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config []byte) error {
+	s, cs := c.stream, &c.stream.consumers
+	s.mu.Lock()
+	if err := cmp.Or(c.usableLocked(), cs.checkSettingsLocked(c.name, settings, config)); err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	lowest, refilter := c.lowestHeldLocked(), !slices.Equal(settings.Filters, c.settings.Filters)
+	if c.settings.DeadLetters && !settings.DeadLetters {
+		c.cancelDeadLettersLocked()
+	}
+	cs.removeLocked(c)
+	c.settings, c.config = settings, config
+	cs.addLocked(c)
+	c.acks.SetPolicy(settings.policy())
+	c.exhaustOverLimitLocked(c.acks.NumQueued())
+	if refilter {
+		c.refilterLocked()
+		cs.sweepLocked(lowest)
+	}
+	c.propagateLocked()
+	c.cursor.notifyLocked()
+	if err := c.saveAndUnlock(ctx); err != nil {
+		return fmt.Errorf("updating consumer %q: %w", c.name, err)
+	}
+	return nil
+}
+
+// refilterLocked applies new filters to the messages that the consumer has not passed. On an interest stream the
+// consumer gives up the unacknowledged messages that no longer match. On a work queue it keeps them: a worker has
+// them, and its acknowledgement must remove them.
+func (c *Consumer) refilterLocked() {
+	s, acks := c.stream, c.acks
+	c.filter.Release()
+	c.filter = s.index.NewFilter(c.settings.Filters...)
+	if passed := c.cursor.passedLocked(); passed >= acks.Next() {
+		acks.SkipTo(passed + 1)
+	}
+	c.invalidateLocked()
+	if s.settings.Retention != Interest {
+		if acks.LowestUnacked() != 0 {
+			s.consumers.refiltered.add(c)
+		}
+		return
+	}
+	for d := range acks.Unacked {
+		if m, ok := s.index.Get(d.Seq); !ok || !c.filter.Matches(m.Subject) {
+			acks.Drop(d.Seq)
+		}
+	}
+	acks.Acked = acks.Acked[:0] // the caller sweeps them
+}
+
+// Reset forgets all deliveries, makes seq the next message to deliver, and returns when that is durable. seq may lie
+// beyond the stream's end; 0 means the sequence above the ack floor.
+func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
+	s := c.stream
+	s.mu.Lock()
+	err := c.usableLocked()
+	if err == nil && seq != layout.MaxSequence+1 { // that is the position after the highest sequence
+		err = checkSequence(seq)
+	}
+	if err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	lowest := c.lowestHeldLocked()
+	c.acks.Reset(cmp.Or(seq, c.acks.Floor().Stream+1))
+	c.invalidateLocked()
+	s.consumers.sweepLocked(lowest)
+	c.propagateLocked()
+	c.cursor.notifyLocked()
+	if err := s.writer.commitAndUnlock(ctx); err != nil {
+		return fmt.Errorf("resetting consumer %q: %w", c.name, err)
+	}
+	return nil
+}
+
+// Delete removes the consumer, and returns when that is durable. Frontend.Ready is not called for it again.
+func (c *Consumer) Delete(ctx context.Context) error {
+	s := c.stream
+	s.mu.Lock()
+	if err := c.usableLocked(); err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	lowest := c.lowestHeldLocked()
+	c.closeLocked()
+	s.consumers.sweepLocked(lowest)
+	if !c.settings.Volatile {
+		s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.ConsumerKey(c.name)))
+	}
+	if err := s.writer.commitAndUnlock(ctx); err != nil {
+		return fmt.Errorf("deleting consumer %q: %w", c.name, err)
+	}
+	return nil
+}
+
+// closeLocked removes the consumer from the stream's memory state.
+func (c *Consumer) closeLocked() {
+	cs := &c.stream.consumers
+	cs.removeLocked(c)
+	cs.log.forgetLocked(c)
+	delete(cs.refiltered, c)
+	c.cursor.stopWaitingLocked()
+	c.live.setActiveLocked(false)
+	c.deleted = true
+	c.filter.Release()
+	c.stream.engine.wheel.Stop(&c.timer)
+}

@@ -1,0 +1,130 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// loadLocked replaces the state of the stored consumers with what the store has. Existing Consumer values stay valid,
+// and volatile consumers keep their state. The index must be loaded already.
+func (cs *consumerSet) loadLocked(ctx context.Context) error {
+	s := cs.stream
+	documents, err := storeio.Documents(ctx, &s.store, s.id.ConsumerKey(""))
+	if err != nil {
+		return fmt.Errorf("listing consumers: %w", err)
+	}
+	previous := maps.Clone(cs.byName)
+	for _, c := range previous {
+		cs.removeLocked(c)
+		cs.log.forgetLocked(c)
+	}
+	cs.log.dirty, cs.log.written, cs.refiltered = nil, 0, nil
+	byID := make(map[uint64]*Consumer, len(documents))
+	for i := range documents {
+		c, err := cs.loadDocumentLocked(&documents[i], previous)
+		if err != nil {
+			return err
+		}
+		delete(previous, c.name)
+		byID[c.stored.id] = c
+	}
+	for _, c := range previous {
+		if cs.addLocked(c); !c.settings.Volatile {
+			c.closeLocked() // its creation was not committed
+		}
+	}
+	if err := cs.log.replayLocked(ctx, byID); err != nil {
+		return err
+	}
+	for _, c := range cs.byName {
+		c.reconcileLocked()
+	}
+	cs.sweepLocked(s.state.First) // for the messages that only lost volatile consumers held
+	return nil
+}
+
+// loadDocumentLocked adds the consumer of a document with an empty state. It reuses a stored consumer of that name.
+func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[string]*Consumer) (*Consumer, error) {
+	document, err := decodeDocument[consumerDocument](d)
+	if err != nil {
+		return nil, err
+	}
+	name := string(bytes.TrimPrefix(d.Key, cs.stream.id.ConsumerKey("")))
+	c := previous[name]
+	if c == nil || c.settings.Volatile {
+		c = newConsumer(cs.stream, name)
+	}
+	c.created, c.settings, c.config = document.Created, document.Settings, document.Config
+	c.acks = ackstate.New(c.settings.policy(), 1)
+	st := &c.stored
+	st.id, st.revision, st.changes, st.dirty = document.ID, d.Revision, ackstate.Changes{}, false
+	st.document.Store(d)
+	cs.log.lastID = max(cs.log.lastID, st.id)
+	cs.log.noteSnapshotLocked(c, document.FirstRecord, 0)
+	cs.addLocked(c)
+	return c, nil
+}
+
+// replayLocked applies the log to the consumers, which are given by ID.
+func (l *consumerLog) replayLocked(ctx context.Context, byID map[uint64]*Consumer) error {
+	replay := func(id uint64, encoded []byte) error {
+		l.written += uint64(len(encoded))
+		c := byID[id]
+		if c == nil || l.lastRecord < c.stored.record {
+			return nil
+		}
+		if ackstate.IsSnapshot(encoded) {
+			l.noteSnapshotLocked(c, l.lastRecord, uint64(len(encoded)))
+		}
+		return c.acks.Replay(encoded)
+	}
+	return l.stream.eachRecord(ctx, layout.Consumers, 1, func(r *storage.Record) error {
+		l.lastRecord = r.Seq
+		if err := ackstate.ReadSections(r.Payload, replay); err != nil {
+			return fmt.Errorf("record %d of the consumer log: %w", r.Seq, err)
+		}
+		return nil
+	})
+}
+
+// reconcileLocked fits a consumer to a freshly loaded index. If the stream has lost its newest messages, the consumer
+// moves back, so that it does not skip the messages that will reuse those sequences.
+func (c *Consumer) reconcileLocked() {
+	s, acks := c.stream, c.acks
+	c.filter = s.index.NewFilter(c.settings.Filters...)
+	c.connectLocked()
+	for d := range acks.Unacked {
+		if m, ok := s.index.Get(d.Seq); !ok {
+			acks.Drop(d.Seq)
+		} else if !c.filter.Matches(m.Subject) {
+			s.consumers.refiltered.add(c)
+		}
+	}
+	if delivered := acks.Delivered(); delivered.Consumer > 0 && delivered.Stream > s.state.Last {
+		acks.RetreatTo(s.state.Last)
+	}
+	acks.Acked, acks.NewlyExhausted = nil, nil
+	c.invalidateLocked()
+}
+
+// serveLocked starts the consumers after the stream was adopted or has resumed.
+func (cs *consumerSet) serveLocked() {
+	if w := &cs.stream.writer; w.open != nil { // loadLocked has swept messages
+		w.flushLaterLocked()
+	}
+	for _, c := range cs.sortedLocked() {
+		if c.settings.DeadLetters {
+			c.emitDeadLettersLocked()
+		}
+		c.exhaustOverLimitLocked(c.acks.NumQueued())
+		c.propagateLocked()
+		c.cursor.notifyLocked()
+	}
+}

@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// inventory lists what the stores contain at startup.
+type inventory struct {
+	// copies holds each stream's documents by store name. There are several only after an interrupted move.
+	copies map[layout.StreamID]map[string]*storage.Document
+	// moving lists, for each stream, the stores that have its move marker.
+	moving map[layout.StreamID][]string
+}
+
+// discover loads the streams of all stores, and cleans up after interrupted moves.
+func (e *Engine) discover(ctx context.Context) error {
+	stores := e.stores.Names()
+	found := inventory{make(map[layout.StreamID]map[string]*storage.Document), make(map[layout.StreamID][]string)}
+	for _, store := range stores {
+		if err := found.scan(ctx, e.stores, store); err != nil {
+			return fmt.Errorf("listing the streams of store %q: %w", store, err)
+		}
+	}
+	for id, copies := range found.copies {
+		store, err := e.chooseCopy(id, copies, stores)
+		if err != nil {
+			e.log.Error("Stream is offline", "id", id.String(), "error", err)
+			delete(found.moving, id)
+			continue
+		}
+		if err := e.loadStream(ctx, id, store, copies[store]); err != nil {
+			return err
+		}
+	}
+	e.findOffline(stores)
+	for id, stores := range found.moving {
+		for _, store := range stores {
+			if err := e.cleanUpMove(ctx, id, store); err != nil {
+				e.log.Warn("Failed to delete the stale copy of a moved stream", "store", store, "error", err)
+			}
+		}
+	}
+	slices.SortFunc(e.recovered, func(a, b *Stream) int {
+		return cmp.Or(a.created.Compare(b.created), bytes.Compare(a.id[:], b.id[:]))
+	})
+	return nil
+}
+
+// scan adds the streams and move markers of one store.
+func (inv *inventory) scan(ctx context.Context, stores Stores, store string) error {
+	session, err := stores.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	streams, streamsErr := storeio.Documents(ctx, session, []byte(layout.StreamPrefix))
+	markers, markersErr := storeio.Documents(ctx, session, []byte(layout.MovePrefix))
+	if err := errors.Join(streamsErr, markersErr, storeio.Close(ctx, session)); err != nil {
+		return err
+	}
+	for i := range streams {
+		id, err := layout.ParseKey(layout.StreamPrefix, streams[i].Key)
+		if err != nil {
+			return err
+		}
+		if inv.copies[id] == nil {
+			inv.copies[id] = make(map[string]*storage.Document)
+		}
+		inv.copies[id][store] = &streams[i]
+	}
+	for i := range markers {
+		id, err := layout.ParseKey(layout.MovePrefix, markers[i].Key)
+		if err != nil {
+			return err
+		}
+		inv.moving[id] = append(inv.moving[id], store)
+	}
+	return nil
+}
+
+// chooseCopy returns the store with the authoritative copy of a stream: the one that the catalogue names, if any.
+func (e *Engine) chooseCopy(id layout.StreamID, copies map[string]*storage.Document, stores []string) (string, error) {
+	where := e.stores.Where(id.Log(layout.Messages))
+	if copies[where] != nil {
+		return where, nil
+	}
+	if where != "" && !slices.Contains(stores, where) {
+		return "", fmt.Errorf("its store %q is not configured, and the copies in other stores may be stale", where)
+	}
+	return slices.Min(slices.Collect(maps.Keys(copies))), nil
+}
+
+// loadStream loads one stream and registers it.
+func (e *Engine) loadStream(ctx context.Context, id layout.StreamID, store string, d *storage.Document) error {
+	document, err := decodeDocument[streamDocument](d)
+	if err != nil {
+		return err
+	}
+	s := newStream(e, id, document.Name, document.Created)
+	if err := s.store.open(ctx, s, store); err != nil {
+		return err
+	}
+	if err := s.reload(ctx); err != nil {
+		return errors.Join(fmt.Errorf("stream %q: %w", s.name.Stream, err), s.store.close(ctx))
+	}
+	// A catalogue that was rebuilt from an encrypted store lacks the label, which identifies the stream when offline.
+	if e.stores.Where(id.Log(layout.Messages)) == store {
+		if err := s.place(layout.Messages, store); err != nil {
+			s.logger().Warn("Failed to record the stream's name in the catalogue", "error", err)
+		}
+	}
+	e.streams[id], e.recovered = s, append(e.recovered, s)
+	return nil
+}
+
+// cleanUpMove deletes a move marker from a store, and with it the stream's copy, unless that is the live one.
+func (e *Engine) cleanUpMove(ctx context.Context, id layout.StreamID, store string) error {
+	opened, err := e.stores.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	session := numbered(&opened)
+	if s := e.streams[id]; s != nil && s.store.name == store {
+		err = session.Apply(ctx, storeio.DeleteDocument(id.MoveKey()))
+	} else {
+		err = session.Discard(ctx, id)
+	}
+	return errors.Join(err, storeio.Close(ctx, opened))
+}
+
+// OfflineStream is a stream whose store is not configured.
+type OfflineStream struct {
+	Name  Name
+	Store string
+}
+
+// Offline returns the streams whose stores are not configured. They return when the engine is opened with those stores.
+func (e *Engine) Offline() []OfflineStream { return e.offline }
+
+// OfflineEncrypted reports whether a stream is offline in an encrypted store, and returns that store's name. Offline
+// cannot list such a stream, because the catalogue has only the hash of its label.
+func (e *Engine) OfflineEncrypted(n Name) (store string, ok bool) {
+	if len(e.offlineHashes) > 0 {
+		store, ok = e.offlineHashes[LabelHash(n.label(layout.Messages))]
+	}
+	return store, ok
+}
+
+// LabelHash returns the SHA-256, in hexadecimal, that replaces the label of an encrypted log in the catalogue. The
+// empty label stays empty.
+func LabelHash(label string) string {
+	if label == "" {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(label)))
+}
+
+// findOffline collects the streams that the catalogue places outside the configured stores.
+func (e *Engine) findOffline(stores []string) {
+	e.offlineHashes = make(map[string]string)
+	e.stores.Placed(func(logID storage.LogID, store, label string) {
+		if _, log := layout.SplitLogID(logID); log != layout.Messages || slices.Contains(stores, store) {
+			return
+		}
+		if kind, account, stream, ok := layout.ParseLabel(label); ok {
+			e.offline = append(e.offline, OfflineStream{Name{kind, account, stream}, store})
+		} else if label != "" {
+			e.offlineHashes[label] = store
+		}
+	})
+}

@@ -1,0 +1,49 @@
+package engine
+
+// Frontend is the protocol layer of one stream. Admit, Shrunk, Marker and Ready are called with the stream locked:
+// they must be quick and must not call the stream. The other methods are called by one goroutine at a time.
+type Frontend interface {
+	// Admit returns an error if limits beyond the stream, such as the account's, have no room for size more bytes.
+	// held is the stream's size in bytes, including uncommitted messages.
+	Admit(size, held int64) error
+	// Shrunk reports the stream's size in bytes after it has decreased, for whatever reason.
+	Shrunk(held int64)
+	// Settled hands completed batches back, in the order of Append. Their stored messages are durable, unless
+	// Settings.Deferred is set. It may run on the goroutine of AppendInline, and may itself call Append.
+	Settled(batches []*Batch)
+	// Marker returns the header of the delete marker for an expired message that was the last of its subject, or false
+	// if there should be none.
+	Marker(subject, header []byte) (marker []byte, ok bool)
+	// Ready reports that a consumer which was waiting may have messages to fetch.
+	Ready(c *Consumer)
+	// Happened reports an event, after the change that caused it is committed.
+	Happened(e Event)
+}
+
+// durableFrontend is a Frontend that knows whether its stream must survive a restart.
+type durableFrontend interface{ Durable() bool }
+
+// Event is an unsolicited notification about a stream or one of its consumers.
+type Event struct {
+	Kind     EventKind
+	Consumer *Consumer // nil for events of the stream
+	Seq      uint64    // stream sequence of the message
+	Position uint64    // consumer sequence of its first delivery; for Terminated, of the one that the client named
+	Attempts int       // number of its deliveries
+	Reason   string    // Terminated: the client's reason
+	Err      error     // Stopped: the cause
+	Marker   *Message  // Marked: the stored marker
+}
+
+// EventKind is the type of an event.
+type EventKind uint8
+
+// The kinds of events.
+const (
+	Stopped     EventKind = iota // the stream's store cannot be written, so appends fail
+	Resumed                      // the store can be written again
+	Exhausted                    // a message has reached the consumer's delivery limit
+	Terminated                   // a client has terminated a message
+	Disappeared                  // a pending message was removed from the stream
+	Marked                       // a delete marker has replaced an expired message
+)

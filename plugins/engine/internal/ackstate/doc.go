@@ -1,0 +1,11 @@
+// Package ackstate is the acknowledgement state of one consumer: how far delivery has come, which messages are
+// unacknowledged, and when each is due for redelivery.
+//
+// The state is a deterministic state machine with no clock, lock or store. Only a change alters it, and the same
+// changes give the same state wherever they are applied. [State] validates requests, turns them into changes and
+// appends these to its [Changes], which the stream writes to its consumer log. A snapshot is a list of changes too.
+//
+// A delivered message is unacknowledged until it is acknowledged, terminated or removed from the stream. It is pending
+// while it can still be redelivered. A message that has used up its deliveries is exhausted: no longer pending, but
+// still unacknowledged, so a late acknowledgement is accepted.
+package ackstate

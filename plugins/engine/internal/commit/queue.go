@@ -1,0 +1,257 @@
+package commit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// ErrStopped wraps the error of the first failed batch. Every later batch fails with the same error until Reset.
+var ErrStopped = errors.New("stream has stopped")
+
+// Entry is one write batch in a queue. B is the owner's batch type, and S the stream state that a batch leads to.
+type Entry[B, S any] struct {
+	Batch B
+	State S // becomes the committed state if the batch succeeds
+	// Rejected is set if the stream had already stopped at submission. Such a batch never reaches the store.
+	Rejected error
+	// Err is the result. The handler may read it.
+	Err error
+
+	serial uint64
+	stored bool // the store has reported its result
+}
+
+// Group is a run of entries that complete together.
+type Group[B, S any] struct {
+	Entries       []*Entry[B, S]
+	Before, After S    // the committed state before and after the group
+	Failed        bool // this or an earlier group contains a failure
+}
+
+// Queue holds the batches between submission and completion. It is safe for concurrent use. Its lock is taken after
+// the stream's, and is not held while the handler runs.
+type Queue[B, S any] struct {
+	handle func(Group[B, S])
+	spawn  func(func())
+
+	mu         sync.Mutex
+	pending    []*Entry[B, S] // submitted and not completed, oldest first
+	completing []*Entry[B, S] // the group that the handler works on, until Detach
+	submitted  uint64         // serial of the newest entry
+	completed  uint64         // serial of the newest successful entry
+	committed  S              // state of that entry
+	failure    error
+	waiters    []Waiter
+	running    bool // a goroutine is completing entries, or is about to
+	inliners   int  // goroutines inside Inline
+	handoff    bool // the next goroutine to leave Inline must complete entries
+}
+
+// Init sets the handler, and the function that starts a goroutine. Only one call of the handler runs at a time, and
+// each must call Detach.
+func (q *Queue[B, S]) Init(handle func(Group[B, S]), spawn func(func())) {
+	q.handle, q.spawn = handle, spawn
+}
+
+// Push appends an entry and returns its serial number. Serial numbers count from 1.
+func (q *Queue[B, S]) Push(e *Entry[B, S]) uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.submitted++
+	e.serial = q.submitted
+	q.pending = append(q.pending, e)
+	return e.serial
+}
+
+// Finish records the store's result for an entry. The caller may hold the stream's lock.
+func (q *Queue[B, S]) Finish(e *Entry[B, S], err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	e.stored, e.Err = true, err
+	if q.running || q.pending[0] != e {
+		return
+	}
+	q.running = true
+	if q.handoff = q.inliners > 0; !q.handoff {
+		q.spawn(q.completeAll)
+	}
+}
+
+// inlineGroups is how many groups Inline completes before it leaves the rest to another goroutine. The second
+// attempt usually finds nothing.
+const inlineGroups = 2
+
+// Inline runs work, and then completes on the calling goroutine the entries that finished meanwhile. That saves the
+// wake-up of another goroutine. The caller must not hold the stream's lock.
+func (q *Queue[B, S]) Inline(work func()) {
+	q.mu.Lock()
+	q.inliners++
+	q.mu.Unlock()
+	work()
+	q.mu.Lock()
+	q.inliners--
+	handoff := q.handoff
+	q.handoff = false
+	q.mu.Unlock()
+	if !handoff {
+		return
+	}
+	for range inlineGroups {
+		if !q.completeGroup() {
+			return
+		}
+	}
+	q.spawn(q.completeAll)
+}
+
+func (q *Queue[B, S]) completeAll() {
+	for q.completeGroup() {
+	}
+}
+
+// completeGroup passes the finished entries at the head of the queue to the handler. If there are none, it gives up
+// the role of the completing goroutine and returns false.
+func (q *Queue[B, S]) completeGroup() bool {
+	q.mu.Lock()
+	n, before := 0, q.committed
+	for ; n < len(q.pending) && q.pending[n].stored; n++ {
+		q.resolveLocked(q.pending[n])
+	}
+	if n == 0 {
+		q.running = false
+		q.mu.Unlock()
+		return false
+	}
+	group := Group[B, S]{slices.Clone(q.pending[:n]), before, q.committed, q.failure != nil}
+	q.pending, q.completing = slices.Delete(q.pending, 0, n), group.Entries
+	q.mu.Unlock()
+	q.handle(group)
+	return true
+}
+
+// resolveLocked settles the result of the oldest entry and wakes its waiters.
+func (q *Queue[B, S]) resolveLocked(e *Entry[B, S]) {
+	switch {
+	case e.Rejected != nil:
+		e.Err = e.Rejected
+	case q.failure != nil:
+		e.Err = q.failure
+	case e.Err != nil:
+		q.failure = fmt.Errorf("%w: %w", ErrStopped, e.Err)
+		e.Err = q.failure
+	default:
+		q.committed, q.completed = e.State, e.serial
+	}
+	waiting := q.waiters[:0]
+	for _, w := range q.waiters {
+		if w.serial <= e.serial {
+			w.result <- e.Err
+		} else {
+			waiting = append(waiting, w)
+		}
+	}
+	q.waiters = waiting
+}
+
+// Detach hides the current group from Search. The handler calls it before the memory of the batches is reused.
+func (q *Queue[B, S]) Detach() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.completing = nil
+}
+
+// Search offers the batches in flight to found, newest first, until it returns true. The queue is locked meanwhile.
+func (q *Queue[B, S]) Search(found func(B) bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, entries := range [...][]*Entry[B, S]{q.pending, q.completing} {
+		for _, e := range slices.Backward(entries) {
+			if found(e.Batch) {
+				return
+			}
+		}
+	}
+}
+
+// Committed returns the state after the newest successful batch.
+func (q *Queue[B, S]) Committed() S {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.committed
+}
+
+// Failure returns the error that stopped the queue, or nil. drained reports that no batch that was sent to the store
+// is still queued.
+func (q *Queue[B, S]) Failure() (drained bool, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return !slices.ContainsFunc(q.pending, func(e *Entry[B, S]) bool { return e.Rejected == nil }), q.failure
+}
+
+// Stored reports whether the store has written all submitted batches. The handler may not have seen them yet.
+func (q *Queue[B, S]) Stored() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	unwritten := func(e *Entry[B, S]) bool { return !e.stored || e.Err != nil }
+	return q.failure == nil && !slices.ContainsFunc(q.pending, unwritten)
+}
+
+// Reset clears the failure after the stream was loaded from its store, and makes state the committed state.
+func (q *Queue[B, S]) Reset(state S) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.committed, q.completed, q.failure = state, q.submitted, nil
+}
+
+// Waiter waits for the completion of one entry. The zero Waiter has nothing to wait for.
+type Waiter struct {
+	serial uint64
+	result chan error // capacity 1
+}
+
+// Watch returns a waiter for the entry with a serial number.
+func (q *Queue[B, S]) Watch(serial uint64) Waiter {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.completed >= serial {
+		return Waiter{}
+	}
+	w := Waiter{serial, make(chan error, 1)}
+	if q.failure != nil {
+		w.result <- q.failure
+	} else {
+		q.waiters = append(q.waiters, w)
+	}
+	return w
+}
+
+// Committed reports whether the entry was already committed when Watch was called.
+func (w Waiter) Committed() bool { return w.result == nil }
+
+// Syncer is the part of a store that Wait needs.
+type Syncer interface {
+	Sync(ctx context.Context) error
+}
+
+// Wait returns the result of the entry. While it is outstanding, Wait calls store.Sync, which lets the store commit on
+// the calling goroutine.
+func (w Waiter) Wait(ctx context.Context, store Syncer) error {
+	if w.Committed() {
+		return nil
+	}
+	select {
+	case err := <-w.result:
+		return err
+	default:
+	}
+	_ = store.Sync(ctx) // a failure is reported through the entry
+	select {
+	case err := <-w.result:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for the store: %w", ctx.Err())
+	}
+}

@@ -1,0 +1,2 @@
+// Package dedup remembers the message IDs within a stream's duplicate window.
+package dedup

@@ -1,0 +1,11 @@
+// Package layout defines the log IDs, log labels and document keys that a stream occupies in its store. All of them
+// are part of the stored format.
+//
+// With the stream ID in hexadecimal, the documents are:
+//
+//	s/<id>          the stream's name and settings
+//	c/<id>/<name>   one consumer's settings
+//	m/<id>          present in both stores while the stream moves between them
+//
+// A log ID is the stream ID followed by one byte for the [Log].
+package layout

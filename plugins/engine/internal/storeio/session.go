@@ -1,0 +1,105 @@
+package storeio
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Session numbers the batches that one writer sends to a store. It is not safe for concurrent use.
+type Session struct {
+	storage.Store
+	Epoch  uint64 // of the store's last opening
+	Number uint64 // of the last batch that the store accepted in this epoch
+}
+
+// Send submits b as the session's next batch. The store calls done only if Send returns nil.
+func (s *Session) Send(b *storage.Batch, done func(error)) error {
+	b.Epoch, b.Number = s.Epoch, s.Number+1
+	err := s.Submit(b, done)
+	if err == nil {
+		s.Number++
+	}
+	return err
+}
+
+// Apply writes ops as one batch and returns when it is durable.
+func (s *Session) Apply(ctx context.Context, ops ...storage.Op) error {
+	if len(ops) == 0 {
+		return nil
+	}
+	result, batch := make(chan error, 1), storage.Batch{Ops: ops}
+	for {
+		err := s.Send(&batch, func(err error) { result <- err })
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, storage.ErrBusy) {
+			return err
+		}
+		if err := s.Sync(ctx); err != nil {
+			return err
+		}
+	}
+	_ = s.Sync(ctx) // a failure is reported through result
+	return <-result
+}
+
+// Discard deletes all logs and documents of a stream from the store.
+func (s *Session) Discard(ctx context.Context, id layout.StreamID) error {
+	logs, err := s.Logs(ctx, id.Log(0), int(layout.Checkpoints)+1)
+	if err != nil {
+		return err
+	}
+	var ops []storage.Op
+	for _, l := range logs {
+		if owner, _ := layout.SplitLogID(l.ID); owner == id {
+			ops = append(ops, storage.Op{Kind: storage.Drop, Log: l.ID})
+		}
+	}
+	consumers, err := Documents(ctx, s, id.ConsumerKey(""))
+	if err != nil {
+		return err
+	}
+	for i := range consumers {
+		ops = append(ops, DeleteDocument(consumers[i].Key))
+	}
+	return s.Apply(ctx, append(ops, DeleteDocument(id.StreamKey()), DeleteDocument(id.MoveKey()))...)
+}
+
+// Close ends a session of a store.
+func Close(ctx context.Context, session storage.Store) error {
+	_, err := session.Close(ctx)
+	return err
+}
+
+// DeleteDocument returns the operation that deletes a document if it exists.
+func DeleteDocument(key []byte) storage.Op {
+	return storage.Op{Kind: storage.Delete, Document: storage.Document{Key: key}}
+}
+
+// TruncateBefore returns the operation that removes the records of a log below seq.
+func TruncateBefore(log storage.LogID, seq uint64) storage.Op {
+	return storage.Op{Kind: storage.TruncateBefore, Log: log, Seq: seq}
+}
+
+// Documents returns all documents whose keys begin with prefix.
+func Documents(ctx context.Context, store storage.Reader, prefix []byte) (all []storage.Document, err error) {
+	const pageSize = 256
+	from, to := prefix, slices.Clone(prefix)
+	to[len(to)-1]++
+	for {
+		page, err := store.Documents(ctx, from, to, pageSize)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, page...)
+		if len(page) < pageSize {
+			return all, nil
+		}
+		from = append(slices.Clone(page[pageSize-1].Key), 0)
+	}
+}

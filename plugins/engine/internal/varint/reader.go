@@ -1,0 +1,68 @@
+package varint
+
+import "encoding/binary"
+
+// Reader consumes values from a record. A read past the end returns zeros and marks the reader as failed, so a
+// decoder needs to check for errors only once per entry.
+type Reader struct {
+	rest   []byte
+	failed bool
+}
+
+// NewReader returns a reader of record.
+func NewReader(record []byte) Reader { return Reader{rest: record} }
+
+// Rest returns the unread bytes.
+func (r *Reader) Rest() []byte { return r.rest }
+
+// Failed reports whether a read went past the end of the record, or Fail was called.
+func (r *Reader) Failed() bool { return r.failed }
+
+// Fail marks the record as malformed.
+func (r *Reader) Fail() { r.failed = true }
+
+// Bytes returns the next n bytes without copying them. Past the end it returns up to 16 zero bytes, which covers
+// every fixed-size field.
+func (r *Reader) Bytes(n uint64) []byte {
+	if n > uint64(len(r.rest)) {
+		r.failed = true
+		return make([]byte, min(n, 16))
+	}
+	b := r.rest[:n:n]
+	r.rest = r.rest[n:]
+	return b
+}
+
+// Byte returns the next byte.
+func (r *Reader) Byte() byte { return r.Bytes(1)[0] }
+
+// Prefixed returns the next length-prefixed byte string without copying it.
+func (r *Reader) Prefixed() []byte { return r.Bytes(r.Uint()) }
+
+// Uint returns the next unsigned varint.
+func (r *Reader) Uint() uint64 {
+	v, n := binary.Uvarint(r.rest)
+	r.skip(n)
+	return v
+}
+
+// Int returns the next signed varint.
+func (r *Reader) Int() int64 {
+	v, n := binary.Varint(r.rest)
+	r.skip(n)
+	return v
+}
+
+// skip consumes a varint whose size was reported by encoding/binary.
+func (r *Reader) skip(n int) {
+	if n <= 0 {
+		r.failed = true
+		return
+	}
+	r.rest = r.rest[n:]
+}
+
+// AppendPrefixed appends s with its length, as Prefixed reads it.
+func AppendPrefixed[S ~string | ~[]byte](dst []byte, s S) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
+}

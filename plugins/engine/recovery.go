@@ -1,0 +1,165 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Back-off between attempts to reopen a failed store.
+const (
+	minRetryDelay  = 100 * time.Millisecond
+	maxReopenDelay = 10 * time.Second
+)
+
+// recovery stops a stream after a failed write, and brings it back once its store works again. The stream stays
+// readable meanwhile.
+type recovery struct {
+	stream  *Stream
+	running bool // a goroutine is in run
+}
+
+// stop marks the stream as stopped. When the last write batch in flight has failed too, it starts the recovery.
+func (r *recovery) stop() {
+	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	drained, failure := s.writer.queue.Failure()
+	if s.stopped == nil {
+		s.stopped = failure
+	}
+	if drained && !r.running && errors.Is(s.stopped, ErrStopped) {
+		r.startLocked()
+	}
+}
+
+func (r *recovery) startLocked() {
+	r.running = true
+	cause := r.stream.stopped
+	r.stream.engine.tasks.Go(func() { r.run(cause) })
+}
+
+// run retries until the stream resumes or the engine closes.
+func (r *recovery) run(cause error) {
+	s, e, log := r.stream, r.stream.engine, r.stream.logger()
+	log.Error("Stream has stopped", "error", cause)
+	r.emit(Event{Kind: Stopped, Err: cause})
+	reloaded := false
+	for delay := minRetryDelay; ; delay = min(2*delay, maxReopenDelay) {
+		err := r.reopen(e.ctx)
+		if err == nil {
+			break
+		}
+		log.Debug("Stream cannot resume yet", "error", err)
+		if !reloaded { // so that readers see what the store has
+			reloaded = s.reload(e.ctx) == nil
+		}
+		if !e.sleep(delay) {
+			return
+		}
+	}
+	log.Info("Stream has resumed")
+	r.emit(Event{Kind: Resumed})
+	s.expirer.run(e.ctx)
+}
+
+// emit reports an event to the frontend, in order with the results of the write batches.
+func (r *recovery) emit(e Event) {
+	r.stream.writer.afterPending(func() { r.stream.frontend.Happened(e) })
+}
+
+// reopen starts a new epoch of the store, reloads the stream and resumes it.
+func (r *recovery) reopen(ctx context.Context) error {
+	s := r.stream
+	opening, err := s.store.Reopen(ctx)
+	if err != nil {
+		return err
+	}
+	if opening.Unwritable != nil {
+		return opening.Unwritable
+	}
+	session := storeio.Session{Store: s.store.Store, Epoch: opening.Epoch}
+	if err := r.recreateIfLost(ctx, &session); err != nil {
+		return err
+	}
+	if err := s.reload(ctx); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.store.Epoch, s.store.Number, r.running = session.Epoch, session.Number, false
+	if errors.Is(s.stopped, ErrStopped) {
+		s.stopped = nil
+		s.frontend.Shrunk(int64(s.state.Bytes))
+		s.consumers.serveLocked()
+	}
+	return nil
+}
+
+// probe submits a write that changes nothing. It fails if the store has lost the stream, so that recovery also starts
+// for a stream that is only being read.
+func (r *recovery) probe() {
+	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped == nil && s.frontend != nil {
+		s.writer.batchLocked().addOps(storeio.TruncateBefore(s.id.Log(layout.Messages), 1))
+		s.writer.submitLocked()
+	}
+}
+
+// recreateIfLost handles a store that has lost the whole stream while the server runs: a memory store in a plugin
+// process comes back empty, and a database may fail over to a standby that was behind. The stream is recreated as if
+// it had been purged: it keeps its settings and consumers, and no sequence is used twice.
+func (r *recovery) recreateIfLost(ctx context.Context, session *storeio.Session) error {
+	s := r.stream
+	_, err := s.store.logState(ctx, s, layout.Messages)
+	if !errors.Is(err, storage.ErrNoLog) {
+		return err
+	}
+	drained := make(chan struct{})
+	s.writer.afterPending(func() { close(drained) }) // then the stored documents are up to date
+	select {
+	case <-drained:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if s.document.Load() == nil { // the stream was never created
+		return err
+	}
+	state := s.State()
+	if err := session.Apply(ctx, r.recreateOps(state.Last)...); err != nil {
+		return err
+	}
+	message := "Messages are lost: the store restarted empty"
+	if s.store.persistent {
+		message = "Messages are lost: the store no longer has the stream"
+	}
+	s.logger().Error(message, "messages", state.Messages)
+	return nil
+}
+
+// recreateOps returns the operations that create the stream without messages, with last as its last sequence.
+func (r *recovery) recreateOps(last uint64) []storage.Op {
+	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ops := append(s.createLogOps(layout.RequiredLogs[:]...),
+		storage.Op{Kind: storage.Put, Document: *s.document.Load()},
+		storeio.TruncateBefore(s.id.Log(layout.Messages), last+1))
+	wb, log := writeBatch{stream: s}, &s.consumers.log
+	for _, c := range s.consumers.sortedLocked() {
+		if d := c.stored.document.Load(); d != nil {
+			log.snapshotLocked(&wb, c)
+			ops = append(ops, storage.Op{Kind: storage.Put, Document: *d})
+		}
+	}
+	if len(wb.consumerRecord) > 0 {
+		ops = append(ops, wb.appendOp(layout.Consumers, log.nextRecordLocked(wb.consumerRecord)))
+	}
+	return ops
+}
