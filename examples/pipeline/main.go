@@ -93,7 +93,7 @@ func query(ctx context.Context, database string, out io.Writer) error {
 	}
 	defer db.Close()
 	var subject, payload string
-	const statement = "SELECT subject, payload FROM messages WHERE log = 'js $G/ORDERS messages'"
+	const statement = "SELECT subject, payload FROM messages WHERE stream = 'ORDERS'"
 	row := db.QueryRowContext(ctx, statement)
 	if err := row.Scan(&subject, &payload); err != nil {
 		return fmt.Errorf("querying %s: %w", database, err)

@@ -55,6 +55,7 @@ func checkFixture(t *testing.T, kind storeKind, database *databaseServer, format
 	if health := web.Of(s, t).Get("/healthz").Body; strings.TrimSpace(health) != `{"status":"ok"}` {
 		t.Errorf("/healthz says %s", health)
 	}
+	kind.checkViews(t, dir)
 	shop, bank := connect(t, s, "shop"), connect(t, s, "bank")
 	continueConsumers(shop)
 	continueStreams(shop, bank)

@@ -2,12 +2,17 @@ package released
 
 import (
 	"bytes"
+	"database/sql"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "modernc.org/sqlite"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/server"
@@ -59,6 +64,31 @@ accounts {
   BANK { jetstream: enabled, users: [ {user: bank, password: p} ] }
 }
 `, k.settings)
+}
+
+// checkViews requires the views of a SQL store to have the current columns, behind those of format 1.
+func (k storeKind) checkViews(t *testing.T, dir string) {
+	library, ok := map[string]string{"sqlite": "sqlite", "postgres": "pgx", "mariadb": "mysql"}[k.name]
+	if !ok {
+		return
+	}
+	dsn, prefix := filepath.Join(dir, "main.db"), ""
+	if k.external != nil {
+		dsn, prefix = string(must(os.ReadFile(filepath.Join(dir, "dsn")))(t)), "trellis_"
+	}
+	db := must(sql.Open(library, dsn))(t)
+	defer db.Close()
+	for view, want := range map[string]string{
+		"messages":   "log seq time subject header payload size account stream",
+		"log_states": "no log id first last count bytes account stream",
+	} {
+		query := "SELECT * FROM " + prefix + view + " WHERE account = 'SHOP' AND stream = 'ORDERS'"
+		rows := must(db.QueryContext(t.Context(), query))(t)
+		if got := strings.Join(must(rows.Columns())(t), " "); got != want || !rows.Next() {
+			t.Errorf("%s has the columns %q, or no rows of ORDERS: %v", view, got, rows.Err())
+		}
+		check(t, rows.Close())
+	}
 }
 
 // startIn starts the program with the server.conf in dir.

@@ -31,6 +31,7 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 		Begin:      "BEGIN",
 		Upsert:     onDuplicate,
 		Migrations: migrations,
+		Views:      views,
 		Prepare:    s.prepare,
 		Fault:      fault,
 	}

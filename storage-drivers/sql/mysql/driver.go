@@ -57,6 +57,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		return nil, storage.Opening{}, fmt.Errorf("mysql: dsn: %w", err)
 	}
 	config := rowstore.Configure(settings, dialect(settings))
+	config.Log = h.Log()
 	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = limits()
 	store, opening, err := rowstore.Open(ctx, sql.OpenDB(sessionConnector{connector}), config)

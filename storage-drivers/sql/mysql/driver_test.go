@@ -4,6 +4,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
@@ -19,6 +21,8 @@ var subject = func() rowtest.Subject {
 	s := rowtest.Served(Driver{}, func() *dbserver.Server { return server })
 	s.Break = []string{"CREATE TRIGGER {broken} BEFORE UPDATE ON {store} FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'broken'"}
 	s.Mend = []string{"DROP TRIGGER {broken}"}
+	s.KeepRows = []string{"CREATE TRIGGER {kept} BEFORE DELETE ON {records} FOR EACH ROW SIGNAL SQLSTATE '45000'"}
+	s.FreeRows = []string{"DROP TRIGGER {kept}"}
 	return s
 }()
 
@@ -38,5 +42,21 @@ func TestConformance(t *testing.T) {
 func TestTables(t *testing.T) { subject.Tables(t) }
 
 func TestServerKilled(t *testing.T) { subject.Killed(t, dbserver.MariaDB) }
+
+func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
+	subject.Settings(t) // skips without a server
+	config, err := mysql.ParseDSN(server.DSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if config.Net != "unix" {
+		t.Skip("NOT TESTED: the bytes that reads transfer, over TCP")
+	}
+	subject.Transfers(t, config.Addr)
+}
+
+func TestRemovals(t *testing.T) { subject.Removals(t) }
+
+func BenchmarkPurge(b *testing.B) { subject.BenchmarkPurge(b) }
 
 func BenchmarkStore(b *testing.B) { subject.Benchmark(b) }

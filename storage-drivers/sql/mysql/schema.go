@@ -3,8 +3,7 @@ package mysql
 import "github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 
 // migrations make the tables, which docs/storage-sql.md describes. Each of their
-// statements is a transaction of its own here, so each finds its work done. Views are not
-// replaced, which would need the privilege DROP.
+// statements is a transaction of its own here, so each finds its work done.
 var migrations = []rowstore.Migration{
 	{Name: "tables of a store", Statements: []string{
 		`CREATE TABLE IF NOT EXISTS {store} (
@@ -41,19 +40,18 @@ var migrations = []rowstore.Migration{
 			value MEDIUMBLOB NOT NULL,
 			sum BIGINT NOT NULL
 		) ENGINE=InnoDB ROW_FORMAT=DYNAMIC`,
-		`CREATE VIEW {messages} AS
-			SELECT CONVERT(l.label USING utf8mb4) AS log, r.seq AS seq,
-				CONCAT(DATE_FORMAT(DATE_ADD('1970-01-01', INTERVAL r.time DIV 1000000000 SECOND), '%Y-%m-%dT%H:%i:%s.'), LPAD(MOD(r.time, 1000000000), 9, '0'), 'Z') AS time,
-				CONVERT(r.subject USING utf8mb4) AS subject, CONVERT(r.header USING utf8mb4) AS header, CONVERT(r.payload USING utf8mb4) AS payload,
-				r.size AS size
-			FROM {records} r JOIN {logs} l ON l.no = r.log`,
-		`CREATE VIEW {log_states} AS
-			SELECT no, CONVERT(label USING utf8mb4) AS log, LOWER(HEX(id)) AS id, first, last, count, bytes FROM {logs}`,
-		`CREATE VIEW {document_texts} AS
-			SELECT CONVERT(name USING utf8mb4) AS name, revision, CONVERT(value USING utf8mb4) AS value, LENGTH(value) AS size FROM {documents}`,
 	}},
 	{Name: "names of documents", Statements: []string{
 		`CREATE TABLE IF NOT EXISTS {document_names} (name VARBINARY(1024) NOT NULL PRIMARY KEY) ENGINE=InnoDB ROW_FORMAT=DYNAMIC`,
 		`INSERT IGNORE INTO {document_names} (name) SELECT name FROM {documents}`,
+	}},
+	{Name: "removals in the background", Statements: []string{
+		`CREATE TABLE IF NOT EXISTS {removals} (
+			log BIGINT NOT NULL,
+			no BIGINT NOT NULL,
+			ranges BLOB NOT NULL,
+			sum BIGINT NOT NULL,
+			PRIMARY KEY (log, no)
+		) ENGINE=InnoDB`,
 	}},
 }

@@ -88,6 +88,26 @@ func TestWhoMayAndWhere(t *testing.T) {
 	t.Run("no rights", func(t *testing.T) {
 		refused(t, as("weak", "test"), "denied", "the user needs CREATE")
 	})
+	t.Run("views of an earlier release are replaced once the user may drop them", func(t *testing.T) {
+		execute(t, s, "CREATE DATABASE other", "CREATE USER documented",
+			"GRANT CREATE, CREATE VIEW, SELECT, INSERT, UPDATE, DELETE ON other.* TO documented")
+		current := func() bool {
+			store, _, err := try(t, fmt.Sprintf(`{"dsn": %q}`, as("documented", "other")))
+			closed(t, store, err)
+			_, err = s.Count(t.Context(), "other.trellis_messages WHERE stream = 'ORDERS'")
+			return err == nil
+		}
+		if !current() {
+			t.Error("a new store lacks its views")
+		}
+		execute(t, s, "CREATE OR REPLACE VIEW other.trellis_messages AS SELECT seq FROM other.trellis_records")
+		if current() {
+			t.Error("the view was replaced without the privilege")
+		}
+		if execute(t, s, "GRANT DROP ON other.* TO documented"); !current() {
+			t.Error("the view was not replaced")
+		}
+	})
 	t.Run("rights to the tables only", func(t *testing.T) {
 		store, _, err := try(t, fmt.Sprintf(`{"dsn": %q}`, s.DSN))
 		closed(t, store, err)

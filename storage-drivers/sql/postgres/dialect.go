@@ -30,6 +30,7 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Upsert:     rowstore.OnConflict,
 		Arrays:     arrayType,
 		Migrations: migrations,
+		Views:      views,
 		Fault:      fault,
 	}
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {

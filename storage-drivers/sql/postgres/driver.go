@@ -39,6 +39,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		return nil, storage.Opening{}, fmt.Errorf("postgres: %w", err) // it blanks the password
 	}
 	config := rowstore.Configure(settings, dialect(settings, h.Log()))
+	config.Log = h.Log()
 	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = rowstore.Limits
 	var store storage.Store

@@ -4,6 +4,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
@@ -22,6 +24,11 @@ var subject = func() rowtest.Subject {
 		"CREATE TRIGGER broken BEFORE UPDATE ON {store} FOR EACH ROW EXECUTE FUNCTION {broken}()",
 	}
 	s.Mend = []string{"DROP FUNCTION {broken} CASCADE"}
+	s.KeepRows = []string{
+		"CREATE FUNCTION {kept}() RETURNS trigger AS 'BEGIN RAISE EXCEPTION ''kept''; END' LANGUAGE plpgsql",
+		"CREATE TRIGGER kept BEFORE DELETE ON {records} FOR EACH ROW EXECUTE FUNCTION {kept}()",
+	}
+	s.FreeRows = []string{"DROP FUNCTION {kept} CASCADE"}
 	return s
 }()
 
@@ -41,5 +48,22 @@ func TestConformance(t *testing.T) {
 func TestTables(t *testing.T) { subject.Tables(t) }
 
 func TestServerKilled(t *testing.T) { subject.Killed(t, dbserver.Postgres) }
+
+func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
+	subject.Settings(t) // skips without a server
+	config, err := pgconn.ParseConfig(server.DSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	network, socket := pgconn.NetworkAddress(config.Host, config.Port)
+	if network != "unix" {
+		t.Skip("NOT TESTED: the bytes that reads transfer, over TCP")
+	}
+	subject.Transfers(t, socket)
+}
+
+func TestRemovals(t *testing.T) { subject.Removals(t) }
+
+func BenchmarkPurge(b *testing.B) { subject.BenchmarkPurge(b) }
 
 func BenchmarkStore(b *testing.B) { subject.Benchmark(b) }

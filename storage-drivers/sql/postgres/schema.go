@@ -39,18 +39,18 @@ var migrations = []rowstore.Migration{
 			value BYTEA NOT NULL,
 			sum BIGINT NOT NULL
 		)`,
-		`CREATE OR REPLACE VIEW {messages} AS
-			SELECT encode(l.label, 'escape') AS log, r.seq AS seq, to_timestamp(r.time / 1000000000.0) AS time,
-				encode(r.subject, 'escape') AS subject, encode(r.header, 'escape') AS header, encode(r.payload, 'escape') AS payload,
-				r.size AS size
-			FROM {records} r JOIN {logs} l ON l.no = r.log`,
-		`CREATE OR REPLACE VIEW {log_states} AS
-			SELECT no, encode(label, 'escape') AS log, encode(id, 'hex') AS id, first, last, count, bytes FROM {logs}`,
-		`CREATE OR REPLACE VIEW {document_texts} AS
-			SELECT encode(name, 'escape') AS name, revision, encode(value, 'escape') AS value, length(value) AS size FROM {documents}`,
 	}},
 	{Name: "names of documents", Statements: []string{
 		`CREATE TABLE IF NOT EXISTS {document_names} (name BYTEA PRIMARY KEY)`,
 		`INSERT INTO {document_names} (name) SELECT name FROM {documents} ON CONFLICT (name) DO NOTHING`,
+	}},
+	{Name: "removals in the background", Statements: []string{
+		`CREATE TABLE IF NOT EXISTS {removals} (
+			log BIGINT NOT NULL,
+			no BIGINT NOT NULL,
+			ranges BYTEA NOT NULL,
+			sum BIGINT NOT NULL,
+			PRIMARY KEY (log, no)
+		)`,
 	}},
 }

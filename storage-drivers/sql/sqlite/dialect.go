@@ -25,8 +25,14 @@ func dialect(file string, always bool) *rowstore.Dialect {
 		Embedded:   true,
 		Upsert:     rowstore.OnConflict,
 		Migrations: migrations,
-		Prepare:    func(ctx context.Context, conn *sql.Conn) (storage.Class, error) { return durability(ctx, conn, always) },
-		Fault:      fault,
+		Views:      views,
+		Size:       "length(subject) + length(header) + length(payload)", // the column lies behind the payload's pages
+		Shrink:     new(shrinker).shrink,
+		Prepare: func(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
+			prepareEmpty(ctx, conn)
+			return durability(ctx, conn, always)
+		},
+		Fault: fault,
 	}
 	switch {
 	case !always:

@@ -38,7 +38,7 @@ func (Driver) Describe() storage.Description {
 const busyTimeout = 5 * time.Second
 
 // Open opens or makes the database. It fails with storage.ErrLocked while another broker has it open.
-func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) (storage.Store, storage.Opening, error) {
+func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
 	file, err := filepath.Abs(fileOption.Get(settings))
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w", err)
@@ -60,6 +60,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w", errors.Join(err, lock.Close()))
 	}
 	config := rowstore.Configure(settings, dialect(file, always))
+	config.Log = h.Log()
 	config.Limits = rowstore.Limits
 	config.Release = func() { _ = lock.Close() } // it ends with the process at the latest
 	if !always {

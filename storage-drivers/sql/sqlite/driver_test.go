@@ -17,10 +17,12 @@ var subject = rowtest.Subject{
 	Settings: func(t testing.TB) string {
 		return fmt.Sprintf(`{"file": %q}`, filepath.Join(t.TempDir(), "store.db"))
 	},
-	Execute: execute,
-	Count:   count,
-	Break:   []string{"CREATE TRIGGER broken BEFORE UPDATE ON {store} BEGIN SELECT RAISE(ABORT, 'broken'); END"},
-	Mend:    []string{"DROP TRIGGER broken"},
+	Execute:  execute,
+	Count:    count,
+	Break:    []string{"CREATE TRIGGER broken BEFORE UPDATE ON {store} BEGIN SELECT RAISE(ABORT, 'broken'); END"},
+	Mend:     []string{"DROP TRIGGER broken"},
+	KeepRows: []string{"CREATE TRIGGER kept BEFORE DELETE ON {records} BEGIN SELECT RAISE(ABORT, 'kept'); END"},
+	FreeRows: []string{"DROP TRIGGER kept"},
 }
 
 // fileOf is the database of a store.
@@ -81,5 +83,9 @@ func TestConformance(t *testing.T) {
 }
 
 func TestTables(t *testing.T) { subject.Tables(t) }
+
+func TestRemovals(t *testing.T) { subject.Removals(t) }
+
+func BenchmarkPurge(b *testing.B) { subject.BenchmarkPurge(b) }
 
 func BenchmarkStore(b *testing.B) { subject.Benchmark(b) }

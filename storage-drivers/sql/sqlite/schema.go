@@ -39,19 +39,18 @@ var migrations = []rowstore.Migration{
 			value BLOB NOT NULL,
 			sum INTEGER NOT NULL
 		)`,
-		`CREATE VIEW IF NOT EXISTS {messages} AS
-			SELECT CAST(l.label AS TEXT) AS log, r.seq AS seq,
-				strftime('%Y-%m-%dT%H:%M:%S', r.time / 1000000000, 'unixepoch') || printf('.%09dZ', r.time % 1000000000) AS time,
-				CAST(r.subject AS TEXT) AS subject, CAST(r.header AS TEXT) AS header, CAST(r.payload AS TEXT) AS payload,
-				r.size AS size
-			FROM {records} r JOIN {logs} l ON l.no = r.log`,
-		`CREATE VIEW IF NOT EXISTS {log_states} AS
-			SELECT no, CAST(label AS TEXT) AS log, lower(hex(id)) AS id, first, last, count, bytes FROM {logs}`,
-		`CREATE VIEW IF NOT EXISTS {document_texts} AS
-			SELECT CAST(name AS TEXT) AS name, revision, CAST(value AS TEXT) AS value, length(value) AS size FROM {documents}`,
 	}},
 	{Name: "names of documents", Statements: []string{
 		`CREATE TABLE IF NOT EXISTS {document_names} (name BLOB NOT NULL PRIMARY KEY) WITHOUT ROWID`,
 		`INSERT OR IGNORE INTO {document_names} (name) SELECT name FROM {documents}`,
+	}},
+	{Name: "removals in the background", Statements: []string{
+		`CREATE TABLE IF NOT EXISTS {removals} (
+			log INTEGER NOT NULL,
+			no INTEGER NOT NULL,
+			ranges BLOB NOT NULL,
+			sum INTEGER NOT NULL,
+			PRIMARY KEY (log, no)
+		)`,
 	}},
 }

@@ -13,21 +13,35 @@ const attempts = 5
 
 // Apply implements [storage.Applier]: one transaction for all batches, or for those before one that is refused.
 func (s *Store) Apply(ctx context.Context, batches []*storage.Batch) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.config.Timeout)
+	defer s.acquire()()
+	ctx, cancel := s.writeContext(ctx)
 	defer cancel()
-	if s.tables.Embedded {
-		ctx = unwatched{ctx}
+	s.halted = true // unless all goes well
+	if err := s.resume(ctx); err != nil {
+		return 0, s.meaning("reconnecting", err)
 	}
 	n, err := s.commit(ctx, batches)
 	var refused *storage.RefusedError
-	if !errors.As(err, &refused) || n == 0 {
+	if !errors.As(err, &refused) {
+		s.halted = err != nil
 		return n, err
 	}
-	// The transaction was undone for the one that is refused; those before it are done again.
-	if n, err := s.commit(ctx, batches[:n]); err != nil {
-		return n, err
+	if n > 0 { // the transaction was undone for the one that is refused; those before it are done again
+		if n, err := s.commit(ctx, batches[:n]); err != nil {
+			return n, err
+		}
 	}
+	s.halted = false
 	return n, refused
+}
+
+// writeContext limits the time of a transaction.
+func (s *Store) writeContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, s.config.Timeout)
+	if s.tables.Embedded {
+		ctx = unwatched{ctx}
+	}
+	return ctx, cancel
 }
 
 // unwatched is a context whose end is seen by those who ask for it only: SQLite's driver starts a goroutine for each
@@ -68,10 +82,18 @@ func (s *Store) commit(ctx context.Context, batches []*storage.Batch) (int, erro
 
 // takeOver makes the states of a group those of the store: it has been committed.
 func (s *Store) takeOver(g *group) {
-	s.applied = g.applied
+	s.applied, s.next = g.applied, g.next
+	s.commits.Add(1)
+	if g.scheduled {
+		s.tasks = true
+		s.wake()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, log := range g.logs {
+		if old := s.logs[id]; old != nil && len(old.hidden) > 0 && (log == nil || len(log.hidden) == 0) {
+			s.unhidden++
+		}
 		if log == nil {
 			delete(s.logs, id)
 			continue
@@ -79,13 +101,16 @@ func (s *Store) takeOver(g *group) {
 		s.logs[id] = log
 	}
 	for _, healed := range g.healed {
-		s.heal(healed.log.id, healed.Range)
+		if len(s.damage) > 0 {
+			s.heal(healed.log.id, healed.Range)
+		}
 	}
 }
 
 // apply runs the statements for batches. If one is refused, its index is returned.
 func (g *group) apply(ctx context.Context, batches []*storage.Batch) (int, error) {
-	if err := g.fence(ctx, batches[len(batches)-1]); err != nil {
+	last := batches[len(batches)-1]
+	if err := g.fence(ctx, position{last.Epoch, last.Number}); err != nil {
 		return 0, err
 	}
 	for i, batch := range batches {

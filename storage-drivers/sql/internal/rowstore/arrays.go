@@ -6,7 +6,7 @@ import (
 )
 
 // byteColumns are the columns that hold bytes; the others hold numbers.
-var byteColumns = []string{"id", "label", "subject", "header", "payload", "name", "value"}
+var byteColumns = []string{"id", "label", "subject", "header", "payload", "name", "value", "ranges"}
 
 // unnest is a statement that inserts rows from an array per column.
 func (t *tables) unnest(into target) string {

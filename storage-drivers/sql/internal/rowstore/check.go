@@ -22,7 +22,7 @@ type checkpoint struct {
 // rowBytes is about what a row costs to read besides its values.
 const rowBytes = 32
 
-// checkRows is how many rows one statement of a check reads.
+// checkRows is how many documents one statement of a check reads.
 const checkRows = 256
 
 // Check implements [storage.Applier]: it reads all rows and compares them with their checksums, the
@@ -52,6 +52,7 @@ type check struct {
 	at     checkpoint
 	budget int64
 	slice  storage.CheckSlice
+	frame  storage.Frame
 }
 
 // run goes on until the budget is spent, or all is checked.
@@ -70,7 +71,7 @@ func (c *check) run(ctx context.Context) (done bool, err error) {
 
 // records checks some records of one log, the first one from the cursor on.
 func (c *check) records(ctx context.Context) error {
-	logs, err := c.store.Logs(ctx, c.at.Log, 1)
+	logs, _, err := c.store.listLogs(ctx, c.at.Log, 1)
 	if err != nil {
 		return err
 	}
@@ -78,19 +79,18 @@ func (c *check) records(ctx context.Context) error {
 		c.at.Documents = true
 		return nil
 	}
-	id := logs[0].ID
+	id := logs[0].id
 	if id != c.at.Log {
 		c.at.Log, c.at.Seq = id, 0
 	}
-	no, ok := c.store.number(id)
-	if !ok {
+	log := c.store.row(id)
+	if log == nil {
 		return c.next(id)
 	}
-	n, err := c.someRecords(ctx, id, no)
-	if err != nil || n == checkRows {
+	if more, err := c.someRecords(ctx, log); err != nil || more {
 		return err
 	}
-	if err := c.compare(ctx, id, no); err != nil {
+	if err := c.compare(ctx, id, log.no); err != nil {
 		return err
 	}
 	return c.next(id)
@@ -103,27 +103,22 @@ func (c *check) next(id storage.LogID) error {
 	return nil
 }
 
-// someRecords checks the next records of a log, and tells how many there were.
-func (c *check) someRecords(ctx context.Context, id storage.LogID, no int64) (int, error) {
-	rows, err := c.store.reads.query(ctx, c.store.texts.page, no, bound(c.at.Seq), int64(storage.MaxSequence), checkRows)
-	if err != nil {
-		return 0, err
+// someRecords checks the next page of a log, and reports whether there are more.
+func (c *check) someRecords(ctx context.Context, log *logRow) (more bool, err error) {
+	q := storage.Query{From: c.at.Seq, MaxBytes: int(min(c.budget-c.slice.Bytes, pageBytes))}
+	p := page{store: c.store, log: log, query: q, frame: &c.frame}
+	if err := p.fill(ctx); err != nil {
+		return false, err
 	}
-	defer rows.Close()
-	n := 0
-	for rows.Next() {
-		var r storage.Record
-		if err := scanRecord(rows, &r); err != nil {
-			return 0, err
-		}
+	for i := range c.frame.Records {
+		r := &c.frame.Records[i]
 		if !r.Intact() {
-			c.slice.Damage = append(c.slice.Damage, c.store.damagedRecord(id, &r))
+			c.slice.Damage = append(c.slice.Damage, c.store.damagedRecord(log.id, r))
 		}
 		c.slice.Bytes += int64(r.Size()) + rowBytes
-		c.at.Seq = r.Seq + 1
-		n++
 	}
-	return n, rows.Err()
+	c.at.Seq = c.frame.Next
+	return c.frame.More, nil
 }
 
 // compare holds the row of a log against its records. One statement sees both as they are at one moment.

@@ -7,44 +7,6 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ranges of sequences, rising, with gaps between them.
-type ranges []storage.Range
-
-// with adds a sequence.
-func (list ranges) with(seq uint64) ranges {
-	i := 0
-	for i < len(list) && list[i].Last+1 < seq {
-		i++
-	}
-	switch {
-	case i == len(list) || seq+1 < list[i].First:
-		return slices.Insert(list, i, storage.Range{First: seq, Last: seq})
-	case seq < list[i].First:
-		list[i].First = seq
-	case seq > list[i].Last:
-		list[i].Last = seq
-		if i+1 < len(list) && list[i+1].First == seq+1 {
-			list[i].Last = list[i+1].Last
-			return slices.Delete(list, i+1, i+2)
-		}
-	}
-	return list
-}
-
-// without takes a range out.
-func (list ranges) without(gone storage.Range) ranges {
-	var kept ranges
-	for _, r := range list {
-		if r.First < gone.First {
-			kept = append(kept, storage.Range{First: r.First, Last: min(r.Last, gone.First-1)})
-		}
-		if r.Last > gone.Last {
-			kept = append(kept, storage.Range{First: max(r.First, gone.Last+1), Last: r.Last})
-		}
-	}
-	return kept
-}
-
 // damagedRecord remembers that a record is not what was written, and describes it.
 func (s *Store) damagedRecord(log storage.LogID, r *storage.Record) storage.Damage {
 	s.mu.Lock()

@@ -31,6 +31,13 @@ type Dialect struct {
 	Arrays func(bytes bool) string
 	// Migrations make the tables, in order. See [Migration].
 	Migrations []Migration
+	// Views are made in this order. The last one is "messages".
+	Views []View
+	// Size is an expression for the size of a record, if that is cheaper to read than the column "size".
+	Size string
+	// Shrink gives a bounded piece of free space back to the file system, outside a transaction, and reports whether there
+	// is more. quiet says that little has been written lately. It is nil if the database is left to itself.
+	Shrink func(ctx context.Context, conn *sql.Conn, quiet bool) (more bool, err error)
 	// Prepare makes a connection ready to write, and tells how durable what it commits will
 	// be. It fails if the database is too old or less durable than the settings ask for.
 	Prepare func(ctx context.Context, conn *sql.Conn) (storage.Class, error)

@@ -11,4 +11,7 @@
 // store was opened: it fences, locks, and makes the number as durable as the rest. What a batch may
 // do is judged by the states of the logs, which the writer knows by heart; they are taken over
 // when the transaction is committed. Readers have connections of their own.
+//
+// No statement grows with the size of a log. Pages are limited by bytes (read.go), and large removals are hidden at once
+// and deleted in the background (removals.go, background.go).
 package rowstore

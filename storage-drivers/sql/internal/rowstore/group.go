@@ -16,13 +16,16 @@ type group struct {
 	store   *Store
 	writer  *writer
 	applied position
-	next    int64                        // number for the next log
+	next    int64                        // number for the next log or task
 	logs    map[storage.LogID]*logRow    // changed; nil: dropped
 	stale   map[storage.LogID]*logRow    // whose first record is gone
 	records []pendingRecord              // to be inserted
 	gone    []removal                    // to be removed, after records were inserted
 	puts    map[string]*storage.Document // to be written by name; nil: deleted
 	healed  []removal                    // what is no damage any more
+
+	allowance int64 // work that deleting rows may still take
+	scheduled bool  // tasks were written
 }
 
 // pendingRecord is a record and the number of its log.
@@ -38,14 +41,11 @@ type removal struct {
 }
 
 func newGroup(s *Store) *group {
-	g := &group{
-		store: s, writer: s.writer, next: 1,
-		logs: make(map[storage.LogID]*logRow), stale: make(map[storage.LogID]*logRow), puts: make(map[string]*storage.Document),
+	return &group{
+		store: s, writer: s.writer, next: s.next, allowance: groupWork,
+		logs: make(map[storage.LogID]*logRow), stale: make(map[storage.LogID]*logRow),
+		puts: make(map[string]*storage.Document),
 	}
-	for _, log := range s.logs {
-		g.next = max(g.next, log.no+1)
-	}
-	return g
 }
 
 // log is a log's row, to be changed.
@@ -74,11 +74,10 @@ func (g *group) create(op *storage.Op) error {
 }
 
 func (g *group) drop(ctx context.Context, log *logRow) error {
-	if err := g.removeNow(ctx, log, storage.Range{First: 1, Last: storage.MaxSequence}); err != nil {
+	if err := g.empty(ctx, log); err != nil {
 		return err
 	}
 	g.logs[log.id] = nil
-	delete(g.stale, log.id)
 	_, err := g.writer.exec(ctx, g.store.texts.dropLog, log.no)
 	return err
 }
@@ -87,12 +86,13 @@ func (g *group) append(log *logRow, records []storage.Record) error {
 	if first := records[0].Seq; first <= log.last {
 		return refuse(storage.ErrSequence, "%d comes after %d", first, log.last)
 	}
-	if log.count == 0 {
+	if log.count == 0 || log.first > log.last {
 		log.first = records[0].Seq
 	}
 	for i := range records {
 		r := &records[i]
 		log.bytes += uint64(r.Size())
+		g.allowance += 2*work(1, uint64(r.Size())) + 2
 		g.records = append(g.records, pendingRecord{log.no, r})
 	}
 	log.count += uint64(len(records))
@@ -112,37 +112,38 @@ func (g *group) remove(log *logRow, list []storage.Range) {
 }
 
 func (g *group) truncateBefore(ctx context.Context, log *logRow, seq uint64) error {
-	if seq == 0 {
-		return nil
-	}
-	if err := g.removeNow(ctx, log, storage.Range{First: 1, Last: seq - 1}); err != nil {
+	switch {
+	case seq > log.last:
+		err := g.empty(ctx, log)
+		log.first, log.last = seq, seq-1
 		return err
-	}
-	if log.last < seq-1 {
-		log.last = seq - 1
-		log.first = seq
+	case seq > log.first:
+		g.remove(log, []storage.Range{{First: log.first, Last: seq - 1}})
+		log.first, g.stale[log.id] = seq, log
 	}
 	return nil
 }
 
+// truncateAfter deletes its rows at once, unless they are all that the log has: their sequences may be used again.
 func (g *group) truncateAfter(ctx context.Context, log *logRow, seq uint64) error {
 	if seq >= log.last {
 		return nil
 	}
-	if err := g.removeNow(ctx, log, storage.Range{First: seq + 1, Last: storage.MaxSequence}); err != nil {
+	if seq < log.first {
+		err := g.empty(ctx, log)
+		log.first, log.last = seq+1, seq
+		return err
+	}
+	r := removal{log, storage.Range{First: seq + 1, Last: log.last}}
+	g.healed = append(g.healed, r)
+	if err := g.flush(ctx); err != nil {
+		return err
+	}
+	if err := g.removeRange(ctx, r); err != nil {
 		return err
 	}
 	log.last = seq
-	if log.count == 0 {
-		log.first = seq + 1
-	}
-	return nil
-}
-
-// removeNow removes a range before anything that follows.
-func (g *group) removeNow(ctx context.Context, log *logRow, r storage.Range) error {
-	g.remove(log, []storage.Range{r})
-	return g.flush(ctx)
+	return g.unhideAbove(ctx, log, seq)
 }
 
 // repair overwrites those of the records that are damaged.
@@ -201,13 +202,20 @@ func (g *group) finish(ctx context.Context) error {
 	return g.writeLogs(ctx)
 }
 
-// findFirst looks for a log's first record.
+// findFirst looks for a log's first record that is not hidden.
 func (g *group) findFirst(ctx context.Context, log *logRow) error {
-	err := g.writer.first(ctx, g.store.texts.firstFrom, []any{log.no, int64(log.first)}, &log.first)
-	if errors.Is(err, sql.ErrNoRows) {
-		log.first, err = log.last+1, nil
+	for seq := log.hidden.above(log.first); seq <= log.last; seq = log.hidden.above(seq) {
+		err := g.writer.first(ctx, g.store.texts.firstFrom, []any{log.no, int64(seq)}, &seq)
+		if errors.Is(err, sql.ErrNoRows) {
+			break
+		}
+		if err != nil || !log.hidden.contains(seq) {
+			log.first = seq
+			return err
+		}
 	}
-	return err
+	log.first = log.last + 1
+	return nil
 }
 
 // writeLogs writes the rows of the logs that changed.

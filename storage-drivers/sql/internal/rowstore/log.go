@@ -14,9 +14,14 @@ type logRow struct {
 	label []byte
 	first uint64 // of the first record; last+1 if there is none
 	last  uint64
-	count uint64
+	count uint64 // of its rows, hidden ones included
 	bytes uint64
+
+	hidden ranges // removed, but their rows may not be deleted yet; replaced, never changed
 }
+
+// meanSize is that of the log's records in bytes, at least 1.
+func (l *logRow) meanSize() int { return int(min(max(l.bytes/max(l.count, 1), 1), 1<<30)) }
 
 // The columns of a log's row, and those that change while it is there.
 var (
@@ -49,53 +54,102 @@ func (l *logRow) subtract(count, bytes uint64) {
 	l.bytes -= min(l.bytes, bytes)
 }
 
-// loadLogs reads the rows of all logs.
-func (s *Store) loadLogs(ctx context.Context, conn *sql.Conn) (map[storage.LogID]*logRow, error) {
-	rows, err := conn.QueryContext(ctx, s.texts.allLogs)
+// readLogs runs a statement that selects rows of logs.
+func (s *Store) readLogs(ctx context.Context, from *statements, text string, args ...any) ([]*logRow, error) {
+	rows, err := from.query(ctx, text, args...)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	logs := make(map[storage.LogID]*logRow)
+	var logs []*logRow
 	for rows.Next() {
 		log := new(logRow)
 		if err := log.scan(rows); err != nil {
 			return nil, err
 		}
-		logs[log.id] = log
+		logs = append(logs, log)
 	}
 	return logs, rows.Err()
 }
 
-// Logs implements [storage.Applier].
+// loadLogs reads the rows of all logs, and what is hidden of them.
+func (s *Store) loadLogs(ctx context.Context, w *writer) error {
+	list, err := s.readLogs(ctx, &w.statements, s.texts.allLogs)
+	var tasks []task
+	if err == nil && !s.outdated {
+		tasks, err = s.readTasks(ctx, &w.statements, s.texts.allTasks)
+	}
+	if err != nil {
+		return err
+	}
+	for _, t := range tasks {
+		s.next = max(s.next, t.log+1, t.no+1)
+	}
+	logs, hidden := make(map[storage.LogID]*logRow, len(list)), hiddenBy(tasks)
+	for _, log := range list {
+		logs[log.id], log.hidden = log, hidden[log.no]
+		s.next = max(s.next, log.no+1)
+	}
+	s.tasks = len(tasks) > 0
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.logs = logs
+	s.unhidden++
+	return nil
+}
+
+// Logs implements [storage.Applier]. A log with hidden rows takes as long as reading their sizes.
 func (s *Store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
-	ctx, cancel := s.bounded(ctx)
-	defer cancel()
-	rows, err := s.reads.query(ctx, s.texts.logs, from[:], n)
+	rows, hiding, err := s.listLogs(ctx, from, n)
 	if err != nil {
 		return nil, s.meaning("listing logs", err)
 	}
-	defer rows.Close()
-	var list []storage.LogInfo
-	for rows.Next() {
-		var log logRow
-		if err := log.scan(rows); err != nil {
-			return nil, s.meaning("listing logs", err)
+	list := make([]storage.LogInfo, 0, len(rows))
+	for _, log := range rows {
+		if hiding[log.id] {
+			if log, err = s.readVisible(ctx, log.id); err != nil {
+				return nil, s.meaning("listing logs", err)
+			}
+			if log == nil { // a shorter list would say that there are no more
+				return s.Logs(ctx, from, n)
+			}
 		}
 		list = append(list, storage.LogInfo{ID: log.id, Label: string(log.label), LogState: storage.LogState{
 			First: log.first, Last: log.last, Count: log.count, Bytes: log.bytes, Damage: s.damaged(log.id),
 		}})
 	}
-	return list, s.meaning("listing logs", rows.Err())
+	return list, nil
 }
 
-// number is what stands for a log in the table of records.
-func (s *Store) number(id storage.LogID) (int64, bool) {
+// listLogs reads rows of logs, and finds those that count hidden rows.
+func (s *Store) listLogs(
+	ctx context.Context, from storage.LogID, n int,
+) (rows []*logRow, hiding map[storage.LogID]bool, err error) {
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
+	for stable := false; !stable; {
+		s.mu.RLock()
+		before := s.unhidden
+		s.mu.RUnlock()
+		if rows, err = s.readLogs(ctx, &s.reads, s.texts.logs, from[:], n); err != nil {
+			return nil, nil, err
+		}
+		hiding = make(map[storage.LogID]bool)
+		s.mu.RLock()
+		for _, row := range rows {
+			if log := s.logs[row.id]; log != nil && len(log.hidden) > 0 {
+				hiding[row.id] = true
+			}
+		}
+		stable = s.unhidden == before
+		s.mu.RUnlock()
+	}
+	return rows, hiding, nil
+}
+
+// row is the row of a log as of the last transaction, or nil. It does not change.
+func (s *Store) row(id storage.LogID) *logRow {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	log := s.logs[id]
-	if log == nil {
-		return 0, false
-	}
-	return log.no, true
+	return s.logs[id]
 }

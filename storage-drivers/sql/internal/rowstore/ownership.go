@@ -64,7 +64,8 @@ func (r *storeRow) notAfter(other *storeRow) bool {
 
 // begin starts a new epoch. Its first statement waits for a transaction that an earlier holder has under way, so
 // what is read after it is final.
-func (s *Store) begin(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
+func (s *Store) begin(ctx context.Context, w *writer) (storage.Opening, error) {
+	conn := w.conn
 	result, err := conn.ExecContext(ctx, s.tables.sql("UPDATE {store} SET epoch = epoch"))
 	if err != nil {
 		return storage.Opening{}, err
@@ -72,7 +73,7 @@ func (s *Store) begin(ctx context.Context, conn *sql.Conn) (storage.Opening, err
 	if n, err := result.RowsAffected(); err != nil || n != 1 {
 		return storage.Opening{}, fmt.Errorf("table %sstore has %d rows instead of one (%v)", s.config.Prefix, n, err)
 	}
-	opening, err := s.load(ctx, conn)
+	opening, err := s.load(ctx, w)
 	if err != nil {
 		return storage.Opening{}, err
 	}
@@ -84,9 +85,9 @@ func (s *Store) begin(ctx context.Context, conn *sql.Conn) (storage.Opening, err
 
 // fence raises the batch number, and locks the row until the end of the transaction. It fails unless the row is as
 // this store left it: behind a connection pooler, a failover does not even break the connection.
-func (g *group) fence(ctx context.Context, last *storage.Batch) error {
+func (g *group) fence(ctx context.Context, last position) error {
 	s := g.store
-	n, err := g.writer.exec(ctx, s.texts.fence, int64(last.Epoch), int64(last.Number),
+	n, err := g.writer.exec(ctx, s.texts.fence, int64(last.epoch), int64(last.number),
 		int64(s.epoch), s.holder, int64(s.applied.epoch), int64(s.applied.number))
 	if err != nil {
 		return err
@@ -97,6 +98,6 @@ func (g *group) fence(ctx context.Context, last *storage.Batch) error {
 		}
 		return errBehind
 	}
-	g.applied = position{last.Epoch, last.Number}
+	g.applied = last
 	return nil
 }

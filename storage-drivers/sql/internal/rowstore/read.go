@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -14,24 +16,48 @@ const (
 	pageBytes   = 1 << 20
 )
 
-// Read implements [storage.Applier]. All of a record is read, whatever is wanted of it: no
-// other way to know that it is not damaged.
+// bytesPerProbe is the part of a page's bytes for which one more row may be probed in vain.
+const bytesPerProbe = 2 << 10
+
+// Read implements [storage.Applier]. All of a record is read, whatever is wanted of it: there is no other way to know
+// that it is not damaged.
 func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	f.Reset()
-	no, ok := s.number(q.Log)
-	if !ok {
+	log := s.row(q.Log)
+	if log == nil {
 		return fmt.Errorf("log %v: %w", q.Log, storage.ErrNoLog)
 	}
-	ctx, cancel := s.bounded(ctx)
-	defer cancel()
-	p := page{
-		store: s, log: q.Log, frame: f, fields: q.Fields,
-		records: withDefault(q.MaxRecords, pageRecords), bytes: withDefault(q.MaxBytes, pageBytes),
+	p := page{store: s, log: log, query: *q, frame: f}
+	if err := p.fill(ctx); err != nil {
+		f.Reset()
+		return s.failed("reading", err)
 	}
-	if len(q.Seqs) > 0 {
-		return p.readListed(ctx, no, q.Seqs)
+	for i := range f.Records {
+		r := &f.Records[i]
+		if !r.Intact() {
+			damage := s.damagedRecord(q.Log, r)
+			if f.Records = f.Records[:i]; i == 0 {
+				return &storage.DamageError{Damage: damage}
+			}
+			f.More, f.Next = true, p.rows[i].next
+			return nil
+		}
+		blank(r, q.Fields)
 	}
-	return p.readRange(ctx, no, q)
+	return nil
+}
+
+// blank takes out the fields that are not wanted.
+func blank(r *storage.Record, wanted storage.Fields) {
+	if wanted&storage.Subject == 0 {
+		r.Subject = nil
+	}
+	if wanted&storage.Header == 0 {
+		r.Header = nil
+	}
+	if wanted&storage.Payload == 0 {
+		r.Payload = nil
+	}
 }
 
 func withDefault(n, otherwise int) int {
@@ -41,110 +67,262 @@ func withDefault(n, otherwise int) int {
 	return n
 }
 
-// page is a frame being filled.
+// page is a frame being filled with whole, unverified records.
+//
+// A database server sends all rows of a result, wanted or not, and SQL limits rows, not bytes. So a page is read in up
+// to two steps. The probe returns the size of each row, and the contents of those that are so small that all of them
+// fit into the page. If the page has larger ones, a second statement fetches exactly these.
 type page struct {
-	store   *Store
-	log     storage.LogID
-	frame   *storage.Frame
-	fields  storage.Fields
-	records int // room for so many more
-	bytes   int // and so many more bytes, but for the first
+	store *Store
+	log   *logRow
+	query storage.Query
+	frame *storage.Frame
+
+	rows    []pageRow // for each record of the frame
+	records int       // room for so many more
+	bytes   int       // and so many more bytes, but for the first
 }
 
-// readRange fills the page with a range.
-func (p *page) readRange(ctx context.Context, no int64, q *storage.Query) error {
-	text, to := p.store.texts.page, uint64(storage.MaxSequence)
-	if q.Reverse {
-		text = p.store.texts.reversed
-	}
-	if q.To > 0 {
-		to = q.To
-	}
-	rows, err := p.store.reads.query(ctx, text, no, bound(q.From), bound(to), p.records+1)
-	if err != nil {
-		return p.store.failed("reading", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var r storage.Record
-		if err := scanRecord(rows, &r); err != nil {
-			return p.store.failed("reading", err)
+// pageRow is what the probe has found of a record.
+type pageRow struct {
+	size   int
+	absent bool   // its contents are still to be fetched
+	next   uint64 // where the query goes on if the page ends before it
+}
+
+// fill fills the page with at least one record, unless the query has no more.
+func (p *page) fill(ctx context.Context) error {
+	q, f := &p.query, p.frame
+	for next := uint64(0); ; {
+		f.Reset()
+		p.rows = p.rows[:0]
+		p.records, p.bytes = withDefault(q.MaxRecords, pageRecords), withDefault(q.MaxBytes, pageBytes)
+		ctx, cancel := p.store.bounded(ctx)
+		var err error
+		if len(q.Seqs) > 0 {
+			err = p.readListed(ctx, int(next))
+		} else {
+			err = p.readRange(ctx)
 		}
-		if taken, err := p.take(&r, r.Seq); !taken {
+		if cancel(); err != nil || len(f.Records) > 0 || !f.More {
 			return err
 		}
+		switch next = f.Next; { // all that was found is removed
+		case len(q.Seqs) > 0:
+		case q.Reverse:
+			q.To = next
+		default:
+			q.From = next
+		}
 	}
-	return p.store.failed("reading", rows.Err())
 }
 
-// readListed fills the page with the records listed, as many at a time as one statement can name.
-func (p *page) readListed(ctx context.Context, no int64, seqs []uint64) error {
-	for from := 0; from < len(seqs); from += listed {
-		some := seqs[from:min(from+listed, len(seqs))]
-		found, err := p.find(ctx, no, some)
-		if err != nil {
-			return p.store.failed("reading", err)
+// readRange reads a page of a range.
+func (p *page) readRange(ctx context.Context) error {
+	q, f, log, texts := &p.query, p.frame, p.log, &p.store.texts
+	from, to := log.hidden.above(max(q.From, log.first, 1)), log.last
+	if q.To > 0 {
+		to = min(to, q.To)
+	}
+	if to = log.hidden.below(to); from > to {
+		return nil
+	}
+	limit := min(p.records, max(p.bytes/log.meanSize()+2, p.bytes/bytesPerProbe))
+	limit = int(min(uint64(limit-1), to-from)) + 1
+	selection, end, hiding := &texts.forward, to, log.hidden.overlaps(from, to)
+	if q.Reverse {
+		selection, end = &texts.backward, from
+	}
+	inline := p.inline(limit)
+	if hiding {
+		inline = -1
+	}
+	seen, last := 0, uint64(0)
+	err := p.probe(ctx, selection, inline, []any{log.no, int64(from), int64(to), limit},
+		func(r *storage.Record, row pageRow) bool {
+			seen, last, row.next = seen+1, r.Seq, r.Seq
+			return hiding && log.hidden.contains(r.Seq) || p.add(r, row)
+		})
+	if err != nil {
+		return err
+	}
+	if !f.More && seen == limit && last != end {
+		if f.More, f.Next = true, last+1; q.Reverse {
+			f.Next = last - 1
 		}
-		for i, seq := range some {
-			r := found[seq]
-			if r == nil {
-				continue
-			}
-			if taken, err := p.take(r, uint64(from+i)); !taken {
+	}
+	absent := p.absent()
+	if hiding || len(absent) == 0 {
+		return p.fetchListed(ctx, absent)
+	}
+	args := []any{log.no, int64(slices.Min(absent)), int64(slices.Max(absent)), int64(inline)}
+	return p.fetch(ctx, texts.larger, args)
+}
+
+// readListed reads a page of the records listed, from an index on, as many at a time as one statement can name.
+func (p *page) readListed(ctx context.Context, at int) error {
+	all, f := p.query.Seqs, p.frame
+	var copies storage.Frame
+	found := make(map[uint64]int, listed) // index into copies and rows
+	var rows []pageRow
+	for at < len(all) && !f.More {
+		if len(f.Records) > 0 && (p.records == 0 || p.bytes <= 0) {
+			f.More, f.Next = true, uint64(at)
+			break
+		}
+		some := all[at:min(at+min(listed, p.records), len(all))]
+		asked := slices.DeleteFunc(slices.Clone(some), p.log.hidden.contains)
+		copies.Reset()
+		clear(found)
+		if rows = rows[:0]; len(asked) > 0 {
+			err := p.probe(ctx, &p.store.texts.listed, p.inline(len(asked)), listArgs(p.log.no, asked),
+				func(r *storage.Record, row pageRow) bool {
+					found[r.Seq], rows = len(rows), append(rows, row)
+					copies.Add(r, storage.AllFields)
+					return true
+				})
+			if err != nil {
 				return err
 			}
 		}
+		for _, seq := range some {
+			if i, ok := found[seq]; ok {
+				if rows[i].next = uint64(at); !p.add(&copies.Records[i], rows[i]) {
+					break
+				}
+			}
+			at++
+		}
 	}
+	return p.fetchListed(ctx, p.absent())
+}
+
+// inline is the size up to which a probe of so many rows returns their contents.
+func (p *page) inline(rows int) int {
+	share := p.bytes / rows
+	switch {
+	case rows == 1 && len(p.rows) == 0:
+		return math.MaxInt // the first record is taken whatever its size
+	case p.log.meanSize() > share:
+		return share / 4 // the page will probably end early, and what the probe returns behind that is wasted
+	case p.store.tables.Embedded && len(p.query.Seqs) == 0:
+		return math.MaxInt // rows are read only as far as they are asked for
+	}
+	return share
+}
+
+// probe visits the rows of a selection, until visit returns false. A record is valid during the visit.
+func (p *page) probe(
+	ctx context.Context, from *selection, inline int, args []any, visit func(*storage.Record, pageRow) bool,
+) error {
+	text := from.whole
+	if inline < math.MaxInt {
+		text, args = from.probe, append([]any{int64(inline), int64(inline), int64(inline)}, args...)
+	}
+	rows, err := p.store.reads.query(ctx, text, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var scanned recordScan
+	for rows.Next() {
+		r, err := scanned.next(rows, inline < math.MaxInt)
+		if err != nil {
+			return err
+		}
+		row := pageRow{size: r.Size()}
+		if inline < math.MaxInt && scanned.size > int64(inline) {
+			row = pageRow{size: int(scanned.size), absent: true}
+		}
+		if !visit(r, row) {
+			return nil
+		}
+	}
+	return rows.Err()
+}
+
+// add adds a record to the page, or ends the page before it.
+func (p *page) add(r *storage.Record, row pageRow) bool {
+	if len(p.rows) > 0 && (p.records == 0 || row.size > p.bytes) {
+		p.frame.More, p.frame.Next = true, row.next
+		return false
+	}
+	p.records--
+	p.bytes -= row.size
+	p.frame.Add(r, storage.AllFields)
+	p.rows = append(p.rows, row)
+	return true
+}
+
+// absent lists the records whose contents are still to be fetched.
+func (p *page) absent() (seqs []uint64) {
+	for i, row := range p.rows {
+		if row.absent {
+			seqs = append(seqs, p.frame.Records[i].Seq)
+		}
+	}
+	return seqs
+}
+
+// fetchListed fetches absent records by their sequences.
+func (p *page) fetchListed(ctx context.Context, seqs []uint64) error {
+	if len(seqs) == 0 {
+		return nil
+	}
+	var statements [][]any
+	for some := range slices.Chunk(seqs, listed) {
+		statements = append(statements, listArgs(p.log.no, some))
+	}
+	return p.fetch(ctx, p.store.texts.listed.whole, statements...)
+}
+
+// fetch runs a statement with each list of arguments, and puts its rows in the place of the absent records. Those that
+// it does not return have been removed since the probe, and leave the page.
+func (p *page) fetch(ctx context.Context, text string, arguments ...[]any) error {
+	f, n := p.frame, len(p.rows)
+	fetched := make(map[uint64]int) // index into the frame, behind the page
+	for _, args := range arguments {
+		err := p.probe(ctx, &selection{whole: text}, math.MaxInt, args, func(r *storage.Record, _ pageRow) bool {
+			fetched[r.Seq] = len(f.Records)
+			f.Add(r, storage.AllFields)
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	kept := 0
+	for i, row := range p.rows[:n] {
+		source, ok := i, true
+		if row.absent {
+			source, ok = fetched[f.Records[i].Seq]
+		}
+		if ok {
+			f.Records[kept], p.rows[kept] = f.Records[source], pageRow{size: row.size, next: row.next}
+			kept++
+		}
+	}
+	f.Records, p.rows = f.Records[:kept], p.rows[:kept]
 	return nil
 }
 
-// find reads records by their sequences.
-func (p *page) find(ctx context.Context, no int64, seqs []uint64) (map[uint64]*storage.Record, error) {
-	rows, err := p.store.reads.query(ctx, p.store.texts.sequences, listArgs(no, seqs)...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	found := make(map[uint64]*storage.Record, len(seqs))
-	var copies storage.Frame
-	for rows.Next() {
-		var r storage.Record
-		if err := scanRecord(rows, &r); err != nil {
-			return nil, err
-		}
-		copies.Add(&r, storage.AllFields)
-	}
-	for i := range copies.Records {
-		found[copies.Records[i].Seq] = &copies.Records[i]
-	}
-	return found, rows.Err()
+// recordScan reads the rows that records are selected by.
+type recordScan struct {
+	record                   storage.Record
+	subject, header, payload sql.RawBytes
+	size                     int64 // only a probe has it
+	into                     []any
 }
 
-// take adds a record to the page. If the page ends before it, next is where to go on.
-func (p *page) take(r *storage.Record, next uint64) (bool, error) {
-	first := len(p.frame.Records) == 0
-	if !r.Intact() {
-		damage := p.store.damagedRecord(p.log, r)
-		if first {
-			return false, &storage.DamageError{Damage: damage}
+// next reads a row. The record is valid until the next one.
+func (s *recordScan) next(rows *sql.Rows, probe bool) (*storage.Record, error) {
+	r := &s.record
+	if s.into == nil {
+		if s.into = []any{&r.Seq, &r.Time, &s.subject, &s.header, &s.payload, &r.Sum}; probe {
+			s.into = append(s.into, &s.size)
 		}
-		p.frame.More, p.frame.Next = true, next
-		return false, nil
 	}
-	if !first && (p.records == 0 || r.Size() > p.bytes) {
-		p.frame.More, p.frame.Next = true, next
-		return false, nil
-	}
-	p.records--
-	p.bytes -= r.Size()
-	p.frame.Add(r, p.fields)
-	return true, nil
-}
-
-// scanRecord reads the row that records are selected by. Its slices are valid until the next row.
-func scanRecord(rows *sql.Rows, r *storage.Record) error {
-	var subject, header, payload sql.RawBytes
-	err := rows.Scan(&r.Seq, &r.Time, &subject, &header, &payload, &r.Sum)
-	r.Subject, r.Header, r.Payload = subject, header, payload
-	return err
+	err := rows.Scan(s.into...)
+	r.Subject, r.Header, r.Payload = s.subject, s.header, s.payload
+	return r, err
 }

@@ -29,45 +29,77 @@ func solid(b []byte) []byte {
 
 // removeRecords removes what waits to be removed.
 func (g *group) removeRecords(ctx context.Context) error {
-	slices.SortFunc(g.gone, func(a, b removal) int {
-		return cmp.Or(cmp.Compare(a.log.no, b.log.no), cmp.Compare(a.First, b.First))
-	})
-	var single []uint64 // of one log
-	for i := 0; i < len(g.gone); {
-		joined := g.gone[i]
-		for i++; i < len(g.gone) && g.gone[i].log == joined.log && g.gone[i].First <= joined.Last+1; i++ {
-			joined.Last = max(joined.Last, g.gone[i].Last)
+	slices.SortFunc(g.gone, func(a, b removal) int { return cmp.Compare(a.log.no, b.log.no) })
+	var list []storage.Range
+	for i, r := range g.gone {
+		if list = append(list, r.Range); i+1 < len(g.gone) && g.gone[i+1].log == r.log {
+			continue
 		}
-		if joined.First == joined.Last {
-			single = append(single, joined.First)
-		} else if err := g.removeRange(ctx, joined); err != nil {
+		if err := g.removeFrom(ctx, r.log, ranges(nil).union(list)); err != nil {
 			return err
 		}
-		if len(single) == listed || i == len(g.gone) || g.gone[i].log != joined.log {
-			if err := g.removeSingle(ctx, joined.log, single); err != nil {
-				return err
-			}
-			single = single[:0]
-		}
+		list = list[:0]
 	}
 	g.gone = g.gone[:0]
 	return nil
 }
 
-// removeRange removes a range, and counts what it held.
-func (g *group) removeRange(ctx context.Context, r removal) error {
-	texts, log := &g.store.texts, r.log
-	args := []any{log.no, int64(r.First), int64(r.Last)}
-	count, bytes := log.count, log.bytes
-	if r.First > log.first || r.Last < log.last {
-		if err := g.writer.first(ctx, texts.measure, args, &count, &bytes); err != nil {
+// removeFrom deletes the ranges of a log that the transaction can afford, and postpones the others.
+func (g *group) removeFrom(ctx context.Context, log *logRow, list ranges) error {
+	var singles []uint64
+	var later ranges
+	for _, r := range list {
+		rows := min(r.Last-r.First+1, log.count)
+		expected := work(rows, rows*uint64(log.meanSize()))
+		if r.First == r.Last && g.affords(expected+2*statementWork/listed) {
+			singles = append(singles, r.First)
+			continue
+		}
+		if r.First == r.Last || !g.affords(expected+2*statementWork) {
+			later = append(later, r)
+			continue
+		}
+		count, bytes, err := g.measure(ctx, removal{log, r})
+		if err != nil {
+			return err
+		}
+		if !g.affords(work(count, bytes) - expected) {
+			later = append(later, r)
+		} else if err := g.deleteRange(ctx, removal{log, r}, count, bytes); err != nil {
 			return err
 		}
 	}
-	if _, err := g.writer.exec(ctx, texts.remove, args...); err != nil {
+	for some := range slices.Chunk(singles, listed) {
+		if err := g.removeSingle(ctx, log, some); err != nil {
+			return err
+		}
+	}
+	return g.postpone(ctx, log, later)
+}
+
+// measure counts the rows of a range.
+func (g *group) measure(ctx context.Context, r removal) (count, bytes uint64, err error) {
+	err = g.writer.first(ctx, g.store.texts.measure, []any{r.log.no, int64(r.First), int64(r.Last)}, &count, &bytes)
+	return count, bytes, err
+}
+
+// removeRange deletes the rows of a range, however many.
+func (g *group) removeRange(ctx context.Context, r removal) error {
+	count, bytes, err := g.measure(ctx, r)
+	if err != nil {
 		return err
 	}
-	g.subtract(log, r.Range, count, bytes)
+	return g.deleteRange(ctx, r, count, bytes)
+}
+
+// deleteRange deletes the rows of a range, which have been counted.
+func (g *group) deleteRange(ctx context.Context, r removal, count, bytes uint64) error {
+	if count > 0 {
+		if _, err := g.writer.exec(ctx, g.store.texts.remove, r.log.no, int64(r.First), int64(r.Last)); err != nil {
+			return err
+		}
+	}
+	g.subtract(r.log, r.Range, count, bytes)
 	return nil
 }
 
@@ -87,7 +119,7 @@ func (g *group) removeSingle(ctx context.Context, log *logRow, seqs []uint64) er
 	if _, err := g.writer.exec(ctx, g.store.texts.removeListed, args...); err != nil {
 		return err
 	}
-	g.subtract(log, storage.Range{First: seqs[0], Last: seqs[0]}, count, bytes)
+	g.subtract(log, storage.Range{First: seqs[0], Last: seqs[len(seqs)-1]}, count, bytes)
 	return nil
 }
 
@@ -105,10 +137,10 @@ func listArgs(log int64, seqs []uint64) []any {
 // bound is a sequence as the databases know them.
 func bound(seq uint64) int64 { return int64(min(seq, storage.MaxSequence)) }
 
-// subtract counts records that are gone. first is the lowest range of them.
-func (g *group) subtract(log *logRow, first storage.Range, count, bytes uint64) {
+// subtract counts records that are gone from within a range.
+func (g *group) subtract(log *logRow, r storage.Range, count, bytes uint64) {
 	log.subtract(count, bytes)
-	if first.Contains(log.first) {
+	if r.Contains(log.first) {
 		g.stale[log.id] = log
 	}
 }

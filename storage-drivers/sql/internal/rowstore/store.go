@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -22,7 +24,8 @@ type Config struct {
 	Timeout time.Duration
 	// SyncEvery is the interval at which Dialect.Sync is called by itself; 0 for never.
 	SyncEvery time.Duration
-	Release   func() // called when the store is closed, after the database; may be nil
+	Release   func()       // called when the store is closed, after the database; may be nil
+	Log       *slog.Logger // may be nil
 }
 
 // Store is an open store, without the order that [storage.Serial] gives it.
@@ -32,19 +35,28 @@ type Store struct {
 	tables  tables
 	texts   texts
 	reads   statements
-	writer  *writer // owned by whoever calls Apply, Sync, Reopen and Close; nil if there is none
-	epoch   uint64  // of the opening; the same owner
-	applied position
-	synced  position      // as far as Dialect.Sync made durable; the same owner
-	fenced  error         // why the store is over; the same owner
+	holder  string        // what this store writes into the row to own it
 	closed  chan struct{} // closed by release
+	kick    chan struct{} // to the background goroutine: there are tasks
+	commits atomic.Uint64 // transactions, ever
 
-	holder    string    // what this store writes into the row to own it
-	inherited *storeRow // the row as Open found it; the same owner as writer
+	writing   chan struct{} // see acquire; guards what follows
+	writer    *writer       // nil if there is none
+	epoch     uint64        // of the opening
+	applied   position
+	synced    position  // as far as Dialect.Sync made durable
+	fenced    error     // why the store is over
+	inherited *storeRow // the row as Open found it
+	next      int64     // number for the next log or task
+	tasks     bool      // the table "removals" may have rows
+	outdated  bool      // that table is missing, as the database could not be migrated
+	halted    bool      // nothing is written before Reopen
+	unsure    bool      // a transaction in the background has failed; see resume
 
-	mu     sync.RWMutex // guards what follows
-	logs   map[storage.LogID]*logRow
-	damage map[storage.LogID]ranges
+	mu       sync.RWMutex // guards what follows
+	logs     map[storage.LogID]*logRow
+	damage   map[storage.LogID]ranges
+	unhidden uint64 // counts the times that a log has ceased to have hidden rows
 }
 
 // position is a batch: the last one applied, or the one under way.
@@ -53,7 +65,13 @@ type position struct{ epoch, number uint64 }
 // Open takes up the store in a database, makes its tables if they are not there, and begins an epoch. The
 // database belongs to the store, also if it cannot be opened.
 func Open(ctx context.Context, db *sql.DB, config Config) (storage.Store, storage.Opening, error) {
-	s := &Store{db: db, config: config, tables: tables{config.Prefix, config.Dialect}, damage: make(map[storage.LogID]ranges), closed: make(chan struct{})}
+	if config.Log == nil {
+		config.Log = slog.New(slog.DiscardHandler)
+	}
+	s := &Store{
+		db: db, config: config, tables: tables{config.Prefix, config.Dialect}, damage: make(map[storage.LogID]ranges),
+		closed: make(chan struct{}), kick: make(chan struct{}, 1), writing: make(chan struct{}, 1), next: 1,
+	}
 	s.texts = s.tables.texts()
 	s.holder = newHolder()
 	s.reads.source, s.reads.unprepared = db, config.Dialect.Unprepared
@@ -63,6 +81,12 @@ func Open(ctx context.Context, db *sql.DB, config Config) (storage.Store, storag
 		s.release()
 		return nil, storage.Opening{}, err
 	}
+	if opening.Unwritable == nil {
+		if err := s.updateViews(ctx); err != nil {
+			config.Log.Warn("The views of the database could not be updated", "error", err)
+		}
+	}
+	go s.background()
 	serial := storage.NewSerial(s, opening, config.Limits, config.Budget)
 	if config.SyncEvery > 0 {
 		go s.keepSyncing(serial)
@@ -86,28 +110,42 @@ func (s *Store) keepSyncing(serial *storage.Serial) {
 
 // Reopen implements [storage.Applier]. It fails with ErrFenced if another server has opened the store since.
 func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
+	defer s.acquire()()
 	if s.fenced != nil {
 		return storage.Opening{}, s.fenced
 	}
+	s.halted, s.unsure = true, false
+	short, cancel := context.WithTimeout(ctx, s.config.Timeout)
+	defer cancel()
+	w, err := s.connect(short)
+	if err != nil {
+		return storage.Opening{}, s.meaning("connecting", err)
+	}
+	opening, err := s.take(short, w)
+	if err == nil {
+		err = s.discountHidden(ctx, w, &opening.Previous)
+	}
+	if err != nil {
+		w.discard()
+		return storage.Opening{}, s.meaning("opening the store", err)
+	}
+	s.writer, s.halted = w, opening.Unwritable != nil
+	s.wake()
+	return opening, nil
+}
+
+// connect ends the writer's connection, and makes a new one.
+func (s *Store) connect(ctx context.Context) (*writer, error) {
 	s.writer.discard()
 	s.writer = nil
-	ctx, cancel := context.WithTimeout(ctx, s.config.Timeout)
-	defer cancel()
 	// A connection that has been idle may lead to a server that is no more, or has been told otherwise since.
 	s.db.SetMaxIdleConns(0)
 	s.db.SetMaxIdleConns(s.config.Readers + 1)
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
-		return storage.Opening{}, s.meaning("connecting", err)
+		return nil, err
 	}
-	w := newWriter(conn, s.tables.Unprepared)
-	opening, err := s.take(ctx, w)
-	if err != nil {
-		w.discard()
-		return storage.Opening{}, s.meaning("opening the store", err)
-	}
-	s.writer = w
-	return opening, nil
+	return newWriter(conn, s.tables.Unprepared), nil
 }
 
 // take begins an epoch. A database that can be read but not written is taken as it is.
@@ -117,15 +155,16 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 		return storage.Opening{}, err
 	}
 	var opening storage.Opening
-	if err = s.tables.migrate(ctx, w.conn); err == nil {
+	err = s.tables.migrate(ctx, w.conn)
+	if s.outdated = err != nil; err == nil {
 		err = s.tables.within(ctx, w.conn, func() (err error) {
-			opening, err = s.begin(ctx, w.conn)
+			opening, err = s.begin(ctx, w)
 			return err
 		})
 	}
 	if fault := s.tables.Fault(err); err != nil && (fault == Full || fault == ReadOnly) {
 		unwritable := s.meaning("opening the store", err)
-		if opening, err = s.load(ctx, w.conn); err == nil {
+		if opening, err = s.load(ctx, w); err == nil {
 			opening.Unwritable = unwritable
 		}
 	}
@@ -134,24 +173,20 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 }
 
 // load reads what the store holds.
-func (s *Store) load(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
-	row, err := s.ownRow(ctx, conn)
+func (s *Store) load(ctx context.Context, w *writer) (storage.Opening, error) {
+	row, err := s.ownRow(ctx, w.conn)
 	if err != nil {
 		return storage.Opening{}, err
 	}
 	s.epoch, s.applied = max(s.epoch, row.epoch), row.applied // epochs rise even if the database went back
-	logs, err := s.loadLogs(ctx, conn)
-	if err != nil {
+	if err := s.loadLogs(ctx, w); err != nil {
 		return storage.Opening{}, err
 	}
-	s.mu.Lock()
-	s.logs = logs
-	s.mu.Unlock()
-	state, err := s.state(ctx, conn)
+	state, err := s.state(ctx, w.conn)
 	return storage.Opening{Epoch: s.epoch, Previous: state}, err
 }
 
-// state counts what the store holds.
+// state counts what the store holds, hidden rows included.
 func (s *Store) state(ctx context.Context, conn *sql.Conn) (storage.State, error) {
 	state := storage.State{Epoch: s.applied.epoch, Number: s.applied.number, Logs: uint64(len(s.logs))}
 	for _, log := range s.logs {
@@ -162,10 +197,36 @@ func (s *Store) state(ctx context.Context, conn *sql.Conn) (storage.State, error
 	return state, err
 }
 
+// discountHidden takes the hidden rows out of a state.
+func (s *Store) discountHidden(ctx context.Context, w *writer, state *storage.State) error {
+	for _, log := range s.logs {
+		if len(log.hidden) == 0 {
+			continue
+		}
+		count, bytes, err := s.visible(ctx, &w.statements, log)
+		if err != nil {
+			return err
+		}
+		state.Records, state.Bytes = state.Records-(log.count-count), state.Bytes-(log.bytes-bytes)
+	}
+	return nil
+}
+
 // Sync implements [storage.Applier].
 func (s *Store) Sync(ctx context.Context) error {
-	if s.tables.Sync == nil || s.writer == nil || s.synced == s.applied {
+	if s.tables.Sync == nil {
 		return nil
+	}
+	defer s.acquire()()
+	return s.sync(ctx)
+}
+
+func (s *Store) sync(ctx context.Context) error {
+	if s.tables.Sync == nil || s.synced == s.applied {
+		return nil
+	}
+	if err := s.resume(ctx); err != nil || s.writer == nil {
+		return s.meaning("reconnecting", err)
 	}
 	if err := s.tables.Sync(ctx, s.writer.conn); err != nil {
 		return s.meaning("syncing", err)
@@ -176,14 +237,19 @@ func (s *Store) Sync(ctx context.Context) error {
 
 // Close implements [storage.Applier].
 func (s *Store) Close(ctx context.Context) (storage.State, error) {
+	defer s.acquire()()
 	defer s.release()
-	if s.writer == nil {
-		return storage.State{}, errors.New("closing the store: the connection was lost before")
-	}
-	ctx, cancel := s.bounded(ctx)
+	s.halted = true
+	short, cancel := s.bounded(ctx)
 	defer cancel()
-	syncErr := s.Sync(ctx)
-	state, err := s.state(ctx, s.writer.conn)
+	if err := s.resume(short); err != nil || s.writer == nil {
+		return storage.State{}, errors.Join(errors.New("closing the store: the connection was lost before"), err)
+	}
+	syncErr := s.sync(short)
+	state, err := s.state(short, s.writer.conn)
+	if err == nil {
+		err = s.discountHidden(ctx, s.writer, &state)
+	}
 	s.writer.close()
 	s.writer = nil
 	return state, s.meaning("closing the store", errors.Join(syncErr, err))

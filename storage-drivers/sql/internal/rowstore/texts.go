@@ -1,6 +1,7 @@
 package rowstore
 
 import (
+	"cmp"
 	"strings"
 )
 
@@ -17,7 +18,11 @@ const listed = 16
 type texts struct {
 	fence, storeRow                                  string
 	allLogs, logs, dropLog                           string
-	page, reversed, sequences                        string
+	forward, backward, listed                        selection
+	larger                                           string // records of a range above a size
+	sizes                                            string // sequence and size
+	allTasks, tasksOf, firstTask, anyTask            string
+	updateTask, dropTask, dropTasks                  string
 	measure, measureListed                           string // count and bytes
 	remove, removeListed                             string
 	firstFrom, record, repair                        string
@@ -25,7 +30,13 @@ type texts struct {
 	deleteName, missing                              string // of documents
 	reality                                          string // of a log: what its row should say
 	insertRecords, writeLogs, writeDocuments         bulk
-	writeNames                                       bulk
+	writeNames, insertTasks                          bulk
+}
+
+// selection is two statements for the same records.
+type selection struct {
+	whole string
+	probe string // takes a size three times before the other arguments, and leaves out the contents of larger records
 }
 
 func (t *tables) texts() texts {
@@ -34,6 +45,14 @@ func (t *tables) texts() texts {
 	among := " WHERE log = ? AND seq IN (" + list("?", listed) + ")"
 	selectLogs := "SELECT " + strings.Join(logColumns, ", ") + " FROM {logs}"
 	selectRecords := "SELECT seq, time, subject, header, payload, sum" + " FROM {records}"
+	recordSize := cmp.Or(t.Size, "size")
+	small := func(column string) string { return "CASE WHEN " + recordSize + " <= ? THEN " + column + " END, " }
+	probeRecords := "SELECT seq, time, " + small("subject") + small("header") + small("payload") + "sum, " + recordSize +
+		" FROM {records}"
+	selecting := func(where string) selection {
+		return selection{t.sql(selectRecords + where), t.sql(probeRecords + where)}
+	}
+	selectTasks := "SELECT " + strings.Join(removalColumns, ", ") + " FROM {removals}"
 	selectDocuments := "SELECT " + strings.Join(documentColumns, ", ") + " FROM {documents}"
 	const unchanged = " WHERE epoch = ? AND holder = ? AND batch_epoch = ? AND batch = ?"
 	return texts{
@@ -42,9 +61,19 @@ func (t *tables) texts() texts {
 		allLogs:        t.sql(selectLogs),
 		logs:           t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
 		dropLog:        t.sql("DELETE FROM {logs} WHERE no = ?"),
-		page:           t.sql(selectRecords + between + " ORDER BY seq LIMIT ?"),
-		reversed:       t.sql(selectRecords + between + " ORDER BY seq DESC LIMIT ?"),
-		sequences:      t.sql(selectRecords + among),
+		forward:        selecting(between + " ORDER BY seq LIMIT ?"),
+		backward:       selecting(between + " ORDER BY seq DESC LIMIT ?"),
+		listed:         selecting(among),
+		larger:         t.sql(selectRecords + between + " AND " + recordSize + " > ?"),
+		sizes:          t.sql("SELECT seq, size FROM {records}" + between + " ORDER BY seq LIMIT ?"),
+		allTasks:       t.sql(selectTasks),
+		tasksOf:        t.sql(selectTasks + " WHERE log = ?"),
+		firstTask:      t.sql(selectTasks + " ORDER BY log, no LIMIT 1"),
+		anyTask:        t.sql("SELECT no FROM {removals} WHERE log = ? LIMIT 1"),
+		updateTask:     t.sql("UPDATE {removals} SET ranges = ?, sum = ? WHERE log = ? AND no = ?"),
+		dropTask:       t.sql("DELETE FROM {removals} WHERE log = ? AND no = ?"),
+		dropTasks:      t.sql("DELETE FROM {removals} WHERE log = ?"),
+		insertTasks:    t.bulk(target{table: "removals", columns: removalColumns}),
 		measure:        t.sql("SELECT " + size + between),
 		measureListed:  t.sql("SELECT " + size + among),
 		remove:         t.sql("DELETE FROM {records}" + between),

@@ -25,6 +25,8 @@ type Subject struct {
 	Count func(t testing.TB, settings, from string) int
 	// Break are statements that make every write fail, Mend those that undo it.
 	Break, Mend []string
+	// KeepRows are statements that make deleting from the table of records fail, FreeRows those that undo it.
+	KeepRows, FreeRows []string
 }
 
 // Suite is the subject for the kit of the contract.
@@ -103,7 +105,7 @@ func freshSettings(t testing.TB, server *dbserver.Server) string {
 			for _, view := range []string{"messages", "log_states", "document_texts"} {
 				drop = append(drop, "DROP VIEW IF EXISTS "+prefix+view)
 			}
-			for _, table := range []string{"store", "logs", "records", "documents", "document_names", "migrations"} {
+			for _, table := range []string{"store", "logs", "records", "documents", "document_names", "removals", "migrations"} {
 				drop = append(drop, "DROP TABLE IF EXISTS "+prefix+table)
 			}
 			if err := server.Execute(context.Background(), drop...); err != nil {

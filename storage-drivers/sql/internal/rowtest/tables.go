@@ -25,6 +25,7 @@ func (s Subject) Tables(t *testing.T) {
 	t.Run("a document deleted by hand", s.deletedDocument)
 	t.Run("documents of the first tables", s.olderDocuments)
 	t.Run("views", s.views)
+	t.Run("views name accounts and streams, and show any bytes", s.namesInViews)
 	t.Run("what is not in order is refused with the batches before it done", s.refusedInGroup)
 }
 
@@ -163,6 +164,35 @@ func (s Subject) views(t *testing.T) {
 	} {
 		if n := s.Count(t, settings, view); n != 1 {
 			t.Errorf("the view does not show what was stored: %s", view)
+		}
+	}
+}
+
+func (s Subject) namesInViews(t *testing.T) {
+	settings := s.Settings(t)
+	store, opening := s.Open(t, settings)
+	defer store.Close(context.Background())
+	w := NewWriter(store, opening, 0)
+	for i, label := range []string{"js a b/ü/Größe messages", "js a b/ü/Größe index", "a/b", ""} {
+		log := storage.LogID{15: byte(i)}
+		op := w.Append(log, 9, 0)
+		for k, payload := range []string{
+			"größe €\\ 😀", "", "a\x00b", "\xff", "\xc3", "\xc0\x80", "\xed\xa0\x80", "\xf4\x90\x80\x80", "\xe0\x80\x80",
+		} {
+			op.Records[k].Payload = []byte(payload)
+			op.Records[k].Sum = storage.RecordSum(&op.Records[k])
+		}
+		w.Must(t, storage.Op{Kind: storage.Create, Log: log, Label: label}, op)
+	}
+	for view, want := range map[string]int{
+		"{messages} WHERE account = 'a b/ü' AND stream = 'Größe'":         9,
+		"{messages} WHERE stream = 'größe'":                               0,
+		"{messages} WHERE account IS NULL AND stream IS NULL":             27,
+		"{messages} WHERE stream = 'Größe' AND payload LIKE 'größe €_ 😀'": 1,
+		"{log_states} WHERE account = 'a b/ü' AND stream = 'Größe'":       2,
+	} {
+		if n := s.Count(t, settings, view); n != want {
+			t.Errorf("%s: %d rows, want %d", view, n, want)
 		}
 	}
 }

@@ -1,0 +1,319 @@
+package rowstore
+
+import (
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// A batch deletes only so many rows itself, since all other batches wait for it. Beyond that it writes the ranges to
+// the table "removals" and hides them from readers, and their rows are deleted in the background.
+//
+// A log's count and bytes include its hidden rows until they are deleted, as counting them would take too long as well.
+// A log that loses all its records gets a new number instead: the rows of the old number belong to no log.
+
+// Work is counted in rows. A row of workBytes counts double, and a statement as statementWork rows.
+const (
+	workBytes     = 2 << 10
+	statementWork = 16
+	// groupWork is what one transaction may delete, besides twice what it inserts: tens of milliseconds.
+	groupWork = 4096
+)
+
+// taskRanges is how many ranges one row of the table "removals" has at most.
+const taskRanges = 1024
+
+var removalColumns = []string{"log", "no", "ranges", "sum"}
+
+// everything is all sequences that a record can have.
+var everything = storage.Range{First: 1, Last: storage.MaxSequence}
+
+func work(rows, bytes uint64) int64 { return int64(min(rows+bytes/workBytes, 1<<50)) }
+
+// affords tells whether the transaction may do so much more work, and counts it if so.
+func (g *group) affords(work int64) bool {
+	if work > g.allowance {
+		return false
+	}
+	g.allowance -= work
+	return true
+}
+
+// task is a row of the table "removals": ranges of a log whose rows are still to be deleted.
+type task struct {
+	log, no int64
+	ranges  ranges
+}
+
+// sum is the checksum of a task's row. Without it, damage to the row could delete records that are acknowledged.
+func (t *task) sum(encoded []byte) int64 {
+	sum := crc32.Checksum(binary.LittleEndian.AppendUint64(nil, uint64(t.log)), castagnoli)
+	return int64(crc32.Update(sum, castagnoli, encoded))
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// readTasks runs a statement that selects tasks.
+func (s *Store) readTasks(ctx context.Context, from *statements, text string, args ...any) ([]task, error) {
+	rows, err := from.query(ctx, text, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var tasks []task
+	for rows.Next() {
+		var t task
+		var encoded []byte
+		var sum int64
+		if err := rows.Scan(&t.log, &t.no, &encoded, &sum); err != nil {
+			return nil, err
+		}
+		if t.ranges, err = decodeRanges(encoded); err != nil || sum != t.sum(encoded) {
+			return nil, &storage.DamageError{Damage: storage.Damage{
+				Where: fmt.Sprintf("table %sremovals, log = %d and no = %d", s.config.Prefix, t.log, t.no),
+				Why:   "the row does not match its checksum; deleting it brings removed records back",
+			}}
+		}
+		tasks = append(tasks, t)
+	}
+	return tasks, rows.Err()
+}
+
+// hiddenBy is what tasks hide, by the number of the log.
+func hiddenBy(tasks []task) map[int64]ranges {
+	hidden := make(map[int64]ranges)
+	for _, t := range tasks {
+		hidden[t.log] = append(hidden[t.log], t.ranges...)
+	}
+	for no, list := range hidden {
+		hidden[no] = ranges(nil).union(list)
+	}
+	return hidden
+}
+
+// schedule writes tasks for the rows of a log's number.
+func (g *group) schedule(ctx context.Context, log int64, list ranges) error {
+	parts := slices.Collect(slices.Chunk(list, taskRanges))
+	first := g.next
+	g.next += int64(len(parts))
+	g.scheduled = g.scheduled || len(parts) > 0
+	return g.store.texts.insertTasks.insert(ctx, g.writer, len(parts), func(i int, into []any) []any {
+		t, encoded := task{log: log, no: first + int64(i)}, parts[i].encode()
+		return append(into, t.log, t.no, encoded, t.sum(encoded))
+	}, nil)
+}
+
+// postpone hides ranges of a log, and leaves their rows to the background.
+func (g *group) postpone(ctx context.Context, log *logRow, list ranges) error {
+	if len(list) == 0 {
+		return nil
+	}
+	if log.hidden = log.hidden.union(list); log.hidden.contains(log.first) {
+		g.stale[log.id] = log
+	}
+	return g.schedule(ctx, log.no, list)
+}
+
+// empty removes all records of a log. Its first and last sequence are left to the caller.
+func (g *group) empty(ctx context.Context, log *logRow) error {
+	if err := g.flush(ctx); err != nil {
+		return err
+	}
+	texts := &g.store.texts
+	rows, bytes, hidden := log.count, log.bytes, log.hidden
+	log.count, log.bytes, log.hidden = 0, 0, nil
+	delete(g.stale, log.id)
+	g.healed = append(g.healed, removal{log, everything})
+	if cost := work(rows, bytes); len(hidden) == 0 && (cost <= 4*statementWork || g.affords(cost)) {
+		if rows == 0 {
+			return nil
+		}
+		// From the first record on: PostgreSQL would go through all that it has not vacuumed yet.
+		_, err := g.writer.exec(ctx, texts.remove, log.no, bound(log.first), bound(log.last))
+		return err
+	}
+	old := log.no
+	log.no = g.next
+	g.next++
+	for _, text := range []string{texts.dropLog, texts.dropTasks} {
+		if _, err := g.writer.exec(ctx, text, old); err != nil {
+			return err
+		}
+	}
+	return g.schedule(ctx, old, ranges{everything})
+}
+
+// unhideAbove takes the sequences above one out of a log's tasks, so that they can be used again. Their rows are gone.
+func (g *group) unhideAbove(ctx context.Context, log *logRow, seq uint64) error {
+	if !log.hidden.overlaps(seq+1, storage.MaxSequence) {
+		return nil
+	}
+	log.hidden = log.hidden.without(storage.Range{First: seq + 1, Last: storage.MaxSequence})
+	if _, err := g.writer.exec(ctx, g.store.texts.dropTasks, log.no); err != nil {
+		return err
+	}
+	return g.schedule(ctx, log.no, log.hidden)
+}
+
+// sizes visits sequence and size of up to limit rows of a range, until visit returns false. It returns the sequence to
+// go on with, 0 at the end of the range.
+func (s *Store) sizes(
+	ctx context.Context, from *statements, log int64, r storage.Range, limit int, visit func(seq, size uint64) bool,
+) (next uint64, err error) {
+	rows, err := from.query(ctx, s.texts.sizes, log, int64(r.First), int64(r.Last), limit)
+	if err != nil {
+		return 0, err
+	}
+	defer rows.Close()
+	var seq, size int64
+	for rows.Next() {
+		if err := rows.Scan(&seq, &size); err != nil {
+			return 0, err
+		}
+		limit--
+		if more := visit(uint64(seq), uint64(max(size, 0))); (!more || limit == 0) && uint64(seq) < r.Last {
+			return uint64(seq) + 1, nil
+		}
+	}
+	return 0, rows.Err()
+}
+
+// countRows is how many rows one statement reads to count those that are hidden.
+const countRows = 20_000
+
+// visible returns the count and bytes of a log without its hidden rows, which it reads. They must not change meanwhile.
+func (s *Store) visible(ctx context.Context, from *statements, log *logRow) (count, bytes uint64, err error) {
+	left := *log
+	for seq := uint64(1); seq > 0 && err == nil; {
+		rest := log.hidden.from(seq)
+		if len(rest) == 0 {
+			break
+		}
+		r := storage.Range{First: max(seq, rest[0].First), Last: rest[len(rest)-1].Last}
+		ctx, cancel := s.bounded(ctx)
+		seq, err = s.sizes(ctx, from, log.no, r, countRows, func(seq, size uint64) bool {
+			if rest.contains(seq) {
+				left.subtract(1, size)
+			}
+			return true
+		})
+		cancel()
+	}
+	return left.count, left.bytes, err
+}
+
+// readVisible reads the row of a log that has hidden rows, and takes those out of its count and bytes. One read
+// transaction sees all of it at one moment, and holds no writer up. It returns nil if the log is gone.
+func (s *Store) readVisible(ctx context.Context, id storage.LogID) (*logRow, error) {
+	tx, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = tx.Rollback() }() // nothing was written
+	from := &statements{source: tx, unprepared: true}
+	short, cancel := s.bounded(ctx)
+	defer cancel()
+	logs, err := s.readLogs(short, from, s.texts.logs, id[:], 1)
+	if err != nil || len(logs) == 0 || logs[0].id != id {
+		return nil, err
+	}
+	log := logs[0]
+	tasks, err := s.readTasks(short, from, s.texts.tasksOf, log.no)
+	if err != nil {
+		return nil, err
+	}
+	log.hidden = hiddenBy(tasks)[log.no]
+	log.count, log.bytes, err = s.visible(ctx, from, log)
+	return log, err
+}
+
+// The size of one step of a task.
+const (
+	stepRows  = 1000
+	stepBytes = 4 << 20
+)
+
+// reap works at tasks until enough returns true, and reports whether any may be left.
+func (g *group) reap(ctx context.Context, enough func() bool) (more bool, err error) {
+	s := g.store
+	for over := false; !over; {
+		tasks, err := s.readTasks(ctx, &g.writer.statements, s.texts.firstTask)
+		if err != nil || len(tasks) == 0 {
+			return false, err
+		}
+		t := &tasks[0]
+		log := g.numbered(t.log)
+		for len(t.ranges) > 0 && !over {
+			if err := g.step(ctx, log, t); err != nil {
+				return false, err
+			}
+			over = enough()
+		}
+		if err := g.saveTask(ctx, log, t); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// numbered is the row of the log with a number, to be changed. For a number that no log has, it is one that is not kept.
+func (g *group) numbered(no int64) *logRow {
+	for id, log := range g.store.logs {
+		if log.no == no {
+			log, _ = g.log(id) // it exists
+			return log
+		}
+	}
+	return &logRow{no: no}
+}
+
+// step deletes the first rows of a task.
+func (g *group) step(ctx context.Context, log *logRow, t *task) error {
+	var singles []uint64
+	for len(t.ranges) > 0 && len(singles) < listed && t.ranges[0].First == t.ranges[0].Last {
+		singles, t.ranges = append(singles, t.ranges[0].First), t.ranges[1:]
+	}
+	if len(singles) > 0 {
+		return g.removeSingle(ctx, log, singles)
+	}
+	r := t.ranges[0]
+	var count, bytes uint64
+	next, err := g.store.sizes(ctx, &g.writer.statements, log.no, r, stepRows, func(_, size uint64) bool {
+		count, bytes = count+1, bytes+size
+		return bytes < stepBytes
+	})
+	if err != nil {
+		return err
+	}
+	if next == 0 {
+		t.ranges = t.ranges[1:]
+	} else {
+		r.Last, t.ranges[0].First = next-1, next
+	}
+	return g.deleteRange(ctx, removal{log, r}, count, bytes)
+}
+
+// saveTask writes what is left of a task. A log's hidden ranges stay until its last task is done: hiding rows that are
+// gone does no harm.
+func (g *group) saveTask(ctx context.Context, log *logRow, t *task) error {
+	texts := &g.store.texts
+	if encoded := t.ranges.encode(); len(encoded) > 0 {
+		_, err := g.writer.exec(ctx, texts.updateTask, encoded, t.sum(encoded), t.log, t.no)
+		return err
+	}
+	if _, err := g.writer.exec(ctx, texts.dropTask, t.log, t.no); err != nil {
+		return err
+	}
+	var no int64
+	err := g.writer.first(ctx, texts.anyTask, []any{t.log}, &no)
+	if errors.Is(err, sql.ErrNoRows) {
+		log.hidden, err = nil, nil
+	}
+	return err
+}
