@@ -114,13 +114,13 @@ var (
 	wasmOption = option.Text("wasm").
 			Doc("Path of a driver that runs as a WASM module.")
 	addressOption = option.Text("address").
-			Doc("Address of a driver that somebody else runs.")
+			Doc("Address of a driver that runs as a separate service.")
 	configOption = option.Raw("config", "settings of the driver", option.Map).
-			Doc("Settings of a driver that is not compiled in. Those of one that is stand beside its name.")
+			Doc("Settings of a plugin driver. Those of a compiled-in driver go directly into the store's block.")
 	sealOption = option.Block("seal", sealTable).
 			Doc("Encryption of what is stored, above the driver.")
 	budgetOption = option.Size("budget").Default(DefaultBudget).
-			Doc("Bytes of batches that may be on their way to the driver.")
+			Doc("Most bytes of batches in flight to the driver.")
 	scrubOption = option.Size("scrub").Default(1 << 20).
 			Doc("Bytes a second at which everything stored is verified in the background, 0 for none.")
 
@@ -131,7 +131,7 @@ var (
 	keyOption = option.Text("key").Secret().
 			Doc("The key, of any length.")
 	keyFileOption = option.Text("key_file").
-			Doc("File that holds the key; blanks around it do not count.")
+			Doc("File that holds the key; surrounding whitespace is ignored.")
 	previousOption = option.TextOrList("previous").Secret().
 			Doc("Earlier keys. They are needed until the store has been opened once with the new one.")
 	cipherOption = option.Text("cipher").Default("chachapoly").
@@ -140,7 +140,7 @@ var (
 				n.Errorf("%v", err)
 			}
 		}).
-		Doc("Cipher of what is written from now on: aes or chachapoly.")
+		Doc("Cipher for new data: aes or chachapoly.")
 
 	sealTable = option.NewTable(keyOption, keyFileOption, previousOption, cipherOption)
 )
@@ -318,7 +318,7 @@ func (p *planner) place(entry *option.Node, settings *option.Settings, fields []
 		return nil, nil
 	case place.Driver != "":
 		if settings.Has("config") {
-			p.report.Errorf(settings.PosOf("config"), "the settings of a driver that is compiled in stand beside its name")
+			p.report.Errorf(settings.PosOf("config"), "config is for plugin drivers: put these settings in the store's block")
 		}
 		return place, p.part(entry, fields)
 	}
@@ -374,7 +374,7 @@ func (p *planner) assign() {
 			entry.Errorf("%s: there is no store %q", entry.Key, entry.Value.Text)
 		case chosen == nil: // what is wrong with it has been said
 		case Role(r) == Replicated && chosen.Driver.Describe().Capabilities&storage.Local == 0:
-			entry.Errorf("%s: the data of store %q is not this server's alone, so replicas would share it", entry.Key, entry.Value.Text)
+			entry.Errorf("%s: the data of store %q is not local to this server, so replicas would share it", entry.Key, entry.Value.Text)
 		}
 	}
 	if !p.report.Clean() {
@@ -382,7 +382,7 @@ func (p *planner) assign() {
 	}
 	if p.named[Default] == nil {
 		if len(p.plan.Stores) > 1 {
-			p.report.Errorf(p.plan.Stores[1].Pos, "storage has several stores: say which is the default")
+			p.report.Errorf(p.plan.Stores[1].Pos, "storage has several stores: name the default one")
 			return
 		}
 		p.plan.roles[Default] = p.plan.Stores[0].Name

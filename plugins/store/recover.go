@@ -222,7 +222,7 @@ func (s *Store) goOnline(ctx context.Context, opening storage.Opening) {
 	s.turnLocked(online, nil)
 	s.releaseLocked()
 	if wasOffline {
-		s.log.Info("Storage is written again", "store", s.name)
+		s.log.Info("Storage is writable again", "store", s.name)
 	}
 }
 

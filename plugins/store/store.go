@@ -155,7 +155,7 @@ func (s *Store) report(opening storage.Opening) {
 			"acknowledged", opening.Damage[i].Acknowledged)
 	}
 	if opening.Unwritable != nil {
-		s.log.Error("Storage can be read only", "store", s.name, "error", opening.Unwritable)
+		s.log.Error("Storage is read-only", "store", s.name, "error", opening.Unwritable)
 	}
 }
 

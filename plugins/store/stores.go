@@ -99,7 +99,7 @@ func (c *change) add(ctx context.Context) error {
 			catalogue := cmp.Or(c.catalogue, c.stores.catalogue)
 			fresh, logs, err := planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
 			if planned.locked(err) {
-				c.stores.log.Warn("What is stored stays as it is, and is not there until the key is", "store", planned.Name, "error", err)
+				c.stores.log.Warn("The store is offline until its key is configured; its data is unchanged", "store", planned.Name, "error", err)
 				continue
 			}
 			if err != nil {
@@ -131,7 +131,7 @@ func (c *change) openCatalogue() error {
 	}
 	fresh, err := OpenCatalogue(c.plan.dir)
 	if errors.Is(err, ErrCatalogue) {
-		c.stores.log.Error("The catalogue of logs is made anew from the stores", "error", err)
+		c.stores.log.Error("Rebuilding the catalogue of logs from the stores", "error", err)
 	} else if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (s *Stores) learn(store *Store, held []placed) error {
 	for _, l := range held {
 		delete(known, l.id)
 		if where, placed := s.catalogue.Where(l.id); placed && where != name {
-			s.log.Warn("A log lies in two stores", "log", l.id, "used", where, "left", name)
+			s.log.Warn("A log exists in two stores", "log", l.id, "used", where, "left", name)
 			continue
 		}
 		if err := s.catalogue.Place(l.id, name, l.label); err != nil {
@@ -184,7 +184,7 @@ func (s *Stores) learn(store *Store, held []placed) error {
 		return nil
 	}
 	if len(known) > 0 {
-		s.log.Info("Logs that were being created or dropped are not in their store", "store", name, "logs", len(known))
+		s.log.Info("Forgetting logs whose creation or deletion was interrupted", "store", name, "logs", len(known))
 	}
 	return s.catalogue.confirm(name, held)
 }

@@ -53,7 +53,7 @@ type documents struct {
 const keptBytes = 1 << 20
 
 // errReadBefore is a query for what a view has let go.
-var errReadBefore = fmt.Errorf("%w: a snapshot is read forwards, and once", storage.ErrMalformed)
+var errReadBefore = fmt.Errorf("%w: a snapshot can be read only once, in order", storage.ErrMalformed)
 
 func newView(inner storage.Store) (*view, error) {
 	spill, err := newSpill()

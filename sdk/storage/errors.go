@@ -12,7 +12,7 @@ var (
 	// ErrStopped: an earlier batch failed or was refused. Reopen.
 	ErrStopped = errors.New("store has stopped")
 	// ErrFenced: somebody else has opened the store since. This store is over: close it.
-	ErrFenced = errors.New("store was taken over by another")
+	ErrFenced = errors.New("store was taken over by another server")
 	// ErrLocked: somebody else has the store open and cannot be fenced.
 	ErrLocked = errors.New("store is open elsewhere")
 	// ErrClosed: the store was closed.
@@ -29,7 +29,7 @@ var (
 	ErrLogExists = errors.New("log exists already")
 	ErrSequence  = errors.New("sequence out of order")
 	ErrRevision  = errors.New("document has another revision")
-	ErrTooLarge  = errors.New("larger than the store takes")
+	ErrTooLarge  = errors.New("exceeds the store's limit")
 	ErrMalformed = errors.New("malformed batch")
 )
 

@@ -48,7 +48,7 @@ func (op *Op) refusal(limits *Limits) error {
 		return keyRefusal(op.Document.Key, limits)
 	case TruncateBefore:
 		if op.Seq > MaxSequence+1 {
-			return fmt.Errorf("%w: %d would become the last", ErrSequence, op.Seq-1)
+			return fmt.Errorf("%w: last sequence %d exceeds the maximum", ErrSequence, op.Seq-1)
 		}
 	case Drop, TruncateAfter, Accept:
 	default:
@@ -70,7 +70,7 @@ func recordsRefusal(records []Record, limits *Limits) error {
 		last = r.Seq
 		switch {
 		case r.Seq > MaxSequence:
-			return fmt.Errorf("%w: %d is above all sequences", ErrSequence, r.Seq)
+			return fmt.Errorf("%w: %d exceeds the maximum sequence", ErrSequence, r.Seq)
 		case beyond(r.Size(), limits.Record):
 			return fmt.Errorf("%w: record of %d bytes, at most %d", ErrTooLarge, r.Size(), limits.Record)
 		case beyond(len(r.Subject), limits.Subject):
@@ -104,7 +104,7 @@ func documentRefusal(d *Document, limits *Limits) error {
 		return fmt.Errorf("%w: a document without a revision", ErrMalformed)
 	}
 	if d.Revision > MaxSequence {
-		return fmt.Errorf("%w: revision %d is above all revisions", ErrMalformed, d.Revision)
+		return fmt.Errorf("%w: revision %d exceeds the maximum", ErrMalformed, d.Revision)
 	}
 	return keyRefusal(d.Key, limits)
 }

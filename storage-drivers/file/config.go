@@ -17,7 +17,7 @@ const (
 
 var (
 	dirOption = option.Text("dir").Required().
-			Doc("Directory of the store. It is made if there is none.")
+			Doc("Directory of the store; created if it is missing.")
 	syncOption = option.Text("sync").Default(syncAlways).
 			Doc("always: what is acknowledged survives a loss of power. interval: it survives the end of the process; the last interval may be lost with the power.").
 			Check(either("sync", syncAlways, syncInterval))
@@ -44,7 +44,7 @@ var (
 			Doc("Bytes of batches in memory that wait for the disk; above it a publisher has to wait.").
 			Check(within("buffer", 64<<10, 4<<30))
 	openOption = option.Number("max_open_files").Default(1024).Unit("files").
-			Doc("Files kept open although nobody uses them at the moment.").
+			Doc("Most idle segment files that stay open.").
 			Check(within("max_open_files", 1, 1<<20))
 
 	table = option.NewTable(dirOption, syncOption, intervalOption, journalOption, segmentOption, reserveOption, compressionOption, bufferOption, openOption)

@@ -36,7 +36,7 @@ var limits = storage.Limits{
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "file",
-		Summary:      "files of a directory, durable by one journal for all logs",
+		Summary:      "files in a directory, with one journal for all logs",
 		Options:      table,
 		Capabilities: storage.Persistent | storage.Exclusive | storage.Local | storage.Erases,
 		Limits:       limits,

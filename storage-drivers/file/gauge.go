@@ -38,7 +38,7 @@ func (s *Store) Crowded() bool {
 	g.allowance.Store(min(room, s.journal))
 	if room <= 0 && time.Since(g.logged) >= time.Minute {
 		g.logged = time.Now()
-		s.log.Error("Storage is nearly full: the room that is left is kept for removing", "dir", s.disk.Place(""))
+		s.log.Error("Storage is nearly full: the remaining space is reserved for removals", "dir", s.disk.Place(""))
 	}
 	return room <= 0
 }

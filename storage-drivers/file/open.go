@@ -103,7 +103,7 @@ type recovery struct {
 type tornError struct{ group uint64 }
 
 func (e *tornError) Error() string {
-	return fmt.Sprintf("group %d of the journal is not whole", e.group)
+	return fmt.Sprintf("journal group %d is incomplete", e.group)
 }
 
 // recover makes the image from the last checkpoint and the journal after it, up to a group. With fresh, no
@@ -114,7 +114,7 @@ func (s *Store) recover(ctx context.Context, limit uint64, fresh bool) (*recover
 	if !errors.As(err, &torn) {
 		return r, err
 	}
-	s.log.Warn("The journal ends in a group whose records are not whole", "group", torn.group)
+	s.log.Warn("The journal ends in a group with incomplete records", "group", torn.group)
 	if r, err = s.recoverTo(ctx, torn.group-1, fresh); err != nil {
 		return nil, err
 	}
@@ -161,7 +161,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 	r := &recovery{image: im}
 	mark := im.Mark()
 	for _, err := range wrong { // as a loss of power while they are written leaves it
-		s.log.Warn("One copy of the checkpoint is not whole; the other one is used", "error", err)
+		s.log.Warn("One copy of the checkpoint is damaged; using the other", "error", err)
 	}
 	if !mark.Closed {
 		if err := r.replay(ctx, s, mark, limit); err != nil {
@@ -220,7 +220,7 @@ func (r *recovery) replay(ctx context.Context, s *Store, mark image.Mark, limit 
 	if end.Why == "" {
 		return nil
 	}
-	s.log.Warn("The journal ends in a group that is not whole", "where", end.Where, "reason", end.Why,
+	s.log.Warn("The journal ends in an incomplete group", "where", end.Where, "reason", end.Why,
 		"bytes", end.Bytes, "acknowledged", end.Acknowledged)
 	lost.cut(r.image, &end)
 	if end.Acknowledged {

@@ -106,7 +106,7 @@ func (s *Store) fail(err error) {
 	s.mu.Lock()
 	if s.broken == nil {
 		s.broken = diskError(err)
-		s.log.Error("Storage stopped after an error of the disk", "store", s.disk.Place(""), "error", err)
+		s.log.Error("Storage stopped after a disk error", "store", s.disk.Place(""), "error", err)
 	}
 	if s.stopped == nil {
 		s.stopped = stoppedBy(s.broken)

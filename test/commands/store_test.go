@@ -111,14 +111,14 @@ func TestStoreCommands(t *testing.T) {
 				lines, log = strings.Replace(lines, `"label":"ORDERS",`, "", 1), ordersID
 			}
 			digest := in("import", "--from", "orders.jsonl").expect(t, succeeds, "imported 1 log, 3 records", ordersID).digest(t)
-			in("import", "--from", "orders.jsonl").expect(t, fails, "orders.jsonl", "it is there already")
+			in("import", "--from", "orders.jsonl").expect(t, fails, "orders.jsonl", "it already exists")
 			in("inspect").expect(t, succeeds, "survives: power", fmt.Sprintf("sealed: %v", sealed), ordersID)
 			in("verify").expect(t, succeeds, "1 log, 3 records", "0 damaged, 0 cut off")
 			in("repair", "--yes").expect(t, succeeds, "0 damaged, 0 cut off")
 			if got := in("backup", "--out", "a.backup").expect(t, succeeds, "backed up 1 log, 3 records").digest(t); got != digest {
 				t.Errorf("backed up %s of %s", got, digest)
 			}
-			in("restore", "--from", "a.backup").expect(t, fails, "it is there already, and would be replaced: use --replace")
+			in("restore", "--from", "a.backup").expect(t, fails, "it already exists: use --replace")
 			if got := in("restore", "--from", "a.backup", "--replace").expect(t, succeeds, "restored 1 log, 3 records").digest(t); got != digest {
 				t.Errorf("restored %s of %s", got, digest)
 			}
@@ -201,7 +201,7 @@ func TestStoreMigrate(t *testing.T) {
 	h.write(t, "more.jsonl", strings.ReplaceAll(orderLines, `:9}`, `:10}`)+`{"seq":10,"time":"2026-01-02T03:04:07Z","subject":"new","payload":null}`+"\n")
 	h.store(t, "import", "--from", "more.jsonl", "--store", "archive").expect(t, fails)
 	statement(t, h.path("archive.db"), "UPDATE logs SET last = 12")
-	h.store(t, "migrate", "--from", "main", "--to", "archive").expect(t, fails, "log ORDERS: it is there already, and would be replaced")
+	h.store(t, "migrate", "--from", "main", "--to", "archive").expect(t, fails, "log ORDERS: it already exists")
 	h.store(t, "migrate", "--from", "archive", "--to", "main").expect(t, succeeds)
 
 	h.store(t, "migrate", "--from", "main", "--to", "main").expect(t, misused, "cannot be copied to itself")
@@ -363,8 +363,8 @@ func TestStoreRefusals(t *testing.T) {
 		{[]string{"restore", "--from", "orders.jsonl", "--store", "archive"}, fails, "the backup is damaged: it does not begin as one"},
 		{[]string{"restore", "--from", "gone.backup"}, fails, "gone.backup"},
 		{[]string{"repair", "--from", "gone.backup", "--store", "nowhere"}, fails, `there is no store "nowhere"`},
-		{[]string{"import", "--from", "lines.jsonl", "--store", "archive"}, fails, "lines.jsonl: not the lines of a log: line 3: record 1 after 2, of 9"},
-		{[]string{"import", "--from", "good.backup", "--store", "archive"}, fails, "good.backup: not the lines of a log: line 1"},
+		{[]string{"import", "--from", "lines.jsonl", "--store", "archive"}, fails, "lines.jsonl: not a JSON lines export: line 3: record 1 after 2, of 9"},
+		{[]string{"import", "--from", "good.backup", "--store", "archive"}, fails, "good.backup: not a JSON lines export: line 1"},
 		{[]string{"import", "--from", "gone.jsonl"}, fails, "gone.jsonl"},
 		{[]string{"backup", "--out", "good.backup"}, misused, "good.backup exists already"},
 		{[]string{"backup", "--out", "gone/x.backup"}, fails, "gone"},

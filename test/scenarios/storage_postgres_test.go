@@ -80,7 +80,7 @@ func secondServerKeepsTheStore(t *testing.T, db database) {
 			t.Fatalf("the first server acknowledges %d", ack.Sequence)
 		}
 	}
-	a.WaitFor("store was taken over by another")
+	a.WaitFor("store was taken over by another server")
 }
 
 func failoverLosesStreams(t *testing.T, db database) {

@@ -55,7 +55,7 @@ var (
 	// ErrKey: none of the configured keys opens the store's envelope.
 	ErrKey = errors.New("the store is sealed with another key")
 	// ErrForged: what is stored was not sealed by this store.
-	ErrForged = errors.New("sealed bytes are not what was sealed")
+	ErrForged = errors.New("decryption failed: the sealed data was altered")
 )
 
 // Master is the configured key.

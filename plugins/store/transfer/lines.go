@@ -77,7 +77,7 @@ func (t *text) UnmarshalJSON(from []byte) error {
 }
 
 // ErrLines: lines are not those of an exported log.
-var ErrLines = errors.New("not the lines of a log")
+var ErrLines = errors.New("not a JSON lines export")
 
 // Export writes a log as lines of JSON. progress may be nil.
 func Export(ctx context.Context, from storage.Reader, l *storage.LogInfo, to io.Writer, progress func(Progress)) error {

@@ -15,7 +15,7 @@ var (
 	// ErrDiffers: what was written reads differently. It is never expected.
 	ErrDiffers = errors.New("the copy differs from the original")
 	// ErrExists: the target has it already, and would lose what it has.
-	ErrExists = errors.New("it is there already, and would be replaced")
+	ErrExists = errors.New("it already exists")
 )
 
 // Target is an open store that is written to. Nobody else may write to what it gets meanwhile.

@@ -41,7 +41,7 @@ type Checkpoint struct {
 var ErrNone = errors.New("no checkpoint")
 
 // ErrDamaged: there is a file, and none that is whole.
-var ErrDamaged = errors.New("no checkpoint is whole")
+var ErrDamaged = errors.New("no checkpoint is intact")
 
 // Slots are the two files of a directory.
 type Slots struct {

@@ -170,7 +170,7 @@ func (f *file) identify(store Store) error {
 	case !bytes.Equal(head[atStore:atFile], store[:]):
 		return fmt.Errorf("%w: it belongs to another store", errIdentity)
 	case binary.LittleEndian.Uint64(head[atFile:]) != f.id:
-		return fmt.Errorf("%w: it has the place of another file", errIdentity)
+		return fmt.Errorf("%w: it belongs under another file name", errIdentity)
 	}
 	f.epoch = binary.LittleEndian.Uint64(head[atRow:])
 	f.entry = binary.LittleEndian.Uint64(head[atEntry:])

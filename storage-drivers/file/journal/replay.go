@@ -240,7 +240,7 @@ func (p *replay) end() (End, error) {
 	}
 	if h.follows(p.at) {
 		p.size = max(p.size, int64(h.pages)*Page)
-		end.Why = fmt.Sprintf("group %d is not whole", p.at.Number)
+		end.Why = fmt.Sprintf("group %d is incomplete", p.at.Number)
 		end.Bytes = int64(h.length)
 		p.lost(p.buf[min(HeaderSize, len(p.buf)):min(HeaderSize+int(h.length), len(p.buf))])
 	}

@@ -77,7 +77,7 @@ func (h *Head) mistaken(want *Head) error {
 	case h.Store != want.Store:
 		return fmt.Errorf("%w: it belongs to another store", ErrDamaged)
 	case h.File != want.File:
-		return fmt.Errorf("%w: it has the place of another file", ErrDamaged)
+		return fmt.Errorf("%w: it belongs under another file name", ErrDamaged)
 	case *h != *want:
 		return fmt.Errorf("%w: it is an older or newer copy", ErrDamaged)
 	}

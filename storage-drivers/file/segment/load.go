@@ -272,12 +272,12 @@ func (s *Segment) index(blocks [][]byte) error {
 func (s *Segment) settle() error {
 	s.marked = len(s.starts)
 	if n := len(s.runs); n > 0 && uint64(s.runs[n-1].entry)+uint64(s.runs[n-1].n) > uint64(len(s.starts)) {
-		return fmt.Errorf("%w: its index tells of %d entries", ErrDamaged, len(s.starts))
+		return fmt.Errorf("%w: its index has only %d entries", ErrDamaged, len(s.starts))
 	}
 	for _, r := range s.runs {
 		for entry := r.entry; entry < r.entry+r.n; entry++ {
 			if from, to := s.span(entry); to-from < frame.HeaderSize || to < from {
-				return fmt.Errorf("%w: its index tells of a record of %d bytes", ErrDamaged, to-from)
+				return fmt.Errorf("%w: its index lists a record of %d bytes", ErrDamaged, to-from)
 			}
 		}
 	}
@@ -311,16 +311,16 @@ func (s *Segment) rebuild(file *File, known map[uint32]uint32) string {
 		}
 		if length == 0 {
 			s.Lost = true
-			return fmt.Sprintf("its records cannot be told apart from %d on", at)
+			return fmt.Sprintf("its records cannot be parsed from offset %d", at)
 		}
 		s.starts = append(s.starts, at)
 		at += length
 	}
 	if err := s.settle(); err != nil {
 		s.Lost = true
-		return "its records do not make it whole"
+		return "its records do not match the checkpoint"
 	}
-	return "made anew from the records"
+	return "index rebuilt from the records"
 }
 
 // measure finds the length of the entry that begins at an offset, 0 if it is none.

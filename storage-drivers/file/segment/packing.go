@@ -101,13 +101,13 @@ func (s *Segment) loadPacking(file *File) error {
 	s.Lost = true
 	for _, table := range [...][]byte{both[:at.Length], both[at.Length:]} {
 		if crc32.Checksum(table, castagnoli)^s.Salt() != at.Sum {
-			wrong = fmt.Errorf("%w: checksum of a table of its pieces", ErrDamaged)
+			wrong = fmt.Errorf("%w: checksum of its compression table", ErrDamaged)
 		} else if s.Lost {
 			s.Lost = !s.packing.parse(table) || s.packing.end() != bound{s.end, at.Offset}
 		}
 	}
 	if s.Lost {
-		return fmt.Errorf("%w: there is no table of its pieces", ErrDamaged)
+		return fmt.Errorf("%w: its compression table is lost", ErrDamaged)
 	}
 	return wrong
 }

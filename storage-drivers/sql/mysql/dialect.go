@@ -87,7 +87,7 @@ func verifyServer(ctx context.Context, conn *sql.Conn) error {
 		return fmt.Errorf("the server is too old: version %s, and the oldest that works is %d", version, oldest)
 	}
 	if most < packet {
-		return fmt.Errorf("the server takes %d bytes at once, and %d are needed: raise its setting max_allowed_packet", most, packet)
+		return fmt.Errorf("the packet limit is %d bytes, and %d are needed: raise its setting max_allowed_packet", most, packet)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func fault(err error) rowstore.Fault {
 func advice(err error) string {
 	switch number(err) {
 	case databaseMissing:
-		return "; make it with CREATE DATABASE, the tables make themselves"
+		return "; run CREATE DATABASE; the tables are created automatically"
 	case databaseDenied, commandDenied:
 		return "; the user needs CREATE and CREATE VIEW at the first start, and always SELECT, INSERT, UPDATE and DELETE"
 	case accessDenied:

@@ -110,7 +110,7 @@ func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 		case err != nil:
 			return err
 		case !known:
-			s.log.Warn("The database does not tell whether it is durable: it is taken for it", "setting", setting)
+			s.log.Warn("The database lacks a durability setting; assuming it is durable", "setting", setting)
 		case value == "off" && setting != "synchronous_commit": // which each transaction turns on
 			return fmt.Errorf("the server may lose what it has committed: its setting %s is off (turn it on, or set sync: interval)", setting)
 		}

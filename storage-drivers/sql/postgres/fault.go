@@ -66,7 +66,7 @@ func fault(err error) rowstore.Fault {
 func advice(err error) string {
 	switch code(err) {
 	case databaseMissing:
-		return "; make it with CREATE DATABASE, the tables make themselves"
+		return "; run CREATE DATABASE; the tables are created automatically"
 	case insufficientPrivilege:
 		return "; the user needs CREATE on the schema once, then SELECT, INSERT, UPDATE and DELETE on the tables"
 	case invalidPassword, invalidAuthorization:

@@ -9,7 +9,7 @@ import (
 
 var (
 	fileOption = option.Text("file").Required().
-			Doc("File of the database; made if it is not there, in a directory that is.").
+			Doc("Database file; created if it is missing. Its directory must exist.").
 			Check(func(n *option.Node, file string) {
 			if file == "" {
 				n.Errorf("%s must name a file", n.Key)

@@ -27,7 +27,7 @@ type Driver struct{}
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "sqlite",
-		Summary:      "a SQLite database, a file that SQL can be asked of",
+		Summary:      "a SQLite database in one file",
 		Options:      table,
 		Capabilities: storage.Persistent | storage.Exclusive | storage.Local,
 		Limits:       rowstore.Limits,

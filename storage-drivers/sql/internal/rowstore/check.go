@@ -31,7 +31,7 @@ func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (storage
 	c := check{store: s, budget: budget}
 	if cursor != nil {
 		if err := json.Unmarshal(cursor, &c.at); err != nil {
-			return storage.CheckSlice{}, fmt.Errorf("checking: a cursor of another store: %w", err)
+			return storage.CheckSlice{}, fmt.Errorf("checking: invalid cursor: %w", err)
 		}
 	}
 	done, err := c.run(ctx)
@@ -136,7 +136,7 @@ func (c *check) compare(ctx context.Context, id storage.LogID, no int64) error {
 		c.slice.Damage = append(c.slice.Damage, storage.Damage{
 			Log: id, Acknowledged: true,
 			Where: fmt.Sprintf("table %slogs, no = %d", c.store.config.Prefix, no),
-			Why:   fmt.Sprintf("the log has %d records up to %d by its row, and %d up to %d in the table %srecords", count, last, found, highest, c.store.config.Prefix),
+			Why:   fmt.Sprintf("the log has %d records up to %d in its row, but %d up to %d in the table %srecords", count, last, found, highest, c.store.config.Prefix),
 		})
 	}
 	return nil

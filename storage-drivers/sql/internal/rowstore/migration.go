@@ -27,7 +27,7 @@ func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 			continue
 		}
 		if version > len(t.Migrations) {
-			return fmt.Errorf("the tables are of version %d, made by a newer program: this one knows version %d", version, len(t.Migrations))
+			return fmt.Errorf("schema version %d is from a newer program: this one supports %d", version, len(t.Migrations))
 		}
 		for err == nil && version < len(t.Migrations) {
 			err = t.step(ctx, conn, version)
@@ -37,7 +37,7 @@ func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("making the tables: %w", err)
+	return fmt.Errorf("migrating the schema: %w", err)
 }
 
 // version is the number of steps done. The table that counts them is made if it is not there, but

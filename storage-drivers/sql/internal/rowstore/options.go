@@ -22,20 +22,20 @@ const (
 // Options that all SQL drivers have.
 var (
 	Sync = option.Text("sync").Default(SyncAlways).
-		Doc("When what was acknowledged is on disk: always, or at an interval, which loses the last moments with the power.").
+		Doc("always: sync before acknowledging. interval: the last writes may be lost with the power.").
 		Check(func(n *option.Node, when string) {
 			if when != SyncAlways && when != SyncInterval {
 				n.Errorf("sync must be %q or %q, not %q", SyncAlways, SyncInterval, when)
 			}
 		})
 	Readers = option.Number("readers").Default(4).Unit("connections").
-		Doc("Connections for reading at most; one more writes.").
+		Doc("Most connections for reading; one more is used for writing.").
 		Check(atLeast(int64(1)))
 	Timeout = option.Duration("timeout").Default(30 * time.Second).
 		Doc("How long a transaction may take until the store stops.").
 		Check(atLeast(time.Millisecond))
 	Pending = option.Size("max_pending").Default(64 << 20).
-		Doc("Bytes of batches that wait to be written, above which no more are taken.").
+		Doc("Most bytes of batches that wait to be written.").
 		Check(atLeast(int64(1)))
 )
 
@@ -54,11 +54,11 @@ var Limits = storage.Limits{Record: 256 << 20, Subject: 1<<16 - 1, Label: 1<<16 
 // Options of the drivers that connect to a server.
 var (
 	DSN = option.Text("dsn").Secret().
-		Doc("Connection string: where the database is, and who asks.")
+		Doc("Database connection string.")
 	DSNFile = option.Text("dsn_file").
 		Doc("File that holds the connection string, in place of dsn.")
 	Prefix = option.Text("prefix").Default("trellis_").
-		Doc("Begins the names of all tables and views, so that several stores share a database.").
+		Doc("Prefix of all table and view names, so that several stores can share a database.").
 		Check(func(n *option.Node, prefix string) {
 			if !prefixForm.MatchString(prefix) {
 				n.Errorf("%s must be at most 32 lower-case letters, digits and underscores, with a letter first, not %q", n.Key, prefix)

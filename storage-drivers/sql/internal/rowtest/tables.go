@@ -60,7 +60,7 @@ func (s Subject) newerTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Execute(t, settings, "INSERT INTO {migrations} (version, name) VALUES (99, 'of next year')")
-	if _, _, err := s.open(t, settings); err == nil || !strings.Contains(err.Error(), "version 99, made by a newer program") {
+	if _, _, err := s.open(t, settings); err == nil || !strings.Contains(err.Error(), "version 99 is from a newer program") {
 		t.Errorf("opened: %v", err)
 	}
 }
