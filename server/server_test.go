@@ -25,6 +25,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/server/servertest"
+	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/transcript"
 )
 
@@ -110,6 +111,7 @@ func TestShutdownReleasesEverything(t *testing.T) {
 	defer taken.Close()
 	socket, temp := filepath.Join(t.TempDir(), "a"), t.TempDir()
 	t.Setenv("TMPDIR", temp)
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	text := fmt.Sprintf("http: \"127.0.0.1:-1\"\nadmin_socket: %q\nauthorization { token: t }\n", socket)
 	for name, run := range map[string]func(){
 		"after serving": func() {
@@ -129,6 +131,26 @@ func TestShutdownReleasesEverything(t *testing.T) {
 			nc := connect(t, s)
 			publish(t, nc)
 			nc.Close()
+			s.Shutdown()
+		},
+		"with a WASM transform and SQLite": func() {
+			s := servertest.Start(t, server.Options{JetStream: true, Config: fmt.Sprintf(`
+				transforms: [{
+					name: redact, wasm: "../examples/guests/redact/redact.wasm", on: publish, subjects: orders
+					config: { members: [card] }
+				}]
+				storage { db { driver: sqlite, file: %q } }`, filepath.Join(t.TempDir(), "streams.db"))})
+			nc := connect(t, s)
+			check(t, nc.Publish("orders", []byte(`{"card":"1"}`)))
+			publish(t, nc)
+			nc.Close()
+			s.Shutdown()
+		},
+		"in operator mode": func() {
+			r := realm.New(t)
+			resolver := fmt.Sprintf("{ type: full, dir: %q }", t.TempDir())
+			s := servertest.Start(t, server.Options{Config: r.Config(resolver, r.System)})
+			connect(t, s, r.System.User().Option()).Close()
 			s.Shutdown()
 		},
 		"after a failed start": func() {
