@@ -1,10 +1,7 @@
 package jetstream
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,15 +19,17 @@ type account struct {
 	limits atomic.Pointer[AccountLimits]
 	calls  callCounts
 	usage  storageBytes
+	// consumers counts the visible consumers of all its streams.
+	consumers atomic.Int64
 
 	interest      consumer.Interest
 	stopObserving func() // detaches interest from the broker
 
 	changeMu sync.Mutex // serializes creating, updating and deleting streams, so that checks hold until the change
 
-	mu      sync.RWMutex // guards the maps, which are keyed by stream name
-	streams map[string]*stream
-	offline map[string]offlineStream
+	mu      sync.RWMutex // guards the fields below
+	streams catalog
+	offline map[string]offlineStream // by name
 }
 
 // offlineStream is a stored stream that cannot be served. It stays untouched until it is deleted.
@@ -41,7 +40,7 @@ type offlineStream struct {
 
 // newAccount returns an account whose only streams are those without a store. The caller holds js.mu.
 func newAccount(js *JetStream, name string, l *AccountLimits) *account {
-	a := &account{js: js, name: name, streams: make(map[string]*stream), offline: make(map[string]offlineStream)}
+	a := &account{js: js, name: name, offline: make(map[string]offlineStream)}
 	a.limits.Store(l)
 	for _, s := range js.noStore[name] {
 		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
@@ -65,7 +64,7 @@ func (a *account) engineName(stream string) engine.Name {
 func (a *account) stream(name string) (*stream, error) {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
-	if s := a.streams[name]; s != nil {
+	if s, ok := a.streams.byName.Get(name); ok {
 		return s, nil
 	}
 	if o, ok := a.offline[name]; ok {
@@ -86,13 +85,6 @@ func (a *account) streamConfig(name string) *api.StreamConfig {
 	return s.Config()
 }
 
-// sortedStreams returns the served streams, sorted by name.
-func (a *account) sortedStreams() []*stream {
-	a.mu.RLock()
-	defer a.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(a.streams), func(s, t *stream) int { return cmp.Compare(s.Name, t.Name) })
-}
-
 // offlineReasons maps the name of each offline stream to the reason. It returns nil if there are none.
 func (a *account) offlineReasons() map[string]string {
 	a.mu.RLock()
@@ -105,18 +97,6 @@ func (a *account) offlineReasons() map[string]string {
 		reasons[name] = o.reason
 	}
 	return reasons
-}
-
-func (a *account) add(s *stream) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.streams[s.Name] = s
-}
-
-func (a *account) remove(s *stream) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.streams, s.Name)
 }
 
 func (a *account) addOffline(e *engine.Stream, reason error) {
@@ -180,8 +160,9 @@ func (a *account) close() (stored []*engine.Stream) {
 		s.close()
 		stored = append(stored, s.engine)
 	}
-	a.mu.RLock()
-	defer a.mu.RUnlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.streams.detach()
 	for _, o := range a.offline {
 		if o.engine != nil {
 			stored = append(stored, o.engine)

@@ -17,7 +17,7 @@ func (r *request) accountInfo(response *api.AccountInfoResponse) error {
 	a := r.account
 	l := a.limits.Load()
 	info := &api.AccountInfo{
-		Usage:  api.Usage{Limits: l.Limits},
+		Usage:  a.totals(l.Limits),
 		Domain: r.js.Domain,
 		API:    api.Calls{Level: api.Level, Total: a.calls.total.Load(), Errors: a.calls.errors.Load()},
 	}
@@ -26,14 +26,8 @@ func (r *request) accountInfo(response *api.AccountInfoResponse) error {
 		for tier, limits := range l.Tiers {
 			info.Tiers[tier] = api.Usage{Limits: limits}
 		}
-	}
-	for _, s := range a.sortedStreams() {
-		s.addUsage(&info.Usage)
-		if l.Tiers != nil {
-			tier := l.tier(s.Config().Replicas)
-			usage := info.Tiers[tier]
-			s.addUsage(&usage)
-			info.Tiers[tier] = usage
+		if tier := l.tier(servedReplicas); info.Streams > 0 {
+			info.Tiers[tier] = a.totals(l.Tiers[tier])
 		}
 	}
 	response.AccountInfo = info

@@ -77,13 +77,6 @@ func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*strea
 	return s, nil
 }
 
-// overlaps reports whether another stream of the account captures some of a configuration's subjects.
-func (a *account) overlaps(c *api.StreamConfig) bool {
-	return slices.ContainsFunc(a.sortedStreams(), func(s *stream) bool {
-		return s.Name != c.Name && slices.ContainsFunc(c.Subjects, s.Config().Captures)
-	})
-}
-
 // updateStream handles STREAM.UPDATE.
 func (r *request) updateStream(response *api.StreamResponse) error {
 	var body api.StreamRequest
@@ -153,15 +146,16 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig) error {
 	if err := s.engine.Update(ctx, settings, wire.MustMarshal(c)); err != nil {
 		return err
 	}
-	s.config.Store(compiled)
+	s.account.replaceConfig(s, compiled)
 	if !c.AllowAtomic {
 		s.publisher.atomic.DropAll()
 	}
 	if !c.AllowBatched {
 		s.publisher.fast.DropAll()
 	}
+	kept := slices.Sorted(slices.Values(c.Subjects))
 	for _, name := range old.Subjects {
-		if !slices.Contains(c.Subjects, name) {
+		if _, found := slices.BinarySearch(kept, name); !found {
 			if err := s.service.Unsubscribe(s.Account, name, ""); err != nil {
 				return err
 			}

@@ -60,15 +60,10 @@ func (r *request) listPage(limit int) (found streamPage, err error) {
 	if err := r.decodeOptional(&body); err != nil {
 		return found, err
 	}
-	all := r.account.sortedStreams()
-	if body.Subject != "" {
-		all = slices.DeleteFunc(all, func(s *stream) bool { return !s.Config().Captures(body.Subject) })
-	} else {
+	found.streams, found.page = r.account.page(body.Subject, body.Offset, limit)
+	if body.Subject == "" {
 		found.offline = r.account.offlineReasons()
 	}
-	offset := min(max(body.Offset, 0), len(all))
-	found.streams = all[offset:min(offset+limit, len(all))]
-	found.page = api.Page{Total: len(all), Offset: offset, Limit: limit}
 	return found, nil
 }
 

@@ -130,11 +130,19 @@ func TestConsumerPause(t *testing.T) {
 		in.expect("s.1")
 	})
 	t.Run("spec 06 #50 paused consumer keeps heartbeats and expiry", func(t *testing.T) {
-		c, _ := pulled(t, 1, `"ack_policy":"explicit","pause_until":"2200-01-01T00:00:00Z"`)
-		c.pull("C", `{"expires":450000000,"idle_heartbeat":200000000}`).expect("100 Idle Heartbeat 0 0", "100 Idle Heartbeat 0 0", "408 Request Timeout 1 0")
+		_, c := startManualStream(t)
+		c.store("s.1")
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","pause_until":"2200-01-01T00:00:00Z"`)
+		in := c.pull("C", `{"expires":450000000,"idle_heartbeat":200000000}`)
+		c.await("the request to wait", 0, func() bool { return c.info("C").NumWaiting == 1 })
+		for _, want := range []string{"100 Idle Heartbeat 0 0", "100 Idle Heartbeat 0 0", "408 Request Timeout 1 0"} {
+			c.clock.Advance(210 * time.Millisecond)
+			c.info("C") // makes the consumer look at the clock
+			in.expect(want)
+		}
 		c.pull("C", `{"no_wait":true}`).expect("404 No Messages")
 		c.consumer("P", `"deliver_subject":"to.me","idle_heartbeat":100000000,"pause_until":"2200-01-01T00:00:00Z"`)
-		c.listen("to.me").expect("100 Idle Heartbeat 0 0", "100 Idle Heartbeat 0 0")
+		c.listen("to.me").expectAdvancing("100 Idle Heartbeat 0 0", "100 Idle Heartbeat 0 0")
 	})
 }
 

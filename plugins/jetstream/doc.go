@@ -25,7 +25,7 @@
 //	snapshot             backup and restore
 //
 // They share the packages wire (formats), env (broker, clock, advisories), intake (write batches), document (stored
-// configurations) and nanotime. Package dispatch orders API requests.
+// configurations), subjectindex, listing and nanotime. Package dispatch orders API requests.
 //
 // Lock order: JetStream.enableMu, account.changeMu, JetStream.mu, account.mu. The engine's callbacks take none of them.
 package jetstream

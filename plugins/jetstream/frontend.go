@@ -40,7 +40,8 @@ func (s *stream) Settled(batches []*engine.Batch) {
 // and the tombstone of a purged key leave none.
 func (s *stream) Marker(_, expired []byte) (marker []byte, ok bool) {
 	ttl := s.Config().MarkerTTL
-	if ttl <= 0 || header.Has(expired, wire.HeaderMarkerReason) || string(header.Get(expired, "KV-Operation")) == "PURGE" {
+	if ttl <= 0 || header.Has(expired, wire.HeaderMarkerReason) ||
+		string(header.Get(expired, "KV-Operation")) == "PURGE" {
 		return nil, false
 	}
 	w := header.New(nil)
@@ -61,8 +62,10 @@ func (s *stream) Happened(e engine.Event) {
 	case e.Kind == engine.Stopped:
 		s.Log.Error("The stream cannot be written", "error", e.Err)
 	case e.Kind == engine.Resumed:
+		s.refreshUsage() // the stream was rebuilt from its store
 		s.Log.Info("The stream can be written again")
 	case e.Kind == engine.Marked:
+		s.refreshUsage() // a marker does not pass Admit
 		if out, _ := s.config.Load().appendRepublished(nil, nil, e.Marker); len(out) > 0 {
 			s.Send(s.service, out)
 		}

@@ -21,7 +21,7 @@ type HealthIssue struct {
 func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIssue) {
 	if account != "" {
 		a := js.account(account)
-		if a == nil || len(a.sortedStreams()) == 0 && a.offlineReasons() == nil {
+		if a == nil || a.empty() {
 			text := fmt.Sprintf("JetStream account %q not found", account)
 			return []HealthIssue{{Account: account, Missing: true, Text: text}}
 		}
@@ -42,6 +42,13 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 		}
 	}
 	return issues
+}
+
+// empty reports whether the account has no streams, served or offline.
+func (a *account) empty() bool {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.streams.byName.Len()+len(a.offline) == 0
 }
 
 func (a *account) health(stream, consumer string) (issues []HealthIssue) {

@@ -82,6 +82,7 @@ type JetStream struct {
 	// Totals of all accounts.
 	calls      callCounts
 	usage      storageBytes
+	reserved   storageBytes // by max_bytes
 	batchUsage batch.Usage
 
 	fullLoggedAt [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
@@ -101,11 +102,11 @@ const frontendKind = "js"
 func Start(o Options) (*JetStream, error) {
 	js := &JetStream{
 		Options:  o,
-		env:      &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain},
 		accounts: make(map[string]*account),
 		unserved: make(map[string][]*engine.Stream),
 		noStore:  make(map[string][]engine.Absent),
 	}
+	js.env = &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain}
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.settings.Store(&o.Settings)
 	for _, s := range o.Engine.Found() {
@@ -173,6 +174,7 @@ func (js *JetStream) Enable(name string, l AccountLimits) {
 		return
 	}
 	a := newAccount(js, name, &l)
+	a.streams.serverReserved = &js.reserved
 	js.accounts[name] = a
 	for _, e := range js.dropShadowed(js.unserved[name]) {
 		if err := a.recoverStream(e); err != nil {

@@ -13,6 +13,9 @@ type AccountLimits struct {
 	Tiers map[string]api.Limits
 }
 
+// servedReplicas is the number of replicas of every stream on a single server, so all usage falls into one tier.
+const servedReplicas = 1
+
 // tier returns the name of the tier for a number of replicas, or "" if the account has no tiers.
 func (l *AccountLimits) tier(replicas int) string {
 	if l.Tiers == nil {
@@ -51,7 +54,8 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 	if err != nil {
 		return err
 	}
-	others, reserved := a.reservedByOthers(c)
+	old := a.streamConfig(c.Name)
+	others, reserved := a.reservedByOthers(c, old)
 	switch {
 	case isNew && limits.MaxStreams > 0 && others >= limits.MaxStreams:
 		return api.ErrMaximumStreamsLimit
@@ -66,39 +70,28 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 	if limit := accountStorageLimit(&limits, c.Storage); limit >= 0 && wanted > limit-reserved {
 		return exceeded
 	}
-	if old := a.streamConfig(c.Name); old != nil { // it keeps its reservation, also when it is created again
+	if old != nil { // it keeps its reservation, also when it is created again
 		wanted = reservation(c) - reservation(old)
 	}
-	if limit := a.js.storageLimit(c.Storage); limit >= 0 && wanted > 0 && wanted > limit-a.js.reserved(c.Storage) {
+	limit := a.js.storageLimit(c.Storage)
+	if limit >= 0 && wanted > 0 && wanted > limit-a.js.reserved[c.Storage].Load() {
 		return exceeded
 	}
 	return nil
 }
 
 // reservedByOthers counts the other streams in a stream's tier, and the bytes that those of its storage type reserve.
-func (a *account) reservedByOthers(c *api.StreamConfig) (streams int, bytes int64) {
-	l := a.limits.Load()
-	for _, s := range a.sortedStreams() {
-		if other := s.Config(); s.Name != c.Name && l.tier(other.Replicas) == l.tier(c.Replicas) {
-			streams++
-			if other.Storage == c.Storage {
-				bytes += reservation(other)
-			}
-		}
+// old is the configuration that c replaces, or nil.
+func (a *account) reservedByOthers(c, old *api.StreamConfig) (streams int, bytes int64) {
+	if l := a.limits.Load(); l.tier(c.Replicas) != l.tier(servedReplicas) {
+		return 0, 0
 	}
-	return streams, bytes
-}
-
-// reserved returns the bytes of a storage type that the streams of all accounts reserve.
-func (js *JetStream) reserved(storage api.Storage) (bytes int64) {
-	for _, a := range js.sortedAccounts() {
-		for _, s := range a.sortedStreams() {
-			if c := s.Config(); c.Storage == storage {
-				bytes += reservation(c)
-			}
-		}
+	streams, reserved := a.reservations()
+	if old != nil {
+		streams--
+		reserved[old.Storage] -= reservation(old)
 	}
-	return bytes
+	return streams, reserved[c.Storage]
 }
 
 // checkMaxBytes checks max_bytes of a resolved configuration against the account's limits for a single stream.
@@ -132,7 +125,8 @@ func (s *stream) ConsumerRules() *api.ConsumerPlace {
 	rules := &api.ConsumerPlace{
 		Stream: s.Config(), MaxAckPending: settings.MaxAckPending, MaxRequestBatch: settings.MaxRequestBatch,
 	}
-	if limit := s.accountLimits().MaxAckPending; limit > 0 && (rules.MaxAckPending <= 0 || limit < rules.MaxAckPending) {
+	limit := s.accountLimits().MaxAckPending
+	if limit > 0 && (rules.MaxAckPending <= 0 || limit < rules.MaxAckPending) {
 		rules.MaxAckPending = limit
 	}
 	return rules

@@ -47,9 +47,8 @@ func (js *JetStream) Report(d Detail) []AccountReport {
 
 func (a *account) report(d Detail) AccountReport {
 	r := AccountReport{Name: a.name, Calls: api.Calls{Total: a.calls.total.Load(), Errors: a.calls.errors.Load()}}
-	r.Usage.Limits = a.limits.Load().Limits
+	r.Usage = a.totals(a.limits.Load().Limits)
 	for _, s := range a.sortedStreams() {
-		s.addUsage(&r.Usage)
 		r.Messages += s.engine.State().Messages
 		if d.Streams || d.Consumers {
 			r.Streams = append(r.Streams, s.report(d))

@@ -76,7 +76,8 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
 	s.consumers = consumer.NewSet(consumer.Options{
-		Env: s.Stream, Stream: s, Service: s.service, Interest: &a.interest, LongReplies: js.LongReplies,
+		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
+		Interest: &a.interest, AccountTotal: &a.consumers,
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)

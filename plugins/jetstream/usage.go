@@ -85,16 +85,13 @@ func (s *stream) releaseUsage() {
 	})
 }
 
-// addUsage adds the stream's committed bytes, its reservation and its consumers to a total.
-func (s *stream) addUsage(u *api.Usage) {
-	c, bytes := s.Config(), s.engine.State().Bytes
-	if c.Storage == api.MemoryStorage {
-		u.Memory += bytes
-		u.ReservedMemory += uint64(reservation(c))
-	} else {
-		u.Storage += bytes
-		u.ReservedStorage += uint64(reservation(c))
+// totals returns what the account's streams use and reserve, with the given limits. Its bytes are those that the limits
+// are checked against, and so include uncommitted messages.
+func (a *account) totals(limits api.Limits) api.Usage {
+	streams, reserved := a.reservations()
+	return api.Usage{
+		Memory: uint64(a.usage[api.MemoryStorage].Load()), ReservedMemory: uint64(reserved[api.MemoryStorage]),
+		Storage: uint64(a.usage[api.FileStorage].Load()), ReservedStorage: uint64(reserved[api.FileStorage]),
+		Streams: streams, Consumers: int(a.consumers.Load()), Limits: limits,
 	}
-	u.Streams++
-	u.Consumers += s.consumers.Count()
 }

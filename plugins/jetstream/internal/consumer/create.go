@@ -3,7 +3,6 @@ package consumer
 import (
 	"context"
 	"errors"
-	"iter"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
@@ -107,11 +106,11 @@ func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedanti
 
 // checkNew returns an error if the stream cannot have this consumer in addition to its others.
 func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) error {
-	if limit := s.stream.MaxConsumers(); limit > 0 && countsForLimit(config) && s.countForLimit() >= limit {
+	if limit := s.stream.MaxConsumers(); limit > 0 && ordinary(config) && s.countOrdinary() >= limit {
 		return api.ErrMaximumConsumersLimit
 	}
 	if stream.Retention == api.WorkQueueRetention {
-		if err := config.CheckWorkQueue(s.configsExcept("")); err != nil {
+		if err := config.CheckWorkQueue(s.competitors(config, nil)); err != nil {
 			return err
 		}
 	}
@@ -122,32 +121,6 @@ func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) err
 		return api.ErrConsumerCreate.With("error creating store for consumer: its name is too long")
 	}
 	return nil
-}
-
-// countsForLimit reports whether a consumer counts towards max_consumers. Those of mirrors and sources do not.
-func countsForLimit(c *api.ConsumerConfig) bool { return !c.Direct && !c.Sourcing }
-
-// countForLimit returns the number of consumers that count towards max_consumers.
-func (s *Set) countForLimit() (n int) {
-	for config := range s.configsExcept("") {
-		if countsForLimit(config) {
-			n++
-		}
-	}
-	return n
-}
-
-// configsExcept iterates over the configurations of all consumers but the named one.
-func (s *Set) configsExcept(except string) iter.Seq[*api.ConsumerConfig] {
-	return func(yield func(*api.ConsumerConfig) bool) {
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		for name, c := range s.byName {
-			if name != except && !yield(c.Config()) {
-				return
-			}
-		}
-	}
 }
 
 // createNew stores and subscribes a consumer whose configuration has passed all checks.

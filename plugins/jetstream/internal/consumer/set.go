@@ -1,15 +1,14 @@
 package consumer
 
 import (
-	"maps"
-	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/subjectindex"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -33,23 +32,25 @@ type Options struct {
 	Service *broker.Service
 	// Interest is shared by all streams of the account.
 	Interest *Interest
+	// AccountTotal counts the visible consumers of all streams of the account.
+	AccountTotal *atomic.Int64
 	// LongReplies puts the domain and the account hash into ack and flow control subjects.
 	LongReplies bool
 }
 
 // Set holds the consumers of one stream. It is safe for concurrent use.
 type Set struct {
-	env         *env.Stream
-	stream      Stream
-	service     *broker.Service
-	interest    *Interest
-	longReplies bool
+	env          *env.Stream
+	stream       Stream
+	service      *broker.Service
+	interest     *Interest
+	accountTotal *atomic.Int64
+	longReplies  bool
 
 	changeMu sync.Mutex // serializes creating, updating and deleting, so that checks hold until the change is made
 
-	mu      sync.RWMutex // guards the fields below
-	byName  map[string]*Consumer
-	byID    map[uint32]*Consumer
+	mu sync.RWMutex // guards the fields below
+	index
 	lastID  uint32
 	offline map[string]offlineConsumer // by name
 	closed  bool
@@ -63,10 +64,15 @@ type offlineConsumer struct {
 
 // NewSet returns an empty set.
 func NewSet(o Options) *Set {
-	return &Set{
-		env: o.Env, stream: o.Stream, service: o.Service, interest: o.Interest, longReplies: o.LongReplies,
-		byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer),
+	s := &Set{
+		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies,
+		interest: o.Interest, accountTotal: o.AccountTotal,
+		index: index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
 	}
+	if o.Stream.Config().Retention == api.WorkQueueRetention {
+		s.byFilter = new(subjectindex.Index[*Consumer])
+	}
+	return s
 }
 
 // Recover adds a consumer that the engine found in the store; [Set.Start] then serves it. If its configuration is
@@ -106,26 +112,6 @@ func (s *Set) Get(name string) (*Consumer, error) {
 		return nil, api.ErrConsumerOfflineReason.With(o.reason)
 	}
 	return nil, api.ErrConsumerNotFound
-}
-
-// All returns the consumers, including hidden ones, sorted by name.
-func (s *Set) All() []*Consumer {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(s.byName), func(a, b *Consumer) int { return strings.Compare(a.name, b.name) })
-}
-
-// Visible returns the consumers that are not hidden, sorted by name.
-func (s *Set) Visible() []*Consumer { return slices.DeleteFunc(s.All(), (*Consumer).Hidden) }
-
-// Count returns the number of visible consumers.
-func (s *Set) Count() int { return len(s.Visible()) }
-
-// Page returns up to limit visible consumers, sorted by name, from an offset.
-func (s *Set) Page(offset, limit int) ([]*Consumer, api.Page) {
-	all := s.Visible()
-	offset = min(max(offset, 0), len(all))
-	return all[offset:min(offset+limit, len(all))], api.Page{Total: len(all), Offset: offset, Limit: limit}
 }
 
 // OfflineReasons maps the name of each offline consumer to the reason. It returns nil if there are none.
@@ -169,21 +155,6 @@ func (s *Set) HandleEvent(e engine.Event) {
 	case engine.Disappeared:
 		c.adviseTerminated(e, "Unacknowledged message was deleted")
 	}
-}
-
-func (s *Set) add(c *Consumer) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastID++
-	c.id = s.lastID
-	s.byName[c.name], s.byID[c.id] = c, c
-}
-
-func (s *Set) remove(c *Consumer) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byName, c.name)
-	delete(s.byID, c.id)
 }
 
 func (s *Set) send(messages []broker.Outgoing) { s.env.Send(s.service, messages) }

@@ -25,7 +25,7 @@ func (c *Consumer) update(
 		return c.Info(), nil
 	}
 	if c.set.stream.Config().Retention == api.WorkQueueRetention && len(config.Filters()) > 0 {
-		if err := config.CheckUnique(c.set.configsExcept(c.name)); err != nil {
+		if err := config.CheckUnique(c.set.competitors(config, c)); err != nil {
 			return nil, err
 		}
 	}
@@ -51,8 +51,9 @@ func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) 
 	if err := c.engine.Update(ctx, c.set.engineSettings(config), stored.encode()); err != nil {
 		return err
 	}
-	if old := c.Config().DeliverSubject; old != config.DeliverSubject {
-		c.set.interest.move(c, old, config.DeliverSubject)
+	old := c.Config()
+	if old.DeliverSubject != config.DeliverSubject {
+		c.set.interest.move(c, old.DeliverSubject, config.DeliverSubject)
 		c.engine.Repeat()
 	}
 	c.call(func() {
@@ -60,6 +61,7 @@ func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) 
 		c.touch()
 		c.updateBound()
 	})
+	c.set.reindex(c, old)
 	return nil
 }
 

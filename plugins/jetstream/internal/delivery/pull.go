@@ -89,6 +89,10 @@ func (p *Pull) Prune() {
 	}
 }
 
+// shortQueue is the number of requests up to which checking all their inboxes is cheaper than asking the engine how
+// many messages there are.
+const shortQueue = 8
+
 // Wanted implements [Demand]. It checks the interest of only as many requests as can be served.
 func (p *Pull) Wanted() int {
 	p.generation++
@@ -96,6 +100,9 @@ func (p *Pull) Wanted() int {
 	if p.config.PriorityPolicy == api.PriorityOverflow {
 		state := p.consumer.State()
 		limit, b = min(limit, 1), backlog{state.Remaining, state.Pending} // each delivery changes who is eligible
+	} else if p.queue.length > shortQueue {
+		state := p.consumer.State()
+		limit = int(min(uint64(limit), max(state.Remaining+uint64(state.Queued), 1)))
 	}
 	wanted := 0
 	for r := range p.queue.all {
@@ -186,7 +193,7 @@ func (p *Pull) Undeliverable(inbox []byte) {
 // CaughtUp implements [Demand]. It ends the no_wait requests, unless messages exist and are only held back by the
 // pacer or by max_ack_pending.
 func (p *Pull) CaughtUp() {
-	if p.pacer.blockedUntil != 0 {
+	if p.queue.noWait == 0 || p.pacer.blockedUntil != 0 {
 		return
 	}
 	for r := range p.queue.all {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,14 +18,19 @@ import (
 type fakeConsumer struct {
 	state     engine.ConsumerState
 	gone      map[string]bool // inboxes without a subscriber
+	lookups   int             // calls of HasInterest
 	pinEvents []string        // "pinned", or the reason for unpinning
 }
 
-func (c *fakeConsumer) State() engine.ConsumerState   { return c.state }
-func (c *fakeConsumer) HasInterest(inbox []byte) bool { return !c.gone[string(inbox)] }
-func (c *fakeConsumer) Unpinned(reason string)        { c.pinEvents = append(c.pinEvents, reason) }
-func (c *fakeConsumer) MaxMessageSize() int64         { return 1 << 20 }
-func (c *fakeConsumer) NewFlowSubject() string        { return wire.RandomName() }
+func (c *fakeConsumer) State() engine.ConsumerState { return c.state }
+func (c *fakeConsumer) Unpinned(reason string)      { c.pinEvents = append(c.pinEvents, reason) }
+func (c *fakeConsumer) MaxMessageSize() int64       { return 1 << 20 }
+func (c *fakeConsumer) NewFlowSubject() string      { return wire.RandomName() }
+
+func (c *fakeConsumer) HasInterest(inbox []byte) bool {
+	c.lookups++
+	return !c.gone[string(inbox)]
+}
 
 func (c *fakeConsumer) Pinned(id string) {
 	if id != "" {
@@ -301,4 +307,18 @@ func TestPullReplaysAtTheOriginalPace(t *testing.T) {
 	if q.Tick(150); q.Wanted() != 1 || !take(2, 60, 150) {
 		t.Error("the second message does not go when it is due")
 	}
+}
+
+func TestLongQueueChecksOnlyTheRequestsThatCanBeServed(t *testing.T) {
+	t.Parallel()
+	q := newQueueTest(t, api.PriorityNone)
+	for i := range 500 {
+		q.request(strconv.Itoa(i), api.PullRequest{})
+	}
+	q.gone["0"] = true
+	q.state.Remaining, q.state.Queued = 2, 1
+	if wanted := q.Wanted(); wanted != 3 || q.lookups != 4 {
+		t.Errorf("%d messages are wanted after %d lookups", wanted, q.lookups)
+	}
+	q.wantDelivered(q.deliver(1, 1, 1), "1 2 3")
 }

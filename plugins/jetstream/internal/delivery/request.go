@@ -60,6 +60,7 @@ type requestQueue struct {
 	head, tail *request
 	length     int
 	messages   int // sum of messagesLeft
+	noWait     int // requests with no_wait
 }
 
 // push adds a request at the tail or, with byPriority, behind the last request of the same or a more urgent priority.
@@ -81,6 +82,9 @@ func (q *requestQueue) push(r *request, byPriority bool) {
 	}
 	q.length++
 	q.messages += r.messagesLeft
+	if r.NoWait {
+		q.noWait++
+	}
 }
 
 func (q *requestQueue) remove(r *request) {
@@ -97,6 +101,9 @@ func (q *requestQueue) remove(r *request) {
 	r.previous, r.next = nil, nil
 	q.length--
 	q.messages -= r.messagesLeft
+	if r.NoWait {
+		q.noWait--
+	}
 }
 
 // all iterates over the requests. The loop body may remove the current one.

@@ -19,7 +19,9 @@ func MayCancel(block []byte) bool { return bytes.Contains(block, []byte(wire.Hea
 
 // Validate checks the schedule headers of a published message. It makes a schedule replace the previous one on its
 // subject, and makes a cancellation remove the schedule that it names.
-func (s *Scheduler) Validate(ctx context.Context, c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders) error {
+func (s *Scheduler) Validate(
+	ctx context.Context, c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders,
+) error {
 	switch {
 	case len(h.Schedule) > 0:
 		if !c.AllowSchedules {

@@ -81,7 +81,8 @@ func clampSize(size, low, fallback, high int) int {
 
 // run sends the chunks and the final message.
 func (w *sender) run(s *Snapshot) (err error) {
-	if w.service, err = w.env.Broker.NewService(broker.ServiceOptions{Name: "snapshot", Handle: w.handleAck}); err != nil {
+	w.service, err = w.env.Broker.NewService(broker.ServiceOptions{Name: "snapshot", Handle: w.handleAck})
+	if err != nil {
 		return err // the broker is closing
 	}
 	defer w.service.Close()

@@ -70,7 +70,9 @@ func (s *Snapshot) writeMessages(ctx context.Context, w *archive.Writer, progres
 			if m.Seq > s.State.LastSeq {
 				return nil
 			}
-			item := archive.Item{Name: string(m.Subject), Seq: m.Seq, Time: m.Time, Header: m.Header, Payload: m.Payload}
+			item := archive.Item{
+				Name: string(m.Subject), Seq: m.Seq, Time: m.Time, Header: m.Header, Payload: m.Payload,
+			}
 			if err := w.Message(&item); err != nil {
 				return err
 			}

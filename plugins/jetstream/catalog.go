@@ -1,0 +1,113 @@
+package jetstream
+
+import (
+	"github.com/tidwall/btree"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/listing"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/subjectindex"
+)
+
+// catalog indexes the served streams of an account, so that no API request has to visit all of them. account.mu guards
+// it.
+type catalog struct {
+	byName    btree.Map[string, *stream] // also finds a stream by its position
+	bySubject subjectindex.Index[*stream]
+	reserved  [storageTypes]int64 // sum of the streams' reservations
+	// serverReserved is the server's sum, which includes reserved. It is nil unless the account is enabled.
+	serverReserved *storageBytes
+}
+
+func (c *catalog) add(s *stream) {
+	c.byName.Set(s.Name, s)
+	c.bySubject.Add(s, s.Config().Subjects...)
+	c.reserve(s.Config().Storage, reservation(s.Config()))
+}
+
+func (c *catalog) remove(s *stream) {
+	c.byName.Delete(s.Name)
+	c.bySubject.Remove(s, s.Config().Subjects...)
+	c.reserve(s.Config().Storage, -reservation(s.Config()))
+}
+
+func (c *catalog) reserve(storage api.Storage, bytes int64) {
+	c.reserved[storage] += bytes
+	if c.serverReserved != nil {
+		c.serverReserved[storage].Add(bytes)
+	}
+}
+
+// detach takes the account's reservations out of the server's sum for good.
+func (c *catalog) detach() {
+	if c.serverReserved != nil {
+		for storage, bytes := range c.reserved {
+			c.serverReserved[storage].Add(-bytes)
+		}
+		c.serverReserved = nil
+	}
+}
+
+func (a *account) add(s *stream) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.streams.add(s)
+}
+
+func (a *account) remove(s *stream) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.streams.remove(s)
+}
+
+// replaceConfig gives a stream of the account a new configuration and indexes it again.
+func (a *account) replaceConfig(s *stream, config *compiledConfig) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.streams.remove(s)
+	s.config.Store(config)
+	a.streams.add(s)
+}
+
+// sortedStreams returns the served streams, sorted by name.
+func (a *account) sortedStreams() []*stream {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.streams.byName.Values()
+}
+
+// reservations returns the number of served streams and the bytes that they reserve, by storage type.
+func (a *account) reservations() (streams int, bytes [storageTypes]int64) {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.streams.byName.Len(), a.streams.reserved
+}
+
+// overlaps reports whether another stream of the account captures some of a resolved configuration's subjects.
+func (a *account) overlaps(c *api.StreamConfig) bool {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	for s := range a.streams.bySubject.Overlapping(c.Subjects...) {
+		if s.Name != c.Name {
+			return true
+		}
+	}
+	return false
+}
+
+// page returns up to limit streams, sorted by name, from an offset. A filter, unless it is empty, selects the streams
+// that capture some of its subjects.
+func (a *account) page(filter string, offset, limit int) ([]*stream, api.Page) {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	matches := &a.streams.byName
+	if filter != "" {
+		matches = new(btree.Map[string, *stream])
+		if subject.ValidSubscription(filter) {
+			for s := range a.streams.bySubject.Overlapping(filter) {
+				matches.Set(s.Name, s)
+			}
+		}
+	}
+	return listing.Page(matches, offset, limit)
+}

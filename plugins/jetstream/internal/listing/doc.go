@@ -1,0 +1,2 @@
+// Package listing cuts the pages of the API's listings out of sorted maps.
+package listing
