@@ -16,6 +16,7 @@ type region struct {
 type regions struct {
 	open  []*region    // that have free pieces
 	ahead chan *region // brings the region that will be wanted next; nil: nobody prepares one
+	spent [][]byte     // memory of empty regions, until unmapSpent
 }
 
 // take returns memory for a chunk and the region that it lies in, nil if the system has no regions.
@@ -73,7 +74,29 @@ func (rs *regions) give(page []byte, r *region) {
 	if r.empty() && len(rs.open) > 1 {
 		at := slices.Index(rs.open, r)
 		rs.open = slices.Delete(rs.open, at, at+1)
-		unmapRegion(r.memory)
+		rs.spent = append(rs.spent, r.memory)
+	}
+}
+
+// unmapAtOnce is how many regions are given back while the store waits. Each takes about 0.2 ms.
+const unmapAtOnce = 4
+
+// unmapSpent gives the system the empty regions back: in the background if they are many, as after a purge.
+func (rs *regions) unmapSpent() {
+	spent := rs.spent
+	if len(spent) == 0 {
+		return
+	}
+	rs.spent = nil
+	unmap := func() {
+		for _, memory := range spent {
+			unmapRegion(memory)
+		}
+	}
+	if len(spent) > unmapAtOnce {
+		go unmap()
+	} else {
+		unmap()
 	}
 }
 
@@ -87,5 +110,6 @@ func (rs *regions) close() {
 	for _, r := range rs.open {
 		unmapRegion(r.memory)
 	}
+	rs.unmapSpent()
 	*rs = regions{}
 }

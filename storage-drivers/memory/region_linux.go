@@ -11,8 +11,7 @@ func mapRegion() []byte {
 	if err != nil {
 		return nil
 	}
-	_ = syscall.Madvise(memory, syscall.MADV_HUGEPAGE) // one page is much cheaper to provide and to free than 512
-	_ = syscall.Madvise(memory, populate)              // an older system provides it later
+	_ = syscall.Madvise(memory, populate) // an older system provides it later
 	return memory
 }
 

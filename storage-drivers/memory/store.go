@@ -93,6 +93,7 @@ func (s *store) apply(b *storage.Batch) {
 			s.change(s.logs[op.Log], op)
 		}
 	}
+	s.regions.unmapSpent()
 	s.applied.Epoch, s.applied.Number = b.Epoch, b.Number
 }
 
