@@ -53,6 +53,7 @@ type matchEntry struct {
 
 	stage      *pipeline.Stage // the next publish transform, or nil
 	rewrite    *cachedRewrite  // the result of stage, if that depends only on the subject
+	rewritten  *matchEntry     // of the one subject that rewrite always yields, or nil
 	firstStage int             // index of the first publish transform that may still apply
 	nextStage  int             // index of the one after stage
 
@@ -127,6 +128,17 @@ func (e *matchEntry) refreshed(s *Source) *matchEntry {
 		e.rebuild(s)
 	}
 	return e
+}
+
+// final returns the entry that delivers every message on the subject, or nil if that takes a call of a transform.
+func (e *matchEntry) final(s *Source) *matchEntry {
+	if e.stage == nil {
+		return e
+	}
+	if next := e.rewritten; next != nil && next.stage == nil && next.fresh(s) {
+		return next
+	}
+	return nil
 }
 
 // detached moves a scratch entry to its own memory, so that an egress batch can keep referring to it.

@@ -70,11 +70,17 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 	if e.mapping != nil {
 		e = mt.applyMapping(e)
 	}
-	if e.stage != nil || p.queue != nil {
-		return p.publishOrQueue(e, m)
+	// The usual message needs no trace, inspection or authorization, and follows none that waits for a transform.
+	if !p.inspect && !p.queue.busy() && !needsAuthorization(e, m) && !p.source.mayTrace(m) {
+		if next := e.final(&p.source); next != nil {
+			p.accept(next, m)
+			if !p.source.deliver(next, m) && len(m.Reply) > 0 {
+				p.source.sender.NoResponders(m.Subject, m.Reply)
+			}
+			return netio.More
+		}
 	}
-	p.publishDirect(e, m)
-	return netio.More
+	return p.publishOrQueue(e, m)
 }
 
 // Drain completes the messages that wait for transforms. Call it before any other operation of the connection and
@@ -143,19 +149,15 @@ func (p *Publisher) accept(e *matchEntry, m *Message) (published []byte) {
 // publishDirect publishes a message that no publish transform applies to.
 func (p *Publisher) publishDirect(e *matchEntry, m *Message) {
 	published := p.accept(e, m)
-	switch {
-	case m.HeaderSize > 0 && p.source.mayRequestTrace(m.Header()):
-		p.withTrace(e, m, published, func() { p.publishInspected(e, m, published) })
-	case p.inspect:
-		p.publishInspected(e, m, published)
-	case needsAuthorization(e, m) && !p.authorize(e, m):
-	case !p.source.deliver(e, m) && len(m.Reply) > 0:
-		p.source.sender.NoResponders(m.Subject, m.Reply)
+	if p.source.mayTrace(m) {
+		p.withTrace(e, m, published, func() { p.publishChecked(e, m, published) })
+	} else {
+		p.publishChecked(e, m, published)
 	}
 }
 
-// publishInspected is publishDirect with inspection, acknowledgement or tracing.
-func (p *Publisher) publishInspected(e *matchEntry, m *Message, published []byte) {
+// publishChecked inspects, authorizes, acknowledges and delivers a message.
+func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) {
 	s := &p.source
 	if p.inspect {
 		s.sender.Received(m, published)
@@ -178,7 +180,7 @@ func (p *Publisher) publishInspected(e *matchEntry, m *Message, published []byte
 	}
 }
 
-// publishOrQueue publishes a message that a publish transform applies to, or that may have to wait for queued ones.
+// publishOrQueue is the general case of Publish.
 func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
 	unauthorized := needsAuthorization(e, m)
 	if p.queue.busy() && (e.stage == nil || e.rewrite != nil || unauthorized) {
@@ -238,7 +240,7 @@ type publishResult struct {
 func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publishResult) {
 	s := &p.source
 	rejections, accepted := s.egress.rejections, false
-	if m.HeaderSize > 0 && s.mayRequestTrace(m.Header()) {
+	if s.mayTrace(m) {
 		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
 	} else {
 		accepted = s.deliver(e, m)

@@ -162,7 +162,7 @@ func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
 // findStage finds the first publish transform from firstStage on that applies to the entry's subject. A transform
 // that depends only on the subject is called now, and skipped if it changes nothing.
 func (e *matchEntry) findStage(s *Source) {
-	e.stage, e.rewrite = nil, nil
+	e.stage, e.rewrite, e.rewritten = nil, nil, nil
 	if !s.stagesActive() || s.sender == nil {
 		return
 	}
@@ -176,6 +176,9 @@ func (e *matchEntry) findStage(s *Source) {
 		if stage.Dependence != transform.OnMessage {
 			if e.rewrite = e.callStage(s, stage); e.rewrite == nil {
 				continue
+			}
+			if o := e.rewrite.outcomes; len(o) == 1 && len(o[0].entries) == 1 && !o[0].perMessage && inlineRewrite {
+				e.rewritten = o[0].entries[0]
 			}
 		}
 		e.stage = stage

@@ -7,7 +7,9 @@ import (
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 )
 
-// mayRequestTrace is a quick check whether a message with this header block may be traced. startTrace decides.
+// mayTrace is a quick check whether m may be traced. startTrace decides.
+func (s *Source) mayTrace(m *Message) bool { return m.HeaderSize > 0 && s.mayRequestTrace(m.Header()) }
+
 func (s *Source) mayRequestTrace(block []byte) bool {
 	return s.dispatcher.traceHandler.Load() != nil && msgtrace.MayRequest(block, s.account.Trace() != nil)
 }

@@ -35,14 +35,13 @@ func (s *Server) newCodec(conn *session.Conn) session.Codec {
 // Decode implements [session.Codec].
 func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 	c.parser.MaxPayload, c.parser.MaxControlLine = int(c.conn.MaxPayload()), c.server.settings.Load().MaxControlLine
+	if c.conn.LoginPending() && len(p) > 0 && p[0]|0x20 != 'c' { // CONNECT ends the call, so only the first counts
+		c.explainTLS(p)
+		return 0, c.loginWithoutConnect()
+	}
 	var op protocol.Op
 	alive := false // the client sent something other than PONG
 	for n < len(p) && status == netio.More {
-		if c.conn.LoginPending() && p[n]|0x20 != 'c' {
-			c.explainTLS(p[n:])
-			status = c.loginWithoutConnect()
-			break
-		}
 		size, err := c.parser.Next(p[n:], &op)
 		if err != nil {
 			c.failParse(err, &op, p[n:])
