@@ -23,11 +23,7 @@ const (
 	maxSlowScore   = 32
 )
 
-var (
-	writeCoalescing = fastpath.Enabled("write-coalescing")
-	inlineRequests  = fastpath.Enabled("inline-requests")
-	inlinePublish   = fastpath.Enabled("inline-publish")
-)
+var writeCoalescing = fastpath.Enabled("write-coalescing")
 
 // output stages the bytes that one source sends in a batch, and writes them once per target.
 type output struct {
@@ -181,11 +177,11 @@ func (o *output) callService(t *Target, frame []byte) bool {
 	if link.Alone() {
 		shared = nil
 	}
-	if inlineRequests && t.service.Try(frame, shared) {
+	if t.service.Try(frame, shared) {
 		o.scoreTry()
 		return true
 	}
-	return inlinePublish && len(o.touched) == 1 && shared == nil && t.service.HandleInline(frame, link)
+	return len(o.touched) == 1 && shared == nil && t.service.HandleInline(frame, link)
 }
 
 // scoreTry detaches a polled connection whose inline requests keep being slow, as with a store on a slow disk.
