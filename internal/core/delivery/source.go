@@ -161,7 +161,7 @@ func (s *Source) Flush() {
 
 // End flushes and ends the batch.
 func (s *Source) End() {
-	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*minReferenceSize
+	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*largePayload
 	s.Flush()
 	s.releasePipeline()
 }

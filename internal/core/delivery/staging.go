@@ -14,7 +14,9 @@ const (
 	maxStagedPerTarget = 64 << 10
 	maxStaged          = 1 << 20
 	// minReferenceSize is the payload size from which a payload is written from the read buffer without a copy.
-	minReferenceSize = 4 << 10
+	minReferenceSize = maxStagedPerTarget
+	// largePayload is the average payload size from which a connection reads into larger buffers.
+	largePayload = 4 << 10
 	// frameOverhead exceeds what a frame adds to its prefix, reply and payload.
 	frameOverhead = 64
 )
