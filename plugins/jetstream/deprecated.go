@@ -5,10 +5,11 @@ package jetstream
 // Deprecated: Use HealthIssue.
 type Complaint = HealthIssue
 
-// Resting is the former name of [UnservedAccount].
+// Resting is the former name of [UnservedAccount]. It remains the defined type because a released signature in another
+// package names it, which API checks compare by name.
 //
 // Deprecated: Use UnservedAccount.
-type Resting = UnservedAccount
+type Resting struct{ account *account }
 
 // Rest is the former name of [JetStream.OpenUnserved].
 //
