@@ -224,6 +224,8 @@ func (m *machine) command(ctx context.Context, script string) *exec.Cmd {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
 	cmd.Env = append(os.Environ(), "SYSTEMD_UNIT_PATH="+unitPath, "SYSTEMD_PAGER=", "PATH=/usr/local/bin:/usr/sbin:/sbin:"+os.Getenv("PATH"))
+	// Stamping a commit writes to the module cache, which is read-only here.
+	cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false")
 	return cmd
 }
 

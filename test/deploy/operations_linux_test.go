@@ -26,7 +26,6 @@ func TestHandbook(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cacheCommit(t)
 	m := boot(t)
 	m.withDocker(t)
 	m.withPredecessor(t)
@@ -46,15 +45,6 @@ func TestHandbook(t *testing.T) {
 			}
 			m.carryOut(t, c)
 		}
-	}
-}
-
-// cacheCommit has go record the current commit in the module cache, which the machine can only read.
-func cacheCommit(t *testing.T) {
-	t.Helper()
-	plan := exec.Command("go", "build", "-C", top, "-n", "-buildvcs=auto", "-o", os.DevNull, "./cmd/trellis")
-	if out, err := plan.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
 	}
 }
 
