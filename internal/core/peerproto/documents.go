@@ -1,0 +1,100 @@
+package peerproto
+
+import "github.com/trellismq/trellis/sdk/auth"
+
+// Protocol versions, as in [Info.Proto].
+const (
+	VersionTracing = 3 // understands message tracing
+	Version        = 3
+)
+
+// GossipMode tells a server whether to pass on a route that it learns about.
+type GossipMode uint8
+
+// The gossip modes.
+const (
+	GossipDefault  GossipMode = iota
+	GossipDisabled            // the route must not be passed on
+	GossipOverride            // the route is passed on even though it was learned by gossip
+)
+
+// Info is the argument of INFO. Gossip forwards it, so it includes the route fields that this server does not use.
+type Info struct {
+	ID         string `json:"server_id"`
+	Name       string `json:"server_name"`
+	Version    string `json:"version"`
+	Proto      int    `json:"proto"`
+	GoVersion  string `json:"go"`
+	Host       string `json:"host"`
+	Port       int    `json:"port"`
+	Headers    bool   `json:"headers"`
+	MaxPayload int64  `json:"max_payload"`
+
+	AuthRequired bool   `json:"auth_required,omitempty"`
+	TLSRequired  bool   `json:"tls_required,omitempty"`
+	TLSVerify    bool   `json:"tls_verify,omitempty"`
+	JetStream    bool   `json:"jetstream,omitempty"`
+	Domain       string `json:"domain,omitempty"`
+	IP           string `json:"ip,omitempty"` // URL under which other servers reach this one
+	Nonce        string `json:"nonce,omitempty"`
+	Cluster      string `json:"cluster,omitempty"`
+	Dynamic      bool   `json:"cluster_dynamic,omitempty"` // the cluster name is generated
+	LameDuck     bool   `json:"ldm,omitempty"`
+	Compression  Mode   `json:"compression,omitempty"`
+
+	ClientURLs    []string `json:"connect_urls,omitempty"`
+	WebSocketURLs []string `json:"ws_connect_urls,omitempty"`
+	LeafNodeURLs  []string `json:"leafnode_urls,omitempty"`
+
+	Import *Subjects `json:"import,omitempty"`
+	Export *Subjects `json:"export,omitempty"`
+	LeafSupport
+
+	PoolSize       int        `json:"route_pool_size,omitempty"`
+	PoolIndex      int        `json:"route_pool_idx,omitempty"`
+	Account        string     `json:"route_account,omitempty"`
+	AccountRequest string     `json:"route_acc_add_reqid,omitempty"`
+	GossipMode     GossipMode `json:"gossip_mode,omitempty"`
+
+	Gateway    string `json:"gateway,omitempty"`
+	GatewayURL string `json:"gateway_url,omitempty"`
+}
+
+// LeafSupport lists the leaf node operations that a route understands.
+type LeafSupport struct {
+	Origin      bool `json:"lnoc,omitempty"`  // LS+ and LMSG with an origin
+	UnsubOrigin bool `json:"lnocu,omitempty"` // LS- with an origin
+	NoOrigin    bool `json:"ln,omitempty"`    // both, and the origin NoOrigin
+}
+
+// Subjects is one direction of a server's permissions.
+type Subjects struct {
+	Allow []string `json:"allow,omitempty"`
+	Deny  []string `json:"deny,omitempty"`
+}
+
+// SubjectsOf returns the INFO form of s, which is nil if s has no lists.
+func SubjectsOf(s auth.Subjects) *Subjects {
+	if s.Allow == nil && s.Deny == nil {
+		return nil
+	}
+	return &Subjects{Allow: s.Allow, Deny: s.Deny}
+}
+
+// Connect is the argument of CONNECT on routes and gateways.
+type Connect struct {
+	Echo        bool   `json:"echo"`
+	Verbose     bool   `json:"verbose"`
+	Pedantic    bool   `json:"pedantic"`
+	User        string `json:"user,omitempty"`
+	Password    string `json:"pass,omitempty"`
+	TLSRequired bool   `json:"tls_required"`
+	Headers     bool   `json:"headers"`
+	ID          string `json:"name"`
+	Cluster     string `json:"cluster"`
+	Dynamic     bool   `json:"cluster_dynamic,omitempty"`
+	LeafSupport
+
+	Gateway string `json:"gateway,omitempty"` // sent only by gateways
+	Lang    string `json:"lang,omitempty"`    // sent only by clients
+}
