@@ -14,6 +14,7 @@ type Account struct {
 	*account.Account
 	name       string
 	interest   *sublist.List[*Subscription]
+	local      LocalInterest
 	mappings   *mapping.Rules // those that cached matches were built from; guarded by Dispatcher.mu
 	imports    atomic.Pointer[imports]
 	responses  responseTable    // owed by the account's services

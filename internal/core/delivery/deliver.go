@@ -11,7 +11,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	case shapeQueue:
 		s.output.endRun()
 		g := &e.queues[0]
-		s.output.stage(&g.members[s.randomBelow(g.preferred)], m)
+		s.output.stage(&g.members[s.pickMember(g)], m)
 	case shapeFanout:
 		s.output.addToRun(e, m)
 	case shapeHooked:
@@ -54,8 +54,11 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
 		accepted = s.offer(&e.plain[i], m) || accepted
 	}
 	for i := range e.queues {
-		accepted = s.offerGroup(&e.queues[i], m) || accepted
+		if g := &e.queues[i]; !e.routed(s) || g.namedIn(m) {
+			accepted = s.offerGroup(g, m) || accepted
+		}
 	}
+	s.sendFrames(e, m)
 	for i := range e.services {
 		accepted = s.importer.request(&e.services[i], m) || accepted
 	}
@@ -64,7 +67,7 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
 
 // offerGroup delivers m to one member. It tries the preferred members from a random start, and then the others.
 func (s *Source) offerGroup(g *queueGroup, m *Message) bool {
-	start := s.randomBelow(g.preferred)
+	start := s.pickMember(g)
 	for i := range g.preferred {
 		if s.offer(&g.members[(start+i)%g.preferred], m) {
 			return true
@@ -111,6 +114,10 @@ func (s *Source) send(d *destination, m *Message) bool {
 		return s.egress.sendOutputs(d, m, outputs)
 	}
 	sub, last := d.sub, false
+	if sub.target.peer != nil {
+		s.offerPeer(d, m)
+		return true
+	}
 	if limit := sub.limit.Load(); limit > 0 {
 		n := sub.delivered.Add(1)
 		if n > limit {

@@ -65,6 +65,7 @@ type Dispatcher struct {
 		sync.Mutex
 		accounts map[string]*Account
 		globals  []*globalSubscription
+		watchers []*func(a *Account, active bool)
 	}
 }
 
@@ -109,11 +110,13 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		Account: definition, name: name, interest: sublist.New[*Subscription](d.generations),
 		mappings: definition.Mappings(), replyToken: appendToken(nil),
 	}
+	a.local.list = a.interest
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {
 		delete(d.mu.accounts, name)
 		return nil, err
 	}
+	d.notifyLocked(a, true)
 	return a, nil
 }
 
@@ -150,6 +153,7 @@ func (d *Dispatcher) RemoveAccounts(removed []*account.Account) {
 	for _, definition := range removed {
 		if a := d.mu.accounts[definition.Name()]; a != nil && a.Account == definition {
 			delete(d.mu.accounts, a.name)
+			d.notifyLocked(a, false)
 			for _, g := range d.mu.globals {
 				delete(g.subs, a)
 			}

@@ -8,8 +8,11 @@
 // A [Publisher] adds what only connections need to a source: publish permissions, publish transforms and message
 // tracing. Connections and services plug in through [Sender], [Subscriber] and [Service].
 //
+// Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
+// to send from each account's [LocalInterest].
+//
 // # Locks
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,
-// Dispatcher.mu, an interest list's lock, an outbox's lock, the timer wheel's lock.
+// Dispatcher.mu, an interest list's lock, LocalInterest.mu, an outbox's lock, the timer wheel's lock.
 package delivery

@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/fastpath"
 )
@@ -46,6 +47,7 @@ type matchEntry struct {
 	checked  bool // a destination needs a check per message
 	response bool // the subject is the reply subject of an imported service
 	hooked   bool // an egress hook must run per message
+	hasPeers bool // a destination is another server
 	subject  []byte
 	scope    *importScope // nil in the source's own account
 
@@ -60,6 +62,7 @@ type matchEntry struct {
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding
 	queues   []queueGroup
+	peers    []*peerFrame
 	services []serviceRoute
 	hooks    []*egressHook
 	hookIDs  map[egressHookID]*egressHook // only while the entry is built
@@ -74,18 +77,20 @@ type destination struct {
 	shadow *Subscription // through which the messages come, or nil
 	hook   *egressHook   // the last before the subscriber, or nil
 	staged *staged
-	name   []byte // the subject that the receiver sees; nil if unchanged
-	prefix []byte // of MSG lines; see protocol.AppendPrefix
-	count  int64  // messages not yet added to sub.delivered
+	frame  *peerFrame // shared with other destinations on the same server, or nil
+	name   []byte     // the subject that the receiver sees; nil if unchanged
+	prefix []byte     // of MSG lines; see protocol.AppendPrefix
+	count  int64      // messages not yet added to sub.delivered
 }
 
 // frameGroup is destinations that receive identical bytes.
 type frameGroup []*destination
 
-// queueGroup is the members of a queue group, ordered by rank. A member of weight w appears w times.
+// queueGroup is the members of a queue group, ordered by rank. A broker.Remote of weight w appears w times.
 type queueGroup struct {
 	members   []destination
-	preferred int // number of members with the lowest rank
+	preferred int      // number of members with the lowest rank
+	weights   []uint64 // cumulative, of the preferred members; empty unless a peer is among them
 }
 
 // build computes the entry for a subject in the source's own account. It reuses the entry's memory.
@@ -159,6 +164,7 @@ func (e *matchEntry) account(s *Source) *Account {
 func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
 	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
+	e.hasPeers, e.peers, s.matcher.plainPeers = false, nil, s.matcher.plainPeers[:0]
 	found := &s.matcher.result
 	a.interest.Match(subject.View(e.subject), found)
 	for _, sub := range found.Plain {
@@ -168,6 +174,9 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	}
 	for i := range found.Queues {
 		e.addQueueGroup(s, found.Queues[i].Members)
+	}
+	if e.hasPeers {
+		e.mergePeers()
 	}
 	a.fanout.add(len(e.plain) + len(e.queues))
 	if len(e.plain) > 1 {
@@ -185,6 +194,9 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 // reaches reports whether the source may send to sub. A request that entered through a service import does not leave
 // through a stream export.
 func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
+	if sub.target.peer != nil {
+		return e.reachesPeer(s, sub)
+	}
 	return reaches[s.kind][sub.target.kind] && (sub.origin == 0 || sub.origin != s.origin) &&
 		(e.scope == nil || sub.shadowOf == nil) && !sub.skips(e.subject)
 }
@@ -203,7 +215,9 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 			name = d.name
 		}
 	}
-	if sub.target.framer == nil {
+	if sub.target.peer != nil {
+		d.prefix, e.hasPeers = e.keepName(peerPrefix(e.names, sub, name)), true
+	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}
 	if d.sub.needsChecks() || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
@@ -222,11 +236,12 @@ func (e *matchEntry) keepName(extended []byte) []byte {
 func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 	var g queueGroup
 	if n := len(e.queues); n < cap(e.queues) {
-		g.members = e.queues[:n+1][n].members[:0]
+		old := &e.queues[:n+1][n]
+		g.members, g.weights = old.members[:0], old.weights[:0]
 	}
 	for rank := range maxQueueRank + 1 {
 		for _, sub := range subs {
-			if e.reaches(s, sub) && queueRank(s.kind, sub.target.kind) == rank {
+			if e.rank(s, sub) == rank && e.reaches(s, sub) {
 				g.members = append(g.members, e.newDestination(s, sub))
 			}
 		}
@@ -235,8 +250,18 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 		}
 	}
 	if len(g.members) > 0 {
+		if e.hasPeers {
+			g.weigh()
+		}
 		e.queues = append(e.queues, g)
 	}
+}
+
+func (e *matchEntry) rank(s *Source, sub *Subscription) int {
+	if sub.target.peer != nil {
+		return e.peerRank(s, sub)
+	}
+	return queueRank(s.kind, sub.target.kind)
 }
 
 func (e *matchEntry) groupFrames() {
@@ -244,12 +269,16 @@ func (e *matchEntry) groupFrames() {
 		key, name string
 		headers   bool
 		framer    Framer
+		dialect   peerproto.Dialect
 	}
 	groups := make(map[encoding]int, len(e.plain))
 	for i := range e.plain {
 		d := &e.plain[i]
 		t := d.sub.target
 		enc := encoding{key: string(d.sub.key), name: string(d.name), headers: t.headers.Load(), framer: t.framer}
+		if t.peer != nil {
+			enc.key, enc.dialect = string(d.prefix), t.peer.Dialect
+		}
 		j, ok := groups[enc]
 		if !ok {
 			j = len(e.frames)

@@ -7,7 +7,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// globalSubscription is a service's subscription in every account, including future ones.
+// globalSubscription is a service's subscription in every account, including future ones. Other servers do not
+// learn of it.
 type globalSubscription struct {
 	target *Target
 	config SubscriptionConfig
@@ -52,7 +53,7 @@ func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
 // subscribeLocked subscribes in one account. It adds no shadows, as the exporters have their own subscriptions.
 func (g *globalSubscription) subscribeLocked(a *Account) error {
 	sub := NewSubscription(g.target, a, g.config)
-	sub.except = g.except
+	sub.except, sub.localOnly = g.except, true
 	if err := a.interest.Insert(sub); err != nil {
 		return err
 	}

@@ -12,9 +12,10 @@ type matcher struct {
 	// stageCaches[i] holds the entries for messages that have passed the publish transforms up to index i.
 	stageCaches []*matchCache
 
-	result   sublist.Result[*Subscription] // scratch
-	remapped []byte                        // scratch
-	query    *transformCall                // scratch for mappings; nil until needed
+	result     sublist.Result[*Subscription] // scratch
+	plainPeers []uint64                      // scratch: the servers among an entry's plain destinations
+	remapped   []byte                        // scratch
+	query      *transformCall                // scratch for mappings; nil until needed
 }
 
 // transformCall is the input and output of one call of a transform.

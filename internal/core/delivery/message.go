@@ -23,6 +23,7 @@ type Message struct {
 	// Connection is the ID of the publishing client, or 0.
 	Connection uint64
 
+	queues      []byte       // the groups that a routed message is for
 	transformed *egressItem  // the results of its egress hooks, once they have run
 	requester   *RequestInfo // of a request that came through a service import
 }

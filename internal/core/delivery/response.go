@@ -70,14 +70,20 @@ func (im *importer) mapResponse(route *serviceRoute, m *Message, latency *measur
 	if m.requester != nil {
 		r.requester, _ = d.Account(m.Account) // exists: the request has just passed it
 	}
+	r.register()
+	return r
+}
+
+// register gives the mapping a subject and starts its timer.
+func (r *responseMapping) register() {
+	r.exporter.announceResponses()
 	for added := false; !added; added = r.exporter.responses.add(r) {
-		r.subject = d.newReplySubject(r.exporter, latency != nil)
+		r.subject = r.dispatcher.newReplySubject(r.exporter, r.latency != nil)
 	}
-	if latency != nil {
+	if r.latency != nil {
 		r.requester.measured.add(r)
 	}
 	r.extend()
-	return r
 }
 
 // extend restarts the export's response threshold.

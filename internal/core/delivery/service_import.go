@@ -36,6 +36,9 @@ type importScope struct {
 func (e *matchEntry) findServices(s *Source, a *Account) {
 	e.services = nil
 	e.response = bytes.HasPrefix(e.subject, []byte(responsePrefix))
+	if e.routed(s) { // the server where the request entered has applied the imports
+		return
+	}
 	for _, service := range a.imports.Load().services {
 		if !subject.Matches(service.Local, e.subject) {
 			continue

@@ -49,7 +49,8 @@ func (s *Subscription) wantedShadows() []*Subscription {
 		if local, ok := subject.Intersection(s.subject, stream.Local); ok {
 			shadows = append(shadows, &Subscription{
 				target: s.target, account: stream.exporter, subject: string(stream.AppendRemote(nil, []byte(local))),
-				queue: s.queue, key: s.key, weight: s.weight, shadowOf: &shadowLink{parent: s, stream: stream},
+				queue: s.queue, key: s.key, weight: s.weight, localOnly: s.localOnly,
+				shadowOf: &shadowLink{parent: s, stream: stream},
 			})
 		}
 	}

@@ -21,6 +21,7 @@ type Source struct {
 	connType   auth.ConnectionType
 	link       *netio.Link
 	own        *Target // the target of the same connection, or nil
+	peer       *Target // the server that the messages come from, or nil
 	sender     Sender  // nil unless a Publisher owns the source
 	echo       bool    // own receives the source's messages
 
@@ -53,6 +54,8 @@ type SourceConfig struct {
 	Own *Target
 	// Origin identifies the server that the messages come from. Subscriptions with that origin do not get them.
 	Origin uint64
+	// Peer is the target of the same connection if that leads to another server. See [Source.PublishRouted].
+	Peer *Target
 	// Type is the connection type that transforms see.
 	Type auth.ConnectionType
 	// Link is the connection's link to its socket, or nil if there is none.
@@ -65,7 +68,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	if s.link == nil {
 		s.link = new(netio.Link)
 	}
-	s.echo = true
+	s.peer, s.echo = c.Peer, true
 	s.matcher.source, s.output.source, s.egress.source, s.importer.source = s, s, s, s
 	s.matcher.cache.budget = &d.cacheBudget
 	s.output.own.target = c.Own

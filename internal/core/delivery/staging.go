@@ -114,7 +114,7 @@ func (o *output) stage(d *destination, m *Message) {
 	o.countFor(d, 1)
 	st.traffic.Messages++
 	st.traffic.Bytes += int64(len(m.Payload))
-	if m.StoredSubject != nil {
+	if m.StoredSubject != nil && st.target.peer == nil {
 		d = o.rename(d, m.StoredSubject)
 	}
 	if len(m.Payload) >= minReferenceSize && st.target.framer == nil && payloadReferences {
@@ -141,6 +141,9 @@ func (o *output) rename(d *destination, name []byte) *destination {
 // appendFrame appends m in the encoding of d's target.
 func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 	t := d.staged.target
+	if t.peer != nil {
+		return d.appendPeerFrame(dst, m)
+	}
 	if t.framer != nil {
 		if o.view == nil {
 			o.view = new(Message)
@@ -167,7 +170,11 @@ func (o *output) stageReference(d *destination, m *Message) {
 	if headerSize > 0 && !st.target.headers.Load() {
 		headerSize, payload = 0, m.Body()
 	}
-	st.buf.B = protocol.AppendMessageLine(st.buf.B, d.prefix, m.Reply, headerSize, len(payload))
+	if st.target.peer != nil {
+		st.buf.B, _ = d.appendPeerLine(st.buf.B, m)
+	} else {
+		st.buf.B = protocol.AppendMessageLine(st.buf.B, d.prefix, m.Reply, headerSize, len(payload))
+	}
 	payload = payload[:len(payload)+len(protocol.CRLF)]
 	st.refs = append(st.refs, reference{at: len(st.buf.B), payload: payload})
 	o.commit(st, len(st.buf.B)-before+len(payload))

@@ -21,6 +21,11 @@ type Subscription struct {
 	shadowOf *shadowLink // nil unless this is a shadow subscription
 	shadows  atomic.Pointer[[]*Subscription]
 
+	localOnly  bool
+	leaf       bool
+	count      countState
+	peerWeight atomic.Int32 // kept apart from weight, for which the list repeats an entry
+
 	filtered atomic.Bool
 	closed   atomic.Bool
 	// delivered counts the messages of finished batches. It is exact at all times once limit is set.
@@ -35,14 +40,23 @@ type SubscriptionConfig struct {
 	Key     []byte // passed to the framer; the sid of a NATS client. It is copied.
 	Weight  int    // queue members that the subscription stands for; default 1
 	Origin  uint64 // identifies the server that has the interest; 0 for this one
+
+	LocalOnly  bool // other servers do not learn of the subscription
+	PeerWeight int  // queue members on a peer, in place of Weight
+	Leaf       bool // a peer has the interest on behalf of a leaf node
 }
 
 // NewSubscription returns a subscription that receives nothing until Insert is called.
 func NewSubscription(t *Target, a *Account, c SubscriptionConfig) *Subscription {
-	return &Subscription{
+	s := &Subscription{
 		target: t, account: a, subject: c.Subject, queue: c.Queue, key: slices.Clone(c.Key),
-		weight: max(c.Weight, 1), origin: c.Origin,
+		weight: max(c.Weight, 1), origin: c.Origin, localOnly: c.LocalOnly, leaf: c.Leaf,
 	}
+	if t.peer != nil && c.Queue != "" {
+		s.key = []byte(c.Queue)
+		s.peerWeight.Store(int32(c.PeerWeight))
+	}
+	return s
 }
 
 // Subject returns the subscribed subject.

@@ -17,6 +17,7 @@ type Target struct {
 	framer     Framer     // nil for the NATS client protocol
 	subscriber Subscriber // nil unless the target is a client
 	service    Service    // nil unless the target is a service
+	peer       *Peer      // nil unless the target is another server
 	out        outbox.Outbox
 
 	headers      atomic.Bool

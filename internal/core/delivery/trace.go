@@ -27,6 +27,11 @@ func (p *Publisher) withTrace(e *matchEntry, m *Message, published []byte, deliv
 	if s.account.Mappings().Find(published) != nil || e.firstStage > 0 && !bytes.Equal(e.subject, published) {
 		t.Mapped(e.subject)
 	}
+	s.record(t, deliver)
+}
+
+// record calls deliver with t as the current trace, and then publishes t.
+func (s *Source) record(t *msgtrace.Trace, deliver func()) {
 	s.output.endRun()
 	s.trace = t
 	deliver()
@@ -98,10 +103,13 @@ func (s *Source) untraced(deliver func() bool) bool {
 	return accepted
 }
 
-// offerTraced is offer for a traced message. Other servers, and services that take no part in traces, do not appear
+// offerTraced is offer for a traced message. A broker.Remote, and services that take no part in traces, do not appear
 // in them and also receive trace-only messages.
 func (s *Source) offerTraced(d *destination, m *Message) bool {
 	t, target := s.trace, d.sub.target
+	if target.peer != nil {
+		return s.check(d, m) == deliverable && s.send(d, m)
+	}
 	offerUntraced := func() bool { return s.untraced(func() bool { return s.offer(d, m) }) }
 	if target.subscriber == nil && (target.service == nil || !target.service.Traces()) {
 		return offerUntraced()
@@ -157,10 +165,13 @@ func (im *importer) forwardTraced(r *serviceRoute, e *matchEntry, m *Message) bo
 		return false
 	case s.trace.Only:
 		next := *m
+		if e.hasPeers {
+			next = m.withHeader(msgtrace.DestHeader, im.traceDestination(exporter, e))
+		}
 		next.Account, next.Subject, next.Reply = exporter.name, e.subject, nil
 		return s.deliverTraceable(e, &next)
 	case allowed:
-		next := m.withHeader(msgtrace.DestHeader, s.dispatcher.newReplySubject(exporter, false))
+		next := m.withHeader(msgtrace.DestHeader, im.traceDestination(exporter, e))
 		return im.forward(r, e, &next)
 	default:
 		next := m.withTraceDisabled()

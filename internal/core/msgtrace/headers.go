@@ -12,6 +12,7 @@ import (
 const (
 	DestHeader   = "Nats-Trace-Dest"
 	OriginHeader = "Nats-Trace-Origin-Account"
+	HopHeader    = "Nats-Trace-Hop"
 	onlyHeader   = "Nats-Trace-Only"
 	acceptHeader = "Accept-Encoding"
 )

@@ -2,6 +2,7 @@ package msgtrace
 
 import (
 	"encoding/json"
+	"strconv"
 	"time"
 )
 
@@ -10,7 +11,9 @@ type Trace struct {
 	Account, Destination string // where the event is published
 	Accepts              string // the message's Accept-Encoding header
 	Only                 bool   // the message is traced but not delivered
+	Hop                  string // the hop by which the message reached this server; empty on the first
 
+	hops    int // servers that it was sent to
 	request request
 	events  []any // the first is *ingress
 	now     func() time.Time
@@ -28,8 +31,18 @@ func New(account string, h Headers, size int, now func() time.Time) *Trace {
 func (t *Trace) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Request request `json:"request"`
+		Hops    int     `json:"hops,omitempty"`
 		Events  []any   `json:"events"`
-	}{t.request, t.events})
+	}{t.request, t.hops, t.events})
+}
+
+// NextHop counts a delivery to another server, and returns its hop ID.
+func (t *Trace) NextHop() string {
+	t.hops++
+	if t.Hop == "" {
+		return strconv.Itoa(t.hops)
+	}
+	return t.Hop + "." + strconv.Itoa(t.hops)
 }
 
 type request struct {
@@ -108,6 +121,7 @@ func (t *Trace) ServiceImport(account string, from, to []byte) {
 // Egress is a delivery to a subscription, or the reason why there was none.
 type Egress struct {
 	Endpoint
+	Hop     string `json:"hop,omitempty"` // for another server
 	Account string `json:"acc,omitempty"` // omitted if it is the account of the ingress
 	Subject string `json:"sub,omitempty"` // of the subscription
 	Queue   string `json:"queue,omitempty"`

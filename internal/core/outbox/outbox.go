@@ -125,6 +125,24 @@ func (o *Outbox) Send(bufs [][]byte, n Traffic, producer Producer) Result {
 	return Sent
 }
 
+// Post queues b and leaves the write to the writer goroutine, so that the caller may hold locks and many small posts
+// share one write. Later output follows b.
+func (o *Outbox) Post(b []byte) {
+	o.mu.Lock()
+	if o.mu.closing {
+		o.mu.Unlock()
+		return
+	}
+	if o.mu.writing {
+		o.enqueueAndUnlock([][]byte{b}, Traffic{})
+		return
+	}
+	o.mu.writing = true
+	o.appendLocked([][]byte{b})
+	o.handOffLocked()
+	o.mu.Unlock()
+}
+
 // Close stops accepting output. With flush, queued bytes are still written and the transport is interrupted
 // afterwards; otherwise it is interrupted at once.
 func (o *Outbox) Close(flush bool) {

@@ -1,0 +1,237 @@
+package delivery
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// Another server gets each message at most once. The frame implies its plain subscribers, and names the queue groups
+// for which it was chosen. Publish transforms, mappings and service imports run on the server where a message enters;
+// stream imports and their transforms, and deliver transforms, run on the subscriber's server.
+
+// Peer describes the server behind a target. Only Permissions may change after [Target.SetPeer].
+type Peer struct {
+	Dialect        peerproto.Dialect
+	Name           string
+	ImpliedAccount bool // frames do not name the account
+	Tracing        bool // it understands message tracing
+	// Permissions deny subjects with their subscribe rules. A change needs an Invalidate of the accounts' interest.
+	Permissions atomic.Pointer[account.Permissions]
+	// Log writes a frame to the trace log while the target is logged.
+	Log func(account string, line, payload []byte)
+}
+
+// SetPeer makes the target another server. It must precede the target's subscriptions.
+func (t *Target) SetPeer(p *Peer) { t.peer = p }
+
+// Peer returns the server behind the target, or nil.
+func (t *Target) Peer() *Peer { return t.peer }
+
+// SetPeerWeight changes the number of queue members that a peer's subscription stands for.
+func (s *Subscription) SetPeerWeight(n int) {
+	s.peerWeight.Store(int32(n))
+	s.Invalidate()
+}
+
+// RemovePeerInterest removes many of the account's subscriptions that belong to peers.
+func (a *Account) RemovePeerInterest(subs []*Subscription) {
+	for _, sub := range subs {
+		sub.closed.Store(true)
+	}
+	a.interest.RemoveBatch(subs)
+}
+
+// PublishRouted delivers a message from the source's peer to the plain subscribers, and to one member of each group
+// in queues, a list separated by spaces.
+func (s *Source) PublishRouted(m *Message, queues []byte) {
+	s.count(m)
+	m.queues = queues
+	switch e := s.matcher.lookup(m.Subject); {
+	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
+		s.deliverRoutedTraced(e, m)
+	case e.shape == shapeQueue && !e.queues[0].namedIn(m):
+	case m.StoredSubject == nil:
+		s.deliver(e, m)
+	default:
+		s.deliverStored(e, m)
+	}
+}
+
+// routed reports whether the entry is for messages as they arrive from a peer. A response that crosses into the
+// requester's account counts as published here.
+func (e *matchEntry) routed(s *Source) bool { return s.peer != nil && e.scope == nil }
+
+func (g *queueGroup) namedIn(m *Message) bool {
+	return peerproto.HasQueue(m.queues, g.members[0].sub.queue)
+}
+
+// reachesPeer is reaches for the subscription of a peer, given the plain subscriptions that match.
+//
+// A routed message goes on to a third server only for a queue group that has no member left here. That server would
+// also deliver it to its plain subscribers again, so it must have none.
+func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
+	sameServer := func(other *Subscription) bool { return other.origin == sub.origin }
+	if e.routed(s) && (sub.queue == "" || sub.origin == s.origin ||
+		slices.ContainsFunc(s.matcher.result.Plain, sameServer)) {
+		return false
+	}
+	if sub.target.peer.Permissions.Load().DeliveryDenied(e.subject, sub.queue) {
+		return false
+	}
+	if sub.queue != "" {
+		return true
+	}
+	mt := &s.matcher
+	if slices.Contains(mt.plainPeers, sub.origin) {
+		return false
+	}
+	mt.plainPeers = append(mt.plainPeers, sub.origin)
+	return true
+}
+
+// peerRank is queueRank for the subscription of a peer.
+func (e *matchEntry) peerRank(s *Source, sub *Subscription) int {
+	switch {
+	case e.routed(s):
+		return maxQueueRank
+	case sub.leaf:
+		return 1
+	}
+	return 0
+}
+
+// weigh computes the cumulative weights of the preferred members, if a peer is among them.
+func (g *queueGroup) weigh() {
+	preferred := g.members[:g.preferred]
+	if !slices.ContainsFunc(preferred, func(d destination) bool { return d.sub.target.peer != nil }) {
+		return
+	}
+	total := uint64(0)
+	for i := range preferred {
+		total += uint64(max(preferred[i].sub.peerWeight.Load(), 1))
+		g.weights = append(g.weights, total)
+	}
+}
+
+// pickMember returns the index of a random preferred member.
+func (s *Source) pickMember(g *queueGroup) int {
+	if len(g.weights) <= 1 {
+		return s.randomBelow(g.preferred)
+	}
+	i, _ := slices.BinarySearch(g.weights, s.random.Uint64()%g.weights[len(g.weights)-1]+1)
+	return i
+}
+
+// peerFrame collects what the current message owes to a server that several of an entry's destinations lead to.
+type peerFrame struct {
+	origin uint64
+	first  *destination // nil while nothing is owed
+	queues []byte
+}
+
+// mergePeers gives the destinations of each server with queue members a common frame.
+func (e *matchEntry) mergePeers() {
+	e.peers = nil
+	if len(e.plain) == 0 && len(e.queues) == 1 {
+		return
+	}
+	find := func(d *destination) int {
+		return slices.IndexFunc(e.peers, func(f *peerFrame) bool { return f.origin == d.sub.origin })
+	}
+	for i := range e.queues {
+		for j := range e.queues[i].members {
+			if d := &e.queues[i].members[j]; d.sub.target.peer != nil {
+				if find(d) < 0 {
+					e.peers = append(e.peers, &peerFrame{origin: d.sub.origin})
+				}
+				d.frame = e.peers[find(d)]
+			}
+		}
+	}
+	for i := 0; i < len(e.plain) && e.peers != nil; i++ {
+		if d := &e.plain[i]; d.sub.target.peer != nil && find(d) >= 0 {
+			d.frame = e.peers[find(d)]
+		}
+	}
+}
+
+// offerPeer sends m to a peer, or adds d to its frame, which sendFrames sends.
+func (s *Source) offerPeer(d *destination, m *Message) {
+	f := d.frame
+	switch {
+	case f == nil:
+		s.sendToPeer(d, m)
+		return
+	case f.first == nil:
+		f.first, f.queues = d, f.queues[:0]
+	default:
+		s.output.countFor(d, 1)
+	}
+	if len(f.queues) > 0 { // plain destinations come first
+		f.queues = append(f.queues, ' ')
+	}
+	f.queues = append(f.queues, d.sub.queue...)
+}
+
+func (s *Source) sendFrames(e *matchEntry, m *Message) {
+	for _, f := range e.peers {
+		if d := f.first; d != nil {
+			f.first = nil
+			s.sendToPeer(d, m)
+		}
+	}
+}
+
+func (s *Source) sendToPeer(d *destination, m *Message) {
+	if s.trace != nil {
+		if m = s.traceHop(d, m); m == nil {
+			return
+		}
+	}
+	if t := d.sub.target; t.logged.Load() {
+		line, payload := d.appendPeerLine(nil, m)
+		t.peer.Log(d.sub.account.name, line, payload)
+	}
+	s.output.stage(d, m)
+}
+
+// peerPrefix appends the start of the frames for a peer's subscription.
+func peerPrefix(dst []byte, sub *Subscription, subject []byte) []byte {
+	if sub.target.peer.ImpliedAccount {
+		return peerproto.AppendPrefix(dst, "", subject)
+	}
+	return peerproto.AppendPrefix(dst, sub.account.name, subject)
+}
+
+// appendPeerFrame appends m for a peer.
+func (d *destination) appendPeerFrame(dst []byte, m *Message) []byte {
+	t, hasHeader := d.staged.target, m.HeaderSize > 0
+	if m.Tail != nil && d.frame == nil && m.StoredSubject == nil && (!hasHeader || t.headers.Load()) && tailReuse {
+		switch queue := d.sub.queue; {
+		case queue == "":
+			return append(t.peer.Dialect.AppendVerb(dst, d.prefix, hasHeader), m.Tail...)
+		case len(m.Reply) == 0:
+			dst = append(t.peer.Dialect.AppendVerb(dst, d.prefix, hasHeader), "| "...)
+			return append(append(append(dst, queue...), ' '), m.Tail...)
+		}
+	}
+	dst, payload := d.appendPeerLine(dst, m)
+	return append(append(dst, payload...), "\r\n"...)
+}
+
+// appendPeerLine appends the control line of m for a peer, and returns the payload that must follow.
+func (d *destination) appendPeerLine(dst []byte, m *Message) (extended, payload []byte) {
+	t := d.staged.target
+	line := peerproto.MessageLine{Reply: m.Reply, Queues: d.sub.key, Stored: m.StoredSubject, HeaderSize: m.HeaderSize}
+	if d.frame != nil {
+		line.Queues = d.frame.queues
+	}
+	if payload = m.Payload; !t.headers.Load() {
+		line.HeaderSize, payload = 0, m.Body()
+	}
+	line.Size = len(payload)
+	return t.peer.Dialect.AppendMessageLine(dst, d.prefix, &line), payload
+}
