@@ -1,0 +1,257 @@
+package peer
+
+import (
+	"sync"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// Policy says which interest crosses a connection.
+type Policy struct {
+	// Carries reports whether the local interest of an account is sent on the connection. It must not take locks.
+	Carries func(account string) bool
+	// Permissions limit the interest that is sent (as publish rules) and accepted (as subscribe rules). Nil allows all.
+	Permissions *account.Permissions
+}
+
+// interest exchanges interest over one connection. It records the peer's interest even for accounts that are not
+// active here, and turns it into subscriptions when they become active.
+type interest struct {
+	conn *Conn
+
+	mu         sync.Mutex
+	closed     bool
+	policy     Policy
+	announcers map[*delivery.Account]*announcer
+	remote     map[string]*remoteAccount
+	key        []byte // scratch
+}
+
+// remoteAccount is the peer's interest in one account.
+type remoteAccount struct {
+	name    string
+	account *delivery.Account      // nil while it is not active
+	entries map[string]remoteEntry // by subject, queue and origin
+}
+
+// remoteEntry is one RS+ or LS+.
+type remoteEntry struct {
+	subject, queue string
+	weight         int32
+	leaf           bool
+	sub            *delivery.Subscription // nil while the account is not active
+}
+
+// SetPolicy applies a policy: it sends and withdraws local interest, and drops remote interest, as needed.
+func (c *Conn) SetPolicy(p Policy) {
+	x := &c.interest
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return
+	}
+	recheck := p.Permissions != x.policy.Permissions || c.target.Logged() != c.host.log.Trace()
+	x.policy = p
+	c.target.SetLogged(c.host.log.Trace())
+	c.target.Peer().Permissions.Store(p.Permissions)
+	for _, a := range c.host.accounts.Range {
+		x.announceLocked(a.(*delivery.Account))
+	}
+	if !recheck {
+		return
+	}
+	for _, r := range x.remote {
+		x.dropLocked(r, func(e *remoteEntry) bool { return !p.Permissions.CanSubscribe(e.subject, e.queue) })
+		if r.account != nil {
+			r.account.Interest().Invalidate()
+		}
+	}
+}
+
+// ForgetAccount drops the peer's interest in an account and stops announcing the local one, without telling the peer.
+// Both sides do so when the account moves to another connection.
+func (c *Conn) ForgetAccount(name string) {
+	x := &c.interest
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if r := x.remote[name]; r != nil {
+		x.dropLocked(r, nil)
+	}
+	if a := c.host.account(name); x.announcers[a] != nil {
+		x.stopAnnouncingLocked(a)
+	}
+}
+
+// update applies RS+, RS-, LS+ or LS-.
+func (x *interest) update(op *peerproto.Op) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return
+	}
+	r := x.remoteLocked(op)
+	x.key = append(x.key[:0], op.Subject...)
+	if op.Queue != nil {
+		x.key = append(append(x.key, ' '), op.Queue...)
+	}
+	if op.Leaf {
+		x.key = append(x.key, '\t')
+		if x.conn.input.parser.UnsubOrigin {
+			x.key = append(x.key, op.Origin...)
+		}
+	}
+	e, known := r.entries[string(x.key)]
+	switch {
+	case op.Kind == peerproto.OpUnsub:
+		delete(r.entries, string(x.key))
+		if e.sub != nil {
+			e.sub.Remove()
+		}
+	case !known:
+		x.addLocked(r, op)
+	case int(e.weight) != op.Weight:
+		e.weight = int32(op.Weight)
+		r.entries[string(x.key)] = e
+		if e.sub != nil {
+			e.sub.SetPeerWeight(op.Weight)
+		}
+	}
+	if len(r.entries) == 0 {
+		delete(x.remote, r.name)
+	}
+}
+
+func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
+	if r := x.remote[string(op.Account)]; r != nil {
+		return r
+	}
+	name := x.conn.accountOf(op.Account)
+	r := x.remote[name]
+	if r == nil {
+		if x.remote == nil {
+			x.remote = make(map[string]*remoteAccount)
+		}
+		r = &remoteAccount{name: name, account: x.conn.host.account(name), entries: make(map[string]remoteEntry)}
+		x.remote[name] = r
+	}
+	return r
+}
+
+// addLocked records new interest under x.key.
+func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
+	key := string(x.key)
+	e := remoteEntry{subject: key[:len(op.Subject)], weight: int32(op.Weight), leaf: op.Leaf}
+	if op.Queue != nil {
+		e.queue = key[len(op.Subject)+1:][:len(op.Queue)]
+	}
+	switch {
+	case !subject.ValidSubscription(e.subject):
+		x.conn.Errorf("Ignoring interest in the invalid subject %q", e.subject)
+	case !x.policy.Permissions.CanSubscribe(e.subject, e.queue):
+		x.conn.Debugf("Can not export %q, ignoring remote subscription request", e.subject)
+	default:
+		x.subscribe(r.account, &e)
+		r.entries[key] = e
+	}
+}
+
+// subscribe gives e its subscription in a, or none if a is nil.
+func (x *interest) subscribe(a *delivery.Account, e *remoteEntry) {
+	if e.sub = nil; a != nil {
+		e.sub = delivery.NewSubscription(&x.conn.target, a, delivery.SubscriptionConfig{
+			Subject: e.subject, Queue: e.queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
+		})
+		_ = e.sub.Insert() // the subject is valid and the subscription is new
+	}
+}
+
+// dropLocked removes the entries for which drop is true, or all if it is nil.
+func (x *interest) dropLocked(r *remoteAccount, drop func(*remoteEntry) bool) {
+	var subs []*delivery.Subscription
+	for key, e := range r.entries {
+		if drop == nil || drop(&e) {
+			delete(r.entries, key)
+			if e.sub != nil {
+				subs = append(subs, e.sub)
+			}
+		}
+	}
+	if len(subs) > 0 {
+		r.account.RemovePeerInterest(subs)
+	}
+	if len(r.entries) == 0 {
+		delete(x.remote, r.name)
+	}
+}
+
+func (x *interest) accountChanged(a *delivery.Account, active bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return
+	}
+	x.announceLocked(a)
+	r := x.remote[a.Name()]
+	if r == nil || active == (r.account == a) {
+		return
+	}
+	if r.account = a; !active {
+		r.account = nil
+	}
+	for key, e := range r.entries {
+		if e.sub != nil {
+			e.sub.Remove()
+		}
+		x.subscribe(r.account, &e)
+		r.entries[key] = e
+	}
+}
+
+func (x *interest) close() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.closed = true
+	for a := range x.announcers {
+		x.stopAnnouncingLocked(a)
+	}
+	for _, r := range x.remote {
+		x.dropLocked(r, nil)
+	}
+}
+
+func (x *interest) count() (n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, r := range x.remote {
+		n += len(r.entries)
+	}
+	return n
+}
+
+// Subscription is one entry of a peer's interest.
+type Subscription struct {
+	Account, Subject, Queue string
+	Weight                  int // of a queue group
+	Delivered               int64
+}
+
+// Subscriptions returns the peer's interest, in no order.
+func (c *Conn) Subscriptions() []Subscription {
+	x := &c.interest
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var all []Subscription
+	for _, r := range x.remote {
+		for _, e := range r.entries {
+			s := Subscription{Account: r.name, Subject: e.subject, Queue: e.queue, Weight: int(e.weight)}
+			if e.sub != nil {
+				s.Delivered = e.sub.Delivered()
+			}
+			all = append(all, s)
+		}
+	}
+	return all
+}

@@ -1,0 +1,75 @@
+package routing
+
+import (
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// gossipLocked tells the other servers about a new route, so that they dial its server too.
+func (r *Router) gossipLocked(rt *route) {
+	d := rt.dialer
+	if rt.info.GossipMode == peerproto.GossipDisabled ||
+		d != nil && !d.explicit && d.gossip != peerproto.GossipOverride {
+		return
+	}
+	info := *rt.info
+	info.Nonce, info.Account, info.Cluster, info.Dynamic = "", rt.account, r.name, r.dynamic
+	for _, other := range r.remotes {
+		if other == rt.remote || rt.account != "" && !other.pooled {
+			continue
+		}
+		_, configured := r.dialledLocked(other)
+		switch {
+		case d != nil && d.explicit, d == nil && configured:
+			info.GossipMode = peerproto.GossipOverride
+		case d == nil:
+			info.GossipMode = peerproto.GossipDisabled
+		default:
+			info.GossipMode = peerproto.GossipDefault
+		}
+		other.any().conn.Send(info.Line())
+	}
+}
+
+// learnLocked handles gossip about a server.
+func (r *Router) learnLocked(info *peerproto.Info) {
+	if info.ID == r.config.ServerID || info.ID == "" {
+		return
+	}
+	server := r.remotes[info.ID]
+	if server == nil || info.Account != "" && slices.Contains(r.missingLocked(server), info.Account) {
+		r.dialRemoteLocked(info, info.GossipMode)
+	}
+}
+
+// dialRemoteLocked starts an implicit route to a server, unless a dialer already has its ID or its address.
+func (r *Router) dialRemoteLocked(info *peerproto.Info, gossip peerproto.GossipMode) {
+	u, err := url.Parse(info.IP)
+	if err != nil || u.Hostname() == "" {
+		r.log.Errorf("Ignoring server %q, whose route address %q is invalid", info.ID, info.IP)
+		return
+	}
+	listed := net.JoinHostPort(info.Host, strconv.Itoa(info.Port))
+	for d := range r.dialers {
+		if d.remoteID == info.ID ||
+			d.explicit && (strings.EqualFold(d.url.Host, u.Host) || strings.EqualFold(d.url.Host, listed)) {
+			return
+		}
+	}
+	r.startDialerLocked(&dialer{url: u, remoteID: info.ID, gossip: gossip, sendCredentials: info.AuthRequired})
+}
+
+// dialledLocked reports whether a dialer keeps the routes to a server up, and whether it is a configured one.
+func (r *Router) dialledLocked(server *remote) (solicited, configured bool) {
+	for d := range r.dialers {
+		if d.remoteID == server.info.ID {
+			solicited, configured = true, configured || d.explicit
+		}
+	}
+	return solicited, configured
+}
