@@ -43,6 +43,7 @@ func (f *portsFile) component() node.Component {
 // openPorts is the content of the ports file.
 type openPorts struct {
 	NATS       []string `json:"nats,omitempty"`
+	Cluster    []string `json:"cluster,omitempty"`
 	Monitoring []string `json:"monitoring,omitempty"`
 	Profile    []string `json:"profile,omitempty"`
 }
@@ -54,6 +55,13 @@ func (f *portsFile) ports(o *config.Options) openPorts {
 	}
 	addresses := f.node.Addresses()
 	p := openPorts{NATS: urlsOf(scheme, addresses.Clients)}
+	if addresses.Routes != nil {
+		scheme := "nats"
+		if o.Cluster.TLS != nil {
+			scheme = "tls"
+		}
+		p.Cluster = urlsOf(scheme, addresses.Routes)
+	}
 	if addresses.Monitoring != nil {
 		scheme := "http"
 		if o.Monitoring.TLSPort != 0 {

@@ -176,12 +176,7 @@ func TestUsageSaysWhatIsMissing(t *testing.T) {
 	indent := "\n" + strings.Repeat(" ", usageColumn)
 	for line := range strings.Lines(strings.ReplaceAll(usage, indent, " ")) {
 		missing := strings.Contains(line, "(Not built in.)")
-		for _, flag := range []string{"--cluster", "--routes"} {
-			if strings.Contains(line, flag) && !missing {
-				t.Errorf("offered though it cannot be used: %s", line)
-			}
-		}
-		for _, flag := range []string{"--port ", "--http_port", "--tls ", "--debug", "--syslog", "--log_size_limit", "--pid", "--profile", "--log ", "--user", "--config", "--signal", "--jetstream"} {
+		for _, flag := range []string{"--cluster", "--routes", "--port ", "--http_port", "--tls ", "--debug", "--syslog", "--log_size_limit", "--pid", "--profile", "--log ", "--user", "--config", "--signal", "--jetstream"} {
 			if strings.Contains(line, flag) && missing {
 				t.Errorf("called missing: %s", line)
 			}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -13,6 +14,8 @@ type Hooks struct {
 	Clock clock.Clock
 	// OpenEngine replaces engine.Open.
 	OpenEngine EngineOpener
+	// DialRoute opens the TCP connections of routes.
+	DialRoute func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // EngineOpener opens an engine and returns it with the function that closes it.

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
@@ -99,6 +100,7 @@ type Node struct {
 	jwtAccounts  *accounts.Keeper
 	stores       *store.Stores
 	broker       *broker.Broker
+	router       atomic.Pointer[routing.Router] // nil without a cluster
 	transforms   *transforms.Transforms
 	monitor      *monitor.Monitor
 	http         *monitor.Listener                   // nil without a monitoring port
@@ -259,11 +261,15 @@ func (n *Node) Broker() *broker.Broker {
 type Addresses struct {
 	Clients    net.Addr
 	Monitoring net.Addr
+	Routes     net.Addr
 }
 
 // Addresses may be called from a component's Ready function, and by anyone once Start has succeeded.
 func (n *Node) Addresses() Addresses {
 	a := Addresses{Clients: n.broker.Addr()}
+	if r := n.Router(); r != nil && r.Addr() != nil {
+		a.Routes = r.Addr()
+	}
 	if n.http != nil {
 		a.Monitoring = n.http.Addr()
 	}

@@ -61,13 +61,9 @@ func checked(t *testing.T, o server.Options) (*server.Server, string) {
 	o.Listen, o.Args = "none", []string{"-t"}
 	s := server.Launch(t, o)
 	code := s.Wait()
-	file, warning, caveat := regexp.QuoteMeta(o.File), "", ""
-	if strings.HasPrefix(o.File, full.name+".") {
-		warning = file + `:\d+:\d+: option "cluster" needs "cluster", which is not implemented yet\n`
-		caveat = ", but this build would refuse to start with it"
-	}
+	file := regexp.QuoteMeta(o.File)
 	valid := name + `: configuration file ` + file + ` is valid \((sha256:[0-9a-f]{64})\)`
-	form := regexp.MustCompile(`^` + warning + valid + caveat + `\n$`)
+	form := regexp.MustCompile(`^` + valid + `\n$`)
 	found := form.FindStringSubmatch(s.Stderr())
 	if code != 0 || s.Stdout() != "" || found == nil {
 		t.Fatalf("exit code %d, stdout %q, stderr %q", code, s.Stdout(), s.Stderr())

@@ -66,6 +66,32 @@ func Dial(tb testing.TB, addr string) *Conn {
 	return &Conn{tb: tb, tcp: conn.(*net.TCPConn), rw: conn, in: bufio.NewReader(conn)}
 }
 
+// Accept waits for a server to connect to the listener.
+func Accept(tb testing.TB, l *net.TCPListener) *Conn {
+	tb.Helper()
+	if err := l.SetDeadline(time.Now().Add(Patience)); err != nil {
+		tb.Fatal(err)
+	}
+	conn, err := l.AcceptTCP()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { conn.Close() })
+	return &Conn{tb: tb, tcp: conn, rw: conn, in: bufio.NewReader(conn)}
+}
+
+// Filter passes all further bytes through a layer, such as compression.
+func (c *Conn) Filter(read func(io.Reader) io.Reader, write func(io.Writer) io.Writer) {
+	c.in, c.rw = bufio.NewReader(read(c.in)), filtered{c.rw, write(c.rw)}
+}
+
+type filtered struct {
+	net.Conn
+	out io.Writer
+}
+
+func (f filtered) Write(p []byte) (int, error) { return f.out.Write(p) }
+
 // Info returns the INFO document that Open read.
 func (c *Conn) Info() Info { return c.info }
 
@@ -270,7 +296,7 @@ func (c *Conn) operation() (string, error) {
 
 // PayloadSize returns how many bytes the control line announces, without the line end.
 func PayloadSize(line []byte) (int, bool) {
-	if !bytes.HasPrefix(line, []byte("MSG ")) && !bytes.HasPrefix(line, []byte("HMSG ")) {
+	if verb, _, _ := strings.Cut(string(line[:min(len(line), 5)]), " "); !strings.HasSuffix(verb, "MSG") {
 		return 0, false
 	}
 	fields := bytes.Fields(line)

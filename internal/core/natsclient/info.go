@@ -30,6 +30,7 @@ type Info struct {
 	ClientID      uint64   `json:"client_id,omitempty"`
 	ClientIP      string   `json:"client_ip,omitempty"`
 	Nonce         string   `json:"nonce,omitempty"`
+	Cluster       string   `json:"cluster,omitempty"`
 	Domain        string   `json:"domain,omitempty"`
 	ConnectURLs   []string `json:"connect_urls,omitempty"`
 	LameDuck      bool     `json:"ldm,omitempty"`
@@ -52,6 +53,7 @@ func (i *Info) line() string {
 func (s *Server) Info() Info {
 	info := s.settings.Load().Info
 	info.Port, info.AuthRequired = cmp.Or(info.Port, s.Port()), s.sessions.AuthRequired()
+	info.Cluster = s.sessions.ClusterName()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	info.ConnectURLs = slices.Concat(s.ownURLs, s.otherURLs)

@@ -64,7 +64,8 @@ type Manager struct {
 	defaultAccount *delivery.Account
 	compiler       account.Compiler
 
-	settings atomic.Pointer[Settings]
+	settings    atomic.Pointer[Settings]
+	clusterName atomic.Value // string
 	// authGeneration changes with anything that decides who may log in.
 	authGeneration atomic.Uint64
 	accepted       atomic.Uint64
@@ -100,6 +101,15 @@ func (m *Manager) Log() Logger { return m.config.Log }
 
 // Settings returns the current settings, which the caller must not change.
 func (m *Manager) Settings() *Settings { return m.settings.Load() }
+
+// ClusterName returns the current name of the server's cluster, or "". A generated name can change.
+func (m *Manager) ClusterName() string {
+	name, _ := m.clusterName.Load().(string)
+	return name
+}
+
+// SetClusterName records the name of the server's cluster.
+func (m *Manager) SetClusterName(name string) { m.clusterName.Store(name) }
 
 // AuthRequired reports whether clients must send credentials.
 func (m *Manager) AuthRequired() bool {

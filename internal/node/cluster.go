@@ -1,0 +1,191 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/peer"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/routing"
+)
+
+const (
+	// routeLineFactor is how much longer a route's control line may be than a client's.
+	routeLineFactor = 16
+	// routePendingFactor is how much more output may wait for a route than for a client.
+	routePendingFactor = 2
+	// routePayloadMargin is how many bytes a routed message may exceed the largest max_payload that is assumed of other
+	// servers, which add headers.
+	routePayloadMargin = 1 << 20
+	maxRoutePing       = 30 * time.Second
+)
+
+// featureClusteredJetStream is the feature that a configuration with both a cluster and JetStream needs.
+const featureClusteredJetStream = "clustered jetstream"
+
+// cluster owns the route listener and the connections to the other servers.
+type cluster struct {
+	*Node
+	advertised bool // a peer's client URLs have been seen; used only by topologyChanged
+}
+
+func clusterComponent(n *Node) Component {
+	c := &cluster{Node: n}
+	return Component{
+		Name:     "cluster",
+		Features: []string{config.FeatureCluster},
+		Enabled:  clustered,
+		Start:    c.start,
+		Listen:   func(*config.Options) error { return n.Router().Listen() },
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			commit, err := n.Router().Prepare(c.options(next))
+			if err != nil {
+				return nil, err
+			}
+			return OnCommit(commit), nil
+		},
+		LameDuck: func() { n.Router().LameDuck() },
+		Stop: func(context.Context) {
+			if r := n.Router(); r != nil {
+				r.Close()
+			}
+		},
+		ListenersDown: func() []string {
+			if r := n.Router(); r != nil && r.Addr() != nil {
+				return nil
+			}
+			return []string{"route"}
+		},
+	}
+}
+
+// Router returns the server's routes, or nil if it is not clustered or the cluster component has not started.
+func (n *Node) Router() *routing.Router { return n.router.Load() }
+
+func clustered(o *config.Options) bool { return o.Cluster != nil && o.Cluster.Port != 0 }
+
+// validateCluster refuses cluster options that the server cannot run with.
+func validateCluster(o *config.Options) error {
+	switch {
+	case o.Cluster != nil && o.Cluster.Port == 0 && len(o.Cluster.Routes) > 0:
+		return config.ErrRoutesAlone
+	case !clustered(o):
+		return nil
+	}
+	return cmp.Or(validateRouteTLS(o.Cluster.TLS), routeOptions(o).Validate())
+}
+
+func (c *cluster) start(_ context.Context, o *config.Options) error {
+	sessions := c.broker.Sessions()
+	r, err := routing.New(routing.Config{
+		ServerID: c.broker.ID(), ServerName: c.broker.Name(), Version: broker.NATSVersion,
+		Dispatcher: sessions.Dispatcher(), Network: sessions.Network(), Log: c.log,
+		Dial: c.config.DialRoute, OnTopology: c.topologyChanged,
+	}, c.options(o))
+	if err != nil {
+		return err
+	}
+	name, _ := r.Name()
+	c.topologyChanged(routing.Topology{Name: name})
+	c.router.Store(r)
+	return nil
+}
+
+// topologyChanged tells the clients. They get no URLs until there has been another server to move to.
+func (c *cluster) topologyChanged(t routing.Topology) {
+	var own []string
+	if c.advertised = c.advertised || len(t.ClientURLs) > 0; c.advertised {
+		own = c.clientURLs()
+	}
+	others := slices.DeleteFunc(slices.Clone(t.ClientURLs), func(url string) bool { return slices.Contains(own, url) })
+	c.broker.Sessions().SetClusterName(t.Name)
+	c.broker.SetConnectURLs(own, others)
+}
+
+// clientURLs returns the addresses at which clients reach this server.
+func (c *cluster) clientURLs() (urls []string) {
+	listener, listening := c.broker.Addr().(*net.TCPAddr)
+	if !listening {
+		return nil
+	}
+	client := &c.Options().Client
+	host, number, _ := routing.SplitAdvertise(client.Advertise) // the broker has checked it
+	port := strconv.Itoa(cmp.Or(number, listener.Port))
+	if host != "" || !listener.IP.IsUnspecified() {
+		return []string{net.JoinHostPort(cmp.Or(host, client.Host), port)}
+	}
+	addrs, err := net.InterfaceAddrs()
+	if err != nil {
+		c.log.Warnf("Cannot list the network addresses to advertise to clients: %v", err)
+	}
+	for _, addr := range addrs {
+		if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			urls = append(urls, net.JoinHostPort(network.IP.String(), port))
+		}
+	}
+	return urls
+}
+
+func (c *cluster) options(o *config.Options) routing.Options {
+	options := routeOptions(o)
+	options.ClientURLs = c.clientURLs
+	return options
+}
+
+// routeOptions returns the router's options that follow from the configuration alone.
+func routeOptions(o *config.Options) routing.Options {
+	c, l := o.Cluster, &o.Limits
+	r := routing.Options{
+		Name: c.Name, Host: cmp.Or(c.Host, "0.0.0.0"), Port: int(max(c.Port, 0)), Advertise: c.Advertise,
+		Routes: c.Routes, Permissions: c.Permissions, NoAdvertise: c.NoAdvertise,
+		ConnectRetries: int(c.ConnectRetries), ConnectBackoff: c.ConnectBackoff,
+		ConnectErrorReports: int(l.ConnectErrorReports), ReconnectErrorReports: int(l.ReconnectErrorReports),
+		PoolSize: int(cmp.Or(c.PoolSize, defaultPoolSize)), Accounts: c.Accounts,
+		Compression: peerproto.Compression{
+			Mode: cmp.Or(peerproto.Mode(c.Compression.Mode), peerproto.Accept), Thresholds: c.Compression.Thresholds,
+		},
+		Headers: !l.NoHeaders, MaxPayload: l.MaxPayload, Limits: routeLimits(o),
+	}
+	system := cmp.Or(o.System.Account, account.System)
+	if r.PoolSize > 0 && !o.System.Disabled && !slices.Contains(r.Accounts, system) {
+		r.Accounts = append(slices.Clone(r.Accounts), system)
+	}
+	addRouteSecurity(&r, c)
+	return r
+}
+
+// Defaults that apply where an option is zero.
+const (
+	defaultPoolSize     = 3
+	defaultMaxPending   = 64 << 20
+	defaultControlLine  = 4096
+	defaultPingMax      = 2
+	defaultRouteTimeout = 2 * time.Second
+)
+
+func routeLimits(o *config.Options) peer.Limits {
+	c, l := o.Cluster, &o.Limits
+	policy := c.WriteTimeout
+	if policy == "" || policy == config.WriteTimeoutDefault {
+		policy = l.WriteTimeout
+	}
+	pending := max(l.MaxPending, defaultMaxPending) // which bounds max_payload
+	return peer.Limits{
+		MaxControlLine: routeLineFactor * int(cmp.Or(l.MaxControlLine, defaultControlLine)),
+		MaxPayload:     int(min(pending+routePayloadMargin, 1<<30)),
+		MaxPending:     routePendingFactor * pending,
+		WriteDeadline:  cmp.Or(c.WriteDeadline, l.WriteDeadline),
+		CloseSlow:      policy == config.WriteTimeoutClose,
+		PingInterval:   min(cmp.Or(max(c.PingInterval, 0), max(l.PingInterval, 0), maxRoutePing), maxRoutePing),
+		PingMax:        int(cmp.Or(c.PingMax, l.PingMax, defaultPingMax)),
+		MaxTraced:      int(o.Logging.MaxTracedMessage),
+		TraceSystem:    o.Logging.TraceVerbose,
+	}
+}

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/trellismq/trellis/core/certs"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/routing"
+)
+
+// validateRouteTLS refuses TLS options that routes would not enforce.
+func validateRouteTLS(t *config.TLS) error {
+	switch {
+	case t == nil:
+		return nil
+	case t.Store.Name != "":
+		return errors.New("cert_store is not implemented yet for routes: use cert_file and key_file")
+	case t.OCSPPeer != nil && t.OCSPPeer.Verify:
+		return errors.New("ocsp_peer is not implemented yet for routes")
+	case len(t.Certificates) == 0:
+		return errors.New("the tls block of the cluster needs cert_file and key_file")
+	}
+	return nil
+}
+
+// addRouteSecurity sets the TLS and authentication options of routes.
+func addRouteSecurity(r *routing.Options, c *config.Cluster) {
+	a := cmp.Or(c.Authorization, new(config.PeerAuthorization))
+	r.AuthTimeout = cmp.Or(a.Timeout, defaultRouteTimeout)
+	r.Credentials = url.UserPassword(a.User, a.Password)
+	_, err := bcrypt.Cost([]byte(a.Password))
+	hashed := err == nil
+	if i := slices.IndexFunc(c.Routes, func(u *url.URL) bool { return u.User != nil }); i >= 0 && (hashed || a.User == "") {
+		r.Credentials = c.Routes[i].User // a hash does not log in
+	}
+	t := c.TLS
+	if t != nil {
+		r.TLS = routeTLS(t)
+		r.AuthTimeout = cmp.Or(a.Timeout, t.Timeout+time.Second)
+	}
+	checkURLs := t != nil && t.CheckKnownURLs
+	if a.User == "" && !checkURLs {
+		return
+	}
+	r.Authenticate = func(user, password string, state *tls.ConnectionState) bool {
+		var cert *x509.Certificate
+		if state != nil && len(state.PeerCertificates) > 0 {
+			cert = state.PeerCertificates[0]
+		}
+		switch {
+		case checkURLs && (cert == nil || !namesRoute(cert, c.Routes)):
+			return false
+		case a.User == "":
+			return true
+		case t != nil && t.VerifyAndMap:
+			return cert != nil && slices.Contains(certificateNames(cert), a.User)
+		case hashed:
+			return user == a.User && bcrypt.CompareHashAndPassword([]byte(a.Password), []byte(password)) == nil
+		}
+		want, got := sha256.Sum256([]byte(a.Password)), sha256.Sum256([]byte(password))
+		return subtle.ConstantTimeCompare(want[:], got[:]) == 1 && user == a.User
+	}
+}
+
+var errNotPinned = errors.New("certificate not pinned")
+
+// routeTLS returns the settings for both ends of a route. Each end must present a certificate.
+func routeTLS(t *config.TLS) *routing.TLS {
+	trusts := func(s *tls.ConnectionState) bool {
+		return s != nil && (len(t.PinnedCerts) == 0 || certs.Pinned(s, t.PinnedCerts))
+	}
+	return &routing.TLS{Timeout: cmp.Or(t.Timeout, defaultRouteTimeout), Trusts: trusts, Config: &tls.Config{
+		Certificates: t.Certificates, RootCAs: t.CAs, ClientCAs: t.CAs, ClientAuth: tls.RequireAndVerifyClientCert,
+		InsecureSkipVerify: t.Insecure, MinVersion: uint16(t.MinVersion), CipherSuites: t.CipherSuites,
+		CurvePreferences: t.Curves, DynamicRecordSizingDisabled: true, SessionTicketsDisabled: true,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if !trusts(&s) {
+				return errNotPinned
+			}
+			return nil
+		},
+	}}
+}
+
+// certificateNames returns the names that verify_and_map compares with the cluster's user.
+func certificateNames(cert *x509.Certificate) []string {
+	names := slices.Concat(cert.EmailAddresses, cert.DNSNames)
+	for _, uri := range cert.URIs {
+		names = append(names, uri.String())
+	}
+	return append(names, cert.Subject.String())
+}
+
+// namesRoute reports whether a DNS name of the certificate matches the host of a configured route. A wildcard stands
+// for the first label.
+func namesRoute(cert *x509.Certificate, routes []*url.URL) bool {
+	for _, u := range routes {
+		host := u.Hostname()
+		_, parent, _ := strings.Cut(host, ".")
+		for _, name := range cert.DNSNames {
+			if strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent) {
+				return true
+			}
+		}
+	}
+	return false
+}

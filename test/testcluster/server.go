@@ -1,0 +1,159 @@
+package testcluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/conf"
+	"github.com/trellismq/trellis/core/config/syntax"
+	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/server"
+)
+
+// Server is one member of a [Cluster]. Its methods belong to the test's goroutine.
+type Server struct {
+	Name            string
+	Addr, RouteAddr string // host:port for clients and for routes
+	// Settings take effect at the next Start or Reload.
+	Settings Settings
+	// Drivers replaces server.BuiltinDrivers at the next Start.
+	Drivers *server.Drivers
+	Log     *Log
+
+	cluster *Cluster
+	node    *node.Node // nil while stopped
+}
+
+// Start starts a stopped server, with a new ID.
+func (s *Server) Start() {
+	s.cluster.tb.Helper()
+	if err := s.TryStart(); err != nil {
+		s.cluster.tb.Fatalf("starting %s: %v", s.Name, err)
+	}
+}
+
+// TryStart is Start for a configuration that may be refused.
+func (s *Server) TryStart() error {
+	drivers := server.BuiltinDrivers()
+	if s.Drivers != nil {
+		drivers = *s.Drivers
+	}
+	registry, err := host.NewRegistry(drivers)
+	if err != nil {
+		return err
+	}
+	o, err := s.load()
+	if err != nil {
+		return err
+	}
+	if err := node.Resolve(o, registry); err != nil {
+		return err
+	}
+	s.Log.apply(o)
+	s.node = node.New(context.Background(), node.Config{
+		Options: o, Load: s.load, Registry: registry, Log: s.Log, Quit: func() {}, TemporaryStore: true,
+		Hooks: node.Hooks{Clock: s.cluster.clock, DialRoute: func(ctx context.Context, address string) (net.Conn, error) {
+			return s.cluster.dial(ctx, s, address)
+		}},
+	})
+	if err = s.node.Start(); err != nil {
+		s.Stop()
+	}
+	return err
+}
+
+// ConfigText returns the server's configuration file.
+func (s *Server) ConfigText() string {
+	name := "name: " + Name
+	if s.Settings.DynamicName {
+		name = ""
+	}
+	var routes strings.Builder
+	for _, url := range s.Settings.Routes {
+		fmt.Fprintf(&routes, "%q\n", url)
+	}
+	return fmt.Sprintf("server_name: %s\nlisten: %q\n%s\ncluster {\n%s\nlisten: %q\nroutes: [\n%s]\n%s\n}\n",
+		s.Name, s.Addr, s.Settings.Config, name, s.RouteAddr, &routes, s.Settings.Cluster)
+}
+
+func (s *Server) load() (*config.Options, error) {
+	tree, err := conf.Parse(s.Name, []byte(s.ConfigText()), os.LookupEnv, syntax.ReadFile)
+	if err != nil {
+		return nil, err
+	}
+	o, report := config.Read(s.Name, tree)
+	return o, report.Err()
+}
+
+// Stop shuts the server down, if it is running.
+func (s *Server) Stop() {
+	if s.node != nil {
+		s.node.Shutdown()
+		s.node = nil
+	}
+}
+
+// Reload applies the current Settings.
+func (s *Server) Reload() {
+	s.cluster.tb.Helper()
+	if err := s.node.Reload(context.Background()); err != nil {
+		s.cluster.tb.Fatalf("reloading %s: %v", s.Name, err)
+	}
+}
+
+// Running reports whether the server is started.
+func (s *Server) Running() bool { return s.node != nil }
+
+// Node returns the running server.
+func (s *Server) Node() *node.Node { return s.node }
+
+// Router returns the routes of the running server.
+func (s *Server) Router() *routing.Router { return s.node.Router() }
+
+// ID returns the ID of the running server.
+func (s *Server) ID() string { return s.node.Broker().ID() }
+
+// URL returns the URL for clients.
+func (s *Server) URL() string { return "nats://" + s.Addr }
+
+// RouteURL returns the URL for other servers.
+func (s *Server) RouteURL() string { return "nats://" + s.RouteAddr }
+
+// Connect returns a client that does not reconnect and is closed with the test.
+func (s *Server) Connect(options ...nats.Option) *nats.Conn {
+	s.cluster.tb.Helper()
+	nc, err := nats.Connect(s.URL(), append([]nats.Option{nats.NoReconnect(), nats.Timeout(Patience)}, options...)...)
+	if err != nil {
+		s.cluster.tb.Fatalf("connecting to %s: %v", s.Name, err)
+	}
+	s.cluster.tb.Cleanup(nc.Close)
+	return nc
+}
+
+// AwaitInterest waits until the server knows of exactly n remote subscribers to a subject. A server's plain
+// subscriptions count once, and each queue member counts.
+func (s *Server) AwaitInterest(account, subject string, n int) {
+	s.cluster.tb.Helper()
+	Await(s.cluster.tb, func() error {
+		known := 0
+		for _, route := range s.Router().Routes(true) {
+			for _, sub := range route.Interest {
+				if sub.Account == account && sub.Subject == subject {
+					known += max(sub.Weight, 1)
+				}
+			}
+		}
+		if known != n {
+			return fmt.Errorf("%s knows %d remote subscribers to %q in %s, want %d", s.Name, known, subject, account, n)
+		}
+		return nil
+	})
+}
