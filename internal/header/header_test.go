@@ -100,7 +100,8 @@ func TestRandomBlocksFollowTheModel(t *testing.T) {
 	}
 	valid := 0
 	for range 20_000 {
-		block := []string{"", Version, Version + " 503"}[random.IntN(3)] + draw(8) + []string{"", "\r\n\r\n"}[random.IntN(2)]
+		block := []string{"", Version, Version + " 503"}[random.IntN(3)] + draw(8) + []string{"",
+			"\r\n\r\n"}[random.IntN(2)]
 		checkProperties(t, block, draw(4))
 		if Valid([]byte(block)) {
 			valid++
@@ -145,7 +146,8 @@ func TestDroppingEveryFieldLeavesNoBlock(t *testing.T) {
 }
 
 func TestReadingAndWritingAllocateNothing(t *testing.T) { // AllocsPerRun forbids t.Parallel
-	block, buf := []byte("NATS/1.0 100\r\nNats-Trace-Origin-Account-With-A-Long-Name: 1\r\nB: 2\r\n\r\n"), make([]byte, 256)
+	block := []byte("NATS/1.0 100\r\nNats-Trace-Origin-Account-With-A-Long-Name: 1\r\nB: 2\r\n\r\n")
+	buf := make([]byte, 256)
 	allocations := testing.AllocsPerRun(10, func() {
 		if len(GetFold(block, "nats-trace-origin-account-with-a-long-name"))+len(Get(block, "B")) != 2 {
 			t.Error("a field was not found")

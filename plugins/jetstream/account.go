@@ -70,7 +70,7 @@ func (a *account) stream(name string) (*stream, error) {
 	if o, ok := a.offline[name]; ok {
 		return nil, api.ErrStreamOfflineReason.With(o.reason)
 	}
-	if store, ok := a.js.Engine.Veiled(a.engineName(name)); ok { // in a missing store that encrypts its names
+	if store, ok := a.js.Engine.OfflineEncrypted(a.engineName(name)); ok { // in a missing store that encrypts its names
 		return nil, api.ErrStreamOfflineReason.With(storeNotConfigured(store))
 	}
 	return nil, api.ErrStreamNotFound

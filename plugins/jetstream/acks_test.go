@@ -20,9 +20,11 @@ func pulled(t *testing.T, messages int, config string) (client, inbox) {
 func (c client) wantState(pending, redelivered int, delivered, floor uint64) {
 	c.Helper()
 	i := c.info("C")
-	if i.NumAckPending != pending || i.NumRedelivered != redelivered || i.Delivered.Consumer != delivered || i.AckFloor.Stream != floor {
+	if i.NumAckPending != pending || i.NumRedelivered != redelivered || i.Delivered.Consumer != delivered ||
+		i.AckFloor.Stream != floor {
 		c.Errorf("%d pending, %d redelivered, %d delivered, floor %d; want %d, %d, %d, %d",
-			i.NumAckPending, i.NumRedelivered, i.Delivered.Consumer, i.AckFloor.Stream, pending, redelivered, delivered, floor)
+			i.NumAckPending, i.NumRedelivered, i.Delivered.Consumer, i.AckFloor.Stream,
+			pending, redelivered, delivered, floor)
 	}
 }
 
@@ -84,7 +86,8 @@ func TestAcknowledgements(t *testing.T) {
 		if elapsed := manual.Now().Sub(last); again != "s.1" || elapsed < 400*time.Millisecond {
 			t.Errorf("%q came %v after the last sign of progress", again, elapsed)
 		}
-		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1., "reason": "no use"})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.terminated",
+			map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1., "reason": "no use"})
 	})
 	t.Run("spec 06 #69 NXT acknowledges and pulls", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
@@ -173,7 +176,8 @@ func TestRedelivery(t *testing.T) {
 	t.Run("spec 06 #76 backoff follows the delivery count", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1")
-		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","backoff":[100000000,200000000,400000000],"max_deliver":5`)
+		c.consumer("C",
+			`"durable_name":"C","ack_policy":"explicit","backoff":[100000000,200000000,400000000],"max_deliver":5`)
 		in := c.pull("C", "100")
 		in.expect("s.1")
 		// A delivery may be noticed late, so each is measured from the first.
@@ -193,7 +197,8 @@ func TestRedelivery(t *testing.T) {
 		c.consumer("C", `"ack_policy":"explicit","ack_wait":100000000,"max_deliver":2`)
 		in := c.pull("C", "9")
 		m := in.expect("s.1", "s.1")
-		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.max_deliver", map[string]any{"stream_seq": 1., "deliveries": 2.})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.max_deliver",
+			map[string]any{"stream_seq": 1., "deliveries": 2.})
 		in.nothing()
 		c.wantState(0, 1, 2, 1)
 		c.ack(m, "")
@@ -205,7 +210,8 @@ func TestRedelivery(t *testing.T) {
 		c.store("s.1")
 		c.consumer("C", `"ack_policy":"explicit","ack_wait":100000000,"max_deliver":1`)
 		c.pull("C", "9").expect("s.1")
-		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.max_deliver", map[string]any{"stream_seq": 1., "deliveries": 1.})
+		c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.max_deliver",
+			map[string]any{"stream_seq": 1., "deliveries": 1.})
 		c.wantState(0, 0, 1, 1)
 	})
 }

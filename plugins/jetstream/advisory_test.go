@@ -50,12 +50,14 @@ func TestConsumerAdvisories(t *testing.T) {
 		c.ack(first, "-NAK")
 		c.wantAdvisory(naked, advisory+"nak", map[string]any{"consumer_seq": 1., "stream_seq": 1., "deliveries": 1.})
 		c.ack(second, "+TERM")
-		c.wantAdvisory(terminated, advisory+"terminated", map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1.})
+		c.wantAdvisory(terminated, advisory+"terminated",
+			map[string]any{"consumer_seq": 2., "stream_seq": 2., "deliveries": 1.})
 		begun := time.Now()
 		c.ack(c.pull("C", "").next(), "")
 		m := acked.next()
 		var sample api.ConsumerAckAdvisory
-		if err := json.Unmarshal(m.Data, &sample); err != nil || sample.Type != metric+"consumer_ack" || sample.ConsumerSeq != 3 || sample.StreamSeq != 1 || sample.Deliveries != 2 ||
+		if err := json.Unmarshal(m.Data, &sample); err != nil || sample.Type != metric+"consumer_ack" ||
+			sample.ConsumerSeq != 3 || sample.StreamSeq != 1 || sample.Deliveries != 2 ||
 			sample.Delay <= 0 || sample.Delay > time.Since(begun) {
 			t.Errorf("%s: %v", m.Data, err)
 		}

@@ -47,7 +47,8 @@ func TestSlowStore(t *testing.T) {
 				continue
 			}
 			refused++
-			if want := `{"error":{"code":429,"err_code":10167,"description":"too many requests"},"stream":"SMALL","seq":0}`; m.Header.Get("Status") != "429" || string(m.Data) != want {
+			want := `{"error":{"code":429,"err_code":10167,"description":"too many requests"},"stream":"SMALL","seq":0}`
+			if m.Header.Get("Status") != "429" || string(m.Data) != want {
 				t.Fatalf("refused with %v %s", m.Header, m.Data)
 			}
 		}

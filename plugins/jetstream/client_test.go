@@ -125,7 +125,8 @@ func line(m *nats.Msg) string {
 		return string(m.Data)
 	}
 	text := status + " " + m.Header.Get("Description")
-	for _, name := range []string{wire.HeaderPendingMessages, wire.HeaderPendingBytes, wire.HeaderLastConsumer, wire.HeaderLastStream} {
+	for _, name := range []string{wire.HeaderPendingMessages, wire.HeaderPendingBytes, wire.HeaderLastConsumer,
+		wire.HeaderLastStream} {
 		if value := m.Header.Get(name); value != "" {
 			text += " " + value
 		}

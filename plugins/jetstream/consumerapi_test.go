@@ -33,7 +33,8 @@ func TestConsumerCalls(t *testing.T) {
 		}
 		c.consumer("hidden", `"direct":true,"deliver_subject":"to.me"`)
 		for body, want := range map[string]api.Page{
-			"": {Total: 300, Limit: 1024}, `{"offset":290}`: {Total: 300, Offset: 290, Limit: 1024}, "x": {Total: 300, Limit: 1024},
+			"": {Total: 300, Limit: 1024}, `{"offset":290}`: {Total: 300, Offset: 290, Limit: 1024}, "x": {Total: 300,
+				Limit: 1024},
 			`{"offset":-5}`: {Total: 300, Limit: 1024}, `{"offset":301}`: {Total: 300, Offset: 300, Limit: 1024},
 		} {
 			var names api.ConsumerNamesResponse
@@ -49,7 +50,8 @@ func TestConsumerCalls(t *testing.T) {
 		}
 		var list api.ConsumerListResponse
 		c.call("CONSUMER.LIST.S", `{"offset":10}`, &list)
-		if want := (api.Page{Total: 300, Offset: 10, Limit: 256}); list.Page != want || len(list.Consumers) != 256 || list.Consumers[0].Name != "c010" {
+		if want := (api.Page{Total: 300, Offset: 10, Limit: 256}); list.Page != want || len(list.Consumers) != 256 ||
+			list.Consumers[0].Name != "c010" {
 			t.Errorf("%+v, %d infos", list.Page, len(list.Consumers))
 		}
 	})
@@ -67,12 +69,14 @@ func TestConsumerCalls(t *testing.T) {
 		c.consumer("C", "")
 		var r map[string]any
 		c.call("CONSUMER.INFO.S.C", "", &r)
-		for _, name := range []string{"push_bound", "paused", "pause_remaining", "priority_groups", "cluster", "error"} {
+		for _, name := range []string{"push_bound", "paused", "pause_remaining", "priority_groups", "cluster",
+			"error"} {
 			if _, ok := r[name]; ok {
 				t.Errorf("%s is there", name)
 			}
 		}
-		for _, name := range []string{"num_waiting", "num_pending", "num_ack_pending", "num_redelivered", "delivered", "ack_floor", "ts", "created"} {
+		for _, name := range []string{"num_waiting", "num_pending", "num_ack_pending", "num_redelivered", "delivered",
+			"ack_floor", "ts", "created"} {
 			if _, ok := r[name]; !ok {
 				t.Errorf("%s is missing", name)
 			}
@@ -103,7 +107,8 @@ func TestConsumerPause(t *testing.T) {
 		in := c.pull("C", "100")
 		in.expect("s.1")
 		end := manual.Now().Add(500 * time.Millisecond)
-		if r := pause(c, fmt.Sprintf(`{"pause_until":%q}`, end.Format(time.RFC3339Nano))); !r.Paused || r.PauseRemaining <= 0 {
+		if r := pause(c, fmt.Sprintf(`{"pause_until":%q}`, end.Format(time.RFC3339Nano))); !r.Paused ||
+			r.PauseRemaining <= 0 {
 			t.Errorf("%+v", r)
 		}
 		if i := c.info("C"); !i.Paused || i.PauseRemaining <= 0 {
@@ -124,7 +129,8 @@ func TestConsumerPause(t *testing.T) {
 			if r := pause(c, body); r.Paused || !r.PauseUntil.IsZero() || r.PauseRemaining != 0 {
 				t.Errorf("%q: %+v", body, r)
 			}
-			c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.consumer_pause", map[string]any{"paused": false, "pause_until": "0001-01-01T00:00:00Z"})
+			c.wantAdvisory(advisories, "io.nats.jetstream.advisory.v1.consumer_pause",
+				map[string]any{"paused": false, "pause_until": "0001-01-01T00:00:00Z"})
 		}
 		c.store("s.1")
 		in.expect("s.1")
@@ -152,7 +158,8 @@ func TestConsumerReset(t *testing.T) {
 		c.Helper()
 		var r api.ConsumerResetResponse
 		c.call("CONSUMER.RESET.S.C", body, &r)
-		if r.Error != nil || r.Sequence != want || r.Delivered.Consumer != 0 || r.Delivered.Stream != want-1 || r.AckFloor.Stream != want-1 || r.NumAckPending != 0 {
+		if r.Error != nil || r.Sequence != want || r.Delivered.Consumer != 0 || r.Delivered.Stream != want-1 ||
+			r.AckFloor.Stream != want-1 || r.NumAckPending != 0 {
 			c.Errorf("%s: %+v %+v", body, r.Response, r.ConsumerInfo)
 		}
 	}
@@ -193,13 +200,15 @@ func TestConsumerReset(t *testing.T) {
 			t.Helper()
 			c.consumer("D", config)
 			var r api.ConsumerResetResponse
-			if c.call("CONSUMER.RESET.S.D", body, &r); r.Error == nil || r.Error.Code != api.ErrConsumerInvalidReset.Code || r.Error.Description != text || r.Sequence != 0 {
+			if c.call("CONSUMER.RESET.S.D", body, &r); r.Error == nil ||
+				r.Error.Code != api.ErrConsumerInvalidReset.Code || r.Error.Description != text || r.Sequence != 0 {
 				t.Errorf("%s: %+v", config, r.Response)
 			}
 			c.call("CONSUMER.DELETE.S.D", "", &r)
 		}
 		refused(`"deliver_policy":"by_start_sequence","opt_start_seq":3`, `{"seq":2}`, "invalid reset: below start seq")
-		refused(fmt.Sprintf(`"deliver_policy":"by_start_time","opt_start_time":%q`, time.Now().Add(time.Hour).Format(time.RFC3339)), `{"seq":2}`, "invalid reset: below start time")
+		refused(fmt.Sprintf(`"deliver_policy":"by_start_time","opt_start_time":%q`,
+			time.Now().Add(time.Hour).Format(time.RFC3339)), `{"seq":2}`, "invalid reset: below start time")
 		refused(`"deliver_policy":"new"`, `{"seq":2}`, "invalid reset: not allowed")
 	})
 }

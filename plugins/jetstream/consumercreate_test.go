@@ -33,7 +33,8 @@ func TestConsumerCreate(t *testing.T) {
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	t.Run("spec 06 #1 unnamed create makes an ephemeral", func(t *testing.T) {
 		r := c.created("CREATE.S", "")
-		if r.Error != nil || len(r.ConsumerInfo.Name) != 8 || r.Config.InactiveThreshold != 5*time.Second || r.Config.Durable != "" {
+		if r.Error != nil || len(r.ConsumerInfo.Name) != 8 || r.Config.InactiveThreshold != 5*time.Second ||
+			r.Config.Durable != "" {
 			t.Errorf("%+v", r)
 		}
 		if r.Type != "io.nats.jetstream.api.v1.consumer_create_response" {
@@ -41,7 +42,8 @@ func TestConsumerCreate(t *testing.T) {
 		}
 	})
 	t.Run("spec 06 #2 named ephemeral and misplaced durable name", func(t *testing.T) {
-		if r := c.created("CREATE.S", `"name":"mine"`); r.ConsumerInfo.Name != "mine" || r.Config.InactiveThreshold != 5*time.Second {
+		if r := c.created("CREATE.S", `"name":"mine"`); r.ConsumerInfo.Name != "mine" ||
+			r.Config.InactiveThreshold != 5*time.Second {
 			t.Errorf("%+v", r)
 		}
 		c.notCreated("CREATE.S", `"durable_name":"mine"`, api.ErrConsumerEphemeralWithDurableName)
@@ -49,7 +51,8 @@ func TestConsumerCreate(t *testing.T) {
 	t.Run("spec 06 #3 durable create needs the matching name", func(t *testing.T) {
 		c.notCreated("DURABLE.CREATE.S.d", "", api.ErrConsumerDurableNameNotSet)
 		c.notCreated("DURABLE.CREATE.S.d", `"durable_name":"e"`, api.ErrConsumerDurableNameNotMatchSubject)
-		if r := c.created("DURABLE.CREATE.S.d", `"durable_name":"d"`); r.ConsumerInfo.Name != "d" || r.Config.Durable != "d" || r.Config.Name != "d" || r.Config.InactiveThreshold != 0 {
+		if r := c.created("DURABLE.CREATE.S.d", `"durable_name":"d"`); r.ConsumerInfo.Name != "d" ||
+			r.Config.Durable != "d" || r.Config.Name != "d" || r.Config.InactiveThreshold != 0 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -68,7 +71,8 @@ func TestConsumerCreate(t *testing.T) {
 	})
 	t.Run("spec 06 #6 create subject may contain wildcards", func(t *testing.T) {
 		for name, filter := range map[string]string{"six1": "s.>", "six2": "s.*.b", "six3": ">"} {
-			if r := c.created("CREATE.S."+name+"."+filter, `"filter_subject":"`+filter+`"`); r.Error != nil || r.Config.FilterSubject != filter {
+			if r := c.created("CREATE.S."+name+"."+filter, `"filter_subject":"`+filter+`"`); r.Error != nil ||
+				r.Config.FilterSubject != filter {
 				t.Errorf("%s: %v", filter, r.Error)
 			}
 		}
@@ -83,7 +87,8 @@ func TestConsumerCreate(t *testing.T) {
 		c.notCreated("CREATE.S", `"favourite":1`, api.ErrInvalidJSON)
 	})
 	t.Run("spec 06 #10 unknown consumer subjects get no reply", func(t *testing.T) {
-		for _, subject := range []string{"CONSUMER.SING.S.C", "CONSUMER.INFO.S", "CONSUMER.INFO.S.C.D", "CONSUMER.RESET.S.nobody"} {
+		for _, subject := range []string{"CONSUMER.SING.S.C", "CONSUMER.INFO.S", "CONSUMER.INFO.S.C.D",
+			"CONSUMER.RESET.S.nobody"} {
 			if m, err := c.Request("$JS.API."+subject, nil, 100*time.Millisecond); err != nats.ErrTimeout {
 				t.Errorf("%s: %v, %v", subject, m, err)
 			}
@@ -119,7 +124,8 @@ func TestConsumerCreate(t *testing.T) {
 	t.Run("spec 06 #15 create reply counts the whole backlog", func(t *testing.T) {
 		c.store(subjects(50)...)
 		in := c.listen("")
-		if i := c.consumer("fifteen", `"deliver_subject":"`+in.Subject+`"`); i.NumPending != 50 || i.Delivered.Consumer != 0 {
+		if i := c.consumer("fifteen", `"deliver_subject":"`+in.Subject+`"`); i.NumPending != 50 ||
+			i.Delivered.Consumer != 0 {
 			t.Errorf("%d pending, %d delivered", i.NumPending, i.Delivered.Consumer)
 		}
 		in.expect(subjects(50)...)
@@ -128,7 +134,8 @@ func TestConsumerCreate(t *testing.T) {
 		i := c.consumer("sixteen", `"metadata":{"mine":"1","_nats.ver":"x","_nats.level":"y"}`)
 		again := c.info("sixteen")
 		for _, metadata := range []map[string]string{i.Config.Metadata, again.Config.Metadata} {
-			if metadata["mine"] != "1" || metadata["_nats.req.level"] != "0" || metadata["_nats.level"] != "5" || len(metadata["_nats.ver"]) < 3 || len(metadata) != 4 {
+			if metadata["mine"] != "1" || metadata["_nats.req.level"] != "0" || metadata["_nats.level"] != "5" ||
+				len(metadata["_nats.ver"]) < 3 || len(metadata) != 4 {
 				t.Errorf("%v", metadata)
 			}
 		}
@@ -182,7 +189,7 @@ func TestConsumerUpdate(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	})
-	t.Run("what comes while nobody pulls is not passed", func(t *testing.T) {
+	t.Run("messages stored between pull requests are not skipped by a new filter", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.a"`)
 		c.pull("C", `{"batch":1,"expires":20000000}`).expect("408 Request Timeout 1 0")

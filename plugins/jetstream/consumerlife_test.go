@@ -112,7 +112,8 @@ func TestRetention(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 		c.notCreated("CREATE.S", "", api.ErrConsumerPullRequiresAck)
 		c.notCreated("CREATE.S", `"deliver_subject":"to.me"`, api.ErrConsumerWQRequiresExplicitAck)
-		c.notCreated("CREATE.S", `"ack_policy":"explicit","deliver_policy":"new"`, api.ErrConsumerWQConsumerNotDeliverAll)
+		c.notCreated("CREATE.S", `"ack_policy":"explicit","deliver_policy":"new"`,
+			api.ErrConsumerWQConsumerNotDeliverAll)
 		c.consumer("C", `"ack_policy":"explicit","filter_subject":"s.*","ack_wait":100000000,"max_deliver":1`)
 		c.notCreated("CREATE.S", `"ack_policy":"explicit"`, api.ErrConsumerWQMultipleUnfiltered)
 		c.notCreated("CREATE.S", `"ack_policy":"explicit","filter_subject":"s.a"`, api.ErrConsumerWQConsumerNotUnique)

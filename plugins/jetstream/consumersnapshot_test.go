@@ -37,13 +37,15 @@ func TestConsumerSnapshotRestoresItsState(t *testing.T) {
 	}
 	after := c.info("C")
 	for _, i := range []*api.ConsumerInfo{before, after} {
-		i.Created, i.Time, i.Delivered.LastActive, i.AckFloor.LastActive = time.Time{}, time.Time{}, time.Time{}, time.Time{}
+		i.Created, i.Time = time.Time{}, time.Time{}
+		i.Delivered.LastActive, i.AckFloor.LastActive = time.Time{}, time.Time{}
 	}
 	if !before.Config.Same(after.Config) || !before.Config.PauseUntil.Equal(after.Config.PauseUntil) {
 		t.Errorf("%+v became %+v", before.Config, after.Config)
 	}
 	before.Config, after.Config = nil, nil
-	if before.Delivered != after.Delivered || before.AckFloor != after.AckFloor || before.NumAckPending != after.NumAckPending ||
+	if before.Delivered != after.Delivered || before.AckFloor != after.AckFloor ||
+		before.NumAckPending != after.NumAckPending ||
 		before.NumRedelivered != after.NumRedelivered || before.NumPending != after.NumPending {
 		t.Errorf("%+v became %+v", before, after)
 	}

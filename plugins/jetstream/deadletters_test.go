@@ -9,11 +9,12 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// What a consumer gives up on is stored elsewhere before it leaves a work queue, however late the place for it is there.
+// A work queue retains a message until its dead letter is stored, even if the destination stream is created late.
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
-	sent := nats.Msg{Subject: "s.1", Data: []byte("s.1"), Header: nats.Header{"Mine": {"kept"}, "Nats-Msg-Id": {"original"}, "Nats-Expected-Stream": {"S"}}}
+	sent := nats.Msg{Subject: "s.1", Data: []byte("s.1"),
+		Header: nats.Header{"Mine": {"kept"}, "Nats-Msg-Id": {"original"}, "Nats-Expected-Stream": {"S"}}}
 	if _, err := c.RequestMsg(&sent, timeout); err != nil {
 		t.Fatal(err)
 	}
@@ -56,10 +57,12 @@ func TestDeadLetters(t *testing.T) {
 		letters[string(m.Data)] = m.Header
 	}
 	for body, want := range map[string]map[string]string{
-		"s.1": {"Trellis-Deliveries": "2", "Trellis-Reason": "maximum deliveries", "Trellis-Sequence": "1", "Mine": "kept"},
+		"s.1": {"Trellis-Deliveries": "2", "Trellis-Reason": "maximum deliveries", "Trellis-Sequence": "1",
+			"Mine": "kept"},
 		"s.2": {"Trellis-Deliveries": "1", "Trellis-Reason": "no use", "Trellis-Sequence": "2"},
 	} {
-		want["Trellis-Stream"], want["Trellis-Consumer"], want["Trellis-Subject"], want["Nats-Msg-Id"] = "S", "C", body, "dead.S.C."+want["Trellis-Sequence"]
+		want["Trellis-Stream"], want["Trellis-Consumer"], want["Trellis-Subject"] = "S", "C", body
+		want["Nats-Msg-Id"] = "dead.S.C." + want["Trellis-Sequence"]
 		got := letters[body]
 		for name, value := range want {
 			if got.Get(name) != value {

@@ -24,7 +24,8 @@ func TestDelivery(t *testing.T) {
 		if m.Subject != "s.a" || !strings.HasPrefix(m.Reply, "$JS.ACK.S.C.") || strings.Count(m.Reply, ".") != 8 {
 			t.Errorf("%s with reply %s", m.Subject, m.Reply)
 		}
-		if p.Deliveries != 1 || p.StreamSeq != 3 || p.ConsumerSeq != 2 || p.Pending != 0 || int64(p.Timestamp) < begun || int64(p.Timestamp) > time.Now().UnixNano() {
+		if p.Deliveries != 1 || p.StreamSeq != 3 || p.ConsumerSeq != 2 || p.Pending != 0 ||
+			int64(p.Timestamp) < begun || int64(p.Timestamp) > time.Now().UnixNano() {
 			t.Errorf("%+v", p)
 		}
 	})
@@ -76,7 +77,8 @@ func TestDelivery(t *testing.T) {
 	t.Run("spec 06 #60 headers_only removes the payload", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.plain")
-		if _, err := c.RequestMsg(&nats.Msg{Subject: "s.header", Header: nats.Header{"A": {"b"}}, Data: make([]byte, 1234)}, timeout); err != nil {
+		if _, err := c.RequestMsg(&nats.Msg{Subject: "s.header", Header: nats.Header{"A": {"b"}},
+			Data: make([]byte, 1234)}, timeout); err != nil {
 			t.Fatal(err)
 		}
 		c.consumer("C", `"headers_only":true`)
@@ -91,7 +93,8 @@ func TestDelivery(t *testing.T) {
 	t.Run("spec 06 #62 start beyond the end waits", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store("s.1")
-		if i := c.consumer("C", `"deliver_policy":"by_start_sequence","opt_start_seq":4`); i.Delivered.Stream != 3 || i.NumPending != 0 {
+		if i := c.consumer("C", `"deliver_policy":"by_start_sequence","opt_start_seq":4`); i.Delivered.Stream != 3 ||
+			i.NumPending != 0 {
 			t.Errorf("%+v", i)
 		}
 		in := c.pull("C", "9")
@@ -159,8 +162,10 @@ func TestStarts(t *testing.T) {
 				client
 				want uint64
 			}{{full, c.full}, {purged, c.purged}, {empty, c.empty}} {
-				if r := stream.created("CREATE.S", c.config); r.Error != nil || r.Delivered.Stream != stream.want-1 || r.AckFloor.Stream != stream.want-1 {
-					t.Errorf("%s: %v, it starts behind %d, want %d", c.config, r.Error, r.Delivered.Stream, stream.want-1)
+				if r := stream.created("CREATE.S", c.config); r.Error != nil || r.Delivered.Stream != stream.want-1 ||
+					r.AckFloor.Stream != stream.want-1 {
+					t.Errorf("%s: %v, it starts behind %d, want %d", c.config, r.Error, r.Delivered.Stream,
+						stream.want-1)
 				}
 			}
 		}

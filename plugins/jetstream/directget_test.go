@@ -27,7 +27,7 @@ func (s slowReads) Read(ctx context.Context, q *storage.Query, f *storage.Frame)
 	return s.Store.Read(ctx, q, f)
 }
 
-// Whoever asks a slow store for a message goes on meanwhile, and gets it in the end.
+// A slow store does not block the connection of a direct get, and the response still arrives.
 func TestDirectGetFromSlowStore(t *testing.T) {
 	t.Parallel()
 	var slow atomic.Bool

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// scripted is a transformer that does what payloads say.
+// scripted is a transformer whose action depends on the payload.
 type scripted struct{}
 
 func (scripted) Transform(_ context.Context, b *transform.Batch, a *transform.Answer) error {
@@ -21,7 +21,8 @@ func (scripted) Transform(_ context.Context, b *transform.Batch, a *transform.An
 		case "drop":
 			a.Drop()
 		case "two":
-			a.Replace(transform.Change{}.WithPayload([]byte("first")), transform.Change{}.WithHeader([]byte("NATS/1.0\r\nA: b\r\n\r\n")).WithPayload([]byte("second")))
+			a.Replace(transform.Change{}.WithPayload([]byte("first")),
+				transform.Change{}.WithHeader([]byte("NATS/1.0\r\nA: b\r\n\r\n")).WithPayload([]byte("second")))
 		default:
 			a.Keep()
 		}
@@ -30,12 +31,13 @@ func (scripted) Transform(_ context.Context, b *transform.Batch, a *transform.An
 }
 func (scripted) Close(context.Context) error { return nil }
 
-// Transformers see messages before a stream takes them, and publishers are told.
+// Ingest transforms run before a message is stored, and the publish ack reports their result.
 func TestIngest(t *testing.T) {
 	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"],"storage":"memory"}`)
 	js.Broker.SetTransforms([]passage.Stage{{
-		Name: "scripted", Hook: transform.OnIngest, Transformer: scripted{}, Reads: transform.Payload, Failure: transform.Rejected,
+		Name: "scripted", Hook: transform.OnIngest, Transformer: scripted{}, Reads: transform.Payload,
+		Failure:  transform.Rejected,
 		Concerns: func(string, auth.ConnectionType, []byte) bool { return true },
 	}}, func() {})
 	for _, test := range []struct{ payload, answer string }{

@@ -54,7 +54,7 @@ func (p *publisher) commitInline(release func()) {
 	b, start := p.batch, p.stream.Now()
 	p.batch = nil
 	p.window.Acquire(b)
-	p.stream.engine.AppendHere(b, release)
+	p.stream.engine.AppendInline(b, release)
 	p.backoff.record(start, time.Duration(p.stream.Now()-start))
 }
 

@@ -29,7 +29,8 @@ func TestInlineCommitsPauseWhileConsumersAreActive(t *testing.T) {
 		t.Skip("the fast path is disabled")
 	}
 	var offers atomic.Int64
-	_, c := startStreamWrapped(t, `{"name":"S"}`, func(s storage.Store) storage.Store { return inlineCounter{s, &offers} })
+	_, c := startStreamWrapped(t, `{"name":"S"}`,
+		func(s storage.Store) storage.Store { return inlineCounter{s, &offers} })
 	other := client{TB: t, Conn: natsgo.Connect(t, c.ConnectedUrl())}
 	publish := func() { // alternating, so that neither is the sole publisher
 		c.store("S")

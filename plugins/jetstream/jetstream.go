@@ -89,10 +89,10 @@ type JetStream struct {
 
 	enableMu sync.Mutex // held while an account is enabled, disabled or purged
 
-	mu       sync.RWMutex                // guards the maps, which are keyed by account
-	accounts map[string]*account         // enabled accounts
-	unserved map[string][]*engine.Stream // streams of accounts that are not enabled, oldest first
-	noStore  map[string][]engine.Absent  // streams whose store is not configured; constant after Start
+	mu       sync.RWMutex                      // guards the maps, which are keyed by account
+	accounts map[string]*account               // enabled accounts
+	unserved map[string][]*engine.Stream       // streams of accounts that are not enabled, oldest first
+	noStore  map[string][]engine.OfflineStream // streams whose store is not configured; constant after Start
 }
 
 // frontendKind identifies JetStream's streams among those of the engine.
@@ -104,17 +104,17 @@ func Start(o Options) (*JetStream, error) {
 		Options:  o,
 		accounts: make(map[string]*account),
 		unserved: make(map[string][]*engine.Stream),
-		noStore:  make(map[string][]engine.Absent),
+		noStore:  make(map[string][]engine.OfflineStream),
 	}
 	js.env = &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain}
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.settings.Store(&o.Settings)
-	for _, s := range o.Engine.Found() {
+	for _, s := range o.Engine.Recovered() {
 		if name := s.Name(); name.Kind == frontendKind {
 			js.unserved[name.Account] = append(js.unserved[name.Account], s)
 		}
 	}
-	for _, s := range o.Engine.Absent() {
+	for _, s := range o.Engine.Offline() {
 		if s.Name.Kind == frontendKind {
 			js.noStore[s.Name.Account] = append(js.noStore[s.Name.Account], s)
 		}

@@ -81,7 +81,8 @@ func TestMirrorsAndSources(t *testing.T) {
 		}
 		sourced := c.message("T", `{"last_by_subj":"s.4"}`)
 		value := header.Get(sourced.Header, wire.HeaderStreamSource)
-		if fields := strings.Fields(string(value)); len(fields) != 6 || strings.Join(fields[:5], " ") != "S 4 > > s.4" || len(fields[5]) != 8 {
+		if fields := strings.Fields(string(value)); len(fields) != 6 ||
+			strings.Join(fields[:5], " ") != "S 4 > > s.4" || len(fields[5]) != 8 {
 			t.Errorf("header of a copy: %q", value)
 		}
 	})
@@ -96,7 +97,8 @@ func TestMirrorsAndSources(t *testing.T) {
 			"B": {`{"name":"S","subject_transforms":[{"src":"s.b","dest":"to.b"}]}`, "to.b to.b"},
 			"C": {`{"name":"S","opt_start_seq":4}`, "s.b"},
 			"D": {`{"name":"S","opt_start_time":"` + third + `"}`, "s.a s.b"},
-			"E": {`{"name":"S","subject_transforms":[{"src":"s.a","dest":"x"},{"src":"s.b","dest":""}]}`, "x s.b x s.b"},
+			"E": {`{"name":"S","subject_transforms":[{"src":"s.a","dest":"x"},{"src":"s.b","dest":""}]}`,
+				"x s.b x s.b"},
 		} {
 			subjects := strings.Fields(want.subjects)
 			c.create("M"+name, `"mirror":`+want.upstream)
@@ -129,12 +131,16 @@ func TestMirrorsAndSources(t *testing.T) {
 	t.Run("spec 05 #122 info reports activity and lag", func(t *testing.T) {
 		c := start(t)
 		c.create("M", `"mirror":{"name":"NONE"}`)
-		if m := c.stream("M", "", func(*api.StreamInfo) bool { return true }).Mirror; m.Active != -1 || m.Name != "NONE" {
+		if m := c.stream("M", "", func(*api.StreamInfo) bool { return true }).Mirror; m.Active != -1 ||
+			m.Name != "NONE" {
 			t.Errorf("before first contact: %+v", m)
 		}
 		c.create("T", `"sources":[{"name":"S"}]`)
 		c.store("s.1", "s.2")
-		info := c.stream("T", "caught up", func(i *api.StreamInfo) bool { return i.Sources[0].Seq == 2 && i.Sources[0].Lag == 0 })
+		info := c.stream("T", "caught up", func(i *api.StreamInfo) bool {
+			return i.Sources[0].Seq == 2 &&
+				i.Sources[0].Lag == 0
+		})
 		if info.Sources[0].Active < 0 {
 			t.Errorf("%+v", info.Sources[0])
 		}

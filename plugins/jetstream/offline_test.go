@@ -23,8 +23,10 @@ func TestOfflineConsumers(t *testing.T) {
 		"LATER": "unsupported - required API level: 6, current API level: 5",
 		"FIELD": `unsupported - config error: json: unknown field "of_tomorrow"`,
 	}
-	for name, config := range map[string]string{"LATER": `"metadata":{"_nats.req.level":"6"}`, "FIELD": `"of_tomorrow":1`} {
-		e, err := s.engine.AddConsumer(context.Background(), name, engine.ConsumerSettings{}, []byte(`{"config":{`+config+`}}`))
+	for name, config := range map[string]string{"LATER": `"metadata":{"_nats.req.level":"6"}`,
+		"FIELD": `"of_tomorrow":1`} {
+		e, err := s.engine.AddConsumer(context.Background(), name, engine.ConsumerSettings{},
+			[]byte(`{"config":{`+config+`}}`))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,14 +35,16 @@ func TestOfflineConsumers(t *testing.T) {
 		}
 	}
 	var list api.ConsumerListResponse
-	if c.call("CONSUMER.LIST.S", "", &list); len(list.Consumers) != 0 || !slices.Equal(list.Missing, []string{"FIELD", "LATER"}) || !maps.Equal(list.Offline, reasons) {
+	if c.call("CONSUMER.LIST.S", "", &list); len(list.Consumers) != 0 ||
+		!slices.Equal(list.Missing, []string{"FIELD", "LATER"}) || !maps.Equal(list.Offline, reasons) {
 		t.Errorf("%+v", list)
 	}
 	for name, reason := range reasons {
 		for subject, body := range map[string]string{"INFO": "", "CREATE": `{"stream_name":"S","config":{}}`} {
 			var answer api.ConsumerResponse
 			c.call("CONSUMER."+subject+".S."+name, body, &answer)
-			if answer.Error == nil || answer.Error.Code != 10195 || answer.Error.Description != "consumer is offline: "+reason {
+			if answer.Error == nil || answer.Error.Code != 10195 ||
+				answer.Error.Description != "consumer is offline: "+reason {
 				t.Errorf("%s %s: %+v", subject, name, answer.Error)
 			}
 		}
@@ -61,7 +65,8 @@ func TestOfflineStreams(t *testing.T) {
 	js, c := startStreamOf(t, `{"name":"S"}`)
 	find := func(name, document string) {
 		t.Helper()
-		e, err := js.Engine.Create(context.Background(), engine.Name{Kind: frontendKind, Account: "$G", Stream: name}, engine.Settings{Store: "main"}, []byte(document), intake.Offline{})
+		e, err := js.Engine.Create(context.Background(), engine.Name{Kind: frontendKind, Account: "$G", Stream: name},
+			engine.Settings{Store: "main"}, []byte(document), intake.Offline{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +99,8 @@ func TestOfflineStreams(t *testing.T) {
 			}
 		}
 		var names api.StreamNamesResponse
-		if c.call("STREAM.NAMES", "", &names); !slices.Equal(names.Streams, []string{"FIELD", "LATER", "S", "TORN"}) || names.Total != 4 {
+		if c.call("STREAM.NAMES", "", &names); !slices.Equal(names.Streams, []string{"FIELD", "LATER", "S", "TORN"}) ||
+			names.Total != 4 {
 			t.Errorf("%+v", names)
 		}
 		var deleted api.SuccessResponse

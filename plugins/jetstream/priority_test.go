@@ -53,7 +53,8 @@ func TestPriorities(t *testing.T) {
 	t.Run("spec 06 #106 pinned client gets all messages", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client"`)
-		first, second := c.pull("C", `{"group":"a","batch":5}`), c.pull("C", `{"group":"a","batch":5,"expires":20000000000,"idle_heartbeat":200000000}`)
+		first, second := c.pull("C", `{"group":"a","batch":5}`), c.pull("C",
+			`{"group":"a","batch":5,"expires":20000000000,"idle_heartbeat":200000000}`)
 		c.Flush()
 		c.store("s.1", "s.2", "s.3")
 		id := first.expect("s.1").Header.Get("Nats-Pin-Id")
@@ -68,7 +69,8 @@ func TestPriorities(t *testing.T) {
 		runClock(t, manual)
 		second.expect("100 Idle Heartbeat 3 3")
 		c.pull("C", `{"group":"a","no_wait":true}`).expect("404 No Messages")
-		if g := c.info("C").PriorityGroups; len(g) != 1 || g[0].Group != "a" || g[0].PinnedClientID != id || time.Since(g[0].Pinned) > time.Hour {
+		if g := c.info("C").PriorityGroups; len(g) != 1 || g[0].Group != "a" || g[0].PinnedClientID != id ||
+			time.Since(g[0].Pinned) > time.Hour {
 			t.Errorf("%+v", g)
 		}
 	})
@@ -82,12 +84,15 @@ func TestPriorities(t *testing.T) {
 	t.Run("spec 06 #108 pin is extended and times out", func(t *testing.T) {
 		c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"]}`)
 		c.store(subjects(9)...)
-		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client","priority_timeout":500000000`)
-		pinned, unpinned := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PINNED.S.C"), c.listen("$JS.EVENT.ADVISORY.CONSUMER.UNPINNED.S.C")
+		c.consumer("C",
+			`"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client","priority_timeout":500000000`)
+		pinned := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PINNED.S.C")
+		unpinned := c.listen("$JS.EVENT.ADVISORY.CONSUMER.UNPINNED.S.C")
 		in := c.pull("C", `{"group":"a"}`)
 		begun := manual.Now()
 		id := in.next().Header.Get("Nats-Pin-Id")
-		c.wantAdvisory(pinned, "io.nats.jetstream.advisory.v1.consumer_group_pinned", map[string]any{"account": "$G", "group": "a", "pinned_id": id})
+		c.wantAdvisory(pinned, "io.nats.jetstream.advisory.v1.consumer_group_pinned",
+			map[string]any{"account": "$G", "group": "a", "pinned_id": id})
 		manual.Advance(250 * time.Millisecond)
 		in.pull("C", `{"group":"a","id":"`+id+`"}`)
 		in.next()
@@ -96,17 +101,20 @@ func TestPriorities(t *testing.T) {
 		if elapsed := manual.Now().Sub(begun); elapsed < 750*time.Millisecond {
 			t.Errorf("the client was pinned for %v", elapsed)
 		}
-		c.wantAdvisory(unpinned, "io.nats.jetstream.advisory.v1.consumer_group_unpinned", map[string]any{"account": "$G", "group": "a", "reason": "timeout"})
+		c.wantAdvisory(unpinned, "io.nats.jetstream.advisory.v1.consumer_group_unpinned",
+			map[string]any{"account": "$G", "group": "a", "reason": "timeout"})
 		var r api.Response
 		c.call("CONSUMER.UNPIN.S.C", `{"group":"a"}`, &r)
-		c.wantAdvisory(unpinned, "io.nats.jetstream.advisory.v1.consumer_group_unpinned", map[string]any{"account": "$G", "group": "a", "reason": "admin"})
+		c.wantAdvisory(unpinned, "io.nats.jetstream.advisory.v1.consumer_group_unpinned",
+			map[string]any{"account": "$G", "group": "a", "reason": "admin"})
 		if g := c.info("C").PriorityGroups; g[0].PinnedClientID != "" || !g[0].Pinned.IsZero() {
 			t.Errorf("%+v", g)
 		}
 	})
 	t.Run("spec 06 #109 lower priority numbers are served first", func(t *testing.T) {
 		c := serve(t, "prioritized", 0)
-		late, a, b := c.pull("C", `{"group":"a","batch":2,"priority":3}`), c.pull("C", `{"group":"a","batch":2}`), c.pull("C", `{"group":"a","batch":2}`)
+		late, a, b := c.pull("C", `{"group":"a","batch":2,"priority":3}`), c.pull("C",
+			`{"group":"a","batch":2}`), c.pull("C", `{"group":"a","batch":2}`)
 		for deadline := time.Now().Add(timeout); c.info("C").NumWaiting != 3; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				c.Fatal("not all requests have come")

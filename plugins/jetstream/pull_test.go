@@ -67,7 +67,8 @@ func TestPull(t *testing.T) {
 	})
 	t.Run("spec 06 #87 pull heartbeats", func(t *testing.T) {
 		c := serve(t, 2, "")
-		c.pull("C", `{"expires":100000000,"idle_heartbeat":60000000}`).expect("400 Bad Request - heartbeat value too large")
+		c.pull("C", `{"expires":100000000,"idle_heartbeat":60000000}`).
+			expect("400 Bad Request - heartbeat value too large")
 		c.pull("C", `{"idle_heartbeat":60000000}`).expect("400 Bad Request - heartbeat value too large")
 		in := c.pull("C", `{"batch":9,"expires":20000000000,"idle_heartbeat":50000000}`)
 		in.expect("s.1", "s.2", "100 Idle Heartbeat 2 2", "100 Idle Heartbeat 2 2")
@@ -164,7 +165,8 @@ func TestPull(t *testing.T) {
 	t.Run("spec 06 #9 required API level is checked", func(t *testing.T) {
 		c := serve(t, 1, "")
 		in := c.listen("")
-		next := &nats.Msg{Subject: "$JS.API.CONSUMER.MSG.NEXT.S.C", Reply: in.Subject, Header: nats.Header{"Nats-Required-Api-Level": {"99"}}}
+		next := &nats.Msg{Subject: "$JS.API.CONSUMER.MSG.NEXT.S.C", Reply: in.Subject,
+			Header: nats.Header{"Nats-Required-Api-Level": {"99"}}}
 		if err := c.PublishMsg(next); err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +177,8 @@ func TestPull(t *testing.T) {
 			t.Fatal(err)
 		}
 		var r api.Response
-		if err := json.Unmarshal(m.Data, &r); err != nil || r.Error == nil || r.Error.Code != api.ErrRequiredAPILevel.Code {
+		if err := json.Unmarshal(m.Data, &r); err != nil || r.Error == nil ||
+			r.Error.Code != api.ErrRequiredAPILevel.Code {
 			t.Errorf("%s: %v", m.Data, err)
 		}
 	})
@@ -193,7 +196,7 @@ func TestPull(t *testing.T) {
 	})
 }
 
-func TestWhatDoesNotFitStaysInAnInterestStream(t *testing.T) {
+func TestMessageOverMaxBytesStaysInAnInterestStream(t *testing.T) {
 	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"],"retention":"interest"}`)
 	c.consumer("C", `"durable_name":"C","ack_policy":"none"`)
@@ -206,7 +209,7 @@ func TestWhatDoesNotFitStaysInAnInterestStream(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotFitBehindARedeliveryIsNotPending(t *testing.T) {
+func TestMessagesOverMaxBytesBehindARedeliveryAreNotPending(t *testing.T) {
 	t.Parallel()
 	c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)

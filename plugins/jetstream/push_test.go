@@ -79,7 +79,8 @@ func TestPush(t *testing.T) {
 		in := c.listen("to.me")
 		c.ack(in.expect("s.1"), "")
 		in.expect("s.2", "s.3")
-		const next = `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","deliver_subject":"to.you"}}`
+		const next = `{"stream_name":"S",` +
+			`"config":{"durable_name":"C","ack_policy":"explicit","deliver_subject":"to.you"}}`
 		c.refused("CONSUMER.CREATE.S.C", next, api.ErrConsumerNameExist)
 		you := c.listen("to.you")
 		if err := in.Unsubscribe(); err != nil {
@@ -194,7 +195,8 @@ func TestFlowControlAcks(t *testing.T) {
 		}
 		request := in.expect("100 FlowControl Request")
 		c.wantState(3, 0, 3, 0)
-		answer := nats.Msg{Subject: request.Reply, Header: nats.Header{wire.HeaderLastConsumer: {"2"}, wire.HeaderLastStream: {"2"}}}
+		answer := nats.Msg{Subject: request.Reply,
+			Header: nats.Header{wire.HeaderLastConsumer: {"2"}, wire.HeaderLastStream: {"2"}}}
 		if err := c.PublishMsg(&answer); err != nil {
 			t.Fatal(err)
 		}

@@ -37,14 +37,16 @@ func (r remote) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 func TestErrorsDoNotRevealTheDatabase(t *testing.T) {
 	t.Parallel()
 	var gone atomic.Bool
-	_, c := startStreamWrapped(t, `{"name":"S","allow_direct":true}`, func(s storage.Store) storage.Store { return remote{s, &gone} })
+	_, c := startStreamWrapped(t, `{"name":"S","allow_direct":true}`,
+		func(s storage.Store) storage.Store { return remote{s, &gone} })
 	ask := func(subject, body, want string) {
 		t.Helper()
 		m, err := c.Request(subject, []byte(body), natsgo.Patience)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(m.Header, string(m.Data)); !strings.Contains(got, want) || strings.Contains(got, "secret") {
+		if got := fmt.Sprint(m.Header, string(m.Data)); !strings.Contains(got, want) ||
+			strings.Contains(got, "secret") {
 			t.Errorf("%s: %s, want %q", subject, got, want)
 		}
 	}

@@ -28,7 +28,7 @@ func (c client) wantRefusal(want string) *api.StreamInfo {
 
 const offered = 16 << 10 // bytes
 
-// offer publishes a large message, and tells why it is refused.
+// offer publishes a large message, and returns the error in its ack.
 func (c client) offer() *api.Error {
 	c.Helper()
 	m, err := c.Request("S", make([]byte, offered), timeout)
@@ -42,7 +42,7 @@ func (c client) offer() *api.Error {
 	return ack.Error
 }
 
-// Clients send back what they were told when they change a stream. The reason does not stay for that.
+// Clients update a stream by sending back its info. The reason for rejecting messages must not be stored that way.
 func TestInfoReportsExceededStorage(t *testing.T) {
 	t.Parallel()
 	js, c := startStreamOf(t, `{"name":"S"}`)
@@ -105,7 +105,10 @@ func TestNearlyFullDisk(t *testing.T) {
 	var capacity atomic.Int64
 	capacity.Store(1 << 30)
 	d := faulty.New()
-	driver := file.Driver{Disk: d, Space: func() (int64, int64) { return capacity.Load(), max(capacity.Load()-d.Used(), 0) }}
+	driver := file.Driver{Disk: d, Space: func() (int64, int64) {
+		return capacity.Load(),
+			max(capacity.Load()-d.Used(), 0)
+	}}
 	_, c := startStreamOn(t, `{"name":"S"}`, driver, `{"dir": "/", "journal_size": "64k", "segment_size": "64k"}`, nil)
 	var refused *api.Error
 	for i := 0; refused == nil && i < 2*messages; i++ {
@@ -125,5 +128,8 @@ func TestNearlyFullDisk(t *testing.T) {
 	if c.call("STREAM.PURGE.S", "", &purged); purged.Purged < messages {
 		t.Fatalf("%d were purged", purged.Purged)
 	}
-	c.stream("S", "room", func(i *api.StreamInfo) bool { return i.Config.Metadata[api.RefusingKey] == "" && c.offer() == nil })
+	c.stream("S", "room", func(i *api.StreamInfo) bool {
+		return i.Config.Metadata[api.RefusingKey] == "" &&
+			c.offer() == nil
+	})
 }

@@ -115,7 +115,7 @@ func (d *deadLetters) publish(e engine.Event) error {
 	var page storage.Frame
 	_, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: e.Seq}, &page)
 	if errors.Is(err, engine.ErrNotFound) {
-		c.engine.Buried(e.Seq)
+		c.engine.DeadLettered(e.Seq)
 		return nil
 	}
 	if err != nil {
@@ -181,6 +181,6 @@ func (s *Set) handleDeadLetterAck(m *broker.Message) {
 		return
 	}
 	seq := wire.ParseSequence([]byte(tokens[len(tokens)-1]))
-	c.engine.Buried(seq)
+	c.engine.DeadLettered(seq)
 	c.post(func() { delete(c.deadLetters.inFlight, seq) })
 }

@@ -66,7 +66,7 @@ func (c *Consumer) fillOutbox(now int64) (starved bool) {
 func (c *Consumer) assign(limit int, now int64) {
 	page := &c.out.Page
 	page.Tentative = true
-	if err := c.engine.Take(c.ctx, limit, page); err != nil {
+	if err := c.engine.Fetch(c.ctx, limit, page); err != nil {
 		return
 	}
 	if len(page.Deliveries) > 0 {

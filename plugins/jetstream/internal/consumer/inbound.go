@@ -61,7 +61,7 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	}
 	now := c.touch()
 	kind, argument := wire.ParseAck(m.Body())
-	ack := engine.Answer{Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq}
+	ack := engine.Acknowledgement{Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq}
 	switch kind {
 	case wire.AckUnknown:
 		c.confirm(m.Reply)
@@ -82,7 +82,7 @@ func (c *Consumer) handleAck(m *broker.Message) {
 			}
 		}
 	}
-	result := c.engine.Settle(ack, onDurable)
+	result := c.engine.Acknowledge(ack, onDurable)
 	if result.Ahead && (kind == wire.Nak || kind == wire.AckProgress) {
 		c.confirm(m.Reply) // the message was never delivered, but confirming these two kinds promises nothing
 	}
@@ -175,7 +175,7 @@ func (c *Consumer) handleFlowResponse(m *broker.Message) {
 		last := header.Get(m.Header(), wire.HeaderLastStream)
 		if seq := wire.ParseSequence(last); len(last) > 0 && seq != 0 {
 			consumerSeq := wire.ParseSequence(header.Get(m.Header(), wire.HeaderLastConsumer))
-			c.engine.Settle(engine.Answer{Seq: seq, Position: consumerSeq}, nil)
+			c.engine.Acknowledge(engine.Acknowledgement{Seq: seq, Position: consumerSeq}, nil)
 		}
 	}
 	reply := string(m.Subject)

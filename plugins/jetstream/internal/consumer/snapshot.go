@@ -103,13 +103,13 @@ func exportState(b engine.ConsumerBackup) snapshotState {
 func importState(state *snapshotState) engine.ConsumerBackup {
 	b := engine.ConsumerBackup{Delivered: engine.Position(state.Delivered), Floor: engine.Position(state.AckFloor)}
 	for seq, p := range state.Pending {
-		b.Unsettled = append(b.Unsettled, engine.Unsettled{
+		b.Unsettled = append(b.Unsettled, engine.UnackedMessage{
 			Seq: seq, Position: p.Sequence, Given: time.Unix(0, p.Timestamp), Attempts: 1 + int(state.Redelivered[seq]),
 		})
 	}
 	for seq, n := range state.Redelivered {
 		if _, pending := state.Pending[seq]; !pending { // it reached max_deliver; the format has no consumer sequence
-			m := engine.Unsettled{Seq: seq, Position: 1, Attempts: 1 + int(n), GivenUp: true}
+			m := engine.UnackedMessage{Seq: seq, Position: 1, Attempts: 1 + int(n), GivenUp: true}
 			b.Unsettled = append(b.Unsettled, m)
 		}
 	}

@@ -54,7 +54,7 @@ func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) 
 	old := c.Config()
 	if old.DeliverSubject != config.DeliverSubject {
 		c.set.interest.move(c, old.DeliverSubject, config.DeliverSubject)
-		c.engine.Repeat()
+		c.engine.RedeliverPending()
 	}
 	c.call(func() {
 		c.applyConfig(config)

@@ -19,7 +19,7 @@ func (w *worker) loadOffset(ctx context.Context) (uint64, error) {
 	if offset, known := w.progress.offset(); known {
 		return offset, nil
 	}
-	stored, err := w.stream.Engine().Bookmark(ctx, w.offsetName)
+	stored, err := w.stream.Engine().SourceOffset(ctx, w.offsetName)
 	if err == nil && stored.Seq == 0 { // the stream was restored from a snapshot, or had this source before
 		stored.Seq, stored.Identity, err = w.scanOffset(ctx)
 	}

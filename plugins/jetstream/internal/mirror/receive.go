@@ -76,7 +76,7 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	}
 	copied := w.batch.Add(mapSubject(w.filters, m.Subject), w.copyHeader(m, at.StreamSeq, s.identity), m.Body(), nil)
 	tag := &Tag{
-		worker: w, session: s, offset: engine.Bookmark{Name: w.offsetName, Identity: s.identity, Seq: at.StreamSeq},
+		worker: w, session: s, offset: engine.SourceOffset{Name: w.offsetName, Identity: s.identity, Seq: at.StreamSeq},
 		pending: at.Pending, mapped: !bytes.Equal(copied.Subject, m.Subject),
 	}
 	copied.Tag, copied.Chain = tag, &s.chain
@@ -105,7 +105,7 @@ func (w *worker) submit() {
 type Tag struct {
 	worker  *worker
 	session *session
-	offset  engine.Bookmark
+	offset  engine.SourceOffset
 	pending uint64 // later messages on the upstream when this one was delivered
 	mapped  bool   // its subject was changed
 }

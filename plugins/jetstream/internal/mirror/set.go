@@ -64,7 +64,7 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	for _, w := range next {
 		offsets = append(offsets, w.offsetName)
 	}
-	s.stream.Engine().KeepBookmarks(offsets)
+	s.stream.Engine().KeepSourceOffsets(offsets)
 	return nil
 }
 
