@@ -30,6 +30,7 @@ type Consumer struct {
 	cursor    cursor
 	remaining remainingCount
 	live      liveDelivery
+	routing   routing
 	stored    storedConsumer
 }
 
@@ -164,7 +165,7 @@ func (c *Consumer) invalidateLocked() {
 	c.live.dropLocked(len(c.live.retained))
 	c.cursor.resetLocked()
 	c.remaining.valid = false
-	c.stream.consumers.trackedFrom = 0
+	c.stream.consumers.trackLocked(c)
 }
 
 // expireLocked queues the redeliveries that are due at now, in Unix nanoseconds.

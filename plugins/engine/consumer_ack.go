@@ -78,6 +78,7 @@ func (c *Consumer) Return(seqs []uint64) {
 	if c.deleted || len(seqs) == 0 {
 		return
 	}
+	oldNext, counted := c.acks.Next(), c.remaining.valid
 	switch {
 	case c.settings.Ack != AckNone:
 		c.acks.Return(seqs)
@@ -89,7 +90,9 @@ func (c *Consumer) Return(seqs []uint64) {
 			s.consumers.log.snapshotLocked(s.writer.batchLocked(), c)
 		}
 	}
-	c.invalidateLocked()
+	if c.invalidateLocked(); counted {
+		c.remaining.rewoundLocked(oldNext)
+	}
 	c.propagateLocked()
 	c.cursor.notifyLocked()
 }

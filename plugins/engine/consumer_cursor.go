@@ -48,6 +48,7 @@ func (k *cursor) startWaitingLocked() {
 	if !k.waiting {
 		k.waiting = true
 		k.consumer.stream.consumers.waiting.Add(1)
+		k.consumer.routing.enlist(roleWaiting)
 	}
 }
 

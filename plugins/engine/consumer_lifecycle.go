@@ -48,7 +48,8 @@ func (c *Consumer) startLocked() {
 	}
 	c.acks = ackstate.New(c.settings.policy(), first)
 	if c.settings.Start == StartWithLastPerSubject {
-		c.acks.Select(x.LastPerSubject(state.Last, c.filter), state.Last)
+		seqs, _ := x.LastPerSubject(state.Last, c.filter, 0)
+		c.acks.Select(seqs, state.Last)
 	}
 }
 
@@ -172,7 +173,8 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 		s.mu.Unlock()
 		return err
 	}
-	lowest, refilter := c.lowestHeldLocked(), !slices.Equal(settings.Filters, c.settings.Filters)
+	lowest, oldPatterns := c.lowestHeldLocked(), c.settings.patterns()
+	refilter := !slices.Equal(settings.Filters, c.settings.Filters)
 	if c.settings.DeadLetters && !settings.DeadLetters {
 		c.cancelDeadLettersLocked()
 	}
@@ -183,7 +185,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 	c.exhaustOverLimitLocked(c.acks.NumQueued())
 	if refilter {
 		c.refilterLocked()
-		cs.sweepLocked(lowest)
+		cs.sweepLocked(lowest, oldPatterns...)
 	}
 	c.propagateLocked()
 	c.cursor.notifyLocked()
@@ -234,7 +236,7 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	lowest := c.lowestHeldLocked()
 	c.acks.Reset(cmp.Or(seq, c.acks.Floor().Stream+1))
 	c.invalidateLocked()
-	s.consumers.sweepLocked(lowest)
+	s.consumers.sweepLocked(lowest, c.settings.patterns()...)
 	c.propagateLocked()
 	c.cursor.notifyLocked()
 	if err := s.writer.commitAndUnlock(ctx); err != nil {
@@ -253,7 +255,7 @@ func (c *Consumer) Delete(ctx context.Context) error {
 	}
 	lowest := c.lowestHeldLocked()
 	c.closeLocked()
-	s.consumers.sweepLocked(lowest)
+	s.consumers.sweepLocked(lowest, c.settings.patterns()...)
 	if !c.settings.Volatile {
 		s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.ConsumerKey(c.name)))
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
@@ -49,6 +50,7 @@ func (l *liveDelivery) setActiveLocked(active bool) {
 	cs := &l.consumer.stream.consumers
 	if l.active = active; active {
 		cs.live.Add(1)
+		l.consumer.routing.enlist(roleLive)
 		return
 	}
 	cs.live.Add(-1)
@@ -104,9 +106,13 @@ func (l *liveDelivery) dropLocked(n int) {
 	}
 }
 
-// recentLocked reports whether a message may still be in memory: in the tail cache, or in a write batch in flight.
-func (cs *consumerSet) recentLocked(seq uint64) bool {
-	return seq > cs.announced || cs.stream.reader.tail.Reaches(seq)
+// retainFromLocked returns the lowest sequence that may have to be retained when it is removed. Older messages are
+// neither in the tail cache nor in a write batch in flight.
+func (cs *consumerSet) retainFromLocked() uint64 {
+	if cs.live.Load() == 0 {
+		return math.MaxUint64
+	}
+	return min(cs.announced+1, cs.stream.reader.tail.First())
 }
 
 // retainLocked copies a message that is about to be removed for the live consumers that have not delivered it.
@@ -116,17 +122,20 @@ func (cs *consumerSet) retainLocked(m index.Message) {
 		return
 	}
 	var shared *retainedRecord
-	for c := range cs.matchingLocked(s.index.Name(m.Subject)) {
-		if !c.live.active || m.Seq < c.acks.Next() || m.Seq <= c.acks.SelectedTo() {
-			continue
-		}
-		if shared == nil {
-			record, ok := s.reader.cloneRecentLocked(m.Seq)
-			if !ok {
-				return
+	inMemory := true
+	cs.routes.each(s.index, m.Subject, func(r *route) bool {
+		cs.routes.visit(r, roleLive, func(c *Consumer) bool {
+			if inMemory && c.live.active && m.Seq >= c.acks.Next() && m.Seq > c.acks.SelectedTo() {
+				if shared == nil {
+					shared = new(retainedRecord)
+					shared.Record, inMemory = s.reader.cloneRecentLocked(m.Seq)
+				}
+				if inMemory {
+					c.live.retainLocked(shared)
+				}
 			}
-			shared = &retainedRecord{Record: record}
-		}
-		c.live.retainLocked(shared)
-	}
+			return c.live.active
+		})
+		return inMemory
+	})
 }

@@ -46,7 +46,7 @@ func (cs *consumerSet) loadLocked(ctx context.Context) error {
 	for _, c := range cs.byName {
 		c.reconcileLocked()
 	}
-	cs.sweepLocked(s.state.First) // for the messages that only lost volatile consumers held
+	cs.sweepLocked(s.state.First, ">") // for the messages that only lost volatile consumers held
 	return nil
 }
 

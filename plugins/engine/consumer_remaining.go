@@ -2,8 +2,11 @@ package engine
 
 import "github.com/trellismq/trellis/plugins/engine/internal/index"
 
-// maxUnreadUpdates is how many removals a remainingCount follows without being read. Then it is dropped.
-const maxUnreadUpdates = 1 << 14
+// A count that nobody reads is dropped when following removals has cost about as much as computing it did.
+const (
+	minUnreadUpdates = 8
+	stepsPerUpdate   = 32 // see index.Index.Steps
+)
 
 // remainingCount caches the number of matching messages that a consumer has not delivered. Removals and deliveries
 // update it at once; new messages are added when it is read.
@@ -12,25 +15,44 @@ type remainingCount struct {
 	valid    bool
 	count    uint64 // of the messages up to upTo
 	upTo     uint64
-	unread   int // updates by removals since the last read
+	unread   uint64 // updates by removals since the last read
+	cost     uint64 // index steps of the initial count
 }
 
 // getLocked returns the current number.
 func (r *remainingCount) getLocked() uint64 {
 	c, s := r.consumer, r.consumer.stream
-	if !r.valid {
+	initial, steps := !r.valid, s.index.Steps()
+	if initial {
 		r.valid, r.count, r.upTo = true, 0, max(c.acks.Next()-1, c.acks.SelectedTo())
 		for range c.selectedLocked(c.acks.Next()) {
 			r.count++
 		}
+		r.cost = r.count * stepsPerUpdate
 	}
 	if s.state.Last > r.upTo {
 		r.count += s.index.Count(r.upTo+1, c.filter)
 		r.upTo = s.state.Last
 	}
+	if initial {
+		r.cost += s.index.Steps() - steps
+	}
 	r.unread = 0
 	s.consumers.trackLocked(c)
 	return r.count
+}
+
+// rewoundLocked restores a count that was valid before the consumer moved back from the position oldNext.
+func (r *remainingCount) rewoundLocked(oldNext uint64) {
+	r.valid = true
+	if next := r.consumer.acks.Next(); next < oldNext {
+		for m := range r.consumer.matchingLocked(next) {
+			if m.Seq >= oldNext || m.Seq > r.upTo {
+				break
+			}
+			r.count++
+		}
+	}
 }
 
 // removedLocked accounts for a message that is about to leave the stream.
@@ -39,7 +61,7 @@ func (r *remainingCount) removedLocked(m index.Message) {
 		return
 	}
 	r.count--
-	if r.unread++; r.unread > maxUnreadUpdates {
+	if r.unread++; r.unread > minUnreadUpdates+r.cost/stepsPerUpdate {
 		r.valid = false
 	}
 }

@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"iter"
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -9,23 +9,28 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 
 // consumerSet holds the consumers of one stream, and routes the stream's changes to those that they concern.
 type consumerSet struct {
-	stream   *Stream
-	byName   map[string]*Consumer
-	byFilter subject.Tree[[]*Consumer] // consumers without filters are under ">"
-	log      consumerLog
+	stream *Stream
+	byName map[string]*Consumer
+	routes routeTable
+	log    consumerLog
 
 	// The numbers of waiting and of live consumers. They may be read without the stream's lock.
 	waiting, live atomic.Int32
 	announced     uint64 // the waiting consumers were notified of all matching messages up to this sequence
 
-	retaining   consumerGroup // those with retained messages
-	refiltered  consumerGroup // those that may have unacknowledged messages which their filters no longer match
-	trackedFrom uint64        // the removal of a lower sequence concerns no consumer
-	lastHolder  *Consumer     // held the last message that heldLocked asked about
+	retaining  consumerGroup // those with retained messages
+	refiltered consumerGroup // those that may have unacknowledged messages which their filters no longer match
+	lastHolder *Consumer     // held the last message that heldLocked asked about
+
+	// The removal of a sequence below trackedFrom concerns no consumer. The bound is raised from time to time.
+	trackedFrom     uint64
+	trackedRemovals int    // removals at or above the bound since it was raised
+	pass            uint64 // numbers the operations that must visit each consumer only once; see routing.firstVisit
 }
 
 // consumerGroup is a set of consumers. The zero value is empty.
@@ -63,39 +68,22 @@ func (cs *consumerSet) addLocked(c *Consumer) {
 		cs.byName = make(map[string]*Consumer)
 	}
 	cs.byName[c.name] = c
-	for _, pattern := range c.settings.patterns() {
-		others, _ := cs.byFilter.Get(pattern)
-		cs.byFilter.Set(pattern, append(slices.Clip(others), c))
+	cs.routes.add(c)
+	if c.cursor.waiting {
+		c.routing.enlist(roleWaiting)
 	}
+	if c.live.active {
+		c.routing.enlist(roleLive)
+	}
+	cs.trackLocked(c)
 }
 
 // removeLocked undoes addLocked.
 func (cs *consumerSet) removeLocked(c *Consumer) {
 	delete(cs.byName, c.name)
+	cs.routes.remove(c)
 	if cs.lastHolder == c {
 		cs.lastHolder = nil
-	}
-	for _, pattern := range c.settings.patterns() {
-		others, _ := cs.byFilter.Get(pattern)
-		if others = slices.DeleteFunc(slices.Clone(others), func(o *Consumer) bool { return o == c }); len(others) > 0 {
-			cs.byFilter.Set(pattern, others)
-		} else {
-			cs.byFilter.Delete(pattern)
-		}
-	}
-}
-
-// matchingLocked yields the consumers whose filters match a subject, once per matching filter.
-func (cs *consumerSet) matchingLocked(name []byte) iter.Seq[*Consumer] {
-	return func(yield func(*Consumer) bool) {
-		cs.byFilter.Match(subject.View(name), func(all []*Consumer) bool {
-			for _, c := range all {
-				if !yield(c) {
-					return false
-				}
-			}
-			return true
-		})
 	}
 }
 
@@ -119,28 +107,51 @@ func (cs *consumerSet) announce(after, last uint64) {
 		if m.Seq > last || cs.waiting.Load() == 0 {
 			break
 		}
-		for c := range cs.matchingLocked(s.index.Name(m.Subject)) {
-			c.cursor.arrivedLocked(m.Seq)
-		}
+		cs.routes.each(s.index, m.Subject, func(r *route) bool {
+			cs.routes.visit(r, roleWaiting, func(c *Consumer) bool {
+				c.cursor.arrivedLocked(m.Seq)
+				return c.cursor.waiting
+			})
+			return true
+		})
 	}
 	cs.announced = last
 }
 
-// trackLocked makes sure that a consumer learns of the removals that concern it: those of its unacknowledged messages,
-// and of the messages in its remaining count.
-func (cs *consumerSet) trackLocked(c *Consumer) {
-	if c.remaining.valid && c.remaining.count > 0 {
-		cs.trackedFrom = min(cs.trackedFrom, c.acks.Next())
-	}
+// untracked is the tracking bound of a consumer that no removal concerns.
+const untracked = math.MaxUint64
+
+// trackingBoundLocked returns the lowest sequence whose removal concerns the consumer: that of an unacknowledged
+// message, or of one in its remaining count.
+func (c *Consumer) trackingBoundLocked() uint64 {
 	if lowest := c.acks.LowestUnacked(); lowest != 0 {
-		cs.trackedFrom = min(cs.trackedFrom, lowest)
+		return lowest
 	}
+	if c.remaining.valid && c.remaining.count > 0 {
+		return c.acks.Next()
+	}
+	return untracked
+}
+
+// trackLocked makes sure that a consumer learns of the removals that concern it.
+func (cs *consumerSet) trackLocked(c *Consumer) {
+	if bound := c.trackingBoundLocked(); bound < c.routing.trackedFrom {
+		c.routing.track(bound)
+		cs.trackedFrom = min(cs.trackedFrom, bound)
+	}
+}
+
+// retrackLocked is trackLocked for a caller that is raising a bound. It returns the consumer's own.
+func (cs *consumerSet) retrackLocked(c *Consumer) uint64 {
+	cs.trackLocked(c)
+	c.routing.trackedFrom = c.trackingBoundLocked()
+	return c.routing.trackedFrom
 }
 
 // beforeRemovalLocked updates the consumers for a message that is about to be removed although they may still need
 // it. No copy is retained of a message that is to be erased.
 func (cs *consumerSet) beforeRemovalLocked(seq uint64, erase bool) {
-	retain := cs.live.Load() > 0 && !erase && cs.recentLocked(seq)
+	retain := !erase && seq >= cs.retainFromLocked()
 	if !retain && seq < cs.trackedFrom {
 		return
 	}
@@ -148,15 +159,53 @@ func (cs *consumerSet) beforeRemovalLocked(seq uint64, erase bool) {
 	if ok && retain {
 		cs.retainLocked(m)
 	}
-	if !ok || seq < cs.trackedFrom {
-		return
+	if ok && seq >= cs.trackedFrom {
+		cs.updateTrackingLocked(m)
 	}
-	cs.trackedFrom = math.MaxUint64
-	for _, c := range cs.byName {
-		if !c.dropRemovedLocked(seq) {
-			c.remaining.removedLocked(m)
+}
+
+// updateTrackingLocked takes a message out of the unacknowledged messages and remaining counts that have it.
+func (cs *consumerSet) updateTrackingLocked(m index.Message) {
+	cs.pass++
+	cs.dropRefilteredLocked(m)
+	cs.routes.each(cs.stream.index, m.Subject, func(r *route) bool {
+		if m.Seq < r.trackedFrom {
+			return true
 		}
-		cs.trackLocked(c)
+		r.trackedFrom = untracked
+		cs.routes.visit(r, roleTracking, func(c *Consumer) bool {
+			if c.routing.firstVisit(cs.pass) && !c.dropRemovedLocked(m.Seq) {
+				c.remaining.removedLocked(m)
+			}
+			bound := cs.retrackLocked(c)
+			r.trackedFrom = min(r.trackedFrom, bound)
+			return bound != untracked
+		})
+		return true
+	})
+	// Raising the overall bound visits every consumer, so it is done rarely enough to cost O(1) per removal.
+	if cs.trackedRemovals++; cs.trackedRemovals > 4*len(cs.byName) {
+		cs.trackedFrom, cs.trackedRemovals = untracked, 0
+		for _, c := range cs.byName {
+			bound := cs.retrackLocked(c)
+			cs.trackedFrom = min(cs.trackedFrom, bound)
+		}
+		cs.routes.steps += uint64(len(cs.byName))
+	}
+}
+
+// beforeBulkRemovalLocked is beforeRemovalLocked for all messages below end, none of which may need retaining.
+func (cs *consumerSet) beforeBulkRemovalLocked(end uint64) {
+	for _, c := range cs.byName {
+		for d := range c.acks.Unacked {
+			if d.Seq >= end {
+				break
+			}
+			c.dropRemovedLocked(d.Seq)
+		}
+		if c.acks.Next() < end {
+			c.remaining.valid = false
+		}
 	}
 }
 
@@ -179,15 +228,18 @@ func (cs *consumerSet) advanceAllLocked(end uint64) {
 // its next remaining message. Other consumers have merely lost some messages.
 func (cs *consumerSet) advanceCoveredLocked(purged string) {
 	notCovered := func(pattern string) bool { return !subject.SubsetOf(pattern, purged) }
-	for _, c := range cs.byName {
-		if slices.ContainsFunc(c.settings.patterns(), notCovered) {
-			continue
-		}
-		if next := c.nextMatchLocked(); next != 0 {
-			c.advanceLocked(next)
-		} else {
-			c.advanceLocked(cs.stream.state.Last + 1)
-		}
+	var covered []*Consumer
+	cs.pass++
+	cs.routes.eachWithin(purged, func(r *route) {
+		cs.routes.visit(r, roleMember, func(c *Consumer) bool {
+			if c.routing.firstVisit(cs.pass) && !slices.ContainsFunc(c.settings.patterns(), notCovered) {
+				covered = append(covered, c)
+			}
+			return true
+		})
+	})
+	for _, c := range covered {
+		c.advanceLocked(cmp.Or(c.nextMatchLocked(), cs.stream.state.Last+1))
 	}
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
@@ -72,9 +73,9 @@ func (c *ConsumerSettings) policy() ackstate.Policy {
 	return p
 }
 
-// patterns returns the filters, or ">" if there are none.
+// patterns returns the filters, or only ">" if they exclude nothing.
 func (c *ConsumerSettings) patterns() []string {
-	if len(c.Filters) == 0 {
+	if len(c.Filters) == 0 || slices.Contains(c.Filters, ">") {
 		return []string{">"}
 	}
 	return c.Filters

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"sync"
-
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
@@ -31,50 +29,59 @@ type contents struct {
 }
 
 func newContents(s *Stream) contents {
-	c := contents{
+	return contents{
 		state: State{First: 1}, index: index.New(), duplicates: dedup.NewWindow(s.id), deadlines: ttl.New(),
 		sourceOffsets: make(sourceOffsets), checkpoints: checkpointer{stream: s},
 	}
-	c.index.Background = func(task func(sync.Locker)) { s.engine.tasks.Go(func() { task(&s.mu) }) }
-	return c
 }
 
 // addMessage adds a record to the index and the state. It returns the ID and the previous sequence of its subject.
 func (c *contents) addMessage(r *storage.Record, size index.Size) (id index.SubjectID, previous uint64) {
 	id, previous = c.index.Add(r.Seq, r.Subject, size)
-	c.countMessage(r.Seq, size)
-	c.state.LastTime = r.Time
+	if c.state.Messages == 0 {
+		c.state.First = r.Seq
+	}
+	c.state.Last, c.state.LastTime = r.Seq, r.Time
+	c.updateTotals()
 	c.checkpoints.log.Appended(size.Bytes())
 	return id, previous
 }
 
-// countMessage updates the state for the newest message of the index.
-func (c *contents) countMessage(seq uint64, size index.Size) {
-	if c.state.Messages == 0 {
-		c.state.First = seq
+// updateTotals copies the index's totals to the state.
+func (c *contents) updateTotals() {
+	t, set := c.index.Totals(), &c.settings
+	c.state.Messages, c.state.Subjects = t.Messages, uint64(c.index.NumSubjects())
+	c.state.Bytes = t.Bytes + t.Messages*uint64(set.Overhead) + t.Headers*uint64(set.HeaderOverhead)
+}
+
+// updateAfterRemoval updates the state after messages have left the index.
+func (c *contents) updateAfterRemoval() {
+	if c.updateTotals(); c.state.Messages == 0 {
+		c.state.First = c.state.Last + 1
+	} else {
+		c.state.First = c.index.Next(0, nil)
 	}
-	c.state.Messages++
-	c.state.Bytes += uint64(c.settings.charge(size))
-	c.state.Last, c.state.Subjects = seq, uint64(c.index.NumSubjects())
 }
 
 // removeMessage removes a message from the index and the state, and reports whether it existed.
 func (c *contents) removeMessage(seq uint64) bool {
-	m, ok := c.index.Remove(seq)
-	if !ok {
-		return false
+	_, ok := c.index.Remove(seq)
+	if ok {
+		c.deadlines.Removed(seq)
+		c.updateAfterRemoval()
 	}
-	c.deadlines.Removed(seq)
-	c.state.Messages--
-	c.state.Bytes -= uint64(c.settings.charge(m.Size))
-	c.state.Subjects = uint64(c.index.NumSubjects())
-	switch {
-	case c.state.Messages == 0:
-		c.state.First = c.state.Last + 1
-	case seq == c.state.First:
-		c.state.First = c.index.Next(seq+1, nil)
+	return ok
+}
+
+// removeBefore removes all messages below end from the index and the state. The next write batch truncates the message
+// log, because the first sequence has changed.
+func (c *contents) removeBefore(end uint64) {
+	c.index.RemoveBefore(end)
+	if c.updateAfterRemoval(); c.state.Messages == 0 {
+		c.deadlines = ttl.New()
+	} else {
+		c.deadlines.RemovedBefore(end)
 	}
-	return true
 }
 
 // skipSequence advances the last sequence and its time, in Unix nanoseconds, without storing a message.

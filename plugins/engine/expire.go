@@ -87,7 +87,7 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	s.mu.Lock()
 	x.agedTo = end
 	s.mu.Unlock()
-	oldest, ok, err := s.reader.timeFrom(ctx, end, 0)
+	oldest, ok, err := s.reader.timeFrom(ctx, end, 0, new(storage.Frame))
 	if !ok {
 		return 0, err
 	}

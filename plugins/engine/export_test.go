@@ -53,5 +53,18 @@ func (s *Stream) Messages(visit func(seq uint64, subject []byte)) {
 	}
 }
 
+// Steps returns the number of index entries and consumers that the stream has visited. It first waits for the
+// notifications of all earlier batches.
+func (s *Stream) Steps() uint64 {
+	for range 2 { // the callbacks of a batch run before its notifications, but after those of the previous one
+		done := make(chan struct{})
+		s.writer.afterPending(func() { close(done) })
+		<-done
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.index.Steps() + s.consumers.routes.steps
+}
+
 // CachedValueBytes returns the size of the value caches of all streams.
 func (e *Engine) CachedValueBytes() int64 { return e.valueBudget.Used() }

@@ -324,7 +324,7 @@ func (h *history) must(err error) {
 
 var (
 	subjects = []string{"a.1", "a.2", "b.1", "b.2", "c"}
-	filters  = [][]string{nil, nil, {"a.*"}, {"a.1", "b.1"}, {"*.1", "c"}, {"b.>"}, {"a.2"}}
+	filters  = [][]string{nil, nil, {"a.*"}, {"a.1", "b.1"}, {"*.1", "c"}, {"b.>"}, {"a.2"}, {"a.*", "*.1"}}
 )
 
 func (h *history) consumerSettings() engine.ConsumerSettings {

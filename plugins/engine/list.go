@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -54,18 +56,15 @@ func (s *Stream) Gaps(visit func(storage.Range) bool) {
 	for next, more := uint64(0), true; more; {
 		gaps = gaps[:0]
 		s.mu.Lock()
-		next = max(next, s.state.First)
-		for m := range s.index.Messages(next, nil) {
-			if m.Seq > next {
-				gaps = append(gaps, storage.Range{First: next, Last: m.Seq - 1})
-			}
-			if next = m.Seq + 1; len(gaps) == listChunk {
+		for next = max(next, s.state.First); len(gaps) < listChunk; {
+			first := s.index.NextGap(next)
+			if first > s.state.Last {
 				break
 			}
+			next = cmp.Or(s.index.Next(first, nil), s.state.Last+1)
+			gaps = append(gaps, storage.Range{First: first, Last: next - 1})
 		}
-		if more = len(gaps) == listChunk; !more && next <= s.state.Last {
-			gaps = append(gaps, storage.Range{First: next, Last: s.state.Last})
-		}
+		more = len(gaps) == listChunk
 		s.mu.Unlock()
 		for _, gap := range gaps {
 			if !visit(gap) {

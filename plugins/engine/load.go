@@ -129,12 +129,10 @@ func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState
 		return 0, err
 	}
 	l.checkpoints.phase = checkpointsActive
-	for m := range l.index.Messages(0, nil) {
-		l.countMessage(m.Seq, m.Size)
-	}
-	if l.state.Messages == 0 {
+	if l.updateTotals(); l.state.Messages == 0 {
 		return l.checkpoints.log.Covered() + 1, nil
 	}
+	l.state.First, l.state.Last = l.index.Next(0, nil), l.index.Previous(storage.MaxSequence, nil)
 	return l.state.Last, nil
 }
 
@@ -180,10 +178,7 @@ func (l *loader) readMetadata(ctx context.Context) error {
 // matches compares the index with the totals of the message log. A checkpoint lists every message that existed when
 // it was written, so a removal that it has missed shows in the totals.
 func (l *loader) matches(messages *storage.LogState) bool {
-	bytes := uint64(0)
-	for m := range l.index.Messages(0, nil) {
-		bytes += uint64(m.Size.Bytes())
-	}
+	bytes := l.index.Totals().Bytes
 	return l.state.Messages == messages.Count && (bytes == messages.Bytes || len(messages.Damage) > 0) &&
 		(messages.Count == 0 || l.state.First == messages.First) && l.state.Last >= l.checkpoints.log.Covered()
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -51,7 +52,7 @@ const maxPageMessages = 1 << 12
 var literalLastLookup = fastpath.Enabled("literal-last-lookup")
 
 // find returns the sequences of the page that a lookup selects. last is the stream's last sequence.
-func (q *Lookup) find(x *index.Index, last uint64) (seqs []uint64, result LookupResult, err error) {
+func (q *Lookup) find(x *index.Index, last uint64, pager *latestPager) (seqs []uint64, result LookupResult, err error) {
 	if q.Select == Exactly {
 		if x.Contains(q.Seq) {
 			seqs = []uint64{q.Seq}
@@ -69,7 +70,7 @@ func (q *Lookup) find(x *index.Index, last uint64) (seqs []uint64, result Lookup
 	case Latest:
 		seqs = nonZero(x.Previous(last, f))
 	case LatestOfEach:
-		return q.findLatestOfEach(x, f, last)
+		return pager.find(q, x, f, last)
 	}
 	return seqs, result, nil
 }
@@ -101,15 +102,44 @@ func (q *Lookup) findFrom(x *index.Index, f *index.Filter) (seqs []uint64, resul
 	return seqs, result
 }
 
-func (q *Lookup) findLatestOfEach(x *index.Index, f *index.Filter, last uint64) ([]uint64, LookupResult, error) {
+// latestPager serves LatestOfEach lookups. It keeps the full result while a client pages through it, since computing
+// that for every page would take quadratic time.
+type latestPager struct {
+	key  latestKey
+	seqs []uint64 // nil: nothing is kept
+	used bool     // since the last call of age
+}
+
+// latestKey identifies a result. Any change of the index changes the last sequence or the number of messages.
+type latestKey struct {
+	index                *index.Index
+	last, messages, upTo uint64
+	filters              string
+}
+
+// age drops a result that was not used since the last call. It reports whether one is still kept.
+func (p *latestPager) age() bool {
+	if !p.used {
+		*p = latestPager{}
+	}
+	p.used = false
+	return p.seqs != nil
+}
+
+func (p *latestPager) find(q *Lookup, x *index.Index, f *index.Filter, last uint64) ([]uint64, LookupResult, error) {
 	result := LookupResult{UpTo: last}
 	if q.UpTo != 0 {
 		result.UpTo = min(last, q.UpTo)
 	}
-	seqs := x.LastPerSubject(result.UpTo, f)
-	if q.Subjects > 0 && len(seqs) > q.Subjects {
+	key := latestKey{x, last, x.Len(), result.UpTo, fmt.Sprintf("%q", q.Filters)}
+	all, ok := p.seqs, q.Subjects <= 0 || len(p.seqs) <= q.Subjects
+	if p.seqs == nil || p.key != key {
+		all, ok = x.LastPerSubject(result.UpTo, f, q.Subjects)
+	}
+	if !ok {
 		return nil, result, ErrTooMany
 	}
+	seqs := all
 	result.Subjects = len(seqs)
 	first, _ := slices.BinarySearch(seqs, q.Seq)
 	seqs = seqs[first:]
@@ -118,6 +148,8 @@ func (q *Lookup) findLatestOfEach(x *index.Index, f *index.Filter, last uint64) 
 		m, _ := x.Get(seqs[n])
 		bytes += m.Size.Bytes()
 	}
-	result.Left = uint64(len(seqs) - n)
+	if result.Left = uint64(len(seqs) - n); result.Left > 0 {
+		*p = latestPager{key, all, true}
+	}
 	return seqs[:n], result, nil
 }

@@ -16,7 +16,7 @@ func TestLatestOfOneSubjectMakesNoFilter(t *testing.T) {
 	}
 	q := Lookup{Select: Latest, Filters: []string{"key.9998"}}
 	allocated := testing.AllocsPerRun(100, func() {
-		if seqs, _, err := q.find(x, 2*subjects); err != nil || len(seqs) != 1 || seqs[0] != 2*subjects-1 {
+		if seqs, _, err := q.find(x, 2*subjects, nil); err != nil || len(seqs) != 1 || seqs[0] != 2*subjects-1 {
 			t.Fatal(seqs, err)
 		}
 	})
@@ -24,7 +24,7 @@ func TestLatestOfOneSubjectMakesNoFilter(t *testing.T) {
 		t.Errorf("%v allocations", allocated)
 	}
 	q.Filters[0] = "key.none"
-	if seqs, _, err := q.find(x, 2*subjects); err != nil || len(seqs) != 0 {
+	if seqs, _, err := q.find(x, 2*subjects, nil); err != nil || len(seqs) != 0 {
 		t.Error(seqs, err)
 	}
 }

@@ -23,7 +23,10 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 	}
 	for {
 		s.mu.Lock()
-		seqs, result, err := q.find(s.index, s.state.Last)
+		seqs, result, err := q.find(s.index, s.state.Last, &r.pager)
+		if r.pager.seqs != nil {
+			s.writer.flushLaterLocked() // ages the pager
+		}
 		visible, values := r.watchVisibleLocked(seqs), r.valuesLocked(q, seqs)
 		s.mu.Unlock()
 		if err == nil && q.Now && !visible.Committed() {
@@ -65,7 +68,7 @@ func (s *Stream) FirstTime(ctx context.Context) (time.Time, error) {
 	if state.Messages == 0 {
 		return time.Time{}, nil
 	}
-	first, ok, err := s.reader.timeFrom(ctx, state.First, 0)
+	first, ok, err := s.reader.timeFrom(ctx, state.First, 0, new(storage.Frame))
 	if err != nil {
 		return time.Time{}, fmt.Errorf("reading the first message of stream %q: %w", s.name.Stream, err)
 	}
@@ -79,8 +82,9 @@ func (s *Stream) FirstTime(ctx context.Context) (time.Time, error) {
 type reader struct {
 	stream   *Stream
 	tail     cache.Tail    // filled only while consumers are listening
-	tailGrew bool          // since the last ageTailLocked
+	tailGrew bool          // since the last ageLocked
 	values   *cache.Values // nil until needed
+	pager    latestPager
 }
 
 // read reads the messages seqs from the store, as many as fit one page. Some may have been removed.
@@ -168,9 +172,10 @@ func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
 	s.mu.Lock()
 	low, high := s.state.First, s.state.Last+1
 	s.mu.Unlock()
+	var f storage.Frame
 	for low < high {
 		middle := low + (high-low)/2
-		probe, ok, err := r.timeFrom(ctx, middle, high-1)
+		probe, ok, err := r.timeFrom(ctx, middle, high-1, &f)
 		if err != nil {
 			return 0, fmt.Errorf("searching for the first message since %v: %w", t, err)
 		}
@@ -184,10 +189,9 @@ func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
 }
 
 // timeFrom reads the sequence and time of the first stored message in [from, to]. A to of 0 means no bound.
-func (r *reader) timeFrom(ctx context.Context, from, to uint64) (record storage.Record, ok bool, err error) {
-	var f storage.Frame
+func (r *reader) timeFrom(ctx context.Context, from, to uint64, f *storage.Frame) (storage.Record, bool, error) {
 	q := storage.Query{Log: r.stream.id.Log(layout.Messages), From: from, To: to, MaxRecords: 1}
-	if err := r.stream.store.Read(ctx, &q, &f); err != nil || len(f.Records) == 0 {
+	if err := r.stream.store.Read(ctx, &q, f); err != nil || len(f.Records) == 0 {
 		return storage.Record{}, false, err
 	}
 	return f.Records[0], true, nil
@@ -218,14 +222,16 @@ func (r *reader) extendTail(group commitGroup) {
 	s.writer.flushLaterLocked()
 }
 
-// ageTailLocked clears the tail cache, unless live consumers may not have had time to read its end.
-func (r *reader) ageTailLocked() {
-	if r.tailGrew && r.stream.consumers.live.Load() > 0 {
-		r.stream.writer.flushLaterLocked()
-	} else {
+// ageLocked drops what the pager and the tail cache no longer need. The tail stays if live consumers may not have had
+// time to read its end.
+func (r *reader) ageLocked() {
+	keepTail := r.tailGrew && r.stream.consumers.live.Load() > 0
+	if r.tailGrew = false; !keepTail {
 		r.tail.Clear()
 	}
-	r.tailGrew = false
+	if r.pager.age() || keepTail {
+		r.stream.writer.flushLaterLocked()
+	}
 }
 
 // cloneRecentLocked copies a message from the tail cache or from a write batch in flight. It returns false if only the

@@ -64,23 +64,52 @@ func (s *Stream) purgeLocked(p Purge) {
 	if p.Before != 0 {
 		end = min(end, p.Before)
 	}
-	for ; p.Keep > 0 && end > 0; p.Keep-- {
-		end = s.index.Previous(end-1, f)
-	}
-	skipsAhead := f == nil && p.Before > s.state.Last+1
-	if skipsAhead {
-		s.consumers.advanceAllLocked(p.Before)
-	} else if f == nil {
-		s.consumers.advanceAllLocked(end)
-	}
-	for seq := s.index.Next(s.state.First, f); seq != 0 && seq < end; seq = s.index.Next(seq+1, f) {
-		s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+	if p.Keep > 0 {
+		end = s.index.NthBefore(end, p.Keep, f)
 	}
 	if f != nil {
+		eachInChunks(s.index, s.state.First, end, f, nil, func(seq uint64) {
+			s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+		})
 		s.consumers.advanceCoveredLocked(p.Filter)
+		return
 	}
+	skipsAhead := p.Before > s.state.Last+1
 	if skipsAhead {
+		s.consumers.advanceAllLocked(p.Before)
+	} else {
+		s.consumers.advanceAllLocked(end)
+	}
+	if s.removeBefore(end); skipsAhead {
 		s.state.First, s.state.Last = p.Before, p.Before-1
+	}
+}
+
+// removalChunk is the number of messages that eachInChunks collects at a time.
+const removalChunk = 1 << 12
+
+// eachInChunks calls remove for each sequence in [from, end) that matches a filter and, unless it is nil, choose. It
+// collects them a chunk at a time, because the index must not change during a query.
+func eachInChunks(
+	x *index.Index, from, end uint64, f *index.Filter, choose func(index.Message) bool, remove func(seq uint64),
+) {
+	var seqs []uint64
+	for more := from < end; more; {
+		seqs, more = seqs[:0], false
+		for m := range x.Messages(from, f) {
+			if m.Seq >= end {
+				break
+			}
+			if from, more = m.Seq, len(seqs) == removalChunk; more {
+				break
+			}
+			if choose == nil || choose(m) {
+				seqs = append(seqs, m.Seq)
+			}
+		}
+		for _, seq := range seqs {
+			remove(seq)
+		}
 	}
 }
 
@@ -95,18 +124,34 @@ func (s *Stream) removeLocked(wb *writeBatch, seq uint64) {
 // rollUpLocked removes the messages that the message seq, on the subject id, replaces. A published subject with
 // wildcards stands for all subjects that match it; that is how clients purge many keys of a bucket at once.
 func (s *Stream) rollUpLocked(wb *writeBatch, r Rollup, seq uint64, id index.SubjectID) {
-	var f *index.Filter
-	if r == RollupOfSubject {
-		name := s.index.Name(id)
-		if !subject.HasWildcard(name) {
-			s.trimSubjectLocked(wb, id, 1)
-			return
-		}
-		f = s.index.NewFilter(string(name))
-		defer f.Release()
+	if r == RollupOfAll {
+		s.truncateLocked(wb, seq)
+		return
 	}
-	for old := s.index.Next(s.state.First, f); old != 0 && old < seq; old = s.index.Next(old+1, f) {
-		s.removeLocked(wb, old)
+	name := s.index.Name(id)
+	if !subject.HasWildcard(name) {
+		s.trimSubjectLocked(wb, id, 1)
+		return
+	}
+	f := s.index.NewFilter(string(name))
+	defer f.Release()
+	eachInChunks(s.index, s.state.First, seq, f, nil, func(old uint64) { s.removeLocked(wb, old) })
+}
+
+// minBulkRemoval is the number of messages, beyond the number of consumers, from which truncateLocked works in bulk.
+const minBulkRemoval = 16
+
+// truncateLocked has the effect of removeLocked for each message below end. If they are many, it visits each consumer
+// once and removes them in bulk, except for those that live consumers may have to retain.
+func (s *Stream) truncateLocked(wb *writeBatch, end uint64) {
+	cs := &s.consumers
+	bulkEnd := min(end, cs.retainFromLocked())
+	if s.index.Len()-s.index.Count(bulkEnd, nil) >= uint64(minBulkRemoval+len(cs.byName)) {
+		cs.beforeBulkRemovalLocked(bulkEnd)
+		s.removeBefore(bulkEnd)
+	}
+	for s.state.Messages > 0 && s.state.First < end {
+		s.removeLocked(wb, s.state.First)
 	}
 }
 
@@ -123,6 +168,9 @@ func (s *Stream) enforceLimitsLocked(wb *writeBatch) {
 	set, state := &s.settings, &s.state
 	if set.DiscardNew || s.sealedLocked() {
 		return
+	}
+	if limit := uint64(set.MaxMessages); set.MaxMessages > 0 && state.Messages > limit+minBulkRemoval {
+		s.truncateLocked(wb, s.index.NthBefore(state.Last+1, limit, nil)) // the limit was lowered
 	}
 	for state.Messages > 0 && (set.MaxMessages > 0 && state.Messages > uint64(set.MaxMessages) ||
 		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes)) {

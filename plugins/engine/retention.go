@@ -38,23 +38,20 @@ func (cs *consumerSet) heldLocked(m index.Message) bool {
 	if c := cs.lastHolder; c != nil && c.filter.Matches(m.Subject) && c.holdsLocked(m) {
 		return true
 	}
-	for c := range cs.matchingLocked(cs.stream.index.Name(m.Subject)) {
-		if c.filter.Matches(m.Subject) && c.holdsLocked(m) {
-			cs.lastHolder = c
-			return true
+	holds := func(c *Consumer) bool { return c.holdsLocked(m) }
+	return !cs.routes.each(cs.stream.index, m.Subject, func(r *route) bool {
+		holder := cs.routes.find(r, holds)
+		if holder != nil {
+			cs.lastHolder = holder
 		}
-	}
-	return false
+		return holder == nil
+	})
 }
 
 // interestedLocked reports whether any consumer would hold a message that is about to be stored.
 func (cs *consumerSet) interestedLocked(subject []byte, seq uint64) bool {
-	for c := range cs.matchingLocked(subject) {
-		if c.acks.Next() <= seq {
-			return true
-		}
-	}
-	return false
+	wants := func(c *Consumer) bool { return c.acks.Next() <= seq }
+	return !cs.routes.eachByName(subject, func(r *route) bool { return cs.routes.find(r, wants) == nil })
 }
 
 // releaseLocked removes a message that a consumer has finished with, unless another consumer holds it.
@@ -84,31 +81,43 @@ func (cs *consumerSet) dropRefilteredLocked(m index.Message) {
 	}
 }
 
-// sweepChunk is the number of messages that a sweep collects before it removes them.
-const sweepChunk = 1 << 12
-
-// sweepLocked removes the messages from a sequence on that no consumer holds, after one has lost interest. It does
-// nothing on a work queue, where messages wait for a future consumer.
-func (cs *consumerSet) sweepLocked(from uint64) {
+// sweepLocked removes the messages that no consumer holds, after one has lost interest. It considers those from a
+// sequence on that match some patterns. It does nothing on a work queue, where messages wait for a future consumer.
+func (cs *consumerSet) sweepLocked(from uint64, patterns ...string) {
 	s := cs.stream
 	if s.settings.Retention != Interest || s.sealedLocked() {
 		return
 	}
-	var unheld []uint64
-	for more := true; more; {
-		unheld, more = unheld[:0], false
-		for m := range s.index.Messages(from, nil) {
-			if from, more = m.Seq, len(unheld) == sweepChunk; more {
-				break
-			}
-			if !cs.heldLocked(m) {
-				unheld = append(unheld, m.Seq)
-			}
-		}
-		for _, seq := range unheld {
-			s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
-		}
+	f := s.index.NewFilter(patterns...)
+	defer f.Release()
+	if from = s.index.Next(from, f); from == 0 {
+		return
 	}
+	end := from
+	for _, pattern := range patterns {
+		end = max(end, cs.heldFromLocked(pattern, from))
+	}
+	if len(cs.byName) == 0 && f == nil && from == s.state.First {
+		s.truncateLocked(s.writer.batchLocked(), end)
+		return
+	}
+	eachInChunks(s.index, from, end, f, func(m index.Message) bool { return !cs.heldLocked(m) }, func(seq uint64) {
+		s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+	})
+}
+
+// heldFromLocked returns a sequence from which on some consumer holds every message that matches a pattern. It stops
+// searching once that sequence is at or below enough.
+func (cs *consumerSet) heldFromLocked(pattern string, enough uint64) uint64 {
+	from := cs.stream.state.Last + 1
+	cs.routes.eachCovering(pattern, func(r *route) bool {
+		holder := cs.routes.find(r, func(c *Consumer) bool {
+			from = min(from, max(c.acks.Next(), c.acks.SelectedTo()+1))
+			return from <= enough
+		})
+		return holder == nil
+	})
+	return from
 }
 
 // retentionChangedLocked applies a new retention policy of the stream.
@@ -116,5 +125,5 @@ func (cs *consumerSet) retentionChangedLocked() {
 	for _, c := range cs.byName {
 		c.connectLocked()
 	}
-	cs.sweepLocked(cs.stream.state.First)
+	cs.sweepLocked(cs.stream.state.First, ">")
 }

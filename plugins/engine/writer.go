@@ -207,7 +207,7 @@ func (w *writer) close(ctx context.Context) error {
 const flushDelay = 100 * time.Millisecond
 
 // flushLaterLocked submits the changes after flushDelay, unless another batch carries them first. The same timer ages
-// the tail cache.
+// the reader's caches.
 func (w *writer) flushLaterLocked() {
 	if e := w.stream.engine; !w.flushTimer.Armed() {
 		e.wheel.Arm(&w.flushTimer, flushDelay, func(time.Time) { e.tasks.Go(w.flushLazily) })
@@ -217,7 +217,7 @@ func (w *writer) flushLaterLocked() {
 func (w *writer) flushLazily() {
 	w.stream.mu.Lock()
 	defer w.stream.mu.Unlock()
-	w.stream.reader.ageTailLocked()
+	w.stream.reader.ageLocked()
 	if w.dirtyLocked() {
 		w.batchLocked().lazy = true
 		w.submitLocked()

@@ -83,6 +83,7 @@ func (m *machine) sortAwaiting() {
 type delayHeap struct {
 	table *table
 	items []delayItem
+	max   int64 // highest due time; 0 if it is unknown
 }
 
 type delayItem struct {
@@ -90,9 +91,17 @@ type delayItem struct {
 	slot slot
 }
 
-func (h *delayHeap) add(s slot, due int64) { heap.Push(h, delayItem{due, s}) }
+func (h *delayHeap) add(s slot, due int64) {
+	if h.max != 0 {
+		h.max = max(h.max, due)
+	}
+	heap.Push(h, delayItem{due, s})
+}
 
 func (h *delayHeap) remove(s slot) {
+	if h.due(s) == h.max {
+		h.max = 0
+	}
 	heap.Remove(h, int(h.table.at(s).prev))
 	h.table.at(s).prev = 0
 }
@@ -100,11 +109,13 @@ func (h *delayHeap) remove(s slot) {
 func (h *delayHeap) due(s slot) int64 { return h.items[h.table.at(s).prev].due }
 
 // latest returns the highest due time, or 0.
-func (h *delayHeap) latest() (due int64) {
-	for _, item := range h.items {
-		due = max(due, item.due)
+func (h *delayHeap) latest() int64 {
+	if h.max == 0 {
+		for _, item := range h.items {
+			h.max = max(h.max, item.due)
+		}
 	}
-	return due
+	return h.max
 }
 
 // Len implements heap.Interface.

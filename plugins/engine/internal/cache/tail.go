@@ -2,6 +2,7 @@ package cache
 
 import (
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -75,15 +76,20 @@ func (t *Tail) Clear() {
 	*t = Tail{Budget: t.Budget}
 }
 
-// Reaches reports whether the tail starts at or before seq.
-func (t *Tail) Reaches(seq uint64) bool { return len(t.records) > 0 && t.records[0].Seq <= seq }
+// First returns the lowest sequence in the tail, or math.MaxUint64 if it is empty.
+func (t *Tail) First() uint64 {
+	if len(t.records) == 0 {
+		return math.MaxUint64
+	}
+	return t.records[0].Seq
+}
 
 // Find returns the record with a sequence, or nil.
 func (t *Tail) Find(seq uint64) *storage.Record { return Find(t.records, seq) }
 
 // Covers reports whether seqs is sorted and lies within the tail.
 func (t *Tail) Covers(seqs []uint64) bool {
-	return t.Reaches(seqs[0]) && seqs[len(seqs)-1] <= t.last && slices.IsSorted(seqs)
+	return t.First() <= seqs[0] && seqs[len(seqs)-1] <= t.last && slices.IsSorted(seqs)
 }
 
 // Read fills f with the records of seqs, which the tail must cover.

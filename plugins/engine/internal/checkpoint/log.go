@@ -224,6 +224,7 @@ func (e *encoder) name(id index.SubjectID) {
 func (e *encoder) compact() location {
 	x := e.stream.Index
 	live := bytesPerMessage*x.Len() + uint64(bytesPerName*x.NumSubjects()+x.NameBytes())
+	e.pages = e.pages[:min(len(e.pages), (int(x.MaxSubjectID())+pageSubjects-1)/pageSubjects)] // a purge resets the IDs
 	limit := max(e.tuning.MinLogBytes, maxAmplification*live)
 	for e.written-e.start.offset > limit && len(e.buf) < recordBytes {
 		obsolete := 0

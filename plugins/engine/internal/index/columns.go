@@ -87,17 +87,28 @@ func (c *columns) cell(row int) cell { return cell{c.subject(row), c.back(row), 
 
 func (c *columns) setBack(row int, back uint32) { c.set(row, cell{c.subject(row), back, c.size(row)}) }
 
-// seek returns the first row from row on that matches a filter, or len.
-func (c *columns) seek(row int, f *Filter) int {
-	for ; row < len(c.high); row++ {
-		if f.Matches(c.subject(row)) {
-			return row
+// seek returns the first of the rows [row, end) that matches a filter, or end.
+func (c *columns) seek(row, end int, f *Filter) int {
+	if members := &f.members; f.resolved && row >= len(c.high) && (members.dense || members.len() == 1) {
+		// The usual cases get loops of their own, which take under a nanosecond per row.
+		low := c.low[row:end]
+		if members.dense {
+			for i, set := 0, bitset(members.data); i < len(low); i++ {
+				if set.has(SubjectID(low[i] & low24)) {
+					return row + i
+				}
+			}
+		} else {
+			for i, only := 0, uint64(members.data[0]); i < len(low); i++ {
+				if low[i]&low24 == only {
+					return row + i
+				}
+			}
 		}
+		return end
 	}
-	for i, low := range c.low[row:] {
-		if f.Matches(SubjectID(low) & low24) {
-			return row + i
-		}
+	for row < end && !f.Matches(c.subject(row)) {
+		row++
 	}
-	return len(c.low)
+	return row
 }

@@ -1,4 +1,19 @@
 // Package index is the in-memory index of one stream: the subject and size of every message, and the messages of
 // every subject. It holds no payloads and does no I/O. An [Index] is not safe for concurrent use, not even for
 // queries; the stream's lock guards it.
+//
+// The cost of a query follows the size of its answer, or the number of subjects that it names, and not the size of the
+// stream. Four structures make that possible:
+//
+//   - The rows list the messages by sequence, in blocks whose sizes are summed in a Fenwick tree. They give the rank of
+//     any sequence.
+//   - Each row links to the previous message of its subject. For a subject with many messages, a run list samples this
+//     chain, which gives the next message and the number of messages after any sequence.
+//   - The subject table maps names to small IDs.
+//   - The term index maps each token, at its position, to the subjects that have it. A wildcard pattern is the
+//     intersection of its literal tokens, wherever its wildcards are.
+//
+// A filtered query can either scan the rows, which is fast when matches are frequent, or ask each matching subject,
+// which is fast when there are few. It scans until that has cost as much as asking would, and then switches, so it
+// takes at most about twice as long as the better of the two.
 package index

@@ -1,126 +1,224 @@
 package index
 
 import (
-	"iter"
-	"math/bits"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 )
 
 // Filter is the set of subjects that match any of some patterns. It stays current while subjects come and go. The nil
 // Filter matches every subject.
+//
+// Creating a filter costs nothing. It matches by name until a query finds it worthwhile to resolve it into a set of
+// subject IDs, which the index then maintains. Filters with the same patterns are shared.
 type Filter struct {
 	index    *Index
+	key      string // in Index.filters
+	refs     int
 	patterns []string
-	members  bitset
-	count    int // of members
+
+	resolved bool
+	members  idSet // valid if resolved
+
+	// The plan of an unresolved filter. It is out of date when a subject has been added since.
+	plannedAt  uint64 // Index.subjectsAdded plus 1; 0: never
+	estimate   int    // upper bound of the number of matching subjects
+	matchesAll bool
 }
 
-// NewFilter returns the filter for some patterns, or nil if they exclude nothing. The caller must release it.
+// A filter is resolved by its first query if it has at most so many subjects, or more than so many patterns.
+const (
+	maxEagerSubjects = 256
+	maxLazyPatterns  = 8
+)
+
+// NewFilter returns the filter for some patterns, or nil if they exclude nothing. It keeps no reference to them. The
+// caller must release the filter.
 func (x *Index) NewFilter(patterns ...string) *Filter {
 	if len(patterns) == 0 || slices.Contains(patterns, ">") {
 		return nil
 	}
-	f := &Filter{index: x, patterns: patterns}
-	x.filters[f] = struct{}{}
+	key := make([]byte, 0, 128)
 	for _, p := range patterns {
-		switch prefix := literalPrefix(p); {
-		case len(prefix) == len(p):
-			if id := x.subjects.find([]byte(p)); id != NoSubject {
-				f.add(id)
-			}
-		case prefix != "" && x.ordered():
-			x.subjects.withPrefix([]byte(prefix), func(id SubjectID) { f.consider(id, x.subjects.name(id)) })
-		default: // this scan covers the other patterns too
-			for id := range x.subjects.all {
-				f.consider(id, x.subjects.name(id))
-			}
-			return f
-		}
+		key = varint.AppendPrefixed(key, p)
 	}
+	f := x.filters[string(key)]
+	if f == nil {
+		f = &Filter{index: x, key: string(key)}
+		for _, p := range patterns {
+			if p, ok := normalize(p); ok {
+				f.patterns = append(f.patterns, strings.Clone(p))
+			}
+		}
+		if x.filters == nil {
+			x.filters = make(map[string]*Filter)
+		}
+		x.filters[f.key] = f
+	}
+	f.refs++
 	return f
 }
 
-// literalPrefix returns the part of a pattern before its first wildcard.
-func literalPrefix(pattern string) string {
-	for at := 0; at < len(pattern); {
-		token, _, _ := strings.Cut(pattern[at:], ".")
-		if token == "*" || token == ">" {
-			return pattern[:at]
+// normalize turns a pattern that may come from a message into a literal subject or a valid subscription. It returns
+// false if the pattern can match nothing.
+func normalize(pattern string) (string, bool) {
+	if !subject.HasWildcard(pattern) {
+		return pattern, true
+	}
+	end := 0
+	for token := range strings.SplitSeq(pattern, ".") {
+		if end += len(token) + 1; token == "" {
+			return "", false
+		} else if token == ">" {
+			break
 		}
-		at += len(token) + 1
 	}
-	return pattern
+	return pattern[:end-1], true
 }
 
-// ordered reports whether prefix queries are available. If not, it starts building the order when that pays.
-func (x *Index) ordered() bool {
-	s := x.subjects
-	if s.order == nil && s.sorting == nil && s.count >= minOrdered && x.Background != nil {
-		s.sorting = new(sorting)
-		x.Background(s.buildOrder)
-	}
-	return s.order != nil
-}
-
-// Release ends the use of a filter.
+// Release ends one use of a filter.
 func (f *Filter) Release() {
-	if f != nil {
-		delete(f.index.filters, f)
+	if f == nil {
+		return
+	}
+	if f.refs--; f.refs > 0 {
+		return
+	}
+	x := f.index
+	if delete(x.filters, f.key); !f.resolved {
+		return
+	}
+	for _, p := range f.patterns {
+		all, _ := x.resolved.Get(p)
+		if all = slices.DeleteFunc(all, func(other *Filter) bool { return other == f }); len(all) > 0 {
+			x.resolved.Set(p, all)
+		} else {
+			x.resolved.Delete(p)
+		}
 	}
 }
 
 // Matches reports whether a subject is in the filter. NoSubject never is.
 func (f *Filter) Matches(id SubjectID) bool {
+	switch {
+	case id == NoSubject:
+		return false
+	case f == nil:
+		return true
+	case f.resolved:
+		return f.members.has(id)
+	}
+	return f.index.matchesName(id, f.patterns)
+}
+
+// matchesName reports whether a subject matches any of some patterns.
+func (x *Index) matchesName(id SubjectID, patterns []string) bool {
+	x.rows.steps++
+	x.scratch = x.subjects.appendName(x.scratch[:0], id)
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		return subject.Matches(p, x.scratch) || p == string(x.scratch) && !subject.HasWildcard(p)
+	})
+}
+
+// prepare readies a filter for a query. It returns nil if the filter matches all current subjects.
+func (f *Filter) prepare() *Filter {
 	if f == nil {
-		return id != NoSubject
+		return nil
 	}
-	return f.members.has(id)
+	x := f.index
+	if !f.resolved && f.plannedAt != x.subjectsAdded+1 {
+		if f.plan(); f.estimate <= maxEagerSubjects || len(f.patterns) > maxLazyPatterns {
+			f.resolve()
+		}
+	}
+	if f.resolved && f.members.len() == x.NumSubjects() || !f.resolved && f.matchesAll {
+		return nil
+	}
+	return f
 }
 
-// consider adds a subject if it matches.
-func (f *Filter) consider(id SubjectID, name []byte) {
+// plan estimates the filter's size from the term index.
+func (f *Filter) plan() {
+	x := f.index
+	f.plannedAt, f.estimate, f.matchesAll = x.subjectsAdded+1, 0, false
 	for _, p := range f.patterns {
-		if subject.Matches(p, name) {
-			f.add(id)
-			return
+		switch {
+		case !subject.HasWildcard(p):
+			f.estimate++
+		case x.subjects.terms == nil:
+			f.estimate += x.NumSubjects()
+		default:
+			q := x.subjects.terms.plan([]byte(p))
+			f.estimate += q.estimate()
+			f.matchesAll = f.matchesAll || q.exact && q.estimate() == x.NumSubjects()
 		}
 	}
 }
 
-func (f *Filter) add(id SubjectID) {
-	if !f.members.has(id) {
+// resolve builds the set of members, and has the index maintain it.
+func (f *Filter) resolve() {
+	if f.resolved {
+		return
+	}
+	x := f.index
+	var ids []SubjectID
+	for _, p := range f.patterns {
+		x.matchPattern(p, func(id SubjectID) bool {
+			ids = append(ids, id)
+			return true
+		})
+		all, _ := x.resolved.Get(p)
+		x.resolved.Set(p, append(all, f))
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
 		f.members.add(id)
-		f.count++
+	}
+	f.resolved = true
+}
+
+// matchPattern calls yield for each subject that matches a pattern, and reports whether it came to the end.
+func (x *Index) matchPattern(pattern string, yield func(SubjectID) bool) bool {
+	if !subject.HasWildcard(pattern) {
+		x.rows.steps++
+		id := x.subjects.find([]byte(pattern))
+		return id == NoSubject || yield(id)
+	}
+	check := func(id SubjectID) bool { return !x.matchesName(id, []string{pattern}) || yield(id) }
+	if x.subjects.terms == nil {
+		return intersect([]*idSet{&x.subjects.live}, &x.rows.steps, check)
+	}
+	q := x.subjects.terms.plan([]byte(pattern))
+	return q.candidates(&x.rows.steps, check)
+}
+
+// eachSubject calls yield once for each subject of a prepared filter, in no particular order. It does not resolve the
+// filter, so stopping early saves the rest of the work.
+func (x *Index) eachSubject(f *Filter, yield func(SubjectID) bool) {
+	switch {
+	case f == nil:
+		x.subjects.live.from(NoSubject)(yield)
+	case f.resolved:
+		f.members.from(NoSubject)(yield)
+	default:
+		for i, p := range f.patterns {
+			once := func(id SubjectID) bool { return i > 0 && x.matchesName(id, f.patterns[:i]) || yield(id) }
+			if !x.matchPattern(p, once) {
+				return
+			}
+		}
 	}
 }
 
-func (f *Filter) remove(id SubjectID) {
-	if f.members.has(id) {
-		f.members.remove(id)
-		f.count--
-	}
-}
-
-// Subjects yields the subjects in a filter whose ID is at least from, in the order of their IDs.
-func (x *Index) Subjects(from SubjectID, f *Filter) iter.Seq[SubjectID] {
-	return func(yield func(SubjectID) bool) {
-		if f == nil {
-			for id := max(from, 1); id <= x.subjects.maxID; id++ {
-				if x.subjects.entry(id).count > 0 && !yield(id) {
-					return
-				}
-			}
-			return
+// updateFilters applies the addition or removal of a subject to the resolved filters that match it.
+func (x *Index) updateFilters(name []byte, id SubjectID, update func(*idSet, SubjectID)) {
+	x.resolved.Match(subject.View(name), func(filters []*Filter) bool {
+		for _, f := range filters {
+			x.rows.steps++
+			update(&f.members, id)
 		}
-		for i := int(from / 64); i < len(f.members); i++ {
-			for word := f.members[i]; word != 0; word &= word - 1 {
-				if id := SubjectID(64*i + bits.TrailingZeros64(word)); id >= from && !yield(id) {
-					return
-				}
-			}
-		}
-	}
+		return true
+	})
 }

@@ -1,23 +1,20 @@
 package index
 
-import (
-	"iter"
-	"slices"
-	"sync"
-)
+import "github.com/trellismq/trellis/core/subject"
 
 // Index holds the sequence, subject and size of every message in a stream.
 type Index struct {
-	// Background, if set, runs a long task on another goroutine, and passes it the lock that guards the index.
-	Background func(task func(sync.Locker))
+	subjects      *subjectTable
+	subjectsAdded uint64 // counts the subjects ever added
+	rows          rows
 
-	subjects *subjectTable
-	rows     rows
-	filters  map[*Filter]struct{} // updated when subjects come and go
+	filters  map[string]*Filter      // all that are in use, by their patterns
+	resolved subject.Tree[[]*Filter] // the resolved ones, under each of their patterns
+	scratch  []byte                  // for matchesName
 }
 
 // New returns an empty index.
-func New() *Index { return &Index{subjects: newSubjectTable(), filters: make(map[*Filter]struct{})} }
+func New() *Index { return &Index{subjects: newSubjectTable()} }
 
 // Message is the index entry of a message.
 type Message struct {
@@ -27,18 +24,24 @@ type Message struct {
 }
 
 // Len returns the number of messages.
-func (x *Index) Len() uint64 { return x.rows.count }
+func (x *Index) Len() uint64 { return x.rows.Messages }
+
+// Totals returns the sums over all messages.
+func (x *Index) Totals() Totals { return x.rows.Totals }
 
 // NumSubjects returns the number of subjects that have messages.
-func (x *Index) NumSubjects() int { return x.subjects.count }
+func (x *Index) NumSubjects() int { return x.subjects.live.len() }
+
+// Steps returns the number of rows, links, subjects and filters that the index has visited so far. The difference
+// between two calls is a deterministic measure of the work done in between.
+func (x *Index) Steps() uint64 { return x.rows.steps }
 
 // Add inserts a message above all others. It returns the subject's ID and its previous sequence, 0 if it had none.
 func (x *Index) Add(seq uint64, subject []byte, size Size) (id SubjectID, previous uint64) {
 	id, isNew := x.subjects.intern(subject)
 	if isNew {
-		for f := range x.filters {
-			f.consider(id, subject)
-		}
+		x.subjectsAdded++
+		x.updateFilters(subject, id, (*idSet).add)
 	}
 	return id, x.link(Message{seq, id, size})
 }
@@ -53,6 +56,8 @@ func (x *Index) link(m Message) (previous uint64) {
 	}
 	if e.count == 1 {
 		x.subjects.setFirstBound(m.Subject, previous)
+	} else if e.count >= runLength {
+		x.closeRun(m.Subject, e)
 	}
 	e.last = m.Seq
 	e.count++
@@ -81,79 +86,94 @@ func (x *Index) Remove(seq uint64) (Message, bool) {
 	if !ok {
 		return Message{}, false
 	}
+	x.rows.steps++
 	m := x.rows.blocks[c.block].message(c.row)
 	e := x.subjects.entry(m.Subject)
 	if e.count > 1 {
-		switch previous := x.predecessor(c); {
-		case seq == e.last:
-			e.last = previous
-		case previous == 0:
-			x.subjects.setFirstBound(m.Subject, seq+1)
-		default:
-			next, _ := x.rows.find(x.firstFrom(m.Subject, seq+1))
-			b := x.rows.blocks[next.block]
-			b.setBack(next.row, uint32(min(b.seq(next.row)-previous, farBack)))
-		}
+		x.unlink(m, e, x.predecessor(c))
 	}
 	x.rows.remove(c)
-	if e.count--; e.count == 0 {
-		for f := range x.filters {
-			f.remove(m.Subject)
-		}
-		x.subjects.release(m.Subject)
-	}
+	x.setCount(m.Subject, e, e.count-1)
 	return m, true
 }
 
-// predecessor returns the previous sequence of the same subject as the message at c, or 0.
-func (x *Index) predecessor(c cursor) uint64 {
-	b := x.rows.blocks[c.block]
-	seq, id, back := b.seq(c.row), b.subject(c.row), uint64(b.back(c.row))
-	if back == farBack {
-		return x.rows.previous(seq-farBack, func(other SubjectID) bool { return other == id })
+// unlink takes a message, which follows previous, out of its subject's chain and run list.
+func (x *Index) unlink(m Message, e *subjectEntry, previous uint64) {
+	switch {
+	case m.Seq == e.last:
+		e.last = previous
+	case previous == 0:
+		x.subjects.setFirstBound(m.Subject, m.Seq+1)
+	default:
+		next, _ := x.rows.find(x.firstFrom(m.Subject, m.Seq+1))
+		b := x.rows.blocks[next.block]
+		b.setBack(next.row, uint32(min(b.seq(next.row)-previous, farBack)))
 	}
-	if back == 0 || seq-back < x.subjects.firstBound(id) {
-		return 0
+	if runs := x.subjects.runs(m.Subject); runs != nil {
+		runs.remove(m.Seq, previous)
 	}
-	return seq - back
 }
 
-// rowsPerLink is how many rows can be scanned in the time that following one link takes.
-const rowsPerLink = 16
+// setCount lowers the number of a subject's messages, and frees what the subject no longer needs.
+func (x *Index) setCount(id SubjectID, e *subjectEntry, count uint32) {
+	if e.count = count; count <= runLength/2 && x.subjects.runs(id) != nil {
+		x.subjects.setRuns(id, nil)
+	}
+	if count > 0 {
+		return
+	}
+	if x.resolved.Len() > 0 {
+		x.updateFilters(x.subjects.name(id), id, (*idSet).remove)
+	}
+	x.subjects.release(id)
+}
 
-// firstFrom returns the subject's lowest sequence at or above from; there must be one. It scans the rows forward and
-// walks the chain backward in turns: the first ends soon for a frequent subject, the second for a rare one.
-func (x *Index) firstFrom(id SubjectID, from uint64) uint64 {
-	found := x.subjects.entry(id).last
-	link, _ := x.rows.find(found)
-	for scan := x.rows.search(from); ; {
-		b := x.rows.blocks[scan.block]
-		for range rowsPerLink {
-			if scan.row >= b.len() {
-				if scan = (cursor{scan.block + 1, 0}); scan.block == len(x.rows.blocks) {
-					return found
-				}
-				b = x.rows.blocks[scan.block]
-				continue
-			}
-			if b.subject(scan.row) == id {
-				return b.seq(scan.row)
-			}
-			scan.row++
+// RemoveBefore deletes all messages below end. Its cost follows the number of these messages or the number of subjects,
+// whichever is lower. Emptying the index takes constant time.
+func (x *Index) RemoveBefore(end uint64) {
+	switch n := x.rows.rank(end); {
+	case n == x.Len():
+		x.subjects, x.rows = newSubjectTable(), rows{steps: x.rows.steps}
+		for _, f := range x.filters {
+			f.members, f.plannedAt = idSet{}, 0
 		}
-		previous := x.predecessor(link)
-		if previous < from {
-			return found
+	case n > uint64(x.NumSubjects()*x.linksPerSubject()):
+		x.trimSubjects(end)
+		x.rows.removeBefore(end)
+	default:
+		for seq := uint64(0); n > 0; n-- {
+			seq = x.rows.next(seq)
+			x.Remove(seq)
 		}
-		found = previous
-		link, _ = x.rows.find(previous)
+	}
+}
+
+// trimSubjects cuts the messages below end off every subject's chain.
+func (x *Index) trimSubjects(end uint64) {
+	ids := make([]SubjectID, 0, x.NumSubjects())
+	for id := range x.subjects.live.from(NoSubject) {
+		ids = append(ids, id)
+	}
+	for _, id := range ids {
+		e, kept := x.subjects.entry(id), x.countFrom(id, end)
+		if kept == e.count {
+			continue
+		}
+		if runs := x.subjects.runs(id); runs != nil {
+			runs.rebuild(e.count - kept)
+		}
+		if kept > 1 {
+			x.subjects.setFirstBound(id, end)
+		}
+		x.setCount(id, e, kept)
 	}
 }
 
 // Lookup returns the ID of a subject, or NoSubject if it has no messages.
 func (x *Index) Lookup(subject []byte) SubjectID { return x.subjects.find(subject) }
 
-// Name returns the subject of an ID. The result is valid until the next call of Name, Lookup or a mutating method.
+// Name returns the subject of an ID. The result is valid until the next call of a method of the index. Filter.Matches
+// leaves it intact.
 func (x *Index) Name(id SubjectID) []byte { return x.subjects.name(id) }
 
 // CountOf returns the number of messages of a subject.
@@ -161,10 +181,12 @@ func (x *Index) CountOf(id SubjectID) int64 { return int64(x.subjects.entry(id).
 
 // FirstOf returns the lowest sequence of a subject.
 func (x *Index) FirstOf(id SubjectID) uint64 {
-	seq := x.firstFrom(id, x.subjects.firstBound(id))
-	if x.subjects.entry(id).count > 1 {
-		x.subjects.setFirstBound(id, seq)
+	e := x.subjects.entry(id)
+	if e.count == 1 {
+		return e.last
 	}
+	seq := x.firstFrom(id, x.subjects.firstBound(id))
+	x.subjects.setFirstBound(id, seq)
 	return seq
 }
 
@@ -174,71 +196,4 @@ func (x *Index) LastOf(subject []byte) uint64 {
 		return x.subjects.entry(id).last
 	}
 	return 0
-}
-
-// Next returns the lowest sequence at or above from that matches a filter, or 0.
-func (x *Index) Next(from uint64, f *Filter) uint64 {
-	if f == nil || f.count > 0 {
-		for m := range x.Messages(from, f) {
-			return m.Seq
-		}
-	}
-	return 0
-}
-
-// fewSubjects is the filter size up to which asking each subject for its last message beats scanning the rows.
-const fewSubjects = 1 << 10
-
-// Previous returns the highest sequence at or below upTo that matches a filter, or 0.
-func (x *Index) Previous(upTo uint64, f *Filter) uint64 {
-	if f != nil && f.count <= fewSubjects {
-		last := uint64(0)
-		for id := range x.Subjects(0, f) {
-			last = max(last, x.subjects.entry(id).last)
-		}
-		if last <= upTo {
-			return last
-		}
-	}
-	return x.rows.previous(upTo, f.Matches)
-}
-
-// Messages yields the messages at or above from that match a filter, in order. The loop must not modify the index.
-func (x *Index) Messages(from uint64, f *Filter) iter.Seq[Message] {
-	return func(yield func(Message) bool) {
-		for c := x.rows.search(from); c.block < len(x.rows.blocks); c = (cursor{c.block + 1, 0}) {
-			b := x.rows.blocks[c.block]
-			for row := c.row; row < b.len(); row++ {
-				if !f.Matches(b.subject(row)) {
-					row = b.seek(row+1, f) - 1
-				} else if !yield(b.message(row)) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// Count returns the number of messages at or above from that match a filter.
-func (x *Index) Count(from uint64, f *Filter) (n uint64) {
-	for range x.Messages(from, f) {
-		n++
-	}
-	return n
-}
-
-// LastPerSubject returns, in order, the highest sequence at or below upTo of each subject in a filter.
-func (x *Index) LastPerSubject(upTo uint64, f *Filter) (seqs []uint64) {
-	for id := range x.Subjects(0, f) {
-		seq := x.subjects.entry(id).last
-		for seq > upTo {
-			c, _ := x.rows.find(seq)
-			seq = x.predecessor(c)
-		}
-		if seq != 0 {
-			seqs = append(seqs, seq)
-		}
-	}
-	slices.Sort(seqs)
-	return seqs
 }

@@ -15,7 +15,7 @@ func (x *Index) EndRestore(name func(SubjectID) []byte) { x.subjects.restoreName
 func (x *Index) MaxSubjectID() SubjectID { return x.subjects.maxID }
 
 // NameBytes returns the total length of all subjects.
-func (x *Index) NameBytes() int { return x.subjects.names.bytes }
+func (x *Index) NameBytes() int { return x.subjects.nameBytes }
 
 // NameSaved reports whether a checkpoint has the current name of a subject ID. Freeing an ID clears the mark.
 func (x *Index) NameSaved(id SubjectID) bool { return x.subjects.saved.has(id) }

@@ -68,6 +68,13 @@ func (d *Deadlines) Removed(seq uint64) {
 	}
 }
 
+// RemovedBefore is Removed for all messages below a sequence.
+func (d *Deadlines) RemovedBefore(end uint64) {
+	for seq, ok := d.exempt.Min(); ok && seq < end; seq, ok = d.exempt.Min() {
+		d.exempt.PopMin()
+	}
+}
+
 // Next returns the earliest deadline in Unix nanoseconds, or 0 if there is none.
 func (d *Deadlines) Next() int64 {
 	first, _ := d.timed.Min()
