@@ -47,7 +47,7 @@ func (s storeSet) Names() []string {
 // Place implements engine.Stores.
 func (s storeSet) Place(id storage.LogID, store, label string) error {
 	if held := s.Store(store); held != nil && held.Sealed() {
-		label = engine.Veil(label)
+		label = engine.LabelHash(label)
 	}
 	return s.Catalogue().Place(id, store, label)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // idle is the front of a stream without messages.
-type idle struct{ engine.Front }
+type idle struct{ engine.Frontend }
 
 func (idle) Shrunk(int64) {}
 
