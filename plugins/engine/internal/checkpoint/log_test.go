@@ -69,7 +69,8 @@ func TestLogRestoresTheIndex(t *testing.T) {
 			}
 		}
 		log, err := reader.Restore(restored, w.First)
-		if err != nil || log.Covered() != w.log.Covered() || describe(restored, w.Last) != describe(w.Index, log.Covered()) {
+		if err != nil || log.Covered() != w.log.Covered() ||
+			describe(restored, w.Last) != describe(w.Index, log.Covered()) {
 			t.Fatalf("step %d: restored %d messages up to %d: %v", step, restored.Len(), log.Covered(), err)
 		}
 	}
