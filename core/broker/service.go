@@ -92,6 +92,11 @@ func (s *Service) Subscribe(accountName, subject, queue string) error {
 	return s.subscribe(accountName, delivery.SubscriptionConfig{Subject: subject, Queue: queue})
 }
 
+// SubscribeLocal is Subscribe without a queue group, for a subscription that other servers do not learn of.
+func (s *Service) SubscribeLocal(accountName, subject string) error {
+	return s.subscribe(accountName, delivery.SubscriptionConfig{Subject: subject, LocalOnly: true})
+}
+
 // SubscribeTagged is Subscribe with a tag, which matching messages carry. Subscribing again replaces the tag.
 func (s *Service) SubscribeTagged(tag uint32, accountName, subject, queue string) error {
 	return s.subscribe(accountName, delivery.SubscriptionConfig{Subject: subject, Queue: queue, Key: tagKey(tag)})

@@ -25,10 +25,11 @@ func resolverComponent(n *Node) Component {
 			r := o.Operator.Resolver
 			return n.jwtAccounts.Serve(n.broker, accounts.ServeOptions{
 				Role: resolverRole(r), System: system.Name(), Interval: resolverInterval(r), Timeout: r.Timeout,
+				Others: n.otherServers,
 				Server: func() any {
 					return resolverServerInfo{
 						Name: n.broker.Name(), Host: o.Client.Host, ID: n.broker.ID(), Version: broker.NATSVersion,
-						Time: n.clock.Now().UTC(),
+						Cluster: n.broker.Sessions().ClusterName(), Time: n.clock.Now().UTC(),
 					}
 				},
 			})
@@ -36,11 +37,23 @@ func resolverComponent(n *Node) Component {
 	}
 }
 
+// otherServers returns how many servers may answer a JWT lookup. A new peer has a route before its first heartbeat.
+func (n *Node) otherServers() (count int) {
+	if r := n.Router(); r != nil {
+		count = len(r.Servers())
+	}
+	if service := n.system.Load(); service != nil {
+		count = max(count, len(service.Peers()))
+	}
+	return count
+}
+
 // resolverServerInfo identifies the server in the resolver's responses.
 type resolverServerInfo struct {
 	Name      string    `json:"name"`
 	Host      string    `json:"host"`
 	ID        string    `json:"id"`
+	Cluster   string    `json:"cluster,omitempty"`
 	Version   string    `json:"ver"`
 	JetStream bool      `json:"jetstream"`
 	Time      time.Time `json:"time"`

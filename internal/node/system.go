@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
@@ -45,7 +46,7 @@ func (s *systemService) start(context.Context, *config.Options) error {
 	if s.accounts.System() == nil {
 		return nil
 	}
-	service, err := system.Start(system.Options{
+	options := system.Options{
 		Broker: s.broker, Clock: s.clock, Log: s.log,
 		Identity:          s.identity,
 		Statistics:        func(servers int) any { return s.monitor.Statsz(servers) },
@@ -53,20 +54,26 @@ func (s *systemService) start(context.Context, *config.Options) error {
 		Server:            s.endpoints(),
 		Account:           accountEndpoints(s.monitor),
 		Reload:            s.Reload,
-	})
+	}
+	if r := s.Router(); r != nil {
+		options.WatchRoutes = func(changed func(string, bool)) func() {
+			return r.Observe(func(server routing.Server, joined bool) { changed(server.ID, joined) })
+		}
+	}
+	service, err := system.Start(options)
 	s.system.Store(service)
 	return err
 }
 
-// identity returns the same pointer until the options change, as system.Options requires.
+// identity returns the same pointer until the options or the cluster name change, as system.Options requires.
 func (s *systemService) identity() *system.Identity {
-	o := s.Options()
-	if cached := s.cached.Load(); cached != nil && cached.options == o {
+	o, cluster := s.Options(), s.broker.Sessions().ClusterName()
+	if cached := s.cached.Load(); cached != nil && cached.options == o && cached.identity.Cluster == cluster {
 		return cached.identity
 	}
 	identity := &system.Identity{
 		Name: s.broker.Name(), Host: o.Client.Host, ID: s.broker.ID(), Version: broker.NATSVersion,
-		Tags: o.Identity.Tags, Metadata: o.Identity.Metadata, FeatureFlags: featureFlags(o),
+		Cluster: cluster, Tags: o.Identity.Tags, Metadata: o.Identity.Metadata, FeatureFlags: featureFlags(o),
 	}
 	if jetStreamEnabled(o) {
 		identity.JetStream, identity.Domain = true, o.JetStream.Domain

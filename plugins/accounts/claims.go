@@ -62,6 +62,8 @@ type claims struct {
 	texts   texts
 	peers   *peers      // nil for role Reader
 	work    chan func() // what takes time, in the order in which it came
+	// lookups do not wait behind updates: an update may itself wait for a lookup on a server that applies the same one.
+	lookups chan func()
 }
 
 // mostWork is how many requests may wait. Beyond that they wait in the inbox.
@@ -79,6 +81,7 @@ var saying = [...]texts{
 // Serve answers the requests of a role until the keeper is closed.
 func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
 	c := &claims{keeper: k, options: o, texts: saying[o.Role], work: make(chan func(), mostWork)}
+	c.lookups = make(chan func(), mostWork)
 	if o.Role != Reader {
 		c.peers = newPeers(c, b)
 	}
@@ -87,7 +90,10 @@ func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
 	if c.service, err = b.NewService(broker.ServiceOptions{Name: "claims", NoEcho: true, Handle: c.handle}); err != nil {
 		return err
 	}
-	go c.run()
+	go c.run(c.work)
+	if o.Role == Full {
+		go c.run(c.lookups)
+	}
 	for _, subject := range c.subjects() {
 		if err := c.service.Subscribe(o.System, subject, ""); err != nil {
 			return err
@@ -123,21 +129,27 @@ func (c *claims) handle(m *broker.Message) {
 	}
 	subject, reply := string(m.Subject), string(m.Reply)
 	body = bytes.Clone(body)
-	c.later(func() { c.request(subject, reply, body) })
+	queue := c.work
+	if strings.HasSuffix(subject, ".LOOKUP") {
+		queue = c.lookups
+	}
+	c.enqueue(queue, func() { c.request(subject, reply, body) })
 }
 
 // later has work done behind all other.
-func (c *claims) later(work func()) {
+func (c *claims) later(work func()) { c.enqueue(c.work, work) }
+
+func (c *claims) enqueue(queue chan<- func(), work func()) {
 	select {
-	case c.work <- work:
+	case queue <- work:
 	case <-c.keeper.ctx.Done():
 	}
 }
 
-func (c *claims) run() {
+func (c *claims) run(queue <-chan func()) {
 	for {
 		select {
-		case work := <-c.work:
+		case work := <-queue:
 			work()
 		case <-c.keeper.ctx.Done():
 			return

@@ -6,6 +6,10 @@
 // commands (system account, events and services). Nothing is put together that nobody
 // subscribes to.
 //
+// In a cluster, it also tracks the other servers from their heartbeats and their
+// connection counts, which the accounts' connection limits include. The messages are
+// nats-server's.
+//
 // The documents themselves come from an [Endpoint] each, which cmd makes of
 // plugins/monitor. cmd starts the package when the broker was made, before clients are
 // let in, and closes it before the broker is shut down. [Share] says what accounts

@@ -18,6 +18,8 @@ const leastRepeat = time.Second
 type population struct {
 	system *System
 	told   map[string]time.Time // when, by account with connections
+	// requested holds the accounts whose counts the other servers have been asked for.
+	requested map[string]bool
 }
 
 // populationSubjects are both of an account: the older one comes first.
@@ -44,12 +46,34 @@ func (s *System) populationAdvisory(statistics any) func(sv *server) any {
 func (p *population) tell(accountName string, now time.Time) {
 	p.told[accountName] = now
 	statistics, known := p.system.AccountStatistics(accountName)
-	if !known {
+	if !known || p.system.withdrawn() {
 		return
 	}
 	build := p.system.populationAdvisory(statistics)
 	for _, subject := range populationSubjects(accountName) {
 		p.system.send(p.system.account, subject, build)
+	}
+}
+
+// exchange publishes all local counts and requests all remote ones, after a server has joined.
+func (p *population) exchange(now time.Time) {
+	clear(p.requested)
+	for _, a := range p.system.Broker.InspectAccounts() {
+		if a.Name == account.Default {
+			continue
+		}
+		if a.Connections > 0 {
+			p.tell(a.Name, now)
+		}
+		p.requestRemote(a.Name)
+	}
+}
+
+// requestRemote asks the other servers for an account's counts, once. Later changes arrive as events.
+func (p *population) requestRemote(accountName string) {
+	if c := p.system.cluster; c != nil && !p.requested[accountName] {
+		p.requested[accountName] = true
+		c.requestConnections(accountName)
 	}
 }
 

@@ -41,7 +41,7 @@ const everyServer = "PING"
 func (s *System) handle(m *broker.Message) {
 	kind, about, name := parse(string(m.Subject))
 	h := s.handlers[kind+" "+name]
-	if h == nil {
+	if h == nil || s.withdrawn() && (about == everyServer || kind == kindAccount) {
 		return
 	}
 	h(&request{account: about, reply: string(m.Reply), header: m.Header(), body: m.Body()})

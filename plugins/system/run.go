@@ -12,6 +12,9 @@ const (
 	lastInterval  = 10 * time.Second
 )
 
+// announcePause is the shortest time between two announcements to newly discovered servers.
+const announcePause = time.Second
+
 const statszSubject = "STATSZ"
 
 // statszDocument is the server's figures.
@@ -21,19 +24,30 @@ type statszDocument struct {
 }
 
 func (s *System) statsz(sv *server) any {
-	return &statszDocument{sv, s.Statistics(activeServers)}
+	return &statszDocument{sv, s.Statistics(1 + len(s.Peers()))}
 }
 
 // broadcast publishes the server's figures.
-func (s *System) broadcast() { s.send(s.account, s.serverSubject(statszSubject), s.statsz) }
+func (s *System) broadcast() {
+	if !s.withdrawn() {
+		s.send(s.account, s.serverSubject(statszSubject), s.statsz)
+	}
+}
 
 // run publishes what happens and what is due, until the system is closed.
 func (s *System) run() {
-	conns := population{system: s, told: make(map[string]time.Time)}
+	conns := population{system: s, told: make(map[string]time.Time), requested: make(map[string]bool)}
 	interval := firstInterval
 	statsz, releaseStatsz := s.Clock.After(interval)
 	repeat, releaseRepeat := s.Clock.After(repeatAfter)
+	var discovered <-chan struct{} // nil without a cluster and during a pause
+	if s.cluster != nil {
+		discovered = s.cluster.discovered
+	}
+	var resume <-chan time.Time
+	releaseResume := func() {}
 	defer func() {
+		releaseResume()
 		releaseStatsz()
 		releaseRepeat()
 	}()
@@ -45,10 +59,21 @@ func (s *System) run() {
 		case e := <-s.watch.Events():
 			if e.Kind == broker.Population {
 				conns.tell(e.Account, s.Clock.Now())
+				conns.requestRemote(e.Account)
 			} else {
 				s.tell(&e)
 			}
+		case <-discovered:
+			s.broadcast()
+			conns.exchange(s.Clock.Now())
+			discovered = nil
+			resume, releaseResume = s.Clock.After(announcePause)
+		case <-resume:
+			discovered, resume = s.cluster.discovered, nil
 		case <-statsz:
+			if s.cluster != nil {
+				s.cluster.table.expire(s.Clock.Now())
+			}
 			if s.heard(s.serverSubject(statszSubject)) {
 				s.broadcast()
 			}

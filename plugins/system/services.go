@@ -39,8 +39,13 @@ func (s *System) listen() error {
 		}, "$SYS.REQ.ACCOUNT.*."+e.name)
 	}
 	add(kindAccount, "CONNS", s.answerConns, "$SYS.REQ.ACCOUNT.*.CONNS")
-	add(kindUser, "INFO", s.answerUserInfo, userInfo)
-	add(kindDebug, "SUBSCRIBERS", s.answerSubscribers, subscribers)
+	add(kindUser, "INFO", s.answerUserInfo)
+	add(kindDebug, "SUBSCRIBERS", s.answerSubscribers)
+	for _, subject := range []string{userInfo, subscribers} { // only the requester's server answers these
+		if err := s.service.SubscribeLocal(s.account, subject); err != nil {
+			return fmt.Errorf("subscription to %q: %w", subject, err)
+		}
+	}
 	for _, subject := range subjects {
 		if err := s.service.Subscribe(s.account, subject, ""); err != nil {
 			return fmt.Errorf("subscription to %q: %w", subject, err)
@@ -89,7 +94,9 @@ func (s *System) answerConns(r *request) {
 	if !known || state.Connections == 0 {
 		return
 	}
-	if statistics, known := s.AccountStatistics(r.account); known {
-		s.send(s.account, r.reply, s.populationAdvisory(statistics))
-	}
+	s.send(s.account, r.reply, func(sv *server) any {
+		// Counting while sending is locked keeps this answer from following a newer event.
+		statistics, _ := s.AccountStatistics(r.account)
+		return s.populationAdvisory(statistics)(sv)
+	})
 }

@@ -1,24 +1,86 @@
 package system
 
 import (
+	"encoding/json"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
 )
 
-// subscribers is the subject of requests for how many subscribe to a subject.
-const subscribers = "$SYS.DEBUG.SUBSCRIBERS"
+const (
+	// subscribers is the subject on which clients ask for the number of subscriptions to a subject.
+	subscribers = "$SYS.DEBUG.SUBSCRIBERS"
+	// remoteSubscribers is the subject on which their server asks the other servers.
+	remoteSubscribers = "$SYS.REQ.ACCOUNT.NSUBS"
 
-// answerSubscribers answers with a number: of the subscriptions to a subject, in a
-// queue group if one is named, in the account of who asks.
+	subscriberCountTimeout = 500 * time.Millisecond
+	maxSubscriberCounts    = 64 // in progress at a time
+)
+
+// subscriberQuery is the body of a request on remoteSubscribers.
+type subscriberQuery struct {
+	Account string `json:"acc"`
+	Subject string `json:"subject"`
+	Queue   []byte `json:"queue,omitempty"`
+}
+
+// answerSubscribers responds with the number of subscriptions to a subject in the requester's account, on all servers.
+// If the request names a queue group, only its members count.
 func (s *System) answerSubscribers(r *request) {
 	subject, queue, _ := strings.Cut(strings.TrimSpace(string(r.body)), " ")
 	if r.reply == "" || subject == "" {
 		return
 	}
-	asking := s.account
+	q := subscriberQuery{s.account, subject, []byte(queue)}
 	if from, err := requesterOf(r); err == nil {
-		asking = from.Account
+		q.Account = from.Account
 	}
-	n := s.Broker.Subscribers(asking, subject, queue)
-	s.publish(s.account, r.reply, plain, strconv.AppendInt(nil, int64(n), 10))
+	local := s.Broker.Subscribers(q.Account, subject, queue)
+	respond := func(n int) { s.publish(s.account, r.reply, plain, strconv.AppendInt(nil, int64(n), 10)) }
+	c := s.cluster
+	if c == nil {
+		respond(local)
+		return
+	}
+	select {
+	case c.counting <- struct{}{}:
+	case <-s.ctx.Done():
+		return
+	}
+	s.aside(func() {
+		respond(local + c.countRemoteSubscribers(q))
+		<-c.counting
+	})
+}
+
+func (c *cluster) countRemoteSubscribers(q subscriberQuery) (total int) {
+	expected := c.table.hosting(q.Account)
+	if q.Account == account.Default { // whose connections are not reported
+		expected = len(c.table.list())
+	}
+	if expected == 0 {
+		return 0
+	}
+	body, _ := json.Marshal(q) // strings always encode
+	for _, reply := range c.request(remoteSubscribers, body, expected, subscriberCountTimeout) {
+		if n, err := strconv.Atoi(string(reply)); err == nil {
+			total += n
+		}
+	}
+	return total
+}
+
+// answerRemoteSubscribers responds only if the account has connections here: the requester counts on that to know when
+// it has all responses.
+func (c *cluster) answerRemoteSubscribers(reply string, body []byte) {
+	var q subscriberQuery
+	if reply == "" || json.Unmarshal(body, &q) != nil || q.Subject == "" || c.system.withdrawn() {
+		return
+	}
+	b := c.system.Broker
+	if state, _ := b.InspectAccount(q.Account); state.Connections > 0 {
+		c.publish(reply, "", strconv.AppendInt(nil, int64(b.Subscribers(q.Account, q.Subject, string(q.Queue))), 10))
+	}
 }

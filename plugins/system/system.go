@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
@@ -15,7 +16,7 @@ type Logger interface {
 	Errorf(format string, args ...any)
 }
 
-// Options describe a server to its system account. All of it is needed.
+// Options describe a server to its system account. Only WatchRoutes is optional.
 type Options struct {
 	// Broker that has a system account, and lets no clients in yet.
 	Broker *broker.Broker
@@ -34,6 +35,9 @@ type Options struct {
 	Account []AccountEndpoint
 	// Reload reads the configuration again and returns when that is done.
 	Reload func(context.Context) error
+	// WatchRoutes is set in a cluster. It calls changed, in order, when the first route to a server opens or the last
+	// one closes.
+	WatchRoutes func(changed func(serverID string, joined bool)) (cancel func())
 }
 
 // System is the server's part in its system account. All methods are safe for
@@ -43,6 +47,8 @@ type System struct {
 	account  string // the system account's name
 	service  *broker.Service
 	watch    *broker.Watch
+	cluster  *cluster // nil for a single server
+	lameDuck atomic.Bool
 	handlers map[string]handler // by kind of subject and name
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -65,30 +71,56 @@ func Start(o Options) (*System, error) {
 	if err != nil {
 		return nil, fmt.Errorf("system account: %w", err)
 	}
-	if err := s.listen(); err != nil {
-		s.service.Close()
+	if o.WatchRoutes != nil {
+		err = s.joinCluster()
+	}
+	if err == nil {
+		err = s.listen()
+	}
+	if err != nil {
+		s.closeServices()
 		return nil, fmt.Errorf("system account: %w", err)
 	}
 	s.watch = o.Broker.Watch(broker.WatchOptions{Wants: s.wants})
 	s.running.Go(s.run)
+	if s.cluster != nil {
+		s.cluster.unwatch = o.WatchRoutes(s.cluster.routeChanged)
+	}
 	o.Broker.TraceTo(s.publishTrace)
 	return s, nil
 }
 
 // LameDuck announces that the server is going to leave.
-func (s *System) LameDuck() { s.depart("LAMEDUCK") }
+func (s *System) LameDuck() {
+	s.lameDuck.Store(true)
+	s.depart(lameDuckEvent)
+}
+
+// withdrawn reports whether the other servers have stopped counting this one. It then sends them no more reports, and
+// does not answer requests to all servers.
+func (s *System) withdrawn() bool { return s.cluster != nil && s.lameDuck.Load() }
 
 // Close announces that the server leaves, and ends everything. Connections are there
 // still.
 func (s *System) Close() {
 	s.Broker.TraceTo(nil)
 	s.watch.Close()
+	if s.cluster != nil {
+		s.cluster.unwatch()
+	}
 	s.asides.Lock()
 	s.cancel()
 	s.asides.Unlock()
 	s.running.Wait()
-	s.depart("SHUTDOWN")
+	s.depart(shutdownEvent)
+	s.closeServices()
+}
+
+func (s *System) closeServices() {
 	s.service.Close()
+	if s.cluster != nil {
+		s.cluster.service.Close()
+	}
 }
 
 // aside does something that takes its time, while requests are answered. It is to end
@@ -110,5 +142,8 @@ func (s *System) serverSubject(name string) string {
 	return "$SYS.SERVER." + s.Broker.ID() + "." + name
 }
 
-// activeServers is how many servers answer a request to all: this one.
-const activeServers = 1
+// The events of a server that leaves.
+const (
+	lameDuckEvent = "LAMEDUCK"
+	shutdownEvent = "SHUTDOWN"
+)

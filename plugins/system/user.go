@@ -75,7 +75,7 @@ func (s *System) answerUserInfo(r *request) {
 		return
 	}
 	c, found := s.Broker.Client(from.ID)
-	if !found {
+	if !found || from.Server != "" && from.Server != s.Broker.Name() { // client IDs repeat across servers
 		return
 	}
 	grant, ok := c.Grant()

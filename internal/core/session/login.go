@@ -232,7 +232,7 @@ func (l *login) bind(id *auth.Identity) bool {
 		c.Fail(ErrRegistration, AuthFailure)
 		return false
 	}
-	if err := a.Register(); err != nil {
+	if err := m.registerInAccount(a.Account); err != nil {
 		c.Errorf("%s - Account:%s", ErrMaxAccountConnections, a.Name())
 		c.Fail(ErrMaxAccountConnections, TooManyInAccount)
 		return false

@@ -66,6 +66,7 @@ type Manager struct {
 
 	settings    atomic.Pointer[Settings]
 	clusterName atomic.Value // string
+	remoteConns sync.Map     // account name to RemoteConnections
 	// authGeneration changes with anything that decides who may log in.
 	authGeneration atomic.Uint64
 	accepted       atomic.Uint64

@@ -21,7 +21,7 @@ func (m *Manager) Reload(s Settings) (relinked map[*delivery.Account]bool) {
 		c.target.SetLogged(m.traces(c.Account()))
 		c.login.review()
 	}
-	enforceAccountLimits(conns)
+	m.enforceAccountLimits(conns)
 	m.enforceServerLimit(conns, max(s.MaxConnections, 0))
 	return relinked
 }
@@ -46,7 +46,7 @@ func (m *Manager) UpdateAccounts(changed []*account.Account) (relinked map[*deli
 		c.login.review()
 		c.login.refreshLimits()
 	}
-	enforceAccountLimits(conns)
+	m.enforceAccountLimits(conns)
 	return relinked
 }
 
@@ -106,7 +106,7 @@ func (l *login) refreshLimits() {
 }
 
 // enforceAccountLimits closes the newest connections of accounts that have too many. conns is ordered by ID.
-func enforceAccountLimits(conns []*Conn) {
+func (m *Manager) enforceAccountLimits(conns []*Conn) {
 	counts := make(map[*account.Account]int64)
 	for _, c := range conns {
 		g := c.login.grant.Load()
@@ -114,7 +114,7 @@ func enforceAccountLimits(conns []*Conn) {
 			continue
 		}
 		counts[g.account]++
-		if limit := g.account.Limits().MaxConnections; limit >= 0 && counts[g.account] > limit {
+		if limit := m.localLimit(g.account); limit >= 0 && counts[g.account] > limit {
 			c.Errorf("%s - Account:%s", ErrMaxAccountConnections, g.account.Name())
 			c.Evict(ErrMaxAccountConnections, TooManyInAccount)
 		}
