@@ -51,6 +51,7 @@ func clusterComponent(n *Node) Component {
 			}
 			return OnCommit(commit), nil
 		},
+		Monitor:  n.monitorCluster,
 		LameDuck: func() { n.Router().LameDuck() },
 		Stop: func(context.Context) {
 			if r := n.Router(); r != nil {

@@ -21,7 +21,7 @@ func (n *Node) endpoints() []system.Endpoint {
 // noOptions is the body of a request that takes no options.
 type noOptions struct{}
 
-// peerOptions is the body of a ROUTEZ, GATEWAYZ or LEAFZ request.
+// peerOptions is the body of a GATEWAYZ or LEAFZ request.
 type peerOptions struct {
 	Subscriptions       bool   `json:"subscriptions"`
 	SubscriptionsDetail bool   `json:"subscriptions_detail"`
@@ -43,7 +43,7 @@ func serverEndpoints(m *monitor.Monitor) []system.Endpoint {
 		system.About("VARZ", func(noOptions) (any, error) { return m.Varz(), nil }),
 		system.About("CONNZ", func(o monitor.ConnzOptions) (any, error) { return m.Connz(o) }),
 		system.About("SUBSZ", func(o monitor.SubszOptions) (any, error) { return m.Subsz(o) }),
-		system.About("ROUTEZ", func(peerOptions) (any, error) { return m.Routez(), nil }),
+		system.About("ROUTEZ", func(o monitor.RoutezOptions) (any, error) { return m.RoutezWith(o), nil }),
 		system.About("GATEWAYZ", func(peerOptions) (any, error) { return m.Gatewayz(), nil }),
 		system.About("LEAFZ", func(peerOptions) (any, error) { return m.Leafz(), nil }),
 		system.About("ACCOUNTZ", func(o monitor.AccountzOptions) (any, error) { return m.Accountz(o) }),

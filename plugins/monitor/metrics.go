@@ -62,6 +62,8 @@ type collector struct {
 	conns    []described[*connSums]
 	interest []described[*Subsz]
 	routes   []described[*Routez]
+	peers    []described[[]RouteInfo]
+	versions []described[PluginMismatch]
 	leafs    []described[*Leafz]
 	accounts []described[*AccountStat]
 	stores   []described[*Store]
@@ -82,6 +84,8 @@ func newCollector(m *Monitor) *collector {
 		conns:    describe("connz", connzMetrics),
 		interest: describe("subsz", subszMetrics),
 		routes:   describe("routez", routezMetrics),
+		peers:    describe("routez_peer", peerMetrics, "remote_name"),
+		versions: describe("pluginz", mismatchMetrics, "plugin"),
 		leafs:    describe("leafz", leafzMetrics),
 		accounts: describe("accstatz", accstatzMetrics, "account", "account_id", "account_name"),
 		stores:   describe("storez", storeMetrics, "store", "driver", "class"),
@@ -115,7 +119,11 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	collect(to, c.conns, c.monitor.connSums(), id)
 	subs, _ := c.monitor.Subsz(SubszOptions{}) // these options are in order
 	collect(to, c.interest, subs, id)
-	collect(to, c.routes, c.monitor.Routez(), id)
+	routez := c.monitor.Routez()
+	collect(to, c.routes, routez, id)
+	for _, routes := range routesByServer(routez.Routes) {
+		collect(to, c.peers, routes, id, routes[0].RemoteName)
+	}
 	collect(to, c.leafs, c.monitor.Leafz(), id)
 	for _, a := range c.monitor.Accstatz(AccstatzOptions{Unused: true}).Accounts {
 		collect(to, c.accounts, &a, id, a.Account, a.Account, a.Name)
@@ -126,7 +134,11 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for _, t := range c.monitor.source.transforms() {
 		collect(to, c.changes, &t, id, t.Name, t.Driver)
 	}
-	for _, p := range c.monitor.source.plugins() {
+	plugins := c.monitor.source.plugins()
+	for _, m := range c.monitor.source.pluginMismatches(plugins) {
+		collect(to, c.versions, m, id, m.Name)
+	}
+	for _, p := range plugins {
 		collect(to, c.plugins, &p, id, p.Name, p.Driver, p.Runtime)
 		for name, count := range p.Figures {
 			to <- prometheus.MustNewConstMetric(c.figure, prometheus.CounterValue, float64(count), id, p.Name, p.Driver, p.Runtime, name)

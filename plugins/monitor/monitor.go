@@ -46,7 +46,11 @@ type Source struct {
 	// Nil: none.
 	Plugins        func() []Plugin
 	Authenticators func() []Authenticator
-	Now            func() time.Time
+	// Cluster returns the state of the routes, or nil for a single server. PeerPlugins returns the plugins of the other
+	// servers. Both may be nil.
+	Cluster     func(RoutezOptions) *Cluster
+	PeerPlugins func() []ServerPlugins
+	Now         func() time.Time
 }
 
 // Monitor answers questions about a server. All methods are safe for concurrent

@@ -1,35 +1,6 @@
 package monitor
 
-import "time"
-
-// The documents about other servers. A server by itself has none: their lists are
-// empty.
-
-// Routez is the connections to other servers of the cluster (monitoring, routez).
-type Routez struct {
-	ServerID   string      `json:"server_id"`
-	ServerName string      `json:"server_name"`
-	Now        time.Time   `json:"now"`
-	NumRoutes  int         `json:"num_routes"`
-	Routes     []RouteInfo `json:"routes"`
-}
-
-// RouteInfo is one connection to another server of the cluster.
-type RouteInfo struct{}
-
-func answerRoutez(m *Monitor, q *query) (any, error) {
-	q.detail("subs")
-	if q.err != nil {
-		return nil, q.err
-	}
-	return m.Routez(), nil
-}
-
-// Routez lists the connections to other servers of the cluster.
-func (m *Monitor) Routez() *Routez {
-	e := m.envelope()
-	return &Routez{ServerID: e.ServerID, ServerName: m.source.Broker.Name(), Now: e.Now, Routes: []RouteInfo{}}
-}
+// Gateways and leaf nodes are not implemented, so their lists are empty.
 
 // Gatewayz is the connections to other clusters (monitoring, gatewayz).
 type Gatewayz struct {

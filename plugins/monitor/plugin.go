@@ -7,6 +7,8 @@ type Pluginz struct {
 	envelope
 	Plugins        []Plugin        `json:"plugins"`
 	Authenticators []Authenticator `json:"authenticators"`
+	// Mismatches are the plugins that differ between the servers of the cluster.
+	Mismatches []PluginMismatch `json:"mismatches,omitempty"`
 }
 
 // Plugin is a driver that lives in an artefact, as monitoring shows it.
@@ -58,7 +60,9 @@ type Authenticator struct {
 
 // Pluginz returns the document about plugins.
 func (m *Monitor) Pluginz() *Pluginz {
-	return &Pluginz{envelope: m.envelope(), Plugins: m.source.plugins(), Authenticators: m.source.authenticators()}
+	z := &Pluginz{envelope: m.envelope(), Plugins: m.source.plugins(), Authenticators: m.source.authenticators()}
+	z.Mismatches = m.source.pluginMismatches(z.Plugins)
+	return z
 }
 
 func answerPluginz(m *Monitor, _ *query) (any, error) { return m.Pluginz(), nil }

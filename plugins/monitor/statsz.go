@@ -29,7 +29,8 @@ type Statsz struct {
 	MemLimit            int64       `json:"gomemlimit,omitempty"`
 	MaxProcs            int         `json:"gomaxprocs,omitempty"`
 
-	JetStream *JetStreamVarz `json:"jetstream,omitempty"` // without the directory
+	JetStream      *JetStreamVarz `json:"jetstream,omitempty"` // without the directory
+	*ClusterStatsz                // nil for a single server
 }
 
 // Statsz returns the figures. activeServers is how many servers there are known to
@@ -41,9 +42,12 @@ func (m *Monitor) Statsz(activeServers int) *Statsz {
 		Connections: o.Connections, TotalConnections: o.Accepted, Subscriptions: uint32(o.Subscriptions),
 		Sent: msgBytes(o.Out), SentToClients: msgBytes(o.ClientOut),
 		Received: msgBytes(o.In), ReceivedFromClients: msgBytes(o.ClientIn),
-		SlowConsumers: o.SlowConsumers, SlowConsumerKind: clientsOnly(o.SlowConsumers),
-		StaleConnections: o.StaleConnections, StaleKind: clientsOnly(o.StaleConnections),
+		SlowConsumers: o.SlowConsumers, SlowConsumerKind: kindCounts(o.SlowConsumers, 0),
+		StaleConnections: o.StaleConnections, StaleKind: kindCounts(o.StaleConnections, 0),
 		StalledClients: o.Stalls, ActiveServers: activeServers, MemLimit: memoryLimit(), MaxProcs: runtime.GOMAXPROCS(0),
+	}
+	if c := m.source.cluster(RoutezOptions{}); c != nil {
+		s.addCluster(c, pluginVersions(m.source.plugins()))
 	}
 	if js := m.jetStreamVarz(); js.Stats != nil {
 		js.Config.StoreDir = ""
@@ -57,12 +61,12 @@ func (m *Monitor) Statsz(activeServers int) *Statsz {
 	return s
 }
 
-// clientsOnly counts clients, nil for none.
-func clientsOnly(n int64) *KindCounts {
-	if n == 0 {
+// kindCounts returns nil if all counts are zero.
+func kindCounts(clients, routes int64) *KindCounts {
+	if clients == 0 && routes == 0 {
 		return nil
 	}
-	return &KindCounts{Clients: uint64(n)}
+	return &KindCounts{Clients: uint64(clients), Routes: uint64(routes)}
 }
 
 // AccountStat returns the traffic of one account, and whether there is one of that

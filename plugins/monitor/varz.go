@@ -97,9 +97,6 @@ type Varz struct {
 	Proxies          *ProxiesVarz      `json:"proxies,omitempty"`
 }
 
-// ClusterVarz is how the server takes part in a cluster; empty when it does not.
-type ClusterVarz struct{}
-
 // GatewayVarz is how the server takes part in a super-cluster; empty when it does
 // not.
 type GatewayVarz struct{}
@@ -170,6 +167,9 @@ func (m *Monitor) Varz() *Varz {
 		JetStream: m.jetStreamVarz(),
 	}
 	v.count(b.Overview())
+	if c := m.source.cluster(RoutezOptions{}); c != nil {
+		v.addCluster(c)
+	}
 	v.Uptime = Uptime(now.Sub(v.Start))
 	o, loaded := m.source.Options()
 	v.configure(o)

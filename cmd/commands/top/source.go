@@ -45,6 +45,10 @@ type server struct {
 	InBytes       int64   `json:"in_bytes"`
 	OutMsgs       int64   `json:"out_msgs"`
 	OutBytes      int64   `json:"out_bytes"`
+	Cluster       struct {
+		Name string `json:"name"`
+		Port int    `json:"cluster_port"`
+	} `json:"cluster"`
 }
 
 // connections is what connz says.
@@ -77,6 +81,7 @@ type snapshot struct {
 	taken       time.Time
 	server      server
 	connections connections
+	routes      routeList
 	// Per second since the snapshot before, 0 for the first.
 	inMsgRate, inByteRate, outMsgRate, outByteRate float64
 }
@@ -162,6 +167,11 @@ func (s *source) poll(ctx context.Context, q query) (*snapshot, error) {
 	}
 	if err := s.get(ctx, "/connz", parameters, &snap.connections); err != nil {
 		return nil, err
+	}
+	if snap.server.Cluster.Port != 0 {
+		if err := s.get(ctx, "/routez", nil, &snap.routes); err != nil {
+			return nil, err
+		}
 	}
 	snap.compare(s.last)
 	s.last = snap

@@ -24,6 +24,13 @@ func (v *view) write(w io.Writer, s *snapshot, q query) error {
 	out := cellWriter{delimiter: v.delimiter, plain: w, table: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}
 	v.head(&out, s)
 	out.text("")
+	if s.server.Cluster.Port != 0 {
+		v.cluster(&out, s)
+		if err := out.flush(); err != nil {
+			return err
+		}
+		out.text("")
+	}
 	v.list(&out, s, q)
 	return out.flush()
 }
