@@ -106,7 +106,7 @@ func routesByServer(routes []RouteInfo) (groups [][]RouteInfo) {
 // peerMetrics describe all routes to one server. The traffic counters restart when a connection is replaced.
 var peerMetrics = []metric[[]RouteInfo]{
 	{"connections", "Route connections to the server.", gauge, sumOf(func(*RouteInfo) int64 { return 1 })},
-	{"subscriptions", "Subscriptions of the server.", gauge, sumOf(func(r *RouteInfo) int64 { return int64(r.NumSubs) })},
+	{"subscriptions", "Remote subscriptions.", gauge, sumOf(func(r *RouteInfo) int64 { return int64(r.NumSubs) })},
 	{"pending_bytes", "Pending output bytes.", gauge, sumOf(func(r *RouteInfo) int64 { return r.Pending })},
 	{"in_msgs", "Messages received from the server.", counter, sumOf(func(r *RouteInfo) int64 { return r.InMsgs })},
 	{"in_bytes", "Bytes received from the server.", counter, sumOf(func(r *RouteInfo) int64 { return r.InBytes })},

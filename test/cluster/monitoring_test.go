@@ -126,7 +126,8 @@ func TestPluginMismatchIsShown(t *testing.T) {
 		testcluster.Await(t, func() error {
 			natsgo.Publish(t, sys, "$SYS.REQ.SERVER.PING", "") // triggers the heartbeats
 			var servers []version
-			for _, m := range decode[struct{ Mismatches []struct{ Servers []version } }](t, get(t, a, "/pluginz")).Mismatches {
+			z := decode[struct{ Mismatches []struct{ Servers []version } }](t, get(t, a, "/pluginz"))
+			for _, m := range z.Mismatches {
 				servers = append(servers, m.Servers...)
 			}
 			if !done(servers) {

@@ -277,7 +277,8 @@ func TestClusterFromFiles(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 17 three files and protected routes", func(t *testing.T) {
 		const password = "T0pS3cr3t"
-		const block = `name = "C1"` + "\n" + `authorization = { user = "ruser", password = "` + password + `", timeout = 30 }`
+		const block = `name = "C1"` + "\n" +
+			`authorization = { user = "ruser", password = "` + password + `", timeout = 30 }`
 		login := func(m *member) string { return "ruser:" + password + "@" + m.route }
 		a, b, c := newMember(t), newMember(t), newMember(t)
 		trace := []string{"-V"}
@@ -373,7 +374,8 @@ func TestCompleteSampleJoinsCluster(t *testing.T) {
 		sample, peer := newMember(t), newMember(t)
 		f := full.with("@DEREK@", "p").with("@ROUTE@", hash(t, "T0pS3cr3tT00!")).with("timeout: 0.5", "timeout: 30").
 			with("port: 4242", "port: -1").with("port: 8222", "port: -1").with("localhost:4244", sample.route).
-			with("pass1@127.0.0.1:4245", "pass1@"+freeport.Addr(t)).with("pass2@127.0.0.1:4246", "pass2@"+freeport.Addr(t))
+			with("pass1@127.0.0.1:4245", "pass1@"+freeport.Addr(t)).
+			with("pass2@127.0.0.1:4246", "pass2@"+freeport.Addr(t))
 		server.Launch(t, server.Options{Config: f.conf, Listen: "none"}).Ready("broker.log")
 		peer.start(server.Options{Config: peer.file("", "route_user:T0pS3cr3tT00!@"+sample.route).conf})
 		peer.awaitPeers(1)
