@@ -45,7 +45,7 @@ func fast(t *testing.T) *testcluster.Cluster {
 }
 
 // info is the INFO of a hand-driven server. Nothing listens on its port.
-func info(t *testing.T, id string, members ...string) string {
+func info(t testing.TB, id string, members ...string) string {
 	return fmt.Sprintf(`INFO {"server_id":%q,"server_name":%q,"cluster":"C1","host":"127.0.0.1","port":%d%s} `+"\r\n",
 		id, id, freeport.Port(t), strings.Join(append([]string{""}, members...), ","))
 }
