@@ -22,6 +22,9 @@ func trim(b []byte) []byte {
 	return b
 }
 
+// lowBytes returns a mask whose lowest set bit, if any, is in the first byte of v that is at most a space.
+func lowBytes(v uint64) uint64 { return (v - 0x2121212121212121) & ^v & 0x8080808080808080 }
+
 // cutField returns the first field of b, or nil if there is none, and the bytes after it.
 func cutField(b []byte) (field, rest []byte) {
 	for len(b) > 0 && isBlank(b[0]) {
@@ -30,11 +33,9 @@ func cutField(b []byte) (field, rest []byte) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	i := 1
 	for i+8 <= len(b) { // skips to the first byte that is at most a space
-		v := binary.LittleEndian.Uint64(b[i:])
-		if low := (v - 0x21*ones) & ^v & highs; low != 0 {
+		if low := lowBytes(binary.LittleEndian.Uint64(b[i:])); low != 0 {
 			i += bits.TrailingZeros64(low) >> 3
 			break
 		}

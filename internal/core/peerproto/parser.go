@@ -57,6 +57,11 @@ const wordRMSG = 'R' | 'M'<<8 | 'S'<<16 | 'G'<<24
 // Next parses the operation at the start of b into op and returns its length. It returns zero and no error if the
 // operation is incomplete. How a stream is split affects neither its operations nor the error that ends it.
 func (p *Parser) Next(b []byte, op *Op) (int, error) {
+	if len(b) > 4 && binary.LittleEndian.Uint32(b) == wordRMSG && b[4] == ' ' && p.Dialect != Leaf && usualMessages {
+		if n := p.usual(b, op); n > 0 {
+			return n, nil
+		}
+	}
 	n, err := p.parse(b, op)
 	if n > len(b) {
 		return 0, nil
@@ -74,12 +79,9 @@ func (p *Parser) Missing(b []byte) int {
 
 // parse is Next, except that it returns the full length of a message whose payload is incomplete.
 func (p *Parser) parse(b []byte, op *Op) (int, error) {
-	v := &verbs[0]
-	if len(b) < 5 || binary.LittleEndian.Uint32(b) != wordRMSG || b[4] != ' ' || p.Dialect == Leaf {
-		var err error
-		if v, err = p.verb(b); v == nil {
-			return 0, err
-		}
+	v, err := p.verb(b)
+	if v == nil {
+		return 0, err
 	}
 	start := len(v.text)
 	eol := bytes.IndexByte(b, '\n')

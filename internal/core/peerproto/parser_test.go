@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -36,6 +37,10 @@ func parseAll(t interface{ Fatalf(string, ...any) }, p *Parser, stream []byte, s
 			}
 			have = min(have+step, len(stream))
 			continue
+		}
+		var general Op
+		if m, _ := p.parse(stream[at:have], &general); m != n || !reflect.DeepEqual(op, general) {
+			t.Fatalf("the fast path read %+v, the general one %+v", op, general)
 		}
 		if bytes.ContainsAny(slices.Concat(op.Origin, op.Account, op.Subject, op.Reply), " \t\r\n") {
 			t.Fatalf("a field of %q has white space", op.Line)
@@ -150,6 +155,7 @@ func TestParserReadsWhatTheWritersWrite(t *testing.T) {
 func FuzzParser(f *testing.F) {
 	f.Add([]byte("RMSG A foo + r q 2\r\nhi\r\nHMSG A foo r 1 2\r\nhi\r\nLS+ C A foo q 1\r\nPING\r\n"), uint8(0))
 	f.Add([]byte("LMSG foo r\t2\r\nhi\r\nHMSG foo 1\t2\r\nhi\r\nHMSG foo 1 \t2\r\nhi\r\nA- B\r\n-ERR 'x'\r\n"), uint8(5))
+	f.Add([]byte("RMSG A foo | q 8\r\n12345678\r\nRMSG A foo 12 8\r\n12345678\r\n"), uint8(0))
 	f.Fuzz(func(t *testing.T, stream []byte, variant uint8) {
 		p := routeParser()
 		p.Dialect, p.ImpliedAccount = 1<<(variant%3), variant&4 != 0
