@@ -41,7 +41,8 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 	r.Credentials = url.UserPassword(a.User, a.Password)
 	_, err := bcrypt.Cost([]byte(a.Password))
 	hashed := err == nil
-	if i := slices.IndexFunc(c.Routes, func(u *url.URL) bool { return u.User != nil }); i >= 0 && (hashed || a.User == "") {
+	i := slices.IndexFunc(c.Routes, func(u *url.URL) bool { return u.User != nil })
+	if i >= 0 && (hashed || a.User == "") {
 		r.Credentials = c.Routes[i].User // a hash does not log in
 	}
 	t := c.TLS

@@ -54,7 +54,8 @@ func BenchmarkHop(b *testing.B) {
 					if err != nil {
 						return
 					}
-					for size += bytes.Count(buf[:n], []byte("x")); size >= batch*len(payload); size -= batch * len(payload) {
+					size += bytes.Count(buf[:n], []byte("x"))
+					for ; size >= batch*len(payload); size -= batch * len(payload) {
 						<-credit
 					}
 				}

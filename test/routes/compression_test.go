@@ -21,7 +21,8 @@ func (s streamPerWrite) Write(p []byte) (int, error) {
 }
 
 func compress(c *wire.Conn) {
-	c.Filter(func(r io.Reader) io.Reader { return s2.NewReader(r) }, func(w io.Writer) io.Writer { return streamPerWrite{w} })
+	c.Filter(func(r io.Reader) io.Reader { return s2.NewReader(r) },
+		func(w io.Writer) io.Writer { return streamPerWrite{w} })
 }
 
 // joinCompressed opens a compressed route.
@@ -77,7 +78,8 @@ func TestCompression(t *testing.T) {
 	})
 	t.Run("spec 07 #16 the automatic level follows PONGs", func(t *testing.T) {
 		s := fast(t).Add(settings{
-			Config: quiet + patient, Cluster: `ping_interval: "1s", compression {mode: auto, rtt_thresholds: ["1s", "1h"]}`,
+			Config:  quiet + patient,
+			Cluster: `ping_interval: "1s", compression {mode: auto, rtt_thresholds: ["1s", "1h"]}`,
 		})
 		p := joinCompressed(t, s)
 		p.ShowPings()
@@ -99,7 +101,9 @@ func TestCompression(t *testing.T) {
 		p.ExpectFatal("corrupt compressed data: wrong checksum")
 	})
 	t.Run("large and small messages cross in order", func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Settings: settings{Cluster: "compression: on"}})
+		c := testcluster.Start(t, testcluster.Options{
+			Servers: 2, Seed: true, Settings: settings{Cluster: "compression: on"},
+		})
 		expectOrderedFlood(t, c.Servers[0], c.Servers[1], 30, 700_000)
 		expectOrderedFlood(t, c.Servers[1], c.Servers[0], 5000, 10)
 	})

@@ -24,7 +24,8 @@ const shops = `
 accounts {
   SHOP { users: [{user: shop, password: p}], exports: [{stream: "orders.>"}, {service: price, allow_trace: true}]
     mappings { old: orders.new, "orders.new": orders.twice
-      scoped: [{dest: here, weight: 100%, cluster: C1}, {dest: there, weight: 100%, cluster: C2}, {dest: any, weight: 100%}] } }
+      scoped: [{dest: here, weight: 100%, cluster: C1}, {dest: there, weight: 100%, cluster: C2}
+        {dest: any, weight: 100%}] } }
   DESK { users: [{user: desk, password: p}], imports: [
     {stream: {account: SHOP, subject: "orders.>"}, prefix: in}
     {service: {account: SHOP, subject: price}, to: cost} ] }
@@ -219,8 +220,9 @@ var noOptions = option.NewTable()
 
 func (stamp) Describe() transform.Description {
 	return transform.Description{
-		Name: "stamp", Summary: "stamps payloads", Reads: transform.Payload, Writes: transform.Payload, Options: noOptions,
-		Hooks: transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver,
+		Name: "stamp", Summary: "stamps payloads", Reads: transform.Payload, Writes: transform.Payload,
+		Options: noOptions,
+		Hooks:   transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver,
 	}
 }
 
@@ -230,7 +232,8 @@ func (s stamp) Open(context.Context, *option.Settings, host.Host) (transform.Tra
 
 func (s stamp) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	for _, m := range batch.Messages {
-		answer.Alter(transform.Payload, &transform.Message{Payload: fmt.Appendf(nil, "%s %v@%s", m.Payload, batch.Hook, s.server)})
+		stamped := fmt.Appendf(nil, "%s %v@%s", m.Payload, batch.Hook, s.server)
+		answer.Alter(transform.Payload, &transform.Message{Payload: stamped})
 	}
 	return nil
 }

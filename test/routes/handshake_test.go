@@ -50,10 +50,14 @@ func TestCommonRules(t *testing.T) {
 		s.Log.Await("Route Error 'go away'")
 	})
 	t.Run("spec 07 #5 unanswered pings", func(t *testing.T) {
-		s := fast(t).Add(settings{Config: quiet, Cluster: `ping_interval: "10s", ping_max: 2`})
-		p := offer(t, s, "P")
+		clock := clocktest.New()
+		s := testcluster.Start(t, testcluster.Options{Clock: clock}).
+			Add(settings{Config: quiet + patient, Cluster: `ping_interval: "10s", ping_max: 2`})
+		p := join(t, s, "P")
 		p.ShowPings()
+		clock.Elapse(15 * time.Second)
 		p.Expect("PING\r\n", "PING\r\n")
+		clock.Elapse(6500 * time.Millisecond)
 		p.ExpectFatal("Stale Connection")
 	})
 	t.Run("spec 07 #6 pings are at most 30 s apart under traffic", func(t *testing.T) {
@@ -99,13 +103,13 @@ func TestCommonRules(t *testing.T) {
 func TestBadInputClosesOnlyItsRoute(t *testing.T) {
 	t.Parallel()
 	s := inA(t, "")
-	good := join(t, s, "G")
+	good, hugePool := join(t, s, "G"), info(t, "P", `"route_pool_size":1000000000`)
 	for input, want := range map[string]string{
-		"CONNECT {]\r\n":                                       "invalid CONNECT: invalid character ']' looking for beginning of object key string",
-		connect + "INFO {}\r\n":                                "invalid INFO: server_id is missing",
-		connect + "RS+ A a\r\n":                                "interest or message received before INFO",
-		connect + "RMSG A a 999999999\r\n":                     "Maximum Payload Violation",
-		connect + info(t, "P", `"route_pool_size":1000000000`): "Route pool size 1000000000 exceeds the maximum of 1024",
+		"CONNECT {\r\n":                    "invalid CONNECT: unexpected end of JSON input",
+		connect + "INFO {}\r\n":            "invalid INFO: server_id is missing",
+		connect + "RS+ A a\r\n":            "interest or message received before INFO",
+		connect + "RMSG A a 999999999\r\n": "Maximum Payload Violation",
+		connect + hugePool:                 "Route pool size 1000000000 exceeds the maximum of 1024",
 	} {
 		p := wire.Open(t, s.RouteAddr)
 		p.Send(input)
@@ -193,7 +197,9 @@ func TestHandshake(t *testing.T) {
 		}
 		agree := func(want string) {
 			for _, s := range c.Servers {
-				eventually(t, s.Name+" has the name "+want, func() bool { return wire.Open(t, s.Addr).Info()["cluster"] == want })
+				eventually(t, s.Name+" has the name "+want, func() bool {
+					return wire.Open(t, s.Addr).Info()["cluster"] == want
+				})
 			}
 			c.AwaitMesh()
 		}
@@ -256,10 +262,11 @@ func TestTLS(t *testing.T) {
 	for name, test := range map[string]struct{ acceptor, solicitor, want string }{
 		"another authority": {block(good, ""),
 			block(certstest.NewAuthority(t, "other").Issue(t, certstest.Localhost()), ""), "TLS route handshake error"},
-		"expired":     {block(good, ""), block(ca.Issue(t, certstest.Expired()), ""), "certificate has expired"},
-		"not pinned":  {block(good, fmt.Sprintf("pinned_certs: [%q]", good.Pin())), block(other, ""), "not pinned"},
-		"no TLS":      {block(good, ""), "", "does not look like a TLS handshake"},
-		"unknown URL": {block(good, "verify_cert_and_check_known_urls: true"), block(other, ""), "authentication error"},
+		"expired":    {block(good, ""), block(ca.Issue(t, certstest.Expired()), ""), "certificate has expired"},
+		"not pinned": {block(good, fmt.Sprintf("pinned_certs: [%q]", good.Pin())), block(other, ""), "not pinned"},
+		"no TLS":     {block(good, ""), "", "does not look like a TLS handshake"},
+		"unknown URL": {block(good, "verify_cert_and_check_known_urls: true"), block(other, ""),
+			"authentication error"},
 		"other user": {block(good, "verify_and_map: true") + "authorization {user: elsewhere}", block(other, ""),
 			"authentication error"},
 	} {

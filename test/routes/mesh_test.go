@@ -61,7 +61,8 @@ func TestPool(t *testing.T) {
 		}
 	})
 	t.Run("spec 07 #51 pool index out of range", func(t *testing.T) {
-		offer(t, inA(t, ""), "P", pooled, `"route_pool_idx":7`).ExpectFatal("Invalid route pool index: 7 - pool size is 3")
+		offer(t, inA(t, ""), "P", pooled, `"route_pool_idx":7`).
+			ExpectFatal("Invalid route pool index: 7 - pool size is 3")
 	})
 	t.Run("spec 07 #52 unusable dedicated routes", func(t *testing.T) {
 		s := inA(t, "accounts: [A]")
@@ -72,7 +73,8 @@ func TestPool(t *testing.T) {
 	})
 	t.Run("spec 07 #53 a dedicated route names no account", func(t *testing.T) {
 		s := inA(t, "accounts: [A], pool_size: 1")
-		pool, p, c := join(t, s, "P", `"route_pool_size":1`), join(t, s, "P", pooled, `"route_account":"A"`), client(t, s)
+		pool, c := join(t, s, "P", `"route_pool_size":1`), client(t, s)
+		p := join(t, s, "P", pooled, `"route_account":"A"`)
 		do(p, "RS+ out q 2\r\n")
 		do(c, "SUB in 1\r\n", wire.Pub("out", "x"))
 		p.Expect("RS+ in\r\n", "RMSG out | q 1\r\nx\r\n")
@@ -132,7 +134,9 @@ func TestPool(t *testing.T) {
 func TestMesh(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 07 #56 mutual routes leave one set of connections", func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Servers: 2, Clock: testcluster.Fast(20), Settings: settings{Config: patient}})
+		c := testcluster.Start(t, testcluster.Options{
+			Servers: 2, Clock: testcluster.Fast(20), Settings: settings{Config: patient},
+		})
 		link := c.Link(c.Servers[0], c.Servers[1])
 		link.Cut()
 		awaitRoutes(t, c.Servers[0], 0)
@@ -140,7 +144,9 @@ func TestMesh(t *testing.T) {
 		created := func(i int) int { return c.Servers[i].Log.Count("Route connection created") }
 		before := [2]int{created(0), created(1)}
 		link.Stall()
-		eventually(t, "both have dialled", func() bool { return created(0) >= before[0]+2 && created(1) >= before[1]+2 })
+		eventually(t, "both have dialled", func() bool {
+			return created(0) >= before[0]+2 && created(1) >= before[1]+2
+		})
 		link.Heal()
 		c.AwaitMesh()
 		awaitRoutes(t, c.Servers[0], 4)
@@ -210,7 +216,8 @@ func TestMesh(t *testing.T) {
 	t.Run("spec 07 #61 an explicit route retries until it is removed", func(t *testing.T) {
 		for backoff, least := range map[bool]time.Duration{false: 3 * time.Second, true: 7 * time.Second} {
 			s, clock, attempt := failing(t, settings{
-				Routes: []string{"nats://u:secret@" + freeport.Addr(t)}, Cluster: fmt.Sprint("connect_backoff: ", backoff),
+				Routes:  []string{"nats://u:secret@" + freeport.Addr(t)},
+				Cluster: fmt.Sprint("connect_backoff: ", backoff),
 			})
 			start := clock.Now()
 			if attempt(4); clock.Now().Sub(start) < least || s.Log.Count("[ERR]") != 1 {
@@ -294,7 +301,9 @@ func TestClientURLs(t *testing.T) {
 		cluster := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true})
 		a, b := cluster.Servers[0], cluster.Servers[1]
 		for _, s := range cluster.Servers {
-			eventually(t, "both URLs are known", func() bool { return len(s.Node().Broker().Overview().ConnectURLs) == 2 })
+			eventually(t, "both URLs are known", func() bool {
+				return len(s.Node().Broker().Overview().ConnectURLs) == 2
+			})
 		}
 		staying, leaving := informed(t, a), informed(t, b)
 		go b.Node().LameDuck()
@@ -310,6 +319,7 @@ func TestClientURLs(t *testing.T) {
 	t.Run("the advertised address is sent to other servers", func(t *testing.T) {
 		s := lone(t, settings{Config: `client_advertise: "public"`, Cluster: `advertise: "inner:7"`})
 		_, port, _ := net.SplitHostPort(s.Addr)
-		has(t, wire.Open(t, s.RouteAddr).Info(), "ip", "nats-route://inner:7/", "connect_urls", []string{"public:" + port})
+		has(t, wire.Open(t, s.RouteAddr).Info(), "ip", "nats-route://inner:7/",
+			"connect_urls", []string{"public:" + port})
 	})
 }

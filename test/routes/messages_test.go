@@ -112,7 +112,8 @@ func TestMessages(t *testing.T) {
 		p, c := join(t, s, "P"), client(t, s)
 		do(p, "RS+ A foo q1 1\r\nRS+ A foo q2 1\r\nRS+ A x.y\r\nRS+ A x.*\r\nRS+ A one q 1\r\n")
 		large := strings.Repeat("x", 5000)
-		do(c, wire.PubReply("foo", "rep.ly", "hello"), wire.PubReply("x.y", "rep.ly", "hello"), wire.PubReply("one", "r", large))
+		do(c, wire.PubReply("foo", "rep.ly", "hello"), wire.PubReply("x.y", "rep.ly", "hello"),
+			wire.PubReply("one", "r", large))
 		p.Expect("RMSG A foo + rep.ly q1 q2 5\r\nhello\r\n", "RMSG A x.y rep.ly 5\r\nhello\r\n",
 			"RMSG A one + r q 5000\r\n"+large+"\r\n")
 		p.Sync()

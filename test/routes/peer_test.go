@@ -16,9 +16,10 @@ const (
 	// quiet leaves out the system account, so that a route carries only what the test causes.
 	quiet = "no_system_account: true\n"
 	// patient keeps timeouts from firing under a fast clock.
-	patient = "ping_max: 100000\nwrite_deadline: \"1h\"\nauthorization { timeout: 50 }\n"
+	patient = "ping_max: 100000\nwrite_deadline: \"1h\"\nauthorization { timeout: \"1h\" }\n"
 	// accountA puts clients without credentials into the account A.
-	accountA = "accounts { A { users: [{user: a, password: p}] }, B { users: [{user: b, password: p}] } }\nno_auth_user: a\n"
+	accountA = "accounts { A { users: [{user: a, password: p}] }, B { users: [{user: b, password: p}] } }\n" +
+		"no_auth_user: a\n"
 
 	connect = `CONNECT {"name":"P","cluster":"C1"}` + "\r\n"
 	modern  = `"proto":3,"headers":true,"lnoc":true,"lnocu":true,"ln":true`

@@ -58,11 +58,10 @@ func (s *Server) TryStart() error {
 		return err
 	}
 	s.Log.apply(o)
+	dial := func(ctx context.Context, address string) (net.Conn, error) { return s.cluster.dial(ctx, s, address) }
 	s.node = node.New(context.Background(), node.Config{
 		Options: o, Load: s.load, Registry: registry, Log: s.Log, Quit: func() {}, TemporaryStore: true,
-		Hooks: node.Hooks{Clock: s.cluster.clock, DialRoute: func(ctx context.Context, address string) (net.Conn, error) {
-			return s.cluster.dial(ctx, s, address)
-		}},
+		Hooks: node.Hooks{Clock: s.cluster.clock, DialRoute: dial},
 	})
 	if err = s.node.Start(); err != nil {
 		s.Stop()

@@ -46,7 +46,8 @@ func (s *Source) traceHop(d *destination, m *Message) *Message {
 	case t.Only:
 		event.Error = "Not delivered because remote does not support message tracing"
 	default:
-		event.Error = "Message delivered but remote does not support message tracing so no trace event generated from there"
+		event.Error = "Message delivered but remote does not support message tracing " +
+			"so no trace event generated from there"
 		next = m
 	}
 	t.Egress(event)
@@ -65,7 +66,8 @@ func (im *importer) traceDestination(exporter *Account, e *matchEntry) string {
 		return s.dispatcher.newReplySubject(exporter, false)
 	}
 	r := &responseMapping{
-		dispatcher: s.dispatcher, exporter: exporter, requester: tracing, reply: s.trace.Destination, export: &traceEvents,
+		dispatcher: s.dispatcher, exporter: exporter, requester: tracing, reply: s.trace.Destination,
+		export: &traceEvents,
 	}
 	r.register()
 	return r.subject

@@ -49,7 +49,9 @@ func (c *Conn) Reannounce(again func(subject, queue string) bool) {
 	defer x.mu.Unlock()
 	for a, n := range x.announcers {
 		a.LocalInterest().Snapshot(func(all []delivery.Interest) {
-			n.send(all, func(i *delivery.Interest) bool { return allows(n.permissions, i) && again(i.Subject, i.Queue) })
+			n.send(all, func(i *delivery.Interest) bool {
+				return allows(n.permissions, i) && again(i.Subject, i.Queue)
+			})
 		})
 	}
 }

@@ -57,14 +57,16 @@ func TestChunksAgreeWithTheLibrarysStreams(t *testing.T) {
 		ours, plain := []byte(StreamHeader), []byte(nil)
 		var theirs bytes.Buffer
 		for range rapid.IntRange(1, 3).Draw(t, "writes") {
-			block := bytes.Repeat(rapid.SliceOfN(rapid.Byte(), 1, 99).Draw(t, "text"), rapid.IntRange(1, 9).Draw(t, "n"))
+			text := rapid.SliceOfN(rapid.Byte(), 1, 99).Draw(t, "text")
+			block := bytes.Repeat(text, rapid.IntRange(1, 9).Draw(t, "n"))
 			plain = append(plain, block...)
 			ours = AppendChunk(ours, block, rapid.SampledFrom(autoLevels[:3]).Draw(t, "level"))
 			w := s2.NewWriter(&theirs, s2.WriterConcurrency(1), s2.WriterBlockSize(4<<10))
 			w.Write(block)
 			w.Close()
 		}
-		if got, err := io.ReadAll(s2.NewReader(bytes.NewReader(ours), s2.ReaderMaxBlockSize(4<<10))); !bytes.Equal(got, plain) {
+		reader := s2.NewReader(bytes.NewReader(ours), s2.ReaderMaxBlockSize(4<<10))
+		if got, err := io.ReadAll(reader); !bytes.Equal(got, plain) {
 			t.Fatalf("the library read %q, %v", got, err)
 		}
 		if got, err := decodeAll(theirs.Bytes()); !bytes.Equal(got, plain) {

@@ -81,7 +81,8 @@ func parseWeight(b []byte) int {
 func singleSpaced(b []byte) []byte {
 	for i, c := range b {
 		if c <= ' ' && isBlank(c) && (c != ' ' || isBlank(b[i-1])) {
-			return bytes.Join(bytes.FieldsFunc(b, func(r rune) bool { return r <= ' ' && isBlank(byte(r)) }), []byte{' '})
+			fields := bytes.FieldsFunc(b, func(r rune) bool { return r <= ' ' && isBlank(byte(r)) })
+			return bytes.Join(fields, []byte{' '})
 		}
 	}
 	return b

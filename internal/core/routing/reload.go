@@ -119,7 +119,8 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 			if i := PoolIndex(name, next.PoolSize); i < len(server.pool) && server.pool[i] != nil {
 				rt = server.pool[i] // follows the interest that was sent so far
 			}
-			rt.conn.Send((&peerproto.Info{PoolSize: next.PoolSize, Account: name, AccountRequest: requestID(name)}).Line())
+			request := peerproto.Info{PoolSize: next.PoolSize, Account: name, AccountRequest: requestID(name)}
+			rt.conn.Send(request.Line())
 		}
 	}
 }
