@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
@@ -30,7 +31,8 @@ type chunkEntries struct {
 	encoded []byte
 }
 
-type span struct{ start, end int }
+// span locates a name. It is small because a restore holds one per subject.
+type span struct{ start, end uint32 }
 
 // NewReader returns a reader for a log whose newest record is lastRecord, in a stream whose highest sequence is
 // lastMessage.
@@ -88,14 +90,14 @@ func (r *Reader) readChunk(in *varint.Reader, here location) {
 func (r *Reader) readNames(in *varint.Reader, here location, wholePage bool) {
 	for id := in.Uint(); id != 0; id = in.Uint() {
 		name := in.Prefixed()
-		if in.Failed() || id > r.maxID {
+		if in.Failed() || id > r.maxID || uint64(len(r.text)+len(name)) > math.MaxUint32 {
 			in.Fail()
 			return
 		}
 		for id >= uint64(len(r.names)) {
 			r.names = append(r.names, span{})
 		}
-		r.names[id] = span{len(r.text), len(r.text) + len(name)}
+		r.names[id] = span{uint32(len(r.text)), uint32(len(r.text) + len(name))}
 		r.text = append(r.text, name...)
 		if page := r.log.page(index.SubjectID(id)); wholePage || page.record == 0 {
 			*page = here
@@ -135,6 +137,7 @@ func (r *Reader) Restore(x *index.Index, first uint64) (Log, error) {
 			restored = seq
 		}
 	}
+	r.entries, r.removed = nil, nil // frees their memory for the name tables
 	x.EndRestore(func(id index.SubjectID) []byte { return r.text[r.names[id].start:r.names[id].end] })
 	return r.log, nil
 }
