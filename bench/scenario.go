@@ -57,7 +57,7 @@ func deliveryScenarios() []scenario {
 		{name: "1:1 128 B beside a stuck receiver", counts: delivered, rawOnly: true, least: 4 * time.Second, start: flood{publishers: 1, receivers: 1, size: 128, gaps: true}.start, intrude: getStuck},
 		{name: "1:1 1 KiB", counts: delivered, start: flood{publishers: 1, receivers: 1, size: 1 << 10}.start},
 		{name: "1:1 16 KiB", counts: delivered, start: flood{publishers: 1, receivers: 1, size: 16 << 10}.start},
-		{name: "1:1 256 KiB", counts: delivered, start: flood{publishers: 1, receivers: 1, size: 256 << 10}.start},
+		{name: "1:1 100 KiB", counts: delivered, start: flood{publishers: 1, receivers: 1, size: 100 << 10}.start},
 		{name: "1:4 128 B", counts: delivered, start: flood{publishers: 1, receivers: 4, size: 128}.start},
 		{name: "1:16 128 B", counts: delivered, start: flood{publishers: 1, receivers: 16, size: 128}.start},
 		{name: "1:16 128 B, 16 sids", counts: delivered, rawOnly: true, start: flood{publishers: 1, receivers: 16, size: 128, ownSIDs: true}.start},
