@@ -45,7 +45,7 @@ var deliveries = []delivery{
 		"SUB foo.bar 2\r\n", "SUB foo.bar 3\r\n", "SUB foo.> 4\r\n", "SUB foo.bar 5\r\n"}, "PUB foo.bar 16\r\n0123456789abcdef\r\n", nil, nil},
 	{"fan and queue", []string{"SUB foo.bar 1\r\n", "SUB foo.bar q 2\r\n"}, "PUB foo.bar 16\r\n0123456789abcdef\r\n", nil, nil},
 	{"large", []string{"SUB foo.bar 1\r\n"}, "PUB foo.bar 8192\r\n" + string(bytes.Repeat([]byte("x"), 8192)) + "\r\n", nil, nil},
-	{"referenced", []string{"SUB foo 1\r\n"}, "PUB foo 70000\r\n" + string(make([]byte, 70000)) + "\r\n", nil, nil},
+	{"above the staging limit", []string{"SUB foo 1\r\n"}, "PUB foo 70000\r\n" + string(make([]byte, 70000)) + "\r\n", nil, nil},
 	{"mapped", []string{"SUB foo.bar 1\r\n"}, "PUB foo 16\r\n0123456789abcdef\r\n",
 		[]mapping.Destination{{Subject: "foo.bar", Weight: 100}}, nil},
 	{"mapped by weight", []string{"SUB foo.> 1\r\n"}, "PUB foo 16\r\n0123456789abcdef\r\n",

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
-	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
@@ -124,8 +122,6 @@ func (s *Store) wake() {
 	}
 }
 
-var gatherWriters = fastpath.Enabled("gather-writers")
-
 // committer commits what nobody else commits, until the store rests.
 func (s *Store) committer(ctx context.Context) {
 	defer s.running.Done()
@@ -138,13 +134,8 @@ func (s *Store) committer(ctx context.Context) {
 		if !s.seize() {
 			continue // whoever has the role tells when there is more
 		}
-		// How many batches the last group had says little of how many are about to come: one may have had the messages of many publishers.
-		// And a sync keeps this processor from them until the runtime notices.
 		for more := true; more; more = s.commit() > 0 {
 			s.serveSyncRequest()
-			if gatherWriters {
-				storage.Gather(math.MaxInt, s.gathered)
-			}
 		}
 		s.giveBack()
 	}
@@ -174,13 +165,6 @@ func (s *Store) giveBack() {
 	if len(s.open.dones) > 0 {
 		s.wake()
 	}
-}
-
-// gathered is how many batches wait to be committed.
-func (s *Store) gathered() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.open.dones)
 }
 
 // commit commits what has been gathered, and returns how many batches that was. The caller has the role.

@@ -6,8 +6,8 @@ import "sync"
 type Buffer struct{ B []byte }
 
 // classes are the pooled capacities in bytes: control lines and small batches; staged and queued output; a socket
-// read; a socket read with large payloads. Larger buffers are not pooled.
-var classes = [...]int{4 << 10, 64 << 10, 128 << 10, 1 << 20}
+// read; a message of the default maximum size with its control line. Larger buffers are not pooled.
+var classes = [...]int{4 << 10, 64 << 10, 128 << 10, 1<<20 + 16<<10}
 
 var pools [len(classes)]sync.Pool
 

@@ -107,8 +107,7 @@ func (o *output) writeAll() {
 		o.writeParallel()
 	}
 	for _, st := range o.touched {
-		if st.size > 0 && st.size <= maxDeferredSize && len(st.refs) == 0 && st.target.service == nil &&
-			!s.link.Alone() && writeCoalescing {
+		if st.size > 0 && st.size <= maxDeferredSize && st.target.service == nil && !s.link.Alone() && writeCoalescing {
 			o.deferWrite(st)
 		}
 		o.write(st)

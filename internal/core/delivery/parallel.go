@@ -13,7 +13,10 @@ const minParallelWrites = 6
 
 var parallelWrites = fastpath.Enabled("parallel-writes")
 
-// writeJob is gathered output for several targets, which goroutines take one at a time.
+// writesInParallel is false for a service, whose queue may refuse output, which the source must then handle.
+func (st *staged) writesInParallel() bool { return st.size > 0 && st.target.service == nil }
+
+// writeJob is output for several targets, which goroutines take one at a time.
 type writeJob struct {
 	targets []*staged
 	next    atomic.Int32
@@ -27,8 +30,8 @@ func (j *writeJob) work() {
 		if i >= len(j.targets) {
 			return
 		}
-		if st := j.targets[i]; len(st.bufs) > 0 {
-			st.target.out.Send(st.bufs, st.traffic, nil)
+		if st := j.targets[i]; st.writesInParallel() {
+			st.target.out.Send(st.gather(), st.traffic, nil)
 		}
 		j.pending.Done()
 	}
@@ -39,8 +42,7 @@ func (o *output) writeParallel() {
 	j := &writeJob{targets: o.touched}
 	j.pending.Add(len(j.targets))
 	for _, st := range j.targets {
-		if st.size > 0 && st.target.service == nil {
-			st.gather()
+		if st.writesInParallel() {
 			o.recordSent(st.target, st.traffic)
 		}
 	}
@@ -48,7 +50,7 @@ func (o *output) writeParallel() {
 	j.work()
 	j.pending.Wait()
 	for _, st := range j.targets {
-		if len(st.bufs) > 0 {
+		if st.writesInParallel() {
 			st.reset()
 		}
 	}

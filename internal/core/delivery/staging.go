@@ -13,56 +13,33 @@ const (
 	// processor's cache.
 	maxStagedPerTarget = 64 << 10
 	maxStaged          = 1 << 20
-	// minReferenceSize is the payload size from which a payload is written from the read buffer without a copy.
-	minReferenceSize = maxStagedPerTarget
 	// largePayload is the average payload size from which a connection reads into larger buffers.
 	largePayload = 4 << 10
 	// frameOverhead exceeds what a frame adds to its prefix, reply and payload.
 	frameOverhead = 64
 )
 
-var (
-	payloadReferences = fastpath.Enabled("payload-references")
-	tailReuse         = fastpath.Enabled("tail-reuse")
-)
+var tailReuse = fastpath.Enabled("tail-reuse")
 
 // staged is one source's unsent output for one target.
 type staged struct {
 	target  *Target
 	touched bool // listed in output.touched
 	buf     *buffer.Buffer
-	refs    []reference
-	size    int // bytes in buf and refs
+	size    int // bytes in buf
 	traffic outbox.Traffic
-	bufs    [][]byte // scratch of gather
+	bufs    [1][]byte // scratch of gather
 }
 
-// reference is a payload that is written after the first at bytes of staged.buf.
-type reference struct {
-	at      int
-	payload []byte
-}
-
-// gather returns the output as a list of slices.
+// gather returns the output in the form that an outbox takes.
 func (st *staged) gather() [][]byte {
-	st.bufs = st.bufs[:0]
-	at := 0
-	for _, ref := range st.refs {
-		if ref.at > at {
-			st.bufs = append(st.bufs, st.buf.B[at:ref.at])
-		}
-		st.bufs = append(st.bufs, ref.payload)
-		at = ref.at
-	}
-	if at < len(st.buf.B) {
-		st.bufs = append(st.bufs, st.buf.B[at:])
-	}
-	return st.bufs
+	st.bufs[0] = st.buf.B
+	return st.bufs[:]
 }
 
 // reset drops the output and keeps the buffer.
 func (st *staged) reset() {
-	st.bufs, st.refs, st.buf.B = emptied(st.bufs), emptied(st.refs), st.buf.B[:0]
+	st.bufs[0], st.buf.B = nil, st.buf.B[:0]
 	st.size, st.traffic = 0, outbox.Traffic{}
 }
 
@@ -117,10 +94,6 @@ func (o *output) stage(d *destination, m *Message) {
 	if m.StoredSubject != nil && st.target.peer == nil {
 		d = o.rename(d, m.StoredSubject)
 	}
-	if len(m.Payload) >= minReferenceSize && st.target.framer == nil && payloadReferences {
-		o.stageReference(d, m)
-		return
-	}
 	o.reserve(st, len(d.prefix)+len(m.Reply)+len(m.Payload)+frameOverhead)
 	before := len(st.buf.B)
 	st.buf.B = o.appendFrame(st.buf.B, d, m)
@@ -159,25 +132,6 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 		prefix = prefix[1:] // HMSG becomes MSG
 	}
 	return append(append(dst, prefix...), m.Tail...)
-}
-
-// stageReference stages the control line of m, and a reference to its payload and the CRLF after it.
-func (o *output) stageReference(d *destination, m *Message) {
-	st := d.staged
-	o.reserve(st, len(d.prefix)+len(m.Reply)+frameOverhead)
-	before := len(st.buf.B)
-	headerSize, payload := m.HeaderSize, m.Payload
-	if headerSize > 0 && !st.target.headers.Load() {
-		headerSize, payload = 0, m.Body()
-	}
-	if st.target.peer != nil {
-		st.buf.B, _ = d.appendPeerLine(st.buf.B, m)
-	} else {
-		st.buf.B = protocol.AppendMessageLine(st.buf.B, d.prefix, m.Reply, headerSize, len(payload))
-	}
-	payload = payload[:len(payload)+len(protocol.CRLF)]
-	st.refs = append(st.refs, reference{at: len(st.buf.B), payload: payload})
-	o.commit(st, len(st.buf.B)-before+len(payload))
 }
 
 // reply stages protocol text for the source's own target.
