@@ -73,7 +73,7 @@ func (t *Tail) shrink(limit int) {
 // Clear evicts all records.
 func (t *Tail) Clear() {
 	t.Budget.Add(-t.bytes)
-	*t = Tail{Budget: t.Budget}
+	t.records, t.last, t.bytes = nil, 0, 0 // Budget stays untouched: Copy reads it without the lock
 }
 
 // First returns the lowest sequence in the tail, or math.MaxUint64 if it is empty.
