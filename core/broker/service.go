@@ -23,6 +23,9 @@ type ServiceOptions struct {
 	Refusal Refusal
 	// NoEcho keeps the service from receiving its own messages.
 	NoEcho bool
+	// EverywhereQueue is the queue group of SubscribeEverywhere. If it is set, servers without such a subscription
+	// send their messages to one of the servers that have it.
+	EverywhereQueue string
 	// Handle receives one message after the other, on the service's own goroutine.
 	Handle func(m *Message)
 	// Try, if set, is offered a client's single message while the inbox is empty, which saves waking the service.
@@ -105,7 +108,7 @@ func (s *Service) SubscribeTagged(tag uint32, accountName, subject, queue string
 // SubscribeEverywhere is SubscribeTagged in all current and future accounts, until the service is closed. It does not
 // match subjects that one of the exceptions matches; these may have wildcards.
 func (s *Service) SubscribeEverywhere(tag uint32, name string, except ...string) error {
-	config := delivery.SubscriptionConfig{Subject: name, Key: tagKey(tag)}
+	config := delivery.SubscriptionConfig{Subject: name, Queue: s.options.EverywhereQueue, Key: tagKey(tag)}
 	return s.broker.dispatcher.SubscribeGlobal(&s.target, config, except)
 }
 

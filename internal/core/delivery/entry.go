@@ -234,6 +234,7 @@ func (e *matchEntry) keepName(extended []byte) []byte {
 }
 
 func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
+	subs = withoutHidden(subs)
 	var g queueGroup
 	if n := len(e.queues); n < cap(e.queues) {
 		old := &e.queues[:n+1][n]

@@ -16,7 +16,8 @@ type globalSubscription struct {
 	subs   map[*Account]*Subscription // guarded by Dispatcher.mu
 }
 
-// SubscribeGlobal subscribes t in every account, except to subjects that match one of the exceptions.
+// SubscribeGlobal subscribes t in every account, except to subjects that match one of the exceptions. Other servers
+// learn of the subscription only if it has a queue group. Their members of that group get nothing from this server.
 func (d *Dispatcher) SubscribeGlobal(t *Target, config SubscriptionConfig, except []string) error {
 	for _, pattern := range append([]string{config.Subject}, except...) {
 		if !subject.ValidSubscription(pattern) {
@@ -53,10 +54,19 @@ func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
 // subscribeLocked subscribes in one account. It adds no shadows, as the exporters have their own subscriptions.
 func (g *globalSubscription) subscribeLocked(a *Account) error {
 	sub := NewSubscription(g.target, a, g.config)
-	sub.except, sub.localOnly = g.except, true
+	sub.except, sub.localOnly, sub.localFirst = g.except, sub.queue == "", sub.queue != ""
 	if err := a.interest.Insert(sub); err != nil {
 		return err
 	}
 	g.subs[a] = sub
 	return nil
+}
+
+// withoutHidden returns the members of a queue group, without those on other servers if a global subscription is
+// among them.
+func withoutHidden(members []*Subscription) []*Subscription {
+	if !slices.ContainsFunc(members, func(s *Subscription) bool { return s.localFirst }) {
+		return members
+	}
+	return slices.DeleteFunc(slices.Clone(members), func(s *Subscription) bool { return s.target.peer != nil })
 }

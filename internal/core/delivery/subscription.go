@@ -22,6 +22,7 @@ type Subscription struct {
 	shadows  atomic.Pointer[[]*Subscription]
 
 	localOnly  bool
+	localFirst bool // hides the members of its queue group on other servers
 	leaf       bool
 	count      countState
 	peerWeight atomic.Int32 // kept apart from weight, for which the list repeats an entry
