@@ -81,9 +81,10 @@ type deposit struct {
 	ahead int64  // messages that may wait for theirs
 }
 
-// A load is the traffic of one measurement: agents at work against one server.
+// A load is the traffic of one measurement: agents at work against one or more servers.
 type load struct {
-	addr    address
+	addr    address   // of the first server
+	servers []address // of all, in the order of the topology
 	latency latency
 	gaps    *gapMeter // nil when the scenario does not ask for gaps
 

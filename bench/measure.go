@@ -36,22 +36,22 @@ type timing struct {
 type reading struct {
 	at       time.Time
 	messages int64
-	cpu      time.Duration // of the server
+	cpu      time.Duration // of all servers
 	own      time.Duration // CPU time of the generator
 	busy     time.Duration // CPU time of the whole machine
 	cores    time.Duration // CPU time that the machine had to give
 }
 
-func read(l *load, s *server) (reading, error) {
+func read(l *load, d *deployment) (reading, error) {
 	r := reading{at: time.Now(), messages: l.count()}
 	var server, own, machine error
-	r.cpu, server = cpuTime(s.pid)
+	r.cpu, server = d.cpuTime()
 	r.own, own = ownCPUTime()
 	r.busy, r.cores, machine = machineTime()
 	return r, errors.Join(server, own, machine)
 }
 
-// measure runs the scenario once against a new server: no heap or cache is left
+// measure runs the scenario once against new servers: no heap or cache is left
 // over from an earlier load.
 func measure(ctx context.Context, sc scenario, g generator, p program, dir string, t timing) (_ sample, err error) {
 	p.tls, p.monitor, p.streams = sc.tls, sc.monitor, sc.streams.of(p.name)
@@ -60,30 +60,37 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 			return noSample(), err
 		}
 	}
-	s, err := startServer(ctx, p, dir)
+	running := max(len(sc.topology), 1)
+	if sc.joins > 0 {
+		running--
+	}
+	d, err := deploy(ctx, sc.topology, running, p, dir)
 	if err != nil {
 		return noSample(), err
 	}
-	defer s.stop()
-	_, before, err := residentMemory(s.pid)
+	defer d.stop()
+	if sc.joins > 0 {
+		return measureJoin(ctx, d, sc.joins)
+	}
+	_, before, err := d.residentMemory()
 	if err != nil {
 		return noSample(), err
 	}
 
-	l := &load{addr: s.addr}
+	l := &load{addr: d.servers[0].addr, servers: d.addresses()}
 	defer func() { err = errors.Join(err, l.stop()) }()
 	if err := sc.start(l, g); err != nil {
 		return noSample(), err
 	}
 	if sc.restarts {
-		return measureRestart(ctx, s)
+		return measureRestart(ctx, d.servers[0])
 	}
 	if err := pause(ctx, t.warmup); err != nil {
 		return noSample(), err
 	}
 	l.latency.begin()
 	l.gaps.begin()
-	from, err := read(l, s)
+	from, err := read(l, d)
 	if err != nil {
 		return noSample(), err
 	}
@@ -101,18 +108,18 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 			return noSample(), err
 		}
 	}
-	to, err := read(l, s)
+	to, err := read(l, d)
 	if err != nil {
 		return noSample(), err
 	}
 	l.latency.end()
 	l.gaps.end()
-	all, after, err := residentMemory(s.pid)
+	all, after, err := d.residentMemory()
 	if err != nil {
 		return noSample(), err
 	}
 	if err := l.stop(); err != nil {
-		return noSample(), fmt.Errorf("%w\n%s", err, s.logTail())
+		return noSample(), fmt.Errorf("%w\n%s", err, d.logTail())
 	}
 	if sc.idle == 0 && to.messages == from.messages {
 		return noSample(), errSilent

@@ -20,6 +20,8 @@ type scenario struct {
 	restarts bool          // the load only fills streams, and how long the server takes to start again is measured
 	changed  place         // where trellis has a transform for the messages; nil for none
 	idle     int           // idle connections; if any, memory is reported per connection
+	topology topology      // nil for a single server
+	joins    int           // if positive, measure the start of the last server beside this many subscriptions
 	start    func(*load, generator) error
 	intrude  func(*load) error // adds to the load as the measurement begins; nil for nothing
 }
@@ -44,7 +46,7 @@ const herdSize = 5_000
 
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
-	return slices.Concat(deliveryScenarios(), streamScenarios())
+	return slices.Concat(deliveryScenarios(), clusterScenarios(), streamScenarios())
 }
 
 // deliveryScenarios are those without streams.

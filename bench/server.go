@@ -311,10 +311,22 @@ func (s *server) logTail() string {
 // fixed port instead of choosing one, because reading the choice back would
 // depend on what they log.
 func freeAddress() (netip.AddrPort, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	free, err := freeAddresses(1)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
-	defer l.Close()
-	return netip.ParseAddrPort(l.Addr().String())
+	return free[0], nil
+}
+
+// freeAddresses returns n different free addresses.
+func freeAddresses(n int) (free []netip.AddrPort, err error) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close()
+		free = append(free, l.Addr().(*net.TCPAddr).AddrPort())
+	}
+	return free, nil
 }

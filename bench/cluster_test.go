@@ -1,0 +1,36 @@
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+func TestScenariosWithSeveralServersGiveFigures(t *testing.T) {
+	nats := reference(t)
+	for _, sc := range []scenario{
+		{name: "queue group", topology: cluster(3), start: floodTo(16, "workers", 1, 2)},
+		{name: "request", topology: cluster(2), start: requestAcross},
+		{name: "join", topology: cluster(2), joins: 1_000},
+	} {
+		t.Run(sc.name, func(t *testing.T) {
+			t.Parallel()
+			got, err := measure(t.Context(), sc, rawSockets{}, nats, t.TempDir(), timing{window: 50 * time.Millisecond})
+			if err != nil || !(got.cpu > 0) || !(got.resident > 0) {
+				t.Errorf("%v, %v", got, err)
+			}
+		})
+	}
+}
+
+func TestDeploymentCountsTheCPUOfAllServers(t *testing.T) {
+	d, err := deploy(t.Context(), cluster(2), 2, reference(t), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.stop()
+	first, _ := cpuTime(d.servers[0].pid)
+	second, _ := cpuTime(d.servers[1].pid)
+	if all, err := d.cpuTime(); err != nil || first <= 0 || second <= 0 || all < first+second {
+		t.Errorf("CPU time %v for servers with %v and %v, %v", all, first, second, err)
+	}
+}
