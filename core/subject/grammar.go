@@ -58,18 +58,14 @@ func ValidPublish[S Text](s S) bool {
 // HasEmptyToken reports whether s is empty, begins or ends with '.', or has two
 // dots in a row. Such a subject reaches nobody.
 func HasEmptyToken[S Text](s S) bool {
-	inToken := false
+	previous := byte('.')
 	for i := 0; i < len(s); i++ {
-		if s[i] != '.' {
-			inToken = true
-			continue
-		}
-		if !inToken {
+		if (s[i]^'.')|(previous^'.') == 0 { // one predictable branch in place of two
 			return true
 		}
-		inToken = false
+		previous = s[i]
 	}
-	return !inToken
+	return previous == '.'
 }
 
 // HasWildcard reports whether a token of s is exactly "*" or ">".

@@ -25,6 +25,11 @@ func SubsetOf[A, B Text](a A, b B) bool {
 // covers compares token by token whether outer takes in inner. With wildcards
 // set, the lone "*" and ">" of inner are wildcards, else literal text.
 func covers[O, I Text](outer O, inner I, wildcards bool) bool {
+	for k := 0; k < len(outer) && k < len(inner) && outer[k] != '*' && outer[k] != '>'; k++ {
+		if outer[k] != inner[k] { // most subjects differ before the first wildcard
+			return false
+		}
+	}
 	o, i := 0, 0
 	for {
 		oEnd, iEnd := tokenEnd(outer, o), tokenEnd(inner, i)

@@ -26,7 +26,12 @@ const maxFew = 8
 
 // cut splits off the first token. more is false when it was the only one.
 func cut(subject string) (token, rest string, more bool) {
-	return strings.Cut(subject, ".")
+	for i := 0; i < len(subject); i++ { // tokens are too short for strings.Cut to pay off
+		if subject[i] == '.' {
+			return subject[:i], subject[i+1:], true
+		}
+	}
+	return subject, "", false
 }
 
 func (n *node[V]) child(token string) *node[V] {

@@ -64,11 +64,17 @@ func (b *block) search(seq uint64) int {
 		return 0
 	case b.offsets == nil:
 		return int(min(seq-b.base, uint64(b.len())))
-	case seq-b.base > math.MaxUint32:
+	case len(b.offsets) == 0 || seq-b.base > uint64(b.offsets[len(b.offsets)-1]):
 		return b.len()
 	}
-	row, _ := slices.BinarySearch(b.offsets, uint32(seq-b.base))
-	return row
+	// Offsets rise by at least 1 per row, so the distance to the last one bounds the row from below.
+	offset, last := uint32(seq-b.base), len(b.offsets)-1
+	from := last - int(min(b.offsets[last]-offset, uint32(last)))
+	if b.offsets[from] >= offset {
+		return from
+	}
+	row, _ := slices.BinarySearch(b.offsets[from:], offset)
+	return from + row
 }
 
 // cursor addresses a row. A removal invalidates it.

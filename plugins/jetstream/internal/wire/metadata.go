@@ -33,19 +33,19 @@ func (m *Metadata) Append(dst []byte) []byte {
 // ParseMetadata parses the five tokens and ignores any that follow.
 func ParseMetadata(tokens []byte) (m Metadata, ok bool) {
 	for _, field := range [...]*uint64{&m.Deliveries, &m.StreamSeq, &m.ConsumerSeq, &m.Timestamp, &m.Pending} {
-		digits := 0
+		digits, value := 0, uint64(0)
 		for digits < len(tokens) && tokens[digits] != '.' {
 			d := uint64(tokens[digits]) - '0'
-			if d > 9 || *field > (math.MaxUint64-d)/10 {
+			if d > 9 || value >= math.MaxUint64/10 && value > (math.MaxUint64-d)/10 {
 				return Metadata{}, false
 			}
-			*field = *field*10 + d
+			value = value*10 + d
 			digits++
 		}
 		if digits == 0 {
 			return Metadata{}, false
 		}
-		tokens = tokens[min(digits+1, len(tokens)):]
+		*field, tokens = value, tokens[min(digits+1, len(tokens)):]
 	}
 	return m, true
 }
