@@ -38,6 +38,11 @@ func (k *checkpointer) dueLocked(eager bool) bool {
 	return s.store.persistent && k.log.Due(s.state.Last, s.engine.checkpointTuning, eager)
 }
 
+// tooLongLocked reports whether the log needs compacting, given the size below which it never does.
+func (k *checkpointer) tooLongLocked(minBytes uint64) bool {
+	return k.phase == checkpointsActive && k.log.TooLong(k.stream.index, minBytes)
+}
+
 // extendLocked adds the checkpoint log's share to a write batch that is being submitted.
 func (k *checkpointer) extendLocked(wb *writeBatch) {
 	s := k.stream
@@ -52,8 +57,11 @@ func (k *checkpointer) extendLocked(wb *writeBatch) {
 		wb.addOps(k.dropOp())
 	case checkpointsPlaced, checkpointsActive:
 		state := checkpoint.Stream{Index: s.index, First: s.state.First, Last: s.state.Last}
-		buf := wb.checkpointRecord.Payload
-		update := k.log.Next(buf, state, wb.removed, s.engine.checkpointTuning, wb.eagerCheckpoint)
+		tuning := s.engine.checkpointTuning
+		if wb.trim {
+			tuning.MinLogBytes = min(tuning.MinLogBytes, trimmedLogBytes)
+		}
+		update := k.log.Next(wb.checkpointRecord.Payload, state, wb.removed, tuning, wb.eagerCheckpoint)
 		wb.checkpointRecord = update.Record
 		if update.TruncateBefore != 0 {
 			wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Checkpoints), update.TruncateBefore))

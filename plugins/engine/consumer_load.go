@@ -25,7 +25,7 @@ func (cs *consumerSet) loadLocked(ctx context.Context) error {
 		cs.removeLocked(c)
 		cs.log.forgetLocked(c)
 	}
-	cs.log.dirty, cs.log.written, cs.refiltered = nil, 0, nil
+	cs.log.dirty, cs.log.written, cs.log.start, cs.refiltered = nil, 0, 0, nil
 	byID := make(map[uint64]*Consumer, len(documents))
 	for i := range documents {
 		c, err := cs.loadDocumentLocked(&documents[i], previous)

@@ -24,6 +24,7 @@ type consumerLog struct {
 	lastID     uint64 // highest consumer ID assigned
 	lastRecord uint64
 	written    uint64      // bytes appended since the log was loaded, plus its size then
+	start      uint64      // the value of written where the log was last truncated
 	liveBytes  uint64      // total size of the consumers' latest snapshots
 	byAge      list.List   // of *Consumer, the one with the oldest snapshot first
 	dirty      []*Consumer // those with changes that are in no write batch yet
@@ -61,7 +62,7 @@ func (l *consumerLog) markDirtyLocked(c *Consumer) {
 
 // collectLocked moves the changes of all dirty consumers into a write batch.
 func (l *consumerLog) collectLocked(wb *writeBatch) {
-	if len(l.dirty) == 0 {
+	if len(l.dirty) == 0 && !wb.trim {
 		return
 	}
 	for _, c := range l.dirty {
@@ -84,19 +85,40 @@ func (l *consumerLog) appendLocked(wb *writeBatch, c *Consumer, encoded []byte) 
 	return size
 }
 
+// limitLocked returns the size above which the log is compacted, which is at least minBytes.
+func (l *consumerLog) limitLocked(minBytes uint64) uint64 {
+	return max(minBytes, consumerLogAmplification*l.liveBytes)
+}
+
+func (l *consumerLog) tooLongLocked(minBytes uint64) bool {
+	return l.written-l.start > l.limitLocked(minBytes)
+}
+
 // compactLocked rewrites the oldest snapshots if the log is too long, and truncates it.
 func (l *consumerLog) compactLocked(wb *writeBatch) {
-	for start := l.written; l.byAge.Len() > 0; {
+	minBytes := uint64(minConsumerLogBytes)
+	if wb.trim {
+		minBytes = trimmedLogBytes
+	}
+	if !l.tooLongLocked(minBytes) {
+		return
+	}
+	for before := l.written; l.byAge.Len() > 0; {
 		oldest := l.byAge.Front().Value.(*Consumer)
-		tooLong := l.written-oldest.stored.offset > max(minConsumerLogBytes, consumerLogAmplification*l.liveBytes)
-		if !tooLong || l.written-start >= snapshotBytesPerBatch {
-			if l.written > start {
-				wb.addOps(storeio.TruncateBefore(l.stream.id.Log(layout.Consumers), oldest.stored.record))
-			}
+		if l.written-oldest.stored.offset <= l.limitLocked(minBytes) || l.written-before >= snapshotBytesPerBatch {
+			l.truncateLocked(wb, oldest.stored.record, oldest.stored.offset)
 			return
 		}
 		l.snapshotLocked(wb, oldest)
 	}
+	// No consumer is left. An empty record remains, because loading takes the log's next sequence from the last one.
+	wb.consumerRecord = ackstate.AppendSection(wb.consumerRecord, 0, nil)
+	l.truncateLocked(wb, l.lastRecord+1, l.written)
+}
+
+func (l *consumerLog) truncateLocked(wb *writeBatch, record, offset uint64) {
+	wb.addOps(storeio.TruncateBefore(l.stream.id.Log(layout.Consumers), record))
+	l.start = offset
 }
 
 // snapshotLocked writes a snapshot of a stored consumer, which supersedes its unwritten changes.

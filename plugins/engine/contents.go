@@ -124,6 +124,23 @@ func (l *metadataLog) needsSnapshot() bool {
 	return l.bytes >= max(minMetadataBytes, metadataAmplification*l.snapshotBytes)
 }
 
+// maxMetadataEntryBytes is an upper estimate for the entry of a message ID or a deadline.
+const maxMetadataEntryBytes = 32
+
+// metadataMostlyObsolete reports whether a snapshot would at least halve the metadata log, if the message IDs up to a
+// time were left out.
+func (c *contents) metadataMostlyObsolete(upTo int64) bool {
+	if c.metadata.bytes <= trimmedLogBytes {
+		return false
+	}
+	entries := c.duplicates.CountAfter(upTo) + min(c.deadlines.Len(), int(c.state.Messages))
+	live := entries*maxMetadataEntryBytes + len(c.lastID)
+	for _, o := range c.sourceOffsets {
+		live += maxMetadataEntryBytes + len(o.Name) + len(o.Identity)
+	}
+	return c.metadata.bytes > 2*live
+}
+
 // logLastMessage records the last message if the message log does not suffice: the message has an ID, or is not there.
 func (c *contents) logLastMessage(out *metalog.Encoder) {
 	if last := c.state.Last; c.metadata.lastMessage != last && (len(c.lastID) > 0 || !c.index.Contains(last)) {
@@ -132,9 +149,14 @@ func (c *contents) logLastMessage(out *metalog.Encoder) {
 	}
 }
 
-// snapshotMetadata replaces the entries in out with all metadata that is still live.
-func (c *contents) snapshotMetadata(out *metalog.Encoder) {
+// snapshotMetadata replaces the entries in out with all metadata that is still live. If upTo is not 0, the message
+// IDs up to that time expire first.
+func (c *contents) snapshotMetadata(out *metalog.Encoder, upTo int64) {
 	out.Reset()
+	if upTo != 0 {
+		c.duplicates.Expire(upTo)
+		out.ExpireIDs(upTo)
+	}
 	c.duplicates.Expire(c.state.LastTime - int64(c.settings.Duplicates))
 	for id := range c.duplicates.All() {
 		out.MessageID(id)

@@ -17,9 +17,9 @@
 // # Structure
 //
 // A Stream is made of components that share its mutex: the writer (write batches), the reader (lookups and caches),
-// the consumer set, the expirer, the checkpointer, the mover and recovery. The data structures and encodings are in
-// internal packages that know nothing of streams or locks; internal/layout describes what a stream occupies in its
-// store.
+// the consumer set, the expirer, the trimmer, the checkpointer, the mover and recovery. The data structures and
+// encodings are in internal packages that know nothing of streams or locks; internal/layout describes what a stream
+// occupies in its store.
 //
 // # Locks
 //

@@ -84,6 +84,7 @@ func (s *Stream) Adopt(f Frontend) {
 	}
 	s.consumers.serveLocked()
 	s.mover.startLocked()
+	s.trimmer.scheduleLocked()
 	s.mu.Unlock()
 	s.expirer.run(e.ctx)
 	e.tasks.Go(func() { catchUpCheckpoints(e.ctx, s) })

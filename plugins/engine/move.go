@@ -309,7 +309,7 @@ func (m *move) commitLocked(ctx context.Context) error {
 	s.settings.Store, s.destination = m.to, ""
 	wb := newWriteBatch(s)
 	defer wb.recycle()
-	s.snapshotMetadata(&wb.metadata)
+	s.snapshotMetadata(&wb.metadata, 0)
 	for _, c := range s.consumers.sortedLocked() {
 		if !c.settings.Volatile {
 			s.consumers.log.saveLocked(wb, c)

@@ -96,6 +96,7 @@ func (r *recovery) reopen(ctx context.Context) error {
 		s.stopped = nil
 		s.frontend.Shrunk(int64(s.state.Bytes))
 		s.consumers.serveLocked()
+		s.trimmer.scheduleLocked()
 	}
 	return nil
 }

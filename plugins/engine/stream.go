@@ -30,6 +30,7 @@ type Stream struct {
 	reader    reader
 	consumers consumerSet
 	expirer   expirer
+	trimmer   trimmer
 	mover     mover
 	recovery  recovery
 }
@@ -39,7 +40,7 @@ func newStream(e *Engine, id layout.StreamID, name Name, created time.Time) *Str
 	s := &Stream{engine: e, id: id, name: name, created: created}
 	s.contents = newContents(s)
 	s.writer.stream, s.reader.stream, s.consumers.stream, s.consumers.log.stream = s, s, s, s
-	s.expirer.stream, s.mover.stream, s.recovery.stream = s, s, s
+	s.expirer.stream, s.trimmer.stream, s.mover.stream, s.recovery.stream = s, s, s, s
 	s.writer.queue.Init(s.writer.complete, e.tasks.Go)
 	s.reader.tail.Budget = &e.tailBudget
 	return s

@@ -36,6 +36,10 @@ type writeBatch struct {
 	eagerCheckpoint     bool         // write a checkpoint even for a few messages
 	extraOps            []storage.Op // applied last
 
+	// Set by the trimmer:
+	trim          bool  // shorten the consumer and checkpoint logs even if they are small
+	expireIDsUpTo int64 // if not 0, snapshot the metadata without the message IDs up to this time
+
 	// The batch need not be durable if lazy is set and confirmed is not.
 	lazy      bool // only the flush timer has submitted it
 	confirmed bool // a client waits for confirmation of an acknowledgement

@@ -101,14 +101,18 @@ func (w *writer) addDerivedLocked(wb *writeBatch) {
 	s.consumers.log.collectLocked(wb)
 	s.logLastMessage(&wb.metadata)
 	s.sourceOffsets.log(&wb.metadata, wb.changedSources)
-	if s.metadata.bytes += wb.metadata.Len(); s.stopped == nil && s.metadata.needsSnapshot() {
-		s.snapshotMetadata(&wb.metadata)
+	s.metadata.bytes += wb.metadata.Len()
+	if s.stopped == nil && (s.metadata.needsSnapshot() || wb.expireIDsUpTo != 0) {
+		s.snapshotMetadata(&wb.metadata, wb.expireIDsUpTo)
 		wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Metadata), s.metadata.lastRecord+1))
 	}
 	wb.sortRemoved(s.state.First)
 	s.mover.trackRemovalsLocked(wb.removed)
 	if s.stopped == nil {
 		s.checkpoints.extendLocked(wb)
+	}
+	if !wb.trim {
+		s.trimmer.scheduleLocked()
 	}
 }
 

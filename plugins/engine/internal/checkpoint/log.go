@@ -80,6 +80,12 @@ func (l *Log) Due(last uint64, t Tuning, eager bool) bool {
 	return last-l.covered >= uint64(messages) || l.uncovered >= chunkPayloadBytes
 }
 
+// TooLong reports whether the log is longer than minBytes, and much longer than its live contents.
+func (l *Log) TooLong(x *index.Index, minBytes uint64) bool {
+	live := bytesPerMessage*x.Len() + uint64(bytesPerName*x.NumSubjects()+x.NameBytes())
+	return l.written-l.start.offset > max(minBytes, maxAmplification*live)
+}
+
 // Update is what one write batch must do to the log.
 type Update struct {
 	Record         storage.Record // to append, unless its payload is empty
@@ -223,10 +229,8 @@ func (e *encoder) name(id index.SubjectID) {
 // compact rewrites the oldest live records while the log is too long, and returns the new start of the log.
 func (e *encoder) compact() location {
 	x := e.stream.Index
-	live := bytesPerMessage*x.Len() + uint64(bytesPerName*x.NumSubjects()+x.NameBytes())
 	e.pages = e.pages[:min(len(e.pages), (int(x.MaxSubjectID())+pageSubjects-1)/pageSubjects)] // a purge resets the IDs
-	limit := max(e.tuning.MinLogBytes, maxAmplification*live)
-	for e.written-e.start.offset > limit && len(e.buf) < recordBytes {
+	for e.TooLong(x, e.tuning.MinLogBytes) && len(e.buf) < recordBytes {
 		obsolete := 0
 		for obsolete < len(e.chunks)-1 && e.chunks[obsolete].last < e.stream.First {
 			obsolete++

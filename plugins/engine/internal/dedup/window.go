@@ -133,6 +133,22 @@ func (w *Window) Expire(upTo int64) {
 	}
 }
 
+// Len returns the number of entries.
+func (w *Window) Len() int { return w.count }
+
+// CountAfter returns an upper bound, at most one chunk too high, for the entries that Expire(upTo) would keep.
+func (w *Window) CountAfter(upTo int64) int {
+	count, start := w.count, w.expired
+	for _, number := range w.queue {
+		c := w.chunks[number]
+		if c.time(len(c.slots)-1) > upTo {
+			break
+		}
+		count, start = count-(len(c.slots)-start), 0
+	}
+	return count
+}
+
 func (w *Window) dropOldest() {
 	number := w.queue[0]
 	c := w.chunks[number]

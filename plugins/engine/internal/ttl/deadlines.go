@@ -58,6 +58,9 @@ func (d *Deadlines) Add(deadline Deadline) {
 	}
 }
 
+// Len returns the number of deadlines, including stale ones.
+func (d *Deadlines) Len() int { return d.timed.Len() + d.exempt.Len() }
+
 // Exempt reports whether a message never expires.
 func (d *Deadlines) Exempt(seq uint64) bool { return d.exempt.Contains(seq) }
 

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+)
+
+const (
+	trimInterval = 15 * time.Second
+	// trimmedLogBytes replaces the minimum sizes below which an internal log is left alone.
+	trimmedLogBytes = 4 << 10
+	// maxTrimBatches bounds one pass. Each batch rewrites a bounded part of the consumer and checkpoint logs.
+	maxTrimBatches = 64
+)
+
+// trimmer shortens a stream's internal logs some time after a write. The writes themselves do so only above large
+// minimum sizes, which suit a busy stream but add up over many idle ones. It also drops the message IDs that expire
+// while the stream is idle.
+type trimmer struct {
+	stream *Stream
+	timer  clock.Timer
+}
+
+// scheduleLocked makes sure that a pass follows if an internal log is large enough to need one.
+func (t *trimmer) scheduleLocked() {
+	s := t.stream
+	if t.timer.Armed() || s.stopped != nil {
+		return
+	}
+	if s.metadata.bytes > trimmedLogBytes || s.consumers.log.tooLongLocked(trimmedLogBytes) ||
+		s.checkpoints.tooLongLocked(trimmedLogBytes) {
+		e := s.engine
+		e.wheel.Arm(&t.timer, trimInterval, func(time.Time) { e.tasks.Go(func() { t.run(e.ctx) }) })
+	}
+}
+
+// run makes one pass. It stops at the first failed batch, after which recovery schedules the next pass.
+func (t *trimmer) run(ctx context.Context) {
+	s := t.stream
+	for range maxTrimBatches {
+		s.mu.Lock()
+		if s.stopped != nil || !t.prepareLocked() {
+			s.mu.Unlock()
+			return
+		}
+		if s.writer.flushAndUnlock(ctx) != nil {
+			return
+		}
+	}
+}
+
+// prepareLocked marks the open write batch for trimming and returns true, if a log needs it.
+func (t *trimmer) prepareLocked() bool {
+	s := t.stream
+	upTo := max(s.engine.now(), s.state.LastTime) - int64(s.settings.Duplicates)
+	snapshot := s.metadataMostlyObsolete(upTo)
+	if !snapshot && s.duplicates.Len() > 0 {
+		t.scheduleLocked() // the IDs expire later
+	}
+	if !snapshot && !s.consumers.log.tooLongLocked(trimmedLogBytes) && !s.checkpoints.tooLongLocked(trimmedLogBytes) {
+		return false
+	}
+	wb := s.writer.batchLocked()
+	wb.trim = true
+	if snapshot {
+		wb.expireIDsUpTo = upTo
+	}
+	return true
+}
