@@ -12,10 +12,11 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// generation is what one configuration makes of its tls block. Without TLS it is
+// generation is what one configuration makes of one tls block. Without TLS it is
 // empty. Immutable, but for the staples' answers and the cache's contents.
 type generation struct {
 	block        *config.TLS
+	role         role
 	certificates []tls.Certificate
 	authorities  *x509.CertPool // that sign clients' certificates; nil for those of the system
 	stapling     config.Stapling
@@ -29,10 +30,12 @@ type generation struct {
 
 var errPeerWithoutVerify = errors.New("OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled")
 
-// build makes a generation of the options. It takes over what does not change: the
-// configurations, so that sessions can be resumed, the staples, and the cache.
-func (k *Keeper) build(ctx context.Context, o *config.Options) (*generation, error) {
-	g := &generation{block: o.Client.TLS, stapling: o.OCSP.Stapling, storeDir: storeDir(o)}
+// build makes a generation of one block of the options. It takes over what does not change: the configurations, so
+// that sessions can be resumed, and the staples. before is the block's previous generation, or nil.
+func (k *Keeper) build(ctx context.Context, o *config.Options, b namedBlock, before *generation, cache *peerCache) (
+	*generation, error,
+) {
+	g := &generation{block: b.block, role: b.role, stapling: o.OCSP.Stapling, storeDir: storeDir(o)}
 	if g.block == nil {
 		return g, nil
 	}
@@ -42,11 +45,10 @@ func (k *Keeper) build(ctx context.Context, o *config.Options) (*generation, err
 			return nil, err
 		}
 	}
-	before := k.current.Load()
 	if before == nil {
 		before = new(generation)
 	}
-	peers, err := k.peerCheck(g, before, o.OCSP.Cache)
+	peers, err := k.peerCheck(g, cache)
 	if err != nil {
 		return nil, err
 	}
@@ -58,6 +60,10 @@ func (k *Keeper) build(ctx context.Context, o *config.Options) (*generation, err
 	if err != nil {
 		return nil, err
 	}
+	if g.role != clientListener {
+		g.client = k.serverConfig(g, own, peers)
+		return g, nil
+	}
 	g.client = clientConfig(g.block, own, g.authorities, peers)
 	g.monitoring = monitoringConfig(g.client, peers)
 	return g, nil
@@ -65,18 +71,19 @@ func (k *Keeper) build(ctx context.Context, o *config.Options) (*generation, err
 
 // peerCheck gives the generation its cache and returns the check of peers, nil when
 // none is wanted.
-func (k *Keeper) peerCheck(g, before *generation, cache *config.OCSPCache) (*peerCheck, error) {
-	settings := g.block.OCSPPeer
-	if settings == nil || !settings.Verify {
+func (k *Keeper) peerCheck(g *generation, cache *peerCache) (*peerCheck, error) {
+	if !checksPeers(g.block) {
 		return nil, nil
 	}
-	if !g.block.Verify {
+	if !g.block.Verify && (g.role == clientListener || g.role == leafListener) {
 		return nil, errPeerWithoutVerify
 	}
-	if g.cache = before.cache; !g.cache.serves(cache) {
-		g.cache = newPeerCache(cache, k.env)
-	}
-	return &peerCheck{settings: *settings, cache: g.cache, asker: k.asker, log: k.env.Log, report: k.env.Report}, nil
+	g.cache = cache
+	return &peerCheck{settings: *g.block.OCSPPeer, cache: cache, asker: k.asker, log: k.env.Log, report: k.env.Report}, nil
+}
+
+func checksPeers(block *config.TLS) bool {
+	return block != nil && block.OCSPPeer != nil && block.OCSPPeer.Verify
 }
 
 // ownCertificates are the generation's certificates with their staples.
@@ -146,9 +153,6 @@ func (g *generation) serve(before *generation) {
 			s.start()
 		}
 	}
-	if g.cache != nil && (before == nil || before.cache != g.cache) {
-		g.cache.start()
-	}
 }
 
 // retire ends what the generation does by itself and the next one, nil for none,
@@ -158,9 +162,6 @@ func (g *generation) retire(next *generation) {
 		if next == nil || !slices.Contains(next.staples, s) {
 			s.stop()
 		}
-	}
-	if g.cache != nil && (next == nil || next.cache != g.cache) {
-		g.cache.stop()
 	}
 }
 
@@ -177,7 +178,7 @@ func (g *generation) warn(log Logger, now time.Time) {
 			log.Warnf("Certificate at '%s' is not valid before %s, clients will not accept it", file, c.Leaf.NotBefore.Format(time.RFC3339))
 		}
 	}
-	if len(g.block.PinnedCerts) > 0 && !g.block.Verify {
+	if len(g.block.PinnedCerts) > 0 && !g.block.Verify && (g.role == clientListener || g.role == leafListener) {
 		log.Warnf("pinned_certs without verify rejects all clients, because no certificate is requested")
 	}
 }

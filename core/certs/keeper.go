@@ -39,8 +39,8 @@ type Environment struct {
 type Keeper struct {
 	env      Environment
 	asker    *asker
-	current  atomic.Pointer[generation]
-	prepared atomic.Pointer[generation]
+	current  atomic.Pointer[blockSet]
+	prepared atomic.Pointer[blockSet]
 }
 
 var _ config.Owner = (*Keeper)(nil)
@@ -61,7 +61,7 @@ func NewKeeper(env Environment) *Keeper {
 // certificate without one is an error, and so is a revoked one when the server is
 // not to run with it. Nothing is served anew before Commit.
 func (k *Keeper) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
-	g, err := k.build(ctx, next)
+	g, err := k.buildAll(ctx, next)
 	if err != nil {
 		return nil, err
 	}
@@ -69,12 +69,15 @@ func (k *Keeper) Prepare(ctx context.Context, _, next *config.Options) (config.C
 	return &change{keeper: k, next: g}, nil
 }
 
-// Config returns the configuration of the listener that a tls block of the options
-// in force, or of those being prepared, belongs to. It is nil for any other block.
+// Config returns the configuration for a tls block of the active options, or of those being prepared: that of clients,
+// routes, gateways, leaf nodes or a remote. It is nil for any other block. The configurations of connections between
+// servers work for both ends of a handshake.
 func (k *Keeper) Config(block *config.TLS) *tls.Config {
-	for _, g := range []*generation{k.prepared.Load(), k.current.Load()} {
-		if g != nil && g.block == block {
-			return g.client
+	for _, set := range []*blockSet{k.prepared.Load(), k.current.Load()} {
+		for _, g := range set.all() {
+			if g.block == block {
+				return g.client
+			}
 		}
 	}
 	return nil
@@ -90,7 +93,7 @@ func (k *Keeper) Monitoring() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			if g := k.current.Load(); g != nil && g.monitoring != nil {
+			if g := k.current.Load().all()[clientBlock]; g != nil && g.monitoring != nil {
 				return g.monitoring, nil
 			}
 			return nil, errNoTLS
@@ -111,15 +114,13 @@ func (k *Keeper) PeerCache() (CacheStatistics, bool) {
 // Close ends the watch over staples and saves the cache. Handshakes go on working,
 // with the proofs they have.
 func (k *Keeper) Close() {
-	if g := k.current.Load(); g != nil {
-		g.retire(nil)
-	}
+	k.current.Load().retire(nil)
 }
 
 // change is certificates made ready to be served.
 type change struct {
 	keeper *Keeper
-	next   *generation
+	next   *blockSet
 }
 
 // Commit implements config.Change: handshakes that begin from now on see the new
@@ -127,13 +128,17 @@ type change struct {
 func (c *change) Commit() {
 	before := c.keeper.current.Swap(c.next)
 	c.keeper.prepared.Store(nil)
-	if before == nil || before.client != c.next.client {
-		c.next.warn(c.keeper.env.Log, c.keeper.env.Clock.Now())
+	for name, g := range c.next.generations {
+		old := before.all()[name]
+		if old == nil || old.client != g.client {
+			g.warn(c.keeper.env.Log, c.keeper.env.Clock.Now())
+		}
+		g.serve(old)
 	}
-	c.next.serve(before)
-	if before != nil {
-		before.retire(c.next)
+	if cache := c.next.cache; cache != nil && (before == nil || before.cache != cache) {
+		cache.start()
 	}
+	before.retire(c.next)
 }
 
 // Abort implements config.Change.

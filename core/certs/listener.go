@@ -76,12 +76,17 @@ func choose(certificates []ownCertificate, hello *tls.ClientHelloInfo) (*tls.Cer
 			chosen = &certificates[i]
 		}
 	}
-	if chosen.staple == nil {
-		return &chosen.Certificate, nil
+	return chosen.stapled(), nil
+}
+
+// stapled returns the certificate with its current staple, if it has one.
+func (c *ownCertificate) stapled() *tls.Certificate {
+	if c.staple == nil {
+		return &c.Certificate
 	}
-	stapled := chosen.Certificate
-	stapled.OCSPStaple = chosen.staple.current()
-	return &stapled, nil
+	stapled := c.Certificate
+	stapled.OCSPStaple = c.staple.current()
+	return &stapled
 }
 
 var errNotPinned = errors.New("certificate not pinned")

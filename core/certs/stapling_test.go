@@ -258,10 +258,10 @@ func TestStaplesOverReload(t *testing.T) {
 	s := newStapled(t, true)
 	k := newKeeper(t, Environment{})
 	k.apply(t, s.text(""))
-	kept := k.current.Load().staples[0]
+	kept := k.current.Load().all()[clientBlock].staples[0]
 	k.apply(t, s.text("")+"port: 4333\n")
 	k.apply(t, block(s.pair, authorities(s.ca), "timeout: 3"))
-	if got := k.current.Load().staples[0]; got != kept {
+	if got := k.current.Load().all()[clientBlock].staples[0]; got != kept {
 		t.Error("a certificate that stays got another staple")
 	}
 	asked, _ := s.responder.Asked()

@@ -30,6 +30,9 @@ const (
 // featureClusteredJetStream is the feature that a configuration with both a cluster and JetStream needs.
 const featureClusteredJetStream = "clustered jetstream"
 
+// PublishedRoutePassword is the default route password of the container image, and of nats-server's.
+const PublishedRoutePassword = "T0pS3cr3t"
+
 // cluster owns the route listener and the connections to the other servers.
 type cluster struct {
 	*Node
@@ -93,6 +96,9 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 	if err != nil {
 		return err
 	}
+	if a := o.Cluster.Authorization; a != nil && a.Password == PublishedRoutePassword {
+		c.log.Warnf("The route password is the container image's published default; set TRELLIS_ROUTE_PASSWORD")
+	}
 	name, _ := r.Name()
 	c.topologyChanged(routing.Topology{Name: name})
 	c.router.Store(r)
@@ -137,6 +143,9 @@ func (c *cluster) clientURLs() (urls []string) {
 func (c *cluster) options(o *config.Options) routing.Options {
 	options := routeOptions(o)
 	options.ClientURLs = c.clientURLs
+	if options.TLS != nil {
+		options.TLS.Config = c.certificates.Config(o.Cluster.TLS)
+	}
 	return options
 }
 

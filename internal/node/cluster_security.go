@@ -19,16 +19,9 @@ import (
 	"github.com/trellismq/trellis/internal/core/routing"
 )
 
-// validateRouteTLS refuses TLS options that routes would not enforce.
+// validateRouteTLS refuses a tls block without the certificate that both ends of a route need.
 func validateRouteTLS(t *config.TLS) error {
-	switch {
-	case t == nil:
-		return nil
-	case t.Store.Name != "":
-		return errors.New("cert_store is not implemented yet for routes: use cert_file and key_file")
-	case t.OCSPPeer != nil && t.OCSPPeer.Verify:
-		return errors.New("ocsp_peer is not implemented yet for routes")
-	case len(t.Certificates) == 0:
+	if t != nil && t.Store.Name == "" && len(t.Certificates) == 0 {
 		return errors.New("the tls block of the cluster needs cert_file and key_file")
 	}
 	return nil
@@ -74,23 +67,10 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 	}
 }
 
-var errNotPinned = errors.New("certificate not pinned")
-
-// routeTLS returns the settings for both ends of a route. Each end must present a certificate.
+// routeTLS returns the settings for both ends of a route, without the Config, which the certificate keeper has.
 func routeTLS(t *config.TLS) *routing.TLS {
-	trusts := func(s *tls.ConnectionState) bool {
+	return &routing.TLS{Timeout: cmp.Or(t.Timeout, defaultRouteTimeout), Trusts: func(s *tls.ConnectionState) bool {
 		return s != nil && (len(t.PinnedCerts) == 0 || certs.Pinned(s, t.PinnedCerts))
-	}
-	return &routing.TLS{Timeout: cmp.Or(t.Timeout, defaultRouteTimeout), Trusts: trusts, Config: &tls.Config{
-		Certificates: t.Certificates, RootCAs: t.CAs, ClientCAs: t.CAs, ClientAuth: tls.RequireAndVerifyClientCert,
-		InsecureSkipVerify: t.Insecure, MinVersion: uint16(t.MinVersion), CipherSuites: t.CipherSuites,
-		CurvePreferences: t.Curves, DynamicRecordSizingDisabled: true, SessionTicketsDisabled: true,
-		VerifyConnection: func(s tls.ConnectionState) error {
-			if !trusts(&s) {
-				return errNotPinned
-			}
-			return nil
-		},
 	}}
 }
 
