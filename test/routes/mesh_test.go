@@ -114,7 +114,7 @@ func TestPool(t *testing.T) {
 		a, b := c.Servers[0], c.Servers[1]
 		do(client(t, a), "SUB on.a 1\r\n")
 		do(client(t, b), "SUB on.b 1\r\n")
-		for i, step := range []struct {
+		for _, step := range []struct {
 			server  *testcluster.Server
 			cluster string
 			routes  int
@@ -123,9 +123,23 @@ func TestPool(t *testing.T) {
 			step.server.Reload()
 			awaitRoutes(t, a, step.routes)
 			awaitRoutes(t, b, step.routes)
-			if i != 2 { // there, b still insists on a route that a refuses
-				a.AwaitInterest("$G", "on.b", 1)
-				b.AwaitInterest("$G", "on.a", 1)
+			a.AwaitInterest("$G", "on.b", 1)
+			b.AwaitInterest("$G", "on.a", 1)
+		}
+	})
+	t.Run("servers with different dedicated accounts exchange all interest", func(t *testing.T) {
+		for _, lists := range [][3]string{{"", "", "A"}, {"", "A", ""}, {"A", "", ""}, {"", "A", "A"}, {"B", "A", "A, B"}} {
+			c := fast(t)
+			for i, list := range lists {
+				s := settings{Config: patient + accountA, Cluster: "accounts: [" + list + "]"}
+				if i > 0 {
+					s.Routes = []string{c.Servers[0].RouteURL()}
+				}
+				do(client(t, c.Add(s)), "SUB everywhere 1\r\n")
+			}
+			c.AwaitMesh()
+			for _, s := range c.Servers {
+				s.AwaitInterest("A", "everywhere", 2)
 			}
 		}
 	})

@@ -87,7 +87,7 @@ func (r *Router) missingLocked(server *remote) (missing []string) {
 	}
 	if server != nil && server.pooled {
 		for _, name := range r.settings.Load().Accounts {
-			if server.dedicated[name] == nil {
+			if server.dedicated[name] == nil && !server.refused[name] {
 				missing = append(missing, name)
 			}
 		}

@@ -20,6 +20,10 @@ type remote struct {
 	// requested holds the accounts for which the remote has asked for a dedicated route. The value is true until
 	// that route first exists.
 	requested map[string]bool
+	// refused holds the accounts for which the remote has refused a dedicated route. The pool carries them.
+	refused map[string]bool
+	// awaiting is set while the remote has time to open the missing dedicated routes.
+	awaiting bool
 }
 
 // routes yields the registered routes, the pool first.
@@ -65,7 +69,9 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 	}
 	server, known := r.remotes[info.ID]
 	if !known {
-		server = &remote{dedicated: make(map[string]*route), requested: make(map[string]bool)}
+		server = &remote{
+			dedicated: make(map[string]*route), requested: make(map[string]bool), refused: make(map[string]bool),
+		}
 	}
 	if reason, text := r.checkSlotLocked(rt, server); text != "" {
 		rt.conn.Fail(reason, text)
@@ -84,6 +90,7 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 	}
 	if !known {
 		r.notifyServerLocked(server, true)
+		r.awaitDedicatedLocked(server)
 	}
 	r.updateTopologyLocked()
 }
@@ -179,6 +186,9 @@ func (r *Router) establishLocked(rt *route) {
 	if _, requested := rt.remote.requested[rt.account]; requested {
 		rt.remote.requested[rt.account] = false
 		r.applyPoliciesLocked(rt.remote)
+	} else if rt.remote.refused[rt.account] {
+		delete(rt.remote.refused, rt.account)
+		r.applyPoliciesLocked(rt.remote)
 	} else {
 		rt.conn.SetPolicy(r.policyLocked(rt))
 	}
@@ -198,7 +208,7 @@ func (r *Router) policyLocked(rt *route) peer.Policy {
 	case rt.poolSize == 0:
 		p.Carries = func(string) bool { return true }
 	default:
-		dedicated := slices.Clone(s.Accounts)
+		dedicated := slices.DeleteFunc(slices.Clone(s.Accounts), func(name string) bool { return rt.remote.refused[name] })
 		for name, awaited := range rt.remote.requested {
 			if awaited || rt.remote.dedicated[name] != nil {
 				dedicated = append(dedicated, name)
@@ -233,6 +243,7 @@ func (r *Router) unregisterLocked(rt *route) {
 		r.applyPoliciesLocked(server) // the pool carries the account until the route is back
 	}
 	if server.any() != nil {
+		r.awaitDedicatedLocked(server)
 		return
 	}
 	delete(r.remotes, server.info.ID)

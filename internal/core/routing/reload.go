@@ -104,7 +104,10 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 		if slices.Contains(next.Accounts, name) {
 			continue
 		}
-		delete(server.requested, name)
+		if delete(server.requested, name); server.refused[name] {
+			delete(server.refused, name)
+			continue
+		}
 		// Without the route, the peer may still be waiting for it. A new handshake resets that.
 		dedicated := server.dedicated[name]
 		for rt := range server.routes() {
@@ -147,7 +150,8 @@ func (r *Router) accountRequestLocked(rt *route, info *peerproto.Info) {
 			pooled.conn.ForgetAccount(name)
 		}
 	}
-	if answer {
+	if delete(server.refused, name); answer {
+		r.applyPoliciesLocked(server)
 		r.wakeDialersLocked(server, true)
 		r.dialRemoteLocked(server.info, peerproto.GossipDefault)
 		return

@@ -278,6 +278,9 @@ func (rt *route) Closed(reason peer.Reason) {
 		rt.conn.Noticef("Router connection closed: %s - Remote: %s", reason, peer.Printable(rt.info.Name))
 	}
 	delete(r.routes, rt)
+	if rt.dialer != nil && rt.account != "" && !rt.confirmed && reason == peer.ParseError { // it got -ERR
+		defer r.dedicatedRefusedLocked(rt.remote, rt.account)
+	}
 	r.unregisterLocked(rt)
 	if rt.reason = reason; !rt.confirmed {
 		close(rt.done)
