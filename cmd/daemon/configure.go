@@ -67,5 +67,23 @@ func (p Process) read(command *config.CommandLine) (o *config.Options, warnings 
 		}
 		o, warnings = loaded, report.Lines()
 	}
-	return o, warnings, command.Overrides.Apply(o)
+	if err := command.Overrides.Apply(o); err != nil {
+		return o, warnings, err
+	}
+	if command.Config != "" && command.Config == p.variable(configVariable) && standsAlone(o) {
+		o.Cluster = nil
+	}
+	return o, warnings, nil
+}
+
+// standsAlone reports whether flags ask for a single server although the default file has a cluster block. JetStream
+// cannot run in an unnamed cluster, and a route port with the published password would bypass client authentication.
+func standsAlone(o *config.Options) bool {
+	c, clients := o.Cluster, o.Authorization
+	if c == nil || c.Name != "" || len(c.Routes) > 0 {
+		return false
+	}
+	published := c.Authorization != nil && c.Authorization.Password == node.PublishedRoutePassword
+	restricted := clients != nil && (clients.User != "" || clients.Token != "") || o.Client.TLS != nil
+	return o.JetStream != nil && o.JetStream.Enabled || published && restricted
 }

@@ -23,6 +23,7 @@ COPY --from=build --chown=10001:10001 /image/data /data
 USER 10001:10001
 WORKDIR /data
 ENV PATH=/usr/local/bin:/usr/bin:/bin TRELLIS_CONFIG=/etc/trellis/trellis.conf
+ENV TRELLIS_ROUTE_PASSWORD=T0pS3cr3t
 # clients, routes, monitoring
 EXPOSE 4222 6222 8222
 ENTRYPOINT ["trellis"]
@@ -34,6 +35,7 @@ COPY --from=build --chown=10001:10001 /image/data /data
 USER 10001:10001
 WORKDIR /data
 ENV PATH=/usr/local/bin:/usr/bin:/bin TRELLIS_CONFIG=/etc/trellis/trellis.conf
+ENV TRELLIS_ROUTE_PASSWORD=T0pS3cr3t
 EXPOSE 4222 6222 8222
 ENTRYPOINT ["trellis"]
 

@@ -19,7 +19,7 @@ CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$root/usr/local/bin/trelli
 ln -s trellis "$root/usr/local/bin/nats-server"
 ln -s usr/local/bin/trellis "$root/nats-server"
 
-cp deploy/container/trellis.conf "$root/etc/trellis/trellis.conf"
+cp deploy/container/trellis.conf deploy/container/route-password.conf "$root/etc/trellis/"
 echo 'trellis:x:10001:10001:Trellis message broker:/data:/sbin/nologin' >"$root/etc/passwd"
 echo 'trellis:x:10001:' >"$root/etc/group"
 # Names of linked containers are in a file.

@@ -40,6 +40,8 @@ func testImage(t *testing.T) {
 		m.logs("/run/docker/main.log", "Using configuration file: /etc/trellis/trellis.conf")
 		m.logs("/run/docker/main.log", "Starting http monitor on 0.0.0.0:8222")
 		m.logs("/run/docker/main.log", "Listening for client connections on 0.0.0.0:4222")
+		m.logs("/run/docker/main.log", "Listening for route connections on 0.0.0.0:6222")
+		m.logs("/run/docker/main.log", "[WRN] The route password is the container image's published default")
 		m.logs("/run/docker/main.log", "Server is ready")
 		if varz := m.run("curl -sS http://localhost:8222/varz"); !strings.Contains(varz, `"max_payload": 1048576`) {
 			t.Errorf("varz: %s", varz)
@@ -51,12 +53,20 @@ func testImage(t *testing.T) {
 		}
 	})
 	t.Run("flags go over its file", func(t *testing.T) {
-		m.run("docker run -d --name two IMAGE -p 4223 -m 8223 -DV")
+		m.run("docker run -d --name two IMAGE -p 4223 -m 8223 --cluster '' -DV")
 		m.logs("/run/docker/two.log", "Using configuration file: /etc/trellis/trellis.conf")
 		m.logs("/run/docker/two.log", "Starting http monitor on 0.0.0.0:8223")
 		m.logs("/run/docker/two.log", "[DBG]   Go build:")
 		m.logs("/run/docker/two.log", "Listening for client connections on 0.0.0.0:4223")
 	})
+	for i, flags := range []string{"-js", "--user a --pass b"} {
+		t.Run("it is a single server with "+flags, func(t *testing.T) { // port 6222 is taken
+			name := fmt.Sprint("single", i)
+			m.run("docker run -d --name " + name + " IMAGE -p 4230 -m 8230 " + flags)
+			m.logs("/run/docker/"+name+".log", "Server is ready")
+			m.run("docker stop " + name)
+		})
+	}
 	m.write("/etc/own.conf", "port: 4000\nhttp: 8224\n")
 	m.write("/etc/own.toml", "port = 4000\nhttp = 8224\n")
 	for i, c := range []struct{ file, command string }{
@@ -94,6 +104,29 @@ func testImage(t *testing.T) {
 		m.logs("/run/docker/main.log", "Entering lame duck mode, stop accepting new clients")
 		m.logs("/run/docker/main.log", "Server Exiting..")
 	})
+	// The containers share one network, so only one at a time has the default route port.
+	m.write("/etc/secret.conf", "password: secret\n")
+	for i, c := range []struct{ password, options string }{
+		{"T0pS3cr3t", ""},
+		{"secret", "-e TRELLIS_ROUTE_PASSWORD=secret"},
+		{"secret", "-v /etc/secret.conf:/etc/trellis/route-password.conf"},
+	} {
+		t.Run("routes alone join a cluster "+c.options, func(t *testing.T) {
+			seed, joiner, user := fmt.Sprint("seed", i), fmt.Sprint("joiner", i), "ruser:"+c.password
+			m.run("docker run -d --name " + seed + " IMAGE -p 4240 -m 8240 --cluster nats://" + user + "@0.0.0.0:6240")
+			m.run(fmt.Sprintf("docker run -d --name %s %s IMAGE --routes=nats-route://%s@127.0.0.1:6240 -DV",
+				joiner, c.options, user))
+			m.logs("/run/docker/"+joiner+".log", "Route connection created")
+			for _, port := range []string{"8240", "8222"} {
+				m.run("timeout 30 sh -c 'until curl -s localhost:" + port + "/routez | grep -q remote_id; do sleep 0.1; done'")
+			}
+			warned := strings.Contains(m.run("docker logs "+joiner), "published default")
+			if warned != (c.options == "") {
+				t.Errorf("warned of the default password: %v", warned)
+			}
+			m.run("docker stop " + seed + "; docker stop " + joiner)
+		})
+	}
 }
 
 // A shell would be a program beside the broker's.
