@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"text/template"
 	"time"
@@ -30,7 +31,12 @@ type description struct {
 	Name string
 	Dir  string
 	Port int
+
+	RoutePort int   // 0 for a single server
+	Routes    []int // the route ports of the cluster
 }
+
+const clusterName = "C1"
 
 // The accounts and their users are those which the tests expect of the service when they name none.
 var configuration = template.Must(template.New("server.conf").Parse(`
@@ -40,6 +46,9 @@ listen: "127.0.0.1:{{ .Port }}"
 {{ with .Advertise }}client_advertise: "{{ . }}:{{ $.Port }}"{{ end }}
 {{ if .JetStream }}jetstream { enabled: true, store_dir: "{{ .Dir }}"
 {{ with .Snippets.jetstream }}{{ . }}{{ end }}
+}{{ end }}
+{{ with .RoutePort }}cluster { name: ` + clusterName + `, listen: "127.0.0.1:{{ . }}"
+  routes: [ {{ range $.Routes }}"nats://127.0.0.1:{{ . }}", {{ end }} ]
 }{{ end }}
 {{ with .TLS }}tls {
   cert_file: "{{ .Server }}", key_file: "{{ .Key }}", ca_file: "{{ .CA }}"
@@ -58,8 +67,9 @@ type server struct {
 	mu        sync.Mutex // one change at a time
 	described description
 	cmd       *exec.Cmd
-	news      chan string // lines of its log that end a start or a reload; closed when the process has ended
-	last      string      // line of its log, to be read when it has ended
+	news      chan string  // lines of its log that end a start or a reload; closed when the process has ended
+	last      string       // line of its log, to be read when it has ended
+	routes    atomic.Int64 // open route connections
 }
 
 // launch makes a server and returns when it takes clients. Its folder is there already.
@@ -115,6 +125,7 @@ func (s *server) start() error {
 		return err
 	}
 	s.news = make(chan string, 100)
+	s.routes.Store(0)
 	go s.follow(log)
 	return s.await("Server is ready")
 }
@@ -130,6 +141,10 @@ func (s *server) follow(log io.Reader) {
 		switch {
 		case crashed:
 			fmt.Fprintln(os.Stderr, line)
+		case strings.Contains(line, "Route connection created"):
+			s.routes.Add(1)
+		case strings.Contains(line, "Router connection closed"):
+			s.routes.Add(-1)
 		case strings.Contains(line, "Server is ready"), strings.Contains(line, "eload"), strings.Contains(line, "[FTL]"):
 			s.news <- line
 		}

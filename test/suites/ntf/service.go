@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/nats-io/nats.go"
@@ -29,7 +30,7 @@ type Service struct {
 
 	mu      sync.Mutex
 	created int
-	servers map[string]*server // by name, which is the identity of the instance too
+	servers map[string]*server // by name: the instance's ID, and in a cluster a suffix that begins with "-"
 }
 
 // New starts a server for the requests and answers them until Close.
@@ -55,7 +56,7 @@ func (s *Service) serve() (err error) {
 	calls := map[string]func(json.RawMessage) (any, error){
 		"tester.create.server":        call(s.create),
 		"tester.create.cluster":       call(s.cluster),
-		"tester.create.super-cluster": call(s.cluster),
+		"tester.create.super-cluster": call(s.superCluster),
 		"tester.destroy":              call(s.destroy),
 		"tester.start.server":         call(s.startAgain),
 		"tester.stop.server":          call(s.stop),
@@ -138,20 +139,29 @@ func (s *Service) create(r api.CreateServerRequest) (*api.CreateResponse, error)
 	return &api.CreateResponse{ID: name, Description: r.Description, Kind: "server", Servers: []*api.ManagedServer{managed}, TLS: material}, nil
 }
 
-func (s *Service) cluster(struct{}) (any, error) {
-	return nil, errors.New("trellis has no clusters")
+func (s *Service) superCluster(struct{}) (any, error) {
+	return nil, errors.New("trellis has no superclusters")
 }
 
 func (s *Service) destroy(r api.DestroyRequest) (*api.DestroyResponse, error) {
-	found, err := s.find(r.InstanceID)
-	if err != nil {
-		return nil, err
-	}
-	found.stop()
+	var members []*server
 	s.mu.Lock()
-	delete(s.servers, r.InstanceID)
+	for name, found := range s.servers {
+		if name == r.InstanceID || strings.HasPrefix(name, r.InstanceID+"-") {
+			members = append(members, found)
+			delete(s.servers, name)
+		}
+	}
 	s.mu.Unlock()
-	return &api.DestroyResponse{Destroyed: true}, os.RemoveAll(found.described.Dir)
+	if members == nil {
+		return nil, fmt.Errorf("there is no instance %s", r.InstanceID)
+	}
+	var err error
+	for _, found := range members {
+		found.stop()
+		err = errors.Join(err, os.RemoveAll(found.described.Dir))
+	}
+	return &api.DestroyResponse{Destroyed: true}, err
 }
 
 func (s *Service) startAgain(r api.StartServerRequest) (*api.StartServerResponse, error) {

@@ -14,6 +14,8 @@ import unittest
 from pathlib import Path
 from typing import ClassVar
 
+SEED = "nats://127.0.0.1:6223"
+
 JETSTREAM = "jetstream { store_dir: %r }"
 
 LIMITED_JETSTREAM = """
@@ -64,19 +66,21 @@ class Server:
                     time.sleep(0.01)
 
     def stop(self):
-        self.process.kill()
-        self.process.wait()
+        if self.process:
+            self.process.kill()
+            self.process.wait()
 
 
 class ServersTestCase(unittest.TestCase):
     """Runs its servers while a test runs."""
 
     servers = ()  # arguments of Server, for each of them
+    started = None  # how many of them run at the beginning; None for all
 
     def setUp(self):
         self.loop = asyncio.new_event_loop()
         self.server_pool = [Server(**arguments) for arguments in self.servers]
-        for server in self.server_pool:
+        for server in self.server_pool[: self.started]:
             server.start()
 
     def tearDown(self):
@@ -117,12 +121,28 @@ class MultiServerAuthTokenTestCase(ServersTestCase):
     ]
 
 
+def cluster(*options):
+    """The arguments of three servers that join the first one."""
+    return [
+        {"port": 4223 + i, "options": ["--cluster", f"nats://127.0.0.1:{6223 + i}", "--routes", SEED, *options]}
+        for i in range(3)
+    ]
+
+
+class ClusteringTestCase(ServersTestCase):
+    servers: ClassVar = cluster("--cluster_name", "C1")
+    started = 1
+
+
+class ClusteringDiscoveryAuthTestCase(ServersTestCase):
+    servers: ClassVar = cluster("--cluster_name", "C1", "--user", "foo", "--pass", "bar")
+
+
 def without(reason):
     """A class whose tests are skipped for a reason."""
     return unittest.skip(reason)(type("Absent", (unittest.TestCase,), {}))
 
 
-ClusteringTestCase = ClusteringDiscoveryAuthTestCase = without("trellis has no clusters")
 SingleWebSocketServerTestCase = SingleWebSocketTLSServerTestCase = without("trellis has no WebSocket")
 TLSServerTestCase = TLSServerHandshakeFirstTestCase = MultiTLSServerAuthTestCase = without("published without its certificates")
 NkeysServerTestCase = TrustedServerTestCase = without("published without its keys")
