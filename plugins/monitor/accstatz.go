@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // AccstatzOptions say which accounts Accstatz is about.
@@ -64,18 +65,29 @@ func (m *Monitor) Accstatz(o AccstatzOptions) *Accstatz {
 			continue
 		}
 		if a.Connections > 0 || o.Unused {
-			z.Accounts = append(z.Accounts, accountStat(&a))
+			z.Accounts = append(z.Accounts, m.accountStat(&a))
 		}
 	}
 	return z
 }
 
-func accountStat(a *broker.AccountState) AccountStat {
-	return AccountStat{
+func (m *Monitor) accountStat(a *broker.AccountState) AccountStat {
+	stat := AccountStat{
 		Account: a.Name, Name: a.Label, Conns: a.Connections, TotalConns: a.Connections,
 		NumSubs: uint32(a.Interest.Subscriptions), SlowConsumers: a.SlowConsumers,
 		Sent: AccountData{MsgBytes: msgBytes(a.Sent)}, Received: AccountData{MsgBytes: msgBytes(a.Received)},
 	}
+	if active := m.source.Broker.Sessions().Dispatcher().ActiveAccount(a.Name); active != nil {
+		stat.Sent.Routes, stat.Received.Routes = peerTraffic(active, delivery.KindRouter)
+		stat.Sent.Gateways, stat.Received.Gateways = peerTraffic(active, delivery.KindGateway)
+		stat.Sent.Leafs, stat.Received.Leafs = peerTraffic(active, delivery.KindLeaf)
+	}
+	return stat
+}
+
+func peerTraffic(a *delivery.Account, kind delivery.Kind) (sent, received MsgBytes) {
+	out, in := a.PeerTraffic(kind)
+	return MsgBytes{out.Messages, out.Bytes}, MsgBytes{in.Messages, in.Bytes}
 }
 
 func msgBytes(t account.Traffic) MsgBytes { return MsgBytes{Msgs: t.Messages, Bytes: t.Bytes} }

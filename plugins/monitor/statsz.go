@@ -73,5 +73,5 @@ func kindCounts(clients, routes int64) *KindCounts {
 // name.
 func (m *Monitor) AccountStat(name string) (AccountStat, bool) {
 	state, known := m.source.Broker.InspectAccount(name)
-	return accountStat(&state), known
+	return m.accountStat(&state), known
 }

@@ -80,6 +80,7 @@ func (s *System) joinCluster() error {
 	for _, subject := range []string{
 		"$SYS.SERVER.*." + statszSubject, "$SYS.SERVER.*." + shutdownEvent, "$SYS.SERVER.*." + lameDuckEvent,
 		populationSubjects("*")[0], remoteSubscribers, c.inbox, c.inbox + ".*",
+		s.Broker.Sessions().Dispatcher().LatencyReportSubject(),
 	} {
 		if err := c.service.Subscribe(s.account, subject, ""); err != nil {
 			c.service.Close()
@@ -106,6 +107,10 @@ func (c *cluster) handle(m *broker.Message) {
 	case strings.HasPrefix(subject, c.inbox+"."):
 		c.deliverReply(subject, m.Body())
 	case len(m.Body()) == 0:
+	case strings.HasPrefix(subject, "$SYS.LATENCY."):
+		if err := c.system.Broker.Sessions().Dispatcher().MergeLatencyReport(m.Body()); err != nil {
+			c.system.Log.Warnf("Ignoring a malformed latency report: %v", err)
+		}
 	case strings.HasSuffix(subject, "."+shutdownEvent), strings.HasSuffix(subject, "."+lameDuckEvent):
 		c.table.depart(strings.Split(subject, ".")[2], now)
 	default:

@@ -33,6 +33,7 @@ accounts {
 type clusterSlot struct {
 	*server.Server
 	listen, route string
+	options, user string // of the cluster block, and "user:password@" for its routes
 }
 
 func newSlot(t *testing.T) *clusterSlot {
@@ -43,9 +44,10 @@ func (s *clusterSlot) start(t *testing.T, program, config string, routes ...*clu
 	t.Helper()
 	var urls []string
 	for _, r := range routes {
-		urls = append(urls, strconv.Quote("nats://"+r.route))
+		urls = append(urls, strconv.Quote("nats://"+s.user+r.route))
 	}
-	config += fmt.Sprintf("\ncluster { name: C1, listen: %q, routes: [%s] }\n", s.route, strings.Join(urls, ","))
+	config += fmt.Sprintf("\ncluster { name: C1, listen: %q, routes: [%s]\n%s }\n",
+		s.route, strings.Join(urls, ","), s.options)
 	s.Server = server.Start(t, server.Options{Program: program, Config: config, Listen: s.listen})
 	s.WaitFor("Listening for route connections")
 }

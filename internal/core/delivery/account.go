@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/outbox"
 )
 
 // Account is the routing state of an account that is in use.
@@ -24,6 +25,7 @@ type Account struct {
 	blockedBytes  atomic.Int64 // of messages in blocking transform calls
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
+	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }
 
 	loggedLoop, loggedInvalidMapping atomic.Bool
 }
@@ -60,6 +62,11 @@ func (a *Account) ImportsService(pattern string) bool {
 // MatchStats returns the number of cached matches, and the maximum and sum of receivers over all computed matches.
 func (a *Account) MatchStats() (cached, maxFanout int, totalFanout uint64) {
 	return int(a.cachedMatches.Load()), int(a.fanout.max.Load()), a.fanout.total.Load()
+}
+
+// PeerTraffic returns the part of the account's traffic that crossed one kind of connection to other servers.
+func (a *Account) PeerTraffic(kind Kind) (sent, received outbox.Traffic) {
+	return a.peerTraffic[kind].sent.Load(), a.peerTraffic[kind].received.Load()
 }
 
 // fanoutStats counts the receivers of matches.

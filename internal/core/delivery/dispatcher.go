@@ -60,6 +60,8 @@ type Dispatcher struct {
 	ingestChains chainPool
 	lastID       atomic.Uint64
 	stalls       atomic.Int64
+	clusterName  atomic.Value // string
+	latency      remoteLatency
 
 	mu struct {
 		sync.Mutex
@@ -81,6 +83,15 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 
 // SetLimits replaces the limits. Sources must call Invalidate for NoStall to affect their cached matches.
 func (d *Dispatcher) SetLimits(l Limits) { d.limits.Store(&l) }
+
+// ClusterName returns the current name of the server's cluster, or "". A generated name can change.
+func (d *Dispatcher) ClusterName() string {
+	name, _ := d.clusterName.Load().(string)
+	return name
+}
+
+// SetClusterName records the name of the server's cluster.
+func (d *Dispatcher) SetClusterName(name string) { d.clusterName.Store(name) }
 
 // Clock returns the server's clock.
 func (d *Dispatcher) Clock() *timing.Clock { return d.config.Clock }

@@ -23,6 +23,8 @@ type measurement struct {
 	abandon    clock.Timer // armed when the requester has unsubscribed
 }
 
+const latencyType = "io.nats.server.metric.v1.service_latency"
+
 // latencyMetric is the published document. Durations are nanoseconds.
 type latencyMetric struct {
 	Type        string           `json:"type"`
@@ -67,7 +69,7 @@ func (d *Dispatcher) startMeasurement(r *serviceRoute, m *Message, requester *Re
 	return &measurement{
 		dispatcher: d, account: r.service.exporter.name, subject: config.Subject, received: now,
 		metric: latencyMetric{
-			Type: "io.nats.server.metric.v1.service_latency", Requestor: requester, Header: cause,
+			Type: latencyType, Requestor: requester, Header: cause,
 			Start: now.Add(-time.Duration(requester.RTT)),
 		},
 	}
@@ -78,15 +80,19 @@ func (ms *measurement) publish(status latencyStatus, responder *RequestInfo) {
 	if ms == nil {
 		return
 	}
-	config := &ms.dispatcher.config
-	now := config.Clock.Now().UTC()
 	m := ms.metric
-	m.ID, m.Timestamp, m.Status, m.Description, m.Responder = nuid.Next(), now, status.code, status.description, responder
+	m.Status, m.Description, m.Responder = status.code, status.description, responder
 	if responder != nil {
-		took := now.Sub(ms.received).Nanoseconds()
+		took := ms.dispatcher.config.Clock.Now().Sub(ms.received).Nanoseconds()
 		m.Service = max(took-responder.RTT, 0)
 		m.Total = took + m.Requestor.RTT
 	}
+	ms.send(m)
+}
+
+func (ms *measurement) send(m latencyMetric) {
+	config := &ms.dispatcher.config
+	m.ID, m.Timestamp = nuid.Next(), config.Clock.Now().UTC()
 	document, err := json.Marshal(&m)
 	if err != nil {
 		config.Log.Errorf("Error encoding a service latency metric: %v", err)

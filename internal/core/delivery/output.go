@@ -209,6 +209,9 @@ func (o *output) recordSent(t *Target, n outbox.Traffic) {
 	if t.service != nil {
 		return // accounts count only the traffic of connections
 	}
+	if t.peer != nil {
+		o.source.account.peerTraffic[t.kind].sent.Add(n)
+	}
 	if o.crossAccount && t.subscriber != nil {
 		if a := t.subscriber.Account(); a != o.source.account.Account {
 			a.AddSent(n.Messages, n.Bytes)

@@ -49,6 +49,9 @@ func (a *Account) RemovePeerInterest(subs []*Subscription) {
 func (s *Source) PublishRouted(m *Message, queues []byte) {
 	s.count(m)
 	m.queues = queues
+	if isMeasured(m.Reply) {
+		s.dispatcher.trackRequest(s.account, m.Reply)
+	}
 	switch e := s.matcher.lookup(m.Subject); {
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)

@@ -16,7 +16,7 @@ type RequestInfo struct {
 	RTT     int64  `json:"rtt,omitempty"` // nanoseconds
 	Service string `json:"svc,omitempty"` // the account that forwarded the request
 
-	// The remaining fields are set only for imports that share them.
+	// The remaining fields are set only for imports that share them. The system account always gets Server and Cluster.
 	Start      *time.Time `json:"start,omitempty"`
 	Host       string     `json:"host,omitempty"`
 	ID         uint64     `json:"id,omitempty"`
@@ -25,6 +25,7 @@ type RequestInfo struct {
 	Lang       string     `json:"lang,omitempty"`
 	Version    string     `json:"ver,omitempty"`
 	Server     string     `json:"server,omitempty"`
+	Cluster    string     `json:"cluster,omitempty"`
 	JWT        string     `json:"jwt,omitempty"`
 	Issuer     string     `json:"issuer_key,omitempty"`
 	UserName   string     `json:"name_tag,omitempty"`
@@ -48,9 +49,13 @@ func (im *importer) requestInfo(r *serviceRoute, m *Message) *RequestInfo {
 	case r.service.Share:
 		return im.describeSender(m.Account)
 	}
-	rtt := int64(sender.RTT())
-	if last := im.lastInfo; last == nil || last.Account != m.Account || last.RTT != rtt {
-		im.lastInfo = &RequestInfo{Account: m.Account, RTT: rtt}
+	rtt, server, cluster := int64(sender.RTT()), "", ""
+	if d := im.source.dispatcher; d.IsSystem(r.service.exporter.Account) {
+		server, cluster = d.config.ServerName, d.ClusterName()
+	}
+	last := im.lastInfo
+	if last == nil || last.Account != m.Account || last.RTT != rtt || last.Server != server || last.Cluster != cluster {
+		im.lastInfo = &RequestInfo{Account: m.Account, RTT: rtt, Server: server, Cluster: cluster}
 	}
 	return im.lastInfo
 }
@@ -67,6 +72,7 @@ func (im *importer) describeSender(account string) *RequestInfo {
 	info := &RequestInfo{Account: account}
 	if sender := im.source.sender; sender != nil {
 		info.RTT, info.Server = int64(sender.RTT()), im.source.dispatcher.config.ServerName
+		info.Cluster = im.source.dispatcher.ClusterName()
 		sender.Describe(info)
 	}
 	return info

@@ -94,14 +94,21 @@ func (r *responseMapping) extend() {
 
 // finish removes the mapping, and publishes the metric of a measured request.
 func (r *responseMapping) finish(status latencyStatus, responder *RequestInfo) {
+	if r.release() {
+		r.latency.publish(status, responder)
+	}
+}
+
+// release removes the mapping, and reports whether it was present.
+func (r *responseMapping) release() bool {
 	if !r.exporter.responses.remove(r) {
-		return
+		return false
 	}
 	r.dispatcher.config.Clock.Stop(&r.expiry)
 	if r.latency != nil {
 		r.requester.measured.remove(r)
-		r.latency.publish(status, responder)
 	}
+	return true
 }
 
 const (

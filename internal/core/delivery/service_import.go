@@ -157,7 +157,8 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 func (im *importer) respond(e *matchEntry, m *Message) bool {
 	r := e.account(im.source).responses.find(e.subject)
 	switch {
-	case r == nil: // too late
+	case r == nil: // too late, or for another server
+		im.reportResponse(e.subject)
 		return false
 	case im.source.trace != nil:
 		return im.sendResponseTraced(r, e, m)
@@ -167,10 +168,13 @@ func (im *importer) respond(e *matchEntry, m *Message) bool {
 
 func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
 	s := im.source
-	if r.export.Response == exchange.Single || len(m.Payload) == 0 {
-		r.finish(statusOK, im.responderInfo(r))
-	} else {
+	switch {
+	case r.export.Response != exchange.Single && len(m.Payload) > 0:
 		r.extend()
+	case r.latency != nil && s.peer != nil && s.sender == nil:
+		s.dispatcher.finishRemote(r)
+	default:
+		r.finish(statusOK, im.responderInfo(r))
 	}
 	s.output.crossAccount = true
 	s.output.endFanoutRun()

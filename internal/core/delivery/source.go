@@ -158,6 +158,9 @@ func (s *Source) Flush() {
 		if s.kind != KindService { // accounts count only the traffic of connections
 			s.account.AddReceived(s.in.Messages, s.in.Bytes)
 		}
+		if s.peer != nil {
+			s.account.peerTraffic[s.kind].received.Add(s.in)
+		}
 		s.in = outbox.Traffic{}
 	}
 }

@@ -65,8 +65,7 @@ type Manager struct {
 	compiler       account.Compiler
 
 	settings    atomic.Pointer[Settings]
-	clusterName atomic.Value // string
-	remoteConns sync.Map     // account name to RemoteConnections
+	remoteConns sync.Map // account name to RemoteConnections
 	// authGeneration changes with anything that decides who may log in.
 	authGeneration atomic.Uint64
 	accepted       atomic.Uint64
@@ -104,13 +103,10 @@ func (m *Manager) Log() Logger { return m.config.Log }
 func (m *Manager) Settings() *Settings { return m.settings.Load() }
 
 // ClusterName returns the current name of the server's cluster, or "". A generated name can change.
-func (m *Manager) ClusterName() string {
-	name, _ := m.clusterName.Load().(string)
-	return name
-}
+func (m *Manager) ClusterName() string { return m.config.Dispatcher.ClusterName() }
 
 // SetClusterName records the name of the server's cluster.
-func (m *Manager) SetClusterName(name string) { m.clusterName.Store(name) }
+func (m *Manager) SetClusterName(name string) { m.config.Dispatcher.SetClusterName(name) }
 
 // AuthRequired reports whether clients must send credentials.
 func (m *Manager) AuthRequired() bool {
