@@ -107,6 +107,9 @@ func (c *Consumer) usableLocked() error {
 	return c.stream.stopped
 }
 
+// frozenLocked reports whether the acknowledgement state must not be changed here.
+func (c *Consumer) frozenLocked() bool { return c.deleted || c.stream.followingLocked() }
+
 func (c *Consumer) pausedLocked(now time.Time) bool { return now.Before(c.settings.Paused) }
 
 // windowLocked returns how many new messages MaxPending still allows.
@@ -156,6 +159,9 @@ func (c *Consumer) dropRemovedLocked(seq uint64) bool {
 	}
 	if c.acks.Drop(seq); d.Pending() {
 		c.emitLocked(Disappeared, d)
+	}
+	if c.stream.replica != nil { // a restart would repeat the drop, but followers only replay the log
+		c.stream.consumers.log.markDirtyLocked(c)
 	}
 	return true
 }

@@ -29,7 +29,8 @@ const (
 
 // AckResult is the effect of an acknowledgement.
 type AckResult struct {
-	// Ahead reports that the message was not delivered yet. Nothing has changed, and there is nothing to confirm.
+	// Ahead reports that the message was not delivered yet, or that the consumer is deleted or on a follower. Nothing
+	// has changed, and there is nothing to confirm.
 	Ahead bool
 	// Effective reports that the message was unacknowledged and the acknowledgement was accepted.
 	Effective bool
@@ -44,7 +45,7 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.deleted {
+	if c.frozenLocked() {
 		return AckResult{Ahead: true}
 	}
 	var r ackstate.Result
@@ -75,7 +76,7 @@ func (c *Consumer) Return(seqs []uint64) {
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.deleted || len(seqs) == 0 {
+	if c.frozenLocked() || len(seqs) == 0 {
 		return
 	}
 	oldNext, counted := c.acks.Next(), c.remaining.valid
@@ -139,7 +140,7 @@ func (c *Consumer) Release(p *Page) {
 func (c *Consumer) RedeliverPending() {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
-	if c.deleted {
+	if c.frozenLocked() {
 		return
 	}
 	for d := range c.acks.Unacked {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -27,16 +28,33 @@ type Page struct {
 	// in the stream until [Consumer.Release].
 	Tentative bool
 
-	held  bool // Release has work to do
-	frame storage.Frame
-	seqs  []uint64 // backs fetch.seqs
+	held   bool          // Release has work to do
+	commit commit.Waiter // the deliveries must not be sent before this commit
+	frame  storage.Frame
+	seqs   []uint64 // backs fetch.seqs
 }
 
 // Fetch delivers up to limit messages into p, redeliveries first. It may deliver fewer although more are available.
 // It may wait for the store, so it must not be called from Frontend.Ready.
+//
+// In a replicated stream, deliveries that a stored consumer expects acknowledgements for are committed first, so that
+// a change of leader takes back no consumer sequence or delivery count that a client has seen.
 func (c *Consumer) Fetch(ctx context.Context, limit int, p *Page) error {
 	c.fetchMu.Lock()
 	defer c.fetchMu.Unlock()
+	p.commit = commit.Waiter{}
+	if err := c.fill(ctx, limit, p); err != nil || p.commit.Committed() {
+		return err
+	}
+	if err := p.commit.Wait(ctx, &c.stream.store); err != nil {
+		p.Deliveries, p.More = p.Deliveries[:0], false
+		return fmt.Errorf("consumer %q: %w", c.name, err)
+	}
+	return nil
+}
+
+// fill repeats fetch attempts until one succeeds.
+func (c *Consumer) fill(ctx context.Context, limit int, p *Page) error {
 	for {
 		p.Deliveries, p.More = p.Deliveries[:0], false
 		f := fetch{consumer: c, page: p, limit: limit}
@@ -220,6 +238,10 @@ func (f *fetch) deliverLocked() {
 	}
 	c.live.dropBeforeLocked(c.acks.Next())
 	c.propagateLocked()
+	if s.replica != nil && len(p.Deliveries) > 0 && c.settings.Ack != AckNone && !c.settings.Volatile {
+		s.writer.submitLocked()
+		p.commit = s.writer.queue.Watch(s.writer.serial)
+	}
 	p.More = true
 	if f.end != 0 && !p.frame.More {
 		c.cursor.startWaitingLocked()

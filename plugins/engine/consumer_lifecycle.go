@@ -165,10 +165,12 @@ func (s *Stream) RestoreConsumer(
 }
 
 // Update replaces the settings, and returns when they are durable. The start position is ignored, and new filters do
-// not apply to messages that the consumer has already passed.
+// not apply to messages that the consumer has already passed. A volatile consumer may become stored, but not the
+// other way round.
 func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config []byte) error {
 	s, cs := c.stream, &c.stream.consumers
 	s.mu.Lock()
+	settings.Volatile = settings.Volatile && c.settings.Volatile
 	if err := cmp.Or(c.usableLocked(), cs.checkSettingsLocked(c.name, settings, config)); err != nil {
 		s.mu.Unlock()
 		return err
@@ -181,6 +183,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 	cs.removeLocked(c)
 	c.settings, c.config = settings, config
 	cs.addLocked(c)
+	c.connectLocked()
 	c.acks.SetPolicy(settings.policy())
 	c.exhaustOverLimitLocked(c.acks.NumQueued())
 	if refilter {

@@ -43,11 +43,18 @@ func (cs *consumerSet) loadLocked(ctx context.Context) error {
 	if err := cs.log.replayLocked(ctx, byID); err != nil {
 		return err
 	}
+	if s.replica == nil { // a replica changes nothing until it leads
+		cs.reconcileLocked()
+	}
+	return nil
+}
+
+// reconcileLocked makes the consumers and the messages fit each other, after either was loaded.
+func (cs *consumerSet) reconcileLocked() {
 	for _, c := range cs.byName {
 		c.reconcileLocked()
 	}
-	cs.sweepLocked(s.state.First, ">") // for the messages that only lost volatile consumers held
-	return nil
+	cs.sweepLocked(cs.stream.state.First, ">") // for the messages that only lost volatile consumers held
 }
 
 // loadDocumentLocked adds the consumer of a document with an empty state. It reuses a stored consumer of that name.
@@ -61,7 +68,12 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 	if c == nil || c.settings.Volatile {
 		c = newConsumer(cs.stream, name)
 	}
-	c.created, c.settings, c.config = document.Created, document.Settings, document.Config
+	if !c.created.Equal(document.Created) { // Created reads it without the lock
+		c.created = document.Created
+	}
+	c.settings, c.config = document.Settings, document.Config
+	c.rebuildFilterLocked()
+	c.remaining.valid = false
 	c.acks = ackstate.New(c.settings.policy(), 1)
 	st := &c.stored
 	st.id, st.revision, st.changes, st.dirty = document.ID, d.Revision, ackstate.Changes{}, false
@@ -74,31 +86,47 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 
 // replayLocked applies the log to the consumers, which are given by ID.
 func (l *consumerLog) replayLocked(ctx context.Context, byID map[uint64]*Consumer) error {
-	replay := func(id uint64, encoded []byte) error {
+	replay := func(r *storage.Record) error { return l.replayRecordLocked(r, byID) }
+	return l.stream.eachRecord(ctx, layout.Consumers, 1, replay)
+}
+
+// replayRecordLocked applies one record. The changes of a consumer count from its first snapshot on: the log may have
+// lost the records that the earlier ones build on.
+func (l *consumerLog) replayRecordLocked(r *storage.Record, byID map[uint64]*Consumer) error {
+	l.lastRecord = r.Seq
+	err := ackstate.ReadSections(r.Payload, func(id uint64, encoded []byte) error {
 		l.written += uint64(len(encoded))
 		c := byID[id]
-		if c == nil || l.lastRecord < c.stored.record {
+		if c == nil || r.Seq < c.stored.record {
 			return nil
 		}
 		if ackstate.IsSnapshot(encoded) {
-			l.noteSnapshotLocked(c, l.lastRecord, uint64(len(encoded)))
+			l.noteSnapshotLocked(c, r.Seq, uint64(len(encoded)))
+		} else if c.stored.bytes == 0 {
+			return nil
 		}
-		return c.acks.Replay(encoded)
-	}
-	return l.stream.eachRecord(ctx, layout.Consumers, 1, func(r *storage.Record) error {
-		l.lastRecord = r.Seq
-		if err := ackstate.ReadSections(r.Payload, replay); err != nil {
-			return fmt.Errorf("record %d of the consumer log: %w", r.Seq, err)
-		}
-		return nil
+		err := c.acks.Replay(encoded)
+		c.acks.Acked, c.acks.NewlyExhausted, c.remaining.valid = nil, nil, false
+		return err
 	})
+	if err != nil {
+		return fmt.Errorf("record %d of the consumer log: %w", r.Seq, err)
+	}
+	return nil
+}
+
+// rebuildFilterLocked makes the consumer's filter from its settings and the current index.
+func (c *Consumer) rebuildFilterLocked() {
+	old := c.filter
+	c.filter = c.stream.index.NewFilter(c.settings.Filters...)
+	old.Release()
 }
 
 // reconcileLocked fits a consumer to a freshly loaded index. If the stream has lost its newest messages, the consumer
 // moves back, so that it does not skip the messages that will reuse those sequences.
 func (c *Consumer) reconcileLocked() {
 	s, acks := c.stream, c.acks
-	c.filter = s.index.NewFilter(c.settings.Filters...)
+	c.rebuildFilterLocked()
 	c.connectLocked()
 	for d := range acks.Unacked {
 		if m, ok := s.index.Get(d.Seq); !ok {

@@ -22,7 +22,7 @@ type remainingCount struct {
 // getLocked returns the current number.
 func (r *remainingCount) getLocked() uint64 {
 	c, s := r.consumer, r.consumer.stream
-	initial, steps := !r.valid, s.index.Steps()
+	initial, steps := !r.valid || s.followingLocked(), s.index.Steps() // a follower does not track removals
 	if initial {
 		r.valid, r.count, r.upTo = true, 0, max(c.acks.Next()-1, c.acks.SelectedTo())
 		for range c.selectedLocked(c.acks.Next()) {

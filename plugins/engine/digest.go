@@ -9,12 +9,17 @@ import (
 )
 
 // Digest returns a hash of the stream's stored state: settings, index, metadata and stored consumers. A stream that
-// was loaded from its store has the same digest as the one that wrote it.
+// was loaded from its store has the same digest as the one that wrote it, and so have replicas that have
+// applied the same batches.
 func (s *Stream) Digest() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := digest{sha256.New()}
-	d.json(s.name, s.created.UnixNano(), s.settings, s.config, s.state, s.sourceOffsets)
+	settings := s.settings
+	if s.replica != nil {
+		settings.Store = "" // each server names its own
+	}
+	d.json(s.name, s.created.UnixNano(), settings, s.config, s.state, s.sourceOffsets)
 	d.bytes(s.lastID)
 	for m := range s.index.Messages(0, nil) {
 		d.bytes(s.index.Name(m.Subject))
@@ -34,7 +39,7 @@ func (s *Stream) Digest() string {
 	for _, c := range s.consumers.sortedLocked() {
 		if !c.settings.Volatile {
 			d.json(c.name, c.stored.id, c.created.UnixNano(), c.settings, c.config)
-			d.bytes(c.acks.Snapshot())
+			d.bytes(c.acks.Peek())
 		}
 	}
 	return hex.EncodeToString(d.Sum(nil))

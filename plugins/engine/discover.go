@@ -31,6 +31,9 @@ func (e *Engine) discover(ctx context.Context) error {
 		if err := found.scan(ctx, e.stores, store); err != nil {
 			return fmt.Errorf("listing the streams of store %q: %w", store, err)
 		}
+		if err := e.findReplicas(ctx, store); err != nil { // a replica can be attached without being listed
+			e.log.Error("Failed to list the replicas in a store", "store", store, "error", err)
+		}
 	}
 	for id, copies := range found.copies {
 		store, err := e.chooseCopy(id, copies, stores)
@@ -39,9 +42,11 @@ func (e *Engine) discover(ctx context.Context) error {
 			delete(found.moving, id)
 			continue
 		}
-		if err := e.loadStream(ctx, id, store, copies[store]); err != nil {
+		s, err := e.loadStream(ctx, id, store, copies[store])
+		if err != nil {
 			return err
 		}
+		e.streams[id], e.recovered = s, append(e.recovered, s)
 	}
 	e.findOffline(stores)
 	for id, stores := range found.moving {
@@ -100,18 +105,20 @@ func (e *Engine) chooseCopy(id layout.StreamID, copies map[string]*storage.Docum
 	return slices.Min(slices.Collect(maps.Keys(copies))), nil
 }
 
-// loadStream loads one stream and registers it.
-func (e *Engine) loadStream(ctx context.Context, id layout.StreamID, store string, d *storage.Document) error {
+// loadStream loads a stream that is not replicated.
+func (e *Engine) loadStream(
+	ctx context.Context, id layout.StreamID, store string, d *storage.Document,
+) (*Stream, error) {
 	document, err := decodeDocument[streamDocument](d)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	s := newStream(e, id, document.Name, document.Created)
 	if err := s.store.open(ctx, s, store); err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.reload(ctx); err != nil {
-		return errors.Join(fmt.Errorf("stream %q: %w", s.name.Stream, err), s.store.close(ctx))
+		return nil, errors.Join(fmt.Errorf("stream %q: %w", s.name.Stream, err), s.store.close(ctx))
 	}
 	// A catalogue that was rebuilt from an encrypted store lacks the label, which identifies the stream when offline.
 	if e.stores.Where(id.Log(layout.Messages)) == store {
@@ -119,8 +126,19 @@ func (e *Engine) loadStream(ctx context.Context, id layout.StreamID, store strin
 			s.logger().Warn("Failed to record the stream's name in the catalogue", "error", err)
 		}
 	}
-	e.streams[id], e.recovered = s, append(e.recovered, s)
-	return nil
+	return s, nil
+}
+
+// findReplicas lists the replicas in a store without loading them.
+func (e *Engine) findReplicas(ctx context.Context, store string) error {
+	session, err := e.stores.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	err = eachStreamDocument(ctx, session, layout.ReplicaPrefix, func(id layout.StreamID, d *streamDocument) {
+		e.storedReplicas[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
+	})
+	return errors.Join(err, storeio.Close(ctx, session))
 }
 
 // cleanUpMove deletes a move marker from a store, and with it the stream's copy, unless that is the live one.

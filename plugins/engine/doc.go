@@ -14,6 +14,13 @@
 // A [Consumer] delivers the messages that match its filters, a [Page] at a time, and tracks their acknowledgements.
 // The changes of all stored consumers of a stream go to one log, in the same batches as the messages.
 //
+// # Replication
+//
+// A [Replica] is one server's copy of a replicated stream. Its leader works as above, but hands each storage batch to
+// a [Replicator] instead of the store. Followers apply the committed batches to memory with the code that loads a
+// stream, so they decide nothing, read no clock, and can take over at once. Only the checkpoint log is private to each
+// replica.
+//
 // # Structure
 //
 // A Stream is made of components that share its mutex: the writer (write batches), the reader (lookups and caches),

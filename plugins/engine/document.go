@@ -20,7 +20,8 @@ type streamDocument struct {
 	Created     time.Time
 	Settings    Settings
 	Config      []byte // the frontend's
-	Destination string `json:"To"` // the store that the stream is moving to, if any
+	Destination string `json:"To"`         // the store that the stream is moving to, if any
+	Incomplete  bool   `json:",omitempty"` // a replica that must catch up before it is loaded
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -61,29 +62,54 @@ func decodeDocument[T any](d *storage.Document) (document T, err error) {
 // saveDocumentLocked adds the stream's document to a write batch.
 func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 	s.revision++
-	document := streamDocument{s.name, s.created, s.settings, s.config, s.destination}
-	wb.putDocument(s.id.StreamKey(), document, s.revision, &s.document)
+	document := streamDocument{
+		Name: s.name, Created: s.created, Settings: s.settings, Config: s.config, Destination: s.destination,
+	}
+	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
+}
+
+// documentKey returns the key of the stream's document.
+func (s *Stream) documentKey() []byte {
+	if s.replica != nil {
+		return s.id.ReplicaKey()
+	}
+	return s.id.StreamKey()
 }
 
 // Names returns the stream that each message log of a store belongs to. It works without log labels.
 func Names(ctx context.Context, store storage.Store) (map[storage.LogID]Name, error) {
-	documents, err := storeio.Documents(ctx, store, []byte(layout.StreamPrefix))
-	if err != nil {
-		return nil, err
-	}
 	names := make(map[storage.LogID]Name)
-	for i := range documents {
-		id, err := layout.ParseKey(layout.StreamPrefix, documents[i].Key)
-		if err != nil {
-			return nil, fmt.Errorf("document %q: %w", documents[i].Key, err)
-		}
-		document, err := decodeDocument[streamDocument](&documents[i])
+	for _, prefix := range [...]string{layout.StreamPrefix, layout.ReplicaPrefix} {
+		err := eachStreamDocument(ctx, store, prefix, func(id layout.StreamID, d *streamDocument) {
+			names[id.Log(layout.Messages)] = d.Name
+		})
 		if err != nil {
 			return nil, err
 		}
-		names[id.Log(layout.Messages)] = document.Name
 	}
 	return names, nil
+}
+
+// eachStreamDocument visits the documents of the streams, or of the replicas, in a store.
+func eachStreamDocument(
+	ctx context.Context, store storage.Reader, prefix string, visit func(layout.StreamID, *streamDocument),
+) error {
+	documents, err := storeio.Documents(ctx, store, []byte(prefix))
+	if err != nil {
+		return err
+	}
+	for i := range documents {
+		id, err := layout.ParseKey(prefix, documents[i].Key)
+		if err != nil {
+			return fmt.Errorf("document %q: %w", documents[i].Key, err)
+		}
+		document, err := decodeDocument[streamDocument](&documents[i])
+		if err != nil {
+			return err
+		}
+		visit(id, &document)
+	}
+	return nil
 }
 
 // A write that the store refuses stops the stream. So requests are checked against the store's limits before they

@@ -57,7 +57,10 @@ type Engine struct {
 	offlineHashes map[string]string // store names by LabelHash, for offline streams whose labels are encrypted
 
 	mu      sync.Mutex
-	streams map[layout.StreamID]*Stream
+	streams map[layout.StreamID]*Stream // not replicated
+	// replicas holds the attached replicas, and storedReplicas also those that are only in a store.
+	replicas       map[layout.StreamID]*Replica
+	storedReplicas map[layout.StreamID]StoredReplica
 }
 
 // Open returns an engine with the streams that exist in its stores. Each of them starts serving when it is adopted.
@@ -67,6 +70,8 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		checkpointTuning:   cmp.Or(o.checkpointTuning, checkpoint.DefaultTuning),
 		treatAllPersistent: o.treatAllPersistent,
 		streams:            make(map[layout.StreamID]*Stream),
+		replicas:           make(map[layout.StreamID]*Replica),
+		storedReplicas:     make(map[layout.StreamID]StoredReplica),
 	}
 	if e.clock == nil {
 		e.clock = clock.System()
@@ -80,10 +85,10 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	return e, nil
 }
 
-// Recovered returns the streams that Open found in the stores, oldest first.
+// Recovered returns the streams that Open found in the stores, oldest first. See also Replicas.
 func (e *Engine) Recovered() []*Stream { return e.recovered }
 
-// Streams returns the current streams, in no particular order.
+// Streams returns the current streams that are not replicated, in no particular order.
 func (e *Engine) Streams() []*Stream {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -105,8 +110,12 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.mu.Lock()
 	all := slices.Collect(maps.Values(e.streams))
 	clear(e.streams)
+	replicas := slices.Collect(maps.Values(e.replicas))
 	e.mu.Unlock()
 	var errs []error
+	for _, r := range replicas {
+		errs = append(errs, r.Detach(ctx))
+	}
 	for _, s := range all {
 		catchUpCheckpoints(ctx, s)
 		errs = append(errs, s.writer.close(ctx))

@@ -25,6 +25,17 @@ var (
 	ErrOutOfRange = errors.New("out of range")
 )
 
+// Errors of replicated streams.
+var (
+	// ErrFollowing reports that this replica does not lead its stream. The request has changed nothing.
+	ErrFollowing = errors.New("replica does not lead the stream")
+	// ErrUnknown reports that the replica lost its leadership during a request, which may still take effect. The client
+	// must get no answer.
+	ErrUnknown = errors.New("outcome is unknown")
+	// ErrIncomplete reports a replica that cannot be used until it has caught up with another.
+	ErrIncomplete = errors.New("replica is incomplete")
+)
+
 // errLowOnSpace refuses messages while the store is nearly full. See storage.Gauge.
 var errLowOnSpace = fmt.Errorf("%w: the remaining space is reserved for deletions", storage.ErrFull)
 

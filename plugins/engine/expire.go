@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
@@ -23,6 +24,9 @@ type expirer struct {
 	timer  clock.Timer
 	due    int64  // when timer fires; 0: it is not armed
 	agedTo uint64 // the messages below this sequence are exempt from MaxAge, or removed
+
+	tookDeadlines bool           // the running pass has taken deadlines off the stream's list
+	passes        sync.WaitGroup // running; none starts on a follower
 }
 
 // scheduleLocked makes sure that a pass runs no later than at. It ignores 0.
@@ -38,6 +42,10 @@ func (x *expirer) scheduleLocked(at int64) {
 // run removes the expired messages and schedules the next pass.
 func (x *expirer) run(ctx context.Context) {
 	s := x.stream
+	if !x.begin() {
+		return
+	}
+	defer x.passes.Done()
 	now := s.engine.now()
 	next, err := x.expireByAge(ctx, now)
 	if err == nil {
@@ -46,7 +54,10 @@ func (x *expirer) run(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x.due = 0
-	if s.mutableLocked() != nil {
+	if s.followingLocked() && x.tookDeadlines {
+		s.replica.divergence = max(s.replica.divergence, contentsAhead) // their messages may not have been removed
+	}
+	if x.tookDeadlines = false; s.mutableLocked() != nil {
 		return
 	}
 	earliest := now + int64(minExpiryInterval)
@@ -62,6 +73,18 @@ func (x *expirer) run(ctx context.Context) {
 			x.scheduleLocked(max(at, earliest))
 		}
 	}
+}
+
+// begin registers a pass. It returns false on a follower, whose leader decides what expires.
+func (x *expirer) begin() bool {
+	x.stream.mu.Lock()
+	defer x.stream.mu.Unlock()
+	if x.stream.followingLocked() {
+		x.due = 0
+		return false
+	}
+	x.passes.Add(1)
+	return true
 }
 
 // expireByAge removes the messages older than MaxAge, and returns when the next one will be, or 0.
@@ -117,6 +140,7 @@ func (x *expirer) expireByTTL(ctx context.Context, now int64) error {
 	s.mu.Lock()
 	if !s.sealedLocked() {
 		due = s.deadlines.PopDue(now)
+		x.tookDeadlines = x.tookDeadlines || len(due) > 0
 	}
 	s.mu.Unlock()
 	for seqs := range slices.Chunk(due, expiryBatchSize) {

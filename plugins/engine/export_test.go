@@ -15,7 +15,7 @@ func (s *Stream) AckSnapshots() map[string]string {
 	defer s.mu.Unlock()
 	snapshots := make(map[string]string)
 	for c := range s.consumers.log.storedLocked {
-		snapshots[c.name] = ackstate.Describe(c.acks.Snapshot())
+		snapshots[c.name] = ackstate.Describe(c.acks.Peek())
 	}
 	return snapshots
 }

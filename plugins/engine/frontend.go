@@ -6,7 +6,8 @@ type Frontend interface {
 	// Admit returns an error if limits beyond the stream, such as the account's, have no room for size more bytes.
 	// held is the stream's size in bytes, including uncommitted messages.
 	Admit(size, held int64) error
-	// Shrunk reports the stream's size in bytes after it has decreased, for whatever reason.
+	// Shrunk reports the stream's size in bytes after it has decreased, for whatever reason. A follower, which never
+	// calls Admit, also reports increases.
 	Shrunk(held int64)
 	// Settled hands completed batches back, in the order of Append. Their stored messages are durable, unless
 	// Settings.Deferred is set. It may run on the goroutine of AppendInline, and may itself call Append.

@@ -15,11 +15,18 @@ import (
 
 // Create makes a stream, and returns when it is durable. The engine stores config for the frontend without reading it.
 func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config []byte, f Frontend) (*Stream, error) {
+	return e.CreateWithID(ctx, layout.NewStreamID(), n, settings, config, f)
+}
+
+// CreateWithID is Create for a stream whose identity was chosen elsewhere. The identity must be random and unused.
+func (e *Engine) CreateWithID(
+	ctx context.Context, id [15]byte, n Name, settings Settings, config []byte, f Frontend,
+) (*Stream, error) {
 	created, first := settings.Created, max(settings.FirstSequence, 1)
 	if settings.Created = (time.Time{}); created.IsZero() {
 		created = e.clock.Now()
 	}
-	s := newStream(e, layout.NewStreamID(), n, created)
+	s := newStream(e, id, n, created)
 	s.frontend, s.settings, s.config, s.state = f, settings, config, State{First: first, Last: first - 1}
 	if err := s.store.open(ctx, s, settings.Store); err != nil {
 		return nil, err
@@ -91,8 +98,12 @@ func (s *Stream) Adopt(f Frontend) {
 }
 
 // Update replaces the settings, and returns when they are durable. Lowered limits apply at once. Overhead,
-// HeaderOverhead and FirstSequence keep their values. If Store changes, the stream moves in the background.
+// HeaderOverhead and FirstSequence keep their values. If Store changes, the stream moves in the background, but a
+// replica stays in its store.
 func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) error {
+	if s.replica != nil {
+		settings.Store = s.store.name
+	}
 	if settings.Store != "" && settings.Store != s.Settings().Store {
 		if err := s.engine.checkStore(ctx, settings.Store); err != nil {
 			return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
@@ -155,8 +166,12 @@ func (e *Engine) checkStore(ctx context.Context, store string) error {
 	return storeio.Close(ctx, session)
 }
 
-// Delete removes the stream with its messages and consumers, and returns when that is durable.
+// Delete removes the stream with its messages and consumers, and returns when that is durable. A replicated stream is
+// deleted on each server, by Replica.Delete.
 func (s *Stream) Delete(ctx context.Context) error {
+	if s.replica != nil {
+		return fmt.Errorf("deleting stream %q: %w: it is replicated", s.name.Stream, errors.ErrUnsupported)
+	}
 	s.mu.Lock()
 	if s.stopped != nil {
 		defer s.mu.Unlock()
@@ -206,9 +221,14 @@ func (e *Engine) unregister(s *Stream) error {
 	e.mu.Lock()
 	delete(e.streams, s.id)
 	e.mu.Unlock()
-	errs := []error{s.store.close(e.ctx)}
+	return errors.Join(s.store.close(e.ctx), e.forget(s.id))
+}
+
+// forget removes a stream's logs from the catalogue.
+func (e *Engine) forget(id layout.StreamID) error {
+	var errs []error
 	for log := layout.Messages; log <= layout.Checkpoints; log++ {
-		errs = append(errs, e.stores.Forget(s.id.Log(log)))
+		errs = append(errs, e.stores.Forget(id.Log(log)))
 	}
 	return errors.Join(errs...)
 }

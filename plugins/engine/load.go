@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -77,20 +78,28 @@ func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
 
 func (l *loader) readDocument(ctx context.Context) error {
 	s := l.stream
-	documents, err := s.store.Documents(ctx, s.id.StreamKey(), append(s.id.StreamKey(), 0), 1)
+	d, err := storeio.Document(ctx, &s.store, s.documentKey())
 	if err != nil {
 		return err
 	}
-	if len(documents) == 0 {
-		return fmt.Errorf("document %q is missing", s.id.StreamKey())
+	if d == nil {
+		return fmt.Errorf("document %q is missing", s.documentKey())
 	}
-	document, err := decodeDocument[streamDocument](&documents[0])
+	return l.applyDocument(s, d)
+}
+
+// applyDocument takes the settings from the stream's stored document.
+func (c *contents) applyDocument(s *Stream, d *storage.Document) error {
+	document, err := decodeDocument[streamDocument](d)
 	if err != nil {
 		return err
 	}
-	s.document.Store(&documents[0])
-	l.settings, l.config, l.revision = document.Settings, document.Config, documents[0].Revision
-	l.settings.Store, l.destination = s.store.name, document.Destination
+	if document.Incomplete {
+		return ErrIncomplete
+	}
+	s.document.Store(d)
+	c.settings, c.config, c.revision = document.Settings, document.Config, d.Revision
+	c.settings.Store, c.destination = s.store.name, document.Destination
 	return nil
 }
 
@@ -165,14 +174,16 @@ func (l *loader) readMessage(r *storage.Record) error {
 }
 
 func (l *loader) readMetadata(ctx context.Context) error {
-	return l.stream.eachRecord(ctx, layout.Metadata, 1, func(r *storage.Record) error {
-		l.metadata.lastRecord = r.Seq
-		l.metadata.bytes += len(r.Payload)
-		if err := metalog.Decode(r.Payload, l.replayMetadata); err != nil {
-			return fmt.Errorf("record %d: %w", r.Seq, err)
-		}
-		return nil
-	})
+	return l.stream.eachRecord(ctx, layout.Metadata, 1, l.replayMetadataRecord)
+}
+
+func (c *contents) replayMetadataRecord(r *storage.Record) error {
+	c.metadata.lastRecord = r.Seq
+	c.metadata.bytes += len(r.Payload)
+	if err := metalog.Decode(r.Payload, c.replayMetadata); err != nil {
+		return fmt.Errorf("record %d: %w", r.Seq, err)
+	}
+	return nil
 }
 
 // matches compares the index with the totals of the message log. A checkpoint lists every message that existed when

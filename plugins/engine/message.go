@@ -164,10 +164,11 @@ func (b *Batch) Reset() {
 	b.free = b.memory
 }
 
-// fail sets err as the outcome of every message that was not already rejected.
-func (b *Batch) fail(err error) {
+// fail sets err as the outcome of the messages. A rejection stands, unless the stream is replicated: then it may rest
+// on a state that another leader has left behind.
+func (b *Batch) fail(err error, replicated bool) {
 	for i := range b.Messages {
-		if o := &b.Messages[i].Outcome; o.Err == nil {
+		if o := &b.Messages[i].Outcome; o.Err == nil || replicated {
 			*o = Outcome{Err: err}
 		}
 	}

@@ -23,6 +23,10 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 	}
 	for {
 		s.mu.Lock()
+		if s.replica != nil && s.replica.divergence >= contentsAhead {
+			s.mu.Unlock()
+			return LookupResult{}, ErrIncomplete
+		}
 		seqs, result, err := q.find(s.index, s.state.Last, &r.pager)
 		if r.pager.seqs != nil {
 			s.writer.flushLaterLocked() // ages the pager

@@ -29,6 +29,13 @@ func (r *recovery) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	drained, failure := s.writer.queue.Failure()
+	if s.replica != nil { // the owner of the replica reloads it
+		if failure != nil {
+			s.replica.stopLocked()
+			s.replica.divergence = max(s.replica.divergence, contentsAhead)
+		}
+		return
+	}
 	if s.stopped == nil {
 		s.stopped = failure
 	}
@@ -108,10 +115,13 @@ func (r *recovery) probe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped == nil && s.frontend != nil {
-		s.writer.batchLocked().addOps(storeio.TruncateBefore(s.id.Log(layout.Messages), 1))
+		s.writer.batchLocked().addOps(s.noOp())
 		s.writer.submitLocked()
 	}
 }
+
+// noOp returns an operation that changes nothing.
+func (s *Stream) noOp() storage.Op { return storeio.TruncateBefore(s.id.Log(layout.Messages), 1) }
 
 // recreateIfLost handles a store that has lost the whole stream while the server runs: a memory store in a plugin
 // process comes back empty, and a database may fail over to a standby that was behind. The stream is recreated as if
@@ -122,12 +132,8 @@ func (r *recovery) recreateIfLost(ctx context.Context, session *storeio.Session)
 	if !errors.Is(err, storage.ErrNoLog) {
 		return err
 	}
-	drained := make(chan struct{})
-	s.writer.afterPending(func() { close(drained) }) // then the stored documents are up to date
-	select {
-	case <-drained:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := s.writer.drain(ctx); err != nil { // then the stored documents are up to date
+		return err
 	}
 	if s.document.Load() == nil { // the stream was never created
 		return err

@@ -82,14 +82,14 @@ func (st *streamStore) close(ctx context.Context) error { return storeio.Close(c
 
 // logState returns the state of one of a stream's logs.
 func (st *streamStore) logState(ctx context.Context, s *Stream, log layout.Log) (storage.LogState, error) {
-	logs, err := st.Logs(ctx, s.id.Log(log), 1)
+	state, err := storeio.LogState(ctx, st, s.id.Log(log))
 	if err != nil {
 		return storage.LogState{}, err
 	}
-	if len(logs) == 0 || logs[0].ID != s.id.Log(log) {
+	if state == nil {
 		return storage.LogState{}, fmt.Errorf("%w: %s", storage.ErrNoLog, s.name.label(log))
 	}
-	return logs[0].LogState, nil
+	return *state, nil
 }
 
 // Loss describes the messages that a stream has lost to damage in its store.

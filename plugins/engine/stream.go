@@ -18,6 +18,7 @@ type Stream struct {
 	created  time.Time
 	frontend Frontend // set by Create or Adopt, before any append
 	document storedDocument
+	replica  *Replica // nil unless the stream is replicated
 
 	// mu guards the fields below, including those of the components, unless their comments say otherwise.
 	mu sync.Mutex
@@ -55,6 +56,9 @@ type State struct {
 	LastTime int64  // time of that sequence, in Unix nanoseconds; 0 if there never was a message
 	Subjects uint64
 }
+
+// ID returns the stream's identity. A stream that is deleted and created again has a new one.
+func (s *Stream) ID() [15]byte { return s.id }
 
 // Name returns the stream's name.
 func (s *Stream) Name() Name { return s.name }
@@ -126,6 +130,9 @@ func (s *Stream) mutableLocked() error {
 	}
 	return s.stopped
 }
+
+// followingLocked reports whether the stream is a replica that does not lead.
+func (s *Stream) followingLocked() bool { return s.replica != nil && s.stopped != nil }
 
 // logger returns the engine's logger with the stream's name attached.
 func (s *Stream) logger() *slog.Logger {

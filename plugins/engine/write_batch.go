@@ -44,6 +44,8 @@ type writeBatch struct {
 	lazy      bool // only the flush timer has submitted it
 	confirmed bool // a client waits for confirmation of an acknowledgement
 
+	continues bool // the previous batch holds the first part of the same request
+
 	batch      storage.Batch
 	logRecords []storage.Record    // backs the appends to the other logs
 	done       func(error)         // the store's completion callback
@@ -143,13 +145,18 @@ func (wb *writeBatch) buildLocked(previousFirst uint64, durability storage.Durab
 	if len(wb.consumerRecord) > 0 {
 		ops = append(ops, wb.appendOp(layout.Consumers, s.consumers.log.nextRecordLocked(wb.consumerRecord)))
 	}
+	wb.batch = storage.Batch{Durability: durability, Ops: append(wb.appendCheckpointOps(ops), wb.extraOps...)}
+}
+
+// appendCheckpointOps appends the operations that extend the checkpoint log.
+func (wb *writeBatch) appendCheckpointOps(ops []storage.Op) []storage.Op {
 	if wb.createCheckpointLog {
-		ops = append(ops, s.createLogOps(layout.Checkpoints)...)
+		ops = append(ops, wb.stream.createLogOps(layout.Checkpoints)...)
 	}
 	if len(wb.checkpointRecord.Payload) > 0 {
 		ops = append(ops, wb.appendOp(layout.Checkpoints, wb.checkpointRecord))
 	}
-	wb.batch = storage.Batch{Durability: durability, Ops: append(ops, wb.extraOps...)}
+	return ops
 }
 
 // appendOp returns the operation that appends one record to a log.

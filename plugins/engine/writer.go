@@ -54,6 +54,7 @@ func (w *writer) batchWithRoomLocked(bytes int) *writeBatch {
 	if s, wb := w.stream, w.open; wb != nil && s.stopped == nil &&
 		(wb.recordBytes > 0 && wb.recordBytes+bytes > s.store.batchBytes || len(wb.removed) >= maxRemovedRanges) {
 		w.submitLocked()
+		w.batchLocked().continues = true
 	}
 	return w.batchLocked()
 }
@@ -68,6 +69,10 @@ func (w *writer) submitLocked() {
 		return
 	}
 	s, wb := w.stream, w.batchLocked()
+	if s.followingLocked() {
+		w.rejectLocked(wb)
+		return
+	}
 	w.addDerivedLocked(wb)
 	w.open = nil
 	durability := storage.Durable
@@ -87,12 +92,22 @@ func (w *writer) submitLocked() {
 	switch {
 	case s.stopped != nil || len(wb.batch.Ops) == 0:
 		wb.done(nil)
+	case s.replica != nil:
+		s.replica.proposeLocked(wb)
 	case len(w.backlog) > 0:
 		w.backlog = append(w.backlog, wb)
 	case !w.sendLocked(wb, w.offerInline):
 		w.backlog = append(w.backlog, wb)
 		s.engine.tasks.Go(w.drainBacklog)
 	}
+}
+
+// rejectLocked fails the open batch of a follower. Unlike submitLocked it leaves the positions in the logs alone, since
+// they belong to the leader's batches.
+func (w *writer) rejectLocked(wb *writeBatch) {
+	w.open, wb.entry.Rejected = nil, w.stream.stopped
+	w.queue.Push(&wb.entry)
+	wb.done(nil)
 }
 
 // addDerivedLocked completes a batch with the consumer changes, metadata and checkpoint that follow from it.
@@ -113,6 +128,9 @@ func (w *writer) addDerivedLocked(wb *writeBatch) {
 	}
 	if !wb.trim {
 		s.trimmer.scheduleLocked()
+	}
+	if s.replica != nil {
+		s.replica.completeBatchLocked(wb)
 	}
 }
 
@@ -158,7 +176,7 @@ func (w *writer) complete(group commitGroup) {
 	for _, e := range group.Entries {
 		if e.Err != nil {
 			for _, b := range e.Batch.appends {
-				b.fail(e.Err)
+				b.fail(e.Err, s.replica != nil)
 			}
 		}
 		appends = append(appends, e.Batch.appends...)
@@ -261,6 +279,18 @@ func (w *writer) emitLocked(e Event) {
 		}
 	})
 	w.flushSoonLocked()
+}
+
+// drain waits until all batches so far have completed, successfully or not.
+func (w *writer) drain(ctx context.Context) error {
+	drained := make(chan struct{})
+	w.afterPending(func() { close(drained) })
+	select {
+	case <-drained:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // afterPending calls callback when all batches so far have completed, successfully or not.

@@ -145,7 +145,7 @@ func verify(lived []*engine.Stream, first engine.Stores, logs map[string]*comman
 			return errors.Join(err, second.Close())
 		}
 	}
-	return errors.Join(compare(lived, second), second.Close())
+	return errors.Join(compare(lived, second), second.Close(), followAll(lived, logs))
 }
 
 func stopped(s *engine.Stream) bool { return !errors.Is(s.Refusing(), engine.ErrClosed) }

@@ -10,6 +10,11 @@ import (
 // history, so two states are equal if their snapshots are.
 func (s *State) Snapshot() []byte {
 	s.afterLastAck = 0 // a state restored from the snapshot has none, and later changes must apply to both
+	return s.Peek()
+}
+
+// Peek is Snapshot for a result that is not written to the log. It leaves the state unchanged.
+func (s *State) Peek() []byte {
 	var out Changes
 	out.put(opReset, s.delivered.Consumer, s.delivered.Stream)
 	if skipped := s.next - s.delivered.Stream - 1; skipped > 0 {

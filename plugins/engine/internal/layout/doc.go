@@ -4,6 +4,8 @@
 // With the stream ID in hexadecimal, the documents are:
 //
 //	s/<id>          the stream's name and settings
+//	r/<id>          the same for a replicated stream, which a server without replication must not serve
+//	k/<id>          a replicated stream's latest state check
 //	c/<id>/<name>   one consumer's settings
 //	m/<id>          present in both stores while the stream moves between them
 //

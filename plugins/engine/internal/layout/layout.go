@@ -73,12 +73,20 @@ func ParseLabel(label string) (kind, account, stream string, ok bool) {
 // The prefixes of document keys.
 const (
 	StreamPrefix   = "s/"
+	ReplicaPrefix  = "r/"
 	MovePrefix     = "m/"
+	checkPrefix    = "k/"
 	consumerPrefix = "c/"
 )
 
 // StreamKey returns the key of the stream's document.
 func (id StreamID) StreamKey() []byte { return hex.AppendEncode([]byte(StreamPrefix), id[:]) }
+
+// ReplicaKey returns the key that the stream's document has instead if the stream is replicated.
+func (id StreamID) ReplicaKey() []byte { return hex.AppendEncode([]byte(ReplicaPrefix), id[:]) }
+
+// CheckKey returns the key of a replicated stream's latest state check.
+func (id StreamID) CheckKey() []byte { return hex.AppendEncode([]byte(checkPrefix), id[:]) }
 
 // MoveKey returns the key of the document that flags a store as possibly holding a stale copy of the stream.
 func (id StreamID) MoveKey() []byte { return hex.AppendEncode([]byte(MovePrefix), id[:]) }
@@ -88,7 +96,7 @@ func (id StreamID) ConsumerKey(name string) []byte {
 	return append(append(hex.AppendEncode([]byte(consumerPrefix), id[:]), '/'), name...)
 }
 
-// ParseKey returns the stream ID in a key that begins with StreamPrefix or MovePrefix.
+// ParseKey returns the stream ID in a key that begins with StreamPrefix, ReplicaPrefix or MovePrefix.
 func ParseKey(prefix string, key []byte) (id StreamID, err error) {
 	digits, ok := bytes.CutPrefix(key, []byte(prefix))
 	if !ok || len(digits) != hex.EncodedLen(len(id)) {

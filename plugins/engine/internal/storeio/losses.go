@@ -31,6 +31,13 @@ func (l *Losses) Loss() Loss {
 	return Loss{slices.Clone(l.loss.Ranges), l.loss.Bytes, l.loss.Reason}
 }
 
+// Clear forgets the findings, after a repair. Damage that remains is found again when it is read.
+func (l *Losses) Clear() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.loss = Loss{}
+}
+
 // ObserveLog records the damage that the store reports for the message log. It returns true if the log was truncated
 // within its acknowledged messages.
 func (l *Losses) ObserveLog(messages *storage.LogState) (truncated bool) {

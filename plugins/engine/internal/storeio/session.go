@@ -28,10 +28,15 @@ func (s *Session) Send(b *storage.Batch, done func(error)) error {
 
 // Apply writes ops as one batch and returns when it is durable.
 func (s *Session) Apply(ctx context.Context, ops ...storage.Op) error {
+	return s.Write(ctx, storage.Durable, ops...)
+}
+
+// Write writes ops as one batch and returns when the store reports it done.
+func (s *Session) Write(ctx context.Context, durability storage.Durability, ops ...storage.Op) error {
 	if len(ops) == 0 {
 		return nil
 	}
-	result, batch := make(chan error, 1), storage.Batch{Ops: ops}
+	result, batch := make(chan error, 1), storage.Batch{Durability: durability, Ops: ops}
 	for {
 		err := s.Send(&batch, func(err error) { result <- err })
 		if err == nil {
@@ -44,7 +49,9 @@ func (s *Session) Apply(ctx context.Context, ops ...storage.Op) error {
 			return err
 		}
 	}
-	_ = s.Sync(ctx) // a failure is reported through result
+	if durability == storage.Durable {
+		_ = s.Sync(ctx) // a failure is reported through result
+	}
 	return <-result
 }
 
@@ -56,7 +63,7 @@ func (s *Session) Discard(ctx context.Context, id layout.StreamID) error {
 	}
 	var ops []storage.Op
 	for _, l := range logs {
-		if owner, _ := layout.SplitLogID(l.ID); owner == id {
+		if owner, log := layout.SplitLogID(l.ID); owner == id && log <= layout.Checkpoints {
 			ops = append(ops, storage.Op{Kind: storage.Drop, Log: l.ID})
 		}
 	}
@@ -67,7 +74,10 @@ func (s *Session) Discard(ctx context.Context, id layout.StreamID) error {
 	for i := range consumers {
 		ops = append(ops, DeleteDocument(consumers[i].Key))
 	}
-	return s.Apply(ctx, append(ops, DeleteDocument(id.StreamKey()), DeleteDocument(id.MoveKey()))...)
+	for _, key := range [...][]byte{id.StreamKey(), id.ReplicaKey(), id.CheckKey(), id.MoveKey()} {
+		ops = append(ops, DeleteDocument(key))
+	}
+	return s.Apply(ctx, ops...)
 }
 
 // Close ends a session of a store.
@@ -84,6 +94,29 @@ func DeleteDocument(key []byte) storage.Op {
 // TruncateBefore returns the operation that removes the records of a log below seq.
 func TruncateBefore(log storage.LogID, seq uint64) storage.Op {
 	return storage.Op{Kind: storage.TruncateBefore, Log: log, Seq: seq}
+}
+
+// PutDocument returns the operation that writes a document.
+func PutDocument(key, value []byte, revision uint64) storage.Op {
+	return storage.Op{Kind: storage.Put, Document: storage.Document{Key: key, Value: value, Revision: revision}}
+}
+
+// Document returns the document with a key, or nil.
+func Document(ctx context.Context, store storage.Reader, key []byte) (*storage.Document, error) {
+	found, err := store.Documents(ctx, key, append(slices.Clone(key), 0), 1)
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+	return &found[0], nil
+}
+
+// LogState returns the state of a log, or nil if it does not exist.
+func LogState(ctx context.Context, store storage.Reader, log storage.LogID) (*storage.LogState, error) {
+	found, err := store.Logs(ctx, log, 1)
+	if err != nil || len(found) == 0 || found[0].ID != log {
+		return nil, err
+	}
+	return &found[0].LogState, nil
 }
 
 // Documents returns all documents whose keys begin with prefix.

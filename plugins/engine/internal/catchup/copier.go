@@ -1,0 +1,334 @@
+package catchup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/plugins/engine/internal/varint"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Call sends a request to a Source and returns its response.
+type Call = func(ctx context.Context, request []byte) ([]byte, error)
+
+var errSourceChanged = errors.New("the source of the copy was reloaded")
+
+// everything is the range of all sequences.
+var everything = storage.Range{First: 1, Last: storage.MaxSequence}
+
+// Copier makes one attempt to copy a stream, or to repair it. The stream's logs must exist in its store.
+type Copier struct {
+	ID         layout.StreamID
+	Store      *storeio.Local
+	BatchBytes int // bounds the records and documents in one write
+	Fetch      Call
+
+	source   *Status     // of the latest response
+	erasures uint64      // that the local store has had before the copy
+	next     uint64      // the local messages are complete below this sequence
+	listed   []IndexPage // without their gaps
+}
+
+// Copy writes the stream to the store durably. It fetches the manifest with cut.
+func (c *Copier) Copy(ctx context.Context, cut Call) error {
+	if err := c.keepCommonMessages(ctx); err != nil {
+		return fmt.Errorf("comparing messages: %w", err)
+	}
+	if err := c.copyMessages(ctx, everything.Last); err != nil {
+		return fmt.Errorf("copying messages: %w", err)
+	}
+	in, err := c.call(ctx, cut, askManifest, everything)
+	if err != nil {
+		return fmt.Errorf("fetching the manifest: %w", err)
+	}
+	m := readManifest(in)
+	if err := finish(in); err != nil {
+		return err
+	}
+	if c.next-1 > m.messages.Last {
+		return errSourceChanged
+	}
+	if err := c.copyMessages(ctx, m.messages.Last); err != nil {
+		return fmt.Errorf("copying messages: %w", err)
+	}
+	if err := c.removeMissing(ctx, m.messages); err != nil {
+		return fmt.Errorf("comparing the index: %w", err)
+	}
+	if err := c.writeManifest(ctx, &m); err != nil {
+		return fmt.Errorf("writing the manifest: %w", err)
+	}
+	return nil
+}
+
+// Verify compares the index of the loaded copy with the source's. If they differ, the messages below from are equal.
+func (c *Copier) Verify(x *index.Index) (from uint64, differs bool) {
+	for _, want := range c.listed {
+		if got := ListIndex(x, want.Range); got.Range != want.Range || got.Hash != want.Hash {
+			return want.Range.First, true
+		}
+	}
+	return 0, false
+}
+
+// call sends a request, and returns the response after its status.
+func (c *Copier) call(ctx context.Context, via Call, k kind, r storage.Range) (*varint.Reader, error) {
+	response, err := via(ctx, encodeRequest(k, r))
+	if err != nil {
+		return nil, err
+	}
+	in := varint.NewReader(response)
+	status := readStatus(&in)
+	if c.source != nil && c.source.Generation != status.Generation {
+		return nil, errSourceChanged
+	}
+	c.source = &status
+	return &in, nil
+}
+
+func (c *Copier) log() storage.LogID { return c.ID.Log(layout.Messages) }
+
+// removeOp returns the operation that removes messages which the source does not have. If the source has erased any
+// message since this replica was current, it may be among them.
+func (c *Copier) removeOp(ranges ...storage.Range) storage.Op {
+	return storage.Op{Kind: storage.Remove, Log: c.log(), Ranges: ranges, Erase: c.source.Erasures != c.erasures}
+}
+
+// keepCommonMessages removes the local messages above the newest one that the source has too.
+func (c *Copier) keepCommonMessages(ctx context.Context) error {
+	local, err := messageLog(ctx, c.Store, c.ID)
+	if err != nil {
+		return err
+	}
+	if d, _ := storeio.Document(ctx, c.Store, c.ID.CheckKey()); d != nil { // if it is unreadable, more is erased
+		in := varint.NewReader(d.Value)
+		c.erasures = in.Uint()
+	}
+	in, err := c.call(ctx, c.Fetch, askNewest, storage.Range{First: 1, Last: max(local.Last, 1)})
+	if err != nil {
+		return err
+	}
+	first, newest := in.Uint(), readRecords(in)
+	if err := finish(in); err != nil {
+		return err
+	}
+	common := uint64(0)
+	if len(newest) == 1 && c.has(ctx, &newest[0]) {
+		common = newest[0].Seq
+	}
+	var ops []storage.Op
+	if removal := c.removeOp(storage.Range{First: common + 1, Last: local.Last}); removal.Erase && common < local.Last {
+		ops = append(ops, removal)
+	}
+	ops = append(ops, storage.Op{Kind: storage.TruncateAfter, Log: c.log(), Seq: common})
+	if first = min(first, common+1); first > 1 { // makes room for the copy
+		ops = append(ops, c.removeHeadOps(first)...)
+	}
+	c.next = common + 1
+	return c.Store.Apply(ctx, ops...)
+}
+
+// removeHeadOps returns the operations that remove the messages below first.
+func (c *Copier) removeHeadOps(first uint64) (ops []storage.Op) {
+	if removal := c.removeOp(storage.Range{First: 1, Last: first - 1}); removal.Erase && first > 1 {
+		ops = append(ops, removal)
+	}
+	return append(ops, storeio.TruncateBefore(c.log(), first))
+}
+
+// has reports whether the local store has an equal message.
+func (c *Copier) has(ctx context.Context, want *storage.Record) bool {
+	var f storage.Frame
+	q := storage.Query{Log: c.log(), From: want.Seq, To: want.Seq, Fields: storage.AllFields}
+	if c.Store.Read(ctx, &q, &f) != nil || len(f.Records) == 0 {
+		return false
+	}
+	got := &f.Records[0]
+	return got.Time == want.Time && bytes.Equal(got.Subject, want.Subject) && bytes.Equal(got.Header, want.Header) &&
+		bytes.Equal(got.Payload, want.Payload)
+}
+
+// fetchPage returns the first messages of a range, and the sequence to continue with or 0.
+func (c *Copier) fetchPage(ctx context.Context, r storage.Range) (records []storage.Record, next uint64, err error) {
+	in, err := c.call(ctx, c.Fetch, askMessages, r)
+	if err != nil {
+		return nil, 0, err
+	}
+	next, records = in.Uint(), readRecords(in)
+	if next != 0 && next <= r.First ||
+		len(records) > 0 && !(r.Contains(records[0].Seq) && r.Contains(records[len(records)-1].Seq)) {
+		in.Fail()
+	}
+	return records, next, finish(in)
+}
+
+// copyMessages appends the source's messages up to last. It fetches the next page while it writes one.
+func (c *Copier) copyMessages(ctx context.Context, last uint64) error {
+	written := make(chan error, 1)
+	written <- nil
+	for from := c.next; from != 0 && from <= last; {
+		records, next, err := c.fetchPage(ctx, storage.Range{First: from, Last: last})
+		if err := errors.Join(err, <-written); err != nil {
+			return err
+		}
+		if from = next; len(records) > 0 {
+			c.next = records[len(records)-1].Seq + 1
+		}
+		op := storage.Op{Kind: storage.Append, Log: c.log(), Records: records, Compress: c.source.Compress}
+		go func() { written <- c.writeRecords(ctx, op) }()
+	}
+	return <-written
+}
+
+// writeRecords applies an operation with any number of records, in batches that the store accepts. They become durable
+// with the next durable write.
+func (c *Copier) writeRecords(ctx context.Context, op storage.Op) error {
+	for rest := op.Records; len(rest) > 0; {
+		n, size := 1, rest[0].Size()
+		for ; n < len(rest) && size+rest[n].Size() <= c.BatchBytes; n++ {
+			size += rest[n].Size()
+		}
+		op.Records, rest = rest[:n], rest[n:]
+		if err := c.Store.Write(ctx, storage.Deferred, op); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeMissing removes the messages that the source no longer has. messages is the extent of its log at the cut.
+func (c *Copier) removeMissing(ctx context.Context, messages storage.Range) error {
+	// The last request also tells the source's latest status, so there is one even for an empty stream.
+	for from := messages.First; len(c.listed) == 0 || from <= messages.Last; {
+		in, err := c.call(ctx, c.Fetch, askIndex, storage.Range{First: from, Last: max(from, messages.Last)})
+		if err != nil {
+			return err
+		}
+		page := readIndexPage(in)
+		if page.Range.First != from || page.Range.Last < from {
+			in.Fail()
+		}
+		if err := finish(in); err != nil {
+			return err
+		}
+		if from > messages.Last {
+			break
+		}
+		if len(page.Gaps) > 0 {
+			if err := c.Store.Write(ctx, storage.Deferred, c.removeOp(page.Gaps...)); err != nil {
+				return err
+			}
+		}
+		c.listed, from = append(c.listed, IndexPage{Range: page.Range, Hash: page.Hash}), page.Range.Last+1
+	}
+	return c.Store.Write(ctx, storage.Deferred, c.removeHeadOps(messages.First)...)
+}
+
+// documentsPerBatch bounds the operations in one write.
+const documentsPerBatch = 64
+
+// writeManifest replaces the logs of consumers and metadata, and the documents. The stream's own comes last.
+func (c *Copier) writeManifest(ctx context.Context, m *manifest) error {
+	logs := map[layout.Log][]storage.Record{layout.Consumers: m.consumers, layout.Metadata: m.metadata}
+	for log, records := range logs {
+		id := c.ID.Log(log)
+		if err := c.Store.Write(ctx, storage.Deferred, storage.Op{Kind: storage.TruncateAfter, Log: id}); err != nil {
+			return err
+		}
+		if err := c.writeRecords(ctx, storage.Op{Kind: storage.Append, Log: id, Records: records}); err != nil {
+			return err
+		}
+	}
+	ops, err := c.deleteConsumerOps(ctx)
+	if err != nil {
+		return err
+	}
+	for _, log := range layout.RequiredLogs {
+		ops = append(ops, storage.Op{Kind: storage.Accept, Log: c.ID.Log(log)})
+	}
+	// The copy cannot pass the checks that the source had made by the end of the copy, so it starts with their count.
+	check := storeio.DeleteDocument(c.ID.CheckKey())
+	if c.source.Checks > 0 {
+		check = storeio.PutDocument(c.ID.CheckKey(), appendUints(nil, c.source.Erasures), c.source.Checks)
+	}
+	ops = append(ops, check)
+	for _, d := range m.documents {
+		if !bytes.HasPrefix(d.Key, c.ID.ConsumerKey("")) && !bytes.Equal(d.Key, c.ID.ReplicaKey()) {
+			return fmt.Errorf("%w: foreign document %q", ErrMalformed, d.Key)
+		}
+		ops = append(ops, storage.Op{Kind: storage.Put, Document: d})
+	}
+	for len(ops) > 0 {
+		n, size := 1, len(ops[0].Document.Value)
+		for ; n < min(len(ops), documentsPerBatch) && size+len(ops[n].Document.Value) <= c.BatchBytes; n++ {
+			size += len(ops[n].Document.Value)
+		}
+		durability := storage.Deferred
+		if n == len(ops) {
+			durability = storage.Durable
+		}
+		if err := c.Store.Write(ctx, durability, ops[:n]...); err != nil {
+			return err
+		}
+		ops = ops[n:]
+	}
+	return nil
+}
+
+// deleteConsumerOps returns the operations that delete the local consumer documents, including damaged ones.
+func (c *Copier) deleteConsumerOps(ctx context.Context) (ops []storage.Op, err error) {
+	from := c.ID.ConsumerKey("")
+	to := slices.Clone(from)
+	to[len(to)-1]++
+	for {
+		page, err := c.Store.Documents(ctx, from, to, documentsPerBatch)
+		for i := range page {
+			ops, from = append(ops, storeio.DeleteDocument(page[i].Key)), append(slices.Clone(page[i].Key), 0)
+		}
+		var damage *storage.DamageError
+		switch {
+		case errors.As(err, &damage) && bytes.Compare(from, damage.Key) <= 0 && bytes.Compare(damage.Key, to) < 0:
+			ops, from = append(ops, storeio.DeleteDocument(damage.Key)), append(slices.Clone(damage.Key), 0)
+		case err != nil || len(page) < documentsPerBatch:
+			return ops, err
+		}
+	}
+}
+
+// DamagedMessages returns the range of messages that the error of a read reports as damaged, if it does.
+func DamagedMessages(err error) (storage.Range, bool) {
+	if err == nil {
+		return storage.Range{}, false
+	}
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	if !ok || damage.Range.First == 0 {
+		return storage.Range{}, false
+	}
+	_, log := layout.SplitLogID(damage.Log)
+	return damage.Range, log == layout.Messages
+}
+
+// Repair replaces damaged messages with the source's, and returns their number. It fails if the source has none.
+func (c *Copier) Repair(ctx context.Context, damaged storage.Range) (repaired int, err error) {
+	damaged.Last = min(damaged.Last, everything.Last)
+	for damaged.First != 0 && damaged.First <= damaged.Last {
+		c.source = nil // any replica will do
+		records, next, err := c.fetchPage(ctx, damaged)
+		if err == nil {
+			err = c.writeRecords(ctx, storage.Op{Kind: storage.Repair, Log: c.log(), Records: records})
+		}
+		if err != nil {
+			return repaired, err
+		}
+		repaired, damaged.First = repaired+len(records), next
+	}
+	if repaired == 0 {
+		return 0, errors.New("the other replica does not have the messages")
+	}
+	return repaired, nil
+}

@@ -1,0 +1,324 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Replicator connects a replica to the other replicas of its stream.
+type Replicator interface {
+	// Propose replicates the operations of a write batch, and then writes them to the local store together with the
+	// private ones. It is called with the stream locked and must not block. It calls done when they are committed and
+	// readable, or with an error, which wraps ErrFollowing if they are certain never to be committed. After an error no
+	// later proposal may be committed, and Replica.Resign must follow.
+	Propose(ops, private []storage.Op, done func(error))
+	// Ask sends a request to Replica.Answer on another server, and returns the response.
+	Ask(ctx context.Context, request []byte) ([]byte, error)
+}
+
+// ReplicaOptions describes the replica that Attach returns.
+type ReplicaOptions struct {
+	ID      [15]byte
+	Name    Name
+	Created time.Time
+	// Settings.Store names the local store. The other settings and Config only initialize a new replica.
+	Settings Settings
+	Config   []byte
+	// Founder makes a new replica start as an empty stream. Otherwise it starts incomplete.
+	Founder bool
+	// AcceptLoss makes the replica complete even if it has lost messages to damage.
+	AcceptLoss bool
+
+	Frontend   Frontend // is not called before Attach returns
+	Replicator Replicator
+	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
+	CheckInterval time.Duration
+}
+
+// Replica controls the role of a replicated stream on this server. It starts as a follower. Answer, Repair, Start and
+// Incomplete are safe for concurrent use; the other methods must be called one at a time.
+type Replica struct {
+	stream     *Stream
+	replicator Replicator
+	local      *storeio.Local // writes that bypass replication
+	acceptLoss bool
+
+	// Guarded by Stream.mu.
+	divergence divergence
+	cause      error                // why the replica is incomplete
+	generation uint64               // random; changes whenever the stream is loaded
+	consumers  map[uint64]*Consumer // by ID; only on a follower
+	checker    stateChecker
+}
+
+// divergence says how much of a follower's memory differs from the committed state.
+type divergence uint8
+
+const (
+	inSync         divergence = iota
+	consumersAhead            // the consumers have changes that were never submitted, and must be reloaded
+	contentsAhead             // everything must be reloaded
+	incomplete                // the store is wrong too, so only CatchUp helps
+)
+
+// maxReplicatedBatchBytes bounds the messages in one write batch of a replica, so that one stream cannot hold up a
+// connection between servers for long.
+const maxReplicatedBatchBytes = 1 << 20
+
+// StoredReplica identifies a replica in a store.
+type StoredReplica struct {
+	ID    [15]byte
+	Name  Name
+	Store string
+}
+
+// Replicas lists the replicas in the stores, attached or not, in no particular order. Open does not load them.
+func (e *Engine) Replicas() []StoredReplica {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Collect(maps.Values(e.storedReplicas))
+}
+
+// Attach loads a replica as a follower, and creates it if the store does not have it. A stream with the same ID that is
+// not replicated yet is closed and becomes the replica, without its volatile consumers.
+func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error) {
+	s := newStream(e, o.ID, o.Name, o.Created)
+	r := &Replica{stream: s, replicator: o.Replicator, acceptLoss: o.AcceptLoss, divergence: contentsAhead}
+	r.checker.stream, r.checker.interval = s, cmp.Or(o.CheckInterval, defaultCheckInterval)
+	s.replica, s.frontend = r, o.Frontend
+	if err := e.closeUnreplicated(ctx, &o); err != nil {
+		return nil, fmt.Errorf("replicating stream %q: %w", o.Name.Stream, err)
+	}
+	if err := s.store.open(ctx, s, o.Settings.Store); err != nil {
+		return nil, err
+	}
+	s.stopped, s.store.batchBytes = ErrFollowing, min(s.store.batchBytes, maxReplicatedBatchBytes)
+	r.local = storeio.NewLocal(s.store.Session)
+	s.store.Store = replicaStore{s.store.Store, r}
+	if err := r.prepare(ctx, &o); err != nil {
+		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
+	}
+	_ = r.load(ctx) // Incomplete reports a failure
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.replicas[s.id], e.storedReplicas[s.id] = r, StoredReplica{s.id, s.name, s.store.name}
+	return r, nil
+}
+
+// closeUnreplicated closes the stream that is about to become a replica, if there is one.
+func (e *Engine) closeUnreplicated(ctx context.Context, o *ReplicaOptions) error {
+	e.mu.Lock()
+	s, attached := e.streams[o.ID], e.replicas[o.ID] != nil
+	e.mu.Unlock()
+	if attached {
+		return errors.New("it is attached already")
+	}
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	err := s.stopped
+	if err == nil && (s.mover.running || s.store.name != o.Settings.Store) {
+		err = fmt.Errorf("it is not, or will not stay, in the store %q", o.Settings.Store)
+	}
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	delete(e.streams, s.id)
+	e.mu.Unlock()
+	return errors.Join(s.writer.close(ctx), s.release(ctx))
+}
+
+// release frees the caches and the session of a closed stream.
+func (s *Stream) release(ctx context.Context) error {
+	s.mu.Lock()
+	for _, c := range s.consumers.byName {
+		c.closeLocked()
+	}
+	s.reader.tail.Clear()
+	s.reader.dropValuesLocked()
+	s.engine.wheel.Stop(&s.expirer.timer)
+	s.engine.wheel.Stop(&s.trimmer.timer)
+	s.mu.Unlock()
+	return s.store.close(ctx)
+}
+
+// prepare makes sure that the store has the replica's document.
+func (r *Replica) prepare(ctx context.Context, o *ReplicaOptions) error {
+	s := r.stream
+	var damage *storage.DamageError
+	if d, err := storeio.Document(ctx, &s.store, s.id.ReplicaKey()); d != nil || errors.As(err, &damage) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if d, err := storeio.Document(ctx, &s.store, s.id.StreamKey()); err != nil {
+		return err
+	} else if d != nil {
+		return r.local.Apply(ctx, storeio.DeleteDocument(d.Key),
+			storeio.PutDocument(s.id.ReplicaKey(), d.Value, d.Revision))
+	}
+	settings := o.Settings
+	settings.Created = time.Time{}
+	first := max(settings.FirstSequence, 1)
+	if err := cmp.Or(checkSequence(first), s.checkSettingsLocked(settings, o.Config)); err != nil {
+		return err
+	}
+	ops, err := r.missingLogOps(ctx)
+	if err != nil {
+		return err
+	}
+	return r.local.Apply(ctx, append(ops, storeio.TruncateBefore(s.id.Log(layout.Messages), first),
+		r.initialDocumentOp(settings, o.Config, !o.Founder))...)
+}
+
+// initialRevision is the revision of a document that a replica has written by itself.
+const initialRevision = 1
+
+func (r *Replica) initialDocumentOp(settings Settings, config []byte, incomplete bool) storage.Op {
+	s := r.stream
+	value, _ := json.Marshal(streamDocument{ // prepare has checked these values
+		Name: s.name, Created: s.created, Settings: settings, Config: config, Incomplete: incomplete,
+	})
+	return storeio.PutDocument(s.id.ReplicaKey(), value, initialRevision)
+}
+
+// missingLogOps enters the logs that the store lacks in the catalogue, and returns the operations that create them.
+func (r *Replica) missingLogOps(ctx context.Context) (ops []storage.Op, err error) {
+	s := r.stream
+	for _, log := range layout.RequiredLogs {
+		if _, err = s.store.logState(ctx, s, log); errors.Is(err, storage.ErrNoLog) {
+			ops, err = append(ops, s.createLogOps(log)...), s.place(log, s.store.name)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ops, nil
+}
+
+// Stream returns the replicated stream. On a follower it can only be read.
+func (r *Replica) Stream() *Stream { return r.stream }
+
+// Incomplete returns the reason why the replica needs CatchUp, or nil.
+func (r *Replica) Incomplete() error {
+	r.stream.mu.Lock()
+	defer r.stream.mu.Unlock()
+	if r.divergence == incomplete {
+		return r.cause
+	}
+	return nil
+}
+
+// failLocked marks the replica as incomplete, and returns the cause wrapped in ErrIncomplete.
+func (r *Replica) failLocked(cause error) error {
+	if !errors.Is(cause, ErrIncomplete) {
+		cause = fmt.Errorf("%w: %w", ErrIncomplete, cause)
+	}
+	r.divergence, r.cause = incomplete, cause
+	return cause
+}
+
+// Detach closes the replica and leaves it in its store. All proposals and followed batches must have been completed.
+func (r *Replica) Detach(ctx context.Context) error {
+	return r.detach(ctx, func() error { return nil })
+}
+
+// detach closes the stream, and calls write before it ends the store's session.
+func (r *Replica) detach(ctx context.Context, write func() error) error {
+	s, e := r.stream, r.stream.engine
+	s.mu.Lock()
+	closed := s.stopped == ErrClosed
+	r.stopLocked()
+	s.stopped = ErrClosed
+	e.wheel.Stop(&r.checker.timer)
+	s.mu.Unlock()
+	if closed {
+		return ErrClosed
+	}
+	err := s.writer.drain(ctx)
+	if err == nil {
+		err = write()
+	}
+	e.mu.Lock()
+	delete(e.replicas, s.id)
+	e.mu.Unlock()
+	return errors.Join(err, s.release(ctx))
+}
+
+// Delete is Detach, but also deletes the replica from its store. Other replicas are not affected.
+func (r *Replica) Delete(ctx context.Context) error {
+	s := r.stream
+	return r.detach(ctx, func() error {
+		if err := r.local.Do(ctx, func(w *storeio.Session) error { return w.Discard(ctx, s.id) }); err != nil {
+			return fmt.Errorf("deleting stream %q: %w", s.name.Stream, err)
+		}
+		s.engine.unlistReplica(s.id)
+		return s.engine.forget(s.id)
+	})
+}
+
+func (e *Engine) unlistReplica(id layout.StreamID) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.storedReplicas, id)
+}
+
+// Localize is Detach, but turns the replica into a stream that is not replicated. The result must be adopted.
+func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
+	s, e := r.stream, r.stream.engine
+	if err := r.Incomplete(); err != nil {
+		return nil, err
+	}
+	var d *storage.Document
+	err := r.detach(ctx, func() (err error) {
+		if d, err = storeio.Document(ctx, &s.store, s.id.ReplicaKey()); d == nil {
+			return cmp.Or(err, ErrIncomplete)
+		}
+		return r.local.Apply(ctx, storeio.DeleteDocument(d.Key), storeio.DeleteDocument(s.id.CheckKey()),
+			storeio.PutDocument(s.id.StreamKey(), d.Value, d.Revision))
+	})
+	if err != nil {
+		return nil, fmt.Errorf("ending the replication of stream %q: %w", s.name.Stream, err)
+	}
+	e.unlistReplica(s.id)
+	local, err := e.loadStream(ctx, s.id, s.store.name, d)
+	if err != nil {
+		return nil, err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.streams[s.id] = local
+	return local, nil
+}
+
+// replicaStore is the store as a replica's stream reads it.
+type replicaStore struct {
+	storage.Store
+	replica *Replica
+}
+
+// Sync does nothing: syncing the local store would not hasten a commit.
+func (replicaStore) Sync(context.Context) error { return nil }
+
+// Read replaces damaged messages with copies from another replica.
+func (st replicaStore) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+	err := st.Store.Read(ctx, q, f)
+	if damaged, ok := catchup.DamagedMessages(err); ok && st.replica.repair(ctx, damaged) == nil {
+		return st.Store.Read(ctx, q, f)
+	}
+	return err
+}

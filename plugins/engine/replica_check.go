@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/plugins/engine/internal/varint"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+const defaultCheckInterval = 10 * time.Second
+
+// stateChecker detects replicas that have drifted apart. Some time after a change, the leader writes a summary of its
+// state to the check document, and each follower compares that with its own. An idle stream writes nothing.
+//
+// The document's value is the number of secure erasures so far, and optionally a summary, all as varints.
+type stateChecker struct {
+	stream   *Stream
+	interval time.Duration
+	timer    clock.Timer
+	writing  bool // the batch that is being submitted is a check, and calls for no further one
+	checkState
+}
+
+// checkState is what a replica remembers of the check document.
+type checkState = catchup.Progress
+
+// summary is the part of a stream's state that is cheap to compare.
+type summary struct {
+	messages, bytes, first, last, lastTime, subjects, revision uint64
+	consumers                                                  uint64 // a hash of their positions
+}
+
+func (m *summary) fields() [8]*uint64 {
+	return [...]*uint64{&m.messages, &m.bytes, &m.first, &m.last, &m.lastTime, &m.subjects, &m.revision, &m.consumers}
+}
+
+func (k *stateChecker) summarizeLocked() summary {
+	s, st := k.stream, k.stream.state
+	m := summary{st.Messages, st.Bytes, st.First, st.Last, uint64(st.LastTime), st.Subjects, s.revision, 0}
+	for c := range s.consumers.log.storedLocked {
+		delivered, floor := c.acks.Delivered(), c.acks.Floor()
+		m.consumers += uint64(catchup.NewHash().Add(c.stored.id, c.stored.revision, delivered.Consumer,
+			delivered.Stream, floor.Stream, c.acks.Next(), uint64(c.acks.NumPending())))
+	}
+	return m
+}
+
+// read returns the state of the stored check document.
+func (k *stateChecker) read(ctx context.Context) (checkState, error) {
+	d, err := storeio.Document(ctx, &k.stream.store, k.stream.id.CheckKey())
+	if d == nil {
+		return checkState{}, err
+	}
+	in := varint.NewReader(d.Value)
+	return checkState{Checks: d.Revision, Erasures: in.Uint()}, nil
+}
+
+// scheduleLocked makes sure that a check follows.
+func (k *stateChecker) scheduleLocked() {
+	if e := k.stream.engine; !k.writing && !k.timer.Armed() {
+		e.wheel.Arm(&k.timer, k.interval, func(time.Time) { e.tasks.Go(k.write) })
+	}
+}
+
+// write submits a check. It runs between requests, when memory matches the batches submitted so far.
+func (k *stateChecker) write() {
+	s := k.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped != nil {
+		return
+	}
+	m, value := k.summarizeLocked(), binary.AppendUvarint(nil, k.Erasures)
+	for _, field := range m.fields() {
+		value = binary.AppendUvarint(value, *field)
+	}
+	k.putLocked(s.writer.batchLocked(), value)
+	k.writing = true
+	s.writer.submitLocked()
+	k.writing = false
+}
+
+// countErasureLocked records that a batch erases messages, so that a replica which misses it erases when it catches up.
+func (k *stateChecker) countErasureLocked(wb *writeBatch) {
+	k.Erasures++
+	k.putLocked(wb, binary.AppendUvarint(nil, k.Erasures))
+}
+
+func (k *stateChecker) putLocked(wb *writeBatch, value []byte) {
+	k.Checks++
+	wb.addOps(storeio.PutDocument(k.stream.id.CheckKey(), value, k.Checks))
+}
+
+// followLocked compares the state with the leader's, after the batch with the check has been applied.
+func (k *stateChecker) followLocked(d *storage.Document) error {
+	in := varint.NewReader(d.Value)
+	k.Erasures = in.Uint()
+	if d.Revision <= k.Checks { // the replica was copied from a later state, so it may lack messages that were removed
+		return nil
+	}
+	if k.Checks = d.Revision; len(in.Rest()) == 0 {
+		return nil
+	}
+	var want summary
+	for _, field := range want.fields() {
+		*field = in.Uint()
+	}
+	if got := k.summarizeLocked(); got != want {
+		return fmt.Errorf("its state %+v differs from the leader's %+v", got, want)
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// CopySource is another replica of the same stream.
+type CopySource interface {
+	// Fetch sends a request to its Answer method, and returns the response.
+	Fetch(ctx context.Context, request []byte) ([]byte, error)
+	// Cut is Fetch, but has the request answered between two batches, with the earlier ones readable in the store.
+	Cut(ctx context.Context, request []byte) ([]byte, error)
+	// Diverged reports that the local messages may belong to another history, and must not be kept.
+	Diverged() bool
+}
+
+// CatchUp makes a follower a copy of another replica, and keeps the messages that it already has. Afterwards it must
+// follow the batches after the last Cut. After an error the replica is incomplete, and the next call resumes the copy.
+func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
+	s := r.stream
+	if err := r.quiesce(ctx); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	_ = r.failLocked(errors.New("it is catching up"))
+	s.mu.Unlock()
+	c := r.copier(source.Fetch)
+	if err := r.beginCopy(ctx, source.Diverged()); err != nil {
+		return err
+	}
+	if err := c.Copy(ctx, source.Cut); err != nil {
+		return err
+	}
+	s.store.Losses.Clear()
+	loadErr := r.reload(ctx)
+	s.mu.Lock()
+	differsFrom, differs := c.Verify(s.index)
+	if loadErr == nil && differs {
+		loadErr = r.failLocked(fmt.Errorf("its messages from %d on differ from the source's", differsFrom))
+	}
+	s.mu.Unlock()
+	if loadErr != nil && differs && ctx.Err() == nil {
+		discard := storage.Op{Kind: storage.TruncateAfter, Log: s.id.Log(layout.Messages), Seq: differsFrom - 1}
+		return errors.Join(loadErr, r.local.Apply(ctx, discard, r.initialDocumentOp(Settings{}, nil, true)))
+	}
+	return loadErr
+}
+
+func (r *Replica) copier(fetch catchup.Call) *catchup.Copier {
+	s := r.stream
+	return &catchup.Copier{ID: s.id, Store: r.local, BatchBytes: s.store.batchBytes, Fetch: fetch}
+}
+
+// beginCopy marks the stored replica as incomplete, and drops the checkpoint log, which would not match the copy.
+func (r *Replica) beginCopy(ctx context.Context, discard bool) error {
+	s := r.stream
+	ops, err := r.missingLogOps(ctx)
+	if err != nil {
+		return err
+	}
+	checkpoints, err := storeio.LogState(ctx, &s.store, s.id.Log(layout.Checkpoints))
+	if err != nil {
+		return err
+	}
+	if discard {
+		ops = append(ops, storage.Op{Kind: storage.TruncateAfter, Log: s.id.Log(layout.Messages)})
+	}
+	if checkpoints != nil {
+		ops = append(ops, storage.Op{Kind: storage.Drop, Log: s.id.Log(layout.Checkpoints)})
+	}
+	return r.local.Apply(ctx, append(ops, r.initialDocumentOp(Settings{}, nil, true))...)
+}
+
+// Answer serves a request of another replica that is catching up or repairing a message.
+func (r *Replica) Answer(ctx context.Context, request []byte) ([]byte, error) {
+	s := r.stream
+	source := catchup.Source{ID: s.id, Store: &s.store, Status: r.sourceStatus, ListIndex: r.listIndex}
+	return source.Answer(ctx, request)
+}
+
+func (r *Replica) sourceStatus() (catchup.Status, error) {
+	r.stream.mu.Lock()
+	defer r.stream.mu.Unlock()
+	return r.sourceStatusLocked()
+}
+
+func (r *Replica) sourceStatusLocked() (catchup.Status, error) {
+	s := r.stream
+	if s.stopped == ErrClosed {
+		return catchup.Status{}, ErrClosed
+	}
+	if r.divergence >= contentsAhead {
+		return catchup.Status{}, ErrIncomplete
+	}
+	return catchup.Status{Generation: r.generation, Progress: r.checker.checkState, Compress: s.settings.Compress}, nil
+}
+
+// listIndex describes a part of the index, and returns when that state is committed.
+func (r *Replica) listIndex(ctx context.Context, part storage.Range) (catchup.IndexPage, catchup.Status, error) {
+	s := r.stream
+	s.mu.Lock()
+	status, err := r.sourceStatusLocked()
+	if err != nil {
+		s.mu.Unlock()
+		return catchup.IndexPage{}, status, err
+	}
+	page := catchup.ListIndex(s.index, part)
+	return page, status, s.writer.flushAndUnlock(ctx)
+}
+
+// repairTimeout limits how long a read waits for the copy of a damaged message.
+const repairTimeout = 5 * time.Second
+
+// repair replaces damaged messages with another replica's.
+func (r *Replica) repair(ctx context.Context, damaged storage.Range) error {
+	s := r.stream
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
+	defer cancel()
+	repaired, err := r.copier(r.replicator.Ask).Repair(ctx, damaged)
+	if repaired > 0 {
+		s.store.Losses.Clear()
+		s.logger().Warn("Replaced damaged messages with copies from another server",
+			"first", damaged.First, "last", damaged.Last, "messages", repaired)
+	}
+	return err
+}
+
+// Repair replaces the messages that the store knows to be damaged with another replica's. Reads repair the damage that
+// they meet by themselves.
+func (r *Replica) Repair(ctx context.Context) error {
+	s := r.stream
+	messages, err := s.store.logState(ctx, s, layout.Messages)
+	for _, damaged := range messages.Damage {
+		err = errors.Join(err, r.repair(ctx, damaged))
+	}
+	return err
+}
