@@ -16,9 +16,7 @@ func (s *Stream) Digest() string {
 	defer s.mu.Unlock()
 	d := digest{sha256.New()}
 	settings := s.settings
-	if s.replica != nil {
-		settings.Store = "" // each server names its own
-	}
+	settings.Store = "" // each replica has its own
 	d.json(s.name, s.created.UnixNano(), settings, s.config, s.state, s.sourceOffsets)
 	d.bytes(s.lastID)
 	for m := range s.index.Messages(0, nil) {
