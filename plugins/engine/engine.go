@@ -95,6 +95,11 @@ func (e *Engine) Streams() []*Stream {
 	return slices.Collect(maps.Values(e.streams))
 }
 
+// OpenSession starts a session of a store, for state that is kept beside a stream. The caller closes it.
+func (e *Engine) OpenSession(ctx context.Context, store string) (Session, error) {
+	return e.stores.Open(ctx, store)
+}
+
 // Volatile reports whether a store exists and loses its contents when the process ends.
 func (e *Engine) Volatile(ctx context.Context, store string) bool {
 	session, err := e.stores.Open(ctx, store)

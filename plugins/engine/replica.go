@@ -37,8 +37,6 @@ type ReplicaOptions struct {
 	Config   []byte
 	// Founder makes a new replica start as an empty stream. Otherwise it starts incomplete.
 	Founder bool
-	// AcceptLoss makes the replica complete even if it has lost messages to damage.
-	AcceptLoss bool
 
 	Frontend   Frontend // is not called before Attach returns
 	Replicator Replicator
@@ -52,7 +50,6 @@ type Replica struct {
 	stream     *Stream
 	replicator Replicator
 	local      *storeio.Local // writes that bypass replication
-	acceptLoss bool
 
 	// Guarded by Stream.mu.
 	divergence divergence
@@ -94,7 +91,7 @@ func (e *Engine) Replicas() []StoredReplica {
 // not replicated yet is closed and becomes the replica, without its volatile consumers.
 func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error) {
 	s := newStream(e, o.ID, o.Name, o.Created)
-	r := &Replica{stream: s, replicator: o.Replicator, acceptLoss: o.AcceptLoss, divergence: contentsAhead}
+	r := &Replica{stream: s, replicator: o.Replicator, divergence: contentsAhead}
 	r.checker.stream, r.checker.interval = s, cmp.Or(o.CheckInterval, defaultCheckInterval)
 	s.replica, s.frontend = r, o.Frontend
 	if err := e.closeUnreplicated(ctx, &o); err != nil {

@@ -1,12 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -162,6 +164,36 @@ func (r *Replica) Reload(ctx context.Context) error {
 	return r.reload(ctx)
 }
 
+// Salvage is Reload for the last copy of a stream: it gives up damaged messages instead of waiting for another replica.
+// A replica that has never caught up becomes an empty stream.
+func (r *Replica) Salvage(ctx context.Context) error {
+	s := r.stream
+	if err := r.Reload(ctx); err == nil || ctx.Err() != nil {
+		return err
+	}
+	d, err := storeio.Document(ctx, &s.store, s.id.ReplicaKey())
+	if d == nil {
+		return cmp.Or(err, ErrIncomplete)
+	}
+	document, err := decodeDocument[streamDocument](d)
+	if err != nil {
+		return err
+	}
+	messages := s.id.Log(layout.Messages)
+	ops := []storage.Op{{Kind: storage.Accept, Log: messages}}
+	if lost := s.Lost(); len(lost.Ranges) > 0 {
+		s.logger().Error("Messages are lost: no replica can read them", "reason", lost.Reason)
+		ops = append(ops, storage.Op{Kind: storage.Remove, Log: messages, Ranges: lost.Ranges})
+	}
+	if document.Incomplete {
+		ops = append(ops, r.initialDocumentOp(document.Settings, document.Config, false))
+	}
+	if err := r.local.Apply(ctx, ops...); err != nil {
+		return err
+	}
+	return r.reload(ctx)
+}
+
 // quiesce ends the leadership, and waits for the batches and the expiry pass in progress.
 func (r *Replica) quiesce(ctx context.Context) error {
 	s := r.stream
@@ -211,10 +243,8 @@ func (r *Replica) load(ctx context.Context) error {
 	if err != nil {
 		return r.failLocked(err)
 	}
-	if lost := messages.Count != s.state.Messages || messages.Cut != nil && messages.Cut.Acknowledged; lost {
-		if !r.acceptLoss {
-			return r.failLocked(errors.New("its store has lost messages"))
-		}
+	if messages.Count != s.state.Messages || messages.Cut != nil && messages.Cut.Acknowledged {
+		return r.failLocked(errors.New("its store has lost messages"))
 	}
 	r.checker.checkState, r.generation = check, rand.Uint64()
 	r.becomeFollowerLocked()
