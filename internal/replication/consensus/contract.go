@@ -2,6 +2,9 @@ package consensus
 
 import (
 	"context"
+	"encoding/hex"
+	"errors"
+	"log/slog"
 
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -9,10 +12,14 @@ import (
 // GroupID identifies a group on all its servers. For a stream it is the stream's identity.
 type GroupID [15]byte
 
-// Member is one replica of a group. A server whose store lost data returns as another member.
+// String returns the ID in hexadecimal digits.
+func (id GroupID) String() string { return hex.EncodeToString(id[:]) }
+
+// Member is one replica of a group. A server whose replica lost data returns as another member.
 type Member struct {
-	Server      string // the server's name
-	Incarnation uint64 // of the store that holds the replica
+	Server string // the server's name
+	// Incarnation is that of the store for a founding member. Every other replica draws a random one.
+	Incarnation uint64
 }
 
 // Network carries frames between servers. Frames to one server arrive in order. They may be lost, and a loss or a
@@ -21,22 +28,33 @@ type Network interface {
 	// Send queues a frame of any size and does not block. The frame belongs to the network afterwards.
 	Send(to string, frame []byte)
 	// Listen is called once, before Send. A received frame belongs to the receiver. Neither function may block.
+	// Both may call Send, and Send must not call either.
 	Listen(receive func(from string, frame []byte), down func(server string))
 }
 
 // Machine is the state that a group replicates: a stream, or the cluster's metadata. Except for Serve, its methods
-// are called one at a time.
+// are called one at a time. They may call the group's Submit methods, Status and, except in Follow, Sync.
 type Machine interface {
-	// Follow applies a committed step of another leader to memory. The group writes the step to the store. An error
-	// stops this replica, which then catches up anew.
+	// Follow applies a committed step of another leader to memory. The group writes the step to the store afterwards,
+	// so Follow may change the elements of ops, but not the bytes that they point to. A SubmitLocal during Follow is
+	// written atomically with the step; with an empty batch it reports when the step can be read from the store.
+	// An error stops this replica, which then catches up anew.
 	Follow(ops []storage.Op) error
-	// Lead reports that all earlier steps are applied, and that the machine may now submit its own.
+	// Lead reports that all earlier steps are applied and stored, and that the machine may now submit its own.
 	Lead()
-	// Resign ends leadership, and returns when memory holds only what is committed.
+	// Resign ends leadership, and returns when memory holds only what is committed. Unless the store hangs, all
+	// submitted steps are done before the call. After an error the group calls Reload.
 	Resign(ctx context.Context) error
-	// CatchUp replaces the machine's state, in the store and in memory, with a copy from another replica.
+	// Reload rebuilds memory from the store, which may have lost its latest steps when it failed. If it keeps
+	// failing, the replica catches up anew.
+	Reload(ctx context.Context) error
+	// CatchUp replaces the machine's state, in the store and in memory, with a copy from another replica. It calls
+	// Source.Cut at least once, and writes with SubmitLocal or durably in a session of its own. After an error or a
+	// restart it is called again, and no other method is called until it has succeeded. Every replica but the founding
+	// members starts with it.
 	CatchUp(ctx context.Context, source Source) error
-	// Serve answers a request that another replica's machine made through a Source.
+	// Serve answers a request that another replica's machine made through a Source. On a leader, memory may be ahead
+	// of what is committed; the store never is.
 	Serve(ctx context.Context, request []byte) ([]byte, error)
 }
 
@@ -47,4 +65,61 @@ type Source interface {
 	// Cut is like Fetch, but the source answers between two steps, with all applied steps readable from its store.
 	// When CatchUp succeeds, the replica continues with the step after the last Cut.
 	Cut(ctx context.Context, request []byte) ([]byte, error)
+	// Diverged reports that the local state may contradict the source's, as after a rescue. CatchUp must then discard
+	// it before its first Fetch or Cut. Otherwise the local state is an older or partial copy, and may be reused.
+	Diverged() bool
+}
+
+// Errors of a group.
+var (
+	// ErrNotLeader means that this replica does not lead. A step that fails with it is stored nowhere.
+	ErrNotLeader = errors.New("replica is not the leader")
+	// ErrUnknown means that leadership ended after a step was proposed. The step may still be committed.
+	ErrUnknown = errors.New("leadership was lost before the outcome was known")
+	// ErrClosed means that the group or its node is closed.
+	ErrClosed = errors.New("replication group is closed")
+	// ErrNoPeer means that no other replica is reachable and current.
+	ErrNoPeer = errors.New("no current replica is reachable")
+	// ErrIncomplete means that this replica holds only part of a copy.
+	ErrIncomplete = errors.New("replica is catching up")
+)
+
+// Options configures a Node.
+type Options struct {
+	Server  string // this server's name
+	Network Network
+	Logger  *slog.Logger // nil discards
+	// StoreLogBytes limits the Raft logs of all groups in one store. The default is 256 MiB.
+	StoreLogBytes int64
+}
+
+// GroupOptions configures one replica of a group.
+type GroupOptions struct {
+	ID   GroupID
+	Name string // for log lines and the label of the Raft log
+
+	// Store is a session that only this group writes to, and Epoch is its current epoch. The group reopens the session
+	// after a failure. The caller closes it after the group.
+	Store storage.Store
+	Epoch uint64
+	// StoreName identifies the store behind the session. Groups with the same name share Options.StoreLogBytes.
+	StoreName string
+	// Incarnation is that of the store. If it differs from the stored one, the replica rejoins as a new member.
+	Incarnation uint64
+
+	// Bootstrap lists the founding members, in the same order on each of them; the first is preferred as the first
+	// leader. Their machines must hold equal state. It is ignored if the store knows the group already, or if it does
+	// not list this server with this Incarnation. A replica without state then waits until a leader adds it.
+	Bootstrap []Member
+	// Lineage tells apart groups that use the same ID one after the other, as when a stream is scaled to one replica
+	// and up again. It must rise each time. Stored Raft state of a lower lineage is discarded.
+	Lineage uint64
+
+	Machine Machine
+	// OnChange, if set, is called when the leader, the membership or a flag of the status has changed. Calls come one
+	// at a time. It must not block, and must not call Close, Delete, Leave or Rescue.
+	OnChange func(Status)
+
+	// LogBytes limits the Raft log that is kept for members that are down. The default is 64 MiB.
+	LogBytes int64
 }

@@ -1,0 +1,192 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+const (
+	minCatchUpPause = 100 * time.Millisecond
+	maxCatchUpPause = 5 * time.Second
+)
+
+// catchUp is the supervisor's state for copying the machine's state from another replica. It takes the place of
+// Raft's InstallSnapshot.
+type catchUp struct {
+	source     *source // nil unless a copy runs
+	cancel     context.CancelFunc
+	result     chan error
+	attempts   int
+	next       time.Time
+	unreported bool // the leader does not know yet that the copy is done
+}
+
+// Resync reports that the machine's state is damaged or not loaded. The replica resigns if it leads, and catches up
+// from another one; until then it only votes. It may be called before Start, and by the machine.
+func (g *Group) Resync() {
+	g.markIncomplete(true)
+}
+
+// markIncomplete makes the replica catch up.
+func (g *Group) markIncomplete(diverged bool) {
+	g.changePosition(func(at *position) { at.incomplete, at.diverged = true, at.diverged || diverged })
+	g.mu.Lock()
+	g.stale = true
+	g.mu.Unlock()
+	g.poke()
+}
+
+// changePosition changes the flags of the position, and queues a durable write of it.
+func (g *Group) changePosition(change func(*position)) {
+	g.mu.Lock()
+	d := g.disk.Load()
+	change(&g.position)
+	d.writer.enqueue(storage.Durable, []storage.Op{d.putPosition(&g.position)}, nil)
+	g.mu.Unlock()
+	d.writer.send()
+}
+
+// handleSnapshot answers a leader whose log begins at f.index, and so cannot continue this replica's.
+func (in *instance) handleSnapshot(from Member, r request, f *frame) {
+	g, term := in.group, in.raft().CurrentTerm()
+	at := g.currentPosition()
+	if f.term >= term {
+		in.hearLeader(from, f)
+		if !at.incomplete && at.index < f.index {
+			g.spawn(func() { g.markIncomplete(false) }) // the network's goroutine must not call the store
+		}
+	}
+	in.answer(r, &frame{term: term, success: f.term >= term && !at.incomplete && at.index >= f.index})
+}
+
+// superviseCatchUp starts a copy if one is needed, and installs its result.
+func (s *supervisor) superviseCatchUp() (restless bool) {
+	c := &s.catchUp
+	if c.source != nil {
+		select {
+		case err := <-c.result:
+			s.endCatchUp(err)
+		default:
+			return false
+		}
+	}
+	in, at := s.instance.Load(), s.currentPosition()
+	if !at.incomplete || in == nil || s.leaderEpoch() != nil || time.Now().Before(c.next) {
+		return at.incomplete
+	}
+	server := s.chooseSource(in)
+	if server == "" {
+		return false
+	}
+	ctx, cancel := context.WithCancel(s.ctx)
+	src := &source{group: s.Group, disk: in.disk, server: server, least: at.index, diverged: at.diverged, copying: true}
+	if first, _, _ := in.disk.log.extent(); at.diverged {
+		src.least = first - 1 // the machine starts afresh, so any copy will do that the log continues
+	}
+	result := make(chan error, 1)
+	c.source, c.cancel, c.result = src, cancel, result
+	s.tasks.Go(func() {
+		result <- s.copyFrom(ctx, src)
+		s.poke()
+	})
+	return false
+}
+
+// chooseSource returns the leader's server. Without a leader a voter tries the other members in turn, since it may have
+// the longest log, and no election can succeed until it is whole.
+func (s *supervisor) chooseSource(in *instance) string {
+	in.mu.Lock()
+	leader := in.claimant
+	in.mu.Unlock()
+	members := in.disk.log.latest()
+	if leader != "" || !members.hasVoter(in.self) {
+		return leader
+	}
+	for i := range members.list {
+		if m := members.list[(i+s.catchUp.attempts)%len(members.list)]; m.Member != in.self && s.node.Up(m.Server) {
+			return m.Server
+		}
+	}
+	return ""
+}
+
+func (g *Group) copyFrom(ctx context.Context, src *source) error {
+	// The local state may be the last usable copy, so it stays untouched until a source is known to be good.
+	answer := g.ask(ctx, src.disk, Member{Server: src.server}, &frame{kind: kindProbe}, callTicks)
+	if answer == nil || answer.outcome != delivered || !answer.complete || answer.applied < src.least {
+		return ErrNoPeer
+	}
+	g.applying.lock() // for a Follow that still runs
+	g.changePosition(func(at *position) { at.partial = true })
+	g.applying.unlock()
+	if err := src.disk.writer.writeAndWait(); err != nil {
+		return err
+	}
+	g.logger.Info("Replica is catching up", "source", src.server)
+	if err := g.machine.CatchUp(ctx, src); err != nil {
+		return err
+	}
+	if src.cut == nil {
+		return errors.New("the machine made no cut")
+	}
+	return nil
+}
+
+func (s *supervisor) cancelCatchUp() {
+	if c := &s.catchUp; c.source != nil {
+		c.cancel()
+		<-c.result
+		c.source = nil
+	}
+}
+
+func (s *supervisor) endCatchUp(err error) {
+	c := &s.catchUp
+	src := c.source
+	c.cancel()
+	if first, _, _ := src.disk.log.extent(); err == nil && src.cut.index+1 < first {
+		err = errors.New("the copy ends before the Raft log begins")
+	}
+	if c.source = nil; err != nil {
+		if !errors.Is(err, ErrNoPeer) {
+			s.logger.Warn("Failed to catch up; trying again", "source", src.server, "error", err)
+		}
+		c.next = time.Now().Add(backoff(minCatchUpPause, maxCatchUpPause, c.attempts))
+		c.attempts++
+		return
+	}
+	c.attempts, c.unreported = 0, true
+	s.halt()
+	at := *src.cut
+	at.wholeAt = src.applied
+	// The term rises to the source's, so that no deposed leader takes this replica's committed entries for its own.
+	d := s.disk.Load()
+	v := d.vote.get()
+	v.term = max(v.term, src.term)
+	ops := []storage.Op{d.vote.set(v)}
+	// If the log continues the copy, it must stay: a leader may have counted its entries towards a commit.
+	var e raft.Log
+	if first, _, _ := d.log.extent(); first != at.index+1 && (d.log.GetLog(at.index, &e) != nil || e.Term != at.term) {
+		ops = append(ops, d.resetLog(&at, true)...)
+	}
+	if s.install(d, &at, ops) == nil {
+		s.logger.Info("Replica has caught up", "source", src.server, "index", at.index)
+	}
+}
+
+// install replaces the position, in one durable batch with ops. No instance runs.
+func (g *Group) install(d *disk, at *position, ops []storage.Op) error {
+	g.mu.Lock()
+	g.position, g.stale = *at, at.incomplete
+	d.writer.enqueue(storage.Durable, append(ops, d.putPosition(at)), nil)
+	g.mu.Unlock()
+	err := d.writer.writeAndWait()
+	g.stored.Store(at.index)
+	g.progress.notify()
+	return err
+}

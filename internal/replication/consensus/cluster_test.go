@@ -1,0 +1,408 @@
+package consensus
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus/memnet"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+)
+
+// testCluster is a set of servers with one group, on the real file driver, a faulty disk and a network in memory.
+type testCluster struct {
+	t        *testing.T
+	net      *memnet.Net
+	founders []Member
+	id       GroupID
+
+	// Set before the servers start.
+	mistakes mistakes
+	logBytes int64
+	lineage  uint64
+	holders  []string
+
+	mu           sync.Mutex
+	servers      map[string]*testServer // those that run
+	disks        map[string]*faulty.Disk
+	incarnations map[string]uint64
+	wanted       []string
+	history      map[uint64]string // what any replica has seen committed
+	acknowledged uint64            // the highest sequence
+	violations   []string
+	journal      strings.Builder
+	serial       int
+}
+
+type testServer struct {
+	cluster *testCluster
+	name    string
+	disk    *faulty.Disk
+	store   *store.Store
+	node    *Node
+	toy     *toy
+	running atomic.Bool  // false from the moment of a crash
+	syncLag atomic.Int64 // added to each sync
+}
+
+// inCluster runs a test in virtual time. The named servers are the founders; none runs yet.
+func inCluster(t *testing.T, founders string, test func(*testing.T, *testCluster)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, founders)
+		defer func() {
+			c.close()
+			for _, v := range c.violations {
+				t.Error(v)
+			}
+			if t.Failed() {
+				t.Log(c.journal.String())
+			}
+		}()
+		test(t, c)
+	})
+}
+
+// newTestCluster takes one letter for each founder.
+func newTestCluster(t *testing.T, founders string) *testCluster {
+	c := &testCluster{
+		t: t, net: memnet.New(), id: GroupID{1}, servers: map[string]*testServer{}, disks: map[string]*faulty.Disk{},
+		incarnations: map[string]uint64{}, history: map[uint64]string{}, wanted: strings.Split(founders, ""),
+	}
+	c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + rand.N(400*time.Microsecond) })
+	for _, name := range c.wanted {
+		c.founders = append(c.founders, Member{name, 1})
+	}
+	return c
+}
+
+func (c *testCluster) close() {
+	for _, s := range c.running() {
+		c.crash(s.name)
+	}
+	c.net.Close()
+	time.Sleep(time.Minute) // for the library's timers
+}
+
+// Write adds to the journal, which is shown if the test fails.
+func (c *testCluster) Write(line []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.journal.Write(line)
+}
+
+func (c *testCluster) logf(format string, args ...any) {
+	fmt.Fprintf(c, "%s %s\n", time.Now().Format("04:05.000"), fmt.Sprintf(format, args...))
+}
+
+func (s *testServer) violate(format string, args ...any) {
+	if c := s.cluster; s.running.Load() {
+		text := s.name + ": " + fmt.Sprintf(format, args...)
+		c.logf("VIOLATION %s", text)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.violations = append(c.violations, text)
+	}
+}
+
+// committed checks that no other value was ever committed with a sequence.
+func (s *testServer) committed(m *toy, seq uint64, value string) {
+	if c := s.cluster; s.running.Load() && m.log[0] == c.id[0] {
+		c.mu.Lock()
+		before, seen := c.history[seq]
+		c.history[seq] = value
+		c.mu.Unlock()
+		if seen && before != value {
+			s.violate("sequence %d was committed as %.12q and as %.12q", seq, before, value)
+		}
+	}
+}
+
+// start starts the servers that are named by the letters.
+func (c *testCluster) start(names string) {
+	for name := range strings.SplitSeq(names, "") {
+		s := c.boot(name)
+		s.toy = s.open(c.id, c.founders)
+		c.mu.Lock()
+		c.servers[name] = s
+		s.toy.group.SetMembers(c.wanted)
+		c.mu.Unlock()
+		s.toy.group.SetHolders(c.holders)
+		s.toy.group.Start()
+	}
+}
+
+// boot starts a server without groups.
+func (c *testCluster) boot(name string) *testServer {
+	c.logf("START %s", name)
+	if c.disks[name] == nil {
+		c.disks[name] = faulty.New()
+		c.incarnations[name]++
+	}
+	s := &testServer{cluster: c, name: name, disk: c.disks[name]}
+	driver := file.Driver{Disk: s.disk}
+	settings, err := conformance.Settings(c.t, driver.Describe().Options, `{"dir":"x","journal_size":1048576,"segment_size":262144}`)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	s.store, err = store.Open(context.Background(), store.Options{
+		Name: "file", Driver: driver, Settings: settings, Host: new(conformance.Host), Log: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	logger := slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", name)
+	s.node = NewNode(Options{Server: name, Network: c.net.Join(name), Logger: logger})
+	s.node.mistakes = c.mistakes
+	s.running.Store(true)
+	return s
+}
+
+// open opens a group with a toy machine, and does not start it.
+func (s *testServer) open(id GroupID, founders []Member) *toy {
+	c, ctx := s.cluster, context.Background()
+	session, opening := s.store.Session()
+	m := &toy{server: s, session: &slowStore{Store: session, server: s}}
+	m.log[copy(m.log[:], id[:])] = 1
+	var err error
+	m.group, err = s.node.OpenGroup(ctx, GroupOptions{
+		ID: id, Name: "toy", Store: m.session, Epoch: opening.Epoch, Incarnation: c.incarnations[s.name], Bootstrap: founders,
+		Lineage: c.lineage, Machine: m, LogBytes: c.logBytes,
+		OnChange: func(status Status) {
+			m.locked(func() { m.published = status })
+			c.logf("%s %s", s.name, summary(status))
+		},
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	if logs, _ := session.Logs(ctx, m.log, 1); len(logs) == 0 || logs[0].ID != m.log {
+		err = m.write(ctx, storage.Op{Kind: storage.Create, Log: m.log})
+	}
+	if err != nil || m.Reload(ctx) != nil {
+		m.group.Resync()
+	}
+	return m
+}
+
+func summary(s Status) string {
+	var members []string
+	for _, m := range s.Members {
+		members = append(members, fmt.Sprintf("%s/%x/%t", m.Server, m.Incarnation&0xfff, m.Voter))
+	}
+	return fmt.Sprintf("%x %s leader=%q leading=%t current=%t catching=%t term=%d log=%d..%d commit=%d applied=%d %v err=%v",
+		s.Self.Incarnation&0xfff, s.State, s.Leader, s.Leading, s.Current, s.CatchingUp, s.Term, s.FirstIndex, s.LastIndex,
+		s.Commit, s.Applied, members, s.Err)
+}
+
+// crash cuts the power of the servers that are named by the letters, all at once.
+func (c *testCluster) crash(names string) { c.crashWith(names, faulty.LoseUnsynced()) }
+
+func (c *testCluster) crashWith(names string, loss faulty.Loss) {
+	c.logf("CRASH %s", names)
+	var victims []*testServer
+	for name := range strings.SplitSeq(names, "") {
+		s := c.server(name)
+		c.mu.Lock()
+		delete(c.servers, name)
+		c.mu.Unlock()
+		c.net.Leave(name)
+		victims = append(victims, s)
+	}
+	synctest.Wait() // whatever still happens at this instant reaches no disk
+	for _, s := range victims {
+		c.disks[s.name] = s.disk.Crash(loss)
+		s.running.Store(false)
+	}
+	for _, s := range victims {
+		s.node.Close()
+		_, _ = s.store.Close(context.Background()) // its disk may be failing
+	}
+}
+
+// wipe crashes servers and replaces their disks.
+func (c *testCluster) wipe(names string) {
+	c.crash(names)
+	for name := range strings.SplitSeq(names, "") {
+		delete(c.disks, name)
+	}
+}
+
+func (c *testCluster) server(name string) *testServer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.servers[name]
+}
+
+func (c *testCluster) group(name string) *Group { return c.server(name).toy.group }
+
+func (c *testCluster) running() (servers []*testServer) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.servers {
+		servers = append(servers, s)
+	}
+	slices.SortFunc(servers, func(a, b *testServer) int { return strings.Compare(a.name, b.name) })
+	return servers
+}
+
+func (c *testCluster) setMembers(names string) {
+	c.logf("MEMBERS %s", names)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wanted = strings.Split(names, "")
+	for _, s := range c.servers {
+		s.toy.group.SetMembers(c.wanted)
+	}
+}
+
+// eventually polls a condition, and returns whether it came true within the limit.
+func eventually(limit time.Duration, condition func() bool) bool {
+	for start, pause := time.Now(), time.Millisecond; !condition(); pause = min(pause+time.Millisecond, 100*time.Millisecond) {
+		if time.Since(start) > limit {
+			return false
+		}
+		time.Sleep(pause)
+	}
+	return true
+}
+
+// within fails the test unless a condition comes true in time.
+func (c *testCluster) within(limit time.Duration, what string, condition func() bool) {
+	c.t.Helper()
+	if !eventually(limit, condition) {
+		c.dump()
+		c.t.Fatalf("%s: not within %v", what, limit)
+	}
+}
+
+func (c *testCluster) dump() {
+	for _, s := range c.running() {
+		c.logf("STATE %s %s values=%d", s.name, summary(s.toy.group.Status()), len(s.toy.list()))
+	}
+}
+
+// findLeader returns the leader with the highest term, or nil.
+func (c *testCluster) findLeader() (leader *testServer) {
+	var term uint64
+	for _, s := range c.running() {
+		if status := s.toy.group.Status(); status.Leading && status.Term > term {
+			leader, term = s, status.Term
+		}
+	}
+	return leader
+}
+
+func (c *testCluster) leader() (leader *testServer) {
+	c.t.Helper()
+	c.within(20*time.Second, "a leader", func() bool { leader = c.findLeader(); return leader != nil })
+	return leader
+}
+
+// others returns the letters of the running servers but one.
+func (c *testCluster) others(name string) (names string) {
+	for _, s := range c.running() {
+		if s.name != name {
+			names += s.name
+		}
+	}
+	return names
+}
+
+// submit appends a unique value with some padding. The channel gets the outcome; it is nil if the server does not lead.
+func (s *testServer) submit(padding int) <-chan error {
+	c := s.cluster
+	c.mu.Lock()
+	c.serial++
+	value := fmt.Sprintf("%s%d %s", s.name, c.serial, strings.Repeat("x", padding))
+	c.mu.Unlock()
+	outcome := make(chan error, 1)
+	taken := s.toy.append(value, func(seq uint64, err error) {
+		if err == nil && s.running.Load() {
+			s.committed(s.toy, seq, value)
+			c.mu.Lock()
+			c.acknowledged = max(c.acknowledged, seq)
+			c.mu.Unlock()
+		}
+		outcome <- err
+	})
+	if !taken {
+		return nil
+	}
+	return outcome
+}
+
+// write commits values one after the other.
+func (c *testCluster) write(count, padding int) {
+	c.t.Helper()
+	for range count {
+		c.within(20*time.Second, "a commit", func() bool {
+			outcome := c.leader().submit(padding)
+			return outcome != nil && <-outcome == nil
+		})
+	}
+}
+
+// disagreement says how the wanted replicas differ from each other or from what was committed, or returns "".
+func (c *testCluster) disagreement() string {
+	leader := c.findLeader()
+	if leader == nil {
+		return "there is no leader"
+	}
+	values := leader.toy.list()
+	for _, s := range c.running() {
+		if !slices.Contains(c.wanted, s.name) {
+			continue
+		}
+		status := s.toy.group.Status()
+		voter := slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return m.Member == status.Self && m.Voter })
+		if !status.Current || !status.Settled || !voter || status.Applied != leader.toy.group.Status().LastIndex {
+			return s.name + " is not a current voter of the wanted membership"
+		}
+		stored, err := s.toy.stored(context.Background(), 1)
+		if err != nil || !slices.Equal(stored, values) || !slices.Equal(s.toy.list(), values) {
+			return fmt.Sprintf("%s differs from the leader (%v)", s.name, err)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for seq, value := range c.history {
+		if seq > uint64(len(values)) || values[seq-1] != value {
+			return fmt.Sprintf("committed value %d is lost", seq)
+		}
+	}
+	return ""
+}
+
+// converge waits until all wanted replicas that run are equal, and hold all that was ever committed.
+func (c *testCluster) converge() {
+	c.t.Helper()
+	if !eventually(30*time.Second, func() bool { return c.disagreement() == "" }) {
+		c.dump()
+		c.t.Fatal(c.disagreement())
+	}
+}
+
+// forget drops the values after a sequence from the history, for tests that lose them on purpose.
+func (c *testCluster) forget(after int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for seq := range c.history {
+		if seq > uint64(after) {
+			delete(c.history, seq)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package consensus
+
+import "github.com/hashicorp/raft"
+
+// frameKind says what a frame asks for.
+type frameKind byte
+
+const (
+	kindPing     frameKind = 1 + iota // between servers; it has no other field
+	kindAnswer                        // to the request with the same call number
+	kindAppend                        // Raft's AppendEntries, heartbeats included
+	kindVote                          // Raft's RequestVote
+	kindPreVote                       // Raft's RequestPreVote
+	kindTransfer                      // Raft's TimeoutNow
+	kindSnapshot                      // the leader's log does not reach back far enough: catch up
+	kindProbe                         // asks whichever replica a server has for its identity and state
+	kindFetch                         // Source.Fetch
+	kindCut                           // Source.Cut
+	kindNotice                        // the sender does not lead, and has forgotten who does; no answer
+	kindRemoved                       // the receiver is no member of the leader's group; no answer
+	kindEnd
+)
+
+// outcome says in an answer whether the request reached a replica.
+type outcome byte
+
+const (
+	delivered       outcome = iota
+	unavailable             // there is no such replica now, or it is busy, restarting or stopped
+	otherMember             // the server's replica has another incarnation, so the addressed member is gone
+	otherGeneration         // the group was rescued on one side
+	serveFailed             // the body is the text of the error
+	outcomeEnd
+)
+
+// frame is a message between two servers. Each kind uses some of the fields.
+type frame struct {
+	kind    frameKind
+	outcome outcome
+	group   GroupID
+	call    uint64
+
+	lineage, generation uint64 // of the sender
+	from, to            uint64 // incarnations; to is 0 for any replica on the server
+
+	term uint64
+	// index and logTerm name an entry: the one before the entries of an append, or the last one of a candidate or of
+	// an answering replica. Otherwise index is the leader's first (snapshot), the least that a source must have
+	// applied (fetch, cut), or that of the leader's membership (removed).
+	index, logTerm uint64
+	commit         uint64
+	applied        uint64 // by the sender
+	replicated     uint64 // all members have the log up to here
+
+	success   bool // an append was accepted, a vote granted, or no catch-up is needed
+	transfer  bool // a vote request follows a leadership transfer
+	complete  bool // the sender's state is whole
+	hasLeader bool
+
+	entries  []*raft.Log
+	position []byte // encoded, in answers to probes and cuts
+	body     []byte // of the machine
+}
+
+// isHeartbeat relies on index 1 never being in a log: any other append follows an entry.
+func (f *frame) isHeartbeat() bool {
+	return f.kind == kindAppend && f.index == 0 && len(f.entries) == 0
+}
+
+// end is the index of the last entry that an append vouches for.
+func (f *frame) end() uint64 { return f.index + uint64(len(f.entries)) }
+
+func (f *frame) encode() []byte {
+	if f.kind == kindPing {
+		return []byte{format, byte(kindPing)}
+	}
+	size := 96 + len(f.position) + len(f.body)
+	for _, e := range f.entries {
+		size += len(e.Data) + 12
+	}
+	e := append(make(encoder, 0, size).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
+	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
+	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
+	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader).uint(uint64(len(f.entries)))
+	for _, l := range f.entries {
+		kind, payload := exportEntry(l)
+		e = e.uint(l.Term).byte(kind).bytes(payload)
+	}
+	return e.bytes(f.position).bytes(f.body)
+}
+
+// decodeFrame decodes a frame, which aliases data.
+func decodeFrame(data []byte) (*frame, error) {
+	d := newDecoder(data)
+	f := &frame{kind: frameKind(d.byte())}
+	if f.kind == kindPing {
+		return f, d.finish()
+	}
+	if f.outcome = outcome(d.byte()); f.kind == 0 || f.kind >= kindEnd || f.outcome >= outcomeEnd {
+		d.fail("unknown kind of frame")
+	}
+	copy(f.group[:], d.take(uint64(len(f.group))))
+	f.call, f.lineage, f.generation, f.from, f.to = d.uint(), d.uint(), d.uint(), d.fixed(), d.fixed()
+	f.term, f.index, f.logTerm = d.uint(), d.uint(), d.uint()
+	f.commit, f.applied, f.replicated = d.uint(), d.uint(), d.uint()
+	d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader)
+	if n := d.count(3); n > 0 {
+		logs := make([]raft.Log, n)
+		f.entries = make([]*raft.Log, n)
+		for i := range logs {
+			logs[i].Index, logs[i].Term = f.index+1+uint64(i), d.uint()
+			if err := importEntry(&logs[i], d.byte(), d.bytes()); err != nil {
+				d.fail("invalid entry")
+			}
+			f.entries[i] = &logs[i]
+		}
+	}
+	f.position, f.body = d.bytes(), d.bytes()
+	return f, d.finish()
+}
+
+// The kinds of log entries on the wire and in the store. They do not depend on the library's encodings.
+const (
+	entryCommand    = 'c'
+	entryNoop       = 'n'
+	entryMembership = 'm'
+)
+
+func exportEntry(l *raft.Log) (kind byte, payload []byte) {
+	switch l.Type {
+	case raft.LogCommand:
+		return entryCommand, l.Data
+	case raft.LogConfiguration:
+		return entryMembership, encoder(nil).membership(membershipOf(l))
+	default:
+		return entryNoop, nil
+	}
+}
+
+// importEntry sets the type and data of l.
+func importEntry(l *raft.Log, kind byte, payload []byte) error {
+	d := decoder{rest: payload}
+	switch {
+	case kind == entryCommand && len(payload) > 0:
+		l.Type, l.Data = raft.LogCommand, payload
+		return nil
+	case kind == entryMembership:
+		l.Type, l.Data = raft.LogConfiguration, raft.EncodeConfiguration(d.membership().configuration())
+	case kind == entryNoop:
+		l.Type = raft.LogNoop
+	default:
+		d.fail("unknown kind of entry")
+	}
+	return d.finish()
+}

@@ -1,0 +1,280 @@
+package consensus
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Group is this server's replica of a Raft group. Its methods are safe for concurrent use.
+type Group struct {
+	node     *Node
+	id       GroupID
+	hash     uint64 // spreads leaders and periodic work
+	options  GroupOptions
+	machine  Machine
+	logger   *slog.Logger
+	budget   *logBudget
+	logBytes int64
+
+	ctx      context.Context // ends with Close
+	cancel   context.CancelFunc
+	tasks    sync.WaitGroup // the supervisor, and everything that it or a request starts
+	wake     chan struct{}
+	commands chan func(*supervisor)
+	closed   chan struct{}
+	closeErr error
+
+	disk     atomic.Pointer[disk]
+	loading  atomic.Pointer[disk]     // its successor, while that is read
+	instance atomic.Pointer[instance] // nil while the replica is stopped or restarting
+	restless atomic.Bool              // the supervisor wants to run at every tick
+	lagging  atomic.Bool              // the supervisor wants to know when the replica becomes current
+	stored   atomic.Uint64            // the last entry whose steps can be read from the store
+	unsynced atomic.Bool              // there are deferred local writes
+
+	news      signal // the leader may have something to tell its followers
+	reachable signal // a call that failed may succeed now
+	progress  signal // stored has advanced
+
+	// applying is held while the machine is called, except for Serve and CatchUp. It is taken before mu.
+	applying slowMutex
+
+	mu          sync.Mutex
+	position    position
+	proposer    *proposer // nil unless leading
+	following   []step    // the entry that is being applied, while Follow runs
+	resigning   bool      // leadership has ended, and the machine does not know yet
+	stale       bool      // the machine's memory may differ from the store
+	removed     bool
+	wanted      []string
+	holders     []string
+	superseded  uint64 // a later generation that another server has reported
+	err         error
+	leaderSince time.Time
+	started     bool
+	closing     bool
+}
+
+// OpenGroup loads or creates this server's replica of a group. The replica takes no part in the group, and calls no
+// method of its machine, until Start.
+func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
+	o.Name = cmp.Or(o.Name, o.ID.String())
+	for i, m := range o.Bootstrap {
+		if m.Server == "" || slices.ContainsFunc(o.Bootstrap[:i], func(e Member) bool { return e.Server == m.Server }) {
+			return nil, fmt.Errorf("group %s: founding member %q is unnamed or listed twice", o.Name, m.Server)
+		}
+	}
+	g := &Group{
+		node: n, id: o.ID, hash: uint64(crc32.ChecksumIEEE(o.ID[:])), options: o, machine: o.Machine,
+		logger: n.logger.With("group", o.Name), logBytes: cmp.Or(o.LogBytes, defaultLogBytes),
+		wake: make(chan struct{}, 1), commands: make(chan func(*supervisor)), closed: make(chan struct{}),
+		applying: make(slowMutex, 1),
+	}
+	g.ctx, g.cancel = context.WithCancel(context.Background())
+	if err := n.register(g); err != nil {
+		g.cancel()
+		return nil, fmt.Errorf("group %s: %w", o.Name, err)
+	}
+	at, err := g.load(ctx, g.disk.Load(), o.Bootstrap)
+	if err != nil {
+		g.cancel()
+		n.unregister(g)
+		return nil, fmt.Errorf("group %s: %w", o.Name, err)
+	}
+	g.mu.Lock()
+	g.position = at
+	g.mu.Unlock()
+	g.stored.Store(at.index)
+	return g, nil
+}
+
+func (n *Node) register(g *Group) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		return ErrClosed
+	}
+	if n.groups[g.id] != nil {
+		return errors.New("it is open already")
+	}
+	if g.budget = n.budgets[g.options.StoreName]; g.budget == nil {
+		g.budget = &logBudget{limit: n.storeLogBytes}
+		n.budgets[g.options.StoreName] = g.budget
+	}
+	g.budget.groups.Add(1)
+	g.disk.Store(g.newDisk(g.options.Epoch))
+	n.groups[g.id] = g
+	return nil
+}
+
+func (n *Node) unregister(g *Group) {
+	g.disk.Load().log.reset(&position{})
+	g.budget.groups.Add(-1)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.groups, g.id)
+}
+
+// Start makes the replica take part in the group. The machine must hold the state of the store by then, unless
+// Status().CatchingUp is set or Resync was called. Further calls do nothing.
+func (g *Group) Start() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.started && !g.closing {
+		g.started, g.stale = true, g.position.incomplete
+		g.tasks.Go((&supervisor{Group: g}).run)
+	}
+}
+
+// ID returns the group's ID.
+func (g *Group) ID() GroupID { return g.id }
+
+// Name returns GroupOptions.Name.
+func (g *Group) Name() string { return g.options.Name }
+
+// SetMembers says which servers should hold the group. Call it on every replica. The leader closes the gap one change
+// at a time: it adds a learner, promotes it when it is current, hands over leadership if need be, and removes the
+// others. It also replaces members that have returned with a new incarnation. Without servers it changes nothing.
+func (g *Group) SetMembers(servers []string) {
+	g.mu.Lock()
+	g.wanted = slices.Compact(slices.Sorted(slices.Values(servers)))
+	g.mu.Unlock()
+	g.poke()
+}
+
+// Current reports whether the replica leads, or follows a leader closely with a whole copy.
+func (g *Group) Current() bool {
+	in := g.instance.Load()
+	if in == nil || in.disk.writer.failure() != nil {
+		return false
+	}
+	g.mu.Lock()
+	leading, whole := g.proposer != nil, g.position.whole()
+	g.mu.Unlock()
+	return leading || whole && in.followsClosely(g.stored.Load())
+}
+
+// WaitApplied waits until everything that the replica's log holds now is applied and can be read from the store. Give
+// it a deadline: an entry at the end of the log may never be committed.
+func (g *Group) WaitApplied(ctx context.Context) error {
+	_, last, _ := g.disk.Load().log.extent()
+	for g.stored.Load() < last {
+		advanced := g.progress.next()
+		if g.stored.Load() >= last {
+			break
+		}
+		select {
+		case <-advanced:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-g.ctx.Done():
+			return ErrClosed
+		}
+	}
+	return nil
+}
+
+// Close stops the replica. A leader resigns, and its followers elect another at once. The stored state stays.
+func (g *Group) Close(ctx context.Context) error {
+	g.mu.Lock()
+	first := !g.closing
+	g.closing = true
+	g.mu.Unlock()
+	if first {
+		g.cancel()
+		go func() {
+			defer close(g.closed)
+			g.tasks.Wait()
+			if g.stopInstance() {
+				g.announce()
+			}
+			g.resign(ctx)
+			g.closeErr = g.disk.Load().writer.drain(ctx)
+			g.node.unregister(g)
+		}()
+	}
+	select {
+	case <-g.closed:
+		return g.closeErr
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Delete closes the replica, and removes its Raft log, vote and position. The machine's data stays.
+func (g *Group) Delete(ctx context.Context) error { return g.remove(ctx, false) }
+
+// Leave is Delete for a replica whose group lives on elsewhere. A small document stays, so that the replica ignores
+// GroupOptions.Bootstrap if it is opened again.
+func (g *Group) Leave(ctx context.Context) error { return g.remove(ctx, true) }
+
+func (g *Group) remove(ctx context.Context, marker bool) error {
+	if err := g.Close(ctx); err != nil {
+		return err
+	}
+	d := g.disk.Load()
+	if d.writer.failure() != nil {
+		opening, err := g.options.Store.Reopen(ctx)
+		if err != nil {
+			return err
+		}
+		v := d.vote.get()
+		d = g.newDisk(opening.Epoch)
+		d.vote.set(v)
+		g.disk.Store(d)
+	}
+	return d.remove(ctx, marker)
+}
+
+// spawn runs a task that Close waits for. It returns false if the group is closing.
+func (g *Group) spawn(task func()) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.closing {
+		g.tasks.Go(task)
+	}
+	return !g.closing
+}
+
+func (g *Group) currentPosition() position {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.position
+}
+
+// poke makes the supervisor inspect the group soon.
+func (g *Group) poke() {
+	select {
+	case g.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (g *Group) tick(now uint64) {
+	cmp.Or(g.loading.Load(), g.disk.Load()).writer.tick()
+	if g.restless.Load() || (now+g.hash)%quietTicks == 0 {
+		g.poke()
+	}
+}
+
+func (g *Group) serverUp() {
+	if in := g.instance.Load(); in != nil {
+		in.nudge("")
+	}
+	g.poke()
+}
+
+func (g *Group) serverDown(server string) {
+	if in := g.instance.Load(); in != nil {
+		in.forgetLeader(server)
+	}
+	g.poke()
+}

@@ -1,0 +1,3 @@
+// Package memnet is a consensus.Network in memory, for tests. Its links can be cut in one direction or both, and it
+// works in a testing/synctest bubble.
+package memnet

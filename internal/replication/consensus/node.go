@@ -1,0 +1,274 @@
+package consensus
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+// The node has one timer. Limits that are counted in its ticks do not expire while the whole process is paused.
+const (
+	tickInterval = 250 * time.Millisecond
+	silenceTicks = 8    // a server that sends nothing for so long is down
+	stallTicks   = 20   // a store that answers nothing for so long has failed
+	callTicks    = 20   // the deadline of a Raft call
+	fetchTicks   = 480  // the deadline of a call that a machine answers
+	quietTicks   = 8    // between two inspections of a healthy group
+	forgetTicks  = 2400 // a server that is down is pinged for so long after the last question about it
+
+	closeTimeout = 10 * time.Second
+)
+
+// Node runs the groups of one server. It detects failures per server rather than per group, so idle groups are quiet.
+type Node struct {
+	server        string
+	network       Network
+	logger        *slog.Logger
+	storeLogBytes int64
+	mistakes      mistakes
+
+	ticked  signal
+	stop    context.CancelFunc
+	stopped chan struct{}
+
+	mu       sync.Mutex
+	closed   bool
+	ticks    uint64
+	groups   map[GroupID]*Group
+	peers    map[string]*peer
+	budgets  map[string]*logBudget
+	calls    map[uint64]call
+	lastCall uint64
+}
+
+// mistakes switches safety measures off, so that tests can show that the simulation notices.
+type mistakes struct {
+	answerEarly, uncappedCommit, acknowledgeEarly bool // the three gates of StoreLogs
+	noEpochCheck, splitVote, reuseIdentity        bool
+	// dropProposal, if set, is asked before each entry. It imitates the library refusing one.
+	dropProposal func() bool
+}
+
+// peer is another server.
+type peer struct {
+	up           bool
+	heard, asked uint64 // ticks
+	warned       bool   // about an unreadable frame
+}
+
+// call is a request that waits for its answer.
+type call struct {
+	to       string
+	deadline uint64
+	done     func(*frame) // gets nil if there is no answer
+}
+
+// NewNode starts a node, and makes it listen to the network.
+func NewNode(o Options) *Node {
+	ctx, stop := context.WithCancel(context.Background())
+	n := &Node{
+		server: o.Server, network: o.Network, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
+		storeLogBytes: cmp.Or(o.StoreLogBytes, defaultStoreLogBytes), stop: stop, stopped: make(chan struct{}),
+		groups: make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
+		calls: make(map[uint64]call), lastCall: rand.Uint64N(1 << 48), // an answer to an earlier process matches no call
+	}
+	n.network.Listen(n.receive, n.down)
+	go n.run(ctx)
+	return n
+}
+
+// Server returns this server's name.
+func (n *Node) Server() string { return n.server }
+
+func (n *Node) isLocal(m Member) bool { return m.Server == n.server }
+
+// Close closes the groups that are still open, and stops the node.
+func (n *Node) Close() {
+	n.mu.Lock()
+	n.closed = true
+	n.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	var closing sync.WaitGroup
+	for _, g := range n.Groups() {
+		closing.Go(func() {
+			if err := g.Close(ctx); err != nil {
+				g.logger.Warn("Failed to close the replica", "error", err)
+			}
+		})
+	}
+	closing.Wait()
+	n.stop()
+	<-n.stopped
+	n.failCalls(func(call) bool { return true })
+}
+
+// Groups returns the open groups, in no particular order.
+func (n *Node) Groups() []*Group {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Collect(maps.Values(n.groups))
+}
+
+// Up reports whether a server has been heard from in the last two seconds. The first question about a server starts
+// watching it, so the answer is false until it has replied.
+func (n *Node) Up(server string) bool {
+	if server == n.server {
+		return true
+	}
+	n.mu.Lock()
+	p, known := n.peerLocked(server)
+	p.asked = n.ticks
+	up := p.up
+	n.mu.Unlock()
+	if !known {
+		n.ping(server)
+	}
+	return up
+}
+
+func (n *Node) peerLocked(server string) (p *peer, known bool) {
+	if p, known = n.peers[server]; !known {
+		p = &peer{asked: n.ticks}
+		n.peers[server] = p
+	}
+	return p, known
+}
+
+func (n *Node) ping(server string) { n.send(server, &frame{kind: kindPing}) }
+
+func (n *Node) send(to string, f *frame) { n.network.Send(to, f.encode()) }
+
+// call sends a request. done is called once, possibly before call returns, and must not block.
+func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
+	n.mu.Lock()
+	if p := n.peers[to]; p == nil || !p.up || n.closed {
+		n.mu.Unlock()
+		done(nil)
+		return
+	}
+	n.lastCall++
+	f.call = n.lastCall
+	n.calls[f.call] = call{to, n.ticks + ticks, done}
+	n.mu.Unlock()
+	n.send(to, f)
+}
+
+func (n *Node) receive(from string, data []byte) {
+	f, err := decodeFrame(data)
+	n.mu.Lock()
+	p, _ := n.peerLocked(from)
+	if err != nil {
+		warn := !p.warned
+		p.warned = true
+		n.mu.Unlock()
+		if warn {
+			n.logger.Warn("Ignoring unreadable replication frames", "server", from, "error", err)
+		}
+		return
+	}
+	returned, closed := !p.up, n.closed
+	p.up, p.heard = true, n.ticks
+	g := n.groups[f.group]
+	c, answered := n.calls[f.call]
+	if answered = answered && f.kind == kindAnswer && c.to == from; answered {
+		delete(n.calls, f.call)
+	}
+	n.mu.Unlock()
+
+	if returned && !closed {
+		n.ping(from)
+		for _, g := range n.Groups() {
+			g.serverUp()
+		}
+	}
+	switch {
+	case answered:
+		c.done(f)
+	case f.kind == kindPing || f.kind == kindAnswer:
+	case g != nil:
+		g.receive(from, f)
+	default:
+		n.refuse(f.group, request{server: from, call: f.call})
+	}
+}
+
+// down handles a server whose connection broke or that is silent.
+func (n *Node) down(server string) {
+	n.mu.Lock()
+	p := n.peers[server]
+	wasUp := p != nil && p.up
+	if wasUp {
+		p.up = false
+	}
+	n.mu.Unlock()
+	if !wasUp {
+		return
+	}
+	n.failCalls(func(c call) bool { return c.to == server })
+	for _, g := range n.Groups() {
+		g.serverDown(server)
+	}
+}
+
+func (n *Node) failCalls(match func(call) bool) {
+	var failed []call
+	n.mu.Lock()
+	for id, c := range n.calls {
+		if match(c) {
+			failed = append(failed, c)
+			delete(n.calls, id)
+		}
+	}
+	n.mu.Unlock()
+	for _, c := range failed {
+		c.done(nil)
+	}
+}
+
+func (n *Node) run(ctx context.Context) {
+	defer close(n.stopped)
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			n.tick()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (n *Node) tick() {
+	var watched, silent []string
+	n.mu.Lock()
+	n.ticks++
+	now := n.ticks
+	for server, p := range n.peers {
+		if !p.up && now-max(p.asked, p.heard) > forgetTicks {
+			delete(n.peers, server)
+			continue
+		}
+		if watched = append(watched, server); p.up && now-p.heard > silenceTicks {
+			silent = append(silent, server)
+		}
+	}
+	n.mu.Unlock()
+	for _, server := range silent {
+		n.down(server)
+	}
+	for _, server := range watched {
+		n.ping(server)
+	}
+	n.failCalls(func(c call) bool { return c.deadline < now })
+	n.ticked.notify()
+	for _, g := range n.Groups() {
+		g.tick(now)
+	}
+}

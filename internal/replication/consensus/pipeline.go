@@ -1,0 +1,120 @@
+package consensus
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// pipelineWindow limits the appends to one follower that wait for their answers.
+const pipelineWindow = 16
+
+// pipeline sends appends to one follower without waiting for the answers.
+type pipeline struct {
+	instance *instance
+	to       Member
+	ctx      context.Context // ends with the first failure
+	cancel   context.CancelFunc
+	window   chan struct{}
+	answered chan raft.AppendFuture
+	told     uint64 // the last commit index sent
+}
+
+// AppendEntriesPipeline starts a pipeline.
+func (t transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
+	p := &pipeline{
+		instance: t.instance, to: parseMember(string(id)),
+		window: make(chan struct{}, pipelineWindow), answered: make(chan raft.AppendFuture, 2*pipelineWindow),
+	}
+	p.ctx, p.cancel = context.WithCancel(t.ctx)
+	return p, nil
+}
+
+// Consumer returns the answered appends.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
+
+// Close ends the pipeline.
+func (p *pipeline) Close() error {
+	p.cancel()
+	return nil
+}
+
+// AppendEntries sends an append. The library offers an empty one every commitTimeout; if that tells nothing new, the
+// call sends nothing and blocks until there is news, which keeps an idle group quiet. The library ignores the future.
+func (p *pipeline) AppendEntries(
+	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
+	in := p.instance
+	if len(req.Entries) == 0 && in.commitFor(req.LeaderCommitIndex, req.PrevLogEntry) <= p.told {
+		if send, err := p.park(req); !send {
+			return nil, err
+		}
+	}
+	if p.ctx.Err() != nil || !in.replicatesTo(p.to, req.Term) {
+		return nil, errUnreachable
+	}
+	select {
+	case p.window <- struct{}{}:
+	case <-p.ctx.Done():
+		return nil, errUnreachable
+	}
+	f, err := in.appendFrame(req)
+	if err != nil {
+		return nil, err
+	}
+	p.told = f.commit
+	future, end := &appendFuture{time.Now(), req, resp}, f.end()
+	in.group.call(in.disk, p.to, f, callTicks, func(answer *frame) {
+		defer func() { <-p.window }()
+		if in.record(p.to, req.Term, end, answer); answer == nil || answer.outcome != delivered {
+			p.cancel()
+			return
+		}
+		*resp = appendResponse(answer)
+		select {
+		case p.answered <- future:
+			if answer.success {
+				return
+			}
+		default:
+		}
+		p.cancel()
+	})
+	return future, nil
+}
+
+// park waits until the library has a better request than the empty one, or that one should be sent after all.
+func (p *pipeline) park(req *raft.AppendEntriesRequest) (send bool, err error) {
+	in := p.instance
+	for {
+		news := in.group.news.next()
+		if p.ctx.Err() != nil || !in.replicatesTo(p.to, req.Term) {
+			return false, errUnreachable
+		}
+		_, last, _ := in.disk.log.extent()
+		if last != req.PrevLogEntry || in.commitFor(in.raft().CommitIndex(), last) > p.told {
+			return false, nil
+		}
+		if in.takeNudge(p.to) {
+			req.LeaderCommitIndex = in.raft().CommitIndex()
+			return true, nil
+		}
+		select {
+		case <-news:
+		case <-p.ctx.Done():
+		}
+	}
+}
+
+// appendFuture is an answered append.
+type appendFuture struct {
+	start    time.Time
+	request  *raft.AppendEntriesRequest
+	response *raft.AppendEntriesResponse
+}
+
+func (*appendFuture) Error() error                            { return nil }
+func (f *appendFuture) Start() time.Time                      { return f.start }
+func (f *appendFuture) Request() *raft.AppendEntriesRequest   { return f.request }
+func (f *appendFuture) Response() *raft.AppendEntriesResponse { return f.response }

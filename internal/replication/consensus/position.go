@@ -1,0 +1,37 @@
+package consensus
+
+// position says which entries a replica's state includes. It is written in the same batch as each entry's steps, so
+// the store is the Raft snapshot.
+type position struct {
+	index, term   uint64 // of the last applied entry; 0 if the replica has no state
+	epoch, number uint64 // the current leader epoch, and the number of its last entry
+	members       membership
+
+	erase uint64 // the last entry with a secure erase; the log before it must be erased too
+	// wholeAt is how far the source had applied when a copy ended. Until then the replica may lack messages that were
+	// removed after the cut.
+	wholeAt uint64
+
+	incomplete bool // the replica needs a catch-up: it votes, but neither applies, leads nor serves
+	partial    bool // a catch-up has begun to overwrite the state, so not even a rescue can use it
+	diverged   bool // see Source.Diverged
+}
+
+// whole reports whether the state may be served.
+func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
+
+func (p *position) encode() []byte {
+	e := make(encoder, 0, 32+24*len(p.members.list)).byte(format).uint(p.index).uint(p.term).uint(p.epoch).uint(p.number)
+	e = e.uint(p.erase).uint(p.wholeAt).flags(p.incomplete, p.partial, p.diverged)
+	return e.uint(p.members.index).membership(p.members)
+}
+
+func decodePosition(data []byte) (position, error) {
+	d := newDecoder(data)
+	p := position{index: d.uint(), term: d.uint(), epoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint()}
+	d.flags(&p.incomplete, &p.partial, &p.diverged)
+	index := d.uint()
+	p.members = d.membership()
+	p.members.index = index
+	return p, d.finish()
+}

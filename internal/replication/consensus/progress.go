@@ -1,0 +1,125 @@
+package consensus
+
+import (
+	"math"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// refusalLimit is how long a member may fail to answer before its leader stops counting on it.
+const refusalLimit = 2 * time.Second
+
+// progress is what a leader knows about one follower.
+type progress struct {
+	term         uint64
+	match        uint64 // it has the log up to here
+	contact      time.Time
+	failingSince time.Time // zero if the last call was answered
+	complete     bool      // its state is whole
+	gone         bool      // its server has a replica with another incarnation
+	nudged       bool      // it should get an append even if there is no news
+}
+
+func (p *progress) current(applied uint64) bool {
+	return p.complete && p.failingSince.IsZero() && p.match > 0 && p.match+currentLag >= applied
+}
+
+// progressLocked returns the record of a member in the current term.
+func (in *instance) progressLocked(m Member) *progress {
+	term, p := in.raft().CurrentTerm(), in.followers[m]
+	if p == nil || p.term != term {
+		if in.followers == nil {
+			in.followers = make(map[Member]*progress)
+		}
+		p = &progress{term: term}
+		in.followers[m] = p
+	}
+	return p
+}
+
+func (in *instance) progressOf(m Member) progress {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return *in.progressLocked(m)
+}
+
+// record notes the answer of a follower, which is nil if there was none.
+func (in *instance) record(m Member, term, match uint64, answer *frame) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	p := in.progressLocked(m)
+	switch {
+	case p.term != term:
+	case answer != nil && answer.outcome == delivered:
+		p.contact, p.failingSince, p.complete = time.Now(), time.Time{}, answer.complete
+		if answer.success {
+			p.match = max(p.match, match)
+		}
+		if in.group.restless.Load() {
+			in.group.poke()
+		}
+	default:
+		if p.failingSince.IsZero() {
+			p.failingSince = time.Now()
+		}
+		if answer != nil && answer.outcome == otherMember && !p.gone {
+			p.gone = true
+			in.group.poke()
+		}
+	}
+}
+
+// responsive reports whether a leader can count on a member.
+func (in *instance) responsive(m Member) bool {
+	if m == in.self {
+		return true
+	}
+	p := in.progressOf(m)
+	return in.group.node.Up(m.Server) && !p.gone && (p.failingSince.IsZero() || time.Since(p.failingSince) < refusalLimit)
+}
+
+// nudge makes a leader contact the followers on a server, or all of them, at once.
+func (in *instance) nudge(server string) {
+	in.mu.Lock()
+	for m, p := range in.followers {
+		if server == "" || m.Server == server {
+			if p.nudged = true; !p.failingSince.IsZero() && server == "" {
+				p.failingSince = time.Now()
+			}
+		}
+	}
+	in.mu.Unlock()
+	in.group.news.notify()
+	in.group.reachable.notify()
+}
+
+func (in *instance) takeNudge(m Member) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	p := in.progressLocked(m)
+	nudged := p.nudged
+	p.nudged = false
+	return nudged
+}
+
+// retained returns up to where the log is held by all members that answer, and by all members. A follower sends no
+// entries, but keeps those that it would need as leader.
+func (in *instance) retained() (needed, replicated uint64) {
+	needed, replicated = math.MaxUint64, math.MaxUint64
+	leading, members := in.raft().State() == raft.Leader, in.disk.log.latest()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !leading {
+		return needed, in.replicated
+	}
+	for _, m := range members.list {
+		if m.Member != in.self {
+			p := in.progressLocked(m.Member)
+			if replicated = min(replicated, p.match); p.failingSince.IsZero() {
+				needed = min(needed, p.match)
+			}
+		}
+	}
+	return needed, replicated
+}

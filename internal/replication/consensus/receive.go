@@ -1,0 +1,237 @@
+package consensus
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// request is a frame that waits for the library's response.
+type request struct {
+	server string
+	call   uint64
+	end    uint64 // of an append
+}
+
+// receive handles a request of another replica. It does not block.
+func (g *Group) receive(server string, f *frame) {
+	in, r := g.instance.Load(), request{server: server, call: f.call}
+	switch {
+	case in == nil || f.lineage != g.options.Lineage || in.disk.writer.failure() != nil:
+		g.node.refuse(g.id, r)
+	case f.generation != in.generation:
+		g.noteGeneration(server, f.generation)
+		in.answer(r, &frame{outcome: otherGeneration})
+	case f.to != 0 && f.to != in.self.Incarnation:
+		in.answer(r, &frame{outcome: otherMember})
+	default:
+		in.handle(Member{server, f.from}, r, f)
+	}
+}
+
+func (n *Node) refuse(group GroupID, r request) {
+	if r.call != 0 {
+		n.send(r.server, &frame{kind: kindAnswer, outcome: unavailable, group: group, call: r.call})
+	}
+}
+
+// answer completes and sends an answer.
+func (in *instance) answer(r request, f *frame) {
+	g := in.group
+	if r.call == 0 || !g.stamp(in.disk, f) {
+		g.node.refuse(g.id, r)
+		return
+	}
+	g.mu.Lock()
+	f.complete, f.applied = g.position.whole(), max(f.applied, g.position.index)
+	g.mu.Unlock()
+	f.kind, f.call, f.from, f.generation = kindAnswer, r.call, in.self.Incarnation, in.generation
+	g.node.send(r.server, f)
+}
+
+func (in *instance) handle(from Member, r request, f *frame) {
+	g := in.group
+	id := []byte(from.id())
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id}
+	switch f.kind {
+	case kindAppend:
+		in.hearLeader(from, f)
+		r.end = f.end()
+		in.pass(r, in.appendRequest(header, f))
+	case kindVote:
+		in.noteElection()
+		header.ID = nil // see handlePreVote
+		in.pass(r, &raft.RequestVoteRequest{
+			RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm, LeadershipTransfer: f.transfer,
+		})
+	case kindPreVote:
+		in.handlePreVote(from, r, header, f)
+	case kindTransfer:
+		if f.term != in.raft().CurrentTerm() || in.leader() != from || g.currentPosition().incomplete {
+			g.node.refuse(g.id, r)
+			return
+		}
+		in.noteElection()
+		in.pass(r, &raft.TimeoutNowRequest{RPCHeader: header})
+	case kindSnapshot:
+		in.handleSnapshot(from, r, f)
+	case kindProbe:
+		in.answer(r, in.describe())
+	case kindFetch, kindCut:
+		if !g.spawn(func() { in.answer(r, g.serve(f)) }) {
+			g.node.refuse(g.id, r)
+		}
+	case kindNotice:
+		in.forgetLeader(from.Server)
+		in.nudge(from.Server)
+		in.dismiss(from)
+		g.poke()
+	case kindRemoved:
+		if f.index > in.disk.log.latest().index {
+			g.setRemoved(true)
+		}
+	}
+}
+
+// hearLeader notes what a leader says. It runs in the order of arrival, unlike the library, so a leader's later notice
+// or failure always overrides it.
+func (in *instance) hearLeader(from Member, f *frame) {
+	if f.term < in.raft().CurrentTerm() {
+		return
+	}
+	in.mu.Lock()
+	changed := in.claimant != from.Server
+	if changed {
+		in.claimant, in.target = from.Server, f.applied
+	}
+	if in.heard, in.leaderApplied = time.Now(), f.applied; f.kind == kindAppend {
+		in.replicated = f.replicated
+	}
+	in.mu.Unlock()
+	if changed {
+		in.group.setRemoved(false)
+	}
+}
+
+func (g *Group) setRemoved(removed bool) {
+	g.mu.Lock()
+	g.removed = removed
+	g.mu.Unlock()
+	g.poke()
+}
+
+// dismiss makes a leader tell a replica that it is no member, if that is committed.
+func (in *instance) dismiss(m Member) {
+	g := in.group
+	g.mu.Lock()
+	members, leading := g.position.members, g.proposer != nil
+	g.mu.Unlock()
+	f := &frame{kind: kindRemoved, to: m.Incarnation, index: members.index}
+	if leading && !members.has(m) && !in.disk.log.latest().has(m) && g.stamp(in.disk, f) {
+		g.node.send(m.Server, f)
+	}
+}
+
+// appendRequest converts an append. The library rejects one that starts before the log, and the leader would then back
+// up for ever. Those entries are committed and so equal the leader's: they are dropped, and with them the check.
+func (in *instance) appendRequest(header raft.RPCHeader, f *frame) *raft.AppendEntriesRequest {
+	req := &raft.AppendEntriesRequest{
+		RPCHeader: header, Term: f.term, PrevLogEntry: f.index, PrevLogTerm: f.logTerm, Entries: f.entries,
+		LeaderCommitIndex: f.commit,
+	}
+	if first, _, _ := in.disk.log.extent(); f.index < first {
+		req.PrevLogEntry, req.PrevLogTerm = 0, 0
+		req.Entries = f.entries[min(first-1-f.index, uint64(len(f.entries))):]
+	}
+	return req
+}
+
+// handlePreVote passes a pre-vote on. The library votes only for voters of its own membership, which may be out of
+// date, so that a majority could be unable to elect anybody. Raft needs no such check; the header's ID evades it.
+func (in *instance) handlePreVote(from Member, r request, header raft.RPCHeader, f *frame) {
+	for _, m := range in.disk.log.latest().list {
+		if m.voter {
+			header.ID = []byte(m.id())
+			break
+		}
+	}
+	if in.raft().State() == raft.Leader {
+		in.nudge(from.Server)
+		in.dismiss(from)
+	}
+	at := in.group.currentPosition()
+	if index, term := in.disk.log.lastEntry(&at); term > f.logTerm || term == f.logTerm && index > f.index {
+		in.mu.Lock()
+		in.urged = true
+		in.mu.Unlock()
+		in.group.poke()
+	}
+	in.pass(r, &raft.RequestPreVoteRequest{RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm})
+}
+
+// pass queues a request for the library, or refuses it.
+func (in *instance) pass(r request, command any) {
+	in.mu.Lock()
+	if in.ctx.Err() == nil {
+		select {
+		case in.requests <- raft.RPC{Command: command, RespChan: in.responses}:
+			in.unread = append(in.unread, r)
+			in.mu.Unlock()
+			return
+		default:
+		}
+	}
+	in.mu.Unlock()
+	in.group.node.refuse(in.group.id, r)
+}
+
+// respond sends the library's responses, which come in the order of the requests, and reports changes of leadership.
+func (in *instance) respond() {
+	defer close(in.ended)
+	g, r := in.group, in.raft()
+	var leader raft.ServerAddress
+	for {
+		select {
+		case response := <-in.responses:
+			in.mu.Lock()
+			oldest := in.unread[0]
+			in.unread = in.unread[1:]
+			in.mu.Unlock()
+			in.sendResponse(oldest, response)
+			if now, _ := r.LeaderWithID(); now != leader {
+				leader = now
+				g.poke()
+			}
+		case <-r.LeaderCh():
+			g.news.notify()
+			g.reachable.notify()
+			g.poke()
+		case <-in.shutDown:
+			for _, r := range in.unread { // pass adds nothing any more
+				g.node.refuse(g.id, r)
+			}
+			return
+		}
+	}
+}
+
+func (in *instance) sendResponse(r request, response raft.RPCResponse) {
+	f := &frame{}
+	switch resp := response.Response.(type) {
+	case *raft.AppendEntriesResponse:
+		f.term, f.index, f.success = resp.Term, resp.LastLog, resp.Success
+	case *raft.RequestVoteResponse:
+		f.term, f.success = resp.Term, resp.Granted
+		in.noteElection()
+	case *raft.RequestPreVoteResponse:
+		f.term, f.success = resp.Term, resp.Granted
+	}
+	switch {
+	case response.Error != nil:
+		in.group.node.refuse(in.group.id, r)
+	case r.end > 0 && f.success && !in.group.node.mistakes.answerEarly:
+		in.disk.log.whenDurable(r.end, func() { in.answer(r, f) })
+	default:
+		in.answer(r, f)
+	}
+}

@@ -1,0 +1,105 @@
+package consensus
+
+import (
+	"slices"
+	"time"
+)
+
+// Status describes a group as one replica sees it.
+type Status struct {
+	Self        Member
+	Leader      string    // the leader's server; empty if none is known
+	LeaderSince time.Time // when this replica learned of that leader
+	Leading     bool      // this replica leads, and accepts steps
+	State       string    // LEADER, CANDIDATE, FOLLOWER or CLOSED
+	Current     bool      // see Group.Current
+	CatchingUp  bool      // the replica needs a copy from another one, or is fetching it
+	// Removed is set when a leader has reported that this replica is no member, and SetMembers does not want it.
+	Removed bool
+	// Settled is set when the applied membership consists of exactly the servers of SetMembers, all of them voters.
+	Settled bool
+	Err     error // why the replica has stopped; it keeps trying to resume
+
+	Term       uint64
+	Vote       string // the server that got this replica's vote in Term
+	Epoch      uint64 // the index of the entry with which the latest applied leader began
+	Generation uint64 // rises when the group is restarted from a single replica
+	Commit     uint64
+	Applied    uint64
+	FirstIndex uint64 // of the Raft log
+	LastIndex  uint64
+	LogBytes   int64
+	Pending    int // steps that were submitted and are not committed
+
+	Members []MemberStatus // the applied membership, this replica included, ordered by server
+}
+
+// MemberStatus describes one member. Only the leader knows Current, Lag and LastContact of all others.
+type MemberStatus struct {
+	Member
+	Voter       bool
+	Online      bool // its server is up
+	Current     bool
+	Lag         uint64    // committed entries that it lacks
+	LastContact time.Time // zero if there was none, and for this replica
+}
+
+// Status returns the state of the group. It does not block.
+func (g *Group) Status() Status {
+	d, in := g.disk.Load(), g.instance.Load()
+	g.mu.Lock()
+	at, removed, wanted := g.position, g.removed, g.wanted
+	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
+	if g.proposer != nil {
+		s.Pending = g.proposer.pending
+	}
+	g.mu.Unlock()
+
+	vote := d.vote.get()
+	s.Self, s.Term, s.Generation = Member{g.node.server, vote.incarnation}, vote.term, vote.generation
+	if vote.votedTerm == vote.term {
+		s.Vote = parseMember(vote.votedFor).Server
+	}
+	s.Current, s.CatchingUp = g.Current(), at.incomplete
+	s.Removed = removed && !slices.Contains(wanted, g.node.server)
+	s.Settled = at.members.consistsOf(wanted)
+	s.Epoch, s.Applied, s.Commit = at.epoch, at.index, at.index
+	s.FirstIndex, s.LastIndex, s.LogBytes = d.log.extent()
+	if in != nil {
+		s.State, s.Leader, s.Commit = in.stateName(), in.leader().Server, max(in.raft().CommitIndex(), at.index)
+	}
+	if s.Leading {
+		s.Leader = g.node.server
+	} else if s.Leader == g.node.server { // elected, but not serving yet
+		s.Leader = ""
+	}
+	if s.Leader == "" {
+		s.LeaderSince = time.Time{}
+	}
+	for _, m := range at.members.list {
+		ms := MemberStatus{Member: m.Member, Voter: m.voter, Online: g.node.Up(m.Server)}
+		switch {
+		case m.Member == s.Self:
+			ms.Current = s.Current
+		case in == nil:
+		case s.Leading:
+			p := in.progressOf(m.Member)
+			ms.Current, ms.LastContact = ms.Online && p.current(at.index), p.contact
+			ms.Lag = at.index - min(at.index, p.match)
+		case m.Server == s.Leader:
+			ms.Current, ms.LastContact = true, in.raft().LastContact()
+		}
+		s.Members = append(s.Members, ms)
+	}
+	slices.SortStableFunc(s.Members, func(a, b MemberStatus) int { return compareServers(a.Member, b.Member) })
+	return s
+}
+
+// differs reports whether a change from s to other is worth a call of OnChange.
+func (s *Status) differs(other *Status) bool {
+	sameMember := func(a, b MemberStatus) bool { return a.Member == b.Member && a.Voter == b.Voter }
+	return s.Self != other.Self || s.Leader != other.Leader || s.Leading != other.Leading || s.Epoch != other.Epoch ||
+		s.Current != other.Current || s.CatchingUp != other.CatchingUp || s.Removed != other.Removed ||
+		s.Settled != other.Settled || (s.Err == nil) != (other.Err == nil) ||
+		!slices.EqualFunc(s.Members, other.Members, sameMember)
+}

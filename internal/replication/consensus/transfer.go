@@ -1,0 +1,133 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// transferTimeout limits each phase of a leadership transfer.
+	transferTimeout = 3 * time.Second
+	transferPoll    = time.Millisecond
+)
+
+// Transfer hands leadership to the voter on a server, or to the best one if server is "". It returns when another
+// replica leads. Steps that were submitted before are committed first; later ones fail with ErrNotLeader, unless the
+// transfer fails.
+//
+// It does not use the library's transfer, which can stay in progress for ever.
+func (g *Group) Transfer(ctx context.Context, server string) error {
+	p := g.leaderEpoch()
+	if p == nil {
+		return ErrNotLeader
+	}
+	if server == g.node.server {
+		return nil
+	}
+	in := p.instance
+	to, err := g.successor(in, server)
+	if err != nil {
+		return err
+	}
+	if err := g.pause(p); err != nil {
+		return err
+	}
+	defer g.resume(p)
+
+	err = g.await(ctx, func() bool {
+		g.mu.Lock()
+		drained := len(p.proposed) == 0
+		g.mu.Unlock()
+		_, last, _ := in.disk.log.extent()
+		return !in.leads(p.term) || drained && in.progressOf(to).match >= last
+	})
+	if err != nil {
+		return fmt.Errorf("waiting for %s to have the whole log: %w", to.Server, err)
+	}
+	if in.leads(p.term) {
+		answer := g.ask(ctx, in.disk, to, &frame{kind: kindTransfer, term: p.term}, callTicks)
+		if answer == nil || answer.outcome != delivered {
+			return fmt.Errorf("%s did not accept leadership: %w", to.Server, errors.Join(ErrNoPeer, ctx.Err()))
+		}
+	}
+	err = g.await(ctx, func() bool {
+		now := g.instance.Load()
+		if now == nil || g.leaderEpoch() != nil {
+			return false
+		}
+		leader := now.leader()
+		return leader.Server != "" && leader != now.self && g.currentPosition().epoch != p.epoch
+	})
+	if err != nil {
+		return fmt.Errorf("waiting for %s to lead: %w", to.Server, err)
+	}
+	return nil
+}
+
+// successor chooses the current voter on a server. For "" it prefers wanted servers, and spreads groups over them.
+func (g *Group) successor(in *instance, server string) (Member, error) {
+	g.mu.Lock()
+	at, wanted := g.position, g.wanted
+	g.mu.Unlock()
+	var best Member
+	for i := range at.members.list {
+		m := at.members.list[(uint64(i)+g.hash+at.term)%uint64(len(at.members.list))]
+		if !m.voter || m.Member == in.self || server != "" && m.Server != server || !in.responsive(m.Member) {
+			continue
+		}
+		if p := in.progressOf(m.Member); !p.current(at.index) {
+			continue
+		}
+		if best.Server == "" || slices.Contains(wanted, m.Server) && !slices.Contains(wanted, best.Server) {
+			best = m.Member
+		}
+	}
+	switch {
+	case best.Server != "":
+		return best, nil
+	case server != "":
+		return best, fmt.Errorf("%s is not a current voter: %w", server, ErrNoPeer)
+	}
+	return best, ErrNoPeer
+}
+
+// pause proposes the waiting steps, and holds back later ones.
+func (g *Group) pause(p *proposer) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.proposer != p {
+		return ErrNotLeader
+	}
+	if p.paused {
+		return errors.New("a leadership transfer is in progress")
+	}
+	g.proposeLocked(p, entryWindow)
+	p.paused = true
+	return nil
+}
+
+func (g *Group) resume(p *proposer) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p.paused = false; g.proposer == p {
+		g.proposeLocked(p, smallEntryWindow)
+	}
+}
+
+// await polls a condition for at most transferTimeout.
+func (g *Group) await(ctx context.Context, condition func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	for attempt := 0; !condition(); attempt++ {
+		if g.ctx.Err() != nil {
+			return ErrClosed
+		}
+		if !sleep(ctx, backoff(transferPoll, 16*transferPoll, attempt/4)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package consensus
+
+import (
+	"math/rand/v2"
+	"sync"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// vote is a replica's identity, and what it has promised under that identity. It is one document.
+type vote struct {
+	lineage, generation uint64
+	storeIncarnation    uint64
+	incarnation         uint64 // the member's
+
+	term, votedTerm uint64
+	votedFor        string
+
+	left bool // the replica was deleted by Leave
+}
+
+// renewed returns the vote of a new member, which has promised nothing.
+func (v vote) renewed() vote {
+	v.incarnation, v.votedTerm, v.votedFor, v.left = rand.Uint64()|1, 0, "", false
+	return v
+}
+
+func (v *vote) encode() []byte {
+	e := encoder(nil).byte(format).uint(v.lineage).uint(v.generation).fixed(v.storeIncarnation).fixed(v.incarnation)
+	return e.uint(v.term).uint(v.votedTerm).string(v.votedFor).flags(v.left)
+}
+
+func decodeVote(data []byte) (vote, error) {
+	d := newDecoder(data)
+	v := vote{
+		lineage: d.uint(), generation: d.uint(), storeIncarnation: d.fixed(), incarnation: d.fixed(),
+		term: d.uint(), votedTerm: d.uint(), votedFor: d.string(),
+	}
+	d.flags(&v.left)
+	return v, d.finish()
+}
+
+// The keys that the library uses in its stable store.
+const (
+	keyCurrentTerm  = "CurrentTerm"
+	keyLastVoteTerm = "LastVoteTerm"
+)
+
+// voteStore is the library's StableStore. It reports no write error, because the library would panic: a failed writer
+// cuts the replica off from the network instead.
+type voteStore struct {
+	writer *writer
+	key    []byte
+	split  bool // see mistakes
+
+	mu         sync.Mutex
+	vote       vote
+	stagedTerm uint64 // the first half of a vote
+}
+
+func (s *voteStore) get() vote {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.vote
+}
+
+// set changes the vote in memory, and returns the operation that stores it.
+func (s *voteStore) set(v vote) storage.Op {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.vote = v
+	return putDocument(s.key, v.encode())
+}
+
+// SetUint64 stores a new term. It only stages the term of a vote, which the library writes before the candidate.
+func (s *voteStore) SetUint64(key []byte, value uint64) error {
+	v := s.get()
+	switch {
+	case string(key) == keyLastVoteTerm:
+		if s.stagedTerm = value; s.split {
+			v.votedTerm = value
+			_ = s.writer.writeAndWait(s.set(v))
+		}
+	case value != v.term:
+		v.term = value
+		_ = s.writer.writeAndWait(s.set(v))
+	}
+	return nil
+}
+
+// Set stores both halves of a vote.
+func (s *voteStore) Set(_, candidate []byte) error {
+	v := s.get()
+	v.votedTerm, v.votedFor = s.stagedTerm, string(candidate)
+	_ = s.writer.writeAndWait(s.set(v))
+	return nil
+}
+
+// Get returns the candidate of the last vote.
+func (s *voteStore) Get([]byte) ([]byte, error) {
+	if v := s.get(); v.votedFor != "" {
+		return []byte(v.votedFor), nil
+	}
+	return nil, nil
+}
+
+// GetUint64 returns the current term, or that of the last vote.
+func (s *voteStore) GetUint64(key []byte) (uint64, error) {
+	if string(key) == keyCurrentTerm {
+		return s.get().term, nil
+	}
+	return s.get().votedTerm, nil
+}
