@@ -1,0 +1,24 @@
+// Package replica joins a stream of the engine and a consensus group into one server's replica of a replicated stream.
+//
+// The leader's engine works as on a single server, but its write batches become steps of the group. Followers apply
+// each committed step to memory, and the group writes it to their stores. Entries are taken above the store layer, so
+// the servers may use different drivers and encryption keys.
+//
+// # Guarantees
+//
+//   - A publish, a confirmed acknowledgement or an API request succeeds only once it is durable on a majority.
+//   - A rejection goes through the log too, so conditional publishes are linearizable.
+//   - A request whose outcome is open when leadership ends fails with engine.ErrUnknown, and must not be answered.
+//   - A consumer that expects acknowledgements delivers a message only after that delivery is committed.
+//   - Followers decide nothing. One whose state does not fit a step, or differs from the leader's at a periodic check,
+//     copies the stream anew.
+//   - A damaged message is fetched from another replica when it is read, or found by the store.
+//
+// Lookups are not linearizable: a follower, or a leader that is cut off, may return older data, but never data that is
+// not committed. Volatile consumers exist only on the leader, and end with its leadership.
+//
+// # Goroutines
+//
+// The group calls the engine directly. The owner's callbacks run on a separate goroutine, which exists only while there
+// is something to report, so they may wait for the stream.
+package replica

@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// machine is the stream as its group sees it, and the group as the stream sees it.
+type machine struct {
+	*Replica
+	// refusing is set when the group has refused a step. The engine decided the later ones on top of it, so they must
+	// be refused too until it has resigned.
+	refusing atomic.Bool
+	// damaged is set while the replica catches up only because it could not be loaded. Its readable messages are good.
+	damaged atomic.Bool
+}
+
+var (
+	_ consensus.Machine = (*machine)(nil)
+	_ engine.Replicator = (*machine)(nil)
+)
+
+// Propose implements engine.Replicator.
+func (m *machine) Propose(ops, private []storage.Op, done func(error)) {
+	if m.refusing.Load() {
+		done(engine.ErrFollowing)
+		return
+	}
+	err := m.group.SubmitStep(ops, private, func(err error) {
+		if errors.Is(err, consensus.ErrNotLeader) {
+			err = engine.ErrFollowing
+		}
+		done(err)
+	})
+	if err == nil {
+		return
+	}
+	m.refusing.Store(true)
+	if !errors.Is(err, consensus.ErrNotLeader) { // the group still leads, and will not ask the engine to resign
+		m.logger.Error("Write cannot be replicated; reloading the stream", "error", err)
+		m.role.restart()
+	}
+	done(fmt.Errorf("%w: %w", engine.ErrFollowing, err))
+}
+
+// Ask implements engine.Replicator.
+func (m *machine) Ask(ctx context.Context, request []byte) ([]byte, error) {
+	peer, err := m.group.Peer()
+	if err != nil {
+		return nil, err
+	}
+	return peer.Fetch(ctx, request)
+}
+
+// Follow implements consensus.Machine.
+func (m *machine) Follow(ops []storage.Op) error {
+	private, written, err := m.engine.Follow(ops)
+	if err != nil {
+		return err
+	}
+	if err := m.group.SubmitLocal(&storage.Batch{Durability: storage.Deferred, Ops: private}, written); err != nil {
+		written(err)
+		return err
+	}
+	if slices.ContainsFunc(ops, isDocumentOp) {
+		m.role.noteChange()
+	}
+	return nil
+}
+
+func isDocumentOp(op storage.Op) bool { return op.Kind == storage.Put || op.Kind == storage.Delete }
+
+// Lead implements consensus.Machine.
+func (m *machine) Lead() { m.role.lead() }
+
+// Resign implements consensus.Machine.
+func (m *machine) Resign(ctx context.Context) error { return m.role.resign(ctx) }
+
+// Reload implements consensus.Machine.
+func (m *machine) Reload(ctx context.Context) error {
+	defer m.role.noteChange()
+	if m.group.Status().CatchingUp { // only a rescue loads such a replica, since there is no better one
+		return m.engine.Salvage(ctx)
+	}
+	return m.engine.Reload(ctx)
+}
+
+// resync makes a replica catch up that cannot use what it has loaded.
+func (m *machine) resync(cause error) {
+	m.logger.Error("Replica cannot be used and catches up from another server", "error", cause)
+	m.damaged.Store(true)
+	m.group.Resync()
+}
+
+// CatchUp implements consensus.Machine.
+func (m *machine) CatchUp(ctx context.Context, source consensus.Source) error {
+	defer m.role.noteChange()
+	if m.damaged.Load() {
+		source = sameHistory{source}
+	}
+	err := m.engine.CatchUp(ctx, source)
+	if err == nil {
+		m.damaged.Store(false)
+	}
+	return err
+}
+
+// sameHistory lets a copy keep the local messages. The engine still discards them if the newest one differs.
+type sameHistory struct{ consensus.Source }
+
+func (sameHistory) Diverged() bool { return false }
+
+// Serve implements consensus.Machine.
+func (m *machine) Serve(ctx context.Context, request []byte) ([]byte, error) {
+	return m.engine.Answer(ctx, request)
+}

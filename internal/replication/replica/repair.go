@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// repairInterval is the mean time between two looks at the damage that the store has found.
+const repairInterval = time.Minute
+
+// repairer repairs damaged messages that no client reads, such as those that the store's scrubbing finds.
+type repairer struct {
+	replica *Replica
+
+	mu      sync.Mutex
+	timer   *time.Timer
+	cancel  context.CancelFunc // of the repair in progress
+	stopped bool
+	running sync.WaitGroup
+}
+
+func (m *repairer) schedule() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.stopped && m.timer == nil {
+		m.timer = time.AfterFunc(repairInterval/2+rand.N(repairInterval), m.repair)
+	}
+}
+
+func (m *repairer) repair() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	m.mu.Lock()
+	if m.timer, m.cancel = nil, cancel; m.stopped {
+		m.mu.Unlock()
+		return
+	}
+	m.running.Add(1)
+	m.mu.Unlock()
+	defer m.running.Done()
+	if r := m.replica; r.group.Current() {
+		if err := r.engine.Repair(ctx); err != nil && ctx.Err() == nil {
+			r.logger.Warn("Failed to replace damaged messages, will retry", "error", err)
+		}
+	}
+	m.schedule()
+}
+
+// stop ends the repairs, and waits for one in progress.
+func (m *repairer) stop() {
+	m.mu.Lock()
+	if m.stopped = true; m.timer != nil {
+		m.timer.Stop()
+	}
+	if m.cancel != nil {
+		m.cancel()
+	}
+	m.mu.Unlock()
+	m.running.Wait()
+}

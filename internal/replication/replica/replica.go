@@ -1,0 +1,204 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// Options describes one server's replica of a stream.
+type Options struct {
+	Engine *engine.Engine
+	Node   *consensus.Node
+	Logger *slog.Logger // nil discards
+
+	ID      consensus.GroupID // also the stream's identity
+	Name    engine.Name
+	Created time.Time
+	// Settings.Store names the local store. The other settings and Config only initialize a new stream; afterwards the
+	// leader changes them with Stream.Update.
+	Settings engine.Settings
+	Config   []byte
+
+	// These are passed to the group; see consensus.GroupOptions.
+	Incarnation uint64
+	Bootstrap   []consensus.Member
+	Lineage     uint64
+	LogBytes    int64
+
+	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
+	CheckInterval time.Duration
+
+	// Frontend serves for the life of the replica. It is not called before Start.
+	Frontend engine.Frontend
+
+	// The callbacks are optional. They run one at a time, and may block and use the stream, but must not call Close,
+	// Leave, Delete or Localize. OnLead and OnResign alternate.
+
+	// OnLead is called when the stream accepts changes. Redelivery, dead-letter events and expiry begin when it returns.
+	OnLead func(*Replica)
+	// OnResign is called when leadership has ended. The replica does not lead again before it returns.
+	OnResign func(*Replica)
+	// OnChange is called after the group's status has changed, or a follower's settings or consumers may have.
+	OnChange func(*Replica)
+}
+
+// Replica is one server's copy of a replicated stream. It is safe for concurrent use.
+type Replica struct {
+	options Options
+	logger  *slog.Logger
+	session engine.Session // the group's
+	group   *consensus.Group
+	engine  *engine.Replica
+
+	role     role
+	machine  machine
+	repairer repairer
+}
+
+// Open loads or creates a replica, which stays passive until Start. If the engine has a stream with the same ID that is
+// not replicated, that stream is closed and becomes the replica; Bootstrap must then list only this server.
+func Open(ctx context.Context, o Options) (*Replica, error) {
+	r := &Replica{options: o, logger: o.Logger}
+	if r.logger == nil {
+		r.logger = slog.New(slog.DiscardHandler)
+	}
+	r.logger = r.logger.With("account", o.Name.Account, "stream", o.Name.Stream)
+	r.role.init(r)
+	r.machine.Replica, r.repairer.replica = r, r
+	var err error
+	if r.session, err = o.Engine.OpenSession(ctx, o.Settings.Store); err != nil {
+		return nil, fmt.Errorf("stream %q: %w", o.Name.Stream, err)
+	}
+	r.group, err = o.Node.OpenGroup(ctx, consensus.GroupOptions{
+		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
+		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
+		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, Lineage: o.Lineage, LogBytes: o.LogBytes,
+		Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
+	})
+	if err != nil {
+		return nil, errors.Join(err, r.closeSession(ctx))
+	}
+	status := r.group.Status()
+	r.engine, err = o.Engine.Attach(ctx, engine.ReplicaOptions{
+		ID: o.ID, Name: o.Name, Created: o.Created, Settings: o.Settings, Config: o.Config,
+		Founder:  !status.CatchingUp && status.Epoch == 0, // once a leader has begun, an empty stream would be a loss
+		Frontend: o.Frontend, Replicator: &r.machine, CheckInterval: o.CheckInterval,
+	})
+	if err != nil {
+		return nil, errors.Join(err, r.group.Close(ctx), r.closeSession(ctx))
+	}
+	if err := r.engine.Incomplete(); err != nil && !status.CatchingUp {
+		r.machine.resync(err)
+	}
+	return r, nil
+}
+
+// Start makes the replica take part in its group. Call the group's SetMembers and SetHolders before or after.
+func (r *Replica) Start() {
+	r.repairer.schedule()
+	r.group.Start()
+}
+
+// Stream returns the stream, which is the same for the life of the replica. Changes fail with engine.ErrFollowing
+// unless the replica leads.
+func (r *Replica) Stream() *engine.Stream { return r.engine.Stream() }
+
+// Group returns the consensus group, for its status, membership and rescue. Use the replica to close it.
+func (r *Replica) Group() *consensus.Group { return r.group }
+
+// Leading reports whether the stream accepts changes here.
+func (r *Replica) Leading() bool { return r.role.leading() }
+
+const (
+	// readWait is how long a follower's read waits for the entries that it has received.
+	readWait = 50 * time.Millisecond
+	// flushWait is how long a leader that steps down waits for its unconfirmed acknowledgements to be committed.
+	flushWait = time.Second
+)
+
+// ErrNotCurrent reports a replica that is too far behind to answer reads.
+var ErrNotCurrent = errors.New("replica is not current")
+
+// WaitReadable prepares a lookup on any replica. On a follower it briefly waits for the entries that have arrived, so
+// that a client usually reads its own writes. It fails with ErrNotCurrent if the replica should not answer.
+func (r *Replica) WaitReadable(ctx context.Context) error {
+	if r.Leading() {
+		return nil
+	}
+	if !r.group.Current() {
+		return ErrNotCurrent
+	}
+	brief, cancel := context.WithTimeout(ctx, readWait)
+	defer cancel()
+	_ = r.group.WaitApplied(brief) // the last entry may never be committed
+	return ctx.Err()
+}
+
+// Transfer hands leadership to the replica on a server, or to the best one if server is "". Unlike the group's method,
+// it first commits the acknowledgements that no client waits for.
+func (r *Replica) Transfer(ctx context.Context, server string) error {
+	r.flush(ctx)
+	return r.group.Transfer(ctx, server)
+}
+
+func (r *Replica) flush(ctx context.Context) {
+	if r.Leading() {
+		ctx, cancel := context.WithTimeout(ctx, flushWait)
+		defer cancel()
+		_ = r.Stream().Barrier(ctx) // lost acknowledgements only cause redeliveries
+	}
+}
+
+// Close stops the replica and leaves it in its store. If it leads, OnResign has returned by the time Close does.
+func (r *Replica) Close(ctx context.Context) error {
+	r.flush(ctx)
+	return r.end(ctx, r.group.Close, r.engine.Detach)
+}
+
+// Delete closes the replica and removes it from its store, after the stream was deleted. It need not have been started.
+func (r *Replica) Delete(ctx context.Context) error {
+	return r.end(ctx, r.group.Delete, r.engine.Delete)
+}
+
+// Leave is Delete for a stream that lives on elsewhere.
+func (r *Replica) Leave(ctx context.Context) error {
+	return r.end(ctx, r.group.Leave, r.engine.Delete)
+}
+
+// ErrNotAlone reports that Localize was called on a replica that is not the leader and only member of its group.
+var ErrNotAlone = errors.New("replica is not the only member of its group")
+
+// Localize closes the replica, deletes its group, and returns the stream as one that is not replicated. The caller must
+// adopt it. With ErrNotAlone the replica keeps running.
+func (r *Replica) Localize(ctx context.Context) (local *engine.Stream, err error) {
+	if status := r.group.Status(); !status.Leading || len(status.Members) != 1 {
+		return nil, ErrNotAlone
+	}
+	r.flush(ctx)
+	err = r.end(ctx, r.group.Delete, func(ctx context.Context) (err error) {
+		local, err = r.engine.Localize(ctx)
+		return err
+	})
+	return local, err
+}
+
+// end stops the group and then the stream. If the group's state could not be removed, the stream's stays too.
+func (r *Replica) end(ctx context.Context, endGroup, endStream func(context.Context) error) error {
+	r.repairer.stop()
+	err := errors.Join(endGroup(ctx), r.role.stop(ctx))
+	if err != nil {
+		endStream = r.engine.Detach
+	}
+	return errors.Join(err, endStream(ctx), r.closeSession(ctx))
+}
+
+func (r *Replica) closeSession(ctx context.Context) error {
+	_, err := r.session.Close(ctx)
+	return err
+}
