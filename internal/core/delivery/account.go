@@ -16,6 +16,7 @@ type Account struct {
 	name       string
 	interest   *sublist.List[*Subscription]
 	local      LocalInterest
+	leafs      leafInterest
 	mappings   *mapping.Rules // those that cached matches were built from; guarded by Dispatcher.mu
 	imports    atomic.Pointer[imports]
 	responses  responseTable    // owed by the account's services

@@ -38,7 +38,7 @@ func (s *Source) deliverStored(e *matchEntry, m *Message) bool {
 // deliverTraceable is deliver for a message that may be traced.
 func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	if s.trace == nil {
-		return s.deliver(e, m)
+		return s.deliverStored(e, m)
 	}
 	s.output.endRun()
 	if e.hooked {
@@ -93,13 +93,15 @@ func (s *Source) offer(d *destination, m *Message) bool {
 func (s *Source) check(d *destination, m *Message) skipReason {
 	t := d.sub.target
 	switch {
-	case t == s.own && !s.echo:
+	case t == s.own && !s.echo, len(s.cluster) > 0 && s.fromCluster(d.sub) && d.shadow == nil:
 		return skipNoEcho
 	case d.sub.closed.Load():
 		return skipUnsubscribed
 	case s.output.canStall() && t.out.Congested() && s.dispatcher.limits.Load().NoStall:
 		return skipCongested
 	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
+		return skipDenied
+	case m.StoredSubject != nil && s.leaf != nil && s.spoofsService(d.sub, m):
 		return skipDenied
 	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
 		s.storedDenied = true
@@ -110,13 +112,13 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 
 // send stages m for d, and reports false if the subscription has reached its limit.
 func (s *Source) send(d *destination, m *Message) bool {
-	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
-		return s.egress.sendOutputs(d, m, outputs)
-	}
 	sub, last := d.sub, false
 	if sub.target.peer != nil {
 		s.offerPeer(d, m)
 		return true
+	}
+	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
+		return s.egress.sendOutputs(d, m, outputs)
 	}
 	if limit := sub.limit.Load(); limit > 0 {
 		n := sub.delivered.Add(1)

@@ -44,6 +44,7 @@ type matchEntry struct {
 	shape    shape
 	denied   bool // the source may publish here only as a response
 	reserved bool // the source may never publish here
+	gated    bool // the source is a leaf node that may not send this subject
 	checked  bool // a destination needs a check per message
 	response bool // the subject is the reply subject of an imported service
 	hooked   bool // an egress hook must run per message
@@ -98,6 +99,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
 	e.reserved = !s.role().MayPublish(name)
 	e.denied = e.reserved || s.permissions != nil && !s.permissions.CanPublish(name)
+	e.gated = s.leaf != nil && !s.leaf.Gate.MayReceive(name)
 	e.findDestinations(s, s.account)
 	e.findStage(s)
 }
@@ -188,6 +190,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	}
 	e.findServices(s, a)
 	e.hookIDs = nil
+	e.checked = e.checked || s.leaf != nil && len(e.queues) > 0 // only the named groups get a message
 	e.shape = e.chooseShape()
 }
 
@@ -216,7 +219,7 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 		}
 	}
 	if sub.target.peer != nil {
-		d.prefix, e.hasPeers = e.keepName(peerPrefix(e.names, sub, name)), true
+		d.prefix, e.hasPeers = e.keepName(e.appendPeerPrefix(e.names, s, sub, name)), true
 	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}

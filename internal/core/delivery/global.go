@@ -54,7 +54,7 @@ func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
 // subscribeLocked subscribes in one account. It adds no shadows, as the exporters have their own subscriptions.
 func (g *globalSubscription) subscribeLocked(a *Account) error {
 	sub := NewSubscription(g.target, a, g.config)
-	sub.except, sub.localOnly, sub.localFirst = g.except, sub.queue == "", sub.queue != ""
+	sub.except, sub.localOnly, sub.localFirst = &g.except, sub.queue == "", sub.queue != ""
 	if err := a.interest.Insert(sub); err != nil {
 		return err
 	}

@@ -65,6 +65,7 @@ func (d *Dispatcher) RefreshAccounts() map[*Account]bool {
 		if mappings := a.Mappings(); changed || mappings != a.mappings {
 			a.mappings = mappings
 			a.interest.Invalidate()
+			a.refreshImplied()
 		}
 	}
 	return relinked

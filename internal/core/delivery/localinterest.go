@@ -3,6 +3,7 @@ package delivery
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/sublist"
 )
@@ -12,6 +13,8 @@ import (
 type Interest struct {
 	Subject, Queue string
 	Count          int
+	// Origin is the cluster of the leaf nodes that have the interest, peerproto.NoOrigin, or "" for this server.
+	Origin string
 }
 
 // InterestWatcher follows the local interest of an account.
@@ -21,17 +24,25 @@ type InterestWatcher interface {
 	InterestChanged(changes []Interest)
 }
 
-// LocalInterest counts what the clients and services of this server subscribe to in one account, including the shadows
-// of other accounts' subscriptions. It costs nothing until it is first watched.
+// LocalInterest counts what the clients, services and leaf nodes of this server subscribe to in one account, including
+// the shadows of other accounts' subscriptions. It costs nothing until it is first watched.
 type LocalInterest struct {
-	list      *sublist.List[*Subscription]
-	tracking  sync.Once
-	responses sync.Once
+	list       *sublist.List[*Subscription]
+	tracking   sync.Once
+	responses  sync.Once
+	responding atomic.Bool // the account has had a response mapping
 
-	mu       sync.Mutex
-	counts   map[interestKey]int
-	watchers []InterestWatcher
-	change   [1]Interest // scratch
+	mu         sync.Mutex
+	counts     map[interestKey]int
+	leafSubs   map[*Subscription]int          // the weight that each one has in leafCounts
+	leafCounts map[interestKey]map[string]int // by origin
+	watchers   []originWatcher
+	change     [1]Interest // scratch
+}
+
+type originWatcher struct {
+	InterestWatcher
+	support OriginSupport
 }
 
 type interestKey struct{ subject, queue string }
@@ -49,11 +60,11 @@ const (
 func (a *Account) LocalInterest() *LocalInterest { return &a.local }
 
 // Watch passes the current interest to w, and then every change.
-func (l *LocalInterest) Watch(w InterestWatcher) {
+func (l *LocalInterest) Watch(w InterestWatcher, support OriginSupport) {
 	l.tracking.Do(l.track)
-	l.Snapshot(func(all []Interest) {
+	l.Snapshot(support, func(all []Interest) {
 		w.InterestChanged(all)
-		l.watchers = append(l.watchers, w)
+		l.watchers = append(l.watchers, originWatcher{w, support})
 	})
 }
 
@@ -61,62 +72,105 @@ func (l *LocalInterest) Watch(w InterestWatcher) {
 func (l *LocalInterest) Unwatch(w InterestWatcher, withdraw bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.watchers = slices.DeleteFunc(l.watchers, func(other InterestWatcher) bool { return other == w })
-	if withdraw {
-		w.InterestChanged(l.listLocked(false))
+	i := slices.IndexFunc(l.watchers, func(other originWatcher) bool { return other.InterestWatcher == w })
+	if i < 0 {
+		return
 	}
+	if withdraw {
+		all := l.listLocked(l.watchers[i].support)
+		for j := range all {
+			all[j].Count = 0
+		}
+		w.InterestChanged(all)
+	}
+	l.watchers = slices.Delete(l.watchers, i, i+1)
 }
 
 // Snapshot calls do with the current interest of a watched account. No change overlaps with the call.
-func (l *LocalInterest) Snapshot(do func(all []Interest)) {
+func (l *LocalInterest) Snapshot(support OriginSupport, do func(all []Interest)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	do(l.listLocked(true))
+	do(l.listLocked(support))
 }
 
-func (l *LocalInterest) listLocked(withCounts bool) []Interest {
+func (l *LocalInterest) listLocked(support OriginSupport) []Interest {
 	all := make([]Interest, 0, len(l.counts))
 	for key, n := range l.counts {
-		if !withCounts {
-			n = 0
+		all = append(all, key.interest(n+l.mergedLocked(key, support)))
+	}
+	for key, origins := range l.leafCounts {
+		if n := l.mergedLocked(key, support); n > 0 && l.counts[key] == 0 {
+			all = append(all, key.interest(n))
 		}
-		all = append(all, key.interest(n))
+		for origin, n := range origins {
+			if support.separates(origin) {
+				all = append(all, key.interest(n))
+				all[len(all)-1].Origin = origin
+			}
+		}
 	}
 	return all
+}
+
+// mergedLocked returns the interest of leaf nodes that is announced as local.
+func (l *LocalInterest) mergedLocked(key interestKey, support OriginSupport) (sum int) {
+	if support == AllOrigins {
+		return 0
+	}
+	for origin, n := range l.leafCounts[key] {
+		if !support.separates(origin) {
+			sum += n
+		}
+	}
+	return sum
 }
 
 func (k interestKey) interest(n int) Interest {
 	if k.queue == "" {
 		n = min(n, 1)
 	}
-	return Interest{k.subject, k.queue, n}
+	return Interest{Subject: k.subject, Queue: k.queue, Count: n}
 }
 
 // track starts counting. A subscription that changes during the scan of the existing ones is seen twice.
 func (l *LocalInterest) track() {
-	l.list.Observe(func(c sublist.Change[*Subscription]) {
-		if sub := c.Entry; sub.announced() {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.setLocked(sub, !c.Removed)
-		}
-	})
-	var existing sublist.Result[*Subscription]
-	l.list.ReverseMatch(">", &existing)
-	for _, g := range existing.Queues {
-		existing.Plain = append(existing.Plain, g.Members...)
-	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, sub := range existing.Plain {
-		if sub.announced() && sub.count == notYetCounted {
-			l.setLocked(sub, true)
+	l.leafSubs, l.leafCounts = make(map[*Subscription]int), make(map[interestKey]map[string]int)
+	l.mu.Unlock()
+	l.list.Observe(func(c sublist.Change[*Subscription]) { l.update(c.Entry, c.Removed, false) })
+	for _, sub := range allSubscriptions(l.list) {
+		l.update(sub, false, true)
+	}
+}
+
+func (l *LocalInterest) update(sub *Subscription, removed, scanned bool) {
+	switch {
+	case !sub.announced():
+	case sub.target.peer != nil:
+		l.updateLeaf(sub, removed)
+	default:
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if !scanned || sub.count == notYetCounted {
+			l.setLocked(sub, !removed)
 		}
 	}
 }
 
-// announced reports whether other servers learn of the subscription.
+func allSubscriptions(list *sublist.List[*Subscription]) []*Subscription {
+	var all sublist.Result[*Subscription]
+	list.ReverseMatch(">", &all)
+	for _, g := range all.Queues {
+		all.Plain = append(all.Plain, g.Members...)
+	}
+	return all.Plain
+}
+
+// announced reports whether the other servers of the cluster learn of the subscription.
 func (s *Subscription) announced() bool {
+	if link := s.target.leafLink(); link != nil {
+		return !link.Spoke
+	}
 	return !s.localOnly && (s.target.kind == KindClient || s.target.kind == KindService)
 }
 
@@ -141,8 +195,24 @@ func (l *LocalInterest) addLocked(key interestKey, delta int) {
 	if l.counts[key] = before + delta; before+delta == 0 {
 		delete(l.counts, key)
 	}
-	if l.change[0] = key.interest(before + delta); l.change[0] != key.interest(before) {
-		for _, w := range l.watchers {
+	if key.queue != "" || before == 0 || before+delta == 0 {
+		l.notifyLocked(key, "", delta)
+	}
+}
+
+// notifyLocked reports that the count of one origin has changed by delta.
+func (l *LocalInterest) notifyLocked(key interestKey, origin string, delta int) {
+	if len(l.watchers) == 0 {
+		return
+	}
+	local := l.counts[key]
+	for _, w := range l.watchers {
+		n, shown := local+l.mergedLocked(key, w.support), ""
+		if w.support.separates(origin) {
+			n, shown = l.leafCounts[key][origin], origin
+		}
+		if l.change[0] = key.interest(n); l.change[0] != key.interest(n-delta) {
+			l.change[0].Origin = shown
 			w.InterestChanged(l.change[:])
 		}
 	}
@@ -152,11 +222,15 @@ func (l *LocalInterest) addLocked(key interestKey, delta int) {
 func (a *Account) announceResponses() {
 	l := &a.local
 	l.responses.Do(func() {
+		l.responding.Store(true)
+		a.refreshImplied()
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.addLocked(interestKey{subject: responsePrefix + string(a.replyToken) + ".>"}, 1)
+		l.addLocked(interestKey{subject: a.responseWildcard()}, 1)
 	})
 }
+
+func (a *Account) responseWildcard() string { return responsePrefix + string(a.replyToken) + ".>" }
 
 // WatchAccounts calls changed for every active account, and from then on when one becomes active, before anything is
 // published in it, or is removed. The dispatcher is locked during the calls.

@@ -59,7 +59,7 @@ func BuildMessage(mem []byte, account string, subject, reply, header, body []byt
 func (m *Message) withHeader(name, value string) Message {
 	block := header.AppendSet(nil, m.Header(), name, []byte(value))
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
-	next.Connection, next.requester = m.Connection, m.requester
+	next.Connection, next.requester, next.StoredSubject, next.queues = m.Connection, m.requester, m.StoredSubject, m.queues
 	return next
 }
 

@@ -209,6 +209,11 @@ func (o *output) recordSent(t *Target, n outbox.Traffic) {
 	if t.service != nil {
 		return // accounts count only the traffic of connections
 	}
+	if link := t.leafLink(); link != nil {
+		link.Account.peerTraffic[KindLeaf].sent.Add(n)
+		link.Account.AddSent(n.Messages, n.Bytes)
+		return
+	}
 	if t.peer != nil {
 		o.source.account.peerTraffic[t.kind].sent.Add(n)
 	}

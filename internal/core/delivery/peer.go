@@ -16,8 +16,10 @@ import (
 type Peer struct {
 	Dialect        peerproto.Dialect
 	Name           string
-	ImpliedAccount bool // frames do not name the account
-	Tracing        bool // it understands message tracing
+	ImpliedAccount bool      // frames do not name the account
+	Tracing        bool      // it understands message tracing
+	MessageOrigin  bool      // it is a route that takes the origin of a leaf node's messages
+	Leaf           *LeafLink // nil unless it is a leaf node connection
 	// Permissions deny subjects with their subscribe rules. A change needs an Invalidate of the accounts' interest.
 	Permissions atomic.Pointer[account.Permissions]
 	// Log writes a frame to the trace log while the target is logged.
@@ -34,12 +36,20 @@ func (t *Target) Peer() *Peer { return t.peer }
 func (s *Subscription) SetPeerWeight(n int) {
 	s.peerWeight.Store(int32(n))
 	s.Invalidate()
+	s.account.local.update(s, false, false)
+	s.account.leafs.update(s, false)
+	if shadows := s.shadows.Load(); shadows != nil {
+		for _, shadow := range *shadows {
+			shadow.SetPeerWeight(n)
+		}
+	}
 }
 
 // RemovePeerInterest removes many of the account's subscriptions that belong to peers.
 func (a *Account) RemovePeerInterest(subs []*Subscription) {
 	for _, sub := range subs {
 		sub.closed.Store(true)
+		sub.removeShadows()
 	}
 	a.interest.RemoveBatch(subs)
 }
@@ -68,7 +78,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 func (e *matchEntry) routed(s *Source) bool { return s.peer != nil && e.scope == nil }
 
 func (g *queueGroup) namedIn(m *Message) bool {
-	return peerproto.HasQueue(m.queues, g.members[0].sub.queue)
+	return peerproto.HasQueue(m.queues, g.members[0].sub.queue) || string(m.queues) == string(everyQueue)
 }
 
 // reachesPeer is reaches for the subscription of a peer, given the plain subscriptions that match.
@@ -76,8 +86,14 @@ func (g *queueGroup) namedIn(m *Message) bool {
 // A routed message goes on to a third server only for a queue group that has no member left here. That server would
 // also deliver it to its plain subscribers again, so it must have none.
 func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
+	if sub.target.peer.Leaf != nil {
+		return e.reachesLeaf(s, sub)
+	}
+	if s.leaf != nil && !e.leafReachesServer(s, sub) {
+		return false
+	}
 	sameServer := func(other *Subscription) bool { return other.origin == sub.origin }
-	if e.routed(s) && (sub.queue == "" || sub.origin == s.origin ||
+	if e.routed(s) && s.leaf == nil && (sub.queue == "" || sub.origin == s.origin ||
 		slices.ContainsFunc(s.matcher.result.Plain, sameServer)) {
 		return false
 	}
@@ -98,7 +114,9 @@ func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
 // peerRank is queueRank for the subscription of a peer.
 func (e *matchEntry) peerRank(s *Source, sub *Subscription) int {
 	switch {
-	case e.routed(s):
+	case sub.target.peer.Leaf != nil:
+		return 1
+	case e.routed(s) && s.leaf == nil:
 		return maxQueueRank
 	case sub.leaf:
 		return 1
@@ -142,13 +160,13 @@ func (e *matchEntry) mergePeers() {
 		return
 	}
 	find := func(d *destination) int {
-		return slices.IndexFunc(e.peers, func(f *peerFrame) bool { return f.origin == d.sub.origin })
+		return slices.IndexFunc(e.peers, func(f *peerFrame) bool { return f.origin == d.frameKey() })
 	}
 	for i := range e.queues {
 		for j := range e.queues[i].members {
 			if d := &e.queues[i].members[j]; d.sub.target.peer != nil {
 				if find(d) < 0 {
-					e.peers = append(e.peers, &peerFrame{origin: d.sub.origin})
+					e.peers = append(e.peers, &peerFrame{origin: d.frameKey()})
 				}
 				d.frame = e.peers[find(d)]
 			}
@@ -189,6 +207,14 @@ func (s *Source) sendFrames(e *matchEntry, m *Message) {
 }
 
 func (s *Source) sendToPeer(d *destination, m *Message) {
+	if d.sub.target.peer.Leaf != nil {
+		s.sendToLeaf(d, m)
+	} else {
+		s.stageForPeer(d, m)
+	}
+}
+
+func (s *Source) stageForPeer(d *destination, m *Message) {
 	if s.trace != nil {
 		if m = s.traceHop(d, m); m == nil {
 			return
@@ -201,18 +227,11 @@ func (s *Source) sendToPeer(d *destination, m *Message) {
 	s.output.stage(d, m)
 }
 
-// peerPrefix appends the start of the frames for a peer's subscription.
-func peerPrefix(dst []byte, sub *Subscription, subject []byte) []byte {
-	if sub.target.peer.ImpliedAccount {
-		return peerproto.AppendPrefix(dst, "", subject)
-	}
-	return peerproto.AppendPrefix(dst, sub.account.name, subject)
-}
-
 // appendPeerFrame appends m for a peer.
 func (d *destination) appendPeerFrame(dst []byte, m *Message) []byte {
 	t, hasHeader := d.staged.target, m.HeaderSize > 0
-	if m.Tail != nil && d.frame == nil && m.StoredSubject == nil && (!hasHeader || t.headers.Load()) && tailReuse {
+	if m.Tail != nil && d.frame == nil && m.StoredSubject == nil && (!hasHeader || t.headers.Load()) && tailReuse &&
+		!peerproto.HasOrigin(d.prefix) {
 		switch queue := d.sub.queue; {
 		case queue == "":
 			return append(t.peer.Dialect.AppendVerb(dst, d.prefix, hasHeader), m.Tail...)

@@ -41,8 +41,7 @@ func (s *Source) traceHop(d *destination, m *Message) *Message {
 	switch supported := target.peer.Tracing && target.headers.Load(); {
 	case supported:
 		event.Hop = t.NextHop()
-		hopped := m.withHeader(msgtrace.HopHeader, event.Hop)
-		hopped.StoredSubject, next = m.StoredSubject, &hopped
+		next = new(m.withHeader(msgtrace.HopHeader, event.Hop))
 	case t.Only:
 		event.Error = "Not delivered because remote does not support message tracing"
 	default:

@@ -243,7 +243,7 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 	if s.mayTrace(m) {
 		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
 	} else {
-		accepted = s.deliver(e, m)
+		accepted = s.deliverStored(e, m)
 	}
 	if accepted {
 		result.delivered = true
@@ -284,6 +284,9 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	// Field by field: copying the whole struct would stall on the stores that have just filled it.
 	it.Account, it.Connection, it.Subject, it.Reply = m.Account, m.Connection, published, m.Reply
 	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
+	if p.source.leaf != nil {
+		it.StoredSubject, it.queues = m.StoredSubject, m.queues
+	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject
 		it.Subject = q.arena.Copy(e.subject)
 	}

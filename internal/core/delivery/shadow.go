@@ -16,9 +16,9 @@ type shadowLink struct {
 }
 
 // UpdateShadows adds and removes shadows to match the account's current imports. Calls for one subscription must not
-// overlap. It does nothing for the interest of other servers, which apply imports themselves.
+// overlap. It does nothing for the interest of routes and gateways, whose servers apply imports themselves.
 func (s *Subscription) UpdateShadows() {
-	if kind := s.target.kind; kind != KindClient && kind != KindService {
+	if kind := s.target.kind; kind != KindClient && kind != KindService && s.target.leafLink() == nil {
 		return
 	}
 	var obsolete, current []*Subscription
@@ -52,6 +52,7 @@ func (s *Subscription) wantedShadows() []*Subscription {
 				queue: s.queue, key: s.key, weight: s.weight, localOnly: s.localOnly,
 				shadowOf: &shadowLink{parent: s, stream: stream},
 			})
+			shadows[len(shadows)-1].peerWeight.Store(s.peerWeight.Load())
 		}
 	}
 	return shadows

@@ -20,10 +20,12 @@ type Source struct {
 	origin     uint64
 	connType   auth.ConnectionType
 	link       *netio.Link
-	own        *Target // the target of the same connection, or nil
-	peer       *Target // the server that the messages come from, or nil
-	sender     Sender  // nil unless a Publisher owns the source
-	echo       bool    // own receives the source's messages
+	own        *Target   // the target of the same connection, or nil
+	peer       *Target   // the server that the messages come from, or nil
+	leaf       *LeafLink // of peer, or nil
+	cluster    []byte    // of the leaf node that the current message comes from; may be empty
+	sender     Sender    // nil unless a Publisher owns the source
+	echo       bool      // own receives the source's messages
 
 	account     *Account
 	permissions *account.Permissions
@@ -69,6 +71,10 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 		s.link = new(netio.Link)
 	}
 	s.peer, s.echo = c.Peer, true
+	if c.Peer != nil && c.Peer.leafLink() != nil {
+		s.leaf = c.Peer.leafLink()
+		s.cluster = []byte(s.leaf.Cluster)
+	}
 	s.matcher.source, s.output.source, s.egress.source, s.importer.source = s, s, s, s
 	s.matcher.cache.budget = &d.cacheBudget
 	s.output.own.target = c.Own

@@ -16,7 +16,8 @@ type Subscription struct {
 	key     []byte
 	weight  int
 	origin  uint64
-	except  []string // subjects within subject that a global subscription skips
+	cluster string    // of the leaf node that has the interest, or ""
+	except  *[]string // subjects within subject that a global subscription skips; may be nil
 
 	shadowOf *shadowLink // nil unless this is a shadow subscription
 	shadows  atomic.Pointer[[]*Subscription]
@@ -42,16 +43,17 @@ type SubscriptionConfig struct {
 	Weight  int    // queue members that the subscription stands for; default 1
 	Origin  uint64 // identifies the server that has the interest; 0 for this one
 
-	LocalOnly  bool // other servers do not learn of the subscription
-	PeerWeight int  // queue members on a peer, in place of Weight
-	Leaf       bool // a peer has the interest on behalf of a leaf node
+	LocalOnly  bool   // other servers do not learn of the subscription
+	PeerWeight int    // queue members on a peer, in place of Weight
+	Leaf       bool   // a peer has the interest on behalf of a leaf node
+	Cluster    string // of that leaf node, or ""
 }
 
 // NewSubscription returns a subscription that receives nothing until Insert is called.
 func NewSubscription(t *Target, a *Account, c SubscriptionConfig) *Subscription {
 	s := &Subscription{
 		target: t, account: a, subject: c.Subject, queue: c.Queue, key: slices.Clone(c.Key),
-		weight: max(c.Weight, 1), origin: c.Origin, localOnly: c.LocalOnly, leaf: c.Leaf,
+		weight: max(c.Weight, 1), origin: c.Origin, localOnly: c.LocalOnly, leaf: c.Leaf, cluster: c.Cluster,
 	}
 	if t.peer != nil && c.Queue != "" {
 		s.key = []byte(c.Queue)
@@ -102,7 +104,7 @@ func (s *Subscription) SetFiltered(on bool) { s.filtered.Store(on) }
 // Invalidate makes sources rebuild the cached matches that contain the subscription.
 func (s *Subscription) Invalidate() { s.account.interest.InvalidateSubject(s.subject) }
 
-// Insert activates the subscription. For clients and services that includes the account's stream imports.
+// Insert activates the subscription. For clients, services and leaf nodes that includes the account's stream imports.
 func (s *Subscription) Insert() error {
 	if err := s.account.interest.Insert(s); err != nil {
 		return err
@@ -145,5 +147,6 @@ func (s *Subscription) needsChecks() bool {
 
 // skips reports whether a subject that the subscription matches is one of its exceptions.
 func (s *Subscription) skips(name []byte) bool {
-	return slices.ContainsFunc(s.except, func(pattern string) bool { return subject.Matches(pattern, name) })
+	return s.except != nil &&
+		slices.ContainsFunc(*s.except, func(pattern string) bool { return subject.Matches(pattern, name) })
 }

@@ -60,6 +60,9 @@ func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace,
 	s := &p.source
 	h := msgtrace.ParseHeaders(m.Header())
 	t = msgtrace.New(s.account.name, h, len(m.Payload), s.dispatcher.config.Clock.Now)
+	if s.leaf != nil {
+		return s.continueTrace(t, h, published)
+	}
 	switch dest, origin := t.Destination, h.Get(msgtrace.OriginHeader); {
 	case dest == msgtrace.Disabled, dest == "" && !h.External():
 		return nil, true

@@ -1,6 +1,8 @@
 package netio
 
 import (
+	"bytes"
+	"fmt"
 	"net"
 	"net/netip"
 	"time"
@@ -47,6 +49,24 @@ func (c *Conn) Peek(timeout time.Duration) (byte, error) {
 	return c.peeked[0], nil
 }
 
+// ReadLine waits up to timeout for a line of at most limit bytes, and returns it with its line ending.
+func (c *Conn) ReadLine(timeout time.Duration, limit int) ([]byte, error) {
+	deadline := time.Now().Add(timeout)
+	for {
+		if end := bytes.IndexByte(c.peeked, '\n') + 1; end > 0 {
+			line := c.peeked[:end:end]
+			c.peeked = c.peeked[end:]
+			return line, nil
+		}
+		if len(c.peeked) > limit {
+			return nil, fmt.Errorf("no line ending within %d bytes", limit)
+		}
+		if err := c.readMore(deadline); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // readMore appends one read to peeked.
 func (c *Conn) readMore(deadline time.Time) error {
 	if err := c.setDeadline(c.conn.SetReadDeadline, deadline); err != nil {
@@ -71,7 +91,7 @@ func (c *Conn) setDeadline(set func(time.Time) error, deadline time.Time) error 
 	return nil
 }
 
-// EndNegotiation clears the deadline of Peek or ReadProxyHeader before Serve. A handshake does that itself.
+// EndNegotiation clears the deadline of Peek, ReadLine or ReadProxyHeader before Serve. A handshake does that itself.
 func (c *Conn) EndNegotiation() error { return c.setDeadline(c.conn.SetDeadline, time.Time{}) }
 
 // Serve feeds h until the connection ends, then calls its Finish and closes the socket. It occupies the calling

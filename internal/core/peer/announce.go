@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
 // announceBatch is the number of bytes of interest lines that are queued at a time.
@@ -27,14 +28,28 @@ func (x *interest) announceLocked(a *delivery.Account) {
 			x.announcers = make(map[*delivery.Account]*announcer)
 		}
 		x.announcers[a] = &announcer{conn: x.conn, account: a, permissions: permissions}
-		a.LocalInterest().Watch(x.announcers[a])
+		a.LocalInterest().Watch(x.announcers[a], x.conn.originSupport())
 	case n == nil:
 	case !carried:
 		delete(x.announcers, a)
 		a.LocalInterest().Unwatch(n, true)
 	case n.permissions != permissions:
-		a.LocalInterest().Snapshot(func(all []delivery.Interest) { n.setPermissions(permissions, all) })
+		a.LocalInterest().Snapshot(x.conn.originSupport(), func(all []delivery.Interest) {
+			n.setPermissions(permissions, all)
+		})
 	}
+}
+
+// originSupport returns which interest of leaf nodes is announced as theirs. Without an origin in LS-, one leaf node's
+// withdrawal would remove the others' interest too.
+func (c *Conn) originSupport() delivery.OriginSupport {
+	switch r := c.remote.Load(); {
+	case r.LeafSupport.NoOrigin:
+		return delivery.AllOrigins
+	case r.LeafSupport.Origin && r.LeafSupport.UnsubOrigin:
+		return delivery.NamedOrigins
+	}
+	return delivery.NoOrigins
 }
 
 func (x *interest) stopAnnouncingLocked(a *delivery.Account) {
@@ -48,7 +63,7 @@ func (c *Conn) Reannounce(again func(subject, queue string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for a, n := range x.announcers {
-		a.LocalInterest().Snapshot(func(all []delivery.Interest) {
+		a.LocalInterest().Snapshot(c.originSupport(), func(all []delivery.Interest) {
 			n.send(all, func(i *delivery.Interest) bool {
 				return allows(n.permissions, i) && again(i.Subject, i.Queue)
 			})
@@ -91,7 +106,11 @@ func (n *announcer) send(entries []delivery.Interest, include func(*delivery.Int
 	for i := range entries {
 		if e := &entries[i]; include(e) {
 			start := len(b.B)
-			b.B = c.target.Peer().Dialect.AppendInterest(b.B, name, e.Subject, e.Queue, e.Count)
+			if e.Origin == "" {
+				b.B = c.target.Peer().Dialect.AppendInterest(b.B, name, e.Subject, e.Queue, e.Count)
+			} else {
+				b.B = peerproto.AppendOriginInterest(b.B, e.Origin, name, e.Subject, e.Queue, e.Count)
+			}
 			if traced {
 				c.traceSent(b.B[start:])
 			}

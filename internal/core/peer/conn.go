@@ -53,6 +53,8 @@ type Config struct {
 	Limits    Limits
 	// AuthTimeout limits the time from Serve to CONNECT on an accepted connection; 0 for no limit.
 	AuthTimeout time.Duration
+	// InfoFirst lets an INFO precede CONNECT, as a leaf node that wants compression sends it.
+	InfoFirst bool
 }
 
 // Remote describes the other side once the handshake is over.
@@ -61,8 +63,10 @@ type Remote struct {
 	// Account is set if the connection carries only this account and does not name it in operations.
 	Account     string
 	Headers     bool
-	Tracing     bool // it understands message tracing
-	UnsubOrigin bool // its LS- carries an origin
+	Tracing     bool                  // it understands message tracing
+	LeafSupport peerproto.LeafSupport // of a route
+
+	leaf *delivery.LeafLink
 }
 
 // Conn is one connection to another server. Its methods are safe for concurrent use unless they say otherwise.
@@ -81,6 +85,7 @@ type Conn struct {
 
 	input    input
 	interest interest
+	leaf     *leafState // nil unless NewLeafConn made the connection
 	pinger   pinger
 	received outbox.Counter
 	lastIn   atomic.Int64 // Unix nanoseconds
@@ -140,7 +145,7 @@ func (c *Conn) Establish(r Remote) {
 	c.target.SetHeaders(r.Headers)
 	c.target.SetPeer(&delivery.Peer{
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
-		Log: c.traceDelivery,
+		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 	})
 	c.remote.Store(&r)
 	c.input.establish(&r)
@@ -216,6 +221,7 @@ func (c *Conn) Close(reason Reason) {
 	c.clock.Arm(&c.lingerTimer, closeLinger, func(time.Time) { out.Close(false) })
 	go func() {
 		out.Close(reason.flushes()) // may write, so the caller must not wait for it
+		c.leaf.close()
 		c.host.remove(c)
 		c.interest.close()
 		c.target.MarkClosed()

@@ -49,10 +49,13 @@ var dialects = map[delivery.Kind]peerproto.Dialect{
 func (in *input) init(c *Conn) {
 	in.conn, in.connected, in.link.Outbox = c, c.config.Solicited, c.target.Outbox()
 	in.parser = peerproto.Parser{Dialect: dialects[c.config.Kind], MaxControlLine: c.config.Limits.MaxControlLine}
+	in.parser.ImpliedAccount = c.config.Kind == delivery.KindLeaf
 }
 
 func (in *input) establish(r *Remote) {
-	in.implied, in.parser.ImpliedAccount, in.parser.UnsubOrigin = r.Account, r.Account != "", r.UnsubOrigin
+	in.implied, in.parser.ImpliedAccount = r.Account, r.Account != ""
+	in.parser.UnsubOrigin = r.LeafSupport.UnsubOrigin || r.LeafSupport.NoOrigin
+	in.parser.MaxPayload = in.conn.limits.Load().MaxPayload
 	in.sources, in.link.Established = make(map[string]*source), true
 }
 
@@ -70,16 +73,19 @@ func (in *input) parse(p []byte) (used int, status netio.Status) {
 	in.parser.MaxPayload, in.traced = c.limits.Load().MaxPayload, c.host.log.Trace()
 	for used < len(p) && !c.Closed() {
 		if !in.link.Established {
-			if !in.connected && p[used]|0x20 != 'c' {
-				c.Errorf("%s: expected CONNECT, got %q", AuthViolation, excerpt(p[used:]))
-				c.refuse(AuthFailure, AuthViolation)
-				break
-			}
 			if in.mayCompress && p[used] == peerproto.StreamHeader[0] {
 				in.mayCompress, in.inflater = false, &decompressor{plain: plainInput{in}}
 				n, status := in.inflater.ingest(p[used:])
 				return used + n, status
 			}
+			if first := p[used] | 0x20; !in.connected && first != 'c' && (first != 'i' || !c.config.InfoFirst) {
+				c.Errorf("%s: expected CONNECT, got %q", AuthViolation, excerpt(p[used:]))
+				c.refuse(AuthFailure, AuthViolation)
+				break
+			}
+		} else if c.leaf != nil {
+			n, status := in.parseLeaf(p[used:])
+			return used + n, status
 		}
 		n, err := in.parser.Next(p[used:], &in.op)
 		if n == 0 {
@@ -143,6 +149,8 @@ func (in *input) control(op *peerproto.Op) {
 		c.Errorf("%s Error %s", kindNames[c.config.Kind].title, Printable(string(op.Arg)))
 		if c.config.Kind != delivery.KindLeaf {
 			c.Close(ParseError)
+		} else {
+			c.leaf.role.Refused(string(op.Arg))
 		}
 	case peerproto.OpSub, peerproto.OpUnsub, peerproto.OpMessage:
 		if !in.link.Established {
@@ -163,14 +171,20 @@ func (in *input) publish(op *peerproto.Op) {
 			return
 		}
 	}
+	s.SetOrigin(op.Origin)
+	s.PublishRouted(in.messageOf(op, s.name), op.Queue)
+}
+
+// messageOf returns the message of an operation. It is valid until the next call.
+func (in *input) messageOf(op *peerproto.Op, account string) *delivery.Message {
 	m := &in.message
-	m.Account, m.Subject, m.Reply, m.StoredSubject = s.name, op.Subject, op.Reply, nil
+	m.Account, m.Subject, m.Reply, m.StoredSubject = account, op.Subject, op.Reply, nil
 	m.HeaderSize, m.Payload, m.Tail = op.HeaderSize, op.Payload, op.Tail
 	if peerproto.IsAck(m.Reply) {
 		m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)
 		m.Tail = nil
 	}
-	s.PublishRouted(m, op.Queue)
+	return m
 }
 
 // begin returns the source of an account, with its batch begun. It returns nil if the account is not active here.
@@ -227,6 +241,7 @@ func (in *input) dropRemovedSources() {
 }
 
 func (in *input) endSources() {
+	in.conn.leaf.endBatch()
 	for _, s := range in.active {
 		s.End()
 		s.active = false
@@ -259,8 +274,8 @@ func (in *input) Missing(p []byte) int {
 	return in.parser.Missing(p)
 }
 
-// Await implements [netio.Handler]. Ingest never parks.
-func (in *input) Await() netio.Status { return netio.More }
+// Await implements [netio.Handler]. Only a leaf node connection parks, for a publish transform.
+func (in *input) Await() netio.Status { return in.conn.leaf.publisher.Await() }
 
 // Link implements [netio.Handler].
 func (in *input) Link() *netio.Link { return &in.link }
@@ -269,6 +284,9 @@ func (in *input) Link() *netio.Link { return &in.link }
 func (in *input) Finish(err error) {
 	for _, s := range in.sources {
 		s.Close()
+	}
+	if l := in.conn.leaf; l != nil && in.link.Established {
+		l.publisher.Close()
 	}
 	if in.inflater != nil {
 		in.inflater.reader.Release()

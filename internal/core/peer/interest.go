@@ -40,6 +40,7 @@ type remoteAccount struct {
 // remoteEntry is one RS+ or LS+.
 type remoteEntry struct {
 	subject, queue string
+	cluster        string // of a leaf node, or ""
 	weight         int32
 	leaf           bool
 	sub            *delivery.Subscription // nil while the account is not active
@@ -147,9 +148,15 @@ func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
 	if op.Queue != nil {
 		e.queue = key[len(op.Subject)+1:][:len(op.Queue)]
 	}
+	if link := x.conn.target.Peer().Leaf; link != nil {
+		e.cluster = link.Cluster
+	} else if x.conn.input.parser.UnsubOrigin && string(op.Origin) != peerproto.NoOrigin {
+		e.cluster = key[len(key)-len(op.Origin):]
+	}
 	switch {
 	case !subject.ValidSubscription(e.subject):
 		x.conn.Errorf("Ignoring interest in the invalid subject %q", e.subject)
+	case x.conn.leaf != nil && !x.conn.leaf.role.Accepts(e.subject, e.queue, len(r.entries)):
 	case !x.policy.Permissions.CanSubscribe(e.subject, e.queue):
 		x.conn.Debugf("Can not export %q, ignoring remote subscription request", e.subject)
 	default:
@@ -163,6 +170,7 @@ func (x *interest) subscribe(a *delivery.Account, e *remoteEntry) {
 	if e.sub = nil; a != nil {
 		e.sub = delivery.NewSubscription(&x.conn.target, a, delivery.SubscriptionConfig{
 			Subject: e.subject, Queue: e.queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
+			Cluster: e.cluster,
 		})
 		_ = e.sub.Insert() // the subject is valid and the subscription is new
 	}

@@ -52,12 +52,20 @@ var verbs = [...]verb{
 	{text: "hpub ", kind: OpIgnored, dialects: anyDialect, sizes: 2},
 }
 
-const wordRMSG = 'R' | 'M'<<8 | 'S'<<16 | 'G'<<24
+// The first four bytes of a message without headers.
+const (
+	wordRMSG = 'R' | 'M'<<8 | 'S'<<16 | 'G'<<24
+	wordLMSG = 'L' | 'M'<<8 | 'S'<<16 | 'G'<<24
+)
 
 // Next parses the operation at the start of b into op and returns its length. It returns zero and no error if the
 // operation is incomplete. How a stream is split affects neither its operations nor the error that ends it.
 func (p *Parser) Next(b []byte, op *Op) (int, error) {
-	if len(b) > 4 && binary.LittleEndian.Uint32(b) == wordRMSG && b[4] == ' ' && p.Dialect != Leaf && usualMessages {
+	word := uint32(wordRMSG)
+	if p.Dialect == Leaf {
+		word = wordLMSG
+	}
+	if len(b) > 4 && binary.LittleEndian.Uint32(b) == word && b[4] == ' ' && usualMessages {
 		if n := p.usual(b, op); n > 0 {
 			return n, nil
 		}

@@ -9,8 +9,9 @@ import (
 
 var usualMessages = fastpath.Enabled("usual-rmsg")
 
-// usual parses, in one pass, a complete RMSG with single spaces, CRLF, and at most a reply or one queue group. It
-// returns 0 for anything else, which parse handles. b begins with the verb and a space.
+// usual parses, in one pass, a complete RMSG, or a leaf connection's LMSG, with single spaces, CRLF, and at most a
+// reply or one queue group. It returns 0 for anything else, which parse handles.
+// b begins with the verb and a space.
 func (p *Parser) usual(b []byte, op *Op) int {
 	const start = len("RMSG ")
 	var account, subject, reply, queue []byte
@@ -40,7 +41,7 @@ func (p *Parser) usual(b []byte, op *Op) int {
 		b[eol+1] != '\n' || b[end-2] != '\r' || b[end-1] != '\n' {
 		return 0
 	}
-	op.Kind, op.Leaf, op.Weight, op.HeaderSize = OpMessage, false, 0, 0
+	op.Kind, op.Leaf, op.Weight, op.HeaderSize = OpMessage, p.Dialect == Leaf, 0, 0
 	op.Line, op.Arg, op.Origin = b[:eol], nil, nil
 	op.Account, op.Subject, op.Reply, op.Queue = account, subject, reply, queue
 	op.Payload, op.Tail = b[body:end-2], b[tail:end]

@@ -24,6 +24,19 @@ func AppendPrefix(dst []byte, account string, subject []byte) []byte {
 	return append(append(dst, subject...), ' ')
 }
 
+// AppendOriginPrefix is AppendPrefix for a leaf node's messages on a route: "LMSG origin [account ]subject ". Only
+// AppendMessageLine takes such a prefix.
+func AppendOriginPrefix(dst []byte, origin, account string, subject []byte) []byte {
+	dst = append(append(append(dst, "LMSG "...), origin...), ' ')
+	if account != "" {
+		dst = append(append(dst, account...), ' ')
+	}
+	return append(append(dst, subject...), ' ')
+}
+
+// HasOrigin reports whether a prefix is from AppendOriginPrefix.
+func HasOrigin(prefix []byte) bool { return prefix[0] == 'L' }
+
 // AppendVerb appends a prefix from AppendPrefix, with the verb that d has for a message with or without headers.
 func (d Dialect) AppendVerb(dst, prefix []byte, headers bool) []byte {
 	at := len(dst)
@@ -49,7 +62,8 @@ type MessageLine struct {
 
 // AppendMessageLine appends a whole control line, given a prefix from AppendPrefix.
 func (d Dialect) AppendMessageLine(dst, prefix []byte, l *MessageLine) []byte {
-	dst = d.AppendVerb(dst, prefix, l.HeaderSize > 0)
+	twoSizes := l.HeaderSize > 0 || HasOrigin(prefix)
+	dst = d.AppendVerb(dst, prefix, twoSizes)
 	if len(l.Reply) > 0 {
 		if len(l.Queues) > 0 {
 			dst = append(dst, "+ "...)
@@ -67,7 +81,7 @@ func (d Dialect) AppendMessageLine(dst, prefix []byte, l *MessageLine) []byte {
 	if len(l.Queues) > 0 {
 		dst = append(append(dst, l.Queues...), ' ')
 	}
-	if l.HeaderSize > 0 {
+	if twoSizes {
 		dst = append(appendNumber(dst, l.HeaderSize), ' ')
 	}
 	return append(appendNumber(dst, l.Size), crlf...)
@@ -103,6 +117,14 @@ func (d Dialect) AppendInterest(dst []byte, account, subject, queue string, coun
 		}
 	}
 	return append(dst, crlf...)
+}
+
+// AppendOriginInterest is AppendInterest for the interest of a leaf node on a route: LS+ or LS- with its origin.
+func AppendOriginInterest(dst []byte, origin, account, subject, queue string, count int) []byte {
+	if account != "" {
+		origin += " " + account
+	}
+	return Leaf.AppendInterest(dst, origin, subject, queue, count)
 }
 
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"reflect"
 	"slices"
 	"sync/atomic"
 )
@@ -51,10 +52,15 @@ func (r *Router) updateTopologyLocked() {
 		if !server.info.LameDuck && !r.settings.Load().NoAdvertise {
 			t.ClientURLs = append(t.ClientURLs, server.info.ClientURLs...)
 		}
+		if !server.info.LameDuck {
+			t.LeafURLs = append(t.LeafURLs, server.info.LeafNodeURLs...)
+		}
 	}
 	slices.Sort(t.ClientURLs)
 	t.ClientURLs = slices.Compact(t.ClientURLs)
-	if r.config.OnTopology != nil && (t.Name != r.topology.Name || !slices.Equal(t.ClientURLs, r.topology.ClientURLs)) {
+	slices.Sort(t.LeafURLs)
+	t.LeafURLs = slices.Compact(t.LeafURLs)
+	if r.config.OnTopology != nil && !reflect.DeepEqual(t, r.topology) {
 		r.topology = t
 		r.notifyLocked(func() { r.config.OnTopology(t) })
 	}

@@ -32,7 +32,7 @@ type Config struct {
 	Log                  peer.Logger
 	// Dial opens a TCP connection to an IP address and port. Nil selects net.Dialer.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// OnTopology is called, one call at a time, when the cluster's name or its client URLs change.
+	// OnTopology is called, one call at a time, when the cluster's name or its URLs change.
 	OnTopology func(Topology)
 }
 
@@ -41,6 +41,8 @@ type Topology struct {
 	Name string
 	// ClientURLs are the sorted client addresses of the other servers.
 	ClientURLs []string
+	// LeafURLs are the sorted addresses at which the other servers accept leaf nodes.
+	LeafURLs []string
 }
 
 // Options are the settings of a [Router]. A reload can change all but Host and Port.
@@ -62,6 +64,8 @@ type Options struct {
 
 	// ClientURLs returns the addresses of this server's client listener.
 	ClientURLs func() []string
+	// LeafURLs returns the address of this server's leaf node listener, or nothing. It may be nil.
+	LeafURLs func() []string
 	// NoAdvertise keeps this server's client addresses from its peers, and theirs from its clients.
 	NoAdvertise bool
 

@@ -140,6 +140,9 @@ func (r *Router) infoLocked() *peerproto.Info {
 	if !s.NoAdvertise && !r.lameDuck && s.ClientURLs != nil {
 		info.ClientURLs = s.ClientURLs()
 	}
+	if s.LeafURLs != nil {
+		info.LeafNodeURLs = s.LeafURLs()
+	}
 	if p := s.Permissions; p != nil {
 		info.Import, info.Export = peerproto.SubjectsOf(p.Publish), peerproto.SubjectsOf(p.Subscribe)
 	}

@@ -1,0 +1,204 @@
+package delivery
+
+import (
+	"bytes"
+	"encoding/json"
+	"hash/maphash"
+	"slices"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// A leaf node connection joins two systems that share no configuration. So, unlike a route, it behaves like a client
+// at both ends: its messages pass mappings, publish transforms and service imports, and its interest reaches through
+// stream imports. Like a route, it carries each message once, with the names of the queue groups that it is for.
+
+// LeafLink describes a leaf node connection. It is immutable.
+type LeafLink struct {
+	Account       *Account
+	RemoteAccount string // the name of the account on the other side, or ""
+	Cluster       string // of the other side, or ""
+	// Spoke is set if the other side is the hub. Its interest and its messages then stay off this server's routes.
+	Spoke bool
+	// Isolated keeps the interest of other leaf nodes from this one.
+	Isolated bool
+	Gate     LeafGate
+}
+
+// LeafGate holds the permissions of a leaf node connection. Its answers must not change.
+type LeafGate interface {
+	// MaySend reports whether a message may go to a subscription of the other side.
+	MaySend(subject []byte, queue string) bool
+	// MayReceive reports whether the other side may send a message.
+	MayReceive(subject []byte) bool
+	// TracksReplies reports whether Sending must see the reply subject of every request, to permit its response.
+	TracksReplies() bool
+	Sending(reply []byte)
+}
+
+// leafLink returns the leaf node connection behind the target, or nil.
+func (t *Target) leafLink() *LeafLink {
+	if t.peer == nil {
+		return nil
+	}
+	return t.peer.Leaf
+}
+
+// everyQueue is the queue list of a message that is for all groups. No parsed list looks like it.
+var everyQueue = []byte{' '}
+
+// PublishFromLeaf is Publish for a message that is for the plain subscribers and for the groups in queues. The gate
+// judges the subject as sent; the sender's UseResponse and DeniedSubject deal with a refusal.
+func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
+	s := &p.source
+	e := s.matcher.lookup(m.Subject)
+	if e.gated && !s.sender.UseResponse(m.Subject) {
+		s.sender.DeniedSubject(m.Subject)
+		return netio.More
+	}
+	if m.queues = queues; e.mapping != nil && len(queues) == 0 {
+		m.queues = everyQueue // the other side cannot know the groups of the mapped subject
+	}
+	if m.StoredSubject == nil {
+		return p.Publish(m)
+	}
+	if e.mapping != nil {
+		e = s.matcher.applyMapping(e)
+	}
+	return p.publishOrQueue(e, m)
+}
+
+// SetOrigin names the leaf node cluster from which the following routed messages come, if any.
+func (s *Source) SetOrigin(cluster []byte) {
+	if string(cluster) != string(s.cluster) {
+		s.output.endRun()
+		s.cluster = append(s.cluster[:0], cluster...)
+	}
+}
+
+// fromCluster reports whether the current message comes from the leaf node cluster that sub belongs to.
+func (s *Source) fromCluster(sub *Subscription) bool {
+	return sub.cluster != "" && sub.cluster == string(s.cluster) && sub.account == s.account
+}
+
+// reachesLeaf is reaches for the subscription of a leaf node connection, or its shadow.
+func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
+	link, name, key := sub.target.peer.Leaf, e.subject, sub.origin
+	shadow := sub.shadowOf
+	if shadow != nil {
+		name = shadow.stream.AppendLocal(nil, e.subject)
+		key = shadowKey(shadow.parent, name)
+	}
+	switch routed := e.routed(s); {
+	case shadow != nil && e.scope != nil:
+		return false
+	case routed && s.kind == KindRouter && link.Spoke && !bytes.HasPrefix(name, []byte(responsePrefix)):
+		return false // the entry server has its own connection to the hub
+	case routed && s.leaf != nil && shadow == nil && (link == s.leaf || s.fromCluster(sub)):
+		return false
+	case !link.Gate.MaySend(name, sub.queue):
+		return false
+	}
+	if mt := &s.matcher; sub.queue == "" {
+		if slices.Contains(mt.plainPeers, key) {
+			return false
+		}
+		mt.plainPeers = append(mt.plainPeers, key)
+	}
+	// Messages from other servers may have an origin to compare, and imported requests a header to adjust.
+	e.checked = e.checked || e.scope != nil || s.peer != nil && s.leaf == nil || link.Gate.TracksReplies()
+	return true
+}
+
+// leafReachesServer reports whether a message from a leaf node may go to the subscription of a route or gateway.
+func (e *matchEntry) leafReachesServer(s *Source, sub *Subscription) bool {
+	return !e.routed(s) || !s.fromCluster(sub) && (!s.leaf.Spoke || sub.target.kind != KindRouter)
+}
+
+var shadowSeed = maphash.MakeSeed()
+
+// shadowKey identifies the frames for a leaf node's subscription under the subject that a stream import produces.
+func shadowKey(sub *Subscription, name []byte) uint64 {
+	return sub.origin ^ maphash.Bytes(shadowSeed, name)
+}
+
+// frameKey is equal for destinations that share a frame.
+func (d *destination) frameKey() uint64 {
+	if d.shadow != nil {
+		return shadowKey(d.sub, d.name)
+	}
+	return d.sub.origin
+}
+
+// appendPeerPrefix appends the start of the frames for a peer's subscription. On a route, a message from a leaf node
+// names its cluster, so that no server sends it back there.
+func (e *matchEntry) appendPeerPrefix(dst []byte, s *Source, sub *Subscription, name []byte) []byte {
+	p, account := sub.target.peer, sub.account.name
+	if p.ImpliedAccount {
+		account = ""
+	}
+	if s.leaf != nil && s.leaf.Cluster != "" && e.scope == nil && p.MessageOrigin {
+		return peerproto.AppendOriginPrefix(dst, s.leaf.Cluster, account, name)
+	}
+	return peerproto.AppendPrefix(dst, account, name)
+}
+
+// spoofsService reports whether m presents a subject that its leaf node may not publish to a service that would act on
+// it, such as the JetStream API or a stream. Mirrors and sources subscribe to literal subjects.
+func (s *Source) spoofsService(sub *Subscription, m *Message) bool {
+	return sub.target.service != nil && subject.HasWildcard(sub.subject) && !s.leaf.Gate.MayReceive(m.StoredSubject)
+}
+
+// sendToLeaf sends m, or what the hooks of a stream import made of it.
+func (s *Source) sendToLeaf(d *destination, m *Message) {
+	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
+		outputs.each(func(item *pipeline.Item) {
+			to := d
+			if item.Changed&transform.Subject != 0 {
+				to = new(*d)
+				to.count, to.prefix = 0, peerproto.AppendPrefix(nil, "", item.Subject)
+			}
+			s.sendToLeaf(to, s.egress.apply(m, item))
+		})
+		return
+	}
+	link := d.sub.target.peer.Leaf
+	if len(m.Reply) > 0 {
+		link.Gate.Sending(m.Reply)
+	}
+	if m.HeaderSize > 0 && link.RemoteAccount != "" && (m.requester != nil || s.peer != nil && s.leaf == nil) {
+		m = withRequestAccount(m, link.RemoteAccount)
+	}
+	s.stageForPeer(d, m)
+}
+
+// withRequestAccount returns m with the account in its request info replaced, if it has such a header.
+func withRequestAccount(m *Message, account string) *Message {
+	var info map[string]json.RawMessage
+	if value := header.Get(m.Header(), requestInfoHeader); value == nil || json.Unmarshal(value, &info) != nil || info == nil {
+		return m
+	}
+	info["acc"], _ = json.Marshal(account) // a string and valid members always encode
+	value, _ := json.Marshal(info)
+	return new(m.withHeader(requestInfoHeader, string(value)))
+}
+
+// continueTrace is startTrace for a message from a leaf node, where the entry server has decided the sampling.
+func (s *Source) continueTrace(t *msgtrace.Trace, h msgtrace.Headers, published []byte) (*msgtrace.Trace, bool) {
+	t.Hop, t.Only = h.Get(msgtrace.HopHeader), t.Destination != "" && h.TraceOnly()
+	if rule := s.account.Trace(); t.Destination == "" && h.External() && rule != nil {
+		t.Destination = rule.Destination
+	} else if t.Destination == msgtrace.Disabled {
+		return nil, true
+	} else if !subject.ValidPublish(t.Destination) || !s.leaf.Gate.MayReceive([]byte(t.Destination)) {
+		return nil, !t.Only
+	}
+	t.Ingress(s.peer.peerEndpoint(), published)
+	return t, true
+}

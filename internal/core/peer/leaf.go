@@ -1,0 +1,198 @@
+package peer
+
+import (
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// The close reasons of leaf node connections.
+const (
+	DuplicateLeaf      Reason = "Duplicate Remote LeafNode Connection"
+	SameClusterName    Reason = "Cluster Names Identical"
+	MinimumVersion     Reason = "Minimum Version Required"
+	TooManyLeafs       Reason = "Maximum Account Connections Exceeded"
+	AuthExpired        Reason = "Authentication Expired"
+	CredentialsRevoked Reason = "Credentials Revoked"
+	Kicked             Reason = "Kicked"
+)
+
+// LeafRole is the [Role] of a leaf node connection.
+type LeafRole interface {
+	Role
+	// Refused handles the argument of -ERR.
+	Refused(text string)
+	// Accepts reports whether new interest of the other side is recorded, given how many entries it has.
+	Accepts(subject, queue string, entries int) bool
+	// Announces reports whether local interest is sent. It must not take locks.
+	Announces(subject, queue string) bool
+	// UseResponse and Denied deal with a message that the link's gate does not admit; see [delivery.Sender].
+	UseResponse(subject []byte) bool
+	Denied(subject []byte)
+	// Describe adds the details of the connection that a service import may share.
+	Describe(*delivery.RequestInfo)
+}
+
+// leafState is what only leaf node connections have. Its methods accept nil.
+type leafState struct {
+	role      LeafRole
+	closed    chan struct{}
+	publisher delivery.Publisher // belongs to the goroutine that reads, like inBatch
+	inBatch   bool
+
+	mu      sync.Mutex
+	unwatch func() // nil unless interest is being announced
+}
+
+// NewLeafConn is NewConn for a leaf node connection, whose handshake ends with [Conn.EstablishLeaf].
+func (h *Host) NewLeafConn(socket *netio.Conn, role LeafRole, config Config) *Conn {
+	config.Kind = delivery.KindLeaf
+	c := h.NewConn(socket, role, config)
+	c.leaf = &leafState{role: role, closed: make(chan struct{})}
+	return c
+}
+
+// EstablishLeaf is Establish for a leaf node connection. It announces the given subjects and the account's interest.
+func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []string) {
+	l := c.leaf
+	r.Account, r.leaf = link.Account.Name(), link
+	r.ID += " " + strconv.FormatUint(c.ID(), 10) // each connection gets its own copy of a message
+	c.target.SetLogged(c.host.log.Trace())
+	c.Establish(r)
+	l.publisher.Init(c.host.dispatcher, delivery.SourceConfig{
+		Kind: delivery.KindLeaf, Own: &c.target, Peer: &c.target, Type: auth.Leafnode, Link: &c.input.link,
+	}, (*leafSender)(c))
+	l.publisher.Source().Bind(link.Account, nil)
+
+	w := &leafAnnouncer{announcer{conn: c, account: link.Account}}
+	fixed := make([]delivery.Interest, len(subjects))
+	for i, name := range subjects {
+		fixed[i] = delivery.Interest{Subject: name, Count: 1}
+	}
+	w.InterestChanged(fixed)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !c.Closed() {
+		l.unwatch = c.target.WatchForLeaf(w)
+	}
+}
+
+// leafAnnouncer sends the interest that the role allows.
+type leafAnnouncer struct{ announcer }
+
+func (n *leafAnnouncer) InterestChanged(changes []delivery.Interest) {
+	n.send(changes, func(i *delivery.Interest) bool { return n.conn.leaf.role.Announces(i.Subject, i.Queue) })
+}
+
+// RefreshImports applies the current stream imports of the account to the interest of a leaf node.
+func (c *Conn) RefreshImports() {
+	x := &c.interest
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, r := range x.remote {
+		for _, e := range r.entries {
+			if e.sub != nil {
+				e.sub.UpdateShadows()
+			}
+		}
+	}
+}
+
+// Released returns a channel that is closed once the connection is closed and its interest is withdrawn.
+func (c *Conn) Released() <-chan struct{} { return c.released }
+
+// Refuse sends an error to the peer and closes the connection, without logging.
+func (c *Conn) Refuse(reason Reason, text string) { c.refuse(reason, text) }
+
+func (l *leafState) close() {
+	if l == nil {
+		return
+	}
+	close(l.closed)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.unwatch != nil {
+		l.unwatch()
+	}
+}
+
+func (l *leafState) endBatch() {
+	if l != nil && l.inBatch {
+		l.inBatch = false
+		l.publisher.End()
+	}
+}
+
+// parseLeaf is parse for an established leaf node connection, whose messages may wait for publish transforms.
+func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
+	c, op := in.conn, &in.op
+	l := c.leaf
+	for used < len(p) && status == netio.More && !c.Closed() {
+		n, err := in.parser.Next(p[used:], op)
+		isMessage := n > 0 && op.Kind == peerproto.OpMessage
+		if !isMessage {
+			if status = l.publisher.Drain(); status != netio.More {
+				break // the operation is parsed again after the wait
+			}
+		}
+		if n == 0 {
+			if err != nil {
+				in.reject(err, p[used:])
+			}
+			break
+		}
+		if used += n; in.traced {
+			c.traceReceived(op)
+		}
+		if !isMessage {
+			l.publisher.Source().Sync()
+			in.control(op)
+			continue
+		}
+		if !l.inBatch {
+			l.inBatch = true
+			l.publisher.Source().Begin()
+		}
+		in.received.Messages++
+		in.received.Bytes += int64(len(op.Payload))
+		status = l.publisher.PublishFromLeaf(in.messageOf(op, ""), op.Queue)
+	}
+	if status == netio.More {
+		status = l.publisher.Drain()
+	}
+	if c.Closed() {
+		return used, netio.Closed
+	}
+	return used, status
+}
+
+// leafSender is a leaf node connection as a [delivery.Sender]. The protocol has no way to acknowledge or reject one
+// message.
+type leafSender Conn
+
+func (s *leafSender) Name() string                        { return s.remote.Load().Name }
+func (s *leafSender) RTT() time.Duration                  { return (*Conn)(s).RTT() }
+func (s *leafSender) Describe(info *delivery.RequestInfo) { s.leaf.role.Describe(info) }
+func (s *leafSender) MaxPayload() int64                   { return int64(s.limits.Load().MaxPayload) }
+func (s *leafSender) IsClosed() bool                      { return (*Conn)(s).Closed() }
+func (s *leafSender) Done() <-chan struct{}               { return s.leaf.closed }
+func (s *leafSender) Errorf(format string, args ...any)   { (*Conn)(s).Errorf(format, args...) }
+func (s *leafSender) UseResponse(subject []byte) bool     { return s.leaf.role.UseResponse(subject) }
+func (s *leafSender) Received(*delivery.Message, []byte)  {}
+func (s *leafSender) Accepted()                           {}
+func (s *leafSender) NoResponders(_, _ []byte)            {}
+func (s *leafSender) DeniedReply([]byte) string           { return "" }
+
+func (s *leafSender) DeniedSubject(subject []byte) string {
+	s.leaf.role.Denied(subject)
+	return ""
+}
+
+func (s *leafSender) Rejected(subject, _ []byte, stage, reason string) {
+	(*Conn)(s).Debugf("Publish on %q rejected by transform %s: %s", subject, stage, Printable(reason))
+}

@@ -1,0 +1,49 @@
+package peerproto
+
+// LeafInfo is the argument of INFO on a leaf node connection.
+type LeafInfo struct {
+	Info
+	ConnectionID uint64 `json:"client_id,omitempty"`
+	APILevel     int    `json:"api_lvl,omitempty"`
+	// AnswersConnect promises an INFO with Accepted after CONNECT.
+	AnswersConnect bool `json:"info_on_connect,omitempty"`
+	Accepted       bool `json:"connect_info,omitempty"`
+	// BoundAccount is the sender's account, and BoundToSystem says that it is its system account.
+	BoundAccount  string `json:"remote_account,omitempty"`
+	BoundToSystem bool   `json:"acc_is_sys,omitempty"`
+}
+
+// Line returns the INFO line.
+func (i *LeafInfo) Line() []byte { return documentLine("INFO ", i) }
+
+// LeafConnect is the argument of CONNECT on a leaf node connection.
+type LeafConnect struct {
+	Version        string `json:"version,omitempty"`
+	NKey           string `json:"nkey,omitempty"`
+	JWT            string `json:"jwt,omitempty"`
+	Signature      string `json:"sig,omitempty"`
+	ProxySignature string `json:"proxy_sig,omitempty"`
+	User           string `json:"user,omitempty"`
+	Password       string `json:"pass,omitempty"`
+	Token          string `json:"auth_token,omitempty"`
+
+	ID      string `json:"server_id,omitempty"`
+	Name    string `json:"name,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	Domain  string `json:"domain,omitempty"`
+	Account string `json:"remote_account,omitempty"` // the sender's
+
+	Hub         bool     `json:"is_hub,omitempty"` // the sender is the hub
+	Headers     bool     `json:"headers,omitempty"`
+	JetStream   bool     `json:"jetstream,omitempty"`
+	Isolate     bool     `json:"isolate,omitempty"`
+	Unwanted    []string `json:"deny_pub,omitempty"` // subjects that the sender does not import
+	Compression Mode     `json:"compress_mode,omitempty"`
+	Proto       int      `json:"protocol,omitempty"`
+
+	Gateway string `json:"gateway,omitempty"` // sent only by gateways
+	Lang    string `json:"lang,omitempty"`    // sent only by clients
+}
+
+// Line returns the CONNECT line.
+func (c *LeafConnect) Line() []byte { return documentLine("CONNECT ", c) }
