@@ -48,6 +48,8 @@ type Plan struct {
 	roles  [roles]string
 	dir    string // of the catalogue; empty: none is kept
 	limit  int64  // max_file in bytes; 0 if it is not set
+
+	namesReplicated bool // the configuration names the store of that role
 }
 
 // Planned is a store that is to be open.
@@ -391,6 +393,7 @@ func (p *planner) assign() {
 		p.builtIn(memoryDriver, memoryDriver)
 		p.plan.roles[Memory] = memoryDriver
 	}
+	p.plan.namesReplicated = p.named[Replicated] != nil
 	for _, r := range []Role{Streaming, Replicated} {
 		if p.named[r] == nil {
 			p.plan.roles[r] = p.plan.roles[Default]

@@ -56,6 +56,9 @@ type Store struct {
 	end     context.CancelFunc // ends the recoverer
 	ended   chan struct{}      // closed by it
 
+	incarnating sync.Mutex // guards incarnation, and is taken before handing
+	incarnation incarnationDocument
+
 	// handing is held while a batch gets its number and is handed to the driver. It
 	// is taken before mu.
 	handing sync.Mutex
@@ -205,6 +208,7 @@ func (s *Store) Status() Status {
 // Close ends the store when its batches are done. Sessions fail from now on. If the context ends first, batches that
 // wait are failed.
 func (s *Store) Close(ctx context.Context) (storage.State, error) {
+	s.closeIncarnation(ctx)
 	s.mu.Lock()
 	if s.closing {
 		s.mu.Unlock()

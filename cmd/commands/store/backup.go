@@ -72,6 +72,9 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 					return err
 				}
 				progress.end()
+				if err := to.store.EndIncarnation(ctx); err != nil {
+					return err
+				}
 				tell(cmd, "restored", report)
 				return s.placed(to.store, report)
 			})

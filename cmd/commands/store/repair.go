@@ -44,6 +44,11 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			if len(missing) > 0 && cmd.IsSet("from") {
 				return errMissingWithBackup
 			}
+			if len(missing) > 0 {
+				if err := opened.EndIncarnation(ctx); err != nil {
+					return err
+				}
+			}
 			if err := s.giveUp(cmd.Root().Writer, missing); err != nil {
 				return err
 			}
@@ -68,6 +73,9 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			}
 			session, opening := opened.Session()
 			err = transfer.Target{Store: session, Opening: opening}.Write(ctx, r.ops...)
+			if err == nil {
+				err = opened.EndIncarnation(ctx)
+			}
 			if err == nil && r.incurable {
 				return errDamaged
 			}

@@ -1,0 +1,47 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// metaDir is the folder, in the store directory, of the store that holds the cluster's metadata.
+const metaDir = "cluster-meta"
+
+// OpenMeta returns the store for this server's replica of the cluster's metadata, and the function that releases it.
+//
+// That is a file store of its own in the store directory, which syncs every write and is encrypted like the store of
+// the role [Replicated]. Backups of the other stores therefore do not contain a server's place in the cluster. If the
+// storage block names a replicated store, or there is no store directory, that store is used instead.
+func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(context.Context), error) {
+	s.mu.RLock()
+	plan := s.plan
+	s.mu.RUnlock()
+	shared := plan.find(plan.Of(Replicated))
+	if o.Storage != nil && (plan.dir == "" || plan.namesReplicated) {
+		const needed = storage.Local | storage.Persistent
+		if chosen := s.Of(Replicated); chosen != nil && chosen.description.Capabilities&needed == needed {
+			return chosen, func(context.Context) {}, nil
+		}
+		return nil, nil, fmt.Errorf("store %q cannot hold the cluster's metadata, which needs a persistent store that "+
+			"no other server shares: set store_dir, or name such a store as `replicated`", shared.Name)
+	}
+	p := planner{drivers: s.drivers, plan: new(Plan)}
+	dir := &option.Value{Kind: option.String, Text: filepath.Join(Directory(o), metaDir)}
+	p.builtIn(metaDir, fileDriver, option.Field{Key: "dir", Value: dir})
+	if err := p.report.Err(); err != nil {
+		return nil, nil, err
+	}
+	planned := &p.plan.Stores[0]
+	planned.Master = shared.Master
+	own, err := planned.open(ctx, s.clock, s.log, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	return own, func(ctx context.Context) { s.shut(ctx, &opened{planned: *planned, store: own}) }, nil
+}
