@@ -42,6 +42,10 @@ type Info struct {
 	LameDuck     bool   `json:"ldm,omitempty"`
 	Compression  Mode   `json:"compression,omitempty"`
 
+	// Replicates is set by a Trellis server with clustered JetStream. It leaves JetStream unset, because it does not
+	// speak the clustering protocol of nats-server.
+	Replicates bool `json:"trellis_jetstream,omitempty"`
+
 	ClientURLs    []string `json:"connect_urls,omitempty"`
 	WebSocketURLs []string `json:"ws_connect_urls,omitempty"`
 	LeafNodeURLs  []string `json:"leafnode_urls,omitempty"`

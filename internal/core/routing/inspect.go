@@ -12,7 +12,8 @@ import (
 // Server describes another server of the cluster.
 type Server struct {
 	ID, Name, Version string
-	JetStream         bool
+	JetStream         bool // it is a nats-server with JetStream
+	Replicates        bool // it is a Trellis server with JetStream
 	Domain            string
 	LameDuck          bool
 	// Complete is set while all pool and dedicated connections to the server are up.
@@ -71,7 +72,7 @@ func (r *Router) describeLocked(server *remote) Server {
 	}
 	return Server{
 		ID: i.ID, Name: i.Name, Version: i.Version, JetStream: i.JetStream, Domain: i.Domain, LameDuck: i.LameDuck,
-		Complete: complete,
+		Replicates: i.Replicates, Complete: complete,
 	}
 }
 

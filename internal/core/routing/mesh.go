@@ -202,6 +202,9 @@ func (r *Router) establishLocked(rt *route) {
 func (r *Router) policyLocked(rt *route) peer.Policy {
 	s := r.settings.Load()
 	p := peer.Policy{Permissions: s.permissions}
+	if s.JetStream && rt.info.JetStream {
+		p.Permissions = s.foreignPermissions
+	}
 	switch {
 	case rt.account != "":
 		p.Carries = func(name string) bool { return name == rt.account }

@@ -78,6 +78,11 @@ type Options struct {
 	Accounts    []string // with a dedicated connection
 	Compression peerproto.Compression
 
+	// JetStream is set if this server has clustered JetStream, in Domain. Its API is then kept apart from that of any
+	// nats-server with JetStream.
+	JetStream bool
+	Domain    string
+
 	Headers    bool
 	MaxPayload int64 // as announced in INFO
 	Limits     peer.Limits
@@ -97,6 +102,8 @@ type settings struct {
 	permissions   *account.Permissions
 	advertiseHost string // empty for none
 	advertisePort int    // 0 for the listener's
+
+	foreignPermissions *account.Permissions // for routes to nats-servers with JetStream
 }
 
 // Validate reports the first problem that would make [New] or [Router.Prepare] fail.
@@ -131,7 +138,9 @@ func (o Options) compile() (*settings, error) {
 	if s.advertiseHost, s.advertisePort, err = SplitAdvertise(o.Advertise); err != nil {
 		return nil, fmt.Errorf("invalid Cluster.Advertise value of %s, err=%w", o.Advertise, err)
 	}
-	s.permissions, err = account.Compile(o.Permissions)
+	if s.permissions, err = account.Compile(o.Permissions); err == nil && o.JetStream {
+		s.foreignPermissions, err = account.Compile(withoutJetStream(o.Permissions, o.Domain))
+	}
 	return s, err
 }
 

@@ -131,6 +131,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 		AuthRequired: s.Authenticate != nil, TLSRequired: s.TLS != nil, TLSVerify: s.TLS != nil,
 		Cluster: r.name, Dynamic: r.dynamic, LameDuck: r.lameDuck, PoolSize: s.PoolSize, LeafSupport: leafSupport,
 	}
+	info.Replicates, info.Domain = s.JetStream, s.Domain
 	if s.advertiseHost != "" {
 		if info.Host = s.advertiseHost; s.advertisePort > 0 {
 			info.Port = s.advertisePort

@@ -1,0 +1,44 @@
+package routing
+
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// withoutJetStream returns route permissions that also deny the JetStream API and acknowledgements. Trellis and
+// nats-server keep separate sets of streams, so such a message would otherwise act on a stream or consumer of the same
+// name on both sides.
+func withoutJetStream(p *auth.Permissions, domain string) *auth.Permissions {
+	denied := []string{"$JS.API.>", "$JS.ACK.>", "$JSC.>", "$SYS.JSC.>", "$NRG.>", "$TRL.>"}
+	if api := "$JS." + domain + ".API.>"; subject.ValidSubscription(api) {
+		denied = append(denied, api)
+	}
+	var isolated auth.Permissions
+	if p != nil {
+		isolated = *p
+	}
+	isolated.Publish.Deny = slices.Concat(isolated.Publish.Deny, denied)
+	isolated.Subscribe.Deny = slices.Concat(isolated.Subscribe.Deny, denied)
+	return &isolated
+}
+
+// Configured returns the sorted names of the other servers that the configured routes lead to, and the number of those
+// routes that have no connection. Before Listen, that is all of them.
+func (r *Router) Configured() (servers []string, unanswered int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.listener == nil {
+		return nil, len(r.settings.Load().Routes)
+	}
+	for d := range r.dialers { // one that has reached this server has ended
+		if server := r.remotes[d.remoteID]; d.explicit && server != nil {
+			servers = append(servers, server.info.Name)
+		} else if d.explicit {
+			unanswered++
+		}
+	}
+	slices.Sort(servers)
+	return slices.Compact(servers), unanswered
+}
