@@ -1,0 +1,155 @@
+package transport
+
+import (
+	"encoding/binary"
+	"errors"
+)
+
+// The first byte of a packet. A later version uses new kinds, which this one ignores.
+const (
+	kindHello = 1 // session, then the server's name
+	kindData  = 2 // the fields of packet, then bytes of the stream
+)
+
+const (
+	helloHeaderSize = 1 + 8
+	dataHeaderSize  = 1 + 5*8
+	maxNameSize     = 1 << 10
+)
+
+var errMalformed = errors.New("malformed packet")
+
+// packet is one message between two servers. Numbers are little-endian.
+type packet struct {
+	kind    byte
+	session uint64 // of the sender
+	// A connection is a pair of generations, one from each side. peerGeneration is 0 until the sender has heard it.
+	generation, peerGeneration uint64
+	offset                     uint64 // of body in the sender's stream
+	acked                      uint64 // bytes that the sender has received
+	body                       []byte
+}
+
+func (p *packet) appendTo(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint64(append(b, p.kind), p.session)
+	if p.kind == kindData {
+		for _, n := range [...]uint64{p.generation, p.peerGeneration, p.offset, p.acked} {
+			b = binary.LittleEndian.AppendUint64(b, n)
+		}
+	}
+	return append(b, p.body...)
+}
+
+// parsePacket returns a packet whose body points into b.
+func parsePacket(b []byte) (packet, error) {
+	field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
+	switch {
+	case len(b) > helloHeaderSize && len(b) <= helloHeaderSize+maxNameSize && b[0] == kindHello:
+		return packet{kind: kindHello, session: field(0), body: b[helloHeaderSize:]}, nil
+	case len(b) >= dataHeaderSize && b[0] == kindData:
+		return packet{
+			kind: kindData, session: field(0), generation: field(1), peerGeneration: field(2), offset: field(3),
+			acked: field(4), body: b[dataHeaderSize:],
+		}, nil
+	}
+	return packet{}, errMalformed
+}
+
+// channel says who receives a frame.
+type channel byte
+
+const (
+	channelConsensus channel = iota
+	channelCall
+)
+
+// In the stream, a frame begins with its channel and its length in four bytes.
+const frameHeaderSize = 5
+
+// maxFrameSize bounds what a receiver allocates for one frame.
+const maxFrameSize = 1 << 30
+
+var errFrameTooLarge = errors.New("frame exceeds 1 GiB")
+
+type frame struct {
+	channel channel
+	data    []byte
+}
+
+// sendQueue turns frames into a byte stream.
+type sendQueue struct {
+	frames []frame
+	next   int // index of the first frame that is not completely read
+	read   int // bytes of that frame and its header
+	size   int // bytes that are not read
+}
+
+func (q *sendQueue) push(f frame) {
+	if q.next > len(q.frames)/2 {
+		n := copy(q.frames, q.frames[q.next:])
+		clear(q.frames[n:])
+		q.frames, q.next = q.frames[:n], 0
+	}
+	q.frames = append(q.frames, f)
+	q.size += frameHeaderSize + len(f.data)
+}
+
+// appendTo moves up to limit bytes of the stream to b.
+func (q *sendQueue) appendTo(b []byte, limit int) []byte {
+	limit = min(limit, q.size)
+	q.size -= limit
+	for limit > 0 {
+		f := &q.frames[q.next]
+		var header [frameHeaderSize]byte
+		var part []byte
+		if q.read < frameHeaderSize {
+			header[0] = byte(f.channel)
+			binary.LittleEndian.PutUint32(header[1:], uint32(len(f.data)))
+			part = header[q.read:]
+		} else {
+			part = f.data[q.read-frameHeaderSize:]
+		}
+		n := min(len(part), limit)
+		b, limit, q.read = append(b, part[:n]...), limit-n, q.read+n
+		if q.read == frameHeaderSize+len(f.data) {
+			*f, q.next, q.read = frame{}, q.next+1, 0
+		}
+	}
+	return b
+}
+
+// assembler turns a byte stream into frames.
+type assembler struct {
+	header  [frameHeaderSize]byte
+	filled  int // bytes of header
+	data    []byte
+	missing int // bytes of data
+}
+
+// feed calls deliver for each frame that b completes. The frames do not point into b.
+func (a *assembler) feed(b []byte, deliver func(frame)) error {
+	for len(b) > 0 {
+		if a.filled < frameHeaderSize {
+			n := copy(a.header[a.filled:], b)
+			if b, a.filled = b[n:], a.filled+n; a.filled < frameHeaderSize {
+				return nil
+			}
+			size := binary.LittleEndian.Uint32(a.header[1:])
+			if size > maxFrameSize {
+				return errFrameTooLarge
+			}
+			// A frame within this packet is allocated by append, which need not zero it first.
+			if a.missing = int(size); a.missing > len(b) {
+				a.data = make([]byte, 0, min(a.missing, window))
+			}
+		}
+		n := min(a.missing, len(b))
+		a.data, b, a.missing = append(a.data, b[:n]...), b[n:], a.missing-n
+		if a.missing == 0 {
+			f := frame{channel(a.header[0]), a.data}
+			a.data, a.filled = nil, 0
+			deliver(f)
+		}
+	}
+	return nil
+}

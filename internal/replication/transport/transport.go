@@ -1,0 +1,282 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+)
+
+// Subjects matches all subjects of the transport.
+const Subjects = "$TRL.>"
+
+const (
+	tickInterval = 500 * time.Millisecond
+	// After Discover, hellos are repeated at doubling intervals from firstHelloDelay up to helloInterval.
+	firstHelloDelay = 4 * time.Millisecond
+	helloInterval   = time.Second
+	// Packets are at most maxPacketSize, and within max_payload unless that is below minPacketSize.
+	maxPacketSize = 128 << 10
+	minPacketSize = 256
+	// maxLinks bounds the servers of a domain, and with window what the inbox may hold.
+	maxLinks = 1024
+)
+
+// Options describe a [Transport].
+type Options struct {
+	Broker  *broker.Broker
+	Account string // the system account
+	Name    string // of this server; unique in the domain
+	Domain  string // servers of other domains are not seen
+	// MaxPayload bounds the size of a packet; 0 is no bound.
+	MaxPayload int
+	Log        *slog.Logger
+}
+
+// Transport is one server's end of all links. It implements consensus.Network, and is safe for concurrent use.
+type Transport struct {
+	name, account, prefix string
+	session               uint64
+	packetSize            int
+	service               *broker.Service
+	log                   *slog.Logger
+	calls                 calls
+	generations           atomic.Uint64
+	discover              chan struct{}
+	links                 atomic.Pointer[map[string]*link] // by name; replaced, never modified
+
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+
+	// receiving orders the callbacks, so that no frame of a connection follows the report of its end.
+	receiving  sync.Mutex
+	bySession  map[uint64]*link
+	duplicates map[string]int // hellos of a second server with a name
+	onFrame    func(from string, frame []byte)
+	onDown     func(server string)
+	observers  []func(server string, up bool)
+}
+
+// New starts a transport, which begins to look for other servers.
+func New(o Options) (*Transport, error) {
+	if o.Name == "" || len(o.Name) > maxNameSize {
+		return nil, fmt.Errorf("a server name must have 1 to %d bytes", maxNameSize)
+	}
+	domain := sha256.Sum256([]byte(o.Domain))
+	t := &Transport{
+		name: o.Name, account: o.Account, prefix: fmt.Sprintf("$TRL.%x.", domain[:4]), session: rand.Uint64(),
+		packetSize: max(min(cmp.Or(o.MaxPayload, maxPacketSize), maxPacketSize), minPacketSize),
+		log:        cmp.Or(o.Log, slog.New(slog.DiscardHandler)), discover: make(chan struct{}, 1),
+		bySession: make(map[uint64]*link), duplicates: make(map[string]int),
+	}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.links.Store(&map[string]*link{})
+	t.calls.init(t)
+	var err error
+	t.service, err = o.Broker.NewService(broker.ServiceOptions{
+		Name: "replication", NoEcho: true, MaxPending: 2 * maxLinks * window, Handle: t.handle,
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, subject := range []string{t.subject(t.session), t.prefix + "hello"} {
+		err = errors.Join(err, t.service.Subscribe(t.account, subject, ""))
+	}
+	if err != nil {
+		t.service.Close()
+		return nil, err
+	}
+	t.tasks.Go(t.keepAlive)
+	t.tasks.Go(t.announce)
+	return t, nil
+}
+
+// Close ends all links and calls, and waits for the handlers that are running.
+func (t *Transport) Close() {
+	t.receiving.Lock()
+	t.cancel()
+	t.receiving.Unlock()
+	t.service.Close()
+	t.tasks.Wait()
+}
+
+// Name returns the name of this server.
+func (t *Transport) Name() string { return t.name }
+
+// Listen implements consensus.Network.
+func (t *Transport) Listen(receive func(from string, frame []byte), down func(server string)) {
+	t.receiving.Lock()
+	defer t.receiving.Unlock()
+	t.onFrame, t.onDown = receive, down
+}
+
+// Send implements consensus.Network.
+func (t *Transport) Send(to string, data []byte) { t.enqueue(to, frame{channelConsensus, data}) }
+
+func (t *Transport) enqueue(to string, f frame) bool {
+	l := t.link(to)
+	return l != nil && l.enqueue(f)
+}
+
+func (t *Transport) link(name string) *link { return (*t.links.Load())[name] }
+
+// Observe calls changed whenever a link comes up or goes down. It must not block, or call Observe or Lost.
+func (t *Transport) Observe(changed func(server string, up bool)) {
+	t.receiving.Lock()
+	defer t.receiving.Unlock()
+	t.observers = append(t.observers, changed)
+}
+
+// Up reports whether a server is this one, or the link to it is up.
+func (t *Transport) Up(server string) bool {
+	l := t.link(server)
+	return server == t.name || l != nil && l.isUp()
+}
+
+// Peers returns the sorted names of the other servers whose links are up.
+func (t *Transport) Peers() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(*t.links.Load())), func(name string) bool { return !t.Up(name) })
+}
+
+// Discover looks for servers more often for a moment. It is called when a route or gateway has connected.
+func (t *Transport) Discover() {
+	select {
+	case t.discover <- struct{}{}:
+	default:
+	}
+}
+
+// Lost resets the link to a server whose route has closed, which is faster than waiting for silence.
+func (t *Transport) Lost(server string) {
+	if l := t.link(server); l != nil {
+		t.receiving.Lock()
+		defer t.receiving.Unlock()
+		l.reset("its route has closed")
+	}
+}
+
+func (t *Transport) subject(session uint64) string { return fmt.Sprintf("%s%016x", t.prefix, session) }
+
+func (t *Transport) keepAlive() {
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			for _, l := range *t.links.Load() {
+				l.tick()
+			}
+		case <-t.ctx.Done():
+			return
+		}
+	}
+}
+
+func (t *Transport) announce() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for delay := firstHelloDelay; ; delay = min(2*delay, helloInterval) {
+		select {
+		case <-timer.C:
+		case <-t.discover:
+			delay = firstHelloDelay
+		case <-t.ctx.Done():
+			return
+		}
+		t.sayHello(t.prefix + "hello")
+		timer.Reset(delay)
+	}
+}
+
+func (t *Transport) sayHello(subject string) {
+	p := packet{kind: kindHello, session: t.session, body: []byte(t.name)}
+	_ = t.service.Publish(t.account, subject, "", nil, p.appendTo(nil)) // fails only when closed
+}
+
+func (t *Transport) handle(m *broker.Message) {
+	p, err := parsePacket(m.Body())
+	if err != nil {
+		return
+	}
+	t.receiving.Lock()
+	defer t.receiving.Unlock()
+	switch l := t.bySession[p.session]; {
+	case t.ctx.Err() != nil:
+	case l == nil && p.kind == kindHello:
+		t.meet(string(p.body), p.session)
+	case l == nil:
+	case p.kind == kindData:
+		l.receive(&p)
+	case !l.isUp():
+		l.ping()
+	}
+}
+
+// duplicateHellos is how many hellos of a second server with the same name show that it is not merely a restart.
+const duplicateHellos = 30
+
+// meet starts the handshake with a server's new session. A session whose link is up keeps its name.
+func (t *Transport) meet(name string, session uint64) {
+	l := t.link(name)
+	if name == t.name || l != nil && l.isUp() {
+		if t.duplicates[name]++; t.duplicates[name] == duplicateHellos {
+			t.log.Error("Ignoring a second JetStream server with the same name", "server", name)
+		}
+		if l != nil {
+			l.ping() // finds out whether anybody still listens for the old session
+		}
+		return
+	}
+	if l == nil {
+		links := maps.Clone(*t.links.Load())
+		if len(links) >= maxLinks {
+			return
+		}
+		l = &link{transport: t, name: name, wake: make(chan struct{}, 1)}
+		links[name] = l
+		t.links.Store(&links)
+		t.tasks.Go(l.write)
+	}
+	delete(t.duplicates, name)
+	t.sayHello(t.subject(session))
+	l.mu.Lock()
+	delete(t.bySession, l.session)
+	l.session, l.subject, l.peerGeneration = session, []byte(t.subject(session)), 0
+	t.bySession[session] = l
+	l.mu.Unlock()
+	l.reset("it has restarted")
+}
+
+// linkUp and linkDown are called with receiving held.
+func (t *Transport) linkUp(server string, dropped bool) {
+	t.log.Debug("Replication link is up", "server", server)
+	if dropped && t.onDown != nil {
+		t.onDown(server)
+	}
+	for _, changed := range t.observers {
+		changed(server, true)
+	}
+}
+
+func (t *Transport) linkDown(server, reason string) {
+	t.log.Debug("Replication link is down", "server", server, "reason", reason)
+	t.calls.fail(server)
+	if t.onDown != nil {
+		t.onDown(server)
+	}
+	for _, changed := range t.observers {
+		changed(server, false)
+	}
+	t.Discover()
+}
