@@ -87,9 +87,8 @@ func TestRefusals(t *testing.T) {
 	})
 	t.Run("features", func(t *testing.T) {
 		file := write(t, "max_payload: 100\nleafnodes {}\n\nmqtt {}\n")
-		code, _, stderr := execute(t, "-c", file, "--cluster", "nats://127.0.0.1:-1", "-js")
+		code, _, stderr := execute(t, "-c", file)
 		want := "trellis: the configuration uses features that are not implemented yet:\n" +
-			"option \"jetstream\" needs \"clustered jetstream\"\n" +
 			file + ":2:1: option \"leafnodes\" needs \"leafnodes\"\n" +
 			file + ":4:1: option \"mqtt\" needs \"mqtt\"\n"
 		if code != exitFailed || stderr != want {

@@ -27,9 +27,6 @@ const (
 	maxRoutePing       = 30 * time.Second
 )
 
-// featureClusteredJetStream is the feature that a configuration with both a cluster and JetStream needs.
-const featureClusteredJetStream = "clustered jetstream"
-
 // PublishedRoutePassword is the default route password of the container image, and of nats-server's.
 const PublishedRoutePassword = "T0pS3cr3t"
 
@@ -166,6 +163,9 @@ func routeOptions(o *config.Options) routing.Options {
 	system := cmp.Or(o.System.Account, account.System)
 	if r.PoolSize > 0 && !o.System.Disabled && !slices.Contains(r.Accounts, system) {
 		r.Accounts = append(slices.Clone(r.Accounts), system)
+	}
+	if jetStreamEnabled(o) {
+		r.JetStream, r.Domain = true, o.JetStream.Domain
 	}
 	addRouteSecurity(&r, c)
 	return r

@@ -74,6 +74,7 @@ func (n *Node) newComponents() []Component {
 		clusterComponent(n),
 
 		systemComponent(n),
+		replicationComponent(n),
 		engineComponent(n),
 		jetStreamComponent(n),
 	)

@@ -33,11 +33,7 @@ func Implements(feature string) bool {
 // MissingFeatures returns the features that o uses and no component implements: first those from flags, then in file
 // order.
 func MissingFeatures(o *config.Options) []config.Feature {
-	used := o.Features()
-	if clustered(o) && jetStreamEnabled(o) {
-		used = append(used, config.Feature{Name: featureClusteredJetStream, Option: "jetstream", Pos: o.Pos("jetstream")})
-	}
-	missing := slices.DeleteFunc(used, func(f config.Feature) bool { return Implements(f.Name) })
+	missing := slices.DeleteFunc(o.Features(), func(f config.Feature) bool { return Implements(f.Name) })
 	slices.SortStableFunc(missing, func(a, b config.Feature) int {
 		return cmp.Or(
 			strings.Compare(a.Pos.File, b.Pos.File),

@@ -105,6 +105,7 @@ type Node struct {
 	monitor      *monitor.Monitor
 	http         *monitor.Listener                   // nil without a monitoring port
 	system       atomic.Pointer[system.System]       // nil without a system account
+	replication  atomic.Pointer[Replication]         // nil without clustered JetStream
 	engine       *engine.Engine                      // nil while no enabled component uses it
 	engineLoad   time.Duration                       // how long it took to open the engine
 	jetstream    atomic.Pointer[jetstream.JetStream] // nil while JetStream is disabled

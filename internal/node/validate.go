@@ -31,6 +31,9 @@ func validate(o, active *config.Options) error {
 	if err := validateCluster(o); err != nil {
 		return err
 	}
+	if err := validateReplication(o); err != nil {
+		return err
+	}
 	if err := resolveOperatorMode(o); err != nil {
 		return err
 	}

@@ -296,7 +296,7 @@ func TestUnusableOptionsAreRefused(t *testing.T) {
 			t.Errorf("%+v: got %v, want %q", s, err, want)
 		}
 	}
-	refuses(t, settings{Config: "jetstream {}"}, `option "jetstream" needs "clustered jetstream"`)
+	refuses(t, settings{Config: "jetstream {}", DynamicName: true}, "jetstream cluster requires `cluster.name` to be set")
 	refuses(t, settings{Cluster: "pool_size: -1, accounts: [A]"}, "pool_size cannot be negative")
 	refuses(t, settings{Cluster: "accounts: [A, A]"}, `found duplicate account name "A"`)
 	refuses(t, settings{Cluster: `advertise: "a:b"`}, "invalid Cluster.Advertise value of a:b")

@@ -1,0 +1,205 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// handOverTimeout bounds the transfer of the meta group's leadership when the server stops.
+const handOverTimeout = 2 * time.Second
+
+// Replication is what the frontends of a clustered server replicate with.
+type Replication struct {
+	Transport *transport.Transport
+	Node      *consensus.Node
+	Meta      *meta.Cluster
+
+	stores *store.Stores
+}
+
+// Incarnation returns that of an open store, or 0.
+func (r *Replication) Incarnation(name string) uint64 {
+	if s := r.stores.Store(name); s != nil {
+		incarnation, _ := s.Incarnation(context.Background()) // a store that cannot be written takes no replica anyway
+		return incarnation
+	}
+	return 0
+}
+
+// Replication returns nil unless the server runs clustered JetStream.
+func (n *Node) Replication() *Replication { return n.replication.Load() }
+
+// replicationService owns the transport, the consensus node and the meta group.
+type replicationService struct {
+	*Node
+	closers []func(context.Context) // in the order of acquisition
+	foreign bool                    // a nats-server with JetStream was logged; used only by routeChanged
+}
+
+func replicationComponent(n *Node) Component {
+	s := &replicationService{Node: n}
+	return Component{
+		Name:    "replication",
+		Enabled: replicated,
+		Start:   s.start,
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			return OnCommit(func() { s.reload(next) }), nil
+		},
+		LameDuck: s.lameDuck,
+		Stop:     s.stop,
+	}
+}
+
+// replicated reports whether JetStream runs clustered.
+func replicated(o *config.Options) bool { return clustered(o) && jetStreamEnabled(o) }
+
+func validateReplication(o *config.Options) error {
+	switch {
+	case !replicated(o):
+	case o.Identity.Name == "":
+		return errors.New("jetstream cluster requires `server_name` to be set")
+	case o.Cluster.Name == "":
+		return errors.New("jetstream cluster requires `cluster.name` to be set")
+	case o.System.Disabled:
+		return errors.New("jetstream cluster requires a system account")
+	}
+	return nil
+}
+
+func (s *replicationService) start(ctx context.Context, o *config.Options) error {
+	if err := s.open(ctx, o); err != nil {
+		return fmt.Errorf("cannot start the JetStream cluster: %w", err)
+	}
+	return nil
+}
+
+func (s *replicationService) open(ctx context.Context, o *config.Options) error {
+	system := s.accounts.System()
+	if system == nil {
+		return errors.New("it requires a system account")
+	}
+	r, log := &Replication{stores: s.stores}, host.NewLog(s.log)
+	for _, status := range s.stores.Statuses() { // before the engine accepts what a store has lost
+		if _, err := s.stores.Store(status.Name).Incarnation(ctx); err != nil {
+			log.Error("The store takes no replicas", "error", err)
+		}
+	}
+	metaStore, release, err := s.stores.OpenMeta(ctx, o)
+	if err != nil {
+		return err
+	}
+	s.closers = append(s.closers, release)
+	r.Transport, err = transport.New(transport.Options{
+		Broker: s.broker, Account: system.Name(), Name: s.broker.Name(), Domain: o.JetStream.Domain,
+		MaxPayload: int(o.Limits.MaxPayload), Log: log,
+	})
+	if err != nil {
+		return err
+	}
+	r.Node = consensus.NewNode(consensus.Options{Server: s.broker.Name(), Network: r.Transport, Logger: log})
+	unobserve := s.Router().Observe(func(server routing.Server, joined bool) { s.routeChanged(r, server, joined) })
+	s.closers = append(s.closers, func(context.Context) {
+		unobserve()
+		r.Node.Close()
+		r.Transport.Close()
+	})
+	options := meta.Options{Transport: r.Transport, Node: r.Node, Store: metaStore, Topology: s.topology, Log: log}
+	options.Self = s.describe(r, o)
+	if r.Meta, err = meta.Open(ctx, options); err != nil {
+		return err
+	}
+	s.closers = append(s.closers, r.Meta.Close)
+	s.replication.Store(r)
+	return nil
+}
+
+// describe returns what placement needs to know of this server.
+func (s *replicationService) describe(r *Replication, o *config.Options) meta.ServerInfo {
+	settings := jetStreamSettings(o)
+	describeStore := func(role store.Role, capacity int64) (info meta.StoreInfo) {
+		if chosen := s.stores.Of(role); chosen != nil {
+			info.Incarnation, info.Capacity = r.Incarnation(chosen.Name()), capacity
+		}
+		return info
+	}
+	info := meta.ServerInfo{
+		Cluster: o.Cluster.Name, Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
+		File: describeStore(store.Default, settings.MaxFile), Memory: describeStore(store.Memory, settings.MaxMemory),
+	}
+	if limits := o.JetStream.Limits; limits != nil {
+		info.MaxGroups = int(limits.MaxHAAssets)
+	}
+	return info
+}
+
+func (s *replicationService) reload(next *config.Options) {
+	r := s.Replication()
+	if r == nil {
+		return // it failed to start during an earlier reload
+	}
+	described := s.describe(r, next)
+	r.Meta.UpdateSelf(func(info *meta.ServerInfo) {
+		described.Name, described.Level, described.Incarnation = info.Name, info.Level, info.Incarnation
+		described.LameDuck = info.LameDuck
+		*info = described
+	})
+}
+
+// topology returns what the routes say about the servers that a bootstrap must wait for.
+func (s *replicationService) topology() (t meta.Topology) {
+	router, o := s.Router(), s.Options()
+	t.Configured, t.Unanswered = router.Configured()
+	for _, server := range router.Servers() {
+		if server.Replicates && o.JetStream != nil && server.Domain == o.JetStream.Domain {
+			t.Peers = append(t.Peers, server.Name)
+		}
+	}
+	return t
+}
+
+func (s *replicationService) routeChanged(r *Replication, server routing.Server, joined bool) {
+	if !joined {
+		r.Transport.Lost(server.Name)
+		return
+	}
+	r.Transport.Discover()
+	if server.JetStream && !s.foreign {
+		s.foreign = true
+		s.log.Warnf("Server %q is a nats-server with JetStream, whose clustering protocol differs. Core messages are "+
+			"routed, but its clients and those of Trellis each see only the streams of their own side", server.Name)
+	}
+}
+
+func (s *replicationService) lameDuck() {
+	if r := s.Replication(); r != nil {
+		r.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.LameDuck = true })
+		s.handOver(s.ctx, r)
+	}
+}
+
+func (s *replicationService) handOver(ctx context.Context, r *Replication) {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	r.Meta.HandOver(ctx)
+}
+
+func (s *replicationService) stop(ctx context.Context) {
+	if r := s.replication.Swap(nil); r != nil {
+		s.handOver(ctx, r)
+	}
+	for _, release := range slices.Backward(s.closers) {
+		release(ctx)
+	}
+	s.closers = nil
+}

@@ -1,0 +1,259 @@
+package meta
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+)
+
+const (
+	promiseMethod  = "meta.promise"
+	proposalMethod = "meta.proposal"
+	// majorityAfter is how long a bootstrap waits for every configured route before a majority will do.
+	majorityAfter = 10 * time.Second
+	// waitingReportInterval is how often the log says what the bootstrap waits for.
+	waitingReportInterval = 30 * time.Second
+	bootstrapCallTimeout  = 3 * time.Second
+)
+
+// Topology is what a server's configuration and connections say about the cluster that it should be part of.
+type Topology struct {
+	// Peers are the connected servers that have JetStream in this domain, in sorted order.
+	Peers []string `json:"peers,omitempty"`
+	// Configured are the other servers that the configured routes lead to, with or without JetStream.
+	Configured []string `json:"configured,omitempty"`
+	// Unanswered counts the configured routes that lead nowhere yet.
+	Unanswered int `json:"unanswered,omitempty"`
+	// Clusters are the other clusters that are configured as gateways. Each must contribute a founder.
+	Clusters []string `json:"clusters,omitempty"`
+}
+
+// bootstrap gives a server its cluster ID: that of any server that has one, or a new one that all founders have
+// promised to accept.
+type bootstrap struct {
+	*Cluster
+	topology func() Topology
+	started  time.Time
+	reported time.Time // when the log last said what is missing
+
+	mu      sync.Mutex // serializes changes of the identity
+	pending ID         // this server's proposal while it collects promises
+}
+
+// advance takes the next step towards a cluster ID.
+func (b *bootstrap) advance(ctx context.Context) {
+	topology := b.topology()
+	linked := b.network.Peers()
+	b.Cluster.mu.Lock()
+	id, self := b.identity, b.peers[b.name]
+	if id.Cluster == (ID{}) && !reflect.DeepEqual(self.Topology, &topology) {
+		self.Topology = &topology
+		signal(b.wake)
+	}
+	statuses := make(map[string]status)
+	for name, p := range b.peers {
+		if p.known {
+			statuses[name] = p.status
+		}
+	}
+	b.Cluster.mu.Unlock()
+
+	var err error
+	switch existing := existingCluster(statuses, id.Promise.Cluster); {
+	case id.Cluster != ID{}:
+	case existing != ID{}:
+		err = b.join(ctx, existing)
+	case id.Promise.Cluster != ID{}:
+		err = b.checkPromise(ctx, id.Promise)
+	default:
+		var founders []consensus.Member
+		if founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter); err == nil {
+			err = b.propose(ctx, proposal{newID(), founders})
+		}
+	}
+	if err != nil && time.Since(b.started) >= majorityAfter && time.Since(b.reported) >= waitingReportInterval {
+		b.reported = time.Now()
+		b.log.Warn("JetStream is waiting for its cluster", "reason", err)
+	}
+}
+
+// existingCluster returns the ID that another server has: the promised one, or else that of the most servers.
+func existingCluster(statuses map[string]status, promised ID) (best ID) {
+	servers := make(map[ID]int)
+	for _, name := range slices.Sorted(maps.Keys(statuses)) {
+		id := statuses[name].ClusterID
+		switch {
+		case id == ID{}:
+		case id == promised:
+			return id
+		default:
+			if servers[id]++; servers[id] > servers[best] {
+				best = id
+			}
+		}
+	}
+	return best
+}
+
+// chooseFounders returns the servers that can found a cluster, in the order of their names, or says what is missing.
+// None of the statuses has a cluster ID.
+func chooseFounders(statuses map[string]status, linked []string, majorityWillDo bool) ([]consensus.Member, error) {
+	names := slices.Sorted(maps.Keys(statuses))
+	clusters := make(map[string]bool)
+	var founders []consensus.Member
+	for _, name := range names {
+		info := statuses[name].Info
+		clusters[info.Cluster] = true
+		founders = append(founders, consensus.Member{Server: name, Incarnation: info.Incarnation})
+	}
+	if len(names) < 2 {
+		return nil, errors.New("no other Trellis server with JetStream is connected")
+	}
+	for _, name := range names {
+		t := statuses[name].Topology
+		if t == nil {
+			return nil, fmt.Errorf("server %q is starting", name)
+		}
+		if silent := without(slices.Concat(t.Peers, linked), names...); len(silent) > 0 {
+			return nil, fmt.Errorf("server %q does not answer; route permissions must allow $TRL.>", silent[0])
+		}
+		if i := slices.IndexFunc(t.Clusters, func(name string) bool { return !clusters[name] }); i >= 0 {
+			return nil, fmt.Errorf("no server of cluster %q answers", t.Clusters[i])
+		}
+		if t.Unanswered > 0 && (!majorityWillDo || !isMajority(statuses, statuses[name].Info.Cluster)) {
+			return nil, fmt.Errorf("%d of the routes of server %q do not answer", t.Unanswered, name)
+		}
+	}
+	return founders, nil
+}
+
+// isMajority reports whether the servers of one cluster list each other as routes, and are more than half of what each
+// of them lists. No other set of servers with such lists can then found a cluster too.
+func isMajority(statuses map[string]status, cluster string) bool {
+	var names []string
+	for name, s := range statuses {
+		if s.Info.Cluster == cluster {
+			names = append(names, name)
+		}
+	}
+	return !slices.ContainsFunc(names, func(name string) bool {
+		t := statuses[name].Topology
+		return t == nil || len(without(without(names, name), t.Configured...)) > 0 || len(names) <= t.Unanswered
+	})
+}
+
+// join adopts a cluster ID, as a founder if this server has promised that.
+func (b *bootstrap) join(ctx context.Context, cluster ID) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	next := identity{Cluster: cluster}
+	if promise := b.currentIdentity().Promise; promise.Cluster == cluster {
+		next.Founders = promise.Founders
+	}
+	if err := b.saveIdentity(ctx, next); err != nil {
+		return err
+	}
+	b.log.Info("Joining the JetStream cluster", "cluster_id", cluster)
+	return nil
+}
+
+func (b *bootstrap) currentIdentity() identity {
+	b.Cluster.mu.Lock()
+	defer b.Cluster.mu.Unlock()
+	return b.identity
+}
+
+// propose founds a cluster if this server is the first founder and all others promise. A proposal that is neither
+// pending nor stored as the proposer's cluster ID is withdrawn, also by a crash.
+func (b *bootstrap) propose(ctx context.Context, p proposal) error {
+	if proposer := p.Founders[0].Server; proposer != b.name {
+		return fmt.Errorf("server %q has not proposed a cluster yet", proposer)
+	}
+	b.mu.Lock()
+	if b.currentIdentity().Promise.Cluster != (ID{}) {
+		b.mu.Unlock()
+		return nil
+	}
+	b.pending = p.Cluster
+	b.mu.Unlock()
+
+	body, _ := json.Marshal(p) // it holds nothing that fails to encode
+	calling, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
+	defer cancel()
+	failures := make([]error, len(p.Founders))
+	var calls sync.WaitGroup
+	for i, founder := range p.Founders[1:] {
+		calls.Go(func() { _, failures[i] = b.network.Call(calling, founder.Server, promiseMethod, body) })
+	}
+	calls.Wait()
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.pending = ID{}
+	err := errors.Join(failures...)
+	if err != nil {
+		return err
+	}
+	if err := b.saveIdentity(ctx, identity{Cluster: p.Cluster, Founders: p.Founders}); err != nil {
+		return err
+	}
+	b.log.Info("Founding a JetStream cluster", "cluster_id", p.Cluster, "servers", len(p.Founders))
+	return nil
+}
+
+// handlePromise promises durably to take part in a proposal, and in no other.
+func (b *bootstrap) handlePromise(ctx context.Context, from string, body []byte) ([]byte, error) {
+	var p proposal
+	if err := json.Unmarshal(body, &p); err != nil || len(p.Founders) == 0 || p.Founders[0].Server != from {
+		return nil, errors.New("malformed proposal")
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// A proposer has one proposal at a time, so its new one withdraws its last.
+	id := b.currentIdentity()
+	free := id.Promise.Cluster == ID{} || id.Promise.Founders[0].Server == from
+	if id.Cluster != (ID{}) || b.pending != (ID{}) || !free || b.ctx.Err() != nil {
+		return nil, fmt.Errorf("server %q takes part in another cluster", b.name)
+	}
+	return nil, b.saveIdentity(ctx, identity{Promise: p})
+}
+
+// The answers to proposalMethod.
+const (
+	proposalAlive     = "alive"
+	proposalWithdrawn = "withdrawn"
+)
+
+func (b *bootstrap) handleProposal(_ context.Context, _ string, body []byte) ([]byte, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if id := string(body); id == b.pending.String() || id == b.currentIdentity().Cluster.String() {
+		return []byte(proposalAlive), nil
+	}
+	return []byte(proposalWithdrawn), nil
+}
+
+// checkPromise drops a promise whose proposal was withdrawn.
+func (b *bootstrap) checkPromise(ctx context.Context, p proposal) error {
+	proposer := p.Founders[0].Server
+	calling, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
+	defer cancel()
+	answer, err := b.network.Call(calling, proposer, proposalMethod, []byte(p.Cluster.String()))
+	if err != nil {
+		return fmt.Errorf("server %q has proposed a cluster, and does not answer: %w", proposer, err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if string(answer) == proposalWithdrawn && b.currentIdentity().Promise.Cluster == p.Cluster {
+		return b.saveIdentity(ctx, identity{})
+	}
+	return nil
+}

@@ -1,0 +1,305 @@
+package meta
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// Options describe a [Cluster].
+type Options struct {
+	Transport *transport.Transport
+	Node      *consensus.Node
+	// Store holds this server's replica. It must sync every write, and outlive the cluster.
+	Store *store.Store
+	Self  ServerInfo
+	// Topology is polled until the server has a cluster ID.
+	Topology func() Topology
+	Log      *slog.Logger
+}
+
+// Cluster is one server's view of the meta group. It is safe for concurrent use.
+type Cluster struct {
+	name      string
+	network   *transport.Transport
+	node      *consensus.Node
+	store     *store.Store
+	reader    *store.Session // writes nothing
+	writer    *store.Session // the group's; set with group
+	log       *slog.Logger
+	group     atomic.Pointer[consensus.Group] // nil until the server has a cluster ID
+	bootstrap bootstrap
+
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+	// wake starts a round of publishStatus, and work one of maintain.
+	wake, work chan struct{}
+	// deciding is a lock that is held from a decision until its step is committed or has failed.
+	deciding chan struct{}
+	rescuing sync.Mutex // held while a replica of this server restarts its group
+
+	mu           sync.Mutex
+	state        *state
+	identity     identity
+	peers        map[string]*peer // by name, this server included
+	leading      bool
+	leadingSince time.Time
+	leader       string
+	current      bool
+	removed      bool
+	released     map[ID]uint64 // not yet reported to the leader
+	usage        usageReports
+	watchers     map[*watcher]struct{}
+	changed      chan struct{} // closed and replaced when the state changes
+}
+
+// Open loads the server's replica, and begins to look for the cluster. It does not wait for other servers.
+func Open(ctx context.Context, o Options) (*Cluster, error) {
+	incarnation, err := o.Store.Incarnation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{
+		name: o.Transport.Name(), network: o.Transport, node: o.Node, store: o.Store,
+		log:  cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
+		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
+		state: newState(), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
+		changed: make(chan struct{}),
+	}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.reader, _ = o.Store.Session()
+	c.bootstrap = bootstrap{Cluster: c, topology: o.Topology, started: time.Now()}
+	o.Self.Name, o.Self.Level, o.Self.Incarnation = c.name, FormatLevel, incarnation
+	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
+	if err = c.loadIdentity(ctx); err == nil {
+		err = c.openGroup(ctx)
+	}
+	if err != nil {
+		c.Close(ctx)
+		return nil, err
+	}
+	c.network.Handle(requestMethod, c.handleRequest)
+	c.network.Handle(promiseMethod, c.bootstrap.handlePromise)
+	c.network.Handle(proposalMethod, c.bootstrap.handleProposal)
+	c.network.Handle(surveyMethod, c.handleSurvey)
+	c.network.Handle(rescueMethod, c.handleRescue)
+	c.network.Observe(c.linkChanged)
+	c.network.OnNotify(statusMethod, c.receiveStatus)
+	c.network.OnNotify(usageMethod, c.receiveUsage)
+	c.tasks.Go(c.publishStatus)
+	c.tasks.Go(c.maintain)
+	return c, nil
+}
+
+// openGroup starts the replica, if the server has a cluster ID and has not done so yet.
+func (c *Cluster) openGroup(ctx context.Context) error {
+	c.mu.Lock()
+	id, incarnation := c.identity, c.peers[c.name].Info.Incarnation
+	c.mu.Unlock()
+	if id.Cluster == (ID{}) || c.group.Load() != nil {
+		return nil
+	}
+	damage := (*machine)(c).Reload(ctx)
+	if errors.As(damage, new(levelError)) || ctx.Err() != nil {
+		return cmp.Or(damage, ctx.Err())
+	}
+	session, opening := c.store.Session()
+	group, err := c.node.OpenGroup(ctx, consensus.GroupOptions{
+		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, Epoch: opening.Epoch, StoreName: c.store.Name(),
+		Incarnation: incarnation, Bootstrap: id.Founders, Machine: (*machine)(c), LogBytes: metaLogBytes,
+		OnChange: func(consensus.Status) { signal(c.wake) },
+	})
+	if err != nil {
+		_, _ = session.Close(ctx) // the first error says more
+		return fmt.Errorf("opening the meta group: %w", err)
+	}
+	c.writer = session
+	c.group.Store(group)
+	if damage != nil {
+		c.log.Error("The cluster metadata is damaged, and will be copied from another server", "error", damage)
+		group.Resync()
+	}
+	group.Start()
+	signal(c.wake)
+	return nil
+}
+
+// metaLogBytes is how much of the meta group's log is kept. A server that misses more gets a copy, which is small.
+const metaLogBytes = 4 << 20
+
+// Close stops the replica. The transport, the node and the store stay open.
+func (c *Cluster) Close(ctx context.Context) {
+	c.cancel()
+	c.tasks.Wait()
+	var err error
+	if group := c.group.Load(); group != nil {
+		err = group.Close(ctx)
+		_, closing := c.writer.Close(ctx)
+		err = errors.Join(err, closing)
+	}
+	if _, closing := c.reader.Close(ctx); err != nil || closing != nil {
+		c.log.Warn("The meta group was not closed properly", "error", errors.Join(err, closing))
+	}
+}
+
+// HandOver transfers the leadership of the meta group, if this server has it. It is called before the server stops.
+func (c *Cluster) HandOver(ctx context.Context) {
+	if c.IsLeader() {
+		if err := c.transfer(ctx, "", Placement{}); err != nil {
+			c.log.Debug("The leadership of the meta group was not handed over", "error", err)
+		}
+	}
+}
+
+// UpdateSelf changes what this server says of itself. change must replace slices, not modify them.
+func (c *Cluster) UpdateSelf(change func(*ServerInfo)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	self := c.peers[c.name]
+	change(&self.Info)
+	self.Info = self.Info.normalized()
+	signal(c.wake)
+}
+
+func (c *Cluster) setLeading(leading bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.leading, c.leadingSince = leading, time.Now()
+	if leading {
+		c.leader = c.name
+	} else if c.leader == c.name {
+		c.leader = ""
+	}
+	c.changedLocked()
+}
+
+// Name returns the name of this server.
+func (c *Cluster) Name() string { return c.name }
+
+// ID returns the cluster ID, which is zero until the server has bootstrapped or joined.
+func (c *Cluster) ID() ID {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.identity.Cluster
+}
+
+// Leader returns the name of the meta leader, or "" if none is known.
+func (c *Cluster) Leader() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leader
+}
+
+// IsLeader reports whether this server leads the meta group.
+func (c *Cluster) IsLeader() bool { return c.Leader() == c.name }
+
+// Current reports whether this server has a leader, has applied what that has committed, and is recorded as it is now.
+func (c *Cluster) Current() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.current
+}
+
+// Removed reports whether this server was removed from the cluster.
+func (c *Cluster) Removed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.removed
+}
+
+// Level returns the format level that leaders may write.
+func (c *Cluster) Level() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(c.state.cluster.Level, 1)
+}
+
+// Status returns the state of this server's replica. Before the server has a cluster ID, only Self and State are set.
+func (c *Cluster) Status() consensus.Status {
+	if group := c.group.Load(); group != nil {
+		return group.Status()
+	}
+	return consensus.Status{Self: consensus.Member{Server: c.name}, State: "FOLLOWER"}
+}
+
+// Servers returns the members of the cluster, ordered by name.
+func (c *Cluster) Servers() []Server {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.serversLocked()
+}
+
+func (c *Cluster) serversLocked() (servers []Server) {
+	for _, name := range slices.Sorted(maps.Keys(c.state.servers)) {
+		if record := c.state.member(name); record != nil {
+			s := Server{ServerInfo: record.ServerInfo}
+			if p := c.peers[name]; p != nil {
+				s.Online, s.LastSeen = p.member, p.lastSeen
+			}
+			servers = append(servers, s)
+		}
+	}
+	return servers
+}
+
+// Owner returns who has a shared store. The owner is "" if nobody has had it yet.
+func (c *Cluster) Owner(store string) Ownership {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.stores[store]
+}
+
+// Lookup returns the assignment of a stream, or nil. It never returns a tombstone.
+func (c *Cluster) Lookup(account, name string) *Assignment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.accounts[account][name]
+}
+
+// Get returns an assignment or a tombstone, or nil.
+func (c *Cluster) Get(id ID) *Assignment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.streams[id]
+}
+
+// List returns the assignments of an account, ordered by name.
+func (c *Cluster) List(account string) []*Assignment {
+	c.mu.Lock()
+	list := slices.Collect(maps.Values(c.state.accounts[account]))
+	c.mu.Unlock()
+	slices.SortFunc(list, func(a, b *Assignment) int { return cmp.Compare(a.Name, b.Name) })
+	return list
+}
+
+// All returns all assignments and tombstones, ordered by revision.
+func (c *Cluster) All() []*Assignment {
+	c.mu.Lock()
+	list := slices.Collect(maps.Values(c.state.streams))
+	c.mu.Unlock()
+	slices.SortFunc(list, func(a, b *Assignment) int { return cmp.Compare(a.Revision, b.Revision) })
+	return list
+}
+
+// Release reports that this server has deleted its obsolete copy of a stream. It does not block; the report is repeated
+// until the leader has it.
+func (c *Cluster) Release(id ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a := c.state.streams[id]; a != nil && a.Role(c.name) == Obsolete {
+		c.released[id] = a.Obsolete[c.name]
+		signal(c.work)
+	}
+}

@@ -1,0 +1,24 @@
+// Package meta runs the meta group: the consensus group of all JetStream servers, which records the servers and
+// assigns streams to them.
+//
+// An [Assignment] says what is wanted; a stream's own group says what is. The stream's leader closes the gap and
+// reports that with [Cluster.Converged]. Consumers are not recorded here. A server deletes a stream's data only when
+// a committed assignment tells it to; data without an assignment is kept.
+//
+// Every change is decided by the leader, one at a time, and takes effect in memory when it is committed. The methods
+// that change something may be called on any server: they forward to the leader, and return when the change is visible
+// locally.
+//
+// Servers also send each other their status and usage whenever these change, outside the log. The status drives the
+// bootstrap and joining.
+//
+// The stored documents are JSON:
+//
+//	meta/cluster           the format level and the revision
+//	meta/server/<name>     one server, or the record of its removal
+//	meta/stream/<id>       one assignment or tombstone
+//	meta/store/<name>      the owner of a shared store
+//	meta-identity          not replicated: the cluster ID of this server, or its promise during a bootstrap
+//
+// Lock order: Cluster.deciding or bootstrap.mu, then Cluster.mu. Callbacks run without any of them.
+package meta

@@ -1,0 +1,68 @@
+package meta
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+const identityKey = "meta-identity"
+
+// identity is this server's place in a cluster. Once it has a cluster ID, that never changes.
+type identity struct {
+	Server  string `json:"server"`
+	Cluster ID     `json:"cluster_id,omitzero"`
+	// Founders is set if this server is one of them.
+	Founders []consensus.Member `json:"founders,omitempty"`
+	// Promise is the only proposal that a server without a cluster ID may take part in.
+	Promise proposal `json:"promise,omitzero"`
+}
+
+// proposal is a cluster that a server would like to found. The first founder is the proposer.
+type proposal struct {
+	Cluster  ID                 `json:"cluster_id"`
+	Founders []consensus.Member `json:"founders"`
+}
+
+func (c *Cluster) loadIdentity(ctx context.Context) error {
+	documents, err := readDocuments(ctx, c.reader, identityKey)
+	if errors.As(err, new(*storage.DamageError)) {
+		c.log.Error("The server's cluster ID is damaged, and will be taken from the other servers", "error", err)
+		return nil
+	}
+	if err == nil && len(documents) > 0 {
+		err = json.Unmarshal(documents[0].Value, &c.identity)
+	}
+	if err != nil {
+		return fmt.Errorf("reading the server's cluster ID: %w", err)
+	}
+	if stored := c.identity.Server; stored != "" && stored != c.name {
+		return fmt.Errorf("the store directory belongs to server %q of a JetStream cluster, but server_name is %q: "+
+			"restore that name, or give this server an empty directory", stored, c.name)
+	}
+	c.classifyPeersLocked() // nothing else runs yet
+	return nil
+}
+
+// saveIdentity stores the identity durably, and then uses it. The caller holds bootstrap.mu.
+func (c *Cluster) saveIdentity(ctx context.Context, id identity) error {
+	id.Server = c.name
+	value, _ := json.Marshal(id) // it holds nothing that fails to encode
+	session, opening := c.store.Session()
+	batch := &storage.Batch{Epoch: opening.Epoch, Number: 1, Ops: []storage.Op{put(identityKey, value)}}
+	err := submit(ctx, session.Submit, batch)
+	if _, closing := session.Close(ctx); err != nil || closing != nil {
+		return fmt.Errorf("storing the server's cluster ID: %w", errors.Join(err, closing))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.identity = id; id.Cluster != (ID{}) {
+		c.peers[c.name].Topology = nil
+	}
+	c.classifyPeersLocked()
+	return nil
+}

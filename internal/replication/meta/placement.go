@@ -1,0 +1,236 @@
+package meta
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"math/bits"
+	"slices"
+	"strings"
+)
+
+// excludeTag keeps new streams off a server.
+const excludeTag = "!jetstream"
+
+// selection asks for the members of a stream.
+type selection struct {
+	spec    *Spec
+	cluster string
+	keep    []string // members that stay, whatever they are like
+	prefer  []string // servers that hold the stream already
+	avoid   []string
+	tags    []string // besides those of the placement
+}
+
+// candidate is a server that could take a replica.
+type candidate struct {
+	*serverRecord
+	load
+	holds, online bool
+	free          int64
+}
+
+// choose returns spec.Replicas servers, beginning with those to keep.
+func (s *step) choose(q selection) ([]string, error) {
+	why := &PlacementError{NoServers: true}
+	tags := slices.Concat(q.spec.Placement.Tags, q.tags)
+	var candidates []candidate
+	for _, name := range slices.Sorted(maps.Keys(s.servers)) {
+		record := s.member(name)
+		if record == nil || record.Cluster != q.cluster {
+			continue
+		}
+		why.NoServers = false
+		if slices.Contains(q.keep, name) || slices.Contains(q.avoid, name) {
+			continue
+		}
+		c := candidate{
+			serverRecord: record, load: s.loads[name], holds: slices.Contains(q.prefer, name), online: s.online(name),
+		}
+		c.free = s.free(&c, q.spec.Memory)
+		if matchesTags(&record.ServerInfo, tags, why) && c.fits(q.spec, why) {
+			candidates = append(candidates, c)
+		}
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return compareCandidates(&a, &b, q.spec.Replicas > 1) })
+
+	chosen, unique := slices.Clone(q.keep), s.uniqueTags(tags, q.keep)
+	for i := range candidates {
+		if len(chosen) >= q.spec.Replicas {
+			break
+		}
+		if unique.claim(&candidates[i].ServerInfo) {
+			chosen = append(chosen, candidates[i].Name)
+		} else {
+			why.NotUnique = true
+		}
+	}
+	online := len(slices.DeleteFunc(slices.Clone(chosen), func(name string) bool { return !s.online(name) }))
+	if why.Offline = online < len(chosen); len(chosen) < q.spec.Replicas || online <= len(chosen)/2 {
+		return nil, why
+	}
+	return chosen, nil
+}
+
+func matchesTags(server *ServerInfo, tags []string, why *PlacementError) bool {
+	if server.hasTag(excludeTag) {
+		why.Excluded = true
+		return false
+	}
+	add := func(list *[]string, tag string) bool {
+		if !slices.Contains(*list, tag) {
+			*list = append(*list, tag)
+		}
+		return false
+	}
+	for _, tag := range tags {
+		if name, excluded := strings.CutPrefix(tag, "!"); excluded && server.hasTag(name) {
+			return add(&why.ExcludedTags, name)
+		} else if !excluded && !server.hasTag(name) {
+			return add(&why.MissingTags, name)
+		}
+	}
+	return true
+}
+
+// free returns the bytes that a server neither uses nor has reserved.
+func (s *step) free(c *candidate, memory bool) int64 {
+	capacity := c.store(memory).Capacity
+	if capacity < 0 {
+		return math.MaxInt64
+	}
+	taken := c.reserved[storageIndex(memory)]
+	if p := s.peers[c.Name]; p != nil {
+		taken = max(taken, p.used[storageIndex(memory)])
+	}
+	return max(capacity-taken, 0)
+}
+
+func (c *candidate) fits(spec *Spec, why *PlacementError) bool {
+	switch {
+	case c.holds:
+		return true
+	case spec.Replicas > 1 && c.store(spec.Memory).Shared != "":
+		why.Shared = true
+	case c.free < max(spec.MaxBytes, 1):
+		why.NoStorage = true
+	case spec.Replicas > 1 && c.MaxGroups > 0 && c.groups >= c.MaxGroups:
+		why.TooMany = true
+	default:
+		return true
+	}
+	return false
+}
+
+// compareCandidates orders the best first. Free space counts in powers of two, so that a few bytes more do not attract
+// every new stream.
+func compareCandidates(a, b *candidate, replicated bool) int {
+	first := func(a, b bool) int { return cmp.Compare(rank(a), rank(b)) }
+	groups := 0
+	if replicated {
+		groups = cmp.Compare(a.groups, b.groups)
+	}
+	return cmp.Or(
+		first(a.online, b.online), first(!a.LameDuck, !b.LameDuck), first(a.holds, b.holds), groups,
+		cmp.Compare(bits.Len64(uint64(b.free)), bits.Len64(uint64(a.free))), cmp.Compare(a.streams, b.streams),
+	)
+}
+
+// uniqueTags gives each tag with a prefix to one member only.
+type uniqueTags struct {
+	prefix string // empty allows everything
+	taken  map[string]bool
+}
+
+func (s *step) uniqueTags(placementTags, members []string) uniqueTags {
+	u := uniqueTags{prefix: strings.ToLower(s.self.UniqueTag), taken: make(map[string]bool)}
+	if slices.ContainsFunc(placementTags, func(t string) bool { return strings.HasPrefix(strings.ToLower(t), u.prefix) }) {
+		u.prefix = ""
+	}
+	for _, name := range members {
+		if record := s.servers[name]; record != nil {
+			u.claim(&record.ServerInfo)
+		}
+	}
+	return u
+}
+
+func (u uniqueTags) claim(server *ServerInfo) bool {
+	if u.prefix == "" {
+		return true
+	}
+	for _, tag := range server.Tags {
+		if tag = strings.ToLower(tag); strings.HasPrefix(tag, u.prefix) {
+			taken := u.taken[tag]
+			u.taken[tag] = true
+			return !taken
+		}
+	}
+	return false
+}
+
+// chooseCluster is choose in the cluster of the placement. Without one, it tries the given cluster and then the others.
+func (s *step) chooseCluster(q selection) (members []string, cluster string, err error) {
+	clusters := []string{cmp.Or(q.spec.Placement.Cluster, q.cluster, s.self.Cluster)}
+	if q.spec.Placement.Cluster == "" {
+		for _, name := range slices.Sorted(maps.Keys(s.servers)) {
+			if record := s.member(name); record != nil && !slices.Contains(clusters, record.Cluster) {
+				clusters = append(clusters, record.Cluster)
+			}
+		}
+	}
+	for _, q.cluster = range clusters {
+		members, failure := s.choose(q)
+		if failure == nil {
+			return members, q.cluster, nil
+		}
+		err = cmp.Or(err, failure)
+	}
+	return nil, "", err
+}
+
+// leaderFirst puts the online member that leads the fewest streams in front.
+func (s *step) leaderFirst(members []string) {
+	slices.SortStableFunc(members, func(a, b string) int {
+		return cmp.Or(s.onlineFirst(a, b), cmp.Compare(s.loads[a].leaders, s.loads[b].leaders))
+	})
+}
+
+func (s *step) onlineFirst(a, b string) int { return cmp.Compare(rank(s.online(a)), rank(s.online(b))) }
+
+// rank orders true before false.
+func rank(first bool) int {
+	if first {
+		return 0
+	}
+	return 1
+}
+
+// Successors returns the servers among candidates that may take over from a leader, as a step-down request asks: the
+// preferred one first, if it is online. The error is a [StepDownError].
+func (c *Cluster) Successors(leader string, candidates []string, preferred string, p Placement) ([]string, error) {
+	switch {
+	case preferred != "" && !slices.Contains(candidates, preferred) && preferred != leader:
+		return nil, StepDownError(`preferred server "` + preferred + `" not known`)
+	case preferred == leader:
+		return nil, StepDownError(`preferred server "` + preferred + `" is already leader`)
+	}
+	var suitable []string
+	for _, s := range c.Servers() {
+		matches := (p.Cluster == "" || p.Cluster == s.Cluster) && !slices.ContainsFunc(p.Tags, func(tag string) bool {
+			name, excluded := strings.CutPrefix(tag, "!")
+			return s.hasTag(name) == excluded
+		})
+		switch {
+		case s.Name == leader || !s.Online || !slices.Contains(candidates, s.Name):
+		case s.Name == preferred:
+			suitable = slices.Insert(suitable, 0, s.Name)
+		case matches && !s.LameDuck:
+			suitable = append(suitable, s.Name)
+		}
+	}
+	if len(suitable) == 0 {
+		return nil, StepDownError("no replacement peer connected")
+	}
+	return suitable, nil
+}

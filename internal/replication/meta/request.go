@@ -1,0 +1,250 @@
+package meta
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/transport"
+)
+
+const requestMethod = "meta.request"
+
+// operation selects a decision of the leader.
+type operation string
+
+const (
+	opCreate       operation = "create"
+	opAdopt        operation = "adopt"
+	opUpdate       operation = "update"
+	opDelete       operation = "delete"
+	opConverged    operation = "converged"
+	opRelease      operation = "release"
+	opReplacePeer  operation = "replace_peer"
+	opCancelChange operation = "cancel_change"
+	opRemoveServer operation = "remove_server"
+	opEvacuate     operation = "evacuate"
+	opBarrier      operation = "barrier"
+	opStepDown     operation = "step_down"
+)
+
+// request is sent to the leader. The operation says which fields count.
+type request struct {
+	ClusterID ID            `json:"cluster_id"`
+	Op        operation     `json:"op"`
+	ID        ID            `json:"id,omitzero"`
+	Spec      Spec          `json:"spec,omitzero"`
+	Created   time.Time     `json:"created,omitzero"`
+	Name      string        `json:"name,omitempty"` // of a server, cluster or store
+	List      []string      `json:"list,omitempty"` // of servers or tags
+	Released  map[ID]uint64 `json:"released,omitempty"`
+}
+
+type response struct {
+	Revision   uint64      `json:"revision"`
+	Assignment *Assignment `json:"assignment,omitempty"`
+	Error      *wireError  `json:"error,omitempty"`
+}
+
+// Create places a new stream, by preference in the given cluster. With [ErrNameInUse] it returns the existing stream.
+func (c *Cluster) Create(ctx context.Context, spec Spec, cluster string) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opCreate, Spec: spec, Name: cluster})
+}
+
+// Adopt assigns a stream that this server already holds to it, with one replica. If the ID is known, it returns that
+// assignment unchanged. After [ErrNameInUse] or [ErrSubjectOverlap], the stream must stay offline.
+func (c *Cluster) Adopt(ctx context.Context, spec Spec, id ID, created time.Time) (*Assignment, error) {
+	return c.AdoptShared(ctx, spec, id, created, "")
+}
+
+// AdoptShared is Adopt for a stream in a shared store that this server owns.
+func (c *Cluster) AdoptShared(
+	ctx context.Context, spec Spec, id ID, created time.Time, store string,
+) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opAdopt, Spec: spec, ID: id, Created: created, Name: store})
+}
+
+// Update replaces a stream's specification. Another number of replicas scales the stream, and keeps its leader, which
+// may be "". Another placement moves the replicas that do not match it.
+func (c *Cluster) Update(ctx context.Context, id ID, spec Spec, leader string) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opUpdate, ID: id, Spec: spec, Name: leader})
+}
+
+// Delete turns an assignment into a tombstone, and returns that.
+func (c *Cluster) Delete(ctx context.Context, id ID) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opDelete, ID: id})
+}
+
+// Converged is called by a stream's leader when its group consists of exactly these voters. It ends the assignment's
+// Change, and makes the leaving servers obsolete. It fails with [ErrConflict] if other members are wanted by now.
+func (c *Cluster) Converged(ctx context.Context, id ID, members []string) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opConverged, ID: id, List: members})
+}
+
+// ReplacePeer moves one replica to another server, which has the given tags besides those of the placement.
+func (c *Cluster) ReplacePeer(ctx context.Context, id ID, server string, tags ...string) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opReplacePeer, ID: id, Name: server, List: tags})
+}
+
+// CancelChange returns a stream to the members, replicas and placement in its Change. A config that is not nil replaces
+// Spec.Config.
+func (c *Cluster) CancelChange(ctx context.Context, id ID, config []byte) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opCancelChange, ID: id, Spec: Spec{Config: config}})
+}
+
+// RemoveServer removes a server from the meta group. Its replicas are replaced afterwards; a stream that it holds alone
+// stays assigned to it. It can join again only with a new incarnation.
+func (c *Cluster) RemoveServer(ctx context.Context, name string) error {
+	_, err := c.ask(ctx, request{Op: opRemoveServer, Name: name})
+	return err
+}
+
+// EvacuateServer starts moving all streams off a server, which stays in the meta group.
+func (c *Cluster) EvacuateServer(ctx context.Context, name string) error {
+	_, err := c.ask(ctx, request{Op: opEvacuate, Name: name})
+	return err
+}
+
+// Barrier returns when this server sees every change that was committed before the call.
+func (c *Cluster) Barrier(ctx context.Context) error {
+	_, err := c.ask(ctx, request{Op: opBarrier})
+	return err
+}
+
+// StepDown transfers the leadership of the meta group; see [Cluster.Successors].
+func (c *Cluster) StepDown(ctx context.Context, preferred string, p Placement) error {
+	_, err := c.ask(ctx, request{Op: opStepDown, Name: preferred, Spec: Spec{Placement: p}})
+	return err
+}
+
+const (
+	// leaderWait is how long a request waits for an election.
+	leaderWait = 2 * time.Second
+	retryDelay = 20 * time.Millisecond
+)
+
+// ask has the leader decide a request, and waits until this server has applied the result.
+func (c *Cluster) ask(ctx context.Context, q request) (*Assignment, error) {
+	q.ClusterID = c.ID()
+	r, err := c.askLeader(ctx, &q)
+	for deadline := time.Now().Add(leaderWait); errors.Is(err, ErrNoLeader) && time.Now().Before(deadline); {
+		select {
+		case <-time.After(retryDelay):
+			r, err = c.askLeader(ctx, &q)
+		case <-ctx.Done():
+			return nil, err
+		case <-c.ctx.Done():
+			return nil, err
+		}
+	}
+	applied := func() bool { return c.state.cluster.Revision >= r.Revision || c.removed }
+	if waitErr := c.await(ctx, applied); waitErr != nil && err == nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnknown, waitErr)
+	}
+	return r.Assignment, err
+}
+
+func (c *Cluster) askLeader(ctx context.Context, q *request) (r response, err error) {
+	leader := c.Leader()
+	switch leader {
+	case "":
+		return r, ErrNoLeader
+	case c.name:
+		return c.execute(ctx, c.name, q)
+	}
+	body, _ := json.Marshal(q) // it holds nothing that fails to encode
+	if body, err = c.network.Call(ctx, leader, requestMethod, body); err == nil {
+		err = json.Unmarshal(body, &r)
+	}
+	switch {
+	case errors.Is(err, transport.ErrNotSent):
+		return r, fmt.Errorf("%w: %w", ErrNoLeader, err)
+	case err != nil:
+		return r, fmt.Errorf("%w: %w", ErrUnknown, err)
+	case r.Error != nil:
+		return r, r.Error.unpack()
+	}
+	return r, nil
+}
+
+func (c *Cluster) handleRequest(ctx context.Context, from string, body []byte) ([]byte, error) {
+	var q request
+	var r response
+	err := json.Unmarshal(body, &q)
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%w: %w", ErrInvalid, err)
+	case q.ClusterID != c.ID():
+		err = ErrNoLeader
+	default:
+		r, err = c.execute(ctx, from, &q)
+	}
+	r.Error = toWire(err)
+	return json.Marshal(r)
+}
+
+// execute decides a request on the leader.
+func (c *Cluster) execute(ctx context.Context, from string, q *request) (r response, err error) {
+	if _, _, err := c.commit(ctx, false, (*step).registerServers); err != nil {
+		return r, fmt.Errorf("%w: %s", ErrNoLeader, err) // the request itself has had no effect
+	}
+	switch q.Op {
+	case opStepDown:
+		err = c.transfer(ctx, q.Name, q.Spec.Placement)
+	case opEvacuate:
+		r.Revision, err = c.commitAll(ctx, true, func(s *step) error { return s.evacuate(q.Name) })
+	default:
+		r.Revision, _, err = c.commit(ctx, true, func(s *step) (err error) {
+			r.Assignment, err = s.execute(from, q)
+			return err
+		})
+	}
+	if err != nil && !errors.Is(err, ErrNameInUse) {
+		r.Assignment = nil
+	}
+	return r, err
+}
+
+func (s *step) execute(from string, q *request) (*Assignment, error) {
+	switch q.Op {
+	case opCreate:
+		return s.create(q.Spec, q.Name)
+	case opAdopt:
+		return s.adopt(from, q.Spec, q.ID, q.Created, q.Name)
+	case opUpdate:
+		return s.update(q.ID, q.Spec, q.Name)
+	case opDelete:
+		return s.delete(q.ID)
+	case opConverged:
+		return s.converged(q.ID, q.List)
+	case opReplacePeer:
+		return s.replacePeer(q.ID, q.Name, q.List)
+	case opCancelChange:
+		return s.cancelChange(q.ID, q.Spec.Config)
+	case opRemoveServer:
+		return nil, s.removeServer(q.Name)
+	case opRelease:
+		s.release(from, q.Released)
+		return nil, nil
+	case opBarrier:
+		return nil, nil
+	}
+	return nil, fmt.Errorf("%w: unknown operation %q", ErrInvalid, q.Op)
+}
+
+// transfer hands the leadership of the meta group to the first successor that takes it.
+func (c *Cluster) transfer(ctx context.Context, preferred string, p Placement) error {
+	var servers []string
+	for _, s := range c.Servers() {
+		servers = append(servers, s.Name)
+	}
+	successors, err := c.Successors(c.name, servers, preferred, p)
+	for _, next := range successors {
+		if err = c.group.Load().Transfer(ctx, next); err == nil || ctx.Err() != nil || !c.IsLeader() {
+			break
+		}
+	}
+	return err
+}

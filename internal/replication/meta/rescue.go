@@ -1,0 +1,204 @@
+package meta
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+)
+
+const (
+	surveyMethod = "meta.survey"
+	rescueMethod = "meta.rescue"
+)
+
+// Rescue describes a group that has lost its majority.
+type Rescue struct {
+	// Account and Stream are empty for the meta group.
+	Account string `json:"account,omitempty"`
+	Stream  string `json:"stream,omitempty"`
+	// From is the server with the most recent replica, or "" if none is online.
+	From string `json:"from,omitempty"`
+	// Offline are the servers that are given up.
+	Offline []string `json:"offline,omitempty"`
+	Done    bool     `json:"done,omitempty"`
+	Error   string   `json:"error,omitempty"`
+}
+
+// replicaState is one replica's part of a survey.
+type replicaState struct {
+	Server     string   `json:"server"`
+	HasLeader  bool     `json:"has_leader,omitempty"`
+	CatchingUp bool     `json:"catching_up,omitempty"`
+	Generation uint64   `json:"generation,omitempty"`
+	Epoch      uint64   `json:"epoch"`
+	LastIndex  uint64   `json:"last_index"`
+	Voters     []string `json:"voters,omitempty"`
+}
+
+// RescueMeta restarts the meta group from the most recent replica that is online, which it returns. It fails with
+// [ErrHasLeader] unless the group has lost its majority. Changes that only the missing servers had are lost.
+func (c *Cluster) RescueMeta(ctx context.Context) (from string, err error) {
+	survey, err := c.survey(ctx)
+	if err != nil {
+		return "", err
+	}
+	r, lost := judge(survey[c.ID()])
+	if !lost {
+		return "", ErrHasLeader
+	}
+	return r.From, c.rescue(ctx, c.ID(), &r)
+}
+
+// Rescue finds the groups that have lost their majority, the meta group first. If apply is set, it restarts each from
+// the most recent replica that is online. What only the missing servers had is then lost, even if they return.
+func (c *Cluster) Rescue(ctx context.Context, apply bool) (found []Rescue, err error) {
+	survey, err := c.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r, lost := judge(survey[c.ID()]); lost {
+		if apply {
+			if err = c.rescue(ctx, c.ID(), &r); err == nil {
+				err = c.await(ctx, func() bool { return c.current })
+			}
+		}
+		if found = append(found, r); err != nil {
+			return found, err
+		}
+	}
+	streams := slices.DeleteFunc(c.All(), func(a *Assignment) bool { return a.Deleted || !a.Replicated() })
+	slices.SortFunc(streams, func(a, b *Assignment) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
+	})
+	for _, a := range streams {
+		holders := a.Holders()
+		stray := func(r replicaState) bool { return !slices.Contains(holders, r.Server) }
+		r, lost := judge(slices.DeleteFunc(survey[a.ID], stray))
+		if !lost {
+			continue
+		}
+		if r.Account, r.Stream = a.Account, a.Name; apply {
+			_ = c.rescue(ctx, a.ID, &r) // the error is in r, and the other streams may still be saved
+		}
+		found = append(found, r)
+	}
+	return found, nil
+}
+
+// judge reports whether the replicas that are online cannot elect a leader, and chooses the most recent one.
+func judge(replicas []replicaState) (r Rescue, lost bool) {
+	if slices.ContainsFunc(replicas, func(r replicaState) bool { return r.HasLeader }) {
+		return r, false
+	}
+	var online []string
+	for _, replica := range replicas {
+		online = append(online, replica.Server)
+	}
+	if len(replicas) == 0 {
+		return r, true
+	}
+	best := slices.MinFunc(replicas, func(a, b replicaState) int {
+		return cmp.Or(
+			cmp.Compare(b.Generation, a.Generation), cmp.Compare(rank(!a.CatchingUp), rank(!b.CatchingUp)),
+			cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
+		)
+	})
+	if len(best.Voters) == 0 { // no replica has any state
+		return r, true
+	}
+	r = Rescue{From: best.Server, Offline: without(best.Voters, online...)}
+	return r, len(best.Voters)-len(r.Offline) <= len(best.Voters)/2
+}
+
+// survey returns the replicas of all groups on the servers that are online.
+func (c *Cluster) survey(ctx context.Context) (map[ID][]replicaState, error) {
+	c.mu.Lock()
+	peers := maps.Clone(c.peers)
+	maps.DeleteFunc(peers, func(_ string, p *peer) bool { return !p.member })
+	c.mu.Unlock()
+	if len(peers) == 0 {
+		return nil, errors.New("this server has not joined a JetStream cluster")
+	}
+	all := make(map[ID][]replicaState)
+	for server := range peers {
+		var replicas map[ID]replicaState
+		body, err := c.network.Call(ctx, server, surveyMethod, nil)
+		if err == nil {
+			err = json.Unmarshal(body, &replicas)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("asking server %q for its replicas: %w", server, err)
+		}
+		for id, r := range replicas {
+			all[id] = append(all[id], r)
+		}
+	}
+	return all, nil
+}
+
+func (c *Cluster) handleSurvey(context.Context, string, []byte) ([]byte, error) {
+	replicas := make(map[ID]replicaState)
+	for _, group := range c.node.Groups() {
+		s := group.Status()
+		r := replicaState{
+			Server: c.name, HasLeader: s.Leader != "" && c.network.Up(s.Leader), CatchingUp: s.CatchingUp,
+			Generation: s.Generation, Epoch: s.Epoch, LastIndex: max(s.LastIndex, s.Applied),
+		}
+		for _, m := range s.Members {
+			if m.Voter {
+				r.Voters = append(r.Voters, m.Server)
+			}
+		}
+		replicas[ID(group.ID())] = r
+	}
+	return json.Marshal(replicas)
+}
+
+// rescue restarts a group on r.From, and records the outcome in r.
+func (c *Cluster) rescue(ctx context.Context, id ID, r *Rescue) (err error) {
+	if r.From == "" {
+		err = errors.New("no server that is online has a replica")
+	} else {
+		_, err = c.network.Call(ctx, r.From, rescueMethod, id[:])
+	}
+	if r.Done = err == nil; err != nil {
+		r.Error = err.Error()
+	}
+	return err
+}
+
+// handleRescue restarts a group from this server's replica, and returns when that leads.
+func (c *Cluster) handleRescue(ctx context.Context, _ string, id []byte) ([]byte, error) {
+	c.rescuing.Lock()
+	defer c.rescuing.Unlock()
+	groups := c.node.Groups()
+	i := slices.IndexFunc(groups, func(g *consensus.Group) bool {
+		own := g.ID()
+		return bytes.Equal(own[:], id)
+	})
+	if i < 0 {
+		return nil, errors.New("the replica is gone")
+	}
+	if groups[i].Status().Leader != "" {
+		return nil, nil // another request came first
+	}
+	if err := groups[i].Rescue(ctx); err != nil {
+		return nil, err
+	}
+	for groups[i].Status().Leader == "" {
+		select {
+		case <-time.After(time.Millisecond):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,178 @@
+package meta
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+)
+
+// The leader's decisions about servers.
+
+// registerServers records the servers that have joined or changed, and raises the format level when all know a new one.
+func (s *step) registerServers() error {
+	lowest := FormatLevel
+	for name, p := range s.peers {
+		record := s.servers[name]
+		known := record != nil && reflect.DeepEqual(record.ServerInfo, p.Info)
+		if !p.member || known || p.Info.Level < s.level || record.bars(&p.Info) {
+			continue
+		}
+		s.put(serverPrefix+name, serverRecord{ServerInfo: p.Info})
+		lowest = min(lowest, p.Info.Level)
+		if s.member(name) == nil {
+			s.note("A server has joined the JetStream cluster", "server", name)
+		}
+	}
+	for _, record := range s.servers {
+		if !record.Removed {
+			lowest = min(lowest, record.Level)
+		}
+	}
+	if lowest > s.level {
+		s.level = lowest
+		s.note("All servers know a new format, so older versions can no longer join", "level", lowest)
+	}
+	return nil
+}
+
+// bars reports whether the record is that of the server's removal. The record may be nil.
+func (r *serverRecord) bars(server *ServerInfo) bool {
+	return r != nil && r.Removed && r.Incarnation == server.Incarnation
+}
+
+func (s *step) removeServer(name string) error {
+	record := s.member(name)
+	if record == nil {
+		return ErrUnknownServer
+	}
+	remaining, online := 0, 0
+	for other := range s.servers {
+		if other != name && s.member(other) != nil {
+			remaining++
+			online += 1 - rank(s.online(other))
+		}
+	}
+	if online <= remaining/2 {
+		return ErrNoMajority
+	}
+	s.put(serverPrefix+name, serverRecord{ServerInfo: record.ServerInfo, Removed: true})
+	s.note("A server was removed from the JetStream cluster", "server", name)
+	for _, a := range s.streams {
+		if a.SharedStore == "" && slices.Equal(a.Holders(), []string{name}) {
+			s.note("A stream stays offline, because its only copy is on the removed server",
+				"account", a.Account, "stream", a.Name, "server", name)
+		}
+	}
+	return nil
+}
+
+// evacuate moves streams off a server. A stream without a replacement goes on with fewer members, unless it has no other.
+func (s *step) evacuate(name string) error {
+	if s.member(name) == nil {
+		return ErrUnknownServer
+	}
+	for _, old := range s.streams {
+		if slices.Contains(old.Members, name) && old.SharedStore == "" && !s.full() {
+			s.refill(old, without(old.Members, name), name)
+		}
+	}
+	return nil
+}
+
+// replaceRemoved gives streams new members in place of removed servers. The only copy of a stream is never given up.
+func (s *step) replaceRemoved() error {
+	for _, old := range s.streams {
+		if old.Deleted || old.SharedStore != "" || s.full() {
+			continue
+		}
+		removed := func(name string) bool { return s.member(name) == nil }
+		if len(old.Members) >= old.Replicas && !slices.ContainsFunc(old.Members, removed) {
+			continue
+		}
+		if len(slices.DeleteFunc(old.Holders(), removed)) > 0 {
+			s.refill(old, slices.DeleteFunc(slices.Clone(old.Members), removed), old.Evacuated)
+		}
+	}
+	return nil
+}
+
+// refill adds as many servers to keep as the stream wants and can get, other than the one to avoid.
+func (s *step) refill(old *Assignment, keep []string, avoid string) {
+	members, spec := keep, old.Spec
+	for ; spec.Replicas > len(keep); spec.Replicas-- {
+		if found, err := s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep, avoid: []string{avoid}}); err == nil {
+			members = found
+			break
+		}
+	}
+	if len(members) == 0 || sameServers(members, old.Members) {
+		return
+	}
+	a := old.clone()
+	if a.Evacuated = ""; len(members) < a.Replicas {
+		a.Evacuated = avoid
+	}
+	a.setMembers(old, members, false, s.now)
+	s.putAssignment(a)
+	s.placed++
+}
+
+// failoverDelay is how long the owner of a shared store may be offline before another server gets the store.
+const failoverDelay = 2 * time.Second
+
+// assignStores gives each shared store an owner that is online.
+func (s *step) assignStores(leadingSince time.Time) error {
+	candidates := make(map[string][]string) // by store
+	for _, name := range slices.Sorted(maps.Keys(s.servers)) {
+		if record := s.member(name); record != nil && s.online(name) && !record.LameDuck {
+			for _, store := range record.SharedStores {
+				candidates[store] = append(candidates[store], name)
+			}
+		}
+	}
+	for store, servers := range candidates {
+		owner := s.stores[store].Owner
+		if slices.Contains(servers, owner) {
+			continue
+		}
+		if s.member(owner) != nil && !s.online(owner) {
+			since := leadingSince
+			if p := s.peers[owner]; p != nil && !p.lastSeen.IsZero() {
+				since = p.lastSeen
+			}
+			if s.now.Sub(since) < failoverDelay {
+				continue
+			}
+		}
+		next := slices.MinFunc(servers, func(a, b string) int { return cmp.Compare(s.loads[a].streams, s.loads[b].streams) })
+		s.put(storePrefix+store, Ownership{Store: store, Owner: next, Revision: s.revision})
+		s.note("A shared store has a new owner", "store", store, "server", next)
+	}
+	return nil
+}
+
+// followStores assigns the streams of shared stores, and the deletion of their data, to the stores' owners.
+func (s *step) followStores() error {
+	if len(s.stores) == 0 {
+		return nil
+	}
+	for _, old := range s.streams {
+		owner := s.stores[old.SharedStore].Owner
+		if _, deletes := old.Obsolete[owner]; owner == "" || deletes || slices.Contains(old.Members, owner) || s.full() {
+			continue
+		}
+		a := old.clone()
+		if a.Deleted {
+			a.Obsolete = map[string]uint64{owner: s.revision}
+		} else {
+			a.Members, a.Cluster = []string{owner}, s.servers[owner].Cluster
+			a.Founders = []consensus.Member{s.servers[owner].member(a.Memory)}
+		}
+		s.putAssignment(a)
+	}
+	return nil
+}

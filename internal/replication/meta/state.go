@@ -1,0 +1,170 @@
+package meta
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// The keys of the replicated documents.
+const (
+	keyPrefix    = "meta/"
+	clusterKey   = keyPrefix + "cluster"
+	serverPrefix = keyPrefix + "server/"
+	streamPrefix = keyPrefix + "stream/"
+	storePrefix  = keyPrefix + "store/"
+)
+
+// clusterRecord is written by every step.
+type clusterRecord struct {
+	// Level is the format that leaders write: the lowest FormatLevel of all servers. It never falls.
+	Level    int    `json:"level"`
+	Revision uint64 `json:"revision"`
+}
+
+// Ownership names the server that has a shared store open.
+type Ownership struct {
+	Store string `json:"store"`
+	Owner string `json:"owner"`
+	// Revision differs for each grant, also to the same server.
+	Revision uint64 `json:"revision"`
+}
+
+// load is what is assigned to one server.
+type load struct {
+	streams, groups int
+	leaders         int      // streams of which it is the first member
+	reserved        [2]int64 // by storage type; see storageIndex
+}
+
+func storageIndex(memory bool) int {
+	if memory {
+		return 1
+	}
+	return 0
+}
+
+// state is the committed content of the meta group. Its records are immutable.
+type state struct {
+	cluster clusterRecord
+	servers map[string]*serverRecord
+	streams map[ID]*Assignment
+	stores  map[string]Ownership
+
+	// Derived from streams, without tombstones.
+	accounts map[string]map[string]*Assignment // by account and name
+	loads    map[string]load
+}
+
+func newState() *state {
+	return &state{
+		servers: make(map[string]*serverRecord), streams: make(map[ID]*Assignment), stores: make(map[string]Ownership),
+		accounts: make(map[string]map[string]*Assignment), loads: make(map[string]load),
+	}
+}
+
+// levelError means that the cluster has moved on to a format that this server cannot read.
+type levelError int
+
+func (e levelError) Error() string {
+	return fmt.Sprintf("the cluster uses format level %d, and this version of Trellis knows only level %d: upgrade it",
+		int(e), FormatLevel)
+}
+
+// apply executes one Put or Delete, and returns the assignment that it has changed, if any. One that is deleted
+// altogether comes back as a tombstone that asks nothing of anybody.
+func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
+	key, value := op.Document.Key, op.Document.Value
+	hasPrefix := func(prefix string) bool { return bytes.HasPrefix(key, []byte(prefix)) }
+	switch {
+	case op.Kind == storage.Delete && hasPrefix(streamPrefix):
+		var id ID
+		if err = id.UnmarshalText(key[len(streamPrefix):]); err == nil && s.streams[id] != nil {
+			changed = vanished(s.streams[id], s.cluster.Revision)
+			s.index(s.streams[id], -1)
+			delete(s.streams, id)
+		}
+	case op.Kind != storage.Put:
+		err = fmt.Errorf("unexpected operation %q", op.Kind)
+	case string(key) == clusterKey:
+		if err = json.Unmarshal(value, &s.cluster); err == nil && s.cluster.Level > FormatLevel {
+			err = levelError(s.cluster.Level)
+		}
+	case hasPrefix(serverPrefix):
+		record := new(serverRecord)
+		if err = json.Unmarshal(value, record); err == nil {
+			s.servers[record.Name] = record
+		}
+	case hasPrefix(storePrefix):
+		var o Ownership
+		if err = json.Unmarshal(value, &o); err == nil {
+			s.stores[o.Store] = o
+		}
+	case hasPrefix(streamPrefix):
+		a := new(Assignment)
+		if err = json.Unmarshal(value, a); err == nil {
+			s.index(s.streams[a.ID], -1)
+			s.index(a, 1)
+			s.streams[a.ID], changed = a, a
+		}
+	default:
+		err = fmt.Errorf("unknown kind of document")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cluster metadata %q: %w", key, err)
+	}
+	return changed, nil
+}
+
+// vanished returns what watchers get for an assignment that no longer exists.
+func vanished(a *Assignment, revision uint64) *Assignment {
+	return &Assignment{Spec: a.Spec, ID: a.ID, Created: a.Created, Revision: revision, Deleted: true}
+}
+
+// index adds an assignment to the derived maps if sign is 1, and removes it if sign is -1.
+func (s *state) index(a *Assignment, sign int) {
+	if a == nil || a.Deleted {
+		return
+	}
+	names := s.accounts[a.Account]
+	switch {
+	case sign > 0 && names == nil:
+		s.accounts[a.Account] = map[string]*Assignment{a.Name: a}
+	case sign > 0:
+		names[a.Name] = a
+	default:
+		if delete(names, a.Name); len(names) == 0 {
+			delete(s.accounts, a.Account)
+		}
+	}
+	for i, server := range a.Members {
+		l := s.loads[server]
+		l.streams += sign
+		l.reserved[storageIndex(a.Memory)] += int64(sign) * max(a.MaxBytes, 0)
+		if a.Replicas > 1 {
+			l.groups += sign
+		}
+		if i == 0 {
+			l.leaders += sign
+		}
+		s.loads[server] = l
+	}
+}
+
+// member returns the record of a server that has not been removed, or nil.
+func (s *state) member(name string) *serverRecord {
+	if record := s.servers[name]; record != nil && !record.Removed {
+		return record
+	}
+	return nil
+}
+
+// live returns an assignment that is not a tombstone.
+func (s *state) live(id ID) (*Assignment, error) {
+	if a := s.streams[id]; a != nil && !a.Deleted {
+		return a, nil
+	}
+	return nil, ErrNotFound
+}

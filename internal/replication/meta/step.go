@@ -1,0 +1,158 @@
+package meta
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+const (
+	// A decision that changes many assignments continues in another step beyond these sizes.
+	maxStepBytes  = 256 << 10
+	maxStepOps    = 256
+	maxStepPlaced = 4
+	// maxRecordBytes leaves room below storage.MaxDocument for encryption and for later changes of members.
+	maxRecordBytes = storage.MaxDocument - 64<<10
+)
+
+// step is one decision of the leader: the documents that it puts and deletes. Decisions read the committed state and
+// do not see their own writes.
+type step struct {
+	*state
+	self     *ServerInfo
+	peers    map[string]*peer
+	now      time.Time
+	revision uint64
+	level    int
+
+	ops   []storage.Op
+	bytes int
+	// placed counts the streams that got new members. They are placed without knowing of each other.
+	placed int
+	// notes are logged when the step is committed.
+	notes []note
+}
+
+type note struct {
+	text  string
+	attrs []any
+}
+
+func (s *step) note(text string, attrs ...any) { s.notes = append(s.notes, note{text, attrs}) }
+
+func (s *step) put(key string, record any) {
+	value, _ := json.Marshal(record) // records hold nothing that fails to encode
+	s.ops, s.bytes = append(s.ops, put(key, value)), s.bytes+len(value)
+}
+
+// putAssignment writes an assignment, or deletes a tombstone that every server has released.
+func (s *step) putAssignment(a *Assignment) {
+	a.Revision = s.revision
+	if key := streamPrefix + a.ID.String(); a.Deleted && len(a.Obsolete) == 0 {
+		s.ops = append(s.ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(key)}})
+	} else {
+		s.put(key, a)
+	}
+}
+
+// putSpec is putAssignment for one that holds a client's input.
+func (s *step) putSpec(a *Assignment) error {
+	before := s.bytes
+	if s.putAssignment(a); s.bytes-before > maxRecordBytes {
+		return fmt.Errorf("%w: the stream's configuration takes %d bytes when stored, and the limit is %d",
+			ErrInvalid, s.bytes-before, maxRecordBytes)
+	}
+	return nil
+}
+
+func (s *step) full() bool {
+	return s.bytes >= maxStepBytes || len(s.ops) >= maxStepOps || s.placed >= maxStepPlaced
+}
+
+func (s *step) online(server string) bool {
+	p := s.peers[server]
+	return p != nil && p.member
+}
+
+// commit makes one decision and returns when it is committed. It returns the revision of the state that includes the
+// decision, and whether that wrote anything. Even a refusal goes through the log if verify is set, so that a deposed
+// leader cannot give it.
+func (c *Cluster) commit(ctx context.Context, verify bool, decide func(*step) error) (uint64, bool, error) {
+	select {
+	case c.deciding <- struct{}{}:
+	case <-ctx.Done():
+		return 0, false, fmt.Errorf("%w: %w", ErrNoLeader, ctx.Err())
+	}
+	s, refusal := c.decide(decide)
+	if s == nil || len(s.ops) == 0 && !verify {
+		<-c.deciding
+		return 0, false, refusal
+	}
+	done := make(chan error, 1)
+	err := c.group.Load().Submit(&storage.Batch{Ops: s.ops}, func(err error) {
+		if err == nil {
+			err = (*machine)(c).Follow(s.ops)
+		}
+		<-c.deciding // only now, even if the caller has given up: the next decision must see this one
+		done <- err
+	})
+	if err != nil {
+		<-c.deciding
+		return 0, false, fmt.Errorf("%w: %w", ErrNoLeader, err)
+	}
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	switch {
+	case errors.Is(err, consensus.ErrNotLeader), err != nil && len(s.ops) == 0:
+		return 0, false, fmt.Errorf("%w: %w", ErrNoLeader, err)
+	case err != nil:
+		return 0, false, fmt.Errorf("%w: %w", ErrUnknown, err)
+	case len(s.ops) == 0:
+		return s.revision - 1, false, refusal
+	}
+	for _, n := range s.notes {
+		c.log.Info(n.text, n.attrs...)
+	}
+	return s.revision, true, nil
+}
+
+// decide returns the step that a decision makes, which is empty after a refusal, or nil if this server does not lead.
+func (c *Cluster) decide(decide func(*step) error) (*step, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.leading {
+		return nil, ErrNoLeader
+	}
+	s := &step{
+		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, now: time.Now(),
+		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1),
+	}
+	err := decide(s)
+	if err != nil {
+		s.ops = nil
+	}
+	if len(s.ops) > 0 || err == nil && s.level != s.cluster.Level {
+		ops := s.ops
+		s.ops = nil
+		s.put(clusterKey, clusterRecord{Level: s.level, Revision: s.revision})
+		s.ops = append(s.ops, ops...)
+	}
+	return s, err
+}
+
+// commitAll repeats a decision until it writes nothing more.
+func (c *Cluster) commitAll(ctx context.Context, verify bool, decide func(*step) error) (uint64, error) {
+	for {
+		if revision, wrote, err := c.commit(ctx, verify, decide); err != nil || !wrote {
+			return revision, err
+		}
+	}
+}
