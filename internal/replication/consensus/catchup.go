@@ -51,17 +51,18 @@ func (g *Group) changePosition(change func(*position)) {
 	d.writer.send()
 }
 
-// handleSnapshot answers a leader whose log begins at f.index, and so cannot continue this replica's.
+// handleSnapshot answers a leader whose log begins at f.index, and who has found no entry in common with this replica.
 func (in *instance) handleSnapshot(from Member, r request, f *frame) {
 	g, term := in.group, in.raft().CurrentTerm()
 	at := g.currentPosition()
+	reaches := at.index+1 >= f.index
 	if f.term >= term {
 		in.hearLeader(from, f)
-		if !at.incomplete && at.index < f.index {
+		if !at.incomplete && !reaches {
 			g.spawn(func() { g.markIncomplete(false) }) // the network's goroutine must not call the store
 		}
 	}
-	in.answer(r, &frame{term: term, success: f.term >= term && !at.incomplete && at.index >= f.index})
+	in.answer(r, &frame{term: term, index: at.index, logTerm: at.term, success: f.term >= term && !at.incomplete && reaches})
 }
 
 // superviseCatchUp starts a copy if one is needed, and installs its result.

@@ -29,18 +29,21 @@ type testCluster struct {
 	id       GroupID
 
 	// Set before the servers start.
-	mistakes mistakes
-	logBytes int64
-	lineage  uint64
-	holders  []string
+	mistakes      mistakes
+	reuseIdentity bool // a new disk gets the incarnation of the old one
+	logBytes      int64
+	lineage       uint64
+	holders       []string
 
 	mu           sync.Mutex
 	servers      map[string]*testServer // those that run
 	disks        map[string]*faulty.Disk
 	incarnations map[string]uint64
+	damaged      map[string]bool
 	wanted       []string
 	history      map[uint64]string // what any replica has seen committed
 	acknowledged uint64            // the highest sequence
+	candidacies  map[candidacy]bool
 	violations   []string
 	journal      strings.Builder
 	serial       int
@@ -55,6 +58,39 @@ type testServer struct {
 	toy     *toy
 	running atomic.Bool  // false from the moment of a crash
 	syncLag atomic.Int64 // added to each sync
+}
+
+// tap notes who asks for votes.
+type tap struct {
+	Network
+	server *testServer
+}
+
+type candidacy struct {
+	server string
+	term   uint64
+}
+
+func (t tap) Send(to string, data []byte) {
+	if c := t.server.cluster; frameKind(data[1]) == kindVote {
+		f, _ := decodeFrame(data)
+		c.mu.Lock()
+		c.candidacies[candidacy{t.server.name, f.term}] = true
+		c.mu.Unlock()
+	}
+	t.Network.Send(to, data)
+}
+
+// checkVote checks that the stored vote is one that was asked for.
+func (s *testServer) checkVote(g *Group) {
+	c, v := s.cluster, g.disk.Load().vote.get()
+	candidate := parseMember(v.votedFor).Server
+	c.mu.Lock()
+	asked := c.candidacies[candidacy{candidate, v.votedTerm}]
+	c.mu.Unlock()
+	if v.votedTerm > 0 && candidate != s.name && !asked {
+		s.violate("it holds a vote for %q in term %d, which nobody asked for", candidate, v.votedTerm)
+	}
 }
 
 // inCluster runs a test in virtual time. The named servers are the founders; none runs yet.
@@ -80,7 +116,8 @@ func inCluster(t *testing.T, founders string, test func(*testing.T, *testCluster
 func newTestCluster(t *testing.T, founders string) *testCluster {
 	c := &testCluster{
 		t: t, net: memnet.New(), id: GroupID{1}, servers: map[string]*testServer{}, disks: map[string]*faulty.Disk{},
-		incarnations: map[string]uint64{}, history: map[uint64]string{}, wanted: strings.Split(founders, ""),
+		incarnations: map[string]uint64{}, damaged: map[string]bool{}, history: map[uint64]string{}, candidacies: map[candidacy]bool{},
+		wanted: strings.Split(founders, ""),
 	}
 	c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + rand.N(400*time.Microsecond) })
 	for _, name := range c.wanted {
@@ -150,7 +187,9 @@ func (c *testCluster) boot(name string) *testServer {
 	c.logf("START %s", name)
 	if c.disks[name] == nil {
 		c.disks[name] = faulty.New()
-		c.incarnations[name]++
+		if c.incarnations[name]++; c.reuseIdentity {
+			c.incarnations[name] = 1
+		}
 	}
 	s := &testServer{cluster: c, name: name, disk: c.disks[name]}
 	driver := file.Driver{Disk: s.disk}
@@ -161,11 +200,20 @@ func (c *testCluster) boot(name string) *testServer {
 	s.store, err = store.Open(context.Background(), store.Options{
 		Name: "file", Driver: driver, Settings: settings, Host: new(conformance.Host), Log: slog.New(slog.DiscardHandler),
 	})
-	if err != nil {
-		c.t.Fatal(err)
+	if err != nil { // too damaged to open: the operator replaces the disk
+		c.logf("REPLACING the disk of %s: %v", name, err)
+		if !c.damaged[name] {
+			c.t.Fatal(err)
+		}
+		delete(c.disks, name)
+		delete(c.damaged, name)
+		return c.boot(name)
+	}
+	if _, opening := s.store.Session(); c.damaged[name] && len(opening.Damage) > 0 {
+		c.incarnations[name]++
 	}
 	logger := slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", name)
-	s.node = NewNode(Options{Server: name, Network: c.net.Join(name), Logger: logger})
+	s.node = NewNode(Options{Server: name, Network: tap{c.net.Join(name), s}, Logger: logger})
 	s.node.mistakes = c.mistakes
 	s.running.Store(true)
 	return s
@@ -189,6 +237,7 @@ func (s *testServer) open(id GroupID, founders []Member) *toy {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	s.checkVote(m.group)
 	if logs, _ := session.Logs(ctx, m.log, 1); len(logs) == 0 || logs[0].ID != m.log {
 		err = m.write(ctx, storage.Op{Kind: storage.Create, Log: m.log})
 	}

@@ -110,9 +110,6 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 		} else if !unused && (v == nil || !v.left) {
 			g.logger.Warn("Replica lost its Raft state and rejoins as a new member")
 		}
-		if g.node.mistakes.reuseIdentity && len(bootstrap) > 0 {
-			fresh.incarnation = bootstrap[slices.IndexFunc(bootstrap, g.node.isLocal)].Incarnation
-		}
 		ops := append(d.resetLog(&start, info != nil), d.vote.set(fresh), d.putPosition(&start))
 		return start, d.writer.writeAndWait(ops...)
 	}

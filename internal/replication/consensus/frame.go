@@ -45,7 +45,8 @@ type frame struct {
 
 	term uint64
 	// index and logTerm name an entry: the one before the entries of an append, or the last one of a candidate or of
-	// an answering replica. Otherwise index is the leader's first (snapshot), the least that a source must have
+	// an answering replica, or the one that it has applied (answer to a snapshot).
+	// Otherwise index is the leader's first (snapshot), the least that a source must have
 	// applied (fetch, cut), or that of the leader's membership (removed).
 	index, logTerm uint64
 	commit         uint64

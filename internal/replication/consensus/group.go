@@ -38,7 +38,8 @@ type Group struct {
 	restless atomic.Bool              // the supervisor wants to run at every tick
 	lagging  atomic.Bool              // the supervisor wants to know when the replica becomes current
 	stored   atomic.Uint64            // the last entry whose steps can be read from the store
-	unsynced atomic.Bool              // there are deferred local writes
+	// Deferred batches of SubmitLocal: how many there were, and how many are known to be durable.
+	deferred, synced atomic.Uint64
 
 	news      signal // the leader may have something to tell its followers
 	reachable signal // a call that failed may succeed now

@@ -158,6 +158,21 @@ func TestFollowerWithinTheLogNeedsNoCopy(t *testing.T) {
 	})
 }
 
+func TestLateFounderNeedsNoCopy(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("ab")
+		c.write(5, 0)
+		c.crash("ab") // so that no instance started at the founding state
+		c.start("ab")
+		c.leader()
+		c.start("c")
+		c.converge()
+		if count, _ := c.catchUps("c"); count != 0 {
+			t.Errorf("%d catch-ups", count)
+		}
+	})
+}
+
 func TestInterruptedCatchUpResumes(t *testing.T) {
 	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
 		c.start("abc")

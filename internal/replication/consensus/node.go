@@ -49,7 +49,7 @@ type Node struct {
 // mistakes switches safety measures off, so that tests can show that the simulation notices.
 type mistakes struct {
 	answerEarly, uncappedCommit, acknowledgeEarly bool // the three gates of StoreLogs
-	noEpochCheck, splitVote, reuseIdentity        bool
+	noEpochCheck, splitVote                       bool
 	// dropProposal, if set, is asked before each entry. It imitates the library refusing one.
 	dropProposal func() bool
 }

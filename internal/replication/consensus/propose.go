@@ -98,7 +98,7 @@ func (g *Group) SubmitLocal(batch *storage.Batch, done func(error)) error {
 		return ErrNotLeader
 	}
 	if s.durability == storage.Deferred && len(s.local) > 0 {
-		g.unsynced.Store(true)
+		g.deferred.Add(1)
 	}
 	var w *writer
 	switch p := g.proposer; {
@@ -122,16 +122,18 @@ func (g *Group) SubmitLocal(batch *storage.Batch, done func(error)) error {
 
 // Sync waits until everything that was submitted before is done, and batches of SubmitLocal are durable.
 func (g *Group) Sync(ctx context.Context) error {
-	done := make(chan error, 1)
+	done, deferred := make(chan error, 1), g.deferred.Load()
 	if err := g.SubmitLocal(&storage.Batch{}, func(err error) { done <- err }); err != nil {
 		return err
 	}
 	select {
 	case err := <-done:
-		if err != nil || !g.unsynced.Load() {
-			return err
+		if err == nil && g.synced.Load() < deferred {
+			if err = g.options.Store.Sync(ctx); err == nil {
+				g.synced.Store(deferred)
+			}
 		}
-		return g.options.Store.Sync(ctx)
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -135,19 +135,41 @@ func (t transport) InstallSnapshot(
 	handle, ok := data.(snapshotHandle)
 	for attempt := 0; ok && t.replicatesTo(to, req.Term); attempt++ {
 		retry := g.reachable.next()
-		first, _, _ := t.disk.log.extent()
-		f := &frame{kind: kindSnapshot, term: req.Term, index: first, applied: g.stored.Load()}
-		answer := g.ask(t.ctx, t.disk, to, f, callTicks)
-		if answer == nil || answer.outcome != delivered {
-			t.record(to, req.Term, 0, answer)
-		} else if t.record(to, req.Term, answer.applied, answer); answer.success || answer.term > req.Term {
+		answer, match := t.offerLog(to, req.Term)
+		t.record(to, req.Term, match, answer)
+		if answer != nil && answer.outcome == delivered && (answer.success || answer.term > req.Term) {
 			resp.Term, resp.Success = answer.term, answer.success
-			handle.meta.Index = answer.applied // the library continues after this index
+			handle.meta.Index = match // the library continues after this index
 			return nil
 		}
 		t.pause(retry, attempt)
 	}
 	return errUnreachable
+}
+
+// offerLog tells a follower where the leader's log begins. If the answer is a success, the follower has all up to match,
+// which is in that log.
+func (in *instance) offerLog(to Member, term uint64) (answer *frame, match uint64) {
+	g := in.group
+	first, _, _ := in.disk.log.extent()
+	answer = g.ask(in.ctx, in.disk, to, &frame{kind: kindSnapshot, term: term, index: first, applied: g.stored.Load()}, callTicks)
+	if answer == nil || !answer.success {
+		return answer, 0
+	}
+	if answer.index >= first {
+		return answer, answer.index
+	}
+	// The follower's state ends just before the log. The library cannot send the first entry, because it does not know
+	// the term of the one before.
+	req := raft.AppendEntriesRequest{Term: term, PrevLogEntry: answer.index, PrevLogTerm: answer.logTerm, Entries: []*raft.Log{{}}}
+	if in.disk.log.GetLog(first, req.Entries[0]) != nil {
+		return nil, 0
+	}
+	f, err := in.appendFrame(&req)
+	if err != nil {
+		return nil, 0
+	}
+	return g.ask(in.ctx, in.disk, to, f, callTicks), first
 }
 
 // RequestPreVote asks until it is granted, since the peer may notice the leader's loss later than this replica.

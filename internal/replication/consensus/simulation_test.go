@@ -1,0 +1,378 @@
+package consensus
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/testsize"
+)
+
+var seeds = flag.Int("seeds", testsize.Pick(16, 2000), "number of simulation runs")
+
+// simulation drives one group through faults while clients write. The seed fixes the faults; goroutine scheduling and
+// the library's timers are not repeatable, so a failure prints its whole journal.
+type simulation struct {
+	*testCluster
+	random *rand.Rand
+	all    string // the letters of all servers, members or not
+	calm   atomic.Bool
+}
+
+var faults = map[string]func(*simulation){
+	"power loss on one": func(s *simulation) {
+		victim := s.anyServer()
+		s.powerLoss(victim)
+		s.pause(1500)
+		s.start(victim)
+	},
+	"power loss on all": func(s *simulation) {
+		s.powerLoss(s.all)
+		s.start(s.shuffled(s.all))
+	},
+	"minority down": func(s *simulation) {
+		if !s.settle() {
+			return
+		}
+		leader, followers := s.roles()
+		victims := (leader + followers)[:(len(s.wanted)-1)/2]
+		s.powerLoss(victims)
+		s.expectProgress("with a minority down")
+		s.start(victims)
+	},
+	"power loss in an election": func(s *simulation) {
+		leader, followers := s.roles()
+		s.transfer(leader)
+		s.pause(12)
+		s.powerLoss(followers)
+		s.start(followers)
+	},
+	"leader isolated": func(s *simulation) {
+		leader, _ := s.roles()
+		s.net.Isolate(leader)
+		s.pause(4000)
+		s.net.HealAll()
+	},
+	"links cut one way": func(s *simulation) {
+		for range 1 + s.random.IntN(4) {
+			from, to := s.anyServer(), s.anyServer()
+			s.logf("CUT %s to %s", from, to)
+			s.net.Cut(from, to)
+		}
+		s.pause(5000)
+		s.net.HealAll()
+	},
+	"transfer": func(s *simulation) {
+		leader, _ := s.roles()
+		s.transfer(leader)
+	},
+	"new instance": func(s *simulation) {
+		if in := s.group(s.anyServer()).instance.Load(); in != nil {
+			in.retire("the simulation says so")
+		}
+	},
+	"failing disk": func(s *simulation) {
+		leader, _ := s.roles()
+		victim := s.server(s.anyServer())
+		victim.disk.Inject(faulty.Fault{Kind: []faulty.Kind{faulty.Sync, faulty.Write}[s.random.IntN(2)], Times: s.random.IntN(3)})
+		s.transfer(leader) // makes it write its term
+		s.pause(3000)
+		victim.disk.Heal()
+	},
+	"full disk": func(s *simulation) {
+		victim := s.server(s.anyServer())
+		victim.disk.Limit(victim.disk.Used())
+		s.pause(3000)
+		victim.disk.Heal()
+	},
+	"hanging disk": func(s *simulation) {
+		victim := s.server(s.anyServer())
+		victim.syncLag.Store(int64(time.Hour))
+		s.pause(9000)
+		victim.syncLag.Store(0)
+	},
+	// The only replicas that have the latest entries are a bare majority. One of them is slow and loses power, and then
+	// forms a majority with those that were away.
+	"slow disk loses power": func(s *simulation) {
+		leader, followers := s.roles()
+		majority, away := s.split(leader + followers)
+		slow := s.anyOf(majority)
+		s.partition(away)
+		s.server(slow).syncLag.Store(int64(time.Second))
+		s.pause(400)
+		s.powerLoss(slow)
+		s.repartition(away+slow, func() { s.start(slow) })
+	},
+	// The same, but that replica loses its whole disk.
+	"wiped in a partition": func(s *simulation) {
+		if !s.settle() {
+			return
+		}
+		leader, followers := s.roles()
+		majority, away := s.split(leader + followers)
+		victim := s.anyOf(majority)
+		s.partition(away)
+		s.pause(400)
+		s.wipe(victim)
+		s.repartition(away+victim, func() { s.start(victim) })
+	},
+	"wiped": func(s *simulation) {
+		if victim := s.anyServer(); s.settle() {
+			s.wipe(victim)
+			s.start(victim)
+		}
+	},
+	"new incarnation": func(s *simulation) {
+		if victim := s.anyServer(); s.settle() {
+			s.powerLoss(victim)
+			s.incarnations[victim]++
+			s.start(victim)
+		}
+	},
+	"flipped bits": func(s *simulation) {
+		victim := s.anyServer()
+		if !s.settle() {
+			return
+		}
+		s.powerLoss(victim)
+		disk := s.disks[victim]
+		for _, name := range slices.Sorted(maps.Keys(disk.Files())) {
+			if used := len(strings.TrimRight(string(disk.Bytes(name)), "\x00")); used > 0 && s.random.IntN(3) == 0 {
+				s.logf("FLIP in %s", name)
+				_ = disk.Flip(name, s.random.Int64N(int64(used)), 0x10)
+			}
+		}
+		s.damaged[victim] = true
+		s.start(victim)
+		s.settle()
+	},
+	"resync": func(s *simulation) {
+		if victim := s.anyServer(); s.settle() {
+			s.group(victim).Resync()
+		}
+	},
+	"members change": func(s *simulation) {
+		s.setMembers(s.shuffled(s.all)[:3+s.random.IntN(len(s.all)-2)])
+		s.pause(300)
+	},
+}
+
+// simulate runs one history with faults from the list, and returns the violations and the journal.
+func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) (violations []string, journal string) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &simulation{random: rand.New(rand.NewPCG(uint64(seed), 0)), all: "abcd"}
+		if seed%4 == 3 {
+			s.all = "abcdef"
+		}
+		s.testCluster = newTestCluster(t, s.all[1:])
+		s.holders = strings.Split(s.all, "")
+		plant(s.testCluster)
+		s.mistakes.dropProposal = func() bool { return !s.calm.Load() && rand.IntN(300) == 0 }
+		if seed%2 == 1 {
+			s.logBytes = 4 << 10
+		}
+		s.run(names)
+		s.close()
+		violations, journal = s.violations, s.journal.String()
+	})
+	return violations, journal
+}
+
+func (s *simulation) run(names []string) {
+	s.start(s.all)
+	ctx, stop := context.WithCancel(context.Background())
+	var clients sync.WaitGroup
+	clients.Go(func() {
+		for sleep(ctx, rand.N(150*time.Millisecond)) {
+			for _, server := range s.running() {
+				for range 1 + rand.IntN(4)*rand.IntN(2) {
+					server.submit(rand.IntN(100))
+				}
+			}
+		}
+	})
+	for i := 0; i < 12 && !s.failed(); i++ {
+		s.pause(1000)
+		name := names[s.random.IntN(len(names))]
+		s.logf("FAULT %s", name)
+		faults[name](s)
+	}
+	s.calm.Store(true)
+	if s.settle() {
+		s.expectProgress("after healing")
+	}
+	stop()
+	clients.Wait()
+	if !s.failed() && !eventually(30*time.Second, func() bool { return s.disagreement() == "" }) {
+		s.fail(s.disagreement())
+	}
+	for _, server := range s.running() {
+		if server.toy.group.Status().Generation != 0 {
+			s.fail("the group was restarted although it had a majority")
+		}
+	}
+}
+
+func (s *simulation) fail(text string) {
+	s.dump()
+	s.running()[0].violate("%s", text)
+}
+
+func (s *simulation) failed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.violations) > 0
+}
+
+// settle waits until every wanted server has a current voter, so that the loss of one is the loss of a minority.
+func (s *simulation) settle() bool {
+	settled := func() bool {
+		leader := s.findLeader()
+		if leader == nil {
+			return false
+		}
+		status := leader.toy.group.Status()
+		return status.Settled && leader.toy.group.disk.Load().log.latest().consistsOf(s.wanted) &&
+			!slices.ContainsFunc(status.Members, func(m MemberStatus) bool {
+				own := s.group(m.Server).Status()
+				return own.Self != m.Member || !own.Current || !own.Settled || !m.Current
+			})
+	}
+	if !eventually(30*time.Second, func() bool { return s.failed() || settled() }) {
+		s.fail("the group does not settle")
+	}
+	return !s.failed()
+}
+
+func (s *simulation) expectProgress(when string) {
+	acknowledged := func() uint64 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.acknowledged
+	}
+	calm, before := s.calm.Swap(true), acknowledged()
+	if !eventually(20*time.Second, func() bool { return acknowledged() > before }) {
+		s.fail("nothing is acknowledged " + when)
+	}
+	s.calm.Store(calm)
+}
+
+func (s *simulation) pause(maxMillis int) {
+	time.Sleep(time.Duration(s.random.IntN(maxMillis*1000)) * time.Microsecond)
+}
+
+func (s *simulation) anyOf(letters string) string {
+	return string(letters[s.random.IntN(len(letters))])
+}
+func (s *simulation) anyServer() string { return s.anyOf(s.all) }
+
+func (s *simulation) shuffled(letters string) string {
+	b := []byte(letters)
+	s.random.Shuffle(len(b), func(i, k int) { b[i], b[k] = b[k], b[i] })
+	return string(b)
+}
+
+// roles returns the leader, or any wanted server if there is none, and the other wanted servers.
+func (s *simulation) roles() (leader, followers string) {
+	members := s.shuffled(strings.Join(s.wanted, ""))
+	if leader = members[:1]; s.findLeader() != nil {
+		leader = s.findLeader().name
+	}
+	return leader, strings.ReplaceAll(members, leader, "")
+}
+
+func (s *simulation) split(members string) (majority, rest string) {
+	return members[:len(members)/2+1], members[len(members)/2+1:]
+}
+
+func (s *simulation) partition(side string) {
+	s.logf("PARTITION %s", side)
+	for _, a := range side {
+		for _, b := range s.all {
+			if !strings.ContainsRune(side, b) {
+				s.net.Cut(string(a), string(b))
+				s.net.Cut(string(b), string(a))
+			}
+		}
+	}
+}
+
+// repartition replaces the partition with another for some seconds.
+func (s *simulation) repartition(side string, then func()) {
+	s.partition(side)
+	for _, a := range side {
+		for _, b := range side {
+			s.net.Heal(string(a), string(b))
+		}
+	}
+	then()
+	time.Sleep(3 * time.Second)
+	s.pause(2000)
+	s.net.HealAll()
+}
+
+func (s *simulation) powerLoss(names string) {
+	seed := s.random.Uint64()
+	s.crashWith(names, []faulty.Loss{faulty.LoseUnsynced(), faulty.TearLast(seed), faulty.LoseSome(seed)}[seed%3])
+}
+
+func (s *simulation) transfer(name string) {
+	g := s.group(name)
+	go func() { s.logf("TRANSFER from %s: %v", name, g.Transfer(context.Background(), "")) }()
+}
+
+func TestSimulation(t *testing.T) {
+	t.Parallel()
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			if violations, journal := simulate(t, seed, slices.Sorted(maps.Keys(faults)), func(*testCluster) {}); len(violations) > 0 {
+				t.Errorf("%s\n%s", violations[0], journal)
+			}
+		})
+	}
+}
+
+// Each mistake is exposed by the fault that is named with it. Nearly every run finds it; the limit is generous.
+func TestSimulationFindsPlantedMistakes(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		plant       func(*testCluster)
+		fault, want string
+	}{
+		"follower answers before its sync": {
+			func(c *testCluster) { c.mistakes.answerEarly = true }, "slow disk loses power", "committed"},
+		"commit index is not capped": {
+			func(c *testCluster) { c.mistakes.uncappedCommit = true }, "slow disk loses power", "committed"},
+		"leader acknowledges before its sync": {
+			func(c *testCluster) { c.mistakes.acknowledgeEarly = true }, "slow disk loses power", "committed"},
+		"epoch and number are not checked": {
+			func(c *testCluster) { c.mistakes.noEpochCheck = true }, "new instance", "does not follow"},
+		"vote in two writes": {
+			func(c *testCluster) { c.mistakes.splitVote = true }, "power loss in an election", "nobody asked"},
+		"identity is used again": {
+			func(c *testCluster) { c.reuseIdentity = true }, "wiped in a partition", "committed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for seed := range 100 {
+				violations, _ := simulate(t, 2*seed, []string{test.fault}, test.plant)
+				if len(violations) > 0 && strings.Contains(violations[0], test.want) {
+					t.Logf("found in run %d: %s", seed+1, violations[0])
+					return
+				}
+			}
+			t.Error("not found in 100 runs")
+		})
+	}
+}
