@@ -25,7 +25,7 @@ type InterestWatcher interface {
 }
 
 // LocalInterest counts what the clients, services and leaf nodes of this server subscribe to in one account, including
-// the shadows of other accounts' subscriptions. It costs nothing until it is first watched.
+// the shadows of other accounts' subscriptions. It costs nothing until Track or Watch is called.
 type LocalInterest struct {
 	list       *sublist.List[*Subscription]
 	tracking   sync.Once
@@ -59,9 +59,12 @@ const (
 // LocalInterest returns the interest that the account announces to other servers.
 func (a *Account) LocalInterest() *LocalInterest { return &a.local }
 
+// Track starts counting. Counting a subscription as it arrives is much cheaper than scanning for it later.
+func (l *LocalInterest) Track() { l.tracking.Do(l.track) }
+
 // Watch passes the current interest to w, and then every change.
 func (l *LocalInterest) Watch(w InterestWatcher, support OriginSupport) {
-	l.tracking.Do(l.track)
+	l.Track()
 	l.Snapshot(support, func(all []Interest) {
 		w.InterestChanged(all)
 		l.watchers = append(l.watchers, originWatcher{w, support})
