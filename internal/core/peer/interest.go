@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"strings"
 	"sync"
 
 	"github.com/trellismq/trellis/core/account"
@@ -37,13 +38,20 @@ type remoteAccount struct {
 	entries map[string]remoteEntry // by subject, queue and origin
 }
 
-// remoteEntry is one RS+ or LS+.
+// remoteEntry is one RS+ or LS+. It is small because growing the map is much of the cost of a new route.
 type remoteEntry struct {
-	subject, queue string
-	cluster        string // of a leaf node, or ""
-	weight         int32
-	leaf           bool
-	sub            *delivery.Subscription // nil while the account is not active
+	sub                  *delivery.Subscription // nil while the account is not active
+	subjectLen, queueLen int32                  // within the key
+	weight               int32
+	leaf                 bool
+}
+
+// names returns the subject and the queue group of the entry with the given key.
+func (e *remoteEntry) names(key string) (subject, queue string) {
+	if e.queueLen > 0 {
+		queue = key[e.subjectLen+1:][:e.queueLen]
+	}
+	return key[:e.subjectLen], queue
 }
 
 // SetPolicy applies a policy: it sends and withdraws local interest, and drops remote interest, as needed.
@@ -65,7 +73,7 @@ func (c *Conn) SetPolicy(p Policy) {
 		return
 	}
 	for _, r := range x.remote {
-		x.dropLocked(r, func(e *remoteEntry) bool { return !p.Permissions.CanSubscribe(e.subject, e.queue) })
+		x.dropLocked(r, func(subject, queue string) bool { return !p.Permissions.CanSubscribe(subject, queue) })
 		if r.account != nil {
 			r.account.Interest().Invalidate()
 		}
@@ -144,43 +152,51 @@ func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
 // addLocked records new interest under x.key.
 func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
 	key := string(x.key)
-	e := remoteEntry{subject: key[:len(op.Subject)], weight: int32(op.Weight), leaf: op.Leaf}
-	if op.Queue != nil {
-		e.queue = key[len(op.Subject)+1:][:len(op.Queue)]
+	e := remoteEntry{
+		subjectLen: int32(len(op.Subject)), queueLen: int32(len(op.Queue)), weight: int32(op.Weight), leaf: op.Leaf,
 	}
-	if link := x.conn.target.Peer().Leaf; link != nil {
-		e.cluster = link.Cluster
-	} else if x.conn.input.parser.UnsubOrigin && string(op.Origin) != peerproto.NoOrigin {
-		e.cluster = key[len(key)-len(op.Origin):]
-	}
-	switch {
-	case !subject.ValidSubscription(e.subject):
-		x.conn.Errorf("Ignoring interest in the invalid subject %q", e.subject)
-	case x.conn.leaf != nil && !x.conn.leaf.role.Accepts(e.subject, e.queue, len(r.entries)):
-	case !x.policy.Permissions.CanSubscribe(e.subject, e.queue):
-		x.conn.Debugf("Can not export %q, ignoring remote subscription request", e.subject)
+	switch name, queue := e.names(key); {
+	case !subject.ValidSubscription(name):
+		x.conn.Errorf("Ignoring interest in the invalid subject %q", name)
+	case x.conn.leaf != nil && !x.conn.leaf.role.Accepts(name, queue, len(r.entries)):
+	case !x.policy.Permissions.CanSubscribe(name, queue):
+		x.conn.Debugf("Can not export %q, ignoring remote subscription request", name)
 	default:
-		x.subscribe(r.account, &e)
+		x.subscribe(r.account, key, &e)
 		r.entries[key] = e
 	}
 }
 
 // subscribe gives e its subscription in a, or none if a is nil.
-func (x *interest) subscribe(a *delivery.Account, e *remoteEntry) {
+func (x *interest) subscribe(a *delivery.Account, key string, e *remoteEntry) {
 	if e.sub = nil; a != nil {
+		name, queue := e.names(key)
 		e.sub = delivery.NewSubscription(&x.conn.target, a, delivery.SubscriptionConfig{
-			Subject: e.subject, Queue: e.queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
-			Cluster: e.cluster,
+			Subject: name, Queue: queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
+			Cluster: x.clusterOf(key, e),
 		})
 		_ = e.sub.Insert() // the subject is valid and the subscription is new
 	}
 }
 
+// clusterOf returns the cluster of the leaf node that has the interest, or "".
+func (x *interest) clusterOf(key string, e *remoteEntry) string {
+	if link := x.conn.target.Peer().Leaf; link != nil {
+		return link.Cluster
+	}
+	if e.leaf {
+		if _, origin, _ := strings.Cut(key, "\t"); origin != peerproto.NoOrigin {
+			return origin
+		}
+	}
+	return ""
+}
+
 // dropLocked removes the entries for which drop is true, or all if it is nil.
-func (x *interest) dropLocked(r *remoteAccount, drop func(*remoteEntry) bool) {
+func (x *interest) dropLocked(r *remoteAccount, drop func(subject, queue string) bool) {
 	var subs []*delivery.Subscription
 	for key, e := range r.entries {
-		if drop == nil || drop(&e) {
+		if drop == nil || drop(e.names(key)) {
 			delete(r.entries, key)
 			if e.sub != nil {
 				subs = append(subs, e.sub)
@@ -213,7 +229,7 @@ func (x *interest) accountChanged(a *delivery.Account, active bool) {
 		if e.sub != nil {
 			e.sub.Remove()
 		}
-		x.subscribe(r.account, &e)
+		x.subscribe(r.account, key, &e)
 		r.entries[key] = e
 	}
 }
@@ -253,8 +269,9 @@ func (c *Conn) Subscriptions() []Subscription {
 	defer x.mu.Unlock()
 	var all []Subscription
 	for _, r := range x.remote {
-		for _, e := range r.entries {
-			s := Subscription{Account: r.name, Subject: e.subject, Queue: e.queue, Weight: int(e.weight)}
+		for key, e := range r.entries {
+			s := Subscription{Account: r.name, Weight: int(e.weight)}
+			s.Subject, s.Queue = e.names(key)
 			if e.sub != nil {
 				s.Delivered = e.sub.Delivered()
 			}
