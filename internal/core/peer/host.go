@@ -78,7 +78,6 @@ func (h *Host) accountChanged(a *delivery.Account, active bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if active {
-		a.LocalInterest().Track()
 		h.accounts.Store(a.Name(), a)
 	} else {
 		h.accounts.Delete(a.Name())

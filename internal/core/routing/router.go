@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -23,6 +24,7 @@ type Router struct {
 	log      peer.Logger
 	clock    *timing.Clock
 	host     *peer.Host
+	untrack  func()                   // ends the counting of local interest in new accounts
 	settings atomic.Pointer[settings] // replaced under mu
 	ctx      context.Context          // ends at Close
 	cancel   context.CancelFunc
@@ -58,6 +60,7 @@ func New(c Config, o Options) (*Router, error) {
 		routes: make(map[*route]struct{}), remotes: make(map[string]*remote), dialers: make(map[*dialer]struct{}),
 	}
 	r.settings.Store(s)
+	r.untrack = c.Dispatcher.WatchAccounts(func(a *delivery.Account, _ bool) { a.LocalInterest().Track() })
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if r.name == "" {
 		r.name, r.dynamic = nuid.Next(), true
@@ -100,6 +103,7 @@ func (r *Router) Close() {
 	r.cancel()
 	r.active.Wait()
 	r.host.Close()
+	r.untrack()
 }
 
 // LameDuck tells the other servers to stop sending clients here. Routes stay up.
