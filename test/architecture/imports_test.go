@@ -27,6 +27,7 @@ var importRules = []importRule{
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal"}},
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
+	{folder: "internal/streaming", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
 	{folder: "internal", standard: true},
 	{folder: "core", ours: []string{"sdk", "internal"}},
 	{folder: "wasm/fuel", standard: true},

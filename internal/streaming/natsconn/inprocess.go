@@ -1,0 +1,51 @@
+package natsconn
+
+import "github.com/trellismq/trellis/core/broker"
+
+// maxPendingBytes bounds the received messages that wait for a handler.
+const maxPendingBytes = 256 << 20
+
+// InProcess returns a network whose connections are services of a broker. They need no credentials.
+func InProcess(b *broker.Broker, account string) Network { return inProcess{b, account} }
+
+type inProcess struct {
+	broker  *broker.Broker
+	account string
+}
+
+func (n inProcess) Connect(name string, h Handler) (Conn, error) {
+	var scratch Message // the service runs one handler at a time
+	convert := func(m *broker.Message) *Message {
+		scratch = Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Data: m.Body()}
+		return &scratch
+	}
+	o := broker.ServiceOptions{
+		Name: name, MaxPending: maxPendingBytes, Drained: h.Drained,
+		Handle: func(m *broker.Message) { h.Handle(convert(m)) },
+	}
+	if h.Now != nil {
+		o.Suits = func(m *broker.Message) bool { return h.Suits(convert(m)) }
+		o.Now = func(m *broker.Message, release func()) { h.Now(convert(m), release) }
+	}
+	service, err := n.broker.NewService(o)
+	if err != nil {
+		return nil, err
+	}
+	return &serviceConn{n, service}, nil
+}
+
+type serviceConn struct {
+	inProcess
+	service *broker.Service
+}
+
+func (c *serviceConn) Subscribe(subject string) error {
+	return c.service.Subscribe(c.account, subject, "")
+}
+func (c *serviceConn) Unsubscribe(subject string) error {
+	return c.service.Unsubscribe(c.account, subject, "")
+}
+func (c *serviceConn) Send(batch []Outgoing) error { return c.service.Send(c.account, batch) }
+func (c *serviceConn) Flush() error                { return nil }
+func (c *serviceConn) MaxPayload() int             { return c.broker.MaxPayload() }
+func (c *serviceConn) Close()                      { c.service.Close() }

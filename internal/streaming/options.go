@@ -1,0 +1,140 @@
+package streaming
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// Defaults of [Options].
+const (
+	DefaultClusterID          = "test-cluster"
+	DefaultDiscoverPrefix     = "_STAN.discover"
+	DefaultHeartbeatInterval  = 30 * time.Second
+	DefaultHeartbeatTimeout   = 10 * time.Second
+	DefaultHeartbeatFailCount = 10
+)
+
+// Store types, as monitoring reports them.
+const (
+	StoreMemory = "MEMORY"
+	StoreFile   = "FILE"
+	StoreSQL    = "SQL"
+)
+
+// Options configures a [Server]. Zero values select the defaults, except in Limits.
+type Options struct {
+	ClusterID      string
+	DiscoverPrefix string
+
+	Network natsconn.Network
+	// OpenEngine returns the engine, and a function that releases it, which may be nil. Start calls it once. In a
+	// fault-tolerant group it is called whenever no active server is heard, until it succeeds, and the stores must not
+	// be open before: opening them is what locks out or fences the other servers.
+	OpenEngine func(context.Context) (*engine.Engine, func(context.Context) error, error)
+	Store      string // name of the engine's store
+	// StoreType is reported by monitoring. StoreMemory excludes clustering and fault tolerance, and StoreFile counts
+	// 40 more bytes for each message.
+	StoreType string
+
+	Limits             limits.Store
+	HeartbeatInterval  time.Duration
+	HeartbeatTimeout   time.Duration
+	HeartbeatFailCount int
+	ReplaceDurable     bool
+
+	Partitioning bool            // serve only the channels of Limits.PerChannel
+	FTGroup      string          // name of the fault-tolerant group; empty: none
+	Cluster      *ClusterOptions // nil: not clustered
+	// Bridge maps channels to the JetStream streams that hold their messages.
+	Bridge map[string]string
+
+	// Log receives complete sentences such as "Streaming Server is ready". The owner adds any prefix. nil discards.
+	Log *slog.Logger
+	// OnStop is called at most once, on its own goroutine, when the server cannot go on after Start has returned. The
+	// owner must then call Shutdown. err is nil if this node was removed from its cluster.
+	OnStop func(err error)
+}
+
+// ClusterOptions configures a node of a cluster.
+type ClusterOptions struct {
+	NodeID         string   // used if the store has none; default: random
+	Peers          []string // the founding nodes; this one is added if it is missing
+	Bootstrap      bool     // found a cluster alone
+	AllowAddRemove bool     // serve the requests that add and remove nodes
+	Incarnation    uint64   // of the store
+}
+
+// withDefaults returns the options with the defaults filled in.
+func (o Options) withDefaults() Options {
+	o.ClusterID = cmp.Or(o.ClusterID, DefaultClusterID)
+	o.DiscoverPrefix = cmp.Or(o.DiscoverPrefix, DefaultDiscoverPrefix)
+	o.StoreType = cmp.Or(o.StoreType, StoreMemory)
+	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, DefaultHeartbeatInterval)
+	o.HeartbeatTimeout = cmp.Or(o.HeartbeatTimeout, DefaultHeartbeatTimeout)
+	o.HeartbeatFailCount = cmp.Or(o.HeartbeatFailCount, DefaultHeartbeatFailCount)
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	return o
+}
+
+// Validate checks the options without using Network or OpenEngine. Start calls it.
+func (o Options) Validate() error {
+	o = o.withDefaults()
+	if err := o.Limits.Validate(); err != nil {
+		return err
+	}
+	switch {
+	case !isLiteralSubject(o.ClusterID):
+		return fmt.Errorf("stan: cluster ID %q cannot be part of a subject", o.ClusterID)
+	case !isLiteralSubject(o.DiscoverPrefix):
+		return fmt.Errorf("stan: discover prefix %q is not a valid subject", o.DiscoverPrefix)
+	case o.FTGroup != "" && !isLiteralSubject(o.FTGroup):
+		return fmt.Errorf("ft: group name %q cannot be part of a subject", o.FTGroup)
+	case o.HeartbeatInterval < 0 || o.HeartbeatTimeout < 0 || o.HeartbeatFailCount < 0:
+		return errors.New("stan: heartbeat settings cannot be negative")
+	case o.Cluster != nil && o.StoreType == StoreMemory:
+		return errors.New("stan: clustering mode not supported with MEMORY store type")
+	case o.Cluster != nil && o.Partitioning:
+		return errors.New("stan: channels partitioning in clustering mode is not supported")
+	case o.Cluster != nil && o.FTGroup != "":
+		return errors.New("stan: clustering and fault tolerance cannot be combined")
+	case o.FTGroup != "" && o.StoreType == StoreMemory:
+		return errors.New("ft: only FILE or SQL stores supported in FT mode")
+	case o.Partitioning && len(o.Limits.PerChannel) == 0:
+		return errors.New("stan: no configured channel")
+	}
+	return o.validateBridge()
+}
+
+func (o Options) validateBridge() error {
+	channels := make(map[string]string) // by stream
+	for name, stream := range o.Bridge {
+		switch {
+		case !limits.ValidName(name) || !isLiteralSubject(name):
+			return fmt.Errorf("stan: bridged channel %q must be a subject without wildcards or white space", name)
+		case !isLiteralSubject(stream) || strings.ContainsAny(stream, `./\*>`):
+			return fmt.Errorf("stan: invalid stream name %q for the bridged channel %q", stream, name)
+		case channels[stream] != "":
+			return fmt.Errorf("stan: channels %q and %q are bridged to the same stream %q", channels[stream], name, stream)
+		}
+		channels[stream] = name
+	}
+	return nil
+}
+
+func isLiteralSubject(s string) bool {
+	return !strings.ContainsAny(s, " \t\r\n\f\x00") && !subject.HasWildcard(s) &&
+		!slices.Contains(strings.Split(s, "."), "")
+}
