@@ -27,7 +27,7 @@ type catchUp struct {
 }
 
 // Resync reports that the machine's state is damaged or not loaded. The replica resigns if it leads, and catches up
-// from another one; until then it only votes. It may be called before Start, and by the machine.
+// from another one; until then it only votes. It may be called before Start and by the machine, but not in a done.
 func (g *Group) Resync() {
 	g.markIncomplete(true)
 }

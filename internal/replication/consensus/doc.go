@@ -1,3 +1,38 @@
 // Package consensus runs many Raft groups on one server. It is the only importer of hashicorp/raft, and knows no
 // streams: a group replicates storage batches, and a Machine gives them meaning.
+//
+// The leader's machine decides, changes its memory, and submits the storage operations as a step. Waiting steps share
+// an entry. Every replica writes committed steps to its own store, together with its position, so the store is the
+// Raft snapshot. Followers also pass them to Machine.Follow.
+//
+// # Invariants
+//
+//  1. A step is done when it is durable on a majority and on the leader, and can be read from the leader's store.
+//  2. A leader serves once the entry that begins its epoch is applied. An entry applies only if it has the current
+//     epoch and the next number, so no step lands on a state that it was not decided on.
+//  3. Appending commands does not wait for the disk, so the syncs of leader and followers overlap. Three gates make
+//     that safe. A follower answers when its log is durable. The commit index that a leader sends is capped at its own
+//     durable index and at the end of the request. A step is written behind its entry, in the same session.
+//  4. Term and vote are one document.
+//  5. A member is a server plus an incarnation. A replica that may have lost anything gets a new one, and rejoins as a
+//     learner.
+//  6. A replica whose store fails, is full, or answers nothing for five seconds falls silent until the session is
+//     reopened and its state reloaded.
+//  7. Time affects only liveness.
+//
+// # Elections
+//
+// The library's timeouts are a backstop of 20 seconds. The Node detects failures per server: a broken connection, or
+// two seconds of silence. A group's supervisor then replaces the library's instance, and one voter campaigns at once.
+//
+// # Log and catch-up
+//
+// The log is trimmed once all members have it. For a member that is down it is kept up to GroupOptions.LogBytes,
+// within the store's budget; a leader keeps five times as much for one that is up. A replica that the log no longer
+// reaches, and every new member, copies the state through Machine.CatchUp.
+//
+// # Stored state
+//
+// A replica has a log, whose ID is the group's followed by the byte 5, and two documents: g/ID/vote and g/ID/position.
+// Frames, entries and documents begin with a format number, and use none of the library's encodings.
 package consensus

@@ -54,7 +54,7 @@ type Group struct {
 	following   []step    // the entry that is being applied, while Follow runs
 	resigning   bool      // leadership has ended, and the machine does not know yet
 	stale       bool      // the machine's memory may differ from the store
-	removed     bool
+	removedAt   uint64    // the index of a committed membership without this replica
 	wanted      []string
 	holders     []string
 	superseded  uint64 // a later generation that another server has reported

@@ -252,6 +252,55 @@ func TestFullDiskStopsOneReplicaUntilThereIsRoom(t *testing.T) {
 	})
 }
 
+func TestBusyStoreDelaysWritesWithoutReordering(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		for _, s := range c.running() {
+			s.toy.session.busy.Store(true)
+		}
+		c.write(50, 0)
+		c.converge()
+		if term := c.group("a").Status().Term; term != 2 {
+			t.Errorf("the term is %d", term)
+		}
+	})
+}
+
+func TestReplicaWhoseStoreTakesBackDurableEntriesBecomesANewMember(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(5, 0)
+		c.converge()
+		g := c.group("b")
+		d := g.disk.Load()
+		c.server("b").toy.session.pretend.Store(true)
+		c.write(5, 0)
+		c.within(time.Second, "b has the entries", func() bool { return g.Status().Applied == c.group("a").Status().Applied })
+		time.Sleep(time.Second)
+		c.server("b").toy.session.pretend.Store(false)
+		d.writer.fail(errors.New("a late sync failed"))
+		c.within(time.Second, "a new identity", func() bool { return g.Status().Self != c.founders[1] })
+		c.converge()
+	})
+}
+
+func TestUnreadableFramesAreReportedOnce(t *testing.T) {
+	inCluster(t, "a", func(t *testing.T, c *testCluster) {
+		c.start("a")
+		newer := c.net.Join("newer")
+		for range 3 {
+			newer.Send("a", []byte{format + 1, byte(kindPing)})
+		}
+		c.write(1, 0)
+		c.mu.Lock()
+		reports := strings.Count(c.journal.String(), "unsupported replication format 2")
+		c.mu.Unlock()
+		if reports != 1 || c.server("a").node.Up("newer") {
+			t.Errorf("%d reports, up: %t", reports, c.server("a").node.Up("newer"))
+		}
+	})
+}
+
 func TestTransfer(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
 		c.start("abc")

@@ -32,6 +32,7 @@ type raftLog struct {
 	start       int64        // the offset at which slots[0] begins
 	cachedFrom  uint64       // commands before this index have no data in memory
 	durable     uint64       //
+	promised    uint64       // like durable, but only by writes of this epoch
 	memberships []membership // an applied one, then all later ones
 	waiters     []durableWaiter
 }
@@ -84,6 +85,12 @@ func (l *raftLog) durableIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.durable
+}
+
+func (l *raftLog) promisedIndex() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.promised
 }
 
 // latest returns the newest membership, committed or not.
@@ -174,7 +181,8 @@ func (l *raftLog) addLocked(e *raft.Log) {
 
 func (l *raftLog) setDurable(index uint64) {
 	l.mu.Lock()
-	l.durable = index
+	index = min(index, l.lastLocked()) // a write that hung may end after the table was cut
+	l.durable, l.promised = index, index
 	n := 0
 	for n < len(l.waiters) && l.waiters[n].index <= index {
 		n++
@@ -213,7 +221,7 @@ func (l *raftLog) DeleteRange(from, _ uint64) error {
 	l.budget.used.Add(-l.bytesFromLocked(from))
 	clear(l.slots[from-l.first:])
 	l.slots = l.slots[:from-l.first]
-	l.durable, l.cachedFrom = min(l.durable, from-1), min(l.cachedFrom, from)
+	l.durable, l.promised, l.cachedFrom = min(l.durable, from-1), min(l.promised, from-1), min(l.cachedFrom, from)
 	for n := len(l.memberships); n > 1 && l.memberships[n-1].index >= from; n-- {
 		l.memberships = l.memberships[:n-1]
 	}
@@ -225,7 +233,7 @@ func (l *raftLog) reset(at *position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.budget.used.Add(-l.bytesFromLocked(l.first))
-	l.first, l.slots, l.start, l.waiters = at.index+1, nil, 0, nil
+	l.first, l.slots, l.start, l.waiters, l.promised = at.index+1, nil, 0, nil, 0
 	l.cachedFrom, l.durable, l.memberships = l.first, at.index, []membership{at.members}
 }
 

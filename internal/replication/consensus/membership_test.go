@@ -45,6 +45,72 @@ func TestDeadMemberIsReplaced(t *testing.T) {
 	})
 }
 
+func TestRemovedMemberCanReturnAndLead(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.setMembers("ab")
+		c.within(time.Second, "the removal is known", func() bool { return c.group("c").Status().Removed })
+		c.setMembers("abc")
+		c.converge()
+		c.net.Cut("a", "b")
+		c.write(1, 0) // only a and c have it
+		c.crash("a")
+		c.write(1, 0)
+		c.net.HealAll()
+		c.start("a")
+		c.converge()
+	})
+}
+
+func TestVoterElectsAMemberThatItDoesNotKnowYet(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abcd")
+		c.converge()
+		c.crash("c")
+		c.setMembers("abcd")
+		c.converge()
+		c.crash("b")
+		c.server("a").submit(0) // d gets it, and so has the longest log
+		time.Sleep(100 * time.Millisecond)
+		c.crash("a")
+		c.start("bc")
+		c.write(1, 0)
+	})
+}
+
+func TestDamagedRaftState(t *testing.T) {
+	for name, test := range map[string]struct {
+		damage  func(d *disk) storage.Op
+		renewed bool
+	}{
+		"vote":     {func(d *disk) storage.Op { return putDocument(d.vote.key, []byte{format}) }, true},
+		"position": {func(d *disk) storage.Op { return putDocument(d.positionKey, []byte{format}) }, true},
+		"no log":   {func(d *disk) storage.Op { return storage.Op{Kind: storage.Drop, Log: d.log.id} }, true},
+		"hole in the log": {func(d *disk) storage.Op {
+			return storage.Op{Kind: storage.Remove, Log: d.log.id, Ranges: []storage.Range{{First: 5, Last: 5}}}
+		}, true},
+		"start of the log": {func(d *disk) storage.Op { return storage.Op{Kind: storage.TruncateBefore, Log: d.log.id, Seq: 5} }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+				c.start("abc")
+				c.write(10, 0)
+				c.converge()
+				d := c.group("b").disk.Load()
+				if err := d.writer.writeAndWait(test.damage(d)); err != nil {
+					t.Fatal(err)
+				}
+				c.crash("b")
+				c.start("b")
+				c.converge()
+				if renewed := c.group("b").Status().Self != c.founders[1]; renewed != test.renewed {
+					t.Errorf("new member: %t", renewed)
+				}
+			})
+		})
+	}
+}
+
 func TestWipedServerRejoinsAsANewMember(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
 		c.start("abc")

@@ -87,9 +87,8 @@ func (in *instance) handle(from Member, r request, f *frame) {
 		in.dismiss(from)
 		g.poke()
 	case kindRemoved:
-		if f.index > in.disk.log.latest().index {
-			g.setRemoved(true)
-		}
+		g.setRemovedAt(f.index)
+		in.forgetLeader(from.Server)
 	}
 }
 
@@ -100,22 +99,19 @@ func (in *instance) hearLeader(from Member, f *frame) {
 		return
 	}
 	in.mu.Lock()
-	changed := in.claimant != from.Server
-	if changed {
+	defer in.mu.Unlock()
+	if in.claimant != from.Server {
 		in.claimant, in.target = from.Server, f.applied
+		in.group.poke()
 	}
 	if in.heard, in.leaderApplied = time.Now(), f.applied; f.kind == kindAppend {
 		in.replicated = f.replicated
 	}
-	in.mu.Unlock()
-	if changed {
-		in.group.setRemoved(false)
-	}
 }
 
-func (g *Group) setRemoved(removed bool) {
+func (g *Group) setRemovedAt(index uint64) {
 	g.mu.Lock()
-	g.removed = removed
+	g.removedAt = index
 	g.mu.Unlock()
 	g.poke()
 }

@@ -78,7 +78,7 @@ func (s *supervisor) rescue() error {
 		return err
 	}
 	d.log.setDurable(last + 1)
-	s.setRemoved(false)
+	s.setRemovedAt(0)
 	s.foundLeader()
 	s.logger.Warn("Restarted the group from this replica; steps that only other replicas had are lost", "last_index", last)
 	return nil
@@ -113,6 +113,7 @@ func (s *supervisor) adoptGeneration() {
 	v, at := d.vote.get().renewed(), position{incomplete: true, partial: true, diverged: true}
 	v.generation, v.term = generation, 0
 	s.beginTerm = 0
+	s.setRemovedAt(0)
 	_ = s.install(d, &at, append(d.resetLog(&at, true), d.vote.set(v))) // a failure stops the replica
 }
 

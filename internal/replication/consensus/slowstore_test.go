@@ -16,6 +16,8 @@ type slowStore struct {
 	storage.Store
 	server        *testServer
 	erasedRaftLog atomic.Bool
+	busy          atomic.Bool // every other Submit finds no room
+	pretend       atomic.Bool // batches are reported done, and dropped
 
 	mu      sync.Mutex
 	queue   []slowBatch
@@ -28,6 +30,13 @@ type slowBatch struct {
 }
 
 func (s *slowStore) Submit(batch *storage.Batch, done func(error)) error {
+	if s.busy.Load() && rand.IntN(2) == 0 {
+		return storage.ErrBusy
+	}
+	if s.pretend.Load() {
+		done(nil)
+		return nil
+	}
 	if slices.ContainsFunc(batch.Ops, func(op storage.Op) bool { return op.Erase && op.Log[15] == raftLogNumber }) {
 		s.erasedRaftLog.Store(true)
 	}

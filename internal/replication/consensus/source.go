@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 )
 
@@ -21,10 +22,11 @@ type source struct {
 	applied uint64    // the source's at its last answer
 }
 
-// Peer returns another current replica, for example to fetch a message that is damaged here.
+// Peer returns another current replica at random, for example to fetch a message that is damaged here.
 func (g *Group) Peer() (Source, error) {
 	status := g.Status()
-	for _, m := range status.Members {
+	for _, i := range rand.Perm(len(status.Members)) {
+		m := status.Members[i]
 		if m.Member != status.Self && m.Online && m.Current {
 			return &source{group: g, disk: g.disk.Load(), server: m.Server}, nil
 		}

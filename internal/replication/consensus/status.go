@@ -48,7 +48,7 @@ type MemberStatus struct {
 func (g *Group) Status() Status {
 	d, in := g.disk.Load(), g.instance.Load()
 	g.mu.Lock()
-	at, removed, wanted := g.position, g.removed, g.wanted
+	at, removedAt, wanted := g.position, g.removedAt, g.wanted
 	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
 	if g.proposer != nil {
 		s.Pending = g.proposer.pending
@@ -61,7 +61,7 @@ func (g *Group) Status() Status {
 		s.Vote = parseMember(vote.votedFor).Server
 	}
 	s.Current, s.CatchingUp = g.Current(), at.incomplete
-	s.Removed = removed && !slices.Contains(wanted, g.node.server)
+	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
 	s.Settled = at.members.consistsOf(wanted)
 	s.Epoch, s.Applied, s.Commit = at.epoch, at.index, at.index
 	s.FirstIndex, s.LastIndex, s.LogBytes = d.log.extent()

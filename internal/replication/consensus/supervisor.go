@@ -155,7 +155,7 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 	return ""
 }
 
-// halt stops the instance, and ends the leader epoch.
+// halt stops the instance, ends the leader epoch, and waits for the instance's writes.
 func (s *supervisor) halt() {
 	wasLeader := s.leaderEpoch() != nil
 	if s.stopInstance() && wasLeader { // the others need not wait for the machine
@@ -163,6 +163,7 @@ func (s *supervisor) halt() {
 		s.lostLeader = s.node.server
 	}
 	s.resign(s.ctx)
+	_ = s.disk.Load().writer.writeAndWait() // a failure shows at the next write
 }
 
 // restart replaces the instance. It returns nil if the replica has stopped.
@@ -210,7 +211,7 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 	}
 	restless = s.superviseSurvey(in)
 	s.mu.Lock()
-	eligible := !s.position.incomplete && !s.removed && members.hasVoter(in.self)
+	eligible := !s.position.incomplete && s.removedAt <= members.index && members.hasVoter(in.self)
 	s.mu.Unlock()
 	if !eligible || !members.hasQuorum(func(m Member) bool { return s.node.Up(m.Server) }) {
 		s.campaignAt, s.campaigns = time.Time{}, 0

@@ -26,6 +26,7 @@ type writer struct {
 	number    uint64   // of the last batch that the store took
 	sending   bool     // a goroutine is in send
 	reporting bool     // a goroutine is in report
+	busy      int      // how often in a row the store had no room
 	waited    int      // ticks since the last progress
 	err       error
 	reported  error // the first error that was passed to a callback
@@ -84,14 +85,16 @@ func (w *writer) sendAndUnlock() {
 		w.mu.Lock()
 		if errors.Is(err, storage.ErrBusy) {
 			w.sent--
+			pause := backoff(time.Millisecond, 32*time.Millisecond, w.busy/4)
+			w.busy++
 			w.mu.Unlock()
-			time.AfterFunc(time.Millisecond, func() {
+			time.AfterFunc(pause, func() {
 				w.mu.Lock()
 				w.sendAndUnlock()
 			})
 			return
 		}
-		w.number++
+		w.number, w.busy = w.number+1, 0
 	}
 	w.sending = false
 	w.reportAndUnlock()
