@@ -69,6 +69,8 @@ func (c *Consumer) fill(ctx context.Context, limit int, p *Page) error {
 			return fmt.Errorf("consumer %q: %w", c.name, err)
 		case f.deliver():
 			return nil
+		case f.lost != nil:
+			return fmt.Errorf("consumer %q: %w", c.name, f.lost)
 		}
 	}
 }
@@ -83,6 +85,7 @@ type fetch struct {
 	epoch        uint64 // of the consumer's cursor at planning time
 	redeliveries int    // the first so many planned sequences are redeliveries
 	end          uint64 // the stream's committed last sequence if the plan has every match up to it, or else 0
+	lost         error  // the store lacks a planned message that was not removed
 }
 
 var tailCache = fastpath.Enabled("tail-cache")
@@ -234,6 +237,9 @@ func (f *fetch) deliverLocked() {
 			break
 		} else if record != nil {
 			f.deliverStoredLocked(record, i < f.redeliveries)
+		} else if f.lost = s.checkMissingLocked(seq); f.lost != nil {
+			f.end = 0
+			break
 		}
 	}
 	c.live.dropBeforeLocked(c.acks.Next())

@@ -112,3 +112,21 @@ func TestConsumerPassesDamage(t *testing.T) {
 		t.Errorf("%+v, %+v", state, c.State())
 	}
 }
+
+// The record with a consumer's newest snapshot may begin with changes that build on truncated records.
+func TestConsumerLoadsFromTruncatedLog(t *testing.T) {
+	t.Parallel()
+	h := newFixture(t, "memory", engine.Settings{})
+	h.publish("a", "a")
+	c := h.consumer("c", engine.ConsumerSettings{AckWait: time.Hour})
+	h.expect(c, 2, 1, 2)
+	h.publish("a") // takes the deliveries to the log
+	for range 150_000 { // more than the log holds before it is truncated
+		c.Acknowledge(engine.Acknowledgement{Kind: engine.Progress, Seq: 1}, nil)
+	}
+	h.ack(c, engine.Ack, 2)
+	h.restart()
+	if state := h.stream.Consumer("c").State(); state.Pending != 1 || state.Delivered.Stream != 2 {
+		t.Errorf("after a restart the consumer has the state %+v", state)
+	}
+}

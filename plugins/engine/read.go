@@ -49,6 +49,12 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 			return result, err
 		}
 		if len(f.Records) == 0 {
+			s.mu.Lock()
+			err := s.checkMissingLocked(seqs[0])
+			s.mu.Unlock()
+			if err != nil {
+				return result, err
+			}
 			continue // all of them were removed meanwhile
 		}
 		if f.More {
@@ -57,6 +63,16 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 		}
 		return result, nil
 	}
+}
+
+// checkMissingLocked handles a committed message that a read did not return. Usually it was removed meanwhile. But a
+// replica's store may have lost it: it writes committed batches without a sync, since the Raft log has them.
+func (s *Stream) checkMissingLocked(seq uint64) error {
+	if s.replica == nil || !s.index.Contains(seq) {
+		return nil
+	}
+	s.engine.tasks.Go(s.recovery.probe)
+	return fmt.Errorf("%w: the store has lost message %d", ErrIncomplete, seq)
 }
 
 // LastOf returns the last sequence of a literal subject, committed or not, or 0 if it has no messages.

@@ -112,6 +112,10 @@ func (r *recovery) reopen(ctx context.Context) error {
 // for a stream that is only being read.
 func (r *recovery) probe() {
 	s := r.stream
+	if s.replica != nil {
+		s.replica.replicator.Probe(s.noOp())
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped == nil && s.frontend != nil {

@@ -23,6 +23,9 @@ type Replicator interface {
 	// readable, or with an error, which wraps ErrFollowing if they are certain never to be committed. After an error no
 	// later proposal may be committed, and Replica.Resign must follow.
 	Propose(ops, private []storage.Op, done func(error))
+	// Probe writes an operation that changes nothing to the local store. If the store has lost earlier batches, that
+	// fails, and Replica.Reload must follow.
+	Probe(noOp storage.Op)
 	// Ask sends a request to Replica.Answer on another server, and returns the response.
 	Ask(ctx context.Context, request []byte) ([]byte, error)
 }

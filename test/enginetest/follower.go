@@ -181,6 +181,8 @@ var errCutOff = errors.New("no other replica is reachable")
 
 func (cutOff) Propose(_, _ []storage.Op, done func(error)) { done(errCutOff) }
 
+func (cutOff) Probe(storage.Op) {}
+
 func (cutOff) Ask(context.Context, []byte) ([]byte, error) { return nil, errCutOff }
 
 // silent is the frontend of a stream without clients.

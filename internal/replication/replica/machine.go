@@ -50,6 +50,11 @@ func (m *machine) Propose(ops, private []storage.Op, done func(error)) {
 	done(fmt.Errorf("%w: %w", engine.ErrFollowing, err))
 }
 
+// Probe implements engine.Replicator. The group recovers from a failed write by itself.
+func (m *machine) Probe(noOp storage.Op) {
+	_ = m.group.SubmitLocal(&storage.Batch{Durability: storage.Deferred, Ops: []storage.Op{noOp}}, func(error) {})
+}
+
 // Ask implements engine.Replicator.
 func (m *machine) Ask(ctx context.Context, request []byte) ([]byte, error) {
 	peer, err := m.group.Peer()
