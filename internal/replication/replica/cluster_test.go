@@ -1,0 +1,386 @@
+package replica_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/consensus/memnet"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/store/seal"
+	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/enginetest"
+)
+
+var (
+	streamID   = consensus.GroupID{1, 2, 3}
+	streamName = engine.Name{Kind: "test", Account: "A", Stream: "S"}
+)
+
+// cluster is a set of servers with one stream, on the real engine and file driver, faulty disks and a network in
+// memory. Each server is named by one letter.
+type cluster struct {
+	t       *testing.T
+	net     *memnet.Net
+	elected chan struct{} // signals that a server has begun to lead
+
+	// Set before the servers start.
+	founders []consensus.Member
+	settings engine.Settings
+	logBytes int64
+	lineage  uint64
+	inMemory string // the servers that use the memory driver
+	sealed   string // those that encrypt their stores, each with its own key
+
+	mu           sync.Mutex
+	servers      map[string]*server // those that run
+	disks        map[string]*faulty.Disk
+	incarnations map[string]uint64
+	wanted       []string
+	holders      []string
+	journal      []string
+	violations   []string
+}
+
+// inCluster runs a test in virtual time. The founders are not started yet.
+func inCluster(t *testing.T, founders string, test func(*testing.T, *cluster)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{
+			t: t, net: memnet.New(), wanted: strings.Split(founders, ""), holders: strings.Split(founders, ""),
+			servers: map[string]*server{}, disks: map[string]*faulty.Disk{}, incarnations: map[string]uint64{},
+			settings: engine.Settings{Duplicates: time.Hour}, elected: make(chan struct{}, 1),
+		}
+		c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + rand.N(400*time.Microsecond) })
+		for _, name := range c.wanted {
+			c.founders = append(c.founders, consensus.Member{Server: name, Incarnation: 1})
+		}
+		defer c.close()
+		test(t, c)
+	})
+}
+
+func (c *cluster) close() {
+	c.crash(c.runningNames(), faulty.LoseNothing())
+	c.net.Close()
+	time.Sleep(time.Minute) // for the Raft library's timers
+	for _, v := range c.violations {
+		c.t.Error(v)
+	}
+	if c.t.Failed() {
+		c.t.Log("\n" + strings.Join(c.journal, ""))
+	}
+}
+
+// Write adds a line to the journal, which is shown if the test fails.
+func (c *cluster) Write(line []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.journal = append(c.journal, string(line))
+	return len(line), nil
+}
+
+func (c *cluster) logf(format string, args ...any) {
+	fmt.Fprintf(c, "%s %s\n", time.Now().Format("04:05.0000"), fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) violate(format string, args ...any) {
+	c.logf("VIOLATION "+format, args...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.violations = append(c.violations, fmt.Sprintf(format, args...))
+}
+
+// logged counts the lines of the journal that contain a text.
+func (c *cluster) logged(text string) (lines int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, line := range c.journal {
+		if strings.Contains(line, text) {
+			lines++
+		}
+	}
+	return lines
+}
+
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// await waits for a condition, for two virtual minutes at most.
+func (c *cluster) await(what string, condition func() bool) {
+	c.t.Helper()
+	for start, pause := time.Now(), time.Millisecond; !condition(); pause = min(2*pause, 100*time.Millisecond) {
+		if time.Since(start) > 2*time.Minute {
+			for _, s := range c.running() {
+				c.logf("%s: %+v %+v", s.name, s.replica.Group().Status(), s.stream().State())
+			}
+			c.t.Fatalf("timed out waiting for %s", what)
+		}
+		time.Sleep(pause)
+	}
+}
+
+func (c *cluster) server(name string) *server {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.servers[name]
+}
+
+func (c *cluster) running() []*server {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	byName := func(a, b *server) int { return strings.Compare(a.name, b.name) }
+	return slices.SortedFunc(maps.Values(c.servers), byName)
+}
+
+func (c *cluster) runningNames() (names string) {
+	for _, s := range c.running() {
+		names += s.name
+	}
+	return names
+}
+
+// leaders returns the servers that believe they lead.
+func (c *cluster) leaders() []*server {
+	return slices.DeleteFunc(c.running(), func(s *server) bool { return !s.serving.Load() })
+}
+
+// leader waits until exactly one server leads.
+func (c *cluster) leader() *server {
+	c.t.Helper()
+	var leaders []*server
+	c.await("a leader", func() bool {
+		leaders = c.leaders()
+		return len(leaders) == 1
+	})
+	return leaders[0]
+}
+
+// follower returns a running server that does not lead.
+func (c *cluster) follower() *server {
+	c.t.Helper()
+	leader := c.leader()
+	return slices.DeleteFunc(c.running(), func(s *server) bool { return s == leader })[0]
+}
+
+// setMembers changes the wanted servers, as the meta group would.
+func (c *cluster) setMembers(names string) {
+	c.logf("MEMBERS %s", names)
+	wanted := strings.Split(names, "")
+	c.mu.Lock()
+	c.wanted, c.holders = wanted, slices.Compact(slices.Sorted(slices.Values(append(c.holders, wanted...))))
+	holders := c.holders
+	c.mu.Unlock()
+	for _, s := range c.running() {
+		s.replica.Group().SetMembers(wanted)
+		s.replica.Group().SetHolders(holders)
+	}
+}
+
+// converge waits until all wanted servers are voters with the leader's state, and returns the leader.
+func (c *cluster) converge() (leader *server) {
+	c.t.Helper()
+	c.await("equal replicas", func() bool {
+		leader = c.leader()
+		status := leader.replica.Group().Status()
+		if !status.Settled || leader.barrier() != nil {
+			return false
+		}
+		digest, state := leader.stream().Digest(), leader.stream().State()
+		for _, m := range status.Members {
+			s := c.server(m.Server)
+			if s == nil || s.replica.Group().Status().Self != m.Member || !s.replica.Group().Current() ||
+				s.stream().State() != state || s.stream().Digest() != digest {
+				return false
+			}
+		}
+		return true
+	})
+	return leader
+}
+
+// server is one run of a server, from its start to its crash.
+type server struct {
+	cluster *cluster
+	name    string
+	disk    *faulty.Disk // nil with the memory driver
+	store   *store.Store
+	engine  *engine.Engine
+	node    *consensus.Node
+	replica *replica.Replica
+	logger  *slog.Logger
+
+	alive   atomic.Bool  // false from the moment of a crash
+	serving atomic.Bool  // between OnLead and OnResign
+	stalled atomic.Bool  // its disk does not complete durable writes
+	size    atomic.Int64 // as last reported to the frontend
+	changes atomic.Int64 // calls of OnChange
+	events  chan engine.Event
+}
+
+func (s *server) stream() *engine.Stream { return s.replica.Stream() }
+
+// start starts servers with their replicas.
+func (c *cluster) start(names string) {
+	c.t.Helper()
+	for name := range strings.SplitSeq(names, "") {
+		s, err := c.boot(name)
+		c.check(err)
+		c.check(s.openReplica())
+	}
+}
+
+// boot starts a server without a replica.
+func (c *cluster) boot(name string) (*server, error) {
+	c.logf("START %s", name)
+	s := &server{cluster: c, name: name, events: make(chan engine.Event, 1000)}
+	s.logger = slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{ReplaceAttr: shortTime})).With("on", name)
+	var driver storage.Driver = memory.Driver{}
+	text := "{}"
+	if c.disks[name] == nil {
+		c.incarnations[name]++
+	}
+	if !strings.Contains(c.inMemory, name) {
+		if c.disks[name] == nil {
+			c.disks[name] = faulty.New()
+		}
+		s.disk = c.disks[name]
+		driver = file.Driver{Disk: s.disk}
+		text = `{"dir": "x", "journal_size": 131072, "segment_size": 32768, "reserve": 0}`
+	}
+	settings, err := conformance.Settings(c.t, driver.Describe().Options, text)
+	c.check(err)
+	o := store.Options{Name: name, Driver: driver, Settings: settings, Host: new(conformance.Host), Log: s.logger}
+	if strings.Contains(c.sealed, name) {
+		o.Master = &seal.Master{Key: []byte("key of " + name), Cipher: seal.ChaCha}
+	}
+	ctx := context.Background()
+	if s.store, err = store.Open(ctx, o); err != nil {
+		return nil, err
+	}
+	if len(s.store.Status().Damage) > 0 { // it may have lost what it has promised
+		c.incarnations[name]++
+	}
+	stores := slowStores{enginetest.Shelf{s.storeName(): {Store: s.store}}, s}
+	if s.engine, err = engine.Open(ctx, engine.Options{Stores: stores, Log: s.logger}); err != nil {
+		_, _ = s.store.Close(ctx)
+		return nil, err
+	}
+	s.node = consensus.NewNode(consensus.Options{Server: name, Network: c.net.Join(name), Logger: s.logger})
+	s.alive.Store(true)
+	return s, nil
+}
+
+func shortTime(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.TimeKey {
+		return slog.String("at", a.Value.Time().Format("04:05.0000"))
+	}
+	return a
+}
+
+func (s *server) storeName() string { return "store of " + s.name }
+
+func (s *server) openReplica() (err error) {
+	c := s.cluster
+	settings := c.settings
+	settings.Store = s.storeName()
+	s.replica, err = replica.Open(context.Background(), replica.Options{
+		Engine: s.engine, Node: s.node, Logger: s.logger, ID: streamID, Name: streamName, Created: time.Unix(1, 0),
+		Settings: settings, Config: []byte("config"), Frontend: s, CheckInterval: time.Second,
+		Incarnation: c.incarnations[s.name], Bootstrap: c.founders, Lineage: c.lineage, LogBytes: c.logBytes,
+		OnLead:   func(*replica.Replica) { s.setServing(true) },
+		OnResign: func(*replica.Replica) { s.setServing(false) },
+		OnChange: func(*replica.Replica) { s.changes.Add(1) },
+	})
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	c.servers[s.name] = s
+	s.replica.Group().SetMembers(c.wanted)
+	s.replica.Group().SetHolders(c.holders)
+	c.mu.Unlock()
+	s.replica.Start()
+	return nil
+}
+
+func (s *server) setServing(serving bool) {
+	s.cluster.logf("%s leads: %v", s.name, serving)
+	if s.serving.Swap(serving) == serving {
+		s.cluster.violate("%s: OnLead and OnResign do not alternate", s.name)
+	}
+	if serving {
+		select {
+		case s.cluster.elected <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// crash stops servers at the same moment. Their disks keep what the loss leaves.
+func (c *cluster) crash(names string, loss faulty.Loss) {
+	c.logf("CRASH %s: %v", names, loss)
+	var victims []*server
+	c.mu.Lock()
+	for name := range strings.SplitSeq(names, "") {
+		if s := c.servers[name]; s != nil {
+			victims = append(victims, s)
+			delete(c.servers, name)
+		}
+	}
+	c.mu.Unlock()
+	for _, s := range victims {
+		s.alive.Store(false)
+		c.net.Leave(s.name)
+	}
+	for _, s := range victims {
+		if s.disk != nil {
+			c.disks[s.name] = s.disk.Crash(loss)
+		}
+	}
+	for _, s := range victims {
+		s.shutDown()
+	}
+}
+
+// shutDown releases a server whose disk no longer counts.
+func (s *server) shutDown() {
+	ctx := context.Background()
+	s.alive.Store(false)
+	if s.replica != nil {
+		_ = s.replica.Close(ctx) // the store may have failed
+	}
+	s.node.Close()
+	_ = s.engine.Close(ctx)
+	_, _ = s.store.Close(ctx)
+	if s.serving.Load() {
+		s.cluster.violate("%s: OnResign was not called", s.name)
+	}
+}
+
+// wipe crashes a server and replaces its disk.
+func (c *cluster) wipe(name string) {
+	c.crash(name, faulty.LoseNothing())
+	delete(c.disks, name)
+}

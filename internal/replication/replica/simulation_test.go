@@ -1,0 +1,235 @@
+package replica_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/testsize"
+)
+
+// TestSimulation runs clients against a replicated stream while servers, disks and links fail. A seed chooses the
+// configuration and the faults. Scheduling is not repeatable, so a failure prints its whole history.
+// TRELLIS_SIMULATION_SEEDS overrides the number of seeds.
+func TestSimulation(t *testing.T) {
+	t.Parallel()
+	seeds := testsize.Pick(100, 5000)
+	if n, err := strconv.Atoi(os.Getenv("TRELLIS_SIMULATION_SEEDS")); err == nil {
+		seeds = n
+	}
+	for seed := range uint64(seeds) {
+		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
+			random, founders := rand.New(rand.NewPCG(seed, 22)), "abc"
+			if seed%10 == 9 {
+				founders = "abcde"
+			}
+			inCluster(t, founders, func(_ *testing.T, c *cluster) {
+				(&simulation{cluster: c, random: random}).run(testsize.Pick(3, 6))
+			})
+		})
+	}
+}
+
+// simulation injects the faults of one run.
+type simulation struct {
+	*cluster
+	random   *rand.Rand
+	workload *workload
+	members  string // the wanted servers
+	all      string // those, and the ones that were members before
+	// victim is the only server that loses acknowledged data, so that a majority always has it.
+	victim string
+}
+
+func (s *simulation) run(faults int) {
+	s.members = strings.Join(s.wanted, "")
+	s.all, s.victim = s.members, s.pick(s.members)
+	s.settings.MaxPerSubject, s.settings.Expiring = 2, true
+	s.settings.Retention = [...]engine.Retention{engine.Limits, engine.Limits, engine.WorkQueue}[s.random.IntN(3)]
+	s.logBytes = [...]int64{1 << 10, 16 << 10, 0}[s.random.IntN(3)]
+	if s.random.IntN(3) == 0 {
+		s.sealed = s.pick(s.members)
+	}
+	if s.random.IntN(5) == 0 {
+		s.inMemory = s.victim
+	}
+	s.start(s.members)
+	s.workload = startWorkload(s.cluster)
+	defer s.workload.stop()
+	for range faults {
+		s.workload.burst(10 * time.Millisecond)
+		s.sleep(10 * time.Millisecond)
+		s.inject()
+		if s.random.IntN(3) == 0 { // two faults at once
+			s.sleep(300 * time.Millisecond)
+			s.inject()
+		}
+		s.sleep([...]time.Duration{50 * time.Millisecond, time.Second, 7 * time.Second}[s.random.IntN(3)])
+		s.heal()
+		if s.random.IntN(3) > 0 {
+			s.await("a leader", func() bool { return len(s.leaders()) > 0 })
+		}
+	}
+	s.workload.finish()
+	if s.logged(diverged) > 0 && s.logged("FLIP") == 0 {
+		s.violate("a replica diverged")
+	}
+}
+
+func (s *simulation) sleep(most time.Duration) {
+	time.Sleep(time.Duration(s.random.Int64N(int64(most))))
+}
+
+func (s *simulation) pick(names string) string { return string(names[s.random.IntN(len(names))]) }
+
+// target returns a running server, more often than not a leader; or nil.
+func (s *simulation) target() *server {
+	candidates := s.leaders()
+	if s.random.IntN(3) == 0 || len(candidates) == 0 {
+		candidates = s.running()
+	}
+	if len(candidates) == 0 {
+		return nil
+	}
+	return candidates[s.random.IntN(len(candidates))]
+}
+
+func (s *simulation) loss() faulty.Loss {
+	seed := s.random.Uint64()
+	return [...]faulty.Loss{
+		faulty.LoseNothing(), faulty.LoseUnsynced(), faulty.LoseUnsynced(), faulty.TearLast(seed), faulty.LoseSome(seed),
+	}[s.random.IntN(5)]
+}
+
+func (s *simulation) inject() {
+	target := s.target()
+	if target == nil {
+		return
+	}
+	switch s.random.IntN(12) {
+	case 0, 1:
+		s.crash(target.name, s.loss())
+	case 2:
+		s.crash(s.all, s.loss())
+	case 3:
+		s.logf("ISOLATE %s", target.name)
+		s.net.Isolate(target.name)
+	case 4:
+		s.cutOneWay(target.name)
+	case 5:
+		s.logf("STALL %s", target.name)
+		target.stalled.Store(true)
+	case 6:
+		s.failDisk(target)
+	case 7, 8:
+		s.logf("TRANSFER from %s", target.name)
+		_ = target.replica.Transfer(s.t.Context(), "") // it fails on a follower, or with other faults
+	case 9:
+		s.wipe(s.victim)
+	case 10:
+		s.flipBits()
+	case 11:
+		s.changeMembers()
+	}
+}
+
+func (s *simulation) cutOneWay(name string) {
+	outgoing := s.random.IntN(2) == 0
+	for other := range strings.SplitSeq(s.all, "") {
+		from, to := other, name
+		if outgoing {
+			from, to = name, other
+		}
+		if from != to && s.random.IntN(4) > 0 {
+			s.logf("CUT %s to %s", from, to)
+			s.net.Cut(from, to)
+		}
+	}
+}
+
+func (s *simulation) failDisk(target *server) {
+	if target.disk == nil {
+		return
+	}
+	kind := s.random.IntN(3)
+	s.logf("DISK of %s fails: %s", target.name, [...]string{"writes", "syncs", "full"}[kind])
+	if kind == 2 {
+		target.disk.Limit(target.disk.Used())
+	} else {
+		target.disk.Inject(faulty.Fault{Kind: [...]faulty.Kind{faulty.Write, faulty.Sync}[kind], Times: s.random.IntN(3)})
+	}
+}
+
+// flipBits damages data on the victim's disk while it is down.
+func (s *simulation) flipBits() {
+	s.crash(s.victim, faulty.LoseNothing())
+	d := s.disks[s.victim]
+	if d == nil {
+		return
+	}
+	files := slices.Sorted(maps.Keys(d.Files()))
+	for range 3 {
+		name := files[s.random.IntN(len(files))]
+		if used := len(strings.TrimRight(string(d.Bytes(name)), "\x00")); used > 0 {
+			offset := s.random.Int64N(int64(used))
+			s.logf("FLIP %s: %s at %d", s.victim, name, offset)
+			s.check(d.Flip(name, offset, 1<<s.random.IntN(8)))
+		}
+	}
+}
+
+// changeMembers replaces one member with a spare server.
+func (s *simulation) changeMembers() {
+	spare := "z"
+	for name := range strings.SplitSeq(s.all, "") {
+		if !strings.Contains(s.members, name) {
+			spare = name
+		}
+	}
+	if !strings.Contains(s.all, spare) {
+		s.all += spare
+	}
+	s.members = strings.Replace(s.members, s.pick(s.members), spare, 1)
+	s.setMembers(s.members)
+	s.restart(spare)
+}
+
+func (s *simulation) heal() {
+	s.logf("HEAL")
+	s.net.HealAll()
+	for name := range strings.SplitSeq(s.all, "") {
+		if running := s.server(name); running == nil {
+			s.restart(name)
+		} else if running.stalled.Store(false); running.disk != nil {
+			running.disk.Heal()
+		}
+	}
+}
+
+// restart starts a server unless it runs. If the victim's store is too damaged for that, it gets a new disk.
+func (s *simulation) restart(name string) {
+	if s.server(name) != nil {
+		return
+	}
+	booted, err := s.boot(name)
+	if err == nil {
+		if err = booted.openReplica(); err != nil {
+			booted.shutDown()
+		}
+	}
+	if err != nil && name == s.victim && s.logged("FLIP") > 0 {
+		s.logf("NEW DISK for %s: %v", name, err)
+		delete(s.disks, name)
+		s.start(name)
+		return
+	}
+	s.check(err)
+}
