@@ -38,7 +38,8 @@ type raftzOptions struct {
 }
 
 // serverEndpoints returns the standard $SYS.REQ.SERVER monitoring endpoints.
-func serverEndpoints(m *monitor.Monitor) []system.Endpoint {
+func (n *Node) serverEndpoints() []system.Endpoint {
+	m := n.monitor
 	return []system.Endpoint{
 		system.About("VARZ", func(noOptions) (any, error) { return m.Varz(), nil }),
 		system.About("CONNZ", func(o monitor.ConnzOptions) (any, error) { return m.Connz(o) }),
@@ -57,7 +58,12 @@ func serverEndpoints(m *monitor.Monitor) []system.Endpoint {
 		system.About("HEALTHZ", func(o monitor.HealthzOptions) (any, error) { return m.Healthz(o), nil }),
 		system.About("EXPVARZ", func(noOptions) (any, error) { return m.Variables(), nil }),
 		system.About("IPQUEUESZ", func(o monitor.IPQueueszOptions) (any, error) { return m.IPQueuesz(o), nil }),
-		system.About("RAFTZ", func(raftzOptions) (any, error) { return struct{}{}, nil }),
+		system.About("RAFTZ", func(o raftzOptions) (any, error) {
+			if groups := n.raftGroups(o.Account, o.Group); groups != nil {
+				return groups, nil
+			}
+			return struct{}{}, nil
+		}),
 	}
 }
 

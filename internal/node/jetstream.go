@@ -27,9 +27,11 @@ func jetStreamComponent(n *Node) Component {
 		UsesEngine: true,
 		Start:      s.start,
 		Prepare:    s.prepare,
+		LameDuck:   s.lameDuck,
 		Stop:       s.stop,
 		Monitor: func(m *monitor.Source) {
 			m.Streams, m.StreamStats, m.Complaints, m.Queues = s.jsz, s.streamStats, s.health, s.queueStats
+			m.RaftGroups = n.raftGroups
 		},
 	}
 }
@@ -46,7 +48,7 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	js, err := jetstream.Start(jetstream.Options{
 		Broker: s.broker, Engine: s.engine, Clock: s.clock, Log: host.NewLog(s.log),
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
-		Store: s.storeFor, StaticAccounts: !operatorMode(o),
+		Store: s.storeFor, StaticAccounts: !operatorMode(o), Cluster: s.cluster(o),
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
@@ -61,6 +63,19 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	s.logSettings(o, &settings)
 	s.log.Noticef("Took %s to start JetStream", (s.engineLoad + time.Since(began)).Round(time.Microsecond))
 	return nil
+}
+
+// cluster returns nil on a single server.
+func (s jetStreamService) cluster(o *config.Options) *jetstream.Cluster {
+	r := s.Replication()
+	if r == nil {
+		return nil
+	}
+	c := &jetstream.Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
+	if operatorMode(o) {
+		c.LoadAccount = s.loadJWTAccount
+	}
+	return c
 }
 
 // storeRoles maps a stream's storage type to the role of the store that holds it.
@@ -124,6 +139,12 @@ func (s jetStreamService) prepare(_ context.Context, old, next *config.Options) 
 			js.Enable(name, limits)
 		}
 	}), nil
+}
+
+func (s jetStreamService) lameDuck() {
+	if js := s.jetstream.Load(); js != nil {
+		js.LameDuck()
+	}
 }
 
 func (s jetStreamService) stop(context.Context) {

@@ -93,3 +93,13 @@ func (s jetStreamService) enableJWTAccounts(ctx context.Context, js *jetstream.J
 		}
 	}
 }
+
+// loadJWTAccount loads an account whose streams the cluster has assigned to this server, or which another server asks
+// about.
+func (s jetStreamService) loadJWTAccount(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, accountLoadTimeout)
+	defer cancel()
+	if err := s.jwtAccounts.Load(ctx, name); err != nil {
+		s.log.Debugf("Cannot load account [%s] for JetStream: %v", name, err)
+	}
+}

@@ -15,17 +15,20 @@ func (s jetStreamService) streamStats() []monitor.StreamStats {
 	var all []monitor.StreamStats
 	for _, account := range js.Report(jetstream.Detail{Streams: true, Consumers: true, Configurations: true}) {
 		for i := range account.Streams {
-			all = append(all, streamStatsOf(account.Name, &account.Streams[i]))
+			all = append(all, streamStatsOf(s.broker.Name(), account.Name, &account.Streams[i]))
 		}
 	}
 	return all
 }
 
-func streamStatsOf(account string, r *jetstream.StreamReport) monitor.StreamStats {
+func streamStatsOf(server, account string, r *jetstream.StreamReport) monitor.StreamStats {
 	stats := monitor.StreamStats{
 		Account: account, Name: r.Name, Messages: r.State.Messages, Bytes: r.State.Bytes,
 		MaxMessages: r.Config.MaxMsgs, MaxBytes: r.Config.MaxBytes,
 		FirstSeq: r.State.FirstSeq, LastSeq: r.State.LastSeq, Subjects: r.State.NumSubjects,
+	}
+	if c := r.Cluster; c.Group != nil {
+		stats.Leader, stats.RaftGroup, stats.Follower = c.Leader, c.RaftGroup, c.Leader != server
 	}
 	if r.Mirror != nil {
 		stats.Mirror = new(sourceStatsOf(r.Mirror))

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -26,6 +27,7 @@ func (s jetStreamService) jsz(o monitor.JszOptions) *monitor.Streams {
 	}
 	reports := js.Report(jetstream.Detail{
 		Streams: o.Streams, Consumers: o.Consumers, Hidden: o.DirectConsumers, Configurations: o.Config,
+		RaftGroups: o.Raft, LeadersOnly: o.StreamLeaderOnly,
 	})
 	stats := &report.Stats
 	for i := range reports {
@@ -41,7 +43,18 @@ func (s jetStreamService) jsz(o monitor.JszOptions) *monitor.Streams {
 		report.Accounts = append(report.Accounts, s.accountStats(r))
 	}
 	stats.Accounts, stats.API = len(reports), apiStats(js.Calls())
+	if report.Meta = js.MetaReport(); report.Meta != nil {
+		stats.HAAssets = report.Meta.Groups
+	}
 	return report
+}
+
+// raftGroups returns the data for /raftz, or nil unless JetStream is clustered.
+func (n *Node) raftGroups(account, group string) report.RaftGroups {
+	if js := n.jetstream.Load(); js != nil {
+		return js.RaftGroups(account, group)
+	}
+	return nil
 }
 
 func (s jetStreamService) accountStats(r *jetstream.AccountReport) monitor.AccountStreams {

@@ -13,7 +13,6 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/buildinfo"
 	"github.com/trellismq/trellis/plugins/monitor"
-	"github.com/trellismq/trellis/plugins/system"
 )
 
 // drainTimeout bounds how long HTTP responses in progress may delay a shutdown.
@@ -35,7 +34,7 @@ func monitorComponent(n *Node) Component {
 			return nil
 		},
 		Stop:      m.stop,
-		Endpoints: func() []system.Endpoint { return serverEndpoints(n.monitor) },
+		Endpoints: n.serverEndpoints,
 	}
 }
 

@@ -14,11 +14,12 @@ import (
 
 // account holds the JetStream state of one account.
 type account struct {
-	js     *JetStream
-	name   string
-	limits atomic.Pointer[AccountLimits]
-	calls  callCounts
-	usage  storageBytes
+	js      *JetStream
+	name    string
+	limits  atomic.Pointer[AccountLimits]
+	calls   callCounts
+	usage   storageBytes
+	cluster *clusterUsage // nil on a single server
 	// consumers counts the visible consumers of all its streams.
 	consumers atomic.Int64
 
@@ -42,6 +43,9 @@ type offlineStream struct {
 func newAccount(js *JetStream, name string, l *AccountLimits) *account {
 	a := &account{js: js, name: name, offline: make(map[string]offlineStream)}
 	a.limits.Store(l)
+	if js.cluster != nil {
+		a.cluster = new(clusterUsage)
+	}
 	for _, s := range js.noStore[name] {
 		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
 	}
@@ -76,8 +80,17 @@ func (a *account) stream(name string) (*stream, error) {
 	return nil, api.ErrStreamNotFound
 }
 
+// serves reports whether this server serves a stream of that name.
+func (a *account) serves(name string) bool {
+	_, err := a.stream(name)
+	return err == nil
+}
+
 // streamConfig returns the configuration of a served stream, or nil.
 func (a *account) streamConfig(name string) *api.StreamConfig {
+	if c := a.js.cluster; c != nil {
+		return c.streamConfig(a.name, name)
+	}
 	s, err := a.stream(name)
 	if err != nil {
 		return nil
@@ -124,11 +137,18 @@ func (a *account) recoverStream(e *engine.Stream) error {
 	if err != nil {
 		return err
 	}
-	lastWrite := time.Unix(0, e.State().LastTime) // before Adopt, which may store delete markers
-	if config.Sealed {
-		e.Seal()
+	return a.serve(s)
+}
+
+// serve attaches the frontend of a stored stream to the engine, unless that is a replica, and starts it.
+func (a *account) serve(s *stream) error {
+	lastWrite := time.Unix(0, s.engine.State().LastTime) // before Adopt, which may store delete markers
+	if !s.replicated {
+		if s.Config().Sealed {
+			s.engine.Seal()
+		}
+		s.engine.Adopt(s)
 	}
-	e.Adopt(s)
 	a.add(s)
 	if err := s.start(); err != nil {
 		return fmt.Errorf("starting stream %q: %w", s.Name, err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
@@ -41,12 +40,13 @@ type accountPurgeResponse struct {
 
 // purgeAccount handles ACCOUNT.PURGE, which deletes every stream of an account, even one that is no longer configured.
 func (r *request) purgeAccount() api.Answer {
-	if header.Has(r.header, wire.HeaderRequestInfo) {
-		return nil // an export of the API does not hand out the rights of the system account
-	}
 	response := new(accountPurgeResponse)
 	response.Name("account_purge_response")
-	if err := r.js.purgeAccount(r, r.arg(0)); err != nil {
+	err := r.unavailable
+	if err == nil {
+		err = r.js.purgeAccount(r, r.arg(0))
+	}
+	if err != nil {
 		response.Error = wire.ClientError(err, api.ErrStreamDelete)
 	}
 	response.Initiated = response.Error == nil
@@ -57,6 +57,10 @@ func (r *request) purgeAccount() api.Answer {
 func (js *JetStream) purgeAccount(ctx context.Context, name string) error {
 	if api.HasPathSeparator(name) {
 		return api.ErrStreamGeneral.With("account name can not contain path separators")
+	}
+	if js.cluster != nil {
+		js.Log.Info("Purging the streams of an account", "account", name)
+		return js.cluster.purgeAccount(ctx, name)
 	}
 	js.enableMu.Lock()
 	defer js.enableMu.Unlock()

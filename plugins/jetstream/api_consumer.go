@@ -30,6 +30,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err := r.decode(&body); err != nil {
 		return err
 	}
+	target.Clustered = r.js.cluster != nil
 	if err := target.Apply(&body); err != nil {
 		return err
 	}
@@ -47,7 +48,10 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)
 	}
-	response.ConsumerInfo = withServerVersion(created.Info)
+	response.ConsumerInfo = r.describeConsumer(created.Info)
+	if config := created.Info.Config; s.local != nil && !config.Push() {
+		r.interest = []subscriptionRef{{Subject: wire.PullPrefix + s.Name + "." + created.Info.Name}}
+	}
 	return nil
 }
 
@@ -64,8 +68,9 @@ func (r *request) exchangeIdentity(s *stream) error {
 	return nil
 }
 
-// withServerVersion adds the metadata that responses about a single consumer have.
-func withServerVersion(info *api.ConsumerInfo) *api.ConsumerInfo {
+// describeConsumer completes the info for a response about a single consumer.
+func (r *request) describeConsumer(info *api.ConsumerInfo) *api.ConsumerInfo {
+	r.target.addClusterBlocks(info)
 	info.Config = info.Config.Described(broker.NATSVersion)
 	return info
 }
@@ -79,7 +84,7 @@ func (r *request) consumerInfo(response *api.ConsumerResponse) error {
 	if err != nil {
 		return err
 	}
-	response.ConsumerInfo = withServerVersion(c.Info())
+	response.ConsumerInfo = r.describeConsumer(c.Info())
 	return nil
 }
 
@@ -121,6 +126,7 @@ func (r *request) listConsumers(response *api.ConsumerListResponse) error {
 	for i, c := range consumers {
 		response.Consumers[i] = c.Info()
 	}
+	r.target.addClusterBlocks(response.Consumers...)
 	response.Offline = set.OfflineReasons()
 	response.Missing = slices.Sorted(maps.Keys(response.Offline))
 	return nil
@@ -193,6 +199,6 @@ func (r *request) resetConsumer(response *api.ConsumerResetResponse) error {
 	if response.Sequence, err = c.Reset(r, body.Sequence); err != nil {
 		return err
 	}
-	response.ConsumerInfo = withServerVersion(c.Info())
+	response.ConsumerInfo = r.describeConsumer(c.Info())
 	return nil
 }

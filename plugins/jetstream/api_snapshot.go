@@ -72,9 +72,12 @@ func (r *request) restoreStream(response *api.RestoreResponse) error {
 	if err != nil {
 		return err
 	}
-	response.DeliverSubject = receiver.Subject
+	response.DeliverSubject, r.interest = receiver.Subject, []subscriptionRef{{Subject: receiver.Subject}}
 	r.js.background(func(ctx context.Context) {
 		receiver.Run(ctx, func(ctx context.Context, from io.Reader) (func() *api.StreamInfo, error) {
+			if r.js.cluster != nil {
+				return r.js.cluster.restore(ctx, a, c, from)
+			}
 			s, err := a.restore(ctx, c, from, nil)
 			return s.detailedInfo, err
 		})
@@ -89,7 +92,7 @@ func (a *account) prepareRestore(c *api.StreamConfig) error {
 	}
 	a.changeMu.Lock()
 	defer a.changeMu.Unlock()
-	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound {
+	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound || a.streamConfig(c.Name) != nil {
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	return a.resolveConfig(c, true, false)
@@ -99,8 +102,16 @@ func (a *account) prepareRestore(c *api.StreamConfig) error {
 func (a *account) restore(
 	ctx context.Context, c *api.StreamConfig, from io.Reader, progress snapshot.Progress,
 ) (s *stream, err error) {
+	err = snapshot.Load(ctx, a.restoreTarget(c), from, progress, func(loaded *snapshot.Loaded) (err error) {
+		s, err = a.serveRestored(ctx, c, loaded)
+		return err
+	})
+	return s, err
+}
+
+func (a *account) restoreTarget(c *api.StreamConfig) snapshot.Target {
 	js := a.js
-	target := snapshot.Target{
+	return snapshot.Target{
 		Engine: js.Engine, Name: a.engineName(c.Name), Settings: js.engineSettings(c), Config: c,
 		MaxPayload: js.Broker.MaxPayload(),
 		Admit: func(size, held int64) error {
@@ -110,14 +121,9 @@ func (a *account) restore(
 			return a.checkUsage(c, held+size)
 		},
 	}
-	err = snapshot.Load(ctx, target, from, progress, func(loaded *snapshot.Loaded) (err error) {
-		s, err = a.serveRestored(ctx, c, loaded)
-		return err
-	})
-	return s, err
 }
 
-// serveRestored gives a loaded stream its consumers, limits and configuration, and serves it.
+// serveRestored completes a loaded stream and serves it.
 func (a *account) serveRestored(ctx context.Context, c *api.StreamConfig, loaded *snapshot.Loaded) (*stream, error) {
 	a.changeMu.Lock()
 	defer a.changeMu.Unlock()
@@ -131,12 +137,27 @@ func (a *account) serveRestored(ctx context.Context, c *api.StreamConfig, loaded
 	if err := a.checkReservation(c, true); err != nil {
 		return nil, err
 	}
+	lastWrite := time.Unix(0, loaded.Stream.State().LastTime)
+	s, err := a.completeRestored(ctx, c, wire.MustMarshal(c), loaded)
+	if err != nil {
+		return nil, err
+	}
+	a.add(s)
+	s.refreshUsage()
+	s.scheduler.Recover(lastWrite)
+	adviseStreamAction(s.Stream, "CREATED", "create")
+	return s, s.start()
+}
+
+// completeRestored gives a loaded stream its consumers, limits and configuration, which it stores as document.
+func (a *account) completeRestored(
+	ctx context.Context, c *api.StreamConfig, document []byte, loaded *snapshot.Loaded,
+) (*stream, error) {
 	s, err := a.newStream(c, loaded.Stream)
 	if err != nil {
 		return nil, err
 	}
 	s.emptyFirstSeq = loaded.FirstSeq
-	lastWrite := time.Unix(0, s.engine.State().LastTime)
 	s.engine.Adopt(s)
 	for _, saved := range loaded.Consumers {
 		if err := s.consumers.Restore(ctx, saved); err != nil {
@@ -144,13 +165,9 @@ func (a *account) serveRestored(ctx context.Context, c *api.StreamConfig, loaded
 			return nil, err
 		}
 	}
-	if err := s.engine.Update(ctx, a.js.engineSettings(c), wire.MustMarshal(c)); err != nil {
+	if err := s.engine.Update(ctx, a.js.engineSettings(c), document); err != nil {
 		s.close()
 		return nil, err
 	}
-	a.add(s)
-	s.refreshUsage()
-	s.scheduler.Recover(lastWrite)
-	s.adviseAction("CREATED", "create")
-	return s, s.start()
+	return s, nil
 }

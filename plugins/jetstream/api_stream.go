@@ -14,21 +14,11 @@ import (
 
 // createStream handles STREAM.CREATE. Creating a stream again with the same configuration succeeds.
 func (r *request) createStream(response *api.StreamResponse) error {
-	var body api.StreamRequest
-	if err := r.decode(&body); err != nil {
+	body, err := r.decodeNewStream()
+	if err != nil {
 		return err
 	}
 	c, a := &body.StreamConfig, r.account
-	switch {
-	case c.Name != r.arg(0):
-		return api.ErrStreamMismatch
-	case api.HasPathSeparator(c.Name):
-		return api.ErrStreamNameContainsPathSeparators
-	case c.Sealed:
-		return api.ErrStreamInvalidConfig.With("stream configuration for create can not be sealed")
-	case c.MirrorDirect && c.Mirror == nil:
-		return api.ErrStreamInvalidConfig.With("stream has no mirror but does have mirror direct")
-	}
 	a.changeMu.Lock()
 	defer a.changeMu.Unlock()
 	if err := a.resolveConfig(c, true, body.Pedantic); err != nil {
@@ -46,6 +36,25 @@ func (r *request) createStream(response *api.StreamResponse) error {
 	}
 	response.StreamInfo, response.DidCreate = s.detailedInfo(), true
 	return nil
+}
+
+// decodeNewStream decodes the body of STREAM.CREATE.
+func (r *request) decodeNewStream() (*api.StreamRequest, error) {
+	body := new(api.StreamRequest)
+	if err := r.decode(body); err != nil {
+		return nil, err
+	}
+	switch c := &body.StreamConfig; {
+	case c.Name != r.arg(0):
+		return nil, api.ErrStreamMismatch
+	case api.HasPathSeparator(c.Name):
+		return nil, api.ErrStreamNameContainsPathSeparators
+	case c.Sealed:
+		return nil, api.ErrStreamInvalidConfig.With("stream configuration for create can not be sealed")
+	case c.MirrorDirect && c.Mirror == nil:
+		return nil, api.ErrStreamInvalidConfig.With("stream has no mirror but does have mirror direct")
+	}
+	return body, nil
 }
 
 // createStream creates and serves a stream with a resolved configuration. The caller holds a.changeMu.
@@ -73,7 +82,7 @@ func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*strea
 	if err := s.start(); err != nil {
 		return nil, wire.ClientError(err, api.ErrStreamCreate)
 	}
-	s.adviseAction("CREATED", "create")
+	adviseStreamAction(s.Stream, "CREATED", "create")
 	return s, nil
 }
 
@@ -102,10 +111,10 @@ func (r *request) updateStream(response *api.StreamResponse) error {
 	if a.overlaps(c) {
 		return api.ErrStreamSubjectOverlap
 	}
-	if err := s.update(r, c); err != nil {
+	if err := s.update(r, c, wire.MustMarshal(c)); err != nil {
 		return wire.ClientError(err, api.ErrStreamUpdate)
 	}
-	s.adviseAction("UPDATED", "modify")
+	adviseStreamAction(s.Stream, "UPDATED", "modify")
 	response.StreamInfo = s.detailedInfo()
 	response.Domain = r.js.Domain
 	return nil
@@ -130,8 +139,9 @@ func (s *stream) checkConsumerLimits(next *api.StreamConfig) error {
 	return nil
 }
 
-// update stores and applies a resolved configuration. The caller holds account.changeMu.
-func (s *stream) update(ctx context.Context, c *api.StreamConfig) error {
+// update applies a resolved configuration and stores it as document. The caller holds account.changeMu, or in a cluster
+// localCopy.serviceMu.
+func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byte) error {
 	compiled, err := compileConfig(c)
 	if err != nil {
 		return err
@@ -143,7 +153,7 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig) error {
 	if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err
 	}
-	if err := s.engine.Update(ctx, settings, wire.MustMarshal(c)); err != nil {
+	if err := s.engine.Update(ctx, settings, document); err != nil {
 		return err
 	}
 	s.account.replaceConfig(s, compiled)
@@ -194,7 +204,7 @@ func (a *account) deleteStream(ctx context.Context, name string) error {
 	s.upstreams.StreamDeleted()
 	s.close()
 	a.remove(s)
-	s.adviseAction("DELETED", "delete")
+	adviseStreamAction(s.Stream, "DELETED", "delete")
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -81,7 +83,9 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 		return err
 	}
 	info := s.detailedInfo()
-	info.Domain, info.Cluster = r.js.Domain, &api.ClusterInfo{Leader: r.js.Broker.Name()}
+	if info.Domain = r.js.Domain; s.local == nil {
+		info.Cluster = &api.ClusterInfo{Leader: r.js.Broker.Name()}
+	}
 	if body.DeletedDetails {
 		info.State.Deleted = deletedSequences(s.engine)
 	}
@@ -99,6 +103,9 @@ func (s *stream) info() *api.StreamInfo {
 	}
 	info.State.Lost = lostMessages(s.engine)
 	info.Mirror, info.Sources = s.upstreams.Info()
+	if s.local != nil {
+		info.Cluster = s.local.clusterInfo()
+	}
 	return info
 }
 
@@ -118,18 +125,27 @@ func (s *stream) detailedInfo() *api.StreamInfo {
 
 // state returns the stream's committed state.
 func (s *stream) state() api.StreamState {
-	current := s.engine.State()
+	state := storedState(s.js.ctx, s.Stream, s.engine)
+	if state.Consumers = s.consumers.Count(); state.LastSeq == 0 {
+		state.FirstSeq = s.emptyFirstSeq
+	}
+	return state
+}
+
+// storedState returns the committed state of a stream, without the number of consumers.
+func storedState(ctx context.Context, s *env.Stream, e *engine.Stream) api.StreamState {
+	current := e.State()
 	state := api.StreamState{
 		Messages: current.Messages, Bytes: current.Bytes, FirstSeq: current.First, LastSeq: current.Last,
-		LastTime: nanotime.ToTime(current.LastTime), NumSubjects: int(current.Subjects), Consumers: s.consumers.Count(),
+		LastTime: nanotime.ToTime(current.LastTime), NumSubjects: int(current.Subjects),
 	}
 	if current.Last == 0 {
-		state.FirstSeq = s.emptyFirstSeq
+		state.FirstSeq = 0
 	} else {
 		state.NumDeleted = int(current.Last + 1 - current.First - current.Messages)
 	}
 	var err error
-	if state.FirstTime, err = s.engine.FirstTime(s.js.ctx); err != nil {
+	if state.FirstTime, err = e.FirstTime(ctx); err != nil {
 		s.Log.Warn("Failed to read the time of the first message", "error", err)
 	}
 	return state

@@ -27,5 +27,13 @@
 // They share the packages wire (formats), env (broker, clock, advisories), intake (write batches), document (stored
 // configurations), subjectindex, listing and nanotime. Package dispatch orders API requests.
 //
-// Lock order: JetStream.enableMu, account.changeMu, JetStream.mu, account.mu. The engine's callbacks take none of them.
+// # In a cluster
+//
+// The files cluster*.go are used only with [Options.Cluster]. The meta group assigns each stream to servers. Each of
+// them keeps a local copy (cluster_copy.go), and the one that leads it builds the same frontend as a single server
+// does, for as long as it leads (cluster_serve.go). An API request is forwarded to the leader that its endpoint names
+// (cluster_route.go).
+//
+// Lock order: JetStream.enableMu, account.changeMu, localCopy.serviceMu, JetStream.mu, account.mu. The engine's
+// callbacks take none of them.
 package jetstream

@@ -19,9 +19,31 @@ type endpoint struct {
 	slow       bool // it only reads, but from the store, so it runs in the write queue
 	quiet      bool // a success is neither counted nor audited
 	systemOnly bool // other accounts get no response
+	ownAccount bool // with systemOnly: the account that the first wildcard names gets one too
 
-	handle handler
+	// These apply in a cluster.
+	servedBy    executor
+	idempotent  bool // it writes, and may be sent again if its outcome is unknown
+	needsClient bool // its handler describes the client in advisories
+
+	handle    handler // nil if a single server sends no response
+	clustered handler // replaces handle in a cluster, if set
 }
+
+// executor says which server of a cluster executes a request.
+type executor uint8
+
+const (
+	streamLeader executor = iota
+	metaLeader
+	placedServer // one that may hold the stream in the request
+	anyServer    // the one that receives it
+)
+
+func (e *endpoint) reads() bool { return e.access == readsAccount || e.access == readsStream }
+
+// repeatable reports whether executing a request twice does no harm.
+func (e *endpoint) repeatable() bool { return e.reads() || e.idempotent }
 
 // A handler returns the response to a request, or nil to send none.
 type handler func(*request) api.Answer
@@ -33,20 +55,47 @@ const (
 	writesCatalog = dispatch.WriteCatalog
 )
 
-// endpoints lists the API. The default access is dispatch.WriteStream.
+// endpoints lists the API. The default access is dispatch.WriteStream, and the default executor the stream's leader.
 var endpoints = []endpoint{
-	{pattern: "INFO", access: readsAccount, handle: typed("account_info", (*request).accountInfo)},
-	{pattern: "ACCOUNT.PURGE.*", systemOnly: true, handle: (*request).purgeAccount},
+	{
+		pattern: "INFO", access: readsAccount, servedBy: metaLeader,
+		handle:    typed("account_info", (*request).accountInfo),
+		clustered: typed("account_info", (*request).clusterAccountInfo),
+	},
+	{pattern: "ACCOUNT.PURGE.*", systemOnly: true, servedBy: metaLeader, idempotent: true, handle: (*request).purgeAccount},
 
-	{pattern: "STREAM.CREATE.*", access: writesCatalog, handle: typed("stream_create", (*request).createStream)},
-	{pattern: "STREAM.UPDATE.*", access: writesCatalog, handle: typed("stream_update", (*request).updateStream)},
-	{pattern: "STREAM.DELETE.*", access: writesCatalog, handle: typed("stream_delete", (*request).deleteStream)},
-	{pattern: "STREAM.RESTORE.*", access: writesCatalog, handle: typed("stream_restore", (*request).restoreStream)},
-	{pattern: "STREAM.NAMES", access: readsAccount, handle: typed("stream_names", (*request).streamNames)},
-	{pattern: "STREAM.LIST", access: readsAccount, handle: typed("stream_list", (*request).listStreams)},
+	{
+		pattern: "STREAM.CREATE.*", access: writesCatalog, servedBy: metaLeader, idempotent: true,
+		handle:    typed("stream_create", (*request).createStream),
+		clustered: typed("stream_create", (*request).assignStream),
+	},
+	{
+		pattern: "STREAM.UPDATE.*", access: writesCatalog, servedBy: metaLeader, idempotent: true,
+		handle:    typed("stream_update", (*request).updateStream),
+		clustered: typed("stream_update", (*request).reassignStream),
+	},
+	{
+		pattern: "STREAM.DELETE.*", access: writesCatalog, servedBy: metaLeader,
+		handle:    typed("stream_delete", (*request).deleteStream),
+		clustered: typed("stream_delete", (*request).unassignStream),
+	},
+	{
+		pattern: "STREAM.RESTORE.*", access: writesCatalog, servedBy: placedServer, needsClient: true,
+		handle: typed("stream_restore", (*request).restoreStream),
+	},
+	{
+		pattern: "STREAM.NAMES", access: readsAccount, servedBy: metaLeader,
+		handle:    typed("stream_names", (*request).streamNames),
+		clustered: typed("stream_names", (*request).assignedNames),
+	},
+	{
+		pattern: "STREAM.LIST", access: readsAccount, servedBy: metaLeader,
+		handle:    typed("stream_list", (*request).listStreams),
+		clustered: typed("stream_list", (*request).listAssigned),
+	},
 	{pattern: "STREAM.INFO.*", access: readsStream, handle: typed("stream_info", (*request).streamInfo)},
 	{pattern: "STREAM.PURGE.*", handle: typed("stream_purge", (*request).purgeStream)},
-	{pattern: "STREAM.SNAPSHOT.*", handle: typed("stream_snapshot", (*request).snapshotStream)},
+	{pattern: "STREAM.SNAPSHOT.*", needsClient: true, handle: typed("stream_snapshot", (*request).snapshotStream)},
 	{pattern: "STREAM.MSG.DELETE.*", handle: typed("stream_msg_delete", (*request).deleteMessage)},
 	{
 		pattern: "STREAM.MSG.GET.*", access: readsStream, slow: true, quiet: true,
@@ -54,34 +103,63 @@ var endpoints = []endpoint{
 	},
 
 	{pattern: "CONSUMER.CREATE.*", handle: typed("consumer_create", (*request).createConsumer)},
-	{pattern: "CONSUMER.CREATE.*.*", handle: typed("consumer_create", (*request).createConsumer)},
-	{pattern: "CONSUMER.CREATE.*.*.>", handle: typed("consumer_create", (*request).createConsumer)},
-	{pattern: "CONSUMER.DURABLE.CREATE.*.*", handle: typed("consumer_create", (*request).createDurable)},
+	{pattern: "CONSUMER.CREATE.*.*", idempotent: true, handle: typed("consumer_create", (*request).createConsumer)},
+	{pattern: "CONSUMER.CREATE.*.*.>", idempotent: true, handle: typed("consumer_create", (*request).createConsumer)},
+	{
+		pattern: "CONSUMER.DURABLE.CREATE.*.*", idempotent: true,
+		handle: typed("consumer_create", (*request).createDurable),
+	},
 	{pattern: "CONSUMER.NAMES.*", access: readsStream, handle: typed("consumer_names", (*request).consumerNames)},
 	{pattern: "CONSUMER.LIST.*", access: readsStream, handle: typed("consumer_list", (*request).listConsumers)},
 	{pattern: "CONSUMER.INFO.*.*", access: readsStream, handle: typed("consumer_info", (*request).consumerInfo)},
 	{pattern: "CONSUMER.DELETE.*.*", handle: typed("consumer_delete", (*request).deleteConsumer)},
-	{pattern: "CONSUMER.PAUSE.*.*", handle: typed("consumer_pause", (*request).pauseConsumer)},
+	{pattern: "CONSUMER.PAUSE.*.*", idempotent: true, handle: typed("consumer_pause", (*request).pauseConsumer)},
 	{pattern: "CONSUMER.UNPIN.*.*", handle: typed("consumer_unpin", (*request).unpinConsumer)},
 	{
 		pattern: "CONSUMER.RESET.*.*", quiet: true,
 		handle: ifConsumerExists(typed("consumer_reset", (*request).resetConsumer)),
 	},
 
-	{pattern: "CONSUMER.LEADER.STEPDOWN.*.*", handle: needsCluster("consumer_leader_stepdown")},
-	{pattern: "CONSUMER.PEER.REMOVE.*.*", handle: needsCluster("consumer_remove_peer")},
-	{pattern: "CONSUMER.PEER.EVACUATE.*.*", handle: needsCluster("consumer_evacuate_peer")},
-	{pattern: "STREAM.LEADER.STEPDOWN.*", handle: needsCluster("stream_leader_stepdown")},
-	{pattern: "STREAM.PEER.REMOVE.*", handle: needsCluster("stream_remove_peer")},
-	{pattern: "STREAM.PEER.EVACUATE.*", handle: needsCluster("stream_evacuate_peer")},
-	{pattern: "STREAM.CANCEL_MOVE.*", handle: needsCluster("stream_cancel_move")},
+	clusterOnly("CONSUMER.LEADER.STEPDOWN.*.*", streamLeader, "consumer_leader_stepdown", (*request).stepDownConsumer),
+	clusterOnly("CONSUMER.PEER.REMOVE.*.*", streamLeader, "consumer_remove_peer", (*request).replaceConsumerPeer),
+	clusterOnly("CONSUMER.PEER.EVACUATE.*.*", streamLeader, "consumer_evacuate_peer", (*request).replaceConsumerPeer),
+	clusterOnly("STREAM.LEADER.STEPDOWN.*", streamLeader, "stream_leader_stepdown", (*request).stepDownStream),
+	clusterOnly("STREAM.PEER.REMOVE.*", metaLeader, "stream_remove_peer", (*request).replacePeer),
+	clusterOnly("STREAM.PEER.EVACUATE.*", metaLeader, "stream_evacuate_peer", (*request).replacePeer),
+	clusterOnly("STREAM.CANCEL_MOVE.*", metaLeader, "stream_cancel_move", (*request).cancelStreamMove),
+
+	administrative("META.LEADER.STEPDOWN", typed("meta_leader_stepdown", (*request).stepDownMeta)),
+	administrative("SERVER.REMOVE", typed("meta_server_remove", (*request).removeServer)),
+	administrative("SERVER.EVACUATE", typed("meta_server_evacuate", (*request).evacuateServer)),
+	{pattern: "META.RESCUE", systemOnly: true, servedBy: anyServer, clustered: typed("meta_rescue", (*request).rescueMeta)},
+	{
+		pattern: "ACCOUNT.STREAM.MOVE.*.*", systemOnly: true, ownAccount: true, servedBy: metaLeader,
+		clustered: typed("stream_update", (*request).moveStream),
+	},
+	{
+		pattern: "ACCOUNT.STREAM.CANCEL_MOVE.*.*", systemOnly: true, ownAccount: true, servedBy: metaLeader,
+		clustered: typed("stream_cancel_move", (*request).cancelAccountMove),
+	},
+}
+
+// clusterOnly returns an endpoint that a single server rejects.
+func clusterOnly[R any, P answer[R]](pattern string, by executor, operation string, fill func(*request, P) error) endpoint {
+	reject := func(*request) api.Answer { return errorResponse(operation, api.ErrClusterRequired) }
+	return endpoint{pattern: pattern, servedBy: by, handle: reject, clustered: typed(operation, fill)}
+}
+
+// administrative returns an endpoint of the meta leader for the system account.
+func administrative(pattern string, clustered handler) endpoint {
+	return endpoint{pattern: pattern, systemOnly: true, servedBy: metaLeader, clustered: clustered}
 }
 
 // findEndpoint returns the endpoint for a subject without the API prefix, or nil.
-func findEndpoint(name string) *endpoint {
-	for i := range endpoints {
-		if subject.Matches(endpoints[i].pattern, name) {
-			return &endpoints[i]
+func findEndpoint(name string) *endpoint { return findIn(endpoints, name) }
+
+func findIn(table []endpoint, name string) *endpoint {
+	for i := range table {
+		if subject.Matches(table[i].pattern, name) {
+			return &table[i]
 		}
 	}
 	return nil
@@ -101,12 +179,15 @@ func (e *endpoint) args(name string) (args []string) {
 	return args
 }
 
-// typed makes a handler of a function that fills in a response of type R, whose schema is named after the operation. If
-// the function fails, the client gets only the error.
-func typed[R any, P interface {
+// answer is a pointer to a response of type R.
+type answer[R any] interface {
 	*R
 	api.Answer
-}](operation string, fill func(*request, P) error) handler {
+}
+
+// typed makes a handler of a function that fills in a response of type R, whose schema is named after the operation. If
+// the function fails, the client gets only the error.
+func typed[R any, P answer[R]](operation string, fill func(*request, P) error) handler {
 	schema := operation + "_response"
 	return func(r *request) api.Answer {
 		response := P(new(R))
@@ -114,8 +195,10 @@ func typed[R any, P interface {
 		switch {
 		case wire.NeedsNewerAPI(r.header):
 			err = api.ErrRequiredAPILevel
-		case r.account == nil:
+		case r.account == nil && !r.systemOnly:
 			err = api.ErrNotEnabledForAccount
+		case r.unavailable != nil && r.unavailable != api.ErrStreamNotFound: // the handler reports that in its turn
+			err = r.unavailable
 		default:
 			err = fill(r, response)
 		}
@@ -135,17 +218,12 @@ func typed[R any, P interface {
 func ifConsumerExists(next handler) handler {
 	return func(r *request) api.Answer {
 		if r.account != nil {
-			if _, err := r.consumer(); err != nil {
+			if _, err := r.consumer(); err != nil && err != api.ErrClusterNotAvailable {
 				return nil
 			}
 		}
 		return next(r)
 	}
-}
-
-// needsCluster rejects an operation that a single server does not have.
-func needsCluster(operation string) handler {
-	return func(*request) api.Answer { return errorResponse(operation, api.ErrClusterRequired) }
 }
 
 func errorResponse(operation string, err *api.Error) api.Answer {

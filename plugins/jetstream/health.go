@@ -19,6 +19,9 @@ type HealthIssue struct {
 
 // Health checks all accounts, or the named account, stream or consumer. An empty name selects all.
 func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIssue) {
+	if js.cluster != nil {
+		return js.cluster.health(account, stream, consumer)
+	}
 	if account != "" {
 		a := js.account(account)
 		if a == nil || a.empty() {
@@ -36,6 +39,11 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 	for _, a := range js.sortedAccounts() {
 		issues = append(issues, a.health("", "")...)
 	}
+	return append(issues, js.storageIssues()...)
+}
+
+// storageIssues warns of the server's limits that are exceeded.
+func (js *JetStream) storageIssues() (issues []HealthIssue) {
 	for _, storage := range []api.Storage{api.FileStorage, api.MemoryStorage} {
 		if js.storageFull(storage, 0) {
 			issues = append(issues, HealthIssue{Warning: true, Text: js.describeFull(storage)})

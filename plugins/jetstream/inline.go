@@ -53,7 +53,11 @@ func (p *publisher) canCommitInline() bool {
 func (p *publisher) commitInline(release func()) {
 	b, start := p.batch, p.stream.Now()
 	p.batch = nil
-	p.window.Acquire(b)
+	if !p.window.Acquire(b) {
+		release()
+		p.decline(b)
+		return
+	}
 	p.stream.engine.AppendInline(b, release)
 	p.backoff.record(start, time.Duration(p.stream.Now()-start))
 }

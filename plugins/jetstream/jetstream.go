@@ -37,6 +37,8 @@ type Options struct {
 	// StaticAccounts says that the configuration lists all accounts. Streams of an unknown account are then leftovers,
 	// which health checks report as a warning. Otherwise the account may be one that a resolver fails to find.
 	StaticAccounts bool
+	// Cluster is nil on a single server.
+	Cluster *Cluster
 	Settings
 }
 
@@ -70,6 +72,7 @@ type Settings struct {
 type JetStream struct {
 	Options
 	env      *env.Server
+	cluster  *cluster // nil on a single server
 	settings atomic.Pointer[Settings]
 
 	ctx    context.Context // canceled by Close
@@ -109,17 +112,18 @@ func Start(o Options) (*JetStream, error) {
 	js.env = &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain}
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.settings.Store(&o.Settings)
-	for _, s := range o.Engine.Recovered() {
-		if name := s.Name(); name.Kind == frontendKind {
-			js.unserved[name.Account] = append(js.unserved[name.Account], s)
-		}
+	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}
+	if o.Cluster != nil {
+		js.cluster, options.EverywhereQueue = newCluster(js, *o.Cluster), apiQueue
+	} else {
+		js.findStored()
 	}
 	for _, s := range o.Engine.Offline() {
 		if s.Name.Kind == frontendKind {
 			js.noStore[s.Name.Account] = append(js.noStore[s.Name.Account], s)
 		}
 	}
-	service, err := o.Broker.NewService(broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI})
+	service, err := o.Broker.NewService(options)
 	if err == nil {
 		js.env.Service = service
 		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
@@ -128,7 +132,22 @@ func Start(o Options) (*JetStream, error) {
 		js.env.Wheel.Close()
 		return nil, fmt.Errorf("starting JetStream: %w", err)
 	}
+	if js.cluster != nil {
+		js.cluster.start()
+	}
 	return js, nil
+}
+
+// findStored lists the streams in the stores of a single server.
+func (js *JetStream) findStored() {
+	for _, s := range js.Engine.Recovered() {
+		if name := s.Name(); name.Kind == frontendKind {
+			js.unserved[name.Account] = append(js.unserved[name.Account], s)
+		}
+	}
+	if n := len(js.Engine.Replicas()); n > 0 {
+		js.Log.Warn("Replicated streams are stored here, and are served only in their cluster", "streams", n)
+	}
 }
 
 // Configure replaces the settings.
@@ -139,6 +158,7 @@ func (js *JetStream) CurrentSettings() Settings { return *js.settings.Load() }
 
 // Close stops the API and all streams. Every acknowledged message is durable. The engine stays open.
 func (js *JetStream) Close() {
+	js.LameDuck()
 	js.mu.Lock()
 	js.cancel()
 	js.mu.Unlock()
@@ -146,6 +166,9 @@ func (js *JetStream) Close() {
 	js.env.Service.Close()
 	js.writeQueue.Close()
 	js.readQueue.Close()
+	if js.cluster != nil {
+		js.cluster.close()
+	}
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	for _, a := range js.accounts {
@@ -156,23 +179,38 @@ func (js *JetStream) Close() {
 
 // background starts a long task, which Close cancels and waits for. After Close it does nothing.
 func (js *JetStream) background(task func(context.Context)) {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	if js.ctx.Err() == nil {
-		js.tasks.Go(func() { task(js.ctx) })
+	if js.beginTask() {
+		go func() {
+			defer js.tasks.Done()
+			task(js.ctx)
+		}()
 	}
+}
+
+// beginTask adds to js.tasks, unless Close has been called.
+func (js *JetStream) beginTask() bool {
+	js.mu.RLock()
+	defer js.mu.RUnlock()
+	if js.ctx.Err() != nil {
+		return false
+	}
+	js.tasks.Add(1)
+	return true
 }
 
 // Enable lets an account use JetStream and serves its stored streams. For an enabled account it replaces the limits.
 func (js *JetStream) Enable(name string, l AccountLimits) {
 	js.enableMu.Lock()
 	defer js.enableMu.Unlock()
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	if a := js.accounts[name]; a != nil {
+	if a := js.account(name); a != nil {
 		a.limits.Store(&l)
 		return
 	}
+	if js.cluster != nil {
+		defer js.cluster.accountChanged(name)
+	}
+	js.mu.Lock()
+	defer js.mu.Unlock()
 	a := newAccount(js, name, &l)
 	a.streams.serverReserved = &js.reserved
 	js.accounts[name] = a
@@ -209,10 +247,15 @@ func (js *JetStream) Disable(name string) {
 	js.enableMu.Lock()
 	defer js.enableMu.Unlock()
 	js.mu.Lock()
-	defer js.mu.Unlock()
-	if a := js.accounts[name]; a != nil {
-		delete(js.accounts, name)
+	a := js.accounts[name]
+	delete(js.accounts, name)
+	if a != nil && js.cluster == nil {
 		js.setUnservedLocked(name, a.close())
+	}
+	js.mu.Unlock()
+	if a != nil && js.cluster != nil {
+		js.cluster.accountChanged(name) // closes its streams
+		a.close()
 	}
 }
 

@@ -1,8 +1,6 @@
 package jetstream
 
 import (
-	"strconv"
-
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -21,7 +19,7 @@ func (l *AccountLimits) tier(replicas int) string {
 	if l.Tiers == nil {
 		return ""
 	}
-	return "R" + strconv.Itoa(max(replicas, 1))
+	return tierName(max(replicas, 1))
 }
 
 // forStream returns the limits that apply to a stream.
@@ -67,8 +65,14 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 		exceeded = api.ErrMemoryResourcesExceeded
 	}
 	wanted := max(c.MaxBytes, 1)
+	if a.js.cluster != nil {
+		wanted = chargedBytes(wanted, c.Replicas, a.limits.Load().Tiers != nil)
+	}
 	if limit := accountStorageLimit(&limits, c.Storage); limit >= 0 && wanted > limit-reserved {
 		return exceeded
+	}
+	if a.js.cluster != nil { // placement checks the limits of the servers
+		return nil
 	}
 	if old != nil { // it keeps its reservation, also when it is created again
 		wanted = reservation(c) - reservation(old)
@@ -83,6 +87,9 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 // reservedByOthers counts the other streams in a stream's tier, and the bytes that those of its storage type reserve.
 // old is the configuration that c replaces, or nil.
 func (a *account) reservedByOthers(c, old *api.StreamConfig) (streams int, bytes int64) {
+	if a.js.cluster != nil {
+		return a.js.cluster.reservedByOthers(a, c)
+	}
 	if l := a.limits.Load(); l.tier(c.Replicas) != l.tier(servedReplicas) {
 		return 0, 0
 	}

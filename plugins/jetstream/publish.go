@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -143,8 +144,25 @@ func (p *publisher) submit() {
 
 // append hands a validated batch to the engine, after waiting for room in the window. Any goroutine may call it.
 func (p *publisher) append(b *engine.Batch) {
-	p.window.Acquire(b)
-	p.stream.engine.Append(b)
+	if p.window.Acquire(b) {
+		p.stream.engine.Append(b)
+	} else {
+		p.decline(b)
+	}
+}
+
+// noResponders is the status for a message that a former leader has certainly not stored. Clients send it again.
+var noResponders = header.AppendStatus(nil, "503")
+
+// decline responds to the messages of a batch that came after the stream's leadership ended.
+func (p *publisher) decline(b *engine.Batch) {
+	var out []broker.Outgoing
+	for i := range b.Messages {
+		if m := &b.Messages[i]; len(m.Reply) > 0 && m.Tag == nil {
+			out = append(out, broker.Outgoing{Subject: m.Reply, Header: noResponders})
+		}
+	}
+	p.stream.Send(p.stream.service, out)
 }
 
 // committed sends the publish acks and republished messages of committed batches, and reports each outcome to the
@@ -181,6 +199,9 @@ func (p *publisher) committed(batches []*engine.Batch) {
 
 // respond adds the responses to one committed message to p.out.
 func (p *publisher) respond(m *engine.Message) {
+	if err := m.Outcome.Err; err != nil && p.stream.replicated && p.respondToResignation(m, err) {
+		return
+	}
 	switch tag := m.Tag.(type) {
 	case *batch.Fast:
 		p.fast.Committed(tag, m, &p.out)
@@ -202,6 +223,21 @@ func (p *publisher) respond(m *engine.Message) {
 		}
 		p.out = append(p.out, broker.Outgoing{Subject: m.Reply, Body: slices.Clip(p.arena[start:])})
 	}
+}
+
+// respondToResignation handles a client's message that failed because the leadership ended, and reports whether m is
+// one. If the next leader may still commit it, there is no response: an error would say that it was not stored.
+func (p *publisher) respondToResignation(m *engine.Message, err error) bool {
+	switch {
+	case len(m.Reply) == 0:
+		return false
+	case errors.Is(err, engine.ErrUnknown):
+		return true
+	case errors.Is(err, engine.ErrFollowing) && m.Tag == nil:
+		p.out = append(p.out, broker.Outgoing{Subject: m.Reply, Header: noResponders})
+		return true
+	}
+	return false
 }
 
 // appendRepublished appends the republished form of a stored message to out, if the republish mapping applies to it.

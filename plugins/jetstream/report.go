@@ -3,6 +3,7 @@ package jetstream
 import (
 	"time"
 
+	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -11,6 +12,8 @@ type Detail struct {
 	Streams, Consumers bool
 	Hidden             bool // also the direct consumers of mirrors and sources
 	Configurations     bool
+	// In a cluster, RaftGroups adds the names of groups, and LeadersOnly omits the streams that other servers lead.
+	RaftGroups, LeadersOnly bool
 }
 
 // AccountReport describes an account's use of JetStream.
@@ -33,6 +36,9 @@ type StreamReport struct {
 	Hidden    []*api.ConsumerInfo `json:"direct_consumer_detail,omitempty"`
 	Mirror    *api.SourceInfo     `json:"mirror,omitempty"`
 	Sources   []*api.SourceInfo   `json:"sources,omitempty"`
+
+	RaftGroup      string                 `json:"stream_raft_group,omitempty"`
+	ConsumerGroups []report.ConsumerGroup `json:"consumer_raft_groups,omitempty"`
 }
 
 // Report describes the enabled accounts, sorted by name.
@@ -41,6 +47,9 @@ func (js *JetStream) Report(d Detail) []AccountReport {
 	reports := make([]AccountReport, len(accounts))
 	for i, a := range accounts {
 		reports[i] = a.report(d)
+	}
+	if js.cluster != nil {
+		js.cluster.addFollowers(reports, d)
 	}
 	return reports
 }
@@ -66,11 +75,20 @@ func (s *stream) report(d Detail) StreamReport {
 	if d.Configurations {
 		r.Config = &info.Config
 	}
-	if !d.Consumers {
-		return r
+	if d.Consumers {
+		s.reportConsumers(&r, d)
 	}
+	if s.local != nil {
+		r.Cluster = info.Cluster
+		s.local.addGroupNames(&r, d)
+	}
+	return r
+}
+
+func (s *stream) reportConsumers(r *StreamReport, d Detail) {
 	for _, c := range s.consumers.All() {
 		info := c.Info()
+		s.addClusterBlocks(info)
 		if !d.Configurations {
 			info.Config = nil
 		}
@@ -81,7 +99,6 @@ func (s *stream) report(d Detail) StreamReport {
 			r.Hidden = append(r.Hidden, info)
 		}
 	}
-	return r
 }
 
 // Calls counts the API responses of all accounts.

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,12 +24,21 @@ type request struct {
 	accountName string
 	account     *account // nil if JetStream is not enabled for it
 	connection  uint64   // 0 for a request from inside the server
+	systemOnly  bool     // it needs no account with JetStream
 
 	subject, reply string
 	args           []string // see endpoint.args
 	header, body   []byte
 
+	// Set only in a cluster.
+	client      *api.ClientInfo // of a forwarded request
+	origin      string          // the cluster in which the request was received
+	target      *stream         // the stream that the request names, which this server leads
+	unavailable error           // why no leader has executed the request
+
 	// Set by handlers.
+	interest       []subscriptionRef
+	notReady       bool // the sender should try again
 	responseHeader []byte
 	afterResponse  func() // called once the response is sent
 }
@@ -57,11 +67,20 @@ func (js *JetStream) handle(m *broker.Message) {
 		header: bytes.Clone(m.Header()), body: bytes.Clone(m.Body()),
 	}
 	switch {
+	case js.cluster == nil && e.handle == nil:
+	case js.cluster != nil && r.fromOtherImplementation():
 	case r.account == nil && js.Broker.Takes(m.Account, wire.APIPrefix+">"):
 		r.leaveToExporter()
-	case !e.systemOnly || r.accountName == js.Broker.SystemAccount():
+	case !e.systemOnly || r.mayAdminister(e):
 		r.enqueue(e)
 	}
+}
+
+// fromOtherImplementation reports whether a nats-server of the same cluster has relayed the request to its own
+// JetStream, which it does through the system account.
+func (r *request) fromOtherImplementation() bool {
+	return r.connection == 0 && r.accountName == r.js.Broker.SystemAccount() &&
+		header.Has(r.header, wire.HeaderRequestInfo)
 }
 
 // leaveToExporter handles a request of an account that imports some of the API and has no JetStream itself. For a
@@ -92,34 +111,64 @@ func (r *request) enqueue(e *endpoint) {
 	}
 }
 
-// serve runs the handler, responds, and publishes the audit advisory.
+// outcome is an executed request.
+type outcome struct {
+	Header []byte          `json:"header,omitempty"`
+	Body   json.RawMessage `json:"body,omitempty"` // nil if there is no response
+	Failed bool            `json:"failed,omitempty"`
+	// Interest lists the subscriptions that the response tells the client to use.
+	Interest []subscriptionRef `json:"interest,omitempty"`
+}
+
+// serve has the request executed, responds, and publishes the audit advisory.
 func (r *request) serve(e *endpoint) {
-	var response api.Answer
-	if r.accountName == r.js.Broker.SystemAccount() && e.pattern != "INFO" && !e.systemOnly {
-		response = errorResponse("system", api.ErrNotEnabledForAccount)
-	} else if response = e.handle(r); response == nil {
+	var result outcome
+	switch {
+	case r.accountName == r.js.Broker.SystemAccount() && e.pattern != "INFO" && !e.systemOnly:
+		result = r.encode(errorResponse("system", api.ErrNotEnabledForAccount))
+	case r.js.cluster != nil:
+		result = r.js.cluster.route(r, e)
+	default:
+		result = r.execute(e)
+	}
+	if result.Body == nil {
 		return
 	}
-	text, err := json.Marshal(response)
-	if err != nil {
-		r.js.Log.Error("Failed to encode an API response", "subject", r.subject, "error", err)
-		return
-	}
-	failed := response.Head().Error != nil
-	counted := !e.quiet || failed
+	counted := !e.quiet || result.Failed
 	if counted { // before the response, so that the client's next request sees it counted
-		r.js.calls.add(failed)
+		r.js.calls.add(result.Failed)
 		if r.account != nil {
-			r.account.calls.add(failed)
+			r.account.calls.add(result.Failed)
 		}
 	}
-	r.respond(r.responseHeader, text)
+	r.respond(result.Header, result.Body)
 	if r.afterResponse != nil {
 		r.afterResponse()
 	}
 	if counted {
-		r.audit(text)
+		r.audit(result.Body)
 	}
+}
+
+// execute runs the handler on this server.
+func (r *request) execute(e *endpoint) outcome {
+	r.systemOnly = e.systemOnly
+	if r.js.cluster != nil && e.clustered != nil {
+		return r.encode(e.clustered(r))
+	}
+	return r.encode(e.handle(r))
+}
+
+func (r *request) encode(response api.Answer) outcome {
+	if response == nil {
+		return outcome{}
+	}
+	text, err := json.Marshal(response)
+	if err != nil {
+		r.js.Log.Error("Failed to encode an API response", "subject", r.subject, "error", err)
+		return outcome{}
+	}
+	return outcome{Header: r.responseHeader, Body: text, Failed: response.Head().Error != nil, Interest: r.interest}
 }
 
 func (r *request) respond(block, body []byte) {
@@ -142,6 +191,9 @@ func (r *request) audit(response []byte) {
 }
 
 func (r *request) clientInfo() *api.ClientInfo {
+	if r.client != nil {
+		return r.client
+	}
 	return r.js.env.ClientInfo(r.connection, r.accountName)
 }
 
@@ -172,7 +224,15 @@ func (r *request) decodeRequired(into any) error {
 }
 
 // stream returns the stream that the subject names.
-func (r *request) stream() (*stream, error) { return r.account.stream(r.arg(0)) }
+func (r *request) stream() (*stream, error) {
+	switch {
+	case r.js.cluster == nil:
+		return r.account.stream(r.arg(0))
+	case r.target == nil:
+		return nil, cmp.Or(r.unavailable, error(api.ErrStreamNotFound))
+	}
+	return r.target, nil
+}
 
 // consumer returns the consumer that the subject names.
 func (r *request) consumer() (*consumer.Consumer, error) {

@@ -39,7 +39,8 @@ type stream struct {
 	upstreams *mirror.Set
 	scheduler *schedule.Scheduler
 	counters  *counter.Cache
-	// directGets is nil unless the configuration allows them. account.changeMu guards it.
+	// directGets is nil unless the configuration allows them. It is guarded by account.changeMu, or in a
+	// cluster by localCopy.serviceMu.
 	directGets *directget.Service
 
 	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.usage
@@ -48,6 +49,13 @@ type stream struct {
 	// emptyFirstSeq is reported as the first sequence while the stream has never had a message: 0, or what its snapshot
 	// stated.
 	emptyFirstSeq uint64
+
+	// These are used only in a cluster.
+	local      *localCopy
+	replicated bool          // engine belongs to a replica
+	ready      atomic.Bool   // it has started, and has not begun to close
+	version    atomic.Uint64 // of the configuration; see document.Version
+	ledTier    int           // where accountedBytes count in account.cluster; guarded like unaccounted
 }
 
 // newStream builds the frontend of a stream, which has no subscriptions yet. existing is the engine's stream if it
@@ -77,7 +85,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	}
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
-		Interest: &a.interest, AccountTotal: &a.consumers,
+		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil,
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)
@@ -106,7 +114,7 @@ func (s *stream) start() (err error) {
 	if err := s.upstreams.Configure(config); err != nil {
 		return err
 	}
-	if !config.AllowDirect {
+	if !config.AllowDirect || s.replicated { // a replica serves them whether it leads or not
 		s.stopDirectGets()
 	} else if s.directGets == nil {
 		s.directGets, err = directget.Start(s.Stream, s.engine, s.Name)
@@ -143,8 +151,8 @@ func (s *stream) close() {
 	s.stopDirectGets()
 }
 
-// adviseAction publishes the advisory that the stream was created, updated or deleted.
-func (s *stream) adviseAction(event, action string) {
+// adviseStreamAction publishes the advisory that a stream was created, updated or deleted.
+func adviseStreamAction(s *env.Stream, event, action string) {
 	s.Advise(event, func() any {
 		return &api.StreamActionAdvisory{Advisory: s.NewAdvisory("stream_action"), Stream: s.Name, Action: action}
 	})

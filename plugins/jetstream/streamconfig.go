@@ -69,8 +69,11 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error
 	if err := a.checkMaxBytes(c); err != nil {
 		return err
 	}
-	if c.Replicas > 1 {
+	if c.Replicas > 1 && a.js.cluster == nil {
 		return api.ErrStreamReplicasNotSupported
+	}
+	if c.Replicas > 1 {
+		return checkReplicable(c)
 	}
 	if isNew {
 		return a.js.checkDurability(context.Background(), c, a.js.Store(c.Storage), a.js.engineSettings(c).Store)

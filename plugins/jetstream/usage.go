@@ -50,11 +50,20 @@ func (js *JetStream) logStorageFull(storage api.Storage) {
 // checkUsage returns an error if the account's streams, plus extra bytes, exceed its limit for a stream with this
 // configuration.
 func (a *account) checkUsage(c *api.StreamConfig, extra int64) error {
-	limits, err := a.limits.Load().forStream(c)
+	all := a.limits.Load()
+	limits, err := all.forStream(c)
 	if err != nil {
 		return err
 	}
-	if limit := accountStorageLimit(&limits, c.Storage); limit >= 0 && a.usage[c.Storage].Load()+extra > limit {
+	limit := accountStorageLimit(&limits, c.Storage)
+	if limit < 0 {
+		return nil
+	}
+	used := a.usage[c.Storage].Load() + extra
+	if a.cluster != nil {
+		used = a.cluster.against(c, all.Tiers != nil, extra)
+	}
+	if used > limit {
 		return api.ErrAccountResourcesExceeded
 	}
 	return nil
@@ -72,6 +81,9 @@ func (s *stream) setUsage(bytes int64) {
 	delta := bytes - s.accountedBytes.Swap(bytes)
 	s.account.usage[storage].Add(delta)
 	s.js.usage[storage].Add(delta)
+	if s.account.cluster != nil {
+		s.setLed(bytes-delta, bytes)
+	}
 }
 
 // releaseUsage removes a closed stream from the usage, and makes later callbacks of the engine leave it out.

@@ -139,7 +139,7 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 		}
 	}
 	healthy.Warnings, complaints = warningsApart(complaints)
-	if len(complaints) > 0 && !o.JSMetaOnly {
+	if len(complaints) > 0 && (!o.JSMetaOnly || complaints[0].Type == HealthJetStream) {
 		return o.unavailable(complaints)
 	}
 	return healthy

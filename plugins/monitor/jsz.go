@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/trellismq/trellis/internal/replication/report"
 )
 
 // ErrNotLeader is what a server that does not lead JetStream's servers says to
@@ -27,6 +29,7 @@ type Jsz struct {
 	ConsumersLeader  int              `json:"consumers_leader,omitempty"`
 	Messages         uint64           `json:"messages"`
 	Bytes            uint64           `json:"bytes"`
+	Meta             *report.Meta     `json:"meta_cluster,omitempty"`
 	Accounts         []AccountStreams `json:"account_details,omitempty"`
 	NumberOfAccounts int              `json:"total"`
 }
@@ -87,6 +90,7 @@ type Streams struct {
 	Streams, Consumers int
 	Messages           uint64
 	Accounts           []AccountStreams // all, by ID
+	Meta               *report.Meta     // nil on a single server
 }
 
 // JszOptions say what is told about streams.
@@ -123,7 +127,7 @@ func (m *Monitor) Jsz(o JszOptions) (*Jsz, error) {
 	e := m.envelope()
 	s := m.source.streams(o)
 	switch {
-	case s == nil && o.LeaderOnly:
+	case o.LeaderOnly && (s == nil || s.Meta != nil && !s.Meta.IsLeader):
 		return nil, ErrNotLeader
 	case s == nil:
 		return &Jsz{ServerID: e.ServerID, Now: e.Now, Disabled: true}, nil
@@ -131,9 +135,11 @@ func (m *Monitor) Jsz(o JszOptions) (*Jsz, error) {
 	z := &Jsz{
 		JetStreamStats: s.Stats, ServerID: e.ServerID, Now: e.Now, Config: s.Config, Limits: &s.Limits,
 		Streams: s.Streams, Consumers: s.Consumers, Messages: s.Messages, Bytes: s.Stats.Memory + s.Stats.Storage,
-		NumberOfAccounts: len(s.Accounts),
+		NumberOfAccounts: len(s.Accounts), Meta: s.Meta,
 	}
-	if o.Raft { // what is not replicated is led here
+	if s.Meta != nil {
+		z.StreamsLeader, z.ConsumersLeader = s.Meta.LedStreams, s.Meta.LedConsumers
+	} else if o.Raft { // a single server leads everything
 		z.StreamsLeader, z.ConsumersLeader = s.Streams, s.Consumers
 	}
 	z.Accounts = o.page(s.Accounts)
@@ -183,4 +189,12 @@ func (s *Source) streams(o JszOptions) *Streams {
 // errNoRaft answers questions about Raft groups where there are none.
 var errNoRaft = &StatusError{Status: http.StatusNotFound, Text: "No Raft nodes registered"}
 
-func answerRaftz(*Monitor, *query) (any, error) { return nil, errNoRaft }
+func answerRaftz(m *Monitor, q *query) (any, error) {
+	account, group := q.text("acc"), q.text("group")
+	if m.source.RaftGroups != nil {
+		if groups := m.source.RaftGroups(account, group); groups != nil {
+			return groups, nil
+		}
+	}
+	return nil, errNoRaft
+}

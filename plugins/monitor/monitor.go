@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/replication/report"
 )
 
 // Source is the server that a monitor looks at. All of it is needed, but for
@@ -40,6 +41,9 @@ type Source struct {
 	// Complaints tells what is wrong with the streams that are asked for, and false while JetStream is off although it is configured. Nil:
 	// it never is on.
 	Complaints func(HealthzOptions) ([]HealthError, bool)
+	// RaftGroups returns this server's groups in an account, by default the system account, or only the named group.
+	// It returns nil unless JetStream is clustered, and may be nil itself.
+	RaftGroups func(account, group string) report.RaftGroups
 	// Queues returns those inside the server, by name. Nil: none.
 	Queues func() map[string]IPQueue
 	// Plugins returns those that are open, and Authenticators those that are asked, in order.

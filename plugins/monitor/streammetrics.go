@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -79,6 +80,9 @@ func (c *streamCollector) collect(to chan<- prometheus.Metric, id, serverName st
 		totals = new(Streams)
 	}
 	server := []string{id, serverName, "", totals.Config.Domain, "", "true"}
+	if meta := totals.Meta; meta != nil {
+		server[2], server[4], server[5] = meta.Cluster, meta.Leader, strconv.FormatBool(meta.IsLeader)
+	}
 	collect(to, c.disabled, !enabled, server...)
 	collect(to, c.server, totals, server...)
 	if !enabled {
@@ -144,13 +148,18 @@ func (s *streamScrape) collectStreams(streams []StreamStats, accounts map[string
 			if !known { // added since the totals were read
 				continue
 			}
-			labels := slices.Concat(account, []string{stream.Name, serverName, "true", ""})
+			leader := serverName
+			if stream.Follower {
+				leader = stream.Leader
+			}
+			own := []string{stream.Name, leader, strconv.FormatBool(!stream.Follower), stream.RaftGroup}
+			labels := slices.Concat(account, own)
 			if firstPass {
 				s.collectStream(stream, labels)
 			}
 			for j := range stream.Consumers {
 				if consumer := &stream.Consumers[j]; consumer.Durable == firstPass && s.admit("consumer") {
-					s.collectConsumer(consumer, labels)
+					s.collectConsumer(consumer, stream, labels)
 				}
 			}
 		}
@@ -196,9 +205,9 @@ func mergeSources(sources []SourceStats) []SourceStats {
 	return merged
 }
 
-func (s *streamScrape) collectConsumer(c *ConsumerStats, stream []string) {
+func (s *streamScrape) collectConsumer(c *ConsumerStats, of *StreamStats, stream []string) {
 	description := c.Description[:min(len(c.Description), maxDescription)]
-	labels := slices.Concat(stream, []string{c.Name, "", "true", description})
+	labels := slices.Concat(stream, []string{c.Name, of.Leader, strconv.FormatBool(!of.Follower), description})
 	collect(s.to, s.consumer, c, labels...)
 	if !c.LastDelivery.IsZero() {
 		collect(s.to, s.lastDelivery, s.now.Sub(c.LastDelivery), labels...)

@@ -12,6 +12,9 @@ type StreamStats struct {
 	Consumers             []ConsumerStats
 	Mirror                *SourceStats // nil unless the stream is one
 	Sources               []SourceStats
+	// Leader and RaftGroup are empty unless the stream is replicated. Follower is set unless this server leads it.
+	Leader, RaftGroup string
+	Follower          bool
 }
 
 // ConsumerStats is what /metrics shows of one consumer.

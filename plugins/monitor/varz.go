@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/replication/report"
 )
 
 // Varz is the state of the server and the configuration it runs with (monitoring,
@@ -116,6 +117,7 @@ type JetStreamVarz struct {
 	Config *JetStreamConfig `json:"config,omitempty"`
 	Stats  *JetStreamStats  `json:"stats,omitempty"`
 	Limits *JetStreamLimits `json:"limits,omitempty"`
+	Meta   *report.Meta     `json:"meta,omitempty"`
 }
 
 func (m *Monitor) jetStreamVarz() JetStreamVarz {
@@ -123,7 +125,7 @@ func (m *Monitor) jetStreamVarz() JetStreamVarz {
 	if s == nil {
 		return JetStreamVarz{}
 	}
-	return JetStreamVarz{Config: &s.Config, Stats: &s.Stats, Limits: &s.Limits}
+	return JetStreamVarz{Config: &s.Config, Stats: &s.Stats, Limits: &s.Limits, Meta: s.Meta}
 }
 
 // KindCounts counts something by kind of connection.

@@ -12,8 +12,9 @@ type ConsumerInfo struct {
 	AckFloor       SequencePair    `json:"ack_floor"` // everything up to here is settled
 	NumAckPending  int             `json:"num_ack_pending"`
 	NumRedelivered int             `json:"num_redelivered"`
-	NumWaiting     int             `json:"num_waiting"` // pull requests
-	NumPending     uint64          `json:"num_pending"` // messages never delivered
+	NumWaiting     int             `json:"num_waiting"`       // pull requests
+	NumPending     uint64          `json:"num_pending"`       // messages never delivered
+	Cluster        *ClusterInfo    `json:"cluster,omitempty"` // nil on a single server
 
 	PushBound      bool                 `json:"push_bound,omitempty"` // somebody listens at the deliver subject
 	Paused         bool                 `json:"paused,omitempty"`

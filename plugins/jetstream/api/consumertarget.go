@@ -2,10 +2,11 @@ package api
 
 // ConsumerTarget is what the subject of a create request says about the consumer.
 type ConsumerTarget struct {
-	Stream  string
-	Name    string // empty if the subject has none
-	Filter  string // likewise
-	Durable bool   // the request came by the subject for durable consumers
+	Stream    string
+	Name      string // empty if the subject has none
+	Filter    string // likewise
+	Durable   bool   // the request came by the subject for durable consumers
+	Clustered bool   // the consumer may have several replicas
 }
 
 // Apply checks that a request fits the subject that it came by, and names the consumer as the subject does.
@@ -26,7 +27,7 @@ func (t ConsumerTarget) Apply(r *ConsumerCreateRequest) error {
 		return ErrConsumerMultipleFiltersNotAllowed
 	case t.Filter != "" && t.Filter != c.FilterSubject:
 		return ErrConsumerCreateFilterSubjectMismatch
-	case c.Replicas > 1:
+	case c.Replicas > 1 && !t.Clustered:
 		return ErrStreamReplicasNotSupported
 	}
 	if t.Name != "" {

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/report"
+)
 
 // StreamInfo is a stream as clients see it.
 type StreamInfo struct {
@@ -41,6 +45,8 @@ type Lost struct {
 type ClusterInfo struct {
 	Name   string `json:"name,omitempty"`
 	Leader string `json:"leader,omitempty"`
+	// Group lists the replicas. It is nil for a stream that stays on one server.
+	*report.Group
 }
 
 // SourceInfo says how far the copying from an origin is.

@@ -40,7 +40,7 @@ func (s *Set) engineSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
 	settings := engine.ConsumerSettings{
 		Start: startPolicies[c.DeliverPolicy], StartSeq: c.StartSequence, StartTime: c.Start(), Filters: c.Filters(),
 		Paused: c.PauseUntil, Hidden: c.Direct,
-		Volatile: s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage || c.Direct,
+		Volatile: c.Direct || !s.clustered && (s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage),
 	}
 	switch c.AckPolicy {
 	case api.AckNone:

@@ -36,6 +36,8 @@ type Options struct {
 	AccountTotal *atomic.Int64
 	// LongReplies puts the domain and the account hash into ack and flow control subjects.
 	LongReplies bool
+	// Clustered stores the state of all visible consumers with the stream, so that it can be replicated or moved.
+	Clustered bool
 }
 
 // Set holds the consumers of one stream. It is safe for concurrent use.
@@ -46,14 +48,16 @@ type Set struct {
 	interest     *Interest
 	accountTotal *atomic.Int64
 	longReplies  bool
+	clustered    bool
 
 	changeMu sync.Mutex // serializes creating, updating and deleting, so that checks hold until the change is made
 
 	mu sync.RWMutex // guards the fields below
 	index
-	lastID  uint32
-	offline map[string]offlineConsumer // by name
-	closed  bool
+	lastID   uint32
+	offline  map[string]offlineConsumer // by name
+	closed   bool
+	resigned bool // another server will serve the consumers
 }
 
 // offlineConsumer is a stored consumer that this version cannot serve. It stays untouched until it is deleted.
@@ -65,7 +69,7 @@ type offlineConsumer struct {
 // NewSet returns an empty set.
 func NewSet(o Options) *Set {
 	s := &Set{
-		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies,
+		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies, clustered: o.Clustered,
 		interest: o.Interest, accountTotal: o.AccountTotal,
 		index: index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
 	}
@@ -163,7 +167,10 @@ func (s *Set) send(messages []broker.Outgoing) { s.env.Send(s.service, messages)
 func (s *Set) stoppedStatus() string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.closed {
+	switch {
+	case s.resigned:
+		return wire.StatusLeaderChanged
+	case s.closed:
 		return wire.StatusServerShutdown
 	}
 	return wire.StatusConsumerDeleted

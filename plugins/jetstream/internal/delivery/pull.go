@@ -226,6 +226,23 @@ func (p *Pull) Stop(deleted bool) {
 	}
 }
 
+// Inboxes returns the reply subjects of the waiting requests.
+func (p *Pull) Inboxes() (inboxes []string) {
+	for r := range p.queue.all {
+		inboxes = append(inboxes, string(r.inbox))
+	}
+	return inboxes
+}
+
+// Abandon removes the waiting requests without a status, and returns their reply subjects.
+func (p *Pull) Abandon() []string {
+	inboxes := p.Inboxes()
+	for r := range p.queue.all {
+		p.queue.remove(r)
+	}
+	return inboxes
+}
+
 func (p *Pull) enqueue(r *request) {
 	p.queue.push(r, p.config.PriorityPolicy == api.PriorityPrioritized)
 	p.deadline = min(p.deadline, r.deadline())

@@ -30,6 +30,9 @@ func (r *responder) handle(m *broker.Message) {
 	if len(m.Reply) == 0 {
 		return
 	}
+	if r.following() {
+		r.replica.WaitReadable(r.ctx)
+	}
 	reply := bytes.Clone(m.Reply)
 	request, status := parseRequest(m)
 	switch {

@@ -18,8 +18,8 @@ import (
 // goroutine, which saves waking the service goroutine. If the store is slow or fails, the service goroutine serves it.
 var inlineDirectGet = fastpath.Enabled("inline-direct-get")
 
-// queueGroup lets a stream and its mirrors share the requests.
-const queueGroup = "_sys_"
+// QueueGroup lets a stream and its mirrors share the requests.
+const QueueGroup = "_sys_"
 
 // Tags of the two subscriptions.
 const (
@@ -31,6 +31,7 @@ const (
 type Service struct {
 	env       *env.Stream
 	stream    *engine.Stream
+	replica   Replica // zero unless the stream is one
 	service   *broker.Service
 	ctx       context.Context // canceled by Close
 	cancel    context.CancelFunc
@@ -41,7 +42,26 @@ type Service struct {
 // Start serves the direct gets addressed to the stream called name. That is the stream's own name or, for a mirror,
 // the name of its upstream.
 func Start(e *env.Stream, stream *engine.Stream, name string) (*Service, error) {
-	s := &Service{env: e, stream: stream}
+	return start(&Service{env: e, stream: stream}, name)
+}
+
+// Replica tells a service about the replica that it reads.
+type Replica struct {
+	Leads func() bool
+	// WaitReadable waits briefly until a follower has applied the messages that it has received.
+	WaitReadable func(context.Context)
+}
+
+// StartOnReplica is Start for a replica of a stream.
+func StartOnReplica(e *env.Stream, stream *engine.Stream, r Replica) (*Service, error) {
+	return start(&Service{env: e, stream: stream, replica: r}, e.Name)
+}
+
+// following reports whether the service reads a replica that may lag.
+func (s *Service) following() bool { return s.replica.Leads != nil && !s.replica.Leads() }
+
+func start(s *Service, name string) (*Service, error) {
+	e := s.env
 	s.responder.Service = s
 	options := broker.ServiceOptions{
 		Name: "direct gets of " + e.Name, Handle: s.responder.handle, Drained: s.responder.finish,
@@ -55,8 +75,8 @@ func Start(e *env.Stream, stream *engine.Stream, name string) (*Service, error) 
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	err = errors.Join(
-		s.service.SubscribeTagged(tagGet, e.Account, wire.DirectGetPrefix+name, queueGroup),
-		s.service.SubscribeTagged(tagGetLast, e.Account, wire.DirectGetPrefix+name+".>", queueGroup))
+		s.service.SubscribeTagged(tagGet, e.Account, wire.DirectGetPrefix+name, QueueGroup),
+		s.service.SubscribeTagged(tagGetLast, e.Account, wire.DirectGetPrefix+name+".>", QueueGroup))
 	if err != nil {
 		s.Close()
 		return nil, err
@@ -75,7 +95,8 @@ var inlineResponders = sync.Pool{New: func() any { return new(responder) }}
 
 // tryInline serves a request on the requester's goroutine if it can, and reports whether it did.
 func (s *Service) tryInline(m *broker.Message) bool {
-	if m.Tag != tagGetLast || len(m.Reply) == 0 || len(m.Payload) > 0 || subject.HasWildcard(subject.View(m.Subject)) {
+	if m.Tag != tagGetLast || len(m.Reply) == 0 || len(m.Payload) > 0 || subject.HasWildcard(subject.View(m.Subject)) ||
+		s.following() {
 		return false
 	}
 	r := inlineResponders.Get().(*responder)

@@ -1,15 +1,19 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"sync"
 )
 
-// maxWorkers is how many jobs of one queue run at a time.
+// maxWorkers is the default of Queue.MaxWorkers.
 const maxWorkers = 8
 
 // Queue is a worker pool whose goroutines exist only while it has jobs. The zero value is ready.
 type Queue struct {
+	// MaxWorkers is how many jobs run at a time. It must be set before the first job.
+	MaxWorkers int
+
 	mu      sync.Mutex
 	waiting []func(context.Context)
 	workers int // goroutines
@@ -44,7 +48,7 @@ func (q *Queue) add(run func(context.Context)) {
 		q.ctx, q.cancel = context.WithCancel(context.Background())
 	}
 	q.waiting = append(q.waiting, run)
-	if q.workers < maxWorkers {
+	if q.workers < cmp.Or(q.MaxWorkers, maxWorkers) {
 		q.workers++
 		q.done.Go(q.work)
 	}

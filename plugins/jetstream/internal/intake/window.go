@@ -21,6 +21,7 @@ type Window struct {
 	bytes     int       // in flight
 	sizes     []int     // of the batches in flight, oldest first
 	committed uint64    // batches so far
+	closed    bool
 }
 
 // NewWindow returns an empty window.
@@ -40,16 +41,29 @@ func Size(b *engine.Batch) int {
 	return size
 }
 
-// Acquire waits for room and counts the batch as in flight. An empty window takes a batch of any size.
-func (w *Window) Acquire(b *engine.Batch) {
+// Acquire waits for room and counts the batch as in flight. An empty window takes a batch of any size. It returns
+// false after Close; the batch must then not be submitted.
+func (w *Window) Acquire(b *engine.Batch) bool {
 	size := Size(b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for !w.fitsLocked(size) {
+	for !w.closed && !w.fitsLocked(size) {
 		w.released.Wait()
+	}
+	if w.closed {
+		return false
 	}
 	w.bytes += size
 	w.sizes = append(w.sizes, size)
+	return true
+}
+
+// Close makes Acquire fail. The batches in flight are still released.
+func (w *Window) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
+	w.released.Broadcast()
 }
 
 // Fits reports whether Acquire would take a batch of this size without waiting.

@@ -30,6 +30,8 @@ func (w *worker) handle(m *broker.Message) {
 	} else if status, _ := header.Status(m.Header()); bytes.HasPrefix(status, []byte("100")) {
 		w.submit()
 		w.handleControl(s, m)
+	} else if string(status) == wire.StatusLeaderChanged {
+		s.fail(errNewLeader)
 	}
 }
 

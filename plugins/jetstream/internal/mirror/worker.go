@@ -34,6 +34,7 @@ const (
 var (
 	errNoHeartbeat = errors.New("no heartbeat from the upstream")
 	errGap         = errors.New("messages from the upstream were missed")
+	errNewLeader   = errors.New("the upstream has a new leader")
 	errRejected    = errors.New("the stream rejected a copied message")
 	errRemoved     = errors.New("the mirror or source was removed")
 )
@@ -138,10 +139,12 @@ func (w *worker) run(ctx context.Context) {
 			failures++
 		case w.stream.Config().Sealed: // sealing is final, and retries only refresh the lag
 			failures++
+		case err == errNewLeader:
+			failures = 0
 		default:
 			failures = 1
 		}
-		delay = min(time.Duration(failures)*retryStep, maxRetryDelay)
+		delay = max(min(time.Duration(failures)*retryStep, maxRetryDelay), firstAttemptDelay)
 		w.env.Log.Debug("Restarting a mirror or source", "upstream", w.upstream.Name, "reason", err)
 	}
 }

@@ -35,6 +35,8 @@ func PublishError(err error) *api.Error {
 func Redact(err error) error {
 	var damage *storage.DamageError
 	switch {
+	case errors.Is(err, engine.ErrFollowing), errors.Is(err, engine.ErrUnknown), errors.Is(err, engine.ErrIncomplete):
+		return api.ErrClusterNotAvailable
 	case errors.Is(err, engine.ErrSealed):
 		return api.ErrStreamSealed
 	case errors.Is(err, engine.ErrStopped), errors.Is(err, storage.ErrStopped):

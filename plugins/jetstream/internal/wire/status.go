@@ -16,6 +16,7 @@ const (
 	StatusPushBased        = "409 Consumer is push based"
 	StatusConsumerDeleted  = "409 Consumer Deleted"
 	StatusServerShutdown   = "409 Server Shutdown"
+	StatusLeaderChanged    = "409 Leadership Change"
 	StatusBatchCompleted   = "409 Batch Completed"
 	StatusExceedsMaxBytes  = "409 Message Size Exceeds MaxBytes"
 	StatusExceedsWaiting   = "409 Exceeded MaxWaiting"

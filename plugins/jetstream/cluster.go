@@ -1,0 +1,289 @@
+package jetstream
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// Cluster connects a JetStream to the other servers. Only a Trellis server can supply its parts.
+type Cluster struct {
+	Meta      *meta.Cluster
+	Node      *consensus.Node
+	Transport *transport.Transport
+	// Incarnation returns the incarnation of a store.
+	Incarnation func(store string) uint64
+	// LoadAccount enables an account that is resolved on demand, if it may use JetStream.
+	LoadAccount func(ctx context.Context, name string)
+}
+
+const (
+	// apiQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
+	apiQueue = "$JS"
+	// clusterWorkers is how many API requests of one queue run at a time. Most of them wait for another server.
+	clusterWorkers = 128
+	// tickInterval is how often failed work is retried and waiting pull requests are reported.
+	tickInterval = time.Second
+	// handOverTimeout bounds the transfer of all leaderships.
+	handOverTimeout = 2 * time.Second
+)
+
+// cluster turns the assignments of the meta group into local streams and replicas, and routes API requests.
+type cluster struct {
+	Cluster
+	js   *JetStream
+	name string // of this server
+
+	// The endpoint tables. Their handlers route requests, so naming the variables there would be a cycle.
+	public, internal []endpoint
+
+	stopWatching []func()
+	synced       atomic.Bool // the assignments have been current at least once; nothing is served before
+	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
+	removed      atomic.Bool
+	leadsMeta    atomic.Bool
+
+	configs sync.Map // meta.ID to *assignedConfig
+	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
+
+	mu         sync.Mutex
+	copies     map[meta.ID]*localCopy
+	unassigned map[meta.ID]*unassignedStream
+}
+
+// newCluster indexes the streams that the engine has found. They are served when their assignments are known.
+func newCluster(js *JetStream, parts Cluster) *cluster {
+	c := &cluster{
+		Cluster: parts, js: js, name: parts.Meta.Name(), public: endpoints, internal: internalEndpoints,
+		copies: make(map[meta.ID]*localCopy), unassigned: make(map[meta.ID]*unassignedStream),
+	}
+	for _, e := range js.Engine.Recovered() {
+		if e.Name().Kind == frontendKind {
+			c.unassigned[meta.ID(e.ID())] = &unassignedStream{name: e.Name(), stream: e}
+		}
+	}
+	for _, r := range js.Engine.Replicas() {
+		if r.Name.Kind == frontendKind || r.Name.Kind == "" { // an incomplete replica may not know its name
+			c.unassigned[meta.ID(r.ID)] = &unassignedStream{name: r.Name, replicaStore: r.Store}
+		}
+	}
+	js.writeQueue.MaxWorkers, js.readQueue.MaxWorkers = clusterWorkers, clusterWorkers
+	return c
+}
+
+func (c *cluster) start() {
+	c.serveCalls()
+	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
+	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged)}
+	c.metaChanged()
+	c.js.background(c.run)
+}
+
+// run does the periodic work until ctx ends.
+func (c *cluster) run(ctx context.Context) {
+	for c.js.env.Sleep(ctx, tickInterval) == nil {
+		c.adoptUnassigned(ctx)
+		for _, l := range c.localCopies("") {
+			l.tick()
+		}
+	}
+}
+
+// assigned receives every new revision of an assignment.
+func (c *cluster) assigned(a *meta.Assignment) {
+	if a.Deleted {
+		c.configs.Delete(a.ID)
+		c.leaders.Delete(a.ID)
+	}
+	c.mu.Lock()
+	l := c.copies[a.ID]
+	if l == nil && a.Role(c.name) != meta.Unrelated {
+		l = newLocalCopy(c, a, c.unassigned[a.ID])
+		c.copies[a.ID] = l
+		delete(c.unassigned, a.ID)
+	}
+	if l != nil {
+		l.assignment.Store(a)
+	}
+	c.mu.Unlock()
+	if l != nil {
+		l.wake()
+	}
+}
+
+// forget drops a copy that has no data, unless its assignment has changed again.
+func (c *cluster) forget(l *localCopy, a *meta.Assignment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l.assignment.Load() == a && c.copies[a.ID] == l {
+		delete(c.copies, a.ID)
+	}
+}
+
+// metaChanged runs when the meta group's leader or servers change.
+func (c *cluster) metaChanged() {
+	if leads := c.Meta.IsLeader(); !c.leadsMeta.Swap(leads) && leads {
+		c.adviseMetaLeader()
+	}
+	if c.Meta.Removed() && !c.removed.Swap(true) {
+		c.js.Log.Error("JetStream being DISABLED, our server was removed from the cluster")
+		c.adviseRemoved()
+		c.js.env.Service.Close() // the other servers take the API requests of this one's clients
+		c.wakeAll()
+	}
+	if c.Meta.Current() && !c.synced.Swap(true) {
+		c.wakeAll()
+		c.js.background(c.adoptUnassigned)
+	}
+}
+
+func (c *cluster) wakeAll() {
+	for _, l := range c.localCopies("") {
+		l.wake()
+	}
+}
+
+// accountChanged starts or stops serving the streams of an account that was enabled or disabled. The caller must not
+// hold js.mu.
+func (c *cluster) accountChanged(name string) {
+	for _, l := range c.localCopies(name) {
+		l.syncService()
+		l.wake()
+	}
+}
+
+// localCopies returns the copies of an account's streams, or all of them for the empty name.
+func (c *cluster) localCopies(account string) []*localCopy {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Values(c.copies)), func(l *localCopy) bool {
+		return account != "" && l.env.Account != account
+	})
+}
+
+// localCopy returns this server's copy of a stream, or nil.
+func (c *cluster) localCopy(id meta.ID) *localCopy {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copies[id]
+}
+
+// account returns an enabled account, after loading it if necessary, or nil.
+func (c *cluster) account(ctx context.Context, name string) *account {
+	if c.js.account(name) == nil && c.LoadAccount != nil {
+		c.LoadAccount(ctx, name)
+	}
+	return c.js.account(name)
+}
+
+// online reports whether a server can be reached.
+func (c *cluster) online(server string) bool { return server == c.name || c.Node.Up(server) }
+
+func (c *cluster) onlineOf(servers []string) []string {
+	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return !c.online(s) })
+}
+
+// LameDuck passes the leadership of all replicated streams to other servers, now and whenever this server is elected
+// again. It does nothing on a single server.
+func (js *JetStream) LameDuck() {
+	c := js.cluster
+	if c == nil {
+		return
+	}
+	c.leaving.Store(true)
+	ctx, cancel := context.WithTimeout(js.ctx, handOverTimeout)
+	defer cancel()
+	var transfers sync.WaitGroup
+	for _, l := range c.localCopies("") {
+		if l.leads.Load() {
+			transfers.Go(func() { l.handOver(ctx) })
+		}
+	}
+	transfers.Wait()
+}
+
+// close stops all copies. The background tasks have ended.
+func (c *cluster) close() {
+	for _, stop := range c.stopWatching {
+		stop()
+	}
+	c.Meta.ReportUsage(nil, nil)
+	c.Transport.OnNotify(methodPulls, nil)
+	for _, method := range []string{methodRequest, methodList, methodUsage, methodStopped} {
+		c.Transport.Handle(method, nil)
+	}
+	var closing sync.WaitGroup
+	for _, l := range c.localCopies("") {
+		closing.Go(func() { l.close(context.Background()) })
+	}
+	closing.Wait()
+}
+
+// assignedConfig is the decoded configuration of one revision of an assignment.
+type assignedConfig struct {
+	revision uint64
+	config   *api.StreamConfig
+	err      error
+}
+
+// configOf returns the configuration in an assignment, which the caller must not modify.
+func (c *cluster) configOf(a *meta.Assignment) (*api.StreamConfig, error) {
+	if cached, ok := c.configs.Load(a.ID); ok && cached.(*assignedConfig).revision == a.Revision {
+		return cached.(*assignedConfig).config, cached.(*assignedConfig).err
+	}
+	decoded := &assignedConfig{revision: a.Revision}
+	if decoded.config, decoded.err = decodeStreamConfig(a.Config); decoded.err != nil {
+		decoded.config, decoded.err = nil, api.ErrStreamOfflineReason.With(decoded.err)
+	}
+	if !a.Deleted {
+		c.configs.Store(a.ID, decoded)
+	}
+	return decoded.config, decoded.err
+}
+
+// streamConfig returns the configuration of a stream on any server, or nil.
+func (c *cluster) streamConfig(account, name string) *api.StreamConfig {
+	a := c.Meta.Lookup(account, name)
+	if a == nil {
+		return nil
+	}
+	config, _ := c.configOf(a)
+	return config
+}
+
+// specOf describes a stream to the meta group. document is the stored form of the configuration.
+func specOf(account string, c *api.StreamConfig, document []byte) meta.Spec {
+	return meta.Spec{
+		Account: account, Name: c.Name, Config: document, Subjects: c.Subjects, Replicas: max(c.Replicas, 1),
+		Memory: c.Storage == api.MemoryStorage, MaxBytes: reservation(c), Placement: placementOf(c.Placement),
+	}
+}
+
+func placementOf(p *api.Placement) meta.Placement {
+	if p == nil {
+		return meta.Placement{}
+	}
+	return meta.Placement{Cluster: p.Cluster, Tags: p.Tags}
+}
+
+// peerID returns the ID under which the API shows a server.
+func peerID(server string) string { return broker.ShortHash(server) }
+
+// unassignedStream is stored data for which this server knows no assignment.
+type unassignedStream struct {
+	name         engine.Name
+	stream       *engine.Stream // nil for a replica
+	replicaStore string
+	adopting     bool  // a request to assign it is in progress
+	err          error // why it stays offline
+}

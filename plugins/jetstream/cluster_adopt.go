@@ -1,0 +1,172 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// This file brings streams into the cluster that exist on one server first: those of a former single server, and
+// restored backups.
+
+var errNotAssigned = errors.New("the cluster has not assigned it to this server")
+
+// adoptUnassigned asks the meta group to assign the streams that this server had before it joined. One that cannot be
+// assigned keeps its data, and is offered again later.
+func (c *cluster) adoptUnassigned(ctx context.Context) {
+	if !c.Meta.Current() || c.removed.Load() {
+		return
+	}
+	var due []*unassignedStream
+	c.mu.Lock()
+	for _, u := range c.unassigned {
+		if !u.adopting {
+			u.adopting, due = true, append(due, u)
+		}
+	}
+	c.mu.Unlock()
+	for _, u := range due {
+		err := c.adopt(ctx, u)
+		c.mu.Lock()
+		first := u.err == nil
+		u.adopting, u.err = false, err
+		c.mu.Unlock()
+		if name := u.name; err != nil && first && ctx.Err() == nil {
+			c.js.Log.Error("A stored stream is offline", "account", name.Account, "stream", name.Stream, "error", err)
+		}
+	}
+}
+
+func (c *cluster) adopt(ctx context.Context, u *unassignedStream) error {
+	e, name := u.stream, u.name
+	if e == nil {
+		return errNotAssigned
+	}
+	id := meta.ID(e.ID())
+	if a := c.Meta.Get(id); a != nil && a.Role(c.name) != meta.Unrelated {
+		return nil // its local copy is about to start
+	} else if a != nil {
+		return errNotAssigned
+	}
+	if incomplete(e) {
+		c.dropUnassigned(id)
+		e.Adopt(intake.Offline{})
+		return e.Delete(ctx)
+	}
+	if c.Meta.Lookup(name.Account, name.Stream) != nil {
+		return meta.ErrNameInUse
+	}
+	config, err := decodeStreamConfig(e.Config())
+	if err != nil {
+		return err
+	}
+	_, err = c.Meta.Adopt(ctx, specOf(name.Account, config, e.Config()), id, e.Created())
+	return err
+}
+
+func (c *cluster) dropUnassigned(id meta.ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.unassigned, id)
+}
+
+// toPlacedServer sends STREAM.RESTORE to a server that satisfies the stream's placement, by preference this one.
+func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *endpoint) (outcome, error) {
+	var body api.RestoreRequest
+	_ = json.Unmarshal(f.Body, &body) // the handler reports invalid JSON
+	for retry := c.newRetrier(); c.Meta.Barrier(ctx) != nil; {
+		if !retry.wait(ctx, c.metaPatience()) {
+			return outcome{}, api.ErrClusterNotAvailable
+		}
+	}
+	placement := placementOf(body.Config.Placement)
+	placement.Cluster = cmp.Or(placement.Cluster, f.Cluster)
+	var all []string
+	for _, s := range c.Meta.Servers() {
+		if !slices.Contains(s.Tags, "!jetstream") {
+			all = append(all, s.Name)
+		}
+	}
+	const nobody = "." // in place of a leader, which would be excluded
+	suitable, err := c.Meta.Successors(nobody, all, "", placement)
+	if err != nil {
+		return outcome{}, api.ErrClusterNoPeers.With("no suitable peers for placement")
+	}
+	response, err := c.send(ctx, suitable[max(slices.Index(suitable, c.name), 0)], f, e)
+	if response.Declined {
+		err = api.ErrClusterNotAvailable
+	}
+	return response.outcome, err
+}
+
+// restore loads an archive on this server and has the stream assigned, which then replicates it.
+func (c *cluster) restore(
+	ctx context.Context, a *account, config *api.StreamConfig, from io.Reader,
+) (describe func() *api.StreamInfo, err error) {
+	var assignment *meta.Assignment
+	var unknown error
+	err = snapshot.Load(ctx, a.restoreTarget(config), from, nil, func(loaded *snapshot.Loaded) (err error) {
+		text := document.WithVersion(wire.MustMarshal(config), 1)
+		s, err := a.completeRestored(ctx, config, text, loaded)
+		if err != nil {
+			return err
+		}
+		s.resign()
+		assignment, err = c.adoptRestored(ctx, a, config, loaded.Stream)
+		if errors.Is(err, meta.ErrUnknown) { // the data must stay, since the stream may exist now
+			unknown, err = err, nil
+		}
+		return err
+	})
+	switch {
+	case errors.Is(err, meta.ErrNameInUse):
+		return nil, api.ErrStreamNameExistRestoreFailed
+	case err != nil || unknown != nil:
+		return nil, metaError(errors.Join(err, unknown), api.ErrStreamRestore)
+	}
+	if config.Replicas > 1 {
+		if _, err := c.Meta.Update(ctx, assignment.ID, specOf(a.name, config, assignment.Config), c.name); err != nil {
+			return nil, c.undoCreate(ctx, assignment, metaError(err, api.ErrStreamRestore))
+		}
+	}
+	info, interest, err := c.awaitStream(ctx, assignment)
+	if err != nil {
+		return nil, fmt.Errorf("the stream was restored, but has not started: %w", err)
+	}
+	c.awaitInterest(ctx, a.name, interest)
+	adviseStreamAction(c.js.env.ForStream(a.name, config.Name), "CREATED", "create")
+	return func() *api.StreamInfo { return info }, nil
+}
+
+func (c *cluster) adoptRestored(
+	ctx context.Context, a *account, config *api.StreamConfig, e *engine.Stream,
+) (*meta.Assignment, error) {
+	if err := a.checkReservation(config, true); err != nil {
+		return nil, err
+	}
+	id, u := meta.ID(e.ID()), &unassignedStream{name: e.Name(), stream: e, adopting: true}
+	c.mu.Lock()
+	c.unassigned[id] = u
+	c.mu.Unlock()
+	assignment, err := c.Meta.Adopt(ctx, specOf(a.name, config, e.Config()), id, e.Created())
+	if errors.Is(err, meta.ErrUnknown) {
+		c.mu.Lock()
+		u.adopting = false
+		c.mu.Unlock()
+	} else if err != nil {
+		c.dropUnassigned(id)
+	}
+	return assignment, err
+}

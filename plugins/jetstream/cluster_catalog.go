@@ -1,0 +1,313 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// The handlers in this file create, update and delete streams. They run on the meta leader.
+
+// stopTimeout bounds how long a deletion waits for the servers of the stream to stop serving it.
+const stopTimeout = 2 * time.Second
+
+// internalEndpoints are the requests that the meta leader sends to the leader of a stream.
+var internalEndpoints = []endpoint{
+	{pattern: "READY.*", access: readsStream, handle: typed("stream_info", (*request).streamReady)},
+	{pattern: "CHECK.*", access: readsStream, handle: typed("stream_update", (*request).checkUpdate)},
+}
+
+// assignStream handles STREAM.CREATE.
+func (r *request) assignStream(response *api.StreamResponse) error {
+	body, err := r.decodeNewStream()
+	if err != nil {
+		return err
+	}
+	c := r.js.cluster
+	a, created, err := c.create(r, r.account, body, r.origin)
+	if err != nil {
+		return err
+	}
+	response.StreamInfo, r.interest, err = c.awaitStream(r, a)
+	if created && errors.Is(err, api.ErrStreamOfflineReason) { // its only server cannot store it
+		return c.undoCreate(r, a, api.ErrStreamCreate.With(err))
+	}
+	if created {
+		adviseStreamAction(r.js.env.ForStream(a.Account, a.Name), "CREATED", "create")
+	}
+	response.DidCreate = true
+	return err
+}
+
+// create returns a new assignment, or the existing one if that has the same configuration.
+func (c *cluster) create(
+	ctx context.Context, account *account, body *api.StreamRequest, origin string,
+) (a *meta.Assignment, created bool, err error) {
+	account.changeMu.Lock()
+	defer account.changeMu.Unlock()
+	config := &body.StreamConfig
+	if err := account.resolveConfig(config, true, body.Pedantic); err != nil {
+		return nil, false, err
+	}
+	if a = c.Meta.Lookup(account.name, config.Name); a == nil {
+		if err := config.CheckFilters(); err != nil {
+			return nil, false, err
+		}
+		spec := specOf(account.name, config, document.WithVersion(wire.MustMarshal(config), 1))
+		if a, err = c.Meta.Create(ctx, spec, origin); a == nil || !errors.Is(err, meta.ErrNameInUse) {
+			return a, err == nil, metaError(err, api.ErrStreamCreate)
+		}
+	}
+	existing, err := c.configOf(a)
+	if err == nil && !existing.Same(config) {
+		err = api.ErrStreamNameExist
+	}
+	return a, false, err
+}
+
+// undoCreate deletes a stream whose creation could not be completed, and returns the cause.
+func (c *cluster) undoCreate(ctx context.Context, a *meta.Assignment, cause error) error {
+	if _, err := c.Meta.Delete(ctx, a.ID); err != nil {
+		c.js.Log.Warn("Failed to delete an incomplete stream", "account", a.Account, "stream", a.Name, "error", err)
+	}
+	return cause
+}
+
+// checkReplicable refuses what a stream cannot have once it is on several servers.
+func checkReplicable(c *api.StreamConfig) error {
+	if c.Metadata[storeKey] != "" {
+		return api.ErrStreamInvalidConfig.With(
+			fmt.Sprintf("a stream with the metadata %s cannot be replicated or moved to another server", storeKey))
+	}
+	return nil
+}
+
+// readyRequest asks a stream's leader for its info once it has a version of the configuration.
+type readyRequest struct {
+	Version uint64 `json:"version"`
+}
+
+// awaitStream waits until a leader serves the stream with the configuration of an assignment.
+func (c *cluster) awaitStream(ctx context.Context, a *meta.Assignment) (*api.StreamInfo, []subscriptionRef, error) {
+	var response api.StreamResponse
+	result, err := c.askLeader(ctx, a, "READY", readyRequest{document.Version(a.Config)}, &response)
+	return response.StreamInfo, result.Interest, err
+}
+
+// streamReady handles the internal request READY.
+func (r *request) streamReady(response *api.StreamResponse) error {
+	var body readyRequest
+	if err := json.Unmarshal(r.body, &body); err != nil {
+		return err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	if r.notReady = s.version.Load() < body.Version; r.notReady {
+		return api.ErrClusterNotAvailable
+	}
+	response.StreamInfo = s.detailedInfo()
+	response.Domain = r.js.Domain
+	for _, subject := range s.Config().Subjects {
+		r.interest = append(r.interest, subscriptionRef{Subject: subject})
+	}
+	if s.Config().AllowDirect {
+		r.interest = append(r.interest, subscriptionRef{wire.DirectGetPrefix + s.Name + ".>", directget.QueueGroup})
+	}
+	return nil
+}
+
+// checkUpdate handles the internal request CHECK, which compares a new configuration with the stream's consumers.
+func (r *request) checkUpdate(*api.Response) error {
+	var next api.StreamConfig
+	if err := json.Unmarshal(r.body, &next); err != nil {
+		return err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	return s.checkConsumerLimits(&next)
+}
+
+// reassignStream handles STREAM.UPDATE.
+func (r *request) reassignStream(response *api.StreamResponse) error {
+	var body api.StreamRequest
+	if err := r.decode(&body); err != nil {
+		return err
+	}
+	a, err := r.js.cluster.update(r, r.account, r.arg(0), &body)
+	if err != nil {
+		return err
+	}
+	adviseStreamAction(r.js.env.ForStream(a.Account, a.Name), "UPDATED", "modify")
+	response.StreamInfo, r.interest, err = r.js.cluster.awaitStream(r, a)
+	return err
+}
+
+func (c *cluster) update(
+	ctx context.Context, account *account, name string, body *api.StreamRequest,
+) (*meta.Assignment, error) {
+	account.changeMu.Lock()
+	defer account.changeMu.Unlock()
+	config := &body.StreamConfig
+	if err := account.resolveConfig(config, false, body.Pedantic); err != nil {
+		return nil, err
+	}
+	if config.Name != name {
+		return nil, api.ErrStreamMismatch
+	}
+	a, old, err := c.lookup(account.name, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(config.Succeed(old), account.checkReservation(config, false)); err != nil {
+		return nil, err
+	}
+	if config.Placement != nil && !placementOf(config.Placement).Equal(a.Placement) {
+		if err := checkReplicable(config); err != nil {
+			return nil, err
+		}
+	}
+	if len(c.onlineOf(a.Holders())) == 0 {
+		return nil, api.ErrStreamOffline
+	}
+	var leader string
+	if config.ConsumerLimits != old.ConsumerLimits || config.Replicas < old.Replicas {
+		_, err := c.askLeader(ctx, a, "CHECK", config, new(api.Response))
+		if err != nil && (config.ConsumerLimits != old.ConsumerLimits || !errors.Is(err, api.ErrClusterNotAvailable)) {
+			return nil, err
+		}
+		leader = c.knownLeader(a)
+	}
+	a, err = c.Meta.Update(ctx, a.ID, specOf(account.name, config, nextDocument(a, config)), leader)
+	return a, metaError(err, api.ErrStreamUpdate)
+}
+
+// nextDocument returns the stored form of the configuration that replaces the one in an assignment.
+func nextDocument(a *meta.Assignment, config *api.StreamConfig) []byte {
+	return document.WithVersion(wire.MustMarshal(config), document.Version(a.Config)+1)
+}
+
+// lookup returns the assignment and the configuration of a stream.
+func (c *cluster) lookup(account, name string) (*meta.Assignment, *api.StreamConfig, error) {
+	a := c.Meta.Lookup(account, name)
+	if a == nil {
+		return nil, nil, api.ErrStreamNotFound
+	}
+	config, err := c.configOf(a)
+	return a, config, err
+}
+
+// unassignStream handles STREAM.DELETE.
+func (r *request) unassignStream(response *api.SuccessResponse) error {
+	if !api.Blank(r.body) {
+		return api.ErrNotEmptyRequest
+	}
+	a := r.js.cluster.Meta.Lookup(r.accountName, r.arg(0))
+	if a == nil {
+		return api.ErrStreamNotFound
+	}
+	response.Success = true
+	return r.js.cluster.delete(r, a)
+}
+
+// delete deletes a stream, and gives its online servers time to do so. The others delete their copies when they return.
+func (c *cluster) delete(ctx context.Context, a *meta.Assignment) error {
+	if _, err := c.Meta.Delete(ctx, a.ID); err != nil {
+		return metaError(err, api.ErrStreamDelete)
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, server := range c.onlineOf(a.Holders()) {
+		calls.Go(func() {
+			if _, err := callJSON(ctx, c, server, methodStopped, c.awaitStopped, &a.ID); err != nil {
+				c.js.Log.Debug("A server has not confirmed the deletion of a stream", "server", server, "error", err)
+			}
+		})
+	}
+	calls.Wait()
+	adviseStreamAction(c.js.env.ForStream(a.Account, a.Name), "DELETED", "delete")
+	return nil
+}
+
+// awaitStopped waits until this server has no copy of a stream, and reports whether that happened in time.
+func (c *cluster) awaitStopped(ctx context.Context, id *meta.ID) bool {
+	for retry := c.newRetrier(); c.localCopy(*id) != nil; {
+		if !retry.wait(ctx, stopTimeout) {
+			return false
+		}
+	}
+	return true
+}
+
+// purgeAccount deletes as many streams of an account as it can, and returns the first error.
+func (c *cluster) purgeAccount(ctx context.Context, name string) (err error) {
+	for _, a := range c.Meta.List(name) {
+		err = cmp.Or(err, c.delete(ctx, a))
+	}
+	return err
+}
+
+var metaErrors = []struct {
+	cause  error
+	public *api.Error
+}{
+	{meta.ErrNoLeader, api.ErrClusterNotAvailable},
+	{meta.ErrUnknown, api.ErrClusterNotAvailable},
+	{meta.ErrNotFound, api.ErrStreamNotFound},
+	{meta.ErrNameInUse, api.ErrStreamNameExist},
+	{meta.ErrSubjectOverlap, api.ErrStreamSubjectOverlap},
+	{meta.ErrMoveInProgress, api.ErrStreamMoveInProgress},
+	{meta.ErrChangeInProgress, api.ErrStreamReconfigureInProgress},
+	{meta.ErrNoChange, api.ErrStreamReconfigureNotInProgress},
+	{meta.ErrMoveAndScale, api.ErrStreamMoveAndScale},
+	{meta.ErrNotMember, api.ErrClusterPeerNotMember},
+	{meta.ErrUnknownServer, api.ErrClusterServerNotMember},
+}
+
+// metaError converts an error of the meta group, or nil, for a client.
+func metaError(err error, fallback *api.Error) error {
+	var placement *meta.PlacementError
+	var stepDown meta.StepDownError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &placement), errors.As(err, &stepDown):
+		return api.ErrClusterNoPeers.With(err)
+	}
+	for _, known := range metaErrors {
+		if errors.Is(err, known.cause) {
+			return known.public
+		}
+	}
+	return wire.ClientError(err, fallback)
+}
+
+// publicReason says why a copy does not run. The text of a storage driver stays in the log.
+func publicReason(err error) string {
+	var public *api.Error
+	var offline storeMissingError
+	if errors.As(err, &public) || errors.As(err, &offline) || errors.Is(err, engine.ErrOutOfRange) {
+		return err.Error()
+	}
+	return "its server cannot store it; see that server's log"
+}
+
+// storeMissingError names a store that holds a stream and is not configured.
+type storeMissingError string
+
+func (e storeMissingError) Error() string { return storeNotConfigured(string(e)) }

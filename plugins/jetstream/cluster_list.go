@@ -1,0 +1,140 @@
+package jetstream
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// listTimeout bounds how long a listing waits for the leaders of its streams.
+const listTimeout = 3 * time.Second
+
+// assignedNames handles STREAM.NAMES on the meta leader.
+func (r *request) assignedNames(response *api.StreamNamesResponse) error {
+	assignments, page, err := r.assignedPage(namesPerPage)
+	for _, a := range assignments {
+		response.Streams = append(response.Streams, a.Name)
+	}
+	response.Page = page
+	return err
+}
+
+// listAssigned handles STREAM.LIST on the meta leader.
+func (r *request) listAssigned(response *api.StreamListResponse) error {
+	assignments, page, err := r.assignedPage(infosPerPage)
+	if err != nil {
+		return err
+	}
+	c, found := r.js.cluster, make(map[meta.ID]describedStream)
+	ctx, cancel := context.WithTimeout(r, listTimeout)
+	defer cancel()
+	for retry, missing := c.newRetrier(), slices.Clone(assignments); ; {
+		maps.Copy(found, c.gatherStreams(ctx, missing))
+		missing = slices.DeleteFunc(missing, func(a *meta.Assignment) bool {
+			return found[a.ID].Leads || found[a.ID].Offline != "" || c.patience(a.Holders()) != leaderTimeout
+		})
+		if len(missing) == 0 || !retry.wait(ctx, listTimeout) {
+			break
+		}
+	}
+	response.Page, response.Offline = page, make(map[string]string)
+	for _, a := range assignments {
+		described := found[a.ID]
+		if described.Info != nil {
+			response.Streams = append(response.Streams, described.Info)
+			continue
+		}
+		response.Missing = append(response.Missing, a.Name)
+		if described.Offline != "" {
+			response.Offline[a.Name] = described.Offline
+		}
+	}
+	return nil
+}
+
+// assignedPage returns the requested page of the account's streams, sorted by name.
+func (r *request) assignedPage(limit int) ([]*meta.Assignment, api.Page, error) {
+	var body api.StreamsRequest
+	if err := r.decodeOptional(&body); err != nil {
+		return nil, api.Page{}, err
+	}
+	all := r.js.cluster.Meta.List(r.accountName)
+	if filter := body.Subject; filter != "" {
+		valid := subject.ValidSubscription(filter)
+		all = slices.DeleteFunc(all, func(a *meta.Assignment) bool {
+			return !valid || !slices.ContainsFunc(a.Subjects, func(s string) bool { return subject.Intersects(s, filter) })
+		})
+	}
+	offset := min(max(body.Offset, 0), len(all))
+	return all[offset:min(offset+limit, len(all))], api.Page{Total: len(all), Offset: offset, Limit: limit}, nil
+}
+
+// describedStream is what one server says of its copy of a stream.
+type describedStream struct {
+	Info    *api.StreamInfo `json:"info,omitempty"`
+	Leads   bool            `json:"leads,omitempty"`
+	Offline string          `json:"offline,omitempty"`
+}
+
+// gatherStreams asks all online servers of some streams, and prefers the answers of leaders.
+func (c *cluster) gatherStreams(ctx context.Context, streams []*meta.Assignment) map[meta.ID]describedStream {
+	byServer := make(map[string][]meta.ID)
+	for _, a := range streams {
+		for _, server := range c.onlineOf(a.Holders()) {
+			byServer[server] = append(byServer[server], a.ID)
+		}
+	}
+	found := make(map[meta.ID]describedStream)
+	var mu sync.Mutex
+	var calls sync.WaitGroup
+	for server, ids := range byServer {
+		calls.Go(func() {
+			described, err := callJSON(ctx, c, server, methodList, c.describeStreams, &ids)
+			if err != nil {
+				c.js.Log.Debug("A server has not described its streams", "server", server, "error", err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for id, d := range described {
+				if d.Leads || found[id].Info == nil {
+					found[id] = d
+				}
+			}
+		})
+	}
+	calls.Wait()
+	return found
+}
+
+// describeStreams describes those of the streams that this server leads, or that have no leader.
+func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID]describedStream {
+	described := make(map[meta.ID]describedStream)
+	for _, id := range *ids {
+		l := c.localCopy(id)
+		if l == nil {
+			continue
+		}
+		var d describedStream
+		switch s := l.leader(); {
+		case s != nil:
+			d.Info, d.Leads = s.info(), true
+		case l.replica.Load() == nil:
+			d.Offline = l.decline().Offline
+		case l.leaderName() == "":
+			d.Info = l.followerInfo()
+		}
+		if d.Info != nil {
+			d.Info.Domain = c.js.Domain
+		}
+		if d != (describedStream{}) {
+			described[id] = d
+		}
+	}
+	return described
+}

@@ -1,0 +1,266 @@
+package jetstream
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// metaGroupName is the name of the meta group in /raftz.
+const metaGroupName = "_meta_"
+
+// MetaReport describes the meta group and this server's part in the cluster. It returns nil on a single server.
+func (js *JetStream) MetaReport() *report.Meta {
+	c := js.cluster
+	if c == nil {
+		return nil
+	}
+	status := c.Meta.Status()
+	r := &report.Meta{
+		Cluster: c.clusterName(), Leader: c.Meta.Leader(), IsLeader: c.Meta.IsLeader(), Groups: 1,
+		Size:            voters(&status),
+		PendingRequests: js.dispatcher.Stats(&js.writeQueue).Waiting,
+		PendingInfos:    js.dispatcher.Stats(&js.readQueue).Waiting,
+	}
+	r.Pending = r.PendingRequests + r.PendingInfos
+	r.Quorum, r.Replicas = r.Size/2+1, c.metaPeers(c.name)
+	if r.Leader != "" {
+		r.LeaderID = peerID(r.Leader)
+	}
+	for _, l := range c.localCopies("") {
+		if l.replica.Load() != nil {
+			r.Groups++
+		}
+		if s := l.leader(); s != nil {
+			r.LedStreams, r.LedConsumers = r.LedStreams+1, r.LedConsumers+s.consumers.Count()
+		}
+	}
+	return r
+}
+
+func voters(status *consensus.Status) (n int) {
+	for _, m := range status.Members {
+		if m.Voter {
+			n++
+		}
+	}
+	return n
+}
+
+// RaftGroups describes this server's groups in an account, or only the named one. The meta group belongs to the system
+// account, which is the default. It returns nil on a single server.
+func (js *JetStream) RaftGroups(account, group string) report.RaftGroups {
+	c := js.cluster
+	if c == nil {
+		return nil
+	}
+	account = cmp.Or(account, js.Broker.SystemAccount())
+	groups := make(map[string]report.Raft)
+	add := func(name string, status consensus.Status) {
+		if group == "" || group == name {
+			groups[name] = c.describeRaft(&status)
+		}
+	}
+	if account == js.Broker.SystemAccount() {
+		add(metaGroupName, c.Meta.Status())
+	}
+	for _, l := range c.localCopies(account) {
+		if r := l.replica.Load(); r != nil {
+			add(groupName(l.assignment.Load(), ""), r.Group().Status())
+		}
+	}
+	if len(groups) == 0 {
+		return report.RaftGroups{}
+	}
+	return report.RaftGroups{account: groups}
+}
+
+func (c *cluster) describeRaft(status *consensus.Status) report.Raft {
+	r := report.Raft{
+		ID: peerID(c.name), State: status.State, Size: voters(status), Quorum: voters(status)/2 + 1,
+		Committed: status.Commit, Applied: status.Applied, CatchingUp: status.CatchingUp, Term: status.Term,
+		SystemAccount: true, TrafficAccount: c.js.Broker.SystemAccount(), Peers: make(map[string]report.RaftPeer),
+	}
+	if status.Leader != "" {
+		r.Leader = peerID(status.Leader)
+	}
+	for _, m := range status.Members {
+		if m.Server == c.name {
+			continue
+		}
+		peer := report.RaftPeer{Name: m.Server, Known: m.Voter}
+		if !m.LastContact.IsZero() {
+			peer.LastSeen = c.describePeer(m).Active.String()
+		}
+		r.Peers[peerID(m.Server)] = peer
+	}
+	return r
+}
+
+func visibleConsumers(e *engine.Stream) (n int) {
+	for _, c := range e.Consumers() {
+		if !c.Settings().Hidden {
+			n++
+		}
+	}
+	return n
+}
+
+// sortedCopies returns the copies that this server should have of an account's streams, or of all for the empty name.
+func (c *cluster) sortedCopies(account string) []*localCopy {
+	copies := slices.DeleteFunc(c.localCopies(account), func(l *localCopy) bool {
+		return l.assignment.Load().Role(c.name) == meta.Obsolete
+	})
+	slices.SortFunc(copies, func(a, b *localCopy) int {
+		return cmp.Or(cmp.Compare(a.env.Account, b.env.Account), cmp.Compare(a.env.Name, b.env.Name))
+	})
+	return copies
+}
+
+// addFollowers adds the replicas that this server does not lead to the reports of their accounts, which are sorted.
+func (c *cluster) addFollowers(reports []AccountReport, d Detail) {
+	for _, l := range c.sortedCopies("") {
+		i, found := slices.BinarySearchFunc(reports, l.env.Account, func(r AccountReport, name string) int {
+			return cmp.Compare(r.Name, name)
+		})
+		if e := l.engine.Load(); found && e != nil && l.served.Load() == nil {
+			l.addToReport(&reports[i], e, d)
+		}
+	}
+	for i := range reports {
+		slices.SortFunc(reports[i].Streams, func(a, b StreamReport) int { return cmp.Compare(a.Name, b.Name) })
+	}
+}
+
+func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
+	state, reserved := e.State(), uint64(l.assignment.Load().MaxBytes)
+	used, total := &r.Usage.Storage, &r.Usage.ReservedStorage
+	if l.storage == api.MemoryStorage {
+		used, total = &r.Usage.Memory, &r.Usage.ReservedMemory
+	}
+	*used, *total, r.Messages = *used+state.Bytes, *total+reserved, r.Messages+state.Messages
+	r.Usage.Streams, r.Usage.Consumers = r.Usage.Streams+1, r.Usage.Consumers+visibleConsumers(e)
+	if !d.Streams && !d.Consumers || d.LeadersOnly {
+		return
+	}
+	info := l.followerInfo()
+	if info == nil {
+		return
+	}
+	stream := StreamReport{Name: l.env.Name, Created: info.Created, Cluster: info.Cluster, State: info.State}
+	if d.Configurations {
+		stream.Config = &info.Config
+	}
+	if d.Consumers {
+		stream.Consumers = l.followerConsumers()
+	}
+	for _, consumer := range stream.Consumers {
+		if consumer.Cluster = l.consumerBlock(info.Cluster, consumer); !d.Configurations {
+			consumer.Config = nil
+		}
+	}
+	l.addGroupNames(&stream, d)
+	r.Streams = append(r.Streams, stream)
+}
+
+func (l *localCopy) addGroupNames(r *StreamReport, d Detail) {
+	if !d.RaftGroups || r.Cluster.Group == nil {
+		return
+	}
+	r.RaftGroup = r.Cluster.RaftGroup
+	for _, info := range r.Consumers {
+		if info.Cluster.Group != nil {
+			r.ConsumerGroups = append(r.ConsumerGroups, report.ConsumerGroup{
+				Name: info.Name, RaftGroup: info.Cluster.RaftGroup,
+			})
+		}
+	}
+}
+
+// health checks the meta group and this server's copies. The arguments are those of [JetStream.Health].
+func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue) {
+	switch {
+	case c.removed.Load():
+		return []HealthIssue{{Text: "JetStream is disabled: this server was removed from the cluster"}}
+	case c.Meta.Leader() == "":
+		return []HealthIssue{{Text: "JetStream has not established contact with a meta leader"}}
+	case !c.Meta.Current():
+		return []HealthIssue{{Text: "JetStream is not current with the meta leader"}}
+	}
+	copies := c.sortedCopies(account)
+	if account != "" && len(copies) == 0 {
+		text := fmt.Sprintf("JetStream account %q not found", account)
+		return []HealthIssue{{Account: account, Missing: true, Text: text}}
+	}
+	copies = slices.DeleteFunc(copies, func(l *localCopy) bool { return stream != "" && l.env.Name != stream })
+	if stream != "" {
+		issue := HealthIssue{Account: account, Stream: stream, Missing: true}
+		if len(copies) == 0 {
+			issue.Text = fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)
+			return []HealthIssue{issue}
+		}
+		if e := copies[0].engine.Load(); consumer != "" && e != nil && e.Consumer(consumer) == nil {
+			issue.Consumer = consumer
+			issue.Text = fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)
+			return []HealthIssue{issue}
+		}
+	}
+	for _, l := range copies {
+		issues = append(issues, l.health()...)
+	}
+	if account == "" {
+		issues = append(issues, c.unassignedIssues()...)
+		issues = append(issues, c.js.storageIssues()...)
+	}
+	return issues
+}
+
+func (l *localCopy) health() []HealthIssue {
+	if s := l.leader(); s != nil {
+		return s.health()
+	}
+	issue := HealthIssue{Account: l.env.Account, Stream: l.env.Name}
+	var status consensus.Status
+	r, err := l.replica.Load(), l.failure()
+	if r != nil {
+		status = r.Group().Status()
+	}
+	var reason string
+	switch {
+	case err != nil || status.Err != nil:
+		reason = cmp.Or(err, status.Err).Error()
+		issue.Warning = err == api.ErrNotEnabledForAccount && l.cluster.js.StaticAccounts
+	case r == nil:
+		reason = "it has not started"
+	case status.CatchingUp:
+		reason = "it is catching up"
+	case status.Leader == "":
+		reason = "it has no leader"
+	case !status.Current:
+		reason = "it lags behind its leader"
+	default:
+		return nil
+	}
+	issue.Text = fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", l.env.Account, l.env.Name, reason)
+	return []HealthIssue{issue}
+}
+
+// unassignedIssues warns of the stored streams that the cluster does not serve.
+func (c *cluster) unassignedIssues() (issues []HealthIssue) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, u := range c.unassigned {
+		if name := u.name; u.err != nil {
+			text := fmt.Sprintf("JetStream stream '%s > %s' is stored but offline: %v", name.Account, name.Stream, u.err)
+			issues = append(issues, HealthIssue{Account: name.Account, Stream: name.Stream, Warning: true, Text: text})
+		}
+	}
+	slices.SortFunc(issues, func(a, b HealthIssue) int { return cmp.Compare(a.Text, b.Text) })
+	return issues
+}

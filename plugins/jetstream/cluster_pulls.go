@@ -1,0 +1,108 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Pull requests wait in the leader's memory, and a client would notice their loss only after its own timeout. So the
+// leader reports their reply subjects to the other replicas, periodically and when it resigns. The next leader sends
+// each of them "409 Leadership Change" as soon as it can take the repeated request.
+
+// pullHandover is one copy's part in that exchange.
+type pullHandover struct {
+	mu        sync.Mutex
+	inherited consumer.Pulls // last reported by another term's leader
+
+	// Owned by the periodic task.
+	reporter  *stream // the frontend that made the last report
+	reported  consumer.Pulls
+	scannedAt int64
+}
+
+// pullReport is the message between the replicas.
+type pullReport struct {
+	ID    meta.ID        `json:"id"`
+	Pulls consumer.Pulls `json:"pulls,omitempty"`
+}
+
+// reportPulls sends the waiting requests to the other replicas, if they have changed.
+func (l *localCopy) reportPulls() {
+	s, h := l.leader(), &l.pulls
+	if s == nil || !s.replicated {
+		h.reporter, h.reported = nil, nil
+		return
+	}
+	newTerm, now := s != h.reporter, l.env.Now()
+	if newTerm {
+		h.reported, h.scannedAt = nil, 0
+	}
+	pulls := s.consumers.WaitingPulls(h.reported, h.scannedAt)
+	if newTerm || !maps.EqualFunc(pulls, h.reported, slices.Equal) {
+		l.sendPulls(pulls)
+	}
+	h.reporter, h.reported, h.scannedAt = s, pulls, now
+}
+
+// passOnPulls leaves the requests of a resigned frontend to the next leader, which may be this server.
+func (l *localCopy) passOnPulls(pulls consumer.Pulls) {
+	l.inheritPulls(pulls)
+	l.sendPulls(pulls)
+}
+
+func (l *localCopy) sendPulls(pulls consumer.Pulls) {
+	c := l.cluster
+	for _, server := range c.onlineOf(l.assignment.Load().Holders()) {
+		if server != c.name {
+			c.Transport.Notify(server, methodPulls, wire.MustMarshal(pullReport{l.id, pulls}))
+		}
+	}
+}
+
+func (c *cluster) receivePulls(from string, text []byte) {
+	var report pullReport
+	if err := json.Unmarshal(text, &report); err != nil {
+		c.js.Log.Warn("Received an invalid list of pull requests", "server", from, "error", err)
+		return
+	}
+	if l := c.localCopy(report.ID); l != nil {
+		l.inheritPulls(report.Pulls)
+		if l.leader() != nil {
+			go l.answerInheritedPulls() // sending may block, which a receiver of notifications must not
+		}
+	}
+}
+
+func (l *localCopy) inheritPulls(pulls consumer.Pulls) {
+	l.pulls.mu.Lock()
+	defer l.pulls.mu.Unlock()
+	l.pulls.inherited = pulls
+}
+
+// answerInheritedPulls tells the clients to repeat their requests, if this server leads the stream.
+func (l *localCopy) answerInheritedPulls() {
+	s := l.leader()
+	if s == nil {
+		return
+	}
+	l.pulls.mu.Lock()
+	pulls := l.pulls.inherited
+	l.pulls.inherited = nil
+	l.pulls.mu.Unlock()
+	var statuses []broker.Outgoing
+	for _, inboxes := range pulls {
+		for _, inbox := range inboxes {
+			statuses = append(statuses, wire.Status([]byte(inbox), wire.StatusLeaderChanged))
+		}
+	}
+	if len(statuses) > 0 {
+		s.Send(s.service, statuses)
+	}
+}

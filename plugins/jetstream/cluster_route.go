@@ -1,0 +1,396 @@
+package jetstream
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// The server that receives an API request sends it to the leader of the meta group or of the stream, and responds to
+// the client itself. So a request gets exactly one response, and survives a change of leader.
+
+// Methods of the calls between servers.
+const (
+	methodRequest = "js.request"
+	methodList    = "js.list"
+	methodUsage   = "js.usage"
+	methodStopped = "js.stopped"
+	methodPulls   = "js.pulls"
+)
+
+const (
+	// leaderTimeout is how long a request looks for a leader. It is below the five seconds that clients wait.
+	leaderTimeout = 4 * time.Second
+	// noQuorumTimeout replaces it while too few replicas are online to elect one.
+	noQuorumTimeout = 500 * time.Millisecond
+	// callTimeout bounds a request that a leader has accepted.
+	callTimeout = time.Minute
+	// interestTimeout bounds the wait for the subscriptions of a new stream or consumer to reach this server.
+	interestTimeout = 500 * time.Millisecond
+)
+
+// forwardedRequest is an API request on its way to a leader.
+type forwardedRequest struct {
+	Account string          `json:"account"`
+	Subject string          `json:"subject"`
+	Header  []byte          `json:"header,omitempty"`
+	Body    []byte          `json:"body,omitempty"`
+	Client  *api.ClientInfo `json:"client,omitempty"`
+	Cluster string          `json:"cluster,omitempty"` // of the server that received it
+	// Internal selects internalEndpoints.
+	Internal bool `json:"internal,omitempty"`
+	// Stream is the stream whose leader is wanted. If it is zero, the meta leader is.
+	Stream meta.ID `json:"stream,omitzero"`
+}
+
+// forwardedResponse is the result of a request, or the reason why the server did not execute it.
+type forwardedResponse struct {
+	outcome
+	Declined bool   `json:"declined,omitempty"`
+	Leader   string `json:"leader,omitempty"`  // if declined: whom the server takes for the leader
+	Offline  string `json:"offline,omitempty"` // if declined: why its copy does not run
+}
+
+// subscriptionRef names a subscription that a client may use as soon as it has a response.
+type subscriptionRef struct {
+	Subject string `json:"subject"`
+	Queue   string `json:"queue,omitempty"`
+}
+
+func (c *cluster) serveCalls() {
+	c.Transport.Handle(methodRequest, serveJSON(c, c.execute))
+	c.Transport.Handle(methodList, serveJSON(c, c.describeStreams))
+	c.Transport.Handle(methodUsage, serveJSON(c, c.accountUsage))
+	c.Transport.Handle(methodStopped, serveJSON(c, c.awaitStopped))
+	c.Transport.OnNotify(methodPulls, c.receivePulls)
+}
+
+// serveJSON makes a transport handler of a function. Close waits for the calls in progress.
+func serveJSON[In, Out any](
+	c *cluster, serve func(context.Context, *In) Out,
+) func(context.Context, string, []byte) ([]byte, error) {
+	return func(ctx context.Context, _ string, text []byte) ([]byte, error) {
+		in := new(In)
+		if err := json.Unmarshal(text, in); err != nil {
+			return nil, err
+		}
+		if !c.js.beginTask() {
+			return nil, errors.New("JetStream is stopping")
+		}
+		defer c.js.tasks.Done()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(c.js.ctx, cancel)()
+		return json.Marshal(serve(ctx, in))
+	}
+}
+
+// callJSON runs serve on a server, which may be this one. The other servers have it registered as method.
+func callJSON[In, Out any](
+	ctx context.Context, c *cluster, server, method string, serve func(context.Context, *In) Out, in *In,
+) (out Out, err error) {
+	if server == c.name {
+		return serve(ctx, in), nil
+	}
+	text, err := c.Transport.Call(ctx, server, method, wire.MustMarshal(in))
+	if err == nil {
+		err = json.Unmarshal(text, &out)
+	}
+	return out, err
+}
+
+// route has a client's request executed by the server that is responsible for it.
+func (c *cluster) route(r *request, e *endpoint) outcome {
+	if e.servedBy == anyServer || r.account == nil && !e.systemOnly || wire.NeedsNewerAPI(r.header) {
+		return r.execute(e)
+	}
+	f := &forwardedRequest{
+		Account: r.accountName, Subject: r.subject, Header: r.header, Body: r.body, Cluster: c.clusterName(),
+	}
+	if e.needsClient {
+		f.Client = r.clientInfo()
+	}
+	var result outcome
+	switch e.servedBy {
+	case streamLeader:
+		result, r.unavailable = c.toStreamLeader(r, f, e, r.arg(0), false)
+	case metaLeader:
+		result, r.unavailable = c.toMetaLeader(r, f, e)
+	case placedServer:
+		result, r.unavailable = c.toPlacedServer(r, f, e)
+	}
+	if r.unavailable != nil {
+		return r.execute(e) // which puts the error into the endpoint's type of response
+	}
+	c.awaitInterest(r, r.accountName, result.Interest)
+	return result
+}
+
+// retrier paces the attempts to reach a leader.
+type retrier struct {
+	js    *JetStream
+	start time.Time
+	pause time.Duration
+}
+
+func (c *cluster) newRetrier() *retrier {
+	return &retrier{js: c.js, start: c.js.Clock.Now(), pause: time.Millisecond}
+}
+
+// wait pauses before the next attempt. It returns false if the time limit has passed, or ctx has ended.
+func (t *retrier) wait(ctx context.Context, limit time.Duration) bool {
+	if t.js.Clock.Now().Sub(t.start) >= limit || t.js.env.Sleep(ctx, t.pause) != nil {
+		return false
+	}
+	t.pause = min(t.pause*3/2, 50*time.Millisecond)
+	return true
+}
+
+// send makes one attempt. It returns an error only if the request must not be sent again.
+func (c *cluster) send(ctx context.Context, server string, f *forwardedRequest, e *endpoint) (forwardedResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	response, err := callJSON(ctx, c, server, methodRequest, c.execute, f)
+	switch {
+	case err == nil:
+		return response, nil
+	case e.repeatable() || errors.Is(err, transport.ErrNotSent):
+		return forwardedResponse{Declined: true}, nil
+	}
+	return response, api.ErrClusterNotAvailable
+}
+
+func (c *cluster) toMetaLeader(ctx context.Context, f *forwardedRequest, e *endpoint) (outcome, error) {
+	for retry := c.newRetrier(); ; {
+		if leader := c.Meta.Leader(); leader != "" {
+			if response, err := c.send(ctx, leader, f, e); !response.Declined {
+				return response.outcome, err
+			}
+		}
+		if !retry.wait(ctx, c.metaPatience()) {
+			return outcome{}, api.ErrClusterNotAvailable
+		}
+	}
+}
+
+// metaPatience returns how long to look for the meta leader.
+func (c *cluster) metaPatience() time.Duration {
+	var servers []string
+	for _, s := range c.Meta.Servers() {
+		servers = append(servers, s.Name)
+	}
+	if len(servers) == 0 { // the cluster is forming
+		return leaderTimeout
+	}
+	return c.patience(servers)
+}
+
+// patience returns how long to look for the leader among some servers.
+func (c *cluster) patience(servers []string) time.Duration {
+	if len(c.onlineOf(servers)) <= len(servers)/2 {
+		return noQuorumTimeout
+	}
+	return leaderTimeout
+}
+
+// toStreamLeader sends a request to the leader of a stream. Only the meta leader, which is authoritative, may say that
+// a stream does not exist: this server may not have heard of it yet.
+func (c *cluster) toStreamLeader(
+	ctx context.Context, f *forwardedRequest, e *endpoint, name string, authoritative bool,
+) (outcome, error) {
+	for retry := c.newRetrier(); ; {
+		a := c.Meta.Lookup(f.Account, name)
+		if a == nil && authoritative {
+			return outcome{}, api.ErrStreamNotFound
+		}
+		if a == nil {
+			f.Stream = meta.ID{}
+			return c.toMetaLeader(ctx, f, e)
+		}
+		f.Stream = a.ID
+		response, err := c.tryHolders(ctx, a, f, e)
+		if err != nil || !response.Declined {
+			return response.outcome, err
+		}
+		if response.Offline != "" && !a.Replicated() {
+			return outcome{}, api.ErrStreamOfflineReason.With(response.Offline)
+		}
+		if !retry.wait(ctx, c.patience(a.Holders())) {
+			return c.withoutLeader(ctx, a, e)
+		}
+	}
+}
+
+// tryHolders asks the online servers of a stream in turn, starting with the likely leader.
+func (c *cluster) tryHolders(
+	ctx context.Context, a *meta.Assignment, f *forwardedRequest, e *endpoint,
+) (response forwardedResponse, err error) {
+	response.Declined = true
+	next := c.knownLeader(a)
+	for untried := c.onlineOf(a.Holders()); len(untried) > 0; next = response.Leader {
+		i := max(slices.Index(untried, next), 0)
+		server := untried[i]
+		untried = slices.Delete(untried, i, i+1)
+		if response, err = c.send(ctx, server, f, e); err != nil || !response.Declined {
+			if server != c.name && a.Replicated() {
+				c.leaders.Store(a.ID, server)
+			}
+			break
+		}
+	}
+	return response, err
+}
+
+// knownLeader returns the server that last led a stream as far as this one knows, or "".
+func (c *cluster) knownLeader(a *meta.Assignment) string {
+	if l := c.localCopy(a.ID); l != nil {
+		return l.leaderName()
+	}
+	leader, _ := c.leaders.Load(a.ID)
+	name, _ := leader.(string)
+	return name
+}
+
+// withoutLeader gives up on a request. The info of a stream is still available from a follower.
+func (c *cluster) withoutLeader(ctx context.Context, a *meta.Assignment, e *endpoint) (outcome, error) {
+	if len(c.onlineOf(a.Holders())) == 0 {
+		return outcome{}, api.ErrStreamOffline
+	}
+	if e.pattern == "STREAM.INFO.*" {
+		if found := c.gatherStreams(ctx, []*meta.Assignment{a})[a.ID]; found.Info != nil {
+			response := &api.StreamInfoResponse{StreamInfo: found.Info}
+			response.Name("stream_info_response")
+			return outcome{Body: wire.MustMarshal(response)}, nil
+		}
+	}
+	return outcome{}, api.ErrClusterNotAvailable
+}
+
+func (c *cluster) findEndpoint(operation string, internal bool) *endpoint {
+	if internal {
+		return findIn(c.internal, operation)
+	}
+	return findIn(c.public, operation)
+}
+
+// execute runs a forwarded request if this server is the leader that it asks for.
+func (c *cluster) execute(ctx context.Context, f *forwardedRequest) forwardedResponse {
+	operation := strings.TrimPrefix(f.Subject, wire.APIPrefix)
+	e := c.findEndpoint(operation, f.Internal)
+	if e == nil || c.removed.Load() {
+		return forwardedResponse{Declined: true}
+	}
+	r := &request{
+		Context: ctx, js: c.js, accountName: f.Account, subject: f.Subject, args: e.args(operation),
+		header: f.Header, body: f.Body, client: f.Client, origin: f.Cluster,
+	}
+	if f.Stream != (meta.ID{}) {
+		return c.executeOnStream(r, e, f.Stream)
+	}
+	if e.servedBy != placedServer && !c.Meta.IsLeader() {
+		return forwardedResponse{Declined: true}
+	}
+	if !e.systemOnly {
+		r.account = c.account(ctx, f.Account)
+	}
+	if e.servedBy == streamLeader {
+		onward := *f
+		result, err := c.toStreamLeader(ctx, &onward, e, r.arg(0), true)
+		if err == nil {
+			return forwardedResponse{outcome: result}
+		}
+		r.unavailable = err
+	}
+	result := r.execute(e)
+	if result.Failed && !c.Meta.IsLeader() && e.repeatable() {
+		return forwardedResponse{Declined: true}
+	}
+	return forwardedResponse{outcome: result}
+}
+
+func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwardedResponse {
+	l := c.localCopy(id)
+	if l == nil {
+		return forwardedResponse{Declined: true}
+	}
+	s := l.leader()
+	if s == nil {
+		return l.decline()
+	}
+	r.account, r.target = s.account, s
+	result := r.execute(e)
+	if r.afterResponse != nil {
+		r.afterResponse()
+	}
+	// A frontend that is closing has lost its consumers, so its errors and listings mean nothing.
+	if r.notReady || !s.ready.Load() && (result.Failed || result.Body == nil || e.reads()) {
+		if e.repeatable() {
+			return l.decline()
+		}
+		r.unavailable, r.target = api.ErrClusterNotAvailable, nil
+		result = r.execute(e)
+	}
+	return forwardedResponse{outcome: result}
+}
+
+func (l *localCopy) decline() forwardedResponse {
+	response := forwardedResponse{Declined: true, Leader: l.leaderName()}
+	if err := l.failure(); errors.Is(err, errWaiting) {
+		l.wake()
+	} else if err != nil {
+		response.Offline = publicReason(err)
+	}
+	return response
+}
+
+// leaderName returns the server that leads the stream, or "" if none is known.
+func (l *localCopy) leaderName() string {
+	if r := l.replica.Load(); r != nil {
+		return r.Group().Status().Leader
+	}
+	if l.leads.Load() {
+		return l.cluster.name
+	}
+	return ""
+}
+
+// askLeader sends an internal request to the leader of a stream, and decodes a successful response.
+func (c *cluster) askLeader(
+	ctx context.Context, a *meta.Assignment, operation string, body any, into api.Answer,
+) (outcome, error) {
+	f := &forwardedRequest{Account: a.Account, Subject: operation + "." + a.Name, Internal: true}
+	f.Body = wire.MustMarshal(body)
+	result, err := c.toStreamLeader(ctx, f, c.findEndpoint(f.Subject, true), a.Name, true)
+	if err != nil {
+		return result, err
+	}
+	if err := json.Unmarshal(result.Body, into); err != nil {
+		return result, fmt.Errorf("invalid response from the stream's leader: %w", err)
+	}
+	if failure := into.Head().Error; failure != nil {
+		return result, failure
+	}
+	return result, nil
+}
+
+// awaitInterest waits until this server knows the given subscriptions of a leader. They travel on another connection
+// than the response, and a client that used them too early would be told that there are no responders.
+func (c *cluster) awaitInterest(ctx context.Context, account string, wanted []subscriptionRef) {
+	retry := c.newRetrier()
+	for _, sub := range wanted {
+		for !c.js.Broker.Listens(account, sub.Subject, sub.Queue) {
+			if !retry.wait(ctx, interestTimeout) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package jetstream
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+)
+
+// Each term of leadership has a frontend of its own, which is built like that of a recovered stream and closed at
+// resignation. A follower serves only direct gets.
+
+// syncService starts, reconfigures or stops the service to clients, so that it matches the copy's role.
+func (l *localCopy) syncService() error {
+	l.serviceMu.Lock()
+	defer l.serviceMu.Unlock()
+	account, a := l.cluster.js.account(l.env.Account), l.assignment.Load()
+	if role := a.Role(l.cluster.name); role != meta.Member && role != meta.Leaving {
+		account = nil
+	}
+	if s := l.served.Load(); s != nil && (!l.leads.Load() || s.account != account) {
+		l.stopLeadingLocked()
+	}
+	if err := l.syncDirectGetsLocked(a, account != nil); err != nil || account == nil || !l.leads.Load() {
+		return err
+	}
+	if l.served.Load() == nil {
+		if err := l.startLeadingLocked(account); err != nil {
+			return err
+		}
+	}
+	return l.applyConfigLocked(a)
+}
+
+// stop ends all service to clients.
+func (l *localCopy) stop() {
+	l.leads.Store(false)
+	l.serviceMu.Lock()
+	defer l.serviceMu.Unlock()
+	l.stopLeadingLocked()
+	l.stopDirectGetsLocked()
+}
+
+func (l *localCopy) startLeadingLocked(account *account) error {
+	e := l.engine.Load()
+	config, err := decodeStreamConfig(e.Config())
+	if err != nil {
+		return err
+	}
+	if account.serves(config.Name) {
+		return fmt.Errorf("%w for a deleted stream of the same name to stop", errWaiting)
+	}
+	s, err := account.wrapStored(e, config)
+	if err != nil {
+		return err
+	}
+	s.local, s.replicated = l, l.replica.Load() != nil
+	s.version.Store(document.Version(e.Config()))
+	l.served.Store(s)
+	l.countAsFollower()
+	if err := account.serve(s); err != nil {
+		l.stopLeadingLocked()
+		return err
+	}
+	s.ready.Store(true)
+	l.answerInheritedPulls()
+	return nil
+}
+
+func (l *localCopy) stopLeadingLocked() {
+	s := l.served.Load()
+	if s == nil {
+		return
+	}
+	s.ready.Store(false)
+	a := l.assignment.Load()
+	if a.Deleted {
+		s.consumers.StreamDeleted()
+		s.upstreams.StreamDeleted()
+	}
+	if !a.Replicated() && l.cluster.js.ctx.Err() != nil {
+		s.consumers.Close() // there is no next leader to answer the pull requests
+	}
+	pulls := s.resign()
+	s.account.remove(s)
+	l.served.Store(nil)
+	l.countAsFollower()
+	if !a.Deleted {
+		l.passOnPulls(pulls)
+	}
+}
+
+// resign closes the frontend, and returns when the engine has completed all of its batches. Another frontend may then
+// take over.
+func (s *stream) resign() consumer.Pulls {
+	for _, subject := range s.Config().Subjects {
+		_ = s.service.Unsubscribe(s.Account, subject, "") // fails only if the account is gone
+	}
+	pulls := s.consumers.Resign()
+	s.upstreams.Close()
+	s.publisher.window.Close()
+	s.publisher.window.Wait()
+	s.close()
+	return pulls
+}
+
+// applyConfigLocked gives the stream the configuration of its assignment. This server may know an older assignment than
+// the last leader did, so it compares the versions.
+func (l *localCopy) applyConfigLocked(a *meta.Assignment) error {
+	s, version := l.served.Load(), document.Version(a.Config)
+	if version <= s.version.Load() {
+		return nil
+	}
+	config, err := l.cluster.configOf(a)
+	if err == nil {
+		err = s.update(l.cluster.js.ctx, config, a.Config)
+	}
+	if err != nil {
+		return err
+	}
+	s.refreshUsage() // its tier may have changed
+	s.version.Store(version)
+	return nil
+}
+
+// syncDirectGetsLocked serves direct gets from a replica once it has been current. It goes on without a leader.
+func (l *localCopy) syncDirectGetsLocked(a *meta.Assignment, allowed bool) (err error) {
+	r := l.replica.Load()
+	if r == nil || !allowed {
+		l.stopDirectGetsLocked()
+		return nil
+	}
+	config, err := l.cluster.configOf(a)
+	switch status := r.Group().Status(); {
+	case err != nil || !config.AllowDirect || status.CatchingUp || status.Removed || status.Err != nil:
+		l.stopDirectGetsLocked()
+	case l.directGets == nil && (status.Current || status.Leading):
+		l.directGets, err = directget.StartOnReplica(l.env, r.Stream(), directget.Replica{
+			Leads: l.leads.Load,
+			WaitReadable: func(ctx context.Context) {
+				_ = r.WaitReadable(ctx) // without a leader it answers from what it has
+			},
+		})
+	}
+	return err
+}
+
+func (l *localCopy) stopDirectGetsLocked() {
+	if l.directGets != nil {
+		l.directGets.Close()
+		l.directGets = nil
+	}
+}
+
+// leader returns the stream's frontend if this server is ready to answer for it, or nil.
+func (l *localCopy) leader() *stream {
+	if s := l.served.Load(); s != nil && s.ready.Load() {
+		return s
+	}
+	return nil
+}
+
+// countAsFollower counts a replica in the server's usage unless its frontend does.
+func (l *localCopy) countAsFollower() {
+	if r := l.replica.Load(); r != nil {
+		r.Stream().Held(func(bytes int64) {
+			if l.served.Load() != nil {
+				bytes = 0
+			}
+			l.setFollowerBytes(bytes)
+		})
+	}
+}
+
+func (l *localCopy) setFollowerBytes(bytes int64) {
+	l.cluster.js.usage[l.storage].Add(bytes - l.followerBytes.Swap(bytes))
+}
+
+// replicaFrontend is the engine's frontend for the whole life of a replica. It forwards to that of the current term.
+type replicaFrontend localCopy
+
+func (f *replicaFrontend) Admit(size, held int64) error {
+	if s := f.served.Load(); s != nil {
+		return s.Admit(size, held)
+	}
+	return api.ErrClusterNotAvailable
+}
+
+func (f *replicaFrontend) Shrunk(held int64) {
+	if s := f.served.Load(); s != nil {
+		s.Shrunk(held)
+	} else {
+		(*localCopy)(f).setFollowerBytes(held)
+	}
+}
+
+func (f *replicaFrontend) Settled(batches []*engine.Batch) {
+	if s := f.served.Load(); s != nil {
+		s.Settled(batches)
+	}
+}
+
+func (f *replicaFrontend) Marker(subject, expired []byte) (marker []byte, ok bool) {
+	if s := f.served.Load(); s != nil {
+		return s.Marker(subject, expired)
+	}
+	return nil, false
+}
+
+func (f *replicaFrontend) Ready(c *engine.Consumer) {
+	if s := f.served.Load(); s != nil {
+		s.Ready(c)
+	}
+}
+
+func (f *replicaFrontend) Happened(e engine.Event) {
+	if s := f.served.Load(); s != nil {
+		s.Happened(e)
+	}
+}

@@ -1,0 +1,369 @@
+package jscluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testcluster"
+)
+
+func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+
+const accounts = `
+accounts {
+  APP { jetstream: enabled, users: [{user: app, password: app}] }
+  OTHER { jetstream: enabled, users: [{user: other, password: other}] }
+  SMALL { jetstream { max_file: 30000, max_mem: 0, max_streams: 2 }, users: [{user: small, password: small}] }
+  SYS { users: [{user: sys, password: sys}] }
+}
+system_account: SYS
+`
+
+// cluster is a set of JetStream servers in this process. Each has the tag "at:" and its name.
+type cluster struct {
+	*testcluster.Cluster
+	t *testing.T
+}
+
+// reserveCluster returns configured servers that are not started. extra is added to each configuration.
+func reserveCluster(t *testing.T, size int, extra string) *cluster {
+	t.Helper()
+	dir := t.TempDir() // removed after the servers have stopped
+	c := &cluster{testcluster.Start(t, testcluster.Options{}), t}
+	var routes []string
+	for range size {
+		routes = append(routes, c.Reserve().RouteURL())
+	}
+	for _, s := range c.Servers {
+		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
+			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s", dir+"/"+s.Name, "at:"+s.Name, accounts, extra)}
+	}
+	return c
+}
+
+func startCluster(t *testing.T, size int) *cluster {
+	t.Helper()
+	return reserveCluster(t, size, "").start()
+}
+
+func (c *cluster) start() *cluster {
+	c.t.Helper()
+	for _, s := range c.Servers {
+		s.Start()
+	}
+	c.AwaitMesh()
+	c.awaitHealthy()
+	return c
+}
+
+// awaitHealthy waits until all running servers pass their health check and vote in the meta group.
+func (c *cluster) awaitHealthy() {
+	c.t.Helper()
+	for _, s := range c.Servers {
+		if !s.Running() {
+			continue
+		}
+		sys := connect(c.t, s, "sys")
+		testcluster.Await(c.t, func() error {
+			if h := sys.healthz(s); h.Status != "ok" {
+				return fmt.Errorf("%s: %s", s.Name, h.Error)
+			}
+			if r := s.Node().Replication(); r != nil {
+				for _, m := range r.Meta.Status().Members {
+					if !m.Voter && m.Online {
+						return fmt.Errorf("%s does not vote yet", m.Server)
+					}
+				}
+			}
+			return nil
+		})
+		sys.nc.Close()
+	}
+}
+
+func (c *cluster) named(name string) *testcluster.Server {
+	c.t.Helper()
+	i := slices.IndexFunc(c.Servers, func(s *testcluster.Server) bool { return s.Name == name })
+	if i < 0 {
+		c.t.Fatalf("no server is named %q", name)
+	}
+	return c.Servers[i]
+}
+
+// except returns the servers that have none of the names.
+func (c *cluster) except(names ...string) []*testcluster.Server {
+	return slices.DeleteFunc(slices.Clone(c.Servers), func(s *testcluster.Server) bool {
+		return slices.Contains(names, s.Name)
+	})
+}
+
+// isolate cuts all routes of a server, and returns the function that heals them.
+func (c *cluster) isolate(s *testcluster.Server) (heal func()) {
+	for _, other := range c.except(s.Name) {
+		c.Link(s, other).Cut()
+	}
+	return func() {
+		for _, other := range c.except(s.Name) {
+			c.Link(s, other).Heal()
+		}
+	}
+}
+
+// client is a connection with helpers that fail the test.
+type client struct {
+	jetstream.JetStream
+	t   *testing.T
+	ctx context.Context
+	nc  *nats.Conn
+}
+
+func connect(t *testing.T, s *testcluster.Server, user string) *client {
+	t.Helper()
+	return dial(t, s.URL(), user)
+}
+
+func dial(t *testing.T, url, user string) *client {
+	t.Helper()
+	nc, err := nats.Connect(url, nats.UserInfo(user, user), nats.NoReconnect(), nats.Timeout(testcluster.Patience))
+	check(t, err)
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(testcluster.Patience))
+	check(t, err)
+	return &client{js, t, t.Context(), nc}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// call sends a request below $JS.API, decodes the response into a value that may be nil, and returns its error.
+func (c *client) call(operation, body string, into any) *api.Error {
+	c.t.Helper()
+	m, err := c.nc.Request("$JS.API."+operation, []byte(body), testcluster.Patience)
+	if err != nil {
+		c.t.Fatalf("%s: %v", operation, err)
+	}
+	var head api.Response
+	check(c.t, json.Unmarshal(m.Data, &head))
+	if into != nil {
+		check(c.t, json.Unmarshal(m.Data, into))
+	}
+	return head.Error
+}
+
+// must is call for a request that succeeds. Like any client, it asks again while there is no leader.
+func (c *client) must(operation, body string, into any) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		switch err := c.call(operation, body, into); {
+		case err == nil:
+			return nil
+		case !errors.Is(err, api.ErrClusterNotAvailable):
+			c.t.Fatalf("%s %s: %d %v", operation, body, err.Code, err)
+		}
+		return fmt.Errorf("%s: no leader", operation)
+	})
+}
+
+// refused expects an error code, and the description unless that is empty.
+func (c *client) refused(operation, body string, code int, description string) {
+	c.t.Helper()
+	err := c.call(operation, body, nil)
+	if err == nil {
+		c.t.Fatalf("%s %s succeeded, want error %d", operation, body, code)
+	} else if err.Code != code || description != "" && err.Description != description {
+		c.t.Fatalf("%s %s: got %d %q, want %d %q", operation, body, err.Code, err, code, description)
+	}
+}
+
+// streamConfig returns the JSON of a stream on the subjects below its name. more begins with a comma.
+func streamConfig(name string, replicas int, more string) string {
+	return fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"num_replicas":%d%s}`, name, name, replicas, more)
+}
+
+func on(server string) string { return `,"placement":{"tags":["at:` + server + `"]}` }
+
+// create creates a stream and waits until all its replicas are current.
+func (c *client) create(name string, replicas int, more string) *api.StreamInfo {
+	c.t.Helper()
+	c.must("STREAM.CREATE."+name, streamConfig(name, replicas, more), nil)
+	return c.settled(name)
+}
+
+func (c *client) info(stream string) *api.StreamInfo {
+	c.t.Helper()
+	info := new(api.StreamInfo)
+	c.must("STREAM.INFO."+stream, "", info)
+	return info
+}
+
+// awaitInfo waits until a stream's info meets a condition.
+func (c *client) awaitInfo(stream, what string, ok func(*api.StreamInfo) bool) (info *api.StreamInfo) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		info = new(api.StreamInfo)
+		if err := c.call("STREAM.INFO."+stream, "", info); err != nil {
+			return fmt.Errorf("waiting for %s of %s: %w", what, stream, err)
+		}
+		if !ok(info) {
+			block, _ := json.Marshal(info.Cluster)
+			return fmt.Errorf("waiting for %s of %s: %+v %s", what, stream, info.State, block)
+		}
+		return nil
+	})
+	return info
+}
+
+// settled waits until a stream has a leader and all its replicas, and these are current.
+func (c *client) settled(stream string) *api.StreamInfo {
+	c.t.Helper()
+	return c.awaitInfo(stream, "current replicas", func(info *api.StreamInfo) bool {
+		block := info.Cluster
+		if block.Group == nil {
+			return info.Config.Replicas == 1
+		}
+		for _, peer := range block.Replicas {
+			if !peer.Current {
+				return false
+			}
+		}
+		return block.Leader != "" && block.Desired == nil && len(block.Replicas) == info.Config.Replicas-1
+	})
+}
+
+func (c *client) awaitMessages(stream string, n uint64) {
+	c.t.Helper()
+	c.awaitInfo(stream, fmt.Sprint(n, " messages"), func(info *api.StreamInfo) bool { return info.State.Messages == n })
+}
+
+// servers returns the sorted names in a cluster block.
+func servers(block *api.ClusterInfo) []string {
+	names := []string{block.Leader}
+	if block.Group != nil {
+		for _, peer := range block.Replicas {
+			names = append(names, peer.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// stepDown moves a stream's leadership, and returns the new leader.
+func (c *client) stepDown(stream string) string {
+	c.t.Helper()
+	old := c.settled(stream).Cluster.Leader
+	c.must("STREAM.LEADER.STEPDOWN."+stream, "", nil)
+	return c.awaitInfo(stream, "another leader", func(info *api.StreamInfo) bool {
+		return info.Cluster.Leader != old && info.Cluster.Leader != ""
+	}).Cluster.Leader
+}
+
+// tryPublish stores a message whose body is its ID. It repeats the attempt until it is acknowledged.
+func (c *client) tryPublish(subject, id string) (ack *jetstream.PubAck, err error) {
+	for start := time.Now(); time.Since(start) < testcluster.Patience && c.ctx.Err() == nil; {
+		ctx, cancel := context.WithTimeout(c.ctx, time.Second)
+		ack, err = c.Publish(ctx, subject, []byte(id), jetstream.WithMsgID(id), jetstream.WithRetryWait(10*time.Millisecond))
+		cancel()
+		if refusal := new(jetstream.APIError); err == nil || errors.As(err, &refusal) {
+			break
+		}
+	}
+	return ack, err
+}
+
+// publish stores the messages numbered from first to last, and expects them at those sequences.
+func (c *client) publish(stream string, first, last uint64) {
+	c.t.Helper()
+	for n := first; n <= last; n++ {
+		ack, err := c.tryPublish(stream+".x", strconv.FormatUint(n, 10))
+		if err != nil || ack.Sequence != n {
+			c.t.Fatalf("message %d of %s: %+v, %v", n, stream, ack, err)
+		}
+	}
+}
+
+// expectMessages reads a stream that publish has filled.
+func (c *client) expectMessages(stream string, last uint64) {
+	c.t.Helper()
+	if state := c.info(stream).State; state.Messages != last || state.LastSeq != last {
+		c.t.Fatalf("%s has %+v, want %d messages", stream, state, last)
+	}
+	reader, err := c.OrderedConsumer(c.ctx, stream, jetstream.OrderedConsumerConfig{})
+	check(c.t, err)
+	messages, err := reader.Messages()
+	check(c.t, err)
+	defer messages.Stop()
+	for n := uint64(1); n <= last; n++ {
+		m, err := messages.Next(jetstream.NextMaxWait(testcluster.Patience))
+		check(c.t, err)
+		if string(m.Data()) != strconv.FormatUint(n, 10) {
+			c.t.Fatalf("message %d of %s is %q", n, stream, m.Data())
+		}
+	}
+}
+
+func (c *client) subscribe(subject string) *nats.Subscription {
+	c.t.Helper()
+	sub, err := c.nc.SubscribeSync(subject)
+	check(c.t, err)
+	check(c.t, c.nc.Flush())
+	return sub
+}
+
+func (c *client) next(sub *nats.Subscription) *nats.Msg {
+	c.t.Helper()
+	m, err := sub.NextMsg(testcluster.Patience)
+	check(c.t, err)
+	return m
+}
+
+// monitor sends a system request to one server.
+func (c *client) monitor(s *testcluster.Server, endpoint, body string, into any) {
+	c.t.Helper()
+	var m *nats.Msg
+	testcluster.Await(c.t, func() (err error) { // a server that has just started may not be known yet
+		m, err = c.nc.Request("$SYS.REQ.SERVER."+s.ID()+"."+endpoint, []byte(body), testcluster.Patience)
+		return err
+	})
+	check(c.t, json.Unmarshal(m.Data, &struct{ Data any }{into}))
+}
+
+func (c *client) healthz(s *testcluster.Server) (h monitor.Healthz) {
+	c.t.Helper()
+	c.monitor(s, "HEALTHZ", "", &h)
+	return h
+}
+
+func (c *client) jsz(s *testcluster.Server) (z monitor.Jsz) {
+	c.t.Helper()
+	c.monitor(s, "JSZ", "", &z)
+	return z
+}
+
+// awaitStored waits until a server holds a number of streams and messages.
+func (c *client) awaitStored(s *testcluster.Server, streams int, messages uint64) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		if z := c.jsz(s); z.Streams != streams || z.Messages != messages {
+			return fmt.Errorf("%s has %d streams and %d messages, want %d and %d",
+				s.Name, z.Streams, z.Messages, streams, messages)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,216 @@
+package jscluster
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/testcluster"
+)
+
+// request publishes with headers, given as name and value in turn, and returns the response.
+func (c *client) request(subject, body string, headers ...string) string {
+	c.t.Helper()
+	m := nats.NewMsg(subject)
+	m.Data = []byte(body)
+	for i := 0; i < len(headers); i += 2 {
+		m.Header.Set(headers[i], headers[i+1])
+	}
+	var response *nats.Msg
+	testcluster.Await(c.t, func() (err error) {
+		if response, err = c.nc.RequestMsg(m, testcluster.Patience); !errors.Is(err, nats.ErrNoResponders) {
+			check(c.t, err)
+		}
+		return err
+	})
+	return string(response.Data)
+}
+
+// Each feature is used before and after a change of leader.
+func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+
+	c.run("key-value bucket and its watcher", func(t *testing.T, app *client) {
+		kv, err := app.CreateKeyValue(app.ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3})
+		check(t, err)
+		revision, err := kv.Create(app.ctx, "k", []byte("1"))
+		check(t, err)
+		watcher, err := kv.Watch(app.ctx, "k")
+		check(t, err)
+		app.stepDown("KV_B")
+		if _, err := kv.Create(app.ctx, "k", []byte("again")); !errors.Is(err, jetstream.ErrKeyExists) {
+			t.Errorf("creating the key again: %v", err)
+		}
+		_, err = kv.Update(app.ctx, "k", []byte("2"), revision)
+		check(t, err)
+		for timeout, seen := time.After(testcluster.Patience), false; !seen; {
+			select {
+			case entry := <-watcher.Updates():
+				seen = entry != nil && string(entry.Value()) == "2"
+			case <-timeout:
+				t.Fatal("the watcher has not seen the update")
+			}
+		}
+	})
+
+	c.run("object store", func(t *testing.T, app *client) {
+		store, err := app.CreateObjectStore(app.ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: 3})
+		check(t, err)
+		content := bytes.Repeat([]byte("0123456789"), 50_000)
+		_, err = store.PutBytes(app.ctx, "file", content)
+		check(t, err)
+		app.stepDown("OBJ_O")
+		if got, err := store.GetBytes(app.ctx, "file"); err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+	})
+
+	c.run("work queue in memory", func(t *testing.T, app *client) {
+		app.create("WORK", 3, `,"retention":"workqueue","storage":"memory"`)
+		app.publish("WORK", 1, 4)
+		consumer, err := app.CreateConsumer(app.ctx, "WORK", jetstream.ConsumerConfig{Durable: "C"})
+		check(t, err)
+		for n := 1; n <= 4; n++ {
+			var m jetstream.Msg
+			testcluster.Await(t, func() (err error) { m, err = consumer.Next(); return err })
+			if string(m.Data()) != strconv.Itoa(n) {
+				t.Fatalf("got %q, want %d", m.Data(), n)
+			}
+			if check(t, m.DoubleAck(app.ctx)); n == 2 {
+				app.stepDown("WORK")
+			}
+		}
+		app.awaitMessages("WORK", 0)
+	})
+
+	c.run("a waiting pull request is told", func(t *testing.T, app *client) {
+		app.create("WAIT", 3, "")
+		app.must("CONSUMER.CREATE.WAIT.C", `{"stream_name":"WAIT","config":{"durable_name":"C"}}`, nil)
+		inbox := app.subscribe(nats.NewInbox())
+		check(t, app.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.WAIT.C", inbox.Subject, nil))
+		app.awaitWaiting("WAIT.C")
+		app.must("CONSUMER.LEADER.STEPDOWN.WAIT.C", "", nil)
+		if m := app.next(inbox); m.Header.Get("Description") != "Leadership Change" {
+			t.Errorf("got %+v", m.Header)
+		}
+	})
+
+	c.run("mirror and source", func(t *testing.T, app *client) {
+		app.create("UP", 3, "")
+		app.must("STREAM.CREATE.MIRROR", `{"name":"MIRROR","num_replicas":3,"mirror":{"name":"UP"}}`, nil)
+		app.must("STREAM.CREATE.SOURCED", `{"name":"SOURCED","num_replicas":3,"sources":[{"name":"UP"}]}`, nil)
+		for i, stream := range []string{"MIRROR", "SOURCED", "UP"} {
+			app.publish("UP", uint64(3*i+1), uint64(3*i+3))
+			app.stepDown(stream)
+		}
+		app.publish("UP", 10, 12)
+		for _, stream := range []string{"MIRROR", "SOURCED"} {
+			app.awaitMessages(stream, 12)
+			app.expectMessages(stream, 12)
+		}
+	})
+
+	c.run("schedule", func(t *testing.T, app *client) {
+		app.create("LATER", 3, `,"allow_msg_schedules":true`)
+		app.request("LATER.plan", "tick", "Nats-Schedule", "@every 1s", "Nats-Schedule-Target", "LATER.fired")
+		app.stepDown("LATER")
+		before := app.info("LATER").State.LastSeq
+		app.awaitInfo("LATER", "a firing", func(info *api.StreamInfo) bool { return info.State.LastSeq > before })
+		app.must("STREAM.DELETE.LATER", "", nil)
+	})
+
+	c.run("counter and atomic batch", func(t *testing.T, app *client) {
+		app.create("SUM", 3, `,"allow_msg_counter":true,"allow_atomic":true`)
+		app.request("SUM.a", "", "Nats-Incr", "+2")
+		app.stepDown("SUM")
+		app.request("SUM.a", "", "Nats-Incr", "+3", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "1")
+		app.request("SUM.a", "", "Nats-Incr", "+4", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "2",
+			"Nats-Batch-Commit", "1")
+		app.stepDown("SUM")
+		if got, want := app.request("SUM.a", "", "Nats-Incr", "+1"), `{"stream":"SUM","seq":4,"val":"10"}`; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+
+	c.run("a dead letter that had no stream", func(t *testing.T, app *client) {
+		app.create("FAIL", 3, "")
+		app.publish("FAIL", 1, 1)
+		consumer, err := app.CreateConsumer(app.ctx, "FAIL", jetstream.ConsumerConfig{
+			Durable: "C", Metadata: map[string]string{"trellis.dead_letter": "DEAD.x"},
+		})
+		check(t, err)
+		m, err := consumer.Next()
+		check(t, err)
+		app.request(m.Reply(), "+TERM")
+		app.create("DEAD", 3, "")
+		app.stepDown("FAIL")
+		app.awaitMessages("DEAD", 1)
+	})
+
+	c.run("expiry", func(t *testing.T, app *client) {
+		app.create("BRIEF", 3, `,"allow_msg_ttl":true`)
+		app.request("BRIEF.a", "", "Nats-TTL", "1")
+		app.stepDown("BRIEF")
+		app.awaitInfo("BRIEF", "expiry", func(info *api.StreamInfo) bool { return info.State.FirstSeq == 2 })
+	})
+
+	c.run("backup and restore", func(t *testing.T, app *client) {
+		app.create("SAVED", 3, "")
+		app.publish("SAVED", 1, 20)
+		app.must("CONSUMER.CREATE.SAVED.C", `{"stream_name":"SAVED","config":{"durable_name":"C"}}`, nil)
+		chunks := app.subscribe(nats.NewInbox())
+		var saved api.RestoreRequest
+		app.must("STREAM.SNAPSHOT.SAVED", `{"deliver_subject":"`+chunks.Subject+`"}`, &saved)
+		var archive []byte
+		for m := app.next(chunks); len(m.Data) > 0; m = app.next(chunks) {
+			archive = append(archive, m.Data...)
+			if m.Reply != "" {
+				check(t, m.Respond(nil))
+			}
+		}
+		restore := func() {
+			body, err := json.Marshal(saved)
+			check(t, err)
+			var accepted api.RestoreResponse
+			app.must("STREAM.DELETE.SAVED", "", nil)
+			app.must("STREAM.RESTORE.SAVED", string(body), &accepted)
+			app.request(accepted.DeliverSubject, string(archive))
+			var result api.StreamResponse
+			if check(t, json.Unmarshal([]byte(app.request(accepted.DeliverSubject, "")), &result)); result.Error != nil {
+				t.Fatal(result.Error)
+			}
+			app.refused("STREAM.RESTORE.SAVED", string(body), 10130, "")
+		}
+		restore()
+		app.stepDown("SAVED")
+		app.must("CONSUMER.INFO.SAVED.C", "", nil)
+		app.expectMessages("SAVED", 20)
+
+		saved.Config.Replicas, saved.Config.Placement = 1, &api.Placement{Tags: []string{"at:n3"}}
+		restore()
+		if leader := app.settled("SAVED").Cluster.Leader; leader != "n3" {
+			t.Errorf("restored on %s", leader)
+		}
+	})
+}
+
+// awaitWaiting waits until a consumer, given as "stream.name", has a pull request.
+func (c *client) awaitWaiting(consumer string) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		var info api.ConsumerInfo
+		if c.must("CONSUMER.INFO."+consumer, "", &info); info.NumWaiting == 0 {
+			return fmt.Errorf("no request waits at %s", consumer)
+		}
+		return nil
+	})
+}
