@@ -40,7 +40,8 @@ func (a applier) ApplyBatch(entries []*raft.Log) []any {
 		for i := 0; err == nil && i < len(filled); i++ {
 			err = g.apply(in, filled[i])
 		}
-		if rest, in.skipping = rest[len(filled):], err != nil; errors.Is(err, errEntryGone) || errors.Is(err, errFormat) {
+		rest, in.skipping = rest[len(filled):], err != nil
+		if errors.Is(err, errEntryGone) {
 			in.disk.writer.fail(fmt.Errorf("applying the Raft log: %w", err))
 		}
 	}
@@ -69,7 +70,7 @@ func (g *Group) apply(in *instance, e *raft.Log) error {
 		in.disk.writer.fail(fmt.Errorf("entry %d: %w", e.Index, err))
 		return err
 	case epoch == 0:
-		g.beginEpoch(in, e)
+		return g.beginEpoch(in, e)
 	case (epoch != at.epoch || number != at.number+1) && !g.node.mistakes.noEpochCheck:
 		// The library may refuse one proposal and accept the next. This one was decided on a state that never was.
 		g.advance(in, e, nil, func(*position) {})
@@ -145,21 +146,29 @@ func (g *Group) applyMembership(in *instance, e *raft.Log, before membership) {
 }
 
 // beginEpoch applies the first entry of a leader. If that is this replica, it starts to serve.
-func (g *Group) beginEpoch(in *instance, e *raft.Log) {
+func (g *Group) beginEpoch(in *instance, e *raft.Log) error {
 	defer g.poke()
 	g.resignLocked(g.ctx)
-	if at := g.currentPosition(); at.incomplete || in.disk.writer.failure() != nil {
-		in.skipping = true
-		return
+	if err := in.disk.writer.failure(); err != nil {
+		return err
 	}
 	g.advance(in, e, nil, func(at *position) { at.epoch, at.number = e.Index, 0 })
-	if !in.leads(e.Term) || in.disk.writer.writeAndWait() != nil || !in.leads(e.Term) {
-		return
+	if !in.leads(e.Term) {
+		return nil
+	}
+	if err := in.disk.writer.writeAndWait(); err != nil || !in.leads(e.Term) {
+		return err
 	}
 	g.mu.Lock()
-	g.proposer = &proposer{instance: in, term: e.Term, epoch: e.Index}
+	whole := !g.position.incomplete
+	if whole {
+		g.proposer = &proposer{instance: in, term: e.Term, epoch: e.Index}
+	}
 	g.mu.Unlock()
-	g.machine.Lead()
+	if whole {
+		g.machine.Lead()
+	}
+	return nil
 }
 
 // applyOwn writes an entry of this leader, whose steps are in the machine's memory already.

@@ -35,7 +35,8 @@ func benchCluster(b *testing.B, count int) (*memnet.Net, [3][]*Group) {
 		driver := memory.Driver{}
 		settings, _ := conformance.Settings(b, driver.Describe().Options, `{}`)
 		st, err := store.Open(b.Context(), store.Options{
-			Name: "memory", Driver: driver, Settings: settings, Host: new(conformance.Host), Log: slog.New(slog.DiscardHandler),
+			Name: "memory", Driver: driver, Settings: settings, Host: new(conformance.Host),
+			Log: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			b.Fatal(err)
@@ -105,7 +106,9 @@ func BenchmarkEntry(b *testing.B) {
 	var seq atomic.Uint64
 	b.ReportAllocs()
 	for b.Loop() {
-		commit(storage.Op{Kind: storage.Append, Log: log, Records: []storage.Record{{Seq: seq.Add(1), Payload: payload}}})
+		commit(storage.Op{
+			Kind: storage.Append, Log: log, Records: []storage.Record{{Seq: seq.Add(1), Payload: payload}},
+		})
 	}
 	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N), "cpu-ns/op")
 	b.ReportMetric(float64(net.Frames()-frames)/float64(b.N), "frames/op")

@@ -62,7 +62,9 @@ func (in *instance) handleSnapshot(from Member, r request, f *frame) {
 			g.spawn(func() { g.markIncomplete(false) }) // the network's goroutine must not call the store
 		}
 	}
-	in.answer(r, &frame{term: term, index: at.index, logTerm: at.term, success: f.term >= term && !at.incomplete && reaches})
+	in.answer(r, &frame{
+		term: term, index: at.index, logTerm: at.term, success: f.term >= term && !at.incomplete && reaches,
+	})
 }
 
 // superviseCatchUp starts a copy if one is needed, and installs its result.

@@ -101,11 +101,12 @@ func inCluster(t *testing.T, founders string, test func(*testing.T, *testCluster
 		c := newTestCluster(t, founders)
 		defer func() {
 			c.close()
-			for _, v := range c.violations {
+			violations, journal := c.findings()
+			for _, v := range violations {
 				t.Error(v)
 			}
 			if t.Failed() {
-				t.Log(c.journal.String())
+				t.Log(journal)
 			}
 		}()
 		test(t, c)
@@ -116,8 +117,9 @@ func inCluster(t *testing.T, founders string, test func(*testing.T, *testCluster
 func newTestCluster(t *testing.T, founders string) *testCluster {
 	c := &testCluster{
 		t: t, net: memnet.New(), id: GroupID{1}, servers: map[string]*testServer{}, disks: map[string]*faulty.Disk{},
-		incarnations: map[string]uint64{}, damaged: map[string]bool{}, history: map[uint64]string{}, candidacies: map[candidacy]bool{},
-		wanted: strings.Split(founders, ""),
+		incarnations: map[string]uint64{}, damaged: map[string]bool{}, history: map[uint64]string{},
+		candidacies: map[candidacy]bool{},
+		wanted:      strings.Split(founders, ""),
 	}
 	c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + rand.N(400*time.Microsecond) })
 	for _, name := range c.wanted {
@@ -132,6 +134,12 @@ func (c *testCluster) close() {
 	}
 	c.net.Close()
 	time.Sleep(time.Minute) // for the library's timers
+}
+
+func (c *testCluster) findings() (violations []string, journal string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.violations, c.journal.String()
 }
 
 // Write adds to the journal, which is shown if the test fails.
@@ -193,12 +201,14 @@ func (c *testCluster) boot(name string) *testServer {
 	}
 	s := &testServer{cluster: c, name: name, disk: c.disks[name]}
 	driver := file.Driver{Disk: s.disk}
-	settings, err := conformance.Settings(c.t, driver.Describe().Options, `{"dir":"x","journal_size":1048576,"segment_size":262144}`)
+	settings, err := conformance.Settings(c.t, driver.Describe().Options,
+		`{"dir":"x","journal_size":1048576,"segment_size":262144}`)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	s.store, err = store.Open(context.Background(), store.Options{
-		Name: "file", Driver: driver, Settings: settings, Host: new(conformance.Host), Log: slog.New(slog.DiscardHandler),
+		Name: "file", Driver: driver, Settings: settings, Host: new(conformance.Host),
+		Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil { // too damaged to open: the operator replaces the disk
 		c.logf("REPLACING the disk of %s: %v", name, err)
@@ -227,8 +237,8 @@ func (s *testServer) open(id GroupID, founders []Member) *toy {
 	m.log[copy(m.log[:], id[:])] = 1
 	var err error
 	m.group, err = s.node.OpenGroup(ctx, GroupOptions{
-		ID: id, Name: "toy", Store: m.session, Epoch: opening.Epoch, Incarnation: c.incarnations[s.name], Bootstrap: founders,
-		Lineage: c.lineage, Machine: m, LogBytes: c.logBytes,
+		ID: id, Name: "toy", Store: m.session, Epoch: opening.Epoch, Incarnation: c.incarnations[s.name],
+		Bootstrap: founders, Lineage: c.lineage, Machine: m, LogBytes: c.logBytes,
 		OnChange: func(status Status) {
 			m.locked(func() { m.published = status })
 			c.logf("%s %s", s.name, summary(status))
@@ -252,9 +262,10 @@ func summary(s Status) string {
 	for _, m := range s.Members {
 		members = append(members, fmt.Sprintf("%s/%x/%t", m.Server, m.Incarnation&0xfff, m.Voter))
 	}
-	return fmt.Sprintf("%x %s leader=%q leading=%t current=%t catching=%t term=%d log=%d..%d commit=%d applied=%d %v err=%v",
-		s.Self.Incarnation&0xfff, s.State, s.Leader, s.Leading, s.Current, s.CatchingUp, s.Term, s.FirstIndex, s.LastIndex,
-		s.Commit, s.Applied, members, s.Err)
+	return fmt.Sprintf(
+		"%x %s leader=%q leading=%t current=%t catching=%t term=%d log=%d..%d commit=%d applied=%d %v err=%v",
+		s.Self.Incarnation&0xfff, s.State, s.Leader, s.Leading, s.Current, s.CatchingUp, s.Term, s.FirstIndex,
+		s.LastIndex, s.Commit, s.Applied, members, s.Err)
 }
 
 // crash cuts the power of the servers that are named by the letters, all at once.
@@ -320,7 +331,8 @@ func (c *testCluster) setMembers(names string) {
 
 // eventually polls a condition, and returns whether it came true within the limit.
 func eventually(limit time.Duration, condition func() bool) bool {
-	for start, pause := time.Now(), time.Millisecond; !condition(); pause = min(pause+time.Millisecond, 100*time.Millisecond) {
+	start := time.Now()
+	for pause := time.Millisecond; !condition(); pause = min(pause+time.Millisecond, 100*time.Millisecond) {
 		if time.Since(start) > limit {
 			return false
 		}
@@ -417,7 +429,9 @@ func (c *testCluster) disagreement() string {
 			continue
 		}
 		status := s.toy.group.Status()
-		voter := slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return m.Member == status.Self && m.Voter })
+		voter := slices.ContainsFunc(status.Members, func(m MemberStatus) bool {
+			return m.Member == status.Self && m.Voter
+		})
 		if !status.Current || !status.Settled || !voter || status.Applied != leader.toy.group.Status().LastIndex {
 			return s.name + " is not a current voter of the wanted membership"
 		}

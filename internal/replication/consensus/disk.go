@@ -109,6 +109,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 			start = position{index: 1, term: 1, members: votersOf(1, bootstrap...)}
 		} else if !unused && (v == nil || !v.left) {
 			g.logger.Warn("Replica lost its Raft state and rejoins as a new member")
+			start.term = 1 // its machine has data, so a rescue should prefer it to an empty replica
 		}
 		ops := append(d.resetLog(&start, info != nil), d.vote.set(fresh), d.putPosition(&start))
 		return start, d.writer.writeAndWait(ops...)
@@ -164,24 +165,26 @@ func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position)
 // scan rebuilds the table from the records that begin at first.
 func (l *raftLog) scan(ctx context.Context, first uint64, at *position) error {
 	l.reset(&position{index: first - 1, members: at.members})
-	return storage.EachRecord(ctx, l.writer.store, l.id, storage.Range{First: first}, func(page []storage.Record) error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		for i := range page {
-			r := &page[i]
-			if r.Seq != l.lastLocked()+1 || len(r.Subject) != 1 {
-				return fmt.Errorf("%w: entry %d is missing", errMalformed, l.lastLocked()+1)
-			}
-			e := raft.Log{Index: r.Seq, Term: uint64(r.Time)}
-			if err := importEntry(&e, r.Subject[0], r.Payload); err != nil {
-				return err
-			}
-			l.addLocked(&e)
-			l.evictLocked()
-			l.durable = r.Seq
+	return storage.EachRecord(ctx, l.writer.store, l.id, storage.Range{First: first}, l.addStored)
+}
+
+func (l *raftLog) addStored(page []storage.Record) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range page {
+		r := &page[i]
+		if r.Seq != l.lastLocked()+1 || len(r.Subject) != 1 {
+			return fmt.Errorf("%w: entry %d is missing", errMalformed, l.lastLocked()+1)
 		}
-		return nil
-	})
+		e := raft.Log{Index: r.Seq, Term: uint64(r.Time)}
+		if err := importEntry(&e, r.Subject[0], r.Payload); err != nil {
+			return err
+		}
+		l.addLocked(&e)
+		l.evictLocked()
+		l.durable = r.Seq
+	}
+	return nil
 }
 
 // remove deletes the replica's Raft state from the store. With marker, a vote stays that forbids another bootstrap.

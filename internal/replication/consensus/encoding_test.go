@@ -104,7 +104,8 @@ func TestFramesRoundTrip(t *testing.T) {
 		want := &frame{
 			kind:    frameKind(rapid.IntRange(int(kindAnswer), int(kindEnd)-1).Draw(t, "kind")),
 			outcome: outcome(rapid.IntRange(0, int(outcomeEnd)-1).Draw(t, "outcome")),
-			group:   rapid.Make[GroupID]().Draw(t, "group"), position: someBytes(t, "position"), body: someBytes(t, "body"),
+			group:   rapid.Make[GroupID]().Draw(t, "group"), position: someBytes(t, "position"),
+			body: someBytes(t, "body"),
 		}
 		for _, n := range []*uint64{
 			&want.call, &want.lineage, &want.generation, &want.from, &want.to, &want.term, &want.index, &want.logTerm,
@@ -159,14 +160,16 @@ func TestDocumentsRoundTrip(t *testing.T) {
 func samples() [][]byte {
 	group, members := GroupID{7}, votersOf(3, Member{"a", 1})
 	ops := []storage.Op{
-		{Kind: storage.Append, Log: storage.LogID{0: 7, 15: 1}, Records: []storage.Record{{Seq: 9, Time: -2, Payload: []byte("p")}}},
+		{Kind: storage.Append, Log: storage.LogID{0: 7, 15: 1},
+			Records: []storage.Record{{Seq: 9, Time: -2, Payload: []byte("p")}}},
 		{Kind: storage.Remove, Log: storage.LogID{8}, Ranges: []storage.Range{{First: 2, Last: 4}}, Erase: true},
 		putDocument([]byte("k"), []byte("v")),
 	}
-	f := frame{kind: kindAppend, group: group, call: 2, from: 3, to: 4, term: 5, index: 6, logTerm: 5, commit: 6, entries: []*raft.Log{
-		{Term: 5, Data: []byte("x")},
-		{Term: 5, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members.configuration())},
-	}}
+	f := frame{kind: kindAppend, group: group, call: 2, from: 3, to: 4, term: 5, index: 6, logTerm: 5, commit: 6,
+		entries: []*raft.Log{
+			{Term: 5, Data: []byte("x")},
+			{Term: 5, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members.configuration())},
+		}}
 	at := position{index: 9, term: 2, epoch: 4, number: 5, members: members, partial: true}
 	v := vote{lineage: 1, storeIncarnation: 2, incarnation: 3, term: 4, votedTerm: 4, votedFor: "1/a"}
 	return [][]byte{encodeEntry(group, 4, 5, []step{{ops: ops}}), f.encode(), at.encode(), v.encode()}
@@ -175,7 +178,8 @@ func samples() [][]byte {
 // formatOne is what servers of different versions exchange and store. A change needs a new format number.
 var formatOne = []string{
 	"0104050103030101010903000001700404080000000000000000000000000000000102020700016b01760100",
-	"01030007000000000000000000000000000002000003000000000000000400000000000000050605060000000205630178056d0c0101610100000000000000010000",
+	"010300070000000000000000000000000000020000030000000000000004000000000000000506050600000002" +
+		"05630178056d0c0101610100000000000000010000",
 	"010902040500000203010161010000000000000001",
 	"01010002000000000000000300000000000000040403312f6100",
 }

@@ -71,15 +71,20 @@ func (f *frame) isHeartbeat() bool {
 // end is the index of the last entry that an append vouches for.
 func (f *frame) end() uint64 { return f.index + uint64(len(f.entries)) }
 
-func (f *frame) encode() []byte {
-	if f.kind == kindPing {
-		return []byte{format, byte(kindPing)}
-	}
+// size estimates the length of the encoding.
+func (f *frame) size() int {
 	size := 96 + len(f.position) + len(f.body)
 	for _, e := range f.entries {
 		size += len(e.Data) + 12
 	}
-	e := append(make(encoder, 0, size).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
+	return size
+}
+
+func (f *frame) encode() []byte {
+	if f.kind == kindPing {
+		return []byte{format, byte(kindPing)}
+	}
+	e := append(make(encoder, 0, f.size()).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
 	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
 	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
 	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader).uint(uint64(len(f.entries)))

@@ -124,8 +124,9 @@ func TestFailover(t *testing.T) {
 		fault func(c *testCluster, leader *testServer)
 		limit time.Duration
 	}{
-		"killed":   {func(c *testCluster, s *testServer) { c.crash(s.name) }, 100 * time.Millisecond},
-		"closed":   {func(_ *testCluster, s *testServer) { _ = s.toy.group.Close(context.Background()) }, 100 * time.Millisecond},
+		"killed": {func(c *testCluster, s *testServer) { c.crash(s.name) }, 100 * time.Millisecond},
+		"closed": {func(_ *testCluster, s *testServer) { _ = s.toy.group.Close(context.Background()) },
+			100 * time.Millisecond},
 		"isolated": {func(c *testCluster, s *testServer) { c.net.Isolate(s.name) }, 2500 * time.Millisecond},
 		"deaf": {func(c *testCluster, s *testServer) {
 			for other := range strings.SplitSeq(c.others(s.name), "") {
@@ -175,7 +176,8 @@ func TestLeaderWithoutMajorityResignsAndFailsItsSteps(t *testing.T) {
 		for range smallEntryWindow + 1 {
 			outcomes = append(outcomes, leader.submit(0))
 		}
-		if proposed, held := <-outcomes[0], <-outcomes[smallEntryWindow]; proposed != ErrUnknown || held != ErrNotLeader {
+		if proposed, held := <-outcomes[0], <-outcomes[smallEntryWindow]; proposed != ErrUnknown ||
+			held != ErrNotLeader {
 			t.Errorf("the steps ended with %v and %v", proposed, held)
 		}
 		c.within(time.Second, "memory rolls back", func() bool { return len(leader.toy.list()) == 1 })
@@ -209,7 +211,8 @@ func TestIdleGroupIsQuiet(t *testing.T) {
 		c.converge()
 		frames, instance := c.net.Frames(), c.group("b").instance.Load()
 		time.Sleep(time.Minute)
-		const pings, heartbeats = 6 * 4 * 60, 2 * 2 * 30 // at most one every two seconds to each follower, and its answer
+		// At most one every two seconds to each follower, and its answer.
+		const pings, heartbeats = 6 * 4 * 60, 2 * 2 * 30
 		if sent := c.net.Frames() - frames; sent > pings+heartbeats+10 || c.group("b").instance.Load() != instance {
 			t.Errorf("an idle minute took %d frames, or a new instance", sent)
 		}
@@ -246,7 +249,9 @@ func TestFullDiskStopsOneReplicaUntilThereIsRoom(t *testing.T) {
 		full := c.server("c")
 		full.disk.Limit(full.disk.Used())
 		c.write(40, 50_000)
-		c.within(10*time.Second, "an error", func() bool { return errors.Is(full.toy.group.Status().Err, storage.ErrFull) })
+		c.within(10*time.Second, "an error", func() bool {
+			return errors.Is(full.toy.group.Status().Err, storage.ErrFull)
+		})
 		full.disk.Heal()
 		c.converge()
 	})
@@ -275,12 +280,37 @@ func TestReplicaWhoseStoreTakesBackDurableEntriesBecomesANewMember(t *testing.T)
 		d := g.disk.Load()
 		c.server("b").toy.session.pretend.Store(true)
 		c.write(5, 0)
-		c.within(time.Second, "b has the entries", func() bool { return g.Status().Applied == c.group("a").Status().Applied })
+		c.within(time.Second, "b has the entries", func() bool {
+			return g.Status().Applied == c.group("a").Status().Applied
+		})
 		time.Sleep(time.Second)
 		c.server("b").toy.session.pretend.Store(false)
 		d.writer.fail(errors.New("a late sync failed"))
 		c.within(time.Second, "a new identity", func() bool { return g.Status().Self != c.founders[1] })
 		c.converge()
+	})
+}
+
+func TestSlowServerGetsABoundedAmountOfEntries(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.converge()
+		c.server("c").syncLag.Store(int64(time.Hour))
+		const window, size = 80_000, 10_000
+		leader := c.server("a")
+		leader.node.mu.Lock()
+		leader.node.peerWindow = window
+		leader.node.mu.Unlock()
+		for range 14 { // within one group's pipelineWindow
+			if err := <-leader.submit(size); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if bytes := c.group("c").Status().LogBytes; bytes < window/2 || bytes > window+2*size {
+			t.Errorf("the slow server was sent %d bytes", bytes)
+		}
+		c.server("c").syncLag.Store(0)
+		c.within(10*time.Second, "it has all", func() bool { return len(c.server("c").toy.list()) == 14 })
 	})
 }
 
@@ -343,15 +373,20 @@ func TestPeerServesRequests(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if answer, err := peer.Fetch(t.Context(), []byte("1")); err != nil || !strings.Contains(string(answer), `"Last":1`) {
+			if answer, err := peer.Fetch(t.Context(), []byte("1")); err != nil ||
+				!strings.Contains(string(answer), `"Last":1`) {
 				t.Errorf("Fetch returned %s, %v", answer, err)
 			}
-			if _, err := peer.Fetch(t.Context(), []byte("?")); err == nil || !strings.Contains(err.Error(), "invalid character") {
+			if _, err := peer.Fetch(t.Context(), []byte("?")); err == nil ||
+				!strings.Contains(err.Error(), "invalid character") {
 				t.Errorf("the machine's error arrived as %v", err)
 			}
 		}
 		c.crash("b")
-		c.within(time.Second, "no peer", func() bool { _, err := c.group("a").Peer(); return errors.Is(err, ErrNoPeer) })
+		c.within(time.Second, "no peer", func() bool {
+			_, err := c.group("a").Peer()
+			return errors.Is(err, ErrNoPeer)
+		})
 	})
 }
 

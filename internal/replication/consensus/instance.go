@@ -117,7 +117,8 @@ func (in *instance) campaign() {
 
 func (in *instance) canCampaign() bool {
 	r := in.raft()
-	return r.State() == raft.Follower && r.LastContact().IsZero() && r.ReloadableConfig().HeartbeatTimeout > backstopTimeout
+	return r.State() == raft.Follower && r.LastContact().IsZero() &&
+		r.ReloadableConfig().HeartbeatTimeout > backstopTimeout
 }
 
 // propose hands an entry to the library. Its fate shows in the log; see Group.apply.

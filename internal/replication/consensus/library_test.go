@@ -109,7 +109,9 @@ func (*rig) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoSnapshots }
 func (*rig) Restore(io.ReadCloser) error         { return errNoSnapshots }
 
 func (*rig) List() ([]*raft.SnapshotMeta, error) {
-	return []*raft.SnapshotMeta{{Version: 1, Index: 10, Term: 1, Configuration: libraryMembers.configuration(), ConfigurationIndex: 1}}, nil
+	return []*raft.SnapshotMeta{
+		{Version: 1, Index: 10, Term: 1, Configuration: libraryMembers.configuration(), ConfigurationIndex: 1},
+	}, nil
 }
 
 func (r *rig) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
@@ -118,7 +120,9 @@ func (r *rig) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return list[0], snapshotHandle{list[0]}, nil
 }
 
-func (*rig) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
+func (*rig) Create(
+	raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport,
+) (raft.SnapshotSink, error) {
 	return nil, errNoSnapshots
 }
 
@@ -128,13 +132,17 @@ func (*rig) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []
 func (*rig) DecodePeer(b []byte) raft.ServerAddress                  { return raft.ServerAddress(b) }
 func (*rig) SetHeartbeatHandler(func(raft.RPC))                      {}
 
-func (r *rig) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (r *rig) RequestPreVote(
+	_ raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	r.note("RequestPreVote")
 	r.with(func() { resp.Term, resp.Granted = req.Term, r.grant })
 	return nil
 }
 
-func (r *rig) RequestVote(_ raft.ServerID, _ raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (r *rig) RequestVote(
+	_ raft.ServerID, _ raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	if req.LeadershipTransfer {
 		r.note("RequestVote after a transfer")
 	}
@@ -142,7 +150,9 @@ func (r *rig) RequestVote(_ raft.ServerID, _ raft.ServerAddress, req *raft.Reque
 	return nil
 }
 
-func (r *rig) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (r *rig) AppendEntries(
+	_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	r.with(func() {
 		if resp.Term, resp.Success = req.Term, true; r.onAppend != nil {
 			r.onAppend(req, resp)
@@ -151,7 +161,10 @@ func (r *rig) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.App
 	return nil
 }
 
-func (r *rig) InstallSnapshot(_ raft.ServerID, _ raft.ServerAddress, _ *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (r *rig) InstallSnapshot(
+	_ raft.ServerID, _ raft.ServerAddress, _ *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	r.with(func() { r.onSnapshot(data.(snapshotHandle).meta) })
 	resp.Success = true
 	return nil
@@ -168,7 +181,9 @@ func (r *rig) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (p raft.A
 
 type rigPipeline func(*raft.AppendEntriesRequest)
 
-func (p rigPipeline) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p rigPipeline) AppendEntries(
+	req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	p(req)
 	return nil, nil
 }
@@ -179,7 +194,8 @@ func (rigPipeline) Close() error                       { return nil }
 func TestLibraryStartsFromTheListedSnapshotWithoutOpeningIt(t *testing.T) {
 	withLibrary(t, func(t *testing.T, r *rig) {
 		members := r.raft.GetConfiguration().Configuration().Servers
-		if r.raft.AppliedIndex() != 10 || r.raft.LastIndex() != 10 || len(members) != 2 || slices.Contains(r.takeCalls(), "Open") {
+		if r.raft.AppliedIndex() != 10 || r.raft.LastIndex() != 10 || len(members) != 2 ||
+			slices.Contains(r.takeCalls(), "Open") {
 			t.Errorf("applied %d, last %d, members %v", r.raft.AppliedIndex(), r.raft.LastIndex(), members)
 		}
 	})
@@ -234,7 +250,9 @@ func TestLibraryAnswersRequestsInOrder(t *testing.T) {
 	withLibrary(t, func(t *testing.T, r *rig) {
 		responses := make(chan raft.RPCResponse, 8)
 		for term := range uint64(8) {
-			r.requests <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: headerOf("1/b"), Term: term + 1}, RespChan: responses}
+			r.requests <- raft.RPC{
+				Command: &raft.AppendEntriesRequest{RPCHeader: headerOf("1/b"), Term: term + 1}, RespChan: responses,
+			}
 		}
 		for term := range uint64(8) {
 			if got := (<-responses).Response.(*raft.AppendEntriesResponse).Term; got != term+1 {
@@ -247,7 +265,8 @@ func TestLibraryAnswersRequestsInOrder(t *testing.T) {
 func TestLibraryTakesEntriesWithoutAPreviousOneAndAppliesWhatGetLogReturns(t *testing.T) {
 	withLibrary(t, func(t *testing.T, r *rig) {
 		req := &raft.AppendEntriesRequest{
-			RPCHeader: headerOf("1/b"), Term: 2, Entries: []*raft.Log{{Index: 11, Term: 2, Data: []byte("x")}}, LeaderCommitIndex: 11,
+			RPCHeader: headerOf("1/b"), Term: 2, Entries: []*raft.Log{{Index: 11, Term: 2, Data: []byte("x")}},
+			LeaderCommitIndex: 11,
 		}
 		success := r.send(req).(*raft.AppendEntriesResponse).Success
 		synctest.Wait()
@@ -262,7 +281,8 @@ func TestLibraryTakesEntriesWithoutAPreviousOneAndAppliesWhatGetLogReturns(t *te
 func TestLibraryElectsWithoutAPreVoteAfterTimeoutNow(t *testing.T) {
 	withLibrary(t, func(t *testing.T, r *rig) {
 		r.send(&raft.TimeoutNowRequest{RPCHeader: headerOf("1/b")})
-		if calls := r.takeCalls(); slices.Contains(calls, "RequestPreVote") || !slices.Contains(calls, "RequestVote after a transfer") {
+		if calls := r.takeCalls(); slices.Contains(calls, "RequestPreVote") ||
+			!slices.Contains(calls, "RequestVote after a transfer") {
 			t.Errorf("calls: %v", calls)
 		}
 	})
@@ -279,7 +299,8 @@ func TestLibraryContinuesAfterAShortenedAppend(t *testing.T) {
 					}
 				}
 				r.with(func() {
-					if r.onAppend = func(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) { shorten(req) }; piped {
+					r.onAppend = func(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) { shorten(req) }
+					if piped {
 						r.piped = func(req *raft.AppendEntriesRequest) { r.with(func() { shorten(req) }) }
 					}
 				})

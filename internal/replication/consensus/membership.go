@@ -96,9 +96,10 @@ func (m membership) without(member Member) membership {
 
 // consistsOf reports whether the members are voters on exactly the given distinct servers.
 func (m membership) consistsOf(servers []string) bool {
-	return len(servers) > 0 && len(m.list) == len(servers) && !slices.ContainsFunc(m.list, func(e membershipEntry) bool {
-		return !e.voter || !slices.Contains(servers, e.Server)
-	})
+	return len(servers) > 0 && len(m.list) == len(servers) &&
+		!slices.ContainsFunc(m.list, func(e membershipEntry) bool {
+			return !e.voter || !slices.Contains(servers, e.Server)
+		})
 }
 
 // membership appends the members, without the index.

@@ -89,7 +89,9 @@ func TestDamagedRaftState(t *testing.T) {
 		"hole in the log": {func(d *disk) storage.Op {
 			return storage.Op{Kind: storage.Remove, Log: d.log.id, Ranges: []storage.Range{{First: 5, Last: 5}}}
 		}, true},
-		"start of the log": {func(d *disk) storage.Op { return storage.Op{Kind: storage.TruncateBefore, Log: d.log.id, Seq: 5} }, false},
+		"start of the log": {func(d *disk) storage.Op {
+			return storage.Op{Kind: storage.TruncateBefore, Log: d.log.id, Seq: 5}
+		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, "abc", func(t *testing.T, c *testCluster) {
@@ -247,7 +249,8 @@ func TestInterruptedCatchUpResumes(t *testing.T) {
 		joiner.locked(func() { joiner.onFetch = func() { time.Sleep(100 * time.Millisecond) } })
 		c.setMembers("abc")
 		c.within(5*time.Second, "half of the copy", func() bool { return len(joiner.list()) >= 100 })
-		if s := joiner.group.Status(); !s.CatchingUp || s.Current || !errors.Is(joiner.group.Rescue(t.Context()), ErrIncomplete) {
+		if s := joiner.group.Status(); !s.CatchingUp || s.Current ||
+			!errors.Is(joiner.group.Rescue(t.Context()), ErrIncomplete) {
 			t.Errorf("during the copy: %s", summary(s))
 		}
 		c.crash("c")
@@ -317,7 +320,8 @@ func TestLogsOfOneStoreShareABudget(t *testing.T) {
 		time.Sleep(time.Second)
 		for i := range 200 {
 			done := make(chan error, 1)
-			if !toys[i%groups].append("v "+strings.Repeat("x", 1000), func(_ uint64, err error) { done <- err }) || <-done != nil {
+			if !toys[i%groups].append("v "+strings.Repeat("x", 1000), func(_ uint64, err error) { done <- err }) ||
+				<-done != nil {
 				t.Fatal("a step failed")
 			}
 		}
@@ -349,13 +353,17 @@ func TestSecureEraseReachesTheRaftLog(t *testing.T) {
 		holdsSecret := func(s *testServer) (found bool) {
 			_ = storage.EachRecord(t.Context(), s.toy.session, s.toy.group.disk.Load().log.id, storage.Range{First: 1},
 				func(page []storage.Record) error {
-					found = found || slices.ContainsFunc(page, func(r storage.Record) bool { return bytes.Contains(r.Payload, secret) })
+					found = found || slices.ContainsFunc(page, func(r storage.Record) bool {
+						return bytes.Contains(r.Payload, secret)
+					})
 					return nil
 				})
 			return found
 		}
 		for _, s := range c.running() {
-			c.within(5*time.Second, "an erase of the Raft log", func() bool { return s.toy.session.erasedRaftLog.Load() && !holdsSecret(s) })
+			c.within(5*time.Second, "an erase of the Raft log", func() bool {
+				return s.toy.session.erasedRaftLog.Load() && !holdsSecret(s)
+			})
 		}
 		c.write(1, 0)
 		c.converge()
@@ -417,6 +425,23 @@ func TestGroupRestartsItselfWhenMostMembersHaveNewIncarnations(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRescuePrefersDataWithoutRaftStateToAnEmptyReplica(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.holders = c.wanted
+		c.start("abc")
+		c.write(5, 0)
+		c.converge()
+		d := c.group("c").disk.Load()
+		if err := d.writer.writeAndWait(putDocument(d.positionKey, []byte{format})); err != nil {
+			t.Fatal(err)
+		}
+		c.crash("c")
+		c.wipe("ab")
+		c.start("abc")
+		c.converge()
+	})
 }
 
 func TestGroupDoesNotRestartItselfWhileAHolderIsDown(t *testing.T) {

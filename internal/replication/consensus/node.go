@@ -22,6 +22,9 @@ const (
 	forgetTicks  = 2400 // a server that is down is pinged for so long after the last question about it
 
 	closeTimeout = 10 * time.Second
+	// peerWindow is how many bytes of requests may wait for one server's answers before no further entries are sent to
+	// it. A slow server then falls behind in its logs, rather than filling the network's queue.
+	peerWindow = 24 << 20
 )
 
 // Node runs the groups of one server. It detects failures per server rather than per group, so idle groups are quiet.
@@ -30,6 +33,7 @@ type Node struct {
 	network       Network
 	logger        *slog.Logger
 	storeLogBytes int64
+	peerWindow    int
 	mistakes      mistakes
 
 	ticked  signal
@@ -58,12 +62,16 @@ type mistakes struct {
 type peer struct {
 	up           bool
 	heard, asked uint64 // ticks
+	unanswered   int    // bytes of requests
+	room         signal // unanswered has fallen below peerWindow
 	warned       bool   // about an unreadable frame
 }
 
 // call is a request that waits for its answer.
 type call struct {
 	to       string
+	peer     *peer
+	size     int
 	deadline uint64
 	done     func(*frame) // gets nil if there is no answer
 }
@@ -74,8 +82,10 @@ func NewNode(o Options) *Node {
 	n := &Node{
 		server: o.Server, network: o.Network, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		storeLogBytes: cmp.Or(o.StoreLogBytes, defaultStoreLogBytes), stop: stop, stopped: make(chan struct{}),
-		groups: make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
-		calls: make(map[uint64]call), lastCall: rand.Uint64N(1 << 48), // an answer to an earlier process matches no call
+		peerWindow: peerWindow,
+		groups:     make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
+		// An answer to an earlier process matches no call.
+		calls: make(map[uint64]call), lastCall: rand.Uint64N(1 << 48),
 	}
 	n.network.Listen(n.receive, n.down)
 	go n.run(ctx)
@@ -146,17 +156,46 @@ func (n *Node) send(to string, f *frame) { n.network.Send(to, f.encode()) }
 
 // call sends a request. done is called once, possibly before call returns, and must not block.
 func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
+	size := f.size()
 	n.mu.Lock()
-	if p := n.peers[to]; p == nil || !p.up || n.closed {
+	p := n.peers[to]
+	if p == nil || !p.up || n.closed {
 		n.mu.Unlock()
 		done(nil)
 		return
 	}
 	n.lastCall++
 	f.call = n.lastCall
-	n.calls[f.call] = call{to, n.ticks + ticks, done}
+	n.calls[f.call] = call{to, p, size, n.ticks + ticks, done}
+	p.unanswered += size
 	n.mu.Unlock()
 	n.send(to, f)
+}
+
+func (n *Node) endCallLocked(id uint64, c *call) {
+	delete(n.calls, id)
+	if c.peer.unanswered -= c.size; c.peer.unanswered < n.peerWindow {
+		c.peer.room.notify()
+	}
+}
+
+// awaitRoom waits until entries may be sent to a server. Every call has a deadline, so the wait is bounded.
+func (n *Node) awaitRoom(ctx context.Context, server string) error {
+	for {
+		n.mu.Lock()
+		p := n.peers[server]
+		if p == nil || p.unanswered < n.peerWindow {
+			n.mu.Unlock()
+			return nil
+		}
+		room := p.room.next()
+		n.mu.Unlock()
+		select {
+		case <-room:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 func (n *Node) receive(from string, data []byte) {
@@ -177,7 +216,7 @@ func (n *Node) receive(from string, data []byte) {
 	g := n.groups[f.group]
 	c, answered := n.calls[f.call]
 	if answered = answered && f.kind == kindAnswer && c.to == from; answered {
-		delete(n.calls, f.call)
+		n.endCallLocked(f.call, &c)
 	}
 	n.mu.Unlock()
 
@@ -222,7 +261,7 @@ func (n *Node) failCalls(match func(call) bool) {
 	for id, c := range n.calls {
 		if match(c) {
 			failed = append(failed, c)
-			delete(n.calls, id)
+			n.endCallLocked(id, &c)
 		}
 	}
 	n.mu.Unlock()

@@ -59,7 +59,7 @@ func (p *pipeline) AppendEntries(
 	case <-p.ctx.Done():
 		return nil, errUnreachable
 	}
-	f, err := in.appendFrame(req)
+	f, err := in.appendFrame(p.to, req)
 	if err != nil {
 		return nil, err
 	}

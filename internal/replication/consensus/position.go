@@ -21,14 +21,16 @@ type position struct {
 func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
 
 func (p *position) encode() []byte {
-	e := make(encoder, 0, 32+24*len(p.members.list)).byte(format).uint(p.index).uint(p.term).uint(p.epoch).uint(p.number)
-	e = e.uint(p.erase).uint(p.wholeAt).flags(p.incomplete, p.partial, p.diverged)
+	e := make(encoder, 0, 32+24*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
+	e = e.uint(p.epoch).uint(p.number).uint(p.erase).uint(p.wholeAt).flags(p.incomplete, p.partial, p.diverged)
 	return e.uint(p.members.index).membership(p.members)
 }
 
 func decodePosition(data []byte) (position, error) {
 	d := newDecoder(data)
-	p := position{index: d.uint(), term: d.uint(), epoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint()}
+	p := position{
+		index: d.uint(), term: d.uint(), epoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
+	}
 	d.flags(&p.incomplete, &p.partial, &p.diverged)
 	index := d.uint()
 	p.members = d.membership()

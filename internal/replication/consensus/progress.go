@@ -76,7 +76,8 @@ func (in *instance) responsive(m Member) bool {
 		return true
 	}
 	p := in.progressOf(m)
-	return in.group.node.Up(m.Server) && !p.gone && (p.failingSince.IsZero() || time.Since(p.failingSince) < refusalLimit)
+	return in.group.node.Up(m.Server) && !p.gone &&
+		(p.failingSince.IsZero() || time.Since(p.failingSince) < refusalLimit)
 }
 
 // nudge makes a leader contact the followers on a server, or all of them, at once.

@@ -62,7 +62,8 @@ func (in *instance) handle(from Member, r request, f *frame) {
 		in.noteElection()
 		header.ID = nil // see handlePreVote
 		in.pass(r, &raft.RequestVoteRequest{
-			RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm, LeadershipTransfer: f.transfer,
+			RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm,
+			LeadershipTransfer: f.transfer,
 		})
 	case kindPreVote:
 		in.handlePreVote(from, r, header, f)
@@ -162,7 +163,9 @@ func (in *instance) handlePreVote(from Member, r request, header raft.RPCHeader,
 		in.mu.Unlock()
 		in.group.poke()
 	}
-	in.pass(r, &raft.RequestPreVoteRequest{RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm})
+	in.pass(r, &raft.RequestPreVoteRequest{
+		RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm,
+	})
 }
 
 // pass queues a request for the library, or refuses it.

@@ -80,7 +80,8 @@ func (s *supervisor) reopen() error {
 	d := s.newDisk(opening.Epoch)
 	s.loading.Store(d)
 	at, err := s.load(s.ctx, d, nil)
-	if _, last, _ := d.log.extent(); err == nil && last < old.log.promisedIndex() { // possible if the store seldom syncs
+	// Possible if the store seldom syncs.
+	if _, last, _ := d.log.extent(); err == nil && last < old.log.promisedIndex() {
 		s.logger.Warn("The store has lost entries that were reported durable; the replica rejoins as a new member")
 		at.incomplete = true
 		err = d.writer.writeAndWait(d.vote.set(d.vote.get().renewed()), d.putPosition(&at))

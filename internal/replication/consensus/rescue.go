@@ -80,7 +80,8 @@ func (s *supervisor) rescue() error {
 	d.log.setDurable(last + 1)
 	s.setRemovedAt(0)
 	s.foundLeader()
-	s.logger.Warn("Restarted the group from this replica; steps that only other replicas had are lost", "last_index", last)
+	s.logger.Warn("Restarted the group from this replica; steps that only other replicas had are lost",
+		"last_index", last)
 	return nil
 }
 
@@ -156,7 +157,8 @@ func (s *supervisor) superviseSurvey(in *instance) (restless bool) {
 	s.mu.Lock()
 	servers := s.holders
 	s.mu.Unlock()
-	if !slices.Contains(servers, s.node.server) || slices.ContainsFunc(servers, func(h string) bool { return !s.node.Up(h) }) {
+	down := func(server string) bool { return !s.node.Up(server) }
+	if !slices.Contains(servers, s.node.server) || slices.ContainsFunc(servers, down) {
 		s.survey.verdicts = 0
 		return false
 	}

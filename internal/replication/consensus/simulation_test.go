@@ -84,7 +84,9 @@ var faults = map[string]func(*simulation){
 	"failing disk": func(s *simulation) {
 		leader, _ := s.roles()
 		victim := s.server(s.anyServer())
-		victim.disk.Inject(faulty.Fault{Kind: []faulty.Kind{faulty.Sync, faulty.Write}[s.random.IntN(2)], Times: s.random.IntN(3)})
+		victim.disk.Inject(faulty.Fault{
+			Kind: []faulty.Kind{faulty.Sync, faulty.Write}[s.random.IntN(2)], Times: s.random.IntN(3),
+		})
 		s.transfer(leader) // makes it write its term
 		s.pause(3000)
 		victim.disk.Heal()
@@ -176,14 +178,14 @@ func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) 
 		}
 		s.testCluster = newTestCluster(t, s.all[1:])
 		s.holders = strings.Split(s.all, "")
-		plant(s.testCluster)
 		s.mistakes.dropProposal = func() bool { return !s.calm.Load() && rand.IntN(300) == 0 }
 		if seed%2 == 1 {
 			s.logBytes = 4 << 10
 		}
+		plant(s.testCluster)
 		s.run(names)
 		s.close()
-		violations, journal = s.violations, s.journal.String()
+		violations, journal = s.findings()
 	})
 	return violations, journal
 }
@@ -336,7 +338,8 @@ func TestSimulation(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			if violations, journal := simulate(t, seed, slices.Sorted(maps.Keys(faults)), func(*testCluster) {}); len(violations) > 0 {
+			violations, journal := simulate(t, seed, slices.Sorted(maps.Keys(faults)), func(*testCluster) {})
+			if len(violations) > 0 {
 				t.Errorf("%s\n%s", violations[0], journal)
 			}
 		})
@@ -357,7 +360,9 @@ func TestSimulationFindsPlantedMistakes(t *testing.T) {
 		"leader acknowledges before its sync": {
 			func(c *testCluster) { c.mistakes.acknowledgeEarly = true }, "slow disk loses power", "committed"},
 		"epoch and number are not checked": {
-			func(c *testCluster) { c.mistakes.noEpochCheck = true }, "new instance", "does not follow"},
+			func(c *testCluster) {
+				c.mistakes.noEpochCheck, c.mistakes.dropProposal = true, func() bool { return rand.IntN(20) == 0 }
+			}, "new instance", "does not follow"},
 		"vote in two writes": {
 			func(c *testCluster) { c.mistakes.splitVote = true }, "power loss in an election", "nobody asked"},
 		"identity is used again": {

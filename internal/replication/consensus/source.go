@@ -49,7 +49,8 @@ func (s *source) Cut(ctx context.Context, request []byte) ([]byte, error) {
 
 func (s *source) ask(ctx context.Context, kind frameKind, request []byte) ([]byte, error) {
 	g := s.group
-	answer := g.ask(ctx, s.disk, Member{Server: s.server}, &frame{kind: kind, index: s.least, body: request}, fetchTicks)
+	f := &frame{kind: kind, index: s.least, body: request}
+	answer := g.ask(ctx, s.disk, Member{Server: s.server}, f, fetchTicks)
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()

@@ -28,6 +28,7 @@ type Status struct {
 	Applied    uint64
 	FirstIndex uint64 // of the Raft log
 	LastIndex  uint64
+	LastTerm   uint64 // of the entry at LastIndex; the most recent replica has the highest, then the highest index
 	LogBytes   int64
 	Pending    int // steps that were submitted and are not committed
 
@@ -65,6 +66,7 @@ func (g *Group) Status() Status {
 	s.Settled = at.members.consistsOf(wanted)
 	s.Epoch, s.Applied, s.Commit = at.epoch, at.index, at.index
 	s.FirstIndex, s.LastIndex, s.LogBytes = d.log.extent()
+	_, s.LastTerm = d.log.lastEntry(&at)
 	if in != nil {
 		s.State, s.Leader, s.Commit = in.stateName(), in.leader().Server, max(in.raft().CommitIndex(), at.index)
 	}

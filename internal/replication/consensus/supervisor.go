@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// leaderSilence is how long a follower waits for a leader whose server is up. Heartbeats come at least twice as often.
+	// leaderSilence is how long a follower waits for a leader whose server is up. Heartbeats come at least twice as
+	// often.
 	leaderSilence = 10 * time.Second
 	// commitLimit is how long a leader waits for an entry to be committed before it gives way.
 	commitLimit = 8 * time.Second
@@ -133,7 +134,8 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 		case lost != "" && (leader.Server == lost || leader.Server == "" && in.raft().State() == raft.Follower):
 			s.lostLeader = lost
 			return "the leader is gone"
-		case leader.Server != "" && leader != in.self && (time.Since(heard) > leaderSilence || !s.node.Up(leader.Server)):
+		case leader.Server != "" && leader != in.self &&
+			(time.Since(heard) > leaderSilence || !s.node.Up(leader.Server)):
 			s.lostLeader = leader.Server
 			return "the leader is silent"
 		}

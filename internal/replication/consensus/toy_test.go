@@ -90,7 +90,8 @@ func (m *toy) Follow(ops []storage.Op) error {
 		}
 		for _, r := range op.Records {
 			if r.Seq != uint64(len(m.values)+1) || string(r.Subject) != m.lastName() {
-				m.server.violate("step %d after %q does not follow %d, %q", r.Seq, r.Subject, len(m.values), m.lastName())
+				m.server.violate("step %d after %q does not follow %d, %q", r.Seq, r.Subject, len(m.values),
+					m.lastName())
 				return errors.New("step does not fit")
 			}
 			m.values = append(m.values, string(r.Payload))
@@ -143,7 +144,8 @@ func (m *toy) Serve(ctx context.Context, request []byte) ([]byte, error) {
 func (m *toy) CatchUp(ctx context.Context, source Source) error {
 	m.locked(func() { m.catchUps++ })
 	if source.Diverged() || m.Reload(ctx) != nil {
-		if err := m.write(ctx, storage.Op{Kind: storage.Drop, Log: m.log}, storage.Op{Kind: storage.Create, Log: m.log}); err != nil {
+		err := m.write(ctx, storage.Op{Kind: storage.Drop, Log: m.log}, storage.Op{Kind: storage.Create, Log: m.log})
+		if err != nil {
 			return err
 		}
 		m.locked(func() { m.values = nil })

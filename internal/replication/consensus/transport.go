@@ -41,7 +41,9 @@ func (transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAdd
 func (transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // TimeoutNow is never called: Group.Transfer sends that request itself.
-func (transport) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
+func (transport) TimeoutNow(
+	raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse,
+) error {
 	return errors.ErrUnsupported
 }
 
@@ -60,7 +62,7 @@ func (t transport) AppendEntries(
 		retry := g.reachable.next()
 		var answer *frame
 		if g.node.Up(to.Server) {
-			f, err := t.appendFrame(req)
+			f, err := t.appendFrame(to, req)
 			if err != nil {
 				return err
 			}
@@ -80,7 +82,9 @@ func (t transport) AppendEntries(
 }
 
 func appendResponse(answer *frame) raft.AppendEntriesResponse {
-	return raft.AppendEntriesResponse{Term: answer.term, LastLog: answer.index, Success: answer.success, NoRetryBackoff: true}
+	return raft.AppendEntriesResponse{
+		Term: answer.term, LastLog: answer.index, Success: answer.success, NoRetryBackoff: true,
+	}
 }
 
 // replicatesTo reports whether this replica still leads a member in a term. A removed member gets nothing more: with
@@ -100,10 +104,13 @@ func (in *instance) pause(retry <-chan struct{}, attempt int) {
 }
 
 // appendFrame prepares an append. It may shorten req.Entries, which the library reads again after the call.
-func (in *instance) appendFrame(req *raft.AppendEntriesRequest) (*frame, error) {
+func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*frame, error) {
 	if len(req.Entries) > 0 {
 		if req.PrevLogEntry == 0 {
 			return nil, errEntryGone
+		}
+		if err := in.group.node.awaitRoom(in.ctx, to.Server); err != nil {
+			return nil, err
 		}
 		entries, err := in.disk.log.fill(in.ctx, req.Entries, appendBytes)
 		if err != nil {
@@ -111,7 +118,9 @@ func (in *instance) appendFrame(req *raft.AppendEntriesRequest) (*frame, error) 
 		}
 		req.Entries = entries
 	}
-	f := &frame{kind: kindAppend, term: req.Term, index: req.PrevLogEntry, logTerm: req.PrevLogTerm, entries: req.Entries}
+	f := &frame{
+		kind: kindAppend, term: req.Term, index: req.PrevLogEntry, logTerm: req.PrevLogTerm, entries: req.Entries,
+	}
 	f.commit, f.applied = in.commitFor(req.LeaderCommitIndex, f.end()), in.group.stored.Load()
 	_, f.replicated = in.retained()
 	return f, nil
@@ -147,12 +156,13 @@ func (t transport) InstallSnapshot(
 	return errUnreachable
 }
 
-// offerLog tells a follower where the leader's log begins. If the answer is a success, the follower has all up to match,
-// which is in that log.
+// offerLog tells a follower where the leader's log begins. If the answer is a success, the follower has all up to
+// match, which is in that log.
 func (in *instance) offerLog(to Member, term uint64) (answer *frame, match uint64) {
 	g := in.group
 	first, _, _ := in.disk.log.extent()
-	answer = g.ask(in.ctx, in.disk, to, &frame{kind: kindSnapshot, term: term, index: first, applied: g.stored.Load()}, callTicks)
+	offer := &frame{kind: kindSnapshot, term: term, index: first, applied: g.stored.Load()}
+	answer = g.ask(in.ctx, in.disk, to, offer, callTicks)
 	if answer == nil || !answer.success {
 		return answer, 0
 	}
@@ -161,11 +171,13 @@ func (in *instance) offerLog(to Member, term uint64) (answer *frame, match uint6
 	}
 	// The follower's state ends just before the log. The library cannot send the first entry, because it does not know
 	// the term of the one before.
-	req := raft.AppendEntriesRequest{Term: term, PrevLogEntry: answer.index, PrevLogTerm: answer.logTerm, Entries: []*raft.Log{{}}}
+	req := raft.AppendEntriesRequest{
+		Term: term, PrevLogEntry: answer.index, PrevLogTerm: answer.logTerm, Entries: []*raft.Log{{}},
+	}
 	if in.disk.log.GetLog(first, req.Entries[0]) != nil {
 		return nil, 0
 	}
-	f, err := in.appendFrame(&req)
+	f, err := in.appendFrame(to, &req)
 	if err != nil {
 		return nil, 0
 	}
@@ -191,7 +203,8 @@ func (t transport) RequestVote(
 ) error {
 	t.noteElection()
 	f := frame{
-		kind: kindVote, term: req.Term, index: req.LastLogIndex, logTerm: req.LastLogTerm, transfer: req.LeadershipTransfer,
+		kind: kindVote, term: req.Term, index: req.LastLogIndex, logTerm: req.LastLogTerm,
+		transfer: req.LeadershipTransfer,
 	}
 	answer := t.canvass(parseMember(string(id)), f, req.Term)
 	if answer == nil {
@@ -206,14 +219,16 @@ func (in *instance) canvass(to Member, request frame, ownTerm uint64) *frame {
 	g := in.group
 	for attempt := range voteRetries {
 		retry, r := g.reachable.next(), in.raft()
-		if in.ctx.Err() != nil || r.State() != raft.Candidate || r.CurrentTerm() != ownTerm || g.currentPosition().incomplete {
+		if in.ctx.Err() != nil || r.State() != raft.Candidate || r.CurrentTerm() != ownTerm ||
+			g.currentPosition().incomplete {
 			break
 		}
 		f := request
 		in.votesAsked.Add(1)
 		answer := g.ask(in.ctx, in.disk, to, &f, callTicks)
 		in.votesAsked.Add(-1)
-		if answer != nil && answer.outcome == delivered && (answer.success || answer.term > f.term || f.kind == kindVote) {
+		if answer != nil && answer.outcome == delivered &&
+			(answer.success || answer.term > f.term || f.kind == kindVote) {
 			in.noteElection()
 			return answer
 		}

@@ -94,7 +94,8 @@ func (l *raftLog) trim(r retention) bool {
 		ops = append(ops, storage.Op{Kind: storage.Remove, Log: l.id, Ranges: erased, Erase: true})
 	}
 	l.dropBeforeLocked(first)
-	l.writer.enqueue(storage.Deferred, append(ops, storage.Op{Kind: storage.TruncateBefore, Log: l.id, Seq: first}), nil)
+	ops = append(ops, storage.Op{Kind: storage.TruncateBefore, Log: l.id, Seq: first})
+	l.writer.enqueue(storage.Deferred, ops, nil)
 	return true
 }
 
