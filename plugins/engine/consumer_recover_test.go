@@ -120,7 +120,7 @@ func TestConsumerLoadsFromTruncatedLog(t *testing.T) {
 	h.publish("a", "a")
 	c := h.consumer("c", engine.ConsumerSettings{AckWait: time.Hour})
 	h.expect(c, 2, 1, 2)
-	h.publish("a") // takes the deliveries to the log
+	h.publish("a")      // takes the deliveries to the log
 	for range 150_000 { // more than the log holds before it is truncated
 		c.Acknowledge(engine.Acknowledgement{Kind: engine.Progress, Seq: 1}, nil)
 	}

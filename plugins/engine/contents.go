@@ -118,6 +118,10 @@ type metadataLog struct {
 	lastMessage   uint64 // sequence in the newest LastMessage entry
 	bytes         int    // size of the log
 	snapshotBytes int    // its size right after the last snapshot
+
+	// The snapshot in parts that the log ends with, while it is read or followed:
+	partBytes   int
+	partsRepeat bool // other records precede it
 }
 
 func (l *metadataLog) needsSnapshot() bool {

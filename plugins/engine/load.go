@@ -178,9 +178,15 @@ func (l *loader) readMetadata(ctx context.Context) error {
 }
 
 func (c *contents) replayMetadataRecord(r *storage.Record) error {
-	c.metadata.lastRecord = r.Seq
-	c.metadata.bytes += len(r.Payload)
-	if err := metalog.Decode(r.Payload, c.replayMetadata); err != nil {
+	replay := c.replayMetadata
+	if c.metadata.noteRecord(r) {
+		replay = func(e *metalog.Entry) {
+			if e.Kind == metalog.ExpireIDs { // the only news in a snapshot
+				c.replayMetadata(e)
+			}
+		}
+	}
+	if err := metalog.Decode(r.Payload, replay); err != nil {
 		return fmt.Errorf("record %d: %w", r.Seq, err)
 	}
 	return nil

@@ -26,7 +26,7 @@ type Replicator interface {
 	// Probe writes an operation that changes nothing to the local store. If the store has lost earlier batches, that
 	// fails, and Replica.Reload must follow.
 	Probe(noOp storage.Op)
-	// Ask sends a request to Replica.Answer on another server, and returns the response.
+	// Ask sends a request to Replica.Answer on another server, which for a follower is the leader's, and returns the response.
 	Ask(ctx context.Context, request []byte) ([]byte, error)
 }
 
@@ -47,12 +47,13 @@ type ReplicaOptions struct {
 	CheckInterval time.Duration
 }
 
-// Replica controls the role of a replicated stream on this server. It starts as a follower. Answer, Repair, Start and
-// Incomplete are safe for concurrent use; the other methods must be called one at a time.
+// Replica controls the role of a replicated stream on this server. It starts as a follower. AnnounceLimits, Answer,
+// Incomplete, Repair and Start are safe for concurrent use; the other methods must be called one at a time.
 type Replica struct {
 	stream     *Stream
 	replicator Replicator
 	local      *storeio.Local // writes that bypass replication
+	ownLimits  storage.Limits // of the local store
 
 	// Guarded by Stream.mu.
 	divergence divergence
@@ -103,8 +104,8 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	if err := s.store.open(ctx, s, o.Settings.Store); err != nil {
 		return nil, err
 	}
-	s.stopped, s.store.batchBytes = ErrFollowing, min(s.store.batchBytes, maxReplicatedBatchBytes)
-	r.local = storeio.NewLocal(s.store.Session)
+	s.stopped, r.local, r.ownLimits = ErrFollowing, storeio.NewLocal(s.store.Session), s.store.limits
+	r.applyLimitsLocked()
 	s.store.Store = replicaStore{s.store.Store, r}
 	if err := r.prepare(ctx, &o); err != nil {
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -17,20 +16,15 @@ const defaultCheckInterval = 10 * time.Second
 
 // stateChecker detects replicas that have drifted apart. Some time after a change, the leader writes a summary of its
 // state to the check document, and each follower compares that with its own. An idle stream writes nothing.
-//
-// The document's value is the number of secure erasures so far, and optionally a summary, all as varints.
 type stateChecker struct {
 	stream   *Stream
 	interval time.Duration
 	timer    clock.Timer
 	writing  bool // the batch that is being submitted is a check, and calls for no further one
-	checkState
+	catchup.Check
 }
 
-// checkState is what a replica remembers of the check document.
-type checkState = catchup.Progress
-
-// summary is the part of a stream's state that is cheap to compare.
+// summary is the part of a stream's state that is cheap to compare. Its fields are stored as varints.
 type summary struct {
 	messages, bytes, first, last, lastTime, subjects, revision uint64
 	consumers                                                  uint64 // a hash of their positions
@@ -51,16 +45,6 @@ func (k *stateChecker) summarizeLocked() summary {
 	return m
 }
 
-// read returns the state of the stored check document.
-func (k *stateChecker) read(ctx context.Context) (checkState, error) {
-	d, err := storeio.Document(ctx, &k.stream.store, k.stream.id.CheckKey())
-	if d == nil {
-		return checkState{}, err
-	}
-	in := varint.NewReader(d.Value)
-	return checkState{Checks: d.Revision, Erasures: in.Uint()}, nil
-}
-
 // scheduleLocked makes sure that a check follows.
 func (k *stateChecker) scheduleLocked() {
 	if e := k.stream.engine; !k.writing && !k.timer.Armed() {
@@ -76,7 +60,8 @@ func (k *stateChecker) write() {
 	if s.stopped != nil {
 		return
 	}
-	m, value := k.summarizeLocked(), binary.AppendUvarint(nil, k.Erasures)
+	var value []byte
+	m := k.summarizeLocked()
 	for _, field := range m.fields() {
 		value = binary.AppendUvarint(value, *field)
 	}
@@ -89,24 +74,28 @@ func (k *stateChecker) write() {
 // countErasureLocked records that a batch erases messages, so that a replica which misses it erases when it catches up.
 func (k *stateChecker) countErasureLocked(wb *writeBatch) {
 	k.Erasures++
-	k.putLocked(wb, binary.AppendUvarint(nil, k.Erasures))
+	k.putLocked(wb, nil)
 }
 
-func (k *stateChecker) putLocked(wb *writeBatch, value []byte) {
-	k.Checks++
-	wb.addOps(storeio.PutDocument(k.stream.id.CheckKey(), value, k.Checks))
+// putLocked adds the check document to a batch. The encoded summary may be empty.
+func (k *stateChecker) putLocked(wb *writeBatch, summary []byte) {
+	k.Revision++
+	wb.addOps(storeio.PutDocument(k.stream.id.CheckKey(), append(k.Value(), summary...), k.Revision))
 }
 
 // followLocked compares the state with the leader's, after the batch with the check has been applied.
 func (k *stateChecker) followLocked(d *storage.Document) error {
-	in := varint.NewReader(d.Value)
-	k.Erasures = in.Uint()
-	if d.Revision <= k.Checks { // the replica was copied from a later state, so it may lack messages that were removed
+	check, encoded, err := catchup.DecodeCheck(d)
+	if err != nil {
+		return fmt.Errorf("check document: %w", err)
+	}
+	if check.Revision <= k.Revision { // the replica was copied from a later state, and may lack messages of this one
 		return nil
 	}
-	if k.Checks = d.Revision; len(in.Rest()) == 0 {
+	if k.Check = check; len(encoded) == 0 {
 		return nil
 	}
+	in := varint.NewReader(encoded)
 	var want summary
 	for _, field := range want.fields() {
 		*field = in.Uint()

@@ -36,6 +36,7 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 	if err := r.beginCopy(ctx, source.Diverged()); err != nil {
 		return err
 	}
+	_ = r.announceLimits(ctx, source.Fetch) // the source may not be the leader
 	if err := c.Copy(ctx, source.Cut); err != nil {
 		return err
 	}
@@ -51,11 +52,43 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 		discard := storage.Op{Kind: storage.TruncateAfter, Log: s.id.Log(layout.Messages), Seq: differsFrom - 1}
 		return errors.Join(loadErr, r.local.Apply(ctx, discard, r.initialDocumentOp(Settings{}, nil, true)))
 	}
-	return loadErr
+	if loadErr != nil {
+		return loadErr
+	}
+	return r.writeCheckpoints(ctx)
+}
+
+// writeCheckpoints brings the checkpoint log of a fresh copy up to date, since no batch may follow that would.
+func (r *Replica) writeCheckpoints(ctx context.Context) error {
+	s := r.stream
+	for k := &s.checkpoints; ; {
+		s.mu.Lock()
+		if k.phase == checkpointsDisabled || k.phase == checkpointsPlacing || !k.dueLocked(true) {
+			s.mu.Unlock()
+			return r.local.Apply(ctx, s.noOp()) // makes them durable
+		}
+		if k.phase == checkpointsNone {
+			k.phase = checkpointsPlacing
+			s.mu.Unlock()
+			placeCheckpoints(s)
+			continue
+		}
+		wb := writeBatch{stream: s, eagerCheckpoint: true}
+		k.extendLocked(&wb)
+		ops := append(wb.appendCheckpointOps(nil), wb.extraOps...)
+		s.mu.Unlock()
+		if err := r.local.Write(ctx, storage.Deferred, ops...); err != nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return r.failLocked(err)
+		}
+	}
 }
 
 func (r *Replica) copier(fetch catchup.Call) *catchup.Copier {
 	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return &catchup.Copier{ID: s.id, Store: r.local, BatchBytes: s.store.batchBytes, Fetch: fetch}
 }
 
@@ -82,7 +115,9 @@ func (r *Replica) beginCopy(ctx context.Context, discard bool) error {
 // Answer serves a request of another replica that is catching up or repairing a message.
 func (r *Replica) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	s := r.stream
-	source := catchup.Source{ID: s.id, Store: &s.store, Status: r.sourceStatus, ListIndex: r.listIndex}
+	source := catchup.Source{
+		ID: s.id, Store: &s.store, Status: r.sourceStatus, ListIndex: r.listIndex, Restrict: r.restrict,
+	}
 	return source.Answer(ctx, request)
 }
 
@@ -100,7 +135,7 @@ func (r *Replica) sourceStatusLocked() (catchup.Status, error) {
 	if r.divergence >= contentsAhead {
 		return catchup.Status{}, ErrIncomplete
 	}
-	return catchup.Status{Generation: r.generation, Progress: r.checker.checkState, Compress: s.settings.Compress}, nil
+	return catchup.Status{Generation: r.generation, Check: r.checker.Check, Compress: s.settings.Compress}, nil
 }
 
 // listIndex describes a part of the index, and returns when that state is committed.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -53,8 +54,7 @@ func (f *follower) apply(ops []storage.Op) error {
 				return err
 			}
 		} else if op.Kind == storage.TruncateBefore && op.Log == s.id.Log(layout.Metadata) {
-			f.metadataSnapshot, s.metadata.bytes = true, 0
-			s.duplicates, s.deadlines, s.sourceOffsets = dedup.NewWindow(s.id), ttl.New(), make(sourceOffsets)
+			f.beginMetadataSnapshot(op.Seq)
 		}
 	}
 	for i := range ops {
@@ -68,6 +68,7 @@ func (f *follower) apply(ops []storage.Op) error {
 		s.state.First = s.state.Last + 1
 	}
 	if f.metadataSnapshot {
+		s.metadata.bytes = cmp.Or(s.metadata.partBytes, s.metadata.bytes)
 		s.metadata.snapshotBytes = s.metadata.bytes
 	}
 	s.duplicates.Expire(s.state.LastTime - int64(s.settings.Duplicates))
@@ -76,6 +77,16 @@ func (f *follower) apply(ops []storage.Op) error {
 		return f.checker.followLocked(f.check)
 	}
 	return nil
+}
+
+// beginMetadataSnapshot handles the truncation of the metadata log before a record. If this batch has that record, it
+// has the whole snapshot, which replaces what the follower knows. Otherwise it ends a snapshot in parts.
+func (f *follower) beginMetadataSnapshot(first uint64) {
+	s := f.stream
+	if f.metadataSnapshot = true; first > s.metadata.lastRecord {
+		s.metadata.bytes = 0
+		s.duplicates, s.deadlines, s.sourceOffsets = dedup.NewWindow(s.id), ttl.New(), make(sourceOffsets)
+	}
 }
 
 func (f *follower) applyDocument(op *storage.Op) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -21,6 +22,7 @@ func (r *Replica) Lead() error {
 		return err
 	}
 	s.stopped, r.consumers = nil, nil
+	r.restrictLocked(r.ownLimits)
 	s.consumers.reconcileLocked()
 	if s.revision == initialRevision { // the founders may have started with different settings
 		s.saveDocumentLocked(s.writer.batchLocked())
@@ -230,7 +232,7 @@ func (r *Replica) load(ctx context.Context) error {
 	s.mu.Lock()
 	r.divergence = max(r.divergence, contentsAhead)
 	s.mu.Unlock()
-	check, err := r.checker.read(ctx)
+	check, err := catchup.LoadCheck(ctx, &s.store, s.id)
 	if err == nil {
 		err = s.reload(ctx)
 	}
@@ -246,7 +248,7 @@ func (r *Replica) load(ctx context.Context) error {
 	if messages.Count != s.state.Messages || messages.Cut != nil && messages.Cut.Acknowledged {
 		return r.failLocked(errors.New("its store has lost messages"))
 	}
-	r.checker.checkState, r.generation = check, rand.Uint64()
+	r.checker.Check, r.generation = check, rand.Uint64()
 	r.becomeFollowerLocked()
 	return nil
 }

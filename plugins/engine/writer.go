@@ -73,7 +73,7 @@ func (w *writer) submitLocked() {
 		w.rejectLocked(wb)
 		return
 	}
-	w.addDerivedLocked(wb)
+	snapshotFollows, expireIDsUpTo := w.addDerivedLocked(wb), wb.expireIDsUpTo
 	w.open = nil
 	durability := storage.Durable
 	if s.settings.Deferred || wb.lazy && !wb.confirmed {
@@ -100,6 +100,9 @@ func (w *writer) submitLocked() {
 		w.backlog = append(w.backlog, wb)
 		s.engine.tasks.Go(w.drainBacklog)
 	}
+	if snapshotFollows {
+		s.replica.writeSnapshotLocked(expireIDsUpTo)
+	}
 }
 
 // rejectLocked fails the open batch of a follower. Unlike submitLocked it leaves the positions in the logs alone, since
@@ -110,14 +113,16 @@ func (w *writer) rejectLocked(wb *writeBatch) {
 	wb.done(nil)
 }
 
-// addDerivedLocked completes a batch with the consumer changes, metadata and checkpoint that follow from it.
-func (w *writer) addDerivedLocked(wb *writeBatch) {
+// addDerivedLocked completes a batch with the consumer changes, metadata and checkpoint that follow from it. It
+// reports whether a metadata snapshot is due that needs batches of its own.
+func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 	s := w.stream
 	s.consumers.log.collectLocked(wb)
 	s.logLastMessage(&wb.metadata)
 	s.sourceOffsets.log(&wb.metadata, wb.changedSources)
 	s.metadata.bytes += wb.metadata.Len()
-	if s.stopped == nil && (s.metadata.needsSnapshot() || wb.expireIDsUpTo != 0) {
+	due := s.stopped == nil && (s.metadata.needsSnapshot() || wb.expireIDsUpTo != 0)
+	if snapshotFollows = due && s.splitsSnapshotLocked(); due && !snapshotFollows {
 		s.snapshotMetadata(&wb.metadata, wb.expireIDsUpTo)
 		wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Metadata), s.metadata.lastRecord+1))
 	}
@@ -132,6 +137,7 @@ func (w *writer) addDerivedLocked(wb *writeBatch) {
 	if s.replica != nil {
 		s.replica.completeBatchLocked(wb)
 	}
+	return snapshotFollows
 }
 
 // sendLocked passes a batch to the store. It returns false if the store is busy.

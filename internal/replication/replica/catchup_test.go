@@ -47,6 +47,29 @@ func TestWipedServerCatchesUpWhileTheStreamChanges(t *testing.T) {
 	})
 }
 
+func TestCopyHasCheckpoints(t *testing.T) {
+	inCluster(t, "ab", func(t *testing.T, c *cluster) {
+		c.inMemory = "ab"
+		c.start("ab")
+		c.converge().fill(3000, 10)
+		c.setMembers("abc")
+		c.start("c")
+		c.await("the copy", func() bool { return c.logged(caughtUp) > 0 })
+		checkpointLog := storage.LogID(append(streamID[:], 4))
+		if logs, _ := c.server("c").store.Logs(t.Context(), checkpointLog, 1); logs[0].ID != checkpointLog {
+			t.Error("the copy has no checkpoint log")
+		}
+		c.converge().fill(5000, 10)
+		c.check(c.leader().stream().Remove(t.Context(), 7, false))
+		c.converge()
+		c.crash("c", faulty.LoseNothing())
+		c.start("c")
+		if c.expectEqualContents(7999); c.logged("Checkpoint is unusable") > 0 {
+			t.Error("the checkpoints do not match the messages")
+		}
+	})
+}
+
 func TestInterruptedCatchUpResumes(t *testing.T) {
 	inCluster(t, "ab", func(t *testing.T, c *cluster) {
 		const messages, size = 600, 10 << 10

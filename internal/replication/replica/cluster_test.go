@@ -45,8 +45,9 @@ type cluster struct {
 	settings engine.Settings
 	logBytes int64
 	lineage  uint64
-	inMemory string // the servers that use the memory driver
-	sealed   string // those that encrypt their stores, each with its own key
+	inMemory string                    // the servers that use the memory driver
+	limits   map[string]storage.Limits // of the servers whose driver takes less than usual
+	sealed   string                    // those that encrypt their stores, each with its own key
 
 	mu           sync.Mutex
 	servers      map[string]*server // those that run
@@ -269,6 +270,9 @@ func (c *cluster) boot(name string) (*server, error) {
 		driver = file.Driver{Disk: s.disk}
 		text = `{"dir": "x", "journal_size": 131072, "segment_size": 32768, "reserve": 0}`
 	}
+	if limits, ok := c.limits[name]; ok {
+		driver = limitedDriver{driver, limits}
+	}
 	settings, err := conformance.Settings(c.t, driver.Describe().Options, text)
 	c.check(err)
 	o := store.Options{Name: name, Driver: driver, Settings: settings, Host: new(conformance.Host), Log: s.logger}
@@ -290,6 +294,17 @@ func (c *cluster) boot(name string) (*server, error) {
 	s.node = consensus.NewNode(consensus.Options{Server: name, Network: c.net.Join(name), Logger: s.logger})
 	s.alive.Store(true)
 	return s, nil
+}
+
+type limitedDriver struct {
+	storage.Driver
+	limits storage.Limits
+}
+
+func (d limitedDriver) Describe() storage.Description {
+	description := d.Driver.Describe()
+	description.Limits = d.limits
+	return description
 }
 
 func shortTime(_ []string, a slog.Attr) slog.Attr {

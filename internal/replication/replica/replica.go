@@ -155,6 +155,16 @@ func (r *Replica) flush(ctx context.Context) {
 	}
 }
 
+// announceTimeout limits how long the callbacks wait while a follower announces its store's limits.
+const announceTimeout = time.Second
+
+// announceLimits does nothing unless the store's limits are unusually small, and the leader does not know them.
+func (r *Replica) announceLimits() {
+	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
+	defer cancel()
+	_ = r.engine.AnnounceLimits(ctx) // the next change, such as a state check, tries again
+}
+
 // Close stops the replica and leaves it in its store. If it leads, OnResign has returned by the time Close does.
 func (r *Replica) Close(ctx context.Context) error {
 	r.flush(ctx)

@@ -2,13 +2,16 @@ package replica_test
 
 import (
 	"errors"
+	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -237,6 +240,68 @@ func TestLargeAppendIsSplitIntoSteps(t *testing.T) {
 			t.Errorf("4 MB took %d entries", entries)
 		}
 		c.expectEqualContents(40)
+	})
+}
+
+func TestEveryLeaderAppliesTheSmallestLimits(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		c.limits = map[string]storage.Limits{"c": {Subject: 100}, "d": {Header: 10}}
+		c.start("abc")
+		expectRefusal := func(m engine.Message) {
+			t.Helper()
+			if err := c.leader().request(m).Err; !errors.Is(err, storage.ErrTooLarge) {
+				t.Errorf("%s answered: %v", c.leader().name, err)
+			}
+		}
+		time.Sleep(time.Second)
+		longSubject := message(strings.Repeat("a", 101), "")
+		expectRefusal(longSubject)
+		c.setMembers("abd")
+		c.start("d")
+		c.converge()
+		c.crash("abcd", faulty.LoseUnsynced())
+		c.start("ab")
+		expectRefusal(longSubject)
+		expectRefusal(engine.Message{Subject: []byte("a"), Header: make([]byte, 11)})
+	})
+}
+
+// The snapshot of a large duplicate window takes several steps.
+func TestLargeDuplicateWindowIsReplicated(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		const ids = 60_000
+		c.inMemory, c.settings.MaxMessages, c.settings.Duplicates = "abc", 10, time.Minute
+		c.start("abc")
+		withID := func(n int) engine.Message { return engine.Message{Subject: []byte("a"), ID: fmt.Append(nil, n)} }
+		metadataLog := func(s *server) storage.LogState {
+			logs, err := s.store.Logs(t.Context(), storage.LogID(append(streamID[:], 3)), 1)
+			c.check(err)
+			return logs[0].LogState
+		}
+		batch := make([]engine.Message, ids)
+		for i := range batch {
+			batch[i] = withID(i)
+		}
+		c.check(c.converge().request(batch...).Err)
+		if log := metadataLog(c.converge()); log.First == 1 || log.Count < 2 {
+			t.Fatalf("the metadata log is %+v, want a snapshot in parts", log)
+		}
+		wiped := c.follower().name
+		c.wipe(wiped)
+		c.start(wiped)
+		c.check(c.converge().replica.Transfer(t.Context(), wiped))
+		for _, n := range []int{0, ids - 1} {
+			if got := c.leader().request(withID(n)); !got.Duplicate || got.Seq != uint64(n+1) {
+				t.Errorf("repeating ID %d has the outcome %+v", n, got)
+			}
+		}
+		time.Sleep(c.settings.Duplicates + time.Minute)
+		c.converge()
+		for _, s := range c.running() {
+			if log := metadataLog(s); log.Bytes > 1000 {
+				t.Errorf("%s keeps %d bytes of expired IDs", s.name, log.Bytes)
+			}
+		}
 	})
 }
 

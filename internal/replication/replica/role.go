@@ -122,7 +122,10 @@ func (ro *role) nextTask() func() {
 		}
 	case ro.changed && !ro.stopped:
 		ro.changed = false
-		return func() { r.call(o.OnChange) }
+		return func() {
+			r.call(o.OnChange)
+			r.announceLimits()
+		}
 	}
 	close(ro.idle)
 	ro.idle = nil

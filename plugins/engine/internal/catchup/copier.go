@@ -31,7 +31,7 @@ type Copier struct {
 
 	source   *Status     // of the latest response
 	erasures uint64      // that the local store has had before the copy
-	next     uint64      // the local messages are complete below this sequence
+	copied   uint64      // the local messages are complete up to this sequence
 	listed   []IndexPage // without their gaps
 }
 
@@ -43,7 +43,14 @@ func (c *Copier) Copy(ctx context.Context, cut Call) error {
 	if err := c.copyMessages(ctx, everything.Last); err != nil {
 		return fmt.Errorf("copying messages: %w", err)
 	}
-	in, err := c.call(ctx, cut, askManifest, everything)
+	q := request{kind: askManifest}
+	for i, log := range stateLogs {
+		var err error
+		if q.copied[i], err = c.replaceLog(ctx, log); err != nil {
+			return fmt.Errorf("copying the state of the stream: %w", err)
+		}
+	}
+	in, err := c.call(ctx, cut, &q)
 	if err != nil {
 		return fmt.Errorf("fetching the manifest: %w", err)
 	}
@@ -51,7 +58,7 @@ func (c *Copier) Copy(ctx context.Context, cut Call) error {
 	if err := finish(in); err != nil {
 		return err
 	}
-	if c.next-1 > m.messages.Last {
+	if c.copied > m.messages.Last {
 		return errSourceChanged
 	}
 	if err := c.copyMessages(ctx, m.messages.Last); err != nil {
@@ -77,8 +84,8 @@ func (c *Copier) Verify(x *index.Index) (from uint64, differs bool) {
 }
 
 // call sends a request, and returns the response after its status.
-func (c *Copier) call(ctx context.Context, via Call, k kind, r storage.Range) (*varint.Reader, error) {
-	response, err := via(ctx, encodeRequest(k, r))
+func (c *Copier) call(ctx context.Context, via Call, q *request) (*varint.Reader, error) {
+	response, err := via(ctx, q.encode())
 	if err != nil {
 		return nil, err
 	}
@@ -96,20 +103,19 @@ func (c *Copier) log() storage.LogID { return c.ID.Log(layout.Messages) }
 // removeOp returns the operation that removes messages which the source does not have. If the source has erased any
 // message since this replica was current, it may be among them.
 func (c *Copier) removeOp(ranges ...storage.Range) storage.Op {
-	return storage.Op{Kind: storage.Remove, Log: c.log(), Ranges: ranges, Erase: c.source.Erasures != c.erasures}
+	erase := c.source.Check.Erasures != c.erasures
+	return storage.Op{Kind: storage.Remove, Log: c.log(), Ranges: ranges, Erase: erase}
 }
 
 // keepCommonMessages removes the local messages above the newest one that the source has too.
 func (c *Copier) keepCommonMessages(ctx context.Context) error {
-	local, err := messageLog(ctx, c.Store, c.ID)
+	local, err := logState(ctx, c.Store, c.log())
 	if err != nil {
 		return err
 	}
-	if d, _ := storeio.Document(ctx, c.Store, c.ID.CheckKey()); d != nil { // if it is unreadable, more is erased
-		in := varint.NewReader(d.Value)
-		c.erasures = in.Uint()
-	}
-	in, err := c.call(ctx, c.Fetch, askNewest, storage.Range{First: 1, Last: max(local.Last, 1)})
+	check, _ := LoadCheck(ctx, c.Store, c.ID) // if it is unreadable, more is erased
+	c.erasures = check.Erasures
+	in, err := c.call(ctx, c.Fetch, &request{kind: askNewest, span: storage.Range{First: 1, Last: max(local.Last, 1)}})
 	if err != nil {
 		return err
 	}
@@ -129,7 +135,7 @@ func (c *Copier) keepCommonMessages(ctx context.Context) error {
 	if first = min(first, common+1); first > 1 { // makes room for the copy
 		ops = append(ops, c.removeHeadOps(first)...)
 	}
-	c.next = common + 1
+	c.copied = common
 	return c.Store.Apply(ctx, ops...)
 }
 
@@ -153,9 +159,11 @@ func (c *Copier) has(ctx context.Context, want *storage.Record) bool {
 		bytes.Equal(got.Payload, want.Payload)
 }
 
-// fetchPage returns the first messages of a range, and the sequence to continue with or 0.
-func (c *Copier) fetchPage(ctx context.Context, r storage.Range) (records []storage.Record, next uint64, err error) {
-	in, err := c.call(ctx, c.Fetch, askMessages, r)
+// fetchPage returns the first records of a range, and the sequence to continue with or 0.
+func (c *Copier) fetchPage(
+	ctx context.Context, log layout.Log, r storage.Range,
+) (records []storage.Record, next uint64, err error) {
+	in, err := c.call(ctx, c.Fetch, &request{kind: askRecords, log: log, span: r})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -167,22 +175,39 @@ func (c *Copier) fetchPage(ctx context.Context, r storage.Range) (records []stor
 	return records, next, finish(in)
 }
 
-// copyMessages appends the source's messages up to last. It fetches the next page while it writes one.
-func (c *Copier) copyMessages(ctx context.Context, last uint64) error {
+// copyMessages appends the source's messages up to last.
+func (c *Copier) copyMessages(ctx context.Context, last uint64) (err error) {
+	c.copied, err = c.copyRecords(ctx, layout.Messages, c.copied, last)
+	return err
+}
+
+// replaceLog replaces a log with the source's, and returns the last sequence copied.
+func (c *Copier) replaceLog(ctx context.Context, log layout.Log) (copied uint64, err error) {
+	empty := storage.Op{Kind: storage.TruncateAfter, Log: c.ID.Log(log)}
+	if err := c.Store.Write(ctx, storage.Deferred, empty); err != nil {
+		return 0, err
+	}
+	return c.copyRecords(ctx, log, 0, everything.Last)
+}
+
+// copyRecords appends the records after the copied ones up to last, and returns the last sequence copied. It fetches
+// the next page while it writes one.
+func (c *Copier) copyRecords(ctx context.Context, log layout.Log, copied, last uint64) (uint64, error) {
 	written := make(chan error, 1)
 	written <- nil
-	for from := c.next; from != 0 && from <= last; {
-		records, next, err := c.fetchPage(ctx, storage.Range{First: from, Last: last})
+	for from := copied + 1; from != 0 && from <= last; {
+		records, next, err := c.fetchPage(ctx, log, storage.Range{First: from, Last: last})
 		if err := errors.Join(err, <-written); err != nil {
-			return err
+			return 0, err
 		}
 		if from = next; len(records) > 0 {
-			c.next = records[len(records)-1].Seq + 1
+			copied = records[len(records)-1].Seq
 		}
-		op := storage.Op{Kind: storage.Append, Log: c.log(), Records: records, Compress: c.source.Compress}
+		compress := c.source.Compress && log == layout.Messages
+		op := storage.Op{Kind: storage.Append, Log: c.ID.Log(log), Records: records, Compress: compress}
 		go func() { written <- c.writeRecords(ctx, op) }()
 	}
-	return <-written
+	return copied, <-written
 }
 
 // writeRecords applies an operation with any number of records, in batches that the store accepts. They become durable
@@ -205,7 +230,8 @@ func (c *Copier) writeRecords(ctx context.Context, op storage.Op) error {
 func (c *Copier) removeMissing(ctx context.Context, messages storage.Range) error {
 	// The last request also tells the source's latest status, so there is one even for an empty stream.
 	for from := messages.First; len(c.listed) == 0 || from <= messages.Last; {
-		in, err := c.call(ctx, c.Fetch, askIndex, storage.Range{First: from, Last: max(from, messages.Last)})
+		span := storage.Range{First: from, Last: max(from, messages.Last)}
+		in, err := c.call(ctx, c.Fetch, &request{kind: askIndex, span: span})
 		if err != nil {
 			return err
 		}
@@ -232,15 +258,14 @@ func (c *Copier) removeMissing(ctx context.Context, messages storage.Range) erro
 // documentsPerBatch bounds the operations in one write.
 const documentsPerBatch = 64
 
-// writeManifest replaces the logs of consumers and metadata, and the documents. The stream's own comes last.
+// writeManifest completes the state logs and replaces the documents. The stream's own comes last.
 func (c *Copier) writeManifest(ctx context.Context, m *manifest) error {
-	logs := map[layout.Log][]storage.Record{layout.Consumers: m.consumers, layout.Metadata: m.metadata}
-	for log, records := range logs {
-		id := c.ID.Log(log)
-		if err := c.Store.Write(ctx, storage.Deferred, storage.Op{Kind: storage.TruncateAfter, Log: id}); err != nil {
+	for i, end := range m.logs {
+		log := c.ID.Log(stateLogs[i])
+		if err := c.writeRecords(ctx, storage.Op{Kind: storage.Append, Log: log, Records: end.records}); err != nil {
 			return err
 		}
-		if err := c.writeRecords(ctx, storage.Op{Kind: storage.Append, Log: id, Records: records}); err != nil {
+		if err := c.Store.Write(ctx, storage.Deferred, storeio.TruncateBefore(log, end.first)); err != nil {
 			return err
 		}
 	}
@@ -251,10 +276,10 @@ func (c *Copier) writeManifest(ctx context.Context, m *manifest) error {
 	for _, log := range layout.RequiredLogs {
 		ops = append(ops, storage.Op{Kind: storage.Accept, Log: c.ID.Log(log)})
 	}
-	// The copy cannot pass the checks that the source had made by the end of the copy, so it starts with their count.
+	// The copy cannot pass the checks that the source had made by the end of the copy, so it takes their revision.
 	check := storeio.DeleteDocument(c.ID.CheckKey())
-	if c.source.Checks > 0 {
-		check = storeio.PutDocument(c.ID.CheckKey(), appendUints(nil, c.source.Erasures), c.source.Checks)
+	if latest := &c.source.Check; latest.Revision > 0 {
+		check = storeio.PutDocument(c.ID.CheckKey(), latest.Value(), latest.Revision)
 	}
 	ops = append(ops, check)
 	for _, d := range m.documents {
@@ -318,7 +343,7 @@ func (c *Copier) Repair(ctx context.Context, damaged storage.Range) (repaired in
 	damaged.Last = min(damaged.Last, everything.Last)
 	for damaged.First != 0 && damaged.First <= damaged.Last {
 		c.source = nil // any replica will do
-		records, next, err := c.fetchPage(ctx, damaged)
+		records, next, err := c.fetchPage(ctx, layout.Messages, damaged)
 		if err == nil {
 			err = c.writeRecords(ctx, storage.Op{Kind: storage.Repair, Log: c.log(), Records: records})
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// pageBytes is the size of the messages in one response.
+// pageBytes is the size of the records in one response.
 const pageBytes = 1 << 20
 
 // Source answers the requests of a Copier.
@@ -22,16 +22,18 @@ type Source struct {
 	// ListIndex applies the function of that name to a committed state of the stream's index, and returns the status
 	// that belongs to it.
 	ListIndex func(context.Context, storage.Range) (IndexPage, Status, error)
+	// Restrict makes the stream respect another replica's limits.
+	Restrict func(context.Context, storage.Limits) error
 }
 
 // Answer returns the response to a request.
-func (s *Source) Answer(ctx context.Context, request []byte) ([]byte, error) {
-	k, r, err := decodeRequest(request)
+func (s *Source) Answer(ctx context.Context, encoded []byte) ([]byte, error) {
+	q, err := decodeRequest(encoded)
 	if err != nil {
 		return nil, err
 	}
-	if k == askIndex {
-		page, status, err := s.ListIndex(ctx, r)
+	if q.kind == askIndex {
+		page, status, err := s.ListIndex(ctx, q.span)
 		if err != nil {
 			return nil, err
 		}
@@ -41,19 +43,21 @@ func (s *Source) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch response := status.append(nil); k {
+	switch response := status.append(nil); q.kind {
 	case askNewest:
-		return s.appendNewest(ctx, response, r)
-	case askMessages:
-		return s.appendMessages(ctx, response, r)
+		return s.appendNewest(ctx, response, q.span)
+	case askRecords:
+		return s.appendPage(ctx, response, q.log, q.span)
+	case askManifest:
+		return s.appendManifest(ctx, response, &q)
 	default:
-		return s.appendManifest(ctx, response)
+		return response, s.Restrict(ctx, q.limits)
 	}
 }
 
-// messageLog returns the state of a stream's message log.
-func messageLog(ctx context.Context, store storage.Reader, id layout.StreamID) (*storage.LogState, error) {
-	state, err := storeio.LogState(ctx, store, id.Log(layout.Messages))
+// logState returns the state of a log that must exist.
+func logState(ctx context.Context, store storage.Reader, log storage.LogID) (*storage.LogState, error) {
+	state, err := storeio.LogState(ctx, store, log)
 	if err == nil && state == nil {
 		err = storage.ErrNoLog
 	}
@@ -61,7 +65,7 @@ func messageLog(ctx context.Context, store storage.Reader, id layout.StreamID) (
 }
 
 func (s *Source) appendNewest(ctx context.Context, response []byte, r storage.Range) ([]byte, error) {
-	state, err := messageLog(ctx, s.Store, s.ID)
+	state, err := logState(ctx, s.Store, s.ID.Log(layout.Messages))
 	if err != nil {
 		return nil, err
 	}
@@ -76,10 +80,10 @@ func (s *Source) appendNewest(ctx context.Context, response []byte, r storage.Ra
 	return appendRecords(appendUints(response, state.First), f.Records), nil
 }
 
-func (s *Source) appendMessages(ctx context.Context, response []byte, r storage.Range) ([]byte, error) {
+func (s *Source) appendPage(ctx context.Context, response []byte, log layout.Log, r storage.Range) ([]byte, error) {
 	var f storage.Frame
 	q := storage.Query{
-		Log: s.ID.Log(layout.Messages), From: r.First, To: r.Last, Fields: storage.AllFields,
+		Log: s.ID.Log(log), From: r.First, To: r.Last, Fields: storage.AllFields,
 		MaxBytes: pageBytes, MaxRecords: pageBytes / recordOverhead,
 	}
 	if err := s.Store.Read(ctx, &q, &f); err != nil {
@@ -95,8 +99,8 @@ func (s *Source) appendMessages(ctx context.Context, response []byte, r storage.
 	return appendRecords(appendUints(slices.Grow(response, size), next), f.Records), nil
 }
 
-func (s *Source) appendManifest(ctx context.Context, response []byte) ([]byte, error) {
-	state, err := messageLog(ctx, s.Store, s.ID)
+func (s *Source) appendManifest(ctx context.Context, response []byte, q *request) ([]byte, error) {
+	state, err := logState(ctx, s.Store, s.ID.Log(layout.Messages))
 	if err != nil {
 		return nil, err
 	}
@@ -109,22 +113,27 @@ func (s *Source) appendManifest(ctx context.Context, response []byte) ([]byte, e
 		return nil, errors.Join(errors.New("cannot read the stream's document"), err)
 	}
 	m.documents = append(m.documents, *stream)
-	if m.consumers, err = s.readLog(ctx, layout.Consumers); err != nil {
-		return nil, err
-	}
-	if m.metadata, err = s.readLog(ctx, layout.Metadata); err != nil {
-		return nil, err
+	for i, log := range stateLogs {
+		if m.logs[i], err = s.readEnd(ctx, s.ID.Log(log), q.copied[i]); err != nil {
+			return nil, err
+		}
 	}
 	return m.append(response), nil
 }
 
-// readLog returns all records of a log whose records have only a payload.
-func (s *Source) readLog(ctx context.Context, log layout.Log) (all []storage.Record, err error) {
-	err = storage.EachRecord(ctx, s.Store, s.ID.Log(log), storage.Range{First: 1}, func(page []storage.Record) error {
-		for i := range page {
-			all = append(all, storage.Record{Seq: page[i].Seq, Payload: slices.Clone(page[i].Payload)})
+// readEnd returns the records of a log after a sequence.
+func (s *Source) readEnd(ctx context.Context, log storage.LogID, after uint64) (logEnd, error) {
+	state, err := logState(ctx, s.Store, log)
+	if err != nil {
+		return logEnd{}, err
+	}
+	end := logEnd{first: state.First}
+	err = storage.EachRecord(ctx, s.Store, log, storage.Range{First: after + 1}, func(page []storage.Record) error {
+		for _, r := range page {
+			r.Subject, r.Header, r.Payload = slices.Clone(r.Subject), slices.Clone(r.Header), slices.Clone(r.Payload)
+			end.records = append(end.records, r)
 		}
 		return nil
 	})
-	return all, err
+	return end, err
 }

@@ -4,46 +4,60 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// A request is the version, a kind, and a range of sequences. A response is a Status, followed by what the kind asks
-// for. Numbers are varints, byte strings and lists are preceded by their length.
+// A request is the version, followed by the fields of the type request. A response is a Status, followed by what the
+// kind asks for. Numbers are varints, byte strings and lists are preceded by their length.
 const version = 1
 
 type kind byte
 
 const (
 	askNewest   kind = 1 + iota // the stream's first sequence, and a list of the newest message in the range, if any
-	askMessages                 // where to continue or 0, and a list of the first messages in the range
-	askManifest                 // a manifest; the range is ignored
+	askRecords                  // where to continue or 0, and a list of the log's first records in the range
+	askManifest                 // a manifest
 	askIndex                    // an IndexPage for the start of the range
+	tellLimits                  // nothing
 )
+
+// request is a request of any kind. The fields that its kind does not use are zero.
+type request struct {
+	kind   kind
+	log    layout.Log
+	span   storage.Range
+	copied [len(stateLogs)]uint64 // askManifest: the last record of each log that need not be sent
+	limits storage.Limits
+}
+
+// stateLogs are the logs that a copy replaces as a whole.
+var stateLogs = [...]layout.Log{layout.Consumers, layout.Metadata}
 
 // ErrMalformed reports a request or response that cannot be decoded.
 var ErrMalformed = errors.New("malformed catch-up message")
 
-// Progress counts the changes of a stream's check document.
-type Progress struct {
-	Checks   uint64 // the document's revision
-	Erasures uint64 // write batches that have erased messages
-}
-
 // Status describes the source at the time of a response.
 type Status struct {
 	Generation uint64 // changes when the source's state may have moved backwards
-	Progress
-	Compress bool // the stream's messages should be stored compressed
+	Check      Check
+	Compress   bool // the stream's messages should be stored compressed
 }
 
-// manifest is everything of a stream except its messages.
+// manifest is what a copy still lacks at the cut, apart from messages.
 type manifest struct {
 	messages  storage.Range // the first and last sequence of the message log
 	documents []storage.Document
-	consumers []storage.Record
-	metadata  []storage.Record
+	logs      [len(stateLogs)]logEnd
+}
+
+// logEnd completes the copy of a log.
+type logEnd struct {
+	first   uint64           // the log's first sequence
+	records []storage.Record // those after the copied ones
 }
 
 func appendUints(b []byte, values ...uint64) []byte {
@@ -53,20 +67,28 @@ func appendUints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-func encodeRequest(k kind, r storage.Range) []byte {
-	return appendUints([]byte{version, byte(k)}, r.First, r.Last)
+func (q *request) encode() []byte {
+	b := appendUints([]byte{version, byte(q.kind), byte(q.log)}, q.span.First, q.span.Last)
+	return appendLimits(appendUints(b, q.copied[:]...), q.limits)
 }
 
-func decodeRequest(request []byte) (k kind, r storage.Range, err error) {
-	in := varint.NewReader(request)
+func decodeRequest(encoded []byte) (q request, err error) {
+	in := varint.NewReader(encoded)
 	if v := in.Byte(); v != version {
-		return 0, r, fmt.Errorf("%w: version %d, this server knows version %d", ErrMalformed, v, version)
+		return q, fmt.Errorf("%w: version %d, this server knows version %d", ErrMalformed, v, version)
 	}
-	k, r.First, r.Last = kind(in.Byte()), in.Uint(), in.Uint()
-	if k < askNewest || k > askIndex || r.First == 0 || r.First > r.Last || r.Last > storage.MaxSequence {
+	q.kind, q.log, q.span = kind(in.Byte()), layout.Log(in.Byte()), storage.Range{First: in.Uint(), Last: in.Uint()}
+	for i := range q.copied {
+		q.copied[i] = min(in.Uint(), storage.MaxSequence)
+	}
+	q.limits = readLimits(&in)
+	hasSpan := q.span.First > 0 && q.span.First <= q.span.Last && q.span.Last <= storage.MaxSequence
+	hasLog := slices.Contains(layout.RequiredLogs[:], q.log)
+	if valid := q.kind == askManifest || q.kind == tellLimits ||
+		hasSpan && (q.kind == askNewest || q.kind == askIndex || q.kind == askRecords && hasLog); !valid {
 		in.Fail()
 	}
-	return k, r, finish(&in)
+	return q, finish(&in)
 }
 
 // finish returns an error unless a message was read exactly to its end.
@@ -92,11 +114,11 @@ func (s *Status) append(b []byte) []byte {
 	if s.Compress {
 		flags = 1
 	}
-	return appendUints(b, s.Generation, s.Checks, s.Erasures, flags)
+	return append(appendUints(b, s.Generation, flags, s.Check.Revision), s.Check.Value()...)
 }
 
 func readStatus(in *varint.Reader) Status {
-	return Status{in.Uint(), Progress{in.Uint(), in.Uint()}, in.Uint()&1 != 0}
+	return Status{Generation: in.Uint(), Compress: in.Uint()&1 != 0, Check: Check{in.Uint(), in.Uint(), readLimits(in)}}
 }
 
 // recordOverhead bounds the encoded size of a record, beyond Record.Size.
@@ -134,7 +156,10 @@ func (m *manifest) append(b []byte) []byte {
 	for _, d := range m.documents {
 		b = appendUints(varint.AppendPrefixed(varint.AppendPrefixed(b, d.Key), d.Value), d.Revision)
 	}
-	return appendRecords(appendRecords(b, m.consumers), m.metadata)
+	for _, log := range m.logs {
+		b = appendRecords(appendUints(b, log.first), log.records)
+	}
+	return b
 }
 
 func readManifest(in *varint.Reader) (m manifest) {
@@ -143,7 +168,9 @@ func readManifest(in *varint.Reader) (m manifest) {
 	for i := range m.documents {
 		m.documents[i] = storage.Document{Key: in.Prefixed(), Value: in.Prefixed(), Revision: in.Uint()}
 	}
-	m.consumers, m.metadata = readRecords(in), readRecords(in)
+	for i := range m.logs {
+		m.logs[i] = logEnd{in.Uint(), readRecords(in)}
+	}
 	return m
 }
 

@@ -32,7 +32,9 @@ func randomRecords(r *rand.Rand) []storage.Record {
 }
 
 func randomManifest(r *rand.Rand) manifest {
-	m := manifest{storage.Range{First: r.Uint64(), Last: r.Uint64()}, nil, randomRecords(r), randomRecords(r)}
+	m := manifest{storage.Range{First: r.Uint64(), Last: r.Uint64()}, nil, [...]logEnd{
+		{r.Uint64(), randomRecords(r)}, {r.Uint64(), randomRecords(r)},
+	}}
 	for range r.IntN(4) {
 		m.documents = append(m.documents, storage.Document{Key: randomBytes(r), Value: randomBytes(r), Revision: r.Uint64()})
 	}
@@ -43,7 +45,8 @@ func TestManifestSurvivesEncodingButNotTruncation(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
-		status, m := Status{r.Uint64(), Progress{r.Uint64(), r.Uint64()}, r.IntN(2) == 0}, randomManifest(r)
+		check := Check{r.Uint64(), r.Uint64(), storage.Limits{Batch: r.IntN(1000), Key: r.IntN(1000)}}
+		status, m := Status{r.Uint64(), check, r.IntN(2) == 0}, randomManifest(r)
 		encoded := m.append(status.append(nil))
 		in := varint.NewReader(encoded)
 		if got, want := fmt.Sprint(readStatus(&in), readManifest(&in), finish(&in)), fmt.Sprint(status, m, nil); got != want {
@@ -113,7 +116,7 @@ func TestVerifyFindsTheFirstPageThatDiffers(t *testing.T) {
 
 func TestRequestOfAnotherVersionIsRefused(t *testing.T) {
 	t.Parallel()
-	request := encodeRequest(askMessages, everything)
+	request := (&request{kind: askNewest, span: everything}).encode()
 	request[0]++
 	if _, err := new(Source).Answer(t.Context(), request); !errors.Is(err, ErrMalformed) {
 		t.Errorf("the source answered: %v", err)
@@ -126,11 +129,14 @@ func FuzzDecode(f *testing.F) {
 	page := IndexPage{Range: storage.Range{First: 1, Last: 9}, Gaps: []storage.Range{{First: 2, Last: 3}}}
 	f.Add(m.append(nil))
 	f.Add(page.append(nil))
-	f.Add(encodeRequest(askIndex, everything))
+	f.Add((&request{kind: askIndex, span: everything}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if _, r, err := decodeRequest(data); err == nil && (r.First == 0 || r.First > r.Last) {
-			t.Errorf("accepted a request for %v", r)
+		if q, err := decodeRequest(data); err == nil {
+			if again, err := decodeRequest(q.encode()); again != q {
+				t.Errorf("decoded %v, and after encoding it %v: %v", q, again, err)
+			}
 		}
+		_, _, _ = DecodeCheck(&storage.Document{Value: data})
 		in := varint.NewReader(data)
 		if m := readManifest(&in); finish(&in) == nil {
 			again := varint.NewReader(m.append(nil))
