@@ -15,10 +15,7 @@ import (
 
 // accountDefinitions returns the configured accounts with their implicit imports and mappings.
 func accountDefinitions(o *config.Options) (account.Definitions, error) {
-	d := account.Definitions{System: o.System.Account, NoSystem: o.System.Disabled}
-	if o.Cluster != nil {
-		d.Cluster = o.Cluster.Name
-	}
+	d := account.Definitions{System: o.System.Account, NoSystem: o.System.Disabled, Cluster: configuredClusterName(o)}
 	for _, a := range o.Accounts {
 		maps, err := mappingRules(a.Mappings)
 		if err != nil {

@@ -134,11 +134,9 @@ func (a authentication) stop(ctx context.Context) {
 
 // serverDescription returns what auth drivers learn about the server from the configuration.
 func serverDescription(o *config.Options) sdk.Server {
-	s := sdk.Server{Version: broker.NATSVersion, Host: o.Client.Host, Tags: o.Identity.Tags}
-	if o.Cluster != nil {
-		s.Cluster = o.Cluster.Name
+	return sdk.Server{
+		Version: broker.NATSVersion, Host: o.Client.Host, Tags: o.Identity.Tags, Cluster: configuredClusterName(o),
 	}
-	return s
 }
 
 func (a authentication) accountJWT(name string) (monitor.Described, bool) {

@@ -72,6 +72,7 @@ func (n *Node) newComponents() []Component {
 		// services below have sent their last messages.
 		clientsComponent(n),
 		clusterComponent(n),
+		gatewayComponent(n),
 
 		systemComponent(n),
 		replicationComponent(n),

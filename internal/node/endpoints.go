@@ -45,7 +45,7 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 		system.About("CONNZ", func(o monitor.ConnzOptions) (any, error) { return m.Connz(o) }),
 		system.About("SUBSZ", func(o monitor.SubszOptions) (any, error) { return m.Subsz(o) }),
 		system.About("ROUTEZ", func(o monitor.RoutezOptions) (any, error) { return m.RoutezWith(o), nil }),
-		system.About("GATEWAYZ", func(peerOptions) (any, error) { return m.Gatewayz(), nil }),
+		system.About("GATEWAYZ", func(o monitor.GatewayzOptions) (any, error) { return m.GatewayzWith(o), nil }),
 		system.About("LEAFZ", func(peerOptions) (any, error) { return m.Leafz(), nil }),
 		system.About("ACCOUNTZ", func(o monitor.AccountzOptions) (any, error) { return m.Accountz(o) }),
 		system.About("JSZ", func(o monitor.JszOptions) (any, error) {

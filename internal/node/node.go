@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/gateway"
 	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -100,7 +101,8 @@ type Node struct {
 	jwtAccounts  *accounts.Keeper
 	stores       *store.Stores
 	broker       *broker.Broker
-	router       atomic.Pointer[routing.Router] // nil without a cluster
+	router       atomic.Pointer[routing.Router]  // nil without a cluster
+	gateways     atomic.Pointer[gateway.Manager] // nil without gateways
 	transforms   *transforms.Transforms
 	monitor      *monitor.Monitor
 	http         *monitor.Listener                   // nil without a monitoring port

@@ -7,7 +7,6 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
@@ -54,11 +53,7 @@ func (s *systemService) start(context.Context, *config.Options) error {
 		Server:            s.endpoints(),
 		Account:           accountEndpoints(s.monitor),
 		Reload:            s.Reload,
-	}
-	if r := s.Router(); r != nil {
-		options.WatchRoutes = func(changed func(string, bool)) func() {
-			return r.Observe(func(server routing.Server, joined bool) { changed(server.ID, joined) })
-		}
+		WatchRoutes:       s.watchServers(),
 	}
 	service, err := system.Start(options)
 	s.system.Store(service)

@@ -28,6 +28,9 @@ func validate(o, active *config.Options) error {
 	if err := o.Validate(); err != nil {
 		return err
 	}
+	if err := validateGateway(o); err != nil {
+		return err
+	}
 	if err := validateCluster(o); err != nil {
 		return err
 	}

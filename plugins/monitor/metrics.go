@@ -64,6 +64,7 @@ type collector struct {
 	routes   []described[*Routez]
 	peers    []described[[]RouteInfo]
 	versions []described[PluginMismatch]
+	gateways []described[*gatewayTraffic]
 	leafs    []described[*Leafz]
 	accounts []described[*AccountStat]
 	stores   []described[*Store]
@@ -86,6 +87,7 @@ func newCollector(m *Monitor) *collector {
 		routes:   describe("routez", routezMetrics),
 		peers:    describe("routez_peer", peerMetrics, "remote_name"),
 		versions: describe("pluginz", mismatchMetrics, "plugin"),
+		gateways: describe("gatewayz_peer", gatewayMetrics, "remote_gateway_name"),
 		leafs:    describe("leafz", leafzMetrics),
 		accounts: describe("accstatz", accstatzMetrics, "account", "account_id", "account_name"),
 		stores:   describe("storez", storeMetrics, "store", "driver", "class"),
@@ -119,6 +121,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	collect(to, c.conns, c.monitor.connSums(), id)
 	subs, _ := c.monitor.Subsz(SubszOptions{}) // these options are in order
 	collect(to, c.interest, subs, id)
+	c.collectGateways(to, id)
 	routez := c.monitor.Routez()
 	collect(to, c.routes, routez, id)
 	for _, routes := range routesByServer(routez.Routes) {

@@ -50,6 +50,8 @@ type Source struct {
 	// Nil: none.
 	Plugins        func() []Plugin
 	Authenticators func() []Authenticator
+	// Gateways returns the state of the gateways, or nil for a server without any. It may be nil.
+	Gateways func(GatewayzOptions) *Gateways
 	// Cluster returns the state of the routes, or nil for a single server. PeerPlugins returns the plugins of the other
 	// servers. Both may be nil.
 	Cluster     func(RoutezOptions) *Cluster

@@ -31,6 +31,7 @@ type Statsz struct {
 
 	JetStream      *JetStreamVarz `json:"jetstream,omitempty"` // without the directory
 	*ClusterStatsz                // nil for a single server
+	*GatewayStatsz                // nil without gateways
 }
 
 // Statsz returns the figures. activeServers is how many servers there are known to
@@ -52,6 +53,9 @@ func (m *Monitor) Statsz(activeServers int) *Statsz {
 	if js := m.jetStreamVarz(); js.Stats != nil {
 		js.Config.StoreDir = ""
 		s.JetStream = &js
+	}
+	if g := m.source.gateways(GatewayzOptions{}); g != nil {
+		s.addGateways(g)
 	}
 	for _, a := range m.source.Broker.InspectAccounts() {
 		if a.Connections > 0 {

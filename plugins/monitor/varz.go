@@ -98,10 +98,6 @@ type Varz struct {
 	Proxies          *ProxiesVarz      `json:"proxies,omitempty"`
 }
 
-// GatewayVarz is how the server takes part in a super-cluster; empty when it does
-// not.
-type GatewayVarz struct{}
-
 // LeafVarz is where leaf nodes are awaited, and which are solicited; empty
 // without leaf nodes.
 type LeafVarz struct{}
@@ -169,6 +165,9 @@ func (m *Monitor) Varz() *Varz {
 		JetStream: m.jetStreamVarz(),
 	}
 	v.count(b.Overview())
+	if g := m.source.gateways(GatewayzOptions{}); g != nil {
+		v.addGateways(g)
+	}
 	if c := m.source.cluster(RoutezOptions{}); c != nil {
 		v.addCluster(c)
 	}

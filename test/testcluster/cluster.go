@@ -39,6 +39,9 @@ type Settings struct {
 	Routes  []string
 	// DynamicName leaves the cluster name out.
 	DynamicName bool
+	// Gateway holds options of the gateway block, and Gateways its list; see [Cluster.ReserveCluster] and [Remote].
+	Gateway  string
+	Gateways []string
 }
 
 // Cluster is a set of servers that end with the test.

@@ -22,6 +22,8 @@ import (
 type Server struct {
 	Name            string
 	Addr, RouteAddr string // host:port for clients and for routes
+	// GatewayName and GatewayAddr are empty for a server without gateways.
+	GatewayName, GatewayAddr string
 	// Settings take effect at the next Start or Reload.
 	Settings Settings
 	// Drivers replaces server.BuiltinDrivers at the next Start.
@@ -80,7 +82,7 @@ func (s *Server) ConfigText() string {
 		fmt.Fprintf(&routes, "%q\n", url)
 	}
 	return fmt.Sprintf("server_name: %s\nlisten: %q\n%s\ncluster {\n%s\nlisten: %q\nroutes: [\n%s]\n%s\n}\n",
-		s.Name, s.Addr, s.Settings.Config, name, s.RouteAddr, &routes, s.Settings.Cluster)
+		s.Name, s.Addr, s.Settings.Config, name, s.RouteAddr, &routes, s.Settings.Cluster) + s.gatewayBlock()
 }
 
 func (s *Server) load() (*config.Options, error) {

@@ -17,6 +17,8 @@ type Account struct {
 	interest   *sublist.List[*Subscription]
 	local      LocalInterest
 	leafs      leafInterest
+	cluster    clusterInterest
+	replies    replyPaths     // to requesters in other clusters
 	mappings   *mapping.Rules // those that cached matches were built from; guarded by Dispatcher.mu
 	imports    atomic.Pointer[imports]
 	responses  responseTable    // owed by the account's services
@@ -38,7 +40,7 @@ func (a *Account) Interest() *sublist.List[*Subscription] { return a.interest }
 // request that came through service imports.
 func (a *Account) HasReceiver(name string) bool {
 	for range maxImportDepth + 1 {
-		if a.interest.HasInterest(name) {
+		if _, mapped := a.replies.find([]byte(name)); mapped || a.interest.HasInterest(name) {
 			return true
 		}
 		r := a.responses.find([]byte(name))

@@ -13,6 +13,10 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 		g := &e.queues[0]
 		s.output.stage(&g.members[s.pickMember(g)], m)
 	case shapeFanout:
+		if m.replyPrefix != nil { // a run does not keep it
+			s.output.endRun()
+			return s.deliverEach(e, m)
+		}
 		s.output.addToRun(e, m)
 	case shapeHooked:
 		return s.egress.add(e, m)
@@ -50,6 +54,20 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 // deliverEach is the general case of deliver: it checks every destination. Egress hooks must have run.
 func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
 	accepted := false
+	if e.takesReplyPath(s, m) {
+		accepted = s.offer(e.replyPath, m)
+	} else {
+		accepted = s.offerAll(e, m)
+	}
+	for i := range e.services {
+		accepted = s.importer.request(&e.services[i], m) || accepted
+	}
+	return e.response && s.importer.respond(e, m) || accepted
+}
+
+// offerAll offers m to the plain destinations and the queue groups of e.
+func (s *Source) offerAll(e *matchEntry, m *Message) bool {
+	accepted := false
 	for i := range e.plain {
 		accepted = s.offer(&e.plain[i], m) || accepted
 	}
@@ -59,10 +77,7 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
 		}
 	}
 	s.sendFrames(e, m)
-	for i := range e.services {
-		accepted = s.importer.request(&e.services[i], m) || accepted
-	}
-	return e.response && s.importer.respond(e, m) || accepted
+	return accepted
 }
 
 // offerGroup delivers m to one member. It tries the preferred members from a random start, and then the others.

@@ -55,6 +55,7 @@ type Dispatcher struct {
 	limits       atomic.Pointer[Limits]
 	pipeline     atomic.Pointer[pipeline.Pipeline] // nil without transforms
 	traceHandler atomic.Pointer[func(*msgtrace.Trace)]
+	gateways     atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget  cacheBudget
 	blockedBytes atomic.Int64 // of messages in blocking transform calls
 	ingestChains chainPool

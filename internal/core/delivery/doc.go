@@ -9,7 +9,7 @@
 // tracing. Connections and services plug in through [Sender], [Subscriber] and [Service].
 //
 // Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
-// to send from each account's [LocalInterest].
+// to send from each account's [LocalInterest]. A gateway learns it from [Account.WatchForGateway].
 //
 // # Locks
 //

@@ -48,6 +48,7 @@ type matchEntry struct {
 	checked  bool // a destination needs a check per message
 	response bool // the subject is the reply subject of an imported service
 	hooked   bool // an egress hook must run per message
+	returned bool // for a response that came with a reply prefix, and counts as published here
 	hasPeers bool // a destination is another server
 	subject  []byte
 	scope    *importScope // nil in the source's own account
@@ -59,6 +60,8 @@ type matchEntry struct {
 	rewritten  *matchEntry     // of the one subject that rewrite always yields, or nil
 	firstStage int             // index of the first publish transform that may still apply
 	nextStage  int             // index of the one after stage
+
+	replyPath *destination // of responses to a requester in another cluster, or nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding
@@ -168,7 +171,11 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
 	e.hasPeers, e.peers, s.matcher.plainPeers = false, nil, s.matcher.plainPeers[:0]
 	found := &s.matcher.result
-	a.interest.Match(subject.View(e.subject), found)
+	if e.replyPath = e.findReplyPath(s, a); e.replyPath == nil || e.routed(s) {
+		a.interest.Match(subject.View(e.subject), found)
+	} else {
+		found.Reset()
+	}
 	for _, sub := range found.Plain {
 		if e.reaches(s, sub) {
 			e.plain = append(e.plain, e.newDestination(s, sub))
@@ -252,6 +259,9 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 		if g.preferred == 0 {
 			g.preferred = len(g.members)
 		}
+	}
+	if s.dispatcher.gateways.Load() != nil {
+		e.addGatewayMembers(s, &g, subs)
 	}
 	if len(g.members) > 0 {
 		if e.hasPeers {

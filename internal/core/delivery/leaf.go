@@ -57,6 +57,9 @@ var everyQueue = []byte{' '}
 // judges the subject as sent; the sender's UseResponse and DeniedSubject deal with a refusal.
 func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	s := &p.source
+	if s.takeReplyPrefix(m); hasReplyPrefix(m.Subject) { // a response that no other server has delivered
+		m.Subject, queues = m.Subject[replyPrefixLen:], everyQueue
+	}
 	e := s.matcher.lookup(m.Subject)
 	if e.gated && !s.sender.UseResponse(m.Subject) {
 		s.sender.DeniedSubject(m.Subject)

@@ -227,6 +227,7 @@ func (a *Account) announceResponses() {
 	l.responses.Do(func() {
 		l.responding.Store(true)
 		a.refreshImplied()
+		a.announceResponsesToGateways()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.addLocked(interestKey{subject: a.responseWildcard()}, 1)

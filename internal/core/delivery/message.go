@@ -23,9 +23,10 @@ type Message struct {
 	// Connection is the ID of the publishing client, or 0.
 	Connection uint64
 
-	queues      []byte       // the groups that a routed message is for
-	transformed *egressItem  // the results of its egress hooks, once they have run
-	requester   *RequestInfo // of a request that came through a service import
+	queues      []byte                // the groups that a routed message is for
+	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
+	transformed *egressItem           // the results of its egress hooks, once they have run
+	requester   *RequestInfo          // of a request that came through a service import
 }
 
 // Header returns the header block, which may be empty.
@@ -60,6 +61,7 @@ func (m *Message) withHeader(name, value string) Message {
 	block := header.AppendSet(nil, m.Header(), name, []byte(value))
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
 	next.Connection, next.requester, next.StoredSubject, next.queues = m.Connection, m.requester, m.StoredSubject, m.queues
+	next.replyPrefix = m.replyPrefix
 	return next
 }
 
@@ -91,7 +93,7 @@ func (m *Message) importParts(parts transform.Parts, from *transform.Message, ar
 		m.HeaderSize, m.Payload, m.Tail = len(from.Header), payload[:n], nil
 	}
 	if parts&transform.Reply != 0 {
-		m.Reply, m.Tail = arena.Copy(from.Reply), nil
+		m.Reply, m.Tail, m.replyPrefix = arena.Copy(from.Reply), nil, nil
 	}
 	if parts&transform.Subject != 0 {
 		m.Subject = arena.Copy(from.Subject)

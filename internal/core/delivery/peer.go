@@ -16,10 +16,11 @@ import (
 type Peer struct {
 	Dialect        peerproto.Dialect
 	Name           string
-	ImpliedAccount bool      // frames do not name the account
-	Tracing        bool      // it understands message tracing
-	MessageOrigin  bool      // it is a route that takes the origin of a leaf node's messages
-	Leaf           *LeafLink // nil unless it is a leaf node connection
+	ImpliedAccount bool         // frames do not name the account
+	Tracing        bool         // it understands message tracing
+	MessageOrigin  bool         // it is a route that takes the origin of a leaf node's messages
+	Leaf           *LeafLink    // nil unless it is a leaf node connection
+	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
 	// Permissions deny subjects with their subscribe rules. A change needs an Invalidate of the accounts' interest.
 	Permissions atomic.Pointer[account.Permissions]
 	// Log writes a frame to the trace log while the target is logged.
@@ -59,8 +60,15 @@ func (a *Account) RemovePeerInterest(subs []*Subscription) {
 func (s *Source) PublishRouted(m *Message, queues []byte) {
 	s.count(m)
 	m.queues = queues
+	s.takeReplyPrefix(m)
 	if isMeasured(m.Reply) {
 		s.dispatcher.trackRequest(s.account, m.Reply)
+	}
+	if hasReplyPrefix(m.Subject) {
+		if g := s.dispatcher.gateways.Load(); g != nil {
+			s.publishReturned(g, m)
+			return
+		}
 	}
 	switch e := s.matcher.lookup(m.Subject); {
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
@@ -75,7 +83,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 
 // routed reports whether the entry is for messages as they arrive from a peer. A response that crosses into the
 // requester's account counts as published here.
-func (e *matchEntry) routed(s *Source) bool { return s.peer != nil && e.scope == nil }
+func (e *matchEntry) routed(s *Source) bool { return s.peer != nil && e.scope == nil && !e.returned }
 
 func (g *queueGroup) namedIn(m *Message) bool {
 	return peerproto.HasQueue(m.queues, g.members[0].sub.queue) || string(m.queues) == string(everyQueue)
@@ -89,11 +97,11 @@ func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
 	if sub.target.peer.Leaf != nil {
 		return e.reachesLeaf(s, sub)
 	}
-	if s.leaf != nil && !e.leafReachesServer(s, sub) {
+	if s.leaf != nil && !e.leafReachesServer(s, sub) || sub.target.peer.Gateway != nil && !e.reachesGateways(s) {
 		return false
 	}
 	sameServer := func(other *Subscription) bool { return other.origin == sub.origin }
-	if e.routed(s) && s.leaf == nil && (sub.queue == "" || sub.origin == s.origin ||
+	if e.fromRoute(s) && (sub.queue == "" || sub.origin == s.origin ||
 		slices.ContainsFunc(s.matcher.result.Plain, sameServer)) {
 		return false
 	}
@@ -116,7 +124,9 @@ func (e *matchEntry) peerRank(s *Source, sub *Subscription) int {
 	switch {
 	case sub.target.peer.Leaf != nil:
 		return 1
-	case e.routed(s) && s.leaf == nil:
+	case sub.target.peer.Gateway != nil:
+		return gatewayRank
+	case e.fromRoute(s):
 		return maxQueueRank
 	case sub.leaf:
 		return 1
@@ -231,7 +241,7 @@ func (s *Source) stageForPeer(d *destination, m *Message) {
 func (d *destination) appendPeerFrame(dst []byte, m *Message) []byte {
 	t, hasHeader := d.staged.target, m.HeaderSize > 0
 	if m.Tail != nil && d.frame == nil && m.StoredSubject == nil && (!hasHeader || t.headers.Load()) && tailReuse &&
-		!peerproto.HasOrigin(d.prefix) {
+		!peerproto.HasOrigin(d.prefix) && (len(m.Reply) == 0 || t.peer.Gateway == nil) {
 		switch queue := d.sub.queue; {
 		case queue == "":
 			return append(t.peer.Dialect.AppendVerb(dst, d.prefix, hasHeader), m.Tail...)
@@ -248,7 +258,7 @@ func (d *destination) appendPeerFrame(dst []byte, m *Message) []byte {
 func (d *destination) appendPeerLine(dst []byte, m *Message) (extended, payload []byte) {
 	t := d.staged.target
 	line := peerproto.MessageLine{Reply: m.Reply, Queues: d.sub.key, Stored: m.StoredSubject, HeaderSize: m.HeaderSize}
-	if d.frame != nil {
+	if line.ReplyPrefix = d.replyPrefix(m); d.frame != nil {
 		line.Queues = d.frame.queues
 	}
 	if payload = m.Payload; !t.headers.Load() {

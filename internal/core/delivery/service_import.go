@@ -36,7 +36,7 @@ type importScope struct {
 func (e *matchEntry) findServices(s *Source, a *Account) {
 	e.services = nil
 	e.response = bytes.HasPrefix(e.subject, []byte(responsePrefix))
-	if e.routed(s) && s.leaf == nil { // the server where the request entered has applied the imports
+	if e.routed(s) && s.leaf == nil || e.returned { // the server where the request entered has applied the imports
 		return
 	}
 	for _, service := range a.imports.Load().services {

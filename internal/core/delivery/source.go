@@ -38,6 +38,7 @@ type Source struct {
 	output   output
 	egress   egress
 	importer importer
+	returned *matchEntry // scratch for responses with a reply prefix; nil until needed
 	random   rand.PCG
 	arena    buffer.Arena    // backs the messages created during the batch
 	trace    *msgtrace.Trace // of the message being delivered, or nil

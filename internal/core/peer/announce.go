@@ -20,6 +20,10 @@ type announcer struct {
 
 // announceLocked starts, adjusts or ends the announcement of an account, as the policy demands.
 func (x *interest) announceLocked(a *delivery.Account) {
+	if x.gateway != nil {
+		x.gateway.announce(x.conn, a)
+		return
+	}
 	carried := x.policy.Carries != nil && x.policy.Carries(a.Name()) && x.conn.host.account(a.Name()) == a
 	n, permissions := x.announcers[a], x.policy.Permissions
 	switch {

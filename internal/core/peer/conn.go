@@ -66,7 +66,9 @@ type Remote struct {
 	Tracing     bool                  // it understands message tracing
 	LeafSupport peerproto.LeafSupport // of a route
 
-	leaf *delivery.LeafLink
+	leaf    *delivery.LeafLink
+	gateway *delivery.GatewayLink
+	hash    string // of ID, in reply prefixes
 }
 
 // Conn is one connection to another server. Its methods are safe for concurrent use unless they say otherwise.
@@ -146,7 +148,9 @@ func (c *Conn) Establish(r Remote) {
 	c.target.SetPeer(&delivery.Peer{
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
+		Gateway: r.gateway,
 	})
+	r.hash = delivery.ReplyHash(r.ID)
 	c.remote.Store(&r)
 	c.input.establish(&r)
 	c.host.add(c)

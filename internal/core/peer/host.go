@@ -28,6 +28,8 @@ type Host struct {
 	accounts sync.Map      // name to *delivery.Account, for the active accounts
 	removals atomic.Uint64 // counts removed accounts
 
+	inactiveAdded chan struct{}
+
 	received    outbox.Counter
 	slow, stale atomic.Int64
 
@@ -46,7 +48,7 @@ type Totals struct {
 
 // NewHost starts tracking the accounts and the local interest of d.
 func NewHost(d *delivery.Dispatcher, log Logger) *Host {
-	h := &Host{dispatcher: d, log: log}
+	h := &Host{dispatcher: d, log: log, inactiveAdded: make(chan struct{}, 1)}
 	h.mu.established = make(map[*Conn]struct{})
 	h.unwatch = d.WatchAccounts(h.accountChanged)
 	return h

@@ -157,8 +157,11 @@ func (in *input) control(op *peerproto.Op) {
 			c.Fail(ProtocolViolation, "interest or message received before INFO")
 			return
 		}
-		in.busy = true
-		c.interest.update(op)
+		if in.busy = true; !c.refusesInterest() {
+			c.interest.update(op)
+		}
+	case peerproto.OpAccountSub, peerproto.OpAccountEnd:
+		c.refusesInterest() // otherwise ignored: they matter only to a gateway that sends without knowing of interest
 	}
 }
 

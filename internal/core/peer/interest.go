@@ -27,6 +27,7 @@ type interest struct {
 	closed     bool
 	policy     Policy
 	announcers map[*delivery.Account]*announcer
+	gateway    *gatewayAnnouncers // nil unless it is an inbound gateway connection
 	remote     map[string]*remoteAccount
 	key        []byte // scratch
 }
@@ -144,7 +145,9 @@ func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
 			x.remote = make(map[string]*remoteAccount)
 		}
 		r = &remoteAccount{name: name, account: x.conn.host.account(name), entries: make(map[string]remoteEntry)}
-		x.remote[name] = r
+		if x.remote[name] = r; r.account == nil {
+			x.conn.host.signalInactiveAccount()
+		}
 	}
 	return r
 }
@@ -238,6 +241,7 @@ func (x *interest) close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.closed = true
+	x.gateway.close()
 	for a := range x.announcers {
 		x.stopAnnouncingLocked(a)
 	}

@@ -60,9 +60,26 @@ type Info struct {
 	AccountRequest string     `json:"route_acc_add_reqid,omitempty"`
 	GossipMode     GossipMode `json:"gossip_mode,omitempty"`
 
-	Gateway    string `json:"gateway,omitempty"`
-	GatewayURL string `json:"gateway_url,omitempty"`
+	Gateway        string         `json:"gateway,omitempty"`
+	GatewayURL     string         `json:"gateway_url,omitempty"`
+	GatewayURLs    []string       `json:"gateway_urls,omitempty"` // host:port of all servers of that gateway
+	GatewayCommand GatewayCommand `json:"gateway_cmd,omitempty"`
+	GatewayAccount []byte         `json:"gateway_cmd_payload,omitempty"`
+	// ReplyPrefixes is set by a gateway that understands "_GR_." replies, and InterestOnly by one that announces the
+	// interest of every account.
+	ReplyPrefixes bool `json:"gateway_nrp,omitempty"`
+	InterestOnly  bool `json:"gateway_iom,omitempty"`
 }
+
+// GatewayCommand makes an INFO a command between gateways.
+type GatewayCommand uint8
+
+// The gateway commands.
+const (
+	GatewayGossip        GatewayCommand = iota + 1 // the INFO describes a third cluster
+	GatewayInterestStart                           // all interest in GatewayAccount follows
+	GatewayInterestComplete
+)
 
 // LeafSupport lists the leaf node operations that a route understands.
 type LeafSupport struct {

@@ -53,8 +53,9 @@ func (d Dialect) AppendVerb(dst, prefix []byte, headers bool) []byte {
 
 // MessageLine is the part of a control line that differs between messages on one subject.
 type MessageLine struct {
-	Reply  []byte
-	Queues []byte // separated by spaces
+	Reply       []byte
+	ReplyPrefix []byte // leads the response back across a gateway
+	Queues      []byte // separated by spaces
 	// Stored is the subject that clients see instead of the routed one. It is sent only with a JetStream reply.
 	Stored           []byte
 	HeaderSize, Size int
@@ -68,7 +69,7 @@ func (d Dialect) AppendMessageLine(dst, prefix []byte, l *MessageLine) []byte {
 		if len(l.Queues) > 0 {
 			dst = append(dst, "+ "...)
 		}
-		dst = append(dst, l.Reply...)
+		dst = append(append(dst, l.ReplyPrefix...), l.Reply...)
 		if len(l.Stored) > 0 && IsAck(l.Reply) {
 			if _, stored := SplitAck(l.Reply); stored == nil {
 				dst = append(append(dst, '@'), l.Stored...)

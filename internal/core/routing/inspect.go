@@ -16,6 +16,7 @@ type Server struct {
 	Replicates        bool // it is a Trellis server with JetStream
 	Domain            string
 	LameDuck          bool
+	GatewayURL        string // host:port, or empty
 	// Complete is set while all pool and dedicated connections to the server are up.
 	Complete bool
 }
@@ -72,7 +73,7 @@ func (r *Router) describeLocked(server *remote) Server {
 	}
 	return Server{
 		ID: i.ID, Name: i.Name, Version: i.Version, JetStream: i.JetStream, Domain: i.Domain, LameDuck: i.LameDuck,
-		Replicates: i.Replicates, Complete: complete,
+		Replicates: i.Replicates, Complete: complete, GatewayURL: i.GatewayURL,
 	}
 }
 

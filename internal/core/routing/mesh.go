@@ -24,6 +24,8 @@ type remote struct {
 	refused map[string]bool
 	// awaiting is set while the remote has time to open the missing dedicated routes.
 	awaiting bool
+	// gatewayReported is set once the log says that the remote has gateways and this server has none.
+	gatewayReported bool
 }
 
 // routes yields the registered routes, the pool first.

@@ -197,7 +197,7 @@ func (rt *route) Info(document []byte) {
 	case info.AccountRequest != "":
 		r.accountRequestLocked(rt, info)
 	case info.Gateway != "":
-		rt.conn.Errorf("Received information about gateway %q, but gateway is not configured", info.Gateway)
+		r.gatewayGossipLocked(rt, info)
 	case info.ID != rt.info.ID:
 		r.learnLocked(info)
 	default:

@@ -42,6 +42,9 @@ type Router struct {
 	topology  Topology // as last reported
 	observers []*observer
 	pending   []func() // notifications, of which the first is running
+
+	gatewayURL     string // empty without gateways
+	gatewayLearned func(*peerproto.Info)
 }
 
 // New returns a router that neither listens nor dials yet.
@@ -136,6 +139,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 		Cluster: r.name, Dynamic: r.dynamic, LameDuck: r.lameDuck, PoolSize: s.PoolSize, LeafSupport: leafSupport,
 	}
 	info.Replicates, info.Domain = s.JetStream, s.Domain
+	info.GatewayURL = r.gatewayURL
 	if s.advertiseHost != "" {
 		if info.Host = s.advertiseHost; s.advertisePort > 0 {
 			info.Port = s.advertisePort
