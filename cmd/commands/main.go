@@ -20,7 +20,7 @@ func Main(drivers daemon.Drivers) {
 		os.Args = os.Args[1:]
 	}
 	name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
-	if _, link := links[name]; !link && name != daemonOnly && asksForHelp(os.Args[1:]) {
+	if _, link := links[name]; !link && !daemonOnly(name) && asksForHelp(os.Args[1:]) {
 		printUsage(os.Stdout, drivers)
 		os.Exit(exitOK)
 	}
@@ -42,9 +42,9 @@ var links = map[string][]string{
 	"nats-account-server": {"account-server"},
 }
 
-// daemonOnly is the name under which the program has no commands: whatever starts
-// nats-server knows none, and wants its errors.
-const daemonOnly = "nats-server"
+// daemonOnly reports whether the program has no commands under this name: whatever starts
+// these servers knows none, and wants their errors.
+func daemonOnly(name string) bool { return name == "nats-server" || name == "nats-streaming-server" }
 
 // program is the name under which there is the daemon and all commands.
 const program = "trellis"
@@ -52,7 +52,7 @@ const program = "trellis"
 // isProgram reports whether a word is the name of a program that this one is.
 func isProgram(word string) bool {
 	_, link := links[word]
-	return link || word == daemonOnly || word == program
+	return link || daemonOnly(word) || word == program
 }
 
 // asksForHelp reports whether all that the arguments ask for is how the program is
@@ -71,7 +71,7 @@ func route(name string, args []string) (command []string, found bool) {
 	if words, ok := links[name]; ok {
 		return append(words, args...), true
 	}
-	if name == daemonOnly || len(args) == 0 {
+	if daemonOnly(name) || len(args) == 0 {
 		return nil, false
 	}
 	if !strings.HasPrefix(args[0], "-") || args[len(args)-1] == completing {

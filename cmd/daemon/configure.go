@@ -19,7 +19,7 @@ func (p Process) test(command *config.CommandLine, registry *host.Registry) int 
 	if command.Config == "" {
 		return p.fail(errNothingToTest)
 	}
-	o, report, err := config.Load(command.Config, p.Environment)
+	o, report, err := p.load(command)
 	if err != nil {
 		return p.fail(err)
 	}
@@ -56,17 +56,14 @@ func (p Process) configure(command *config.CommandLine, registry *host.Registry)
 // read returns the options that the configuration file says, with the flags over
 // it, and what the file is warned about.
 func (p Process) read(command *config.CommandLine) (o *config.Options, warnings []string, err error) {
-	o = config.Default()
-	if command.Config != "" {
-		loaded, report, err := config.Load(command.Config, p.Environment)
-		if err != nil {
-			return nil, nil, err
-		}
-		if err := report.Err(); err != nil {
-			return nil, nil, err
-		}
-		o, warnings = loaded, report.Lines()
+	o, report, err := p.load(command)
+	if err != nil {
+		return nil, nil, err
 	}
+	if err := report.Err(); err != nil {
+		return nil, nil, err
+	}
+	warnings = report.Lines()
 	if err := command.Overrides.Apply(o); err != nil {
 		return o, warnings, err
 	}

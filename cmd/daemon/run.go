@@ -33,16 +33,19 @@ const configVariable = "TRELLIS_CONFIG"
 // when the command line asks for no server or the server cannot be started, else
 // after a signal or when ctx ends.
 func Run(ctx context.Context, p Process, drivers Drivers) int {
-	command, err := config.ParseFlags(p.Args)
+	command, err := p.parseFlags()
 	if err != nil {
 		return p.misused(err)
 	}
 	switch {
+	case command.Version && p.streaming():
+		printStreamingVersion(p.Stdout, buildinfo.Current())
+		return exitOK
 	case command.Version:
 		printVersion(p.Stdout, p.Program, buildinfo.Current())
 		return exitOK
 	case command.Help:
-		printUsage(p.Stdout)
+		p.printUsage()
 		return exitOK
 	case command.HelpTLS:
 		printTLSHelp(p.Stdout)
@@ -54,7 +57,7 @@ func Run(ctx context.Context, p Process, drivers Drivers) int {
 		}
 		return exitOK
 	}
-	if command.Config == "" {
+	if command.Config == "" && !p.streaming() {
 		command.Config = p.variable(configVariable)
 	}
 	registry, err := host.NewRegistry(drivers)
@@ -78,7 +81,10 @@ func (p Process) misused(err error) int {
 		return p.fail(err)
 	}
 	fmt.Fprintln(p.Stderr, err)
-	printUsage(p.Stdout)
+	p.printUsage()
+	if p.streaming() {
+		return exitOK // as that program does
+	}
 	return exitFailed
 }
 
@@ -101,17 +107,22 @@ func (p Process) serve(
 	defer log.Close()
 	ctx, quit := context.WithCancel(ctx)
 	signals := newSignalHandler(quit, log)
+	signals.ignoreLameDuck = p.streaming()
 	signals.receive(ctx, p.Signals)
 	defer signals.wait()
 	defer quit()
 	c := node.Config{
 		Options: o, File: command.Config, Registry: registry, Log: log, Quit: quit,
 		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
+		DontListen: p.streaming() && o.Streaming.NATSURL != "",
 	}
 	if command.Config != "" {
 		c.Load = func() (*config.Options, error) {
-			o, _, err := p.read(command)
-			return o, err
+			next, _, err := p.read(command)
+			if err == nil && p.streaming() {
+				next.Streaming = o.Streaming // that program reloads only the options of NATS
+			}
+			return next, err
 		}
 	}
 	n := newNode(ctx, c, program)
@@ -127,6 +138,12 @@ func (p Process) serve(
 	log.Noticef("Initiating Shutdown...")
 	n.Shutdown()
 	log.Noticef("Server Exiting..")
+	switch {
+	case n.Failure() != nil:
+		return exitFailed
+	case p.streaming() && signals.terminated.Load():
+		return exitTerminated
+	}
 	return exitOK
 }
 

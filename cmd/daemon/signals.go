@@ -32,9 +32,11 @@ type signalHandler struct {
 	quit context.CancelFunc // begins the shutdown
 	log  *logging.Log
 	// lameDuck is set when the signal arrives, because service managers send SIGTERM right after it.
-	lameDuck   atomic.Bool
-	pending    [actionReload + 1]chan struct{}
-	goroutines sync.WaitGroup
+	lameDuck       atomic.Bool
+	ignoreLameDuck bool        // set before receive is called
+	terminated     atomic.Bool // SIGTERM began the shutdown
+	pending        [actionReload + 1]chan struct{}
+	goroutines     sync.WaitGroup
 }
 
 func newSignalHandler(quit context.CancelFunc, log *logging.Log) *signalHandler {
@@ -65,11 +67,12 @@ func (h *signalHandler) wait() { h.goroutines.Wait() }
 func (h *signalHandler) dispatch(a action) {
 	switch {
 	case a == actionQuit, a == actionTerm && !h.lameDuck.Load():
+		h.terminated.Store(a == actionTerm)
 		h.quit()
 		return
 	case a == actionTerm:
 		return // lame duck mode keeps its full duration
-	case a == actionLameDuck && h.lameDuck.Swap(true):
+	case a == actionLameDuck && (h.ignoreLameDuck || h.lameDuck.Swap(true)):
 		return
 	}
 	select {

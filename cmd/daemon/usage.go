@@ -19,20 +19,24 @@ const (
 // printUsage answers --help: every flag with its description, by group. The text
 // is made from the flags themselves.
 func printUsage(w io.Writer) {
-	fmt.Fprintf(w, "Usage: %s [flags]\n", name)
+	printFlags(w, name, config.Flags())
+	fmt.Fprint(w, `
+A flag overrides the configuration file. -flag and --flag mean the same; a value follows
+after a blank or "=". A flag without value takes true or false, too. The environment
+variable `+configVariable+` names the configuration file when no flag does.
+`)
+}
+
+func printFlags(w io.Writer, program string, flags []*config.Flag) {
+	fmt.Fprintf(w, "Usage: %s [flags]\n", program)
 	group := ""
-	for _, f := range config.Flags() {
+	for _, f := range flags {
 		if f.Group != group {
 			group = f.Group
 			fmt.Fprintf(w, "\n%s:\n", group)
 		}
 		printFlag(w, f)
 	}
-	fmt.Fprint(w, `
-A flag overrides the configuration file. -flag and --flag mean the same; a value follows
-after a blank or "=". A flag without value takes true or false, too. The environment
-variable `+configVariable+` names the configuration file when no flag does.
-`)
 }
 
 func printFlag(w io.Writer, f *config.Flag) {

@@ -15,6 +15,8 @@ import (
 type CommandLine struct {
 	// Config is the path of the configuration file, empty for none.
 	Config string
+	// StreamingConfig is the file that the flag -sc of nats-streaming-server names.
+	StreamingConfig string
 	// Test asks to check the configuration and exit.
 	Test bool
 	// Signal to send to a running server, empty for none.
@@ -54,8 +56,10 @@ type setting struct {
 //
 // Older documents write "-T false" and "-s udp://host:port"; so a boolean flag
 // also takes a following true or false, and -s a following URL as that of -r.
-func ParseFlags(args []string) (*CommandLine, error) {
-	settings, rest, err := scan(args)
+func ParseFlags(args []string) (*CommandLine, error) { return parseFlags(Flags(), args) }
+
+func parseFlags(flags []*Flag, args []string) (*CommandLine, error) {
+	settings, rest, err := scan(flags, args)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +86,10 @@ func ParseFlags(args []string) (*CommandLine, error) {
 // Redact returns a copy of the arguments in which no secret is left.
 func Redact(args []string) []string {
 	args = slices.Clone(args)
-	settings, _, _ := scan(args)
+	settings, _, err := scan(Flags(), args)
+	if err != nil {
+		settings, _, _ = scan(StreamingFlags(), args)
+	}
 	for _, s := range settings {
 		if s.flag.hide != nil {
 			args[s.arg] = strings.TrimSuffix(args[s.arg], s.text) + s.flag.hide(s.text)
@@ -93,7 +100,7 @@ func Redact(args []string) []string {
 
 // scan splits arguments into flags and the words after them. The settings before
 // an error are returned with it.
-func scan(args []string) (settings []setting, rest []string, err error) {
+func scan(flags []*Flag, args []string) (settings []setting, rest []string, err error) {
 	for i := 0; i < len(args); i++ {
 		name, ok := flagName(args[i])
 		if !ok {
@@ -106,14 +113,14 @@ func scan(args []string) (settings []setting, rest []string, err error) {
 		if name == "" || name[0] == '-' {
 			return settings, nil, &FlagError{"bad flag syntax: " + args[i]}
 		}
-		f := lookupFlag(name)
+		f := lookupFlag(flags, name)
 		if f == nil {
 			return settings, nil, &FlagError{"flag provided but not defined: -" + name}
 		}
 		if !inline {
 			text, inline = following(f, args[i+1:])
 			if f.IsBool() && inline && isURL(text) {
-				f = lookupFlag("remote_syslog")
+				f = lookupFlag(flags, "remote_syslog")
 			}
 			if inline {
 				i++
@@ -138,8 +145,8 @@ func flagName(arg string) (name string, ok bool) {
 	return strings.TrimPrefix(arg[1:], "-"), true
 }
 
-func lookupFlag(name string) *Flag {
-	for _, f := range Flags() {
+func lookupFlag(flags []*Flag, name string) *Flag {
+	for _, f := range flags {
 		if slices.Contains(f.Names, name) {
 			return f
 		}

@@ -20,6 +20,7 @@ const (
 	FeatureLeafNodes      = "leafnodes"
 	FeatureWebSocket      = "websocket"
 	FeatureMQTT           = "mqtt"
+	FeatureStreaming      = "streaming"
 	FeatureStorageDrivers = "storage"
 	// FeatureTransformHooks begins the names of the hooks of transforms.
 	FeatureTransformHooks = "transforms on "

@@ -38,6 +38,7 @@ type Options struct {
 	WebSocket *WebSocket
 	MQTT      *MQTT
 	JetStream *JetStream
+	Streaming *Streaming
 	// StoreDir is the directory for data when it is given outside the jetstream
 	// block.
 	StoreDir string

@@ -35,7 +35,9 @@ func (v *Overrides) Apply(o *Options) error {
 			return trimmed(err)
 		}
 	}
-	for _, step := range []func(*Options) error{v.applyCredentials, v.applyTLS, v.checkRoutes} {
+	for _, step := range []func(*Options) error{
+		v.applyCredentials, v.applyStreamingCredentials, v.applyTLS, v.checkRoutes,
+	} {
 		if err := step(o); err != nil {
 			return err
 		}
@@ -48,7 +50,7 @@ func (v *Overrides) Given(name string) bool { return v.last(name) != nil }
 
 // last returns the value of a flag as given last, or nil.
 func (v *Overrides) last(name string) *option.Value {
-	f := lookupFlag(name)
+	f := lookupFlag(Flags(), name)
 	for i := len(v.settings) - 1; i >= 0; i-- {
 		if v.settings[i].flag == f {
 			return v.settings[i].value

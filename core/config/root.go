@@ -80,4 +80,9 @@ var serverRows = []option.Binding[*Options]{
 		Otherwise("Expected mqtt to be a map, got {type}").
 		Doc("Clients over MQTT."),
 		func(o *Options) **MQTT { return &o.MQTT }),
+	option.Into(option.Struct(streamingKey, streamingSchema).
+		Refused("Streaming").Feature(FeatureStreaming).
+		Otherwise(expectingMap("streaming section")).
+		Doc("The NATS Streaming server."),
+		func(o *Options) **Streaming { return &o.Streaming }),
 }

@@ -414,6 +414,91 @@ var spelled = []struct {
 		required = false`},
 	{"transforms: [ { wasm: m.wasm, name: n, on: publish, subjects: s, %s } ]", `
 		required = false`},
+	{"streaming { %s }", `
+		cluster_id/id/cid = c
+		discover_prefix = d
+		store/st/store_type/storetype = file
+		dir/datastore = d
+		store_limits/limits/storelimits = {}
+		hb_interval/hbi/server_to_client_hb_interval = "1s"
+		hb_timeout/hbt/server_to_client_hb_timeout = "1s"
+		hb_fail_count/hbf/server_to_client_hb_fail_count = 2
+		replace_durable/replace_durables/replace_duplicate_durable/replace_duplicate_durables = true
+		ft_group/ft_group_name = g
+		partitioning = true
+		bridge = { a: A }
+		stan_debug/sd = true
+		stan_trace/sv = true
+		syslog_name = n
+		file/file_options = {}
+		sql/sql_options = {}
+		encrypt = true
+		encryption_cipher = aes
+		encryption_key = k
+		nats_server_url/ns/nats_server = "nats://h:1"
+		username/user = u
+		password/pass = p
+		credentials = c
+		nkey_seed_file = f
+		secure = true`},
+	{"%s", `
+		streaming = {}`},
+	{"streaming { limits { %s } }", `
+		max_channels/mc/maxchannels = 1
+		channels/channels_limits/channelslimits/per_channel/per_channel_limits = { a: { mm: 1 } }
+		max_subs/msu/max_subscriptions/maxsubscriptions = 1
+		max_msgs/mm/maxmsgs/max_count/maxcount = 1
+		max_bytes/mb/maxbytes = 1KB
+		max_age/ma/maxage = "1s"
+		max_inactivity/mi/maxinactivity = "1s"`},
+	{"streaming { file { %s } }", `
+		sync/do_sync/sync_on_flush = false
+		auto_sync/file_auto_sync = "1s"
+		slice_max_bytes/slice_max_size/slice_bytes/slice_size = 1MB
+		fds_limit/file_descriptors_limit = 1
+		slice_archive_script/slice_archive/slice_script = s
+		crc/do_crc = false
+		crc_poly = 3988292384
+		truncate_bad_eof = true
+		compact/compact_enabled = true
+		compact_frag/compact_fragmentation = 1
+		compact_interval = 1
+		compact_min_size = 1MB
+		buffer_size = 1MB
+		read_buffer_size/file_read_buffer_size = 1MB
+		slice_max_msgs/slice_max_count/slice_msgs/slice_count = 1
+		slice_max_age/slice_age/slice_max_time/slice_time_limit = "1s"
+		parallel_recovery = 1`},
+	{"streaming { sql { %s } }", `
+		source = s
+		no_caching = true
+		max_open_conns/max_conns = 1
+		bulk_insert_limit = 1`},
+	{"streaming { tls { %s } }", `
+		client_cert = f
+		client_key = f
+		client_ca/client_cacert = f
+		server_name/server_hostname = n
+		insecure/skip_verify = true`},
+	{"streaming { cluster { %s } }", `
+		node_id = a
+		bootstrap = true
+		peers = [ b, c ]
+		allow_add_remove_node = true
+		log_path = p
+		log_cache_size = 1
+		log_snapshots = 1
+		trailing_logs = 1
+		sync = true
+		raft_logging = true
+		proceed_on_restore_failure = true
+		raft_heartbeat_timeout = "1s"
+		raft_election_timeout = "1s"
+		raft_lease_timeout = "1s"
+		raft_commit_timeout = "1s"
+		bolt_free_list_sync = true
+		bolt_free_list_map = true
+		nodes_connections = true`},
 	{"auth: [ { %s } ]", `
 		process = "./p"
 		wasm = m.wasm

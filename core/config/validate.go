@@ -13,7 +13,7 @@ import (
 // of their own.
 func (o *Options) Validate() error {
 	for _, rule := range []func(*Options) error{
-		validLameDuck, validPayload, validName, validNoAuthUser,
+		validLameDuck, validPayload, validName, validNoAuthUser, validStreaming,
 	} {
 		if err := rule(o); err != nil {
 			return err

@@ -78,6 +78,8 @@ func (n *Node) newComponents() []Component {
 		replicationComponent(n),
 		engineComponent(n),
 		jetStreamComponent(n),
+		streamingComponent(n),
+		streamingStandbyComponent(n),
 	)
 }
 

@@ -111,6 +111,7 @@ type Node struct {
 	engine       *engine.Engine                      // nil while no enabled component uses it
 	engineLoad   time.Duration                       // how long it took to open the engine
 	jetstream    atomic.Pointer[jetstream.JetStream] // nil while JetStream is disabled
+	streaming    streamingState
 }
 
 // loadedOptions are the active options and the time they were applied. They are immutable.

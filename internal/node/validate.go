@@ -37,6 +37,9 @@ func validate(o, active *config.Options) error {
 	if err := validateReplication(o); err != nil {
 		return err
 	}
+	if err := validateStreaming(o); err != nil {
+		return err
+	}
 	if err := resolveOperatorMode(o); err != nil {
 		return err
 	}

@@ -61,6 +61,7 @@ func (m *Monitor) Handler(basePath string) http.Handler {
 	mux.Handle(prefix+"/stacksz", http.HandlerFunc(serveStacks))
 	mux.Handle(prefix+"/debug/vars", http.HandlerFunc(m.serveVariables))
 	mux.Handle(prefix+"/metrics", m.metrics())
+	m.handleStreaming(mux)
 	if prefix == "" {
 		mux.Handle("/{$}", m.index("."))
 	} else {

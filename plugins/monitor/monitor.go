@@ -56,7 +56,9 @@ type Source struct {
 	// servers. Both may be nil.
 	Cluster     func(RoutezOptions) *Cluster
 	PeerPlugins func() []ServerPlugins
-	Now         func() time.Time
+	// Streaming returns the NATS Streaming server, or nil while none runs. It may be nil.
+	Streaming func() StreamingServer
+	Now       func() time.Time
 }
 
 // Monitor answers questions about a server. All methods are safe for concurrent

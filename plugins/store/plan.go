@@ -45,9 +45,13 @@ func Roles() []Role { return []Role{Default, Memory, Streaming, Replicated} }
 // Plan is what a configuration asks for, found valid and not yet opened. It is immutable.
 type Plan struct {
 	Stores []Planned
-	roles  [roles]string
-	dir    string // of the catalogue; empty: none is kept
-	limit  int64  // max_file in bytes; 0 if it is not set
+	// Standby is the shared store of a NATS Streaming fault tolerance group, or nil. It is not among Stores: only the
+	// group's active server opens it.
+	Standby *Planned
+
+	roles [roles]string
+	dir   string // of the catalogue; empty: none is kept
+	limit int64  // max_file in bytes; 0 if it is not set
 
 	namesReplicated bool // the configuration names the store of that role
 }
@@ -155,14 +159,16 @@ func HostTable() *option.Table { return hostTable }
 // configuration that needs no storage has a plan without stores.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := planner{drivers: drivers, plan: &Plan{dir: stateDir(o)}}
-	if o.Storage == nil && (o.JetStream == nil || !o.JetStream.Enabled) {
-		return p.plan, nil
+	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled {
+		if o.JetStream != nil {
+			p.plan.limit = max(o.JetStream.MaxFile, 0)
+		}
+		p.read(o)
+		p.assign()
 	}
-	if o.JetStream != nil {
-		p.plan.limit = max(o.JetStream.MaxFile, 0)
+	if o.Streaming != nil && p.report.Clean() {
+		p.streaming(o)
 	}
-	p.read(o)
-	p.assign()
 	if err := p.report.Err(); err != nil {
 		return nil, err
 	}

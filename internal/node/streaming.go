@@ -1,0 +1,165 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// streamingState is the part of a node that belongs to NATS Streaming.
+type streamingState struct {
+	server  atomic.Pointer[streamingServer] // nil unless it runs
+	failure atomic.Pointer[error]           // why it stopped the node, if it did
+}
+
+// streamingServer is a running server with its limits.
+type streamingServer struct {
+	*streaming.Server
+	limits limits.Store
+}
+
+// Limits implements monitor.StreamingServer.
+func (s *streamingServer) Limits() limits.Store { return s.limits }
+
+// streamingService owns the NATS Streaming server.
+type streamingService struct{ *Node }
+
+// streamingComponent runs NATS Streaming on the node's engine. It starts in the Listen phase because it may connect
+// as a client, and because it looks for other servers with its cluster ID.
+func streamingComponent(n *Node) Component {
+	s := streamingService{n}
+	return Component{
+		Name:       "streaming",
+		Features:   []string{config.FeatureStreaming},
+		Enabled:    func(o *config.Options) bool { return o.Streaming != nil && o.Streaming.FTGroup == "" },
+		UsesEngine: true,
+		Listen:     s.start,
+		Stop:       s.stop,
+		Monitor:    func(m *monitor.Source) { m.Streaming = s.running },
+	}
+}
+
+// streamingStandbyComponent runs a member of a fault tolerance group, which opens an engine of its own when it
+// becomes active.
+func streamingStandbyComponent(n *Node) Component {
+	s := streamingService{n}
+	return Component{
+		Name:    "streaming standby",
+		Enabled: func(o *config.Options) bool { return o.Streaming != nil && o.Streaming.FTGroup != "" },
+		Listen:  s.start,
+		Stop:    s.stop,
+	}
+}
+
+// Failure returns the error that made the node ask for its shutdown, or nil.
+func (n *Node) Failure() error {
+	if err := n.streaming.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+func (s streamingService) running() monitor.StreamingServer {
+	if server := s.streaming.server.Load(); server != nil {
+		return server
+	}
+	return nil
+}
+
+func (s streamingService) start(o *config.Options) error {
+	log := host.NewLog(streamingLog{s.log, o.Streaming.Debug || o.Streaming.Trace})
+	options, err := s.options(o, log)
+	var server *streaming.Server
+	if err == nil {
+		server, err = streaming.Start(s.ctx, options)
+	}
+	if err != nil {
+		return fmt.Errorf("%sFailed to start: %w", streamingPrefix, err)
+	}
+	s.streaming.server.Store(&streamingServer{server, options.Limits.Resolved()})
+	return nil
+}
+
+// options returns the complete options of the server.
+func (s streamingService) options(o *config.Options, log *slog.Logger) (options streaming.Options, err error) {
+	plan, err := store.NewPlan(o, s.plugins)
+	if err != nil {
+		return options, err
+	}
+	options = configuredStreamingOptions(o.Streaming, streamingStoreType(plan))
+	options.Store, options.Log, options.OnStop = plan.Of(store.Streaming), log, s.stopped
+	if options.Network, err = s.network(o, log); err != nil {
+		return options, err
+	}
+	if plan.Standby != nil {
+		options.OpenEngine = func(ctx context.Context) (*engine.Engine, func(context.Context) error, error) {
+			return s.openShared(ctx, o.Streaming, plan.Standby, options)
+		}
+		return options, nil
+	}
+	chosen := s.stores.Of(store.Streaming)
+	if chosen == nil {
+		return options, errors.New("the store is encrypted, and its key is missing or wrong")
+	}
+	if options.Cluster != nil {
+		if options.Cluster.Incarnation, err = chosen.Incarnation(s.ctx); err != nil {
+			return options, err
+		}
+	}
+	options.OpenEngine = func(ctx context.Context) (*engine.Engine, func(context.Context) error, error) {
+		return s.engine, nil, importAtStart(ctx, s.engine, o.Streaming, options)
+	}
+	return options, nil
+}
+
+// stopped shuts the node down after the streaming server has ended by itself.
+func (s streamingService) stopped(err error) {
+	if err != nil {
+		s.log.Errorf("%s%v", streamingPrefix, err)
+		s.streaming.failure.Store(&err)
+	}
+	s.config.Quit()
+}
+
+func (s streamingService) stop(ctx context.Context) {
+	if server := s.streaming.server.Swap(nil); server != nil {
+		if err := server.Shutdown(ctx); err != nil {
+			s.log.Errorf("%sError during shutdown: %v", streamingPrefix, err)
+		}
+	}
+}
+
+const streamingPrefix = "STREAM: "
+
+// streamingLog prefixes the lines of NATS Streaming. Its debug setting is separate from the server's.
+type streamingLog struct {
+	out   Logger
+	debug bool
+}
+
+func (l streamingLog) Noticef(format string, args ...any) {
+	l.out.Noticef(streamingPrefix+format, args...)
+}
+func (l streamingLog) Warnf(format string, args ...any) { l.out.Warnf(streamingPrefix+format, args...) }
+func (l streamingLog) Errorf(format string, args ...any) {
+	l.out.Errorf(streamingPrefix+format, args...)
+}
+func (l streamingLog) Debug() bool { return l.debug }
+
+func (l streamingLog) Debugf(format string, args ...any) {
+	if out, ok := l.out.(interface{ ForceDebugf(string, ...any) }); ok {
+		out.ForceDebugf(streamingPrefix+format, args...)
+	} else {
+		l.out.Debugf(streamingPrefix+format, args...)
+	}
+}

@@ -1,0 +1,78 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// validateStreaming applies the rules of the streaming server that need no driver.
+func validateStreaming(o *config.Options) error {
+	s := o.Streaming
+	if s == nil {
+		return nil
+	}
+	if s.Account != "" && s.Account != config.DefaultAccount && o.Account(s.Account) == nil {
+		return fmt.Errorf("streaming: there is no account %q in the configuration", s.Account)
+	}
+	if _, err := externalURL(s.NATSURL); err != nil {
+		return err
+	}
+	storeType := cmp.Or(s.Store, streaming.StoreMemory)
+	if o.Storage != nil {
+		storeType = streaming.StoreFile // the start checks the store that has the role
+	}
+	return configuredStreamingOptions(s, storeType).Validate()
+}
+
+// configuredStreamingOptions returns the options that follow from the configuration alone.
+func configuredStreamingOptions(s *config.Streaming, storeType string) streaming.Options {
+	options := streaming.Options{
+		ClusterID: s.ClusterID, DiscoverPrefix: s.DiscoverPrefix, StoreType: storeType,
+		HeartbeatInterval: s.HeartbeatInterval, HeartbeatTimeout: s.HeartbeatTimeout,
+		HeartbeatFailCount: int(s.HeartbeatFailures), ReplaceDurable: s.ReplaceDurable,
+		Partitioning: s.Partitioning, FTGroup: s.FTGroup, Bridge: s.Bridge,
+		Limits: limits.Store{
+			MaxChannels: int(s.Limits.MaxChannels), Channel: channelLimits(&s.Limits.ChannelLimits),
+			PerChannel: make(map[string]limits.Channel),
+		},
+	}
+	for pattern, l := range s.Limits.Channels {
+		options.Limits.PerChannel[pattern] = channelLimits(l)
+	}
+	if c := s.Cluster; s.Clustered {
+		options.Cluster = &streaming.ClusterOptions{
+			NodeID: c.NodeID, Peers: c.Peers, Bootstrap: c.Bootstrap, AllowAddRemove: c.AllowAddRemoveNode,
+		}
+	}
+	return options
+}
+
+func channelLimits(l *config.ChannelLimits) limits.Channel {
+	return limits.Channel{
+		MaxMessages: l.MaxMsgs, MaxBytes: l.MaxBytes, MaxAge: l.MaxAge,
+		MaxSubscriptions: int(l.MaxSubscriptions), MaxInactivity: l.MaxInactivity,
+	}
+}
+
+// streamingStoreType classifies the store with the streaming role. Any other persistent driver counts as a file store.
+func streamingStoreType(plan *store.Plan) string {
+	chosen := plan.Standby
+	for i := range plan.Stores {
+		if plan.Stores[i].Name == plan.Of(store.Streaming) {
+			chosen = &plan.Stores[i]
+		}
+	}
+	switch d := chosen.Driver.Describe(); {
+	case d.Capabilities&storage.Persistent == 0:
+		return streaming.StoreMemory
+	case d.Name == "postgres" || d.Name == "mysql" || d.Name == "sqlite":
+		return streaming.StoreSQL
+	}
+	return streaming.StoreFile
+}

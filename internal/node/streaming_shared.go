@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// openShared opens the shared store of a fault tolerance group, and an engine on it. Opening the store locks out or
+// fences the other servers.
+func (s streamingService) openShared(
+	ctx context.Context, c *config.Streaming, planned *store.Planned, options streaming.Options,
+) (*engine.Engine, func(context.Context) error, error) {
+	log := host.NewLog(s.log)
+	catalogue, err := store.OpenCatalogue("") // in memory: the other servers could not see a file
+	if err != nil {
+		return nil, nil, err
+	}
+	shared, err := planned.Open(ctx, log)
+	if err != nil {
+		return nil, nil, err
+	}
+	closeStore := func(ctx context.Context) error {
+		_, err := shared.Close(ctx)
+		return err
+	}
+	e, err := engine.Open(ctx, engine.Options{
+		Stores: NewStoreSet(singleStore{shared, catalogue}), Clock: s.clock, Log: log,
+	})
+	if err != nil {
+		return nil, nil, errors.Join(err, closeStore(context.WithoutCancel(ctx)))
+	}
+	release := func(ctx context.Context) error { return errors.Join(e.Close(ctx), closeStore(ctx)) }
+	if err := importAtStart(ctx, e, c, options); err != nil {
+		if ctx.Err() == nil {
+			s.stopped(err) // trying again would not help
+		}
+		return nil, nil, errors.Join(err, release(context.WithoutCancel(ctx)))
+	}
+	return e, release, nil
+}
+
+// singleStore presents one store as [OpenStores].
+type singleStore struct {
+	store     *store.Store
+	catalogue *store.Catalogue
+}
+
+func (s singleStore) Store(name string) *store.Store {
+	if name != s.store.Name() {
+		return nil
+	}
+	return s.store
+}
+
+func (singleStore) Locked(string) bool            { return false }
+func (s singleStore) Statuses() []store.Status    { return []store.Status{s.store.Status()} }
+func (s singleStore) Catalogue() *store.Catalogue { return s.catalogue }

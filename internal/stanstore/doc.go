@@ -1,0 +1,3 @@
+// Package stanstore translates the store locations of a nats-streaming-server configuration to those that the storage
+// drivers take.
+package stanstore

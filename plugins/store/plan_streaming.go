@@ -1,0 +1,93 @@
+package store
+
+import (
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/stanstore"
+	"github.com/trellismq/trellis/plugins/store/seal"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// streaming chooses the store of NATS Streaming. A store that the storage block names for that role wins over the
+// options of the streaming block.
+func (p *planner) streaming(o *config.Options) {
+	s := o.Streaming
+	name := Streaming.String() // a reserved key, so no configured store has this name
+	switch {
+	case p.named[Streaming] != nil || s.Store == "" && o.Storage != nil:
+		name = p.plan.roles[Streaming]
+	case s.Store == "FILE":
+		p.builtIn(name, fileDriver, streamingFileSettings(s)...)
+	case s.Store == "SQL" && s.SQL.Driver == "sqlite":
+		p.builtIn(name, s.SQL.Driver, textField("file", s.SQL.Source))
+	case s.Store == "SQL":
+		p.builtIn(name, s.SQL.Driver, textField("dsn", stanstore.DSN(s.SQL.Driver, s.SQL.Source)))
+	case p.plan.find(memoryDriver) != nil && p.named[Memory] == nil:
+		name = memoryDriver
+	default:
+		p.builtIn(name, memoryDriver)
+	}
+	chosen := p.plan.find(name)
+	if chosen == nil {
+		return
+	}
+	if key := s.Key(); key != "" && chosen.Master == nil && name != memoryDriver {
+		chosen.Master = &seal.Master{Key: []byte(key), Cipher: seal.AES}
+		if s.Cipher == "CHACHA" {
+			chosen.Master.Cipher = seal.ChaCha
+		}
+	}
+	p.plan.roles[Streaming] = name
+	for r, assigned := range p.plan.roles {
+		if assigned == "" {
+			p.plan.roles[r] = name
+		}
+	}
+	if s.FTGroup != "" {
+		p.deferStreaming(o, *chosen)
+	}
+}
+
+// deferStreaming takes the store of a fault tolerance group out of the plan, because only the active server may open
+// it.
+func (p *planner) deferStreaming(o *config.Options, shared Planned) {
+	if o.JetStream != nil && o.JetStream.Enabled {
+		for _, r := range []Role{Default, Memory, Replicated} {
+			if p.plan.roles[r] == shared.Name && shared.Name != memoryDriver {
+				p.report.Errorf(o.Pos("streaming"),
+					"ft_group: the shared store %q cannot also serve the %s role of JetStream", shared.Name, r)
+				return
+			}
+		}
+	}
+	p.plan.Standby = &shared
+	p.plan.Stores = slices.DeleteFunc(p.plan.Stores, func(s Planned) bool { return s.Name == shared.Name })
+}
+
+// streamingFileSettings translates the options of the FILE store to those of the file driver.
+func streamingFileSettings(s *config.Streaming) []option.Field {
+	number := func(key string, n int64) option.Field {
+		return option.Field{Key: key, Value: &option.Value{Kind: option.Int, Int: n}}
+	}
+	fields := []option.Field{textField("dir", stanstore.Dir(s.Dir))}
+	if !s.File.Sync {
+		interval := time.Minute
+		if s.File.AutoSync > 0 {
+			interval = max(s.File.AutoSync, time.Millisecond)
+		}
+		fields = append(fields, textField("sync", "interval"), textField("sync_interval", interval.String()))
+	}
+	if size := s.File.SliceMaxBytes; size > 0 {
+		fields = append(fields, number("segment_size", min(max(size, 16<<10), 1<<30)))
+	}
+	if files := s.File.MaxOpenFiles; files > 0 {
+		fields = append(fields, number("max_open_files", min(files, 1<<20)))
+	}
+	return fields
+}
+
+func textField(key, value string) option.Field {
+	return option.Field{Key: key, Value: &option.Value{Kind: option.String, Text: value}}
+}
