@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/accounts"
 	"github.com/trellismq/trellis/cmd/commands/bench"
 	"github.com/trellismq/trellis/cmd/commands/configuration"
+	"github.com/trellismq/trellis/cmd/commands/internal/cluster"
 	"github.com/trellismq/trellis/cmd/commands/message"
 	"github.com/trellismq/trellis/cmd/commands/nkey"
 	"github.com/trellismq/trellis/cmd/commands/passwd"
@@ -37,6 +38,7 @@ func tree(drivers daemon.Drivers) *cli.Command {
 			top.Command(),
 			accounts.Command(),
 			store.Command(drivers),
+			cluster.Command(),
 			plugin.Command(drivers),
 			version(drivers),
 		},

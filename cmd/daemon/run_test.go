@@ -85,6 +85,12 @@ func TestRefusals(t *testing.T) {
 		expect(t, exitFailed, "trellis: "+text, "-n", "a b")
 		expect(t, exitFailed, text, "-c", write(t, `server_name: "a b"`))
 	})
+	t.Run("spec 02 #85 clustered JetStream needs both names", func(t *testing.T) {
+		const cluster = "jetstream {}\ncluster { listen: 127.0.0.1:-1\n"
+		expect(t, exitFailed, "jetstream cluster requires `server_name` to be set", "-c", write(t, cluster+"name: C }"))
+		expect(t, exitFailed, "jetstream cluster requires `cluster.name` to be set",
+			"-c", write(t, cluster+"}\nserver_name: a"))
+	})
 	t.Run("features", func(t *testing.T) {
 		file := write(t, "max_payload: 100\nleafnodes {}\n\nmqtt {}\n")
 		code, _, stderr := execute(t, "-c", file)

@@ -78,6 +78,7 @@ func (n *Node) newComponents() []Component {
 		replicationComponent(n),
 		engineComponent(n),
 		jetStreamComponent(n),
+		sharedStoresComponent(n),
 		streamingComponent(n),
 		streamingStandbyComponent(n),
 	)

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/system"
 )
 
 // handOverTimeout bounds the transfer of the meta group's leadership when the server stops.
@@ -28,9 +29,9 @@ type Replication struct {
 	stores *store.Stores
 }
 
-// Incarnation returns that of an open store, or 0.
+// Incarnation returns that of an open store, or 0 if the store takes no replicas.
 func (r *Replication) Incarnation(name string) uint64 {
-	if s := r.stores.Store(name); s != nil {
+	if s := r.stores.Store(name); s != nil && !slices.Contains(r.stores.Shared(), name) {
 		incarnation, _ := s.Incarnation(context.Background()) // a store that cannot be written takes no replica anyway
 		return incarnation
 	}
@@ -58,6 +59,9 @@ func replicationComponent(n *Node) Component {
 		},
 		LameDuck: s.lameDuck,
 		Stop:     s.stop,
+		Endpoints: func() []system.Endpoint {
+			return []system.Endpoint{system.About(RescueVerb, s.rescue).Slowly()}
+		},
 	}
 }
 
@@ -85,8 +89,8 @@ func (s *replicationService) start(ctx context.Context, o *config.Options) error
 }
 
 func (s *replicationService) open(ctx context.Context, o *config.Options) error {
-	system := s.accounts.System()
-	if system == nil {
+	account := s.accounts.System()
+	if account == nil {
 		return errors.New("it requires a system account")
 	}
 	r, log := &Replication{stores: s.stores}, host.NewLog(s.log)
@@ -101,7 +105,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	}
 	s.closers = append(s.closers, release)
 	r.Transport, err = transport.New(transport.Options{
-		Broker: s.broker, Account: system.Name(), Name: s.broker.Name(), Domain: o.JetStream.Domain,
+		Broker: s.broker, Account: account.Name(), Name: s.broker.Name(), Domain: o.JetStream.Domain,
 		MaxPayload: int(o.Limits.MaxPayload), Log: log,
 	})
 	if err != nil {
@@ -128,8 +132,10 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 func (s *replicationService) describe(r *Replication, o *config.Options) meta.ServerInfo {
 	settings := jetStreamSettings(o)
 	describeStore := func(role store.Role, capacity int64) (info meta.StoreInfo) {
-		if chosen := s.stores.Of(role); chosen != nil {
-			info.Incarnation, info.Capacity = r.Incarnation(chosen.Name()), capacity
+		if name := s.stores.NameOf(role); slices.Contains(s.stores.Shared(), name) {
+			info.Shared, info.Capacity = name, capacity
+		} else if s.stores.Store(name) != nil {
+			info.Incarnation, info.Capacity = r.Incarnation(name), capacity
 		}
 		return info
 	}
@@ -151,7 +157,7 @@ func (s *replicationService) reload(next *config.Options) {
 	described := s.describe(r, next)
 	r.Meta.UpdateSelf(func(info *meta.ServerInfo) {
 		described.Name, described.Level, described.Incarnation = info.Name, info.Level, info.Incarnation
-		described.LameDuck = info.LameDuck
+		described.LameDuck, described.SharedStores = info.LameDuck, info.SharedStores
 		*info = described
 	})
 }
@@ -202,4 +208,26 @@ func (s *replicationService) stop(ctx context.Context) {
 		release(ctx)
 	}
 	s.closers = nil
+}
+
+// RescueVerb is the request, on the admin socket or in the system account, that finds the groups which have lost their
+// majority. Its body is a [RescueRequest], and its response a list of meta.Rescue.
+const RescueVerb = "CLUSTER.RESCUE"
+
+// RescueRequest asks only for a report unless Apply is set.
+type RescueRequest struct {
+	Apply bool `json:"apply"`
+}
+
+// rescueTimeout is a little below the time for which the command waits.
+const rescueTimeout = 55 * time.Second
+
+func (s *replicationService) rescue(request RescueRequest) (any, error) {
+	r := s.Replication()
+	if r == nil {
+		return nil, errors.New("the server does not run clustered JetStream")
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, rescueTimeout)
+	defer cancel()
+	return r.Meta.Rescue(ctx, request.Apply)
 }

@@ -61,6 +61,9 @@ func (r *recovery) run(cause error) {
 		if err == nil {
 			break
 		}
+		if errors.Is(err, storage.ErrClosed) { // the store was unloaded
+			return
+		}
 		log.Debug("Stream cannot resume yet", "error", err)
 		if !reloaded { // so that readers see what the store has
 			reloaded = s.reload(e.ctx) == nil

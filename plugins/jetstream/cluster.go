@@ -56,6 +56,8 @@ type cluster struct {
 	configs sync.Map // meta.ID to *assignedConfig
 	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
 
+	shared sharedStores
+
 	mu         sync.Mutex
 	copies     map[meta.ID]*localCopy
 	unassigned map[meta.ID]*unassignedStream
@@ -266,6 +268,7 @@ func specOf(account string, c *api.StreamConfig, document []byte) meta.Spec {
 	return meta.Spec{
 		Account: account, Name: c.Name, Config: document, Subjects: c.Subjects, Replicas: max(c.Replicas, 1),
 		Memory: c.Storage == api.MemoryStorage, MaxBytes: reservation(c), Placement: placementOf(c.Placement),
+		Store: c.Metadata[storeKey],
 	}
 }
 
@@ -284,6 +287,7 @@ type unassignedStream struct {
 	name         engine.Name
 	stream       *engine.Stream // nil for a replica
 	replicaStore string
-	adopting     bool  // a request to assign it is in progress
-	err          error // why it stays offline
+	sharedStore  string // the store of stream, if that is a shared one
+	adopting     bool   // a request to assign it is in progress
+	err          error  // why it stays offline
 }

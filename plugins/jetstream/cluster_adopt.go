@@ -72,7 +72,7 @@ func (c *cluster) adopt(ctx context.Context, u *unassignedStream) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.Meta.Adopt(ctx, specOf(name.Account, config, e.Config()), id, e.Created())
+	_, err = c.Meta.AdoptShared(ctx, specOf(name.Account, config, e.Config()), id, e.Created(), u.sharedStore)
 	return err
 }
 
@@ -95,7 +95,8 @@ func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *en
 	placement.Cluster = cmp.Or(placement.Cluster, f.Cluster)
 	var all []string
 	for _, s := range c.Meta.Servers() {
-		if !slices.Contains(s.Tags, "!jetstream") {
+		owner := c.Meta.SharedOwner(specOf("", &body.Config, nil), &s.ServerInfo)
+		if !slices.Contains(s.Tags, "!jetstream") && (owner == "" || owner == s.Name) {
 			all = append(all, s.Name)
 		}
 	}
@@ -157,10 +158,11 @@ func (c *cluster) adoptRestored(
 		return nil, err
 	}
 	id, u := meta.ID(e.ID()), &unassignedStream{name: e.Name(), stream: e, adopting: true}
+	u.sharedStore = c.shared.holding(e)
 	c.mu.Lock()
 	c.unassigned[id] = u
 	c.mu.Unlock()
-	assignment, err := c.Meta.Adopt(ctx, specOf(a.name, config, e.Config()), id, e.Created())
+	assignment, err := c.Meta.AdoptShared(ctx, specOf(a.name, config, e.Config()), id, e.Created(), u.sharedStore)
 	if errors.Is(err, meta.ErrUnknown) {
 		c.mu.Lock()
 		u.adopting = false

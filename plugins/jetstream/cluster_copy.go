@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,10 +112,18 @@ func (l *localCopy) tick() {
 }
 
 func (l *localCopy) reconcile(ctx context.Context) error {
-	c, a := l.cluster, l.assignment.Load()
-	if !c.synced.Load() {
+	switch a := l.assignment.Load(); {
+	case !l.cluster.synced.Load():
 		return nil
+	case a.SharedStore != "":
+		return l.reconcileShared(ctx, a)
+	default:
+		return l.reconcileData(ctx, a)
 	}
+}
+
+func (l *localCopy) reconcileData(ctx context.Context, a *meta.Assignment) error {
+	c := l.cluster
 	switch role := a.Role(c.name); {
 	case role == meta.Obsolete:
 		return l.discard(ctx, a)
@@ -154,7 +163,7 @@ func (l *localCopy) reconcilePlain(ctx context.Context, a *meta.Assignment, conf
 			return err
 		}
 		settings := js.engineSettings(config)
-		settings.Created = a.Created
+		settings.Created, settings.Store = a.Created, cmp.Or(a.SharedStore, settings.Store)
 		e, err := js.Engine.CreateWithID(ctx, a.ID, l.engineName(), settings, a.Config, intake.Offline{})
 		if err != nil {
 			return err

@@ -65,6 +65,7 @@ type Planned struct {
 	Master   *seal.Master // nil: not sealed
 	Budget   int
 	Scrub    int64         // bytes a second, 0 for none
+	shared   bool          // several servers of a cluster can open it, so it is opened only by Acquire
 	origin   string        // of a plugin, empty for a driver that is compiled in
 	written  *option.Value // what it was read from; nil if it is there without being written
 }
@@ -169,6 +170,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	if o.Streaming != nil && p.report.Clean() {
 		p.streaming(o)
 	}
+	p.markShared(o)
 	if err := p.report.Err(); err != nil {
 		return nil, err
 	}

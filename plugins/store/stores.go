@@ -95,6 +95,7 @@ func (c *change) add(ctx context.Context) error {
 	for _, planned := range c.plan.Stores {
 		held := c.stores.open[planned.Name]
 		switch {
+		case held == nil && planned.shared:
 		case held == nil:
 			catalogue := cmp.Or(c.catalogue, c.stores.catalogue)
 			fresh, logs, err := planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
@@ -225,6 +226,11 @@ func (c *change) Commit() {
 			s.log.Error("The catalogue of logs could not be written", "error", err)
 		}
 	}
+	for _, name := range s.Shared() {
+		if s.Store(name) == nil {
+			s.forgetShared(name)
+		}
+	}
 	c.held = nil // the stores keep c for its limit
 	if volatile != nil {
 		s.log.Warn("The default store is volatile: new streams with file storage are lost at the next restart",
@@ -232,6 +238,9 @@ func (c *change) Commit() {
 	}
 	for _, held := range gone {
 		s.retire(context.Background(), held)
+		if held.planned.shared {
+			s.forgetShared(held.planned.Name)
+		}
 		s.log.Info("Storage closed", "store", held.planned.Name)
 	}
 	if idle != nil {
@@ -272,6 +281,10 @@ func (s *Stores) shut(ctx context.Context, held *opened) bool {
 
 // retire closes a store that was in use, and leaves the catalogue with what it holds from then on.
 func (s *Stores) retire(ctx context.Context, held *opened) {
+	if held.planned.shared {
+		s.shut(ctx, held)
+		return
+	}
 	store, catalogue := held.store, held.store.catalogue
 	var logs []placed
 	err := store.Status().Cause
@@ -306,7 +319,8 @@ func (s *Stores) Store(name string) *Store {
 func (s *Stores) Locked(name string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.open[name] == nil && s.plan.find(name) != nil
+	planned := s.plan.find(name)
+	return s.open[name] == nil && planned != nil && !planned.shared
 }
 
 // Of returns the store that has a role, or nil if nothing is stored.

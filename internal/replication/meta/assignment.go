@@ -58,6 +58,8 @@ type Spec struct {
 	Memory    bool      `json:"memory,omitempty"`
 	MaxBytes  int64     `json:"max_bytes,omitempty"` // reserved on each member if positive
 	Placement Placement `json:"placement,omitzero"`
+	// Store is the store that the stream asks for by name, if any.
+	Store string `json:"store,omitempty"`
 }
 
 // Assignment places a stream on servers. Its slices and maps are shared and must not be modified.

@@ -261,6 +261,13 @@ func (c *Cluster) Owner(store string) Ownership {
 	return c.state.stores[store]
 }
 
+// SharedOwner returns the owner of the shared store in which a server would put a stream, or "" if that is no shared one.
+func (c *Cluster) SharedOwner(spec Spec, server *ServerInfo) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.stores[c.state.sharedStore(&spec, server)].Owner
+}
+
 // Lookup returns the assignment of a stream, or nil. It never returns a tombstone.
 func (c *Cluster) Lookup(account, name string) *Assignment {
 	c.mu.Lock()

@@ -28,6 +28,10 @@ var (
 	// ErrNoMajority refuses a removal that the remaining servers could not carry out.
 	ErrNoMajority  = errors.New("too few of the remaining servers are online")
 	ErrSharedStore = errors.New("a stream in a shared store has one replica, on the server that owns the store")
+	// ErrStoreUnavailable refuses a new stream while its shared store has no owner.
+	ErrStoreUnavailable = errors.New("the shared store is unavailable")
+	// ErrOtherData means that two servers use one name for different stores.
+	ErrOtherData = errors.New("it is not the database that the cluster's streams are in")
 	// ErrHasLeader refuses a rescue.
 	ErrHasLeader = errors.New("the group has a leader, or can elect one")
 )
@@ -80,7 +84,8 @@ var wireErrors = map[string]error{
 	"name_in_use": ErrNameInUse, "overlap": ErrSubjectOverlap, "conflict": ErrConflict, "moving": ErrMoveInProgress,
 	"changing": ErrChangeInProgress, "no_change": ErrNoChange, "move_and_scale": ErrMoveAndScale,
 	"not_member": ErrNotMember, "unknown_server": ErrUnknownServer, "no_majority": ErrNoMajority,
-	"shared_store": ErrSharedStore, "has_leader": ErrHasLeader,
+	"shared_store": ErrSharedStore, "has_leader": ErrHasLeader, "store_unavailable": ErrStoreUnavailable,
+	"other_data": ErrOtherData,
 }
 
 // wireError is an error in a response from the leader.

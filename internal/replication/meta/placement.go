@@ -15,6 +15,7 @@ const excludeTag = "!jetstream"
 // selection asks for the members of a stream.
 type selection struct {
 	spec    *Spec
+	isNew   bool // no data has to be copied
 	cluster string
 	keep    []string // members that stay, whatever they are like
 	prefer  []string // servers that hold the stream already
@@ -48,7 +49,7 @@ func (s *step) choose(q selection) ([]string, error) {
 			serverRecord: record, load: s.loads[name], holds: slices.Contains(q.prefer, name), online: s.online(name),
 		}
 		c.free = s.free(&c, q.spec.Memory)
-		if matchesTags(&record.ServerInfo, tags, why) && c.fits(q.spec, why) {
+		if matchesTags(&record.ServerInfo, tags, why) && s.fits(&c, &q, why) {
 			candidates = append(candidates, c)
 		}
 	}
@@ -106,11 +107,11 @@ func (s *step) free(c *candidate, memory bool) int64 {
 	return max(capacity-taken, 0)
 }
 
-func (c *candidate) fits(spec *Spec, why *PlacementError) bool {
-	switch {
+func (s *step) fits(c *candidate, q *selection, why *PlacementError) bool {
+	switch spec := q.spec; {
 	case c.holds:
 		return true
-	case spec.Replicas > 1 && c.store(spec.Memory).Shared != "":
+	case (spec.Replicas > 1 || !q.isNew) && s.sharedStore(spec, &c.ServerInfo) != "":
 		why.Shared = true
 	case c.free < max(spec.MaxBytes, 1):
 		why.NoStorage = true

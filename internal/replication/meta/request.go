@@ -26,6 +26,7 @@ const (
 	opCancelChange operation = "cancel_change"
 	opRemoveServer operation = "remove_server"
 	opEvacuate     operation = "evacuate"
+	opConfirmStore operation = "confirm_store"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
 )
@@ -39,6 +40,7 @@ type request struct {
 	Created   time.Time     `json:"created,omitzero"`
 	Name      string        `json:"name,omitempty"` // of a server, cluster or store
 	List      []string      `json:"list,omitempty"` // of servers or tags
+	Opened    Ownership     `json:"opened,omitzero"`
 	Released  map[ID]uint64 `json:"released,omitempty"`
 }
 
@@ -107,6 +109,13 @@ func (c *Cluster) EvacuateServer(ctx context.Context, name string) error {
 	return err
 }
 
+// ConfirmStore is called after opening a shared store, with the grant and the ID of the data that was found. The store
+// may be used unless it fails: with [ErrConflict] if the grant has ended, or with [ErrOtherData].
+func (c *Cluster) ConfirmStore(ctx context.Context, opened Ownership) error {
+	_, err := c.ask(ctx, request{Op: opConfirmStore, Opened: opened})
+	return err
+}
+
 // Barrier returns when this server sees every change that was committed before the call.
 func (c *Cluster) Barrier(ctx context.Context) error {
 	_, err := c.ask(ctx, request{Op: opBarrier})
@@ -120,7 +129,7 @@ func (c *Cluster) StepDown(ctx context.Context, preferred string, p Placement) e
 }
 
 const (
-	// leaderWait is how long a request waits for an election.
+	// leaderWait is how long a request waits for an election, or for the owner of a shared store.
 	leaderWait = 2 * time.Second
 	retryDelay = 20 * time.Millisecond
 )
@@ -129,7 +138,8 @@ const (
 func (c *Cluster) ask(ctx context.Context, q request) (*Assignment, error) {
 	q.ClusterID = c.ID()
 	r, err := c.askLeader(ctx, &q)
-	for deadline := time.Now().Add(leaderWait); errors.Is(err, ErrNoLeader) && time.Now().Before(deadline); {
+	passing := func(err error) bool { return errors.Is(err, ErrNoLeader) || errors.Is(err, ErrStoreUnavailable) }
+	for deadline := time.Now().Add(leaderWait); passing(err) && time.Now().Before(deadline); {
 		select {
 		case <-time.After(retryDelay):
 			r, err = c.askLeader(ctx, &q)
@@ -228,6 +238,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 	case opRelease:
 		s.release(from, q.Released)
 		return nil, nil
+	case opConfirmStore:
+		return nil, s.confirmStore(from, q.Opened)
 	case opBarrier:
 		return nil, nil
 	}

@@ -38,7 +38,7 @@ type replicaState struct {
 	HasLeader  bool     `json:"has_leader,omitempty"`
 	CatchingUp bool     `json:"catching_up,omitempty"`
 	Generation uint64   `json:"generation,omitempty"`
-	Epoch      uint64   `json:"epoch"`
+	LastTerm   uint64   `json:"last_term"`
 	LastIndex  uint64   `json:"last_index"`
 	Voters     []string `json:"voters,omitempty"`
 }
@@ -108,7 +108,7 @@ func judge(replicas []replicaState) (r Rescue, lost bool) {
 	best := slices.MinFunc(replicas, func(a, b replicaState) int {
 		return cmp.Or(
 			cmp.Compare(b.Generation, a.Generation), cmp.Compare(rank(!a.CatchingUp), rank(!b.CatchingUp)),
-			cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
+			cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
 		)
 	})
 	if len(best.Voters) == 0 { // no replica has any state
@@ -150,7 +150,7 @@ func (c *Cluster) handleSurvey(context.Context, string, []byte) ([]byte, error) 
 		s := group.Status()
 		r := replicaState{
 			Server: c.name, HasLeader: s.Leader != "" && c.network.Up(s.Leader), CatchingUp: s.CatchingUp,
-			Generation: s.Generation, Epoch: s.Epoch, LastIndex: max(s.LastIndex, s.Applied),
+			Generation: s.Generation, LastTerm: s.LastTerm, LastIndex: max(s.LastIndex, s.Applied),
 		}
 		for _, m := range s.Members {
 			if m.Voter {

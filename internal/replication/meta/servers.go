@@ -1,13 +1,8 @@
 package meta
 
 import (
-	"cmp"
-	"maps"
 	"reflect"
 	"slices"
-	"time"
-
-	"github.com/trellismq/trellis/internal/replication/consensus"
 )
 
 // The leader's decisions about servers.
@@ -119,60 +114,4 @@ func (s *step) refill(old *Assignment, keep []string, avoid string) {
 	a.setMembers(old, members, false, s.now)
 	s.putAssignment(a)
 	s.placed++
-}
-
-// failoverDelay is how long the owner of a shared store may be offline before another server gets the store.
-const failoverDelay = 2 * time.Second
-
-// assignStores gives each shared store an owner that is online.
-func (s *step) assignStores(leadingSince time.Time) error {
-	candidates := make(map[string][]string) // by store
-	for _, name := range slices.Sorted(maps.Keys(s.servers)) {
-		if record := s.member(name); record != nil && s.online(name) && !record.LameDuck {
-			for _, store := range record.SharedStores {
-				candidates[store] = append(candidates[store], name)
-			}
-		}
-	}
-	for store, servers := range candidates {
-		owner := s.stores[store].Owner
-		if slices.Contains(servers, owner) {
-			continue
-		}
-		if s.member(owner) != nil && !s.online(owner) {
-			since := leadingSince
-			if p := s.peers[owner]; p != nil && !p.lastSeen.IsZero() {
-				since = p.lastSeen
-			}
-			if s.now.Sub(since) < failoverDelay {
-				continue
-			}
-		}
-		next := slices.MinFunc(servers, func(a, b string) int { return cmp.Compare(s.loads[a].streams, s.loads[b].streams) })
-		s.put(storePrefix+store, Ownership{Store: store, Owner: next, Revision: s.revision})
-		s.note("A shared store has a new owner", "store", store, "server", next)
-	}
-	return nil
-}
-
-// followStores assigns the streams of shared stores, and the deletion of their data, to the stores' owners.
-func (s *step) followStores() error {
-	if len(s.stores) == 0 {
-		return nil
-	}
-	for _, old := range s.streams {
-		owner := s.stores[old.SharedStore].Owner
-		if _, deletes := old.Obsolete[owner]; owner == "" || deletes || slices.Contains(old.Members, owner) || s.full() {
-			continue
-		}
-		a := old.clone()
-		if a.Deleted {
-			a.Obsolete = map[string]uint64{owner: s.revision}
-		} else {
-			a.Members, a.Cluster = []string{owner}, s.servers[owner].Cluster
-			a.Founders = []consensus.Member{s.servers[owner].member(a.Memory)}
-		}
-		s.putAssignment(a)
-	}
-	return nil
 }

@@ -30,6 +30,8 @@ type Ownership struct {
 	Owner string `json:"owner"`
 	// Revision differs for each grant, also to the same server.
 	Revision uint64 `json:"revision"`
+	// DataID identifies the store's data, once an owner has opened it.
+	DataID string `json:"data_id,omitempty"`
 }
 
 // load is what is assigned to one server.

@@ -38,16 +38,14 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 	if err != nil {
 		return existing, err
 	}
-	if a.Members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, cluster: cluster}); err != nil {
+	if a.Members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, isNew: true, cluster: cluster}); err != nil {
 		return nil, err
 	}
 	s.leaderFirst(a.Members)
-	if shared := s.servers[a.Members[0]].store(spec.Memory).Shared; shared != "" {
-		owner := s.member(s.stores[shared].Owner)
-		if owner == nil || !s.online(owner.Name) {
-			return nil, &PlacementError{Offline: true}
+	if shared := s.sharedStore(&spec, &s.servers[a.Members[0]].ServerInfo); shared != "" {
+		if err := s.placeShared(a, shared); err != nil {
+			return nil, err
 		}
-		a.SharedStore, a.Members, a.Cluster = shared, []string{owner.Name}, owner.Cluster
 	}
 	for _, name := range a.Members {
 		a.Founders = append(a.Founders, s.servers[name].member(spec.Memory))
@@ -95,6 +93,8 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	scale := spec.Replicas != old.Replicas
 	members := old.Members
 	switch {
+	case spec.Store != old.Store && s.sharedStore(&spec, &s.servers[members[0]].ServerInfo) != old.SharedStore:
+		err = fmt.Errorf("%w; in a cluster, it cannot move into or out of that store", ErrSharedStore)
 	case !move && !scale:
 	case old.SharedStore != "":
 		err = ErrSharedStore

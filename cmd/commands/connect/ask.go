@@ -1,0 +1,128 @@
+package connect
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/core/config"
+)
+
+// ServerFlags say how a running server is reached.
+func ServerFlags() []cli.Flag {
+	return append([]cli.Flag{
+		&cli.StringFlag{Name: "socket", Sources: cli.EnvVars("TRELLIS_ADMIN_SOCKET"), TakesFile: true,
+			Usage: "admin `SOCKET` of a server on this machine"},
+		&cli.StringFlag{Name: "c", TakesFile: true, Usage: "configuration `FILE` of the server, which names its admin socket"},
+	}, Flags()...)
+}
+
+// ServerHelp describes [ServerFlags] in the help of a command.
+const ServerHelp = `The command connects to the server's admin_socket, or else as a client of the system account.`
+
+// askTimeout is how long a server may take to answer.
+const askTimeout = time.Minute
+
+// Ask has a running server do something and reads what it answers into data.
+func Ask(ctx context.Context, cmd *cli.Command, verb string, request, data any) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	socket, err := adminSocket(cmd)
+	if err != nil {
+		return err
+	}
+	if socket != "" {
+		return askSocket(ctx, socket, verb, body, data)
+	}
+	return askSystem(ctx, cmd, verb, body, data)
+}
+
+// errNoSocket says why a configuration does not help.
+var errNoSocket = errors.New("the configuration has no admin_socket")
+
+// adminSocket is the path of the socket that the flags name, empty when they name none.
+func adminSocket(cmd *cli.Command) (string, error) {
+	file := cmd.String("c")
+	if socket := cmd.String("socket"); socket != "" || file == "" {
+		return socket, nil
+	}
+	o, report, err := config.Load(file, os.LookupEnv)
+	if err == nil {
+		err = report.Err()
+	}
+	if err == nil && o.Files.AdminSocket == "" {
+		err = fmt.Errorf("%s: %w", file, errNoSocket)
+	}
+	if err != nil {
+		return "", err
+	}
+	return o.Files.AdminSocket, nil
+}
+
+// askSocket asks over the admin socket.
+func askSocket(ctx context.Context, socket, verb string, body []byte, data any) error {
+	response, err := Admin(ctx, socket, verb, body)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close() //nolint:errcheck // it was read
+	var answer struct {
+		Data  json.RawMessage
+		Error string
+	}
+	if err := json.NewDecoder(response.Body).Decode(&answer); err != nil {
+		return fmt.Errorf("%s: %s: %w", socket, response.Status, err)
+	}
+	if answer.Error != "" {
+		return errors.New(answer.Error)
+	}
+	return read(answer.Data, data)
+}
+
+// askSystem asks the server that the flags name, as a client in its system account.
+func askSystem(ctx context.Context, cmd *cli.Command, verb string, body []byte, data any) error {
+	dialer, err := NewDialer(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	nc, err := dialer.Dial(cmd.FullName())
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+"."+verb, body)
+	if errors.Is(err, nats.ErrNoResponders) {
+		return errors.New("no response: is the user in the system account?")
+	}
+	if err != nil {
+		return err
+	}
+	var answer struct {
+		Data  json.RawMessage
+		Error *struct{ Description string }
+	}
+	if err := json.Unmarshal(m.Data, &answer); err != nil {
+		return err
+	}
+	if answer.Error != nil {
+		return errors.New(answer.Error.Description)
+	}
+	return read(answer.Data, data)
+}
+
+func read(text json.RawMessage, data any) error {
+	if data == nil {
+		return nil
+	}
+	return json.Unmarshal(text, data)
+}

@@ -1,0 +1,2 @@
+// Package cluster is `trellis cluster`: the administration of a JetStream cluster that the nats command lacks.
+package cluster

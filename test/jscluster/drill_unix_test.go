@@ -1,0 +1,174 @@
+//go:build unix
+
+package jscluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/web"
+)
+
+func (p *process) wipe() {
+	p.Kill()
+	check(p.t, os.RemoveAll(p.Path("js")))
+}
+
+// awaitMessages waits until the server itself holds a number of messages.
+func (p *process) awaitMessages(n uint64) {
+	p.t.Helper()
+	testcluster.Await(p.t, func() error {
+		if got := web.Number(p.t, p.site().Object("/jsz"), "messages"); uint64(got) != n {
+			return fmt.Errorf("%s has %d messages, want %d", p.name, got, n)
+		}
+		return nil
+	})
+}
+
+// lead makes a server the leader of a stream.
+func (c *client) lead(stream, server string) {
+	c.t.Helper()
+	if c.settled(stream).Cluster.Leader != server {
+		c.must("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
+	}
+}
+
+// A publisher and a consumer go on while one server after the other is killed, frozen or wiped. The first round of each
+// fault hits the leader.
+func TestDrillLosesNothingAcknowledged(t *testing.T) {
+	t.Parallel()
+	all := startProcesses(t, 3)
+	app := all[0].connect("app")
+	app.create("S", 3, "")
+	app.create("MEM", 3, `,"storage":"memory"`)
+	_, err := app.CreateConsumer(app.ctx, "S", jetstream.ConsumerConfig{Durable: "C"})
+	check(t, err)
+	faults := []struct {
+		name           string
+		inflict, cease func(*process)
+	}{
+		{"kill -9", func(p *process) { p.Kill() }, (*process).start},
+		{"SIGSTOP", func(p *process) { p.Signal(syscall.SIGSTOP) }, func(p *process) { p.Signal(syscall.SIGCONT) }},
+		{"wiped disk", (*process).wipe, (*process).start},
+	}
+	random := rand.New(rand.NewPCG(22, 0))
+	var last, acked uint64
+	for round := range uint64(testsize.Pick(3, 60)) {
+		fault, victim := faults[round%3], all[random.IntN(len(all))]
+		t.Logf("round %d: %s of %s", round, fault.name, victim.name)
+		app = all.except(victim.name)[0].connect("app")
+		if round < 3 || random.IntN(2) == 0 {
+			app.lead("S", victim.name)
+		}
+		app.publish("MEM", round+1, round+1)
+		last = app.publishDuring("S", last+1, func() {
+			app.awaitInfo("S", "messages", func(info *api.StreamInfo) bool { return info.State.LastSeq > last+3 })
+			fault.inflict(victim)
+		})
+		acked = app.acknowledge("S", "C", acked, last)
+		last = app.publishDuring("S", last+1, func() {
+			fault.cease(victim)
+			all.awaitHealthy()
+			app.settled("S")
+			app.settled("MEM")
+		})
+		for _, p := range all {
+			p.awaitMessages(last + round + 1)
+		}
+		app.nc.Close()
+	}
+
+	t.Log("all servers are killed at once, and each replica is read")
+	for _, p := range all {
+		p.Kill()
+	}
+	for _, p := range all {
+		p.start()
+	}
+	all.awaitHealthy()
+	app = all[0].connect("app")
+	for _, p := range all {
+		app.lead("S", p.name)
+		app.awaitInfo("S", "its new leader", func(info *api.StreamInfo) bool { return info.Cluster.Leader == p.name })
+		app.expectMessages("S", last)
+	}
+	app.acknowledge("S", "C", acked, last)
+	app.settled("MEM")
+	app.publish("MEM", 1, 1)
+}
+
+// acknowledge expects a consumer to deliver exactly the messages after done, and confirms each up to last.
+func (c *client) acknowledge(stream, name string, done, last uint64) uint64 {
+	c.t.Helper()
+	var consumer jetstream.Consumer
+	testcluster.Await(c.t, func() (err error) {
+		consumer, err = c.Consumer(c.ctx, stream, name)
+		return err
+	})
+	for done < last {
+		batch, err := consumer.Fetch(int(min(last-done, 1000)), jetstream.FetchMaxWait(testcluster.Patience))
+		check(c.t, err)
+		before := done
+		for m := range batch.Messages() {
+			if done++; string(m.Data()) != strconv.FormatUint(done, 10) {
+				c.t.Fatalf("got message %s, want %d", m.Data(), done)
+			}
+			check(c.t, m.DoubleAck(c.ctx))
+		}
+		if done == before {
+			c.t.Fatalf("no message after %d: %v", done, batch.Error())
+		}
+	}
+	return done
+}
+
+func TestRescueCommandRestartsGroupsFromTheSurvivor(t *testing.T) {
+	t.Parallel()
+	all := startProcesses(t, 3)
+	survivor, app := all[2], all[2].connect("app")
+	app.create("S", 3, "")
+	app.publish("S", 1, 20)
+	survivor.awaitMessages(20)
+	rescue := func(arguments ...string) (string, error) {
+		arguments = append([]string{"cluster", "rescue", "--server", survivor.URL("sys:sys")}, arguments...)
+		output, err := exec.CommandContext(t.Context(), server.Binary(t), arguments...).CombinedOutput()
+		return string(output), err
+	}
+	if output, err := rescue("--yes"); err != nil || !strings.Contains(output, "Every group has a leader") {
+		t.Fatalf("on a healthy cluster: %v\n%s", err, output)
+	}
+	all[0].wipe()
+	all[1].Kill()
+	testcluster.Await(t, func() error {
+		if output, err := rescue(); err == nil || strings.Count(output, "planned") != 2 {
+			return fmt.Errorf("without --yes: %v\n%s", err, output)
+		}
+		return nil
+	})
+	if output, err := rescue("--yes"); err != nil || strings.Count(output, "rescued") != 2 {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	app.publish("S", 21, 30)
+
+	t.Log("one server returns empty, and the other with its old data")
+	all[0].start()
+	all[1].start()
+	all.awaitHealthy()
+	app.settled("S")
+	for _, p := range all {
+		p.awaitMessages(30)
+	}
+	app.expectMessages("S", 30)
+}
