@@ -115,7 +115,7 @@ func (o Options) Validate() error {
 	case o.Partitioning && len(o.Limits.PerChannel) == 0:
 		return errors.New("stan: no configured channel")
 	}
-	return o.validateBridge()
+	return cmp.Or(o.validatePartition(), o.validateBridge())
 }
 
 func (o Options) validateBridge() error {
@@ -135,6 +135,7 @@ func (o Options) validateBridge() error {
 }
 
 func isLiteralSubject(s string) bool {
-	return !strings.ContainsAny(s, " \t\r\n\f\x00") && !subject.HasWildcard(s) &&
-		!slices.Contains(strings.Split(s, "."), "")
+	return !containsSpace(s) && !subject.HasWildcard(s) && !slices.Contains(strings.Split(s, "."), "")
 }
+
+func containsSpace(s string) bool { return strings.ContainsAny(s, " \t\r\n\f\x00") }

@@ -2,6 +2,8 @@ package streaming
 
 import (
 	"time"
+
+	"github.com/trellismq/trellis/internal/streaming/channel"
 )
 
 // State is the mode and phase of a server, as monitoring reports it.
@@ -53,17 +55,4 @@ type ChannelStatus struct {
 }
 
 // SubscriptionStatus describes a subscription, in the JSON form of the monitoring endpoints.
-type SubscriptionStatus struct {
-	ClientID     string `json:"client_id"`
-	Inbox        string `json:"inbox"`
-	AckInbox     string `json:"ack_inbox"`
-	DurableName  string `json:"durable_name,omitempty"`
-	QueueName    string `json:"queue_name,omitempty"`
-	IsDurable    bool   `json:"is_durable"`
-	IsOffline    bool   `json:"is_offline"`
-	MaxInFlight  int    `json:"max_inflight"`
-	AckWait      int    `json:"ack_wait"` // seconds
-	LastSent     uint64 `json:"last_sent"`
-	PendingCount int    `json:"pending_count"`
-	IsStalled    bool   `json:"is_stalled"`
-}
+type SubscriptionStatus = channel.SubscriptionStatus

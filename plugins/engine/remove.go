@@ -173,7 +173,7 @@ func (s *Stream) enforceLimitsLocked(wb *writeBatch) {
 		s.truncateLocked(wb, s.index.NthBefore(state.Last+1, limit, nil)) // the limit was lowered
 	}
 	for state.Messages > 0 && (set.MaxMessages > 0 && state.Messages > uint64(set.MaxMessages) ||
-		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes)) {
+		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes) && (state.Messages > 1 || !set.KeepNewest)) {
 		s.removeLocked(wb, state.First)
 	}
 }

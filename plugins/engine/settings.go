@@ -41,6 +41,8 @@ type Settings struct {
 	Deferred                 bool // commit messages without waiting for them to be durable
 	// Sealed freezes the messages: none is added, and none is removed by a limit, a TTL or an acknowledgement.
 	Sealed bool `json:",omitempty"`
+	// KeepNewest exempts the newest message from MaxBytes.
+	KeepNewest bool `json:",omitempty"`
 }
 
 // charge returns the bytes that a message counts for in State.Bytes and in limits.

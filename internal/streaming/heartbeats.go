@@ -1,0 +1,81 @@
+package streaming
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/nats-io/stan.go/pb"
+
+	"github.com/trellismq/trellis/internal/streaming/natsconn"
+)
+
+func (s *service) startHeartbeatsLocked(c *client) {
+	c.heartbeat = time.AfterFunc(s.HeartbeatInterval, func() { s.heartbeat(c) })
+}
+
+// heartbeat checks a client, and closes it after too many failures.
+func (s *service) heartbeat(c *client) {
+	s.mu.Lock()
+	if !s.serving || s.clients[c.ID] != c || c.awaiting {
+		s.mu.Unlock()
+		return
+	}
+	c.awaiting = true
+	s.mu.Unlock()
+	err := s.checkHeartbeat(c, s.HeartbeatTimeout)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.serving || s.clients[c.ID] != c {
+		return
+	}
+	c.awaiting = false
+	if c.failures++; err == nil {
+		c.failures = 0
+	}
+	c.unhealthy.Store(err != nil)
+	if c.failures > s.HeartbeatFailCount {
+		s.Log.Info(fmt.Sprintf("Client %q has missed %d heartbeats, and is closed", c.ID, c.failures))
+		s.removeClientLocked(c, nil)
+		return
+	}
+	c.heartbeat.Reset(s.HeartbeatInterval)
+}
+
+// checkHeartbeat returns an error unless a client answers in time.
+func (s *service) checkHeartbeat(c *client, timeout time.Duration) error {
+	if !isLiteralSubject(c.HeartbeatInbox) {
+		return natsconn.ErrNoResponders
+	}
+	_, err := s.requester.Request(s.ctx, c.HeartbeatInbox, nil, timeout)
+	return err
+}
+
+func (s *service) pingSubject() string { return s.info.Discovery + ".pings" }
+
+// ping tells a client whether it is still registered.
+func (s *service) ping(m *natsconn.Message) {
+	var r pb.Ping
+	if len(m.Data) == 0 || r.Unmarshal(m.Data) != nil {
+		return
+	}
+	s.mu.Lock()
+	c, serving := s.connIDs[string(r.ConnID)], s.serving
+	if serving && c != nil && c.failures > 0 && !c.awaiting {
+		c.heartbeat.Reset(0)
+	}
+	s.mu.Unlock()
+	var response pb.PingResponse
+	if c == nil {
+		response.Error = errClientReplaced.Error()
+	}
+	if serving {
+		reply(s.requester, string(m.Reply), &response)
+	}
+}
+
+func stopTimer(t *time.Timer) {
+	if t != nil {
+		t.Stop()
+	}
+}
