@@ -85,6 +85,8 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 	info := s.detailedInfo()
 	if info.Domain = r.js.Domain; s.local == nil {
 		info.Cluster = &api.ClusterInfo{Leader: r.js.Broker.Name()}
+	} else {
+		info.Alternates = r.js.cluster.alternates(s.local.assignment.Load(), r.origin)
 	}
 	if body.DeletedDetails {
 		info.State.Deleted = deletedSequences(s.engine)

@@ -34,8 +34,8 @@ const (
 	clusterWorkers = 128
 	// tickInterval is how often failed work is retried and waiting pull requests are reported.
 	tickInterval = time.Second
-	// handOverTimeout bounds the transfer of all leaderships.
-	handOverTimeout = 2 * time.Second
+	// closeTimeout bounds the wait for the stores when the replicas close.
+	closeTimeout = 30 * time.Second
 )
 
 // cluster turns the assignments of the meta group into local streams and replicas, and routes API requests.
@@ -53,6 +53,7 @@ type cluster struct {
 	removed      atomic.Bool
 	leadsMeta    atomic.Bool
 
+	mirrors mirrorIndex
 	configs sync.Map // meta.ID to *assignedConfig
 	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
 
@@ -103,10 +104,14 @@ func (c *cluster) run(ctx context.Context) {
 
 // assigned receives every new revision of an assignment.
 func (c *cluster) assigned(a *meta.Assignment) {
+	var config *api.StreamConfig
 	if a.Deleted {
 		c.configs.Delete(a.ID)
 		c.leaders.Delete(a.ID)
+	} else if len(a.Subjects) == 0 { // a mirror has none
+		config, _ = c.configOf(a) // the stream's own servers report an error
 	}
+	c.mirrors.set(a, config)
 	c.mu.Lock()
 	l := c.copies[a.ID]
 	if l == nil && a.Role(c.name) != meta.Unrelated {
@@ -141,25 +146,25 @@ func (c *cluster) metaChanged() {
 		c.js.Log.Error("JetStream being DISABLED, our server was removed from the cluster")
 		c.adviseRemoved()
 		c.js.env.Service.Close() // the other servers take the API requests of this one's clients
-		c.wakeAll()
+		c.wake("")
 	}
 	if c.Meta.Current() && !c.synced.Swap(true) {
-		c.wakeAll()
+		c.wake("")
 		c.js.background(c.adoptUnassigned)
 	}
 }
 
-func (c *cluster) wakeAll() {
-	for _, l := range c.localCopies("") {
+// wake reconciles the copies of an account's streams, or all for the empty name. The caller must not hold js.mu.
+func (c *cluster) wake(account string) {
+	for _, l := range c.localCopies(account) {
 		l.wake()
 	}
 }
 
-// accountChanged starts or stops serving the streams of an account that was enabled or disabled. The caller must not
-// hold js.mu.
-func (c *cluster) accountChanged(name string) {
+// accountDisabled stops serving the streams of an account. The caller must not hold js.mu.
+func (c *cluster) accountDisabled(name string) {
 	for _, l := range c.localCopies(name) {
-		l.syncService()
+		_ = l.syncService() // stopping cannot fail
 		l.wake()
 	}
 }
@@ -195,25 +200,6 @@ func (c *cluster) onlineOf(servers []string) []string {
 	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return !c.online(s) })
 }
 
-// LameDuck passes the leadership of all replicated streams to other servers, now and whenever this server is elected
-// again. It does nothing on a single server.
-func (js *JetStream) LameDuck() {
-	c := js.cluster
-	if c == nil {
-		return
-	}
-	c.leaving.Store(true)
-	ctx, cancel := context.WithTimeout(js.ctx, handOverTimeout)
-	defer cancel()
-	var transfers sync.WaitGroup
-	for _, l := range c.localCopies("") {
-		if l.leads.Load() {
-			transfers.Go(func() { l.handOver(ctx) })
-		}
-	}
-	transfers.Wait()
-}
-
 // close stops all copies. The background tasks have ended.
 func (c *cluster) close() {
 	for _, stop := range c.stopWatching {
@@ -224,9 +210,11 @@ func (c *cluster) close() {
 	for _, method := range []string{methodRequest, methodList, methodUsage, methodStopped} {
 		c.Transport.Handle(method, nil)
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
 	var closing sync.WaitGroup
 	for _, l := range c.localCopies("") {
-		closing.Go(func() { l.close(context.Background()) })
+		closing.Go(func() { l.close(ctx) })
 	}
 	closing.Wait()
 }

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -52,7 +50,7 @@ func (r *request) stepDownStream(response *api.SuccessResponse) error {
 	if err != nil {
 		return api.ErrClusterNoPeers.With(err)
 	}
-	if err := rep.Transfer(r, successor); err != nil {
+	if err := s.local.transfer(r, rep, successor); err != nil {
 		return api.ErrRaftGeneral.With(err)
 	}
 	return nil
@@ -66,28 +64,6 @@ func (r *request) stepDownConsumer(response *api.SuccessResponse) error {
 		return err
 	}
 	return r.stepDownStream(response)
-}
-
-// successor chooses the next leader. It prefers replicas that are current and that stay.
-func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
-	members, best := l.assignment.Load().Members, make(map[string]bool)
-	var voters []string
-	for _, m := range r.Group().Status().Members {
-		if m.Voter {
-			voters, best[m.Server] = append(voters, m.Server), m.Current && slices.Contains(members, m.Server)
-		}
-	}
-	suitable, err := l.cluster.Meta.Successors(l.cluster.name, voters, p.Preferred, placementOf(&p))
-	if err != nil {
-		return "", err
-	}
-	if suitable[0] == p.Preferred {
-		return p.Preferred, nil
-	}
-	if slices.ContainsFunc(suitable, func(server string) bool { return best[server] }) {
-		suitable = slices.DeleteFunc(suitable, func(server string) bool { return !best[server] })
-	}
-	return suitable[rand.IntN(len(suitable))], nil
 }
 
 // serverNamed returns the name of the server with a name or peer ID. It returns an unknown one unchanged.

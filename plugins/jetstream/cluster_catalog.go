@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -115,7 +116,10 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 	if err != nil {
 		return err
 	}
-	if r.notReady = s.version.Load() < body.Version; r.notReady {
+	if s.version.Load() < body.Version {
+		if refused := s.local.refused.Load(); refused != nil && refused.version >= body.Version {
+			return refused.err
+		}
 		return api.ErrClusterNotAvailable
 	}
 	response.StreamInfo = s.detailedInfo()
@@ -129,7 +133,8 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 	return nil
 }
 
-// checkUpdate handles the internal request CHECK, which compares a new configuration with the stream's consumers.
+// checkUpdate handles the internal request CHECK, which compares a new configuration with the stream's consumers
+// and its server's stores.
 func (r *request) checkUpdate(*api.Response) error {
 	var next api.StreamConfig
 	if err := json.Unmarshal(r.body, &next); err != nil {
@@ -138,6 +143,12 @@ func (r *request) checkUpdate(*api.Response) error {
 	s, err := r.stream()
 	if err != nil {
 		return err
+	}
+	if next.Metadata[storeKey] != s.Config().Metadata[storeKey] {
+		from, to := s.engine.Settings().Store, r.js.engineSettings(&next).Store
+		if err := r.js.checkDurability(r, &next, from, to); err != nil {
+			return err
+		}
 	}
 	return s.checkConsumerLimits(&next)
 }
@@ -148,52 +159,71 @@ func (r *request) reassignStream(response *api.StreamResponse) error {
 	if err := r.decode(&body); err != nil {
 		return err
 	}
-	a, err := r.js.cluster.update(r, r.account, r.arg(0), &body)
+	c := r.js.cluster
+	a, old, err := c.update(r, r.account, r.arg(0), &body)
 	if err != nil {
 		return err
 	}
+	response.StreamInfo, r.interest, err = c.awaitStream(r, a)
+	if errors.Is(err, api.ErrStreamUpdate) {
+		c.undoUpdate(r, r.account, a, old)
+		return err
+	}
 	adviseStreamAction(r.js.env.ForStream(a.Account, a.Name), "UPDATED", "modify")
-	response.StreamInfo, r.interest, err = r.js.cluster.awaitStream(r, a)
 	return err
 }
 
+// undoUpdate restores the configuration after the stream's leader has refused the one in a, unless a later one exists.
+func (c *cluster) undoUpdate(ctx context.Context, account *account, a *meta.Assignment, old *api.StreamConfig) {
+	account.changeMu.Lock()
+	defer account.changeMu.Unlock()
+	if current := c.Meta.Get(a.ID); current == nil || !bytes.Equal(current.Config, a.Config) {
+		return
+	}
+	if _, err := c.Meta.Update(ctx, a.ID, specOf(a.Account, old, nextDocument(a, old)), c.knownLeader(a)); err != nil {
+		c.js.Log.Warn("Failed to undo a refused update", "account", a.Account, "stream", a.Name, "error", err)
+	}
+}
+
+// update assigns a new configuration, and also returns the one that it replaces.
 func (c *cluster) update(
 	ctx context.Context, account *account, name string, body *api.StreamRequest,
-) (*meta.Assignment, error) {
+) (*meta.Assignment, *api.StreamConfig, error) {
 	account.changeMu.Lock()
 	defer account.changeMu.Unlock()
 	config := &body.StreamConfig
 	if err := account.resolveConfig(config, false, body.Pedantic); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if config.Name != name {
-		return nil, api.ErrStreamMismatch
+		return nil, nil, api.ErrStreamMismatch
 	}
 	a, old, err := c.lookup(account.name, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := cmp.Or(config.Succeed(old), account.checkReservation(config, false)); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if config.Placement != nil && !placementOf(config.Placement).Equal(a.Placement) {
 		if err := checkReplicable(config); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	if len(c.onlineOf(a.Holders())) == 0 {
-		return nil, api.ErrStreamOffline
+		return nil, nil, api.ErrStreamOffline
 	}
 	var leader string
-	if config.ConsumerLimits != old.ConsumerLimits || config.Replicas < old.Replicas {
+	needsCheck := config.ConsumerLimits != old.ConsumerLimits || config.Metadata[storeKey] != old.Metadata[storeKey]
+	if needsCheck || config.Replicas < old.Replicas { // asking also finds the leader, which stays
 		_, err := c.askLeader(ctx, a, "CHECK", config, new(api.Response))
-		if err != nil && (config.ConsumerLimits != old.ConsumerLimits || !errors.Is(err, api.ErrClusterNotAvailable)) {
-			return nil, err
+		if err != nil && (needsCheck || !errors.Is(err, api.ErrClusterNotAvailable)) {
+			return nil, nil, err
 		}
 		leader = c.knownLeader(a)
 	}
 	a, err = c.Meta.Update(ctx, a.ID, specOf(account.name, config, nextDocument(a, config)), leader)
-	return a, metaError(err, api.ErrStreamUpdate)
+	return a, old, metaError(err, api.ErrStreamUpdate)
 }
 
 // nextDocument returns the stored form of the configuration that replaces the one in an assignment.

@@ -42,6 +42,7 @@ type localCopy struct {
 	served atomic.Pointer[stream]
 
 	followerBytes atomic.Int64 // the copy's part of JetStream.usage while it is not served
+	refused       atomic.Pointer[refusedConfig]
 	pulls         pullHandover
 
 	serviceMu  sync.Mutex // held while the service starts, stops or is reconfigured
@@ -381,20 +382,5 @@ func (l *localCopy) close(ctx context.Context) {
 		l.replica.Store(nil)
 		l.engine.Store(nil)
 		l.setFollowerBytes(0)
-	}
-}
-
-// handOver transfers the leadership to another replica, if one is able to take it.
-func (l *localCopy) handOver(ctx context.Context) {
-	r := l.replica.Load()
-	if r == nil {
-		return
-	}
-	successor, err := l.successor(r, api.Placement{})
-	if err != nil {
-		return
-	}
-	if err := r.Transfer(ctx, successor); err != nil {
-		l.env.Log.Debug("Failed to transfer the leadership of a stream", "error", err)
 	}
 }

@@ -67,8 +67,9 @@ func (r *request) assignedPage(limit int) ([]*meta.Assignment, api.Page, error) 
 	all := r.js.cluster.Meta.List(r.accountName)
 	if filter := body.Subject; filter != "" {
 		valid := subject.ValidSubscription(filter)
+		matches := func(s string) bool { return subject.Intersects(s, filter) }
 		all = slices.DeleteFunc(all, func(a *meta.Assignment) bool {
-			return !valid || !slices.ContainsFunc(a.Subjects, func(s string) bool { return subject.Intersects(s, filter) })
+			return !valid || !slices.ContainsFunc(a.Subjects, matches)
 		})
 	}
 	offset := min(max(body.Offset, 0), len(all))

@@ -207,7 +207,8 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 		}
 		if e := copies[0].engine.Load(); consumer != "" && e != nil && e.Consumer(consumer) == nil {
 			issue.Consumer = consumer
-			issue.Text = fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)
+			issue.Text = fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q",
+				consumer, stream, account)
 			return []HealthIssue{issue}
 		}
 	}
@@ -223,7 +224,13 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 
 func (l *localCopy) health() []HealthIssue {
 	if s := l.leader(); s != nil {
-		return s.health()
+		issues := s.health()
+		if refused := l.refused.Load(); refused != nil && refused.version > s.version.Load() {
+			text := fmt.Sprintf("JetStream stream '%s > %s' has an older configuration: %v",
+				s.Account, s.Name, refused.err)
+			issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Warning: true, Text: text})
+		}
+		return issues
 	}
 	issue := HealthIssue{Account: l.env.Account, Stream: l.env.Name}
 	var status consensus.Status
@@ -257,7 +264,8 @@ func (c *cluster) unassignedIssues() (issues []HealthIssue) {
 	defer c.mu.Unlock()
 	for _, u := range c.unassigned {
 		if name := u.name; u.err != nil {
-			text := fmt.Sprintf("JetStream stream '%s > %s' is stored but offline: %v", name.Account, name.Stream, u.err)
+			text := fmt.Sprintf("JetStream stream '%s > %s' is stored but offline: %v",
+				name.Account, name.Stream, u.err)
 			issues = append(issues, HealthIssue{Account: name.Account, Stream: name.Stream, Warning: true, Text: text})
 		}
 	}

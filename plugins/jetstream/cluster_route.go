@@ -156,7 +156,9 @@ func (t *retrier) wait(ctx context.Context, limit time.Duration) bool {
 }
 
 // send makes one attempt. It returns an error only if the request must not be sent again.
-func (c *cluster) send(ctx context.Context, server string, f *forwardedRequest, e *endpoint) (forwardedResponse, error) {
+func (c *cluster) send(
+	ctx context.Context, server string, f *forwardedRequest, e *endpoint,
+) (forwardedResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	response, err := callJSON(ctx, c, server, methodRequest, c.execute, f)
@@ -332,7 +334,7 @@ func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwarded
 		r.afterResponse()
 	}
 	// A frontend that is closing has lost its consumers, so its errors and listings mean nothing.
-	if r.notReady || !s.ready.Load() && (result.Failed || result.Body == nil || e.reads()) {
+	if result.unavailable || !s.ready.Load() && (result.Failed || result.Body == nil || e.reads()) {
 		if e.repeatable() {
 			return l.decline()
 		}
@@ -346,7 +348,7 @@ func (l *localCopy) decline() forwardedResponse {
 	response := forwardedResponse{Declined: true, Leader: l.leaderName()}
 	if err := l.failure(); errors.Is(err, errWaiting) {
 		l.wake()
-	} else if err != nil {
+	} else if err != nil && l.leader() == nil {
 		response.Offline = publicReason(err)
 	}
 	return response

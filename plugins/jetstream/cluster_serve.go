@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // Each term of leadership has a frontend of its own, which is built like that of a recovered stream and closed at
@@ -98,9 +99,7 @@ func (l *localCopy) stopLeadingLocked() {
 // resign closes the frontend, and returns when the engine has completed all of its batches. Another frontend may then
 // take over.
 func (s *stream) resign() consumer.Pulls {
-	for _, subject := range s.Config().Subjects {
-		_ = s.service.Unsubscribe(s.Account, subject, "") // fails only if the account is gone
-	}
+	s.unsubscribeSubjects()
 	pulls := s.consumers.Resign()
 	s.upstreams.Close()
 	s.publisher.window.Close()
@@ -121,11 +120,20 @@ func (l *localCopy) applyConfigLocked(a *meta.Assignment) error {
 		err = s.update(l.cluster.js.ctx, config, a.Config)
 	}
 	if err != nil {
+		if public := wire.ClientError(err, api.ErrStreamUpdate); public != api.ErrClusterNotAvailable {
+			l.refused.Store(&refusedConfig{version, public})
+		}
 		return err
 	}
 	s.refreshUsage() // its tier may have changed
 	s.version.Store(version)
 	return nil
+}
+
+// refusedConfig says why the engine has not accepted a version of the configuration.
+type refusedConfig struct {
+	version uint64
+	err     *api.Error
 }
 
 // syncDirectGetsLocked serves direct gets from a replica once it has been current. It goes on without a leader.

@@ -62,7 +62,10 @@ var endpoints = []endpoint{
 		handle:    typed("account_info", (*request).accountInfo),
 		clustered: typed("account_info", (*request).clusterAccountInfo),
 	},
-	{pattern: "ACCOUNT.PURGE.*", systemOnly: true, servedBy: metaLeader, idempotent: true, handle: (*request).purgeAccount},
+	{
+		pattern: "ACCOUNT.PURGE.*", systemOnly: true, servedBy: metaLeader, idempotent: true,
+		handle: (*request).purgeAccount,
+	},
 
 	{
 		pattern: "STREAM.CREATE.*", access: writesCatalog, servedBy: metaLeader, idempotent: true,
@@ -131,7 +134,10 @@ var endpoints = []endpoint{
 	administrative("META.LEADER.STEPDOWN", typed("meta_leader_stepdown", (*request).stepDownMeta)),
 	administrative("SERVER.REMOVE", typed("meta_server_remove", (*request).removeServer)),
 	administrative("SERVER.EVACUATE", typed("meta_server_evacuate", (*request).evacuateServer)),
-	{pattern: "META.RESCUE", systemOnly: true, servedBy: anyServer, clustered: typed("meta_rescue", (*request).rescueMeta)},
+	{
+		pattern: "META.RESCUE", systemOnly: true, servedBy: anyServer,
+		clustered: typed("meta_rescue", (*request).rescueMeta),
+	},
 	{
 		pattern: "ACCOUNT.STREAM.MOVE.*.*", systemOnly: true, ownAccount: true, servedBy: metaLeader,
 		clustered: typed("stream_update", (*request).moveStream),
@@ -143,7 +149,9 @@ var endpoints = []endpoint{
 }
 
 // clusterOnly returns an endpoint that a single server rejects.
-func clusterOnly[R any, P answer[R]](pattern string, by executor, operation string, fill func(*request, P) error) endpoint {
+func clusterOnly[R any, P answer[R]](
+	pattern string, by executor, operation string, fill func(*request, P) error,
+) endpoint {
 	reject := func(*request) api.Answer { return errorResponse(operation, api.ErrClusterRequired) }
 	return endpoint{pattern: pattern, servedBy: by, handle: reject, clustered: typed(operation, fill)}
 }

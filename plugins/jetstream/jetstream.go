@@ -207,7 +207,7 @@ func (js *JetStream) Enable(name string, l AccountLimits) {
 		return
 	}
 	if js.cluster != nil {
-		defer js.cluster.accountChanged(name)
+		defer js.cluster.wake(name)
 	}
 	js.mu.Lock()
 	defer js.mu.Unlock()
@@ -254,7 +254,7 @@ func (js *JetStream) Disable(name string) {
 	}
 	js.mu.Unlock()
 	if a != nil && js.cluster != nil {
-		js.cluster.accountChanged(name) // closes its streams
+		js.cluster.accountDisabled(name)
 		a.close()
 	}
 }

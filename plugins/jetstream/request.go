@@ -38,7 +38,6 @@ type request struct {
 
 	// Set by handlers.
 	interest       []subscriptionRef
-	notReady       bool // the sender should try again
 	responseHeader []byte
 	afterResponse  func() // called once the response is sent
 }
@@ -118,6 +117,8 @@ type outcome struct {
 	Failed bool            `json:"failed,omitempty"`
 	// Interest lists the subscriptions that the response tells the client to use.
 	Interest []subscriptionRef `json:"interest,omitempty"`
+
+	unavailable bool // it failed because this server does not lead, or not yet with the wanted configuration
 }
 
 // serve has the request executed, responds, and publishes the audit advisory.
@@ -168,7 +169,11 @@ func (r *request) encode(response api.Answer) outcome {
 		r.js.Log.Error("Failed to encode an API response", "subject", r.subject, "error", err)
 		return outcome{}
 	}
-	return outcome{Header: r.responseHeader, Body: text, Failed: response.Head().Error != nil, Interest: r.interest}
+	failure := response.Head().Error
+	return outcome{
+		Header: r.responseHeader, Body: text, Failed: failure != nil, Interest: r.interest,
+		unavailable: failure == api.ErrClusterNotAvailable,
+	}
 }
 
 func (r *request) respond(block, body []byte) {

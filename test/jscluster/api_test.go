@@ -21,7 +21,9 @@ import (
 func (c *cluster) run(name string, test func(t *testing.T, app *client)) {
 	c.t.Run(name, func(t *testing.T) {
 		t.Parallel()
-		test(t, connect(t, c.Servers[0], "app"))
+		app := connect(t, c.Servers[0], "app")
+		app.cluster = c
+		test(t, app)
 	})
 }
 
@@ -101,7 +103,8 @@ func TestAPI(t *testing.T) {
 		c.awaitInterest(t, "APP", subject+".C")
 		c.awaitInterest(t, "SYS", subject)
 		leader := app.stepDown("ELECT")
-		for sub, want := range map[*nats.Subscription]string{own: "stream ", system: "stream APP", consumer: "consumer "} {
+		wanted := map[*nats.Subscription]string{own: "stream ", system: "stream APP", consumer: "consumer "}
+		for sub, want := range wanted {
 			var got struct {
 				Type, Account, Leader string
 				Replicas              []any
@@ -110,7 +113,8 @@ func TestAPI(t *testing.T) {
 				check(t, json.Unmarshal(app.next(sub).Data, &got))
 			}
 			kind, account, _ := strings.Cut(want, " ")
-			if !strings.HasSuffix(got.Type, "."+kind+"_leader_elected") || got.Account != account || len(got.Replicas) != 3 {
+			if !strings.HasSuffix(got.Type, "."+kind+"_leader_elected") || got.Account != account ||
+				len(got.Replicas) != 3 {
 				t.Errorf("got %+v, want %q", got, want)
 			}
 		}
@@ -209,6 +213,12 @@ func TestAPI(t *testing.T) {
 		if state := app.info("UPD").State; state.FirstSeq != 5 || state.Messages != 2 {
 			t.Errorf("on the next leader: %+v", state)
 		}
+	})
+
+	c.run("an update that the leader refuses is undone", func(_ *testing.T, app *client) {
+		app.create("KEEP", 1, "")
+		app.refused("STREAM.UPDATE.KEEP", streamConfig("KEEP", 1, `,"metadata":{"trellis.store":"none"}`), 10069, "")
+		app.must("STREAM.CREATE.KEEP", streamConfig("KEEP", 1, ""), nil)
 	})
 
 	c.run("account limits count all replicas", func(t *testing.T, _ *client) {

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/server"
@@ -38,8 +39,8 @@ type cluster struct {
 	t *testing.T
 }
 
-// reserveCluster returns configured servers that are not started. extra is added to each configuration.
-func reserveCluster(t *testing.T, size int, extra string) *cluster {
+// reserveCluster returns configured servers that are not started.
+func reserveCluster(t *testing.T, size int) *cluster {
 	t.Helper()
 	dir := t.TempDir() // removed after the servers have stopped
 	c := &cluster{testcluster.Start(t, testcluster.Options{}), t}
@@ -49,14 +50,14 @@ func reserveCluster(t *testing.T, size int, extra string) *cluster {
 	}
 	for _, s := range c.Servers {
 		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
-			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s", dir+"/"+s.Name, "at:"+s.Name, accounts, extra)}
+			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s", dir+"/"+s.Name, "at:"+s.Name, accounts)}
 	}
 	return c
 }
 
 func startCluster(t *testing.T, size int) *cluster {
 	t.Helper()
-	return reserveCluster(t, size, "").start()
+	return reserveCluster(t, size).start()
 }
 
 func (c *cluster) start() *cluster {
@@ -69,29 +70,37 @@ func (c *cluster) start() *cluster {
 	return c
 }
 
-// awaitHealthy waits until all running servers pass their health check and vote in the meta group.
+// awaitHealthy waits until all servers pass their health check and vote in the meta group.
 func (c *cluster) awaitHealthy() {
 	c.t.Helper()
 	for _, s := range c.Servers {
-		if !s.Running() {
-			continue
-		}
 		sys := connect(c.t, s, "sys")
 		testcluster.Await(c.t, func() error {
 			if h := sys.healthz(s); h.Status != "ok" {
 				return fmt.Errorf("%s: %s", s.Name, h.Error)
 			}
-			if r := s.Node().Replication(); r != nil {
-				for _, m := range r.Meta.Status().Members {
-					if !m.Voter && m.Online {
-						return fmt.Errorf("%s does not vote yet", m.Server)
-					}
-				}
-			}
 			return nil
 		})
 		sys.nc.Close()
 	}
+	c.awaitVoters()
+}
+
+// awaitVoters waits until every server, all of which must be running, is a current voter of the meta group.
+func (c *cluster) awaitVoters() {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		for _, s := range c.Servers {
+			meta := s.Node().Replication().Meta
+			status := meta.Status()
+			learner := func(m consensus.MemberStatus) bool { return !m.Voter }
+			if !meta.Current() || len(status.Members) != len(c.Servers) ||
+				slices.ContainsFunc(status.Members, learner) {
+				return fmt.Errorf("%s sees %+v", s.Name, status)
+			}
+		}
+		return nil
+	})
 }
 
 func (c *cluster) named(name string) *testcluster.Server {
@@ -128,11 +137,16 @@ type client struct {
 	t   *testing.T
 	ctx context.Context
 	nc  *nats.Conn
+	// server is nil if the client is connected to a child process.
+	server  *testcluster.Server
+	cluster *cluster // nil unless it comes from cluster.run
 }
 
 func connect(t *testing.T, s *testcluster.Server, user string) *client {
 	t.Helper()
-	return dial(t, s.URL(), user)
+	c := dial(t, s.URL(), user)
+	c.server = s
+	return c
 }
 
 func dial(t *testing.T, url, user string) *client {
@@ -140,9 +154,14 @@ func dial(t *testing.T, url, user string) *client {
 	nc, err := nats.Connect(url, nats.UserInfo(user, user), nats.NoReconnect(), nats.Timeout(testcluster.Patience))
 	check(t, err)
 	t.Cleanup(nc.Close)
+	return newClient(t, nc)
+}
+
+func newClient(t *testing.T, nc *nats.Conn) *client {
+	t.Helper()
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(testcluster.Patience))
 	check(t, err)
-	return &client{js, t, t.Context(), nc}
+	return &client{JetStream: js, t: t, ctx: t.Context(), nc: nc}
 }
 
 func check(t *testing.T, err error) {
@@ -269,16 +288,35 @@ func (c *client) stepDown(stream string) string {
 	c.t.Helper()
 	old := c.settled(stream).Cluster.Leader
 	c.must("STREAM.LEADER.STEPDOWN."+stream, "", nil)
-	return c.awaitInfo(stream, "another leader", func(info *api.StreamInfo) bool {
+	next := c.awaitInfo(stream, "another leader", func(info *api.StreamInfo) bool {
 		return info.Cluster.Leader != old && info.Cluster.Leader != ""
 	}).Cluster.Leader
+	if c.cluster != nil {
+		c.awaitSubscriptionsOf(c.cluster.named(next))
+	}
+	return next
+}
+
+// awaitSubscriptionsOf waits until the client's server knows the subscriptions that another one has now.
+func (c *client) awaitSubscriptionsOf(s *testcluster.Server) {
+	c.t.Helper()
+	other := connect(c.t, s, "app")
+	defer other.nc.Close()
+	marker := other.subscribe(nats.NewInbox()).Subject
+	testcluster.Await(c.t, func() error {
+		if !c.server.Node().Broker().Listens("APP", marker, "") {
+			return fmt.Errorf("%s has not heard from %s", c.server.Name, s.Name)
+		}
+		return nil
+	})
 }
 
 // tryPublish stores a message whose body is its ID. It repeats the attempt until it is acknowledged.
 func (c *client) tryPublish(subject, id string) (ack *jetstream.PubAck, err error) {
 	for start := time.Now(); time.Since(start) < testcluster.Patience && c.ctx.Err() == nil; {
 		ctx, cancel := context.WithTimeout(c.ctx, time.Second)
-		ack, err = c.Publish(ctx, subject, []byte(id), jetstream.WithMsgID(id), jetstream.WithRetryWait(10*time.Millisecond))
+		ack, err = c.Publish(ctx, subject, []byte(id), jetstream.WithMsgID(id),
+			jetstream.WithRetryWait(10*time.Millisecond))
 		cancel()
 		if refusal := new(jetstream.APIError); err == nil || errors.As(err, &refusal) {
 			break

@@ -78,7 +78,8 @@ func TestPartitionedLeader(t *testing.T) {
 		outside := connect(t, c.except(old.Name)[0], "app")
 		outside.publish("S", 4, 6)
 		var list api.StreamListResponse
-		if outside.must("STREAM.LIST", "", &list); len(list.Streams) != 1 || !slices.Equal(list.Missing, []string{"LONE"}) {
+		outside.must("STREAM.LIST", "", &list)
+		if len(list.Streams) != 1 || !slices.Equal(list.Missing, []string{"LONE"}) {
 			t.Errorf("%+v", list)
 		}
 		outside.refused("STREAM.INFO.LONE", "", 10118, "")
@@ -135,7 +136,7 @@ func TestStoppedServers(t *testing.T) {
 
 func TestSingleServerJoinsWithItsStreams(t *testing.T) {
 	t.Parallel()
-	c := reserveCluster(t, 3, "")
+	c := reserveCluster(t, 3)
 	for i, names := range [][]string{{"OWN", "BOTH"}, {"BOTH"}} {
 		single := server.Start(t, server.Options{Config: c.Servers[i].Settings.Config})
 		app := dial(t, single.URL(""), "app")

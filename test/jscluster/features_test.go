@@ -2,17 +2,22 @@ package jscluster
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/testcluster"
 )
 
@@ -117,6 +122,9 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 			app.awaitMessages(stream, 12)
 			app.expectMessages(stream, 12)
 		}
+		if got := app.info("UP").Alternates; len(got) != 2 || got[1].Name != "MIRROR" || got[1].Cluster != "C1" {
+			t.Errorf("alternates: %+v", got)
+		}
 	})
 
 	c.run("schedule", func(t *testing.T, app *client) {
@@ -136,7 +144,8 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		app.request("SUM.a", "", "Nats-Incr", "+4", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "2",
 			"Nats-Batch-Commit", "1")
 		app.stepDown("SUM")
-		if got, want := app.request("SUM.a", "", "Nats-Incr", "+1"), `{"stream":"SUM","seq":4,"val":"10"}`; got != want {
+		const want = `{"stream":"SUM","seq":4,"val":"10"}`
+		if got := app.request("SUM.a", "", "Nats-Incr", "+1"); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
@@ -154,6 +163,26 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		app.create("DEAD", 3, "")
 		app.stepDown("FAIL")
 		app.awaitMessages("DEAD", 1)
+	})
+
+	c.run("ingest transform", func(t *testing.T, app *client) {
+		calls := new(countingTransform)
+		for _, s := range c.Servers {
+			s.Node().Broker().SetTransforms([]passage.Stage{{
+				Name: "count", Hook: transform.OnIngest, Transformer: calls, Reads: transform.Payload,
+				Failure: transform.Rejected,
+				Concerns: func(_ string, _ auth.ConnectionType, subject []byte) bool {
+					return string(subject) == "SEEN.x"
+				},
+			}}, func() {})
+		}
+		app.create("SEEN", 3, "")
+		app.request("SEEN.x", "1")
+		app.stepDown("SEEN")
+		app.request("SEEN.x", "2")
+		if app.expectMessages("SEEN", 2); calls.Load() != 2 {
+			t.Errorf("the transform saw %d messages, want 2", calls.Load())
+		}
 	})
 
 	c.run("expiry", func(t *testing.T, app *client) {
@@ -185,7 +214,8 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 			app.must("STREAM.RESTORE.SAVED", string(body), &accepted)
 			app.request(accepted.DeliverSubject, string(archive))
 			var result api.StreamResponse
-			if check(t, json.Unmarshal([]byte(app.request(accepted.DeliverSubject, "")), &result)); result.Error != nil {
+			check(t, json.Unmarshal([]byte(app.request(accepted.DeliverSubject, "")), &result))
+			if result.Error != nil {
 				t.Fatal(result.Error)
 			}
 			app.refused("STREAM.RESTORE.SAVED", string(body), 10130, "")
@@ -202,6 +232,18 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		}
 	})
 }
+
+type countingTransform struct{ atomic.Int64 }
+
+func (c *countingTransform) Transform(_ context.Context, b *transform.Batch, a *transform.Answer) error {
+	for range b.Messages {
+		c.Add(1)
+		a.Keep()
+	}
+	return nil
+}
+
+func (*countingTransform) Close(context.Context) error { return nil }
 
 // awaitWaiting waits until a consumer, given as "stream.name", has a pull request.
 func (c *client) awaitWaiting(consumer string) {

@@ -138,7 +138,8 @@ func TestConsumerContinuesAfterItsLeaderIsKilled(t *testing.T) {
 	consumer, err := app.CreateConsumer(app.ctx, "S", jetstream.ConsumerConfig{Durable: "C"})
 	check(t, err)
 	// Heartbeats let the client recover if the leader dies before it has reported the request.
-	messages, err := consumer.Messages(jetstream.PullHeartbeat(2*time.Second), jetstream.WithMessagesErrOnMissingHeartbeat(false))
+	messages, err := consumer.Messages(jetstream.PullHeartbeat(2*time.Second),
+		jetstream.WithMessagesErrOnMissingHeartbeat(false))
 	check(t, err)
 	defer messages.Stop()
 	for n := uint64(1); n <= 6; n++ {

@@ -44,6 +44,13 @@ type Progress struct {
 	Type        string `json:"type"` // membership, catchup or quorum
 }
 
+// Alternate is a stream or one of its mirrors.
+type Alternate struct {
+	Name    string `json:"name"`
+	Domain  string `json:"domain,omitempty"`
+	Cluster string `json:"cluster"`
+}
+
 // Meta describes the meta group.
 type Meta struct {
 	Cluster         string `json:"name,omitempty"`

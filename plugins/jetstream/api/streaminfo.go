@@ -16,6 +16,8 @@ type StreamInfo struct {
 	Mirror  *SourceInfo   `json:"mirror,omitempty"`
 	Sources []*SourceInfo `json:"sources,omitempty"`
 	Now     time.Time     `json:"ts"`
+	// Alternates lists the stream and its mirrors in a cluster. It is nil if there is no mirror.
+	Alternates []report.Alternate `json:"alternates,omitempty"`
 }
 
 // StreamState is what a stream holds.

@@ -72,6 +72,8 @@ func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) 
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
 	switch existing, err := s.Get(config.Name); {
+	case s.resigned:
+		return Created{}, api.ErrClusterNotAvailable
 	case err == nil:
 		info, err := existing.update(ctx, &config, r.Action)
 		if err == nil && info.Paused {

@@ -39,6 +39,8 @@ func (s *Set) WaitingPulls(previous Pulls, since int64) Pulls {
 // Resign is Close for a server that no longer leads the stream. The waiting pull requests get no status and are
 // returned: a client that repeats its request before the next leader listens would find no responder.
 func (s *Set) Resign() Pulls {
+	s.changeMu.Lock()
+	defer s.changeMu.Unlock()
 	s.mu.Lock()
 	s.closed, s.resigned = true, true
 	s.mu.Unlock()

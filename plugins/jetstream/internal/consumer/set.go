@@ -57,7 +57,7 @@ type Set struct {
 	lastID   uint32
 	offline  map[string]offlineConsumer // by name
 	closed   bool
-	resigned bool // another server will serve the consumers
+	resigned bool // another server will serve the consumers; set under changeMu too
 }
 
 // offlineConsumer is a stored consumer that this version cannot serve. It stays untouched until it is deleted.

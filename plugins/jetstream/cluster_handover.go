@@ -1,0 +1,103 @@
+package jetstream
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+const (
+	// handOverTimeout bounds the transfer of all leaderships.
+	handOverTimeout = 2 * time.Second
+	// drainTime is how long a leader that steps down still stores the messages that other servers have sent to it.
+	drainTime = 20 * time.Millisecond
+)
+
+// LameDuck passes the leadership of all replicated streams to other servers, now and whenever this server is elected
+// again. It does nothing on a single server.
+func (js *JetStream) LameDuck() {
+	c := js.cluster
+	if c == nil {
+		return
+	}
+	c.leaving.Store(true)
+	ctx, cancel := context.WithTimeout(js.ctx, handOverTimeout)
+	defer cancel()
+	var transfers sync.WaitGroup
+	for _, l := range c.localCopies("") {
+		if l.leads.Load() {
+			transfers.Go(func() { l.handOver(ctx) })
+		}
+	}
+	transfers.Wait()
+}
+
+// handOver transfers the leadership to another replica, if one is able to take it.
+func (l *localCopy) handOver(ctx context.Context) {
+	r := l.replica.Load()
+	if r == nil {
+		return
+	}
+	successor, err := l.successor(r, api.Placement{})
+	if err != nil {
+		return
+	}
+	if err := l.transfer(ctx, r, successor); err != nil {
+		l.env.Log.Debug("Failed to transfer the leadership of a stream", "error", err)
+	}
+}
+
+// successor chooses the next leader. It prefers replicas that are current and that stay.
+func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
+	members, best := l.assignment.Load().Members, make(map[string]bool)
+	var voters []string
+	for _, m := range r.Group().Status().Members {
+		if m.Voter {
+			voters, best[m.Server] = append(voters, m.Server), m.Current && slices.Contains(members, m.Server)
+		}
+	}
+	suitable, err := l.cluster.Meta.Successors(l.cluster.name, voters, p.Preferred, placementOf(&p))
+	if err != nil {
+		return "", err
+	}
+	if suitable[0] == p.Preferred {
+		return p.Preferred, nil
+	}
+	if slices.ContainsFunc(suitable, func(server string) bool { return best[server] }) {
+		suitable = slices.DeleteFunc(suitable, func(server string) bool { return !best[server] })
+	}
+	return suitable[rand.IntN(len(suitable))], nil
+}
+
+// transfer passes the leadership on. It stops listening first, because a publish that is on its way when the leadership
+// ends gets no response. Later ones find no responders, which clients retry much sooner.
+func (l *localCopy) transfer(ctx context.Context, r *replica.Replica, successor string) error {
+	s := l.leader()
+	if s == nil {
+		return r.Transfer(ctx, successor)
+	}
+	s.unsubscribeSubjects()
+	_ = l.env.Sleep(ctx, drainTime) // Transfer reports the end of ctx
+	err := r.Transfer(ctx, successor)
+	if err != nil {
+		l.serviceMu.Lock()
+		defer l.serviceMu.Unlock()
+		if l.served.Load() == s {
+			if err := s.start(); err != nil {
+				l.env.Log.Error("Failed to resume a stream after a failed step-down", "error", err)
+			}
+		}
+	}
+	return err
+}
+
+func (s *stream) unsubscribeSubjects() {
+	for _, subject := range s.Config().Subjects {
+		_ = s.service.Unsubscribe(s.Account, subject, "") // fails only if the account or the service is gone
+	}
+}
