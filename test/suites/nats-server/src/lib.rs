@@ -2,7 +2,7 @@
 //! the client and do not publish it; this one has what the tests call and starts trellis. The environment variable TRELLIS_TEST_BINARY names the program.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,9 +13,10 @@ pub struct Server {
     port: u16,
     config: String,
     store: PathBuf,
+    flags: Vec<String>,
 }
 
-/// Servers that form a cluster. There are none yet: `run_cluster` panics.
+/// Servers that form a cluster. They end with its value.
 pub struct Cluster {
     pub servers: Vec<Server>,
 }
@@ -31,11 +32,15 @@ pub fn run_server(config: &str) -> Server {
 }
 
 pub fn run_server_with_port(config: &str, port: Option<&str>) -> Server {
+    start(config, port, Vec::new())
+}
+
+fn start(config: &str, port: Option<&str>, flags: Vec<String>) -> Server {
     static STARTED: AtomicUsize = AtomicUsize::new(0);
     let number = STARTED.fetch_add(1, Ordering::Relaxed);
     let store = std::env::temp_dir().join(format!("trellis-suite-{}-{number}", std::process::id()));
-    let (process, port) = launch(config, port.unwrap_or("-1"), &store);
-    Server { process, port, config: config.to_string(), store }
+    let (process, port) = launch(config, port.unwrap_or("-1"), &store, &flags);
+    Server { process, port, config: config.to_string(), store, flags }
 }
 
 impl Cluster {
@@ -44,8 +49,34 @@ impl Cluster {
     }
 }
 
-pub fn run_cluster<T>(_configs: T) -> Cluster {
-    panic!("trellis has no clusters")
+/// The configuration files of three servers: one for all, or one for each.
+pub struct Configs<'a>([&'a str; 3]);
+
+impl<'a> From<&'a str> for Configs<'a> {
+    fn from(config: &'a str) -> Self {
+        Configs([config; 3])
+    }
+}
+
+impl<'a> From<[&'a str; 3]> for Configs<'a> {
+    fn from(configs: [&'a str; 3]) -> Self {
+        Configs(configs)
+    }
+}
+
+/// Starts three servers with routes to each other.
+pub fn run_cluster<'a>(configs: impl Into<Configs<'a>>) -> Cluster {
+    let reserved = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("no port is free"));
+    let routes = reserved.each_ref().map(|port| format!("nats://{}", port.local_addr().expect("it is bound")));
+    let all = routes.join(",");
+    let members = configs.into().0.into_iter().zip(reserved).enumerate();
+    let servers = members.map(|(i, (config, port))| {
+        drop(port);
+        let name = format!("node{i}");
+        let flags = ["--cluster_name", "cluster", "--cluster", &routes[i], "--routes", &all, "-n", &name];
+        start(config, None, flags.map(String::from).to_vec())
+    });
+    Cluster { servers: servers.collect() }
 }
 
 /// Asks a server to have its clients leave.
@@ -71,7 +102,7 @@ impl Server {
     /// Kills the server and starts it again with what it stored.
     pub fn restart(&mut self) {
         self.end();
-        self.process = launch(&self.config, &self.port.to_string(), &self.store).0;
+        self.process = launch(&self.config, &self.port.to_string(), &self.store, &self.flags).0;
     }
 
     fn end(&mut self) {
@@ -89,10 +120,10 @@ impl Drop for Server {
 }
 
 /// Runs the program and returns when it takes clients, with the port on which it does.
-fn launch(config: &str, port: &str, store: &PathBuf) -> (Child, u16) {
+fn launch(config: &str, port: &str, store: &PathBuf, flags: &[String]) -> (Child, u16) {
     let program = std::env::var("TRELLIS_TEST_BINARY").expect("TRELLIS_TEST_BINARY names no program");
     let mut command = Command::new(program);
-    command.args(["-a", "127.0.0.1", "-p", port, "-sd"]).arg(store).stderr(Stdio::piped());
+    command.args(["-a", "127.0.0.1", "-p", port, "-sd"]).arg(store).args(flags).stderr(Stdio::piped());
     if !config.is_empty() {
         command.args(["-c", config]);
     }
