@@ -22,6 +22,31 @@ func TestScenariosWithSeveralServersGiveFigures(t *testing.T) {
 	}
 }
 
+func TestReplicatedScenariosGiveFigures(t *testing.T) {
+	if testing.Short() {
+		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build trellis")
+	}
+	trellis, err := buildTrellis(t.Context(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, sc := range []scenario{
+		{name: "publish", start: storing{clients: 1, size: 16, waits: true}.in(durable)},
+		{name: "failover", instead: failover(3)},
+		{name: "catch up", monitor: true, instead: catchUp(100, 16)},
+		{name: "idle", instead: idleStreams(3, 300*time.Millisecond)},
+	} {
+		t.Run(sc.name, func(t *testing.T) {
+			t.Parallel()
+			sc.topology, sc.streams = cluster(replicas), durable
+			got, err := measure(t.Context(), sc, rawSockets{}, trellis, t.TempDir(), timing{window: time.Second})
+			if err != nil || !(got.cpu > 0 || got.gap > 0) {
+				t.Errorf("%v, %v", got, err)
+			}
+		})
+	}
+}
+
 func TestDeploymentCountsTheCPUOfAllServers(t *testing.T) {
 	d, err := deploy(t.Context(), cluster(2), 2, reference(t), t.TempDir())
 	if err != nil {

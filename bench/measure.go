@@ -72,6 +72,9 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 	if sc.joins > 0 {
 		return measureJoin(ctx, d, sc.joins)
 	}
+	if sc.instead != nil {
+		return sc.instead.run(ctx, d)
+	}
 	_, before, err := d.residentMemory()
 	if err != nil {
 		return noSample(), err

@@ -22,6 +22,7 @@ type scenario struct {
 	idle     int           // idle connections; if any, memory is reported per connection
 	topology topology      // nil for a single server
 	joins    int           // if positive, measure the start of the last server beside this many subscriptions
+	instead  experiment    // measures in place of a load; nil for none
 	start    func(*load, generator) error
 	intrude  func(*load) error // adds to the load as the measurement begins; nil for nothing
 }
@@ -46,7 +47,7 @@ const herdSize = 5_000
 
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
-	return slices.Concat(deliveryScenarios(), clusterScenarios(), streamScenarios())
+	return slices.Concat(deliveryScenarios(), clusterScenarios(), streamScenarios(), replicatedScenarios())
 }
 
 // deliveryScenarios are those without streams.

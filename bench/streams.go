@@ -99,11 +99,16 @@ func (l *load) prepare(task func(context.Context, jetstream.JetStream) error) (e
 	return task(ctx, js)
 }
 
-// makeStream makes the bench's stream.
+// makeStream makes the bench's stream. On three servers it is replicated, and the load moves to its leader.
 func (l *load) makeStream(c jetstream.StreamConfig) error {
 	c.Name, c.Subjects = streamName, []string{streamSubjects}
 	return l.prepare(func(ctx context.Context, js jetstream.JetStream) error {
-		_, err := js.CreateStream(ctx, c)
+		if len(l.servers) != replicas {
+			_, err := js.CreateStream(ctx, c)
+			return err
+		}
+		leader, err := createReplicated(ctx, js, c)
+		l.addr = l.servers[leader]
 		return err
 	})
 }
