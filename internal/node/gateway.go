@@ -80,9 +80,6 @@ func validateGateway(o *config.Options) error {
 		return fmt.Errorf("gateway %q has no port specified (select -1 for random port)", g.Name)
 	case o.Cluster != nil && o.Cluster.Name != "" && o.Cluster.Name != g.Name:
 		return errors.New("cluster name conflicts between cluster and gateway definitions")
-	case jetStreamEnabled(o):
-		return errors.New("jetstream on a server with gateways is not implemented yet: " +
-			"run JetStream on servers that are attached as leaf nodes")
 	case validateRouteTLS(g.TLS) != nil:
 		return errors.New("the tls block of the gateway needs cert_file and key_file")
 	}
@@ -122,6 +119,9 @@ func gatewayOptions(o *config.Options, tlsOf func(*config.TLS) *routing.TLS) gat
 		ConnectErrorReports: int(l.ConnectErrorReports), ReconnectErrorReports: int(l.ReconnectErrorReports),
 		Headers: !l.NoHeaders, MaxPayload: l.MaxPayload,
 	}
+	if jetStreamEnabled(o) {
+		options.JetStream, options.Domain = true, o.JetStream.Domain
+	}
 	asCluster := config.Cluster{
 		Authorization: g.Authorization, TLS: g.TLS, WriteDeadline: g.WriteDeadline, WriteTimeout: g.WriteTimeout,
 	}
@@ -159,7 +159,12 @@ func (n *Node) watchServers() func(changed func(serverID string, joined bool)) (
 			cancelRoutes = r.Observe(func(server routing.Server, joined bool) { changed(server.ID, joined) })
 		}
 		if m != nil {
-			cancelGateways = m.Observe(func(id string) { changed(id, true) })
+			cancelGateways = m.Observe(func(id string) {
+				changed(id, true)
+				if replication := n.Replication(); replication != nil {
+					replication.Transport.Discover()
+				}
+			})
 		}
 		return func() {
 			cancelRoutes()

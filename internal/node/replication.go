@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/gateway"
 	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -66,14 +68,16 @@ func replicationComponent(n *Node) Component {
 }
 
 // replicated reports whether JetStream runs clustered.
-func replicated(o *config.Options) bool { return clustered(o) && jetStreamEnabled(o) }
+func replicated(o *config.Options) bool {
+	return (clustered(o) || hasGateways(o)) && jetStreamEnabled(o)
+}
 
 func validateReplication(o *config.Options) error {
 	switch {
 	case !replicated(o):
 	case o.Identity.Name == "":
 		return errors.New("jetstream cluster requires `server_name` to be set")
-	case o.Cluster.Name == "":
+	case configuredClusterName(o) == "":
 		return errors.New("jetstream cluster requires `cluster.name` to be set")
 	case o.System.Disabled:
 		return errors.New("jetstream cluster requires a system account")
@@ -112,7 +116,10 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 		return err
 	}
 	r.Node = consensus.NewNode(consensus.Options{Server: s.broker.Name(), Network: r.Transport, Logger: log})
-	unobserve := s.Router().Observe(func(server routing.Server, joined bool) { s.routeChanged(r, server, joined) })
+	unobserve := func() {}
+	if router := s.Router(); router != nil {
+		unobserve = router.Observe(func(server routing.Server, joined bool) { s.routeChanged(r, server, joined) })
+	}
 	s.closers = append(s.closers, func(context.Context) {
 		unobserve()
 		r.Node.Close()
@@ -140,7 +147,7 @@ func (s *replicationService) describe(r *Replication, o *config.Options) meta.Se
 		return info
 	}
 	info := meta.ServerInfo{
-		Cluster: o.Cluster.Name, Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
+		Cluster: configuredClusterName(o), Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
 		File: describeStore(store.Default, settings.MaxFile), Memory: describeStore(store.Memory, settings.MaxMemory),
 	}
 	if limits := o.JetStream.Limits; limits != nil {
@@ -162,16 +169,44 @@ func (s *replicationService) reload(next *config.Options) {
 	})
 }
 
-// topology returns what the routes say about the servers that a bootstrap must wait for.
+// topology returns what the routes and gateways say about the servers that a bootstrap must wait for.
 func (s *replicationService) topology() (t meta.Topology) {
-	router, o := s.Router(), s.Options()
-	t.Configured, t.Unanswered = router.Configured()
-	for _, server := range router.Servers() {
-		if server.Replicates && o.JetStream != nil && server.Domain == o.JetStream.Domain {
-			t.Peers = append(t.Peers, server.Name)
+	o := s.Options()
+	if !replicated(o) { // a reload is about to enable it, or to stop it
+		return meta.Topology{Unanswered: math.MaxInt32}
+	}
+	if router := s.Router(); router != nil {
+		t.Configured, t.Unanswered = router.Configured()
+		for _, server := range router.Servers() {
+			if server.Replicates && server.Domain == o.JetStream.Domain {
+				t.Peers = append(t.Peers, server.Name)
+			}
+		}
+	}
+	if gateways := s.Gateways(); gateways != nil {
+		connections := gateways.Connections(false)
+		for _, remote := range o.Gateway.Remotes {
+			if remote.Name != o.Gateway.Name && !s.lacksJetStream(remote.Name, o.JetStream.Domain, connections) {
+				t.Clusters = append(t.Clusters, remote.Name)
+			}
 		}
 	}
 	return t
+}
+
+// discoveryTime is how long the JetStream servers of a connected cluster may take to make themselves known.
+const discoveryTime = 3 * time.Second
+
+// lacksJetStream reports whether another cluster has been connected for a while, and only by servers that take no part in
+// the domain.
+func (s *replicationService) lacksJetStream(cluster, domain string, connections []gateway.Connection) (lacks bool) {
+	for _, c := range connections {
+		if c.Cluster == cluster && c.Replicates && c.Domain == domain {
+			return false
+		}
+		lacks = lacks || c.Cluster == cluster && c.Outbound && s.clock.Now().Sub(c.Start) > discoveryTime
+	}
+	return lacks
 }
 
 func (s *replicationService) routeChanged(r *Replication, server routing.Server, joined bool) {

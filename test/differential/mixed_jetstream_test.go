@@ -14,13 +14,14 @@ import (
 	"github.com/trellismq/trellis/test/server"
 )
 
+const jetStreamAccounts = `jetstream { store_dir: js }
+system_account: SYS
+accounts { SYS { users: [{user: sys, password: p}] }, SHOP { jetstream: enabled, users: [{user: shop, password: p}] } }`
+
 // Two Trellis servers and two nats-servers, all with JetStream, are one mesh with two sets of streams.
 func TestJetStreamBesideNATSServers(t *testing.T) {
 	t.Parallel()
-	const config = `server_name: s%d
-jetstream { store_dir: js }
-system_account: SYS
-accounts { SYS { users: [{user: sys, password: p}] }, SHOP { jetstream: enabled, users: [{user: shop, password: p}] } }`
+	const config = "server_name: s%d\n" + jetStreamAccounts
 	slots := []*clusterSlot{newSlot(t), newSlot(t), newSlot(t), newSlot(t)}
 	for i, s := range slots {
 		// nats-server expects a JetStream peer behind each route that it lists, so those list only their own kind.
@@ -30,6 +31,18 @@ accounts { SYS { users: [{user: sys, password: p}] }, SHOP { jetstream: enabled,
 			s.start(t, server.Binary(t), fmt.Sprintf(config, i), slots...)
 		}
 	}
+	checkSeparateStreams(t, slots)
+}
+
+func TestJetStreamBesideAGatewayOfNATSServers(t *testing.T) {
+	t.Parallel()
+	theirs := startRegion(t, "A", jetStreamAccounts, "", []string{referenceBinary, referenceBinary})
+	ours := startRegion(t, "B", jetStreamAccounts, "", []string{server.Binary(t), server.Binary(t)}, theirs)
+	checkSeparateStreams(t, append(theirs.servers, ours.servers...))
+}
+
+// checkSeparateStreams uses a stream and a consumer of the same name on two nats-servers and on two Trellis servers.
+func checkSeparateStreams(t *testing.T, slots []*clusterSlot) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*server.Patience)
 	defer cancel()
 	type side struct {
@@ -106,7 +119,7 @@ accounts { SYS { users: [{user: sys, password: p}] }, SHOP { jetstream: enabled,
 		t.Errorf("their stream after our purge and deletion: %v", err)
 	}
 	for _, s := range slots[2:] {
-		if n := strings.Count(s.Stderr(), "is a nats-server with JetStream"); n != 1 {
+		if n := strings.Count(s.Stderr(), "clustering protocol differs"); n != 1 {
 			t.Errorf("the log says it %d times:\n%s", n, s.Stderr())
 		}
 	}

@@ -19,7 +19,9 @@ func startDatabase(t *testing.T, driver string) (block func(prefix string) strin
 		t.Skip("starting a database takes long")
 	}
 	dsn := map[string]dbserver.Kind{"postgres": dbserver.Postgres, "mysql": dbserver.MariaDB}[driver].Start(t).DSN
-	return func(prefix string) string { return fmt.Sprintf("{ driver: %s, dsn: %q, prefix: %q }", driver, dsn, prefix) }
+	return func(prefix string) string {
+		return fmt.Sprintf("{ driver: %s, dsn: %q, prefix: %q }", driver, dsn, prefix)
+	}
 }
 
 func (c *client) awaitOwner(stream string, but ...string) string {

@@ -16,6 +16,8 @@ type Connection struct {
 	Cluster              string
 	RemoteID, RemoteName string
 	Outbound             bool
+	Replicates           bool // the other server is a Trellis server with JetStream, in Domain
+	Domain               string
 	Configured           bool                 // it is outbound, to a configured cluster
 	Confirmed            bool                 // the other side has answered a PING
 	TLS                  *tls.ConnectionState // nil without TLS
@@ -61,6 +63,7 @@ func (m *Manager) Connections(withInterest bool) []Connection {
 		c := Connection{
 			Cluster: l.cluster, RemoteID: l.info.ID, RemoteName: l.info.Name, Outbound: l.attempt != nil,
 			Configured: l.attempt != nil && l.attempt.remote.configured != nil, Confirmed: l.rtt > 0, TLS: l.tlsState,
+			Replicates: l.info.Replicates, Domain: l.info.Domain,
 		}
 		if withInterest {
 			c.Accounts = maps.Clone(l.accounts)

@@ -27,7 +27,8 @@ type link struct {
 	cluster  string // empty until the CONNECT of an inbound connection is accepted
 	tlsState *tls.ConnectionState
 	tlsErr   error
-	info     *peerproto.Info  // non-nil once registered
+	info     *peerproto.Info // non-nil once registered
+	policy   peer.Policy
 	target   *delivery.Target // of a registered outbound connection
 	rtt      time.Duration    // 0 until the first PONG
 	accounts map[string]bool  // whose interest an outbound connection has received; false while it is incomplete
@@ -207,10 +208,18 @@ func (l *link) registerLocked(info *peerproto.Info) {
 	other := peer.Remote{
 		ID: info.ID, Name: info.Name, Headers: info.Headers && o.Headers, Tracing: info.Proto >= peerproto.VersionTracing,
 	}
+	if o.JetStream && !info.Trellis {
+		l.policy.Permissions = routing.ForeignPermissions(o.Domain)
+		if !m.warnedOfForeign {
+			m.warnedOfForeign = true
+			m.log.Warnf("Gateway %q runs nats-server, whose JetStream clustering protocol differs. Core messages are "+
+				"routed, but its clients and those of Trellis each see only the streams of their own side", l.cluster)
+		}
+	}
 	if l.info = info; l.attempt == nil {
 		l.conn.Noticef("Inbound gateway connection from %q (%s) registered", l.cluster, peer.Printable(info.ID))
 		l.conn.Send(m.infoLocked().Line()) // servers may have joined since the greeting
-		l.conn.EstablishInbound(other, m.name)
+		l.conn.EstablishInbound(other, m.name, l.policy)
 		m.learnLocked(l.cluster, info.GatewayURLs)
 		for _, r := range m.remotes {
 			l.gossipLocked(r)
@@ -219,7 +228,7 @@ func (l *link) registerLocked(info *peerproto.Info) {
 		r := l.attempt.remote
 		l.sendConnect(o, info)
 		l.conn.Send(m.infoLocked().Line())
-		l.target = l.conn.EstablishOutbound(other, &l.delivery)
+		l.target = l.conn.EstablishOutbound(other, &l.delivery, l.policy)
 		l.conn.Ping()
 		l.conn.Noticef("Outbound gateway connection to %q (%s) registered", l.cluster, peer.Printable(info.ID))
 		r.link = l

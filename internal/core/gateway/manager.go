@@ -35,13 +35,14 @@ type Manager struct {
 	active      sync.WaitGroup // goroutines and connections
 	unwatch     []func()
 
-	mu        sync.Mutex
-	listening bool
-	closed    bool
-	links     map[*link]struct{} // registered or not
-	remotes   map[string]*remote // by cluster name
-	members   map[string]string  // the gateway addresses of the other servers of this cluster, by server ID
-	observer  func(serverID string)
+	mu              sync.Mutex
+	listening       bool
+	closed          bool
+	links           map[*link]struct{} // registered or not
+	remotes         map[string]*remote // by cluster name
+	members         map[string]string  // the gateway addresses of the other servers of this cluster, by server ID
+	observer        func(serverID string)
+	warnedOfForeign bool // a connection to a nats-server was logged
 }
 
 // New opens the gateway port, so that routes can announce it. The manager neither accepts nor dials until Listen.
@@ -139,14 +140,16 @@ func (m *Manager) Close() {
 func (m *Manager) Reload(o Options) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.options.Store(&o)
+	old := m.options.Swap(&o)
 	for l := range m.links {
 		l.conn.SetLimits(o.Limits)
-		if t := l.tls(&o); t != nil && l.tlsState != nil && !t.Trusts(l.tlsState) {
+		if old.JetStream != o.JetStream { // which the handshake tells
+			l.conn.Close(peer.RouteRemoved)
+		} else if t := l.tls(&o); t != nil && l.tlsState != nil && !t.Trusts(l.tlsState) {
 			l.conn.Errorf("Closing the gateway connection, whose certificate is no longer pinned")
 			l.conn.Close(peer.TLSHandshake)
 		} else if l.info != nil {
-			l.conn.SetPolicy(peer.Policy{}) // follows the trace option
+			l.conn.SetPolicy(l.policy) // follows the trace option
 		}
 	}
 }
@@ -178,6 +181,7 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		Host: host, Port: port, Headers: o.Headers, MaxPayload: o.MaxPayload,
 		AuthRequired: o.Authenticate != nil, TLSRequired: o.TLS != nil, TLSVerify: o.TLS != nil,
 		Gateway: m.name, GatewayURL: m.address, GatewayURLs: m.addressesLocked(), ReplyPrefixes: true, InterestOnly: true,
+		Trellis: true, Replicates: o.JetStream, Domain: o.Domain,
 	}
 }
 

@@ -53,6 +53,10 @@ type Options struct {
 	// ConnectErrorReports and ReconnectErrorReports log every n-th failed round as an error, besides the first.
 	ConnectErrorReports, ReconnectErrorReports int
 
+	// JetStream and Domain are as in routing.Options. The API is kept apart from every cluster of nats-servers.
+	JetStream bool
+	Domain    string
+
 	Headers    bool
 	MaxPayload int64 // as announced in INFO
 	Limits     peer.Limits

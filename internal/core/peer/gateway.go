@@ -7,22 +7,22 @@ import (
 
 // EstablishOutbound is Establish for a solicited gateway connection, which sends messages and receives interest. It
 // returns the receiver of those messages.
-func (c *Conn) EstablishOutbound(r Remote, link *delivery.GatewayLink) *delivery.Target {
+func (c *Conn) EstablishOutbound(r Remote, link *delivery.GatewayLink, p Policy) *delivery.Target {
 	r.gateway = link
 	c.Establish(r)
-	c.SetPolicy(Policy{})
+	c.SetPolicy(p)
 	return &c.target
 }
 
 // EstablishInbound is Establish for an accepted gateway connection, which receives messages and announces the interest
 // of the whole cluster, whose name is given.
-func (c *Conn) EstablishInbound(r Remote, cluster string) {
+func (c *Conn) EstablishInbound(r Remote, cluster string, p Policy) {
 	x := &c.interest
 	x.mu.Lock()
 	x.gateway = &gatewayAnnouncers{cluster: cluster, cancel: make(map[*delivery.Account]func(bool))}
 	x.mu.Unlock()
 	c.Establish(r)
-	c.SetPolicy(Policy{})
+	c.SetPolicy(p)
 }
 
 // gatewayAnnouncers is the state of an inbound gateway connection. It is guarded by interest.mu.
@@ -40,7 +40,7 @@ func (g *gatewayAnnouncers) announce(c *Conn, a *delivery.Account) {
 		}
 		c.Send(info.Line())
 		c.host.dispatcher.TrackForGateways(a)
-		g.cancel[a] = a.WatchForGateway(&announcer{conn: c, account: a})
+		g.cancel[a] = a.WatchForGateway(&announcer{conn: c, account: a, permissions: c.interest.policy.Permissions})
 		info.GatewayCommand = peerproto.GatewayInterestComplete
 		c.Send(info.Line())
 	case !active && cancel != nil:

@@ -45,6 +45,8 @@ type Info struct {
 	// Replicates is set by a Trellis server with clustered JetStream. It leaves JetStream unset, because it does not
 	// speak the clustering protocol of nats-server.
 	Replicates bool `json:"trellis_jetstream,omitempty"`
+	// Trellis is set on gateways, whose INFO does not tell whether a nats-server has JetStream.
+	Trellis bool `json:"trellis,omitempty"`
 
 	ClientURLs    []string `json:"connect_urls,omitempty"`
 	WebSocketURLs []string `json:"ws_connect_urls,omitempty"`

@@ -3,6 +3,7 @@ package routing
 import (
 	"slices"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -22,6 +23,12 @@ func withoutJetStream(p *auth.Permissions, domain string) *auth.Permissions {
 	isolated.Publish.Deny = slices.Concat(isolated.Publish.Deny, denied)
 	isolated.Subscribe.Deny = slices.Concat(isolated.Subscribe.Deny, denied)
 	return &isolated
+}
+
+// ForeignPermissions returns the permissions for a connection to a nats-server that has no others.
+func ForeignPermissions(domain string) *account.Permissions {
+	p, _ := account.Compile(withoutJetStream(nil, domain)) // its subjects are valid
+	return p
 }
 
 // Configured returns the sorted names of the other servers that the configured routes lead to, and the number of those
