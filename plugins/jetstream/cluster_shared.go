@@ -49,7 +49,7 @@ func (js *JetStream) AttachStore(ctx context.Context, store string) error {
 			c.mu.Unlock()
 		}
 	}
-	c.wakeAll()
+	c.wake("")
 	js.background(c.adoptUnassigned)
 	return nil
 }
