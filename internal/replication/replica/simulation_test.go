@@ -79,8 +79,10 @@ func (s *simulation) run(faults int) {
 		}
 	}
 	s.workload.finish()
-	if s.logged(diverged) > 0 && s.logged("FLIP") == 0 {
-		s.violate("a replica diverged")
+	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used", "Restarted the group"} {
+		if s.logged(text) > 0 && s.logged("FLIP") == 0 {
+			s.violate("without damage, a server logged %q", text)
+		}
 	}
 }
 
@@ -114,7 +116,7 @@ func (s *simulation) inject() {
 	if target == nil {
 		return
 	}
-	switch s.random.IntN(12) {
+	switch s.random.IntN(13) {
 	case 0, 1:
 		s.crash(target.name, s.loss())
 	case 2:
@@ -138,6 +140,11 @@ func (s *simulation) inject() {
 		s.flipBits()
 	case 11:
 		s.changeMembers()
+	case 12:
+		s.logf("STOP %s", target.name)
+		target.stalled.Store(false)
+		_ = target.replica.Close(s.t.Context()) // its store may have failed
+		s.crash(target.name, faulty.LoseNothing())
 	}
 }
 

@@ -175,7 +175,7 @@ func (w *workload) administer(s *server) {
 	stream := s.stream()
 	_ = s.within(func(ctx context.Context) error { // any request may fail
 		other := stream.Consumer("other")
-		switch choice := rand.IntN(8); {
+		switch choice := rand.IntN(12); {
 		case choice < 3:
 			m := message(fmt.Sprint("tmp.", rand.IntN(3)), "temporary")
 			m.TTL = rand.N(3 * time.Second)
@@ -187,11 +187,23 @@ func (w *workload) administer(s *server) {
 			return stream.Remove(ctx, stream.LastOf([]byte("tmp.1")), true)
 		case choice == 5:
 			return stream.Update(ctx, stream.Settings(), fmt.Append(nil, rand.Uint64()))
+		case choice == 6: // far enough for a checkpoint
+			return stream.Skip(ctx, stream.State().Last+5000)
+		case choice == 7:
+			if worker := stream.Consumer(workerConsumer); worker != nil {
+				return worker.Update(ctx, worker.Settings(), fmt.Append(nil, rand.Uint64()))
+			}
+			return nil
 		case other == nil:
 			_, err := stream.AddConsumer(ctx, "other", engine.ConsumerSettings{Filters: []string{"tmp.>"}}, nil)
 			return err
-		case choice == 6:
-			return other.Fetch(ctx, 2, new(engine.Page))
+		case choice < 11:
+			var page engine.Page
+			err := other.Fetch(ctx, 2, &page)
+			for i := range 1500 * len(page.Deliveries) { // enough for the consumer log to be truncated
+				other.Acknowledge(engine.Acknowledgement{Kind: engine.Progress, Seq: page.Deliveries[i/1500].Seq}, nil)
+			}
+			return err
 		default:
 			return other.Delete(ctx)
 		}
@@ -224,7 +236,7 @@ func (w *workload) finish() {
 		state := s.stream().Consumer(workerConsumer).State()
 		return state.Pending == 0 && state.Remaining == 0 && s.barrier() == nil
 	})
-	time.Sleep(4 * time.Second) // for the last expiry and state check
+	time.Sleep(16 * time.Second) // for the last expiry, trimming and state check
 	leader := w.converge()
 	want := leader.contents()
 	for _, name := range w.wanted {

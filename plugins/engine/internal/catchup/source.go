@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -12,6 +13,9 @@ import (
 
 // pageBytes is the size of the records in one response.
 const pageBytes = 1 << 20
+
+// framePool saves allocating the memory of every page anew.
+var framePool sync.Pool
 
 // Source answers the requests of a Copier.
 type Source struct {
@@ -81,12 +85,16 @@ func (s *Source) appendNewest(ctx context.Context, response []byte, r storage.Ra
 }
 
 func (s *Source) appendPage(ctx context.Context, response []byte, log layout.Log, r storage.Range) ([]byte, error) {
-	var f storage.Frame
+	f, ok := framePool.Get().(*storage.Frame)
+	if !ok {
+		f = new(storage.Frame)
+	}
+	defer framePool.Put(f)
 	q := storage.Query{
 		Log: s.ID.Log(log), From: r.First, To: r.Last, Fields: storage.AllFields,
 		MaxBytes: pageBytes, MaxRecords: pageBytes / recordOverhead,
 	}
-	if err := s.Store.Read(ctx, &q, &f); err != nil {
+	if err := s.Store.Read(ctx, &q, f); err != nil {
 		return nil, err
 	}
 	next, size := uint64(0), 2*recordOverhead
