@@ -26,7 +26,7 @@ type Replicator interface {
 	// Probe writes an operation that changes nothing to the local store. If the store has lost earlier batches, that
 	// fails, and Replica.Reload must follow.
 	Probe(noOp storage.Op)
-	// Ask sends a request to Replica.Answer on another server, which for a follower is the leader's, and returns the response.
+	// Ask sends a request to Replica.Answer on another server, and returns the response. A follower asks the leader.
 	Ask(ctx context.Context, request []byte) ([]byte, error)
 }
 
@@ -104,7 +104,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	if err := s.store.open(ctx, s, o.Settings.Store); err != nil {
 		return nil, err
 	}
-	s.stopped, r.local, r.ownLimits = ErrFollowing, storeio.NewLocal(s.store.Session), s.store.limits
+	s.stopped, r.local, r.ownLimits = ErrFollowing, storeio.NewLocal(s.store.Session), replicable(s.store.limits)
 	r.applyLimitsLocked()
 	s.store.Store = replicaStore{s.store.Store, r}
 	if err := r.prepare(ctx, &o); err != nil {

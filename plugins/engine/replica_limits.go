@@ -8,12 +8,23 @@ import (
 )
 
 // A committed batch that one store refuses would stop that replica for good, so the leader applies the smallest limits
-// of all replicas. They start as portableLimits. A replica with smaller ones tells the leader, which records them in the
-// check document for its successors. They never rise again.
+// of all replicas. They start as portableLimits. A replica with smaller ones tells the leader, which records them in
+// the check document for its successors. They never rise again.
 
 // portableLimits are met by all built-in drivers, with or without encryption.
 var portableLimits = storage.Limits{
 	Batch: 128 << 20, Record: 64 << 20, Subject: 63 << 10, Document: storage.MaxDocument - 4<<10,
+}
+
+// logEntryReserve is room for the smaller batches that share an entry of the replication log with a large one.
+const logEntryReserve = 640 << 10
+
+// replicable returns the limits that are left of a store's, since it holds a whole entry of that log as one record.
+func replicable(l storage.Limits) storage.Limits {
+	if l.Record > 0 && l.Record < portableLimits.Record {
+		l.Record = max(l.Record-logEntryReserve, l.Record/2)
+	}
+	return l
 }
 
 // applyLimitsLocked restricts the stream to the limits of all replicas.

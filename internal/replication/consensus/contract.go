@@ -102,6 +102,8 @@ type GroupOptions struct {
 	// after a failure. The caller closes it after the group.
 	Store storage.Store
 	Epoch uint64
+	// BatchBytes, if not 0, limits the entries that are written to Store at once. A larger entry is written alone.
+	BatchBytes int
 	// StoreName identifies the store behind the session. Groups with the same name share Options.StoreLogBytes.
 	StoreName string
 	// Incarnation is that of the store. If it differs from the stored one, the replica rejoins as a new member.

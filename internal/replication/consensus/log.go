@@ -26,6 +26,8 @@ type raftLog struct {
 	budget  *logBudget
 	changed *signal // notified when entries are appended or become durable
 
+	batchBytes int // see GroupOptions.BatchBytes
+
 	mu          sync.Mutex
 	first       uint64       // index of slots[0]; everything before it is applied
 	slots       []logSlot    //
@@ -140,7 +142,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		return err
 	}
 	last := entries[len(entries)-1].Index
-	l.writer.enqueue(storage.Durable, []storage.Op{op}, func(err error) {
+	l.writer.enqueue(storage.Durable, []storage.Op{l.enqueueExcess(op)}, func(err error) {
 		if err == nil {
 			l.setDurable(last)
 		}
@@ -152,6 +154,19 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		l.writer.send()
 	}
 	return nil
+}
+
+// enqueueExcess writes the first records of an append until the rest fits one batch, and returns that rest.
+func (l *raftLog) enqueueExcess(op storage.Op) storage.Op {
+	for n, size := 0, 0; l.batchBytes > 0 && n < len(op.Records); n++ {
+		if size += op.Records[n].Size(); size > l.batchBytes && n > 0 {
+			part := op
+			part.Records, op.Records = op.Records[:n], op.Records[n:]
+			l.writer.enqueue(storage.Deferred, []storage.Op{part}, nil)
+			n, size = 0, op.Records[0].Size()
+		}
+	}
+	return op
 }
 
 // add appends entries to the table, and returns the operation that stores them.

@@ -62,7 +62,8 @@ func newBenchCluster(b *testing.B, founders string) (*benchCluster, *replica.Rep
 
 func (c *benchCluster) start(name string, founders []consensus.Member) *replica.Replica {
 	ctx, settings := context.Background(), fmt.Sprintf(`{"dir": %q}`, c.b.TempDir())
-	stores := enginetest.Shelf{"main": enginetest.OpenStore(c.b, file.Driver{}, settings, slog.New(slog.DiscardHandler))}
+	files := enginetest.OpenStore(c.b, file.Driver{}, settings, slog.New(slog.DiscardHandler))
+	stores := enginetest.Shelf{"main": files}
 	e, err := engine.Open(ctx, engine.Options{Stores: stores})
 	c.check(err)
 	node := consensus.NewNode(consensus.Options{Server: name, Network: c.net.Join(name)})

@@ -168,7 +168,8 @@ func (h *history) checkKeyLocked(key string, all []casOp) {
 			op.done = math.MaxInt64
 		}
 		ops = append(ops, porcupine.Operation{ClientId: op.client, Input: op, Call: op.call, Return: op.done})
-		lines = append(lines, fmt.Sprintf("%d to %d: expect %d, store as %d: %v", op.call, op.done, op.expect, op.seq, err))
+		lines = append(lines, fmt.Sprintf("%d to %d: expect %d, store as %d: %v",
+			op.call, op.done, op.expect, op.seq, err))
 	}
 	if !porcupine.CheckOperations(casModel, ops) {
 		h.violate("the updates of %s are not linearizable:\n%s", key, strings.Join(lines, "\n"))
@@ -187,7 +188,8 @@ func TestHistoryCheckFindsAnomalies(t *testing.T) {
 		h.delivered(&d)
 	}
 	update := func(h *history, expect, seq uint64, err error) {
-		h.addCAS(casOp{key: "kv.0", expect: expect, seq: seq, outcome: engine.Outcome{Err: err}, call: h.now(), done: h.now()})
+		outcome := engine.Outcome{Err: err}
+		h.addCAS(casOp{key: "kv.0", expect: expect, seq: seq, outcome: outcome, call: h.now(), done: h.now()})
 	}
 	for want, anomaly := range map[string]func(*history){
 		"":                    func(h *history) { update(h, 2, 3, errNoAnswer) },

@@ -40,7 +40,7 @@ type Options struct {
 	// The callbacks are optional. They run one at a time, and may block and use the stream, but must not call Close,
 	// Leave, Delete or Localize. OnLead and OnResign alternate.
 
-	// OnLead is called when the stream accepts changes. Redelivery, dead-letter events and expiry begin when it returns.
+	// OnLead is called when the stream accepts changes. Redelivery, dead-letter events and expiry begin afterwards.
 	OnLead func(*Replica)
 	// OnResign is called when leadership has ended. The replica does not lead again before it returns.
 	OnResign func(*Replica)
@@ -78,6 +78,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	r.group, err = o.Node.OpenGroup(ctx, consensus.GroupOptions{
 		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
 		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
+		BatchBytes:  r.session.Description.Limits.Batch / 2,
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, Lineage: o.Lineage, LogBytes: o.LogBytes,
 		Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
 	})

@@ -266,6 +266,27 @@ func TestEveryLeaderAppliesTheSmallestLimits(t *testing.T) {
 	})
 }
 
+func TestStoreWithSmallBatchesKeepsUp(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		small := storage.Limits{Batch: 4 << 20, Record: 2 << 20}
+		c.inMemory, c.limits = "abc", map[string]storage.Limits{"a": small, "b": small}
+		c.start("abc")
+		leader := c.converge()
+		var answers []<-chan engine.Outcome
+		for _, size := range []int{500, 1300, 500, 1900, 900, 900, 900, 900, 500, 1300, 1300, 500, 1300} {
+			answers = append(answers, leader.send(engine.Message{Subject: []byte("a"), Body: make([]byte, size<<10)}))
+		}
+		for _, answer := range answers {
+			if err := (<-answer).Err; errors.Is(err, engine.ErrStopped) { // only the largest message is too large
+				t.Error(err)
+			}
+		}
+		if c.expectEqualContents(len(answers) - 1); c.logged("has stopped") > 0 {
+			t.Error("a store refused a write")
+		}
+	})
+}
+
 // The snapshot of a large duplicate window takes several steps.
 func TestLargeDuplicateWindowIsReplicated(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *cluster) {
@@ -393,7 +414,8 @@ func TestDeleteLeavesNothingInTheStore(t *testing.T) {
 		c.check(err)
 		defer unstarted.shutDown()
 		want := engine.StoredReplica{ID: streamID, Name: streamName, Store: unstarted.storeName()}
-		if got := unstarted.engine.Replicas(); len(got) != 1 || got[0] != want || len(unstarted.engine.Recovered()) > 0 {
+		got := unstarted.engine.Replicas()
+		if len(got) != 1 || got[0] != want || len(unstarted.engine.Recovered()) > 0 {
 			t.Fatalf("the engine lists the replicas %v and the streams %v", got, unstarted.engine.Recovered())
 		}
 		unstarted.replica, err = replica.Open(t.Context(), replica.Options{

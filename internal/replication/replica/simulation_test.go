@@ -107,7 +107,8 @@ func (s *simulation) target() *server {
 func (s *simulation) loss() faulty.Loss {
 	seed := s.random.Uint64()
 	return [...]faulty.Loss{
-		faulty.LoseNothing(), faulty.LoseUnsynced(), faulty.LoseUnsynced(), faulty.TearLast(seed), faulty.LoseSome(seed),
+		faulty.LoseNothing(), faulty.LoseUnsynced(), faulty.LoseUnsynced(),
+		faulty.TearLast(seed), faulty.LoseSome(seed),
 	}[s.random.IntN(5)]
 }
 
@@ -171,7 +172,8 @@ func (s *simulation) failDisk(target *server) {
 	if kind == 2 {
 		target.disk.Limit(target.disk.Used())
 	} else {
-		target.disk.Inject(faulty.Fault{Kind: [...]faulty.Kind{faulty.Write, faulty.Sync}[kind], Times: s.random.IntN(3)})
+		failing := [...]faulty.Kind{faulty.Write, faulty.Sync}[kind]
+		target.disk.Inject(faulty.Fault{Kind: failing, Times: s.random.IntN(3)})
 	}
 }
 

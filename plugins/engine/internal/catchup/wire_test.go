@@ -36,7 +36,8 @@ func randomManifest(r *rand.Rand) manifest {
 		{r.Uint64(), randomRecords(r)}, {r.Uint64(), randomRecords(r)},
 	}}
 	for range r.IntN(4) {
-		m.documents = append(m.documents, storage.Document{Key: randomBytes(r), Value: randomBytes(r), Revision: r.Uint64()})
+		d := storage.Document{Key: randomBytes(r), Value: randomBytes(r), Revision: r.Uint64()}
+		m.documents = append(m.documents, d)
 	}
 	return m
 }
@@ -49,7 +50,8 @@ func TestManifestSurvivesEncodingButNotTruncation(t *testing.T) {
 		status, m := Status{r.Uint64(), check, r.IntN(2) == 0}, randomManifest(r)
 		encoded := m.append(status.append(nil))
 		in := varint.NewReader(encoded)
-		if got, want := fmt.Sprint(readStatus(&in), readManifest(&in), finish(&in)), fmt.Sprint(status, m, nil); got != want {
+		got, want := fmt.Sprint(readStatus(&in), readManifest(&in), finish(&in)), fmt.Sprint(status, m, nil)
+		if got != want {
 			t.Fatalf("decoded %s, want %s", got, want)
 		}
 		in = varint.NewReader(encoded[:r.IntN(len(encoded))])
