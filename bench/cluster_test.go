@@ -10,6 +10,7 @@ func TestScenariosWithSeveralServersGiveFigures(t *testing.T) {
 	for _, sc := range []scenario{
 		{name: "queue group", topology: cluster(3), start: floodTo(16, "workers", 1, 2)},
 		{name: "request", topology: cluster(2), start: requestAcross},
+		{name: "gateway", topology: superCluster(2), start: floodTo(16, "", 1)},
 		{name: "join", topology: cluster(2), joins: 1_000},
 	} {
 		t.Run(sc.name, func(t *testing.T) {

@@ -47,7 +47,8 @@ const herdSize = 5_000
 
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
-	return slices.Concat(deliveryScenarios(), clusterScenarios(), streamScenarios(), replicatedScenarios())
+	return slices.Concat(deliveryScenarios(), clusterScenarios(), gatewayScenarios(), streamScenarios(),
+		replicatedScenarios())
 }
 
 // deliveryScenarios are those without streams.
