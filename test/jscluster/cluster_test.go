@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,8 +40,8 @@ type cluster struct {
 	t *testing.T
 }
 
-// reserveCluster returns configured servers that are not started.
-func reserveCluster(t *testing.T, size int) *cluster {
+// reserveCluster returns configured servers that are not started. extra is added to each configuration.
+func reserveCluster(t *testing.T, size int, extra ...string) *cluster {
 	t.Helper()
 	dir := t.TempDir() // removed after the servers have stopped
 	c := &cluster{testcluster.Start(t, testcluster.Options{}), t}
@@ -50,7 +51,8 @@ func reserveCluster(t *testing.T, size int) *cluster {
 	}
 	for _, s := range c.Servers {
 		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
-			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s", dir+"/"+s.Name, "at:"+s.Name, accounts)}
+			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s",
+			dir+"/"+s.Name, "at:"+s.Name, accounts, strings.Join(extra, "\n"))}
 	}
 	return c
 }
