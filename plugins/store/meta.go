@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -32,8 +31,8 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 			"no other server shares: set store_dir, or name such a store as `replicated`", shared.Name)
 	}
 	p := planner{drivers: s.drivers, plan: new(Plan)}
-	dir := &option.Value{Kind: option.String, Text: filepath.Join(Directory(o), metaDir)}
-	p.builtIn(metaDir, fileDriver, option.Field{Key: "dir", Value: dir})
+	p.builtIn(metaDir, fileDriver, textField("dir", filepath.Join(Directory(o), metaDir)),
+		textField("journal_size", "4MB"), textField("segment_size", "1MB"), textField("reserve", "2MB"))
 	if err := p.report.Err(); err != nil {
 		return nil, nil, err
 	}

@@ -59,6 +59,7 @@ func checkFixture(t *testing.T, kind storeKind, database *databaseServer, format
 	shop, bank := connect(t, s, "shop"), connect(t, s, "bank")
 	continueConsumers(shop)
 	continueStreams(shop, bank)
+	awaitDueSchedule(bank)
 	continueBuckets(shop)
 	written := readContents(t, s)
 	if code := s.Stop(); code != 0 {
@@ -109,6 +110,10 @@ func continueStreams(shop, bank *client) {
 	if ack := bank.publish("COUNTER", "", "Nats-Incr", "+2"); ack.Value != "42" {
 		t.Errorf("the counter is %q, want 42", ack.Value)
 	}
+}
+
+func awaitDueSchedule(bank *client) {
+	t := bank.t
 	eventually(t, "the overdue schedule fires", func() bool {
 		msg, err := bank.stream(dueStream).GetLastMsgForSubject(t.Context(), "due.out")
 		return err == nil && string(msg.Data) == "overdue"

@@ -27,6 +27,13 @@ func TestWriteFixtures(t *testing.T) {
 	if err := os.Mkdir(format, 0o755); err != nil {
 		t.Fatalf("the fixtures of a format are written only once: %v", err)
 	}
+	t.Run("cluster", func(t *testing.T) {
+		t.Parallel()
+		for _, stop := range []string{clean, killed} {
+			writeClusterFixture(t, format, stop)
+			checkClusterFixture(t, format, stop)
+		}
+	})
 	for _, kind := range storeKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
