@@ -197,8 +197,8 @@ func (s *replicationService) topology() (t meta.Topology) {
 // discoveryTime is how long the JetStream servers of a connected cluster may take to make themselves known.
 const discoveryTime = 3 * time.Second
 
-// lacksJetStream reports whether another cluster has been connected for a while, and only by servers that take no part in
-// the domain.
+// lacksJetStream reports whether another cluster has been connected for a while, and only by servers that take no part
+// in the domain.
 func (s *replicationService) lacksJetStream(cluster, domain string, connections []gateway.Connection) (lacks bool) {
 	for _, c := range connections {
 		if c.Cluster == cluster && c.Replicates && c.Domain == domain {

@@ -36,7 +36,8 @@ func (e *Engine) LoadStore(ctx context.Context, store string) (loaded []*Stream,
 	return loaded, nil
 }
 
-// UnloadStore closes the unreplicated streams of a store, and leaves their data in it. They must not be used afterwards.
+// UnloadStore closes the unreplicated streams of a store, and leaves their data in it. They must not be used
+// afterwards.
 func (e *Engine) UnloadStore(ctx context.Context, store string) error {
 	var errs []error
 	for _, s := range e.Streams() {

@@ -28,8 +28,8 @@ func (s *sharedStores) holding(e *engine.Stream) string {
 	return ""
 }
 
-// AttachStore loads and serves the streams of a shared store that this server has just taken over. It is for a server in
-// a cluster.
+// AttachStore loads and serves the streams of a shared store that this server has just taken over. It is for a server
+// in a cluster.
 func (js *JetStream) AttachStore(ctx context.Context, store string) error {
 	c := js.cluster
 	c.shared.mu.Lock()

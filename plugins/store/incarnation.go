@@ -53,7 +53,8 @@ func (s *Store) incarnationAt(ctx context.Context, boot string) (uint64, error) 
 	}
 	next := incarnationDocument{ID: stored.ID}
 	if reason != "" {
-		s.log.Warn("The store may have lost writes, so its replicas rejoin as new members", "store", s.name, "reason", reason)
+		s.log.Warn("The store may have lost writes, so its replicas rejoin as new members",
+			"store", s.name, "reason", reason)
 	}
 	if reason != "" || next.ID == 0 {
 		next.ID = rand.Uint64() | 1

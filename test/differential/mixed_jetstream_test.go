@@ -60,7 +60,8 @@ func checkSeparateStreams(t *testing.T, slots []*clusterSlot) {
 		eventually(t, func() error {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
-			_, err := s.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{s.name}, Replicas: 2})
+			config := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{s.name}, Replicas: 2}
+			_, err := s.CreateStream(ctx, config)
 			if err == nil {
 				s.consumer, err = s.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "C"})
 			}

@@ -38,7 +38,10 @@ func TestSharedStore(t *testing.T) {
 			t.Parallel()
 			block := startDatabase(t, driver)
 			t.Run("fails over with its streams", func(t *testing.T) { t.Parallel(); testFailover(t, block("a_")) })
-			t.Run("is not confused with another database", func(t *testing.T) { t.Parallel(); testOtherDatabase(t, block) })
+			t.Run("is not confused with another database", func(t *testing.T) {
+				t.Parallel()
+				testOtherDatabase(t, block)
+			})
 		})
 	}
 }

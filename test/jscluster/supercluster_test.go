@@ -43,7 +43,8 @@ func TestSuperClusterHasOneSetOfStreams(t *testing.T) {
 	}
 
 	app, far := connect(t, west[0], "app"), connect(t, edge[0], "app")
-	if near, wide := app.create("S", 2, ""), app.create("WIDE", 3, ""); near.Cluster.Name != "WEST" || wide.Cluster.Name != "EAST" {
+	near, wide := app.create("S", 2, ""), app.create("WIDE", 3, "")
+	if near.Cluster.Name != "WEST" || wide.Cluster.Name != "EAST" {
 		t.Fatalf("the streams are in %s and %s", near.Cluster.Name, wide.Cluster.Name)
 	}
 	far.publish("S", 1, 10)

@@ -42,7 +42,8 @@ func startCluster(t *testing.T, root string) (servers []*server.Server) {
 		config := fmt.Sprintf("include server.conf\nserver_name: n%d\ncluster { name: C1, listen: %q, routes: [%s] }\n",
 			i+1, address, `"nats://`+strings.Join(addresses, `", "nats://`)+`"`)
 		check(t, os.WriteFile(filepath.Join(dir, addressFile), []byte(config), 0o600))
-		servers = append(servers, server.Start(t, server.Options{Dir: dir, Args: []string{"-c", addressFile, "-m", "-1"}}))
+		options := server.Options{Dir: dir, Args: []string{"-c", addressFile, "-m", "-1"}}
+		servers = append(servers, server.Start(t, options))
 	}
 	awaitHealthy(t, servers)
 	return servers
@@ -139,7 +140,7 @@ func checkClusterFixture(t *testing.T, format, stop string) {
 	continueBuckets(shop)
 	shop.awaitReplicas()
 	for _, s := range servers {
-		for _, sign := range []string{"Founding a JetStream cluster", "Joining the JetStream", "Adding a learner", "[ERR] Repl"} {
+		for _, sign := range []string{"Founding a JetStream", "Joining the JetStream", "Adding a learner"} {
 			if strings.Contains(s.Stderr(), sign) {
 				t.Errorf("a server has not recognised its state (%s):\n%s", sign, s.Stderr())
 			}

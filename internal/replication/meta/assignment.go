@@ -93,7 +93,8 @@ type Assignment struct {
 	// Retired are the founders that have left since, and so may never bootstrap again.
 	Retired []string `json:"retired,omitempty"`
 	// Lineage rises whenever the stream has shrunk to one server, which ends its group. It is
-	// consensus.GroupOptions.Lineage; a running replica of a lower one must be made local before it is replicated again.
+	// consensus.GroupOptions.Lineage; a running replica of a lower one must be made local before it is replicated
+	// again.
 	Lineage uint64 `json:"lineage,omitempty"`
 	// SharedStore names the store that holds the stream if several servers can open it. Its owner is the only member.
 	SharedStore string `json:"shared_store,omitempty"`

@@ -117,7 +117,8 @@ func (c *Cluster) openGroup(ctx context.Context) error {
 	}
 	session, opening := c.store.Session()
 	group, err := c.node.OpenGroup(ctx, consensus.GroupOptions{
-		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, Epoch: opening.Epoch, StoreName: c.store.Name(),
+		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, Epoch: opening.Epoch,
+		StoreName:   c.store.Name(),
 		Incarnation: incarnation, Bootstrap: id.Founders, Machine: (*machine)(c), LogBytes: metaLogBytes,
 		OnChange: func(consensus.Status) { signal(c.wake) },
 	})
@@ -261,7 +262,8 @@ func (c *Cluster) Owner(store string) Ownership {
 	return c.state.stores[store]
 }
 
-// SharedOwner returns the owner of the shared store in which a server would put a stream, or "" if that is no shared one.
+// SharedOwner returns the owner of the shared store in which a server would put a stream, or "" if that is no shared
+// one.
 func (c *Cluster) SharedOwner(spec Spec, server *ServerInfo) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

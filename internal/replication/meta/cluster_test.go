@@ -65,8 +65,8 @@ func TestConcurrentCreationsOfOneNameHaveOneWinner(t *testing.T) {
 		requests.Go(func() { _, errs[i] = m.Create(ctx, spec("A", 1), "") })
 	}
 	requests.Wait()
-	if others := slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, meta.ErrNameInUse) }); len(others) != 1 ||
-		others[0] != nil {
+	others := slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, meta.ErrNameInUse) })
+	if len(others) != 1 || others[0] != nil {
 		t.Errorf("results other than ErrNameInUse: %v", others)
 	}
 }
@@ -214,7 +214,8 @@ func TestStepDown(t *testing.T) {
 		leader.Name: `preferred server "` + leader.Name + `" is already leader`,
 		"":          "no replacement peer connected",
 	} {
-		if err := asker.StepDown(c.context(), preferred, meta.Placement{Tags: []string{"x"}}); err != meta.StepDownError(want) {
+		err := asker.StepDown(c.context(), preferred, meta.Placement{Tags: []string{"x"}})
+		if err != meta.StepDownError(want) {
 			t.Errorf("preferring %q: %v", preferred, err)
 		}
 	}

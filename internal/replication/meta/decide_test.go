@@ -127,18 +127,21 @@ func TestPlacement(t *testing.T) {
 		{"unique tag exhausted", []string{"az:1", "az:1"}, unique, stream("S", 2), none + ", server tag not unique"},
 		{"unique tag in the placement", []string{"az:1", "az:1"}, unique, stream("S", 2, "az:1"), "n1 n2"},
 		{"another cluster if need be", []string{"", "@B", "@B"}, nil, stream("S", 2), "n2 n3"},
-		{"unknown cluster", []string{""}, nil, Spec{Account: "A", Name: "S", Replicas: 1, Placement: Placement{Cluster: "X"}},
+		{"unknown cluster", []string{""}, nil,
+			Spec{Account: "A", Name: "S", Replicas: 1, Placement: Placement{Cluster: "X"}},
 			none + ", jetstream not enabled in cluster"},
 		{"reservations count", []string{"", "", ""}, func(l *leader) {
 			l.do(request{Op: opCreate, Spec: Spec{Account: "A", Name: "T", Replicas: 2, MaxBytes: 600}})
 		}, large, none + ", insufficient storage"},
-		{"usage counts", []string{"", "", ""}, func(l *leader) { l.peers["n1"].setUsage([]Usage{{File: 500}}) }, large, "n2 n3"},
+		{"usage counts", []string{"", "", ""}, func(l *leader) { l.peers["n1"].setUsage([]Usage{{File: 500}}) },
+			large, "n2 n3"},
 		{"limit of groups", []string{"", ""}, func(l *leader) {
 			l.change("n2", func(s *ServerInfo) { s.MaxGroups = 1 })
 			l.do(request{Op: opCreate, Spec: stream("T", 2)})
 		}, stream("S", 2), none + ", miscellaneous issue"},
-		{"shared store", []string{"", ""}, func(l *leader) { l.change("n2", func(s *ServerInfo) { s.File.Shared = "db" }) },
-			stream("S", 2), none + ", a shared store takes no replicas"},
+		{"shared store", []string{"", ""}, func(l *leader) {
+			l.change("n2", func(s *ServerInfo) { s.File.Shared = "db" })
+		}, stream("S", 2), none + ", a shared store takes no replicas"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -183,7 +186,8 @@ func TestNamesAndSubjectsAreUniqueInAnAccount(t *testing.T) {
 	l.refuses(request{Op: opCreate, Spec: on("A", "U", "*.x")}, ErrSubjectOverlap)
 	l.refuses(request{Op: opUpdate, ID: other.ID, Spec: on("A", "T", "a.b")}, ErrSubjectOverlap)
 	l.refuses(request{Op: opAdopt, ID: newID(), Spec: on("A", "S", "c")}, ErrNameInUse)
-	l.refuses(request{Op: opCreate, Spec: Spec{Account: "A", Name: "L", Replicas: 1, Config: make([]byte, 1<<20)}}, ErrInvalid)
+	large := Spec{Account: "A", Name: "L", Replicas: 1, Config: make([]byte, 1<<20)}
+	l.refuses(request{Op: opCreate, Spec: large}, ErrInvalid)
 	l.do(request{Op: opUpdate, ID: a.ID, Spec: on("A", "S", "a.>")})
 	l.do(request{Op: opDelete, ID: a.ID})
 	l.do(request{Op: opCreate, Spec: on("A", "S", "a.*")})
@@ -212,7 +216,8 @@ func TestFormerMemberDeletesItsCopyBeforeItReturns(t *testing.T) {
 		want     Role
 	}{{decided - 1, Obsolete}, {decided, Member}} {
 		l.do(request{Op: opRelease, Released: map[ID]uint64{id: release.revision}})
-		if a = l.Get(id); a.Role("n1") != release.want || a.BootstrapFor(consensus.Member{Server: "n1", Incarnation: 1}) != nil {
+		a = l.Get(id)
+		if a.Role("n1") != release.want || a.BootstrapFor(consensus.Member{Server: "n1", Incarnation: 1}) != nil {
 			t.Errorf("after releasing revision %d: %+v", release.revision, a)
 		}
 	}
@@ -270,9 +275,11 @@ func TestEvacuatedServerIsNotChosenAgain(t *testing.T) {
 func TestServerBelowTheFormatLevelIsNotAdmitted(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "")
-	l.peers["old"] = &peer{status: status{Info: ServerInfo{Name: "old", Level: FormatLevel - 1}}, known: true, member: true}
-	l.peers["new"] = &peer{status: status{Info: ServerInfo{Name: "new", Level: FormatLevel + 1}}, known: true, member: true}
-	if l.must((*step).registerServers); l.state.member("old") != nil || l.state.member("new") == nil || l.Level() != FormatLevel {
+	for name, level := range map[string]int{"old": FormatLevel - 1, "new": FormatLevel + 1} {
+		l.peers[name] = &peer{status: status{Info: ServerInfo{Name: name, Level: level}}, known: true, member: true}
+	}
+	l.must((*step).registerServers)
+	if l.state.member("old") != nil || l.state.member("new") == nil || l.Level() != FormatLevel {
 		t.Errorf("level %d with %+v", l.Level(), l.Servers())
 	}
 	newer := put(clusterKey, fmt.Appendf(nil, `{"level":%d}`, FormatLevel+1))
@@ -339,12 +346,13 @@ func TestRandomRequestsNeverDiscardALiveCopy(t *testing.T) {
 				kept = before.Members
 			}
 			holders := slices.Sorted(slices.Values(a.Holders()))
-			if len(a.Members) == 0 || len(without(kept, holders...)) > 0 || len(slices.Compact(holders)) != len(a.Holders()) ||
-				len(a.Leaving) > 0 && a.Change == nil {
+			if len(a.Members) == 0 || len(without(kept, holders...)) > 0 ||
+				len(slices.Compact(holders)) != len(a.Holders()) || len(a.Leaving) > 0 && a.Change == nil {
 				t.Fatalf("%s turned %+v into %+v", q.Op, before, a)
 			}
 			var decoded Assignment
-			if encoded, _ := json.Marshal(a); json.Unmarshal(encoded, &decoded) != nil || !reflect.DeepEqual(&decoded, a) {
+			encoded, _ := json.Marshal(a)
+			if json.Unmarshal(encoded, &decoded) != nil || !reflect.DeepEqual(&decoded, a) {
 				t.Fatalf("%+v is read back as %+v", a, decoded)
 			}
 		}

@@ -28,7 +28,8 @@ func reserve(t *testing.T, configs ...string) *cluster {
 	for _, config := range configs {
 		s := c.Reserve()
 		c.dirs[s] = root + "/" + s.Name
-		s.Settings.Config = fmt.Sprintf("jetstream { store_dir: %q, max_file: 1GB, max_mem: 1GB }\n%s", c.dirs[s], config)
+		s.Settings.Config = fmt.Sprintf("jetstream { store_dir: %q, max_file: 1GB, max_mem: 1GB }\n%s",
+			c.dirs[s], config)
 	}
 	c.route(c.Servers...)
 	return c
@@ -83,7 +84,9 @@ func (c *cluster) settle(servers ...*testcluster.Server) (leader *testcluster.Se
 }
 
 func (c *cluster) others(but ...*testcluster.Server) []*testcluster.Server {
-	return slices.DeleteFunc(slices.Clone(c.Servers), func(s *testcluster.Server) bool { return slices.Contains(but, s) })
+	return slices.DeleteFunc(slices.Clone(c.Servers), func(s *testcluster.Server) bool {
+		return slices.Contains(but, s)
+	})
 }
 
 func (c *cluster) wipe(s *testcluster.Server) {
@@ -101,7 +104,9 @@ func (c *cluster) context() context.Context {
 }
 
 func spec(name string, replicas int) meta.Spec {
-	return meta.Spec{Account: account, Name: name, Subjects: []string{name + ".>"}, Replicas: replicas, Config: []byte("{}")}
+	return meta.Spec{
+		Account: account, Name: name, Subjects: []string{name + ".>"}, Replicas: replicas, Config: []byte("{}"),
+	}
 }
 
 func (c *cluster) create(on *testcluster.Server, s meta.Spec) *meta.Assignment {

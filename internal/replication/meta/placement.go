@@ -53,7 +53,9 @@ func (s *step) choose(q selection) ([]string, error) {
 			candidates = append(candidates, c)
 		}
 	}
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return compareCandidates(&a, &b, q.spec.Replicas > 1) })
+	slices.SortStableFunc(candidates, func(a, b candidate) int {
+		return compareCandidates(&a, &b, q.spec.Replicas > 1)
+	})
 
 	chosen, unique := slices.Clone(q.keep), s.uniqueTags(tags, q.keep)
 	for i := range candidates {
@@ -145,7 +147,8 @@ type uniqueTags struct {
 
 func (s *step) uniqueTags(placementTags, members []string) uniqueTags {
 	u := uniqueTags{prefix: strings.ToLower(s.self.UniqueTag), taken: make(map[string]bool)}
-	if slices.ContainsFunc(placementTags, func(t string) bool { return strings.HasPrefix(strings.ToLower(t), u.prefix) }) {
+	hasPrefix := func(tag string) bool { return strings.HasPrefix(strings.ToLower(tag), u.prefix) }
+	if slices.ContainsFunc(placementTags, hasPrefix) {
 		u.prefix = ""
 	}
 	for _, name := range members {

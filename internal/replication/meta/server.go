@@ -76,7 +76,8 @@ type Server struct {
 	ServerInfo
 	// Online is set for this server, and while there is a link to another one.
 	Online bool
-	// LastSeen is when the link to it went down; zero while it is online, or if it has not been since this server started.
+	// LastSeen is when the link to it went down; zero while it is online, or if it has not been since this server
+	// started.
 	LastSeen time.Time
 }
 

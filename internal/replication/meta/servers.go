@@ -65,7 +65,8 @@ func (s *step) removeServer(name string) error {
 	return nil
 }
 
-// evacuate moves streams off a server. A stream without a replacement goes on with fewer members, unless it has no other.
+// evacuate moves streams off a server. A stream without a replacement goes on with fewer members, unless it has no
+// other.
 func (s *step) evacuate(name string) error {
 	if s.member(name) == nil {
 		return ErrUnknownServer
@@ -99,7 +100,8 @@ func (s *step) replaceRemoved() error {
 func (s *step) refill(old *Assignment, keep []string, avoid string) {
 	members, spec := keep, old.Spec
 	for ; spec.Replicas > len(keep); spec.Replicas-- {
-		if found, err := s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep, avoid: []string{avoid}}); err == nil {
+		found, err := s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep, avoid: []string{avoid}})
+		if err == nil {
 			members = found
 			break
 		}

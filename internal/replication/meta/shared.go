@@ -40,7 +40,9 @@ func (s *step) assignStores(leadingSince time.Time) error {
 				continue
 			}
 		}
-		next := slices.MinFunc(servers, func(a, b string) int { return cmp.Compare(s.loads[a].streams, s.loads[b].streams) })
+		next := slices.MinFunc(servers, func(a, b string) int {
+			return cmp.Compare(s.loads[a].streams, s.loads[b].streams)
+		})
 		s.put(storePrefix+store, Ownership{store, next, s.revision, s.stores[store].DataID})
 		s.note("A shared store has a new owner", "store", store, "server", next)
 	}
@@ -54,7 +56,8 @@ func (s *step) followStores() error {
 	}
 	for _, old := range s.streams {
 		owner := s.stores[old.SharedStore].Owner
-		if _, deletes := old.Obsolete[owner]; owner == "" || deletes || slices.Contains(old.Members, owner) || s.full() {
+		_, deletes := old.Obsolete[owner]
+		if owner == "" || deletes || slices.Contains(old.Members, owner) || s.full() {
 			continue
 		}
 		a := old.clone()

@@ -86,7 +86,8 @@ func (c *Cluster) classifyPeersLocked() {
 			p.lastSeen = time.Now()
 		}
 		p.member = member
-		if foreign := p.ClusterID; p.known && id != (ID{}) && foreign != (ID{}) && foreign != id && foreign != p.warned {
+		foreign := p.ClusterID
+		if p.known && id != (ID{}) && foreign != (ID{}) && foreign != id && foreign != p.warned {
 			p.warned = foreign
 			c.log.Error("A server belongs to another JetStream cluster; only core messages are exchanged with it",
 				"server", name, "its_cluster_id", foreign, "cluster_id", id)

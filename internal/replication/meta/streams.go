@@ -212,7 +212,8 @@ func (s *step) cancelChange(id ID, config []byte) (*Assignment, error) {
 	if old.Change == nil {
 		return nil, ErrNoChange
 	}
-	members := slices.DeleteFunc(slices.Clone(old.Change.Members), func(name string) bool { return s.member(name) == nil })
+	removed := func(name string) bool { return s.member(name) == nil }
+	members := slices.DeleteFunc(slices.Clone(old.Change.Members), removed)
 	if len(members) == 0 {
 		return nil, ErrUnknownServer
 	}

@@ -79,7 +79,8 @@ func (c *Cluster) exchangeUsage(collectNow bool) {
 	c.mu.Lock()
 	for name, p := range c.peers {
 		report := c.usage.encoded
-		if p.member && name != c.name && !bytes.Equal(p.sentUsage, report) && c.network.Notify(name, usageMethod, report) {
+		if p.member && name != c.name && !bytes.Equal(p.sentUsage, report) &&
+			c.network.Notify(name, usageMethod, report) {
 			p.sentUsage = report
 		}
 	}

@@ -21,8 +21,8 @@ func signal(wake chan struct{}) {
 }
 
 // Watch calls changed for every assignment and tombstone, and then for each change, in the order of revisions. Changes
-// of a stream that wait together are delivered as the last one. A tombstone that has gone is delivered once more without
-// Obsolete, and those that make this server obsolete are repeated when [Cluster.Current] becomes true.
+// of a stream that wait together are delivered as the last one. A tombstone that has gone is delivered once more
+// without Obsolete, and those that make this server obsolete are repeated when [Cluster.Current] becomes true.
 //
 // Calls come on one goroutine and may block. cancel waits for the call in progress, and so must not be called by it.
 func (c *Cluster) Watch(changed func(*Assignment)) (cancel func()) {
@@ -43,8 +43,8 @@ func (c *Cluster) Watch(changed func(*Assignment)) (cancel func()) {
 	})
 }
 
-// Observe calls changed once, and then whenever the leader, the servers, the owners of shared stores, Current or Removed
-// have changed. It is like Watch otherwise.
+// Observe calls changed once, and then whenever the leader, the servers, the owners of shared stores, Current or
+// Removed have changed. It is like Watch otherwise.
 func (c *Cluster) Observe(changed func()) (cancel func()) {
 	return c.runWatcher(&watcher{wake: make(chan struct{}, 1)}, func(context.Context) { changed() })
 }

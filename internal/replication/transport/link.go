@@ -107,7 +107,9 @@ func (l *link) nextPacketLocked(b []byte) []byte {
 	if size == 0 && !l.pingDue && l.received-l.reported < ackThreshold {
 		return b
 	}
-	p := packet{kind: kindData, session: l.transport.session, generation: l.generation, offset: l.sent, acked: l.received}
+	p := packet{
+		kind: kindData, session: l.transport.session, generation: l.generation, offset: l.sent, acked: l.received,
+	}
 	if l.heard {
 		p.peerGeneration = l.peerGeneration
 	}
