@@ -64,8 +64,9 @@ func replicatedScenarios() []scenario {
 // that is still starting.
 func createReplicated(ctx context.Context, js jetstream.JetStream, c jetstream.StreamConfig) (leader int, err error) {
 	c.Replicas = replicas
-	for {
-		attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
+	// A starting cluster may not answer at all, and a busy one answers late, so the timeout grows.
+	for timeout := 2 * time.Second; ; timeout = min(2*timeout, 30*time.Second) {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
 		stream, err := js.CreateStream(attempt, c)
 		cancel()
 		if err == nil {
@@ -86,25 +87,34 @@ func leaderOf(info *jetstream.StreamInfo) (int, error) {
 	return strconv.Atoi(strings.TrimPrefix(info.Cluster.Leader, "s"))
 }
 
-// createStreams creates replicated streams with one message each, and returns their subjects by leader.
+// createStreams creates replicated streams, publishes to each, and returns their subjects by leader.
 func createStreams(ctx context.Context, d *deployment, count int) (led [replicas][]string, err error) {
 	js, hangUp, err := dialStreams(d.servers[0].addr.as(streamUser))
 	if err != nil {
 		return led, err
 	}
 	defer func() { err = errors.Join(err, hangUp()) }()
-	for i, subject := range numbered("bench.stored.%06d", count) {
-		c := jetstream.StreamConfig{Name: fmt.Sprint(streamName, i), Subjects: []string{subject}}
-		leader, err := createReplicated(ctx, js, c)
-		if err != nil {
-			return led, err
-		}
-		if _, err := js.Publish(ctx, subject, []byte("first")); err != nil {
-			return led, err
-		}
-		led[leader] = append(led[leader], subject)
+	// Each creation waits for an election, so several run at once.
+	const workers = 32
+	subjects := numbered("bench.stored.%06d", count)
+	leaders, failures := make([]int, count), make([]error, workers)
+	var creating sync.WaitGroup
+	for w := range workers {
+		creating.Go(func() {
+			for i := w; i < count && failures[w] == nil; i += workers {
+				c := jetstream.StreamConfig{Name: fmt.Sprint(streamName, i), Subjects: subjects[i : i+1]}
+				leaders[i], failures[w] = createReplicated(ctx, js, c)
+			}
+		})
 	}
-	return led, nil
+	creating.Wait()
+	for i, leader := range leaders {
+		led[leader] = append(led[leader], subjects[i])
+	}
+	if err = errors.Join(failures...); err == nil {
+		_, err = publishUntilAcknowledged(ctx, js.Conn(), subjects)
+	}
+	return led, err
 }
 
 // idleStreams measures the CPU time and memory of servers whose streams do nothing.
@@ -159,14 +169,15 @@ func failover(count int) experiment {
 }
 
 // publishUntilAcknowledged publishes to each subject again and again, and returns when the last one was acknowledged.
-func publishUntilAcknowledged(ctx context.Context, conn *nats.Conn, subjects []string) (end time.Time, err error) {
+func publishUntilAcknowledged(ctx context.Context, conn *nats.Conn, subjects []string) (_ time.Time, err error) {
 	const inbox = "_INBOX.retry."
+	var end time.Time
 	var mu sync.Mutex
 	waiting := make(map[string]bool)
 	for _, subject := range subjects {
 		waiting[subject] = true
 	}
-	_, err = conn.Subscribe(inbox+">", func(m *nats.Msg) {
+	replies, err := conn.Subscribe(inbox+">", func(m *nats.Msg) {
 		mu.Lock()
 		defer mu.Unlock()
 		if subject := strings.TrimPrefix(m.Subject, inbox); waiting[subject] && checkReply(m.Data) == nil {
@@ -174,6 +185,10 @@ func publishUntilAcknowledged(ctx context.Context, conn *nats.Conn, subjects []s
 			end = time.Now()
 		}
 	})
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer func() { err = errors.Join(err, replies.Unsubscribe()) }()
 	for err == nil {
 		mu.Lock()
 		left, last := maps.Clone(waiting), end

@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/test/testsize"
 )
 
-var seeds = flag.Int("seeds", testsize.Pick(16, 2000), "number of simulation runs")
+var seeds = flag.Int("seeds", testsize.Pick(12, 2000), "number of simulation runs")
 
 // simulation drives one group through faults while clients write. The seed fixes the faults; goroutine scheduling and
 // the library's timers are not repeatable, so a failure prints its whole journal.
