@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/streaming/bridge"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/store"
 )
@@ -20,6 +21,7 @@ const (
 // channelEntry is a channel of a service. The service's lock guards its fields.
 type channelEntry struct {
 	*channel.Channel
+	bridge     *bridge.Log // nil unless the channel is bridged
 	inactivity *time.Timer
 	deleting   bool
 }
@@ -61,7 +63,7 @@ func (s *service) addChannelLocked(name string, log channel.Log) *channelEntry {
 
 func (s *service) startChannelLocked(entry *channelEntry) {
 	entry.Start()
-	if limit := s.Limits.For(entry.Name()).MaxInactivity; limit > 0 && s.Bridge[entry.Name()] == "" {
+	if limit := s.Limits.For(entry.Name()).MaxInactivity; limit > 0 && entry.bridge == nil {
 		entry.inactivity = time.AfterFunc(limit, func() {
 			s.whileServing(func() { s.checkInactivityLocked(entry, limit) })
 		})

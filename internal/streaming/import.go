@@ -1,6 +1,7 @@
 package streaming
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ var ErrStoreInUse = errors.New("stan: the store already holds NATS Streaming dat
 // ImportedFrom returns ImportedInfo.Source of the import that filled a store. used is false if NewImporter would work.
 // An engine has the state of one server at most, in whichever of its stores.
 func ImportedFrom(ctx context.Context, e *engine.Engine, _ string) (source string, used bool, err error) {
-	r := store.FindRegistry(e)
+	r := cmp.Or(store.FindRegistry(e, store.RegistryName), store.FindRegistry(e, store.NodeName))
 	if r == nil {
 		return "", false, nil
 	}
@@ -83,7 +84,7 @@ func NewImporter(ctx context.Context, e *engine.Engine, o ImportOptions) (*Impor
 		return nil, err
 	}
 	r := local.Registry().Stream()
-	if string(r.Config()) != importMarker && len(local.Channels()) > 0 {
+	if string(r.Config()) != importMarker && len(local.Streams()) > 0 {
 		return nil, ErrStoreInUse
 	}
 	im := &Importer{local: local, batch: new(engine.Batch), results: make(importResults, importBatches)}
@@ -98,7 +99,7 @@ func NewImporter(ctx context.Context, e *engine.Engine, o ImportOptions) (*Impor
 
 func (im *Importer) discard(ctx context.Context) error {
 	im.local.Registry().Abandon()
-	for name := range im.local.Channels() {
+	for name := range im.local.Streams() {
 		if err := im.local.Delete(ctx, name); err != nil {
 			return fmt.Errorf("removing the imported channel %q: %w", name, err)
 		}
@@ -114,7 +115,7 @@ func (im *Importer) BeginChannel(ctx context.Context, name string) (err error) {
 		return fmt.Errorf("channel %q was not ended", im.channel)
 	case !limits.ValidName(name) || len(name) > maxChannelName:
 		return fmt.Errorf("invalid channel name %q", name)
-	case im.local.Channels()[name] != nil:
+	case im.local.Streams()[name] != nil:
 		return fmt.Errorf("channel %q occurs twice", name)
 	}
 	im.channel, im.queues, im.lastSeq = name, make(map[string]*registry.Group), 0

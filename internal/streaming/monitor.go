@@ -16,11 +16,14 @@ func (s *Server) Status() Status {
 		InMessages: t.InMessages.Load(), InBytes: t.InBytes.Load(),
 		OutMessages: t.OutMessages.Load(), OutBytes: t.OutBytes.Load(),
 	}
+	node := s.node
 	s.mu.Unlock()
 	if status.State == FTStandby {
 		status.ClusterID = ""
 	}
-	s.describeNode(&status)
+	if node != nil {
+		status.Role, status.NodeID, status.StoreType = node.Role(), node.ID(), "RAFT_"+status.StoreType
+	}
 	s.inspect(func(svc *service) {
 		status.Clients, status.Channels = len(svc.clients), len(svc.channels)
 		for _, entry := range svc.channels {
@@ -76,9 +79,9 @@ func (s *Server) Channels(subscriptions bool) (list []ChannelStatus) {
 // inspect calls f with the locked service. A follower loads one from its replicas. Without a store f is not called.
 func (s *Server) inspect(f func(*service)) {
 	s.mu.Lock()
-	svc, follower := s.service, s.followerLocked()
+	svc, follower := s.service, s.node
 	s.mu.Unlock()
-	if svc == nil && follower != nil {
+	if svc == nil && follower != nil && follower.Registry() != nil {
 		ctx, cancel := context.WithTimeout(s.ctx, storeTimeout)
 		defer cancel()
 		svc, _ = loadService(ctx, &s.options, follower, &s.traffic) // it fails while the node is catching up

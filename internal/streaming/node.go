@@ -2,13 +2,51 @@ package streaming
 
 import (
 	"context"
-	"errors"
 
+	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-func (s *Server) startNode(context.Context, *engine.Engine) error {
-	return errors.New("stan: clustering is not supported")
+// startNode makes the server a node of a cluster.
+func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
+	o := &s.options
+	node, err := cluster.Start(ctx, cluster.Options{
+		Membership: *o.Cluster, ClusterID: o.ClusterID, Network: o.Network, Engine: e, Store: s.storeConfig(), Log: o.Log,
+		Serve: s.lead, OnChannelLead: s.wakeChannel, OnStop: s.fail,
+	})
+	if err != nil {
+		return err
+	}
+	s.onShutdown(node.Close)
+	s.setState(Clustered)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.node = node
+	return nil
 }
-func (s *Server) describeNode(*Status)    {}
-func (s *Server) followerLocked() backend { return nil }
+
+// lead serves clients until the leadership ends.
+func (s *Server) lead(ctx context.Context, node *cluster.Node) error {
+	if err := s.serve(ctx, node, func(context.Context) error { return s.ctx.Err() }); err != nil {
+		return err
+	}
+	s.options.Log.Info("Streaming Server is ready")
+	<-ctx.Done()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
+	defer cancel()
+	return s.stopService(ctx)
+}
+
+// wakeChannel makes a channel deliver the messages that were committed while another node led it.
+func (s *Server) wakeChannel(name string) {
+	s.mu.Lock()
+	svc := s.service
+	s.mu.Unlock()
+	if svc != nil {
+		go svc.whileServing(func() { // the lock's holder may be waiting for the caller
+			if entry := svc.channels[name]; entry != nil {
+				entry.Wake()
+			}
+		})
+	}
+}

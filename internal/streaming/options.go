@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -67,13 +68,7 @@ type Options struct {
 }
 
 // ClusterOptions configures a node of a cluster.
-type ClusterOptions struct {
-	NodeID         string   // used if the store has none; default: random
-	Peers          []string // the founding nodes; this one is added if it is missing
-	Bootstrap      bool     // found a cluster alone
-	AllowAddRemove bool     // serve the requests that add and remove nodes
-	Incarnation    uint64   // of the store
-}
+type ClusterOptions = cluster.Membership
 
 // withDefaults returns the options with the defaults filled in.
 func (o Options) withDefaults() Options {
@@ -126,6 +121,10 @@ func (o Options) validateBridge() error {
 			return fmt.Errorf("stan: bridged channel %q must be a subject without wildcards or white space", name)
 		case !isLiteralSubject(stream) || strings.ContainsAny(stream, `./\*>`):
 			return fmt.Errorf("stan: invalid stream name %q for the bridged channel %q", stream, name)
+		case strings.HasPrefix(name, "$") || strings.HasPrefix(name, "_STAN.") || strings.HasPrefix(name, "_INBOX."):
+			return fmt.Errorf("stan: bridged channel %q is a reserved subject", name)
+		case !o.serves(name):
+			return fmt.Errorf("stan: bridged channel %q is not in this server's partition", name)
 		case channels[stream] != "":
 			return fmt.Errorf("stan: channels %q and %q are bridged to the same stream %q", channels[stream], name, stream)
 		}

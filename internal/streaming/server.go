@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/streaming/channel"
+	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -31,6 +32,7 @@ type Server struct {
 	mu       sync.Mutex
 	state    State
 	service  *service                      // nil unless the server is active or leads
+	node     *cluster.Node                 // nil unless it is clustered
 	cleanups []func(context.Context) error // run in reverse order after the service has stopped
 }
 
@@ -106,7 +108,7 @@ func (s *Server) storeConfig() store.Config {
 
 // serveLocal serves the streams of an engine that are not replicated.
 func (s *Server) serveLocal(ctx context.Context, e *engine.Engine) error {
-	if slices.ContainsFunc(e.Replicas(), func(r engine.StoredReplica) bool { return r.Name.Kind == store.Kind }) {
+	if store.FindRegistry(e, store.NodeName) != nil {
 		return errors.New("stan: the store belongs to a node of a cluster, and cannot be used without clustering")
 	}
 	local, err := store.OpenLocal(ctx, e, s.storeConfig())

@@ -20,7 +20,7 @@ import (
 // backend holds the streams of a server, locally or replicated.
 type backend interface {
 	Registry() *registry.Registry
-	Channels() map[string]*engine.Stream
+	Channels(ctx context.Context) (map[string]*engine.Stream, error)
 	Create(ctx context.Context, channel string) (*engine.Stream, error)
 	Delete(ctx context.Context, channel string) error
 }
@@ -84,8 +84,12 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 	s.window.drained = make(chan struct{}, 1)
 	s.intake.publishPrefix = []byte(s.info.Publish + ".")
 	s.shared.Registry, s.shared.Log, s.shared.Traffic, s.shared.Released = b.Registry(), o.Log, traffic, s.window.release
-	s.addBridgedChannels()
-	for name, stream := range b.Channels() {
+	streams, err := b.Channels(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.addBridgedChannels(streams)
+	for name, stream := range streams {
 		if s.channels[name] == nil {
 			s.addChannelLocked(name, store.Log{Stream: stream})
 		}
@@ -202,8 +206,10 @@ func (s *service) stop(ctx context.Context) (err error) {
 
 	s.window.waitBelow(ctx, 1)
 	for _, entry := range s.channels { // nothing changes them any more
+		if entry.bridge != nil {
+			entry.bridge.Close()
+		}
 		entry.Stop()
-		entry.closeBridge()
 	}
 	if served {
 		err = s.shared.Registry.Sync(ctx)

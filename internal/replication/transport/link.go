@@ -91,7 +91,7 @@ func (l *link) write() {
 				l.resetGeneration(generation, "too much data waits for it")
 				continue
 			}
-			if len(buffer) == 0 || t.service.Send(t.account, out) != nil {
+			if len(buffer) == 0 || t.endpoint.Send(out) != nil {
 				break
 			}
 			if up && !out[0].Reached {

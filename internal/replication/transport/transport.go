@@ -41,19 +41,23 @@ type Options struct {
 	// MaxPayload bounds the size of a packet; 0 is no bound.
 	MaxPayload int
 	Log        *slog.Logger
+	// Connect, if set, replaces Broker and Account. The endpoint passes each packet that it receives to receive.
+	Connect func(receive func(packet []byte)) (Endpoint, error)
+	// Prefix, if set, replaces Domain: all subjects begin with it. It ends with a dot.
+	Prefix string
 }
 
 // Transport is one server's end of all links. It implements consensus.Network, and is safe for concurrent use.
 type Transport struct {
-	name, account, prefix string
-	session               uint64
-	packetSize            int
-	service               *broker.Service
-	log                   *slog.Logger
-	calls                 calls
-	generations           atomic.Uint64
-	discover              chan struct{}
-	links                 atomic.Pointer[map[string]*link] // by name; replaced, never modified
+	name, prefix string
+	session      uint64
+	packetSize   int
+	endpoint     Endpoint
+	log          *slog.Logger
+	calls        calls
+	generations  atomic.Uint64
+	discover     chan struct{}
+	links        atomic.Pointer[map[string]*link] // by name; replaced, never modified
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -75,7 +79,7 @@ func New(o Options) (*Transport, error) {
 	}
 	domain := sha256.Sum256([]byte(o.Domain))
 	t := &Transport{
-		name: o.Name, account: o.Account, prefix: fmt.Sprintf("$TRL.%x.", domain[:4]), session: rand.Uint64(),
+		name: o.Name, prefix: cmp.Or(o.Prefix, fmt.Sprintf("$TRL.%x.", domain[:4])), session: rand.Uint64(),
 		packetSize: max(min(cmp.Or(o.MaxPayload, maxPacketSize), maxPacketSize), minPacketSize),
 		log:        cmp.Or(o.Log, slog.New(slog.DiscardHandler)), discover: make(chan struct{}, 1),
 		bySession: make(map[uint64]*link), duplicates: make(map[string]int),
@@ -83,18 +87,19 @@ func New(o Options) (*Transport, error) {
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.links.Store(&map[string]*link{})
 	t.calls.init(t)
+	connect := o.Connect
+	if connect == nil {
+		connect = o.connectService
+	}
 	var err error
-	t.service, err = o.Broker.NewService(broker.ServiceOptions{
-		Name: "replication", NoEcho: true, MaxPending: 2 * maxLinks * window, Handle: t.handle,
-	})
-	if err != nil {
+	if t.endpoint, err = connect(t.handle); err != nil {
 		return nil, err
 	}
 	for _, subject := range []string{t.subject(t.session), t.prefix + "hello"} {
-		err = errors.Join(err, t.service.Subscribe(t.account, subject, ""))
+		err = errors.Join(err, t.endpoint.Subscribe(subject))
 	}
 	if err != nil {
-		t.service.Close()
+		t.endpoint.Close()
 		return nil, err
 	}
 	t.tasks.Go(t.keepAlive)
@@ -107,7 +112,7 @@ func (t *Transport) Close() {
 	t.receiving.Lock()
 	t.cancel()
 	t.receiving.Unlock()
-	t.service.Close()
+	t.endpoint.Close()
 	t.tasks.Wait()
 }
 
@@ -201,12 +206,12 @@ func (t *Transport) announce() {
 
 func (t *Transport) sayHello(subject string) {
 	p := packet{kind: kindHello, session: t.session, body: []byte(t.name)}
-	_ = t.service.Publish(t.account, subject, "", nil, p.appendTo(nil)) // fails only when closed
+	_ = t.endpoint.Send([]broker.Outgoing{{Subject: []byte(subject), Body: p.appendTo(nil)}}) // hellos are repeated
 }
 
-func (t *Transport) handle(m *broker.Message) {
-	p, err := parsePacket(m.Body())
-	if err != nil {
+func (t *Transport) handle(data []byte) {
+	p, err := parsePacket(data)
+	if err != nil || p.session == t.session { // an endpoint may echo hellos
 		return
 	}
 	t.receiving.Lock()

@@ -13,6 +13,9 @@ type Record interface {
 	code(c *codec)
 }
 
+// Key returns the key of a record, which is a filter for [Registry.Load].
+func Key(r Record) string { return r.key() }
+
 // Info identifies a server. Clients keep using its subjects after a restart.
 type Info struct {
 	ClusterID                                                   string
@@ -69,10 +72,11 @@ func (g *Group) code(c *codec) {
 	})
 }
 
-// Channel is a channel of a cluster.
+// Channel is a channel of a cluster. Without a name it describes the replication group of the registry.
 type Channel struct {
 	Name     string
 	StreamID string // 15 bytes
+	Created  uint64 // Unix nanoseconds
 	Founders []Node // of its replication group
 }
 
@@ -80,6 +84,7 @@ func (r *Channel) key() string { return hashedKey("channel", r.Name) }
 
 func (r *Channel) code(c *codec) {
 	c.strings(&r.Name, &r.StreamID)
+	c.numbers(&r.Created)
 	codeList(c, &r.Founders, func(n *Node) { n.code(c) })
 }
 

@@ -69,6 +69,13 @@ func (r *Registry) Sync(ctx context.Context) error {
 	}
 }
 
+// Forget stops repeating a failed write of a record.
+func (r *Registry) Forget(record Record) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.unsaved, record.key())
+}
+
 // Abandon stops repeating the writes that have failed or are under way.
 func (r *Registry) Abandon() {
 	r.mu.Lock()

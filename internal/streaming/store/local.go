@@ -24,40 +24,46 @@ type Local struct {
 // OpenLocal adopts the NATS Streaming streams of an engine, and creates the registry if there is none. It applies no
 // limits.
 func OpenLocal(ctx context.Context, e *engine.Engine, config Config) (*Local, error) {
+	r, err := OpenRegistry(ctx, e, RegistryName, config)
+	if err != nil {
+		return nil, err
+	}
+	l := &Local{config: config, engine: e, registry: r, channels: make(map[string]*engine.Stream)}
+	for _, s := range e.Streams() {
+		if name := s.Name(); name.Kind == Kind && name.Account == channelAccount {
+			s.Adopt(config.Frontend())
+			l.channels[string(s.Config())] = s
+		}
+	}
+	return l, nil
+}
+
+// OpenRegistry adopts or creates a registry that is not replicated. It fails if NATS Streaming has data in a store
+// that the engine lacks, since the server would start empty beside it.
+func OpenRegistry(ctx context.Context, e *engine.Engine, name engine.Name, config Config) (*registry.Registry, error) {
 	for _, s := range e.Offline() {
 		if s.Name.Kind == Kind {
 			return nil, fmt.Errorf("stan: the NATS Streaming data is in the store %q, which is not configured", s.Store)
 		}
 	}
-	if store, offline := e.OfflineEncrypted(RegistryName); offline {
+	if store, offline := e.OfflineEncrypted(name); offline {
 		return nil, fmt.Errorf("stan: the NATS Streaming data is in the store %q, which is not configured", store)
 	}
-	l := &Local{config: config, engine: e, channels: make(map[string]*engine.Stream)}
-	for _, s := range e.Streams() {
-		if s.Name().Kind != Kind {
-			continue
-		}
-		s.Adopt(config.Frontend())
-		if s.Name() == RegistryName {
-			l.registry = registry.New(s)
-		} else {
-			l.channels[string(s.Config())] = s
-		}
+	if r := FindRegistry(e, name); r != nil {
+		r.Stream().Adopt(config.Frontend())
+		return r, nil
 	}
-	if l.registry == nil {
-		s, err := e.Create(ctx, RegistryName, registry.Settings(config.Store), nil, config.Frontend())
-		if err != nil {
-			return nil, fmt.Errorf("stan: creating the registry: %w", err)
-		}
-		l.registry = registry.New(s)
+	s, err := e.Create(ctx, name, registry.Settings(config.Store), nil, config.Frontend())
+	if err != nil {
+		return nil, fmt.Errorf("stan: creating the registry: %w", err)
 	}
-	return l, nil
+	return registry.New(s), nil
 }
 
-// FindRegistry returns the registry of an engine for reading, or nil.
-func FindRegistry(e *engine.Engine) *registry.Registry {
+// FindRegistry returns a registry that is not replicated for reading, or nil.
+func FindRegistry(e *engine.Engine, name engine.Name) *registry.Registry {
 	for _, s := range e.Streams() {
-		if s.Name() == RegistryName {
+		if s.Name() == name {
 			return registry.New(s)
 		}
 	}
@@ -71,7 +77,7 @@ func (l *Local) ApplyLimits(ctx context.Context) error {
 			return fmt.Errorf("stan: moving the registry: %w", err)
 		}
 	}
-	for name, s := range l.Channels() {
+	for name, s := range l.Streams() {
 		if err := l.config.ApplyLimits(ctx, name, s); err != nil {
 			return fmt.Errorf("stan: applying the limits of channel %q: %w", name, err)
 		}
@@ -82,8 +88,11 @@ func (l *Local) ApplyLimits(ctx context.Context) error {
 // Registry returns the registry.
 func (l *Local) Registry() *registry.Registry { return l.registry }
 
-// Channels returns the streams of the channels by name.
-func (l *Local) Channels() map[string]*engine.Stream {
+// Channels is Streams.
+func (l *Local) Channels(context.Context) (map[string]*engine.Stream, error) { return l.Streams(), nil }
+
+// Streams returns the streams of the channels by name.
+func (l *Local) Streams() map[string]*engine.Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.channels)

@@ -30,6 +30,9 @@ const (
 // RegistryName names the registry's stream.
 var RegistryName = engine.Name{Kind: Kind, Account: "server", Stream: "registry"}
 
+// NodeName names the stream in which a node of a cluster keeps the records that are not replicated.
+var NodeName = engine.Name{Kind: Kind, Account: "server", Stream: "node"}
+
 // ChannelName names a channel's stream. It is only a label: long names are cut.
 func ChannelName(channel string) engine.Name {
 	label := url.PathEscape(channel)
@@ -52,6 +55,12 @@ func (c *Config) Settings(channel string) engine.Settings {
 		Store: c.Store, MaxMessages: l.MaxMessages, MaxBytes: l.MaxBytes, MaxAge: l.MaxAge, KeepNewest: true,
 		Overhead: messageOverhead + c.Overhead,
 	}
+}
+
+// ReplicaSettings returns the settings with which a channel's replica is created: no limits, and the overhead of a
+// file store, whatever the driver.
+func (c *Config) ReplicaSettings() engine.Settings {
+	return engine.Settings{Store: c.Store, KeepNewest: true, Overhead: messageOverhead + FileOverhead}
 }
 
 // ApplyLimits gives a recovered channel the configured limits and store.
@@ -136,5 +145,10 @@ func (l Log) Seek(ctx context.Context, t time.Time) (uint64, error) {
 	return f.Records[0].Seq, nil
 }
 
-// Refresh does nothing, since the state of a stream is always current.
-func (Log) Refresh(context.Context) error { return nil }
+// Refresh fails if the stream is a replica that does not lead. Otherwise its state is always current.
+func (l Log) Refresh(context.Context) error {
+	if err := l.Refusing(); errors.Is(err, engine.ErrFollowing) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,204 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// channelReplica is this node's replica of a channel.
+type channelReplica struct {
+	*replica.Replica
+	name         string
+	transferring atomic.Bool
+}
+
+func (n *Node) channelReplicas() []*channelReplica {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Collect(maps.Values(n.channels))
+}
+
+func (n *Node) channelReplica(id consensus.GroupID) *channelReplica {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.channels[id]
+}
+
+// Channels returns the streams of the channels that this node's registry lists and that are open, by name.
+func (n *Node) Channels(ctx context.Context) (map[string]*engine.Stream, error) {
+	stored, err := n.Registry().Load(ctx, "channel.*")
+	if err != nil {
+		return nil, err
+	}
+	streams := make(map[string]*engine.Stream)
+	for _, listed := range stored.Channels {
+		if c := n.channelReplica(groupID(listed)); c != nil {
+			streams[listed.Name] = c.Stream()
+		}
+	}
+	return streams, nil
+}
+
+// openChannel returns the replica of a channel, which it opens or creates if need be.
+func (n *Node) openChannel(record *registry.Channel) (*channelReplica, error) {
+	if c := n.channelReplica(groupID(record)); c != nil {
+		return c, nil
+	}
+	n.opening.Lock()
+	defer n.opening.Unlock()
+	if c := n.channelReplica(groupID(record)); c != nil || n.ctx.Err() != nil {
+		return c, n.ctx.Err()
+	}
+	c := &channelReplica{name: record.Name}
+	// All founders must begin with equal settings, whatever their limits. The leader then applies its own.
+	o := n.replicaOptions(record, store.ChannelName(record.Name), n.options.Store.ReplicaSettings())
+	o.Config = []byte(record.Name)
+	o.OnLead = func(*replica.Replica) { n.channelLeads(c) }
+	var err error
+	if c.Replica, err = replica.Open(n.ctx, o); err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	n.channels[o.ID] = c
+	c.Group().SetMembers(n.nodes)
+	n.mu.Unlock()
+	c.Start()
+	return c, nil
+}
+
+func (n *Node) channelLeads(c *channelReplica) {
+	n.poke()
+	if err := n.options.Store.ApplyLimits(n.ctx, c.name, c.Stream()); err != nil {
+		n.options.Log.Debug(fmt.Sprintf("The limits of channel %q are left to its next leader: %v", c.name, err))
+	}
+	n.mu.Lock()
+	close(n.changed)
+	n.changed = make(chan struct{})
+	n.mu.Unlock()
+	n.options.OnChannelLead(c.name)
+}
+
+// Create makes a channel on all nodes, and returns its stream when this node, which must lead, can write to it.
+func (n *Node) Create(ctx context.Context, name string) (*engine.Stream, error) {
+	record, err := n.findChannel(ctx, name) // left by an attempt that has timed out
+	if err != nil {
+		return nil, err
+	}
+	if record == nil {
+		record = newGroup(name, n.founders(ctx))
+		if err := n.Registry().Write(ctx, record); err != nil {
+			n.Registry().Forget(record)
+			return nil, err
+		}
+	}
+	var opened sync.WaitGroup
+	for _, founder := range record.Founders {
+		if founder.ID != n.self.ID { // a node that misses the call finds the channel in the registry
+			opened.Go(func() { _, _ = callOpen.call(ctx, n, founder.ID, *record) })
+		}
+	}
+	opened.Wait() // so that they can vote at once
+	c, err := n.openChannel(record)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.awaitWritable(ctx, c); err != nil {
+		return nil, err
+	}
+	return c.Stream(), n.options.Store.ApplyLimits(ctx, name, c.Stream())
+}
+
+func (n *Node) findChannel(ctx context.Context, name string) (*registry.Channel, error) {
+	stored, err := n.Registry().Load(ctx, registry.Key(&registry.Channel{Name: name}))
+	if err != nil || len(stored.Channels) == 0 {
+		return nil, err
+	}
+	return stored.Channels[0], nil
+}
+
+// founders returns the voters of the registry, this node first. One that is down gets an incarnation that matches no
+// store: it counts for the majority, and is replaced by a new member when it returns.
+func (n *Node) founders(ctx context.Context) []registry.Node {
+	founders := []registry.Node{n.self}
+	for _, m := range n.registryReplica().Group().Status().Members {
+		if !m.Voter || slices.ContainsFunc(founders, func(f registry.Node) bool { return f.ID == m.Server }) {
+			continue
+		}
+		n.mu.Lock()
+		incarnation, known := n.incarnations[m.Server]
+		n.mu.Unlock()
+		if !known {
+			incarnation = unknownIncarnation
+			if d, err := n.ask(ctx, m.Server); err == nil {
+				incarnation = d.Node.Incarnation
+			}
+		}
+		founders = append(founders, registry.Node{ID: m.Server, Incarnation: incarnation})
+	}
+	return founders
+}
+
+const unknownIncarnation = 1<<64 - 1
+
+// awaitWritable returns when this node leads the channels, or no longer leads the cluster.
+func (n *Node) awaitWritable(ctx context.Context, channels ...*channelReplica) error {
+	for {
+		n.mu.Lock()
+		changed := n.changed
+		n.mu.Unlock()
+		if !slices.ContainsFunc(channels, func(c *channelReplica) bool { return !c.Leading() }) {
+			return nil
+		}
+		if !n.registryReplica().Leading() {
+			return engine.ErrFollowing
+		}
+		select {
+		case <-changed:
+		case <-time.After(searchInterval):
+		case <-ctx.Done():
+			return fmt.Errorf("stan: waiting for a majority of the nodes: %w", ctx.Err())
+		}
+	}
+}
+
+// Delete removes a channel from the registry, which this node must lead. Each node then deletes its replica.
+func (n *Node) Delete(ctx context.Context, name string) error {
+	result := make(chan error, 1)
+	n.Registry().Remove(&registry.Channel{Name: name}, func(err error) { result <- err })
+	select {
+	case err := <-result:
+		n.poke()
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// deleteReplica deletes the replica of a channel from this node's store, whether or not it is open.
+func (n *Node) deleteReplica(ctx context.Context, id consensus.GroupID) error {
+	n.opening.Lock()
+	defer n.opening.Unlock()
+	if c := n.channelReplica(id); c != nil {
+		n.mu.Lock()
+		delete(n.channels, id)
+		n.mu.Unlock()
+		return c.Delete(ctx)
+	}
+	record := &registry.Channel{StreamID: string(id[:])}
+	r, err := replica.Open(ctx, n.replicaOptions(record, store.ChannelName(""), n.options.Store.ReplicaSettings()))
+	if err != nil {
+		return fmt.Errorf("deleting a channel's replica: %w", err)
+	}
+	return r.Delete(ctx)
+}

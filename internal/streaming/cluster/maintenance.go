@@ -1,0 +1,173 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// maintenanceInterval is the longest time between two comparisons of the replicas with the registry.
+const maintenanceInterval = 500 * time.Millisecond
+
+func (n *Node) poke() {
+	select {
+	case n.wake <- struct{}{}:
+	default:
+	}
+}
+
+// maintain keeps the node in line with the registry. It returns nil when the node was removed from the cluster.
+func (n *Node) maintain() error {
+	ticker := time.NewTicker(maintenanceInterval)
+	defer ticker.Stop()
+	var reconciled uint64 // the registry's last sequence when there was nothing left to do
+	var logged string
+	for {
+		n.transferChannels()
+		if last := n.Registry().Stream().State().Last; last == 0 || last != reconciled {
+			listed, err := n.openListed(n.ctx)
+			if err == nil {
+				err = n.deleteUnlisted(listed)
+			}
+			switch {
+			case err == nil:
+				reconciled = last
+			case !errors.Is(err, engine.ErrIncomplete) && !errors.Is(err, errNotLeader) && err.Error() != logged:
+				logged = err.Error()
+				n.options.Log.Debug("Replicas do not match the registry yet: " + logged)
+			}
+		}
+		if err := n.meetNodes(); err != nil {
+			return err
+		}
+		if n.removed() {
+			n.options.Log.Info("This node was removed from the cluster")
+			return nil
+		}
+		select {
+		case <-n.ctx.Done():
+			return n.ctx.Err()
+		case <-ticker.C:
+		case <-n.wake:
+		}
+	}
+}
+
+// meetNodes asks the nodes that have connected for their descriptions.
+func (n *Node) meetNodes() error {
+	for _, id := range n.transport.Peers() {
+		n.mu.Lock()
+		_, known := n.incarnations[id]
+		n.mu.Unlock()
+		if known {
+			continue
+		}
+		_, err := n.ask(n.ctx, id)
+		if _, rival := errors.AsType[*seedError](err); rival {
+			return err
+		}
+	}
+	return nil
+}
+
+func (n *Node) removed() bool {
+	n.mu.Lock()
+	wanted := n.nodes == nil || slices.Contains(n.nodes, n.self.ID)
+	n.mu.Unlock()
+	return !wanted && n.registryReplica().Group().Status().Removed &&
+		!slices.ContainsFunc(n.channelReplicas(), func(c *channelReplica) bool { return !c.Group().Status().Removed })
+}
+
+// openListed applies the registry's list of nodes, opens the channels that it lists, and returns those.
+func (n *Node) openListed(ctx context.Context) ([]*registry.Channel, error) {
+	n.changing.Lock()
+	stored, err := n.Registry().Load(ctx, "nodes", "channel.*")
+	if err == nil {
+		n.setNodes(stored.Nodes)
+	}
+	n.changing.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range stored.Channels {
+		if _, openErr := n.openChannel(c); openErr != nil {
+			err = fmt.Errorf("opening channel %q: %w", c.Name, openErr)
+		}
+	}
+	return stored.Channels, err
+}
+
+// deleteUnlisted deletes the replicas of deleted channels. This node's registry may be behind, so it asks the leader.
+func (n *Node) deleteUnlisted(listed []*registry.Channel) error {
+	ids := make(map[consensus.GroupID]bool, len(listed))
+	for _, c := range listed {
+		ids[groupID(c)] = true
+	}
+	group := n.registryReplica().Group()
+	for _, stored := range n.options.Engine.Replicas() {
+		if stored.Name.Kind != store.Kind || ids[stored.ID] || stored.ID == group.ID() {
+			continue
+		}
+		exists, err := callExists.call(n.ctx, n, group.Status().Leader, stored.ID)
+		if err == nil && exists {
+			err = errors.New("the registry is behind")
+		} else if err == nil {
+			err = n.deleteReplica(n.ctx, stored.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// channelExists reports whether the committed registry lists a channel. It fails unless this node leads.
+func (n *Node) channelExists(ctx context.Context, id consensus.GroupID) (bool, error) {
+	r := n.Registry()
+	if r == nil {
+		return false, errNotLeader
+	}
+	if err := r.Sync(ctx); err != nil {
+		return false, err
+	}
+	stored, err := r.Load(ctx, "channel.*")
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(stored.Channels, func(c *registry.Channel) bool { return groupID(c) == id }), nil
+}
+
+// transferChannels hands the channels that this node leads to the leader of the cluster.
+func (n *Node) transferChannels() {
+	leader := n.registryReplica().Group().Status().Leader
+	if leader == "" || leader == n.self.ID {
+		return
+	}
+	for _, c := range n.channelReplicas() {
+		if c.Leading() && c.transferring.CompareAndSwap(false, true) {
+			n.tasks.Go(func() {
+				defer c.transferring.Store(false)
+				ctx, cancel := context.WithTimeout(n.ctx, callTimeout)
+				defer cancel()
+				_ = c.Transfer(ctx, leader) // the next round tries again
+			})
+		}
+	}
+}
+
+// sleep waits, and reports whether the context is still alive.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
