@@ -17,6 +17,7 @@ func (s *Server) Status() Status {
 		OutMessages: t.OutMessages.Load(), OutBytes: t.OutBytes.Load(),
 	}
 	node := s.node
+	status.Ready = s.service != nil
 	s.mu.Unlock()
 	if status.State == FTStandby {
 		status.ClusterID = ""

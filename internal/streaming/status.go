@@ -27,6 +27,7 @@ type Status struct {
 	Role      string // Leader, Follower, Candidate or Shutdown; empty unless clustered
 	NodeID    string // empty unless clustered
 	StoreType string // Options.StoreType, with the prefix RAFT_ if clustered
+	Ready     bool   // it serves clients
 	Start     time.Time
 
 	Clients, Subscriptions, Channels int
