@@ -3,6 +3,7 @@ package streaming
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -213,6 +214,9 @@ func (s *service) stop(ctx context.Context) (err error) {
 	}
 	if served {
 		err = s.shared.Registry.Sync(ctx)
+	}
+	if errors.Is(err, engine.ErrFollowing) || errors.Is(err, engine.ErrUnknown) {
+		err = nil // the next leader redelivers from the last saved positions
 	}
 	s.shared.Registry.Abandon()
 	if s.shared.Conn != nil {

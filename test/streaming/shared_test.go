@@ -122,7 +122,7 @@ func TestPartitioning(t *testing.T) {
 			equal(t, "messages", [2]uint64{a.server.Status().Messages, b.server.Status().Messages}, [2]uint64{1, 1})
 			equal(t, "channels", a.server.Status().Channels+b.server.Status().Channels, 2)
 		},
-		"spec 08 #100 overlapping lists are refused, and other channels ignored": func(t *testing.T) {
+		"spec 08 #100 overlapping lists are refused and other channels ignored": func(t *testing.T) {
 			a := partition(t, new(fixture), "a.b").start()
 			b := partition(t, a, "a.*")
 			err := b.tryStart()
