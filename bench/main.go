@@ -33,6 +33,7 @@ type options struct {
 	futex     bool
 	list      bool
 	scale     bool
+	streaming bool
 	size      float64 // of the scale suite, as a fraction of the full size
 }
 
@@ -77,6 +78,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.markdown, "markdown", false, "print Markdown")
 	flags.BoolVar(&o.futex, "futex", false, "count futex calls per request instead, with perf or strace")
 	flags.BoolVar(&o.scale, "scale", false, "run the scale suite: operations and disk use at sizes N and 10 N")
+	flags.BoolVar(&o.streaming, "streaming", false, "compare with nats-streaming-server, whose binary -nats then names")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale suite by this")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
@@ -102,6 +104,8 @@ func (o options) check() error {
 		return errors.New("-size must be above 0 and at most 100")
 	case o.scale && o.futex:
 		return errors.New("-scale and -futex cannot be used together")
+	case o.streaming && (o.scale || o.futex || o.hasBaseline() || o.storage != "" || o.server != "both"):
+		return errors.New("-streaming cannot be used with -scale, -futex, -baseline, -disable, -store or -server")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -175,6 +179,12 @@ func (o options) scenarios() []scenario {
 
 // names returns the names of the scenarios, or of the rows of the scale suite, that were asked for.
 func (o options) names() (names []string) {
+	if o.streaming {
+		for _, s := range o.streamingScenarios() {
+			names = append(names, s.name)
+		}
+		return names
+	}
 	if !o.scale {
 		for _, s := range o.scenarios() {
 			names = append(names, s.name)
@@ -205,6 +215,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if o.streaming {
+		return benchStreaming(ctx, o, dir, out, log)
+	}
 	programs, err := o.programs(ctx, dir)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
@@ -20,6 +21,9 @@ import (
 type streamingState struct {
 	server  atomic.Pointer[streamingServer] // nil unless it runs
 	failure atomic.Pointer[error]           // why it stopped the node, if it did
+	// recovering is held from the end of the import until server is set. The server logs that it is ready in
+	// between, and whoever reads that line must get an answer from monitoring.
+	recovering sync.RWMutex
 }
 
 // streamingServer is a running server with its limits.
@@ -70,6 +74,8 @@ func (n *Node) Failure() error {
 }
 
 func (s streamingService) running() monitor.StreamingServer {
+	s.streaming.recovering.RLock()
+	defer s.streaming.recovering.RUnlock()
 	if server := s.streaming.server.Load(); server != nil {
 		return server
 	}
@@ -77,10 +83,16 @@ func (s streamingService) running() monitor.StreamingServer {
 }
 
 func (s streamingService) start(o *config.Options) error {
-	log := host.NewLog(streamingLog{s.log, o.Streaming.Debug || o.Streaming.Trace})
-	options, err := s.options(o, log)
+	debugf := s.config.ForceDebugf
+	if debugf == nil {
+		debugf = s.log.Debugf
+	}
+	log := host.NewLog(streamingLog{s.log, o.Streaming.Debug || o.Streaming.Trace, debugf})
+	options, err := s.prepare(o, log)
 	var server *streaming.Server
 	if err == nil {
+		s.streaming.recovering.Lock()
+		defer s.streaming.recovering.Unlock()
 		server, err = streaming.Start(s.ctx, options)
 	}
 	if err != nil {
@@ -90,8 +102,8 @@ func (s streamingService) start(o *config.Options) error {
 	return nil
 }
 
-// options returns the complete options of the server.
-func (s streamingService) options(o *config.Options, log *slog.Logger) (options streaming.Options, err error) {
+// prepare returns the complete options of the server. Unless the store is shared, it imports old data into it.
+func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options streaming.Options, err error) {
 	plan, err := store.NewPlan(o, s.plugins)
 	if err != nil {
 		return options, err
@@ -103,7 +115,7 @@ func (s streamingService) options(o *config.Options, log *slog.Logger) (options 
 	}
 	if plan.Standby != nil {
 		options.OpenEngine = func(ctx context.Context) (*engine.Engine, func(context.Context) error, error) {
-			return s.openShared(ctx, o.Streaming, plan.Standby, options)
+			return s.openShared(ctx, o.Streaming, plan, log)
 		}
 		return options, nil
 	}
@@ -116,10 +128,10 @@ func (s streamingService) options(o *config.Options, log *slog.Logger) (options 
 			return options, err
 		}
 	}
-	options.OpenEngine = func(ctx context.Context) (*engine.Engine, func(context.Context) error, error) {
-		return s.engine, nil, importAtStart(ctx, s.engine, o.Streaming, options)
+	options.OpenEngine = func(context.Context) (*engine.Engine, func(context.Context) error, error) {
+		return s.engine, nil, nil
 	}
-	return options, nil
+	return options, importAtStart(s.ctx, o.Streaming, LegacyTarget(o.Streaming, plan, s.engine), log)
 }
 
 // stopped shuts the node down after the streaming server has ended by itself.
@@ -143,8 +155,9 @@ const streamingPrefix = "STREAM: "
 
 // streamingLog prefixes the lines of NATS Streaming. Its debug setting is separate from the server's.
 type streamingLog struct {
-	out   Logger
-	debug bool
+	out    Logger
+	debug  bool
+	debugf func(format string, args ...any)
 }
 
 func (l streamingLog) Noticef(format string, args ...any) {
@@ -156,10 +169,4 @@ func (l streamingLog) Errorf(format string, args ...any) {
 }
 func (l streamingLog) Debug() bool { return l.debug }
 
-func (l streamingLog) Debugf(format string, args ...any) {
-	if out, ok := l.out.(interface{ ForceDebugf(string, ...any) }); ok {
-		out.ForceDebugf(streamingPrefix+format, args...)
-	} else {
-		l.out.Debugf(streamingPrefix+format, args...)
-	}
-}
+func (l streamingLog) Debugf(format string, args ...any) { l.debugf(streamingPrefix+format, args...) }

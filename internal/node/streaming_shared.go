@@ -3,9 +3,9 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
@@ -14,14 +14,14 @@ import (
 // openShared opens the shared store of a fault tolerance group, and an engine on it. Opening the store locks out or
 // fences the other servers.
 func (s streamingService) openShared(
-	ctx context.Context, c *config.Streaming, planned *store.Planned, options streaming.Options,
+	ctx context.Context, c *config.Streaming, plan *store.Plan, streamLog *slog.Logger,
 ) (*engine.Engine, func(context.Context) error, error) {
 	log := host.NewLog(s.log)
 	catalogue, err := store.OpenCatalogue("") // in memory: the other servers could not see a file
 	if err != nil {
 		return nil, nil, err
 	}
-	shared, err := planned.Open(ctx, log)
+	shared, err := plan.Standby.Open(ctx, log)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -36,7 +36,7 @@ func (s streamingService) openShared(
 		return nil, nil, errors.Join(err, closeStore(context.WithoutCancel(ctx)))
 	}
 	release := func(ctx context.Context) error { return errors.Join(e.Close(ctx), closeStore(ctx)) }
-	if err := importAtStart(ctx, e, c, options); err != nil {
+	if err := importAtStart(ctx, c, LegacyTarget(c, plan, e), streamLog); err != nil {
 		if ctx.Err() == nil {
 			s.stopped(err) // trying again would not help
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/stanstore"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // streaming chooses the store of NATS Streaming. A store that the storage block names for that role wins over the
@@ -40,10 +41,8 @@ func (p *planner) streaming(o *config.Options) {
 		}
 	}
 	p.plan.roles[Streaming] = name
-	for r, assigned := range p.plan.roles {
-		if assigned == "" {
-			p.plan.roles[r] = name
-		}
+	if p.plan.roles[Default] == "" && chosen.Driver.Describe().Capabilities&storage.Persistent != 0 {
+		p.plan.roles[Default] = name // for the commands that take the default store
 	}
 	if s.FTGroup != "" {
 		p.deferStreaming(o, *chosen)

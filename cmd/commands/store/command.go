@@ -81,6 +81,9 @@ func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shel
 	if err == nil {
 		err = report.Err()
 	}
+	if err == nil && o.Streaming != nil {
+		err = o.Validate()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -86,17 +86,29 @@ func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *
 func importCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "import",
-		Usage: "import a stream from an archive, or a log from JSON lines",
+		Usage: "import a stream, a log, or a store of nats-streaming-server",
 		Description: `A folder comes from export or "nats stream backup", a file from export. The stream or log must not exist yet. All lines are validated before anything is written.
 
    trellis store import -c server.conf --from orders
-   trellis store import -c server.conf --store archive --from orders.jsonl`,
-		Flags: []cli.Flag{
+   trellis store import -c server.conf --store archive --from orders.jsonl
+
+A store of nats-streaming-server is only read, and is imported completely or not at all.
+Without --from, it is the one that the streaming block names.
+
+   trellis store import -c server.conf --from /data/stan
+   trellis store import -c server.conf --sql-driver postgres --from "dbname=stan"`,
+		Flags: append([]cli.Flag{
 			configFlag(), storeFlag(),
 			accountFlag(),
-			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "`FILE` or folder to read"},
-		},
+			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "`FILE` or folder to read"},
+		}, streamingFlags()...),
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+			if source, err := s.streamingSource(ctx, cmd); err != nil {
+				return err
+			} else if source != nil {
+				defer source.Close()
+				return s.importStreaming(ctx, cmd, source)
+			}
 			if info, err := os.Stat(cmd.String("from")); err == nil && info.IsDir() {
 				return s.importStream(ctx, cmd)
 			}

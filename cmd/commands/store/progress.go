@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/internal/streaming/legacy"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 
@@ -34,6 +35,16 @@ func (b *bar) show(p transfer.Progress) {
 // stream draws how many messages of a stream are done.
 func (b *bar) stream(name string, done, of uint64) {
 	b.show(transfer.Progress{Log: name, Records: done, Of: of})
+}
+
+// channel draws the progress of an import from nats-streaming-server.
+func (b *bar) channel(p legacy.Progress) {
+	if !b.shown || time.Since(b.last) < barInterval {
+		return
+	}
+	b.last = time.Now()
+	part := float64(p.Done) / float64(max(p.Total, 1))
+	fmt.Fprintf(b.out, "\r%s  %d messages  %q\x1b[K", terminal.Bar(part), p.Messages, p.Channel)
 }
 
 // end removes the bar.

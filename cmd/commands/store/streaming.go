@@ -1,0 +1,96 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/streaming/legacy"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// streamingFlags are the flags of import that apply to a store of nats-streaming-server.
+func streamingFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{
+			Name: "sql-driver", Usage: "`NAME` (postgres or mysql) that makes --from the source of an SQL store",
+		},
+		&cli.BoolFlag{Name: "messages-only", Usage: "accept the store of a cluster node, without its subscriptions"},
+		&cli.BoolFlag{Name: "keep-undecryptable", Usage: "copy messages that cannot be decrypted as they are"},
+	}
+}
+
+// streamingSource returns the store of nats-streaming-server that the flags name, or nil if they name something else.
+func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (legacy.Source, error) {
+	from := cmd.String("from")
+	if driver := cmd.String("sql-driver"); driver != "" {
+		return legacy.Database(driver, from)
+	}
+	if from == "" {
+		if c := s.options.Streaming; c != nil {
+			if source, err := node.LegacySource(c); source != nil || err != nil {
+				return source, err
+			}
+		}
+		return nil, usage.Errorf("--from is required unless the streaming block names a file store or a database")
+	}
+	if info, err := os.Stat(from); err != nil || !info.IsDir() {
+		return nil, nil
+	}
+	if _, err := os.Stat(filepath.Join(from, aboutFile)); err == nil {
+		return nil, nil
+	}
+	source := legacy.Dir(from)
+	if fingerprint, err := source.Fingerprint(ctx); fingerprint == "" {
+		return nil, err
+	}
+	return source, nil
+}
+
+// importStreaming imports a store of nats-streaming-server into the store with the streaming role.
+func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from legacy.Source) (err error) {
+	c, name := s.options.Streaming, s.plan.Of(store.Streaming)
+	switch {
+	case c == nil:
+		return fmt.Errorf("to import %v, the configuration needs a streaming block", from)
+	case cmd.IsSet("store") || cmd.IsSet("account"):
+		return usage.Errorf("--store and --account do not apply to NATS Streaming data")
+	case s.plan.Standby != nil:
+		return errors.New("remove ft_group for the import, or let the first active server import at its start")
+	}
+	if err := s.openRest(ctx); err != nil {
+		return err
+	}
+	if err := keeps(s.Store(name)); err != nil {
+		return err
+	}
+	e, err := engine.Open(ctx, engine.Options{Stores: daemon.Shelves(s), Log: s.log})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, e.Close(context.WithoutCancel(ctx))) }()
+	progress := newBar(cmd.Root().ErrWriter)
+	defer progress.end()
+	o := node.LegacyOptions(c)
+	o.Log, o.MessagesOnly, o.KeepUndecryptable = s.log, cmd.Bool("messages-only"), cmd.Bool("keep-undecryptable")
+	o.Progress = progress.channel
+	summary, err := legacy.Import(ctx, from, node.LegacyTarget(c, s.plan, e), o)
+	progress.end()
+	switch {
+	case errors.Is(err, legacy.ErrImported):
+		fmt.Fprintf(cmd.Root().Writer, "%v has been imported already\n", from)
+	case err != nil:
+		return fmt.Errorf("cannot import %v: %w", from, err)
+	default:
+		fmt.Fprintf(cmd.Root().Writer, "imported %v (%v)\n", from, summary)
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package legacy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// Reasons why an import does not take place.
+var (
+	ErrNoStore  = errors.New("it holds no store of nats-streaming-server")
+	ErrImported = errors.New("it has been imported already")
+	ErrDiverged = errors.New("it is not what the NATS Streaming data in the target was imported from: " +
+		"the old server has written since, or the target was in use before. " +
+		"Remove the old store to keep the target's data, or remove the target's data to import again")
+	errChanged = errors.New("it changed during the import: stop nats-streaming-server first")
+)
+
+// Target is where an import is written.
+type Target struct {
+	Engine *engine.Engine
+	streaming.ImportOptions
+	// ClusterID is the configured one, which the source must have too.
+	ClusterID string
+	// Clustered refuses the import, because the other nodes would not get the data.
+	Clustered bool
+}
+
+// Import copies a source into an empty target: all of it, or nothing. It does not change the source.
+func Import(ctx context.Context, from Source, to Target, o Options) (Summary, error) {
+	fingerprint, err := from.Fingerprint(ctx)
+	if err != nil {
+		return Summary{}, err
+	}
+	if fingerprint == "" {
+		return Summary{}, ErrNoStore
+	}
+	switch imported, used, err := streaming.ImportedFrom(ctx, to.Engine, to.Store); {
+	case err != nil:
+		return Summary{}, err
+	case imported == fingerprint:
+		return Summary{}, ErrImported
+	case used:
+		return Summary{}, ErrDiverged
+	case to.Clustered:
+		return Summary{}, errors.New("an import into a clustered server is not supported")
+	}
+	r := &reader{Options: o}
+	info, err := checkedInfo(ctx, from, r, to.ClusterID)
+	if err != nil {
+		return Summary{}, err
+	}
+	info.Source = fingerprint
+	importer, err := streaming.NewImporter(ctx, to.Engine, to.ImportOptions)
+	if err != nil {
+		return Summary{}, err
+	}
+	r.to = importer
+	if err = from.read(ctx, r); err == nil {
+		err = checkUnchanged(ctx, from, fingerprint)
+	}
+	if err != nil {
+		return Summary{}, errors.Join(err, importer.Abort(context.WithoutCancel(ctx)))
+	}
+	return r.summary, importer.Commit(ctx, info)
+}
+
+// checkedInfo returns the identity of the old server, if its store can be imported for this cluster ID.
+func checkedInfo(ctx context.Context, from Source, r *reader, clusterID string) (streaming.ImportedInfo, error) {
+	info, err := from.info(ctx, r)
+	switch {
+	case err != nil:
+		return streaming.ImportedInfo{}, err
+	case info == nil:
+		r.Log.Warn("No server state recovered but channels present; using the configured cluster ID")
+		return streaming.ImportedInfo{ClusterID: clusterID}, nil
+	case info.ClusterID != clusterID:
+		err = fmt.Errorf("cluster ID %q does not match recovered value of %q", clusterID, info.ClusterID)
+	case info.nodeID != "" && !r.MessagesOnly:
+		err = fmt.Errorf("it belongs to the cluster node %q, whose subscriptions are in a Raft log that cannot be "+
+			"imported. `trellis store import --messages-only` imports the messages without them", info.nodeID)
+	}
+	return info.ImportedInfo, err
+}
+
+func checkUnchanged(ctx context.Context, from Source, before string) error {
+	after, err := from.Fingerprint(ctx)
+	if err == nil && after != before {
+		return errChanged
+	}
+	return err
+}
