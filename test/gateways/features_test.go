@@ -211,8 +211,8 @@ func TestSecurity(t *testing.T) {
 		"a wrong password":              {acceptor: password("secret"), user: "gate:wrong@", refusal: "authentication error"},
 		"no password":                   {acceptor: password("secret"), refusal: "authentication error"},
 		"TLS":                           {acceptor: block(good, pin(other)), solicitor: block(other, "")},
-		"an unknown authority":          {acceptor: block(good, ""), solicitor: block(stranger, ""), refusal: "TLS gateway handshake"},
-		"a certificate without a pin":   {acceptor: block(good, pin(good)), solicitor: block(other, ""), refusal: "not pinned"},
+		"an unknown authority":          {block(good, ""), block(stranger, ""), "", "TLS gateway handshake"},
+		"a certificate without a pin":   {block(good, pin(good)), block(other, ""), "", "not pinned"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -251,7 +251,8 @@ func TestStalledGatewayDoesNotStopOthers(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Options{})
 	a := c.ReserveCluster("A", 1, settings{Config: plain, Gateway: `write_deadline: "200ms"` + "\n" + unhurried})[0]
 	a.Start()
-	b, third := startCluster(c, "B", 1, settings{Config: plain}, a)[0], startCluster(c, "C", 1, settings{Config: plain}, a)[0]
+	b := startCluster(c, "B", 1, settings{Config: plain}, a)[0]
+	third := startCluster(c, "C", 1, settings{Config: plain}, a)[0]
 	natsgo.Subscribe(t, b.Connect(), "flood")
 	light := natsgo.Subscribe(t, third.Connect(), "light")
 	a.AwaitGatewayInterest("X", "flood", 1)

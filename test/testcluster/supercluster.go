@@ -55,7 +55,9 @@ func (s *Server) Gateways() *gateway.Manager { return s.node.Gateways() }
 // accepted outbound connection to each other cluster that has one.
 func (c *Cluster) AwaitSuperCluster() {
 	c.tb.Helper()
-	running := slices.DeleteFunc(slices.Clone(c.Servers), func(s *Server) bool { return !s.Running() || s.GatewayName == "" })
+	running := slices.DeleteFunc(slices.Clone(c.Servers), func(s *Server) bool {
+		return !s.Running() || s.GatewayName == ""
+	})
 	Await(c.tb, func() error {
 		for _, s := range running {
 			reached := make(map[string]bool) // server IDs and cluster names

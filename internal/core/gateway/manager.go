@@ -103,7 +103,8 @@ func (m *Manager) Listen() {
 	o := m.options.Load()
 	m.log.Noticef("Gateway name is %s", m.name)
 	m.log.Noticef("Address for gateway %q is %s", m.name, m.address)
-	m.log.Noticef("Listening for gateways connections on %s", net.JoinHostPort(o.Host, strconv.Itoa(m.listener.Addr().Port)))
+	m.log.Noticef("Listening for gateways connections on %s",
+		net.JoinHostPort(o.Host, strconv.Itoa(m.listener.Addr().Port)))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.listening = true
