@@ -43,7 +43,9 @@ func replicatedScenarios() []scenario {
 		}
 	}
 	all = append(all,
-		scenario{name: "consume 128 B", counts: delivered, streams: durable, start: replaying(ongoing, small, replayed)},
+		scenario{
+			name: "consume 128 B", counts: delivered, streams: durable, start: replaying(ongoing, small, replayed),
+		},
 		scenario{name: "work queue, 8 workers", counts: "done", streams: durable, start: working(8)},
 		scenario{name: "1,000 idle streams", counts: "stream and second", instead: idleStreams(1_000, 10*time.Second)},
 		scenario{name: "failover, 1 stream", counts: "kill", instead: failover(1)},
@@ -259,7 +261,8 @@ func awaitMessages(ctx context.Context, s *server, messages int) error {
 			return nil
 		}
 		if waited := pause(ctx, 50*time.Millisecond); waited != nil {
-			return errors.Join(fmt.Errorf("%s has %d of %d messages: %w", s.name, report.Messages, messages, waited), err)
+			err = errors.Join(waited, err)
+			return fmt.Errorf("%s has %d of %d messages: %w", s.name, report.Messages, messages, err)
 		}
 	}
 }

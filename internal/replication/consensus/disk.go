@@ -31,8 +31,10 @@ func (g *Group) newDisk(epoch uint64) *disk {
 	prefix := documentPrefix + g.id.String()
 	w := newWriter(g.options.Store, epoch, g.poke)
 	d := &disk{
-		writer:      w,
-		log:         &raftLog{writer: w, budget: g.budget, changed: &g.news, first: 1, batchBytes: g.options.BatchBytes},
+		writer: w,
+		log: &raftLog{
+			writer: w, budget: g.budget, changed: &g.news, first: 1, batchBytes: g.options.BatchBytes,
+		},
 		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), split: g.node.mistakes.splitVote},
 		positionKey: []byte(prefix + "/position"),
 		label:       g.options.Name + " raft",
