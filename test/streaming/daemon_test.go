@@ -127,7 +127,8 @@ func jetStream(t *testing.T, s *server.Server) jetstream.JetStream {
 
 func TestBridge(t *testing.T) {
 	config := func(dir, bridge string) string {
-		return fmt.Sprintf("jetstream { store_dir: %q }\nstreaming { store: file, dir: %q\n%s }", dir+"/js", dir+"/stan", bridge)
+		return fmt.Sprintf("jetstream { store_dir: %q }\nstreaming { store: file, dir: %q\n%s }",
+			dir+"/js", dir+"/stan", bridge)
 	}
 	concurrently(t, map[string]func(*testing.T){
 		"both kinds of clients share messages and sequences": func(t *testing.T) {

@@ -144,8 +144,8 @@ func TestSessions(t *testing.T) {
 			equal(f, "answers to bad pings", waiting(ignored), 0)
 		}},
 		{name: "spec 08 #15 a ping after a missed heartbeat triggers the next",
-			configure: heartbeats(500*time.Millisecond, 1000), run: func(f *fixture) {
-				// Without pings, a thousand heartbeats would take minutes.
+			configure: heartbeats(time.Second, int(patience/time.Second)+5), run: func(f *fixture) {
+				// Without pings, the heartbeats would take longer than the test waits.
 				r := f.nats()
 				equal(f, "connect", r.connect("me", "gone"), "")
 				for deadline := time.Now().Add(patience); r.ping() != replaced; time.Sleep(time.Millisecond) {
