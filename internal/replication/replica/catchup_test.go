@@ -202,8 +202,12 @@ func TestDamagedMessageIsFetchedFromAPeer(t *testing.T) {
 		seq := c.settle("precious payload")
 		for _, s := range []*server{c.leader(), c.follower()} {
 			c.damage(s.name, "precious payload")
-			if r, err := s.get(engine.Lookup{Seq: seq}); string(r.Payload) != "precious payload" {
-				t.Errorf("%s returned %q: %v", s.name, r.Payload, err)
+			for range 2 {
+				r, err := s.get(engine.Lookup{Seq: seq})
+				if string(r.Payload) != "precious payload" {
+					t.Errorf("%s returned %q: %v", s.name, r.Payload, err)
+				}
+				clear(r.Payload) // it belongs to the reader, and an encrypted store decrypts it in place
 			}
 			if lost := s.stream().Lost(); len(lost.Ranges) > 0 {
 				t.Errorf("%s reports the loss %+v", s.name, lost)

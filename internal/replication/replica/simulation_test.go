@@ -61,6 +61,7 @@ func (s *simulation) run(faults int) {
 	if s.random.IntN(5) == 0 {
 		s.inMemory = s.victim
 	}
+	s.logf("victim %s, in memory %q, sealed %q, log of %d bytes", s.victim, s.inMemory, s.sealed, s.logBytes)
 	s.start(s.members)
 	s.workload = startWorkload(s.cluster)
 	defer s.workload.stop()
@@ -79,10 +80,14 @@ func (s *simulation) run(faults int) {
 		}
 	}
 	s.workload.finish()
-	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used", "Restarted the group"} {
+	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used"} {
 		if s.logged(text) > 0 && s.logged("FLIP") == 0 {
 			s.violate("without damage, a server logged %q", text)
 		}
+	}
+	// While a member is replaced, the victim may be one of only two voters. The history must hold even then.
+	if s.logged("Restarted the group") > 0 && s.logged("MEMBERS") == 0 {
+		s.violate("the group was rescued although a majority had its data")
 	}
 }
 

@@ -155,7 +155,8 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 	p.records--
 	p.size -= size
 	if patch != nil {
-		it.bytes, it.salt = patch, 0
+		it.bytes, it.salt = f.Room(len(patch)), 0 // a copy: the reader may decrypt it in place
+		copy(it.bytes, patch)
 	} else if bytes, ok := place.Segment.Memory(place); ok {
 		it.bytes = f.Room(len(bytes))
 		copy(it.bytes, bytes)
