@@ -14,6 +14,7 @@ type AccountState struct {
 	IsSystem bool
 
 	Connections    int // open client connections
+	LeafNodes      int // open leaf node connections
 	Received, Sent account.Traffic
 	SlowConsumers  int64
 	Interest       InterestStats
@@ -45,7 +46,7 @@ func (b *Broker) InspectAccount(name string) (AccountState, bool) {
 func (b *Broker) inspectAccount(a *account.Account) AccountState {
 	state := AccountState{
 		Name: a.Name(), Label: a.Label(), Tags: a.Tags(), IsSystem: a == b.accounts.System(),
-		Connections: int(a.Connections()), SlowConsumers: a.SlowConsumers(),
+		Connections: int(a.Connections()), LeafNodes: b.sessions.LeafCount(a.Name()), SlowConsumers: a.SlowConsumers(),
 		Received: a.Received(), Sent: a.Sent(),
 		Exports: a.Exports(), Imports: a.Imports(), Mappings: a.MappingList(),
 	}

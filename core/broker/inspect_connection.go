@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Connection is a snapshot of one client connection, as /connz shows it.
+// Connection is a snapshot of one client or leaf node connection, as /connz shows it.
 type Connection struct {
 	ID     uint64
 	Kind   Kind
@@ -53,6 +53,7 @@ type Connection struct {
 	PeerCertificates      []*x509.Certificate
 
 	client   *Client      // nil in a detached snapshot
+	leaf     session.Leaf // of an open leaf node connection
 	interest []Interested // of a detached snapshot
 }
 
@@ -63,6 +64,9 @@ func (c *Connection) IsOpen() bool { return c.Stop.IsZero() }
 func (c *Connection) Interest() []Interested {
 	if c.client != nil {
 		return c.client.interest()
+	}
+	if c.leaf != nil {
+		return leafInterest(c.leaf)
 	}
 	return c.interest
 }
@@ -76,8 +80,8 @@ const (
 	ClosedPhase
 )
 
-// InspectConnections yields the open connections by ID, and then the most recently closed ones. Each value is valid
-// until the next and must not be changed. The iteration holds no lock and delays no connection.
+// InspectConnections yields the open clients and leaf nodes, each by ID, and then the most recently closed ones. Each
+// value is valid until the next and must not be changed. The iteration holds no lock and delays no connection.
 func (b *Broker) InspectConnections(phases Phase) iter.Seq[*Connection] {
 	return func(yield func(*Connection) bool) {
 		var closed []*Connection
@@ -94,6 +98,11 @@ func (b *Broker) InspectConnections(phases Phase) iter.Seq[*Connection] {
 				phase = OpenPhase
 			}
 			if phases&phase != 0 && !yield(snapshot) {
+				return
+			}
+		}
+		for _, l := range b.sessions.Leafs() {
+			if c := leafSnapshot(l); phases&OpenPhase != 0 && c.IsOpen() && !yield(c) {
 				return
 			}
 		}

@@ -102,7 +102,7 @@ func (b *Broker) Leave(ctx context.Context, l LameDuck) {
 	defer context.AfterFunc(b.ctx, cancel)()
 	b.sessions.StopAccepting()
 	b.options.Logger.Noticef("Entering lame duck mode, stop accepting new clients")
-	if b.sessions.Len() == 0 {
+	if b.sessions.Len() == 0 && len(b.sessions.AcceptedLeafs()) == 0 {
 		return
 	}
 	b.nats.AnnounceLameDuck()

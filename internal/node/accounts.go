@@ -34,7 +34,7 @@ func accountDefinitions(o *config.Options) (account.Definitions, error) {
 	}
 	system.Share(&d)
 	reserveCalloutSubject(&d, o)
-	return d, errors.Join(err, joinDomain(&d, o))
+	return d, errors.Join(err, joinDomain(&d, o), useDefaultDomains(&d, o))
 }
 
 func accountTrace(configured *config.Trace) *account.Trace {
@@ -115,6 +115,7 @@ func systemImports(o *config.Options) func(*account.Definition) {
 	}
 	return func(d *account.Definition) {
 		system.ShareWith(d, name)
+		_ = useDefaultDomain(d, o) // an invalid domain leaves the account without JetStream
 		if jetStreamEnabled(o) && o.JetStream.Domain != "" {
 			_ = jetstream.JoinDomain(d, o.JetStream.Domain) // the configuration has validated the domain
 		}

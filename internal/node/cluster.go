@@ -111,6 +111,9 @@ func (c *cluster) topologyChanged(t routing.Topology) {
 	others := slices.DeleteFunc(slices.Clone(t.ClientURLs), func(url string) bool { return slices.Contains(own, url) })
 	c.broker.Sessions().SetClusterName(t.Name)
 	c.broker.SetConnectURLs(own, others)
+	if leafs := c.Leafs(); leafs != nil {
+		leafs.SetCluster(t.Name, t.LeafURLs)
+	}
 }
 
 // clientURLs returns the addresses at which clients reach this server.
@@ -120,7 +123,7 @@ func (c *cluster) clientURLs() (urls []string) {
 		return nil
 	}
 	client := &c.Options().Client
-	host, number, _ := routing.SplitAdvertise(client.Advertise) // the broker has checked it
+	host, number, _ := peer.SplitAdvertise(client.Advertise) // the broker has checked it
 	port := strconv.Itoa(cmp.Or(number, listener.Port))
 	if host != "" || !listener.IP.IsUnspecified() {
 		return []string{net.JoinHostPort(cmp.Or(host, client.Host), port)}
@@ -140,6 +143,9 @@ func (c *cluster) clientURLs() (urls []string) {
 func (c *cluster) options(o *config.Options) routing.Options {
 	options := routeOptions(o)
 	options.ClientURLs = c.clientURLs
+	if leafs := c.Leafs(); leafs != nil {
+		options.LeafURLs = leafs.URLs
+	}
 	if options.TLS != nil {
 		options.TLS.Config = c.certificates.Config(o.Cluster.TLS)
 	}

@@ -2,8 +2,6 @@ package node
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -59,11 +57,8 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 			return true
 		case t != nil && t.VerifyAndMap:
 			return cert != nil && slices.Contains(certificateNames(cert), a.User)
-		case hashed:
-			return user == a.User && bcrypt.CompareHashAndPassword([]byte(a.Password), []byte(password)) == nil
 		}
-		want, got := sha256.Sum256([]byte(a.Password)), sha256.Sum256([]byte(password))
-		return subtle.ConstantTimeCompare(want[:], got[:]) == 1 && user == a.User
+		return user == a.User && passwordMatches(a.Password, password)
 	}
 }
 

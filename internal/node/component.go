@@ -71,6 +71,7 @@ func (n *Node) newComponents() []Component {
 		// Protocols that own connections go here. They listen after everything has started, and they stop after the
 		// services below have sent their last messages.
 		clientsComponent(n),
+		leafComponent(n), // before the cluster, which advertises its address
 		clusterComponent(n),
 		gatewayComponent(n),
 

@@ -21,16 +21,6 @@ func (n *Node) endpoints() []system.Endpoint {
 // noOptions is the body of a request that takes no options.
 type noOptions struct{}
 
-// peerOptions is the body of a GATEWAYZ or LEAFZ request.
-type peerOptions struct {
-	Subscriptions       bool   `json:"subscriptions"`
-	SubscriptionsDetail bool   `json:"subscriptions_detail"`
-	Name                string `json:"name"`
-	Accounts            bool   `json:"accounts"`
-	AccountName         string `json:"account_name"`
-	Account             string `json:"account"`
-}
-
 // raftzOptions is the body of a RAFTZ request.
 type raftzOptions struct {
 	Account string `json:"account"`
@@ -46,7 +36,7 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 		system.About("SUBSZ", func(o monitor.SubszOptions) (any, error) { return m.Subsz(o) }),
 		system.About("ROUTEZ", func(o monitor.RoutezOptions) (any, error) { return m.RoutezWith(o), nil }),
 		system.About("GATEWAYZ", func(o monitor.GatewayzOptions) (any, error) { return m.GatewayzWith(o), nil }),
-		system.About("LEAFZ", func(peerOptions) (any, error) { return m.Leafz(), nil }),
+		system.About("LEAFZ", func(o monitor.LeafzOptions) (any, error) { return m.LeafzWith(o), nil }),
 		system.About("ACCOUNTZ", func(o monitor.AccountzOptions) (any, error) { return m.Accountz(o) }),
 		system.About("JSZ", func(o monitor.JszOptions) (any, error) {
 			z, err := m.Jsz(o)
@@ -81,7 +71,10 @@ func accountEndpoints(m *monitor.Monitor) []system.AccountEndpoint {
 			o.Account, o.Subscriptions = account, true
 			return m.Subsz(o)
 		}),
-		system.AboutAccount("LEAFZ", func(string, peerOptions) (any, error) { return m.Leafz(), nil }),
+		system.AboutAccount("LEAFZ", func(account string, o monitor.LeafzOptions) (any, error) {
+			o.Account = account
+			return m.LeafzWith(o), nil
+		}),
 		system.AboutAccount("JSZ", func(account string, o monitor.JszOptions) (any, error) {
 			return m.JetStreamOf(account, o)
 		}),

@@ -14,7 +14,7 @@ type Hooks struct {
 	Clock clock.Clock
 	// OpenEngine replaces engine.Open.
 	OpenEngine EngineOpener
-	// DialRoute opens the TCP connections of routes.
+	// DialRoute opens the TCP connections of routes and leaf nodes.
 	DialRoute func(ctx context.Context, address string) (net.Conn, error)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/gateway"
+	"github.com/trellismq/trellis/internal/core/leaf"
 	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -105,6 +106,7 @@ type Node struct {
 	broker       *broker.Broker
 	router       atomic.Pointer[routing.Router]  // nil without a cluster
 	gateways     atomic.Pointer[gateway.Manager] // nil without gateways
+	leafs        atomic.Pointer[leaf.Manager]    // nil without leaf nodes
 	transforms   *transforms.Transforms
 	monitor      *monitor.Monitor
 	http         *monitor.Listener                   // nil without a monitoring port

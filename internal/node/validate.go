@@ -43,6 +43,9 @@ func validate(o, active *config.Options) error {
 	if err := resolveOperatorMode(o); err != nil {
 		return err
 	}
+	if err := validateLeafs(o); err != nil {
+		return err
+	}
 	return addAnonymousUser(o, active)
 }
 

@@ -75,7 +75,7 @@ func (m *Monitor) accountInfo(a *broker.AccountState) *AccountInfo {
 	stats := sublistStats(&a.Interest)
 	i := &AccountInfo{
 		Name: a.Name, NameTag: a.Label, Tags: a.Tags, UpdateTime: loaded.UTC(), IsSystem: a.IsSystem, Complete: true,
-		Clients: a.Connections, Subscriptions: stats.NumSubs, Sublist: &stats,
+		Clients: a.Connections, LeafNodes: a.LeafNodes, Subscriptions: stats.NumSubs, Sublist: &stats,
 		Mappings: mappingShares(a), Exports: exportInfos(a.Exports), Imports: importInfos(a.Imports),
 	}
 	if d, described := m.source.Described(a.Name); described {

@@ -64,7 +64,7 @@ func (m *Monitor) Accstatz(o AccstatzOptions) *Accstatz {
 		if len(o.Accounts) > 0 && !slices.Contains(o.Accounts, a.Name) {
 			continue
 		}
-		if a.Connections > 0 || o.Unused {
+		if a.Connections+a.LeafNodes > 0 || o.Unused {
 			z.Accounts = append(z.Accounts, m.accountStat(&a))
 		}
 	}
@@ -73,7 +73,7 @@ func (m *Monitor) Accstatz(o AccstatzOptions) *Accstatz {
 
 func (m *Monitor) accountStat(a *broker.AccountState) AccountStat {
 	stat := AccountStat{
-		Account: a.Name, Name: a.Label, Conns: a.Connections, TotalConns: a.Connections,
+		Account: a.Name, Name: a.Label, Conns: a.Connections, LeafNodes: a.LeafNodes, TotalConns: a.Connections + a.LeafNodes,
 		NumSubs: uint32(a.Interest.Subscriptions), SlowConsumers: a.SlowConsumers,
 		Sent: AccountData{MsgBytes: msgBytes(a.Sent)}, Received: AccountData{MsgBytes: msgBytes(a.Received)},
 	}

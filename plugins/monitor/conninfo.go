@@ -88,6 +88,9 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 		InMsgs: c.In.Messages, InBytes: c.In.Bytes, OutMsgs: c.Out.Messages, OutBytes: c.Out.Bytes,
 		Subscriptions: uint32(c.Subscriptions), Name: c.Name, Lang: c.Lang, Version: c.Version,
 	}
+	if c.Kind == broker.KindLeaf {
+		i.Kind, i.Type = "Leafnode", ""
+	}
 	if c.TLSVersion != 0 {
 		i.TLSVersion, i.TLSCipher, i.TLSFirst = tlsVersion(c.TLSVersion), tls.CipherSuiteName(c.TLSCipher), c.TLSFirst
 	}

@@ -63,7 +63,7 @@ func (m *Monitor) connPage(o ConnzOptions) (*connPage, error) {
 		}
 	}
 	head.ServerID = b.ID()
-	if o.everyOpen() && o.Sort.byNumber() {
+	if o.everyOpen() && o.Sort.byNumber() && b.Sessions().LeafCount("") == 0 {
 		p.enlist(b)
 	} else {
 		p.choose(b)

@@ -56,44 +56,46 @@ func collect[D any](to chan<- prometheus.Metric, metrics []described[D], documen
 
 // collector turns the documents of a monitor into metrics when it is asked.
 type collector struct {
-	monitor  *Monitor
-	server   []described[*Varz]
-	facts    map[string]*prometheus.Desc
-	conns    []described[*connSums]
-	interest []described[*Subsz]
-	routes   []described[*Routez]
-	peers    []described[[]RouteInfo]
-	versions []described[PluginMismatch]
-	gateways []described[*gatewayTraffic]
-	leafs    []described[*Leafz]
-	accounts []described[*AccountStat]
-	stores   []described[*Store]
-	changes  []described[*Transform]
-	plugins  []described[*Plugin]
-	figure   *prometheus.Desc // of a plugin's own
-	logins   []described[*Authenticator]
-	health   *prometheus.Desc
-	streams  *streamCollector
+	monitor   *Monitor
+	server    []described[*Varz]
+	facts     map[string]*prometheus.Desc
+	conns     []described[*connSums]
+	interest  []described[*Subsz]
+	routes    []described[*Routez]
+	peers     []described[[]RouteInfo]
+	versions  []described[PluginMismatch]
+	gateways  []described[*gatewayTraffic]
+	leafs     []described[*Leafz]
+	accounts  []described[*AccountStat]
+	stores    []described[*Store]
+	changes   []described[*Transform]
+	plugins   []described[*Plugin]
+	figure    *prometheus.Desc // of a plugin's own
+	logins    []described[*Authenticator]
+	health    *prometheus.Desc
+	streams   *streamCollector
+	leafConns leafCollector
 }
 
 func newCollector(m *Monitor) *collector {
 	c := &collector{
-		monitor:  m,
-		streams:  newStreamCollector(m),
-		server:   describe("varz", varzMetrics),
-		facts:    make(map[string]*prometheus.Desc),
-		conns:    describe("connz", connzMetrics),
-		interest: describe("subsz", subszMetrics),
-		routes:   describe("routez", routezMetrics),
-		peers:    describe("routez_peer", peerMetrics, "remote_name"),
-		versions: describe("pluginz", mismatchMetrics, "plugin"),
-		gateways: describe("gatewayz_peer", gatewayMetrics, "remote_gateway_name"),
-		leafs:    describe("leafz", leafzMetrics),
-		accounts: describe("accstatz", accstatzMetrics, "account", "account_id", "account_name"),
-		stores:   describe("storez", storeMetrics, "store", "driver", "class"),
-		changes:  describe("transformz", transformMetrics, "transform", "driver"),
-		plugins:  describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
-		logins:   describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
+		monitor:   m,
+		streams:   newStreamCollector(m),
+		server:    describe("varz", varzMetrics),
+		facts:     make(map[string]*prometheus.Desc),
+		conns:     describe("connz", connzMetrics),
+		interest:  describe("subsz", subszMetrics),
+		routes:    describe("routez", routezMetrics),
+		peers:     describe("routez_peer", peerMetrics, "remote_name"),
+		versions:  describe("pluginz", mismatchMetrics, "plugin"),
+		gateways:  describe("gatewayz_peer", gatewayMetrics, "remote_gateway_name"),
+		leafs:     describe("leafz", leafzMetrics),
+		accounts:  describe("accstatz", accstatzMetrics, "account", "account_id", "account_name"),
+		stores:    describe("storez", storeMetrics, "store", "driver", "class"),
+		changes:   describe("transformz", transformMetrics, "transform", "driver"),
+		plugins:   describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
+		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
+		leafConns: newLeafCollector(),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
 			"Counters defined by the plugin, named by the label figure.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
 		health: prometheus.NewDesc(prometheus.BuildFQName(namespace, "healthz", "status"),
@@ -127,7 +129,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for _, routes := range routesByServer(routez.Routes) {
 		collect(to, c.peers, routes, id, routes[0].RemoteName)
 	}
-	collect(to, c.leafs, c.monitor.Leafz(), id)
+	leafz := c.monitor.Leafz()
+	collect(to, c.leafs, leafz, id)
+	c.leafConns.collect(to, leafz)
 	for _, a := range c.monitor.Accstatz(AccstatzOptions{Unused: true}).Accounts {
 		collect(to, c.accounts, &a, id, a.Account, a.Account, a.Name)
 	}

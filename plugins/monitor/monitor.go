@@ -58,6 +58,9 @@ type Source struct {
 	PeerPlugins func() []ServerPlugins
 	// Streaming returns the NATS Streaming server, or nil while none runs. It may be nil.
 	Streaming func() StreamingServer
+	// LeafNodes returns nil without a leafnodes block. Leafs returns all connections and remotes. Both may be nil.
+	LeafNodes func() *LeafNodes
+	Leafs     func(LeafzOptions) ([]LeafInfo, []LeafRemote)
 	Now       func() time.Time
 }
 

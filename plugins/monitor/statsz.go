@@ -50,6 +50,9 @@ func (m *Monitor) Statsz(activeServers int) *Statsz {
 	if c := m.source.cluster(RoutezOptions{}); c != nil {
 		s.addCluster(c, pluginVersions(m.source.plugins()))
 	}
+	if l := m.source.leafNodes(); l != nil {
+		s.addLeafNodes(l)
+	}
 	if js := m.jetStreamVarz(); js.Stats != nil {
 		js.Config.StoreDir = ""
 		s.JetStream = &js
@@ -58,7 +61,7 @@ func (m *Monitor) Statsz(activeServers int) *Statsz {
 		s.addGateways(g)
 	}
 	for _, a := range m.source.Broker.InspectAccounts() {
-		if a.Connections > 0 {
+		if a.Connections+a.LeafNodes > 0 {
 			s.ActiveAccounts++
 		}
 	}

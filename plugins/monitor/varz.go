@@ -98,10 +98,6 @@ type Varz struct {
 	Proxies          *ProxiesVarz      `json:"proxies,omitempty"`
 }
 
-// LeafVarz is where leaf nodes are awaited, and which are solicited; empty
-// without leaf nodes.
-type LeafVarz struct{}
-
 // MQTTVarz is where MQTT clients are awaited; empty without MQTT.
 type MQTTVarz struct{}
 
@@ -170,6 +166,9 @@ func (m *Monitor) Varz() *Varz {
 	}
 	if c := m.source.cluster(RoutezOptions{}); c != nil {
 		v.addCluster(c)
+	}
+	if l := m.source.leafNodes(); l != nil {
+		v.addLeafNodes(l, b.Sessions().LeafCount(""))
 	}
 	v.Uptime = Uptime(now.Sub(v.Start))
 	o, loaded := m.source.Options()

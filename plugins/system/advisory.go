@@ -64,6 +64,9 @@ func describe(e *broker.Event) client {
 		JWT: c.JWT, IssuerKey: c.Issuer, Tags: c.Tags,
 		Name: c.Name, Lang: c.Lang, Version: c.Version, Kind: "Client", Type: protocolOf(c.Type),
 	}
+	if c.Kind == broker.KindLeaf {
+		about.Kind, about.Type = "Leafnode", ""
+	}
 	if c.Remote.IsValid() {
 		about.Host = c.Remote.Addr().Unmap().String()
 	}
@@ -109,6 +112,11 @@ func (s *System) connected(e *broker.Event) {
 		a.Server = sv
 		return &a
 	})
+	if e.Connection.Kind == broker.KindLeaf {
+		s.send(s.account, leafSubject(e.Account, "CONNECT"), func(sv *server) any {
+			return map[string]any{"server": sv, "acc": e.Account}
+		})
+	}
 }
 
 func (s *System) ending(e *broker.Event, reason broker.CloseReason) disconnectAdvisory {
@@ -125,10 +133,14 @@ func (s *System) ending(e *broker.Event, reason broker.CloseReason) disconnectAd
 
 func (s *System) disconnected(e *broker.Event) {
 	a := s.ending(e, e.Connection.Reason)
-	s.send(s.account, disconnectSubject(e.Account), func(sv *server) any {
+	build := func(sv *server) any {
 		a.Server = sv
 		return &a
-	})
+	}
+	s.send(s.account, disconnectSubject(e.Account), build)
+	if e.Connection.Kind == broker.KindLeaf {
+		s.send(s.account, leafSubject(e.Account, "DISCONNECT"), build)
+	}
 }
 
 // refused tells the system account, and the account whose business it is, that
@@ -162,19 +174,28 @@ func disconnectSubject(accountName string) string {
 	return "$SYS.ACCOUNT." + accountName + ".DISCONNECT"
 }
 
+func leafSubject(accountName, event string) string {
+	return "$SYS.ACCOUNT." + accountName + ".LEAFNODE." + event
+}
+
 // wants reports whether anybody would get an event.
 func (s *System) wants(kind broker.EventKind, accountName string) bool {
 	switch kind {
 	case broker.Connected:
-		return s.heard(connectSubject(accountName))
+		return s.heard(connectSubject(accountName)) || s.heardOfLeafs(accountName, "CONNECT")
 	case broker.Disconnected:
-		return s.heard(disconnectSubject(accountName))
+		return s.heard(disconnectSubject(accountName)) || s.heardOfLeafs(accountName, "DISCONNECT")
 	case broker.Refused:
 		return s.heard(s.serverSubject(authError)) || s.Broker.Interested(accountName, accountAuthError)
 	case broker.Population:
 		return accountName != account.Default && s.populationHeard(accountName)
 	}
 	return false
+}
+
+// heardOfLeafs reports whether the account has leaf nodes, and an event of theirs has a subscriber.
+func (s *System) heardOfLeafs(accountName, event string) bool {
+	return s.Broker.Sessions().LeafCount(accountName) > 0 && s.heard(leafSubject(accountName, event))
 }
 
 // heard reports whether anybody would get a message in the system account.

@@ -49,6 +49,7 @@ type peerReport struct {
 	Statistics  json.RawMessage `json:"statsz"`
 	Account     string          `json:"acc"`
 	Connections int64           `json:"conns"`
+	LeafNodes   uint32          `json:"leafnodes"`
 }
 
 func parseReport(body []byte) (*peerReport, error) {

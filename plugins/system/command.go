@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/session"
 )
 
 // Refusals of commands, word for word what tools know.
@@ -15,34 +16,40 @@ var (
 
 // command carries out something about one client. A body that names none gets no
 // answer.
-func (s *System) command(r *request, missing error, do func(*broker.Client) error) {
+func (s *System) command(r *request, do func(id uint64) error) {
 	var asked struct {
 		ID uint64 `json:"cid"`
 	}
 	if len(r.body) == 0 || decode(r.body, &asked) != nil {
 		return
 	}
-	s.serve(r, func() (any, error) {
-		c, found := s.Broker.Client(asked.ID)
-		if !found {
-			return nil, missing
-		}
-		return nil, do(c)
-	})
+	s.serve(r, func() (any, error) { return nil, do(asked.ID) })
 }
 
-// kick closes a client.
+// kick closes a client or a leaf node connection.
 func (s *System) kick(r *request) {
-	s.command(r, errNoConnection, func(c *broker.Client) error {
-		c.Close(broker.Kicked)
-		return nil
+	s.command(r, func(id uint64) error {
+		if c, found := s.Broker.Client(id); found {
+			c.Close(broker.Kicked)
+			return nil
+		}
+		for _, l := range s.Broker.Sessions().Leafs() {
+			if l.ID() == id {
+				l.Disconnect(session.Kicked)
+				return nil
+			}
+		}
+		return errNoConnection
 	})
 }
 
 // sendAway tells a client to go to another server.
 func (s *System) sendAway(r *request) {
-	s.command(r, errNoClient, func(c *broker.Client) error {
-		if !c.SendAway() {
+	s.command(r, func(id uint64) error {
+		switch c, found := s.Broker.Client(id); {
+		case !found:
+			return errNoClient
+		case !c.SendAway():
 			return errNotInformed
 		}
 		return nil

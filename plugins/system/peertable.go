@@ -40,8 +40,8 @@ type peerEntry struct {
 }
 
 type connectionCount struct {
-	n     int64
-	heard time.Time
+	n, leafs int64
+	heard    time.Time
 }
 
 func newPeerTable(ownID string, apply func(string, session.RemoteConnections)) *peerTable {
@@ -66,7 +66,8 @@ func (t *peerTable) record(r *peerReport, now time.Time) (discovered bool) {
 		e.Statistics = r.Statistics
 	}
 	if r.Account != "" {
-		if e.counts[r.Account] = (connectionCount{r.Connections, now}); r.Connections == 0 {
+		e.counts[r.Account] = connectionCount{r.Connections, int64(r.LeafNodes), now}
+		if r.Connections == 0 && r.LeafNodes == 0 {
 			delete(e.counts, r.Account)
 		}
 		t.applyLocked(r.Account)
@@ -124,6 +125,7 @@ func (t *peerTable) applyLocked(account string) {
 	var remote session.RemoteConnections
 	for id, e := range t.peers {
 		n := e.counts[account].n
+		remote.Leafs += e.counts[account].leafs
 		if remote.Total += n; id < t.ownID {
 			remote.Senior += n
 		}

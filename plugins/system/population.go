@@ -62,7 +62,7 @@ func (p *population) exchange(now time.Time) {
 		if a.Name == account.Default {
 			continue
 		}
-		if a.Connections > 0 {
+		if a.Connections+a.LeafNodes > 0 {
 			p.tell(a.Name, now)
 		}
 		p.requestRemote(a.Name)
@@ -82,7 +82,7 @@ func (p *population) repeat(now time.Time) time.Duration {
 	next := repeatAfter
 	present := make(map[string]time.Time, len(p.told))
 	for _, a := range p.system.Broker.InspectAccounts() {
-		if a.Connections == 0 || a.Name == account.Default {
+		if a.Connections+a.LeafNodes == 0 || a.Name == account.Default {
 			continue
 		}
 		told, known := p.told[a.Name]

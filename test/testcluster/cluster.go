@@ -34,6 +34,9 @@ type Options struct {
 
 // Settings are the parts of one server's configuration that a test chooses.
 type Settings struct {
+	// Standalone leaves the cluster block out.
+	Standalone bool
+
 	Config  string // top-level options
 	Cluster string // options of the cluster block; they may override the name
 	Routes  []string

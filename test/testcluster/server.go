@@ -73,6 +73,9 @@ func (s *Server) TryStart() error {
 
 // ConfigText returns the server's configuration file.
 func (s *Server) ConfigText() string {
+	if s.Settings.Standalone {
+		return fmt.Sprintf("server_name: %s\nlisten: %q\n%s\n", s.Name, s.Addr, s.Settings.Config)
+	}
 	name := "name: " + Name
 	if s.Settings.DynamicName {
 		name = ""

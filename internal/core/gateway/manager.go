@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/core/routing"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
 
@@ -85,7 +84,7 @@ func New(c Config, o Options) (*Manager, error) {
 
 // advertisedAddress replaces an unspecified listen address with the first global one of the machine.
 func advertisedAddress(o *Options, listening *net.TCPAddr) string {
-	host, port, _ := routing.SplitAdvertise(o.Advertise) // Validate has checked it
+	host, port, _ := peer.SplitAdvertise(o.Advertise) // Validate has checked it
 	if host == "" && listening.IP.IsUnspecified() {
 		addrs, _ := net.InterfaceAddrs() // without them, only this machine can be meant
 		host = "127.0.0.1"
@@ -176,7 +175,7 @@ func (m *Manager) Observe(connected func(serverID string)) (cancel func()) {
 // infoLocked returns this server's INFO.
 func (m *Manager) infoLocked() *peerproto.Info {
 	o := m.options.Load()
-	host, port, _ := routing.SplitAdvertise(m.address)
+	host, port, _ := peer.SplitAdvertise(m.address)
 	return &peerproto.Info{
 		ID: m.config.ServerID, Name: m.config.ServerName, Version: m.config.Version, Proto: peerproto.Version,
 		Host: host, Port: port, Headers: o.Headers, MaxPayload: o.MaxPayload,

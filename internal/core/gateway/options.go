@@ -92,7 +92,7 @@ func (o *Options) Validate() error {
 			}
 		}
 	}
-	if _, _, err := routing.SplitAdvertise(o.Advertise); err != nil {
+	if _, _, err := peer.SplitAdvertise(o.Advertise); err != nil {
 		return fmt.Errorf("invalid Gateway.Advertise value of %s, err=%w", o.Advertise, err)
 	}
 	return nil

@@ -13,13 +13,11 @@ import (
 
 // The close reasons of leaf node connections.
 const (
-	DuplicateLeaf      Reason = "Duplicate Remote LeafNode Connection"
-	SameClusterName    Reason = "Cluster Names Identical"
-	MinimumVersion     Reason = "Minimum Version Required"
-	TooManyLeafs       Reason = "Maximum Account Connections Exceeded"
-	AuthExpired        Reason = "Authentication Expired"
-	CredentialsRevoked Reason = "Credentials Revoked"
-	Kicked             Reason = "Kicked"
+	DuplicateLeaf   Reason = "Duplicate Remote LeafNode Connection"
+	SameClusterName Reason = "Cluster Names Identical"
+	MinimumVersion  Reason = "Minimum Version Required"
+	TooManyLeafs    Reason = "Maximum Account Connections Exceeded"
+	AuthExpired     Reason = "Authentication Expired"
 )
 
 // LeafRole is the [Role] of a leaf node connection.
@@ -101,6 +99,21 @@ func (c *Conn) RefreshImports() {
 			}
 		}
 	}
+}
+
+// Interest returns the subscriptions that stand for the interest of a leaf node, in no order.
+func (c *Conn) Interest() (subs []*delivery.Subscription) {
+	x := &c.interest
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, r := range x.remote {
+		for _, e := range r.entries {
+			if e.sub != nil {
+				subs = append(subs, e.sub)
+			}
+		}
+	}
+	return subs
 }
 
 // Released returns a channel that is closed once the connection is closed and its interest is withdrawn.

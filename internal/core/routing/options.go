@@ -8,8 +8,6 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -135,25 +133,13 @@ func (o Options) compile() (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.advertiseHost, s.advertisePort, err = SplitAdvertise(o.Advertise); err != nil {
+	if s.advertiseHost, s.advertisePort, err = peer.SplitAdvertise(o.Advertise); err != nil {
 		return nil, fmt.Errorf("invalid Cluster.Advertise value of %s, err=%w", o.Advertise, err)
 	}
 	if s.permissions, err = account.Compile(o.Permissions); err == nil && o.JetStream {
 		s.foreignPermissions, err = account.Compile(withoutJetStream(o.Permissions, o.Domain))
 	}
 	return s, err
-}
-
-// SplitAdvertise reads host or host:port. A port of 0 or -1 stands for the listener's.
-func SplitAdvertise(text string) (host string, port int, err error) {
-	if !strings.Contains(text, ":") || strings.HasSuffix(text, "]") {
-		return strings.Trim(text, "[] "), 0, nil
-	}
-	host, digits, err := net.SplitHostPort(text)
-	if err == nil {
-		port, err = strconv.Atoi(digits)
-	}
-	return strings.TrimSpace(host), max(port, 0), err
 }
 
 // PoolIndex returns the connection of a pool on which a server announces the interest of an account.

@@ -13,12 +13,14 @@ type RemoteConnections struct {
 	// Senior is the part of Total that is kept in preference to local connections if the limit is exceeded. Servers
 	// rank each other in the same way, so together they close only the excess.
 	Senior int64
+	// Leafs counts leaf node connections, which have a limit of their own.
+	Leafs int64
 }
 
 // SetRemoteConnections records the remote connections of an account, which need not be defined yet. It closes the
 // newest local connections that no longer fit.
 func (m *Manager) SetRemoteConnections(name string, remote RemoteConnections) {
-	if remote.Total == 0 {
+	if remote.Total == 0 && remote.Leafs == 0 {
 		m.remoteConns.Delete(name)
 		return
 	}

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"time"
 )
 
@@ -13,19 +12,23 @@ const (
 	minClosePause = time.Millisecond // with more connections than fit, several are closed at a time
 )
 
-// CloseGradually closes all connections in random order within the given time, so that the clients do not all
-// reconnect elsewhere at once. It returns early when ctx ends.
+// CloseGradually closes all clients and accepted leaf nodes in random order within the given time, so that they do not
+// all reconnect elsewhere at once. It returns early when ctx ends.
 func (m *Manager) CloseGradually(ctx context.Context, within time.Duration) {
-	conns := m.Conns()
-	shuffle(conns)
-	groupSize, interval := closePace(len(conns), within)
-	for group := range slices.Chunk(conns, groupSize) {
-		if group[0] != conns[0] && !m.clock.Sleep(ctx, interval/2+rand.N(interval/2+1)) {
+	var closers []func(Reason)
+	for _, c := range m.Conns() {
+		closers = append(closers, c.Close)
+	}
+	for _, l := range m.AcceptedLeafs() {
+		closers = append(closers, l.Disconnect)
+	}
+	shuffle(closers)
+	groupSize, interval := closePace(len(closers), within)
+	for i, disconnect := range closers {
+		if i > 0 && i%groupSize == 0 && !m.clock.Sleep(ctx, interval/2+rand.N(interval/2+1)) {
 			return
 		}
-		for _, c := range group {
-			c.Close(ServerShutdown)
-		}
+		disconnect(ServerShutdown)
 	}
 }
 

@@ -117,13 +117,7 @@ func (l *login) current() *grant {
 func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
 	c, settings := l.conn, l.conn.manager.settings.Load()
 	a.ID, a.Type, a.Remote, a.TLS, a.Nonce = c.ID(), c.connType, c.Remote(), l.tlsState(), l.nonce
-	if settings.NoAuthUser != "" && a.User == "" && a.Password == "" && a.Token == "" && a.NKey == "" {
-		if a.Default = true; settings.NoAuthIsNKey {
-			a.NKey = settings.NoAuthUser
-		} else {
-			a.User = settings.NoAuthUser
-		}
-	}
+	settings.applyDefaultUser(&a)
 	l.attempt = &a
 	var trusted bool
 	if a.Proxy, trusted = settings.TrustedProxies.verify(l.nonce, proxySignature); !trusted {

@@ -36,6 +36,7 @@ type Authenticator interface {
 
 // Observer receives connection events, from any goroutine. It must not block.
 type Observer interface {
+	LeafObserver
 	// Connected reports a completed login.
 	Connected(c *Conn)
 	// AuthFailed reports refused or revoked credentials, before the connection closes. text is for the named account.
@@ -74,10 +75,12 @@ type Manager struct {
 
 	mu struct {
 		sync.Mutex
-		conns     registry
-		listeners []*netio.Listener
-		draining  bool
-		closed    bool
+		conns      registry
+		leafs      map[Leaf]string // with their accounts
+		leafCounts map[string]int  // by account
+		listeners  []*netio.Listener
+		draining   bool
+		closed     bool
 	}
 }
 

@@ -2,6 +2,8 @@ package session
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/trellismq/trellis/core/account"
@@ -19,25 +21,28 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.mu.closed {
-		conns := m.mu.conns.all()
-		m.rechecks.Go(func() { recheckAll(conns, selects) })
+		conns, leafs := m.mu.conns.all(), slices.Collect(maps.Keys(m.mu.leafs))
+		m.rechecks.Go(func() { recheckAll(conns, leafs, selects) })
 	}
 }
 
-func recheckAll(conns []*Conn, selects func(*auth.Identity) bool) {
+func recheckAll(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) {
 	var workers sync.WaitGroup
-	due := make(chan *Conn)
-	for range min(recheckWorkers, len(conns)) {
+	due := make(chan func())
+	for range min(recheckWorkers, len(conns)+len(leafs)) {
 		workers.Go(func() {
-			for c := range due {
-				c.login.recheck()
+			for recheck := range due {
+				recheck()
 			}
 		})
 	}
 	for _, c := range conns {
 		if g := c.login.grant.Load(); g != nil && selects(g.identity) {
-			due <- c
+			due <- c.login.recheck
 		}
+	}
+	for _, l := range leafs {
+		due <- func() { l.Recheck(selects) }
 	}
 	close(due)
 	workers.Wait()

@@ -57,6 +57,7 @@ func (m *Manager) RemoveAccounts(removed []*account.Account) {
 	}
 	m.authGeneration.Add(1)
 	m.config.Dispatcher.RemoveAccounts(removed)
+	m.reviewLeafs()
 	for _, c := range m.Conns() {
 		if g := c.login.grant.Load(); g != nil && slices.Contains(removed, g.account) {
 			c.Close(ClientClosed)
@@ -71,6 +72,7 @@ func (m *Manager) refreshAccounts(conns []*Conn) map[*delivery.Account]bool {
 			c.subs.updateShadows(relinked)
 		}
 	}
+	m.reviewLeafs()
 	return relinked
 }
 
@@ -134,6 +136,6 @@ func (m *Manager) enforceServerLimit(conns []*Conn, limit int) {
 	m.config.Log.Noticef("Closed %d connections to fall within max_connections", excess)
 }
 
-func shuffle(conns []*Conn) {
+func shuffle[T any](conns []T) {
 	rand.Shuffle(len(conns), func(i, j int) { conns[i], conns[j] = conns[j], conns[i] })
 }

@@ -130,7 +130,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session, offset uint64)
 	}
 	if !w.send(request) {
 		w.durable.Store(wasDurable)
-		return nil, api.ErrStreamNotFound // no responders
+		return nil, w.unreachable()
 	}
 	r, err := w.awaitResponse(ctx, s, createTimeout)
 	if err != nil && context.Cause(ctx) == errRemoved { // the request to delete the consumer must not overtake this one
@@ -168,7 +168,7 @@ func (w *worker) awaitResponse(ctx context.Context, s *session, timeout time.Dur
 	case r := <-s.responses:
 		return r, nil
 	case <-expired:
-		return response{}, errors.New("timeout waiting for the upstream to create a consumer")
+		return response{}, errResponseTimeout
 	case <-ctx.Done():
 		return response{}, ctx.Err()
 	}

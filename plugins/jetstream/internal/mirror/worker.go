@@ -127,8 +127,8 @@ func (w *worker) run(ctx context.Context) {
 	defer close(w.done)
 	defer w.serveDirectGets(false)
 	failures := 0
-	for delay := firstAttemptDelay; w.env.Sleep(ctx, delay) == nil; {
-		err := w.runSession(ctx)
+	for delay := firstAttemptDelay; w.backOff(ctx, delay) == nil; {
+		err := w.reportable(w.runSession(ctx))
 		if ctx.Err() != nil {
 			return
 		}
@@ -164,7 +164,7 @@ func (w *worker) runSession(ctx context.Context) error {
 		return err
 	}
 	w.openErr.Store(nil)
-	for {
+	for linked := w.linked(); ; {
 		tick, release := w.env.Clock.After(heartbeatInterval)
 		select {
 		case <-ctx.Done():
@@ -174,6 +174,9 @@ func (w *worker) runSession(ctx context.Context) error {
 			release()
 			return err
 		case now := <-tick:
+			if linked && !w.linked() {
+				return w.unreachable()
+			}
 			if now.UnixNano()-w.activeAt.Load() > int64(heartbeatTimeout) {
 				return errNoHeartbeat
 			}

@@ -1,0 +1,183 @@
+package leaf
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/timing"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+const jetStreamAPI = "$JS.API.>"
+
+// jetStreamSubjects stay on their side, so that each side's clients use their own JetStream.
+var jetStreamSubjects = []string{jetStreamAPI, "$KV.>", "$OBJ.>"}
+
+func (j *JetStream) shares(account string) bool { return slices.Contains(j.Shared, account) }
+
+// denied returns the subjects of an account that must not cross in each direction.
+func (j *JetStream) denied(account string, system bool) (outbound, inbound []string) {
+	if system {
+		inbound = j.Private
+	}
+	if !j.shares(account) {
+		inbound = slices.Concat(inbound, jetStreamSubjects)
+	}
+	if outbound = inbound; j.Enabled && j.Domain != "" {
+		outbound = append(slices.Clip(outbound), "$JS."+j.Domain+".API.>")
+	}
+	return outbound, inbound
+}
+
+// isControlSubject reports whether interest in a subject crosses whatever the permissions say.
+func isControlSubject(name string) bool {
+	return strings.HasPrefix(name, loopPrefix) || strings.HasPrefix(name, "_GR_.")
+}
+
+// isServerReply reports whether a subject is a reply that a server made up, which a user's permissions cannot name.
+func isServerReply(name string) bool {
+	return strings.HasPrefix(name, "_R_.") || strings.HasPrefix(name, "$JS.ACK.")
+}
+
+// withoutGatewayPrefix returns the reply subject inside "_GR_.cluster.server.reply", or name.
+func withoutGatewayPrefix(name string) string {
+	if parts := strings.SplitN(name, ".", 4); len(parts) == 4 && parts[0] == "_GR_" {
+		return parts[3]
+	}
+	return name
+}
+
+// filter is an allow list and a deny list. The zero value allows everything.
+type filter struct {
+	lists    auth.Subjects
+	compiled *account.Permissions
+}
+
+func newFilter(lists auth.Subjects) (f filter, err error) {
+	if f.lists = lists; lists.Allow != nil || len(lists.Deny) > 0 {
+		f.compiled, err = account.Compile(&auth.Permissions{Subscribe: lists})
+	}
+	return f, err
+}
+
+// allows reports whether a literal subject passes.
+func (f *filter) allows(name, queue string) bool { return f.compiled.CanSubscribe(name, queue) }
+
+// allowsSome reports whether a subscription may match a subject that passes.
+func (f *filter) allowsSome(name, queue string) bool {
+	if f.compiled == nil || !subject.HasWildcard(name) {
+		return f.allows(name, queue)
+	}
+	overlaps := func(entry string) bool {
+		pattern, _, _ := strings.Cut(entry, " ") // a queue group may follow
+		return subject.Intersects(pattern, name)
+	}
+	covers := func(entry string) bool { return subject.SubsetOf(name, entry) }
+	return (f.lists.Allow == nil || slices.ContainsFunc(f.lists.Allow, overlaps)) &&
+		!slices.ContainsFunc(f.lists.Deny, covers)
+}
+
+// gate decides which subjects cross a connection. It implements [delivery.LeafGate].
+type gate struct {
+	// userSends and userReceives are the permissions of the other side, if it has logged in here.
+	userSends, userReceives filter
+	replies                 *account.Replies // nil without allow_responses
+	// grantedSend and grantedReceive are the permissions of this side, if it has logged in there.
+	grantedSend, grantedReceive filter
+	// outbound and inbound are the deny lists of the remote and of JetStream.
+	outbound, inbound filter
+	clock             *timing.Clock
+}
+
+// gateRules are the lists from which a gate is made.
+type gateRules struct {
+	user                      *auth.Permissions // may be nil
+	imports, exports          *peerproto.Subjects
+	denyOutbound, denyInbound []string
+}
+
+func (m *Manager) newGate(a *account.Account, r gateRules) (*gate, error) {
+	g, user := &gate{clock: m.clock}, effectivePermissions(r.user)
+	if user.Responses != nil {
+		g.replies = account.NewReplies(*user.Responses)
+	}
+	outbound, inbound := m.options.Load().JetStream.denied(a.Name(), m.sessions.Dispatcher().IsSystem(a))
+	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
+	for f, lists := range map[*filter]auth.Subjects{
+		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,
+		&g.grantedSend: listsOf(r.exports), &g.grantedReceive: listsOf(r.imports),
+		&g.outbound: {Deny: slices.Concat(outbound, r.denyOutbound)},
+		&g.inbound:  {Deny: slices.Concat(inbound, reserved, r.denyInbound)},
+	} {
+		var err error
+		if *f, err = newFilter(lists); err != nil {
+			return nil, fmt.Errorf("invalid leafnode permissions: %w", err)
+		}
+	}
+	return g, nil
+}
+
+// effectivePermissions returns p, which may be nil, with the empty allow list that allow_responses implies.
+func effectivePermissions(p *auth.Permissions) (effective auth.Permissions) {
+	if p != nil {
+		effective = *p
+	}
+	if effective.Responses != nil && effective.Publish.Allow == nil {
+		effective.Publish.Allow = []string{}
+	}
+	return effective
+}
+
+func listsOf(s *peerproto.Subjects) auth.Subjects {
+	if s == nil {
+		return auth.Subjects{}
+	}
+	return auth.Subjects{Allow: s.Allow, Deny: s.Deny}
+}
+
+// announcedLists returns the INFO form of one direction. INFO cannot carry an empty allow list.
+func announcedLists(s auth.Subjects) *peerproto.Subjects {
+	if s.Allow != nil && len(s.Allow) == 0 {
+		s.Deny = []string{">"}
+	}
+	return peerproto.SubjectsOf(s)
+}
+
+// MaySend implements [delivery.LeafGate].
+func (g *gate) MaySend(wire []byte, queue string) bool {
+	name := withoutGatewayPrefix(subject.View(wire))
+	return g.outbound.allows(name, queue) && g.userReceives.allows(name, queue) &&
+		(g.grantedSend.allows(name, "") || isServerReply(name))
+}
+
+// MayReceive implements [delivery.LeafGate].
+func (g *gate) MayReceive(wire []byte) bool {
+	name := withoutGatewayPrefix(subject.View(wire))
+	return g.inbound.allows(name, "") && (g.userSends.allows(name, "") || isServerReply(name))
+}
+
+// TracksReplies implements [delivery.LeafGate].
+func (g *gate) TracksReplies() bool { return g.replies != nil }
+
+// Sending implements [delivery.LeafGate].
+func (g *gate) Sending(reply []byte) {
+	if g.replies != nil && g.inbound.allows(subject.View(reply), "") && !g.MayReceive(reply) {
+		g.replies.Track(reply, g.clock.Now())
+	}
+}
+
+// maySendSome reports whether the other side's interest can ever be served.
+func (g *gate) maySendSome(name, queue string) bool {
+	return g.outbound.allowsSome(name, queue) && g.userReceives.allowsSome(name, queue) &&
+		(g.grantedSend.allowsSome(name, "") || isServerReply(name))
+}
+
+// mayReceiveSome reports whether this side's interest can ever be served.
+func (g *gate) mayReceiveSome(name, queue string) bool {
+	return g.inbound.allowsSome(name, "") && g.grantedReceive.allowsSome(name, queue) &&
+		(g.userSends.allowsSome(name, "") || isServerReply(name))
+}

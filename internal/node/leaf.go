@@ -1,0 +1,236 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/leaf"
+	"github.com/trellismq/trellis/internal/core/peer"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+const (
+	defaultLeafTimeout = time.Second
+	defaultLeafPing    = 2 * time.Minute
+	jetStreamAPILevel  = 5
+)
+
+// replicationSubjects are those of nats-server's clustered JetStream, and of ours.
+var replicationSubjects = []string{"$JSC.>", "$NRG.>", "$TRL.>"}
+
+// leafNodes owns the leaf node listener and the connections to remotes.
+type leafNodes struct{ *Node }
+
+func leafComponent(n *Node) Component {
+	l := leafNodes{n}
+	return Component{
+		Name:     "leafnodes",
+		Features: []string{config.FeatureLeafNodes},
+		Enabled:  func(o *config.Options) bool { return o.LeafNodes != nil },
+		Start:    l.start,
+		Listen:   func(*config.Options) error { return n.Leafs().Listen() },
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			commit, err := n.Leafs().Prepare(l.options(next))
+			if err != nil {
+				return nil, err
+			}
+			return OnCommit(commit), nil
+		},
+		Monitor:  n.monitorLeafs,
+		LameDuck: func() { n.Leafs().LameDuck() },
+		Stop: func(context.Context) {
+			if m := n.Leafs(); m != nil {
+				m.Close()
+			}
+		},
+		ListenersDown: func() []string {
+			if m := n.Leafs(); n.Options().LeafNodes.Port == 0 || m != nil && m.Addr() != nil {
+				return nil
+			}
+			return []string{"leafnode"}
+		},
+	}
+}
+
+// Leafs returns the server's leaf node connections, or nil without a leafnodes block.
+func (n *Node) Leafs() *leaf.Manager { return n.leafs.Load() }
+
+func (l leafNodes) start(_ context.Context, o *config.Options) error {
+	m, err := leaf.New(leaf.Config{
+		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
+		Sessions: l.broker.Sessions(), Dial: l.config.DialRoute, LoadAccount: l.loadAccount,
+		HasJetStream: func(account string) bool { return hasJetStream(l.Options(), account) },
+	}, l.options(o))
+	l.leafs.Store(m)
+	return err
+}
+
+func (l leafNodes) loadAccount(ctx context.Context, name string) error {
+	if _, known := l.accounts.Lookup(name); known {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, jwtReloadTimeout)
+	defer cancel()
+	return l.jwtAccounts.Load(ctx, name)
+}
+
+// missingLeafFeatures returns the uses of leaf node options that are not implemented.
+func missingLeafFeatures(o *config.Options) (missing []config.Feature) {
+	if o.LeafNodes == nil {
+		return nil
+	}
+	for _, r := range o.LeafNodes.Remotes {
+		if slices.ContainsFunc(r.URLs, isWebSocket) {
+			missing = append(missing, config.Feature{Name: "leaf nodes over websocket", Option: "urls", Pos: r.Pos})
+		}
+		if r.MigrateJS.Enabled {
+			missing = append(missing,
+				config.Feature{Name: "leader migration for leaf nodes", Option: "jetstream_cluster_migrate", Pos: r.Pos})
+		}
+	}
+	if jetStreamEnabled(o) && strings.EqualFold(o.JetStream.ExtensionHint, "will_extend") {
+		missing = append(missing, config.Feature{
+			Name: "extending a JetStream domain over leaf nodes", Option: "extension_hint", Pos: o.Pos("jetstream"),
+		})
+	}
+	return missing
+}
+
+func isWebSocket(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "wss" }
+
+// validateLeafs refuses leaf node options that the server cannot run with.
+func validateLeafs(o *config.Options) error {
+	c := o.LeafNodes
+	if c == nil {
+		return nil
+	}
+	if t := c.TLS; t != nil && c.Port != 0 && t.Store.Name == "" && len(t.Certificates) == 0 {
+		return errors.New("the tls block of leafnodes needs cert_file and key_file")
+	}
+	if c.Port != 0 && hasGateways(o) && (o.System.Account == "" || o.System.Disabled) {
+		return errors.New("leaf nodes and gateways (both being defined) require a system account to also be configured")
+	}
+	for _, r := range c.Remotes {
+		if !operatorMode(o) && !definesAccount(o, r.Account) {
+			return fmt.Errorf("cannot find local account %q specified in leafnode remote", r.Account)
+		}
+	}
+	options := leafNodes{}.options(o)
+	return cmp.Or(validateLeafAuthorization(o), options.Validate())
+}
+
+func definesAccount(o *config.Options, name string) bool {
+	return name == "" || name == account.Default || name == cmp.Or(o.System.Account, account.System) && !o.System.Disabled ||
+		slices.ContainsFunc(o.Accounts, func(a *config.Account) bool { return a.Name == name })
+}
+
+// options returns the manager's options. Without a node, their TLS settings lack the certificates.
+func (l leafNodes) options(o *config.Options) leaf.Options {
+	c := o.LeafNodes
+	options := leaf.Options{
+		Isolate: c.IsolateInterest, Gateways: hasGateways(o),
+		Reconnect:           positiveOr(c.Reconnect, defaultLeafTimeout),
+		ConnectErrorReports: int(o.Limits.ConnectErrorReports), ReconnectErrorReports: int(o.Limits.ReconnectErrorReports),
+		Headers: !o.Limits.NoHeaders, Limits: leafLimits(o), JetStream: leaf.JetStream{Private: replicationSubjects},
+	}
+	if len(c.Remotes) > 0 && !strings.ContainsAny(o.Identity.Name, " \t") && o.Identity.Name != peerproto.NoOrigin {
+		options.StandaloneName = o.Identity.Name
+	}
+	if hasGateways(o) {
+		options.StandaloneName = configuredClusterName(o)
+	}
+	if jetStreamEnabled(o) {
+		options.JetStream.Enabled, options.JetStream.Domain = true, o.JetStream.Domain
+	}
+	for name, domain := range o.DefaultJSDomain {
+		if domain == "" {
+			options.JetStream.Shared = append(options.JetStream.Shared, name)
+		}
+	}
+	if c.Port != 0 {
+		options.Listener = &leaf.Listener{
+			Host: cmp.Or(c.Host, "0.0.0.0"), Port: int(max(c.Port, 0)), Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
+			MinVersion: c.MinVersion, Compression: leafCompression(c.Compression), TLS: l.tls(c.TLS),
+		}
+		addLeafAuthorization(options.Listener, c)
+	}
+	for _, r := range c.Remotes {
+		if !r.Disabled {
+			options.Remotes = append(options.Remotes, l.remote(r, c))
+		}
+	}
+	return options
+}
+
+func (l leafNodes) remote(r *config.Remote, c *config.LeafNodes) leaf.Remote {
+	remote := leaf.Remote{
+		Name: r.String(), URLs: r.URLs, Shuffle: !r.NoRandomize, Discover: !r.IgnoreDiscovered,
+		Account: cmp.Or(r.Account, account.Default), CredentialsFile: r.Credentials, Seed: r.NKey,
+		TLS: l.tls(r.TLS), Compression: leafCompression(r.Compression),
+		Hub: r.Hub, Isolate: r.IsolateInterest, RequestIsolation: r.RequestIsolation,
+		DenyImports: r.DenyImports, DenyExports: r.DenyExports,
+		DialTimeout: positiveOr(r.DialTimeout, positiveOr(c.DialTimeout, defaultLeafTimeout)),
+		InfoTimeout: positiveOr(r.FirstInfoTimeout, defaultLeafTimeout),
+	}
+	if p := r.Proxy; p != nil && p.URL != "" {
+		address, _ := url.Parse(p.URL) // the configuration has checked it
+		remote.Proxy = &leaf.Proxy{URL: address, User: p.User, Password: p.Password, Timeout: p.Timeout}
+		if t := l.tls(p.TLS); t != nil {
+			remote.Proxy.TLS = t.Config
+		}
+	}
+	return remote
+}
+
+func (l leafNodes) tls(t *config.TLS) *leaf.TLS {
+	if t == nil {
+		return nil
+	}
+	settings := &leaf.TLS{
+		Timeout: positiveOr(t.Timeout, defaultRouteTimeout), MapUser: t.VerifyAndMap,
+		First: t.HandshakeFirst.Enabled, Fallback: t.HandshakeFirst.Fallback,
+	}
+	if l.Node != nil {
+		settings.Config = l.certificates.Config(t)
+	}
+	return settings
+}
+
+func leafCompression(c config.Compression) peerproto.Compression {
+	return peerproto.Compression{Mode: cmp.Or(peerproto.Mode(c.Mode), peerproto.Auto), Thresholds: c.Thresholds}
+}
+
+func leafLimits(o *config.Options) peer.Limits {
+	c, l := o.LeafNodes, &o.Limits
+	policy := c.WriteTimeout
+	if policy == "" || policy == config.WriteTimeoutDefault {
+		policy = l.WriteTimeout
+	}
+	return peer.Limits{
+		MaxControlLine: routeLineFactor * int(cmp.Or(l.MaxControlLine, defaultControlLine)),
+		MaxPayload:     int(positiveOr(l.MaxPayload, defaultMaxPending)),
+		MaxPending:     routePendingFactor * max(l.MaxPending, defaultMaxPending),
+		WriteDeadline:  cmp.Or(c.WriteDeadline, l.WriteDeadline),
+		CloseSlow:      policy == config.WriteTimeoutClose,
+		PingInterval:   positiveOr(l.PingInterval, defaultLeafPing),
+		PingMax:        int(cmp.Or(l.PingMax, defaultPingMax)),
+		MaxTraced:      int(o.Logging.MaxTracedMessage),
+		TraceSystem:    o.Logging.TraceVerbose,
+	}
+}
+
+func positiveOr[T ~int64](value, fallback T) T {
+	if value > 0 {
+		return value
+	}
+	return fallback
+}

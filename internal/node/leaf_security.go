@@ -1,0 +1,109 @@
+package node
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/leaf"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+func validateLeafAuthorization(o *config.Options) error {
+	a := cmp.Or(o.LeafNodes.Authorization, new(config.LeafAuthorization))
+	if operatorMode(o) {
+		invalid := func(r *config.Remote) bool { return !nkeys.IsValidPublicAccountKey(r.Account) }
+		switch {
+		case len(leafUsers(a)) > 0 || a.NKey != "":
+			return errors.New("operator mode does not allow specifying users in leafnode config")
+		case a.Account != "" && !nkeys.IsValidPublicAccountKey(a.Account):
+			return errors.New("operator mode and non account nkeys are incompatible")
+		case slices.ContainsFunc(o.LeafNodes.Remotes, invalid):
+			return errors.New("operator mode requires account nkeys in remotes: set account to the account's public key")
+		}
+		return nil
+	}
+	for _, u := range append(leafUsers(a), &config.LeafUser{Account: a.Account}) {
+		if !definesAccount(o, u.Account) {
+			return fmt.Errorf("cannot find local account %q specified in leafnode authorization", u.Account)
+		}
+	}
+	return nil
+}
+
+// leafUsers returns the users with passwords.
+func leafUsers(a *config.LeafAuthorization) []*config.LeafUser {
+	if a.User != "" {
+		return []*config.LeafUser{{User: a.User, Password: a.Password, Account: a.Account}}
+	}
+	return slices.Clone(a.Users)
+}
+
+// addLeafAuthorization applies the listener's own authorization block. Without users in it, leaf nodes log in like
+// clients.
+func addLeafAuthorization(l *leaf.Listener, c *config.LeafNodes) {
+	block := cmp.Or(c.Authorization, new(config.LeafAuthorization))
+	l.Account, l.ProxyRequired, l.AuthTimeout = block.Account, block.ProxyRequired, defaultRouteTimeout
+	if l.TLS != nil {
+		l.AuthTimeout = l.TLS.Timeout + time.Second
+	}
+	l.AuthTimeout = positiveOr(block.Timeout, l.AuthTimeout)
+	users := leafUsers(block)
+	if len(users) == 0 && block.NKey == "" {
+		return
+	}
+	l.Authenticate = func(a *auth.Attempt) auth.Verdict {
+		u := findLeafUser(users, a)
+		if u == nil && block.NKey != "" && a.NKey == block.NKey && signedNonce(a) {
+			u = &config.LeafUser{User: a.NKey, Account: block.Account}
+		}
+		switch {
+		case u == nil:
+			return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials}
+		case u.ProxyRequired && a.Proxy == "":
+			return auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}
+		}
+		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{User: u.User, Account: u.Account}}
+	}
+}
+
+// findLeafUser returns the user that the certificate names, with verify_and_map, or else whose password was sent.
+func findLeafUser(users []*config.LeafUser, a *auth.Attempt) *config.LeafUser {
+	for _, u := range users {
+		if t := a.TLS; t != nil && t.MapUser {
+			if len(t.PeerCertificates) > 0 && slices.Contains(certificateNames(t.PeerCertificates[0]), u.User) {
+				return u
+			}
+		} else if u.User == a.User && passwordMatches(u.Password, a.Password) {
+			return u
+		}
+	}
+	return nil
+}
+
+// passwordMatches compares a password with a configured one, which may be a bcrypt hash.
+func passwordMatches(configured, password string) bool {
+	if _, err := bcrypt.Cost([]byte(configured)); err == nil {
+		return bcrypt.CompareHashAndPassword([]byte(configured), []byte(password)) == nil
+	}
+	want, got := sha256.Sum256([]byte(configured)), sha256.Sum256([]byte(password))
+	return subtle.ConstantTimeCompare(want[:], got[:]) == 1
+}
+
+func signedNonce(a *auth.Attempt) bool {
+	signature, err := base64.RawURLEncoding.DecodeString(a.Signature)
+	if err != nil {
+		signature, _ = base64.StdEncoding.DecodeString(a.Signature) // if that fails too, so does Verify
+	}
+	key, err := nkeys.FromPublicKey(a.NKey)
+	return err == nil && key.Verify(a.Nonce, signature) == nil
+}
