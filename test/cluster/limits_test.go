@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ import (
 func awaitLogin(t *testing.T, s *member, login nats.Option) (nc *nats.Conn) {
 	t.Helper()
 	testcluster.Await(t, func() (err error) {
-		nc, err = nats.Connect(s.URL(), login, nats.NoReconnect())
+		nc, err = nats.Connect(s.URL(), login, nats.NoReconnect(), nats.IgnoreDiscoveredServers())
 		return err
 	})
 	t.Cleanup(nc.Close)
@@ -32,7 +33,7 @@ func awaitFull(t *testing.T, s *member, login nats.Option) {
 		if open() > before {
 			return errors.New("an earlier attempt still counts")
 		}
-		nc, err := nats.Connect(s.URL(), login, nats.NoReconnect())
+		nc, err := nats.Connect(s.URL(), login, nats.NoReconnect(), nats.IgnoreDiscoveredServers())
 		if err == nil {
 			nc.Close()
 			return errors.New(s.Name + " admits a client beyond the limit")
@@ -73,8 +74,18 @@ func TestAccountConnectionLimit(t *testing.T) {
 		senior.Connect(few)
 		awaitFull(t, junior, few)
 		first.Close()
-		awaitLogin(t, junior, few)
-		awaitFull(t, junior, few)
+		var held []*nats.Conn
+		testcluster.Await(t, func() error { // a late report of the senior's third client closes a login as excess
+			nc, err := nats.Connect(junior.URL(), few, nats.NoReconnect(), nats.IgnoreDiscoveredServers())
+			if err == nil {
+				t.Cleanup(nc.Close)
+				held = append(held, nc)
+			}
+			if held = slices.DeleteFunc(held, (*nats.Conn).IsClosed); err == nil || len(held) != 1 {
+				return fmt.Errorf("%d clients are connected, and another login gave %v", len(held), err)
+			}
+			return nil
+		})
 		senior.Stop()
 		awaitLogin(t, junior, few)
 		awaitLogin(t, junior, few)
