@@ -83,8 +83,9 @@ type deposit struct {
 
 // A load is the traffic of one measurement: agents at work against one or more servers.
 type load struct {
-	addr    address   // of the first server
-	servers []address // of all, in the order of the topology
+	addr    address         // of the first server
+	servers []address       // of all, in the order of the topology
+	links   []linkAddresses // likewise
 	latency latency
 	gaps    *gapMeter // nil when the scenario does not ask for gaps
 

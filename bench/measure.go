@@ -80,7 +80,7 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 		return noSample(), err
 	}
 
-	l := &load{addr: d.servers[0].addr, servers: d.addresses()}
+	l := &load{addr: d.servers[0].addr, servers: d.addresses(), links: d.links}
 	defer func() { err = errors.Join(err, l.stop()) }()
 	if err := sc.start(l, g); err != nil {
 		return noSample(), err

@@ -47,7 +47,7 @@ const herdSize = 5_000
 
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
-	return slices.Concat(deliveryScenarios(), clusterScenarios(), gatewayScenarios(), streamScenarios(),
+	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
 		replicatedScenarios())
 }
 
