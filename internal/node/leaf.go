@@ -94,7 +94,8 @@ func missingLeafFeatures(o *config.Options) (missing []config.Feature) {
 		}
 		if r.MigrateJS.Enabled {
 			missing = append(missing,
-				config.Feature{Name: "leader migration for leaf nodes", Option: "jetstream_cluster_migrate", Pos: r.Pos})
+				config.Feature{Name: "leader migration for leaf nodes", Option: "jetstream_cluster_migrate",
+					Pos: r.Pos})
 		}
 	}
 	if jetStreamEnabled(o) && strings.EqualFold(o.JetStream.ExtensionHint, "will_extend") {
@@ -129,7 +130,8 @@ func validateLeafs(o *config.Options) error {
 }
 
 func definesAccount(o *config.Options, name string) bool {
-	return name == "" || name == account.Default || name == cmp.Or(o.System.Account, account.System) && !o.System.Disabled ||
+	return name == "" || name == account.Default || name == cmp.Or(o.System.Account, account.System) &&
+		!o.System.Disabled ||
 		slices.ContainsFunc(o.Accounts, func(a *config.Account) bool { return a.Name == name })
 }
 
@@ -138,9 +140,10 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	c := o.LeafNodes
 	options := leaf.Options{
 		Isolate: c.IsolateInterest, Gateways: hasGateways(o),
-		Reconnect:           positiveOr(c.Reconnect, defaultLeafTimeout),
-		ConnectErrorReports: int(o.Limits.ConnectErrorReports), ReconnectErrorReports: int(o.Limits.ReconnectErrorReports),
-		Headers: !o.Limits.NoHeaders, Limits: leafLimits(o), JetStream: leaf.JetStream{Private: replicationSubjects},
+		Reconnect:             positiveOr(c.Reconnect, defaultLeafTimeout),
+		ConnectErrorReports:   int(o.Limits.ConnectErrorReports),
+		ReconnectErrorReports: int(o.Limits.ReconnectErrorReports),
+		Headers:               !o.Limits.NoHeaders, Limits: leafLimits(o), JetStream: leaf.JetStream{Private: replicationSubjects},
 	}
 	if len(c.Remotes) > 0 && !strings.ContainsAny(o.Identity.Name, " \t") && o.Identity.Name != peerproto.NoOrigin {
 		options.StandaloneName = o.Identity.Name
@@ -158,7 +161,8 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	}
 	if c.Port != 0 {
 		options.Listener = &leaf.Listener{
-			Host: cmp.Or(c.Host, "0.0.0.0"), Port: int(max(c.Port, 0)), Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
+			Host: cmp.Or(c.Host, "0.0.0.0"), Port: int(max(c.Port,
+				0)), Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 			MinVersion: c.MinVersion, Compression: leafCompression(c.Compression), TLS: l.tls(c.TLS),
 		}
 		addLeafAuthorization(options.Listener, c)

@@ -32,7 +32,8 @@ func (n *Node) leafSettings(m *leaf.Manager) monitor.LeafSettings {
 		s.WriteTimeout = string(c.WriteTimeout)
 	}
 	if l := (leafNodes{}).options(o).Listener; l != nil {
-		s.Host, s.Port, s.AuthTimeout, s.TLSTimeout = l.Host, l.Port, l.AuthTimeout.Seconds(), defaultRouteTimeout.Seconds()
+		s.Host, s.Port = l.Host, l.Port
+		s.AuthTimeout, s.TLSTimeout = l.AuthTimeout.Seconds(), defaultRouteTimeout.Seconds()
 		if addr := m.Addr(); addr != nil {
 			s.Port = addr.Port
 		}

@@ -28,7 +28,7 @@ func validateLeafAuthorization(o *config.Options) error {
 		case a.Account != "" && !nkeys.IsValidPublicAccountKey(a.Account):
 			return errors.New("operator mode and non account nkeys are incompatible")
 		case slices.ContainsFunc(o.LeafNodes.Remotes, invalid):
-			return errors.New("operator mode requires account nkeys in remotes: set account to the account's public key")
+			return errors.New("operator mode requires account nkeys in remotes: set account to a public key")
 		}
 		return nil
 	}

@@ -73,7 +73,8 @@ func (m *Monitor) Accstatz(o AccstatzOptions) *Accstatz {
 
 func (m *Monitor) accountStat(a *broker.AccountState) AccountStat {
 	stat := AccountStat{
-		Account: a.Name, Name: a.Label, Conns: a.Connections, LeafNodes: a.LeafNodes, TotalConns: a.Connections + a.LeafNodes,
+		Account: a.Name, Name: a.Label, Conns: a.Connections, LeafNodes: a.LeafNodes, TotalConns: a.Connections +
+			a.LeafNodes,
 		NumSubs: uint32(a.Interest.Subscriptions), SlowConsumers: a.SlowConsumers,
 		Sent: AccountData{MsgBytes: msgBytes(a.Sent)}, Received: AccountData{MsgBytes: msgBytes(a.Received)},
 	}

@@ -141,7 +141,8 @@ func (s *Statsz) addLeafNodes(l *LeafNodes) {
 	s.Sent = MsgBytes{s.Sent.Msgs + l.Sent.Msgs, s.Sent.Bytes + l.Sent.Bytes}
 	s.Received = MsgBytes{s.Received.Msgs + l.Received.Msgs, s.Received.Bytes + l.Received.Bytes}
 	s.SlowConsumers, s.StaleConnections = s.SlowConsumers+l.SlowConsumers, s.StaleConnections+l.StaleConnections
-	s.SlowConsumerKind, s.StaleKind = s.SlowConsumerKind.withLeafs(l.SlowConsumers), s.StaleKind.withLeafs(l.StaleConnections)
+	s.SlowConsumerKind = s.SlowConsumerKind.withLeafs(l.SlowConsumers)
+	s.StaleKind = s.StaleKind.withLeafs(l.StaleConnections)
 }
 
 // withLeafs returns the counts, which may be nil, with that of leaf nodes.
@@ -165,13 +166,15 @@ type leafCollector struct {
 func newLeafCollector() leafCollector {
 	return leafCollector{
 		links: describe("leafz_conn", []metric[LeafInfo]{
-			{"subscriptions_total", "Remote subscriptions.", gauge, func(l LeafInfo) float64 { return float64(l.NumSubs) }},
+			{"subscriptions_total", "Remote subscriptions.", gauge,
+				func(l LeafInfo) float64 { return float64(l.NumSubs) }},
 			{"pending_bytes", "Pending output bytes.", gauge, func(l LeafInfo) float64 { return float64(l.Pending) }},
 			{"in_msgs", "Messages received.", counter, func(l LeafInfo) float64 { return float64(l.InMsgs) }},
 			{"in_bytes", "Bytes received.", counter, func(l LeafInfo) float64 { return float64(l.InBytes) }},
 			{"out_msgs", "Messages sent.", counter, func(l LeafInfo) float64 { return float64(l.OutMsgs) }},
 			{"out_bytes", "Bytes sent.", counter, func(l LeafInfo) float64 { return float64(l.OutBytes) }},
-			{"rtt", "Round-trip time in seconds.", gauge, func(l LeafInfo) float64 { return time.Duration(l.RTT).Seconds() }},
+			{"rtt", "Round-trip time in seconds.", gauge,
+				func(l LeafInfo) float64 { return time.Duration(l.RTT).Seconds() }},
 		}, "account", "name", "id"),
 		remotes: describe("leafz_remote", []metric[LeafRemote]{
 			{"connected", "1 if the remote is connected, 0 otherwise.", gauge, func(r LeafRemote) float64 {

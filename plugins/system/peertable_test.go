@@ -41,7 +41,7 @@ func TestRemoteCountsFollowRandomReports(t *testing.T) {
 			}
 			table.record(r, now)
 			if at, left := departed[id]; id != "C" && (!left || now.Sub(at) > peerLifetime) {
-				latest[[2]string{id, account}] = connectionCount{n, now}
+				latest[[2]string{id, account}] = connectionCount{n, 0, now}
 			}
 		}
 		var want session.RemoteConnections

@@ -32,7 +32,8 @@ func TestServiceOnAnotherServerIsMeasured(t *testing.T) {
 	near.AwaitInterest("SHOP", "price", 1)
 	desk := near.Connect(as("desk"))
 	testcluster.Await(t, func() error { // a report is lost until the system account's interest has crossed
-		expectFields(t, decode[object](t, request(t, desk, "price", "")), map[string]string{"server": "n1", "cluster": "C1"})
+		expectFields(t, decode[object](t, request(t, desk, "price", "")),
+			map[string]string{"server": "n1", "cluster": "C1"})
 		m, err := metrics.NextMsg(testcluster.Patience)
 		if err != nil {
 			t.Fatal(err)

@@ -51,7 +51,8 @@ func TestMigrationPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	configs := regexp.MustCompile("(?s)```\n(jetstream.*?)```").FindAllStringSubmatch(string(page), -1)
-	commands := regexp.MustCompile(`nats --context (\w+) request '(.*?)' '(.*)'`).FindAllStringSubmatch(string(page), -1)
+	commands := regexp.MustCompile(`nats --context (\w+) request '(.*?)' '(.*)'`).FindAllStringSubmatch(string(page),
+		-1)
 	slots, address := []*clusterSlot{newSlot(t), newSlot(t), newSlot(t)}, ""
 	config := func(i int) string { return strings.Replace(configs[i][1], "127.0.0.1:7422", address, 1) }
 	for i, s := range slots {
@@ -62,7 +63,8 @@ func TestMigrationPage(t *testing.T) {
 		"old": natsgo.Connect(t, slots[0].URL("")),
 		"new": natsgo.Connect(t, server.Start(t, server.Options{Config: config(1)}).URL("")),
 	}
-	apiCall(t, conns["old"], "$JS.API.STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders.>"],"num_replicas":3}`)
+	apiCall(t, conns["old"], "$JS.API.STREAM.CREATE.ORDERS",
+		`{"name":"ORDERS","subjects":["orders.>"],"num_replicas":3}`)
 
 	var acknowledged atomic.Uint64
 	js, _ := jetstream.New(natsgo.Connect(t, slots[1].URL("")))
@@ -97,7 +99,8 @@ func TestMigrationPage(t *testing.T) {
 			continue
 		}
 		eventually(t, func() error {
-			if old, copied := apiCall(t, conns["old"], subject, ""), apiCall(t, nc, subject, ""); copied.State.Last < old.State.Last {
+			if old, copied := apiCall(t, conns["old"], subject, ""), apiCall(t, nc, subject,
+				""); copied.State.Last < old.State.Last {
 				return fmt.Errorf("the mirror is at %d of %d", copied.State.Last, old.State.Last)
 			}
 			return nil

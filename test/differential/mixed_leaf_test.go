@@ -62,11 +62,12 @@ func TestMixedLeafHandshakes(t *testing.T) {
 	public, _ := key.PublicKey()
 	const first = "handshake_first: true"
 	for name, test := range map[string]struct{ hub, user, remote string }{
-		"spec 07 #9 defaults":   {},
-		"no compression":        {remote: "compression: off"},
-		"best compression":      {hub: "compression: accept", remote: "compression: s2_best"},
-		"password":              {hub: "authorization {user: edge, password: p, timeout: 30}", user: "edge:p@"},
-		"nkey":                  {hub: "authorization {nkey: " + public + ", timeout: 30}", remote: "nkey: " + string(seed)},
+		"spec 07 #9 defaults": {},
+		"no compression":      {remote: "compression: off"},
+		"best compression":    {hub: "compression: accept", remote: "compression: s2_best"},
+		"password":            {hub: "authorization {user: edge, password: p, timeout: 30}", user: "edge:p@"},
+		"nkey": {hub: "authorization {nkey: " + public + ", timeout: 30}", remote: "nkey: " +
+			string(seed)},
 		"mutual TLS":            {hub: secure("verify: true"), remote: secure("")},
 		"TLS handshake first":   {hub: secure(first), remote: secure(first)},
 		"the remote is the hub": {remote: "hub: true"},
@@ -88,7 +89,8 @@ func TestMixedLeafWithCredentialsFile(t *testing.T) {
 		r := realm.New(t)
 		app := r.Account("APP")
 		hub, address := startHub(t, first, r.Memory(app), "authorization {timeout: 30}")
-		spoke := startSpoke(t, second, "", "nats://"+address, "credentials: "+strconv.Quote(app.User().Credentials(t.TempDir())))
+		spoke := startSpoke(t, second, "", "nats://"+address,
+			"credentials: "+strconv.Quote(app.User().Credentials(t.TempDir())))
 		expectBothWays(t, natsgo.Connect(t, hub.URL(""), app.User().Option()), natsgo.Connect(t, spoke.URL("")))
 	})
 }
@@ -104,10 +106,12 @@ func TestMixedLeafPermissionsAndImports(t *testing.T) {
 	}`
 	inBothRoles(t, func(t *testing.T, first, second string) {
 		hub, address := startHub(t, first, accounts, "")
-		spoke := startSpoke(t, second, "", "nats://edge:p@"+address, "deny_imports: down.unwanted, deny_exports: up.private")
+		spoke := startSpoke(t, second, "", "nats://edge:p@"+address,
+			"deny_imports: down.unwanted, deny_exports: up.private")
 		shop, desk := natsgo.Connect(t, hub.URL("shop:p")), natsgo.Connect(t, hub.URL("desk:p"))
 		edge := natsgo.Connect(t, spoke.URL(""))
-		up, forbidden, down := natsgo.Subscribe(t, desk, "up.*"), natsgo.Subscribe(t, desk, "*"), natsgo.Subscribe(t, edge, "down.>")
+		up, forbidden, down := natsgo.Subscribe(t, desk, "up.*"), natsgo.Subscribe(t, desk, "*"), natsgo.Subscribe(t,
+			edge, "down.>")
 		natsgo.Subscribe(t, edge, "down.secret")
 		echo(t, shop, "price.tea")
 		echo(t, desk, "up.ready.now")
@@ -140,7 +144,8 @@ func TestMixedLeafClustersDeliverOnce(t *testing.T) {
 			address := freeport.Addr(t)
 			hubs[i].start(t, programs[i], fmt.Sprintf("leafnodes { listen: %q }", address), hubs[:i]...)
 			spokes[i].options = "name: EDGE"
-			spokes[i].start(t, programs[1-i], spokeConfig("nats://"+address, "ignore_discovered_servers: true"), spokes[:i]...)
+			spokes[i].start(t, programs[1-i], spokeConfig("nats://"+address, "ignore_discovered_servers: true"),
+				spokes[:i]...)
 			conns = append(conns, natsgo.Connect(t, hubs[i].URL("")), natsgo.Connect(t, spokes[i].URL("")))
 		}
 		var plain []*nats.Subscription
@@ -198,7 +203,8 @@ func TestMixedLeafTracing(t *testing.T) {
 		events := natsgo.Subscribe(t, from, "trace")
 		natsgo.Subscribe(t, to, "traced")
 		expectBothWays(t, from, to)
-		if err := from.PublishMsg(&nats.Msg{Subject: "traced", Header: nats.Header{"Nats-Trace-Dest": {"trace"}}}); err != nil {
+		if err := from.PublishMsg(&nats.Msg{Subject: "traced",
+			Header: nats.Header{"Nats-Trace-Dest": {"trace"}}}); err != nil {
 			t.Fatal(err)
 		}
 		var both string
@@ -237,7 +243,8 @@ func awaitMessages(t *testing.T, s jetstream.Stream, n int) {
 	eventually(t, func() error {
 		info, err := s.Info(t.Context())
 		if err == nil && info.State.Msgs != uint64(n) {
-			err = fmt.Errorf("%s has %d messages, want %d; mirror %+v", info.Config.Name, info.State.Msgs, n, info.Mirror)
+			err = fmt.Errorf("%s has %d messages, want %d; mirror %+v", info.Config.Name, info.State.Msgs, n,
+				info.Mirror)
 		}
 		return err
 	})
@@ -262,7 +269,8 @@ func TestMixedLeafDomains(t *testing.T) {
 			origin := must(far.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}}))
 			upstream := func() *jetstream.StreamSource { return &jetstream.StreamSource{Name: name, Domain: name} }
 			mirror := must(near.CreateStream(ctx, jetstream.StreamConfig{Name: "mirror", Mirror: upstream()}))
-			sourced := must(near.CreateStream(ctx, jetstream.StreamConfig{Name: "sourced", Sources: []*jetstream.StreamSource{upstream()}}))
+			sourced := must(near.CreateStream(ctx, jetstream.StreamConfig{Name: "sourced",
+				Sources: []*jetstream.StreamSource{upstream()}}))
 			for range 20 {
 				if ack, err := far.Publish(ctx, name+".x", make([]byte, 200_000)); err != nil || ack.Domain != name {
 					t.Fatalf("acknowledged %+v, %v", ack, err)

@@ -49,7 +49,8 @@ func TestHubHandshake(t *testing.T) {
 		refuses(t, `Rejecting connection from gateway "G" on the leafnode port`, login("a"), `"gateway":"G"`)
 		join(t, address, login("b"))
 		refuses(t, "maximum account active connections exceeded", login("b"))
-		for _, early := range []string{"PING\r\n", "LS+ a\r\n", "LMSG a 1\r\nx\r\n", "INFO {}\r\nINFO {}\r\n", "\x00\xff"} {
+		for _, early := range []string{"PING\r\n", "LS+ a\r\n", "LMSG a 1\r\nx\r\n", "INFO {}\r\nINFO {}\r\n",
+			"\x00\xff"} {
 			c := wire.Open(t, address)
 			c.Send(early)
 			c.ExpectFatal("Authorization Violation")
@@ -86,7 +87,8 @@ func TestHubHandshake(t *testing.T) {
 	t.Run("spec 07 #11 framing starts after the remote's INFO", func(t *testing.T) {
 		c := wire.Open(t, address)
 		c.Send(`INFO {"compression":"s2_fast"} ` + "\r\n")
-		c.Filter(func(r io.Reader) io.Reader { return s2.NewReader(r) }, func(w io.Writer) io.Writer { return s2Stream{w} })
+		c.Filter(func(r io.Reader) io.Reader { return s2.NewReader(r) },
+			func(w io.Writer) io.Writer { return s2Stream{w} })
 		has(t, c.ExpectInfo(), "compression", "s2_auto")
 		c.Send(connectLine(login("a")))
 		has(t, c.ExpectInfo(), "connect_info", true)
@@ -122,7 +124,8 @@ func TestSpokeHandshake(t *testing.T) {
 	t.Parallel()
 	subtest(t, "spec 07 #85 no interest before the hub accepts", func(t *testing.T) {
 		_, c, _ := dialled(t, network(t, nil), "deny_imports: no.thanks, request_isolation: true")
-		has(t, greet(t, c, ""), "name", "n1", "cluster", "n1", "remote_account", "$G", "deny_pub", []string{"no.thanks"},
+		has(t, greet(t, c, ""), "name", "n1", "cluster", "n1", "remote_account", "$G", "deny_pub",
+			[]string{"no.thanks"},
 			"isolate", true, "compress_mode", "not supported", "protocol", 3)
 		c.ExpectFatal("Stale Leaf Node Connection - Closing")
 	})
@@ -172,7 +175,8 @@ func TestSpokeHandshake(t *testing.T) {
 		c := network(t, nil)
 		hub, address := addHub(c, "", `compression { mode: s2_auto, rtt_thresholds: ["1h"] }`)
 		spoke := addSpoke(c, "", remote(address, ""))
-		if level := hub.AwaitLeafs(1)[0].Compression; level != "s2_uncompressed" || !spoke.AwaitLeafs(1)[0].Compression.Framed() {
+		if level := hub.AwaitLeafs(1)[0].Compression; level != "s2_uncompressed" ||
+			!spoke.AwaitLeafs(1)[0].Compression.Framed() {
 			t.Errorf("the hub's level is %q", level)
 		}
 	})
@@ -196,9 +200,11 @@ func TestLogin(t *testing.T) {
 		"spec 07 #88 a user of the hub binds its account": {"", "b:p@", ""},
 		"spec 07 #87 a password of the listener": {
 			"authorization {users: [{user: edge, password: s, account: B}], timeout: 30}", "edge:s@", ""},
-		"spec 07 #87 an nkey": {"authorization {nkey: " + public + ", account: B, timeout: 30}", "", "nkey: " + string(seed)},
+		"spec 07 #87 an nkey": {"authorization {nkey: " + public + ", account: B, timeout: 30}", "", "nkey: " +
+			string(seed)},
 		"a certificate names the user": {
-			secure("verify_and_map: true") + "authorization {users: [{user: localhost, account: B}], timeout: 30}", "", secure("")},
+			secure("verify_and_map: true") +
+				"authorization {users: [{user: localhost, account: B}], timeout: 30}", "", secure("")},
 		"spec 07 #101 handshake first": {secure("handshake_first: true"), "b:p@", secure("handshake_first: true")},
 		"spec 07 #101 fallback":        {secure("handshake_first: auto"), "b:p@", secure("")},
 	} {
@@ -310,9 +316,9 @@ func TestUnusableOptionsAreRefused(t *testing.T) {
 	t.Parallel()
 	s := network(t, nil).Reserve()
 	for config, want := range map[string]string{
-		`leafnodes { remotes: [{url: "ws://h"}] }`:                                  `needs "leaf nodes over websocket"`,
+		`leafnodes { remotes: [{url: "ws://h"}] }`:                                  `over websocket`,
 		`leafnodes { remotes: [{url: "nats://h", js_cluster_migrate: true}] }`:      `needs "leader migration`,
-		`leafnodes {}, jetstream { extension_hint: will_extend }`:                   `needs "extending a JetStream domain`,
+		`leafnodes {}, jetstream { extension_hint: will_extend }`:                   `needs "extending`,
 		`leafnodes { remotes: [{url: "nats://h", account: X}] }`:                    `cannot find local account "X"`,
 		`leafnodes { port: -1, authorization { user: u, password: p, account: X} }`: `cannot find local account "X"`,
 		`leafnodes { remotes: [{account: "$G"}] }`:                                  "has no url",

@@ -50,7 +50,8 @@ func TestDomains(t *testing.T) {
 		spoke.AwaitLeafInterest("$JS.API.>", 0)
 	})
 	t.Run("spec 07 #106 an unknown domain", func(t *testing.T) {
-		if _, err := nc.Request("$JS.other.API.INFO", nil, testcluster.Patience); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := nc.Request("$JS.other.API.INFO", nil, testcluster.Patience); !errors.Is(err,
+			nats.ErrNoResponders) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -88,10 +89,12 @@ func TestDefaultDomain(t *testing.T) {
 
 func TestSystemAccountLinkKeepsJetStreamApart(t *testing.T) {
 	t.Parallel()
-	for domain, want := range map[string]string{"edge": "JetStream not extended, domains differ", "hub": "is not implemented"} {
+	for domain, want := range map[string]string{"edge": "JetStream not extended, domains differ",
+		"hub": "is not implemented"} {
 		subtest(t, "spec 07 #109 against the domain "+domain, func(t *testing.T) {
 			c := network(t, nil)
-			_, address := addHub(c, "jetstream { domain: hub }", `authorization { user: s, password: p, account: "$SYS", timeout: 30 }`)
+			_, address := addHub(c, "jetstream { domain: hub }",
+				`authorization { user: s, password: p, account: "$SYS", timeout: 30 }`)
 			addSpoke(c, "jetstream { domain: "+domain+" }", remote("s:p@"+address, `account: "$SYS"`)).Log.Await(want)
 		})
 	}
@@ -138,7 +141,8 @@ func TestCopiesResumeAfterAnOutage(t *testing.T) {
 	for _, name := range []string{"M", "C"} {
 		stream := must(js.Stream(t.Context(), name))(t)
 		for seq := 1; seq <= sent; seq++ {
-			if m := must(stream.GetMsg(t.Context(), uint64(seq)))(t); string(m.Data) != strconv.Itoa(seq) || m.Subject != "S" {
+			if m := must(stream.GetMsg(t.Context(), uint64(seq)))(t); string(m.Data) != strconv.Itoa(seq) ||
+				m.Subject != "S" {
 				t.Fatalf("message %d of %s is %q on %s", seq, name, m.Data, m.Subject)
 			}
 		}

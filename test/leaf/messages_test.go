@@ -156,7 +156,8 @@ func TestPermissions(t *testing.T) {
 	subtest(t, "a reload applies changed users", func(t *testing.T) {
 		c := network(t, nil)
 		hub, address := addHub(c, quiet+users, "")
-		narrowed, removed, kept := join(t, address, login("few")), join(t, address, login("b")), join(t, address, login("a"))
+		narrowed, removed, kept := join(t, address, login("few")), join(t, address, login("b")), join(t, address,
+			login("a"))
 		hub.Settings.Config = strings.NewReplacer(`"up.>"`, "up.x", "user: b,", "user: c,").Replace(hub.Settings.Config)
 		hub.Reload()
 		narrowed.ExpectClosed()
@@ -172,7 +173,8 @@ var noOptions = option.NewTable()
 
 func (stamp) Describe() transform.Description {
 	return transform.Description{
-		Name: "stamp", Summary: "stamps payloads", Reads: transform.Payload, Writes: transform.Payload, Options: noOptions,
+		Name: "stamp", Summary: "stamps payloads", Reads: transform.Payload, Writes: transform.Payload,
+		Options:      noOptions,
 		Hooks:        transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver,
 		Capabilities: transform.Waits,
 	}
@@ -185,7 +187,8 @@ func (stamp) Close(context.Context) error { return nil }
 
 func (s stamp) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	for _, m := range batch.Messages {
-		answer.Alter(transform.Payload, &transform.Message{Payload: fmt.Appendf(nil, "%s %v@%s", m.Payload, batch.Hook, s.server)})
+		answer.Alter(transform.Payload, &transform.Message{Payload: fmt.Appendf(nil, "%s %v@%s", m.Payload, batch.Hook,
+			s.server)})
 	}
 	return nil
 }

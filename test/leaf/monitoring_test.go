@@ -63,15 +63,18 @@ func TestMonitoring(t *testing.T) {
 	spoke := addSpoke(c, config)
 	sys := hub.Connect(as("sys"))
 	connects := []*nats.Subscription{
-		natsgo.Subscribe(t, sys, "$SYS.ACCOUNT.A.CONNECT"), natsgo.Subscribe(t, spoke.Connect(as("sys")), "$SYS.ACCOUNT.A.CONNECT"),
+		natsgo.Subscribe(t, sys, "$SYS.ACCOUNT.A.CONNECT"), natsgo.Subscribe(t, spoke.Connect(as("sys")),
+			"$SYS.ACCOUNT.A.CONNECT"),
 	}
-	disconnects, own := natsgo.Subscribe(t, sys, "$SYS.ACCOUNT.A.DISCONNECT"), natsgo.Subscribe(t, sys, "$SYS.ACCOUNT.A.LEAFNODE.*")
+	disconnects, own := natsgo.Subscribe(t, sys, "$SYS.ACCOUNT.A.DISCONNECT"), natsgo.Subscribe(t, sys,
+		"$SYS.ACCOUNT.A.LEAFNODE.*")
 	spoke.Settings.Config = patient + config + leafBlock("", "", remote("a:p@"+address, "account: A"))
 	spoke.Reload()
 	id := hub.AwaitLeafs(1)[0].ID
 	spoke.AwaitLeafs(1)
 	t.Run("spec 04 #44 leafz", func(t *testing.T) {
-		has(t, only(t, decode(t, get(t, hub, "/leafz?acc=A&subs=1"))["leafs"]), "name", "n2", "is_spoke", false, "id", id)
+		has(t, only(t, decode(t, get(t, hub, "/leafz?acc=A&subs=1"))["leafs"]), "name", "n2", "is_spoke", false, "id",
+			id)
 		has(t, decode(t, get(t, hub, "/leafz?acc=SYS")), "leafnodes", 0)
 		z := decode(t, get(t, spoke, "/leafz"))
 		has(t, only(t, z["leafs"]), "is_spoke", true, "account", "A")
@@ -93,7 +96,8 @@ func TestMonitoring(t *testing.T) {
 			has(t, nextEvent(t, sub)["client"].(object), "kind", "Leafnode", "acc", "A")
 		}
 		has(t, nextEvent(t, own), "acc", "A")
-		if _, err := sys.Request("$SYS.REQ.SERVER."+hub.ID()+".KICK", fmt.Appendf(nil, `{"cid":%d}`, id), testcluster.Patience); err != nil {
+		if _, err := sys.Request("$SYS.REQ.SERVER."+hub.ID()+".KICK", fmt.Appendf(nil, `{"cid":%d}`, id),
+			testcluster.Patience); err != nil {
 			t.Fatal(err)
 		}
 		has(t, nextEvent(t, disconnects), "reason", "Kicked")

@@ -56,7 +56,8 @@ func leafBlock(address, options string, remotes ...string) string {
 
 // remote returns an entry of remotes. address may begin with "user:password@".
 func remote(address, options string) string {
-	return fmt.Sprintf("{ url: \"nats://%s\", first_info_timeout: \"30s\", dial_timeout: \"30s\"\n%s }", address, options)
+	return fmt.Sprintf("{ url: \"nats://%s\", first_info_timeout: \"30s\", dial_timeout: \"30s\"\n%s }", address,
+		options)
 }
 
 // addHub starts a single server that accepts leaf nodes.

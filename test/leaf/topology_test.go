@@ -69,7 +69,8 @@ func randomTree(t *testing.T, r *rand.Rand, c *testcluster.Cluster, size int, ga
 			cluster, routes = append(cluster, s), append(routes, s.RouteURL())
 		}
 		for _, s := range cluster {
-			s.Settings = settings{Standalone: len(cluster) == 1, Cluster: fmt.Sprint("pool_size: 1, name: K", i), Routes: routes}
+			s.Settings = settings{Standalone: len(cluster) == 1, Cluster: fmt.Sprint("pool_size: 1, name: K", i),
+				Routes: routes}
 			s.start(t)
 		}
 		clusters, sites = append(clusters, cluster), append(sites, cluster...)
@@ -137,7 +138,8 @@ func probe(t *testing.T, sites []*site, round int) error {
 		from.nc.Publish("data.a.x", []byte(message))
 		from.nc.Publish("barrier", fmt.Append(nil, round))
 		for _, s := range sites {
-			for _, sub := range slices.DeleteFunc(slices.Clone(s.subs), func(s *nats.Subscription) bool { return s.Subject == "data.b.x" }) {
+			for _, sub := range slices.DeleteFunc(slices.Clone(s.subs),
+				func(s *nats.Subscription) bool { return s.Subject == "data.b.x" }) {
 				want[delivery{receiverOf(sub), message}] = 1
 			}
 		}

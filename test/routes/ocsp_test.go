@@ -24,7 +24,8 @@ func TestRevocation(t *testing.T) {
 			Cluster: fmt.Sprintf("tls {%s, ca_file: %q, timeout: 30\n%s}", pair.Fields(), ca.Pair().CertFile, options),
 		}
 	}
-	checking, stapling := with(good, "", "ocsp_peer {verify: true, ca_timeout: 30}"), with(good, "ocsp {mode: always}", "")
+	checking, stapling := with(good, "", "ocsp_peer {verify: true, ca_timeout: 30}"), with(good, "ocsp {mode: always}",
+		"")
 	for name, test := range map[string]struct {
 		acceptor, solicitor settings
 		refusal             string
@@ -46,7 +47,8 @@ func TestRevocation(t *testing.T) {
 				c.AwaitMesh()
 				return
 			}
-			eventually(t, "the refusal is logged", func() bool { return a.Log.Count(test.refusal)+b.Log.Count(test.refusal) > 0 })
+			eventually(t, "the refusal is logged",
+				func() bool { return a.Log.Count(test.refusal)+b.Log.Count(test.refusal) > 0 })
 			awaitRoutes(t, a, 0)
 		})
 	}

@@ -108,7 +108,7 @@ func (im *importer) reportResponse(reply []byte) {
 	}
 }
 
-// LatencyReportSubject returns the subject, in the system account, of the documents for [Dispatcher.MergeLatencyReport].
+// LatencyReportSubject returns the subject in the system account for [Dispatcher.MergeLatencyReport].
 func (d *Dispatcher) LatencyReportSubject() string {
 	return latencyReportPrefix + strings.TrimSuffix(d.replySuffix, measuredSuffix)
 }

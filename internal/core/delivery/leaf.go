@@ -184,7 +184,8 @@ func (s *Source) sendToLeaf(d *destination, m *Message) {
 // withRequestAccount returns m with the account in its request info replaced, if it has such a header.
 func withRequestAccount(m *Message, account string) *Message {
 	var info map[string]json.RawMessage
-	if value := header.Get(m.Header(), requestInfoHeader); value == nil || json.Unmarshal(value, &info) != nil || info == nil {
+	if value := header.Get(m.Header(), requestInfoHeader); value == nil || json.Unmarshal(value, &info) != nil ||
+		info == nil {
 		return m
 	}
 	info["acc"], _ = json.Marshal(account) // a string and valid members always encode

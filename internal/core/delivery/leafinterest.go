@@ -87,7 +87,8 @@ func (t *Target) WatchForLeaf(w InterestWatcher) (cancel func()) {
 
 func (a *Account) trackForLeafs() {
 	l := &a.leafs
-	l.counted, l.totals, l.held = make(map[*Subscription]int), make(map[interestKey][numClasses]int), make(map[heldKey]int)
+	l.counted = make(map[*Subscription]int)
+	l.totals, l.held = make(map[interestKey][numClasses]int), make(map[heldKey]int)
 	l.active.Store(true)
 	a.interest.Observe(func(c sublist.Change[*Subscription]) { l.update(c.Entry, c.Removed) })
 	for _, sub := range allSubscriptions(a.interest) {

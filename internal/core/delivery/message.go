@@ -60,7 +60,8 @@ func BuildMessage(mem []byte, account string, subject, reply, header, body []byt
 func (m *Message) withHeader(name, value string) Message {
 	block := header.AppendSet(nil, m.Header(), name, []byte(value))
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
-	next.Connection, next.requester, next.StoredSubject, next.queues = m.Connection, m.requester, m.StoredSubject, m.queues
+	next.Connection, next.requester = m.Connection, m.requester
+	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.replyPrefix = m.replyPrefix
 	return next
 }

@@ -138,11 +138,13 @@ func (l *link) Connect(document []byte) {
 // authenticate checks the credentials. If they are wrong, it closes the connection and returns nil.
 func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 	g := &login{proxySignature: c.ProxySignature, attempt: auth.Attempt{
-		ID: l.ID(), Type: auth.Leafnode, Remote: l.conn.Addr(), Nonce: []byte(l.nonce), Name: c.Name, Version: c.Version,
+		ID: l.ID(), Type: auth.Leafnode, Remote: l.conn.Addr(), Nonce: []byte(l.nonce),
+		Name: c.Name, Version: c.Version,
 		User: c.User, Password: c.Password, Token: c.Token, NKey: c.NKey, Signature: c.Signature, JWT: c.JWT,
 	}}
 	if s, t := l.tls.Load(), l.manager.options.Load().Listener.TLS; s != nil {
-		g.attempt.TLS = &auth.TLSState{MapUser: t != nil && t.MapUser, Version: s.state.Version, Cipher: s.state.CipherSuite}
+		g.attempt.TLS = &auth.TLSState{MapUser: t != nil && t.MapUser, Version: s.state.Version,
+			Cipher: s.state.CipherSuite}
 		if len(s.state.VerifiedChains) > 0 {
 			g.attempt.TLS.PeerCertificates = s.state.VerifiedChains[0]
 		}
@@ -196,7 +198,8 @@ func (l *link) checkConnect(c *peerproto.LeafConnect) bool {
 	case c.Cluster != "" && c.Cluster == l.ownCluster:
 		l.conn.Fail(peer.SameClusterName, textSameName)
 	case c.Gateway != "":
-		l.conn.Fail(peer.WrongGateway, fmt.Sprintf("Rejecting connection from gateway %q on the leafnode port", c.Gateway))
+		l.conn.Fail(peer.WrongGateway, fmt.Sprintf("Rejecting connection from gateway %q on the leafnode port",
+			c.Gateway))
 	case minimum != "" && versionBelow(c.Version, minimum):
 		m.mu.Lock()
 		info := m.infoLocked(l)

@@ -35,7 +35,8 @@ func (m *Manager) Links(withInterest bool) (links []Link) {
 		l := registered.(*link)
 		b := l.state.Load()
 		snapshot := Link{
-			Stats: l.conn.Stats(), RemoteName: b.remote.Name, Account: b.Account.Name(), Spoke: b.Spoke, Isolated: b.Isolated,
+			Stats: l.conn.Stats(), RemoteName: b.remote.Name, Account: b.Account.Name(),
+			Spoke: b.Spoke, Isolated: b.Isolated,
 		}
 		if snapshot.Compression = cmp.Or(snapshot.Compression, b.compression); b.login != nil {
 			snapshot.Proxy = b.login.attempt.Proxy
@@ -104,7 +105,8 @@ func (l *link) Inspect() session.LeafStats {
 func (l *link) Describe(info *delivery.RequestInfo) {
 	st := l.Inspect()
 	info.Kind, info.Start, info.ID, info.User = "Leafnode", new(st.Start.UTC()), l.ID(), st.User
-	info.Name, info.Version, info.Issuer, info.UserName, info.Tags = st.Name, st.Version, st.Issuer, st.UserName, st.Tags
+	info.Name, info.Version = st.Name, st.Version
+	info.Issuer, info.UserName, info.Tags = st.Issuer, st.UserName, st.Tags
 	if !st.Bearer { // another account could log in with it
 		info.JWT = st.JWT
 	}

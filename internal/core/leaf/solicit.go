@@ -188,7 +188,8 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 			Account: n.account, RemoteAccount: info.BoundAccount, Cluster: hub.Cluster, Spoke: !r.Hub,
 			Isolated: r.Isolate || m.options.Load().Isolate,
 		},
-		remote:  peer.Remote{ID: hub.ID, Name: hub.Name, Headers: hub.Headers, Tracing: hub.Proto >= peerproto.VersionTracing},
+		remote: peer.Remote{ID: hub.ID, Name: hub.Name, Headers: hub.Headers,
+			Tracing: hub.Proto >= peerproto.VersionTracing},
 		version: hub.Version, domain: hub.Domain, gate: gate,
 	}, func() {})
 }

@@ -213,7 +213,8 @@ func (r *Router) policyLocked(rt *route) peer.Policy {
 	case rt.poolSize == 0:
 		p.Carries = func(string) bool { return true }
 	default:
-		dedicated := slices.DeleteFunc(slices.Clone(s.Accounts), func(name string) bool { return rt.remote.refused[name] })
+		dedicated := slices.DeleteFunc(slices.Clone(s.Accounts),
+			func(name string) bool { return rt.remote.refused[name] })
 		for name, awaited := range rt.remote.requested {
 			if awaited || rt.remote.dedicated[name] != nil {
 				dedicated = append(dedicated, name)

@@ -21,7 +21,8 @@ func (w *worker) isExternal() bool {
 
 // linked reports whether a subscription leads to the API of an external upstream.
 func (w *worker) linked() bool {
-	return w.isExternal() && w.env.Broker.Interested(w.env.Account, string(w.apiSubject("CONSUMER.CREATE."+w.upstream.Name)))
+	return w.isExternal() && w.env.Broker.Interested(w.env.Account,
+		string(w.apiSubject("CONSUMER.CREATE."+w.upstream.Name)))
 }
 
 // unreachable returns the error for an upstream whose API has no responders.
