@@ -266,6 +266,15 @@ func TestImport(t *testing.T) {
 		}
 		subscribe(t, connect(t, start(t, o).URL(""), "test-cluster", "c"), "orders", "").expect(1, 2, 3)
 	})
+	t.Run("an imported store founds a cluster", func(t *testing.T) {
+		dir, o := copied(t)
+		o.Args = append(o.Args, "-clustered", "-cluster_bootstrap", "-cluster_node_id", "a")
+		refused(t, o, "a clustered server cannot import")
+		if out, ok := importCommand(t, file(t, fmt.Sprintf("streaming { store: file, dir: %q }", dir))); !ok {
+			t.Fatal(out)
+		}
+		continues(t, start(t, o), times)
+	})
 	t.Run("spec 08 #84 databases are imported with and without caching", func(t *testing.T) {
 		t.Parallel()
 		for _, c := range []struct {

@@ -111,6 +111,18 @@ func TestMonitoring(t *testing.T) {
 	})
 }
 
+func TestMonitoringOfAClusterNode(t *testing.T) {
+	t.Parallel()
+	t.Run("spec 10 scenario 21 a clustered server reports its role", func(t *testing.T) {
+		s := start(t, args("-m -1 -clustered -cluster_bootstrap -cluster_node_id a -st file -dir", t.TempDir()))
+		site := web.Of(s, t)
+		has(t, site.Object("/streaming/serverz"), "cluster_id server_id version go state=CLUSTERED role=Leader "+
+			"node_id=a now start_time uptime clients subscriptions channels total_msgs total_bytes "+
+			"in_msgs in_bytes out_msgs out_bytes")
+		has(t, site.Object("/streaming/storez"), "cluster_id server_id now type=RAFT_FILE limits total_msgs total_bytes")
+	})
+}
+
 func TestMonitoredLimits(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 08 #110 limits in nanoseconds after inheritance", func(t *testing.T) {

@@ -16,6 +16,8 @@ var (
 	ErrDiverged = errors.New("it is not what the NATS Streaming data in the target was imported from: " +
 		"the old server has written since, or the target was in use before. " +
 		"Remove the old store to keep the target's data, or remove the target's data to import again")
+	errClustered = errors.New("a clustered server cannot import: run `trellis store import` on one node without " +
+		"the cluster options, and then start that node with bootstrap")
 	errChanged = errors.New("it changed during the import: stop nats-streaming-server first")
 )
 
@@ -46,7 +48,7 @@ func Import(ctx context.Context, from Source, to Target, o Options) (Summary, er
 	case used:
 		return Summary{}, ErrDiverged
 	case to.Clustered:
-		return Summary{}, errors.New("an import into a clustered server is not supported")
+		return Summary{}, errClustered
 	}
 	r := &reader{Options: o}
 	info, err := checkedInfo(ctx, from, r, to.ClusterID)
