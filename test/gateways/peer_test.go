@@ -47,7 +47,9 @@ func newRig(t *testing.T, s settings, remotes ...string) *rig {
 		listeners[name] = l
 		s.Gateways = append(s.Gateways, fmt.Sprintf(`{name: %s, url: "nats://%s"}`, name, l.Addr()))
 	}
-	s.Config += plain
+	if !strings.Contains(s.Config, "accounts") {
+		s.Config += plain
+	}
 	r.server = testcluster.Start(t, testcluster.Options{Clock: r.clock}).ReserveCluster("A", 1, s)[0]
 	r.Start()
 	for name, l := range listeners {
