@@ -219,7 +219,7 @@ func TestLogin(t *testing.T) {
 			}
 		})
 	}
-	subtest(t, "spec 07 #87 a credentials file with BOM and CRLF, once it exists", func(t *testing.T) {
+	subtest(t, "spec 07 #87 a credentials file with BOM and CRLF that appears later", func(t *testing.T) {
 		r, c := realm.New(t), network(t, nil)
 		app, path := r.Account("APP"), t.TempDir()+"/edge.creds"
 		hub, address := addHub(c, r.Memory(app), "")

@@ -57,7 +57,7 @@ func TestInterest(t *testing.T) {
 		`,"lnoc":true,"lnocu":true`: "LS+ L $G a\r\nRS+ $G b\r\nLS- L $G a\r\n",
 		"":                          "RS+ $G a\r\nRS+ $G b\r\nRS- $G a\r\n",
 	} {
-		subtest(t, "spec 07 #40 leaf interest on a route"+support, func(t *testing.T) {
+		subtest(t, "spec 07 #40 leaf interest on a route", func(t *testing.T) {
 			_, address, route := clusteredHub(t, support)
 			named, nameless := join(t, address, `"cluster":"L"`), join(t, address, `"isolate":true`)
 			do(named, "LS+ a\r\n")
