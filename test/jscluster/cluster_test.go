@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -22,7 +23,18 @@ import (
 	"github.com/trellismq/trellis/test/testcluster"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+// maxClusters limits the tests that run at a time. On a busy machine, many clusters that start together miss the
+// timeouts of their handshakes.
+const maxClusters = 4
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	parallel := flag.Lookup("test.parallel").Value
+	if err := parallel.Set(strconv.Itoa(min(parallel.(flag.Getter).Get().(int), maxClusters))); err != nil {
+		panic(err)
+	}
+	os.Exit(server.Main(m))
+}
 
 const accounts = `
 accounts {
@@ -336,6 +348,31 @@ func (c *client) publish(stream string, first, last uint64) {
 			c.t.Fatalf("message %d of %s: %+v, %v", n, stream, ack, err)
 		}
 	}
+}
+
+// publishDuring stores messages from first on while an action runs and somewhat longer, and returns the last sequence.
+func (c *client) publishDuring(stream string, first uint64, action func()) (last uint64) {
+	c.t.Helper()
+	stop, failure := make(chan struct{}), make(chan error, 1)
+	go func() {
+		for n, left := first, 5; left > 0; n++ {
+			if ack, err := c.tryPublish(stream+".x", strconv.FormatUint(n, 10)); err != nil || ack.Sequence != n {
+				failure <- fmt.Errorf("message %d: %+v, %v", n, ack, err)
+				return
+			}
+			last = n
+			select {
+			case <-stop:
+				left--
+			case <-time.After(2 * time.Millisecond):
+			}
+		}
+		failure <- nil
+	}()
+	action()
+	close(stop)
+	check(c.t, <-failure)
+	return last
 }
 
 // expectMessages reads a stream that publish has filled.

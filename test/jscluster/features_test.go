@@ -150,6 +150,23 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		}
 	})
 
+	c.run("fast batch", func(t *testing.T, app *client) {
+		app.create("FAST", 3, `,"allow_batched":true`)
+		for _, id := range []string{"a", "b"} {
+			app.stepDown("FAST")
+			inbox := nats.NewInbox()
+			responses := app.subscribe(inbox + ".>")
+			for i := range 3 { // the operations start, append and commit
+				reply := fmt.Sprintf("%s.%s.10.fail.%d.%d.$FI", inbox, id, i+1, i)
+				check(t, app.nc.PublishRequest("FAST.x", reply, nil))
+			}
+			for done := false; !done; {
+				done = bytes.Contains(app.next(responses).Data, []byte(`"count":3`))
+			}
+		}
+		app.awaitMessages("FAST", 6)
+	})
+
 	c.run("a dead letter that had no stream", func(t *testing.T, app *client) {
 		app.create("FAIL", 3, "")
 		app.publish("FAIL", 1, 1)

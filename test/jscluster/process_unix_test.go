@@ -83,31 +83,6 @@ func (all processes) except(names ...string) processes {
 	return slices.DeleteFunc(slices.Clone(all), func(p *process) bool { return slices.Contains(names, p.name) })
 }
 
-// publishDuring stores messages from first on while an action runs and somewhat longer, and returns the last sequence.
-func (c *client) publishDuring(stream string, first uint64, action func()) (last uint64) {
-	c.t.Helper()
-	stop, failure := make(chan struct{}), make(chan error, 1)
-	go func() {
-		for n, left := first, 5; left > 0; n++ {
-			if ack, err := c.tryPublish(stream+".x", strconv.FormatUint(n, 10)); err != nil || ack.Sequence != n {
-				failure <- fmt.Errorf("message %d: %+v, %v", n, ack, err)
-				return
-			}
-			last = n
-			select {
-			case <-stop:
-				left--
-			case <-time.After(2 * time.Millisecond):
-			}
-		}
-		failure <- nil
-	}()
-	action()
-	close(stop)
-	check(c.t, <-failure)
-	return last
-}
-
 func TestKilledServers(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 07 #124 acknowledged messages survive SIGKILL", func(t *testing.T) {
