@@ -3,6 +3,7 @@ package gateways
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -96,4 +97,19 @@ func TestLeafNodeAnswersANewInboxInAnotherCluster(t *testing.T) {
 		_ = nc.PublishRequest("service", inbox.Subject, nil) // a failure shows as a missing response
 		natsgo.Expect(t, inbox, inbox.Subject, inbox.Subject)
 	}
+}
+
+func TestLeafNodeEvents(t *testing.T) {
+	t.Parallel()
+	t.Run("spec 04 #77 another cluster learns that a leaf node has connected", func(t *testing.T) {
+		c, address := testcluster.Start(t, testcluster.Options{}), freeport.Addr(t)
+		hub := startCluster(c, "A", 1, settings{Config: shops + leafListener(address)})[0]
+		b := startCluster(c, "B", 1, settings{Config: shops}, hub)[0]
+		events := natsgo.Subscribe(t, b.Connect(as("sys")), "$SYS.ACCOUNT.SHOP.LEAFNODE.CONNECT")
+		hub.AwaitGatewayInterest("SYS", events.Subject, 1)
+		wire.Open(t, address).Send(`CONNECT {"user":"shop","pass":"p","name":"edge","server_id":"E"}` + "\r\n")
+		if m, err := events.NextMsg(testcluster.Patience); err != nil || !strings.Contains(string(m.Data), `"acc":"SHOP"`) {
+			t.Errorf("got %v, %v", m, err)
+		}
+	})
 }
