@@ -71,7 +71,8 @@ func TestConcurrentCreationsOfOneNameHaveOneWinner(t *testing.T) {
 	}
 }
 
-func TestBootstrapWaitsForEveryRoute(t *testing.T) {
+// Who founds it depends on whether the last server comes within ten seconds; TestChoiceOfFounders has those rules.
+func TestServersThatStartApartFoundOneCluster(t *testing.T) {
 	t.Parallel()
 	c := reserve(t, "", "", "")
 	c.Servers[1].Start()
@@ -79,10 +80,13 @@ func TestBootstrapWaitsForEveryRoute(t *testing.T) {
 	c.await("the two are linked", func() bool { return c.Servers[1].Node().Replication().Transport.Up("n3") })
 	c.Servers[0].Start()
 	c.settle(c.Servers...)
+	founded, joined := 0, 0
 	for _, s := range c.Servers {
-		if s.Log.Count("Founding a JetStream cluster") != map[string]int{"n1": 1}[s.Name] {
-			t.Errorf("%s logged:\n%s", s.Name, strings.Join(s.Log.Lines(), "\n"))
-		}
+		founded += s.Log.Count("Founding a JetStream cluster")
+		joined += s.Log.Count("Joining the JetStream cluster")
+	}
+	if founded != 1 || joined != 2 {
+		t.Errorf("%d servers have founded a cluster, and %d have joined one", founded, joined)
 	}
 }
 
