@@ -91,7 +91,7 @@ func TestSystemAccountLinkKeepsJetStreamApart(t *testing.T) {
 	t.Parallel()
 	for domain, want := range map[string]string{"edge": "JetStream not extended, domains differ",
 		"hub": "is not implemented"} {
-		subtest(t, "spec 07 #109 against the domain "+domain, func(t *testing.T) {
+		subtest(t, "spec 07 #109 domains are not extended", func(t *testing.T) {
 			c := network(t, nil)
 			_, address := addHub(c, "jetstream { domain: hub }",
 				`authorization { user: s, password: p, account: "$SYS", timeout: 30 }`)
