@@ -75,18 +75,24 @@ func (m membership) hasServer(server string) bool {
 	return slices.ContainsFunc(m.list, func(e membershipEntry) bool { return e.Server == server })
 }
 
-// hasQuorum reports whether a majority of the voters counts.
-func (m membership) hasQuorum(counts func(Member) bool) bool {
-	voters, counted := 0, 0
+func (m membership) voters() (count int) {
 	for _, e := range m.list {
 		if e.voter {
-			voters++
-			if counts(e.Member) {
-				counted++
-			}
+			count++
 		}
 	}
-	return counted > voters/2
+	return count
+}
+
+// hasQuorum reports whether a majority of the voters counts.
+func (m membership) hasQuorum(counts func(Member) bool) bool {
+	counted := 0
+	for _, e := range m.list {
+		if e.voter && counts(e.Member) {
+			counted++
+		}
+	}
+	return counted > m.voters()/2
 }
 
 func (m membership) without(member Member) membership {

@@ -45,6 +45,23 @@ func TestDeadMemberIsReplaced(t *testing.T) {
 	})
 }
 
+func TestSilentVoterStaysUntilItsReplacementVotes(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(5, 0)
+		c.crash("a")
+		c.setMembers("bcd")
+		time.Sleep(time.Minute)
+		c.start("a")
+		c.write(1, 0)
+		time.Sleep(5 * time.Second)
+		c.crash("b")
+		c.write(1, 0) // a and c are a majority
+		c.start("bd")
+		c.converge()
+	})
+}
+
 func TestRemovedMemberCanReturnAndLead(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
 		c.start("abc")

@@ -10,6 +10,9 @@ import (
 // changeTimeout limits the wait for the library to accept a membership change. The next inspection tries again.
 const changeTimeout = 100 * time.Millisecond
 
+// minTolerantVoters is the size of the smallest group that survives the loss of a voter.
+const minTolerantVoters = 3
+
 // probe is a leader's question for the replica on a wanted server.
 type probe struct {
 	asked       time.Time
@@ -46,8 +49,9 @@ func (s *supervisor) reconfigure(in *instance) (restless bool) {
 		if m.Member == in.self {
 			continue
 		}
-		// A voter that still contributes stays until its replacement votes.
-		unwanted := !slices.Contains(wanted, m.Server) && (complete || !m.voter || !in.responsive(m.Member))
+		// A voter stays until its replacement votes, unless it is silent and the others tolerate a failure without it.
+		dispensable := !in.responsive(m.Member) && members.without(m.Member).voters() >= minTolerantVoters
+		unwanted := !slices.Contains(wanted, m.Server) && (complete || !m.voter || dispensable)
 		if (unwanted || in.progressOf(m.Member).gone) && members.without(m.Member).hasQuorum(in.responsive) {
 			id, _, index, timeout := change("Removing a member", m.Member)
 			in.raft().RemoveServer(id, index, timeout)

@@ -85,8 +85,7 @@ func (s *simulation) run(faults int) {
 			s.violate("without damage, a server logged %q", text)
 		}
 	}
-	// While a member is replaced, the victim may be one of only two voters. The history must hold even then.
-	if s.logged("Restarted the group") > 0 && s.logged("MEMBERS") == 0 {
+	if s.logged("Restarted the group") > 0 {
 		s.violate("the group was rescued although a majority had its data")
 	}
 }
