@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/natsgo"
 )
 
@@ -29,7 +30,7 @@ func TestInlineCommitsPauseWhileConsumersAreActive(t *testing.T) {
 		t.Skip("the fast path is disabled")
 	}
 	var offers atomic.Int64
-	_, c := startStreamWrapped(t, `{"name":"S"}`,
+	_, c := startStreamWithClock(t, manualClock(), `{"name":"S"}`, memory.Driver{}, "{}", // no commit is slow
 		func(s storage.Store) storage.Store { return inlineCounter{s, &offers} })
 	other := client{TB: t, Conn: natsgo.Connect(t, c.ConnectedUrl())}
 	publish := func() { // alternating, so that neither is the sole publisher
@@ -37,8 +38,8 @@ func TestInlineCommitsPauseWhileConsumersAreActive(t *testing.T) {
 		other.store("S")
 	}
 	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
-	for began := time.Now(); offers.Load() == 0; publish() {
-		if time.Since(began) > timeout {
+	for rounds := 0; offers.Load() == 0; publish() {
+		if rounds++; rounds > 10*publishOnlyRun {
 			t.Fatal("the stream never commits inline")
 		}
 	}
