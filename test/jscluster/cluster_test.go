@@ -100,15 +100,18 @@ func (c *cluster) awaitHealthy() {
 	c.awaitVoters()
 }
 
-// awaitVoters waits until every server, all of which must be running, is a current voter of the meta group.
+// awaitVoters waits until every server with JetStream is a current voter of the meta group. All must be running.
 func (c *cluster) awaitVoters() {
 	c.t.Helper()
+	voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s *testcluster.Server) bool {
+		return s.Node().Replication() == nil
+	})
 	testcluster.Await(c.t, func() error {
-		for _, s := range c.Servers {
+		for _, s := range voters {
 			meta := s.Node().Replication().Meta
 			status := meta.Status()
 			learner := func(m consensus.MemberStatus) bool { return !m.Voter }
-			if !meta.Current() || len(status.Members) != len(c.Servers) ||
+			if !meta.Current() || len(status.Members) != len(voters) ||
 				slices.ContainsFunc(status.Members, learner) {
 				return fmt.Errorf("%s sees %+v", s.Name, status)
 			}
