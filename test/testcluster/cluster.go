@@ -69,6 +69,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 		tb.Fatal(err)
 	}
 	c := &Cluster{tb: tb, clock: o.Clock, relay: relay, byPort: map[string]*Server{}, links: map[[2]string]*Link{}}
+	tb.TempDir() // registers the removal of all the test's folders first, so that it runs after the servers have stopped
 	tb.Cleanup(c.close)
 	for range o.Servers {
 		c.Reserve()
