@@ -447,3 +447,28 @@ func (c *client) awaitStored(s *testcluster.Server, streams int, messages uint64
 		return nil
 	})
 }
+
+// acknowledge expects a consumer to deliver exactly the messages after done, and confirms each up to last.
+func (c *client) acknowledge(stream, name string, done, last uint64) uint64 {
+	c.t.Helper()
+	var consumer jetstream.Consumer
+	testcluster.Await(c.t, func() (err error) {
+		consumer, err = c.Consumer(c.ctx, stream, name)
+		return err
+	})
+	for done < last {
+		batch, err := consumer.Fetch(int(min(last-done, 1000)), jetstream.FetchMaxWait(testcluster.Patience))
+		check(c.t, err)
+		before := done
+		for m := range batch.Messages() {
+			if done++; string(m.Data()) != strconv.FormatUint(done, 10) {
+				c.t.Fatalf("got message %s, want %d", m.Data(), done)
+			}
+			check(c.t, m.DoubleAck(c.ctx))
+		}
+		if done == before {
+			c.t.Fatalf("no message after %d: %v", done, batch.Error())
+		}
+	}
+	return done
+}
