@@ -23,6 +23,8 @@ COPY --from=build --chown=10001:10001 /image/data /data
 USER 10001:10001
 WORKDIR /data
 ENV PATH=/usr/local/bin:/usr/bin:/bin TRELLIS_CONFIG=/etc/trellis/trellis.conf
+# The public default of nats-server's image, not a secret. The server warns while it is in use.
+# hadolint ignore=DL3064
 ENV TRELLIS_ROUTE_PASSWORD=T0pS3cr3t
 # clients, routes, monitoring
 EXPOSE 4222 6222 8222
@@ -35,6 +37,8 @@ COPY --from=build --chown=10001:10001 /image/data /data
 USER 10001:10001
 WORKDIR /data
 ENV PATH=/usr/local/bin:/usr/bin:/bin TRELLIS_CONFIG=/etc/trellis/trellis.conf
+# The public default of nats-server's image, not a secret. The server warns while it is in use.
+# hadolint ignore=DL3064
 ENV TRELLIS_ROUTE_PASSWORD=T0pS3cr3t
 EXPOSE 4222 6222 8222
 ENTRYPOINT ["trellis"]
