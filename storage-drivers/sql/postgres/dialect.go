@@ -86,6 +86,9 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 	for _, setting := range []struct{ name, statement string }{
 		{idle, fmt.Sprintf("SET LOCAL %s = %d", idle, min(2*s.timeout.Milliseconds(), math.MaxInt32))},
 		{"synchronous_commit", commit},
+		// Every order that we ask for has an index. With stale statistics, as after a burst of writes, the planner would
+		// rather read and sort a whole log for each step of a purge.
+		{"enable_sort", "SET LOCAL enable_sort = off"},
 	} {
 		// Servers that only speak the protocol may lack a setting, or the means to change it.
 		_, err := conn.ExecContext(ctx, "BEGIN; "+setting.statement)
