@@ -22,7 +22,7 @@ type streamingState struct {
 	server  atomic.Pointer[streamingServer] // nil unless it runs
 	failure atomic.Pointer[error]           // why it stopped the node, if it did
 	// recovering is held from the end of the import until server is set. The server logs that it is ready in
-	// between, and whoever reads that line must get an answer from monitoring.
+	// between, and monitoring must answer once that line is logged.
 	recovering sync.RWMutex
 }
 

@@ -78,7 +78,7 @@ func (r *rig) outbound(cluster string, interest ...string) *wire.Conn {
 	return c
 }
 
-// inbound connects a cluster, and returns the interest that it is sent at first.
+// inbound connects a cluster, and returns the initial interest that it receives.
 func (r *rig) inbound(cluster string) (*wire.Conn, []string) {
 	r.t.Helper()
 	c := wire.Open(r.t, r.GatewayAddr)

@@ -165,7 +165,7 @@ func (d *dialer) dial(r *Remote, address string) (net.Conn, error) {
 	return m.config.Dial(ctx, address)
 }
 
-// nextURL returns the URL after the one that was tried last. Learned ones come first.
+// nextURL returns the next URL in rotation. Discovered URLs precede configured ones.
 func (d *dialer) nextURL() *url.URL {
 	d.mu.Lock()
 	defer d.mu.Unlock()

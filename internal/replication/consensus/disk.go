@@ -106,7 +106,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed()
 		start := position{incomplete: true, diverged: true, partial: !unused && at != nil && at.partial}
 		if unused && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
-			// The founding state stands for entry 1, which is in no log: whoever joins later has to copy it.
+			// The founding state stands for entry 1, which is in no log: a later member must copy it.
 			fresh.incarnation, fresh.term = o.Incarnation, 1
 			start = position{index: 1, term: 1, members: votersOf(1, bootstrap...)}
 		} else if !unused && (v == nil || !v.left) {
@@ -164,7 +164,7 @@ func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position)
 	return repairs, err
 }
 
-// scan rebuilds the table from the records that begin at first.
+// scan rebuilds the table from the records from index first onwards.
 func (l *raftLog) scan(ctx context.Context, first uint64, at *position) error {
 	l.reset(&position{index: first - 1, members: at.members})
 	return storage.EachRecord(ctx, l.writer.store, l.id, storage.Range{First: first}, l.addStored)

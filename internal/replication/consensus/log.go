@@ -19,7 +19,7 @@ const entryOverhead = 128
 // subject.
 //
 // The library never waits for a read: GetLog answers from a table in memory, and leaves out the data of commands that
-// are no longer cached. Whoever needs that data calls fill. Write errors are not reported either; see voteStore.
+// are no longer cached. Callers load that data with fill. Write errors are not reported either; see voteStore.
 type raftLog struct {
 	id      storage.LogID
 	writer  *writer

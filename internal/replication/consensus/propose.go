@@ -61,7 +61,7 @@ func (g *Group) Submit(batch *storage.Batch, done func(error)) error {
 //
 // If it returns an error, the step was not taken and done is not called. Otherwise done is called once, in order:
 // with nil when the step is durable on a majority and can be read from this store; with ErrNotLeader if it is stored
-// nowhere; or with ErrUnknown. After such a failure the machine is told to resign. done must not block or call the
+// nowhere; or with ErrUnknown. After such a failure the group calls Machine.Resign. done must not block or call the
 // group's Submit methods. The operations belong to the group until then.
 func (g *Group) SubmitStep(ops, local []storage.Op, done func(error)) error {
 	s := step{ops: ops, local: local, durability: storage.Deferred, size: encodedSize(ops), done: done}

@@ -126,7 +126,7 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 	return f, nil
 }
 
-// commitFor caps the commit index that a follower is told. The library counts the leader's copy of an entry before it
+// commitFor caps the commit index that is sent to a follower. The library counts the leader's copy of an entry before it
 // is durable, and lets a follower commit entries beyond the request, which may differ from the leader's.
 func (in *instance) commitFor(commit, end uint64) uint64 {
 	if in.group.node.mistakes.uncappedCommit {
@@ -278,7 +278,7 @@ func (g *Group) ask(ctx context.Context, d *disk, to Member, f *frame, ticks uin
 	}
 }
 
-// announce tells the other members that this replica does not lead, and wants to hear from whoever does.
+// announce tells the other members that this replica does not lead, and asks the leader to respond.
 func (g *Group) announce() {
 	d := g.disk.Load()
 	for _, m := range d.log.latest().list {

@@ -70,7 +70,7 @@ func (n *Net) Join(name string) *Endpoint {
 	return e
 }
 
-// Leave removes a server as if it were killed: its endpoint sends and receives nothing more, and the others are told
+// Leave removes a server as if it were killed: its endpoint sends and receives nothing more, and the others learn
 // that it is down, except over links that are cut.
 func (n *Net) Leave(name string) {
 	n.mu.Lock()
@@ -100,7 +100,7 @@ func (n *Net) Isolate(name string) {
 	}
 }
 
-// Heal undoes Cut. If frames were lost, both servers are told that the other went down, as after a reconnect.
+// Heal undoes Cut. If frames were lost, each server sees the other go down, as after a reconnect.
 func (n *Net) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
