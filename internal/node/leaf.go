@@ -69,6 +69,7 @@ func (l leafNodes) start(_ context.Context, o *config.Options) error {
 		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
 		Sessions: l.broker.Sessions(), Dial: l.config.DialRoute, LoadAccount: l.loadAccount,
 		HasJetStream: func(account string) bool { return hasJetStream(l.Options(), account) },
+		Extension:    l.extension, Extended: l.discoverServers,
 	}, l.options(o))
 	l.leafs.Store(m)
 	return err
@@ -92,16 +93,6 @@ func missingLeafFeatures(o *config.Options) (missing []config.Feature) {
 		if slices.ContainsFunc(r.URLs, isWebSocket) {
 			missing = append(missing, config.Feature{Name: "leaf nodes over websocket", Option: "urls", Pos: r.Pos})
 		}
-		if r.MigrateJS.Enabled {
-			missing = append(missing,
-				config.Feature{Name: "leader migration for leaf nodes", Option: "jetstream_cluster_migrate",
-					Pos: r.Pos})
-		}
-	}
-	if jetStreamEnabled(o) && strings.EqualFold(o.JetStream.ExtensionHint, "will_extend") {
-		missing = append(missing, config.Feature{
-			Name: "extending a JetStream domain over leaf nodes", Option: "extension_hint", Pos: o.Pos("jetstream"),
-		})
 	}
 	return missing
 }
@@ -153,6 +144,7 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	}
 	if jetStreamEnabled(o) {
 		options.JetStream.Enabled, options.JetStream.Domain = true, o.JetStream.Domain
+		options.JetStream.Clustered = replicated(o)
 	}
 	for name, domain := range o.DefaultJSDomain {
 		if domain == "" {
@@ -184,6 +176,7 @@ func (l leafNodes) remote(r *config.Remote, c *config.LeafNodes) leaf.Remote {
 		DenyImports: r.DenyImports, DenyExports: r.DenyExports,
 		DialTimeout: positiveOr(r.DialTimeout, positiveOr(c.DialTimeout, defaultLeafTimeout)),
 		InfoTimeout: positiveOr(r.FirstInfoTimeout, defaultLeafTimeout),
+		Migrate:     r.MigrateJS.Enabled, MigrateDelay: r.MigrateJS.Delay,
 	}
 	if p := r.Proxy; p != nil && p.URL != "" {
 		address, _ := url.Parse(p.URL) // the configuration has checked it

@@ -69,7 +69,7 @@ func replicationComponent(n *Node) Component {
 
 // replicated reports whether JetStream runs clustered.
 func replicated(o *config.Options) bool {
-	return (clustered(o) || hasGateways(o)) && jetStreamEnabled(o)
+	return hasPeers(o) && jetStreamEnabled(o) || mayExtend(o)
 }
 
 func validateReplication(o *config.Options) error {
@@ -77,7 +77,7 @@ func validateReplication(o *config.Options) error {
 	case !replicated(o):
 	case o.Identity.Name == "":
 		return errors.New("jetstream cluster requires `server_name` to be set")
-	case configuredClusterName(o) == "":
+	case placementCluster(o) == "":
 		return errors.New("jetstream cluster requires `cluster.name` to be set")
 	case o.System.Disabled:
 		return errors.New("jetstream cluster requires a system account")
@@ -126,11 +126,16 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 		r.Transport.Close()
 	})
 	options := meta.Options{Transport: r.Transport, Node: r.Node, Store: metaStore, Topology: s.topology, Log: log}
-	options.Self = s.describe(r, o)
+	options.Self, options.Disconnected = s.describe(r, o), s.disconnectedAccounts
 	if r.Meta, err = meta.Open(ctx, options); err != nil {
 		return err
 	}
 	s.closers = append(s.closers, r.Meta.Close)
+	unfollow, err := s.followExtension(o, r.Meta)
+	if err != nil {
+		return err
+	}
+	s.closers = append(s.closers, func(context.Context) { unfollow() })
 	s.replication.Store(r)
 	return nil
 }
@@ -147,7 +152,7 @@ func (s *replicationService) describe(r *Replication, o *config.Options) meta.Se
 		return info
 	}
 	info := meta.ServerInfo{
-		Cluster: configuredClusterName(o), Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
+		Cluster: placementCluster(o), Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
 		File: describeStore(store.Default, settings.MaxFile), Memory: describeStore(store.Memory, settings.MaxMemory),
 	}
 	if limits := o.JetStream.Limits; limits != nil {
@@ -175,6 +180,7 @@ func (s *replicationService) topology() (t meta.Topology) {
 	if !replicated(o) { // a reload is about to enable it, or to stop it
 		return meta.Topology{Unanswered: math.MaxInt32}
 	}
+	t.Extends, t.Single = s.waitsForHub(o), !hasPeers(o)
 	if router := s.Router(); router != nil {
 		t.Configured, t.Unanswered = router.Configured()
 		for _, server := range router.Servers() {

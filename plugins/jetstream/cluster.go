@@ -90,6 +90,7 @@ func (c *cluster) start() {
 	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged)}
 	c.metaChanged()
 	c.js.background(c.run)
+	c.js.background(c.serveWithoutHub)
 }
 
 // run does the periodic work until ctx ends.

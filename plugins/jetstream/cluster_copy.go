@@ -106,7 +106,7 @@ func (l *localCopy) failure() error {
 
 // tick does the periodic work.
 func (l *localCopy) tick() {
-	if l.failure() != nil || l.assignment.Load().Change != nil || l.leaderName() == "" {
+	if l.failure() != nil || l.assignment.Load().Change != nil || l.leaderName() == "" || l.mustMigrate() {
 		l.wake()
 	}
 	l.reportPulls()
@@ -219,7 +219,7 @@ func (l *localCopy) reconcileReplica(ctx context.Context, a *meta.Assignment, co
 	switch {
 	case status.Settled && a.Change != nil:
 		return l.reportConverged(ctx, a)
-	case l.cluster.leaving.Load() || l.cluster.js.account(a.Account) == nil:
+	case l.cluster.leaving.Load() || l.cluster.js.account(a.Account) == nil || l.mustMigrate():
 		l.handOver(ctx)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -67,6 +68,11 @@ func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, erro
 	}
 	if suitable[0] == p.Preferred {
 		return p.Preferred, nil
+	}
+	if connected := l.connectedOf(suitable); len(connected) > 0 {
+		suitable = connected
+	} else if l.mustMigrate() && !l.cluster.leaving.Load() {
+		return "", meta.StepDownError("no replacement peer connected")
 	}
 	if slices.ContainsFunc(suitable, func(server string) bool { return best[server] }) {
 		suitable = slices.DeleteFunc(suitable, func(server string) bool { return !best[server] })

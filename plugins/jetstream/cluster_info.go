@@ -17,7 +17,8 @@ import (
 // This file builds the cluster blocks of infos, and the advisories about leaders.
 
 // clusterName returns the name of this server's cluster.
-func (c *cluster) clusterName() string { return c.js.Broker.Sessions().ClusterName() }
+// clusterName returns the name of this server's cluster. A single leaf node that extends a domain uses its own name.
+func (c *cluster) clusterName() string { return cmp.Or(c.js.Broker.Sessions().ClusterName(), c.name) }
 
 // groupName returns the name under which the API shows the group of a stream, or of one of its consumers.
 func groupName(a *meta.Assignment, consumer string) string {
@@ -234,11 +235,11 @@ func (c *cluster) adviseMetaLeader() {
 
 // metaPeers describes the members of the meta group except one.
 func (c *cluster) metaPeers(except string) (peers []report.Peer) {
-	status := c.Meta.Status()
+	status, observers := c.Meta.Status(), c.Meta.Observers()
 	for _, m := range status.Members {
 		if m.Server != except {
 			peer := c.describePeer(m)
-			peer.Pending = !m.Voter
+			peer.Pending = !m.Voter && !slices.Contains(observers, m.Server)
 			peers = append(peers, peer)
 		}
 	}

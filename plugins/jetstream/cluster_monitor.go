@@ -64,7 +64,9 @@ func (js *JetStream) RaftGroups(account, group string) report.RaftGroups {
 	groups := make(map[string]report.Raft)
 	add := func(name string, status consensus.Status) {
 		if group == "" || group == name {
-			groups[name] = c.describeRaft(&status)
+			r := c.describeRaft(&status)
+			r.Observer = name == metaGroupName && c.Meta.Observer()
+			groups[name] = r
 		}
 	}
 	if account == js.Broker.SystemAccount() {

@@ -188,7 +188,9 @@ func (c *cluster) toMetaLeader(ctx context.Context, f *forwardedRequest, e *endp
 func (c *cluster) metaPatience() time.Duration {
 	var servers []string
 	for _, s := range c.Meta.Servers() {
-		servers = append(servers, s.Name)
+		if !s.Observer {
+			servers = append(servers, s.Name)
+		}
 	}
 	if len(servers) == 0 { // the cluster is forming
 		return leaderTimeout

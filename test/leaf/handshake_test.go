@@ -317,8 +317,6 @@ func TestUnusableOptionsAreRefused(t *testing.T) {
 	s := network(t, nil).Reserve()
 	for config, want := range map[string]string{
 		`leafnodes { remotes: [{url: "ws://h"}] }`:                                  `over websocket`,
-		`leafnodes { remotes: [{url: "nats://h", js_cluster_migrate: true}] }`:      `needs "leader migration`,
-		`leafnodes {}, jetstream { extension_hint: will_extend }`:                   `needs "extending`,
 		`leafnodes { remotes: [{url: "nats://h", account: X}] }`:                    `cannot find local account "X"`,
 		`leafnodes { port: -1, authorization { user: u, password: p, account: X} }`: `cannot find local account "X"`,
 		`leafnodes { remotes: [{account: "$G"}] }`:                                  "has no url",

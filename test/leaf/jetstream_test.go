@@ -87,19 +87,6 @@ func TestDefaultDomain(t *testing.T) {
 	}
 }
 
-func TestSystemAccountLinkKeepsJetStreamApart(t *testing.T) {
-	t.Parallel()
-	for domain, want := range map[string]string{"edge": "JetStream not extended, domains differ",
-		"hub": "is not implemented"} {
-		subtest(t, "spec 07 #109 domains are not extended", func(t *testing.T) {
-			c := network(t, nil)
-			_, address := addHub(c, "jetstream { domain: hub }",
-				`authorization { user: s, password: p, account: "$SYS", timeout: 30 }`)
-			addSpoke(c, "jetstream { domain: "+domain+" }", remote("s:p@"+address, `account: "$SYS"`)).Log.Await(want)
-		})
-	}
-}
-
 func TestCopiesResumeAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	c, hub, spoke := domains(t)

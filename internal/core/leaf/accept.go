@@ -126,6 +126,7 @@ func (l *link) Connect(document []byte) {
 		info, user := m.infoLocked(l), effectivePermissions(g.rules)
 		info.Accepted, info.BoundAccount = true, b.Account.Name()
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
+		info.Extended = b.extended
 		info.Import, info.Export = announcedLists(user.Subscribe), announcedLists(user.Publish)
 		l.conn.Send(info.Line())
 	})
@@ -227,7 +228,8 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		return nil
 	}
 	g.rules = a.Permits(g.identity.Permissions)
-	gate, err := m.newGate(a.Account, gateRules{user: g.rules, denyOutbound: c.Unwanted})
+	extended := m.grantsExtension(c, a.Account)
+	gate, err := m.newGate(a.Account, gateRules{user: g.rules, denyOutbound: c.Unwanted, extended: extended})
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil
@@ -238,7 +240,7 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 			Isolated: c.Isolate || m.options.Load().Isolate,
 		},
 		remote:  peer.Remote{ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing},
-		version: c.Version, domain: c.Domain, gate: gate, login: g,
+		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, gate: gate, login: g,
 	}
 }
 

@@ -29,6 +29,9 @@ type dialer struct {
 	ctx            context.Context
 	stop           context.CancelFunc
 	nameMismatches atomic.Int32 // TLS handshakes that failed on the server name
+	separate       atomic.Bool  // the last connection did not extend the JetStream domain
+	// failingSince is the time of the first failed attempt since the last connection, or nil.
+	failingSince atomic.Pointer[time.Time]
 
 	mu      sync.Mutex
 	learned []*url.URL
@@ -74,6 +77,7 @@ func (m *Manager) reloadDialersLocked(remotes []Remote) {
 func sameRemote(a, b Remote) bool {
 	for _, r := range []*Remote{&a, &b} {
 		r.TLS, r.Proxy, r.Compression, r.DialTimeout, r.InfoTimeout = nil, nil, peerproto.Compression{}, 0, 0
+		r.Migrate, r.MigrateDelay = false, 0
 	}
 	return reflect.DeepEqual(a, b)
 }
@@ -83,6 +87,9 @@ func (d *dialer) run() {
 	for failures, reconnecting := 0, false; ; {
 		u := d.nextURL()
 		l, err := d.open(u)
+		if l == nil || l.state.Load() == nil {
+			d.failingSince.CompareAndSwap(nil, new(m.clock.Now()))
+		}
 		delay := m.options.Load().Reconnect
 		switch {
 		case d.ctx.Err() != nil:

@@ -55,6 +55,7 @@ func withoutGatewayPrefix(name string) string {
 type filter struct {
 	lists    auth.Subjects
 	compiled *account.Permissions
+	except   *filter // if set, what it allows passes although the lists deny it
 }
 
 func newFilter(lists auth.Subjects) (f filter, err error) {
@@ -65,7 +66,9 @@ func newFilter(lists auth.Subjects) (f filter, err error) {
 }
 
 // allows reports whether a literal subject passes.
-func (f *filter) allows(name, queue string) bool { return f.compiled.CanSubscribe(name, queue) }
+func (f *filter) allows(name, queue string) bool {
+	return f.compiled.CanSubscribe(name, queue) || f.except != nil && f.except.allows(name, queue)
+}
 
 // allowsSome reports whether a subscription may match a subject that passes.
 func (f *filter) allowsSome(name, queue string) bool {
@@ -77,6 +80,9 @@ func (f *filter) allowsSome(name, queue string) bool {
 		return subject.Intersects(pattern, name)
 	}
 	covers := func(entry string) bool { return subject.SubsetOf(name, entry) }
+	if f.except != nil && slices.ContainsFunc(f.except.lists.Allow, covers) {
+		return f.except.allowsSome(name, queue)
+	}
 	return (f.lists.Allow == nil || slices.ContainsFunc(f.lists.Allow, overlaps)) &&
 		!slices.ContainsFunc(f.lists.Deny, covers)
 }
@@ -98,6 +104,7 @@ type gateRules struct {
 	user                      *auth.Permissions // may be nil
 	imports, exports          *peerproto.Subjects
 	denyOutbound, denyInbound []string
+	extended                  bool // the connection extends the JetStream domain
 }
 
 func (m *Manager) newGate(a *account.Account, r gateRules) (*gate, error) {
@@ -107,16 +114,24 @@ func (m *Manager) newGate(a *account.Account, r gateRules) (*gate, error) {
 	}
 	outbound, inbound := m.options.Load().JetStream.denied(a.Name(), m.sessions.Dispatcher().IsSystem(a))
 	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
-	for f, lists := range map[*filter]auth.Subjects{
+	filters := map[*filter]auth.Subjects{
 		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,
 		&g.grantedSend: listsOf(r.exports), &g.grantedReceive: listsOf(r.imports),
 		&g.outbound: {Deny: slices.Concat(outbound, r.denyOutbound)},
 		&g.inbound:  {Deny: slices.Concat(inbound, reserved, r.denyInbound)},
-	} {
-		var err error
-		if *f, err = newFilter(lists); err != nil {
+	}
+	if r.extended {
+		crossing := m.extendedSubjects(a)
+		g.outbound.except, g.inbound.except = new(filter), new(filter)
+		filters[g.outbound.except] = auth.Subjects{Allow: crossing, Deny: r.denyOutbound}
+		filters[g.inbound.except] = auth.Subjects{Allow: crossing, Deny: slices.Concat(reserved, r.denyInbound)}
+	}
+	for f, lists := range filters {
+		compiled, err := newFilter(lists)
+		if err != nil {
 			return nil, fmt.Errorf("invalid leafnode permissions: %w", err)
 		}
+		f.lists, f.compiled = compiled.lists, compiled.compiled
 	}
 	return g, nil
 }

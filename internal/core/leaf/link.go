@@ -72,6 +72,8 @@ type binding struct {
 	remote      peer.Remote
 	version     string
 	domain      string
+	trellis     bool // the other side is a Trellis server
+	extended    bool // the connection extends the JetStream domain
 	compression peerproto.Mode
 	loopSubject string
 	gate        *gate
@@ -134,21 +136,8 @@ func (l *link) establish(b *binding, accepted func()) {
 		subjects = append(subjects, jetStreamAPI)
 	}
 	l.conn.EstablishLeaf(b.remote, &b.LeafLink, subjects)
-	l.logDomains(b, o)
+	l.announceDomains(b, o)
 	l.Review()
-}
-
-func (l *link) logDomains(b *binding, o *Options) {
-	switch own := o.JetStream.Domain; {
-	case !o.JetStream.Enabled && b.domain == "":
-	case !l.manager.sessions.Dispatcher().IsSystem(b.Account.Account):
-		l.conn.Noticef("JetStream using domains: local %q, remote %q", own, b.domain)
-	case own != b.domain:
-		l.conn.Noticef("JetStream not extended, domains differ")
-	case own != "":
-		l.conn.Errorf("Extending JetStream domain %q over a leaf node connection is not implemented; "+
-			"give each side its own domain", own)
-	}
 }
 
 func (l *link) applyLimits(b *binding) {

@@ -35,6 +35,8 @@ type Manager struct {
 	cancel   context.CancelFunc
 	active   sync.WaitGroup // dialers and connections
 
+	foreignLogged atomic.Bool // a nats-server in the same JetStream domain was logged
+
 	mu           sync.Mutex
 	closed       bool
 	listener     *netio.Listener // nil until Listen, and in lame duck mode
@@ -150,6 +152,7 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		GoVersion: runtime.Version(), Host: o.Listener.Host, Port: m.addr.Port, IP: m.url, Cluster: l.ownCluster,
 		Headers: o.Headers, MaxPayload: int64(o.Limits.MaxPayload), AuthRequired: true,
 		JetStream: o.JetStream.Enabled, Domain: o.JetStream.Domain,
+		Trellis: true, Replicates: o.JetStream.Clustered,
 	}
 	if t := o.Listener.TLS; t != nil {
 		info.TLSRequired, info.TLSVerify = true, t.Config.ClientAuth != 0

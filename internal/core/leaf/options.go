@@ -26,6 +26,10 @@ type Config struct {
 	LoadAccount func(ctx context.Context, name string) error
 	// HasJetStream reports whether an account uses this server's JetStream.
 	HasJetStream func(account string) bool
+	// Extension returns the server's current part in extending a JetStream domain. Nil means none. If it is set,
+	// Extended is called when a connection of the system account has extended the domain. Neither may block.
+	Extension func() Extension
+	Extended  func()
 }
 
 // Options are the settings of a [Manager].
@@ -51,10 +55,12 @@ type Options struct {
 // JetStream holds the settings that keep the JetStream systems of the two sides apart.
 type JetStream struct {
 	Enabled bool
-	Domain  string
+	// Clustered is set if the server has a meta group, which its leaf nodes may join.
+	Clustered bool
+	Domain    string
 	// Shared lists the accounts whose JetStream API crosses their connections without a domain.
 	Shared []string
-	// Private lists the subjects of replication in the system account, which never cross.
+	// Private lists the subjects of replication in the system account, which cross only in an extended domain.
 	Private []string
 }
 
@@ -105,6 +111,10 @@ type Remote struct {
 	DenyImports, DenyExports  []string
 
 	DialTimeout, InfoTimeout time.Duration
+
+	// Migrate moves the account's stream leaders away once dialling has failed for MigrateDelay.
+	Migrate      bool
+	MigrateDelay time.Duration
 }
 
 // Proxy is an HTTP proxy.

@@ -28,6 +28,7 @@ type negotiation struct {
 	credentials credentials
 	greeting    *peerproto.LeafInfo // the first INFO
 	connected   bool                // CONNECT was sent
+	extend      bool                // it asked to extend the JetStream domain
 	// imports and exports are the permissions that the other side has granted.
 	imports, exports *peerproto.Subjects
 }
@@ -151,8 +152,10 @@ func (l *link) sendConnect() {
 		Version: m.config.Version, Proto: peerproto.Version, ID: m.config.ServerID, Name: m.config.ServerName,
 		Cluster: l.ownCluster, Domain: o.JetStream.Domain, Account: name, Hub: r.Hub, Headers: o.Headers,
 		JetStream: m.config.HasJetStream(name), Isolate: r.RequestIsolation, Unwanted: r.DenyImports,
-		Compression: l.compression,
+		Compression: l.compression, Trellis: true, Extend: m.asksToExtend(n.greeting),
 	}
+	connect.System = connect.Extend && m.isSystem(n.account.Account)
+	n.extend = connect.Extend
 	if err := n.credentials.addTo(connect, n.greeting.Nonce); err != nil {
 		l.conn.Errorf("Cannot sign the nonce: %v", err)
 		l.conn.Close(peer.AuthFailure)
@@ -171,8 +174,10 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 	r, hub := n.remote, n.greeting
 	m.clock.Stop(&l.expiry)
 	n.imports, n.exports = info.Import, info.Export
+	extended := n.extend && info.Extended
 	gate, err := m.newGate(n.account.Account, gateRules{
 		imports: info.Import, exports: info.Export, denyOutbound: r.DenyExports, denyInbound: r.DenyImports,
+		extended: extended,
 	})
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprint(err))
@@ -190,8 +195,11 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 		},
 		remote: peer.Remote{ID: hub.ID, Name: hub.Name, Headers: hub.Headers,
 			Tracing: hub.Proto >= peerproto.VersionTracing},
-		version: hub.Version, domain: hub.Domain, gate: gate,
-	}, func() {})
+		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
+	}, func() {
+		l.dialer.failingSince.Store(nil)
+		l.dialer.separate.Store(!extended)
+	})
 }
 
 // isHubFor reports whether an account has a leaf node in the named cluster.

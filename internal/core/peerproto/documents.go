@@ -45,7 +45,7 @@ type Info struct {
 	// Replicates is set by a Trellis server with clustered JetStream. It leaves JetStream unset, because it does not
 	// speak the clustering protocol of nats-server.
 	Replicates bool `json:"trellis_jetstream,omitempty"`
-	// Trellis is set on gateways, whose INFO does not tell whether a nats-server has JetStream.
+	// Trellis is set on gateways and leaf node connections, where nothing else tells it from a nats-server.
 	Trellis bool `json:"trellis,omitempty"`
 
 	ClientURLs    []string `json:"connect_urls,omitempty"`

@@ -11,6 +11,8 @@ type LeafInfo struct {
 	// BoundAccount is the sender's account, and BoundToSystem says that it is its system account.
 	BoundAccount  string `json:"remote_account,omitempty"`
 	BoundToSystem bool   `json:"acc_is_sys,omitempty"`
+	// Extended grants LeafConnect.Extend.
+	Extended bool `json:"trellis_extended,omitempty"`
 }
 
 // Line returns the INFO line.
@@ -40,6 +42,11 @@ type LeafConnect struct {
 	Unwanted    []string `json:"deny_pub,omitempty"` // subjects that the sender does not import
 	Compression Mode     `json:"compress_mode,omitempty"`
 	Proto       int      `json:"protocol,omitempty"`
+
+	Trellis bool `json:"trellis_leaf,omitempty"` // the sender is a Trellis server
+	// Extend asks to join the receiver's JetStream cluster. System then says that Account is the system account.
+	Extend bool `json:"trellis_extend,omitempty"`
+	System bool `json:"trellis_system,omitempty"`
 
 	Gateway string `json:"gateway,omitempty"` // sent only by gateways
 	Lang    string `json:"lang,omitempty"`    // sent only by clients

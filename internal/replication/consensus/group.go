@@ -56,6 +56,7 @@ type Group struct {
 	stale       bool      // the machine's memory may differ from the store
 	removedAt   uint64    // the index of a committed membership without this replica
 	wanted      []string
+	observers   []string // the wanted servers that do not vote
 	holders     []string
 	superseded  uint64 // a later generation that another server has reported
 	err         error
@@ -144,8 +145,12 @@ func (g *Group) Name() string { return g.options.Name }
 // SetMembers says which servers should hold the group. Call it on every replica. The leader closes the gap one change
 // at a time: it adds a learner, promotes it when it is current, hands over leadership if need be, and removes the
 // others. It also replaces members that have returned with a new incarnation. Without servers it changes nothing.
-func (g *Group) SetMembers(servers []string) {
+func (g *Group) SetMembers(servers []string) { g.SetMembership(servers, nil) }
+
+// SetMembership is SetMembers for a group in which some of the servers are observers: learners that are never promoted.
+func (g *Group) SetMembership(servers, observers []string) {
 	g.mu.Lock()
+	g.observers = slices.Clone(observers)
 	g.wanted = slices.Compact(slices.Sorted(slices.Values(servers)))
 	g.mu.Unlock()
 	g.poke()

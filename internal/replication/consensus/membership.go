@@ -100,11 +100,11 @@ func (m membership) without(member Member) membership {
 	return m
 }
 
-// consistsOf reports whether the members are voters on exactly the given distinct servers.
-func (m membership) consistsOf(servers []string) bool {
+// consistsOf reports whether the members are on exactly the given distinct servers, and all but the observers vote.
+func (m membership) consistsOf(servers []string, observers ...string) bool {
 	return len(servers) > 0 && len(m.list) == len(servers) &&
 		!slices.ContainsFunc(m.list, func(e membershipEntry) bool {
-			return !e.voter || !slices.Contains(servers, e.Server)
+			return e.voter == slices.Contains(observers, e.Server) || !slices.Contains(servers, e.Server)
 		})
 }
 

@@ -23,7 +23,7 @@ type probe struct {
 // reconfigure makes at most one change towards the wanted membership, and reports whether more remain.
 func (s *supervisor) reconfigure(in *instance) (restless bool) {
 	s.mu.Lock()
-	members, applied, wanted := s.position.members, s.position.index, s.wanted
+	members, applied, wanted, observers := s.position.members, s.position.index, s.wanted, s.observers
 	paused := s.proposer == nil || s.proposer.paused
 	s.mu.Unlock()
 	if len(wanted) == 0 {
@@ -37,7 +37,8 @@ func (s *supervisor) reconfigure(in *instance) (restless bool) {
 		return raft.ServerID(m.id()), raft.ServerAddress(m.id()), members.index, changeTimeout
 	}
 	complete := !slices.ContainsFunc(wanted, func(server string) bool {
-		return !slices.ContainsFunc(members.list, func(m membershipEntry) bool { return m.Server == server && m.voter })
+		votes := func(m membershipEntry) bool { return m.Server == server && m.voter }
+		return !slices.Contains(observers, server) && !slices.ContainsFunc(members.list, votes)
 	})
 	if complete && !slices.Contains(wanted, s.node.server) {
 		if to, err := s.successor(in, ""); err == nil && slices.Contains(wanted, to.Server) {
@@ -68,14 +69,20 @@ func (s *supervisor) reconfigure(in *instance) (restless bool) {
 		}
 	}
 	for _, m := range members.list {
-		if !m.voter && slices.Contains(wanted, m.Server) && in.responsive(m.Member) {
+		if slices.Contains(observers, m.Server) {
+			if m.voter && m.Member != in.self && members.without(m.Member).hasQuorum(in.responsive) {
+				id, _, index, timeout := change("Demoting a voter", m.Member)
+				in.raft().DemoteVoter(id, index, timeout)
+				return true
+			}
+		} else if !m.voter && slices.Contains(wanted, m.Server) && in.responsive(m.Member) {
 			if p := in.progressOf(m.Member); p.current(applied) {
 				in.raft().AddVoter(change("Promoting a learner", m.Member))
 				return true
 			}
 		}
 	}
-	return !members.consistsOf(wanted)
+	return !members.consistsOf(wanted, observers...)
 }
 
 // probe returns the incarnation of the replica on a server. If that is not known, it asks and returns 0.

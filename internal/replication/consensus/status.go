@@ -16,7 +16,7 @@ type Status struct {
 	CatchingUp  bool      // the replica needs a copy from another one, or is fetching it
 	// Removed is set when a leader has reported that this replica is no member, and SetMembers does not want it.
 	Removed bool
-	// Settled is set when the applied membership consists of exactly the servers of SetMembers, all of them voters.
+	// Settled is set when the applied membership consists of exactly the wanted voters and observers.
 	Settled bool
 	Err     error // why the replica has stopped; it keeps trying to resume
 
@@ -49,7 +49,7 @@ type MemberStatus struct {
 func (g *Group) Status() Status {
 	d, in := g.disk.Load(), g.instance.Load()
 	g.mu.Lock()
-	at, removedAt, wanted := g.position, g.removedAt, g.wanted
+	at, removedAt, wanted, observers := g.position, g.removedAt, g.wanted, g.observers
 	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
 	if g.proposer != nil {
 		s.Pending = g.proposer.pending
@@ -63,7 +63,7 @@ func (g *Group) Status() Status {
 	}
 	s.Current, s.CatchingUp = g.Current(), at.incomplete
 	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
-	s.Settled = at.members.consistsOf(wanted)
+	s.Settled = at.members.consistsOf(wanted, observers...)
 	s.Epoch, s.Applied, s.Commit = at.epoch, at.index, at.index
 	s.FirstIndex, s.LastIndex, s.LogBytes = d.log.extent()
 	_, s.LastTerm = d.log.lastEntry(&at)

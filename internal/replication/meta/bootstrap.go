@@ -34,6 +34,10 @@ type Topology struct {
 	Unanswered int `json:"unanswered,omitempty"`
 	// Clusters are the other clusters that are configured as gateways. Each must contribute a founder.
 	Clusters []string `json:"clusters,omitempty"`
+	// Extends is set while the server waits to join its hub's cluster as an observer.
+	Extends bool `json:"extends,omitempty"`
+	// Single is set for a server without routes and gateways. Unless it extends, it founds a cluster alone.
+	Single bool `json:"single,omitempty"`
 }
 
 // bootstrap gives a server its cluster ID: that of any server that has one, or a new one that all founders have
@@ -67,8 +71,14 @@ func (b *bootstrap) advance(ctx context.Context) {
 	b.Cluster.mu.Unlock()
 
 	var err error
+	all := statuses
+	statuses, linked = withoutObservers(b.name, statuses, linked)
 	switch existing := existingCluster(statuses, id.Promise.Cluster); {
 	case id.Cluster != ID{}:
+	case topology.Extends && id.Promise.Cluster == ID{}:
+		err = b.extend(ctx, &topology, all)
+	case topology.Single:
+		err = b.foundAlone(ctx, all[b.name].Info)
 	case existing != ID{}:
 		err = b.join(ctx, existing)
 	case id.Promise.Cluster != ID{}:

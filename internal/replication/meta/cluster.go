@@ -26,7 +26,9 @@ type Options struct {
 	Self  ServerInfo
 	// Topology is polled until the server has a cluster ID.
 	Topology func() Topology
-	Log      *slog.Logger
+	// Disconnected, if set, is polled for the accounts whose streams this server should not lead.
+	Disconnected func() []string
+	Log          *slog.Logger
 }
 
 // Cluster is one server's view of the meta group. It is safe for concurrent use.
@@ -40,6 +42,8 @@ type Cluster struct {
 	log       *slog.Logger
 	group     atomic.Pointer[consensus.Group] // nil until the server has a cluster ID
 	bootstrap bootstrap
+
+	disconnected func() []string // may be nil
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -76,7 +80,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 		log:  cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
 		state: newState(), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), disconnected: o.Disconnected,
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.reader, _ = o.Store.Session()
@@ -170,6 +174,7 @@ func (c *Cluster) UpdateSelf(change func(*ServerInfo)) {
 	defer c.mu.Unlock()
 	self := c.peers[c.name]
 	change(&self.Info)
+	self.Info.Observer = c.identity.Observer
 	self.Info = self.Info.normalized()
 	signal(c.wake)
 }

@@ -12,6 +12,9 @@
 // Servers also send each other their status and usage whenever these change, outside the log. The status drives the
 // bootstrap and joining.
 //
+// A server that joins over a leaf node connection is an observer: it replicates the group and holds streams, but does
+// not vote.
+//
 // The stored documents are JSON:
 //
 //	meta/cluster           the format level and the revision

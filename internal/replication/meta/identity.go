@@ -18,6 +18,8 @@ type identity struct {
 	Cluster ID     `json:"cluster_id,omitzero"`
 	// Founders is set if this server is one of them.
 	Founders []consensus.Member `json:"founders,omitempty"`
+	// Observer is set if the cluster is that of this server's hub.
+	Observer bool `json:"observer,omitempty"`
 	// Promise is the only proposal that a server without a cluster ID may take part in.
 	Promise proposal `json:"promise,omitzero"`
 }

@@ -173,12 +173,14 @@ func (u uniqueTags) claim(server *ServerInfo) bool {
 	return false
 }
 
-// chooseCluster is choose in the cluster of the placement. Without one, it tries the given cluster and then the others.
+// chooseCluster is choose in the cluster of the placement. Without one, it tries the given cluster and then the others,
+// except those of observers.
 func (s *step) chooseCluster(q selection) (members []string, cluster string, err error) {
 	clusters := []string{cmp.Or(q.spec.Placement.Cluster, q.cluster, s.self.Cluster)}
 	if q.spec.Placement.Cluster == "" {
 		for _, name := range slices.Sorted(maps.Keys(s.servers)) {
-			if record := s.member(name); record != nil && !slices.Contains(clusters, record.Cluster) {
+			record := s.member(name)
+			if record != nil && !record.Observer && !slices.Contains(clusters, record.Cluster) {
 				clusters = append(clusters, record.Cluster)
 			}
 		}

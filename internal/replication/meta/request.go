@@ -250,7 +250,9 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 func (c *Cluster) transfer(ctx context.Context, preferred string, p Placement) error {
 	var servers []string
 	for _, s := range c.Servers() {
-		servers = append(servers, s.Name)
+		if !s.Observer {
+			servers = append(servers, s.Name)
+		}
 	}
 	successors, err := c.Successors(c.name, servers, preferred, p)
 	for _, next := range successors {

@@ -147,6 +147,9 @@ func (c *Cluster) survey(ctx context.Context) (map[ID][]replicaState, error) {
 func (c *Cluster) handleSurvey(context.Context, string, []byte) ([]byte, error) {
 	replicas := make(map[ID]replicaState)
 	for _, group := range c.node.Groups() {
+		if c.Observer() && group == c.group.Load() { // the meta group is never restarted from an observer
+			continue
+		}
 		s := group.Status()
 		r := replicaState{
 			Server: c.name, HasLeader: s.Leader != "" && c.network.Up(s.Leader), CatchingUp: s.CatchingUp,

@@ -46,7 +46,7 @@ func (s *step) removeServer(name string) error {
 	}
 	remaining, online := 0, 0
 	for other := range s.servers {
-		if other != name && s.member(other) != nil {
+		if member := s.member(other); other != name && member != nil && !member.Observer {
 			remaining++
 			online += 1 - rank(s.online(other))
 		}

@@ -24,6 +24,8 @@ type status struct {
 	// Promised and Topology are set only without a cluster ID. Promised is the ID in the proposal.
 	Promised ID        `json:"promised,omitzero"`
 	Topology *Topology `json:"topology,omitempty"`
+	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
+	Disconnected []string `json:"disconnected,omitempty"`
 
 	// Greeting asks the receiver for its status.
 	Greeting bool `json:"greeting,omitempty"`
@@ -77,7 +79,7 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 // classifyPeersLocked follows a change of a status, a link or this server's identity.
 func (c *Cluster) classifyPeersLocked() {
 	id, self := c.identity.Cluster, c.peers[c.name]
-	self.ClusterID, self.Promised = id, c.identity.Promise.Cluster
+	self.ClusterID, self.Promised, self.Info.Observer = id, c.identity.Promise.Cluster, c.identity.Observer
 	for name, p := range c.peers {
 		member := p.known && id != ID{} && (p.ClusterID == id || p.Promised == id)
 		if member {
@@ -110,16 +112,18 @@ func (c *Cluster) publishStatus() {
 	ticker := time.NewTicker(statusInterval)
 	defer ticker.Stop()
 	var last view
-	var wanted []string
+	var wanted, observers []string
 	for {
 		next := c.refresh()
 		names := make([]string, len(next.servers))
 		for i := range next.servers {
 			names[i] = next.servers[i].Name
 		}
-		if group := c.group.Load(); group != nil && len(names) > 0 && !slices.Equal(names, wanted) {
-			wanted = names
-			group.SetMembers(names)
+		observing := observerNames(next.servers)
+		changed := !slices.Equal(names, wanted) || !slices.Equal(observing, observers)
+		if group := c.group.Load(); group != nil && len(names) > 0 && changed {
+			wanted, observers = names, observing
+			group.SetMembership(names, observers)
 			group.SetHolders(names)
 		}
 		if !reflect.DeepEqual(last, next) {
@@ -145,9 +149,14 @@ func (c *Cluster) refresh() view {
 		group = g.Status()
 	}
 	linked := c.network.Peers()
+	var disconnected []string
+	if c.disconnected != nil {
+		disconnected = c.disconnected()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	self := c.peers[c.name]
+	self.Disconnected = disconnected
 	record := c.state.servers[c.name]
 	c.removed = c.removed || record.bars(&self.Info)
 	for _, name := range linked {

@@ -85,6 +85,7 @@ type Raft struct {
 	State          string              `json:"state"` // LEADER or FOLLOWER
 	Size           int                 `json:"size"`
 	Quorum         int                 `json:"quorum_needed"`
+	Observer       bool                `json:"observer,omitempty"`
 	Committed      uint64              `json:"committed"`
 	Applied        uint64              `json:"applied"`
 	CatchingUp     bool                `json:"catching_up,omitempty"`
