@@ -15,6 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/wire"
 )
 
 const domainAccounts = patient + `
@@ -164,6 +165,11 @@ func TestSingleServerExtendsTheDomain(t *testing.T) {
 	link := c.Link(hubs[0].member, edge.member)
 	hubs[0].create("BOTH", "")
 
+	t.Run("the domain is masked after a nats-server cluster has asked for it", func(t *testing.T) {
+		offer(t, hubs[0].address, `"user":"sys","pass":"p","name":"n","cluster":"N","domain":"d"`)
+		hubs[0].Log.Await("Asking a nats-server to reconnect")
+		has(t, wire.Open(t, hubs[0].address).Info(), "domain", "d@trellis")
+	})
 	t.Run("without the hint it stays separate", func(t *testing.T) {
 		edge.configure("domain: d", hubs[0].remotes("")...)
 		edge.Start()

@@ -112,7 +112,7 @@ func (l *link) Connect(document []byte) {
 		return
 	}
 	b := l.bind(connect, g)
-	if b == nil {
+	if b == nil || l.protectForeignCluster(b) {
 		return
 	}
 	if l.compression == "" {

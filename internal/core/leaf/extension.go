@@ -84,6 +84,25 @@ func (m *Manager) ReviewExtension() {
 	}
 }
 
+// maskSuffix makes the domain in INFO differ from that of a nats-server.
+const maskSuffix = "@trellis"
+
+// protectForeignCluster closes an accepted connection that would damage a nats-server cluster, and reports whether it
+// did. Such a server discards its meta group when its system account connects to a hub with the same domain, even the
+// empty one, and even with no_extend. INFO precedes CONNECT, so only its next connection can be given another domain.
+func (l *link) protectForeignCluster(b *binding) bool {
+	m := l.manager
+	single := b.Cluster == "" || b.Cluster == b.remote.Name
+	if b.trellis || single || l.masksDomain || !m.isSystem(b.Account.Account) ||
+		b.domain != m.options.Load().JetStream.Domain {
+		return false
+	}
+	m.maskDomain.Store(true)
+	l.conn.Noticef("Asking a nats-server to reconnect, so that it does not try to extend the JetStream domain")
+	l.conn.Close(peer.PeerClosed)
+	return true
+}
+
 // announceDomains logs how a new connection joins or separates the two JetStream systems.
 func (l *link) announceDomains(b *binding, o *Options) {
 	m, own := l.manager, o.JetStream.Domain

@@ -37,11 +37,12 @@ const gatewayReplies = "_GR_.>"
 
 // link is one leaf node connection. It implements [peer.LeafRole] and [session.Leaf].
 type link struct {
-	manager    *Manager
-	conn       *peer.Conn
-	dialer     *dialer // nil if the connection was accepted
-	ownCluster string  // the name that the handshake gave
-	expiry     clock.Timer
+	manager     *Manager
+	conn        *peer.Conn
+	dialer      *dialer // nil if the connection was accepted
+	ownCluster  string  // the name that the handshake gave
+	masksDomain bool    // its INFO masks the JetStream domain
+	expiry      clock.Timer
 
 	// These belong to the goroutine that reads, until state is set.
 	nonce       string
@@ -88,7 +89,7 @@ func (m *Manager) startLink(socket *netio.Conn, d *dialer, config peer.Config) *
 		socket.Close()
 		return nil
 	}
-	l := &link{manager: m, dialer: d, ownCluster: m.clusterNameLocked()}
+	l := &link{manager: m, dialer: d, ownCluster: m.clusterNameLocked(), masksDomain: m.maskDomain.Load()}
 	config.Limits = m.options.Load().Limits
 	l.conn = m.host.NewLeafConn(socket, l, config)
 	m.links[l] = struct{}{}

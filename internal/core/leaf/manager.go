@@ -36,6 +36,7 @@ type Manager struct {
 	active   sync.WaitGroup // dialers and connections
 
 	foreignLogged atomic.Bool // a nats-server in the same JetStream domain was logged
+	maskDomain    atomic.Bool // new connections mask the JetStream domain; see protectForeignCluster
 
 	mu           sync.Mutex
 	closed       bool
@@ -153,6 +154,9 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		Headers: o.Headers, MaxPayload: int64(o.Limits.MaxPayload), AuthRequired: true,
 		JetStream: o.JetStream.Enabled, Domain: o.JetStream.Domain,
 		Trellis: true, Replicates: o.JetStream.Clustered,
+	}
+	if l.masksDomain {
+		info.Domain, info.TrueDomain = o.JetStream.Domain+maskSuffix, &o.JetStream.Domain
 	}
 	if t := o.Listener.TLS; t != nil {
 		info.TLSRequired, info.TLSVerify = true, t.Config.ClientAuth != 0

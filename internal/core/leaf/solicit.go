@@ -89,6 +89,9 @@ func (l *link) checkGreeting(info *peerproto.LeafInfo) bool {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return false
 	}
+	if info.TrueDomain != nil {
+		info.Domain = *info.TrueDomain
+	}
 	l.negotiation.greeting = info
 	return true
 }

@@ -11,6 +11,8 @@ type LeafInfo struct {
 	// BoundAccount is the sender's account, and BoundToSystem says that it is its system account.
 	BoundAccount  string `json:"remote_account,omitempty"`
 	BoundToSystem bool   `json:"acc_is_sys,omitempty"`
+	// TrueDomain is set if Domain is masked, which keeps a nats-server from extending it.
+	TrueDomain *string `json:"trellis_domain,omitempty"`
 	// Extended grants LeafConnect.Extend.
 	Extended bool `json:"trellis_extended,omitempty"`
 }
