@@ -227,7 +227,7 @@ var accountJetStreamSchema = option.NewSchema([]option.Binding[*AccountJetStream
 				n.Errorf("Expected 'system' or 'owner' string value for %q, got %s", n.Key, v)
 			}
 		}).
-		Doc("Account that carries the replication traffic: system or owner."),
+		Doc("system or owner. No effect: replication always uses the system account."),
 		func(j *AccountJetStream) *string { return &j.ClusterTraffic }),
 })
 

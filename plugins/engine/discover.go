@@ -48,6 +48,9 @@ func (e *Engine) discover(ctx context.Context) error {
 		}
 		e.streams[id], e.recovered = s, append(e.recovered, s)
 	}
+	if e.replicasAsStreams {
+		e.loadReplicasAsStreams(ctx)
+	}
 	e.findOffline(stores)
 	for id, stores := range found.moving {
 		for _, store := range stores {

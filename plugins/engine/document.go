@@ -70,7 +70,7 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 
 // documentKey returns the key of the stream's document.
 func (s *Stream) documentKey() []byte {
-	if s.replica != nil {
+	if s.replica != nil || s.engine.loadsAsStream(s.id) {
 		return s.id.ReplicaKey()
 	}
 	return s.id.StreamKey()

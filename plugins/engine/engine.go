@@ -23,6 +23,9 @@ type Options struct {
 	Stores Stores
 	Clock  clock.Clock  // default: the system clock
 	Log    *slog.Logger // default: no logging
+	// ReplicasAsStreams loads the stored replicas like unreplicated streams. It is for tools whose Stores discard
+	// writes: a change would make a replica differ from its group.
+	ReplicasAsStreams bool
 
 	// For tests:
 	checkpointTuning   checkpoint.Tuning
@@ -43,6 +46,7 @@ type Engine struct {
 	log                *slog.Logger
 	checkpointTuning   checkpoint.Tuning
 	treatAllPersistent bool
+	replicasAsStreams  bool
 
 	tailBudget, valueBudget cache.Budget
 	batchPool               sync.Pool // of *writeBatch
@@ -69,6 +73,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		stores: o.Stores, clock: o.Clock, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		checkpointTuning:   cmp.Or(o.checkpointTuning, checkpoint.DefaultTuning),
 		treatAllPersistent: o.treatAllPersistent,
+		replicasAsStreams:  o.ReplicasAsStreams,
 		streams:            make(map[layout.StreamID]*Stream),
 		replicas:           make(map[layout.StreamID]*Replica),
 		storedReplicas:     make(map[layout.StreamID]StoredReplica),

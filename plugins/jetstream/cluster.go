@@ -86,6 +86,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 
 func (c *cluster) start() {
 	c.serveCalls()
+	c.js.Broker.Sessions().SetFallbackResponder(c.refuseObjectWrite)
 	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
 	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged)}
 	c.metaChanged()
@@ -145,7 +146,7 @@ func (c *cluster) metaChanged() {
 	}
 	if c.Meta.Removed() && !c.removed.Swap(true) {
 		c.js.Log.Error("JetStream being DISABLED, our server was removed from the cluster")
-		c.adviseRemoved()
+		c.js.adviseServer("REMOVED", "server_removed", "")
 		c.js.env.Service.Close() // the other servers take the API requests of this one's clients
 		c.wake("")
 	}
@@ -206,8 +207,10 @@ func (c *cluster) close() {
 	for _, stop := range c.stopWatching {
 		stop()
 	}
+	c.js.Broker.Sessions().SetFallbackResponder(nil)
 	c.Meta.ReportUsage(nil, nil)
 	c.Transport.OnNotify(methodPulls, nil)
+	c.Transport.OnNotify(methodMirrorCurrent, nil)
 	for _, method := range []string{methodRequest, methodList, methodUsage, methodStopped} {
 		c.Transport.Handle(method, nil)
 	}

@@ -173,18 +173,14 @@ func (r *request) moveStream(response *api.StreamResponse) error {
 	if err := checkReplicable(config); err != nil {
 		return err
 	}
-	if body.Server == "" {
-		return &api.Error{
-			Status: api.ErrBadRequest.Status, Code: api.ErrBadRequest.Code,
-			Description: "name the server to leave, or update the stream's placement",
-		}
-	}
-	if !slices.ContainsFunc(c.Meta.Servers(), func(s meta.Server) bool {
-		return s.Name == body.Server && cmp.Or(body.Cluster, s.Cluster) == s.Cluster
-	}) || cmp.Or(body.Domain, r.js.Domain) != r.js.Domain {
+	known := cmp.Or(body.Domain, r.js.Domain) == r.js.Domain &&
+		slices.ContainsFunc(c.Meta.Servers(), func(s meta.Server) bool {
+			return s.Name == body.Server && cmp.Or(body.Cluster, s.Cluster) == s.Cluster
+		})
+	if body.Server != "" && !known {
 		return api.ErrClusterServerNotMember
 	}
-	if a, err = c.Meta.ReplacePeer(r, a.ID, body.Server, body.Tags...); err != nil {
+	if a, err = c.Meta.Move(r, a.ID, body.Server, body.Tags...); err != nil {
 		return metaError(err, api.ErrStreamUpdate)
 	}
 	response.StreamInfo, _, err = c.awaitStream(r, a)

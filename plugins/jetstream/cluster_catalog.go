@@ -318,6 +318,10 @@ func metaError(err error, fallback *api.Error) error {
 		return nil
 	case errors.As(err, &placement), errors.As(err, &stepDown):
 		return api.ErrClusterNoPeers.With(err)
+	case errors.Is(err, meta.ErrStoreUnavailable): // it is failing over, so the client should try again
+		temporary := *api.ErrClusterNotAvailable
+		temporary.Description += ": " + err.Error()
+		return &temporary
 	}
 	for _, known := range metaErrors {
 		if errors.Is(err, known.cause) {

@@ -42,11 +42,13 @@ type localCopy struct {
 	served atomic.Pointer[stream]
 
 	followerBytes atomic.Int64 // the copy's part of JetStream.usage while it is not served
+	mirrorCurrent atomic.Bool  // the stream is a mirror that has caught up with its upstream
 	refused       atomic.Pointer[refusedConfig]
 	pulls         pullHandover
 
-	serviceMu  sync.Mutex // held while the service starts, stops or is reconfigured
-	directGets *directget.Service
+	serviceMu    sync.Mutex // held while the service starts, stops or is reconfigured
+	directGets   *directget.Service
+	upstreamGets *directget.Service // of a mirror, for the name of its upstream
 
 	mu      sync.Mutex // guards the fields below
 	running bool       // the reconciling goroutine exists
@@ -110,6 +112,7 @@ func (l *localCopy) tick() {
 		l.wake()
 	}
 	l.reportPulls()
+	l.reportMirrorCurrent()
 }
 
 func (l *localCopy) reconcile(ctx context.Context) error {
@@ -212,6 +215,7 @@ func (l *localCopy) reconcileReplica(ctx context.Context, a *meta.Assignment, co
 	r.Group().SetHolders(a.Holders())
 	r.Group().SetMembers(a.Members)
 	status := r.Group().Status()
+	l.cluster.js.noteStoreError(a.Name, status.Err)
 	err := l.syncService()
 	if l.noteStatus(&status); err != nil || !status.Leading {
 		return err

@@ -22,6 +22,10 @@ func (c *cluster) clusterName() string { return cmp.Or(c.js.Broker.Sessions().Cl
 
 // groupName returns the name under which the API shows the group of a stream, or of one of its consumers.
 func groupName(a *meta.Assignment, consumer string) string {
+	return formatGroupName(a, consumer, a.Replicas)
+}
+
+func formatGroupName(a *meta.Assignment, consumer string, replicas int) string {
 	kind, storage := "S", "F"
 	if consumer != "" {
 		kind = "C"
@@ -29,7 +33,7 @@ func groupName(a *meta.Assignment, consumer string) string {
 	if a.Memory {
 		storage = "M"
 	}
-	return kind + "-R" + strconv.Itoa(a.Replicas) + storage + "-" + wire.HashName(a.ID.String()+consumer)
+	return kind + "-R" + strconv.Itoa(replicas) + storage + "-" + wire.HashName(a.ID.String()+consumer)
 }
 
 // describePeer describes a member of a group.
@@ -245,16 +249,4 @@ func (c *cluster) metaPeers(except string) (peers []report.Peer) {
 	}
 	slices.SortFunc(peers, func(a, b report.Peer) int { return cmp.Compare(a.Name, b.Name) })
 	return peers
-}
-
-func (c *cluster) adviseRemoved() {
-	type serverAdvisory struct {
-		api.Advisory
-		Server   string `json:"server"`
-		ServerID string `json:"server_id"`
-		Cluster  string `json:"cluster"`
-	}
-	c.js.env.PublishEvent(c.js.Broker.SystemAccount(), wire.AdvisoryPrefix+"SERVER.REMOVED", func() any {
-		return &serverAdvisory{c.js.env.NewAdvisory("server_removed"), c.name, c.js.Broker.ID(), c.clusterName()}
-	})
 }

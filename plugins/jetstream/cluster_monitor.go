@@ -160,7 +160,10 @@ func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
 		stream.Config = &info.Config
 	}
 	if d.Consumers {
-		stream.Consumers = l.followerConsumers()
+		// Tools expect a consumer with one replica on one server only.
+		stream.Consumers = slices.DeleteFunc(l.followerConsumers(), func(info *api.ConsumerInfo) bool {
+			return info.Config.Replicas == 1
+		})
 	}
 	for _, consumer := range stream.Consumers {
 		if consumer.Cluster = l.consumerBlock(info.Cluster, consumer); !d.Configurations {
@@ -171,17 +174,20 @@ func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
 	r.Streams = append(r.Streams, stream)
 }
 
+// addGroupNames also names the streams and consumers with one replica, because tools compare all copies that have the
+// same group name.
 func (l *localCopy) addGroupNames(r *StreamReport, d Detail) {
-	if !d.RaftGroups || r.Cluster.Group == nil {
+	if !d.RaftGroups {
 		return
 	}
-	r.RaftGroup = r.Cluster.RaftGroup
+	a := l.assignment.Load()
+	r.RaftGroup = groupName(a, "")
 	for _, info := range r.Consumers {
-		if info.Cluster.Group != nil {
-			r.ConsumerGroups = append(r.ConsumerGroups, report.ConsumerGroup{
-				Name: info.Name, RaftGroup: info.Cluster.RaftGroup,
-			})
+		name := groupName(a, info.Name)
+		if info.Cluster.Group == nil {
+			name = formatGroupName(a, info.Name, 1)
 		}
+		r.ConsumerGroups = append(r.ConsumerGroups, report.ConsumerGroup{Name: info.Name, RaftGroup: name})
 	}
 }
 

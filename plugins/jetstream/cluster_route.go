@@ -25,6 +25,8 @@ const (
 	methodUsage   = "js.usage"
 	methodStopped = "js.stopped"
 	methodPulls   = "js.pulls"
+
+	methodMirrorCurrent = "js.mirror_current"
 )
 
 const (
@@ -72,6 +74,7 @@ func (c *cluster) serveCalls() {
 	c.Transport.Handle(methodUsage, serveJSON(c, c.accountUsage))
 	c.Transport.Handle(methodStopped, serveJSON(c, c.awaitStopped))
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
+	c.Transport.OnNotify(methodMirrorCurrent, c.receiveMirrorCurrent)
 }
 
 // serveJSON makes a transport handler of a function. Close waits for the calls in progress.

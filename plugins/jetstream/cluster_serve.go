@@ -2,9 +2,11 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -144,25 +146,41 @@ func (l *localCopy) syncDirectGetsLocked(a *meta.Assignment, allowed bool) (err 
 		return nil
 	}
 	config, err := l.cluster.configOf(a)
-	switch status := r.Group().Status(); {
-	case err != nil || !config.AllowDirect || status.CatchingUp || status.Removed || status.Err != nil:
+	status := r.Group().Status()
+	if err != nil || status.CatchingUp || status.Removed || status.Err != nil {
 		l.stopDirectGetsLocked()
-	case l.directGets == nil && (status.Current || status.Leading):
-		l.directGets, err = directget.StartOnReplica(l.env, r.Stream(), directget.Replica{
-			Leads: l.leads.Load,
-			WaitReadable: func(ctx context.Context) {
-				_ = r.WaitReadable(ctx) // without a leader it answers from what it has
-			},
-		})
+		return err
 	}
-	return err
+	current := status.Current || status.Leading
+	switch {
+	case !config.AllowDirect:
+		closeDirectGets(&l.directGets)
+	case l.directGets == nil && current:
+		l.directGets, err = l.startDirectGets(r, l.env.Name)
+	}
+	return errors.Join(err, l.syncUpstreamGetsLocked(r, config, current))
+}
+
+// startDirectGets serves the direct gets that are addressed to a stream name from a replica.
+func (l *localCopy) startDirectGets(r *replica.Replica, name string) (*directget.Service, error) {
+	return directget.StartOnReplica(l.env, r.Stream(), name, directget.Replica{
+		Leads: l.leads.Load,
+		WaitReadable: func(ctx context.Context) {
+			_ = r.WaitReadable(ctx) // without a leader it answers from what it has
+		},
+	})
+}
+
+func closeDirectGets(service **directget.Service) {
+	if *service != nil {
+		(*service).Close()
+		*service = nil
+	}
 }
 
 func (l *localCopy) stopDirectGetsLocked() {
-	if l.directGets != nil {
-		l.directGets.Close()
-		l.directGets = nil
-	}
+	closeDirectGets(&l.directGets)
+	closeDirectGets(&l.upstreamGets)
 }
 
 // leader returns the stream's frontend if this server is ready to answer for it, or nil.

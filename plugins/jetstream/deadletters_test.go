@@ -12,7 +12,7 @@ import (
 // A work queue retains a message until its dead letter is stored, even if the destination stream is created late.
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
-	c, manual := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
+	c, _ := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`)
 	sent := nats.Msg{Subject: "s.1", Data: []byte("s.1"),
 		Header: nats.Header{"Mine": {"kept"}, "Nats-Msg-Id": {"original"}, "Nats-Expected-Stream": {"S"}}}
 	if _, err := c.RequestMsg(&sent, timeout); err != nil {
@@ -27,9 +27,14 @@ func TestDeadLetters(t *testing.T) {
 	in.next()
 	c.ack(in.next(), "+TERM  no use ")
 	c.ack(in.next(), "")
-	runClock(t, manual)
-	in.expect("s.1")
-	time.Sleep(200 * time.Millisecond)
+	in.expectAdvancing("s.1")
+	unanswered, attempted := c.listen("dead.s"), make(map[string]bool)
+	c.await("both dead letters", time.Second, func() bool {
+		if m, err := unanswered.NextMsg(time.Millisecond); err == nil {
+			attempted[string(m.Data)] = true
+		}
+		return len(attempted) == 2
+	})
 	stored := func(stream string) uint64 {
 		var r api.StreamInfoResponse
 		if c.call("STREAM.INFO."+stream, "", &r); r.Error != nil {
@@ -44,11 +49,7 @@ func TestDeadLetters(t *testing.T) {
 	if c.call("STREAM.CREATE.D", `{"name":"D","subjects":["dead.>"]}`, &r); r.Error != nil {
 		t.Fatal(r.Error)
 	}
-	for deadline := time.Now().Add(timeout); stored("S") > 0; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the work queue keeps what was given up")
-		}
-	}
+	c.await("the work queue to release the dead letters", time.Second, func() bool { return stored("S") == 0 })
 	letters := make(map[string]nats.Header)
 	c.call("CONSUMER.CREATE.D", `{"stream_name":"D","config":{"deliver_subject":"to.me"}}`, &r)
 	dead := c.listen("to.me")

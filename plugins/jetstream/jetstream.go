@@ -88,7 +88,8 @@ type JetStream struct {
 	reserved   storageBytes // by max_bytes
 	batchUsage batch.Usage
 
-	fullLoggedAt [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
+	fullLoggedAt    [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
+	outOfStorageDue atomic.Int64               // the earliest time of the next OUT_OF_STORAGE advisory, in Unix nanoseconds
 
 	enableMu sync.Mutex // held while an account is enabled, disabled or purged
 

@@ -159,7 +159,7 @@ func (p *publisher) decline(b *engine.Batch) {
 	var out []broker.Outgoing
 	for i := range b.Messages {
 		if m := &b.Messages[i]; len(m.Reply) > 0 && m.Tag == nil {
-			out = append(out, broker.Outgoing{Subject: m.Reply, Header: noResponders})
+			out = append(out, p.notStored(m))
 		}
 	}
 	p.stream.Send(p.stream.service, out)
@@ -199,8 +199,11 @@ func (p *publisher) committed(batches []*engine.Batch) {
 
 // respond adds the responses to one committed message to p.out.
 func (p *publisher) respond(m *engine.Message) {
-	if err := m.Outcome.Err; err != nil && p.stream.replicated && p.respondToResignation(m, err) {
-		return
+	if err := m.Outcome.Err; err != nil {
+		p.stream.js.noteStoreError(p.stream.Name, err)
+		if p.stream.replicated && p.respondToResignation(m, err) {
+			return
+		}
 	}
 	switch tag := m.Tag.(type) {
 	case *batch.Fast:
@@ -234,7 +237,7 @@ func (p *publisher) respondToResignation(m *engine.Message, err error) bool {
 	case errors.Is(err, engine.ErrUnknown):
 		return true
 	case errors.Is(err, engine.ErrFollowing) && m.Tag == nil:
-		p.out = append(p.out, broker.Outgoing{Subject: m.Reply, Header: noResponders})
+		p.out = append(p.out, p.notStored(m))
 		return true
 	}
 	return false

@@ -304,10 +304,16 @@ func servers(block *api.ClusterInfo) []string {
 func (c *client) stepDown(stream string) string {
 	c.t.Helper()
 	old := c.settled(stream).Cluster.Leader
-	c.must("STREAM.LEADER.STEPDOWN."+stream, "", nil)
-	next := c.awaitInfo(stream, "another leader", func(info *api.StreamInfo) bool {
-		return info.Cluster.Leader != old && info.Cluster.Leader != ""
-	}).Cluster.Leader
+	next := old
+	for attempts := 0; next == old; attempts++ { // on a starved machine, the old leader can win a later election
+		if attempts == 3 {
+			c.t.Fatalf("%s still leads %s", old, stream)
+		}
+		c.must("STREAM.LEADER.STEPDOWN."+stream, "", nil)
+		next = c.awaitInfo(stream, "a leader", func(info *api.StreamInfo) bool {
+			return info.Cluster.Leader != ""
+		}).Cluster.Leader
+	}
 	if c.cluster != nil {
 		c.awaitSubscriptionsOf(c.cluster.named(next))
 	}

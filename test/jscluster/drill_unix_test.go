@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -113,6 +114,7 @@ func TestRescueCommandRestartsGroupsFromTheSurvivor(t *testing.T) {
 	all := startProcesses(t, 3)
 	survivor, app := all[2], all[2].connect("app")
 	app.create("S", 3, "")
+	app.must("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C"}}`, nil)
 	app.publish("S", 1, 20)
 	survivor.awaitMessages(20)
 	rescue := func(arguments ...string) (string, error) {
@@ -124,7 +126,18 @@ func TestRescueCommandRestartsGroupsFromTheSurvivor(t *testing.T) {
 		t.Fatalf("on a healthy cluster: %v\n%s", err, output)
 	}
 	all[0].wipe()
-	all[1].Kill()
+	all[1].awaitMessages(20)
+	all[1].Stop()
+
+	t.Log("a stopped server exports its replica")
+	folder := filepath.Join(t.TempDir(), "S")
+	export := exec.CommandContext(t.Context(), server.Binary(t),
+		"store", "export", "-c", "server.conf", "--account", "APP", "--stream", "S", "--out", folder)
+	export.Dir = all[1].Path("")
+	if output, err := export.CombinedOutput(); err != nil || !strings.Contains(string(output), "20 messages, 1 consumer") {
+		t.Fatalf("%v\n%s", err, output)
+	}
+
 	testcluster.Await(t, func() error {
 		if output, err := rescue(); err == nil || strings.Count(output, "planned") != 2 {
 			return fmt.Errorf("without --yes: %v\n%s", err, output)
@@ -145,4 +158,10 @@ func TestRescueCommandRestartsGroupsFromTheSurvivor(t *testing.T) {
 		p.awaitMessages(30)
 	}
 	app.expectMessages("S", 30)
+
+	t.Log("the export is a backup")
+	app.must("STREAM.DELETE.S", "", nil)
+	survivor.nats(t, "app", "stream restore --no-progress "+folder)
+	app.settled("S")
+	app.expectMessages("S", 20)
 }

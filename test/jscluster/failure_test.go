@@ -30,6 +30,8 @@ func TestPartitionedLeader(t *testing.T) {
 	inside, outside := connect(t, old, "app"), connect(t, c.except(old.Name)[0], "app")
 	outside.create("LONE", 1, on(old.Name))
 	outside.publish("S", 1, 3)
+	outside.must("STREAM.CREATE.OBJ_B", `{"name":"OBJ_B","subjects":["$O.B.>"],"num_replicas":3}`, nil)
+	inside.settled("OBJ_B")
 	outside.must("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C"}}`, nil)
 	lost := inside.subscribe("$JS.EVENT.ADVISORY.STREAM.QUORUM_LOST.S")
 	heal := c.isolate(old)
@@ -68,6 +70,20 @@ func TestPartitionedLeader(t *testing.T) {
 		}
 		inside.publish("LONE", 1, 1)
 	})
+	t.Run("an object store without a leader refuses chunks", func(t *testing.T) {
+		testcluster.Await(t, func() error {
+			m, err := inside.nc.Request("$O.B.C.x", nil, 100*time.Millisecond)
+			if errors.Is(err, nats.ErrNoResponders) {
+				t.Fatal("a client would repeat the chunk, and have it stored out of order")
+			} else if err == nil && !strings.Contains(string(m.Data), `"err_code":10008`) {
+				t.Fatalf("got %s", m.Data)
+			}
+			return err
+		})
+		if _, err := inside.nc.Request("$O.NONE.C.x", nil, testcluster.Patience); !errors.Is(err, nats.ErrNoResponders) {
+			t.Errorf("without a bucket: %v", err)
+		}
+	})
 	t.Run("spec 07 #128 health without a meta leader", func(t *testing.T) {
 		h := connect(t, old, "sys").healthz(old)
 		if h.StatusCode != http.StatusServiceUnavailable || !strings.Contains(h.Error, "contact with a meta leader") {
@@ -79,7 +95,7 @@ func TestPartitionedLeader(t *testing.T) {
 		outside.publish("S", 4, 6)
 		var list api.StreamListResponse
 		outside.must("STREAM.LIST", "", &list)
-		if len(list.Streams) != 1 || !slices.Equal(list.Missing, []string{"LONE"}) {
+		if len(list.Streams) != 2 || !slices.Equal(list.Missing, []string{"LONE"}) {
 			t.Errorf("%+v", list)
 		}
 		outside.refused("STREAM.INFO.LONE", "", 10118, "")
@@ -87,7 +103,7 @@ func TestPartitionedLeader(t *testing.T) {
 
 	heal()
 	outside.settled("S")
-	connect(t, old, "sys").awaitStored(old, 2, 7)
+	connect(t, old, "sys").awaitStored(old, 3, 7)
 	inside.expectMessages("S", 6)
 }
 

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/testcluster"
@@ -76,6 +79,66 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		app.stepDown("OBJ_O")
 		if got, err := store.GetBytes(app.ctx, "file"); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%d bytes, %v", len(got), err)
+		}
+	})
+
+	c.run("an upload during a step-down fails or is whole", func(t *testing.T, app *client) {
+		store, err := app.CreateObjectStore(app.ctx, jetstream.ObjectStoreConfig{Bucket: "U", Replicas: 3})
+		check(t, err)
+		app.settled("OBJ_U")
+		r, w := io.Pipe()
+		done := make(chan error, 1)
+		go func() {
+			// A chunk that was on its way to the old leader gets no response, and only the timeout ends the upload.
+			ctx, cancel := context.WithTimeout(app.ctx, 2*time.Second)
+			defer cancel()
+			_, err := store.Put(ctx, jetstream.ObjectMeta{Name: "file"}, r)
+			r.Close()
+			done <- err
+		}()
+		stop := make(chan struct{})
+		go func() {
+			defer w.Close()
+			for n := 0; ; n++ {
+				select {
+				case <-stop:
+					return
+				case <-time.After(5 * time.Millisecond):
+					fmt.Fprintln(w, n)
+				}
+			}
+		}()
+		app.stepDown("OBJ_U")
+		if close(stop); <-done == nil {
+			app.settled("OBJ_U")
+			_, err = store.GetBytes(app.ctx, "file")
+			check(t, err)
+		}
+	})
+
+	c.run("every replica of a mirror answers for its upstream", func(t *testing.T, app *client) {
+		app.create("ORIGIN", 1, `,"allow_direct":true`+on("n1"))
+		app.publish("ORIGIN", 1, 1)
+		app.must("STREAM.CREATE.COPY", `{"name":"COPY","num_replicas":3,"mirror":{"name":"ORIGIN"}}`, nil)
+		sys := connect(t, c.Servers[0], "sys")
+		for range 2 {
+			for _, s := range c.except("n1") {
+				testcluster.Await(t, func() error {
+					var local monitor.Subsz
+					sys.monitor(s, "SUBSZ", `{"subscriptions":true,"test":"$JS.API.DIRECT.GET.ORIGIN.ORIGIN.x"}`, &local)
+					if !strings.Contains(fmt.Sprint(local), "GET.ORIGIN.>") {
+						return fmt.Errorf("%s does not answer: %+v", s.Name, local)
+					}
+					return nil
+				})
+			}
+			app.stepDown("COPY")
+		}
+		app.must("STREAM.DELETE.ORIGIN", "", nil)
+		for _, s := range c.Servers {
+			if got := connect(t, s, "app").request("$JS.API.DIRECT.GET.ORIGIN.ORIGIN.x", ""); got != "1" {
+				t.Errorf("%s answers %q", s.Name, got)
+			}
 		}
 	})
 
@@ -213,29 +276,10 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		app.create("SAVED", 3, "")
 		app.publish("SAVED", 1, 20)
 		app.must("CONSUMER.CREATE.SAVED.C", `{"stream_name":"SAVED","config":{"durable_name":"C"}}`, nil)
-		chunks := app.subscribe(nats.NewInbox())
-		var saved api.RestoreRequest
-		app.must("STREAM.SNAPSHOT.SAVED", `{"deliver_subject":"`+chunks.Subject+`"}`, &saved)
-		var archive []byte
-		for m := app.next(chunks); len(m.Data) > 0; m = app.next(chunks) {
-			archive = append(archive, m.Data...)
-			if m.Reply != "" {
-				check(t, m.Respond(nil))
-			}
-		}
+		saved, archive := app.backUp("SAVED")
 		restore := func() {
-			body, err := json.Marshal(saved)
-			check(t, err)
-			var accepted api.RestoreResponse
 			app.must("STREAM.DELETE.SAVED", "", nil)
-			app.must("STREAM.RESTORE.SAVED", string(body), &accepted)
-			app.request(accepted.DeliverSubject, string(archive))
-			var result api.StreamResponse
-			check(t, json.Unmarshal([]byte(app.request(accepted.DeliverSubject, "")), &result))
-			if result.Error != nil {
-				t.Fatal(result.Error)
-			}
-			app.refused("STREAM.RESTORE.SAVED", string(body), 10130, "")
+			app.restore(saved, archive)
 		}
 		restore()
 		app.stepDown("SAVED")
@@ -248,6 +292,36 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 			t.Errorf("restored on %s", leader)
 		}
 	})
+}
+
+// backUp returns the request that restores a stream, and its archive.
+func (c *client) backUp(stream string) (saved *api.RestoreRequest, archive []byte) {
+	c.t.Helper()
+	chunks, saved := c.subscribe(nats.NewInbox()), new(api.RestoreRequest)
+	c.must("STREAM.SNAPSHOT."+stream, `{"deliver_subject":"`+chunks.Subject+`"}`, saved)
+	for m := c.next(chunks); len(m.Data) > 0; m = c.next(chunks) {
+		archive = append(archive, m.Data...)
+		if m.Reply != "" {
+			check(c.t, m.Respond(nil))
+		}
+	}
+	return saved, archive
+}
+
+// restore restores a stream, and expects a second attempt to be refused.
+func (c *client) restore(saved *api.RestoreRequest, archive []byte) {
+	c.t.Helper()
+	body, err := json.Marshal(saved)
+	check(c.t, err)
+	var accepted api.RestoreResponse
+	c.must("STREAM.RESTORE."+saved.Config.Name, string(body), &accepted)
+	c.request(accepted.DeliverSubject, string(archive))
+	var result api.StreamResponse
+	check(c.t, json.Unmarshal([]byte(c.request(accepted.DeliverSubject, "")), &result))
+	if result.Error != nil {
+		c.t.Fatal(result.Error)
+	}
+	c.refused("STREAM.RESTORE."+saved.Config.Name, string(body), 10130, "")
 }
 
 type countingTransform struct{ atomic.Int64 }

@@ -70,6 +70,20 @@ func TestReconfiguration(t *testing.T) {
 		app.settled("SWAP")
 		app.expectMessages("SWAP", 5)
 	})
+
+	c.run("a move without a server chooses the replica", func(t *testing.T, app *client) {
+		const move = "ACCOUNT.STREAM.MOVE.APP.ANY"
+		first := app.create("ANY", 1, "").Cluster.Leader
+		app.publish("ANY", 1, 5)
+		app.refused(move, `{"tags":["x"]}`, 10005, "no suitable peers for placement, tags not matched ['x']")
+		for _, body := range []string{"", `{"tags":["at:` + first + `"]}`} {
+			app.must(move, body, nil)
+			if leader := app.settled("ANY").Cluster.Leader; (leader == first) == (body == "") {
+				t.Errorf("after the request %q, the stream of %s is on %s", body, first, leader)
+			}
+		}
+		app.expectMessages("ANY", 5)
+	})
 }
 
 func TestChangeInProgress(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,7 +138,7 @@ func TestConsumerContinuesAfterItsLeaderIsKilled(t *testing.T) {
 }
 
 // nats runs the command line tool, and expects each of the words in its output.
-func (p *process) nats(t *testing.T, user, arguments string, words ...string) {
+func (p *process) nats(t *testing.T, user, arguments string, words ...string) string {
 	t.Helper()
 	tool, err := exec.LookPath("nats")
 	if err != nil {
@@ -155,6 +156,7 @@ func (p *process) nats(t *testing.T, user, arguments string, words ...string) {
 			t.Errorf("nats %s does not print %q:\n%s", arguments, word, output)
 		}
 	}
+	return string(output)
 }
 
 func TestOperatorTools(t *testing.T) {
@@ -197,6 +199,21 @@ func TestOperatorTools(t *testing.T) {
 			"/jsz?streams=1&raft=1":   `"stream_raft_group": "S-R3F-`,
 			"/jsz?consumers=1&raft=1": `"consumer_raft_groups"`,
 		})
+	})
+	t.Run("the checks of the nats command tell single replicas apart", func(t *testing.T) {
+		app := all[0].connect("app")
+		for _, name := range []string{"A", "B"} {
+			app.create(name, 1, "")
+			app.must("CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"name":"`+name+`","num_replicas":1,`+
+				`"inactive_threshold":3600000000000}}`, nil)
+		}
+		app.publish("A", 1, 1)
+		for kind, group := range map[string]string{"stream": "S-R1F-", "consumer": "C-R1F-"} {
+			output := all[0].nats(t, "sys", "server "+kind+"-check --expected 3", group)
+			if strings.Count(output, group) != 2 || regexp.MustCompile("MISSING|MULTILEADER").MatchString(output) {
+				t.Error(output)
+			}
+		}
 	})
 	t.Run("spec 04 #60 raftz", func(t *testing.T) {
 		expectPages(t, follower, map[string]string{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
 	"github.com/trellismq/trellis/test/testsize"
 )
@@ -47,8 +48,16 @@ func TestSharedStore(t *testing.T) {
 }
 
 func testFailover(t *testing.T, block string) {
-	c := reserveCluster(t, 3, "storage { db "+block+" }").start()
-	app := connect(t, c.Servers[0], "app")
+	c := reserveCluster(t, 3, "storage { db "+block+" }")
+	t.Log("a single server has used the database before")
+	single := server.Start(t, server.Options{Config: c.Servers[2].Settings.Config})
+	app := dial(t, single.URL(""), "app")
+	app.must("STREAM.CREATE.OLD", streamConfig("OLD", 1, ""), nil)
+	app.publish("OLD", 1, 3)
+	single.Stop()
+
+	app = connect(t, c.start().Servers[0], "app")
+	app.awaitMessages("OLD", 3)
 	app.refused("STREAM.CREATE.R", streamConfig("R", 3, ""), 10005,
 		"no suitable peers for placement, a shared store takes no replicas")
 	app.create("MEM", 3, `,"storage":"memory"`)
@@ -59,12 +68,23 @@ func testFailover(t *testing.T, block string) {
 	check(t, err)
 	acked := app.acknowledge("S", "C", 0, 5)
 
-	t.Log("the owner stops")
+	t.Log("a backup is restored through a server that does not own the store")
 	app = connect(t, c.except(first.Name)[0], "app")
+	app.create("SAVED", 1, "")
+	app.publish("SAVED", 1, 4)
+	saved, archive := app.backUp("SAVED")
+	app.must("STREAM.DELETE.SAVED", "", nil)
+	app.restore(saved, archive)
+
+	t.Log("the owner stops")
 	first.Stop()
 	second := c.named(app.awaitOwner("S", first.Name))
 	app.publish("S", 11, 20)
 	acked = app.acknowledge("S", "C", acked, 15)
+	for name, last := range map[string]uint64{"OLD": 3, "SAVED": 4} {
+		app.awaitOwner(name, first.Name)
+		app.expectMessages(name, last)
+	}
 	app.must("STREAM.DELETE.GONE", "", nil)
 	first.Start()
 	c.AwaitMesh()

@@ -64,6 +64,15 @@ func TestSuperClusterHasOneSetOfStreams(t *testing.T) {
 	}
 	app.acknowledge("S", "C", acked, 20)
 
+	t.Log("a move leaves a cluster that has no other server")
+	app.create("SOLO", 1, `,"placement":{"cluster":"SOLO"}`)
+	app.publish("SOLO", 1, 3)
+	sys.refused("ACCOUNT.STREAM.MOVE.APP.SOLO", "", 10005, "")
+	app.must("STREAM.UPDATE.SOLO", streamConfig("SOLO", 1, ""), nil)
+	sys.must("ACCOUNT.STREAM.MOVE.APP.SOLO", "", nil)
+	sys.awaitStored(solo[0], 0, 0)
+	app.awaitMessages("SOLO", 3)
+
 	c.named(app.settled("WIDE").Cluster.Leader).Stop()
 	c.AwaitSuperCluster()
 	app.publish("WIDE", 11, 20)

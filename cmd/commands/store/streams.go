@@ -37,7 +37,9 @@ func (s *shelf) streams(ctx context.Context, account string, in engine.Stores, t
 	if err := s.openRest(ctx); err != nil {
 		return err
 	}
-	return daemon.AtRest(ctx, s.options, engine.Options{Stores: in, Log: s.log}, account, target, do)
+	_, readOnly := in.(untouched)
+	options := engine.Options{Stores: in, Log: s.log, ReplicasAsStreams: readOnly}
+	return daemon.AtRest(ctx, s.options, options, account, target, do)
 }
 
 // exportStream makes the folder of a stream. If that fails nothing is left of it.

@@ -149,7 +149,14 @@ func (c *codec) NoResponders(subject, reply []byte) {
 	if !c.options.NoResponders {
 		return
 	}
-	if sub := c.conn.Publisher().FindReplySubscription(reply); sub != nil {
-		c.conn.Reply(string(protocol.AppendNoResponders(nil, reply, sub.Key(), subject)))
+	sub := c.conn.Publisher().FindReplySubscription(reply)
+	if sub == nil {
+		return
 	}
+	if body := c.conn.FallbackResponse(subject); body != nil {
+		prefix := protocol.AppendPrefix(nil, reply, sub.Key())
+		c.conn.Reply(string(protocol.AppendMessage(nil, prefix, nil, 0, body, true)))
+		return
+	}
+	c.conn.Reply(string(protocol.AppendNoResponders(nil, reply, sub.Key(), subject)))
 }

@@ -66,6 +66,7 @@ type Manager struct {
 	compiler       account.Compiler
 
 	settings    atomic.Pointer[Settings]
+	fallback    atomic.Pointer[FallbackResponder]
 	remoteConns sync.Map // account name to RemoteConnections
 	// authGeneration changes with anything that decides who may log in.
 	authGeneration atomic.Uint64

@@ -23,6 +23,7 @@ const (
 	opConverged    operation = "converged"
 	opRelease      operation = "release"
 	opReplacePeer  operation = "replace_peer"
+	opMove         operation = "move"
 	opCancelChange operation = "cancel_change"
 	opRemoveServer operation = "remove_server"
 	opEvacuate     operation = "evacuate"
@@ -231,6 +232,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return s.converged(q.ID, q.List)
 	case opReplacePeer:
 		return s.replacePeer(q.ID, q.Name, q.List)
+	case opMove:
+		return s.move(q.ID, q.Name, q.List)
 	case opCancelChange:
 		return s.cancelChange(q.ID, q.Spec.Config)
 	case opRemoveServer:

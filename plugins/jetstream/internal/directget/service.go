@@ -53,8 +53,8 @@ type Replica struct {
 }
 
 // StartOnReplica is Start for a replica of a stream.
-func StartOnReplica(e *env.Stream, stream *engine.Stream, r Replica) (*Service, error) {
-	return start(&Service{env: e, stream: stream, replica: r}, e.Name)
+func StartOnReplica(e *env.Stream, stream *engine.Stream, name string, r Replica) (*Service, error) {
+	return start(&Service{env: e, stream: stream, replica: r}, name)
 }
 
 // following reports whether the service reads a replica that may lag.

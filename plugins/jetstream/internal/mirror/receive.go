@@ -133,7 +133,8 @@ func (t *Tag) Committed(err error) {
 		t.session.rejected = true
 		w.lag.Store(t.pending + 1)
 		reason := wire.PublishError(err)
-		if previous := w.rejection.Swap(reason); previous == nil || *previous != *reason {
+		previous := w.rejection.Swap(reason)
+		if (previous == nil || *previous != *reason) && !wire.LeadershipEnded(err) {
 			w.env.Log.Warn("Copying is paused because the stream rejects a message",
 				"upstream", w.upstream.Name, "sequence", t.offset.Seq, "error", reason)
 		}

@@ -83,6 +83,13 @@ func (s *Set) stopAll(stop func(*worker)) {
 	s.workers = nil
 }
 
+// ServesDirectGets reports whether the stream is a mirror that answers the direct gets of its upstream.
+func (s *Set) ServesDirectGets() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.workers, func(w *worker) bool { return w.servesDirect.Load() })
+}
+
 // Info returns the state of the mirror, or nil, and that of each source.
 func (s *Set) Info() (mirror *api.SourceInfo, sources []*api.SourceInfo) {
 	s.mu.Lock()

@@ -68,7 +68,8 @@ type worker struct {
 	headerBuf   []byte        // scratch space for a header block
 	locationBuf []byte        // scratch space for the value of the source header
 
-	directGets *directget.Service // for the upstream's name; nil if not serving. Owned by the run goroutine
+	directGets   *directget.Service // for the upstream's name; nil if not serving. Owned by the run goroutine
+	servesDirect atomic.Bool        // directGets is not nil
 }
 
 // startWorker requires s.mu.
@@ -199,6 +200,7 @@ func (w *worker) serveDirectGets(on bool) {
 		w.directGets.Close()
 		w.directGets = nil
 	}
+	w.servesDirect.Store(w.directGets != nil)
 }
 
 func (w *worker) info() *api.SourceInfo {

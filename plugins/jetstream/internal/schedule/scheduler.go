@@ -84,7 +84,9 @@ func (s *Scheduler) Committed(e *Entry, err error) {
 	case stored:
 		s.requeue(e, e.next)
 	default:
-		s.env.Log.Warn("A scheduled message was not stored", "subject", e.subject, "error", err)
+		if !wire.LeadershipEnded(err) {
+			s.env.Log.Warn("A scheduled message was not stored", "subject", e.subject, "error", err)
+		}
 		s.requeue(e, s.env.Clock.Now().Add(retryDelay))
 	}
 }

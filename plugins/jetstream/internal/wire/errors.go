@@ -30,12 +30,19 @@ func PublishError(err error) *api.Error {
 	return ClientError(err, api.ErrStreamStoreFailed)
 }
 
+// LeadershipEnded reports whether a write failed because the replica does not lead its stream any more. The next leader
+// takes the work over.
+func LeadershipEnded(err error) bool {
+	return errors.Is(err, engine.ErrFollowing) || errors.Is(err, engine.ErrUnknown) ||
+		errors.Is(err, engine.ErrIncomplete)
+}
+
 // Redact removes a storage driver's own text from an error. That text names hosts, users and paths, and belongs in the
 // log only.
 func Redact(err error) error {
 	var damage *storage.DamageError
 	switch {
-	case errors.Is(err, engine.ErrFollowing), errors.Is(err, engine.ErrUnknown), errors.Is(err, engine.ErrIncomplete):
+	case LeadershipEnded(err):
 		return api.ErrClusterNotAvailable
 	case errors.Is(err, engine.ErrSealed):
 		return api.ErrStreamSealed

@@ -1,0 +1,49 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+)
+
+// loadReplicasAsStreams implements Options.ReplicasAsStreams. It logs and skips a replica that cannot be loaded.
+func (e *Engine) loadReplicasAsStreams(ctx context.Context) {
+	for _, r := range e.Replicas() {
+		s, err := e.loadReplicaAsStream(ctx, r.ID, r.Store)
+		if err != nil {
+			e.log.Error("A replica cannot be read", "account", r.Name.Account, "stream", r.Name.Stream, "error", err)
+			continue
+		}
+		e.streams[r.ID], e.recovered = s, append(e.recovered, s)
+	}
+}
+
+func (e *Engine) loadReplicaAsStream(ctx context.Context, id layout.StreamID, store string) (*Stream, error) {
+	session, err := e.stores.Open(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	d, err := storeio.Document(ctx, session, id.ReplicaKey())
+	if closeErr := storeio.Close(ctx, session); err == nil {
+		err = closeErr
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case d == nil:
+		return nil, ErrIncomplete
+	}
+	return e.loadStream(ctx, id, store, d)
+}
+
+// loadsAsStream reports whether a stream is a replica that Options.ReplicasAsStreams applies to.
+func (e *Engine) loadsAsStream(id layout.StreamID) bool {
+	if !e.replicasAsStreams {
+		return false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	_, stored := e.storedReplicas[id]
+	return stored
+}

@@ -1,0 +1,45 @@
+package jetstream
+
+import (
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// A mirror with mirror_direct answers its upstream's direct gets once it has caught up. Only its leader knows the lag,
+// so the leader tells the followers when they may answer too.
+
+// reportMirrorCurrent notifies the followers if this server leads a mirror that answers for its upstream.
+func (l *localCopy) reportMirrorCurrent() {
+	s, c := l.leader(), l.cluster
+	if s == nil || !s.replicated || !s.Config().MirrorDirect || !s.upstreams.ServesDirectGets() {
+		return
+	}
+	l.mirrorCurrent.Store(true)
+	for _, server := range c.onlineOf(l.assignment.Load().Members) {
+		if server != c.name {
+			c.Transport.Notify(server, methodMirrorCurrent, l.id[:])
+		}
+	}
+}
+
+func (c *cluster) receiveMirrorCurrent(_ string, id []byte) {
+	if len(id) != len(meta.ID{}) {
+		return
+	}
+	if l := c.localCopy(meta.ID(id)); l != nil && !l.mirrorCurrent.Swap(true) {
+		l.wake()
+	}
+}
+
+// syncUpstreamGetsLocked serves the upstream's direct gets on a follower of a mirror. On the leader, the mirror's
+// worker does.
+func (l *localCopy) syncUpstreamGetsLocked(r *replica.Replica, config *api.StreamConfig, current bool) (err error) {
+	switch {
+	case config.Mirror == nil || !config.MirrorDirect || !l.mirrorCurrent.Load() || l.leads.Load():
+		closeDirectGets(&l.upstreamGets)
+	case l.upstreamGets == nil && current:
+		l.upstreamGets, err = l.startDirectGets(r, config.Mirror.Name)
+	}
+	return err
+}
