@@ -116,8 +116,6 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 		return skipCongested
 	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
 		return skipDenied
-	case m.StoredSubject != nil && s.leaf != nil && s.spoofsService(d.sub, m):
-		return skipDenied
 	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
 		s.storedDenied = true
 		return skipDenied

@@ -120,7 +120,11 @@ func (s *Source) takeReplyPrefix(m *Message) {
 		return
 	}
 	prefix := (*[replyPrefixLen]byte)(m.Reply)
-	m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply[replyPrefixLen:])
+	m.Reply = m.Reply[replyPrefixLen:]
+	for s.leaf != nil && hasReplyPrefix(m.Reply) { // the next server would find an unchecked stored subject behind it
+		m.Reply = m.Reply[replyPrefixLen:]
+	}
+	m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)
 	if m.Tail = nil; s.leaf != nil && !s.leaf.Spoke {
 		return
 	}

@@ -37,6 +37,8 @@ type LeafGate interface {
 	MaySend(subject []byte, queue string) bool
 	// MayReceive reports whether the other side may send a message.
 	MayReceive(subject []byte) bool
+	// MayPresent reports whether the other side may name a subject as the stored subject of a consumer's delivery.
+	MayPresent(subject []byte) bool
 	// TracksReplies reports whether Sending must see the reply subject of every request, to permit its response.
 	TracksReplies() bool
 	Sending(reply []byte)
@@ -57,7 +59,8 @@ var everyQueue = []byte{' '}
 // judges the subject as sent; the sender's UseResponse and DeniedSubject deal with a refusal.
 func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	s := &p.source
-	if s.takeReplyPrefix(m); hasReplyPrefix(m.Subject) { // a response that no other server has delivered
+	s.takeReplyPrefix(m)
+	if hasReplyPrefix(m.Subject) { // a response that no other server has delivered
 		m.Subject, queues = m.Subject[replyPrefixLen:], everyQueue
 	}
 	e := s.matcher.lookup(m.Subject)
@@ -74,6 +77,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	if e.mapping != nil {
 		e = s.matcher.applyMapping(e)
 	}
+	p.checkStoredSubject(e, m)
 	return p.publishOrQueue(e, m)
 }
 
@@ -150,12 +154,6 @@ func (e *matchEntry) appendPeerPrefix(dst []byte, s *Source, sub *Subscription, 
 		return peerproto.AppendOriginPrefix(dst, s.leaf.Cluster, account, name)
 	}
 	return peerproto.AppendPrefix(dst, account, name)
-}
-
-// spoofsService reports whether m presents a subject that its leaf node may not publish to a service that would act on
-// it, such as the JetStream API or a stream. Mirrors and sources subscribe to literal subjects.
-func (s *Source) spoofsService(sub *Subscription, m *Message) bool {
-	return sub.target.service != nil && subject.HasWildcard(sub.subject) && !s.leaf.Gate.MayReceive(m.StoredSubject)
 }
 
 // sendToLeaf sends m, or what the hooks of a stream import made of it.

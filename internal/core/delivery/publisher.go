@@ -48,6 +48,8 @@ type Publisher struct {
 	queue   *ingressQueue // nil in a batch that has needed no publish transform
 	acks    bool
 	inspect bool // set whenever acks is
+
+	storedLogged bool // a leaf node's forbidden stored subject has been logged
 }
 
 // Init prepares the publisher.

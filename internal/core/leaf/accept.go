@@ -128,6 +128,9 @@ func (l *link) Connect(document []byte) {
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
 		info.Extended = b.extended
 		info.Import, info.Export = announcedLists(user.Subscribe), announcedLists(user.Publish)
+		if user.Responses != nil { // the lists would keep the other side from responding
+			info.Export = nil
+		}
 		l.conn.Send(info.Line())
 	})
 	l.armExpiry(g.identity)
@@ -229,7 +232,7 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 	}
 	g.rules = a.Permits(g.identity.Permissions)
 	extended := m.grantsExtension(c, a.Account)
-	gate, err := m.newGate(a.Account, gateRules{user: g.rules, denyOutbound: c.Unwanted, extended: extended})
+	gate, err := l.newGate(a.Account, gateRules{user: g.rules, denyOutbound: c.Unwanted, extended: extended})
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil

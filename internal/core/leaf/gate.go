@@ -8,7 +8,6 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -91,12 +90,11 @@ func (f *filter) allowsSome(name, queue string) bool {
 type gate struct {
 	// userSends and userReceives are the permissions of the other side, if it has logged in here.
 	userSends, userReceives filter
-	replies                 *account.Replies // nil without allow_responses
+	responses               *responses // nil without allow_responses
 	// grantedSend and grantedReceive are the permissions of this side, if it has logged in there.
 	grantedSend, grantedReceive filter
 	// outbound and inbound are the deny lists of the remote and of JetStream.
 	outbound, inbound filter
-	clock             *timing.Clock
 }
 
 // gateRules are the lists from which a gate is made.
@@ -107,10 +105,10 @@ type gateRules struct {
 	extended                  bool // the connection extends the JetStream domain
 }
 
-func (m *Manager) newGate(a *account.Account, r gateRules) (*gate, error) {
-	g, user := &gate{clock: m.clock}, effectivePermissions(r.user)
+func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
+	m, g, user := l.manager, new(gate), effectivePermissions(r.user)
 	if user.Responses != nil {
-		g.replies = account.NewReplies(*user.Responses)
+		g.responses = newResponses(l.conn, m.clock, *user.Responses)
 	}
 	outbound, inbound := m.options.Load().JetStream.denied(a.Name(), m.sessions.Dispatcher().IsSystem(a))
 	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
@@ -169,19 +167,26 @@ func (g *gate) MaySend(wire []byte, queue string) bool {
 		(g.grantedSend.allows(name, "") || isServerReply(name))
 }
 
-// MayReceive implements [delivery.LeafGate].
+// MayReceive implements [delivery.LeafGate]. The caller has removed one gateway prefix. Another server would remove a
+// second one, and deliver on a subject that nobody has checked.
 func (g *gate) MayReceive(wire []byte) bool {
-	name := withoutGatewayPrefix(subject.View(wire))
-	return g.inbound.allows(name, "") && (g.userSends.allows(name, "") || isServerReply(name))
+	name := subject.View(wire)
+	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
+		(g.userSends.allows(name, "") || isServerReply(name))
 }
 
+// MayPresent implements [delivery.LeafGate]. The deny lists do not apply: they keep buckets and subjects from being
+// published across the connection, so that they can be watched or mirrored instead.
+func (g *gate) MayPresent(stored []byte) bool { return g.userSends.allows(subject.View(stored), "") }
+
 // TracksReplies implements [delivery.LeafGate].
-func (g *gate) TracksReplies() bool { return g.replies != nil }
+func (g *gate) TracksReplies() bool { return g.responses != nil }
 
 // Sending implements [delivery.LeafGate].
 func (g *gate) Sending(reply []byte) {
-	if g.replies != nil && g.inbound.allows(subject.View(reply), "") && !g.MayReceive(reply) {
-		g.replies.Track(reply, g.clock.Now())
+	if name := subject.View(reply); g.responses != nil && subject.ValidPublish(name) && !isControlSubject(name) &&
+		g.inbound.allows(name, "") && !g.MayReceive(reply) {
+		g.responses.permit(string(reply))
 	}
 }
 

@@ -45,10 +45,11 @@ type link struct {
 	expiry      clock.Timer
 
 	// These belong to the goroutine that reads, until state is set.
-	nonce       string
-	negotiation *negotiation // of a solicited connection
-	compression peerproto.Mode
-	limitLogged bool
+	nonce        string
+	negotiation  *negotiation // of a solicited connection
+	compression  peerproto.Mode
+	limitLogged  bool
+	deniedLogged bool
 
 	tls     atomic.Pointer[tlsSession]
 	state   atomic.Pointer[binding] // nil during the handshake
@@ -249,14 +250,22 @@ func (l *link) Announces(name, queue string) bool {
 
 // UseResponse implements [peer.LeafRole].
 func (l *link) UseResponse(name []byte) bool {
-	replies := l.state.Load().gate.replies
-	return replies != nil && replies.Use(name, l.manager.clock.Now())
+	r := l.state.Load().gate.responses
+	return r != nil && r.use(string(name))
 }
 
 // Denied implements [peer.LeafRole]. A deny list drops the message, because a wildcard subscription may have asked for
-// it. The other side knows its user's permissions, so a message outside them ends the connection.
+// it. The other side knows its user's permissions, so a message outside them ends the connection. With
+// allow_responses it does not know them, and a late response is no fault of the connection.
 func (l *link) Denied(name []byte) {
-	if !l.state.Load().gate.userSends.allows(string(name), "") {
+	switch g := l.state.Load().gate; {
+	case g.userSends.allows(string(name), ""):
+	case g.responses != nil:
+		if !l.deniedLogged {
+			l.deniedLogged = true
+			l.conn.Errorf("Permissions Violation for Publish to %.256q; such messages are dropped", name)
+		}
+	default:
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("Permissions Violation for Publish to %q", name))
 	}
 }
@@ -275,6 +284,7 @@ func (l *link) Closed(reason peer.Reason) {
 	m.mu.Unlock()
 	m.sessions.RemoveLeaf(l)
 	if b := l.state.Load(); b != nil {
+		b.gate.responses.close()
 		l.conn.Noticef("Leafnode connection closed: %s - Remote: %s - Account: %s",
 			reason, peer.Printable(b.remote.Name), b.Account.Name())
 	} else {

@@ -178,7 +178,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 	m.clock.Stop(&l.expiry)
 	n.imports, n.exports = info.Import, info.Export
 	extended := n.extend && info.Extended
-	gate, err := m.newGate(n.account.Account, gateRules{
+	gate, err := l.newGate(n.account.Account, gateRules{
 		imports: info.Import, exports: info.Export, denyOutbound: r.DenyExports, denyInbound: r.DenyImports,
 		extended: extended,
 	})

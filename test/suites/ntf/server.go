@@ -28,12 +28,24 @@ type description struct {
 	Snippets  map[string]string // parts of the configuration that the test wrote, by what they replace
 	TLS       *certificates
 
-	Name string
-	Dir  string
-	Port int
+	Name  string
+	Dir   string
+	Port  int
+	Ports map[string]int // further listeners, by name
 
 	RoutePort int   // 0 for a single server
 	Routes    []int // the route ports of the cluster
+}
+
+// LeafNodes returns the test's leafnodes block, which may refer to the ports.
+func (d description) LeafNodes() (string, error) {
+	snippet, err := template.New("leafnode").Parse(d.Snippets["leafnode"])
+	if err != nil {
+		return "", err
+	}
+	var text strings.Builder
+	err = snippet.Execute(&text, d)
+	return text.String(), err
 }
 
 const clusterName = "C1"
@@ -50,6 +62,7 @@ listen: "127.0.0.1:{{ .Port }}"
 {{ with .RoutePort }}cluster { name: ` + clusterName + `, listen: "127.0.0.1:{{ . }}"
   routes: [ {{ range $.Routes }}"nats://127.0.0.1:{{ . }}", {{ end }} ]
 }{{ end }}
+{{ .LeafNodes }}
 {{ with .TLS }}tls {
   cert_file: "{{ .Server }}", key_file: "{{ .Key }}", ca_file: "{{ .CA }}"
   verify: {{ .Mutual }}, handshake_first: {{ .HandshakeFirst }}, timeout: {{ .Timeout }}
@@ -74,7 +87,7 @@ type server struct {
 
 // launch makes a server and returns when it takes clients. Its folder is there already.
 func launch(d description) (*server, error) {
-	for _, absent := range []string{"websocket", "mqtt", "leafnode"} {
+	for _, absent := range []string{"websocket", "mqtt"} {
 		if d.Snippets[absent] != "" {
 			return nil, errors.New("trellis has no " + absent)
 		}
@@ -82,6 +95,12 @@ func launch(d description) (*server, error) {
 	var err error
 	if d.Port, err = freePort(); err != nil {
 		return nil, err
+	}
+	if d.Snippets["leafnode"] != "" {
+		d.Ports = make(map[string]int)
+		if d.Ports["leafnode"], err = freePort(); err != nil {
+			return nil, err
+		}
 	}
 	launched := &server{described: d}
 	if err := launched.configure(); err != nil {

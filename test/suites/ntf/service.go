@@ -136,6 +136,7 @@ func (s *Service) create(r api.CreateServerRequest) (*api.CreateResponse, error)
 	s.servers[name] = launched
 	s.mu.Unlock()
 	managed := &api.ManagedServer{Name: name, Port: launched.described.Port, Running: true}
+	managed.Ports = launched.described.Ports
 	return &api.CreateResponse{ID: name, Description: r.Description, Kind: "server", Servers: []*api.ManagedServer{managed}, TLS: material}, nil
 }
 

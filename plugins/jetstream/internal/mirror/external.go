@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -12,6 +13,9 @@ import (
 
 // linkPoll is how often a worker looks whether a connection has come back.
 const linkPoll = 250 * time.Millisecond
+
+// lagIsOld ends the description of an outage. What the upstream stores meanwhile cannot be known.
+const lagIsOld = "; lag is as of the last contact"
 
 var errResponseTimeout = errors.New("timeout waiting for the upstream to create a consumer")
 
@@ -25,19 +29,46 @@ func (w *worker) linked() bool {
 		string(w.apiSubject("CONSUMER.CREATE."+w.upstream.Name)))
 }
 
+// linkLost reports whether the connection that the latest session used is down.
+func (w *worker) linkLost() bool { return w.wasLinked.Load() && !w.linked() }
+
 // unreachable returns the error for an upstream whose API has no responders.
 func (w *worker) unreachable() *api.Error {
 	if !w.isExternal() {
 		return api.ErrStreamNotFound
 	}
 	return w.setupError("no responders on " + w.upstream.External.APIPrefix +
-		": the leaf node connection is down, or the domain or import is wrong")
+		": the leaf node connection is down, or the domain or import is wrong" + lagIsOld)
+}
+
+// silent returns the error for a session without heartbeats. Stream info shows it until a message arrives, because
+// the API may keep creating consumers whose deliveries are not permitted to cross.
+func (w *worker) silent() error {
+	if !w.isExternal() {
+		return errNoHeartbeat
+	}
+	w.blocked.Store(w.setupError(errNoHeartbeat.Error() +
+		": the connection is stalled, or permissions or imports block the deliveries" + lagIsOld))
+	return errNoHeartbeat
+}
+
+// unblock records that deliveries arrive.
+func (w *worker) unblock() {
+	if w.blocked.Load() != nil {
+		w.blocked.Store(nil)
+	}
+}
+
+// subjectWithheld returns the error for a delivery that arrived without its stored subject.
+func (w *worker) subjectWithheld(seq uint64) *api.Error {
+	return w.setupError(fmt.Sprintf("message %d of the upstream arrived without its subject: "+
+		"the leaf node's user needs permission to publish to the subjects of the stream", seq))
 }
 
 // reportable makes the silence of an external upstream an error that stream info shows.
 func (w *worker) reportable(err error) error {
-	if w.isExternal() && (err == errNoHeartbeat || err == errResponseTimeout) {
-		return w.setupError(err.Error())
+	if w.isExternal() && err == errResponseTimeout {
+		return w.setupError(err.Error() + lagIsOld)
 	}
 	return err
 }

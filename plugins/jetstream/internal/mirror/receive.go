@@ -3,6 +3,7 @@ package mirror
 import (
 	"bytes"
 	"errors"
+	"math"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/header"
@@ -41,10 +42,15 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 	reply := m.Reply
 	if len(reply) == 0 { // a heartbeat
 		last, ok := header.Lookup(m.Header(), wire.HeaderLastConsumer)
-		if ok && wire.ParseSequence(last) != s.consumerSeq {
-			s.fail(errGap)
+		if sent := wire.ParseSequence(last); ok && sent != s.consumerSeq {
+			lag := w.lag.Load()
+			if sent != math.MaxUint64 { // it is a number
+				lag = max(lag, s.missedUpTo(sent))
+			}
+			w.interrupt(s, lag, errGap)
 			return
 		}
+		w.unblock()
 		if reply = header.Get(m.Header(), wire.HeaderStalled); len(reply) == 0 {
 			return
 		}
@@ -65,9 +71,15 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 // handleDelivery adds a message of the upstream to the write batch.
 func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata) {
 	if at.ConsumerSeq != s.consumerSeq+1 {
-		s.fail(errGap)
+		w.interrupt(s, at.Pending+s.missedUpTo(at.ConsumerSeq), errGap)
 		return
 	}
+	if string(m.Subject) == s.deliver { // storing it would lose its subject for good
+		w.blocked.Store(w.subjectWithheld(at.StreamSeq))
+		w.interrupt(s, at.Pending+1, w.blocked.Load())
+		return
+	}
+	w.unblock()
 	s.consumerSeq, s.streamSeq = at.ConsumerSeq, at.StreamSeq
 	if !w.progress.begin(at.StreamSeq) {
 		w.lag.Store(at.Pending)
@@ -87,6 +99,15 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	} else {
 		copied.Bookmark = &tag.offset
 	}
+}
+
+// interrupt ends a session at a message that cannot be copied, and records the lag from there on.
+func (w *worker) interrupt(s *session, lag uint64, reason error) {
+	w.submit()
+	w.progress.afterCommit(func() { // earlier messages carry an older lag
+		w.lag.Store(lag)
+	})
+	s.fail(reason)
 }
 
 // submit appends the write batch to the stream.

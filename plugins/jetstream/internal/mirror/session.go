@@ -55,6 +55,11 @@ type response struct{ header, body []byte }
 
 func (s *session) tag(kind uint32) uint32 { return s.number<<tagBits | kind }
 
+// missedUpTo returns how many deliveries, up to and including consumerSeq, the session has not accepted.
+func (s *session) missedUpTo(consumerSeq uint64) uint64 {
+	return consumerSeq - min(consumerSeq, s.consumerSeq)
+}
+
 // fail ends the session and wakes the run goroutine.
 func (s *session) fail(err error) {
 	s.ended.Store(true)
@@ -149,7 +154,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session, offset uint64)
 			w.progress.reset(0, "") // the upstream was recreated, and its sequences start over
 		}
 		return nil, result.Error
-	case result.ConsumerInfo == nil:
+	case result.ConsumerInfo == nil, result.ConsumerInfo.Config == nil:
 		return nil, errors.New("the upstream's response describes no consumer")
 	}
 	s.consumer = result.ConsumerInfo.Name

@@ -60,6 +60,8 @@ type worker struct {
 	activeAt  atomic.Int64              // last contact with the upstream, Unix ns; 0 if none
 	lag       atomic.Uint64             // messages on the upstream that are not stored yet
 	openErr   atomic.Pointer[api.Error] // why the upstream has no consumer
+	blocked   atomic.Pointer[api.Error] // why the consumer's deliveries do not arrive; outlives the session
+	wasLinked atomic.Bool               // the API of the external upstream had subscribers when the session opened
 	rejection atomic.Pointer[api.Error] // why the stream rejects the next message
 	durable   atomic.Bool               // the upstream may have a durable consumer that the worker must delete
 
@@ -165,7 +167,8 @@ func (w *worker) runSession(ctx context.Context) error {
 		return err
 	}
 	w.openErr.Store(nil)
-	for linked := w.linked(); ; {
+	w.wasLinked.Store(w.linked())
+	for {
 		tick, release := w.env.Clock.After(heartbeatInterval)
 		select {
 		case <-ctx.Done():
@@ -175,11 +178,11 @@ func (w *worker) runSession(ctx context.Context) error {
 			release()
 			return err
 		case now := <-tick:
-			if linked && !w.linked() {
+			if w.linkLost() {
 				return w.unreachable()
 			}
 			if now.UnixNano()-w.activeAt.Load() > int64(heartbeatTimeout) {
-				return errNoHeartbeat
+				return w.silent()
 			}
 			if w.isMirror && w.lag.Load() <= maxDirectLag {
 				w.serveDirectGets(w.stream.Config().MirrorDirect)
@@ -207,7 +210,10 @@ func (w *worker) info() *api.SourceInfo {
 	u := w.upstream
 	info := &api.SourceInfo{
 		Name: u.Name, External: u.External, FilterSubject: u.FilterSubject, Transforms: u.Transforms,
-		Lag: w.lag.Load(), Active: -1, Error: cmp.Or(w.openErr.Load(), w.rejection.Load()),
+		Lag: w.lag.Load(), Active: -1, Error: cmp.Or(w.openErr.Load(), w.blocked.Load(), w.rejection.Load()),
+	}
+	if w.linkLost() { // the run goroutine may not have noticed yet
+		info.Error = w.unreachable()
 	}
 	if activeAt := w.activeAt.Load(); activeAt != 0 {
 		info.Active = time.Duration(max(w.env.Now()-activeAt, 0))
