@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/server"
 )
 
 func TestMixedLeafRestrictedUserDeliversItsStreams(t *testing.T) {
@@ -50,4 +51,13 @@ func TestMixedLeafRestrictedUserDeliversItsStreams(t *testing.T) {
 			t.Errorf("watched %v", entry)
 		}
 	})
+}
+
+func TestMixedLeafSpokeMayRespond(t *testing.T) {
+	t.Parallel()
+	hub, address := startHub(t, server.Binary(t), `accounts { A { users: [{user: a, password: p}
+	  {user: edge, password: p, permissions: {subscribe: ask, allow_responses: true}}] } }`, "")
+	spoke := startSpoke(t, referenceBinary, "", "nats://edge:p@"+address, "")
+	echo(t, natsgo.Connect(t, spoke.URL("")), "ask")
+	awaitResponse(t, natsgo.Connect(t, hub.URL("a:p")), "ask", "hello", "hello")
 }
