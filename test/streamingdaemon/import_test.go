@@ -20,7 +20,7 @@ import (
 )
 
 // original is the real nats-streaming-server.
-type original struct{ program, source string }
+type original struct{ program, snapshotter, source string }
 
 func buildOriginal(t *testing.T) original {
 	if os.Getenv("TRELLIS_INTEROP") == "" {
@@ -34,9 +34,10 @@ func buildOriginal(t *testing.T) original {
 		must(t, err)
 		return strings.TrimSpace(string(out))
 	}
-	program := filepath.Join(t.TempDir(), "original.exe")
+	program, snapshotter := filepath.Join(t.TempDir(), "original.exe"), filepath.Join(t.TempDir(), "snapshot.exe")
 	run("build", "-o", program, module)
-	return original{program, run("list", "-m", "-f", "{{.Dir}}", module)}
+	run("build", "-o", snapshotter, "./snapshot")
+	return original{program, snapshotter, run("list", "-m", "-f", "{{.Dir}}", module)}
 }
 
 func (o original) start(t *testing.T, options server.Options) *server.Server {
@@ -255,16 +256,27 @@ func TestImport(t *testing.T) {
 		s := start(t, args("-st file -encryption_key k -dir", dir))
 		subscribe(t, connect(t, s.URL(""), "test-cluster", "c"), "orders", "", stan.StartAtSequence(8)).expect(8, 9, 10)
 	})
-	t.Run("the store of a cluster node is imported only without its subscriptions", func(t *testing.T) {
-		t.Parallel()
+	t.Run("cluster node", func(t *testing.T) { testClusterImport(t, old) })
+	t.Run("a fault tolerance group continues on an offline import", func(t *testing.T) {
+		from, _ := copied(t)
 		dir := t.TempDir()
-		old.fill(t, args("-st file -clustered -cluster_bootstrap -cluster_node_id a -dir", dir))
-		o := server.Options{Config: fmt.Sprintf("streaming { store: file, dir: %q }", dir)}
-		refused(t, o, "--messages-only")
-		if out, ok := importCommand(t, file(t, o.Config), "--messages-only"); !ok || !strings.Contains(out, "messages: 8") {
+		config := func(more string) string {
+			return file(t, fmt.Sprintf("streaming { store: file, dir: %q, %s }", dir, more))
+		}
+		out, ok := importCommand(t, config("ft_group: g"), "--from", from)
+		if ok || !strings.Contains(out, "remove ft_group") {
 			t.Fatal(out)
 		}
-		subscribe(t, connect(t, start(t, o).URL(""), "test-cluster", "c"), "orders", "").expect(1, 2, 3)
+		if out, ok := importCommand(t, config(""), "--from", from); !ok {
+			t.Fatal(out)
+		}
+		nats, store := server.Start(t, server.Options{}), []string{"-st", "file", "-dir", dir}
+		first, _ := member(t, nats, store)
+		first.WaitFor(ready)
+		second, _ := member(t, nats, store)
+		first.Kill()
+		second.WaitFor(ready)
+		continues(t, nats, times)
 	})
 	t.Run("an imported store founds a cluster", func(t *testing.T) {
 		dir, o := copied(t)

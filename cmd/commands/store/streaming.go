@@ -23,7 +23,8 @@ func streamingFlags() []cli.Flag {
 		&cli.StringFlag{
 			Name: "sql-driver", Usage: "`NAME` (postgres or mysql) that makes --from the source of an SQL store",
 		},
-		&cli.BoolFlag{Name: "messages-only", Usage: "accept the store of a cluster node, without its subscriptions"},
+		&cli.StringFlag{Name: "raft-log", Usage: "`DIR` that a cluster node has as its log_path"},
+		&cli.BoolFlag{Name: "messages-only", Usage: "import a cluster node without its Raft log and subscriptions"},
 		&cli.BoolFlag{Name: "keep-undecryptable", Usage: "copy messages that cannot be decrypted as they are"},
 	}
 }
@@ -63,6 +64,8 @@ func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from lega
 		return fmt.Errorf("to import %v, the configuration needs a streaming block", from)
 	case cmd.IsSet("store") || cmd.IsSet("account"):
 		return usage.Errorf("--store and --account do not apply to NATS Streaming data")
+	case cmd.IsSet("raft-log") && cmd.Bool("messages-only"):
+		return usage.Errorf("--raft-log and --messages-only exclude each other")
 	case s.plan.Standby != nil:
 		return errors.New("remove ft_group for the import, or let the first active server import at its start")
 	}
@@ -81,7 +84,7 @@ func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from lega
 	defer progress.end()
 	o := node.LegacyOptions(c)
 	o.Log, o.MessagesOnly, o.KeepUndecryptable = s.log, cmd.Bool("messages-only"), cmd.Bool("keep-undecryptable")
-	o.Progress = progress.channel
+	o.RaftLog, o.Progress = cmd.String("raft-log"), progress.channel
 	summary, err := legacy.Import(ctx, from, node.LegacyTarget(c, s.plan, e), o)
 	progress.end()
 	switch {

@@ -21,26 +21,29 @@ const (
 	tagSize    = 16
 )
 
-// channelCipher decrypts the payloads of one channel.
-type channelCipher struct {
+// payloadCipher decrypts the payloads of one channel, or the entries of a Raft log.
+type payloadCipher struct {
 	byCode [codeChaCha + 1]cipher.AEAD
 	plain  []byte
 }
 
-func newChannelCipher(key, channel string) (*channelCipher, error) {
+func newChannelCipher(key, channel string) (*payloadCipher, error) {
 	master := sha256.Sum256([]byte(key))
 	// The old server hashes the material behind as many zero bytes as it is long.
 	material := slices.Concat(master[:], []byte("."+channel))
-	derived := sha256.Sum256(append(make([]byte, len(material)), material...))
-	block, err := aes.NewCipher(derived[:])
+	return newPayloadCipher(sha256.Sum256(append(make([]byte, len(material)), material...)))
+}
+
+func newPayloadCipher(key [sha256.Size]byte) (*payloadCipher, error) {
+	block, err := aes.NewCipher(key[:])
 	if err != nil {
 		return nil, err
 	}
-	c := new(channelCipher)
+	c := new(payloadCipher)
 	if c.byCode[codeAES], err = cipher.NewGCM(block); err != nil {
 		return nil, err
 	}
-	c.byCode[codeChaCha], err = chacha20poly1305.New(derived[:])
+	c.byCode[codeChaCha], err = chacha20poly1305.New(key[:])
 	return c, err
 }
 
@@ -49,7 +52,7 @@ func hasCipherCode(data []byte) bool {
 }
 
 // decrypt returns the plaintext, which is valid until the next call. Data without a cipher code is plaintext.
-func (c *channelCipher) decrypt(data []byte) ([]byte, error) {
+func (c *payloadCipher) decrypt(data []byte) ([]byte, error) {
 	if !hasCipherCode(data) {
 		return data, nil
 	}

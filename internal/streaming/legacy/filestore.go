@@ -211,7 +211,7 @@ func (s *fileSource) readChannel(ctx context.Context, r *reader, channel channel
 	for _, id := range slices.Sorted(maps.Keys(subscriptions)) {
 		r.addSubscription(subscriptions[id])
 	}
-	return r.to.EndChannel(ctx, r.last)
+	return r.endChannel(ctx, r.last)
 }
 
 // readSlice reads the messages of one file. It needs no index, but warns if the index knows more messages.

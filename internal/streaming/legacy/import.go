@@ -56,36 +56,48 @@ func Import(ctx context.Context, from Source, to Target, o Options) (Summary, er
 		return Summary{}, err
 	}
 	info.Source = fingerprint
+	if info.nodeID != "" && !o.MessagesOnly {
+		if r.raft, err = readRaftLog(ctx, raftLogDir(o.RaftLog, info), o.Key); err != nil {
+			return Summary{}, fmt.Errorf("the Raft log of the cluster node %q holds its subscriptions: %w. "+
+				"`trellis store import` takes the node's log_path with --raft-log, or --messages-only to do without",
+				info.nodeID, err)
+		}
+		defer r.raft.file.Close()
+	}
 	importer, err := streaming.NewImporter(ctx, to.Engine, to.ImportOptions)
 	if err != nil {
 		return Summary{}, err
 	}
 	r.to = importer
-	if err = from.read(ctx, r); err == nil {
+	if err = from.read(ctx, r); err == nil && r.raft != nil {
+		err = r.completeNode(ctx)
+	}
+	if err == nil {
 		err = checkUnchanged(ctx, from, fingerprint)
 	}
 	if err != nil {
 		return Summary{}, errors.Join(err, importer.Abort(context.WithoutCancel(ctx)))
 	}
-	return r.summary, importer.Commit(ctx, info)
+	return r.summary, importer.Commit(ctx, info.ImportedInfo)
 }
 
 // checkedInfo returns the identity of the old server, if its store can be imported for this cluster ID.
-func checkedInfo(ctx context.Context, from Source, r *reader, clusterID string) (streaming.ImportedInfo, error) {
+func checkedInfo(ctx context.Context, from Source, r *reader, clusterID string) (*serverInfo, error) {
 	info, err := from.info(ctx, r)
 	switch {
 	case err != nil:
-		return streaming.ImportedInfo{}, err
+		return nil, err
+	case info == nil && r.RaftLog != "":
+		return nil, errors.New("its server record is missing, so it cannot be matched with a Raft log")
 	case info == nil:
 		r.Log.Warn("No server state recovered but channels present; using the configured cluster ID")
-		return streaming.ImportedInfo{ClusterID: clusterID}, nil
+		return &serverInfo{ImportedInfo: streaming.ImportedInfo{ClusterID: clusterID}}, nil
 	case info.ClusterID != clusterID:
 		err = fmt.Errorf("cluster ID %q does not match recovered value of %q", clusterID, info.ClusterID)
-	case info.nodeID != "" && !r.MessagesOnly:
-		err = fmt.Errorf("it belongs to the cluster node %q, whose subscriptions are in a Raft log that cannot be "+
-			"imported. `trellis store import --messages-only` imports the messages without them", info.nodeID)
+	case info.nodeID == "" && r.RaftLog != "":
+		err = errors.New("it does not belong to a cluster node, so it has no Raft log")
 	}
-	return info.ImportedInfo, err
+	return info, err
 }
 
 func checkUnchanged(ctx context.Context, from Source, before string) error {

@@ -43,6 +43,44 @@ func decode(record []byte) (f fields, err error) {
 	return f, nil
 }
 
+// eachValue visits the encoded values of one field of a message that decode has accepted.
+func eachValue(record []byte, field protowire.Number, visit func(protowire.Type, []byte)) {
+	for len(record) > 0 {
+		number, kind, size := protowire.ConsumeField(record)
+		if size < 0 {
+			return
+		}
+		if _, _, tag := protowire.ConsumeTag(record); number == field {
+			visit(kind, record[tag:size])
+		}
+		record = record[size:]
+	}
+}
+
+// repeated returns the values of a repeated field of messages.
+func repeated(record []byte, field protowire.Number) (all [][]byte) {
+	eachValue(record, field, func(kind protowire.Type, value []byte) {
+		if kind == protowire.BytesType {
+			value, _ = protowire.ConsumeBytes(value)
+			all = append(all, value)
+		}
+	})
+	return all
+}
+
+// numbers returns the values of a repeated field of integers, packed or not.
+func numbers(record []byte, field protowire.Number) (all []uint64) {
+	eachValue(record, field, func(kind protowire.Type, value []byte) {
+		if kind == protowire.BytesType {
+			value, _ = protowire.ConsumeBytes(value)
+		}
+		for number, size := protowire.ConsumeVarint(value); size > 0; number, size = protowire.ConsumeVarint(value) {
+			all, value = append(all, number), value[size:]
+		}
+	})
+	return all
+}
+
 // serverInfo is the record that identifies the old server.
 type serverInfo struct {
 	streaming.ImportedInfo

@@ -28,7 +28,9 @@ type Options struct {
 	Key string
 	// KeepUndecryptable imports messages that look encrypted but cannot be decrypted as they are, instead of failing.
 	KeepUndecryptable bool
-	// MessagesOnly accepts the store of a cluster node, whose subscriptions are in its Raft log and are not imported.
+	// RaftLog is a cluster node's log_path, or empty for that option's default.
+	RaftLog string
+	// MessagesOnly imports a cluster node without its Raft log, and so without clients and subscriptions.
 	MessagesOnly bool
 
 	// SkipCRC, CRCPolynomial (0 for IEEE) and TruncateBadEOF apply to file stores.
@@ -72,11 +74,12 @@ type sink interface {
 type reader struct {
 	Options
 	to          sink
+	raft        *raftLog // nil unless the source is a cluster node
 	summary     Summary
 	done, total uint64
 
 	channel string
-	cipher  *channelCipher // nil without a key
+	cipher  *payloadCipher // nil without a key
 	last    uint64         // sequence of the channel's previous message
 }
 
@@ -126,6 +129,16 @@ func (r *reader) addMessage(ctx context.Context, m streaming.ImportedMessage) er
 		return err
 	}
 	return r.to.AddMessage(ctx, m)
+}
+
+// endChannel completes the current channel. last is its highest sequence ever.
+func (r *reader) endChannel(ctx context.Context, last uint64) (err error) {
+	if r.raft != nil {
+		if last, err = r.completeChannel(ctx, last); err != nil {
+			return err
+		}
+	}
+	return r.to.EndChannel(ctx, last)
 }
 
 func (r *reader) addSubscription(s *subscription) {

@@ -195,7 +195,7 @@ func (s *sqlSource) readChannel(ctx context.Context, r *reader, c sqlChannel) er
 		}
 		r.addSubscription(sub)
 	}
-	return r.to.EndChannel(ctx, max(r.last, c.maxSeq))
+	return r.endChannel(ctx, max(r.last, c.maxSeq))
 }
 
 func (s *sqlSource) subscriptions(ctx context.Context, channel int64) (all []*subscription, err error) {
