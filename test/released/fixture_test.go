@@ -24,6 +24,9 @@ const (
 // pack archives dir. It refuses a file that contains the path of the temporary directory.
 func pack(t *testing.T, dir, path string) {
 	t.Helper()
+	if _, err := os.Stat(path); err == nil {
+		t.Fatalf("%s exists: a fixture is written only once", path)
+	}
 	var data bytes.Buffer
 	compressor := must(zstd.NewWriter(&data, zstd.WithEncoderLevel(zstd.SpeedBestCompression)))(t)
 	archive := tar.NewWriter(compressor)

@@ -24,9 +24,16 @@ func TestWriteFixtures(t *testing.T) {
 	} else if !testsize.Full() {
 		t.Skip("runs at full size and with -write-format")
 	}
-	if err := os.Mkdir(format, 0o755); err != nil {
-		t.Fatalf("the fixtures of a format are written only once: %v", err)
-	}
+	check(t, os.MkdirAll(format, 0o755))
+	t.Run("streaming", func(t *testing.T) {
+		t.Parallel()
+		for _, kind := range streamingKinds {
+			for _, stop := range kind.stops() {
+				writeStreamingFixture(t, kind, format, stop)
+				checkStreamingFixture(t, kind, format, stop)
+			}
+		}
+	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
 		for _, stop := range []string{clean, killed} {
