@@ -112,7 +112,8 @@ func (p Process) serve(
 	defer signals.wait()
 	defer quit()
 	c := node.Config{
-		Options: o, File: command.Config, Registry: registry, Log: log, ForceDebugf: log.ForceDebugf, Quit: quit,
+		Options: o, File: command.Config, Registry: registry, Log: log, Quit: quit,
+		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
 		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",
 	}

@@ -56,8 +56,8 @@ type Config struct {
 	Load     Loader
 	Registry *host.Registry
 	Log      Logger
-	// ForceDebugf, if set, logs a debug line whatever the debug option says. NATS Streaming has its own such option.
-	ForceDebugf func(format string, args ...any)
+	// ForceDebugf and ForceTracef, if set, log whatever the debug and trace options say. NATS Streaming has its own.
+	ForceDebugf, ForceTracef func(format string, args ...any)
 	// Quit asks the node's owner to call Shutdown, for example after the server's certificate was revoked. It must not
 	// block.
 	Quit func()

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/system"
 )
 
 // streamingState is the part of a node that belongs to NATS Streaming.
@@ -50,6 +51,9 @@ func streamingComponent(n *Node) Component {
 		Listen:     s.start,
 		Stop:       s.stop,
 		Monitor:    func(m *monitor.Source) { m.Streaming = s.running },
+		Endpoints: func() []system.Endpoint {
+			return []system.Endpoint{system.About(StreamingRescueVerb, s.rescue).Slowly()}
+		},
 	}
 }
 
@@ -87,8 +91,15 @@ func (s streamingService) start(o *config.Options) error {
 	if debugf == nil {
 		debugf = s.log.Debugf
 	}
-	log := host.NewLog(streamingLog{s.log, o.Streaming.Debug || o.Streaming.Trace, debugf})
+	log := host.NewLog(streamingLog{s.log, o.Streaming.Debug, debugf})
 	options, err := s.prepare(o, log)
+	if o.Streaming.Trace {
+		tracef := s.config.ForceTracef
+		if tracef == nil {
+			tracef = s.log.Tracef
+		}
+		options.Tracef = func(format string, args ...any) { tracef(streamingPrefix+format, args...) }
+	}
 	var server *streaming.Server
 	if err == nil {
 		s.streaming.recovering.Lock()

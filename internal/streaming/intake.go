@@ -138,6 +138,7 @@ func (s *service) ackLocked(sub *channel.Subscription, data []byte) {
 	if err != nil || string(name) != c.Name() {
 		return
 	}
+	sub.Trace("Processing ack for", seq)
 	if sub.Ack(seq) && (len(in.acked) == 0 || in.acked[len(in.acked)-1] != c) {
 		in.acked = append(in.acked, c)
 	}
@@ -178,6 +179,9 @@ func (s *service) publishLocked(m *natsconn.Message) {
 			s.refusePublish(m, &p, err)
 			return
 		}
+	}
+	if s.Tracef != nil {
+		s.Tracef("[Client:%s] Received message from publisher subj=%q guid=%q", publisher.ID, p.Channel, p.GUID)
 	}
 	if in.lastPublisher != publisher {
 		in.lastPublisher, in.run = publisher, 0

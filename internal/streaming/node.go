@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"context"
+	"errors"
 
 	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -23,6 +24,17 @@ func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 	defer s.mu.Unlock()
 	s.node = node
 	return nil
+}
+
+// Rescue is [cluster.Node.Rescue].
+func (s *Server) Rescue(ctx context.Context, apply bool) ([]cluster.Rescue, error) {
+	s.mu.Lock()
+	node := s.node
+	s.mu.Unlock()
+	if node == nil {
+		return nil, errors.New("NATS Streaming is not clustered on this server")
+	}
+	return node.Rescue(ctx, apply)
 }
 
 // lead serves clients until the leadership ends.

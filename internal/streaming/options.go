@@ -62,6 +62,8 @@ type Options struct {
 
 	// Log receives complete sentences such as "Streaming Server is ready". The owner adds any prefix. nil discards.
 	Log *slog.Logger
+	// Tracef, if set, gets a line for every publish, delivery and acknowledgement.
+	Tracef func(format string, args ...any)
 	// OnStop is called at most once, on its own goroutine, when the server cannot go on after Start has returned. The
 	// owner must then call Shutdown. err is nil if this node was removed from its cluster.
 	OnStop func(err error)

@@ -51,6 +51,9 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 }
 
 func (s *Server) start(ctx context.Context) error {
+	for _, line := range s.options.Limits.Describe() {
+		s.options.Log.Info(line)
+	}
 	if s.options.Partitioning {
 		if err := s.startPartitioning(ctx); err != nil {
 			return err

@@ -85,6 +85,7 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 	s.window.drained = make(chan struct{}, 1)
 	s.intake.publishPrefix = []byte(s.info.Publish + ".")
 	s.shared.Registry, s.shared.Log, s.shared.Traffic, s.shared.Released = b.Registry(), o.Log, traffic, s.window.release
+	s.shared.Tracef = o.Tracef
 	streams, err := b.Channels(ctx)
 	if err != nil {
 		return nil, err

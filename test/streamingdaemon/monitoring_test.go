@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/nats-io/stan.go"
 
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/web"
 )
 
@@ -39,7 +42,30 @@ func has(t *testing.T, object any, want string) {
 
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	s := start(t, args("-m -1"))
+	testMonitoring(t, "MEMORY")
+}
+
+func TestMonitoringOnEveryStore(t *testing.T) {
+	t.Parallel()
+	if !testsize.Full() {
+		t.Skip("runs at full size")
+	}
+	t.Run("file", func(t *testing.T) {
+		t.Parallel()
+		testMonitoring(t, "FILE", "-dir", t.TempDir())
+	})
+	t.Run("sqlite", func(t *testing.T) {
+		t.Parallel()
+		testMonitoring(t, "SQL", "-sql_driver", "sqlite", "-sql_source", filepath.Join(t.TempDir(), "stan.db"))
+	})
+	t.Run("postgres", func(t *testing.T) {
+		t.Parallel()
+		testMonitoring(t, "SQL", "-sql_driver", "postgres", "-sql_source", dbserver.Postgres.Start(t).DSN)
+	})
+}
+
+func testMonitoring(t *testing.T, storeType string, flags ...string) {
+	s := start(t, args("-m -1 -st "+storeType, flags...))
 	site := web.Of(s, t)
 	me, other := connect(t, s.URL(""), "test-cluster", "me"), connect(t, s.URL(""), "test-cluster", "a")
 	durable := subscribe(t, me, "foo", "", stan.DurableName("dur"))
@@ -93,7 +119,7 @@ func TestMonitoring(t *testing.T) {
 	t.Run("spec 10 scenario 21 monitoring endpoints of the streaming server", func(t *testing.T) {
 		has(t, get("serverz"), "cluster_id=test-cluster server_id version=0.25.6 go state=STANDALONE now start_time uptime "+
 			"clients=2 subscriptions=12 channels=2 total_msgs=1 total_bytes in_msgs=1 in_bytes out_msgs=11 out_bytes")
-		has(t, get("storez"), "cluster_id server_id now type=MEMORY limits total_msgs=1 total_bytes")
+		has(t, get("storez"), "cluster_id server_id now type="+storeType+" limits total_msgs=1 total_bytes")
 		has(t, get("storez")["limits"],
 			"max_channels=100 max_msgs=1000000 max_bytes=1024000000 max_age=0 max_subscriptions=1000 max_inactivity=0")
 		has(t, get("clientsz"), list+"offset=0 limit=1024 count=2 clients")
@@ -133,5 +159,27 @@ func TestMonitoredLimits(t *testing.T) {
 		inherited := fmt.Sprint("max_msgs=4 max_bytes max_subscriptions=1000 max_inactivity=", int64(2*time.Minute))
 		has(t, channels["foo.>"], fmt.Sprint(inherited, " max_age=", int64(time.Hour)))
 		has(t, channels["foo.bar"], inherited+" max_age=0")
+		s.WaitFor("STREAM: Store limits: channels 100; for each: subscriptions 1000, messages 1000000, " +
+			"bytes 1024000000, age 1h0m0s, inactivity unlimited")
+		s.WaitFor(`STREAM: Limits of "foo.bar": subscriptions 1000, messages 4, bytes 1024000000, age unlimited, ` +
+			"inactivity 2m0s")
 	})
+}
+
+func TestTraceLogsEveryMessage(t *testing.T) {
+	t.Parallel()
+	s := start(t, args("-SV"))
+	c := connect(t, s.URL(""), "test-cluster", "me")
+	publish(t, c, "foo", 1, 1)
+	durable := subscribe(t, c, "foo", "", stan.DurableName("d"))
+	durable.expect(1)
+	must(t, durable.Close())
+	ack(t, subscribe(t, c, "foo", "", stan.DurableName("d")).expect(1)...)
+	s.WaitForAt("TRC", `STREAM: [Client:me] Received message from publisher subj="foo"`)
+	for _, event := range []string{"Delivering", "Redelivering", "Processing ack for"} {
+		s.WaitForAt("TRC", "STREAM: [Client:me] "+event+` msg subject="foo", seq=1`)
+	}
+	if strings.Contains(s.Stderr(), "<<-") {
+		t.Error("NATS traces its protocol too")
+	}
 }

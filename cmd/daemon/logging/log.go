@@ -114,6 +114,9 @@ func (l *Log) Debugf(format string, args ...any) {
 // ForceDebugf logs a debug line whatever the debug option says, for a component that has its own.
 func (l *Log) ForceDebugf(format string, args ...any) { l.log(levelDebug, format, args) }
 
+// ForceTracef is ForceDebugf for a trace line.
+func (l *Log) ForceTracef(format string, args ...any) { l.log(levelTrace, format, args) }
+
 // Tracef logs a line of the protocol, if wanted.
 func (l *Log) Tracef(format string, args ...any) {
 	if l.Trace() {

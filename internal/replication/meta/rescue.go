@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 )
@@ -30,17 +29,6 @@ type Rescue struct {
 	Offline []string `json:"offline,omitempty"`
 	Done    bool     `json:"done,omitempty"`
 	Error   string   `json:"error,omitempty"`
-}
-
-// replicaState is one replica's part of a survey.
-type replicaState struct {
-	Server     string   `json:"server"`
-	HasLeader  bool     `json:"has_leader,omitempty"`
-	CatchingUp bool     `json:"catching_up,omitempty"`
-	Generation uint64   `json:"generation,omitempty"`
-	LastTerm   uint64   `json:"last_term"`
-	LastIndex  uint64   `json:"last_index"`
-	Voters     []string `json:"voters,omitempty"`
 }
 
 // RescueMeta restarts the meta group from the most recent replica that is online, which it returns. It fails with
@@ -80,7 +68,7 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) (found []Rescue, err e
 	})
 	for _, a := range streams {
 		holders := a.Holders()
-		stray := func(r replicaState) bool { return !slices.Contains(holders, r.Server) }
+		stray := func(r consensus.ReplicaState) bool { return !slices.Contains(holders, r.Server) }
 		r, lost := judge(slices.DeleteFunc(survey[a.ID], stray))
 		if !lost {
 			continue
@@ -94,32 +82,13 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) (found []Rescue, err e
 }
 
 // judge reports whether the replicas that are online cannot elect a leader, and chooses the most recent one.
-func judge(replicas []replicaState) (r Rescue, lost bool) {
-	if slices.ContainsFunc(replicas, func(r replicaState) bool { return r.HasLeader }) {
-		return r, false
-	}
-	var online []string
-	for _, replica := range replicas {
-		online = append(online, replica.Server)
-	}
-	if len(replicas) == 0 {
-		return r, true
-	}
-	best := slices.MinFunc(replicas, func(a, b replicaState) int {
-		return cmp.Or(
-			cmp.Compare(b.Generation, a.Generation), cmp.Compare(rank(!a.CatchingUp), rank(!b.CatchingUp)),
-			cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
-		)
-	})
-	if len(best.Voters) == 0 { // no replica has any state
-		return r, true
-	}
-	r = Rescue{From: best.Server, Offline: without(best.Voters, online...)}
-	return r, len(best.Voters)-len(r.Offline) <= len(best.Voters)/2
+func judge(replicas []consensus.ReplicaState) (r Rescue, lost bool) {
+	r.From, r.Offline, lost = consensus.PlanRescue(replicas)
+	return r, lost
 }
 
 // survey returns the replicas of all groups on the servers that are online.
-func (c *Cluster) survey(ctx context.Context) (map[ID][]replicaState, error) {
+func (c *Cluster) survey(ctx context.Context) (map[ID][]consensus.ReplicaState, error) {
 	c.mu.Lock()
 	peers := maps.Clone(c.peers)
 	maps.DeleteFunc(peers, func(_ string, p *peer) bool { return !p.member })
@@ -127,9 +96,9 @@ func (c *Cluster) survey(ctx context.Context) (map[ID][]replicaState, error) {
 	if len(peers) == 0 {
 		return nil, errors.New("this server has not joined a JetStream cluster")
 	}
-	all := make(map[ID][]replicaState)
+	all := make(map[ID][]consensus.ReplicaState)
 	for server := range peers {
-		var replicas map[ID]replicaState
+		var replicas map[ID]consensus.ReplicaState
 		body, err := c.network.Call(ctx, server, surveyMethod, nil)
 		if err == nil {
 			err = json.Unmarshal(body, &replicas)
@@ -145,22 +114,12 @@ func (c *Cluster) survey(ctx context.Context) (map[ID][]replicaState, error) {
 }
 
 func (c *Cluster) handleSurvey(context.Context, string, []byte) ([]byte, error) {
-	replicas := make(map[ID]replicaState)
+	replicas := make(map[ID]consensus.ReplicaState)
 	for _, group := range c.node.Groups() {
 		if c.Observer() && group == c.group.Load() { // the meta group is never restarted from an observer
 			continue
 		}
-		s := group.Status()
-		r := replicaState{
-			Server: c.name, HasLeader: s.Leader != "" && c.network.Up(s.Leader), CatchingUp: s.CatchingUp,
-			Generation: s.Generation, LastTerm: s.LastTerm, LastIndex: max(s.LastIndex, s.Applied),
-		}
-		for _, m := range s.Members {
-			if m.Voter {
-				r.Voters = append(r.Voters, m.Server)
-			}
-		}
-		replicas[ID(group.ID())] = r
+		replicas[ID(group.ID())] = group.ReplicaState()
 	}
 	return json.Marshal(replicas)
 }
@@ -190,18 +149,5 @@ func (c *Cluster) handleRescue(ctx context.Context, _ string, id []byte) ([]byte
 	if i < 0 {
 		return nil, errors.New("the replica is gone")
 	}
-	if groups[i].Status().Leader != "" {
-		return nil, nil // another request came first
-	}
-	if err := groups[i].Rescue(ctx); err != nil {
-		return nil, err
-	}
-	for groups[i].Status().Leader == "" {
-		select {
-		case <-time.After(time.Millisecond):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return nil, nil
+	return nil, groups[i].RescueLeaderless(ctx)
 }

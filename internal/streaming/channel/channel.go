@@ -35,6 +35,8 @@ type Shared struct {
 	Registry *registry.Registry
 	Log      *slog.Logger
 	Traffic  *Traffic
+	// Tracef, if set, logs deliveries and acknowledgements.
+	Tracef func(format string, args ...any)
 	// Released is called with the size of a batch of publishes when it has been acknowledged.
 	Released func(bytes int)
 

@@ -167,6 +167,7 @@ func (d *deliverer) deliverNew(ctx context.Context, g *group) {
 		}
 		g.pending.add(pending{seq: messages[i].seq, deadline: deadline, holder: s})
 		g.lastSent, g.due, g.changed = messages[i].seq, min(g.due, deadline), true
+		s.Trace("Delivering", messages[i].seq)
 		d.out.deliver(s.inbox, p.bytes(&messages[i]))
 	}
 	if len(messages) > 0 && g.lastSent < last {

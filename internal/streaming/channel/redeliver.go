@@ -90,5 +90,6 @@ func (d *deliverer) resendLocked(g *group, seq uint64, from *page) {
 	g.due = min(g.due, p.deadline)
 	start := len(d.resending)
 	d.resending = wire.AppendRedelivery(append(d.resending, from.bytes(&messages[0])...), p.redeliveries)
+	p.holder.Trace("Redelivering", p.seq)
 	d.out.deliver(p.holder.inbox, d.resending[start:])
 }

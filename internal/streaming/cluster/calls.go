@@ -25,6 +25,8 @@ const (
 	callJoin     method[string, bool]            = "join"   // adds a node; for the leader
 	callOpen     method[registry.Channel, bool]  = "open"   // opens the replica of a new channel
 	callExists   method[consensus.GroupID, bool] = "exists" // of a channel; for the leader
+	callSurvey   method[bool, []surveyed]        = "survey"
+	callRescue   method[consensus.GroupID, bool] = "rescue"
 )
 
 // description is what a node tells others of itself.
@@ -38,6 +40,11 @@ type description struct {
 func (m method[Request, Response]) call(ctx context.Context, n *Node, to string, r Request) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	return m.callWithin(ctx, n, to, r)
+}
+
+// callWithin is call with only the context's deadline.
+func (m method[Request, Response]) callWithin(ctx context.Context, n *Node, to string, r Request) (Response, error) {
 	var response Response
 	var request bytes.Buffer
 	if err := gob.NewEncoder(&request).Encode(r); err != nil {
@@ -74,6 +81,10 @@ func (n *Node) handleCalls() {
 		return true, err
 	})
 	callExists.handle(n, n.channelExists)
+	callSurvey.handle(n, func(ctx context.Context, _ bool) ([]surveyed, error) { return n.surveyReplicas(ctx), nil })
+	callRescue.handle(n, func(ctx context.Context, id consensus.GroupID) (bool, error) {
+		return true, n.rescueReplica(ctx, id)
+	})
 	n.transport.Observe(func(id string, _ bool) { // it may return with another store
 		n.mu.Lock()
 		delete(n.incarnations, id)

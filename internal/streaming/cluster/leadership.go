@@ -81,6 +81,9 @@ func (n *Node) serve(ctx context.Context) error {
 	if i := slices.IndexFunc(channels, func(c *channelReplica) bool { return c.Group().Status().CatchingUp }); i >= 0 {
 		return fmt.Errorf("it is still copying channel %q", channels[i].name)
 	}
+	if err := n.skipLostSequences(ctx, channels); err != nil {
+		return err
+	}
 	if n.options.AllowAddRemove {
 		conn, err := n.serveAdministration(ctx)
 		if err != nil {

@@ -66,6 +66,7 @@ type Node struct {
 	leadership leadership
 	opening    sync.Mutex // held while a channel's replica is opened or deleted
 	changing   sync.Mutex // held while the list of nodes is changed
+	rescuing   sync.Mutex // held while a replica is rescued
 
 	mu           sync.Mutex
 	founding     *registry.Channel // of the registry's group; nil until the node has a cluster

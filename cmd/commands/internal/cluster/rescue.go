@@ -18,7 +18,7 @@ import (
 
 // Command returns `trellis cluster`.
 func Command() *cli.Command {
-	return &cli.Command{Name: "cluster", Usage: "administer a JetStream cluster", Commands: []*cli.Command{{
+	return &cli.Command{Name: "cluster", Usage: "administer a JetStream or NATS Streaming cluster", Commands: []*cli.Command{{
 		Name:  "rescue",
 		Usage: "restart the groups that have lost their majority for good",
 		Description: "Finds the meta group and the streams that cannot elect a leader, and restarts each from " +
@@ -27,7 +27,8 @@ func Command() *cli.Command {
 			connect.ServerHelp + `
 
    trellis cluster rescue -c server.conf --yes`,
-		Flags:  append(connect.ServerFlags(), &cli.BoolFlag{Name: "yes", Usage: "do it"}),
+		Flags: append(connect.ServerFlags(), &cli.BoolFlag{Name: "yes", Usage: "do it"},
+			&cli.BoolFlag{Name: "streaming", Usage: "rescue the NATS Streaming cluster instead of JetStream"}),
 		Action: rescue,
 	}}}
 }
@@ -38,14 +39,18 @@ func rescue(ctx context.Context, cmd *cli.Command) error {
 	}
 	var groups []meta.Rescue
 	apply, out := cmd.Bool("yes"), cmd.Root().Writer
-	if err := connect.Ask(ctx, cmd, node.RescueVerb, node.RescueRequest{Apply: apply}, &groups); err != nil {
+	verb, name := node.RescueVerb, jetStreamGroup
+	if cmd.Bool("streaming") {
+		verb, name = node.StreamingRescueVerb, streamingGroup
+	}
+	if err := connect.Ask(ctx, cmd, verb, node.RescueRequest{Apply: apply}, &groups); err != nil {
 		return err
 	}
 	if len(groups) == 0 {
 		_, err := fmt.Fprintln(out, "Every group has a leader, or can elect one.")
 		return err
 	}
-	switch failed, err := printGroups(out, groups); {
+	switch failed, err := printGroups(out, groups, name); {
 	case err != nil:
 		return err
 	case !apply:
@@ -56,14 +61,25 @@ func rescue(ctx context.Context, cmd *cli.Command) error {
 	return nil
 }
 
-func printGroups(out io.Writer, groups []meta.Rescue) (failed int, err error) {
+func jetStreamGroup(g meta.Rescue) string {
+	if g.Stream == "" {
+		return "meta group"
+	}
+	return fmt.Sprintf("%q", g.Account+" > "+g.Stream)
+}
+
+func streamingGroup(g meta.Rescue) string {
+	if g.Stream == "" {
+		return "registry"
+	}
+	return fmt.Sprintf("%q", g.Stream)
+}
+
+func printGroups(out io.Writer, groups []meta.Rescue, name func(meta.Rescue) string) (failed int, err error) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "GROUP\tFROM\tGIVEN UP\tRESULT")
 	for _, g := range groups {
-		name, result := "meta group", "planned"
-		if g.Stream != "" {
-			name = fmt.Sprintf("%q", g.Account+" > "+g.Stream)
-		}
+		result := "planned"
 		switch {
 		case g.Done:
 			result = "rescued"
@@ -72,7 +88,7 @@ func printGroups(out io.Writer, groups []meta.Rescue) (failed int, err error) {
 		case g.From == "":
 			result = "no replica is online"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", name, g.From, strings.Join(g.Offline, ", "), result)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", name(g), g.From, strings.Join(g.Offline, ", "), result)
 	}
 	return failed, table.Flush()
 }

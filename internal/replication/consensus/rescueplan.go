@@ -1,0 +1,82 @@
+package consensus
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+// ReplicaState is what [PlanRescue] needs to know of a replica. Servers exchange it as JSON.
+type ReplicaState struct {
+	Server     string   `json:"server"`
+	HasLeader  bool     `json:"has_leader,omitempty"`
+	CatchingUp bool     `json:"catching_up,omitempty"`
+	Generation uint64   `json:"generation,omitempty"`
+	LastTerm   uint64   `json:"last_term"`
+	LastIndex  uint64   `json:"last_index"`
+	Voters     []string `json:"voters,omitempty"`
+}
+
+// ReplicaState returns the state of this replica.
+func (g *Group) ReplicaState() ReplicaState {
+	s := g.Status()
+	r := ReplicaState{
+		Server: g.node.server, HasLeader: s.Leader != "" && g.node.Up(s.Leader), CatchingUp: s.CatchingUp,
+		Generation: s.Generation, LastTerm: s.LastTerm, LastIndex: max(s.LastIndex, s.Applied),
+	}
+	for _, m := range s.Members {
+		if m.Voter {
+			r.Voters = append(r.Voters, m.Server)
+		}
+	}
+	return r
+}
+
+// PlanRescue reports whether a group's online replicas cannot elect a leader. from is the server with the most recent
+// one, or "" if none has any state, and offline are the voters that a rescue gives up.
+func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool) {
+	if slices.ContainsFunc(online, func(r ReplicaState) bool { return r.HasLeader }) {
+		return "", nil, false
+	}
+	if len(online) == 0 {
+		return "", nil, true
+	}
+	partial := func(r ReplicaState) int {
+		if r.CatchingUp {
+			return 1
+		}
+		return 0
+	}
+	best := slices.MinFunc(online, func(a, b ReplicaState) int {
+		return cmp.Or(
+			cmp.Compare(b.Generation, a.Generation), cmp.Compare(partial(a), partial(b)),
+			cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
+		)
+	})
+	if len(best.Voters) == 0 {
+		return "", nil, true
+	}
+	offline = slices.DeleteFunc(slices.Clone(best.Voters), func(voter string) bool {
+		return slices.ContainsFunc(online, func(r ReplicaState) bool { return r.Server == voter })
+	})
+	return best.Server, offline, len(best.Voters)-len(offline) <= len(best.Voters)/2
+}
+
+// RescueLeaderless calls [Group.Rescue] unless the group has a leader, and returns when it has one.
+func (g *Group) RescueLeaderless(ctx context.Context) error {
+	if g.Status().Leader != "" {
+		return nil
+	}
+	if err := g.Rescue(ctx); err != nil {
+		return err
+	}
+	for g.Status().Leader == "" {
+		select {
+		case <-time.After(time.Millisecond):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
