@@ -15,9 +15,11 @@ mkdir -p "$root/usr/local/bin" "$root/etc/trellis" "$root/etc/ssl/certs" "$root/
 mkdir -m 1777 "$root/tmp"
 
 CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$root/usr/local/bin/trellis" ./cmd/trellis
-# What was written for images of nats-server finds it on the PATH or in the top folder.
-ln -s trellis "$root/usr/local/bin/nats-server"
-ln -s usr/local/bin/trellis "$root/nats-server"
+# What was written for images of nats-server or nats-streaming-server finds it on the PATH or in the top folder.
+for name in nats-server nats-streaming-server; do
+	ln -s trellis "$root/usr/local/bin/$name"
+	ln -s usr/local/bin/trellis "$root/$name"
+done
 
 cp deploy/container/trellis.conf deploy/container/route-password.conf "$root/etc/trellis/"
 echo 'trellis:x:10001:10001:Trellis message broker:/data:/sbin/nologin' >"$root/etc/passwd"

@@ -85,6 +85,16 @@ func testImage(t *testing.T) {
 			m.logs(log, "Server Exiting..")
 		})
 	}
+	t.Run("it runs as nats-streaming-server", func(t *testing.T) {
+		m.run("docker run -d --name stan IMAGE nats-streaming-server -p 4250 -st file -dir /tmp/stan")
+		m.logs("/run/docker/stan.log", "STREAM: Streaming Server is ready")
+		for _, program := range []string{"nats-streaming-server", "/nats-streaming-server"} {
+			if version := m.run("docker exec stan " + program + " -v"); !strings.Contains(version, "version 0.25.6") {
+				t.Errorf("%s -v printed %q", program, version)
+			}
+		}
+		m.run("docker stop stan")
+	})
 	t.Run("a file that is not there is said", func(t *testing.T) {
 		out, err := m.command(t.Context(), "docker run --rm IMAGE -c /x").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "open /x: no such file or directory") {

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
 
+	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/server"
 )
@@ -168,6 +169,25 @@ func TestBridge(t *testing.T) {
 			resumed.expect(count)
 			subscribe(t, sc, "orders", "", stan.StartWithLastReceived()).expect(count)
 			subscribe(t, sc, "orders", "", stan.StartAtTimeDelta(time.Hour)).expect(1, 2)
+		},
+		"a bridged channel of a cluster outlives the leader": func(t *testing.T) {
+			hub := server.Start(t, server.Options{Config: fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())})
+			all := startNodes(t, func(f *fixture) {
+				f.options.Network = natsconn.External(hub.URL(""), nats.Timeout(patience))
+				f.options.Bridge = map[string]string{"orders": "ORDERS"}
+			})
+			p, js, seen := newPublisher(t, hub.URL("")), jetStream(t, hub), map[uint64]string{}
+			s := p.subscribe("orders", stan.DurableName("d"))
+			for _, round := range []string{"before", "after"} {
+				p.publish("orders", "stan "+round)
+				ack, err := js.Publish(t.Context(), "orders", []byte("jetstream "+round))
+				must(t, err)
+				s.await(seen, "stan "+round, "jetstream "+round)
+				equal(t, "message at the stream's sequence", seen[ack.Sequence], "jetstream "+round)
+				leader := all.leader()
+				leader.stop()
+				all = all.without(leader)
+			}
 		},
 		"an existing channel moves to its stream": func(t *testing.T) {
 			dir := t.TempDir()

@@ -91,6 +91,10 @@ func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shel
 	if err != nil {
 		return nil, err
 	}
+	if len(plan.Stores) == 0 && plan.Standby != nil {
+		return nil, fmt.Errorf("the only store of %s belongs to a fault tolerance group: "+
+			"stop all of its servers, and remove ft_group for this command", file)
+	}
 	if len(plan.Stores) == 0 {
 		return nil, fmt.Errorf("%s configures no storage", file)
 	}
