@@ -265,7 +265,9 @@ const rescueTimeout = 55 * time.Second
 
 func (s *replicationService) rescue(request RescueRequest) (any, error) {
 	r := s.Replication()
-	if r == nil {
+	if r == nil && s.streaming.server.Load() != nil {
+		return nil, errors.New("the server does not run clustered JetStream; for NATS Streaming, add --streaming")
+	} else if r == nil {
 		return nil, errors.New("the server does not run clustered JetStream")
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, rescueTimeout)

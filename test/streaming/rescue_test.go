@@ -81,17 +81,21 @@ func TestRescue(t *testing.T) {
 			config := filepath.Join(t.TempDir(), "admin.conf")
 			must(t, os.WriteFile(config, []byte(admin), 0o600))
 			rescue := func(flags ...string) (string, error) {
-				flags = append([]string{"cluster", "rescue", "--streaming", "-c", config}, flags...)
+				flags = append([]string{"cluster", "rescue", "-c", config}, flags...)
 				out, err := exec.Command(server.Binary(t), flags...).CombinedOutput()
 				return strings.Join(strings.Fields(string(out)), " "), err
 			}
 			persist(t, func() error {
-				if out, err := rescue(); err == nil || !strings.Contains(out, `"foo" a b planned registry a b planned`) {
+				out, err := rescue("--streaming")
+				if err == nil || !strings.Contains(out, `"foo" a b planned registry a b planned`) {
 					return fmt.Errorf("without --yes: %v: %s", err, out)
 				}
 				return nil
 			})
-			if out, err := rescue("--yes"); err != nil || strings.Count(out, "rescued") != 2 {
+			if out, err := rescue(); err == nil || !strings.Contains(out, "add --streaming") {
+				t.Errorf("%v: %s", err, out)
+			}
+			if out, err := rescue("--streaming", "--yes"); err != nil || strings.Count(out, "rescued") != 2 {
 				t.Fatalf("%v: %s", err, out)
 			}
 			p.publish("foo", "2")

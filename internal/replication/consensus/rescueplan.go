@@ -18,11 +18,11 @@ type ReplicaState struct {
 	Voters     []string `json:"voters,omitempty"`
 }
 
-// ReplicaState returns the state of this replica.
-func (g *Group) ReplicaState() ReplicaState {
+// ReplicaState returns the state of this replica. up reports whether the link to a server is up.
+func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	s := g.Status()
 	r := ReplicaState{
-		Server: g.node.server, HasLeader: s.Leader != "" && g.node.Up(s.Leader), CatchingUp: s.CatchingUp,
+		Server: g.node.server, HasLeader: s.Leader != "" && up(s.Leader), CatchingUp: s.CatchingUp,
 		Generation: s.Generation, LastTerm: s.LastTerm, LastIndex: max(s.LastIndex, s.Applied),
 	}
 	for _, m := range s.Members {
@@ -63,15 +63,16 @@ func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool
 	return best.Server, offline, len(best.Voters)-len(offline) <= len(best.Voters)/2
 }
 
-// RescueLeaderless calls [Group.Rescue] unless the group has a leader, and returns when it has one.
-func (g *Group) RescueLeaderless(ctx context.Context) error {
-	if g.Status().Leader != "" {
+// RescueLeaderless calls [Group.Rescue] unless the group has a leader that is up, and returns when it has one. A
+// replica goes on naming a lost leader until its election timeout.
+func (g *Group) RescueLeaderless(ctx context.Context, up func(server string) bool) error {
+	if g.ReplicaState(up).HasLeader {
 		return nil
 	}
 	if err := g.Rescue(ctx); err != nil {
 		return err
 	}
-	for g.Status().Leader == "" {
+	for !g.ReplicaState(up).HasLeader {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-ctx.Done():

@@ -119,7 +119,7 @@ func (c *Cluster) handleSurvey(context.Context, string, []byte) ([]byte, error) 
 		if c.Observer() && group == c.group.Load() { // the meta group is never restarted from an observer
 			continue
 		}
-		replicas[ID(group.ID())] = group.ReplicaState()
+		replicas[ID(group.ID())] = group.ReplicaState(c.network.Up)
 	}
 	return json.Marshal(replicas)
 }
@@ -149,5 +149,5 @@ func (c *Cluster) handleRescue(ctx context.Context, _ string, id []byte) ([]byte
 	if i < 0 {
 		return nil, errors.New("the replica is gone")
 	}
-	return nil, groups[i].RescueLeaderless(ctx)
+	return nil, groups[i].RescueLeaderless(ctx, c.network.Up)
 }

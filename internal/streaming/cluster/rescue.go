@@ -65,7 +65,9 @@ func (n *Node) findLost(ctx context.Context) (lost []Rescue, err error) {
 	add(own)
 	for _, id := range n.transport.Peers() {
 		node, err := callSurvey.callWithin(ctx, n, id, true)
-		if err != nil {
+		if err != nil && ctx.Err() == nil && !n.transport.Up(id) {
+			return n.findLost(ctx) // the earlier answers may name it as their leader
+		} else if err != nil {
 			return nil, fmt.Errorf("asking node %q for its replicas: %w", id, err)
 		}
 		add(node)
@@ -87,9 +89,9 @@ func (n *Node) surveyReplicas(ctx context.Context) []surveyed {
 		return nil
 	}
 	_, _ = n.openListed(ctx) // a channel that cannot be opened has no replica here
-	all := []surveyed{{ID: r.Group().ID(), State: r.Group().ReplicaState()}}
+	all := []surveyed{{ID: r.Group().ID(), State: r.Group().ReplicaState(n.transport.Up)}}
 	for _, c := range n.channelReplicas() {
-		all = append(all, surveyed{c.Group().ID(), c.name, c.Group().ReplicaState()})
+		all = append(all, surveyed{c.Group().ID(), c.name, c.Group().ReplicaState(n.transport.Up)})
 	}
 	return all
 }
@@ -114,13 +116,13 @@ func (n *Node) rescueReplica(ctx context.Context, id consensus.GroupID) error {
 	n.rescuing.Lock()
 	defer n.rescuing.Unlock()
 	if c := n.channelReplica(id); c != nil {
-		return c.Group().RescueLeaderless(ctx)
+		return c.Group().RescueLeaderless(ctx, n.transport.Up)
 	}
 	r := n.registryReplica()
 	if r == nil || r.Group().ID() != id {
 		return errors.New("the replica is gone")
 	}
-	err := r.Group().RescueLeaderless(ctx)
+	err := r.Group().RescueLeaderless(ctx, n.transport.Up)
 	for err == nil && r.Group().Status().Leader == n.self.ID && !r.Leading() { // until it has applied its log
 		if !sleep(ctx, searchInterval) {
 			err = ctx.Err()
