@@ -18,7 +18,7 @@ import (
 
 // Command returns `trellis cluster`.
 func Command() *cli.Command {
-	return &cli.Command{Name: "cluster", Usage: "administer a JetStream or NATS Streaming cluster", Commands: []*cli.Command{{
+	return &cli.Command{Name: "cluster", Usage: "administer a JetStream or streaming cluster", Commands: []*cli.Command{{
 		Name:  "rescue",
 		Usage: "restart the groups that have lost their majority for good",
 		Description: "Finds the meta group and the streams that cannot elect a leader, and restarts each from " +
