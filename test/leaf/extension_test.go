@@ -328,32 +328,47 @@ func TestLeafClusterKeepsItsOwnMetaGroup(t *testing.T) {
 	c := network(t, nil)
 	hubs, edges := startHubs(t, c, 2, "domain: d"), reserveDomain(t, c, "EDGE", 2)
 	hubs[0].create("H", "")
-	restart := func(jetStream string, withoutMeta bool) {
+	stopWithoutMeta := func(s *domainServer) {
+		dir := store.Directory(s.Node().Options())
+		s.Stop()
+		if err := os.RemoveAll(filepath.Join(dir, "cluster-meta")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restart := func(jetStream string) {
 		for _, s := range edges {
-			if s.Running() {
-				dir := store.Directory(s.Node().Options())
-				if s.Stop(); withoutMeta {
-					must(0, os.RemoveAll(filepath.Join(dir, "cluster-meta")))(t)
-				}
-			}
+			s.Stop()
 		}
 		for _, s := range edges {
 			s.configure(jetStream, hubs[0].remotes("")...)
 			s.Start()
 		}
 	}
-	restart("domain: d, extension_hint: no_extend", false)
+	restart("domain: d, extension_hint: no_extend")
 	edges[0].create("E", "")
 	edges[0].store("E", 1)
 	edges[1].awaitStreams("E")
 
-	restart("domain: d", false)
+	restart("domain: d")
 	edges[0].Log.Await("already has a JetStream cluster of its own")
 	edges[0].store("E", 2)
 	edges[1].awaitStreams("E")
 	hubs[0].awaitStreams("H")
 
-	restart("domain: d", true) // the procedure in docs/leafnodes.md
+	stopWithoutMeta(edges[1]) // a replaced server prefers its own cluster to the hub's
+	edges[1].Start()
+	testcluster.Await(t, func() error {
+		own, replaced := edges[0].Node().Replication().Meta, edges[1].Node().Replication().Meta
+		if replaced.ID() != own.ID() || replaced.Observer() {
+			return fmt.Errorf("the replaced server is in cluster %v, not in %v", replaced.ID(), own.ID())
+		}
+		return nil
+	})
+
+	for _, s := range edges { // the procedure in docs/leafnodes.md
+		stopWithoutMeta(s)
+	}
+	restart("domain: d")
 	hubs[0].awaitStreams("E", "H")
 	hubs[0].store("E", 3)
 }
