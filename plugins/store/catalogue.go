@@ -34,7 +34,11 @@ type Catalogue struct {
 	path string // empty: it is not kept
 	lock *flock.Flock
 
+	syncing sync.Mutex // held while the file is synced without mu, or closed; taken before mu
+	synced  uint64     // how many of placed are durable; guarded by syncing
+
 	mu        sync.Mutex
+	placed    uint64 // counts the writes of Place
 	file      *os.File
 	where     map[storage.LogID]placing
 	forgotten int // logs, since the file was written anew
@@ -214,21 +218,53 @@ func (c *Catalogue) sorted() []storage.LogID {
 }
 
 // Place notes, durably, that a log lies in a store, and its label, empty if that is unknown or not to be told. It is called before the log is created.
+// Concurrent calls share a sync.
 func (c *Catalogue) Place(id storage.LogID, store, label string) error {
+	placed, err := c.writePlacing(id, store, label)
+	if err == nil {
+		err = c.syncPlacings(placed)
+	}
+	if err != nil {
+		return fmt.Errorf("writing the catalogue of logs: %w", err)
+	}
+	return nil
+}
+
+// writePlacing returns how many writes must be durable for the entry to be.
+func (c *Catalogue) writePlacing(id storage.LogID, store, label string) (placed uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.where[id]
 	if p.store == store && (p.label == label || label == "") {
-		return nil
+		return c.placed, nil
 	}
 	if p.store != store {
 		p.state = logPlaced
 	}
-	p.store, p.label = store, label
-	if err := c.write(p.lines(id)); err != nil {
-		return err
+	if p.store, p.label = store, label; c.file != nil {
+		if _, err := c.file.WriteString(p.lines(id)); err != nil {
+			return 0, err
+		}
+		c.placed++
 	}
 	c.where[id] = p
+	return c.placed, nil
+}
+
+// syncPlacings does not hold mu during the sync, because a store's commits wait for mu when they create logs.
+func (c *Catalogue) syncPlacings(placed uint64) error {
+	c.syncing.Lock()
+	defer c.syncing.Unlock()
+	c.mu.Lock()
+	file, latest := c.file, c.placed
+	c.mu.Unlock()
+	if c.synced >= placed || file == nil {
+		return nil
+	}
+	if err := file.Sync(); err != nil {
+		return err
+	}
+	c.synced = latest
 	return nil
 }
 
@@ -245,7 +281,8 @@ func (c *Catalogue) Forget(id storage.LogID) error {
 		return nil
 	}
 	_, err := c.file.WriteString(line('-', id, placing{store: p.store}))
-	if c.forgotten++; err == nil && c.forgotten >= max(rewriteFrom, len(c.where)) {
+	if c.forgotten++; err == nil && c.forgotten >= max(rewriteFrom, len(c.where)) && c.syncing.TryLock() {
+		defer c.syncing.Unlock()
 		c.forgotten = 0
 		_ = c.rewrite() // the old file goes on serving, or the next write reports the error
 	}
@@ -303,6 +340,8 @@ func (c *Catalogue) Each(visit func(id storage.LogID, store, label string)) {
 
 // Close closes the file and lets others have it.
 func (c *Catalogue) Close() error {
+	c.syncing.Lock()
+	defer c.syncing.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.file == nil {
