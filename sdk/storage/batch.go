@@ -45,7 +45,7 @@ type Op struct {
 	Records  []Record // Append, Repair: by rising sequence
 	Compress bool     // Append: the log is worth compressing, until an Append says otherwise. A hint, which readers never notice
 	Ranges   []Range  // Remove: rising, without overlap
-	Erase    bool     // Remove: overwrite what is removed
+	Erase    bool     // Remove: overwrite what is removed, and if possible what is left of records removed earlier
 	Seq      uint64   // TruncateBefore, TruncateAfter
 	Document Document // Put; Delete: its key
 

@@ -20,6 +20,7 @@ type Capture struct {
 	logs     []byte
 	docs     []*storage.Document
 	unsaved  []*segment.Segment
+	uncut    []*segment.Segment
 	erasures []erasure
 	retired  []uint64
 }
@@ -31,6 +32,9 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 	c := &Capture{Mark: im.mark, image: im}
 	if change != nil {
 		change(&c.Mark)
+	}
+	if im.remnants {
+		c.uncut = im.clearRemnants()
 	}
 	inline := im.chooseInline()
 	for s := range im.dirty {

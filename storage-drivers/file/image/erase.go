@@ -34,14 +34,17 @@ func (im *Image) erase(p segment.Place) {
 func (im *Image) Erasing() bool {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
-	return len(im.erasures) > 0 || im.inlineStale
+	return len(im.erasures) > 0 || im.inlineStale || im.remnants
 }
 
 // Erase overwrites what was to be overwritten at the time of the capture, and makes that durable. The capture must be durable: it
 // says so too, for the case that this comes to no end.
 func (c *Capture) Erase() error {
-	if len(c.erasures) == 0 {
+	if len(c.erasures) == 0 && len(c.uncut) == 0 {
 		return nil
+	}
+	if err := c.cutFiles(); err != nil {
+		return err
 	}
 	for _, e := range c.erasures {
 		if err := c.image.overwrite(e); err != nil {

@@ -67,6 +67,7 @@ type Image struct {
 
 	inlined     int64 // bytes of records that the last capture has itself
 	inlineStale bool  // one of them was erased since
+	remnants    bool  // the next capture must call clearRemnants
 
 	observed map[*segment.Segment]observation // by the last periodic Plan
 

@@ -24,6 +24,7 @@ type log struct {
 	compress bool   // its last append asked for that
 	placing  bool   // Place has reserved room in its open segment, which must stay open until that is applied
 	inlined  bool   // the last capture has records of it
+	remnants bool   // its first segment may hold removed records that are to be erased
 	cut      *storage.Cut
 	damage   ranges
 	// patches are the records that were put back in the place of damaged ones, as a frame has them,
@@ -122,6 +123,9 @@ func (im *Image) grown(s *segment.Segment, before int) {
 func (im *Image) remove(l *log, r storage.Range, erase bool) {
 	l.forget(r)
 	im.inlineStale = im.inlineStale || erase && l.inlined
+	if erase {
+		im.noteRemnants(l, r.First)
+	}
 	emptied := false
 	for i := l.at(r.First); i < len(l.segments); i++ {
 		s := l.segments[i]
@@ -167,7 +171,7 @@ func (im *Image) retire(s *segment.Segment) {
 		im.held -= int64(s.Discard())
 	}
 	delete(im.dirty, s)
-	if s.Tainted {
+	if s.Tainted && s.File != 0 {
 		from, to := s.Pieces()
 		im.erasures = append(im.erasures, erasure{file: s.File, life: s.Life, from: from, to: to})
 	}

@@ -72,9 +72,9 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 		return nil, nil, errState
 	}
 	s := &Segment{Head: head, Capacity: capacity, headed: true}
-	s.Sealed, s.Lost = b[0]&stateSealed != 0, b[0]&stateLost != 0
+	s.Sealed, s.Lost, s.Tainted = b[0]&stateSealed != 0, b[0]&stateLost != 0, b[0]&stateTainted != 0
 	if b[0]&statePacked != 0 {
-		s.packing, s.Tainted = newPacking(), b[0]&stateTainted != 0
+		s.packing = newPacking()
 	}
 	s.Life = binary.LittleEndian.Uint64(b[1:])
 	var fields [8]uint64

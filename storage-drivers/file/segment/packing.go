@@ -18,7 +18,7 @@ import (
 // pieceSize is how many bytes are compressed together at most. So much is unpacked to read one record, and lost with one wrong bit.
 const pieceSize = 32 << 10
 
-// packing is how the entries of a compressed segment lie in its file. Behind the header come pieces, each a block of S2, and then a table
+// packing is how the entries of a segment lie in its file. Behind the header come pieces, each a block of S2, and then a table
 // of their lengths, twice. Offsets in a segment are those that it would have without compression. Nothing changes once others see it.
 type packing struct {
 	bounds []bound // where each piece begins, and the last one ends
@@ -48,7 +48,12 @@ func NewPacked(head Head, capacity uint32) *Segment {
 func (s *Segment) Packed() bool { return s.packing != nil }
 
 // Pieces is where the entries of a compressed segment lie in its file.
-func (s *Segment) Pieces() (from, to uint32) { return Page, s.packing.table.Offset }
+func (s *Segment) Pieces() (from, to uint32) {
+	if !s.Packed() {
+		return Page, s.end
+	}
+	return Page, s.packing.table.Offset
+}
 
 // Pack compresses and writes what waits. If the segment is sealed, the file is complete then.
 func (s *Segment) Pack(files *Files) error {

@@ -16,7 +16,7 @@ type Segment struct {
 	Head
 	Sealed  bool // nothing is added any more
 	Lost    bool // the file cannot be used: what it held is known, but gone
-	Tainted bool // it is compressed, and holds a record that is to be overwritten
+	Tainted bool // it holds a record that cannot be overwritten in place, so it is rewritten and then overwritten
 
 	packing *packing // nil unless it is compressed
 

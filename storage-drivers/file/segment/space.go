@@ -24,17 +24,21 @@ func (s *Segment) Waste(length int64) int64 {
 	return max(length-Page-(needed+Page-1)/Page*Page, 0)
 }
 
+// Uncut reports whether the file goes on behind the segment's last page, with what an earlier segment has left.
+func (s *Segment) Uncut(files *Files) bool { return !s.Packed() && files.Size(s.File) > s.pagesEnd() }
+
+func (s *Segment) pagesEnd() int64 { return (int64(s.end) + Page - 1) / Page * Page }
+
 // Cut truncates the file of a sealed, written segment behind its last page. It may have held a longer one before.
 func (s *Segment) Cut(files *Files) error {
-	length := (int64(s.end) + Page - 1) / Page * Page
-	if s.Packed() || files.Size(s.File) <= length {
+	if !s.Uncut(files) {
 		return nil
 	}
 	file, err := files.Use(s.File, disk.Existing)
 	if err != nil {
 		return fmt.Errorf("segment: %w", err)
 	}
-	err = file.Truncate(length)
+	err = file.Truncate(s.pagesEnd())
 	files.Wrote(file, 0)
 	if err = errors.Join(err, files.Done(file)); err != nil {
 		return fmt.Errorf("truncating %s: %w", files.Place(s.File), err)

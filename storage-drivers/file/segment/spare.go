@@ -118,6 +118,21 @@ func (f *Files) Resize(size, keep int64) {
 // Shrink removes all spares.
 func (f *Files) Shrink() { f.Expire(0) }
 
+// DiscardSpares makes sure that no file which has been handed back is used again. The next Recycle unlinks them.
+func (f *Files) DiscardSpares() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, s := range f.spares {
+		f.remove(s.id)
+	}
+	f.spares = f.spares[:0]
+	for id, file := range f.open {
+		if file.retired {
+			f.spent[id] = true
+		}
+	}
+}
+
 // Expire removes the spares that have not been taken during the last maxAge calls.
 func (f *Files) Expire(maxAge int) {
 	defer f.unlink()
