@@ -182,7 +182,7 @@ func (s *replicationService) topology() (t meta.Topology) {
 	}
 	t.Extends, t.Single = s.waitsForHub(o), !hasPeers(o)
 	if router := s.Router(); router != nil {
-		t.Configured, t.Unanswered = router.Configured()
+		t.Unanswered = router.Unanswered()
 		for _, server := range router.Servers() {
 			if server.Replicates && server.Domain == o.JetStream.Domain {
 				t.Peers = append(t.Peers, server.Name)

@@ -31,21 +31,17 @@ func ForeignPermissions(domain string) *account.Permissions {
 	return p
 }
 
-// Configured returns the sorted names of the other servers that the configured routes lead to, and the number of those
-// routes that have no connection. Before Listen, that is all of them.
-func (r *Router) Configured() (servers []string, unanswered int) {
+// Unanswered returns the number of configured routes that have no connection. Before Listen, that is all of them.
+func (r *Router) Unanswered() (unanswered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.listener == nil {
-		return nil, len(r.settings.Load().Routes)
+		return len(r.settings.Load().Routes)
 	}
 	for d := range r.dialers { // one that has reached this server has ended
-		if server := r.remotes[d.remoteID]; d.explicit && server != nil {
-			servers = append(servers, server.info.Name)
-		} else if d.explicit {
+		if d.explicit && r.remotes[d.remoteID] == nil {
 			unanswered++
 		}
 	}
-	slices.Sort(servers)
-	return slices.Compact(servers), unanswered
+	return unanswered
 }

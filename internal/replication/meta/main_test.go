@@ -1,0 +1,10 @@
+package meta_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/trellismq/trellis/test/testrun"
+)
+
+func TestMain(m *testing.M) { os.Exit(testrun.Main(m)) }
