@@ -277,7 +277,7 @@ func (l *localCopy) replicaOptions(a *meta.Assignment) replica.Options {
 	}
 	return replica.Options{
 		Engine: js.Engine, Node: l.cluster.Node, Logger: js.Log, ID: consensus.GroupID(a.ID), Name: l.engineName(),
-		Created: a.Created, Config: a.Config, Lineage: a.Lineage, Frontend: (*replicaFrontend)(l),
+		Created: a.Created, Config: a.Config, Lineage: a.Lineage, Frontend: (*replicaFrontend)(l), Quota: l.quota,
 		OnLead: setLeads(true), OnResign: setLeads(false), OnChange: func(*replica.Replica) { l.wake() },
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
+	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -207,10 +209,29 @@ func (l *localCopy) setFollowerBytes(bytes int64) {
 	l.cluster.js.usage[l.storage].Add(bytes - l.followerBytes.Swap(bytes))
 }
 
+// minOverdraft is the least by which a follower may exceed its server's limit to keep its group's majority.
+const minOverdraft = 16 << 20
+
+// quota implements the option of that name for the replica.
+func (l *localCopy) quota() consensus.Quota {
+	js := l.cluster.js
+	q := consensus.Quota{Size: l.followerBytes.Load(), Free: math.MaxInt64}
+	if s := l.served.Load(); s != nil {
+		q.Size = s.accountedBytes.Load()
+	}
+	if limit := js.storageLimit(l.storage); limit >= 0 {
+		q.Free, q.Overdraft = limit-js.usage[l.storage].Load(), max(limit/8, minOverdraft)
+	}
+	return q
+}
+
 // replicaFrontend is the engine's frontend for the whole life of a replica. It forwards to that of the current term.
 type replicaFrontend localCopy
 
 func (f *replicaFrontend) Admit(size, held int64) error {
+	if r := f.replica.Load(); r != nil && r.Group().Full() {
+		return api.ErrInsufficientResources
+	}
 	if s := f.served.Load(); s != nil {
 		return s.Admit(size, held)
 	}

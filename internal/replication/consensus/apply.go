@@ -178,6 +178,7 @@ func (g *Group) applyOwn(in *instance, e *raft.Log, p *proposer, number uint64) 
 	p.proposed[0] = proposal{}
 	p.proposed, p.pending, p.since = p.proposed[1:], p.pending-len(steps), time.Now()
 	g.position.number = number
+	g.recordConfirmationsLocked(p, e.Index)
 	g.advanceLocked(in, e, steps, false)
 	g.proposeLocked(p, smallEntryWindow)
 	g.mu.Unlock()

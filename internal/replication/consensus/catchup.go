@@ -57,14 +57,15 @@ func (in *instance) handleSnapshot(from Member, r request, f *frame) {
 	at := g.currentPosition()
 	reaches := at.index+1 >= f.index
 	if f.term >= term {
-		in.hearLeader(from, f)
+		if in.hearLeader(from, f); !in.hasRoomFor(r, f) {
+			return
+		}
 		if !at.incomplete && !reaches {
 			g.spawn(func() { g.markIncomplete(false) }) // the network's goroutine must not call the store
 		}
 	}
-	in.answer(r, &frame{
-		term: term, index: at.index, logTerm: at.term, success: f.term >= term && !at.incomplete && reaches,
-	})
+	answer := &frame{term: term, index: at.index, logTerm: at.term, success: f.term >= term && !at.incomplete && reaches}
+	in.disk.log.whenDurable(at.index, func() { in.answer(r, answer) }) // the leader takes it for a confirmation
 }
 
 // superviseCatchUp starts a copy if one is needed, and installs its result.
@@ -79,7 +80,7 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 		}
 	}
 	in, at := s.instance.Load(), s.currentPosition()
-	if !at.incomplete || in == nil || s.leaderEpoch() != nil || time.Now().Before(c.next) {
+	if !at.incomplete || in == nil || in.outOfRoom() || s.leaderEpoch() != nil || time.Now().Before(c.next) {
 		return at.incomplete
 	}
 	server := s.chooseSource(in)

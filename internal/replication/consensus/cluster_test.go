@@ -58,6 +58,7 @@ type testServer struct {
 	toy     *toy
 	running atomic.Bool  // false from the moment of a crash
 	syncLag atomic.Int64 // added to each sync
+	limit   atomic.Int64 // of the number of values; 0 for none
 }
 
 // tap notes who asks for votes.
@@ -238,7 +239,7 @@ func (s *testServer) open(id GroupID, founders []Member) *toy {
 	var err error
 	m.group, err = s.node.OpenGroup(ctx, GroupOptions{
 		ID: id, Name: "toy", Store: m.session, Epoch: opening.Epoch, Incarnation: c.incarnations[s.name],
-		Bootstrap: founders, Lineage: c.lineage, Machine: m, LogBytes: c.logBytes,
+		Bootstrap: founders, Lineage: c.lineage, Machine: m, LogBytes: c.logBytes, Quota: m.quota,
 		OnChange: func(status Status) {
 			m.locked(func() { m.published = status })
 			c.logf("%s %s", s.name, summary(status))
@@ -290,6 +291,18 @@ func (c *testCluster) crashWith(names string, loss faulty.Loss) {
 	for _, s := range victims {
 		s.node.Close()
 		_, _ = s.store.Close(context.Background()) // its disk may be failing
+	}
+}
+
+// snapshot returns a function that crashes a server, and takes its disk back to what it holds now.
+func (c *testCluster) snapshot(name string) (restore func()) {
+	disk, incarnation := c.server(name).disk.Crash(faulty.LoseUnsynced()), c.incarnations[name]
+	return func() {
+		if c.server(name) != nil {
+			c.crash(name)
+		}
+		c.logf("RESTORE %s", name)
+		c.disks[name], c.incarnations[name] = disk, incarnation
 	}
 }
 

@@ -122,6 +122,9 @@ type GroupOptions struct {
 	// at a time. It must not block, and must not call Close, Delete, Leave or Rescue.
 	OnChange func(Status)
 
+	// Quota, if set, keeps a follower within its server's storage limit. It is called often, and must not block.
+	Quota func() Quota
+
 	// LogBytes limits the Raft log that is kept for members that are down. The default is 64 MiB.
 	LogBytes int64
 }

@@ -25,6 +25,7 @@ type disk struct {
 	vote        *voteStore
 	positionKey []byte
 	label       string
+	created     bool // load found no usable state
 }
 
 func (g *Group) newDisk(epoch uint64) *disk {
@@ -113,6 +114,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 			g.logger.Warn("Replica lost its Raft state and rejoins as a new member")
 			start.term = 1 // its machine has data, so a rescue should prefer it to an empty replica
 		}
+		d.created = true
 		ops := append(d.resetLog(&start, info != nil), d.vote.set(fresh), d.putPosition(&start))
 		return start, d.writer.writeAndWait(ops...)
 	}

@@ -15,7 +15,7 @@
 //     durable index and at the end of the request. A step is written behind its entry, in the same session.
 //  4. Term and vote are one document.
 //  5. A member is a server plus an incarnation. A replica that may have lost anything gets a new one, and rejoins as a
-//     learner.
+//     learner. So does one whose log ends before an entry that the others know it to have confirmed.
 //  6. A replica whose store fails, is full, or answers nothing for five seconds falls silent until the session is
 //     reopened and its state reloaded.
 //  7. Time affects only liveness.

@@ -98,6 +98,14 @@ func TestEntriesRoundTrip(t *testing.T) {
 	})
 }
 
+func drawConfirmations(t *rapid.T) (list confirmations) {
+	for _, m := range drawMembership(t).list {
+		entry := entryID{rapid.Uint64().Draw(t, "term"), rapid.Uint64().Draw(t, "index")}
+		list = append(list, confirmation{m.Member, entry})
+	}
+	return list
+}
+
 func TestFramesRoundTrip(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -105,15 +113,15 @@ func TestFramesRoundTrip(t *testing.T) {
 			kind:    frameKind(rapid.IntRange(int(kindAnswer), int(kindEnd)-1).Draw(t, "kind")),
 			outcome: outcome(rapid.IntRange(0, int(outcomeEnd)-1).Draw(t, "outcome")),
 			group:   rapid.Make[GroupID]().Draw(t, "group"), position: someBytes(t, "position"),
-			body: someBytes(t, "body"),
+			body: someBytes(t, "body"), confirmed: drawConfirmations(t),
 		}
 		for _, n := range []*uint64{
 			&want.call, &want.lineage, &want.generation, &want.from, &want.to, &want.term, &want.index, &want.logTerm,
-			&want.commit, &want.applied, &want.replicated,
+			&want.commit, &want.applied, &want.replicated, &want.stateSize,
 		} {
 			*n = rapid.Uint64().Draw(t, "number")
 		}
-		for _, flag := range []*bool{&want.success, &want.transfer, &want.complete, &want.hasLeader} {
+		for _, flag := range []*bool{&want.success, &want.transfer, &want.complete, &want.hasLeader, &want.full} {
 			*flag = rapid.Bool().Draw(t, "flag")
 		}
 		for i := range rapid.Uint64Range(0, 3).Draw(t, "entries") {
@@ -135,7 +143,8 @@ func TestFramesRoundTrip(t *testing.T) {
 func TestDocumentsRoundTrip(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		at, v := position{members: drawMembership(t)}, vote{votedFor: rapid.String().Draw(t, "candidate")}
+		at := position{members: drawMembership(t), confirmed: drawConfirmations(t)}
+		v := vote{votedFor: rapid.String().Draw(t, "candidate")}
 		for _, n := range []*uint64{
 			&at.index, &at.term, &at.epoch, &at.number, &at.erase, &at.wholeAt, &at.members.index,
 			&v.lineage, &v.generation, &v.storeIncarnation, &v.incarnation, &v.term, &v.votedTerm,

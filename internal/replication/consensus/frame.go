@@ -30,6 +30,7 @@ const (
 	otherMember             // the server's replica has another incarnation, so the addressed member is gone
 	otherGeneration         // the group was rescued on one side
 	serveFailed             // the body is the text of the error
+	noRoom                  // the leader's state does not fit; see Quota
 	outcomeEnd
 )
 
@@ -52,11 +53,15 @@ type frame struct {
 	commit         uint64
 	applied        uint64 // by the sender
 	replicated     uint64 // all members have the log up to here
+	stateSize      uint64 // of the leader; see Quota
 
 	success   bool // an append was accepted, a vote granted, or no catch-up is needed
 	transfer  bool // a vote request follows a leadership transfer
 	complete  bool // the sender's state is whole
 	hasLeader bool
+	full      bool // the follower is, or for a leader Group.Full; see Quota
+
+	confirmed confirmations // in appends outside a pipeline
 
 	entries  []*raft.Log
 	position []byte // encoded, in answers to probes and cuts
@@ -73,7 +78,7 @@ func (f *frame) end() uint64 { return f.index + uint64(len(f.entries)) }
 
 // size estimates the length of the encoding.
 func (f *frame) size() int {
-	size := 96 + len(f.position) + len(f.body)
+	size := 104 + 32*len(f.confirmed) + len(f.position) + len(f.body)
 	for _, e := range f.entries {
 		size += len(e.Data) + 12
 	}
@@ -87,7 +92,14 @@ func (f *frame) encode() []byte {
 	e := append(make(encoder, 0, f.size()).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
 	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
 	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
-	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader).uint(uint64(len(f.entries)))
+	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader, f.full, f.stateSize > 0, len(f.confirmed) > 0)
+	if f.stateSize > 0 {
+		e = e.uint(f.stateSize)
+	}
+	if len(f.confirmed) > 0 {
+		e = e.confirmations(f.confirmed)
+	}
+	e = e.uint(uint64(len(f.entries)))
 	for _, l := range f.entries {
 		kind, payload := exportEntry(l)
 		e = e.uint(l.Term).byte(kind).bytes(payload)
@@ -109,7 +121,13 @@ func decodeFrame(data []byte) (*frame, error) {
 	f.call, f.lineage, f.generation, f.from, f.to = d.uint(), d.uint(), d.uint(), d.fixed(), d.fixed()
 	f.term, f.index, f.logTerm = d.uint(), d.uint(), d.uint()
 	f.commit, f.applied, f.replicated = d.uint(), d.uint(), d.uint()
-	d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader)
+	var hasSize, hasConfirmed bool
+	if d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader, &f.full, &hasSize, &hasConfirmed); hasSize {
+		f.stateSize = d.uint()
+	}
+	if hasConfirmed {
+		f.confirmed = d.confirmations()
+	}
 	if n := d.count(3); n > 0 {
 		logs := make([]raft.Log, n)
 		f.entries = make([]*raft.Log, n)

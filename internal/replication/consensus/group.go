@@ -23,6 +23,7 @@ type Group struct {
 	logger   *slog.Logger
 	budget   *logBudget
 	logBytes int64
+	reopened bool // OpenGroup found Raft state in the store
 
 	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
@@ -50,11 +51,13 @@ type Group struct {
 
 	mu          sync.Mutex
 	position    position
-	proposer    *proposer // nil unless leading
-	following   []step    // the entry that is being applied, while Follow runs
-	resigning   bool      // leadership has ended, and the machine does not know yet
-	stale       bool      // the machine's memory may differ from the store
-	removedAt   uint64    // the index of a committed membership without this replica
+	proposer    *proposer    // nil unless leading
+	following   []step       // the entry that is being applied, while Follow runs
+	resigning   bool         // leadership has ended, and the machine does not know yet
+	stale       bool         // the machine's memory may differ from the store
+	removedAt   uint64       // the index of a committed membership without this replica
+	unchecked   bool         // checkForRollback has not ended
+	missing     confirmation // an entry that the log lacks, although the member has confirmed it
 	wanted      []string
 	observers   []string // the wanted servers that do not vote
 	holders     []string
@@ -92,7 +95,7 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		return nil, fmt.Errorf("group %s: %w", o.Name, err)
 	}
 	g.mu.Lock()
-	g.position = at
+	g.position, g.reopened = at, !g.disk.Load().created
 	g.mu.Unlock()
 	g.stored.Store(at.index)
 	return g, nil
@@ -132,6 +135,10 @@ func (g *Group) Start() {
 	defer g.mu.Unlock()
 	if !g.started && !g.closing {
 		g.started, g.stale = true, g.position.incomplete
+		if members := g.disk.Load().log.latest(); g.reopened && len(members.list) > 1 {
+			g.unchecked = true
+			g.tasks.Go(func() { g.checkForRollback(members) })
+		}
 		g.tasks.Go((&supervisor{Group: g}).run)
 	}
 }
@@ -165,7 +172,7 @@ func (g *Group) Current() bool {
 	g.mu.Lock()
 	leading, whole := g.proposer != nil, g.position.whole()
 	g.mu.Unlock()
-	return leading || whole && in.followsClosely(g.stored.Load())
+	return leading || whole && !in.outOfRoom() && in.followsClosely(g.stored.Load())
 }
 
 // WaitApplied waits until everything that the replica's log holds now is applied and can be read from the store. Give

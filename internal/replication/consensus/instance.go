@@ -42,6 +42,8 @@ type instance struct {
 	skipping    bool         // guarded by Group.applying; see ApplyBatch
 	refusedStep atomic.Bool  // the store has refused a step of another leader
 	votesAsked  atomic.Int32 // requests on the wire
+	// See Quota. A follower is full, or refuses entries; a leader has no majority without full followers.
+	full, refusing, majorityFull atomic.Bool
 
 	mu        sync.Mutex
 	unread    []request            // passed to the library and not answered yet

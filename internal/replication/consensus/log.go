@@ -35,6 +35,7 @@ type raftLog struct {
 	cachedFrom  uint64       // commands before this index have no data in memory
 	durable     uint64       //
 	promised    uint64       // like durable, but only by writes of this epoch
+	erased      uint64       // the store has been told to erase all entries before this index
 	memberships []membership // an applied one, then all later ones
 	waiters     []durableWaiter
 }
@@ -249,7 +250,7 @@ func (l *raftLog) reset(at *position) {
 	defer l.mu.Unlock()
 	l.budget.used.Add(-l.bytesFromLocked(l.first))
 	l.first, l.slots, l.start, l.waiters, l.promised = at.index+1, nil, 0, nil, 0
-	l.cachedFrom, l.durable, l.memberships = l.first, at.index, []membership{at.members}
+	l.cachedFrom, l.durable, l.erased, l.memberships = l.first, at.index, 0, []membership{at.members}
 }
 
 // errEntryGone reports that an entry was trimmed or replaced after GetLog returned it.

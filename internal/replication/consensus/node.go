@@ -142,6 +142,13 @@ func (n *Node) Up(server string) bool {
 	return up
 }
 
+// starting reports whether the node is too young to tell a server that is down from one that is not connected yet.
+func (n *Node) starting() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.ticks < silenceTicks
+}
+
 func (n *Node) peerLocked(server string) (p *peer, known bool) {
 	if p, known = n.peers[server]; !known {
 		p = &peer{asked: n.ticks}

@@ -7,6 +7,8 @@ type position struct {
 	epoch, number uint64 // the current leader epoch, and the number of its last entry
 	members       membership
 
+	confirmed confirmations // as far as this replica knows
+
 	erase uint64 // the last entry with a secure erase; the log before it must be erased too
 	// wholeAt is how far the source had applied when a copy ended. Until then the replica may lack messages that were
 	// removed after the cut.
@@ -21,9 +23,13 @@ type position struct {
 func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
 
 func (p *position) encode() []byte {
-	e := make(encoder, 0, 32+24*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
-	e = e.uint(p.epoch).uint(p.number).uint(p.erase).uint(p.wholeAt).flags(p.incomplete, p.partial, p.diverged)
-	return e.uint(p.members.index).membership(p.members)
+	e := make(encoder, 0, 32+48*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
+	e = e.uint(p.epoch).uint(p.number).uint(p.erase).uint(p.wholeAt)
+	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0).uint(p.members.index).membership(p.members)
+	if len(p.confirmed) > 0 {
+		e = e.confirmations(p.confirmed)
+	}
+	return e
 }
 
 func decodePosition(data []byte) (position, error) {
@@ -31,9 +37,12 @@ func decodePosition(data []byte) (position, error) {
 	p := position{
 		index: d.uint(), term: d.uint(), epoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
 	}
-	d.flags(&p.incomplete, &p.partial, &p.diverged)
+	var hasConfirmed bool
+	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed)
 	index := d.uint()
 	p.members = d.membership()
-	p.members.index = index
+	if p.members.index = index; hasConfirmed {
+		p.confirmed = d.confirmations()
+	}
 	return p, d.finish()
 }

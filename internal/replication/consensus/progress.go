@@ -18,6 +18,7 @@ type progress struct {
 	failingSince time.Time // zero if the last call was answered
 	complete     bool      // its state is whole
 	gone         bool      // its server has a replica with another incarnation
+	full         bool      // see Quota
 	nudged       bool      // it should get an append even if there is no news
 }
 
@@ -46,9 +47,19 @@ func (in *instance) progressOf(m Member) progress {
 
 // record notes the answer of a follower, which is nil if there was none.
 func (in *instance) record(m Member, term, match uint64, answer *frame) {
+	if in.updateProgress(m, term, match, answer) {
+		in.updateMajorityFull()
+	}
+}
+
+// updateProgress reports whether the follower has become full, or no longer is.
+func (in *instance) updateProgress(m Member, term, match uint64, answer *frame) (fullChanged bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	p := in.progressLocked(m)
+	if p.term == term && answer != nil && (answer.outcome == delivered || answer.outcome == noRoom) {
+		p.full, fullChanged = answer.full, p.full != answer.full
+	}
 	switch {
 	case p.term != term:
 	case answer != nil && answer.outcome == delivered:
@@ -68,6 +79,7 @@ func (in *instance) record(m Member, term, match uint64, answer *frame) {
 			in.group.poke()
 		}
 	}
+	return fullChanged
 }
 
 // responsive reports whether a leader can count on a member.

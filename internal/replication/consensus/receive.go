@@ -45,6 +45,7 @@ func (in *instance) answer(r request, f *frame) {
 	g.mu.Lock()
 	f.complete, f.applied = g.position.whole(), max(f.applied, g.position.index)
 	g.mu.Unlock()
+	f.full = in.full.Load()
 	f.kind, f.call, f.from, f.generation = kindAnswer, r.call, in.self.Incarnation, in.generation
 	g.node.send(r.server, f)
 }
@@ -53,11 +54,13 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	g := in.group
 	id := []byte(from.id())
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id}
+	if (f.kind == kindVote || f.kind == kindPreVote || f.kind == kindTransfer) && in.abstains() {
+		g.node.refuse(g.id, r)
+		return
+	}
 	switch f.kind {
 	case kindAppend:
-		in.hearLeader(from, f)
-		r.end = f.end()
-		in.pass(r, in.appendRequest(header, f))
+		in.handleAppend(from, r, header, f)
 	case kindVote:
 		in.noteElection()
 		header.ID = nil // see handlePreVote
@@ -90,6 +93,18 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	case kindRemoved:
 		g.setRemovedAt(f.index)
 		in.forgetLeader(from.Server)
+	}
+}
+
+func (in *instance) handleAppend(from Member, r request, header raft.RPCHeader, f *frame) {
+	in.hearLeader(from, f)
+	if len(f.confirmed) > 0 {
+		in.learnConfirmations(f.confirmed)
+	}
+	if r.end = f.end(); in.hasRoomFor(r, f) {
+		in.pass(r, in.appendRequest(header, f))
+	} else if f.isHeartbeat() {
+		in.pass(request{}, in.appendRequest(header, f)) // so that the library keeps its leader
 	}
 }
 

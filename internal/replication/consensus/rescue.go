@@ -147,7 +147,7 @@ func (in *instance) describe() *frame {
 	at := in.group.currentPosition()
 	f := &frame{hasLeader: in.leader() != Member{}}
 	f.index, f.logTerm = in.disk.log.lastEntry(&at)
-	at.members = in.disk.log.latest()
+	at.members, at.confirmed = in.disk.log.latest(), in.group.confirmations()
 	f.position = at.encode()
 	return f
 }

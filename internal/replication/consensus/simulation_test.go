@@ -18,7 +18,10 @@ import (
 	"github.com/trellismq/trellis/test/testsize"
 )
 
-var seeds = flag.Int("seeds", testsize.Pick(12, 2000), "number of simulation runs")
+var (
+	seeds     = flag.Int("seeds", testsize.Pick(12, 2000), "number of simulation runs")
+	firstSeed = flag.Int("first-seed", 0, "seed of the first simulation run")
+)
 
 // simulation drives one group through faults while clients write. The seed fixes the faults; goroutine scheduling and
 // the library's timers are not repeatable, so a failure prints its whole journal.
@@ -133,6 +136,24 @@ var faults = map[string]func(*simulation){
 			s.wipe(victim)
 			s.start(victim)
 		}
+	},
+	"restored from a snapshot": func(s *simulation) {
+		victim := s.anyServer()
+		if !s.settle() {
+			return
+		}
+		restore := s.snapshot(victim)
+		if s.pause(1000); s.settle() {
+			restore()
+			s.start(victim)
+			s.settle()
+		}
+	},
+	"storage limit": func(s *simulation) {
+		victim := s.server(s.anyServer())
+		victim.limit.Store(int64(len(victim.toy.list()) + 1))
+		s.pause(5000)
+		victim.limit.Store(0)
 	},
 	"new incarnation": func(s *simulation) {
 		if victim := s.anyServer(); s.settle() {
@@ -335,7 +356,7 @@ func (s *simulation) transfer(name string) {
 
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	for seed := range *seeds {
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			violations, journal := simulate(t, seed, slices.Sorted(maps.Keys(faults)), func(*testCluster) {})

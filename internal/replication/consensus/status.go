@@ -69,6 +69,9 @@ func (g *Group) Status() Status {
 	_, s.LastTerm = d.log.lastEntry(&at)
 	if in != nil {
 		s.State, s.Leader, s.Commit = in.stateName(), in.leader().Server, max(in.raft().CommitIndex(), at.index)
+		if s.Err == nil && in.outOfRoom() {
+			s.Err = ErrNoRoom
+		}
 	}
 	if s.Leading {
 		s.Leader = g.node.server

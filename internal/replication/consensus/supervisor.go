@@ -38,6 +38,8 @@ type supervisor struct {
 	campaigns  int
 	announced  time.Time
 
+	noRoomLogged time.Time
+
 	recovery recovery
 	catchUp  catchUp
 	survey   survey
@@ -79,6 +81,8 @@ func (s *supervisor) inspect() (restless bool) {
 		return true
 	}
 	s.adoptGeneration()
+	s.superviseRollback()
+	s.superviseQuota()
 	restless = s.superviseCatchUp()
 	in := s.instance.Load()
 	if reason := s.reasonToRestart(in); reason != "" {
@@ -215,7 +219,7 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 	s.mu.Lock()
 	eligible := !s.position.incomplete && s.removedAt <= members.index && members.hasVoter(in.self)
 	s.mu.Unlock()
-	if !eligible || !members.hasQuorum(func(m Member) bool { return s.node.Up(m.Server) }) {
+	if !eligible || in.abstains() || !members.hasQuorum(func(m Member) bool { return s.node.Up(m.Server) }) {
 		s.campaignAt, s.campaigns = time.Time{}, 0
 		return restless
 	}

@@ -1,10 +1,12 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -66,6 +68,13 @@ func (m *toy) list() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.values)
+}
+
+func (m *toy) quota() Quota {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	size := int64(len(m.values))
+	return Quota{Size: size, Free: cmp.Or(m.server.limit.Load(), math.MaxInt64) - size, Overdraft: 5}
 }
 
 func (m *toy) locked(f func()) {

@@ -66,6 +66,7 @@ func (t transport) AppendEntries(
 			if err != nil {
 				return err
 			}
+			f.confirmed = g.confirmations()
 			answer = g.ask(t.ctx, t.disk, to, f, callTicks)
 			if answer != nil && f.isHeartbeat() && answer.outcome == delivered && answer.applied < f.applied {
 				t.nudge(to.Server) // it may have restarted, and forgotten the commit index
@@ -123,6 +124,7 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 	}
 	f.commit, f.applied = in.commitFor(req.LeaderCommitIndex, f.end()), in.group.stored.Load()
 	_, f.replicated = in.retained()
+	in.offerSize(f)
 	return f, nil
 }
 
@@ -162,6 +164,7 @@ func (in *instance) offerLog(to Member, term uint64) (answer *frame, match uint6
 	g := in.group
 	first, _, _ := in.disk.log.extent()
 	offer := &frame{kind: kindSnapshot, term: term, index: first, applied: g.stored.Load()}
+	in.offerSize(offer)
 	answer = g.ask(in.ctx, in.disk, to, offer, callTicks)
 	if answer == nil || !answer.success {
 		return answer, 0
@@ -220,7 +223,7 @@ func (in *instance) canvass(to Member, request frame, ownTerm uint64) *frame {
 	for attempt := range voteRetries {
 		retry, r := g.reachable.next(), in.raft()
 		if in.ctx.Err() != nil || r.State() != raft.Candidate || r.CurrentTerm() != ownTerm ||
-			g.currentPosition().incomplete {
+			g.currentPosition().incomplete || in.abstains() {
 			break
 		}
 		f := request

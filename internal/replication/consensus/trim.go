@@ -85,12 +85,14 @@ func (l *raftLog) trim(r retention) bool {
 	if needed >= r.erase {
 		first = max(first, r.erase)
 	}
-	if first == l.first {
+	erase := l.erased < r.erase && (first > l.first || first >= r.erase)
+	if first == l.first && !erase {
 		return false
 	}
 	var ops []storage.Op
-	if l.first < r.erase {
-		erased := []storage.Range{{First: l.first, Last: first - 1}}
+	if erase { // the range includes entries that were trimmed earlier, which the store may still have on its disk
+		l.erased = first
+		erased := []storage.Range{{First: 1, Last: first - 1}}
 		ops = append(ops, storage.Op{Kind: storage.Remove, Log: l.id, Ranges: erased, Erase: true})
 	}
 	l.dropBeforeLocked(first)

@@ -293,7 +293,7 @@ func TestReplicaThatDiffersCatchesUpAnew(t *testing.T) {
 }
 
 func TestSecureEraseReachesEveryDisk(t *testing.T) {
-	for _, mode := range []string{"following", "catching up"} {
+	for _, mode := range []string{"following", "catching up", "trimmed"} {
 		t.Run(mode, func(t *testing.T) {
 			inCluster(t, "abc", func(t *testing.T, c *cluster) {
 				c.logBytes = 16 << 10
@@ -308,8 +308,17 @@ func TestSecureEraseReachesEveryDisk(t *testing.T) {
 				}
 				c.converge()
 				away := c.follower().name
-				if mode == "catching up" {
+				switch mode {
+				case "catching up":
 					c.crash(away, faulty.LoseNothing())
+				case "trimmed": // the entries are in a segment that is still in use
+					applied := leader.replica.Group().Status().Applied
+					for range 10 {
+						leader.fill(1, 1000)
+					}
+					if c.converge(); leader.replica.Group().Status().FirstIndex <= applied {
+						t.Fatal("the log was not trimmed")
+					}
 				}
 				for _, seq := range seqs {
 					c.check(leader.stream().Remove(t.Context(), seq, true))

@@ -30,6 +30,7 @@ type Options struct {
 	Bootstrap   []consensus.Member
 	Lineage     uint64
 	LogBytes    int64
+	Quota       func() consensus.Quota
 
 	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
 	CheckInterval time.Duration
@@ -80,7 +81,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, Lineage: o.Lineage, LogBytes: o.LogBytes,
-		Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
+		Quota: o.Quota, Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))

@@ -18,14 +18,15 @@ import (
 
 // TestSimulation runs clients against a replicated stream while servers, disks and links fail. A seed chooses the
 // configuration and the faults. Scheduling is not repeatable, so a failure prints its whole history.
-// TRELLIS_SIMULATION_SEEDS overrides the number of seeds.
+// TRELLIS_SIMULATION_SEEDS overrides the number of seeds, and TRELLIS_SIMULATION_FIRST_SEED the first one.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	seeds := testsize.Pick(100, 5000)
 	if n, err := strconv.Atoi(os.Getenv("TRELLIS_SIMULATION_SEEDS")); err == nil {
 		seeds = n
 	}
-	for seed := range uint64(seeds) {
+	first, _ := strconv.ParseUint(os.Getenv("TRELLIS_SIMULATION_FIRST_SEED"), 10, 32) // 0 if it is not set
+	for seed := first; seed < first+uint64(seeds); seed++ {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			random, founders := rand.New(rand.NewPCG(seed, 22)), "abc"
 			if seed%10 == 9 {
@@ -80,7 +81,7 @@ func (s *simulation) run(faults int) {
 		}
 	}
 	s.workload.finish()
-	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used"} {
+	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used", "is an old copy"} {
 		if s.logged(text) > 0 && s.logged("FLIP") == 0 {
 			s.violate("without damage, a server logged %q", text)
 		}

@@ -1,0 +1,90 @@
+package consensus
+
+import (
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// ErrNoRoom means that a follower takes no entries, because the leader's state would exceed its server's quota.
+var ErrNoRoom = errors.New("replica has reached its server's storage limit")
+
+// Quota is how a replica stands with its server's storage limit. The machine enforces the limit while it leads.
+//
+// A follower is full if the leader's state would not fit. It then refuses entries and does not catch up, as with a full
+// disk, until there is room or the leader's state has shrunk. If the group has no majority without its full followers,
+// [Group.Full] tells the leader's machine to stop growing. They then take what is under way, within their overdraft, so
+// that steps which free space can still be committed.
+type Quota struct {
+	Size      int64 // of the machine's state; on a leader, including what is not committed
+	Free      int64 // by how much it may grow; negative if the server is over its limit
+	Overdraft int64
+}
+
+// noRoomLogInterval is the shortest time between two log lines about a full replica.
+const noRoomLogInterval = time.Minute
+
+// Full reports whether this replica leads, and has no majority without followers that are full.
+func (g *Group) Full() bool {
+	in := g.instance.Load()
+	return in != nil && in.majorityFull.Load()
+}
+
+// offerSize adds to a leader's request what a follower needs to check its quota.
+func (in *instance) offerSize(f *frame) {
+	if quota := in.group.options.Quota; quota != nil {
+		in.updateMajorityFull()
+		f.stateSize, f.full = uint64(max(quota().Size, 0)), in.majorityFull.Load()
+	}
+}
+
+func (in *instance) updateMajorityFull() {
+	members, anyFull := in.disk.log.latest(), false
+	hasRoom := members.hasQuorum(func(m Member) bool {
+		if m == in.self {
+			return true
+		}
+		p := in.progressOf(m)
+		anyFull = anyFull || p.full
+		return !p.full && p.failingSince.IsZero()
+	})
+	in.majorityFull.Store(anyFull && !hasRoom && in.raft().State() == raft.Leader)
+}
+
+// hasRoomFor checks a leader's request against the quota. If there is no room, it answers the request.
+func (in *instance) hasRoomFor(r request, f *frame) bool {
+	g := in.group
+	if g.options.Quota == nil || f.term < in.raft().CurrentTerm() {
+		return true
+	}
+	quota := g.options.Quota()
+	growth := int64(f.stateSize) - quota.Size
+	in.full.Store(growth > quota.Free)
+	if f.full {
+		growth -= max(quota.Overdraft, 0)
+	}
+	refuse := int64(f.stateSize) > quota.Size && growth > quota.Free
+	if in.refusing.Swap(refuse) != refuse {
+		g.poke()
+	}
+	if refuse {
+		in.answer(r, &frame{outcome: noRoom})
+	}
+	return !refuse
+}
+
+// outOfRoom reports whether the replica is a follower that refuses entries.
+func (in *instance) outOfRoom() bool { return in.refusing.Load() && in.raft().State() != raft.Leader }
+
+// superviseQuota ends the copy of a state that no longer fits, and logs why the replica has stopped.
+func (s *supervisor) superviseQuota() {
+	if in := s.instance.Load(); in == nil || !in.outOfRoom() {
+		return
+	}
+	s.cancelCatchUp()
+	if time.Since(s.noRoomLogged) > noRoomLogInterval {
+		s.noRoomLogged = time.Now()
+		s.logger.Error("Replica has stopped and will resume when there is room", "error", ErrNoRoom)
+	}
+}

@@ -1,0 +1,185 @@
+package consensus
+
+import (
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// A replica that is started on an old copy of its store looks intact, but lacks entries that it has confirmed. Only the
+// other replicas can tell. So the leader records the last committed entry that each member has confirmed, shares that
+// list with its followers, and all store it in their positions. A member whose log ends before its own confirmation
+// has been rolled back.
+
+// rollbackCheckLimit is how long a restarted replica withholds its vote while a server that is up gives no answer.
+const rollbackCheckLimit = 4 * time.Second
+
+// entryID names a log entry.
+type entryID struct{ term, index uint64 }
+
+// before orders entries as an election does.
+func (a entryID) before(b entryID) bool {
+	return a.term < b.term || a.term == b.term && a.index < b.index
+}
+
+// confirmation is a committed entry that a member has reported durable. Its log can never end before that entry.
+type confirmation struct {
+	Member
+	entry entryID
+}
+
+// confirmations has at most one element for each member. It is immutable.
+type confirmations []confirmation
+
+// of returns the zero entryID for a member that is not listed.
+func (list confirmations) of(m Member) entryID {
+	if i := slices.IndexFunc(list, func(c confirmation) bool { return c.Member == m }); i >= 0 {
+		return list[i].entry
+	}
+	return entryID{}
+}
+
+// raised returns a list of the given members, each with the later one of its listed entry and that of latest.
+func (list confirmations) raised(members membership, latest func(Member) entryID) confirmations {
+	next := make(confirmations, 0, len(members.list))
+	for _, m := range members.list {
+		entry := list.of(m.Member)
+		if other := latest(m.Member); entry.before(other) {
+			entry = other
+		}
+		if entry != (entryID{}) {
+			next = append(next, confirmation{m.Member, entry})
+		}
+	}
+	return next
+}
+
+func (e encoder) confirmations(list confirmations) encoder {
+	e = e.uint(uint64(len(list)))
+	for _, c := range list {
+		e = e.string(c.Server).fixed(c.Incarnation).uint(c.entry.term).uint(c.entry.index)
+	}
+	return e
+}
+
+func (d *decoder) confirmations() (list confirmations) {
+	for range d.count(11) {
+		list = append(list, confirmation{Member{d.string(), d.fixed()}, entryID{d.uint(), d.uint()}})
+	}
+	return list
+}
+
+// recordConfirmationsLocked updates a leader's position from the progress of its followers. All entries up to committed
+// are committed. The caller holds Group.mu.
+func (g *Group) recordConfirmationsLocked(p *proposer, committed uint64) {
+	in, at := p.instance, &g.position
+	at.confirmed = at.confirmed.raised(at.members, func(m Member) entryID {
+		durable := g.stored.Load()
+		if m != in.self {
+			progress := in.progressOf(m)
+			if durable = progress.match; progress.term != p.term {
+				return entryID{}
+			}
+		}
+		if durable < p.epoch { // the entry may be of an earlier term
+			return entryID{}
+		}
+		return entryID{p.term, min(durable, committed)}
+	})
+}
+
+// confirmations returns what this replica knows of all members.
+func (g *Group) confirmations() confirmations {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.proposer != nil {
+		g.recordConfirmationsLocked(g.proposer, g.position.index)
+	}
+	return g.position.confirmed
+}
+
+// learnConfirmations merges another replica's list into the position, which is stored with the next entry.
+func (in *instance) learnConfirmations(list confirmations) {
+	g := in.group
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.position.confirmed = g.position.confirmed.raised(g.position.members, list.of)
+	own := confirmation{in.self, list.of(in.self)}
+	index, term := in.disk.log.lastEntry(&g.position)
+	if (entryID{term, index}).before(own.entry) && in.ctx.Err() == nil { // a stopped instance's log may be being reset
+		g.missing = own
+		g.poke()
+	}
+}
+
+// abstains reports whether the replica may have been rolled back, and so must neither vote nor campaign.
+func (in *instance) abstains() bool {
+	g := in.group
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.unchecked || g.missing.Member == in.self
+}
+
+// superviseRollback makes a replica that was rolled back a new member, which votes again only after it has caught up.
+func (s *supervisor) superviseRollback() {
+	s.mu.Lock()
+	missing := s.missing
+	s.mu.Unlock()
+	d := s.disk.Load()
+	if missing.Member != (Member{s.node.server, d.vote.get().incarnation}) {
+		return
+	}
+	s.logger.Error("Replica lacks entries that it had confirmed, so its store is an old copy; it rejoins as a new member",
+		"confirmed_index", missing.entry.index)
+	s.cancelCatchUp()
+	s.halt()
+	at := s.currentPosition()
+	at.incomplete = true
+	_ = s.install(d, &at, []storage.Op{d.vote.set(d.vote.get().renewed())}) // a failure stops the replica
+}
+
+// checkForRollback asks the other members what this replica has confirmed, and then lets it vote. It runs once, after
+// the replica was loaded from its store. It waits for a server that is down only while this one is starting.
+func (g *Group) checkForRollback(members membership) {
+	pending, deadline := members.list, time.Now().Add(rollbackCheckLimit)
+	for attempt := 0; g.ctx.Err() == nil && time.Now().Before(deadline); attempt++ {
+		retry := g.reachable.next()
+		in := g.instance.Load()
+		if in != nil {
+			pending = slices.DeleteFunc(slices.Clone(pending), func(m membershipEntry) bool {
+				if g.node.isLocal(m.Member) || !g.node.Up(m.Server) {
+					return g.node.isLocal(m.Member) || !g.node.starting()
+				}
+				return in.askForConfirmations(m.Server)
+			})
+		}
+		if len(pending) == 0 {
+			break
+		}
+		select {
+		case <-retry:
+		case <-time.After(backoff(minRetryPause, tickInterval, attempt)):
+		case <-g.ctx.Done():
+		}
+	}
+	_ = g.do(g.ctx, func(s *supervisor) error { // it fails only if the group is closed
+		s.mu.Lock()
+		s.unchecked = false
+		s.mu.Unlock()
+		s.announce() // a candidate that was refused asks again
+		return nil
+	})
+}
+
+// askForConfirmations reports whether the replica on a server has answered.
+func (in *instance) askForConfirmations(server string) bool {
+	answer := in.group.ask(in.ctx, in.disk, Member{Server: server}, &frame{kind: kindProbe}, silenceTicks)
+	if answer == nil || answer.outcome == unavailable {
+		return false
+	}
+	if at, err := decodePosition(answer.position); err == nil {
+		in.learnConfirmations(at.confirmed)
+	}
+	return true
+}
