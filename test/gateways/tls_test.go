@@ -15,14 +15,16 @@ func TestCertificatesNameTheUserAndRemotesHaveTheirOwn(t *testing.T) {
 		return fmt.Sprintf("tls {%s, ca_file: %q, timeout: \"1h\"\n%s}\n", p.Fields(), ca.Pair().CertFile, more)
 	}
 	mapped := func(user string) string {
-		return block(inEast, east, "verify_and_map: true") + fmt.Sprintf("authorization {user: %s, timeout: \"1h\"}\n", user)
+		return block(inEast, east, "verify_and_map: true") +
+			fmt.Sprintf("authorization {user: %s, timeout: \"1h\"}\n", user)
 	}
 	plainEast, plainWest := block(inEast, east, ""), block(inWest, west, "")
 	for name, test := range map[string]struct{ a, toB, b, toA, refusal string }{
 		"the certificate names the user":     {a: mapped("localhost"), b: mapped("localhost")},
 		"the certificate names another user": {a: mapped("other"), b: plainEast, refusal: "authentication error"},
 		"each remote has a tls block":        {a: plainEast, toB: plainWest, b: plainWest, toA: plainEast},
-		"a remote lacks its tls block":       {a: plainEast, toB: plainWest, b: plainWest, refusal: "TLS gateway handshake"},
+		"a remote lacks its tls block": {a: plainEast, toB: plainWest, b: plainWest,
+			refusal: "TLS gateway handshake"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

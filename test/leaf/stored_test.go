@@ -129,7 +129,8 @@ func TestMirrorOfARestrictedLeafNodeSaysWhatBlocksIt(t *testing.T) {
 	} {
 		subtest(t, name, func(t *testing.T) {
 			c := network(t, testcluster.Fast(test.speed))
-			hub, address := addHub(c, "jetstream { domain: hub }\n"+strings.Replace(guarded, "secret.>", test.denied, 1), "")
+			accounts := strings.Replace(guarded, "secret.>", test.denied, 1)
+			hub, address := addHub(c, "jetstream { domain: hub }\n"+accounts, "")
 			spoke := addSpoke(c, "jetstream { domain: edge }", remote("edge:p@"+address, ""))
 			edge := spoke.Connect()
 			call(t, edge, "$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory","subjects":["orders"]}`)
@@ -144,7 +145,8 @@ func TestMirrorOfARestrictedLeafNodeSaysWhatBlocksIt(t *testing.T) {
 			hub.Settings.Config = strings.Replace(hub.Settings.Config, `"`+test.denied+`"`, "other", 1)
 			hub.Reload()
 			awaitMirror(t, hub, 4, 0, "")
-			has(t, call(t, hub.Connect(), "$JS.API.STREAM.MSG.GET.M", `{"seq":4}`)["message"].(object), "subject", "orders")
+			last := call(t, hub.Connect(), "$JS.API.STREAM.MSG.GET.M", `{"seq":4}`)
+			has(t, last["message"].(object), "subject", "orders")
 		})
 	}
 }
