@@ -49,10 +49,18 @@ type budget struct {
 	room     int64
 	reclaim  int64 // use above which the keeper reclaims
 	stop     int64 // use above which writers wait
+	ceiling  int64
 }
 
 // excess is how much the keeper has to reclaim.
 func (b *budget) excess() int64 { return b.used - b.reclaim }
+
+// admits reports whether a write that takes so many bytes may proceed, given the use when it began to wait. A store that
+// was above its ceiling may return to that use, so it accepts writes while it shrinks. Any other store must stay below
+// stop: its earlier use includes copies of compaction, and returning to it would raise the use with every round.
+func (b *budget) admits(takes, before int64) bool {
+	return b.used+takes <= b.stop || before > b.ceiling && b.used+takes <= before
+}
 
 // budget measures the store. The image is nil while the store is being opened.
 func (s *Store) budget(im *image.Image) budget {
@@ -74,7 +82,7 @@ func (s *Store) budget(im *image.Image) budget {
 	ceiling := max(limit, live) + overhead
 	b.limited, b.overhead, b.room = true, overhead, ceiling-live
 	ceiling += s.limiter.pinned.Load()
-	b.reclaim, b.stop = ceiling-b.room/8*3, ceiling-b.room/8
+	b.reclaim, b.stop, b.ceiling = ceiling-b.room/8*3, ceiling-b.room/8, ceiling
 	fit := func(size *int64, most int64) { *size = min(*size, max(most/segment.Page*segment.Page, minFitted)) }
 	fit(&b.journal, b.room/20)
 	fit(&b.reserve, b.room/4)
@@ -96,9 +104,8 @@ func (s *Store) resize(im *image.Image, to sizes) {
 	}
 }
 
-// makeRoom prepares the store for a group of so many bytes. It waits while the group would take the store over its
-// ceiling, but not after the keeper has freed as much as the group takes: a store that starts far above its ceiling
-// goes on taking writes while it shrinks. The caller has the role.
+// makeRoom prepares the store for a group of so many bytes, and waits until the budget admits it. The caller has the
+// role.
 func (s *Store) makeRoom(im *image.Image, bytes int64) error {
 	b := s.budget(im)
 	if b.limited {
@@ -117,7 +124,7 @@ func (s *Store) makeRoom(im *image.Image, bytes int64) error {
 			return err
 		}
 		s.needCheckpoint()
-		if b.used+takes <= max(b.stop, before) {
+		if b.admits(takes, before) {
 			break
 		}
 		select {

@@ -388,6 +388,24 @@ func TestLimitBoundsAllFiles(t *testing.T) {
 	}
 }
 
+func TestWritersDoNotTakeTheRoomOfCompaction(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before, used int64
+		admitted     bool
+	}{
+		"below the stop":                     {before: 700, used: 690, admitted: true},
+		"copies were freed, above the stop":  {before: 780, used: 720},
+		"above the ceiling and shrinking":    {before: 2000, used: 1990, admitted: true},
+		"above the ceiling, too little free": {before: 2000, used: 1991},
+	} {
+		b := budget{used: c.used, stop: 700, ceiling: 800}
+		if got := b.admits(10, c.before); got != c.admitted {
+			t.Errorf("%s: admitted %v, want %v", name, got, c.admitted)
+		}
+	}
+}
+
 // Segments with damage are not rewritten, so their waste stays. Writers must not wait for it.
 func TestWasteThatCannotBeReclaimedDoesNotBlockWriters(t *testing.T) {
 	t.Parallel()
