@@ -67,7 +67,7 @@ func suite(class storage.Class, more map[string]any) storagetest.Suite {
 			"no interval":         `{"dir": "/data", "sync": "interval", "sync_interval": "0s"}`,
 		},
 		Class:     class,
-		Histories: testsize.Pick(4, 20), Steps: 40,
+		Histories: testsize.Pick(4, 20), Steps: 40, Workers: 8,
 		Damage: damage,
 	}
 }

@@ -15,8 +15,11 @@ var endChecks = []check{
 	{"ends/Close finishes what was taken", (*kit).closeFinishes},
 	{"ends/a stopped store closes", (*kit).closesStopped},
 	{"ends/calls return when the context ends", (*kit).returns},
-	{"ends/nothing is left behind", (*kit).leavesNothing},
+	{leakCheck, (*kit).leavesNothing},
 }
+
+// leakCheck counts the goroutines of the process, so no other check runs beside it.
+const leakCheck = "ends/nothing is left behind"
 
 func (k *kit) closeFinishes() {
 	s := k.open()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -30,6 +31,9 @@ type Suite struct {
 	// Slow says that the kit takes minutes with the race detector. It then makes only the checks of what happens at the same time; a run
 	// without the detector makes all.
 	Slow bool
+	// Workers is how many checks run at a time, each on its own store; one when zero. More shorten the run of a driver
+	// that waits for a disk or a server. Settings, Damage and Break must then be safe for concurrent use.
+	Workers int
 
 	// Layer says that what the driver opens is not a store of its own, but a session of one that others write into
 	// as well. It then tells of itself what a session knows: of a state only its own position, which
@@ -65,9 +69,22 @@ func Run(t *testing.T, s Suite) {
 	if raceDetector && s.Slow {
 		list = slices.Concat(orderChecks, crowdChecks, endChecks)
 	}
+	var running sync.WaitGroup
+	workers := make(chan struct{}, max(s.Workers, 1))
 	for _, c := range list {
-		t.Run(c.name, func(t *testing.T) { c.run(&kit{t, s}) })
+		run := func() { t.Run(c.name, func(t *testing.T) { c.run(&kit{t, s}) }) }
+		if s.Workers <= 1 || c.name == leakCheck {
+			running.Wait()
+			run()
+			continue
+		}
+		workers <- struct{}{}
+		running.Go(func() {
+			defer func() { <-workers }()
+			run()
+		})
 	}
+	running.Wait()
 }
 
 func checks() []check {

@@ -36,6 +36,7 @@ func (s Subject) Suite() storagetest.Suite {
 		Settings: s.Settings,
 		Class:    storage.SurvivesPower,
 		Slow:     true,
+		Workers:  4,
 		Damage: func(t testing.TB, settings string, log storage.LogID, seq uint64) {
 			s.Execute(t, settings, fmt.Sprintf("UPDATE {records} SET payload = subject WHERE seq = %d AND log = (SELECT no FROM {log_states} WHERE id = '%v')", seq, log))
 		},
