@@ -25,6 +25,9 @@ var Postgres = Kind{
 	dsn: func(s *Server) string { return fmt.Sprintf("host=%s user=trellis dbname=postgres", s.dir) },
 }
 
+// smallRedoLog keeps the files that each MariaDB starts with small.
+const smallRedoLog = "--innodb-log-file-size=32M"
+
 // MariaDB is MariaDB. TRELLIS_TEST_MYSQL names one that runs elsewhere, or a MySQL.
 var MariaDB = Kind{
 	Name:     "MariaDB",
@@ -34,10 +37,13 @@ var MariaDB = Kind{
 	folders:  []string{"/usr/sbin", "/usr/libexec"},
 	files: func(s *Server) error {
 		return s.install("mariadb-install-db", "--no-defaults", "--datadir="+s.dir+"/data",
-			"--auth-root-authentication-method=normal")
+			"--auth-root-authentication-method=normal", smallRedoLog)
 	},
 	run: func(s *Server) *exec.Cmd {
-		flags := []string{"--no-defaults", "--datadir=" + s.dir + "/data", "--socket=" + s.dir + "/socket", "--pid-file=" + s.dir + "/pid", "--skip-networking"}
+		flags := []string{
+			"--no-defaults", "--datadir=" + s.dir + "/data", "--socket=" + s.dir + "/socket",
+			"--pid-file=" + s.dir + "/pid", "--skip-networking", smallRedoLog,
+		}
 		return exec.Command(s.programs["mariadbd"], append(flags, s.flags("--")...)...)
 	},
 	dsn: func(s *Server) string { return fmt.Sprintf("root@unix(%s/socket)/test", s.dir) },

@@ -5,15 +5,18 @@ import (
 	"os/exec"
 	"os/user"
 	"strconv"
+	"sync"
 	"syscall"
 )
+
+var lookupNobody = sync.OnceValues(func() (*user.User, error) { return user.Lookup("nobody") })
 
 // other is who runs the servers in place of root, as whom they refuse to run.
 func other() (uid, gid int, needed bool) {
 	if os.Getuid() != 0 {
 		return 0, 0, false
 	}
-	nobody, err := user.Lookup("nobody")
+	nobody, err := lookupNobody()
 	if err != nil {
 		return 0, 0, false
 	}
@@ -25,7 +28,7 @@ func other() (uid, gid int, needed bool) {
 	return uid, gid, err == nil
 }
 
-// give gives a directory to whoever runs the servers.
+// give makes the user that runs the servers the owner of a file or folder.
 func give(dir string) error {
 	uid, gid, needed := other()
 	if !needed {

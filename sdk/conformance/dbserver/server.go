@@ -82,7 +82,7 @@ func (k Kind) start(options []string) (*Server, error) {
 	}
 	s := &Server{kind: k, dir: dir, options: options, programs: programs}
 	s.DSN = k.dsn(s)
-	if err := errors.Join(give(dir), k.files(s)); err != nil {
+	if err := errors.Join(give(dir), s.populate()); err != nil {
 		s.Stop()
 		return nil, err
 	}

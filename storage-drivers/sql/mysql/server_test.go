@@ -65,6 +65,7 @@ func execute(t *testing.T, s *dbserver.Server, statements ...string) {
 }
 
 func TestWhoMayAndWhere(t *testing.T) {
+	t.Parallel()
 	s := dbserver.MariaDB.Start(t)
 	as := func(user, database string) string {
 		_, place, _ := strings.Cut(s.DSN, "@")
@@ -119,6 +120,7 @@ func TestWhoMayAndWhere(t *testing.T) {
 
 // A server that is not durable is refused, unless that is wanted.
 func TestDurability(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		options []string
 		want    string

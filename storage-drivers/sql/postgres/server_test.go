@@ -76,6 +76,7 @@ func own(t *testing.T) (s *dbserver.Server, with func(change string) string) {
 }
 
 func TestWhoMayAndWhere(t *testing.T) {
+	t.Parallel()
 	s, with := own(t)
 	execute(t, s, "CREATE ROLE weak LOGIN", "CREATE ROLE secret LOGIN PASSWORD 'other'")
 	t.Run("no such database", func(t *testing.T) {
@@ -115,6 +116,7 @@ func TestWhoMayAndWhere(t *testing.T) {
 
 // A server that is not durable is refused, unless that is wanted; what a session can set is set.
 func TestDurability(t *testing.T) {
+	t.Parallel()
 	s, with := own(t)
 	for _, setting := range []string{"fsync", "full_page_writes"} {
 		execute(t, s, "ALTER SYSTEM SET "+setting+" = off", "SELECT pg_reload_conf()")
@@ -143,6 +145,7 @@ func TestDurability(t *testing.T) {
 
 // A database that takes no writes, such as a standby, is opened for reading.
 func TestReadOnly(t *testing.T) {
+	t.Parallel()
 	s, with := own(t)
 	store, opening, err := try(t, with(""))
 	if err != nil {
