@@ -78,7 +78,7 @@ var below = map[string]storagetest.Suite{
 }
 
 // smallMatrix lists the combinations of driver and cipher that run at the default size.
-var smallMatrix = []string{"memory/plain", "memory/aes", "memory/chachapoly", "file/plain", "sqlite/chachapoly"}
+var smallMatrix = []string{"memory/plain", "memory/aes", "memory/chachapoly", "file/plain"}
 
 var tables atomic.Uint64
 

@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // What somebody does who needs an authenticator and a transform of their own: begin projects, write the drivers, run them, exchange them.
@@ -32,6 +33,7 @@ func TestOwnPlugins(t *testing.T) {
 			d.fails(t)
 		})
 		t.Run("authenticator as a module", func(t *testing.T) {
+			testsize.FullOnly(t) // the default size serves from a process, and builds a module in Go for the transform
 			newDoor(t, "go-wasm", `wasm: "badge.wasm", grants: { files: ["badges.txt"] }`, `{"grants": {"files": ["badges.txt"]}}`).serves(t)
 		})
 		t.Run("transform", ownTransform)

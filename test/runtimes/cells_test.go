@@ -53,8 +53,8 @@ func TestNineCells(t *testing.T) {
 			t.Run(contract+"/compiled in/"+kind, func(t *testing.T) {
 				kit(t, cell{&artefact.Plugin{Auth: d.Auth, Transform: d.Transform, Storage: d.Storage}, faulty, dir, dir})
 			})
-			// The faulty store gets every check of the deployed one, and more, so it stands for both at the default size.
-			repeats := contract == "Storage" && !faulty
+			// A faulty driver gets every check of the deployed one, and more, so it stands for both at the default size.
+			repeats := !faulty
 			t.Run(contract+"/process/"+kind, func(t *testing.T) {
 				if repeats {
 					testsize.FullOnly(t)
@@ -95,6 +95,7 @@ func transformKit(t *testing.T, c cell) {
 func storageKit(t *testing.T, c cell) {
 	s := storagetest.Suite{Driver: c.Storage, Settings: func(testing.TB) string { return `{}` }, Histories: 3, Slow: true}
 	if c.faulty {
+		s.Workers = 4
 		s.Class, s.Settings, s.Damage, s.Break = storage.SurvivesProcess, c.freshStore, c.damageStore, c.breakStore
 	}
 	storagetest.Run(t, s)

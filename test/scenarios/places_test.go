@@ -28,7 +28,14 @@ func asModule(t *testing.T, driver string) []string {
 func (f file) everywhere(t *testing.T, drivers []string, test func(t *testing.T, o server.Options)) {
 	t.Helper()
 	f.in(t, test)
-	t.Run("as a process", func(t *testing.T) { f.at(t, asProcess, drivers...).in(t, test) })
+	t.Run("as a process", func(t *testing.T) {
+		placed := f.at(t, asProcess, drivers...)
+		if testsize.Full() {
+			placed.in(t, test)
+		} else { // one form stands for both
+			test(t, server.Options{Config: placed.conf, File: f.name + ".conf"})
+		}
+	})
 	asWASM(t, func(t *testing.T) {
 		if f.name != single.name { // one file stands for all at the default size
 			testsize.FullOnly(t)

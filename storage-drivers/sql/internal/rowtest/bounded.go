@@ -16,6 +16,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // patience is how long the background may take.
@@ -102,7 +103,7 @@ func truncation(kind storage.OpKind, seq uint64) storage.Op {
 // largeHistories mixes large removals of all kinds, while the background works at those before.
 func (s Subject) largeHistories(t *testing.T) {
 	m, random := s.modelled(t), rand.New(rand.NewPCG(1, 2))
-	for round := range 8 {
+	for round := range testsize.Pick(5, 8) {
 		m.do(m.Append(logA, 7000, 10))
 		first := m.Seq - 6999
 		m.do([]storage.Op{
