@@ -1,15 +1,14 @@
 package daemon
 
 import (
-	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
-
-const module = "github.com/trellismq/trellis"
 
 const ownProgram = `package main
 
@@ -53,26 +52,22 @@ func TestProgramOfAnotherModule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	requirements, err := os.ReadFile(filepath.Join(root, "go.mod"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	sums, err := os.ReadFile(filepath.Join(root, "go.sum"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	requirements = bytes.Replace(requirements, []byte("module "+module), []byte("module example.com/broker"), 1)
-	requirements = append(requirements, "\nrequire "+module+" v0.0.0\nreplace "+module+" => "+root+"\n"...)
+	// A workspace reuses the compiled packages of this checkout. With -trimpath, a replace directive would not.
+	version := strings.TrimPrefix(strings.Fields(runtime.Version())[0], "go")
 	dir := t.TempDir()
-	for name, text := range map[string][]byte{"go.mod": requirements, "go.sum": sums, "main.go": []byte(ownProgram)} {
+	for name, text := range map[string][]byte{
+		"go.work": fmt.Appendf(nil, "go %s\nuse .\nuse %q\n", version, root),
+		"go.mod":  fmt.Appendf(nil, "module example.com/broker\ngo %s\n", version),
+		"main.go": []byte(ownProgram),
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	program := filepath.Join(dir, "broker.exe")
-	build := exec.Command("go", "build", "-mod=mod", "-o", program, ".")
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", program, ".")
 	build.Dir = dir
-	build.Env = append(os.Environ(), "GOWORK=off")
+	build.Env = append(os.Environ(), "GOWORK="+filepath.Join(dir, "go.work"))
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
