@@ -267,7 +267,7 @@ func TestLeafClusterExtendsTheDomain(t *testing.T) {
 		})
 		return info["cluster"].(object)["leader"].(string)
 	}
-	t.Run("spec 07 #109 a cluster waits for its hub, and joins as observers", func(t *testing.T) {
+	t.Run("spec 07 #109 a cluster waits for its hub and joins as observers", func(t *testing.T) {
 		for _, s := range edges {
 			s.Log.Await("Error trying to connect as leafnode")
 		}
