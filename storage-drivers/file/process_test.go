@@ -7,10 +7,14 @@ import (
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/testrun"
 	"github.com/trellismq/trellis/test/testsize"
 )
 
-func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Storage: Driver{}}) }
+func TestMain(m *testing.M) {
+	testrun.KeepOnDisk()
+	runtimes.Main(m, plugin.Drivers{Storage: Driver{}})
+}
 
 func TestConformanceAsProcess(t *testing.T) {
 	testsize.FullOnly(t)

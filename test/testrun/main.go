@@ -28,5 +28,5 @@ func Main(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	return m.Run()
+	return InMemory(m.Run)
 }

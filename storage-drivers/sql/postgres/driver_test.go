@@ -9,13 +9,16 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/testrun"
 	"github.com/trellismq/trellis/test/testsize"
 )
 
 // server is nil if none is installed.
 var server *dbserver.Server
 
-func TestMain(m *testing.M) { os.Exit(rowtest.Main(m, dbserver.Postgres, &server)) }
+func TestMain(m *testing.M) {
+	os.Exit(testrun.InMemory(func() int { return rowtest.Main(m, dbserver.Postgres, &server) }))
+}
 
 var subject = func() rowtest.Subject {
 	s := rowtest.Served(Driver{}, func() *dbserver.Server { return server })
@@ -62,7 +65,7 @@ func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
 	subject.Transfers(t, socket)
 }
 
-func TestRemovals(t *testing.T) { subject.Removals(t) }
+func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8)) }
 
 func BenchmarkPurge(b *testing.B) { subject.BenchmarkPurge(b) }
 

@@ -16,15 +16,14 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/testsize"
 )
 
 // patience is how long the background may take.
 const patience = 5 * time.Minute
 
-// Removals tests removals that are too large for one transaction.
-func (s Subject) Removals(t *testing.T) {
-	t.Run("random histories", s.largeHistories)
+// Removals tests removals that are too large for one transaction. Five rounds of history include every kind.
+func (s Subject) Removals(t *testing.T, rounds int) {
+	t.Run("random histories", func(t *testing.T) { s.largeHistories(t, rounds) })
 	t.Run("a removal whose rows cannot be deleted yet", s.blockedRemoval)
 	t.Run("a damaged row of the table removals", s.damagedTask)
 }
@@ -101,9 +100,9 @@ func truncation(kind storage.OpKind, seq uint64) storage.Op {
 }
 
 // largeHistories mixes large removals of all kinds, while the background works at those before.
-func (s Subject) largeHistories(t *testing.T) {
+func (s Subject) largeHistories(t *testing.T, rounds int) {
 	m, random := s.modelled(t), rand.New(rand.NewPCG(1, 2))
-	for round := range testsize.Pick(5, 8) {
+	for round := range rounds {
 		m.do(m.Append(logA, 7000, 10))
 		first := m.Seq - 6999
 		m.do([]storage.Op{
