@@ -14,6 +14,7 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/wasm/fuel"
 )
 
@@ -78,6 +79,9 @@ func TestSpecification(t *testing.T) {
 		}
 		for _, path := range scripts {
 			t.Run(version+"/"+strings.TrimSuffix(filepath.Base(path), ".json"), func(t *testing.T) {
+				if version == "v1" {
+					testsize.FullOnly(t) // the scripts of v2 cover the same instructions
+				}
 				runScript(t, path, host, features)
 			})
 		}
