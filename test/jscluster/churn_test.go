@@ -45,7 +45,7 @@ func TestTrafficDuringRandomAdministration(t *testing.T) {
 			if refusal := new(jetstream.APIError); errors.As(err, &refusal) && refusal.ErrorCode != 10008 {
 				t.Errorf("consumer info: %v", err)
 			}
-			time.Sleep(5 * time.Millisecond)
+			time.Sleep(testsize.Pick(25*time.Millisecond, 5*time.Millisecond))
 		}
 	})
 

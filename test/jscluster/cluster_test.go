@@ -21,17 +21,21 @@ import (
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // maxClusters limits the tests that run at a time. On a busy machine, many clusters that start together miss the
 // timeouts of their handshakes.
-const maxClusters = 4
+const maxClusters = 8
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	parallel := flag.Lookup("test.parallel").Value
-	if err := parallel.Set(strconv.Itoa(min(parallel.(flag.Getter).Get().(int), maxClusters))); err != nil {
-		panic(err)
+	chosen := false
+	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
+	if !chosen {
+		if err := flag.Set("test.parallel", strconv.Itoa(maxClusters)); err != nil {
+			panic(err)
+		}
 	}
 	os.Exit(server.Main(m))
 }
@@ -364,6 +368,7 @@ func (c *client) publishDuring(stream string, first uint64, action func()) (last
 	c.t.Helper()
 	stop, failure := make(chan struct{}), make(chan error, 1)
 	go func() {
+		pause := 2 * time.Millisecond // grows, because a long action mostly waits
 		for n, left := first, 5; left > 0; n++ {
 			if ack, err := c.tryPublish(stream+".x", strconv.FormatUint(n, 10)); err != nil || ack.Sequence != n {
 				failure <- fmt.Errorf("message %d: %+v, %v", n, ack, err)
@@ -373,7 +378,8 @@ func (c *client) publishDuring(stream string, first uint64, action func()) (last
 			select {
 			case <-stop:
 				left--
-			case <-time.After(2 * time.Millisecond):
+			case <-time.After(pause):
+				pause = min(pause+pause/8, testsize.Pick(50*time.Millisecond, 2*time.Millisecond))
 			}
 		}
 		failure <- nil

@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/web"
 )
 
@@ -90,7 +91,7 @@ func TestKilledServers(t *testing.T) {
 		all := startProcesses(t, 3)
 		all[0].connect("app").create("S", 3, "")
 		last := uint64(0)
-		for _, victim := range all {
+		for _, victim := range all[:testsize.Pick(1, len(all))] {
 			app := all.except(victim.name)[0].connect("app")
 			if app.settled("S").Cluster.Leader != victim.name {
 				app.must("STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"`+victim.name+`"}}`, nil)
