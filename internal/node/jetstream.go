@@ -72,6 +72,11 @@ func (s jetStreamService) cluster(o *config.Options) *jetstream.Cluster {
 		return nil
 	}
 	c := &jetstream.Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
+	stores := s.stores
+	c.Unwritable = func() bool {
+		files := stores.Of(store.Default)
+		return files != nil && files.Unwritable()
+	}
 	if operatorMode(o) {
 		c.LoadAccount = s.loadJWTAccount
 	}

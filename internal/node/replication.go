@@ -170,6 +170,7 @@ func (s *replicationService) reload(next *config.Options) {
 	r.Meta.UpdateSelf(func(info *meta.ServerInfo) {
 		described.Name, described.Level, described.Incarnation = info.Name, info.Level, info.Incarnation
 		described.LameDuck, described.SharedStores = info.LameDuck, info.SharedStores
+		described.Unwritable = info.Unwritable
 		*info = described
 	})
 }

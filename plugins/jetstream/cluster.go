@@ -23,6 +23,8 @@ type Cluster struct {
 	Transport *transport.Transport
 	// Incarnation returns the incarnation of a store.
 	Incarnation func(store string) uint64
+	// Unwritable reports whether the store for file streams refuses messages.
+	Unwritable func() bool
 	// LoadAccount enables an account that is resolved on demand, if it may use JetStream.
 	LoadAccount func(ctx context.Context, name string)
 }
@@ -52,6 +54,7 @@ type cluster struct {
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
 	removed      atomic.Bool
 	leadsMeta    atomic.Bool
+	unwritable   atomic.Bool // the last result of Unwritable
 
 	mirrors mirrorIndex
 	configs sync.Map // meta.ID to *assignedConfig
@@ -97,6 +100,9 @@ func (c *cluster) start() {
 // run does the periodic work until ctx ends.
 func (c *cluster) run(ctx context.Context) {
 	for c.js.env.Sleep(ctx, tickInterval) == nil {
+		if now := c.Unwritable(); c.unwritable.Swap(now) != now {
+			c.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.Unwritable = now })
+		}
 		c.adoptUnassigned(ctx)
 		for _, l := range c.localCopies("") {
 			l.tick()

@@ -108,7 +108,8 @@ func (l *localCopy) failure() error {
 
 // tick does the periodic work.
 func (l *localCopy) tick() {
-	if l.failure() != nil || l.assignment.Load().Change != nil || l.leaderName() == "" || l.mustMigrate() {
+	if l.failure() != nil || l.assignment.Load().Change != nil || l.leaderName() == "" || l.mustMigrate() ||
+		l.othersCanStore() {
 		l.wake()
 	}
 	l.reportPulls()
@@ -223,7 +224,7 @@ func (l *localCopy) reconcileReplica(ctx context.Context, a *meta.Assignment, co
 	switch {
 	case status.Settled && a.Change != nil:
 		return l.reportConverged(ctx, a)
-	case l.cluster.leaving.Load() || l.cluster.js.account(a.Account) == nil || l.mustMigrate():
+	case l.cluster.leaving.Load() || l.cluster.js.account(a.Account) == nil || l.mustMigrate() || l.othersCanStore():
 		l.handOver(ctx)
 	}
 	return nil

@@ -53,9 +53,33 @@ func (l *localCopy) handOver(ctx context.Context) {
 	}
 }
 
-// successor chooses the next leader. It prefers replicas that are current and that stay.
+// othersCanStore reports whether this server leads a stream whose messages its store refuses, although a majority of
+// the replicas could take them. Without such a majority the leader stays, so that the stream can still be purged.
+func (l *localCopy) othersCanStore() bool {
+	c := l.cluster
+	if !c.unwritable.Load() || !l.leads.Load() || l.storage != api.FileStorage {
+		return false
+	}
+	members := l.assignment.Load().Members
+	return len(c.writableOf(members)) > len(members)/2
+}
+
+// writableOf returns the other servers in a list that are online and can store messages in files.
+func (c *cluster) writableOf(servers []string) (writable []string) {
+	for _, s := range c.Meta.Servers() {
+		if s.Name != c.name && s.Online && !s.Unwritable && slices.Contains(servers, s.Name) {
+			writable = append(writable, s.Name)
+		}
+	}
+	return writable
+}
+
+// successor chooses the next leader. It prefers replicas that are current, that stay, and whose stores have room.
 func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
 	members, best := l.assignment.Load().Members, make(map[string]bool)
+	if l.storage == api.FileStorage {
+		members = l.cluster.writableOf(members)
+	}
 	var voters []string
 	for _, m := range r.Group().Status().Members {
 		if m.Voter {

@@ -190,6 +190,14 @@ type Status struct {
 	Scrub Scrub
 }
 
+// Unwritable reports whether the store refuses new messages, because it is offline or low on space.
+func (s *Store) Unwritable() bool {
+	s.mu.Lock()
+	failed, gauge := s.phase == offline, s.opening.Gauge
+	s.mu.Unlock()
+	return failed || gauge != nil && gauge.Crowded()
+}
+
 // Status tells how the store is.
 func (s *Store) Status() Status {
 	s.mu.Lock()

@@ -134,7 +134,8 @@ func compareCandidates(a, b *candidate, replicated bool) int {
 		groups = cmp.Compare(a.groups, b.groups)
 	}
 	return cmp.Or(
-		first(a.online, b.online), first(!a.LameDuck, !b.LameDuck), first(a.holds, b.holds), groups,
+		first(a.online, b.online), first(!a.LameDuck, !b.LameDuck), first(a.holds, b.holds),
+		first(!a.Unwritable, !b.Unwritable), groups,
 		cmp.Compare(bits.Len64(uint64(b.free)), bits.Len64(uint64(a.free))), cmp.Compare(a.streams, b.streams),
 	)
 }

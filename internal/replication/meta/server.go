@@ -28,6 +28,8 @@ type ServerInfo struct {
 	SharedStores []string `json:"shared_stores,omitempty"`
 	// LameDuck is set while the server is about to stop.
 	LameDuck bool `json:"lame_duck,omitempty"`
+	// Unwritable is set while the file store refuses messages, because it is low on space or has failed.
+	Unwritable bool `json:"unwritable,omitempty"`
 	// Observer is set if the server has joined over a leaf node connection, and does not vote. Cluster sets it.
 	Observer bool `json:"observer,omitempty"`
 	// Level is the server's FormatLevel, and Incarnation that of its replica of the meta group. Cluster sets both.
