@@ -195,7 +195,7 @@ func (s *Store) Unwritable() bool {
 	s.mu.Lock()
 	failed, gauge := s.phase == offline, s.opening.Gauge
 	s.mu.Unlock()
-	return failed || gauge != nil && gauge.Crowded()
+	return failed || gauge.Crowded()
 }
 
 // Status tells how the store is.

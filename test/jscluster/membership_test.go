@@ -99,8 +99,14 @@ func TestChangeInProgress(t *testing.T) {
 	app.must("STREAM.UPDATE.GROW", streamConfig("GROW", 2, ""), nil)
 	c.named("n2").Stop() // without it, neither stream can complete a change
 
-	app.call("STREAM.UPDATE.GROW", streamConfig("GROW", 3, ""), nil)
-	app.call("STREAM.UPDATE.MOVE", streamConfig("MOVE", 2, other), nil)
+	responses := app.subscribe(nats.NewInbox()) // each comes only after the wait for a leader
+	for name, config := range map[string]string{
+		"GROW": streamConfig("GROW", 3, ""), "MOVE": streamConfig("MOVE", 2, other),
+	} {
+		check(t, app.nc.PublishRequest("$JS.API.STREAM.UPDATE."+name, responses.Subject, []byte(config)))
+	}
+	app.next(responses)
+	app.next(responses)
 	t.Run("spec 07 #116 desired and pending show the progress", func(t *testing.T) {
 		connect(t, c.Servers[0], "app").awaitInfo("GROW", "a pending peer", func(info *api.StreamInfo) bool {
 			pending := slices.ContainsFunc(info.Cluster.Replicas, func(p report.Peer) bool { return p.Pending })
