@@ -105,9 +105,12 @@ func (r *request) replacePeer(response *api.SuccessResponse) error {
 	if err := checkReplicable(config); err != nil {
 		return err
 	}
-	_, err = c.Meta.ReplacePeer(r, a.ID, server)
+	a, err = c.Meta.ReplacePeer(r, a.ID, server)
 	if placement := new(meta.PlacementError); errors.As(err, &placement) {
 		return api.ErrPeerRemap
+	}
+	if err == nil { // let the next info show the change, which also stands if the stream has no leader now
+		_, _, _ = c.awaitStream(r, a)
 	}
 	response.Success = true
 	return metaError(err, api.ErrRaftGeneral)

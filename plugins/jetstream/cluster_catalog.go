@@ -94,15 +94,17 @@ func checkReplicable(c *api.StreamConfig) error {
 	return nil
 }
 
-// readyRequest asks a stream's leader for its info once it has a version of the configuration.
+// readyRequest asks a stream's leader for its info once it has a version of the configuration and a revision of the
+// assignment. A change of members has only a new revision.
 type readyRequest struct {
-	Version uint64 `json:"version"`
+	Version  uint64 `json:"version"`
+	Revision uint64 `json:"revision"`
 }
 
 // awaitStream waits until a leader serves the stream with the configuration of an assignment.
 func (c *cluster) awaitStream(ctx context.Context, a *meta.Assignment) (*api.StreamInfo, []subscriptionRef, error) {
 	var response api.StreamResponse
-	result, err := c.askLeader(ctx, a, "READY", readyRequest{document.Version(a.Config)}, &response)
+	result, err := c.askLeader(ctx, a, "READY", readyRequest{document.Version(a.Config), a.Revision}, &response)
 	return response.StreamInfo, result.Interest, err
 }
 
@@ -120,6 +122,9 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 		if refused := s.local.refused.Load(); refused != nil && refused.version >= body.Version {
 			return refused.err
 		}
+		return api.ErrClusterNotAvailable
+	}
+	if s.local.assignment.Load().Revision < body.Revision {
 		return api.ErrClusterNotAvailable
 	}
 	response.StreamInfo = s.detailedInfo()
