@@ -28,6 +28,7 @@ var importRules = []importRule{
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal"}},
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
 	{folder: "internal/streaming", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
+	{folder: "internal/mqtt", ours: []string{"core", "plugins/jetstream/api", "sdk", "internal"}},
 	{folder: "internal", standard: true},
 	{folder: "core", ours: []string{"sdk", "internal"}},
 	{folder: "wasm/fuel", standard: true},
