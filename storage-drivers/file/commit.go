@@ -108,10 +108,21 @@ func (s *Store) take(batch *storage.Batch, done func(error), size int, refusal e
 		g.buf = g.buf[:journal.HeaderSize]
 	}
 	before := len(g.buf)
+	if needed := before + size; needed > cap(g.buf) { // append would grow it in small steps, and copy it each time
+		g.buf = append(make([]byte, 0, grownBuffer(needed)), g.buf...)
+	}
 	g.buf = frame.Append(g.buf, batch)
 	s.weigh(g, batch, len(g.buf)-before)
 	g.batches++
 	g.durable = g.durable || batch.Durability == storage.Durable
+}
+
+// grownBuffer returns the capacity for a buffer of so many bytes. One that can be kept does not grow beyond that.
+func grownBuffer(needed int) int {
+	if needed <= keepBuffer {
+		return min(2*needed, keepBuffer)
+	}
+	return needed + needed/4
 }
 
 // wake tells the committer that there is work.
