@@ -117,7 +117,8 @@ func (in *instance) takeNudge(m Member) bool {
 }
 
 // retained returns up to where the log is held by all members that answer, and by all members. A follower sends no
-// entries, but keeps those that it would need as leader.
+// entries, but keeps those that it would need as leader. Nothing is kept for a member that refuses entries for lack of
+// room: replaying them could take more space than a copy of their result.
 func (in *instance) retained() (needed, replicated uint64) {
 	needed, replicated = math.MaxUint64, math.MaxUint64
 	leading, members := in.raft().State() == raft.Leader, in.disk.log.latest()
@@ -129,6 +130,9 @@ func (in *instance) retained() (needed, replicated uint64) {
 	for _, m := range members.list {
 		if m.Member != in.self {
 			p := in.progressLocked(m.Member)
+			if p.full && !p.failingSince.IsZero() && time.Since(p.failingSince) > refusalLimit {
+				continue
+			}
 			if replicated = min(replicated, p.match); p.failingSince.IsZero() {
 				needed = min(needed, p.match)
 			}

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNoRoom means that a follower takes no entries, because the leader's state would exceed its server's quota.
-var ErrNoRoom = errors.New("replica has reached its server's storage limit")
+var ErrNoRoom = errors.New("replica has reached its server's storage limit, or its disk is nearly full")
 
 // Quota is how a replica stands with its server's storage limit. The machine enforces the limit while it leads.
 //

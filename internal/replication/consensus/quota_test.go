@@ -31,6 +31,20 @@ func TestFullFollowerStopsUntilThereIsRoom(t *testing.T) {
 	}
 }
 
+func TestFullFollowerCopiesTheStateInsteadOfReplayingALongLog(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.server("c").limit.Store(1)
+		c.write(12, 100_000)
+		time.Sleep(10 * time.Second)
+		c.server("c").limit.Store(0)
+		c.converge()
+		if count, _ := c.catchUps("c"); count != 1 {
+			t.Errorf("%d catch-ups", count)
+		}
+	})
+}
+
 func TestLeaderLearnsThatItsMajorityIsFullAndCanStillCommit(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
 		c.start("abc")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Options describes one server's replica of a stream.
@@ -81,7 +82,8 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, Lineage: o.Lineage, LogBytes: o.LogBytes,
-		Quota: o.Quota, Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
+		Quota:   withDiskReserve(o.Quota, r.session.Opening.Gauge),
+		Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))
@@ -99,6 +101,23 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		r.machine.resync(err)
 	}
 	return r, nil
+}
+
+// reserveOverdraft is how much of its disk's reserve a follower may use to keep its group's majority.
+const reserveOverdraft = 4 << 20
+
+// withDiskReserve makes a follower full once its disk has only the room left that is reserved for removals.
+func withDiskReserve(quota func() consensus.Quota, gauge storage.Gauge) func() consensus.Quota {
+	if quota == nil {
+		return nil
+	}
+	return func() consensus.Quota {
+		q := quota()
+		if gauge.Crowded() {
+			q.Free, q.Overdraft = min(q.Free, -1), reserveOverdraft
+		}
+		return q
+	}
 }
 
 // Start makes the replica take part in its group. Call the group's SetMembers and SetHolders before or after.
