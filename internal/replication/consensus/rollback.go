@@ -130,7 +130,7 @@ func (s *supervisor) superviseRollback() {
 	if missing.Member != (Member{s.node.server, d.vote.get().incarnation}) {
 		return
 	}
-	s.logger.Error("Replica lacks entries that it had confirmed, so its store is an old copy; it rejoins as a new member",
+	s.logger.Error("Replica lacks entries that it had confirmed; its store is an old copy, so it rejoins",
 		"confirmed_index", missing.entry.index)
 	s.cancelCatchUp()
 	s.halt()

@@ -2,9 +2,9 @@ package image
 
 import "github.com/trellismq/trellis/storage-drivers/file/segment"
 
-// A record that is removed without erasing leaves remnants: in its segment while that has other records, and then in the
-// spare file, whose next segment overwrites only a part of it. An erase that begins below the first record of a log asks
-// for these to go too. The next capture does that.
+// A record that is removed without erasing leaves remnants: in its segment while that has other records, and then in
+// the spare file, whose next segment overwrites only a part of it. An erase that begins below the first record of a log
+// asks for these to go too. The next capture does that.
 
 // noteRemnants is called before a log's records from a sequence on are erased.
 func (im *Image) noteRemnants(l *log, from uint64) {
