@@ -103,6 +103,19 @@ func TestStoredSubjectNeedsPublishPermission(t *testing.T) {
 	})
 }
 
+func TestOnlyADenyEntryForAcknowledgementsStopsThem(t *testing.T) {
+	t.Parallel()
+	subtest(t, "the connection stays", func(t *testing.T) {
+		config := strings.NewReplacer("jetstream: enabled,", "", `"secret.>"`, `"$JS.>", "$JS.ACK.S.>"`).Replace(guarded)
+		s, address := addHub(network(t, nil), config, "")
+		local, edge := client(t, s), offer(t, address, login("edge"))
+		do(local, "SUB $JS.ACK.> 1\r\n")
+		edge.Send("LMSG "+ack+" 1\r\nx\r\n", "LMSG $JS.ACK.T.c.1.1.1.1.0 1\r\ny\r\n")
+		messages(edge)
+		local.Expect(wire.Msg("$JS.ACK.T.c.1.1.1.1.0", "1", "y"))
+	})
+}
+
 // awaitMirror waits until the stream M has a number of messages, a lag, and an error with a text or none.
 func awaitMirror(t *testing.T, s *member, messages, lag int, failure string) {
 	t.Helper()

@@ -11,7 +11,10 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-const jetStreamAPI = "$JS.API.>"
+const (
+	jetStreamAPI = "$JS.API.>"
+	ackPrefix    = "$JS.ACK."
+)
 
 // jetStreamSubjects stay on their side, so that each side's clients use their own JetStream.
 var jetStreamSubjects = []string{jetStreamAPI, "$KV.>", "$OBJ.>"}
@@ -39,7 +42,13 @@ func isControlSubject(name string) bool {
 
 // isServerReply reports whether a subject is a reply that a server made up, which a user's permissions cannot name.
 func isServerReply(name string) bool {
-	return strings.HasPrefix(name, "_R_.") || strings.HasPrefix(name, "$JS.ACK.")
+	return strings.HasPrefix(name, "_R_.") || strings.HasPrefix(name, ackPrefix)
+}
+
+// deniedAcks returns the entries of a deny list that name acknowledgements. Wider ones, such as ">", do not apply to
+// them, as in nats-server.
+func deniedAcks(deny []string) []string {
+	return slices.DeleteFunc(slices.Clone(deny), func(entry string) bool { return !strings.HasPrefix(entry, ackPrefix) })
 }
 
 // withoutGatewayPrefix returns the reply subject inside "_GR_.cluster.server.reply", or name.
@@ -90,6 +99,7 @@ func (f *filter) allowsSome(name, queue string) bool {
 type gate struct {
 	// userSends and userReceives are the permissions of the other side, if it has logged in here.
 	userSends, userReceives filter
+	userAcks                filter
 	responses               *responses // nil without allow_responses
 	// grantedSend and grantedReceive are the permissions of this side, if it has logged in there.
 	grantedSend, grantedReceive filter
@@ -115,6 +125,7 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 	filters := map[*filter]auth.Subjects{
 		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,
 		&g.grantedSend: listsOf(r.exports), &g.grantedReceive: listsOf(r.imports),
+		&g.userAcks: {Deny: deniedAcks(user.Publish.Deny)},
 		&g.outbound: {Deny: slices.Concat(outbound, r.denyOutbound)},
 		&g.inbound:  {Deny: slices.Concat(inbound, reserved, r.denyInbound)},
 	}
@@ -172,7 +183,7 @@ func (g *gate) MaySend(wire []byte, queue string) bool {
 func (g *gate) MayReceive(wire []byte) bool {
 	name := subject.View(wire)
 	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
-		(g.userSends.allows(name, "") || isServerReply(name))
+		(g.userSends.allows(name, "") || isServerReply(name) && g.userAcks.allows(name, ""))
 }
 
 // MayPresent implements [delivery.LeafGate]. The deny lists do not apply: they keep buckets and subjects from being

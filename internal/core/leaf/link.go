@@ -256,11 +256,12 @@ func (l *link) UseResponse(name []byte) bool {
 
 // Denied implements [peer.LeafRole]. A deny list drops the message, because a wildcard subscription may have asked for
 // it. The other side knows its user's permissions, so a message outside them ends the connection. With
-// allow_responses it does not know them, and a late response is no fault of the connection.
+// allow_responses it does not know them, and a late response is no fault of the connection. Neither is
+// a denied acknowledgement, which every leaf node forwards.
 func (l *link) Denied(name []byte) {
 	switch g := l.state.Load().gate; {
 	case g.userSends.allows(string(name), ""):
-	case g.responses != nil:
+	case g.responses != nil || isServerReply(string(name)):
 		if !l.deniedLogged {
 			l.deniedLogged = true
 			l.conn.Errorf("Permissions Violation for Publish to %.256q; such messages are dropped", name)
