@@ -12,6 +12,8 @@ curl curl
 ip iproute2
 logrotate logrotate
 mariadbd mariadb-server
+mosquitto mosquitto
+mosquitto_pub mosquitto-clients
 npm nodejs npm
 openssl openssl
 pgbouncer pgbouncer

@@ -25,6 +25,7 @@ type options struct {
 	server    string
 	trellis   string
 	nats      string
+	mosquitto string // binary to compare with instead of nats-server
 	storage   string
 	baseline  string // binary of the Trellis build to compare with
 	disable   string // fast paths that the baseline runs without
@@ -70,6 +71,8 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.server, "server", "both", "server to measure: trellis, nats or both")
 	flags.StringVar(&o.trellis, "trellis", "", "binary of trellis, instead of building it")
 	flags.StringVar(&o.nats, "nats", "", "binary of nats-server, instead of building it")
+	flags.StringVar(&o.mosquitto, "mosquitto", "",
+		"run the MQTT scenarios beside this binary of mosquitto instead of nats-server; implies -open")
 	flags.StringVar(&o.storage, "store", "", "compare trellis that keeps streams in this, "+strings.Join(storageNames(), " or ")+", with trellis that has its own files, instead of with nats-server")
 	flags.StringVar(&o.baseline, "baseline", "", "compare with this binary of trellis instead of with nats-server")
 	flags.StringVar(&o.disable, "disable", "",
@@ -84,6 +87,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
 	}
+	o.open = o.open || o.mosquitto != ""
 	err := o.check()
 	if flags.NArg() > 0 {
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
@@ -106,6 +110,9 @@ func (o options) check() error {
 		return errors.New("-scale and -futex cannot be used together")
 	case o.streaming && (o.scale || o.futex || o.hasBaseline() || o.storage != "" || o.server != "both"):
 		return errors.New("-streaming cannot be used with -scale, -futex, -baseline, -disable, -store or -server")
+	case o.mosquitto != "" && (o.scale || o.futex || o.streaming || o.hasBaseline() || o.storage != "" ||
+		o.server != "both"):
+		return errors.New("-mosquitto cannot be used with -scale, -futex, -streaming, -baseline, -disable, -store or -server")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -145,7 +152,8 @@ func (o options) programs(ctx context.Context, dir string) ([]program, error) {
 		{"nats", natsName, o.nats, buildNats},
 		{"trellis", trellisName, o.trellis, buildTrellis},
 	} {
-		if o.server != s.flag && o.server != "both" || (o.storage != "" || o.hasBaseline()) && s.name == natsName {
+		replaced := o.storage != "" || o.hasBaseline() || o.mosquitto != ""
+		if o.server != s.flag && o.server != "both" || replaced && s.name == natsName {
 			continue
 		}
 		var p program
@@ -164,6 +172,9 @@ func (o options) programs(ctx context.Context, dir string) ([]program, error) {
 	if o.hasBaseline() {
 		return o.withBaseline(all[0])
 	}
+	if o.mosquitto != "" {
+		return besideMosquitto(o.mosquitto, all[0])
+	}
 	if o.storage != "" {
 		return all[0].beside(o.storage), nil
 	}
@@ -173,7 +184,7 @@ func (o options) programs(ctx context.Context, dir string) ([]program, error) {
 // scenarios returns those that were asked for.
 func (o options) scenarios() []scenario {
 	return slices.DeleteFunc(scenarios(), func(s scenario) bool {
-		return !o.run.MatchString(s.name) || o.skip.MatchString(s.name)
+		return !o.run.MatchString(s.name) || o.skip.MatchString(s.name) || o.mosquitto != "" && !s.mqtt
 	})
 }
 

@@ -27,6 +27,7 @@ type program struct {
 	// monitor starts it with HTTP monitoring.
 	monitor bool
 	streams *keeping // how it keeps streams; nil for a server without any
+	mqtt    bool     // to be started with an MQTT listener
 	storage string   // where it keeps them, one of storages; empty for its own files
 	// more is added to its configuration.
 	more []byte
@@ -85,6 +86,9 @@ func goTool(ctx context.Context, folder string, args ...string) (string, error) 
 
 // describe says what the program was built from and with.
 func (b program) describe() string {
+	if b.name == mosquittoName {
+		return mosquittoVersion(b.path)
+	}
 	info, err := buildinfo.ReadFile(b.path)
 	if err != nil {
 		return fmt.Sprintf("%s (no build information: %v)", b.name, err)

@@ -91,8 +91,9 @@ type address struct {
 	user string      // who connects, benchUser when empty
 	// monitor is where the server is watched, the zero value for nowhere.
 	monitor netip.AddrPort
-	streams *keeping // nil for a server without streams
-	store   string   // directory of the streams
+	mqtt    netip.AddrPort // the zero value without an MQTT listener
+	streams *keeping       // nil for a server without streams
+	store   string         // directory of the streams
 }
 
 // as is the address for connections of another user.
@@ -109,6 +110,9 @@ func (a address) configuration() []byte {
 	text := fmt.Appendf(nil, "host: %v\nport: %d\n", a.Addr(), a.Port())
 	if a.monitor.IsValid() {
 		text = fmt.Appendf(text, "http: %q\n", a.monitor)
+	}
+	if a.mqtt.IsValid() {
+		text = fmt.Appendf(text, "mqtt { listen: %q }\n", a.mqtt)
 	}
 	if a.streams != nil {
 		text = fmt.Appendf(text, "jetstream {\n  store_dir: %q\n", a.store)
@@ -166,9 +170,19 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 			return nil, err
 		}
 	}
+	if b.mqtt {
+		if addr.mqtt, err = freeAddress(); err != nil {
+			return nil, err
+		}
+	}
 	base := filepath.Join(dir, fmt.Sprintf("%s-%d", b.name, addr.Port()))
 	addr.streams, addr.store = b.streams, base+".store"
 	config, text := base+".conf", addr.configuration()
+	if b.name == mosquittoName {
+		if text, err = mosquittoConfiguration(addr); err != nil {
+			return nil, err
+		}
+	}
 	if b.tls {
 		c, err := makeCertificate(base)
 		if err != nil {
@@ -241,7 +255,7 @@ func (s *server) awaitReady(ctx context.Context) error {
 	retry := time.NewTicker(5 * time.Millisecond)
 	defer retry.Stop()
 	for {
-		err := s.greet(ctx)
+		err := s.probe(ctx)
 		if err == nil {
 			return nil
 		}
@@ -253,6 +267,20 @@ func (s *server) awaitReady(ctx context.Context) error {
 		case <-retry.C:
 		}
 	}
+}
+
+// probe connects with each protocol that the server speaks.
+func (s *server) probe(ctx context.Context) error {
+	if s.name != mosquittoName {
+		if err := s.greet(ctx); err != nil || !s.addr.mqtt.IsValid() {
+			return err
+		}
+	}
+	c, err := dialMQTT(s.addr, "probe", 16)
+	if err == nil {
+		c.close()
+	}
+	return err
 }
 
 // greet does what each idle connection of the bench does, with a plain net.Conn
