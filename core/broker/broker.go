@@ -115,6 +115,9 @@ func (b *Broker) Name() string { return b.options.ServerName }
 // compatibility promise.
 func (b *Broker) Sessions() *session.Manager { return b.sessions }
 
+// ClientProtocol is like Sessions, for listeners that carry the NATS client protocol.
+func (b *Broker) ClientProtocol() *natsclient.Server { return b.nats }
+
 // Shutdown closes the listener and every connection, without an error to the clients, and waits until the broker's
 // goroutines have ended.
 func (b *Broker) Shutdown() {

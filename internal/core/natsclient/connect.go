@@ -51,6 +51,7 @@ func (c *codec) connect(document []byte) {
 		User: o.User, Password: o.Pass, Token: o.Token, NKey: o.NKey, Signature: o.Sig, JWT: o.JWT,
 		Name: o.Name, Lang: o.Lang, Version: o.Version, Protocol: o.Protocol,
 	}
+	c.conn.AddCookies(&credentials)
 	options := c.sessionOptions()
 	switch {
 	case !c.conn.Authenticate(credentials, o.ProxySig):
@@ -71,7 +72,7 @@ func (c *codec) connect(document []byte) {
 // loginWithoutConnect handles a first operation other than CONNECT while credentials are required. The client is
 // logged in as no_auth_user if that is configured, and refused otherwise.
 func (c *codec) loginWithoutConnect() netio.Status {
-	if s := c.server.sessions.Settings(); s.NoAuthUser == "" || s.NoAuthIsNKey {
+	if s := c.conn.EffectiveLogin(); s.NoAuthUser == "" || s.NoAuthIsNKey {
 		c.conn.RefuseLogin("the first operation is not CONNECT")
 		return netio.Closed
 	}

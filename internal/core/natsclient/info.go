@@ -63,7 +63,7 @@ func (s *Server) Info() Info {
 // info adds the members that do not depend on the login. Only the TCP listener has TLS.
 func (c *codec) info() Info {
 	info := c.server.Info()
-	info.ClientID = c.conn.ID()
+	info.ClientID, info.AuthRequired = c.conn.ID(), c.conn.AuthRequired()
 	if remote := c.conn.Remote(); remote.IsValid() {
 		info.ClientIP = remote.Addr().Unmap().String()
 	}

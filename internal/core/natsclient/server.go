@@ -38,17 +38,32 @@ type Server struct {
 	clock    *timing.Clock
 	settings atomic.Pointer[Settings]
 	port     atomic.Int32
-	stale    atomic.Int64
+	stale    *atomic.Int64   // shared with derived servers
+	adjust   func(*Settings) // nil unless the server is derived
 
 	mu                 sync.Mutex
 	ownURLs, otherURLs []string
+	derived            []*Server
 }
 
 // NewServer returns the NATS protocol for a session manager.
 func NewServer(sessions *session.Manager, settings Settings) *Server {
-	s := &Server{sessions: sessions, clock: sessions.Dispatcher().Clock()}
+	s := &Server{sessions: sessions, clock: sessions.Dispatcher().Clock(), stale: new(atomic.Int64)}
 	s.settings.Store(&settings)
 	return s
+}
+
+// Derive returns the protocol for another listener, with its own port and URLs. It follows the settings of s, as
+// changed by adjust. It must not run concurrently with Reload.
+func (s *Server) Derive(adjust func(*Settings)) *Server {
+	settings := *s.settings.Load()
+	adjust(&settings)
+	d := NewServer(s.sessions, settings)
+	d.stale, d.adjust = s.stale, adjust
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.derived = append(s.derived, d)
+	return d
 }
 
 // Protocol returns the protocol for connections of a type.
@@ -61,9 +76,21 @@ func (s *Server) Settings() *Settings { return s.settings.Load() }
 
 // Reload replaces the settings. A new ping interval starts at a random time for each connection.
 func (s *Server) Reload(settings Settings) {
+	if s.adjust != nil {
+		s.adjust(&settings)
+	}
+	for _, d := range s.derivedServers() {
+		d.Reload(settings)
+	}
 	if old := s.settings.Swap(&settings); old.PingInterval != settings.PingInterval {
 		s.eachCodec(func(c *codec) { c.schedulePing(rand.N(settings.PingInterval) + 1) })
 	}
+}
+
+func (s *Server) derivedServers() []*Server {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.derived
 }
 
 // Port returns the port of the listener.
@@ -89,7 +116,12 @@ func (s *Server) SetConnectURLs(own, others []string) {
 }
 
 // AnnounceLameDuck asks every client to move to another server.
-func (s *Server) AnnounceLameDuck() { s.eachCodec(func(c *codec) { c.announceLameDuck() }) }
+func (s *Server) AnnounceLameDuck() {
+	s.eachCodec(func(c *codec) { c.announceLameDuck() })
+	for _, d := range s.derivedServers() {
+		d.AnnounceLameDuck()
+	}
+}
 
 // SendLameDuck asks one client to move to another server, and reports whether its protocol allows that.
 func SendLameDuck(conn *session.Conn) bool {
@@ -99,7 +131,7 @@ func SendLameDuck(conn *session.Conn) bool {
 
 func (s *Server) eachCodec(do func(*codec)) {
 	for _, conn := range s.sessions.Conns() {
-		if c, ok := conn.Codec().(*codec); ok {
+		if c, ok := conn.Codec().(*codec); ok && c.server == s {
 			do(c)
 		}
 	}

@@ -24,6 +24,7 @@ type Conn struct {
 	codec     Codec
 	connType  auth.ConnectionType
 	started   time.Time
+	request   *Request // nil unless an HTTP upgrade supplied something
 	link      netio.Link
 	target    delivery.Target
 	publisher delivery.Publisher
@@ -59,7 +60,7 @@ func (m *Manager) newConn(p *Protocol, t outbox.Transport, remote netip.AddrPort
 	d := m.config.Dispatcher
 	c := &Conn{manager: m, connType: p.Type, started: m.clock.Now()}
 	c.remote.Store(&remote)
-	c.login.init(c)
+	c.login.init(c, p.Login)
 	c.subs.conn = c
 	c.target.Init(d, delivery.TargetConfig{
 		Kind: delivery.KindClient, Transport: t, Framer: p.Framer, Limits: &m.settings.Load().Output,

@@ -33,6 +33,7 @@ type LeafStats struct {
 	RTT       time.Duration
 	TLS       *tls.ConnectionState // nil without TLS
 	Solicited bool
+	WebSocket bool
 }
 
 // LeafObserver receives the events of leaf node connections, under the rules of [Observer].
@@ -55,8 +56,9 @@ func (m *Manager) AuthenticateLeaf(a *auth.Attempt, proxySignature string, own f
 	if own != nil {
 		return own(a), nil
 	}
-	settings.applyDefaultUser(a)
-	return m.authenticate(a)
+	l := Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey, Timeout: settings.AuthTimeout}
+	l.ApplyDefaultUser(a)
+	return m.authenticate(a, l)
 }
 
 // LeafAuthFailed logs and reports refused credentials, and returns the close reason.

@@ -22,6 +22,8 @@ type Protocol struct {
 	NewCodec func(*Conn) Codec
 	// Framer encodes delivered messages. Nil means MSG and HMSG lines.
 	Framer delivery.Framer
+	// Login overrides the server's login settings. It may be nil.
+	Login *Login
 }
 
 // TLS configures TLS on a listener. core/broker.TLS, its public form, documents the fields.
@@ -98,10 +100,15 @@ func (m *Manager) Accepting() bool {
 // over the limit is returned closed.
 func (m *Manager) Attach(p *Protocol, t outbox.Transport, remote netip.AddrPort) (*Conn, error) {
 	c := m.newConn(p, t, remote)
+	return c, m.admit(c)
+}
+
+// admit registers and greets a connection, or closes it if it is over the limit.
+func (m *Manager) admit(c *Conn) error {
 	admitted, err := m.register(c)
 	switch {
 	case err != nil:
-		return c, err
+		return err
 	case !admitted:
 		c.codec.Greet()
 		c.evictForLimit()
@@ -110,7 +117,7 @@ func (m *Manager) Attach(p *Protocol, t outbox.Transport, remote netip.AddrPort)
 		c.start() // before the greeting, so that the client is under the timeouts that it could have seen
 		c.codec.Greet()
 	}
-	return c, nil
+	return nil
 }
 
 // Serve serves a connection that speaks the protocol from its first byte.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -73,13 +74,21 @@ func (d *description) library() string {
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ":")
 }
 
+// idLabels precede the connection ID in log lines. Other types have "cid".
+var idLabels = map[auth.ConnectionType]string{auth.WebSocket: "wid", auth.MQTT: "mid", auth.MQTTWS: "mid_ws"}
+
 // String names the connection in log lines: its address and ID, and the client library and user once they are known.
 func (c *Conn) String() string {
 	address := "pipe"
 	if remote := c.Remote(); remote.IsValid() {
 		address = remote.String()
 	}
-	s, d := fmt.Sprintf("%s - cid:%d", address, c.ID()), c.describe()
+	if r := c.request; r != nil && r.ForwardedFor.Is4() {
+		address = r.ForwardedFor.String() + "/" + address
+	} else if r != nil && r.ForwardedFor.Is6() {
+		address = "[" + r.ForwardedFor.String() + "]/" + address
+	}
+	s, d := fmt.Sprintf("%s - %s:%d", address, cmp.Or(idLabels[c.connType], "cid"), c.ID()), c.describe()
 	if library := d.library(); library != "" {
 		s += fmt.Sprintf(" - %q", library)
 	}

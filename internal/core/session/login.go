@@ -18,9 +18,10 @@ const maxNotice = 200
 
 // login is the authentication state of one connection.
 type login struct {
-	conn  *Conn
-	nonce []byte
-	grant atomic.Pointer[grant] // nil before the login; stored under Conn.mu
+	conn     *Conn
+	override *Login // of the listener, or nil
+	nonce    []byte
+	grant    atomic.Pointer[grant] // nil before the login; stored under Conn.mu
 
 	// These belong to the goroutine that serves the connection.
 	pending bool              // credentials are required and not yet accepted
@@ -32,10 +33,11 @@ type login struct {
 	expiry  clock.Timer // of the identity
 }
 
-func (l *login) init(c *Conn) {
+func (l *login) init(c *Conn, override *Login) {
 	m := c.manager
-	l.conn, l.pending = c, m.AuthRequired()
-	if l.pending && m.config.Authenticator.NeedsNonce() || len(m.settings.Load().TrustedProxies) > 0 {
+	l.conn, l.override = c, override
+	l.pending = c.AuthRequired()
+	if m.AuthRequired() && m.config.Authenticator.NeedsNonce() || len(m.settings.Load().TrustedProxies) > 0 {
 		var raw [11]byte // 15 characters
 		rand.Read(raw[:])
 		l.nonce = base64.RawURLEncoding.AppendEncode(nil, raw[:])
@@ -101,8 +103,8 @@ func (l *login) require() bool {
 }
 
 func (l *login) startTimeout() {
-	if m := l.conn.manager; l.pending {
-		m.clock.Arm(&l.timeout, m.settings.Load().AuthTimeout, func(time.Time) { l.conn.Evict(ErrAuthTimeout, AuthTimeout) })
+	if c := l.conn; l.pending {
+		c.manager.clock.Arm(&l.timeout, c.EffectiveLogin().Timeout, func(time.Time) { c.Evict(ErrAuthTimeout, AuthTimeout) })
 	}
 }
 
@@ -117,14 +119,15 @@ func (l *login) current() *grant {
 func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
 	c, settings := l.conn, l.conn.manager.settings.Load()
 	a.ID, a.Type, a.Remote, a.TLS, a.Nonce = c.ID(), c.connType, c.Remote(), l.tlsState(), l.nonce
-	settings.applyDefaultUser(&a)
+	rules := c.EffectiveLogin()
+	rules.ApplyDefaultUser(&a)
 	l.attempt = &a
 	var trusted bool
 	if a.Proxy, trusted = settings.TrustedProxies.verify(l.nonce, proxySignature); !trusted {
 		l.reject(auth.Verdict{Reason: auth.ProxyNotTrusted, Detail: "the signature is not that of a trusted proxy"})
 		return false
 	}
-	verdict, err := c.manager.authenticate(&a)
+	verdict, err := c.manager.authenticate(&a, rules)
 	if err != nil {
 		c.Errorf("authentication failed: %v", err)
 	}
@@ -136,11 +139,14 @@ func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
 }
 
 // authenticate calls the authenticator.
-func (m *Manager) authenticate(a *auth.Attempt) (auth.Verdict, error) {
+func (m *Manager) authenticate(a *auth.Attempt, rules Login) (auth.Verdict, error) {
+	if rules.Authenticate != nil {
+		return rules.Authenticate(a), nil
+	}
 	if m.config.Authenticator == nil {
 		return auth.Verdict{Outcome: auth.Accept, Identity: new(auth.Identity)}, nil
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.settings.Load().AuthTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, rules.Timeout)
 	defer cancel()
 	return m.config.Authenticator.Authenticate(ctx, a)
 }
@@ -235,7 +241,7 @@ func (l *login) bind(id *auth.Identity) bool {
 	c.source().Bind(a, g.permissions)
 	l.applyLimits()
 	c.target.SetLogged(m.traces(a.Account))
-	c.description.Store(g.describe(m.AuthRequired()))
+	c.description.Store(g.describe(c.AuthRequired()))
 	m.config.Observer.ConnectionCountChanged(a.Name())
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -281,7 +287,7 @@ func (l *login) apply(g *grant) {
 		return
 	}
 	if old.identity.User != g.identity.User {
-		c.description.Store(g.describe(c.manager.AuthRequired()))
+		c.description.Store(g.describe(c.AuthRequired()))
 		c.manager.config.Dispatcher.SubscriberRenamed()
 	}
 	if old.permissions != g.permissions {

@@ -55,7 +55,7 @@ func (l *login) recheck() {
 	}
 	attempt := *g.attempt
 	attempt.Before = g.identity
-	verdict, err := c.manager.authenticate(&attempt)
+	verdict, err := c.manager.authenticate(&attempt, c.EffectiveLogin())
 	switch id := verdict.Identity; {
 	case c.manager.ctx.Err() != nil: // shutting down
 	case err != nil:

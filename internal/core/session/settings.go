@@ -26,17 +26,6 @@ type Settings struct {
 	TraceSystem bool // protocol tracing includes the system account
 }
 
-// applyDefaultUser presents NoAuthUser for an attempt without credentials.
-func (s *Settings) applyDefaultUser(a *auth.Attempt) {
-	if s.NoAuthUser != "" && a.User == "" && a.Password == "" && a.Token == "" && a.NKey == "" {
-		if a.Default = true; s.NoAuthIsNKey {
-			a.NKey = s.NoAuthUser
-		} else {
-			a.User = s.NoAuthUser
-		}
-	}
-}
-
 // noLimit is the value of an effective limit that does not apply.
 const noLimit = -1
 

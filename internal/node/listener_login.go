@@ -1,0 +1,62 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// validateListenerLogin checks the authorization block and no_auth_user of the named listener.
+func validateListenerLogin(o *config.Options, listener string, a *config.FrontAuthorization, noAuthUser string) error {
+	a = cmp.Or(a, new(config.FrontAuthorization))
+	if noAuthUser != "" {
+		withUser := *o
+		withUser.System.NoAuthUser = noAuthUser
+		if err := withUser.Validate(); err != nil {
+			return err
+		}
+	}
+	for range o.AccountUsers() {
+		if a.User != "" {
+			return fmt.Errorf("%s authentication username not compatible with presence of users/nkeys", listener)
+		}
+		if a.Token != "" {
+			return fmt.Errorf("%s authentication token not compatible with presence of users/nkeys", listener)
+		}
+	}
+	return nil
+}
+
+// listenerLogin returns what the authorization block and no_auth_user of a listener override. The block's user and
+// token do not apply in operator mode or with an auth callout, which decide for every listener.
+func listenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser string) *session.Login {
+	a = cmp.Or(a, new(config.FrontAuthorization))
+	login := &session.Login{NoAuthUser: noAuthUser, Timeout: a.Timeout}
+	for _, u := range o.AccountUsers() {
+		login.NoAuthIsNKey = login.NoAuthIsNKey || u.NKey != "" && u.NKey == noAuthUser
+	}
+	if a.User == "" && a.Token == "" || operatorMode(o) || o.Authorization != nil && o.Authorization.Callout != nil {
+		return login
+	}
+	proxyRequired := o.Authorization != nil && o.Authorization.ProxyRequired
+	login.Authenticate = func(attempt *auth.Attempt) auth.Verdict {
+		id := &auth.Identity{Account: config.DefaultAccount, Permissions: new(auth.Permissions)}
+		var right bool
+		if a.Token != "" {
+			right = passwordMatches(a.Token, attempt.Token)
+		} else {
+			id.User, right = a.User, attempt.User == a.User && passwordMatches(a.Password, attempt.Password)
+		}
+		switch {
+		case !right:
+			return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials}
+		case proxyRequired && attempt.Proxy == "":
+			return auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}
+		}
+		return auth.Verdict{Outcome: auth.Accept, Identity: id}
+	}
+	return login
+}
