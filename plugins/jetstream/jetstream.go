@@ -89,7 +89,7 @@ type JetStream struct {
 	batchUsage batch.Usage
 
 	fullLoggedAt    [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
-	outOfStorageDue atomic.Int64               // the earliest time of the next OUT_OF_STORAGE advisory, in Unix nanoseconds
+	outOfStorageDue atomic.Int64               // when the next OUT_OF_STORAGE advisory may be sent, in Unix ns
 
 	enableMu sync.Mutex // held while an account is enabled, disabled or purged
 

@@ -134,7 +134,8 @@ func TestRescueCommandRestartsGroupsFromTheSurvivor(t *testing.T) {
 	export := exec.CommandContext(t.Context(), server.Binary(t),
 		"store", "export", "-c", "server.conf", "--account", "APP", "--stream", "S", "--out", folder)
 	export.Dir = all[1].Path("")
-	if output, err := export.CombinedOutput(); err != nil || !strings.Contains(string(output), "20 messages, 1 consumer") {
+	const exported = "20 messages, 1 consumer"
+	if output, err := export.CombinedOutput(); err != nil || !strings.Contains(string(output), exported) {
 		t.Fatalf("%v\n%s", err, output)
 	}
 
