@@ -183,7 +183,7 @@ func (s *replicationService) topology() (t meta.Topology) {
 	}
 	t.Extends, t.Single = s.waitsForHub(o), !hasPeers(o)
 	if router := s.Router(); router != nil {
-		t.Unanswered = router.Unanswered()
+		t.Configured, t.Unanswered = router.Configured()
 		for _, server := range router.Servers() {
 			if server.Replicates && server.Domain == o.JetStream.Domain {
 				t.Peers = append(t.Peers, server.Name)

@@ -31,17 +31,21 @@ func ForeignPermissions(domain string) *account.Permissions {
 	return p
 }
 
-// Unanswered returns the number of configured routes that have no connection. Before Listen, that is all of them.
-func (r *Router) Unanswered() (unanswered int) {
+// Configured returns the sorted names of the other servers that the configured routes lead to, and the number of those
+// routes that have no connection. Before Listen, that is all of them.
+func (r *Router) Configured() (servers []string, unanswered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.listener == nil {
-		return len(r.settings.Load().Routes)
+		return nil, len(r.settings.Load().Routes)
 	}
 	for d := range r.dialers { // one that has reached this server has ended
-		if d.explicit && r.remotes[d.remoteID] == nil {
+		if server := r.remotes[d.remoteID]; d.explicit && server != nil {
+			servers = append(servers, server.info.Name)
+		} else if d.explicit {
 			unanswered++
 		}
 	}
-	return unanswered
+	slices.Sort(servers)
+	return slices.Compact(servers), unanswered
 }

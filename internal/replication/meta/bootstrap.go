@@ -17,8 +17,9 @@ import (
 const (
 	promiseMethod  = "meta.promise"
 	proposalMethod = "meta.proposal"
-	// The log says what the bootstrap waits for after waitingReportDelay, and then every waitingReportInterval.
-	waitingReportDelay    = 5 * time.Second
+	// majorityAfter is how long a bootstrap waits for every configured route before a majority will do.
+	majorityAfter = 10 * time.Second
+	// waitingReportInterval is how often the log says what the bootstrap waits for.
 	waitingReportInterval = 30 * time.Second
 	bootstrapCallTimeout  = 3 * time.Second
 )
@@ -27,6 +28,8 @@ const (
 type Topology struct {
 	// Peers are the connected servers that have JetStream in this domain, in sorted order.
 	Peers []string `json:"peers,omitempty"`
+	// Configured are the other servers that the configured routes lead to, with or without JetStream.
+	Configured []string `json:"configured,omitempty"`
 	// Unanswered counts the configured routes that lead nowhere yet.
 	Unanswered int `json:"unanswered,omitempty"`
 	// Clusters are the other clusters that are configured as gateways. Each must contribute a founder.
@@ -82,11 +85,11 @@ func (b *bootstrap) advance(ctx context.Context) {
 		err = b.checkPromise(ctx, id.Promise)
 	default:
 		var founders []consensus.Member
-		if founders, err = chooseFounders(statuses, linked); err == nil {
+		if founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter); err == nil {
 			err = b.propose(ctx, proposal{newID(), founders})
 		}
 	}
-	if err != nil && time.Since(b.started) >= waitingReportDelay && time.Since(b.reported) >= waitingReportInterval {
+	if err != nil && time.Since(b.started) >= majorityAfter && time.Since(b.reported) >= waitingReportInterval {
 		b.reported = time.Now()
 		b.log.Warn("JetStream is waiting for its cluster", "reason", err)
 	}
@@ -112,10 +115,7 @@ func existingCluster(statuses map[string]status, promised ID) (best ID) {
 
 // chooseFounders returns the servers that can found a cluster, in the order of their names, or says what is missing.
 // None of the statuses has a cluster ID.
-//
-// Every configured route must answer. A majority would not do: servers that were wiped look like new ones, and the one
-// that is missing may be the last to have the cluster's data.
-func chooseFounders(statuses map[string]status, linked []string) ([]consensus.Member, error) {
+func chooseFounders(statuses map[string]status, linked []string, majorityWillDo bool) ([]consensus.Member, error) {
 	names := slices.Sorted(maps.Keys(statuses))
 	clusters := make(map[string]bool)
 	var founders []consensus.Member
@@ -138,13 +138,26 @@ func chooseFounders(statuses map[string]status, linked []string) ([]consensus.Me
 		if i := slices.IndexFunc(t.Clusters, func(name string) bool { return !clusters[name] }); i >= 0 {
 			return nil, fmt.Errorf("no server of cluster %q answers", t.Clusters[i])
 		}
-		if t.Unanswered > 0 {
-			return nil, fmt.Errorf("%d of the routes of server %q do not answer, and may lead to a server with data; "+
-				"start the missing servers, or remove their routes and reload to found a new cluster without them",
-				t.Unanswered, name)
+		if t.Unanswered > 0 && (!majorityWillDo || !isMajority(statuses, statuses[name].Info.Cluster)) {
+			return nil, fmt.Errorf("%d of the routes of server %q do not answer", t.Unanswered, name)
 		}
 	}
 	return founders, nil
+}
+
+// isMajority reports whether the servers of one cluster list each other as routes, and are more than half of what each
+// of them lists. No other set of servers with such lists can then found a cluster too.
+func isMajority(statuses map[string]status, cluster string) bool {
+	var names []string
+	for name, s := range statuses {
+		if s.Info.Cluster == cluster {
+			names = append(names, name)
+		}
+	}
+	return !slices.ContainsFunc(names, func(name string) bool {
+		t := statuses[name].Topology
+		return t == nil || len(without(without(names, name), t.Configured...)) > 0 || len(names) <= t.Unanswered
+	})
 }
 
 // join adopts a cluster ID, as a founder if this server has promised that.

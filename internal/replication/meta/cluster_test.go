@@ -71,6 +71,7 @@ func TestConcurrentCreationsOfOneNameHaveOneWinner(t *testing.T) {
 	}
 }
 
+// Who founds it depends on whether the last server comes within ten seconds; TestChoiceOfFounders has those rules.
 func TestServersThatStartApartFoundOneCluster(t *testing.T) {
 	t.Parallel()
 	c := reserve(t, "", "", "")
@@ -89,45 +90,16 @@ func TestServersThatStartApartFoundOneCluster(t *testing.T) {
 	}
 }
 
-func TestServersFoundAClusterWithoutAnotherOnceItsRouteIsRemoved(t *testing.T) {
+func TestMajorityBootstrapsAndTheRestJoinsLater(t *testing.T) {
 	t.Parallel()
 	c := reserve(t, "", "", "")
 	late := c.Servers[0]
 	for _, s := range c.others(late) {
 		s.Start()
 	}
-	c.route(c.others(late)...)
-	for _, s := range c.others(late) {
-		s.Reload()
-	}
 	c.create(c.settle(c.others(late)...), spec("A", 2))
 	late.Start()
 	c.settle(c.Servers...)
-	c.awaitStreams(c.Servers, "A")
-}
-
-func TestWipedMajorityWaitsForTheServerWithTheData(t *testing.T) {
-	t.Parallel()
-	c := start(t, "", "", "")
-	survivor := c.settle(c.Servers...)
-	id, wiped := metaOf(survivor).ID(), c.others(survivor)
-	c.create(survivor, spec("A", 3))
-	survivor.Stop()
-	for _, s := range wiped {
-		c.wipe(s)
-	}
-	for _, s := range wiped {
-		s.Start()
-	}
-	for _, s := range wiped {
-		if s.Log.Await("may lead to a server with data"); metaOf(s).ID() != (meta.ID{}) {
-			t.Fatalf("%s has founded a cluster", s.Name)
-		}
-	}
-	survivor.Start()
-	if got := metaOf(c.settle(c.Servers...)).ID(); got != id {
-		t.Errorf("the cluster ID is %v, want %v", got, id)
-	}
 	c.awaitStreams(c.Servers, "A")
 }
 

@@ -367,23 +367,25 @@ func TestChoiceOfFounders(t *testing.T) {
 		}
 	}
 	lists := func(other string, unanswered int) Topology {
-		return Topology{Peers: []string{other}, Unanswered: unanswered}
+		return Topology{Peers: []string{other}, Configured: []string{other}, Unanswered: unanswered}
 	}
 	for _, test := range []struct {
 		name     string
 		statuses map[string]status
+		late     bool
 		want     string
 	}{
-		{"all routes answer", two(lists("b", 0), lists("a", 0)), ""},
-		{"a seed", two(Topology{}, lists("a", 0)), ""},
-		{"alone", map[string]status{"a": {Topology: &Topology{}}}, "no other Trellis server"},
-		{"two of three", two(lists("b", 1), lists("a", 1)), "do not answer"},
-		{"two of four", two(lists("b", 2), lists("a", 2)), "do not answer"},
-		{"different lists", two(Topology{}, lists("a", 1)), "do not answer"},
-		{"a peer is silent", two(lists("b", 0), lists("c", 0)), `"c" does not answer`},
-		{"a gateway is missing", two(Topology{Clusters: []string{"B"}}, lists("a", 0)), `cluster "B"`},
+		{"all routes answer", two(lists("b", 0), lists("a", 0)), false, ""},
+		{"a seed", two(Topology{}, lists("a", 0)), false, ""},
+		{"alone", map[string]status{"a": {Topology: &Topology{}}}, true, "no other Trellis server"},
+		{"two of three, early", two(lists("b", 1), lists("a", 1)), false, "do not answer"},
+		{"two of three, late", two(lists("b", 1), lists("a", 1)), true, ""},
+		{"two of four", two(lists("b", 2), lists("a", 2)), true, "do not answer"},
+		{"different lists", two(Topology{}, lists("a", 1)), true, "do not answer"},
+		{"a peer is silent", two(lists("b", 0), lists("c", 0)), true, `"c" does not answer`},
+		{"a gateway is missing", two(Topology{Clusters: []string{"B"}}, lists("a", 0)), true, `cluster "B"`},
 	} {
-		founders, err := chooseFounders(test.statuses, nil)
+		founders, err := chooseFounders(test.statuses, nil, test.late)
 		if (err == nil) != (test.want == "") || err == nil && len(founders) != 2 ||
 			err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, %v", test.name, founders, err)

@@ -58,9 +58,6 @@ func withoutObservers(self string, statuses map[string]status, linked []string) 
 	return voters, slices.DeleteFunc(slices.Clone(linked), observes)
 }
 
-// majorityAfter is how long a server waits for every configured route before it joins its hub with a majority.
-const majorityAfter = 10 * time.Second
-
 // extend is the bootstrap step of a server that is to join its hub's cluster. If the servers of its own cluster already
 // have a meta group, it joins that one instead.
 func (b *bootstrap) extend(ctx context.Context, t *Topology, statuses map[string]status) error {
