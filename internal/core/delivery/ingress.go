@@ -136,6 +136,7 @@ func (q *ingressQueue) discard(it *ingressItem) {
 	result.pending--
 	if it.verdict == transform.Rejected && !result.rejected {
 		result.rejected = true
+		q.publisher.source.reportRefusal()
 		q.publisher.source.sender.Rejected(result.subject, it.Reply, it.stage.Name, it.reason)
 	}
 	q.publisher.complete(result, &it.Message)

@@ -164,7 +164,7 @@ func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) 
 	if p.inspect {
 		s.sender.Received(m, published)
 	}
-	if needsAuthorization(e, m) && !p.authorize(e, m) {
+	if needsAuthorization(e, m) && !p.authorize(e, m) || s.withheld(m) {
 		return
 	}
 	hooked, rejections := e.hooked, s.egress.rejections
@@ -241,6 +241,9 @@ type publishResult struct {
 // deliverTransformed delivers a message that has passed its publish transforms.
 func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publishResult) {
 	s := &p.source
+	if s.withheld(m) {
+		return
+	}
 	rejections, accepted := s.egress.rejections, false
 	if s.mayTrace(m) {
 		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
@@ -311,5 +314,6 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	default:
 		return true
 	}
+	s.reportRefusal()
 	return false
 }

@@ -122,7 +122,7 @@ func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
 
 // forward delivers a copy of m with a new reply subject and the request info header.
 func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
-	if e.shape == shapeNone && r.service.Export.Latency == nil {
+	if e.shape == shapeNone && r.service.Export.Latency == nil && im.source.observer == nil {
 		return false
 	}
 	s := im.source
@@ -144,6 +144,9 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
+	if s.observer != nil {
+		s.observer.Importing(request)
+	}
 	if s.deliverTraceable(e, request) {
 		return true
 	}

@@ -25,6 +25,7 @@ type Source struct {
 	leaf       *LeafLink // of peer, or nil
 	cluster    []byte    // of the leaf node that the current message comes from; may be empty
 	sender     Sender    // nil unless a Publisher owns the source
+	observer   Observer  // set during Publisher.PublishObserved
 	echo       bool      // own receives the source's messages
 
 	account     *Account

@@ -61,3 +61,6 @@ func (c *Conn) Grant() (id *auth.Identity, in *account.Account, permissions *aut
 	}
 	return g.identity, g.account, g.rules, true
 }
+
+// Permissions returns the client's compiled permissions, or nil if they allow everything. Any goroutine may call it.
+func (c *Conn) Permissions() *account.Permissions { return c.login.current().permissions }

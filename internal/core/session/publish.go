@@ -124,3 +124,11 @@ func (s *sender) Describe(info *delivery.RequestInfo) {
 		info.Host = remote.Addr().String()
 	}
 }
+
+// PublishObserved copies a valid message and publishes it; see [delivery.Publisher.PublishObserved].
+func (c *Conn) PublishObserved(name, reply, header, body []byte, o delivery.Observer) netio.Status {
+	c.active = true
+	mem := c.arena.Alloc(delivery.MessageSize(name, reply, header, body))
+	m := delivery.BuildMessage(mem, "", name, reply, header, body)
+	return c.publisher.PublishObserved(&m, o)
+}

@@ -1,0 +1,123 @@
+package delivery
+
+import (
+	"context"
+
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Observer sees what mappings, permissions and transforms make of one published message. It lets a protocol store
+// messages besides delivering them. The publisher's goroutine calls it.
+type Observer interface {
+	// Publishing is called for each resulting message, and reports whether to deliver it.
+	Publishing(m *Message) bool
+	// Importing is called for each message that a service import forwards to another account, m.Account.
+	Importing(m *Message)
+	// Refused is called if permissions deny the message or a publish transform rejects it.
+	Refused()
+}
+
+// PublishObserved publishes one message and completes it before it returns More or Closed. It waits for blocking
+// transforms, including those of earlier messages.
+func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
+	if p.finishQueued() == netio.Closed {
+		return netio.Closed
+	}
+	s := &p.source
+	s.output.endRun()
+	inspect := p.inspect
+	s.observer, p.inspect = o, true
+	defer func() { s.observer, p.inspect = nil, inspect }()
+	if p.Publish(m) == netio.Parked && p.Await() == netio.Closed || p.finishQueued() == netio.Closed {
+		return netio.Closed
+	}
+	s.output.endRun()
+	return netio.More
+}
+
+func (p *Publisher) finishQueued() netio.Status {
+	for p.Drain() == netio.Parked {
+		if p.Await() == netio.Closed {
+			return netio.Closed
+		}
+	}
+	return netio.More
+}
+
+// Denies reports whether permissions forbid a subject after mappings, except as a response.
+func (p *Publisher) Denies(name []byte) bool {
+	mt := &p.source.matcher
+	e := mt.lookup(name)
+	if e.mapping != nil {
+		e = mt.applyMapping(e)
+	}
+	return e.denied
+}
+
+// withheld reports whether the observer keeps m from being delivered. A message that a mapping drops has no subject.
+func (s *Source) withheld(m *Message) bool {
+	return s.observer != nil && len(m.Subject) > 0 && !s.observer.Publishing(m)
+}
+
+func (s *Source) reportRefusal() {
+	if s.observer != nil {
+		s.observer.Refused()
+	}
+}
+
+// HasDeliverStages reports whether any account has deliver transforms.
+func (d *Dispatcher) HasDeliverStages() bool {
+	p := d.pipeline.Load()
+	return p != nil && len(p.At(transform.OnDeliver)) > 0
+}
+
+// Recipient identifies a client for deliver transforms.
+type Recipient struct {
+	Account, User string
+	Type          auth.ConnectionType
+}
+
+// TransformDeliveries runs the deliver transforms on messages that reach a client without a subscription of its
+// connection. It calls result for each message in order; the outputs are valid during that call. It may block.
+func (d *Dispatcher) TransformDeliveries(
+	ctx context.Context, to Recipient, batch []transform.Message, result func(n int, outputs []transform.Message),
+) error {
+	p := d.acquirePipeline()
+	if p == nil {
+		for n := range batch {
+			result(n, batch[n:n+1:n+1])
+		}
+		return nil
+	}
+	defer p.Release()
+	a, err := d.Account(to.Account)
+	if err != nil {
+		return err
+	}
+	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: a.name, Connection: to.Type}
+	if p.Reads(transform.OnDeliver)&transform.Subscriber != 0 {
+		at.Subscriber = to.User
+	}
+	chain := pipeline.NewChain(p, at)
+	var outputs []transform.Message
+	for first := 0; first < len(batch); first += pipeline.MaxBatch {
+		part := batch[first:min(first+pipeline.MaxBatch, len(batch))]
+		run := pipeline.NewRun(chain, &ingestOwner{d, a})
+		for _, m := range part {
+			run.Add(m, 0, 0, pipeline.MaxOutputs)
+		}
+		run.Execute(ctx)
+		for n := range part {
+			outputs = outputs[:0]
+			for _, item := range run.Outputs(n) {
+				outputs = append(outputs, item.Message)
+			}
+			result(first+n, outputs)
+		}
+		run.Release()
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+)
+
+// inboxSize bounds the responses and deliveries that wait for an account's goroutine, in bytes.
+const inboxSize = 256 << 20
+
+// The tags of an account's fixed subscriptions. Those of delivery subjects follow.
+const (
+	tagResponse uint32 = iota + 1
+	tagSessionStored
+	tagIgnored
+	firstDeliveryTag
+)
+
+// account is the MQTT state of one account on this server.
+type account struct {
+	manager  *Manager
+	name     string
+	domain   string // of API requests, or ""
+	sessions string // prefix of the subjects of session records
+	service  *broker.Service
+	api      apiClient
+	retained retainedStore
+	sweeper  sweeper
+
+	preparing semaphore
+	ready     atomic.Bool
+	// The streams accept Nats-TTL. Both are set before ready.
+	messageTTL, retainedTTL bool
+
+	shareChange semaphore // held while a session joins or leaves a shared subscription
+
+	mu struct {
+		sync.Mutex
+		live      map[string]*Session  // by hash, until their state is stored
+		claimed   map[string]semaphore // hashes that a CONNECT or the sweeper works on; closed at the end
+		takeovers map[string]time.Time // by hash
+		receivers map[uint32]receiver  // by tag
+		shares    map[string]*shareGroup
+		lastTag   uint32
+		dirty     []*Session // to be flushed
+		ackDomain string     // in the acknowledgements of session records
+	}
+}
+
+// receiver handles the deliveries of one consumer, on the account's goroutine.
+type receiver interface{ receive(m *broker.Message) }
+
+// semaphore is a lock that may be held while waiting for JetStream.
+type semaphore chan struct{}
+
+func (s semaphore) acquire() { s <- struct{}{} }
+func (s semaphore) release() { <-s }
+
+func newAccount(m *Manager, name string) (*account, error) {
+	a := &account{
+		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
+	}
+	if m.config.Domain != nil {
+		var local string
+		a.domain, local = m.config.Domain(name)
+		if domain := cmp.Or(a.domain, local); domain != "" {
+			a.sessions += domain + "."
+		}
+	}
+	a.mu.live, a.mu.claimed = make(map[string]*Session), make(map[string]semaphore)
+	a.mu.takeovers, a.mu.receivers = make(map[string]time.Time), make(map[uint32]receiver)
+	a.mu.shares, a.mu.lastTag = make(map[string]*shareGroup), firstDeliveryTag
+	a.api.init(a)
+	a.retained.init(a)
+	a.sweeper.account = a
+
+	var err error
+	a.service, err = m.config.Broker.NewService(broker.ServiceOptions{
+		Name: "MQTT", MaxPending: inboxSize, Handle: a.handle, Drained: a.flushDirty,
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = cmp.Or(
+		a.service.SubscribeTagged(tagResponse, name, a.api.replyPrefix+">", ""),
+		a.service.SubscribeTagged(tagSessionStored, name, responsePrefix+"*.SP.*.*", ""))
+	if err != nil {
+		a.service.Close()
+	}
+	return a, err
+}
+
+// prepare creates or upgrades the streams, once.
+func (a *account) prepare() error {
+	if a.ready.Load() {
+		return nil
+	}
+	deadline := a.manager.now().Add(a.api.timeout())
+	a.preparing.acquire()
+	defer a.preparing.release()
+	if a.ready.Load() {
+		return nil
+	}
+	if a.manager.now().After(deadline) { // the previous attempt has just failed
+		return errTimeout
+	}
+	if err := a.createStreams(); err != nil {
+		return err
+	}
+	if _, err := a.retained.restart(nil); err != nil {
+		return err
+	}
+	a.ready.Store(true)
+	go a.sweeper.sweep()
+	return nil
+}
+
+func (a *account) handle(m *broker.Message) {
+	switch m.Tag {
+	case tagResponse:
+		a.api.handleResponse(m)
+	case tagSessionStored:
+		a.handleSessionStored(m)
+	case tagIgnored:
+	default:
+		a.mu.Lock()
+		r := a.mu.receivers[m.Tag]
+		a.mu.Unlock()
+		if r != nil {
+			r.receive(m)
+		}
+	}
+}
+
+// handleSessionStored watches the acknowledgements of other servers' session records, which announce takeovers.
+func (a *account) handleSessionStored(m *broker.Message) {
+	tokens := bytes.Split(m.Subject, []byte{'.'})
+	var ack storeAck
+	if len(tokens) != 6 || string(tokens[2]) == a.manager.node || json.Unmarshal(m.Body(), &ack) != nil {
+		return
+	}
+	a.mu.Lock()
+	sameDomain := ack.Domain == a.mu.ackDomain
+	a.mu.Unlock()
+	if sameDomain && ack.Error == nil {
+		a.noteRemoteRecord(string(tokens[4]), ack.Seq)
+	}
+}
+
+// noteRemoteRecord closes the connection of a session of which another server has stored a newer record.
+func (a *account) noteRemoteRecord(hash string, seq uint64) {
+	s := a.liveSession(hash)
+	if s == nil {
+		return
+	}
+	s.remoteSeq.Store(max(seq, s.remoteSeq.Load()))
+	if s.superseded() && !s.closed.Load() {
+		a.noteTakeover(hash)
+		a.manager.config.Log.Warnf("%s - Closing because a remote connection has started with the same client ID: %q",
+			s.conn, s.id)
+		go s.evict()
+	}
+}
+
+// listen subscribes to a delivery subject, and returns the tag for unlisten.
+func (a *account) listen(subject, queue string, r receiver) (uint32, error) {
+	a.mu.Lock()
+	for a.mu.lastTag++; a.mu.lastTag < firstDeliveryTag || a.mu.receivers[a.mu.lastTag] != nil; {
+		a.mu.lastTag++
+	}
+	tag := a.mu.lastTag
+	a.mu.receivers[tag] = r
+	a.mu.Unlock()
+	err := a.service.SubscribeTagged(tag, a.name, subject, queue)
+	if err != nil {
+		a.unlisten(tag, subject, queue)
+	}
+	return tag, err
+}
+
+func (a *account) unlisten(tag uint32, subject, queue string) {
+	_ = a.service.Unsubscribe(a.name, subject, queue) // fails only if the account is gone
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.mu.receivers, tag)
+}
+
+func (a *account) liveSession(hash string) *Session {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.live[hash]
+}
+
+func (a *account) liveSessions() []*Session {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Collect(maps.Values(a.mu.live))
+}
+
+// claim gives the caller the exclusive right on this server to start or end a session.
+func (a *account) claim(hash string, timeout time.Duration) (release func(), ok bool) {
+	for deadline := a.manager.now().Add(timeout); ; {
+		a.mu.Lock()
+		held := a.mu.claimed[hash]
+		if held == nil {
+			done := make(semaphore)
+			a.mu.claimed[hash] = done
+			a.mu.Unlock()
+			return func() {
+				a.mu.Lock()
+				delete(a.mu.claimed, hash)
+				a.mu.Unlock()
+				close(done)
+			}, true
+		}
+		a.mu.Unlock()
+		if !a.manager.wait(held, deadline.Sub(a.manager.now())) {
+			return nil, false
+		}
+	}
+}
+
+// flushDirty writes the output of the sessions that responses and deliveries have changed.
+func (a *account) flushDirty() {
+	a.mu.Lock()
+	dirty := a.mu.dirty
+	a.mu.dirty = nil
+	a.mu.Unlock()
+	for _, s := range dirty {
+		s.mu.Lock()
+		s.dirty = false
+		s.flushLocked()
+		s.mu.Unlock()
+	}
+}
+
+func (a *account) warnf(format string, args ...any) {
+	if !a.manager.closing.Load() {
+		a.manager.config.Log.Warnf(format, args...)
+	}
+}

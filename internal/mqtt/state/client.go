@@ -1,0 +1,212 @@
+package state
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/header"
+)
+
+const (
+	responsePrefix = "$MQTT.JSA."
+	// retryInterval is the pause before a blocking request is repeated while JetStream has no leader.
+	retryInterval = 50 * time.Millisecond
+	// maxPooledBatch is the size in bytes above which a batch's memory is not reused.
+	maxPooledBatch = 256 << 10
+)
+
+var (
+	errTimeout      = errors.New("timeout waiting for JetStream")
+	errNoResponders = errors.New("JetStream is not available")
+)
+
+// responseFunc receives the body of a response, which is valid during the call, or an error. It is called once,
+// without locks, and account.flushDirty follows.
+type responseFunc func(body []byte, err error)
+
+// apiClient sends requests in an account and matches the responses.
+type apiClient struct {
+	account     *account
+	replyPrefix string
+	lastID      atomic.Uint64
+
+	mu struct {
+		sync.Mutex
+		calls map[uint64]call
+		timer clock.Timer // checks the deadlines while there are calls
+		armed bool
+	}
+}
+
+type call struct {
+	deadline time.Time
+	done     responseFunc
+}
+
+func (c *apiClient) init(a *account) {
+	c.account, c.replyPrefix = a, responsePrefix+a.manager.node+"."
+	c.lastID.Store(rand.Uint64() >> 16) // responses to an earlier process must not match
+	c.mu.calls = make(map[uint64]call)
+}
+
+func (c *apiClient) timeout() time.Duration { return c.account.manager.settings.Load().APITimeout }
+
+// batch is messages that are sent together, in order.
+type batch struct {
+	messages []broker.Outgoing
+	requests []batchRequest
+	memory   []byte // backs the messages
+}
+
+type batchRequest struct {
+	index int // in messages
+	id    uint64
+	done  responseFunc
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+func newBatch() *batch { return batches.Get().(*batch) }
+
+// keep returns a copy of prefix and text in the batch's memory.
+func (b *batch) keep(prefix string, text []byte) []byte {
+	start := len(b.memory)
+	b.memory = append(append(b.memory, prefix...), text...)
+	return b.memory[start:]
+}
+
+// publish adds a message without a reply subject.
+func (b *batch) publish(subject string, body []byte) {
+	b.messages = append(b.messages, broker.Outgoing{Subject: b.keep(subject, nil), Body: body})
+}
+
+// request adds a request on prefix and subject to b. kind is the part of the reply subject that names the operation.
+func (c *apiClient) request(b *batch, kind, prefix string, subject, block, body []byte, done responseFunc) {
+	m := broker.Outgoing{Subject: b.keep(prefix, subject), Header: b.keep("", block), Body: b.keep("", body)}
+	id, start := c.lastID.Add(1), len(b.memory)
+	b.memory = strconv.AppendUint(append(append(append(b.memory, c.replyPrefix...), kind...), '.'), id, 36)
+	m.Reply = b.memory[start:]
+	b.requests = append(b.requests, batchRequest{len(b.messages), id, done})
+	b.messages = append(b.messages, m)
+}
+
+// send sends and recycles a batch. The caller may hold locks that the response functions take.
+func (c *apiClient) send(b *batch) {
+	a := c.account
+	if len(b.requests) > 0 {
+		deadline := a.manager.now().Add(c.timeout())
+		c.mu.Lock()
+		for _, r := range b.requests {
+			c.mu.calls[r.id] = call{deadline, r.done}
+		}
+		c.armLocked()
+		c.mu.Unlock()
+	}
+	_ = a.service.Send(a.name, b.messages) // after an error no message has reached a receiver
+	var unreached []uint64
+	for _, r := range b.requests {
+		if !b.messages[r.index].Reached {
+			unreached = append(unreached, r.id)
+		}
+	}
+	if unreached != nil {
+		go c.fail(unreached, errNoResponders)
+	}
+	if cap(b.memory) <= maxPooledBatch {
+		clear(b.messages)
+		clear(b.requests)
+		*b = batch{b.messages[:0], b.requests[:0], b.memory[:0]}
+		batches.Put(b)
+	}
+}
+
+func (c *apiClient) armLocked() {
+	if !c.mu.armed && len(c.mu.calls) > 0 {
+		c.mu.armed = true
+		c.account.manager.wheel.Arm(&c.mu.timer, c.timeout()/10, c.expire)
+	}
+}
+
+func (c *apiClient) expire(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var late []uint64
+	for id, call := range c.mu.calls {
+		if !now.Before(call.deadline) {
+			late = append(late, id)
+		}
+	}
+	if late != nil {
+		go c.fail(late, errTimeout)
+	}
+	c.mu.armed = false
+	c.armLocked()
+}
+
+func (c *apiClient) fail(ids []uint64, err error) {
+	for _, id := range ids {
+		c.complete(id, nil, err)
+	}
+	c.account.flushDirty()
+}
+
+func (c *apiClient) complete(id uint64, body []byte, err error) {
+	c.mu.Lock()
+	call, ok := c.mu.calls[id]
+	delete(c.mu.calls, id)
+	c.mu.Unlock()
+	if ok {
+		call.done(body, err)
+	}
+}
+
+func (c *apiClient) handleResponse(m *broker.Message) {
+	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
+	if err != nil {
+		return
+	}
+	if status, ok := header.Status(m.Header()); ok && len(m.Body()) == 0 {
+		err = fmt.Errorf("%w: status %q", errNoResponders, status)
+	}
+	c.complete(id, m.Body(), err)
+}
+
+// roundTrip sends a request and decodes the JSON response into result, which may be nil. It blocks, and repeats the
+// request until the timeout while JetStream is temporarily unavailable.
+func (c *apiClient) roundTrip(kind, subject string, block, body []byte, result any) error {
+	m := c.account.manager
+	for deadline := m.now().Add(c.timeout()); ; m.wait(nil, retryInterval) {
+		var response []byte
+		done := make(chan error, 1)
+		b := newBatch()
+		c.request(b, kind, subject, nil, block, body, func(body []byte, err error) {
+			response = bytes.Clone(body)
+			done <- err
+		})
+		c.send(b)
+		var err error
+		select {
+		case err = <-done:
+		case <-m.ctx.Done():
+			return errShutdown
+		}
+		if err == nil {
+			err = responseError(response)
+		}
+		if err == nil && result != nil {
+			return json.Unmarshal(response, result)
+		}
+		if !temporary(err) || m.closing.Load() || !m.now().Before(deadline) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,250 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+)
+
+const (
+	// flapWindow is the time after a takeover in which a further one is refused, and the delay of that refusal.
+	flapWindow = time.Second
+	// maxConnectAttempts bounds the retries when another server writes the record at the same time.
+	maxConnectAttempts = 4
+)
+
+// Connect binds a connection to its session, and takes that over from any other connection. present reports whether a
+// stored session was resumed. It blocks. The caller must close the session, even if the connection has closed meanwhile.
+func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err error) {
+	a, err := m.account(req.Conn.Account().Name())
+	if err != nil {
+		return nil, false, err
+	}
+	s = &Session{
+		account: a, conn: req.Conn, client: req.Client, id: req.ClientID, hash: Hash(req.ClientID), level: req.Level,
+		receiveMaximum: req.ReceiveMaximum, serverReceiveMaximum: req.ServerReceiveMaximum,
+		finished: make(chan struct{}), changing: make(semaphore, 1), paused: true,
+	}
+	if a.recentlyTakenOver(s.hash) {
+		m.wait(nil, flapWindow)
+		return nil, false, ErrFlapping
+	}
+	release, ok := a.claim(s.hash, a.api.timeout())
+	if !ok {
+		return nil, false, s.busyError()
+	}
+	defer release()
+	if err := s.replaceLocal(); err != nil {
+		return nil, false, err
+	}
+
+	s.changing.acquire()
+	defer s.changing.release()
+	a.mu.Lock()
+	a.mu.live[s.hash] = s
+	a.mu.Unlock()
+	var previous *record
+	for range maxConnectAttempts {
+		if previous, err = s.bind(&req); !conflict(err) {
+			break
+		}
+	}
+	if err == nil && s.superseded() {
+		err = ErrTakenOver
+	}
+	if err == nil && previous != nil {
+		err = s.resume(previous)
+	}
+	if err != nil {
+		s.Close(Disconnection{DiscardWill: true})
+		return nil, false, err
+	}
+	s.will = s.prepareWill(req.Will)
+	if req.Conn.IsClosed() {
+		s.Close(Disconnection{})
+	}
+	return s, previous != nil, nil
+}
+
+func (s *Session) busyError() error {
+	return fmt.Errorf("other session with client ID %q is %w", s.id, ErrBusy)
+}
+
+func (s *Session) collisionError() error {
+	return fmt.Errorf("%w for account %q, session %q", ErrClientIDCollision, s.account.name, s.id)
+}
+
+// replaceLocal closes an earlier connection on this server, and waits until it has stored its state.
+func (s *Session) replaceLocal() error {
+	a := s.account
+	old := a.liveSession(s.hash)
+	if old == nil {
+		return nil
+	}
+	if !old.closed.Load() {
+		if old.id != s.id {
+			return s.collisionError()
+		}
+		a.noteTakeover(s.hash)
+		a.manager.config.Log.Warnf("%s - Replacing old client %q since both have the same client ID %q",
+			s.conn, old.conn.String(), s.id)
+		old.evict()
+	}
+	if !a.manager.wait(old.finished, 2*a.api.timeout()) {
+		return s.busyError()
+	}
+	return nil
+}
+
+// bind loads the stored record and replaces it. It returns the old record if the session continues.
+func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
+	a := s.account
+	stored, seq, err := a.loadRecord(s.hash)
+	if err != nil {
+		return nil, fmt.Errorf("loading session %q: %w", s.id, err)
+	}
+	next, now := &record{ID: s.id}, a.manager.now()
+	switch {
+	case stored == nil:
+	case stored.ID != s.id && !stored.expired(now):
+		return nil, s.collisionError()
+	case req.CleanStart || stored.Clean || stored.expired(now):
+		if err := a.discard(stored, true); err != nil {
+			return nil, fmt.Errorf("discarding session %q: %w", s.id, err)
+		}
+	default:
+		previous, next = stored, stored.clone()
+		next.Resumed, next.Disconnected, next.Will, next.Unacked = true, time.Time{}, nil, nil
+	}
+	next.setExpiry(req.Expiry)
+	if seq, err = a.storeRecord(next, seq); err != nil {
+		return nil, err
+	}
+	s.seq.Store(seq)
+	s.mu.Lock()
+	s.record = next
+	s.mu.Unlock()
+	a.sweeper.cancel(s.hash)
+	if stored != nil && stored.Will != nil && (previous == nil || !now.Before(stored.Will.Due)) {
+		a.publishWill(stored.Will)
+	}
+	return previous, nil
+}
+
+func (a *account) noteTakeover(hash string) {
+	now := a.manager.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.takeovers[hash] = now
+}
+
+func (a *account) recentlyTakenOver(hash string) bool {
+	now := a.manager.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	at, ok := a.mu.takeovers[hash]
+	return ok && now.Sub(at) < flapWindow
+}
+
+func (a *account) forgetOldTakeovers() {
+	now := a.manager.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.mu.takeovers, func(_ string, at time.Time) bool { return now.Sub(at) >= flapWindow })
+}
+
+// evict closes the connection because another one has taken the session over.
+func (s *Session) evict() {
+	if !s.evicted.Swap(true) {
+		s.client.Disconnect(ErrTakenOver)
+		s.Close(Disconnection{})
+	}
+}
+
+// Close ends the connection's use of the session, and stores its state in the background. Any goroutine may call it.
+// Only the first call counts.
+func (s *Session) Close(d Disconnection) {
+	if s.closed.Swap(true) {
+		return
+	}
+	a := s.account
+	if d.DiscardWill && !s.evicted.Load() {
+		a.mu.Lock()
+		delete(a.mu.takeovers, s.hash)
+		a.mu.Unlock()
+	}
+	go func() {
+		s.changing.acquire()
+		defer s.changing.release()
+		if s.seq.Load() != 0 {
+			if err := s.finish(d); err != nil {
+				a.warnf("Unable to store the end of MQTT session %q in account %q: %v", s.id, a.name, err)
+			}
+		}
+		a.mu.Lock()
+		delete(a.mu.live, s.hash)
+		a.mu.Unlock()
+		close(s.finished)
+	}()
+}
+
+// finish stops the deliveries, publishes or stores the will, and stores or deletes the session.
+func (s *Session) finish(d Disconnection) error {
+	a := s.account
+	s.stopListening()
+	s.mu.Lock()
+	s.awaitLocked(func() bool { return false })
+	next, held := s.record.clone(), s.in.mayHold
+	s.suspendLocked(next)
+	s.mu.Unlock()
+
+	will := s.will
+	if d.DiscardWill || s.evicted.Load() && s.level < 5 || !s.mayPublishWill() {
+		will = nil
+	}
+	if s.superseded() {
+		return s.finishSuperseded(will)
+	}
+	if d.Expiry != nil {
+		next.setExpiry(*d.Expiry)
+	}
+	next.Disconnected = a.manager.now().UTC()
+	if will != nil && (will.delay == 0 || next.Clean) {
+		a.publishWill(will)
+		will = nil
+	}
+	if next.Clean {
+		return errors.Join(a.discard(next, held), a.deleteMessage(sessionStream, s.seq.Load()))
+	}
+	if will != nil {
+		will.Due, next.Will = next.Disconnected.Add(will.delay), will
+	}
+	seq, err := a.storeRecord(next, s.seq.Load())
+	if conflict(err) {
+		return s.finishSuperseded(will)
+	}
+	if err != nil {
+		if will != nil {
+			a.publishWill(will) // early rather than never
+		}
+		return err
+	}
+	a.sweeper.schedule(next, seq)
+	return nil
+}
+
+// finishSuperseded publishes the will of a connection whose session is now on another server, unless the will has a
+// delay and the session was resumed.
+func (s *Session) finishSuperseded(will *storedWill) error {
+	if will == nil || s.level < 5 {
+		return nil
+	}
+	if will.delay > 0 {
+		if current, _, err := s.account.loadRecord(s.hash); err != nil || current != nil && current.Resumed {
+			return err
+		}
+	}
+	s.account.publishWill(will)
+	return nil
+}

@@ -1,0 +1,167 @@
+package state
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/delivery"
+)
+
+const (
+	defaultAckWait       = 30 * time.Second
+	defaultAPITimeout    = 5 * time.Second
+	defaultMaxAckPending = 1024
+	// shutdownTimeout is the time that sessions have to store their state when the server stops.
+	shutdownTimeout = 2 * time.Second
+)
+
+var errShutdown = errors.New("server is shutting down")
+
+// Manager holds the MQTT state of all accounts of one server. It is safe for concurrent use.
+type Manager struct {
+	config     Config
+	node       string // hash of the server name
+	dispatcher *delivery.Dispatcher
+	wheel      *clock.Wheel
+	settings   atomic.Pointer[Settings]
+	closing    atomic.Bool
+	ctx        context.Context // ends when no more requests are answered
+	cancel     context.CancelFunc
+
+	mu struct {
+		sync.Mutex
+		accounts map[string]*account
+	}
+}
+
+// New returns a manager. It does not use JetStream until the first client connects.
+func New(config Config, settings Settings) *Manager {
+	if config.Clock == nil {
+		config.Clock = clock.System()
+	}
+	m := &Manager{
+		config: config, node: Hash(config.ServerName), dispatcher: config.Broker.Sessions().Dispatcher(),
+		wheel: clock.NewWheel(config.Clock),
+	}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.mu.accounts = make(map[string]*account)
+	m.Reload(settings)
+	return m
+}
+
+// Reload replaces the settings. Existing streams and consumers keep their configuration.
+func (m *Manager) Reload(s Settings) {
+	s.AckWait = cmp.Or(s.AckWait, defaultAckWait)
+	s.APITimeout = cmp.Or(s.APITimeout, defaultAPITimeout)
+	s.MaxAckPending = cmp.Or(s.MaxAckPending, defaultMaxAckPending)
+	m.settings.Store(&s)
+}
+
+// PruneRetained clears, in the background, the retained messages that this server stored for a user whom allowed no
+// longer permits to publish their subject.
+func (m *Manager) PruneRetained(allowed func(account, user, subject string) bool) {
+	for _, a := range m.accounts() {
+		if a.ready.Load() {
+			go a.retained.prune(func(user, subject string) bool { return allowed(a.name, user, subject) })
+		}
+	}
+}
+
+// Close ends all sessions, and waits briefly for them to store their state. Call it before JetStream stops.
+func (m *Manager) Close() {
+	if m.closing.Swap(true) {
+		return
+	}
+	accounts := m.accounts()
+	var sessions []*Session
+	for _, a := range accounts {
+		sessions = append(sessions, a.liveSessions()...)
+	}
+	for _, s := range sessions {
+		s.Close(Disconnection{})
+	}
+	timeout, release := m.config.Clock.After(shutdownTimeout)
+	defer release()
+wait:
+	for _, s := range sessions {
+		select {
+		case <-s.finished:
+		case <-timeout:
+			break wait
+		}
+	}
+	m.cancel()
+	for _, a := range accounts {
+		a.service.Close()
+	}
+	m.wheel.Close()
+}
+
+func (m *Manager) accounts() []*account {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.mu.accounts))
+}
+
+// account returns the state of an account, with its streams in place. It blocks.
+func (m *Manager) account(name string) (*account, error) {
+	m.mu.Lock()
+	a, err := m.mu.accounts[name], error(nil)
+	if m.closing.Load() {
+		err = errShutdown
+	} else if a == nil {
+		if a, err = newAccount(m, name); err == nil {
+			m.mu.accounts[name] = a
+		}
+	}
+	m.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	return a, a.prepare()
+}
+
+// readyAccount returns the state of an account if an MQTT client has connected to it, or nil.
+func (m *Manager) readyAccount(name string) *account {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if a := m.mu.accounts[name]; a != nil && a.ready.Load() {
+		return a
+	}
+	return nil
+}
+
+func (m *Manager) now() time.Time { return m.config.Clock.Now() }
+
+// wait waits for done, which may be nil, and reports false after the timeout or once the manager is closed.
+func (m *Manager) wait(done <-chan struct{}, timeout time.Duration) bool {
+	expired, release := m.config.Clock.After(timeout)
+	defer release()
+	select {
+	case <-done:
+		return true
+	case <-expired:
+	case <-m.ctx.Done():
+	}
+	return false
+}
+
+// Hash returns the eight characters that stand for a client ID or a server name in subjects.
+func Hash(id string) string { return hash(id, 8) }
+
+func hash(text string, length int) string {
+	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	sum := sha256.Sum256([]byte(text))
+	for i, b := range sum[:length] {
+		sum[i] = digits[int(b)%len(digits)]
+	}
+	return string(sum[:length])
+}

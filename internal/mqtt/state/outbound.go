@@ -1,0 +1,320 @@
+package state
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/header"
+)
+
+// The bodies of acknowledgements to a consumer.
+var (
+	ackDone     = []byte("+ACK")
+	ackProgress = []byte("+WPI")
+	ackRetry    = []byte("-NAK")
+)
+
+// phase is the progress of a delivery.
+type phase uint8
+
+const (
+	queued    phase = iota // waits for room in the window
+	storing                // QoS 2: its journal record is being stored
+	ready                  // may be written once those before it are
+	sent                   // waits for PUBACK or PUBREC
+	releasing              // its PUBREL record is being stored
+	released               // waits for PUBCOMP
+	finished
+)
+
+// outgoing is a message on its way to the client.
+type outgoing struct {
+	Delivery
+	origin   origin // zero for a retained message
+	ack      string // acknowledges the consumer's message; "" if there is none, or once that is done
+	shared   bool
+	retained string // the subject of a retained message
+	phase    phase
+	admitted bool   // it counts against the window
+	journal  uint64 // the sequence of its record in the outgoing stream, or 0
+	order    uint64 // of its first transmission
+	sentAt   time.Time
+}
+
+// origin identifies a message of a consumer.
+type origin struct {
+	consumer string
+	seq      uint64
+}
+
+// outbound is the deliveries of a session with QoS above 0.
+//
+// A QoS 1 message stays unacknowledged in its consumer until its PUBACK. A QoS 2 message first moves, together with
+// its packet identifier, to the outgoing stream, which is the session's journal. Any server thus repeats it under the
+// same identifier, by which the client recognizes the duplicate.
+type outbound struct {
+	consumers map[string]*consumer // by key in record.Consumers
+	shares    map[string]*shareGroup
+	pubRel    string // the delivery subject of the PUBREL consumer, while subscribed
+
+	untransformed []*outgoing // wait for deliver transforms
+	transforming  bool
+	retained      []*outgoing // wait for Start
+	queue         []*outgoing // wait for the window
+	pausedAt      int         // length of queue when the deliveries were paused
+	sending       []*outgoing // admitted and not yet written, in order
+	byID          map[uint16]*outgoing
+	byOrigin      map[origin]*outgoing
+	admitted      int
+	lastID        uint16
+	lastOrder     uint64
+	recovery      *recovery // nil once the unacknowledged messages of the previous connection are queued
+
+	ackWait time.Duration // the shortest of the consumers, or 0
+	timer   clock.Timer
+	armed   bool
+}
+
+func (s *Session) outboundLocked() *outbound {
+	if s.out == nil {
+		s.out = &outbound{
+			byID: make(map[uint16]*outgoing), byOrigin: make(map[origin]*outgoing), lastID: s.record.LastID,
+		}
+	}
+	return s.out
+}
+
+func (s *Session) window() int {
+	limit := s.account.manager.settings.Load().MaxAckPending
+	return min(limit, cmp.Or(int(s.receiveMaximum), limit))
+}
+
+// nextID returns a free packet identifier, or 0.
+func (out *outbound) nextID() uint16 {
+	if len(out.byID) == math.MaxUint16 {
+		return 0
+	}
+	for out.lastID++; out.lastID == 0 || out.byID[out.lastID] != nil; {
+		out.lastID++
+	}
+	return out.lastID
+}
+
+// pumpLocked admits queued messages to the window, and writes those that are ready, in order.
+func (s *Session) pumpLocked() {
+	out := s.out
+	if out == nil || !s.activeLocked() {
+		return
+	}
+	s.armLocked(s.ackWaitLocked() / 3)
+	if s.paused || out.recovery != nil || len(out.queue)+len(out.sending) == 0 {
+		return
+	}
+	now, window := s.account.manager.now(), s.window()
+	for {
+		switch {
+		case len(out.sending) > 0 && out.sending[0].phase != storing:
+			s.transmitLocked(shift(&out.sending), now)
+		case len(out.queue) == 0:
+			return
+		case out.queue[0].phase == finished:
+			shift(&out.queue)
+		case out.admitted >= window || !s.admitLocked(out.queue[0], now):
+			return
+		default:
+			shift(&out.queue)
+		}
+	}
+}
+
+func shift(list *[]*outgoing) *outgoing {
+	o := (*list)[0]
+	if (*list)[0], *list = nil, (*list)[1:]; len(*list) == 0 {
+		*list = nil
+	}
+	return o
+}
+
+// admitLocked gives a message its place in the window, or drops it. It reports false if no identifier is free.
+func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
+	out := s.out
+	if o.ID == 0 {
+		if expired(o.Header, now) {
+			s.finishLocked(o)
+			return true
+		}
+		if o.ID = out.nextID(); o.ID == 0 {
+			return false
+		}
+		out.byID[o.ID] = o
+	}
+	o.admitted = true
+	out.admitted++
+	out.sending = append(out.sending, o)
+	if o.phase = ready; o.QoS == 2 && o.journal == 0 {
+		s.journalLocked(o)
+	}
+	return true
+}
+
+func (s *Session) transmitLocked(o *outgoing, now time.Time) {
+	switch {
+	case o.phase != ready:
+	case s.writePublishLocked(&o.Delivery):
+		s.out.lastOrder++
+		o.phase, o.sentAt, o.order = sent, now, s.out.lastOrder
+	default:
+		s.finishLocked(o)
+	}
+}
+
+func (s *Session) journalSubject() string { return outPrefix + "pubrel." + s.hash }
+
+// journalLocked stores a QoS 2 message with its identifier, and then acknowledges the consumer's message.
+func (s *Session) journalLocked(o *outgoing) {
+	o.phase = storing
+	proceed := func(_ []byte, err error) {
+		if err != nil {
+			s.failLocked(pipelineError(o.ID, err))
+		} else if o.ack = ""; o.phase == storing {
+			o.phase = ready
+		}
+	}
+	s.requestLocked("MS", s.journalSubject(), nil, appendSentHeader(nil, o), o.Payload, func(body []byte, err error) {
+		switch o.journal, err = storedSequence(body, err); {
+		case err == nil && s.superseded(): // the other server may not have seen it, and gets the consumer's message
+			s.deleteLocked(outStream, o.journal, func(error) {})
+		case err == nil && o.ack != "":
+			s.requestLocked("AK", o.ack, nil, nil, ackDone, proceed)
+		default:
+			proceed(nil, err)
+		}
+	})
+}
+
+// finishLocked ends a delivery. Its identifier stays in use until its journal record is deleted.
+func (s *Session) finishLocked(o *outgoing) {
+	out := s.out
+	if o.phase = finished; o.ack != "" {
+		s.batchLocked().publish(o.ack, ackDone)
+	}
+	if o.admitted {
+		out.admitted--
+	}
+	if out.byOrigin[o.origin] == o {
+		delete(out.byOrigin, o.origin)
+	}
+	if o.journal == 0 {
+		delete(out.byID, o.ID)
+		return
+	}
+	s.deleteLocked(outStream, o.journal, func(err error) {
+		if delete(out.byID, o.ID); err != nil {
+			s.failLocked(pipelineError(o.ID, err))
+		}
+	})
+}
+
+func (s *Session) acknowledgeLocked(kind Ack, id uint16, reason Reason) {
+	var o *outgoing
+	if s.out != nil {
+		o = s.out.byID[id]
+	}
+	// The client may acknowledge a message of its previous connection before that is repeated.
+	published := o != nil && o.Subject != nil && (o.phase == sent || o.Dup && (o.phase == queued || o.phase == ready))
+	switch {
+	case published && (kind == PubAck || kind == PubRec && reason >= Unspecified):
+		s.finishLocked(o)
+	case kind == PubComp && o != nil && o.phase == released:
+		s.finishLocked(o)
+	case kind != PubRec || reason >= Unspecified || o != nil && o.phase == releasing:
+	case published && o.QoS == 2:
+		s.releaseOutgoingLocked(o)
+	case o != nil && o.phase == released:
+		s.writeAckLocked(PubRel, id, Success)
+	default:
+		s.writeAckLocked(PubRel, id, IdentifierNotFound)
+	}
+}
+
+// releaseOutgoingLocked replaces the journal record of a message with that of its PUBREL. The message is deleted
+// before the PUBREL is sent, since the client would afterwards take it for a new one.
+func (s *Session) releaseOutgoingLocked(o *outgoing) {
+	if o.phase == queued {
+		s.out.queue = slices.DeleteFunc(s.out.queue, func(other *outgoing) bool { return other == o })
+		s.out.pausedAt = min(s.out.pausedAt, len(s.out.queue))
+	}
+	o.phase, o.Header, o.Payload = releasing, nil, nil
+	send := func(err error) {
+		if err != nil {
+			s.failLocked(pipelineError(o.ID, err))
+			return
+		}
+		o.phase, o.sentAt = released, s.account.manager.now()
+		s.writeAckLocked(PubRel, o.ID, Success)
+	}
+	block := append(appendField([]byte(header.VersionLine), fieldPubRel, strconv.Itoa(int(o.ID))), crlf...)
+	s.requestLocked("MS", s.journalSubject(), nil, block, nil, func(body []byte, err error) {
+		message := o.journal
+		if o.journal, err = storedSequence(body, err); err != nil || message == 0 {
+			send(err)
+		} else {
+			s.deleteLocked(outStream, message, send)
+		}
+	})
+}
+
+func (s *Session) ackWaitLocked() time.Duration {
+	return cmp.Or(s.out.ackWait, s.account.manager.settings.Load().AckWait)
+}
+
+// armLocked starts the timer if it is stopped and a delivery is open.
+func (s *Session) armLocked(after time.Duration) {
+	if out := s.out; !out.armed && len(out.byID)+len(out.byOrigin) > 0 {
+		out.armed = true
+		s.account.manager.wheel.Arm(&out.timer, after, func(time.Time) { go s.tick() })
+	}
+}
+
+// tick keeps the consumers from redelivering the open messages. At level 4 it repeats overdue packets itself.
+func (s *Session) tick() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out, now, ackWait := s.out, s.account.manager.now(), s.ackWaitLocked()
+	if out.armed = false; !s.activeLocked() {
+		return
+	}
+	for _, o := range out.byOrigin {
+		if o.ack != "" {
+			s.batchLocked().publish(o.ack, ackProgress)
+		}
+	}
+	next := ackWait / 3
+	if s.level < 5 && !s.paused && out.recovery == nil {
+		for _, o := range out.inOrder() {
+			if wait := o.sentAt.Add(ackWait).Sub(now); o.phase != sent && o.phase != released {
+				continue
+			} else if wait > 0 {
+				next = min(next, wait)
+				continue
+			}
+			if o.sentAt, o.Dup = now, true; o.phase == released {
+				s.writeAckLocked(PubRel, o.ID, Success)
+			} else if !s.writePublishLocked(&o.Delivery) {
+				s.finishLocked(o)
+			}
+		}
+	}
+	s.armLocked(next)
+	s.flushLocked()
+}
+
+// inOrder returns the deliveries that have an identifier, in the order of their first transmission.
+func (out *outbound) inOrder() []*outgoing {
+	return slices.SortedFunc(maps.Values(out.byID), func(a, b *outgoing) int { return cmp.Compare(a.order, b.order) })
+}

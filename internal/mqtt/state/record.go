@@ -1,0 +1,189 @@
+package state
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/header"
+)
+
+// parentSuffix marks the key of the consumer for the level above a filter's "#".
+const parentSuffix = " fwc"
+
+// record is the stored form of a session. nats-server knows the keys up to pubrel, and ignores the others.
+type record struct {
+	Origin    string                     `json:"origin,omitempty"`
+	ID        string                     `json:"id"`
+	Clean     bool                       `json:"clean,omitempty"` // the session ends with its connection
+	Subs      map[string]uint8           `json:"subs,omitempty"`  // QoS by subject
+	Consumers map[string]*consumerConfig `json:"cons,omitempty"`
+	PubRel    *consumerConfig            `json:"pubrel,omitempty"`
+
+	Options map[string]filterOptions `json:"opts,omitempty"`   // by subject
+	Shares  map[string]filterOptions `json:"shares,omitempty"` // by shareKey
+	Expiry  uint32                   `json:"expiry,omitempty"` // seconds; 0 for never, unless Clean
+	Resumed bool                     `json:"resumed,omitempty"`
+
+	// These are set while no client is connected.
+	Disconnected time.Time       `json:"disc,omitzero"`
+	Will         *storedWill     `json:"will,omitempty"`
+	LastID       uint16          `json:"last_pi,omitempty"`
+	Unacked      []unackedRecord `json:"unacked,omitempty"`
+}
+
+type filterOptions struct {
+	QoS               uint8  `json:"qos,omitempty"` // of a shared subscription
+	NoLocal           bool   `json:"nl,omitempty"`
+	RetainAsPublished bool   `json:"rap,omitempty"`
+	RetainHandling    uint8  `json:"rh,omitempty"`
+	ID                uint32 `json:"id,omitempty"`
+	// Since is the last sequence of the message stream before the filter's consumers were created.
+	Since uint64 `json:"since,omitempty"`
+}
+
+// unackedRecord is a delivery that was open at the end of a connection: a consumer's message, or a retained one.
+type unackedRecord struct {
+	ID       uint16 `json:"pi,omitempty"` // 0 if it was not sent
+	Consumer string `json:"cons,omitempty"`
+	Seq      uint64 `json:"seq,omitempty"`
+	Retained string `json:"retained,omitempty"` // the subject
+	QoS      uint8  `json:"qos,omitempty"`
+}
+
+func shareKey(name, filter string) string { return name + "/" + filter }
+
+// decodeRecord refuses a record whose names could not be used in subjects.
+func decodeRecord(data []byte) (*record, error) {
+	var r record
+	if err := json.Unmarshal(data, &r); err != nil {
+		return nil, err
+	}
+	if r.ID == "" {
+		return nil, errors.New("no client ID")
+	}
+	maps.DeleteFunc(r.Consumers, func(_ string, c *consumerConfig) bool { return c == nil })
+	for filter, qos := range r.Subs {
+		if qos > 2 || !validFilter(filter) {
+			return nil, fmt.Errorf("invalid subscription %q with QoS %d", filter, qos)
+		}
+	}
+	for key, o := range r.Shares {
+		if name, filter, _ := strings.Cut(key, "/"); o.QoS > 2 || name == "" ||
+			!validFilter(filter) || subject.HasSeparator([]byte(name)) {
+			return nil, fmt.Errorf("invalid shared subscription %q with QoS %d", key, o.QoS)
+		}
+	}
+	for _, c := range r.Consumers {
+		if !c.valid() {
+			return nil, fmt.Errorf("invalid consumer %q", c.Durable)
+		}
+	}
+	if r.PubRel != nil && !r.PubRel.valid() {
+		return nil, fmt.Errorf("invalid consumer %q", r.PubRel.Durable)
+	}
+	return &r, nil
+}
+
+func (c *consumerConfig) valid() bool {
+	return validLiteral(c.Durable) && !strings.Contains(c.Durable, ".") && validLiteral(c.DeliverSubject)
+}
+
+func validFilter(name string) bool {
+	return subject.ValidSubscription(name) && !subject.HasSeparator([]byte(name))
+}
+
+func validLiteral(name string) bool { return validFilter(name) && !subject.HasWildcard(name) }
+
+// clone returns a copy whose maps may be changed.
+func (r *record) clone() *record {
+	c := *r
+	c.Subs, c.Consumers = maps.Clone(r.Subs), maps.Clone(r.Consumers)
+	c.Options, c.Shares = maps.Clone(r.Options), maps.Clone(r.Shares)
+	return &c
+}
+
+func (r *record) setExpiry(seconds uint32) {
+	if r.Clean, r.Expiry = seconds == 0, seconds; seconds == NeverExpires {
+		r.Expiry = 0
+	}
+}
+
+// endsAt returns the end of a session without a connection, if it has one.
+func (r *record) endsAt() (at time.Time, ok bool) {
+	if r.Disconnected.IsZero() || !r.Clean && r.Expiry == 0 {
+		return time.Time{}, false
+	}
+	return r.Disconnected.Add(time.Duration(r.Expiry) * time.Second), true
+}
+
+func (r *record) expired(now time.Time) bool {
+	at, ok := r.endsAt()
+	return ok && !now.Before(at)
+}
+
+// loadRecord returns the record with a hash and its sequence, or nil and 0.
+func (a *account) loadRecord(hash string) (*record, uint64, error) {
+	m, err := a.loadMessage(sessionStream, messageQuery{Last: a.sessions + hash})
+	if m == nil {
+		return nil, 0, err
+	}
+	r, err := decodeRecord(m.Data)
+	if err != nil {
+		return nil, 0, fmt.Errorf("invalid session record %d: %w", m.Seq, err)
+	}
+	return r, m.Seq, nil
+}
+
+// storeRecord replaces the record with the sequence previous, and returns the new sequence.
+func (a *account) storeRecord(r *record, previous uint64) (uint64, error) {
+	stored := *r
+	stored.Origin = a.manager.node
+	data, err := json.Marshal(&stored)
+	if err != nil {
+		return 0, err
+	}
+	block := header.VersionLine + "Nats-Expected-Last-Subject-Sequence:" + strconv.FormatUint(previous, 10) + "\r\n\r\n"
+	var ack storeAck
+	hash := Hash(r.ID)
+	if err := a.api.roundTrip("SP."+hash, a.sessions+hash, []byte(block), data, &ack); err != nil {
+		return 0, fmt.Errorf("unable to persist session %q (seq=%d): %w", r.ID, previous, err)
+	}
+	a.mu.Lock()
+	a.mu.ackDomain = ack.Domain
+	a.mu.Unlock()
+	return ack.Seq, nil
+}
+
+// discard deletes the consumers and the held messages of a session, but not its record.
+func (a *account) discard(r *record, purgeHeld bool) error {
+	var errs []error
+	for _, c := range r.Consumers {
+		errs = append(errs, a.deleteConsumer(messageStream, c.Durable))
+	}
+	if r.PubRel != nil {
+		errs = append(errs, a.deleteConsumer(outStream, r.PubRel.Durable))
+	}
+	for key, o := range r.Shares {
+		if o.QoS > 0 {
+			errs = append(errs, a.leaveShare(key, Hash(r.ID)))
+		}
+	}
+	if purgeHeld {
+		errs = append(errs, a.purge(heldStream, heldSubjectPrefix(r.ID)+"*"))
+	}
+	return errors.Join(errs...)
+}
+
+// put sets a key of a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}

@@ -1,0 +1,355 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+)
+
+const (
+	// recoveryTimeout bounds the wait for the unacknowledged messages of the previous connection. Some never come, for
+	// example because they have expired.
+	recoveryTimeout = time.Second
+	// maxBlindRetries is the longest range of sequences that is retried without looking for the consumer's messages.
+	maxBlindRetries = 4096
+	// maxUnackedRecords bounds the open deliveries in a record. Further QoS 1 messages get new identifiers.
+	maxUnackedRecords = 2048
+)
+
+// recovery collects the unacknowledged messages of the previous connection, to send them in their original order.
+type recovery struct {
+	delivered map[string]uint64 // by consumer: the last stream sequence that it had delivered
+	missing   int
+	ids       map[origin]uint16 // the packet identifiers that the previous connection used
+	complete  bool              // ids has every message that was sent
+	started   bool              // all consumers are subscribed
+	timer     clock.Timer
+}
+
+// resume restores the exchanges and the consumers of a stored session.
+func (s *Session) resume(previous *record) error {
+	if err := s.loadHeld(); err != nil {
+		return fmt.Errorf("loading held messages of session %q: %w", s.id, err)
+	}
+	if len(previous.Consumers)+len(previous.Shares)+len(previous.Unacked) == 0 && previous.PubRel == nil {
+		return nil
+	}
+	r := &recovery{
+		delivered: make(map[string]uint64), ids: make(map[origin]uint16), complete: !previous.Disconnected.IsZero(),
+	}
+	s.mu.Lock()
+	out := s.outboundLocked()
+	out.recovery = r
+	for _, u := range previous.Unacked {
+		if u.Consumer != "" && u.ID != 0 {
+			r.ids[origin{u.Consumer, u.Seq}] = u.ID
+			out.byID[u.ID] = &outgoing{Delivery: Delivery{ID: u.ID}} // reserves the identifier
+		}
+	}
+	s.mu.Unlock()
+	if err := s.resumeConsumers(previous, r); err != nil {
+		return fmt.Errorf("resuming session %q: %w", s.id, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.started = true
+	if s.countRecoveredLocked(origin{}); out.recovery != nil {
+		s.account.manager.wheel.Arm(&r.timer, recoveryTimeout, func(time.Time) {
+			go func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				s.endRecoveryLocked()
+				s.flushLocked()
+			}()
+		})
+	}
+	return nil
+}
+
+func (s *Session) loadHeld() error {
+	prefix := heldSubjectPrefix(s.id)
+	return s.account.walk(heldStream, prefix+"*", 0, func(m *storedMessage) bool {
+		if id := parseID([]byte(strings.TrimPrefix(m.Subject, prefix))); id != 0 {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.addHeldLocked(id, &heldMessage{seq: m.Seq}, m.Header, m.Data)
+		}
+		return true
+	})
+}
+
+func (s *Session) resumeConsumers(previous *record, r *recovery) error {
+	a := s.account
+	if previous.PubRel != nil {
+		if _, err := a.ensureConsumer(outStream, previous.PubRel); err != nil {
+			return err
+		}
+		if err := cmp.Or(s.listenPubRel(previous.PubRel), s.loadJournal()); err != nil {
+			return err
+		}
+	}
+	if err := s.restoreRetained(previous.Unacked); err != nil {
+		return err
+	}
+	for key, config := range previous.Consumers {
+		info, err := a.ensureConsumer(messageStream, config)
+		if err != nil {
+			return err
+		}
+		s.mu.Lock()
+		r.delivered[config.Durable] = info.Delivered.Stream
+		r.missing += info.AckPending
+		s.mu.Unlock()
+		if err := a.retryUnacked(info); err != nil {
+			return err
+		}
+		if err := s.listen(key, config); err != nil {
+			return err
+		}
+	}
+	for key, options := range previous.Shares {
+		if options.QoS > 0 {
+			if err := s.joinShare(key); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// loadJournal restores the QoS 2 deliveries. It first completes the steps that a failure has interrupted: it
+// acknowledges their originals, and deletes records that a later one has replaced.
+func (s *Session) loadJournal() error {
+	a := s.account
+	var list []*outgoing
+	var obsolete []uint64
+	latest := make(map[uint16]*outgoing)
+	err := a.walk(outStream, s.journalSubject(), 0, func(m *storedMessage) bool {
+		o := decodeJournal(m.Header, m.Data)
+		if o == nil {
+			obsolete = append(obsolete, m.Seq)
+			return true
+		}
+		if old := latest[o.ID]; old != nil {
+			obsolete = append(obsolete, old.journal)
+		}
+		o.journal, latest[o.ID] = m.Seq, o
+		list = append(list, o)
+		return true
+	})
+	for _, seq := range obsolete {
+		err = cmp.Or(err, a.deleteMessage(outStream, seq))
+	}
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := s.out
+	for _, o := range list {
+		if latest[o.ID] != o {
+			continue
+		}
+		out.lastOrder++
+		o.order, out.byID[o.ID] = out.lastOrder, o
+		if o.phase == released {
+			o.admitted = true
+			out.admitted++
+			continue
+		}
+		if info, ok := parseAck([]byte(o.ack)); ok {
+			o.origin.seq = info.streamSeq
+			s.requestLocked("AK", o.ack, nil, nil, ackDone, func(_ []byte, failure error) {
+				if temporary(failure) { // the consumer is deleted; otherwise its state cannot be read either
+					failure = nil
+				}
+				err = cmp.Or(err, failure)
+			})
+		}
+		o.ack, o.phase = "", queued
+		out.queue = append(out.queue, o)
+	}
+	s.awaitLocked(func() bool { return false })
+	return err
+}
+
+// restoreRetained queues the current retained messages of the subjects whose deliveries were open.
+func (s *Session) restoreRetained(unacked []unackedRecord) error {
+	unacked = slices.DeleteFunc(slices.Clone(unacked), func(u unackedRecord) bool { return u.Retained == "" })
+	if len(unacked) == 0 {
+		return nil
+	}
+	feed, err := s.account.retained.current()
+	if err != nil {
+		return err
+	}
+	for _, u := range unacked {
+		list, err := s.retainedFor(feed, Subscription{Subject: u.Retained, QoS: max(u.QoS, 1)})
+		if err != nil {
+			return err
+		}
+		s.mu.Lock()
+		for _, o := range list {
+			if o.retained != u.Retained || o.QoS == 0 {
+				continue
+			}
+			if u.ID != 0 && s.out.byID[u.ID] == nil {
+				o.ID, o.Dup, s.out.byID[u.ID] = u.ID, true, o
+			}
+			s.out.queue = append(s.out.queue, o)
+		}
+		s.mu.Unlock()
+	}
+	return nil
+}
+
+// retryUnacked makes a consumer deliver its unacknowledged messages again without waiting for its ack wait. JetStream
+// does not list them, but ignores a negative acknowledgement of any other message.
+func (a *account) retryUnacked(info *consumerInfo) error {
+	if info.AckPending == 0 {
+		return nil
+	}
+	first, last := info.AckFloor.Stream+1, info.Delivered.Stream
+	ackSubject := func(seq uint64) string {
+		return fmt.Sprintf("%s%s.%s.1.%d.%d.0.0", ackPrefix, messageStream, info.Config.Durable, seq, info.Delivered.Consumer)
+	}
+	b := newBatch()
+	if last-first < maxBlindRetries {
+		for seq := first; seq < last; seq++ {
+			b.publish(ackSubject(seq), ackRetry)
+		}
+	} else if err := a.walk(messageStream, info.Config.Filter, first, func(m *storedMessage) bool {
+		if m.Seq < last {
+			b.publish(ackSubject(m.Seq), ackRetry)
+		}
+		return m.Seq < last
+	}); err != nil {
+		return err
+	}
+	a.api.send(b)
+	return a.api.roundTrip("AK", ackSubject(last), nil, ackRetry, nil)
+}
+
+// restoreLocked gives a redelivered message the identifier and the DUP flag of its earlier transmission.
+func (s *Session) restoreLocked(o *outgoing, info ackInfo) {
+	out := s.out
+	r := out.recovery
+	if r == nil {
+		return
+	}
+	id := r.ids[o.origin]
+	delete(r.ids, o.origin)
+	if reserved := out.byID[id]; reserved != nil && reserved.Subject == nil && reserved.phase == queued {
+		o.ID, o.Dup, o.QoS, out.byID[id] = id, true, 1, o
+	} else {
+		o.Dup = info.deliveries > 1 && !r.complete && o.QoS == 1
+	}
+}
+
+// countRecoveredLocked notes the arrival of a message, and ends the recovery after the last one.
+func (s *Session) countRecoveredLocked(from origin) {
+	r := s.out.recovery
+	if r == nil {
+		return
+	}
+	if from.consumer != "" && from.seq <= r.delivered[from.consumer] {
+		r.missing--
+	}
+	if r.started && r.missing <= 0 && !s.out.transforming {
+		s.endRecoveryLocked()
+	}
+}
+
+func (s *Session) endRecoveryLocked() {
+	out := s.out
+	if out.recovery == nil || s.closed.Load() {
+		return
+	}
+	s.account.manager.wheel.Stop(&out.recovery.timer)
+	for _, id := range out.recovery.ids {
+		if o := out.byID[id]; o != nil && o.Subject == nil && o.phase == queued {
+			delete(out.byID, id)
+		}
+	}
+	out.recovery = nil
+	slices.SortStableFunc(out.queue, func(a, b *outgoing) int {
+		if a.Dup != b.Dup { // those that were sent come first, which keeps each consumer's order
+			if a.Dup {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Compare(a.origin.seq, b.origin.seq)
+	})
+	out.pausedAt = len(out.queue)
+}
+
+// Start sends what was held back for a CONNACK or SUBACK, which the caller has just written: the packets that a resumed
+// session repeats, or the retained messages of new filters. Later messages follow.
+func (s *Session) Start() {
+	s.conn.Flush()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := s.out
+	if s.paused = false; out == nil || !s.activeLocked() {
+		return
+	}
+	now := s.account.manager.now()
+	if out.admitted > 0 {
+		for _, o := range out.inOrder() {
+			if o.phase == released && o.sentAt.IsZero() {
+				o.sentAt = now
+				s.writeAckLocked(PubRel, o.ID, Success)
+			}
+		}
+	}
+	acknowledged := slices.DeleteFunc(out.retained, func(o *outgoing) bool {
+		if o.QoS == 0 {
+			s.writePublishLocked(&o.Delivery)
+		}
+		return o.QoS == 0
+	})
+	out.queue, out.retained = slices.Insert(out.queue, min(out.pausedAt, len(out.queue)), acknowledged...), nil
+	s.flushLocked()
+}
+
+// suspendLocked notes the open deliveries in the record of a session whose connection has ended, and returns the
+// messages of shared subscriptions to their groups.
+func (s *Session) suspendLocked(next *record) {
+	out := s.out
+	if out == nil {
+		return
+	}
+	s.account.manager.wheel.Stop(&out.timer)
+	next.LastID = out.lastID
+	note := func(u unackedRecord) {
+		if len(next.Unacked) < maxUnackedRecords {
+			next.Unacked = append(next.Unacked, u)
+		}
+	}
+	if r := out.recovery; r != nil {
+		for from, id := range r.ids {
+			note(unackedRecord{ID: id, Consumer: from.consumer, Seq: from.seq})
+		}
+	}
+	for _, o := range out.inOrder() {
+		switch {
+		case o.journal != 0 || o.shared || o.phase == finished:
+		case o.retained != "":
+			note(unackedRecord{ID: o.ID, Retained: o.retained, QoS: o.QoS})
+		case o.ack != "" && (o.phase == sent || o.Dup):
+			note(unackedRecord{ID: o.ID, Consumer: o.origin.consumer, Seq: o.origin.seq})
+		}
+	}
+	for _, o := range slices.Concat(out.queue, out.retained) {
+		if o.retained != "" && o.ID == 0 && o.QoS > 0 {
+			note(unackedRecord{Retained: o.retained, QoS: o.QoS})
+		}
+	}
+	s.returnSharedLocked(func(*outgoing) bool { return true })
+	s.flushLocked()
+}

@@ -1,0 +1,230 @@
+package state
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/session"
+)
+
+// maxOutput is the size in bytes at which encoded packets are written without waiting for the flush.
+const maxOutput = 64 << 10
+
+// Session is the session of one connection. Unless a method says otherwise, only the goroutine that serves the
+// connection may call it.
+type Session struct {
+	account  *account
+	conn     *session.Conn
+	client   Client
+	id, hash string
+	level    uint8
+	will     *storedWill // nil for none
+
+	receiveMaximum, serverReceiveMaximum uint16
+
+	closed    atomic.Bool
+	evicted   atomic.Bool   // by another connection with the same client ID
+	seq       atomic.Uint64 // of the stored record; 0 until it is stored
+	remoteSeq atomic.Uint64 // of the latest record that another server stored
+	finished  chan struct{} // closed once the state after the connection is stored
+	// changing is held while the record is being changed, from Connect to the end of the connection.
+	changing semaphore
+	observer ingest
+	unsent   bool // the connection's goroutine has left something for Flush
+
+	// mu guards the fields below. Close does not take it, because a write under it may close the connection.
+	mu sync.Mutex
+	// record is replaced, never changed, with both changing and mu held.
+	record   *record
+	in       inbound
+	out      *outbound // nil until the session has a consumer or a delivery
+	paused   bool      // deliveries wait for Start
+	dirty    bool      // the session is in account.mu.dirty
+	failed   bool
+	requests int           // without a response
+	progress chan struct{} // closed at the next response, if a goroutine waits for that
+	batch    *batch        // for JetStream; nil if empty
+	output   *output       // for the client; nil if empty
+}
+
+// output is encoded packets.
+type output struct {
+	packets []byte
+	traffic outbox.Traffic
+	buffers [1][]byte
+}
+
+var outputs = sync.Pool{New: func() any { return new(output) }}
+
+// Flush sends what the packets since the last call have caused.
+func (s *Session) Flush() {
+	if !s.unsent {
+		return
+	}
+	s.unsent = false
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.output != nil {
+		s.mu.Unlock()
+		s.conn.Flush() // the responses to earlier packets come first
+		s.mu.Lock()
+	}
+	s.flushLocked()
+}
+
+func (s *Session) flushLocked() {
+	s.pumpLocked()
+	s.writeLocked()
+	if b := s.batch; b != nil {
+		s.batch = nil
+		s.account.api.send(b)
+	}
+}
+
+func (s *Session) writeLocked() {
+	o := s.output
+	if o == nil {
+		return
+	}
+	s.output, o.buffers[0] = nil, o.packets
+	if len(o.packets) > 0 {
+		s.conn.Target().Outbox().Send(o.buffers[:], o.traffic, nil)
+	}
+	if o.traffic.Messages > 0 {
+		s.conn.Account().AddSent(o.traffic.Messages, o.traffic.Bytes)
+	}
+	if cap(o.packets) <= 2*maxOutput {
+		*o = output{packets: o.packets[:0]}
+		outputs.Put(o)
+	}
+}
+
+func (s *Session) outputLocked() *output {
+	if s.output != nil && len(s.output.packets) >= maxOutput {
+		s.writeLocked()
+	}
+	if s.output == nil {
+		s.output = outputs.Get().(*output)
+	}
+	return s.output
+}
+
+func (s *Session) batchLocked() *batch {
+	if s.batch == nil {
+		s.batch = newBatch()
+	}
+	return s.batch
+}
+
+func (s *Session) writeAckLocked(kind Ack, id uint16, reason Reason) {
+	if s.activeLocked() {
+		o := s.outputLocked()
+		o.packets = s.client.AppendAck(o.packets, kind, id, reason)
+	}
+}
+
+// writePublishLocked reports false if the client cannot receive the message.
+func (s *Session) writePublishLocked(d *Delivery) bool {
+	o := s.outputLocked()
+	before := len(o.packets)
+	if o.packets = s.client.AppendPublish(o.packets, d); len(o.packets) == before {
+		return false
+	}
+	o.traffic.Add(outbox.Traffic{Messages: 1, Bytes: int64(len(d.Payload))})
+	return true
+}
+
+func (s *Session) activeLocked() bool { return !s.failed && !s.closed.Load() && !s.superseded() }
+
+// superseded reports whether another server has taken the session over.
+func (s *Session) superseded() bool {
+	seq := s.seq.Load()
+	return seq != 0 && s.remoteSeq.Load() > seq
+}
+
+// markDirtyLocked makes the next account.flushDirty flush the session.
+func (s *Session) markDirtyLocked() {
+	if a := s.account; !s.dirty {
+		s.dirty = true
+		a.mu.Lock()
+		a.mu.dirty = append(a.mu.dirty, s)
+		a.mu.Unlock()
+	}
+}
+
+// requestLocked adds a request to the session's batch. done is called with the lock held.
+func (s *Session) requestLocked(kind, prefix string, subject, block, body []byte, done responseFunc) {
+	s.account.api.request(s.batchLocked(), kind, prefix, subject, block, body, s.trackLocked(done))
+}
+
+// trackLocked counts a request, and returns the function that takes the lock and passes its response to done.
+func (s *Session) trackLocked(done responseFunc) responseFunc {
+	s.requests++
+	return func(body []byte, err error) {
+		if err == nil {
+			err = responseError(body)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.requests--
+		done(body, err)
+		s.markDirtyLocked()
+		if s.progress != nil {
+			close(s.progress)
+			s.progress = nil
+		}
+	}
+}
+
+// deleteLocked adds the deletion of a stored message to the session's batch.
+func (s *Session) deleteLocked(stream string, seq uint64, done func(error)) {
+	subject := s.account.apiSubject("STREAM.MSG.DELETE." + stream)
+	s.requestLocked("MD", subject, nil, nil, deleteRequest(seq), func(_ []byte, err error) { done(ignoreMissing(err)) })
+}
+
+// awaitLocked releases the lock until a condition holds or no request is open. Every request has a timeout.
+func (s *Session) awaitLocked(condition func() bool) {
+	stopped := s.account.manager.ctx
+	for s.flushLocked(); s.requests > 0 && !condition() && stopped.Err() == nil; s.flushLocked() {
+		if s.progress == nil {
+			s.progress = make(chan struct{})
+		}
+		progress := s.progress
+		s.mu.Unlock()
+		select {
+		case <-progress:
+		case <-stopped.Done():
+		}
+		s.mu.Lock()
+	}
+}
+
+// failLocked logs an error and closes the connection, after the packets that are already encoded.
+func (s *Session) failLocked(err error) {
+	if !s.activeLocked() {
+		return
+	}
+	s.writeLocked()
+	s.failed = true
+	s.conn.Errorf("%v", err)
+	go s.client.Disconnect(err)
+}
+
+func (s *Session) fail(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failLocked(err)
+}
+
+func pipelineError(id uint16, err error) error {
+	return fmt.Errorf("JetStream failed a pipelined QoS1/2 operation (pi=%d): %w; closing the connection", id, err)
+}
+
+func (s *Session) user() string {
+	if id, _, _, ok := s.conn.Grant(); ok && id != nil {
+		return id.User
+	}
+	return ""
+}

@@ -1,0 +1,134 @@
+package state
+
+import (
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+)
+
+// sweepInterval is the time between two readings of new session records, and before a failed expiry is tried again.
+const sweepInterval = 30 * time.Second
+
+// sweeper publishes delayed wills and deletes expired sessions. Every server reads all records and sets its own timers,
+// so no server is needed for it. The conditional store of the record selects the one that acts.
+type sweeper struct {
+	account *account
+	timer   clock.Timer
+	next    uint64 // the first sequence that sweep has not read
+
+	mu     sync.Mutex
+	timers map[string]*clock.Timer // by hash
+}
+
+func (w *sweeper) sweep() {
+	a := w.account
+	a.forgetOldTakeovers()
+	err := a.walk(sessionStream, a.sessions+"*", w.next, func(m *storedMessage) bool {
+		w.next = m.Seq + 1
+		if r, err := decodeRecord(m.Data); err == nil {
+			w.inspect(r, m.Seq)
+		}
+		return true
+	})
+	if err != nil {
+		a.manager.config.Log.Debugf("Unable to read the MQTT sessions of account %q: %v", a.name, err)
+	}
+	a.manager.wheel.Arm(&w.timer, sweepInterval, func(time.Time) { go w.sweep() })
+}
+
+func (w *sweeper) inspect(r *record, seq uint64) {
+	a, hash := w.account, Hash(r.ID)
+	if r.Origin != a.manager.node {
+		a.noteRemoteRecord(hash, seq) // in case its announcement was lost
+	} else if r.Disconnected.IsZero() && (r.Clean || r.Expiry > 0) && a.liveSession(hash) == nil {
+		w.arm(hash, seq, 0) // this server has crashed while the client was connected
+	}
+	w.schedule(r, seq)
+}
+
+// schedule sets the timer of a record that has a pending will or an end.
+func (w *sweeper) schedule(r *record, seq uint64) {
+	at, ok := r.endsAt()
+	if r.Will != nil && (!ok || r.Will.Due.Before(at)) {
+		at, ok = r.Will.Due, true
+	}
+	if ok {
+		w.arm(Hash(r.ID), seq, at.Sub(w.account.manager.now()))
+	}
+}
+
+func (w *sweeper) arm(hash string, seq uint64, after time.Duration) {
+	w.cancel(hash)
+	a, timer := w.account, new(clock.Timer)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	put(&w.timers, hash, timer)
+	a.manager.wheel.Arm(timer, min(after, 24*time.Hour), func(time.Time) {
+		go func() {
+			w.mu.Lock()
+			if w.timers[hash] == timer {
+				delete(w.timers, hash)
+			}
+			w.mu.Unlock()
+			if err := w.expire(hash); err != nil && !conflict(err) && !a.manager.closing.Load() {
+				a.warnf("Unable to expire MQTT session record %d in account %q: %v", seq, a.name, err)
+				w.arm(hash, seq, sweepInterval)
+			}
+		}()
+	})
+}
+
+func (w *sweeper) cancel(hash string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if timer := w.timers[hash]; timer != nil {
+		w.account.manager.wheel.Stop(timer)
+		delete(w.timers, hash)
+	}
+}
+
+// expire does what is due for the current record with a hash.
+func (w *sweeper) expire(hash string) error {
+	a := w.account
+	release, ok := a.claim(hash, a.api.timeout())
+	if !ok {
+		return ErrBusy
+	}
+	defer release()
+	if s := a.liveSession(hash); s != nil && (!s.closed.Load() || !a.manager.wait(s.finished, a.api.timeout())) {
+		return nil // the end of that connection sets a new timer
+	}
+	r, seq, err := a.loadRecord(hash)
+	if r == nil {
+		return err
+	}
+	now := a.manager.now()
+	orphaned := r.Disconnected.IsZero() && r.Origin == a.manager.node
+	if orphaned {
+		r.Disconnected = now.UTC()
+	}
+	will, ended := r.Will, r.expired(now)
+	if will != nil && !ended && now.Before(will.Due) {
+		will = nil
+	}
+	if orphaned || ended || will != nil {
+		if r.Clean = r.Clean || ended; will != nil { // a clean session is never resumed
+			r.Will = nil
+		}
+		if seq, err = a.storeRecord(r, seq); err != nil {
+			return err
+		}
+	}
+	if will != nil {
+		a.publishWill(will)
+	}
+	if !ended {
+		w.schedule(r, seq)
+		return nil
+	}
+	if err := a.discard(r, true); err != nil {
+		return err
+	}
+	return a.deleteMessage(sessionStream, seq)
+}

@@ -1,0 +1,107 @@
+package state
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/mqtt/property"
+)
+
+// storedWill is a will after mappings, permissions and transforms, so that any server can publish it as it is.
+type storedWill struct {
+	Messages []willMessage `json:"msgs"`
+	QoS      uint8         `json:"qos,omitempty"`
+	Retain   bool          `json:"retain,omitempty"`
+	Expiry   uint32        `json:"expiry,omitempty"`
+	User     string        `json:"user,omitempty"`
+	Due      time.Time     `json:"due"`
+
+	delay   time.Duration
+	subject []byte // as the client gave it, if permissions then allowed that; see mayPublishWill
+}
+
+type willMessage struct {
+	Subject string `json:"subject"`
+	Reply   string `json:"reply,omitempty"`
+	Header  []byte `json:"hdrs"`
+	Payload []byte `json:"payload,omitempty"`
+}
+
+// Publishing implements [delivery.Observer]. It keeps the message instead of delivering it.
+func (w *storedWill) Publishing(m *delivery.Message) bool {
+	if !internalSubject(m.Subject) {
+		w.Messages = append(w.Messages,
+			willMessage{string(m.Subject), string(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Body())})
+	}
+	return false
+}
+
+// Importing implements [delivery.Observer].
+func (*storedWill) Importing(*delivery.Message) {}
+
+// Refused implements [delivery.Observer].
+func (*storedWill) Refused() {}
+
+// prepareWill passes a will through the connection's mappings, permissions and transforms. It returns nil if no message
+// remains.
+func (s *Session) prepareWill(w *Will) *storedWill {
+	if w == nil {
+		return nil
+	}
+	will := &storedWill{
+		QoS: w.QoS, Retain: w.Retain, Expiry: w.Expiry, User: s.user(), delay: time.Duration(w.Delay) * time.Second,
+	}
+	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
+	if len(will.Messages) == 0 {
+		return nil
+	}
+	// Permissions apply to the subject after mappings and before transforms, which is usually one of these two.
+	permissions := s.conn.Permissions()
+	for _, name := range [][]byte{[]byte(will.Messages[0].Subject), bytes.Clone(w.Subject)} {
+		if will.subject == nil && (permissions == nil || permissions.CanPublish(name)) {
+			will.subject = name
+		}
+	}
+	return will
+}
+
+// mayPublishWill reports whether the client has a will whose permission has not been revoked since it connected.
+func (s *Session) mayPublishWill() bool {
+	if s.will == nil {
+		return false
+	}
+	permissions := s.conn.Permissions()
+	if permissions == nil || s.will.subject == nil || permissions.CanPublish(s.will.subject) {
+		return true
+	}
+	s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
+	return false
+}
+
+// publishWill publishes a will, and waits until its copies are stored.
+func (a *account) publishWill(w *storedWill) {
+	for _, m := range w.Messages {
+		block, name := m.Header, []byte(m.Subject)
+		if w.Expiry > 0 {
+			at := strconv.AppendInt(nil, a.manager.now().Unix()+int64(w.Expiry), 10)
+			block = header.AppendSet(nil, block, property.Expires, at)
+		}
+		var err error
+		if w.Retain {
+			record := a.appendRetainedBlock(nil, m.Subject, block, min(w.QoS, 2), len(m.Payload) == 0, w.User)
+			err = a.api.roundTrip("MS", retainedPrefix+m.Subject, record, m.Payload, nil)
+		}
+		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
+		if w.QoS > 0 {
+			stored := append(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), crlf...)
+			errs = append(errs, a.api.roundTrip("MS", messagePrefix+m.Subject, stored, m.Payload, nil))
+		}
+		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+			a.warnf("Unable to publish the will on %q in account %q: %v", name, a.name, errs[i])
+		}
+	}
+}
