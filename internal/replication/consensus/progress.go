@@ -130,7 +130,7 @@ func (in *instance) retained() (needed, replicated uint64) {
 	for _, m := range members.list {
 		if m.Member != in.self {
 			p := in.progressLocked(m.Member)
-			if p.full && !p.failingSince.IsZero() && time.Since(p.failingSince) > refusalLimit {
+			if p.full && !p.failingSince.IsZero() {
 				continue
 			}
 			if replicated = min(replicated, p.match); p.failingSince.IsZero() {

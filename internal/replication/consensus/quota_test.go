@@ -32,17 +32,21 @@ func TestFullFollowerStopsUntilThereIsRoom(t *testing.T) {
 }
 
 func TestFullFollowerCopiesTheStateInsteadOfReplayingALongLog(t *testing.T) {
-	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
-		c.start("abc")
-		c.server("c").limit.Store(1)
-		c.write(12, 100_000)
-		time.Sleep(10 * time.Second)
-		c.server("c").limit.Store(0)
-		c.converge()
-		if count, _ := c.catchUps("c"); count != 1 {
-			t.Errorf("%d catch-ups", count)
-		}
-	})
+	for _, fullFor := range []time.Duration{0, 10 * time.Second} {
+		t.Run(fullFor.String(), func(t *testing.T) {
+			inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+				c.start("abc")
+				c.server("c").limit.Store(1)
+				c.write(40, 100_000)
+				time.Sleep(fullFor)
+				c.server("c").limit.Store(0)
+				c.converge()
+				if count, _ := c.catchUps("c"); count != 1 {
+					t.Errorf("%d catch-ups", count)
+				}
+			})
+		})
+	}
 }
 
 func TestLeaderLearnsThatItsMajorityIsFullAndCanStillCommit(t *testing.T) {
