@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/buffer"
@@ -17,6 +18,7 @@ import (
 type Source struct {
 	dispatcher *Dispatcher
 	kind       Kind
+	number     uint64 // see id
 	origin     uint64
 	connType   auth.ConnectionType
 	link       *netio.Link
@@ -194,6 +196,16 @@ func (s *Source) Close() {
 	s.matcher.cache.clear()
 	s.output.byTarget = nil
 }
+
+// id returns a number that no other source of the process has.
+func (s *Source) id() uint64 {
+	if s.number == 0 {
+		s.number = lastSourceID.Add(1)
+	}
+	return s.number
+}
+
+var lastSourceID atomic.Uint64
 
 // role describes the source for the rules of reserved subjects.
 func (s *Source) role() account.Publisher {

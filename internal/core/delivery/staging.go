@@ -45,7 +45,7 @@ func (st *staged) reset() {
 
 // release frees the buffer of an empty staging area.
 func (st *staged) release() {
-	st.touched = false
+	st.touched, st.traffic = false, outbox.Traffic{} // an Encoder may have skipped every message
 	if st.buf != nil {
 		st.buf.Free()
 		st.buf = nil
@@ -120,6 +120,10 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 	if t.framer != nil {
 		if o.view == nil {
 			o.view = new(Message)
+		}
+		if e, ok := t.framer.(Encoder); ok {
+			path := Path{Source: o.source.id(), Own: t == o.source.own, Imported: d.shadow != nil}
+			return e.AppendDelivery(dst, d.sub.key, d.view(m, o.view), path)
 		}
 		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))
 	}

@@ -33,6 +33,21 @@ type Framer interface {
 	AppendFrame(dst, key []byte, m *Message) []byte
 }
 
+// Encoder is the framer of a single client, which may depend on the path of a message and may append nothing.
+type Encoder interface {
+	Framer
+	// AppendDelivery is called in place of AppendFrame.
+	AppendDelivery(dst, key []byte, m *Message, path Path) []byte
+}
+
+// Path says how a message reaches a client.
+type Path struct {
+	// Source identifies the publisher. The frames of one source reach the client in the order of their encoding.
+	Source   uint64
+	Own      bool // the client published the message
+	Imported bool // it comes through a stream import
+}
+
 // Subscriber is the client connection behind a target. Publishers call it from their own goroutines.
 type Subscriber interface {
 	// Type, User and Name return the connection type, the authenticated user and the name that the client gave.
@@ -85,6 +100,9 @@ func (t *Target) Init(d *Dispatcher, c TargetConfig) {
 	t.framer, t.subscriber, t.service = c.Framer, c.Subscriber, c.Service
 	t.out.Init(c.Transport, c.Owner, c.Limits, d.config.Clock)
 }
+
+// SetEncoder replaces the framer of a client that has no subscription yet.
+func (t *Target) SetEncoder(e Encoder) { t.framer = e }
 
 // ID returns the connection ID, which is unique in the dispatcher and increases.
 func (t *Target) ID() uint64 { return t.id }

@@ -52,6 +52,12 @@ func (s *Set) Reset() {
 	*s = Set{User: s.User[:0]}
 }
 
+// Empty reports whether the set has no property.
+func (s *Set) Empty() bool {
+	return !s.HasFormat && !s.HasExpiry && s.ContentType == nil && s.ResponseTopic == nil && s.CorrelationData == nil &&
+		len(s.User) == 0
+}
+
 // AppendBlock appends the header block of a published message. s is nil for MQTT 3.1.1.
 func AppendBlock(dst []byte, qos byte, retain bool, s *Set, now time.Time) []byte {
 	dst = append(append(dst, header.VersionLine+Pub+":"...), '0'+qos)

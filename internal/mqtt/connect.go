@@ -1,0 +1,210 @@
+package mqtt
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nuid"
+
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/mqtt/packet"
+	"github.com/trellismq/trellis/internal/mqtt/property"
+	"github.com/trellismq/trellis/internal/mqtt/state"
+	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// connectRequest is a CONNECT that has passed its checks.
+type connectRequest struct {
+	*packet.Connect
+	assignedID bool
+	will       *state.Will
+}
+
+// connect handles CONNECT.
+func (c *codec) connect(body []byte) netio.Status {
+	p, err := packet.ReadConnect(body)
+	c.version, c.maxPacket = p.Version, p.MaxPacketSize
+	c.hasCredentials = p.AuthMethod == "" && (p.User != "" || p.Password != "")
+	if !c.phase.CompareAndSwap(awaitingConnect, connecting) {
+		return netio.Closed
+	}
+	r := &connectRequest{Connect: p, assignedID: p.ClientID == ""}
+	if err == nil {
+		err = c.checkConnect(r)
+	}
+	if err != nil {
+		return c.fail(err)
+	}
+	if c.traced() {
+		c.conn.Tracef("<<- [CONNECT %s]", describeConnect(p))
+	}
+	if r.assignedID {
+		p.ClientID = nuid.Next()
+	}
+	if p.AuthMethod != "" {
+		return c.beginAuth(r)
+	}
+	return c.offload(func() { c.login(r, auth.Attempt{User: p.User, Password: p.Password, Token: p.Password}) })
+}
+
+// checkConnect applies the server's options to a CONNECT, and converts its will.
+func (c *codec) checkConnect(r *connectRequest) *packet.Error {
+	settings, w := &c.server.settings, r.Will
+	switch {
+	case w != nil && w.QoS == 2 && settings.RejectQoS2:
+		return packet.Errorf(packet.QoSNotSupported, "server does not accept QoS2 for Will messages")
+	case settings.StrictClientID && strings.ContainsAny(r.ClientID, " .*>"):
+		return packet.Errorf(packet.InvalidClientID, "invalid character in client ID %.100q", r.ClientID)
+	case w == nil:
+		return nil
+	case len(w.Topic) == 0:
+		return packet.Errorf(packet.InvalidTopic, "empty Will topic not allowed")
+	}
+	subject, reply, err := c.convertTopics(nil, w)
+	if err != nil {
+		return err
+	}
+	if isInternal(subject) {
+		c.conn.Errorf("Publish Violation - Subject %q", subject)
+		return nil
+	}
+	r.will = &state.Will{Delay: r.WillDelay, Expiry: w.Properties.Expiry}
+	w.Properties.HasExpiry = false // it counts from the time of publishing
+	r.will.Message = state.Message{
+		Subject: subject, Reply: reply, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain,
+		Header: property.AppendBlock(nil, w.QoS, w.Retain, &w.Properties, time.Time{}),
+	}
+	return nil
+}
+
+// login authenticates the client, binds its session and sends CONNACK. It blocks.
+func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
+	c.server.clock.Stop(&c.timer)
+	credentials.Name = r.ClientID
+	if !c.conn.Authenticate(credentials, "") {
+		return
+	}
+	c.conn.SetRTT(0)
+	c.conn.Target().SetEncoder(c)
+	if n := min(r.TopicAliasMaximum, c.server.settings.OutboundAliases); n > 0 {
+		c.aliases = &aliasTable{limit: int(n)}
+	}
+	if !c.conn.Establish(session.Options{Echo: true, Headers: true}) {
+		return
+	}
+	request := c.sessionRequest(r)
+	s, present, err := c.server.state.Connect(request)
+	if err != nil {
+		c.refuseSession(err)
+		return
+	}
+	c.open.Store(s)
+	c.session, c.temporary = s, r.SessionExpiry == 0
+	c.restoreFilters()
+	if !c.phase.CompareAndSwap(connecting, connected) { // closed meanwhile, perhaps before Stop could see the session
+		if s := c.open.Swap(nil); s != nil {
+			s.Close(state.Disconnection{DiscardWill: true})
+		}
+		return
+	}
+	var properties *packet.Properties
+	if c.version == packet.V5 {
+		properties = c.negotiate(r, request.Expiry)
+	}
+	c.conn.Debugf("Client connected")
+	c.startKeepAlive(r.KeepAlive)
+	c.send(packet.Connack(c.version, packet.Success, present, properties), "CONNACK sp=%t rc=0", present)
+	s.Start()
+	c.releaseHeld()
+}
+
+func (c *codec) sessionRequest(r *connectRequest) state.ConnectRequest {
+	request := state.ConnectRequest{
+		Conn: c.conn, Client: c, ClientID: r.ClientID, Level: uint8(c.version), CleanStart: r.CleanStart, Will: r.will,
+	}
+	if c.version == packet.V5 {
+		request.Expiry = r.SessionExpiry
+		request.ReceiveMaximum, request.ServerReceiveMaximum = r.ReceiveMaximum, c.server.settings.ReceiveMaximum
+	} else if !r.CleanStart {
+		request.Expiry = state.NeverExpires
+	}
+	request.Expiry = c.server.settings.limitExpiry(request.Expiry)
+	return request
+}
+
+func (s *Settings) limitExpiry(seconds uint32) uint32 {
+	if s.MaxSessionExpiry > 0 {
+		return min(seconds, s.MaxSessionExpiry)
+	}
+	return seconds
+}
+
+func (c *codec) refuseSession(err error) {
+	code, reason := packet.ServerUnavailable, session.ProtocolViolation
+	switch {
+	case errors.Is(err, state.ErrClientIDCollision):
+		code = packet.InvalidClientID
+	case errors.Is(err, state.ErrFlapping):
+		code, reason = packet.RateExceeded, session.DuplicateClientID
+	case errors.Is(err, state.ErrBusy):
+		code = packet.ServerBusy
+	case errors.Is(err, state.ErrQuota):
+		code = packet.QuotaExceeded
+	}
+	c.conn.Errorf("unable to connect: %v", err)
+	c.end(ending{code: code}, reason)
+}
+
+// negotiate returns the properties of a successful CONNACK, and applies the server's keep alive to r.
+func (c *codec) negotiate(r *connectRequest, expiry uint32) *packet.Properties {
+	settings := &c.server.settings
+	p := &packet.Properties{
+		ReceiveMaximum: new(settings.ReceiveMaximum), TopicAliasMaximum: new(settings.InboundAliases),
+		AuthMethod: r.AuthMethod,
+	}
+	if limit := c.sessionPacketLimit(); limit < math.MaxInt32 {
+		p.MaximumPacketSize = new(uint32(limit))
+	}
+	if r.assignedID {
+		p.AssignedClientID = r.ClientID
+	}
+	if expiry != r.SessionExpiry {
+		p.SessionExpiryInterval = &expiry
+	}
+	if limit := settings.MaxKeepAlive; limit > 0 && (r.KeepAlive == 0 || r.KeepAlive > limit) {
+		r.KeepAlive, p.ServerKeepAlive = limit, &limit
+	}
+	if settings.RejectQoS2 {
+		p.MaximumQOS = new(byte(1))
+	}
+	if r.RequestResponseInfo {
+		if inbox := "_INBOX." + nuid.Next(); c.conn.CanSubscribe(inbox + ".>") {
+			p.ResponseInfo = topic.Name(inbox) + "/"
+		}
+	}
+	return p
+}
+
+// describeConnect describes a CONNECT for the trace log, without its secrets.
+func describeConnect(p *packet.Connect) []byte {
+	b := fmt.Appendf(nil, "clientID=%q keepAlive=%d ", p.ClientID, p.KeepAlive)
+	if w := p.Will; w != nil {
+		b = fmt.Appendf(b, "will=(topic=%q QoS=%d retain=%t) ", w.Topic, w.QoS, w.Retain)
+	}
+	if p.CleanStart {
+		b = append(b, "clean "...)
+	}
+	if p.User != "" {
+		b = fmt.Appendf(b, "username=%q ", p.User)
+	}
+	if p.Password != "" {
+		b = append(b, "password=****"...)
+	}
+	return bytes.TrimSpace(b)
+}
