@@ -27,6 +27,18 @@ type MQTT struct {
 	ConsumerInactiveThreshold time.Duration
 	RejectQoS2Publish         bool
 	DowngradeQoS2Subscribe    bool
+
+	// ConnectTimeout applies to clients that need no credentials.
+	ConnectTimeout                                    time.Duration
+	StrictClientID, ShareLevel4, SubackGenericFailure bool
+	// MaxSessionExpiry and MaxKeepAlive are 0 for no limit.
+	MaxSessionExpiry, MaxKeepAlive time.Duration
+	ReceiveMaximum                 int64
+	// TopicAliasMaximum limits the aliases that a client defines, and ServerTopicAliasMaximum those that it is sent.
+	TopicAliasMaximum, ServerTopicAliasMaximum int64
+	// ResponseBridge adds the correlation data of a request to its response, for up to ResponseTimeout.
+	ResponseBridge  bool
+	ResponseTimeout time.Duration
 }
 
 var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
@@ -56,11 +68,7 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 		func(m *MQTT) *time.Duration { return &m.JSAPITimeout }),
 	option.Into(option.Number("max_ack_pending").Alias("max_pending", "max_inflight").Fallback(1024).AlwaysReloads().
 		Reloaded("Reloaded: MQTT max_ack_pending = %v").
-		Check(func(n *option.Node, v int64) {
-			if v < 0 || v > math.MaxUint16 {
-				n.Errorf("invalid value %d, should in [0..65535] range", v)
-			}
-		}).
+		Check(checkUint16).
 		Doc("Maximum unacknowledged messages per subscription."),
 		func(m *MQTT) *int64 { return &m.MaxAckPending }),
 	option.Into(option.Text("js_domain").
@@ -88,4 +96,49 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 	option.Into(option.Switch("downgrade_qos2_subscribe").
 		Doc("Downgrade QoS 2 subscriptions to QoS 1."),
 		func(m *MQTT) *bool { return &m.DowngradeQoS2Subscribe }),
+	option.Into(option.DurationOrSeconds("connect_timeout").Fallback(10*time.Second).Check(checkNotNegative).
+		Doc("Time for CONNECT if no credentials are required."),
+		func(m *MQTT) *time.Duration { return &m.ConnectTimeout }),
+	option.Into(option.Switch("strict_client_id").
+		Doc("Refuse client IDs with a blank, a dot, * or >."),
+		func(m *MQTT) *bool { return &m.StrictClientID }),
+	option.Into(option.Switch("share_level4").
+		Doc("Treat $share/ filters of MQTT 3.1.1 clients as shared subscriptions."),
+		func(m *MQTT) *bool { return &m.ShareLevel4 }),
+	option.Into(option.Switch("suback_generic_failure").
+		Doc("Report every refused MQTT 5 subscription as 0x80."),
+		func(m *MQTT) *bool { return &m.SubackGenericFailure }),
+	option.Into(option.DurationOrSeconds("max_session_expiry").Check(checkNotNegative).
+		Doc("Longest time that a session outlives its connection; default: no limit."),
+		func(m *MQTT) *time.Duration { return &m.MaxSessionExpiry }),
+	option.Into(option.DurationOrSeconds("max_keep_alive").Check(checkNotNegative).
+		Doc("Longest keep alive of an MQTT 5 client; default: no limit."),
+		func(m *MQTT) *time.Duration { return &m.MaxKeepAlive }),
+	option.Into(option.Number("receive_maximum").Fallback(1024).Check(checkUint16).
+		Doc("Unacknowledged QoS 1 and 2 messages that an MQTT 5 client may send."),
+		func(m *MQTT) *int64 { return &m.ReceiveMaximum }),
+	option.Into(option.Number("topic_alias_maximum").Fallback(32).Check(checkUint16).
+		Doc("Topic aliases that a client may define."),
+		func(m *MQTT) *int64 { return &m.TopicAliasMaximum }),
+	option.Into(option.Number("server_topic_alias_maximum").Fallback(32).Check(checkUint16).
+		Doc("Topic aliases that the server defines for a client."),
+		func(m *MQTT) *int64 { return &m.ServerTopicAliasMaximum }),
+	option.Into(option.Switch("response_bridge").Fallback(true).
+		Doc("Add the correlation data of an MQTT 5 request to the response of a NATS service."),
+		func(m *MQTT) *bool { return &m.ResponseBridge }),
+	option.Into(option.DurationOrSeconds("response_timeout").Fallback(time.Minute).Check(checkNotNegative).
+		Doc("Time for which the response bridge remembers a request."),
+		func(m *MQTT) *time.Duration { return &m.ResponseTimeout }),
 })
+
+func checkUint16(n *option.Node, v int64) {
+	if v < 0 || v > math.MaxUint16 {
+		n.Errorf("invalid value %d, should in [0..65535] range", v)
+	}
+}
+
+func checkNotNegative(n *option.Node, v time.Duration) {
+	if v < 0 {
+		n.Errorf("invalid value %v, must not be negative", v)
+	}
+}

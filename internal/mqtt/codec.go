@@ -80,9 +80,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		if body := p[n+h.Start : n+h.Size]; h.Type == packet.TypePublish {
 			status = c.publish(h.Flags, body)
 		} else if status = c.conn.Drain(); status == netio.More {
-			if status = c.execute(h.Type, body); status == netio.Parked && h.Type != packet.TypePubrel {
-				return n + h.Size, status // the codec may now belong to an offloaded function
-			}
+			status = c.execute(h.Type, body)
 		} else {
 			break // the packet is parsed again after the wait
 		}

@@ -82,6 +82,7 @@ func (n *Node) newComponents() []Component {
 		sharedStoresComponent(n),
 		streamingComponent(n),
 		streamingStandbyComponent(n),
+		mqttComponent(n),
 	)
 }
 

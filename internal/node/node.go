@@ -78,6 +78,7 @@ type Node struct {
 	config     Config
 	log        Logger
 	clock      clock.Clock
+	mqtt       *mqttService // nil until its component has started
 	components []Component
 	current    atomic.Pointer[loadedOptions]
 

@@ -46,6 +46,9 @@ func validate(o, active *config.Options) error {
 	if err := validateLeafs(o); err != nil {
 		return err
 	}
+	if err := validateMQTT(o); err != nil {
+		return err
+	}
 	if err := validateExtension(o, active); err != nil {
 		return err
 	}

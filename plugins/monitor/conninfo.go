@@ -97,6 +97,9 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 	if o.Username {
 		i.identify(c)
 	}
+	if isMQTT(c.Type) {
+		i.Name, i.MQTTClient = "", c.Name
+	}
 	i.subscribe(c, o)
 }
 
@@ -113,6 +116,9 @@ func lasted(c *broker.Connection, now time.Time) time.Duration { return until(c,
 func idled(c *broker.Connection, now time.Time) time.Duration {
 	return until(c, now).Sub(c.LastActivity)
 }
+
+// isMQTT reports whether the name of a connection is an MQTT client ID.
+func isMQTT(t auth.ConnectionType) bool { return t == auth.MQTT || t == auth.MQTTWS }
 
 // protocolOf is what a client speaks.
 func protocolOf(t auth.ConnectionType) string {

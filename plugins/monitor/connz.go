@@ -151,7 +151,7 @@ func (o *ConnzOptions) everyOpen() bool {
 
 func (o *ConnzOptions) selects(c *broker.Connection) bool {
 	switch {
-	case o.CID > 0 && c.ID != o.CID, o.User != "" && c.User != o.User, o.MQTTClient != "":
+	case o.CID > 0 && c.ID != o.CID, o.User != "" && c.User != o.User, o.MQTTClient != "" && (!isMQTT(c.Type) || c.Name != o.MQTTClient):
 		return false
 	case o.filters() && c.IsOpen():
 		return slices.ContainsFunc(c.Interest(), func(s broker.Interested) bool {

@@ -56,6 +56,8 @@ type Source struct {
 	// servers. Both may be nil.
 	Cluster     func(RoutezOptions) *Cluster
 	PeerPlugins func() []ServerPlugins
+	// MQTT returns the settings of the MQTT listener. It may be nil.
+	MQTT func() MQTTVarz
 	// Streaming returns the NATS Streaming server, or nil while none runs. It may be nil.
 	Streaming func() StreamingServer
 	// LeafNodes returns nil without a leafnodes block. Leafs returns all connections and remotes. Both may be nil.

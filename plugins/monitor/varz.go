@@ -98,8 +98,21 @@ type Varz struct {
 	Proxies          *ProxiesVarz      `json:"proxies,omitempty"`
 }
 
-// MQTTVarz is where MQTT clients are awaited; empty without MQTT.
-type MQTTVarz struct{}
+// MQTTVarz holds the settings of the MQTT listener. It is empty without one.
+type MQTTVarz struct {
+	Host              string        `json:"host,omitempty"`
+	Port              int           `json:"port,omitempty"`
+	NoAuthUser        string        `json:"no_auth_user,omitempty"`
+	AuthTimeout       float64       `json:"auth_timeout,omitempty"` // seconds
+	TLSMap            bool          `json:"tls_map,omitempty"`
+	TLSTimeout        float64       `json:"tls_timeout,omitempty"`      // seconds
+	TLSPinnedCerts    *[]string     `json:"tls_pinned_certs,omitempty"` // a pointer keeps MQTTVarz comparable
+	JSDomain          string        `json:"js_domain,omitempty"`
+	AckWait           time.Duration `json:"ack_wait,omitempty"`
+	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
+	TLSOCSPPeerVerify bool          `json:"tls_ocsp_peer_verify,omitempty"`
+	TLSCertNotAfter   time.Time     `json:"tls_cert_not_after,omitzero"`
+}
 
 // WebSocketVarz is where WebSocket clients are awaited; empty without WebSocket.
 type WebSocketVarz struct{}
@@ -169,6 +182,9 @@ func (m *Monitor) Varz() *Varz {
 	}
 	if l := m.source.leafNodes(); l != nil {
 		v.addLeafNodes(l, b.Sessions().LeafCount(""))
+	}
+	if m.source.MQTT != nil {
+		v.MQTT = m.source.MQTT()
 	}
 	v.Uptime = Uptime(now.Sub(v.Start))
 	o, loaded := m.source.Options()

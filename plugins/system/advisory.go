@@ -55,6 +55,7 @@ type client struct {
 	Tags      []string      `json:"tags,omitempty"`
 	Kind      string        `json:"kind,omitempty"`
 	Type      string        `json:"client_type,omitempty"`
+	ClientID  string        `json:"client_id,omitempty"` // of an MQTT client
 }
 
 func describe(e *broker.Event) client {
@@ -66,6 +67,9 @@ func describe(e *broker.Event) client {
 	}
 	if c.Kind == broker.KindLeaf {
 		about.Kind, about.Type = "Leafnode", ""
+	}
+	if about.Type == "mqtt" {
+		about.Name, about.ClientID = "", c.Name
 	}
 	if c.Remote.IsValid() {
 		about.Host = c.Remote.Addr().Unmap().String()

@@ -39,7 +39,7 @@ type Attempt struct {
 	JWT       string
 	Nonce     []byte // as sent in this connection's INFO, nil when none was sent
 
-	// Name, Lang and Version are what the client library says of itself.
+	// Name, Lang and Version are what the client library says of itself. For an MQTT client, Name is its client ID.
 	Name    string
 	Lang    string
 	Version string

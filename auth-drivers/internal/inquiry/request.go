@@ -65,7 +65,7 @@ func client(a *auth.Attempt) jwt.ClientInformation {
 	case auth.Leafnode, auth.LeafnodeWS:
 		i.Kind = "Leafnode"
 	case auth.MQTT, auth.MQTTWS:
-		i.Type = "mqtt"
+		i.Type, i.MQTT, i.Name = "mqtt", a.Name, ""
 	case auth.WebSocket:
 		i.Type = "websocket"
 	}

@@ -64,3 +64,21 @@ func (c *Conn) Grant() (id *auth.Identity, in *account.Account, permissions *aut
 
 // Permissions returns the client's compiled permissions, or nil if they allow everything. Any goroutine may call it.
 func (c *Conn) Permissions() *account.Permissions { return c.login.current().permissions }
+
+// CanPublish reports whether the permissions allow a message on a subject. Any goroutine may call it, and the next two.
+func (c *Conn) CanPublish(subject []byte) bool {
+	p := c.login.current().permissions
+	return p == nil || p.CanPublish(subject)
+}
+
+// CanSubscribe reports whether the permissions allow a subscription without a queue group.
+func (c *Conn) CanSubscribe(subject string) bool {
+	p := c.login.current().permissions
+	return p == nil || p.CanSubscribe(subject, "")
+}
+
+// DeliveryDenied reports whether the permissions keep a message from the client, whichever subscription matches it.
+func (c *Conn) DeliveryDenied(subject []byte) bool {
+	p := c.login.current().permissions
+	return p != nil && p.DeliveryDenied(subject, "")
+}

@@ -2,8 +2,6 @@ package session
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -38,9 +36,7 @@ func (l *login) init(c *Conn, override *Login) {
 	l.conn, l.override = c, override
 	l.pending = c.AuthRequired()
 	if m.AuthRequired() && m.config.Authenticator.NeedsNonce() || len(m.settings.Load().TrustedProxies) > 0 {
-		var raw [11]byte // 15 characters
-		rand.Read(raw[:])
-		l.nonce = base64.RawURLEncoding.AppendEncode(nil, raw[:])
+		c.NewNonce()
 	}
 }
 

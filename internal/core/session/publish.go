@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // Publish validates, copies and publishes a message. reply and header may be nil. An invalid message is reported to
@@ -46,6 +47,9 @@ func (c *Conn) PublishParsed(m *delivery.Message) netio.Status {
 	c.active = true
 	return c.publisher.Publish(m)
 }
+
+// Alloc returns an empty slice with a capacity of n bytes, which is valid until the batch ends.
+func (c *Conn) Alloc(n int) []byte { return c.arena.Alloc(n) }
 
 // Drain completes the messages that wait for transforms. Call it before each operation other than a publish. If it
 // returns Parked, leave the operation unconsumed.
@@ -120,6 +124,9 @@ func (s *sender) Describe(info *delivery.RequestInfo) {
 		info.JWT = st.JWT
 	}
 	info.Kind, info.ClientType = "Client", "nats"
+	if s.connType == auth.MQTT || s.connType == auth.MQTTWS {
+		info.ClientType = "mqtt"
+	}
 	if remote := s.conn().Remote(); remote.IsValid() {
 		info.Host = remote.Addr().String()
 	}

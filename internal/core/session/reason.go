@@ -29,7 +29,7 @@ const (
 	ServerShutdown           Reason = "Server Shutdown"
 	TLSHandshake             Reason = "TLS Handshake Failure"
 	Kicked                   Reason = "Kicked"
-	DuplicateClientID Reason = "Duplicate Client ID"
+	DuplicateClientID        Reason = "Duplicate Client ID"
 	MissingAccount           Reason = "Missing Account"
 )
 

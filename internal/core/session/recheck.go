@@ -101,9 +101,12 @@ func (l *login) revoke(g *grant, err *Error, reason Reason, verdict auth.Verdict
 }
 
 // regrant replaces g with a grant for id in the same account, unless the client has logged in again.
-func (l *login) regrant(g *grant, id *auth.Identity) {
+func (l *login) regrant(g *grant, id *auth.Identity) { l.regrantAs(g, g.attempt, id) }
+
+// regrantAs is regrant with other credentials.
+func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) {
 	c := l.conn
-	next, err := c.manager.newGrant(g.attempt, id, g.account, g)
+	next, err := c.manager.newGrant(attempt, id, g.account, g)
 	if err != nil {
 		c.Errorf("permissions of the user: %v", err)
 		l.revoke(g, ErrAuthorization, AuthFailure, auth.Verdict{})
