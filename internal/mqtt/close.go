@@ -123,7 +123,7 @@ func (c *codec) startKeepAlive(seconds uint16) {
 			return
 		}
 		c.conn.Debugf("Keep alive of %d seconds has expired", seconds)
-		go c.end(ending{code: packet.KeepAliveTimeout}, reason) // the will may block, and this is the timer wheel
+		c.end(ending{code: packet.KeepAliveTimeout}, reason)
 	}
 	c.lastInput.Store(c.server.clock.Now().UnixNano())
 	c.arm(limit, check)

@@ -55,8 +55,8 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	if isInternal(subject) {
 		return c.refuse(&p, packet.Errorf(packet.NotAuthorized, "Publish Violation - Subject %q", subject))
 	}
-	mem = mem[min(len(subject)+len(reply), cap(mem)):][:0] // append allocates if the room does not suffice
-	block := property.AppendBlock(mem, p.QoS, p.Retain, properties, now)
+	used := min(len(subject)+len(reply), cap(mem)) // append allocates if the room does not suffice
+	block := property.AppendBlock(mem[used:used], p.QoS, p.Retain, properties, now)
 	size := len(block) + len(p.Payload)
 	if p.QoS == 2 {
 		size += heldOverhead + len(subject)

@@ -29,6 +29,16 @@ func NewClock() *clocktest.Manual { return clocktest.NewAt(time.Now().Truncate(t
 // Start is server.Start for a server in this process that takes its time from clock.
 func Start(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Server {
 	tb.Helper()
+	return server.Start(tb, inProcess(clock, o))
+}
+
+// Launch is Start for a server that may fail to start; see server.Launch.
+func Launch(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Server {
+	tb.Helper()
+	return server.Launch(tb, inProcess(clock, o))
+}
+
+func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 	drivers := daemon.Drivers{
 		Auth:    []auth.Driver{jwt.Driver{}, nkey.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{}},
 		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
@@ -39,5 +49,5 @@ func Start(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Ser
 			Args: args, Environment: os.LookupEnv, Stdout: stdout, Stderr: stderr, Signals: signals,
 		}, drivers)
 	}
-	return server.Start(tb, o)
+	return o
 }
