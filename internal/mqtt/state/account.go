@@ -36,9 +36,10 @@ type account struct {
 	sweeper  sweeper
 
 	preparing semaphore
-	ready     atomic.Bool
-	// The streams accept Nats-TTL. Both are set before ready.
-	messageTTL, retainedTTL bool
+	ready     atomic.Bool // prepare has succeeded once
+	verified  atomic.Bool // no CONNECT has since missed a stream or a response
+	// The streams accept Nats-TTL.
+	messageTTL, retainedTTL atomic.Bool
 
 	shareChange semaphore // held while a session joins or leaves a shared subscription
 
@@ -86,31 +87,28 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a.service, err = m.config.Broker.NewService(broker.ServiceOptions{
 		Name: "MQTT", MaxPending: inboxSize, Handle: a.handle, Drained: a.flushDirty,
 	})
-	if err != nil {
-		return nil, err
-	}
-	err = cmp.Or(
-		a.service.SubscribeTagged(tagResponse, name, a.api.replyPrefix+">", ""),
-		a.service.SubscribeTagged(tagSessionStored, name, responsePrefix+"*.SP.*.*", ""))
-	if err != nil {
-		a.service.Close()
-	}
 	return a, err
 }
 
-// prepare creates or upgrades the streams, once.
+// prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
 func (a *account) prepare() error {
-	if a.ready.Load() {
+	if a.verified.Load() {
 		return nil
 	}
 	deadline := a.manager.now().Add(a.api.timeout())
 	a.preparing.acquire()
 	defer a.preparing.release()
-	if a.ready.Load() {
+	if a.verified.Load() {
 		return nil
 	}
 	if a.manager.now().After(deadline) { // the previous attempt has just failed
 		return errTimeout
+	}
+	if err := cmp.Or(
+		a.service.SubscribeTagged(tagResponse, a.name, a.api.replyPrefix+">", ""),
+		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
+	); err != nil {
+		return err
 	}
 	if err := a.createStreams(); err != nil {
 		return err
@@ -118,8 +116,10 @@ func (a *account) prepare() error {
 	if _, err := a.retained.restart(nil); err != nil {
 		return err
 	}
-	a.ready.Store(true)
-	go a.sweeper.sweep()
+	a.verified.Store(true)
+	if a.sweeper.next.Store(0); !a.ready.Swap(true) {
+		go a.sweeper.sweep()
+	}
 	return nil
 }
 

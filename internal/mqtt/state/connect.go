@@ -46,7 +46,11 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	a.mu.Unlock()
 	var previous *record
 	for range maxConnectAttempts {
-		if previous, err = s.bind(&req); !conflict(err) {
+		previous, err = s.bind(&req)
+		if hasCode(err, codeStreamNotFound) || errors.Is(err, errTimeout) {
+			a.verified.Store(false)
+		}
+		if !conflict(err) && (!hasCode(err, codeStreamNotFound) || a.prepare() != nil) {
 			break
 		}
 	}

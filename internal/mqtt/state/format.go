@@ -199,7 +199,10 @@ func decodeRetained(name string, block, body []byte) (m retainedMessage, ok bool
 }
 
 // ackInfo is the metadata in the reply subject of a consumer's delivery.
-type ackInfo struct{ deliveries, streamSeq, consumerSeq uint64 }
+type ackInfo struct {
+	consumer                           []byte
+	deliveries, streamSeq, consumerSeq uint64
+}
 
 // parseAck reads both forms of the subject: with and without the domain and the account hash.
 func parseAck(reply []byte) (info ackInfo, ok bool) {
@@ -211,7 +214,7 @@ func parseAck(reply []byte) (info ackInfo, ok bool) {
 		return info, false
 	}
 	for range skip {
-		_, rest, _ = bytes.Cut(rest, []byte{'.'})
+		info.consumer, rest, _ = bytes.Cut(rest, []byte{'.'})
 	}
 	for _, to := range []*uint64{&info.deliveries, &info.streamSeq, &info.consumerSeq} {
 		var token []byte
@@ -246,8 +249,10 @@ func decodeJournal(block, payload []byte) *outgoing {
 	}
 	o.ID, o.phase, o.Retain = parseID(field(block, fieldSent)), ready, header.Has(block, fieldRetain)
 	o.Subject, o.Header, o.Payload = header.Get(block, fieldSubject), block, payload
-	if ack := header.Get(block, fieldAck); sendable(ack) && bytes.HasPrefix(ack, []byte(ackPrefix)) {
-		o.ack = string(ack)
+	if ack := header.Get(block, fieldAck); sendable(ack) {
+		if _, ok := parseAck(ack); ok {
+			o.ack = string(ack)
+		}
 	}
 	for name, value := range header.Fields(block) {
 		if id, err := strconv.ParseUint(string(value), 10, 28); string(name) == fieldSubIDs && err == nil && id > 0 {

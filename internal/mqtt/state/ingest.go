@@ -106,7 +106,7 @@ func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool)
 	if dst = appendPub(dst, qos, retain); len(block) == len(dst)-start+len(crlf) && bytes.HasPrefix(block, dst[start:]) {
 		return dst // there are no properties
 	}
-	if dst = appendProperties(dst, block); a.messageTTL {
+	if dst = appendProperties(dst, block); a.messageTTL.Load() {
 		dst = appendTTL(dst, block, a.manager.now())
 	}
 	return dst
@@ -116,7 +116,7 @@ func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool)
 func (a *account) appendRetainedBlock(dst []byte, name string, block []byte, qos uint8, cleared bool, user string) []byte {
 	m := a.manager
 	if dst = appendRetainedHeader(dst, m.config.Topic(name), qos, cleared, m.node, user); !cleared {
-		if dst = appendProperties(dst, block); a.retainedTTL {
+		if dst = appendProperties(dst, block); a.retainedTTL.Load() {
 			dst = appendTTL(dst, block, m.now())
 		}
 	}

@@ -179,7 +179,7 @@ func (s *Session) journalSubject() string { return outPrefix + "pubrel." + s.has
 func (s *Session) journalLocked(o *outgoing) {
 	o.phase = storing
 	proceed := func(_ []byte, err error) {
-		if err != nil {
+		if err != nil && (o.ack != "" || o.journal == 0) { // without o.ack, the consumer is being deleted
 			s.failLocked(pipelineError(o.ID, err))
 		} else if o.ack = ""; o.phase == storing {
 			o.phase = ready

@@ -141,6 +141,7 @@ func (s *Session) loadJournal() error {
 		list = append(list, o)
 		return true
 	})
+	err = cmp.Or(err, s.acknowledgeJournaled(list))
 	for _, seq := range obsolete {
 		err = cmp.Or(err, a.deleteMessage(outStream, seq))
 	}
@@ -161,20 +162,42 @@ func (s *Session) loadJournal() error {
 			out.admitted++
 			continue
 		}
-		if info, ok := parseAck([]byte(o.ack)); ok {
-			o.origin.seq = info.streamSeq
-			s.requestLocked("AK", o.ack, nil, nil, ackDone, func(_ []byte, failure error) {
-				if temporary(failure) { // the consumer is deleted; otherwise its state cannot be read either
-					failure = nil
-				}
-				err = cmp.Or(err, failure)
-			})
-		}
-		o.ack, o.phase = "", queued
+		o.phase = queued
 		out.queue = append(out.queue, o)
 	}
+	return nil
+}
+
+// acknowledgeJournaled acknowledges the originals of the journal's messages, in case a failure has prevented that.
+func (s *Session) acknowledgeJournaled(list []*outgoing) error {
+	exists := make(map[string]bool)
+	var acks []string
+	for _, o := range list {
+		info, ok := parseAck([]byte(o.ack))
+		if !ok {
+			continue
+		}
+		name := string(info.consumer)
+		if _, known := exists[name]; !known {
+			state, err := s.account.consumerInfo(messageStream, name)
+			if err != nil {
+				return err
+			}
+			exists[name] = state != nil
+		}
+		if exists[name] {
+			acks = append(acks, o.ack)
+		}
+		o.origin.seq, o.ack = info.streamSeq, ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var failed error
+	for _, ack := range acks {
+		s.requestLocked("AK", ack, nil, nil, ackDone, func(_ []byte, err error) { failed = cmp.Or(failed, err) })
+	}
 	s.awaitLocked(func() bool { return false })
-	return err
+	return cmp.Or(failed, s.account.manager.ctx.Err())
 }
 
 // restoreRetained queues the current retained messages of the subjects whose deliveries were open.

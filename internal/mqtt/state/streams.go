@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // The streams, and the prefixes of their subjects.
@@ -68,7 +69,7 @@ func (a *account) createStreams() error {
 	const latest, interest, ttl = `"max_msgs_per_subject":1`, `"retention":"interest"`, `,"allow_msg_ttl":true`
 	streams := []struct {
 		what, name, prefix, options string
-		ttl                         *bool
+		ttl                         *atomic.Bool
 	}{
 		{"sessions", sessionStream, a.sessions, latest, nil},
 		{"messages", messageStream, messagePrefix, interest + ttl, &a.messageTTL},
@@ -102,8 +103,8 @@ func (a *account) createStreams() error {
 			}
 		}
 		if s.ttl != nil {
-			*s.ttl = string(info.Config["allow_msg_ttl"]) == "true" ||
-				a.updateStream(s.name, info.Config.with("allow_msg_ttl", "true")) == nil
+			s.ttl.Store(string(info.Config["allow_msg_ttl"]) == "true" ||
+				a.updateStream(s.name, info.Config.with("allow_msg_ttl", "true")) == nil)
 		}
 	}
 	// The interest of streams on other servers may arrive after the response.

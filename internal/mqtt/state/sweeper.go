@@ -2,6 +2,7 @@ package state
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
@@ -15,17 +16,23 @@ const sweepInterval = 30 * time.Second
 type sweeper struct {
 	account *account
 	timer   clock.Timer
-	next    uint64 // the first sequence that sweep has not read
+	next    atomic.Uint64 // the first sequence that sweep has not read
 
 	mu     sync.Mutex
-	timers map[string]*clock.Timer // by hash
+	timers map[string]*recordTimer // by hash
+}
+
+// recordTimer is the timer of one version of a record.
+type recordTimer struct {
+	clock.Timer
+	seq uint64
 }
 
 func (w *sweeper) sweep() {
 	a := w.account
 	a.forgetOldTakeovers()
-	err := a.walk(sessionStream, a.sessions+"*", w.next, func(m *storedMessage) bool {
-		w.next = m.Seq + 1
+	err := a.walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *storedMessage) bool {
+		w.next.Store(m.Seq + 1)
 		if r, err := decodeRecord(m.Data); err == nil {
 			w.inspect(r, m.Seq)
 		}
@@ -59,12 +66,17 @@ func (w *sweeper) schedule(r *record, seq uint64) {
 }
 
 func (w *sweeper) arm(hash string, seq uint64, after time.Duration) {
-	w.cancel(hash)
-	a, timer := w.account, new(clock.Timer)
+	a, timer := w.account, &recordTimer{seq: seq}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if old := w.timers[hash]; old != nil {
+		if old.seq > seq {
+			return
+		}
+		a.manager.wheel.Stop(&old.Timer)
+	}
 	put(&w.timers, hash, timer)
-	a.manager.wheel.Arm(timer, min(after, 24*time.Hour), func(time.Time) {
+	a.manager.wheel.Arm(&timer.Timer, min(after, 24*time.Hour), func(time.Time) {
 		go func() {
 			w.mu.Lock()
 			if w.timers[hash] == timer {
@@ -83,7 +95,7 @@ func (w *sweeper) cancel(hash string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if timer := w.timers[hash]; timer != nil {
-		w.account.manager.wheel.Stop(timer)
+		w.account.manager.wheel.Stop(&timer.Timer)
 		delete(w.timers, hash)
 	}
 }
