@@ -27,6 +27,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		finished: make(chan struct{}), changing: make(semaphore, 1), paused: true,
 	}
 	if a.recentlyTakenOver(s.hash) {
+		req.Conn.Debugf("CONNECT is held back, since client ID %q has just been taken over", s.id)
 		m.wait(nil, flapWindow)
 		return nil, false, ErrFlapping
 	}
