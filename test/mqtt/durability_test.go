@@ -21,12 +21,12 @@ import (
 // workload is a publisher and a subscriber that keep their side of the protocol across connections. The number of a
 // message is its payload and the publisher's packet identifier. Odd ones have QoS 1, and even ones QoS 2.
 type workload struct {
-	t         *testing.T
-	pub, sub  *Client
-	published int
-	open      map[uint16]Packet // the publisher's last packet of each unfinished exchange
-	completed int
-	received  map[int]bool
+	t          *testing.T
+	pub, sub   *Client
+	published  int
+	open       map[uint16]Packet // the publisher's last packet of each unfinished exchange
+	completed  int
+	received   map[int]bool
 	unreleased map[uint16]bool // the subscriber's identifiers between PUBREC and PUBREL
 }
 

@@ -89,7 +89,9 @@ func device(t *testing.T, addr string, level byte, present bool) *Client {
 	return c
 }
 
-func at(qos byte, topic, payload string) Packet { return Packet{Topic: topic, Payload: payload, QoS: qos} }
+func at(qos byte, topic, payload string) Packet {
+	return Packet{Topic: topic, Payload: payload, QoS: qos}
+}
 
 func retainedAt(qos byte, topic, payload string) Packet {
 	return Packet{Topic: topic, Payload: payload, QoS: qos, Retain: true}
