@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/testcluster"
 )
 
 // refuseStores makes the message stream refuse every payload above 100 bytes.
@@ -166,14 +168,16 @@ func TestExchanges(t *testing.T) {
 		equal(t, "QoS", []byte{c.Receive("svc/b", "x").QoS, c.Receive("svc/b", "y").QoS}, []byte{1, 1})
 	})
 	run(t, "transforms apply once to stored messages", func(t *testing.T) {
-		b := start(t, "", `mappings { "m.>": "p.>" }
+		config, addr := mqttConfig(t, "", "")
+		config += `mappings { "m.>": "p.>" }
 		transforms: [
 			{ name: in, driver: mapping, on: publish, subjects: "p.>", emit: ">", config: { mappings: { "p.>": "p.in.>" } } }
 			{ name: out, driver: mapping, on: deliver, subjects: "p.>", emit: ">", config: { mappings: { "p.>": "p.out.>" } } }
-		]`)
-		c := b.open(t, 4)
+		]`
+		testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{Standalone: true, Config: config})
+		c := Open(t, addr, 4, Connect{})
 		c.Subscribe("p/in/+", 2)
-		pub := Open(t, b.addr, 4, Connect{Will: new(at(1, "m/will", "x"))})
+		pub := Open(t, addr, 4, Connect{Will: new(at(1, "m/will", "x"))})
 		for qos := range byte(3) {
 			pub.Publish(retainedAt(qos, "m/a", "x"))
 			c.Acknowledge(c.Receive("p/out/in/a", "x"))

@@ -134,14 +134,18 @@ func (s *Session) loadJournal() error {
 			obsolete = append(obsolete, m.Seq)
 			return true
 		}
-		if old := latest[o.ID]; old != nil {
-			obsolete = append(obsolete, old.journal)
-		}
 		o.journal, latest[o.ID] = m.Seq, o
 		list = append(list, o)
 		return true
 	})
 	err = cmp.Or(err, s.acknowledgeJournaled(list))
+	list = slices.DeleteFunc(list, func(o *outgoing) bool {
+		drop := latest[o.ID] != o || o.phase == finished
+		if drop {
+			obsolete = append(obsolete, o.journal)
+		}
+		return drop
+	})
 	for _, seq := range obsolete {
 		err = cmp.Or(err, a.deleteMessage(outStream, seq))
 	}
@@ -152,9 +156,6 @@ func (s *Session) loadJournal() error {
 	defer s.mu.Unlock()
 	out := s.out
 	for _, o := range list {
-		if latest[o.ID] != o {
-			continue
-		}
 		out.lastOrder++
 		o.order, out.byID[o.ID] = out.lastOrder, o
 		if o.phase == released {
@@ -168,9 +169,10 @@ func (s *Session) loadJournal() error {
 	return nil
 }
 
-// acknowledgeJournaled acknowledges the originals of the journal's messages, in case a failure has prevented that.
+// acknowledgeJournaled acknowledges the originals of the journal's messages, in case a failure has prevented that. If a
+// consumer has forgotten a delivery, the message was never sent and will come again, so it is marked as finished.
 func (s *Session) acknowledgeJournaled(list []*outgoing) error {
-	exists := make(map[string]bool)
+	consumers := make(map[string]*consumerInfo)
 	var acks []string
 	for _, o := range list {
 		info, ok := parseAck([]byte(o.ack))
@@ -178,14 +180,17 @@ func (s *Session) acknowledgeJournaled(list []*outgoing) error {
 			continue
 		}
 		name := string(info.consumer)
-		if _, known := exists[name]; !known {
-			state, err := s.account.consumerInfo(messageStream, name)
-			if err != nil {
+		state, known := consumers[name]
+		if !known {
+			var err error
+			if state, err = s.account.consumerInfo(messageStream, name); err != nil {
 				return err
 			}
-			exists[name] = state != nil
+			consumers[name] = state
 		}
-		if exists[name] {
+		if state != nil && info.streamSeq > state.Delivered.Stream {
+			o.phase = finished
+		} else if state != nil {
 			acks = append(acks, o.ack)
 		}
 		o.origin.seq, o.ack = info.streamSeq, ""
@@ -306,7 +311,7 @@ func (s *Session) endRecoveryLocked() {
 			}
 			return 1
 		}
-		return cmp.Compare(a.origin.seq, b.origin.seq)
+		return cmp.Or(cmp.Compare(a.origin.seq, b.origin.seq), cmp.Compare(a.ID, b.ID))
 	})
 	out.pausedAt = len(out.queue)
 }
