@@ -140,7 +140,8 @@ func TestMessagesSurviveFailovers(t *testing.T) {
 		name, i := []string{"$MQTT_msgs", "$MQTT_out", "$MQTT_qos2in", "$MQTT_sess"}[round%4], -1
 		testcluster.Await(t, func() error {
 			if info, err := streamsOf(t, nc).StreamInfo(name); err == nil {
-				i = slices.IndexFunc(c.Servers, func(s *testcluster.Server) bool { return s.Name == info.Cluster.Leader })
+				leads := func(s *testcluster.Server) bool { return s.Name == info.Cluster.Leader }
+				i = slices.IndexFunc(c.Servers, leads)
 			}
 			if i < 0 {
 				return fmt.Errorf("%s has no leader", name)
@@ -160,7 +161,8 @@ func startLeaf(t *testing.T, jetstream, mqttOptions string) (hubAddr, leafAddr s
 	c := testcluster.Start(t, testcluster.Options{})
 	hub := c.Reserve()
 	listen := hub.ReserveLeafAddr()
-	hub.Settings = testcluster.Settings{Standalone: true, Config: hubConfig + fmt.Sprintf("leafnodes { listen: %q }", listen)}
+	hubConfig += fmt.Sprintf("leafnodes { listen: %q }", listen)
+	hub.Settings = testcluster.Settings{Standalone: true, Config: hubConfig}
 	hub.Start()
 	c.Add(testcluster.Settings{
 		Standalone: true, Config: leafConfig + fmt.Sprintf("leafnodes { remotes: [{url: %q}] }", "nats://"+listen),

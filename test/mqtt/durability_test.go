@@ -53,7 +53,8 @@ func runWorkload(t *testing.T, rounds int, addr func() string, fault func(round 
 		for attempt := 0; !w.readPublisher(func() bool { return len(w.open) == 0 }) ||
 			!w.readSubscriber(func() bool { return len(w.received) == w.published }); attempt++ {
 			if attempt == 2 {
-				t.Fatalf("%d of %d messages have arrived, and %d are unacknowledged", len(w.received), w.published, len(w.open))
+				t.Fatalf("%d of %d messages have arrived, and %d are unacknowledged",
+					len(w.received), w.published, len(w.open))
 			}
 			w.connect(addr)
 		}
@@ -101,7 +102,8 @@ func (w *workload) send(c *Client, p Packet) { _, _ = c.Conn.Write(p.Encode(c.Le
 func (w *workload) publish(n int) {
 	for range n {
 		w.published++
-		p := Packet{Topic: "load", Payload: strconv.Itoa(w.published), QoS: byte(2 - w.published%2), ID: uint16(w.published)}
+		p := at(byte(2-w.published%2), "load", strconv.Itoa(w.published))
+		p.ID = uint16(w.published)
 		w.open[p.ID] = p
 		w.send(w.pub, p)
 	}
@@ -153,7 +155,7 @@ func (w *workload) readSubscriber(done func() bool) bool {
 	return true
 }
 
-// mqttConfig returns the options of a server with MQTT and, unless jetstream is "none", JetStream, and the MQTT address.
+// mqttConfig returns the options and the MQTT address of a server. It has JetStream unless jetstream is "none".
 func mqttConfig(t *testing.T, jetstream, mqttOptions string) (config, addr string) {
 	addr = freeport.Addr(t)
 	config = fmt.Sprintf("mqtt { listen: %q\n%s }\n", addr, mqttOptions)

@@ -69,7 +69,8 @@ func TestExchanges(t *testing.T) {
 	run(t, "spec 09 #97 unexpected acknowledgements", func(t *testing.T) {
 		b := start(t, "", "")
 		c := b.open(t, 5)
-		c.Send(Packet{Type: PUBACK, ID: 1}, Packet{Type: PUBCOMP, ID: 1}, Packet{Type: PUBREL, ID: 2}, Packet{Type: PUBREC, ID: 3})
+		c.Send(Packet{Type: PUBACK, ID: 1}, Packet{Type: PUBCOMP, ID: 1},
+			Packet{Type: PUBREL, ID: 2}, Packet{Type: PUBREC, ID: 3})
 		equal(t, "codes", []byte{c.Expect(PUBCOMP).Code, c.Expect(PUBREL).Code}, []byte{0x92, 0x92})
 		c = b.open(t, 4)
 		c.Send(Packet{Topic: "a", QoS: 2, ID: 1}, Packet{Type: PUBREL, ID: 1})
@@ -131,7 +132,7 @@ func TestExchanges(t *testing.T) {
 		}
 		pub.Publish(at(1, "b", "waits"))
 		js := b.streams(t)
-		eventually(t, "the consumer has delivered", func() bool { return js.consumers("$MQTT_msgs")[1].NumAckPending == 1 })
+		eventually(t, "b is delivered", func() bool { return js.consumers("$MQTT_msgs")[1].NumAckPending == 1 })
 		c.Ping()
 		c.Send(Packet{Type: PUBACK, ID: 1})
 		equal(t, "DUP", c.Receive("b", "waits").Dup, false)
@@ -158,7 +159,8 @@ func TestExchanges(t *testing.T) {
 	run(t, "spec 09 #120 a service import reaches QoS 1 filters", func(t *testing.T) {
 		b := start(t, "", `accounts {
 			A { jetstream: true, users: [{user: a, password: pw}], exports: [{service: "svc.*"}] }
-			B { jetstream: true, users: [{user: b, password: pw}], imports: [{service: {account: A, subject: svc.b}, to: in}] }
+			B { jetstream: true, users: [{user: b, password: pw}]
+			    imports: [{service: {account: A, subject: svc.b}, to: in}] }
 		}`)
 		c := b.as(t, 4, "a")
 		c.Subscribe("svc/+", 1)
@@ -171,8 +173,10 @@ func TestExchanges(t *testing.T) {
 		config, addr := mqttConfig(t, "", "")
 		config += `mappings { "m.>": "p.>" }
 		transforms: [
-			{ name: in, driver: mapping, on: publish, subjects: "p.>", emit: ">", config: { mappings: { "p.>": "p.in.>" } } }
-			{ name: out, driver: mapping, on: deliver, subjects: "p.>", emit: ">", config: { mappings: { "p.>": "p.out.>" } } }
+			{ name: in, driver: mapping, on: publish, subjects: "p.>", emit: ">"
+			  config: { mappings: { "p.>": "p.in.>" } } }
+			{ name: out, driver: mapping, on: deliver, subjects: "p.>", emit: ">"
+			  config: { mappings: { "p.>": "p.out.>" } } }
 		]`
 		testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{Standalone: true, Config: config})
 		c := Open(t, addr, 4, Connect{})

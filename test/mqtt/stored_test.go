@@ -149,7 +149,8 @@ func TestStoredForms(t *testing.T) {
 		for _, name := range []string{"$MQTT_msgs", "$MQTT_out", "$MQTT_rmsgs"} {
 			for _, info := range js.consumers(name) {
 				c := info.Config
-				got = append(got, fmt.Sprintf("%.9s %s %.10s %v", info.Name, c.FilterSubject, c.DeliverSubject, c.AckPolicy))
+				got = append(got,
+					fmt.Sprintf("%.9s %s %.10s %v", info.Name, c.FilterSubject, c.DeliverSubject, c.AckPolicy))
 				if name != "$MQTT_rmsgs" {
 					equal(t, "limits", fmt.Sprint(c.AckWait, c.MaxAckPending), "7s 50")
 				}
@@ -188,7 +189,8 @@ func TestStoredForms(t *testing.T) {
 	run(t, "spec 09 #81 retained record", func(t *testing.T) {
 		b := start(t, "", "authorization { users: [{user: ann, password: pw}] }")
 		b.as(t, 4, "ann").Publish(retainedAt(1, "a/b.c", "x"))
-		equal(t, "header", streamsOf(t, b.nats(t, "ann:pw")).last("$MQTT_rmsgs", "$MQTT.rmsgs.a.b//c").Header, nats.Header{
+		js := streamsOf(t, b.nats(t, "ann:pw"))
+		equal(t, "header", js.last("$MQTT_rmsgs", "$MQTT.rmsgs.a.b//c").Header, nats.Header{
 			"Nmqtt-RTopic": {"a/b.c"}, "Nmqtt-RFlags": {"3"}, "Nmqtt-ROrigin": {"8OAKP91B"}, "Nmqtt-RSource": {"ann"},
 		})
 	})
@@ -387,7 +389,8 @@ func TestSessions(t *testing.T) {
 		c.Disconnect()
 		js.awaitAway() // and skip 65,531 exchanges
 		record := string(js.last("$MQTT_sess", "$MQTT.sess.LDWVWtTn").Data)
-		_, err := js.Publish("$MQTT.sess.LDWVWtTn", []byte(strings.Replace(record, `"last_pi":3`, `"last_pi":65534`, 1)))
+		_, err := js.Publish("$MQTT.sess.LDWVWtTn",
+			[]byte(strings.Replace(record, `"last_pi":3`, `"last_pi":65534`, 1)))
 		must(t, err)
 		c = device(t, b.addr, 4, true)
 		equal(t, "identifiers", []uint16{c.Receive("a", "x").ID, next().ID, next().ID}, []uint16{1, 65535, 2})

@@ -15,7 +15,8 @@ const (
 )
 
 // Connect binds a connection to its session, and takes that over from any other connection. present reports whether a
-// stored session was resumed. It blocks. The caller must close the session, even if the connection has closed meanwhile.
+// stored session was resumed. It blocks. The caller must close the session, even if the connection has closed
+// meanwhile.
 func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err error) {
 	a, err := m.account(req.Conn.Account().Name())
 	if err != nil {

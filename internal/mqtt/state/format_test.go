@@ -44,7 +44,8 @@ func randomMessage(r *rand.Rand) *Message {
 	var properties property.Set
 	for range r.IntN(4) { // clients may choose the names of this package's fields
 		key := []string{"k", fieldSubject, fieldAck, fieldTTL, "a b"}[r.IntN(5)]
-		properties.User = append(properties.User, property.Pair{Key: []byte(key), Value: []byte(randomSubject(r, "v", "\r\n"))})
+		properties.User = append(properties.User,
+			property.Pair{Key: []byte(key), Value: []byte(randomSubject(r, "v", "\r\n"))})
 	}
 	m.Header = property.AppendBlock(nil, m.QoS, m.Retain, &properties, time.Time{})
 	return m
@@ -63,7 +64,8 @@ func TestStoredMessagesRoundTrip(t *testing.T) {
 	for range 1000 {
 		m := randomMessage(r)
 		held, err := decodeHeld(appendHeldHeader(nil, m), m.Payload)
-		if err != nil || !bytes.Equal(held.Subject, m.Subject) || !bytes.Equal(held.Header, m.Header) || held.Retain != m.Retain {
+		if err != nil || !bytes.Equal(held.Subject, m.Subject) || !bytes.Equal(held.Header, m.Header) ||
+			held.Retain != m.Retain {
 			t.Fatalf("held %+v is read as %+v, %v", m, held, err)
 		}
 
@@ -107,7 +109,7 @@ func TestSessionRecordsRoundTrip(t *testing.T) {
 		}
 		if r.IntN(2) == 0 {
 			want.Disconnected = time.Unix(r.Int64N(1<<32), 0).UTC()
-			want.Will = &storedWill{Due: want.Disconnected, Messages: []willMessage{{Subject: "w", Payload: []byte{0, 255}}}}
+			want.Will = &storedWill{Due: want.Disconnected, Messages: []willMessage{{Payload: []byte{0, 255}}}}
 		}
 		data, _ := json.Marshal(want)
 		if got, err := decodeRecord(data); err != nil || !reflect.DeepEqual(got, want) {
@@ -155,14 +157,17 @@ func TestIndexMatchesLikeFilters(t *testing.T) {
 }
 
 func FuzzStoredRecords(f *testing.F) {
-	f.Add([]byte("NATS/1.0\r\nNmqtt-Pub:25\r\nNmqtt-Subject:a.b\r\nNmqtt-Sent:7\r\nNmqtt-RFlags:3\r\n\r\n"), []byte("x"))
+	f.Add([]byte("NATS/1.0\r\nNmqtt-Pub:25\r\nNmqtt-Subject:a.b\r\nNmqtt-Sent:7\r\nNmqtt-RFlags:3\r\n\r\n"),
+		[]byte("x"))
 	f.Add([]byte("$JS.ACK.d.h.$MQTT_msgs.c.1.2.3.4.5"), []byte(`{"subject":"a","msg":"eA==","flags":3}`))
-	f.Add([]byte{}, []byte(`{"id":"a","subs":{"a.>":1},"cons":{"a.>":{"durable_name":"d","deliver_subject":"s"},"b":null}}`))
+	f.Add([]byte{},
+		[]byte(`{"id":"a","subs":{"a.>":1},"cons":{"a.>":{"durable_name":"d","deliver_subject":"s"},"b":null}}`))
 	f.Fuzz(func(t *testing.T, block, body []byte) {
 		if m, err := decodeHeld(block, body); err == nil && (!sendable(m.Subject) || !header.Valid(m.Header)) {
 			t.Errorf("held message %+v cannot be published", m)
 		}
-		if o := decodeJournal(block, body); o != nil && (o.ID == 0 || o.ack != "" && !strings.HasPrefix(o.ack, ackPrefix)) {
+		if o := decodeJournal(block, body); o != nil &&
+			(o.ID == 0 || o.ack != "" && !strings.HasPrefix(o.ack, ackPrefix)) {
 			t.Errorf("invalid journal record %+v", o)
 		}
 		if m, ok := decodeRetained("a", block, body); ok && (m.qos > 2 || !m.cleared && len(m.payload) == 0) {

@@ -255,7 +255,7 @@ func (s *Session) storeHeldLocked(m *Message, op *operation) {
 			err = nil
 		} else if err != nil {
 			s.removeHeldLocked(op.id)
-			if errors.Is(err, errTimeout) { // it may be stored, and would then replace the next message with this identifier
+			if errors.Is(err, errTimeout) { // it may be stored, and would block the next use of the identifier
 				s.failLocked(pipelineError(op.id, err))
 			}
 		}

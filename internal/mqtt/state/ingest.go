@@ -103,7 +103,8 @@ func (in *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
 // appendMessageFields appends the header of a message in the message stream, without the end of the block.
 func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool) []byte {
 	start := len(dst)
-	if dst = appendPub(dst, qos, retain); len(block) == len(dst)-start+len(crlf) && bytes.HasPrefix(block, dst[start:]) {
+	dst = appendPub(dst, qos, retain)
+	if len(block) == len(dst)-start+len(crlf) && bytes.HasPrefix(block, dst[start:]) {
 		return dst // there are no properties
 	}
 	if dst = appendProperties(dst, block); a.messageTTL.Load() {
@@ -113,7 +114,9 @@ func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool)
 }
 
 // appendRetainedBlock appends the header block of a retained record.
-func (a *account) appendRetainedBlock(dst []byte, name string, block []byte, qos uint8, cleared bool, user string) []byte {
+func (a *account) appendRetainedBlock(
+	dst []byte, name string, block []byte, qos uint8, cleared bool, user string,
+) []byte {
 	m := a.manager
 	if dst = appendRetainedHeader(dst, m.config.Topic(name), qos, cleared, m.node, user); !cleared {
 		if dst = appendProperties(dst, block); a.retainedTTL.Load() {

@@ -176,7 +176,8 @@ func (s *Session) transform(list []*outgoing) ([][]transform.Message, error) {
 	err := m.dispatcher.TransformDeliveries(m.ctx, to, batch, func(n int, outputs []transform.Message) {
 		for _, output := range outputs {
 			results[n] = append(results[n], transform.Message{
-				Subject: bytes.Clone(output.Subject), Header: bytes.Clone(output.Header), Payload: bytes.Clone(output.Payload),
+				Subject: bytes.Clone(output.Subject), Header: bytes.Clone(output.Header),
+				Payload: bytes.Clone(output.Payload),
 			})
 		}
 	})

@@ -243,7 +243,8 @@ func (a *account) retryUnacked(info *consumerInfo) error {
 	}
 	first, last := info.AckFloor.Stream+1, info.Delivered.Stream
 	ackSubject := func(seq uint64) string {
-		return fmt.Sprintf("%s%s.%s.1.%d.%d.0.0", ackPrefix, messageStream, info.Config.Durable, seq, info.Delivered.Consumer)
+		return fmt.Sprintf("%s%s.%s.1.%d.%d.0.0",
+			ackPrefix, messageStream, info.Config.Durable, seq, info.Delivered.Consumer)
 	}
 	b := newBatch()
 	if last-first < maxBlindRetries {

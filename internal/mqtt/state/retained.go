@@ -102,8 +102,9 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 	}
 	a := r.account
 	feed = &retainedFeed{store: r, config: &consumerConfig{
-		Name: retainedStream + "_" + nuid.Next(), Filter: retainedPrefix + ">", DeliverSubject: deliverPrefix + nuid.Next(),
-		DeliverPolicy: "all", AckPolicy: "none", ReplayPolicy: "instant",
+		Name: retainedStream + "_" + nuid.Next(), Filter: retainedPrefix + ">",
+		DeliverSubject: deliverPrefix + nuid.Next(),
+		DeliverPolicy:  "all", AckPolicy: "none", ReplayPolicy: "instant",
 		InactiveThreshold: 5 * time.Minute, FlowControl: true, Heartbeat: time.Minute,
 	}}
 	if feed.tag, err = a.listen(feed.config.DeliverSubject, "", feed); err != nil {

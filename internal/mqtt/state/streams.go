@@ -67,13 +67,14 @@ func (a *account) createStreams() error {
 	m.config.Log.Noticef("Creating MQTT streams/consumers with replicas %d for account %q%s", replicas, a.name, domain)
 
 	const latest, interest, ttl = `"max_msgs_per_subject":1`, `"retention":"interest"`, `,"allow_msg_ttl":true`
+	const keepFirst = `,"discard":"new","discard_new_per_subject":true`
 	streams := []struct {
 		what, name, prefix, options string
 		ttl                         *atomic.Bool
 	}{
 		{"sessions", sessionStream, a.sessions, latest, nil},
 		{"messages", messageStream, messagePrefix, interest + ttl, &a.messageTTL},
-		{"QoS2 incoming messages", heldStream, heldPrefix, latest + `,"discard":"new","discard_new_per_subject":true`, nil},
+		{"QoS2 incoming messages", heldStream, heldPrefix, latest + keepFirst, nil},
 		{"QoS2 outgoing PUBREL", outStream, outPrefix, interest, nil},
 		{"retained messages", retainedStream, retainedPrefix, latest + ttl, &a.retainedTTL},
 	}

@@ -191,7 +191,8 @@ func (s *Session) addFilter(next *record, sub Subscription) error {
 	if needsPubRel {
 		needed++
 	}
-	if total := next.ackPendingTotal() + needed*a.manager.settings.Load().MaxAckPending; needed > 0 && total > math.MaxUint16 {
+	total := next.ackPendingTotal() + needed*a.manager.settings.Load().MaxAckPending
+	if needed > 0 && total > math.MaxUint16 {
 		return fmt.Errorf("%w: max_ack_pending for all consumers would be %d which exceeds the limit of %d",
 			ErrQuota, total, math.MaxUint16)
 	}
