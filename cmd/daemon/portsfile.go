@@ -46,6 +46,7 @@ type openPorts struct {
 	Cluster    []string `json:"cluster,omitempty"`
 	Monitoring []string `json:"monitoring,omitempty"`
 	Profile    []string `json:"profile,omitempty"`
+	WebSocket  []string `json:"websocket,omitempty"`
 }
 
 func (f *portsFile) ports(o *config.Options) openPorts {
@@ -68,6 +69,13 @@ func (f *portsFile) ports(o *config.Options) openPorts {
 			scheme = "https"
 		}
 		p.Monitoring = urlsOf(scheme, addresses.Monitoring)
+	}
+	if addresses.WebSocket != nil {
+		scheme := "ws"
+		if o.WebSocket.TLS != nil {
+			scheme = "wss"
+		}
+		p.WebSocket = urlsOf(scheme, addresses.WebSocket)
 	}
 	if f.profiler.listener != nil {
 		p.Profile = urlsOf("http", f.profiler.listener.Addr())

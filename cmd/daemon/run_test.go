@@ -51,17 +51,6 @@ func TestTestMode(t *testing.T) {
 		expect(t, exitOK, "is valid", "-t", "-c", large)
 		expect(t, exitFailed, "trellis: max_payload (104857600) cannot be higher than max_pending (67108864)\n", "-c", large)
 	})
-	t.Run("warns about each unimplemented option", func(t *testing.T) {
-		file := write(t, "max_payload: 100\nwebsocket {}\n\nmqtt {}\nhttp_port: 8222\n")
-		code, _, stderr := execute(t, "-t", "-c", file)
-		want := file + `:2:1: option "websocket" needs "websocket", which is not implemented yet` + "\n" +
-			file + `:4:1: option "mqtt" needs "mqtt", which is not implemented yet` + "\n" +
-			"trellis: configuration file " + file + " is valid (" + digestOf(t, file) + ")" +
-			", but this build would refuse to start with it\n"
-		if code != exitOK || stderr != want {
-			t.Errorf("exit %d, stderr:\n%s\nwant:\n%s", code, stderr, want)
-		}
-	})
 	t.Run("settings of drivers", func(t *testing.T) {
 		expect(t, exitFailed, `unknown authenticator driver "ldap"`, "-t", "-c", write(t, "auth: [{driver: ldap}]\n"))
 		expect(t, exitFailed, `auth ldap: this program has no runtime "process"`, "-t", "-c", write(t, "auth: [{process: ldap}]\n"))
@@ -90,16 +79,6 @@ func TestRefusals(t *testing.T) {
 		expect(t, exitFailed, "jetstream cluster requires `server_name` to be set", "-c", write(t, cluster+"name: C }"))
 		expect(t, exitFailed, "jetstream cluster requires `cluster.name` to be set",
 			"-c", write(t, cluster+"}\nserver_name: a"))
-	})
-	t.Run("features", func(t *testing.T) {
-		file := write(t, "max_payload: 100\nwebsocket {}\n\nmqtt {}\n")
-		code, _, stderr := execute(t, "-c", file)
-		want := "trellis: the configuration uses features that are not implemented yet:\n" +
-			file + ":2:1: option \"websocket\" needs \"websocket\"\n" +
-			file + ":4:1: option \"mqtt\" needs \"mqtt\"\n"
-		if code != exitFailed || stderr != want {
-			t.Errorf("exit %d, stderr:\n%s\nwant:\n%s", code, stderr, want)
-		}
 	})
 	tests := []struct {
 		name, file, text string

@@ -17,6 +17,9 @@ func leafSnapshot(l session.Leaf) *Connection {
 		Account: st.Account, AccountLabel: st.AccountLabel, User: st.User, NKey: st.NKey,
 		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags, TLSFirst: st.TLSFirst,
 	}
+	if st.WebSocket {
+		c.Type = auth.LeafnodeWS
+	}
 	if st.TLS != nil {
 		c.TLSVersion, c.TLSCipher = st.TLS.Version, st.TLS.CipherSuite
 	}

@@ -44,6 +44,9 @@ func tlsBlocks(o *config.Options) []namedBlock {
 			add(fmt.Sprintf("remote gateway %d", i+1), remote.TLS, meshMember)
 		}
 	}
+	if w := o.WebSocket; w != nil && w.Port != 0 {
+		add("websocket", w.TLS, clientListener)
+	}
 	if l := o.LeafNodes; l != nil {
 		add("leafnodes", l.TLS, leafListener)
 		for i, remote := range l.Remotes {

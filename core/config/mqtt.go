@@ -51,7 +51,7 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 	option.Into(option.Number("port").
 		Doc("Listen port for MQTT; 0 disables, -1 picks a free port."),
 		func(m *MQTT) *int64 { return &m.Port }),
-	option.Into(option.Struct("tls", serverTLS).
+	option.Into(option.Struct("tls", serverTLS).AlwaysReloads().Permanent("MQTT").
 		Doc("TLS for MQTT connections."),
 		func(m *MQTT) **TLS { return &m.TLS }),
 	option.Into(frontAuthorization(),

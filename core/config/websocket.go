@@ -75,7 +75,7 @@ var webSocketSchema = option.NewSchema([]option.Binding[*WebSocket]{
 	option.Into(option.Switch("no_tls").
 		Doc("Disable TLS; required if there is no tls block."),
 		func(w *WebSocket) *bool { return &w.NoTLS }),
-	option.Into(option.Struct("tls", serverTLS).
+	option.Into(option.Struct("tls", serverTLS).AlwaysReloads().Permanent("Websocket").
 		Doc("TLS for WebSocket connections."),
 		func(w *WebSocket) **TLS { return &w.TLS }),
 	option.Into(option.Switch("same_origin").
@@ -87,7 +87,7 @@ var webSocketSchema = option.NewSchema([]option.Binding[*WebSocket]{
 		Doc("Allowed origins; default: any."),
 		func(w *WebSocket) *[]string { return &w.AllowedOrigins }),
 	option.Into(option.Custom("handshake_timeout", option.TypeSeconds, readHandshakeTimeout).
-		Doc("Timeout of the HTTP upgrade, in seconds or as a duration."),
+		Doc("Timeout of TLS and the HTTP upgrade together, in seconds or as a duration; default: 10s."),
 		func(w *WebSocket) *time.Duration { return &w.HandshakeTimeout }),
 	option.Into(option.Switch("compression").Alias("compress").
 		Doc("Offer compression of messages."),

@@ -2,13 +2,14 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"slices"
 	"strconv"
 
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // clients owns the NATS client listener and its connections.
@@ -69,16 +70,22 @@ func (c clients) prepare(_ context.Context, old, next *config.Options) (config.C
 	}
 	return OnCommit(func() {
 		change.Commit()
-		if pinned := pinnedCerts(next); len(pinned) > 0 && !slices.Equal(pinned, pinnedCerts(old)) {
-			closed := c.broker.CloseUncertified(func(s *tls.ConnectionState) bool { return certs.Pinned(s, pinned) })
-			c.log.Noticef("Disconnect %d clients due to pinned certs reload", closed)
-		}
+		c.closeUnpinned(old.Client.TLS, next.Client.TLS, auth.Standard)
 	}), nil
 }
 
-func pinnedCerts(o *config.Options) []string {
-	if o.Client.TLS == nil {
-		return nil
+// closeUnpinned disconnects the clients of a listener, which have the given types, whose keys a reload no longer pins.
+func (n *Node) closeUnpinned(old, next *config.TLS, types ...auth.ConnectionType) {
+	if next == nil || len(next.PinnedCerts) == 0 || old != nil && slices.Equal(old.PinnedCerts, next.PinnedCerts) {
+		return
 	}
-	return o.Client.TLS.PinnedCerts
+	closed := 0
+	for _, c := range n.broker.Sessions().Conns() {
+		state := c.TLSState()
+		if state != nil && slices.Contains(types, c.Type()) && !certs.Pinned(state, next.PinnedCerts) {
+			c.Close(session.TLSHandshake)
+			closed++
+		}
+	}
+	n.log.Noticef("Disconnect %d clients due to pinned certs reload", closed)
 }

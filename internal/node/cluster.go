@@ -108,29 +108,43 @@ func (c *cluster) topologyChanged(t routing.Topology) {
 	if c.advertised = c.advertised || len(t.ClientURLs) > 0; c.advertised {
 		own = c.clientURLs()
 	}
-	others := slices.DeleteFunc(slices.Clone(t.ClientURLs), func(url string) bool { return slices.Contains(own, url) })
 	c.broker.Sessions().SetClusterName(t.Name)
-	c.broker.SetConnectURLs(own, others)
+	c.broker.SetConnectURLs(own, without(t.ClientURLs, own))
+	if w := c.webSockets.Load(); w != nil {
+		if own = nil; c.advertised {
+			own = w.urls()
+		}
+		w.clients.SetConnectURLs(own, without(t.WebSocketURLs, own))
+	}
 	if leafs := c.Leafs(); leafs != nil {
-		leafs.SetCluster(t.Name, t.LeafURLs)
+		leafs.SetCluster(t.Name, t.LeafURLs, t.WebSocketURLs)
 	}
 }
 
+func without(urls, excluded []string) []string {
+	return slices.DeleteFunc(slices.Clone(urls), func(url string) bool { return slices.Contains(excluded, url) })
+}
+
 // clientURLs returns the addresses at which clients reach this server.
-func (c *cluster) clientURLs() (urls []string) {
+func (c *cluster) clientURLs() []string {
 	listener, listening := c.broker.Addr().(*net.TCPAddr)
 	if !listening {
 		return nil
 	}
 	client := &c.Options().Client
-	host, number, _ := peer.SplitAdvertise(client.Advertise) // the broker has checked it
+	return c.advertisedAddresses(listener, client.Host, client.Advertise)
+}
+
+// advertisedAddresses returns the addresses of a listener with the given host and advertise options.
+func (n *Node) advertisedAddresses(listener *net.TCPAddr, listenHost, advertise string) (urls []string) {
+	host, number, _ := peer.SplitAdvertise(advertise) // validated
 	port := strconv.Itoa(cmp.Or(number, listener.Port))
 	if host != "" || !listener.IP.IsUnspecified() {
-		return []string{net.JoinHostPort(cmp.Or(host, client.Host), port)}
+		return []string{net.JoinHostPort(cmp.Or(host, listenHost), port)}
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		c.log.Warnf("Cannot list the network addresses to advertise to clients: %v", err)
+		n.log.Warnf("Cannot list the network addresses to advertise to clients: %v", err)
 	}
 	for _, addr := range addrs {
 		if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
@@ -143,6 +157,9 @@ func (c *cluster) clientURLs() (urls []string) {
 func (c *cluster) options(o *config.Options) routing.Options {
 	options := routeOptions(o)
 	options.ClientURLs = c.clientURLs
+	if w := c.webSockets.Load(); w != nil {
+		options.WebSocketURLs = w.urls
+	}
 	if leafs := c.Leafs(); leafs != nil {
 		options.LeafURLs = leafs.URLs
 	}

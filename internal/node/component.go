@@ -71,7 +71,8 @@ func (n *Node) newComponents() []Component {
 		// Protocols that own connections go here. They listen after everything has started, and they stop after the
 		// services below have sent their last messages.
 		clientsComponent(n),
-		leafComponent(n), // before the cluster, which advertises its address
+		leafComponent(n),      // before the cluster, which advertises its address
+		webSocketComponent(n), // after the protocols that it carries, and before the cluster too
 		clusterComponent(n),
 		gatewayComponent(n),
 

@@ -33,8 +33,7 @@ func Implements(feature string) bool {
 // MissingFeatures returns the features that o uses and no component implements: first those from flags, then in file
 // order.
 func MissingFeatures(o *config.Options) []config.Feature {
-	used := append(o.Features(), missingLeafFeatures(o)...)
-	missing := slices.DeleteFunc(used, func(f config.Feature) bool { return Implements(f.Name) })
+	missing := slices.DeleteFunc(o.Features(), func(f config.Feature) bool { return Implements(f.Name) })
 	slices.SortStableFunc(missing, func(a, b config.Feature) int {
 		return cmp.Or(
 			strings.Compare(a.Pos.File, b.Pos.File),

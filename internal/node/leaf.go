@@ -84,21 +84,6 @@ func (l leafNodes) loadAccount(ctx context.Context, name string) error {
 	return l.jwtAccounts.Load(ctx, name)
 }
 
-// missingLeafFeatures returns the uses of leaf node options that are not implemented.
-func missingLeafFeatures(o *config.Options) (missing []config.Feature) {
-	if o.LeafNodes == nil {
-		return nil
-	}
-	for _, r := range o.LeafNodes.Remotes {
-		if slices.ContainsFunc(r.URLs, isWebSocket) {
-			missing = append(missing, config.Feature{Name: "leaf nodes over websocket", Option: "urls", Pos: r.Pos})
-		}
-	}
-	return missing
-}
-
-func isWebSocket(u *url.URL) bool { return u.Scheme == "ws" || u.Scheme == "wss" }
-
 // validateLeafs refuses leaf node options that the server cannot run with.
 func validateLeafs(o *config.Options) error {
 	c := o.LeafNodes
@@ -172,6 +157,7 @@ func (l leafNodes) remote(r *config.Remote, c *config.LeafNodes) leaf.Remote {
 		Name: r.String(), URLs: r.URLs, Shuffle: !r.NoRandomize, Discover: !r.IgnoreDiscovered,
 		Account: cmp.Or(r.Account, account.Default), CredentialsFile: r.Credentials, Seed: r.NKey,
 		TLS: l.tls(r.TLS), Compression: leafCompression(r.Compression),
+		WebSocketCompression: r.WSCompression, WebSocketNoMasking: r.WSNoMasking,
 		Hub: r.Hub, Isolate: r.IsolateInterest, RequestIsolation: r.RequestIsolation,
 		DenyImports: r.DenyImports, DenyExports: r.DenyExports,
 		DialTimeout: positiveOr(r.DialTimeout, positiveOr(c.DialTimeout, defaultLeafTimeout)),

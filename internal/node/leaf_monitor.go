@@ -72,6 +72,7 @@ func (n *Node) leafSnapshot(asked monitor.LeafzOptions) (links []monitor.LeafInf
 			IP: l.Addr.Addr().String(), Port: int(l.Addr.Port()), RTT: monitor.RoundTrip(l.RTT),
 			InMsgs: l.Received.Messages, InBytes: l.Received.Bytes, OutMsgs: l.Sent.Messages, OutBytes: l.Sent.Bytes,
 			Pending: l.Pending, NumSubs: l.Subscriptions, Compression: string(l.Compression),
+			WebSocket: l.WebSocket,
 		}
 		for _, sub := range l.Interest {
 			c.Subs = append(c.Subs, sub.Subject)

@@ -108,6 +108,7 @@ type Node struct {
 	router       atomic.Pointer[routing.Router]  // nil without a cluster
 	gateways     atomic.Pointer[gateway.Manager] // nil without gateways
 	leafs        atomic.Pointer[leaf.Manager]    // nil without leaf nodes
+	webSockets   atomic.Pointer[webSockets]      // nil without a WebSocket listener
 	transforms   *transforms.Transforms
 	monitor      *monitor.Monitor
 	http         *monitor.Listener                   // nil without a monitoring port
@@ -271,6 +272,7 @@ type Addresses struct {
 	Clients    net.Addr
 	Monitoring net.Addr
 	Routes     net.Addr
+	WebSocket  net.Addr
 }
 
 // Addresses may be called from a component's Ready function, and by anyone once Start has succeeded.
@@ -278,6 +280,9 @@ func (n *Node) Addresses() Addresses {
 	a := Addresses{Clients: n.broker.Addr()}
 	if r := n.Router(); r != nil && r.Addr() != nil {
 		a.Routes = r.Addr()
+	}
+	if w := n.webSockets.Load(); w != nil {
+		a.WebSocket = w.listener.Addr()
 	}
 	if n.http != nil {
 		a.Monitoring = n.http.Addr()

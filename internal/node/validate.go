@@ -49,6 +49,9 @@ func validate(o, active *config.Options) error {
 	if err := validateMQTT(o); err != nil {
 		return err
 	}
+	if err := validateWebSocket(o); err != nil {
+		return err
+	}
 	if err := validateExtension(o, active); err != nil {
 		return err
 	}

@@ -45,6 +45,7 @@ type LeafConnection struct {
 	Subs        []string   `json:"subscriptions_list,omitempty"`
 	Compression string     `json:"compression,omitempty"`
 	Proxy       *ProxyVarz `json:"proxy,omitempty"`
+	WebSocket   bool       `json:"websocket,omitempty"`
 }
 
 // LeafRemote says whether a configured remote is connected.

@@ -60,6 +60,8 @@ type Source struct {
 	MQTT func() MQTTVarz
 	// Streaming returns the NATS Streaming server, or nil while none runs. It may be nil.
 	Streaming func() StreamingServer
+	// WebSocket returns the settings of the WebSocket listener and the addresses that its clients get. It may be nil.
+	WebSocket func() (WebSocketVarz, []string)
 	// LeafNodes returns nil without a leafnodes block. Leafs returns all connections and remotes. Both may be nil.
 	LeafNodes func() *LeafNodes
 	Leafs     func(LeafzOptions) ([]LeafInfo, []LeafRemote)

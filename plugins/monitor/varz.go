@@ -31,6 +31,7 @@ type Varz struct {
 	TLSVerify         bool     `json:"tls_verify,omitempty"`
 	TLSOCSPPeerVerify bool     `json:"tls_ocsp_peer_verify,omitempty"`
 	ConnectURLs       []string `json:"connect_urls,omitempty"`
+	WebSocketURLs     []string `json:"ws_connect_urls,omitempty"`
 
 	MaxConnections   int           `json:"max_connections"`
 	MaxSubscriptions int           `json:"max_subscriptions,omitempty"`
@@ -114,8 +115,25 @@ type MQTTVarz struct {
 	TLSCertNotAfter   time.Time     `json:"tls_cert_not_after,omitzero"`
 }
 
-// WebSocketVarz is where WebSocket clients are awaited; empty without WebSocket.
-type WebSocketVarz struct{}
+// WebSocketVarz holds the settings of the WebSocket listener. It is empty without one.
+type WebSocketVarz struct {
+	Host              string        `json:"host,omitempty"`
+	Port              int           `json:"port,omitempty"`
+	Advertise         string        `json:"advertise,omitempty"`
+	NoAuthUser        string        `json:"no_auth_user,omitempty"`
+	JWTCookie         string        `json:"jwt_cookie,omitempty"`
+	HandshakeTimeout  time.Duration `json:"handshake_timeout,omitempty"`
+	AuthTimeout       float64       `json:"auth_timeout,omitempty"` // seconds
+	NoTLS             bool          `json:"no_tls,omitempty"`
+	TLSMap            bool          `json:"tls_map,omitempty"`
+	SameOrigin        bool          `json:"same_origin,omitempty"`
+	Compression       bool          `json:"compression,omitempty"`
+	TLSOCSPPeerVerify bool          `json:"tls_ocsp_peer_verify,omitempty"`
+	TLSCertNotAfter   time.Time     `json:"tls_cert_not_after,omitzero"`
+	// Pointers keep WebSocketVarz comparable.
+	TLSPinnedCerts *[]string `json:"tls_pinned_certs,omitempty"`
+	AllowedOrigins *[]string `json:"allowed_origins,omitempty"`
+}
 
 // JetStreamVarz is the configuration and use of JetStream; empty without it.
 type JetStreamVarz struct {
@@ -185,6 +203,9 @@ func (m *Monitor) Varz() *Varz {
 	}
 	if m.source.MQTT != nil {
 		v.MQTT = m.source.MQTT()
+	}
+	if m.source.WebSocket != nil {
+		v.WebSocket, v.WebSocketURLs = m.source.WebSocket()
 	}
 	v.Uptime = Uptime(now.Sub(v.Start))
 	o, loaded := m.source.Options()

@@ -316,7 +316,7 @@ func TestUnusableOptionsAreRefused(t *testing.T) {
 	t.Parallel()
 	s := network(t, nil).Reserve()
 	for config, want := range map[string]string{
-		`leafnodes { remotes: [{url: "ws://h"}] }`:                                  `over websocket`,
+		`leafnodes { remotes: [{urls: ["ws://h", "nats://h"]}] }`:                   `mix of websocket and non-websocket`,
 		`leafnodes { remotes: [{url: "nats://h", account: X}] }`:                    `cannot find local account "X"`,
 		`leafnodes { port: -1, authorization { user: u, password: p, account: X} }`: `cannot find local account "X"`,
 		`leafnodes { remotes: [{account: "$G"}] }`:                                  "has no url",

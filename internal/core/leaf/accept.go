@@ -34,19 +34,24 @@ func (g *login) stillGrants(id *auth.Identity, a *account.Account) bool {
 func (m *Manager) accept(socket *netio.Conn) {
 	o := m.options.Load().Listener
 	config := peer.Config{TLS: o.TLS != nil, AuthTimeout: o.AuthTimeout, InfoFirst: o.Compression.Mode != peerproto.Off}
-	l := m.startLink(socket, nil, config)
+	l := m.startLink(socket, nil, nil, config)
 	if l == nil {
 		return
 	}
 	go func() {
-		l.nonce = rand.Text()[:nonceLength]
-		l.conn.Noticef("Leafnode connection created")
+		l.announce()
 		if l.greet(socket, o) {
 			l.conn.Serve()
 		} else {
 			l.conn.Abort(peer.TLSHandshake)
 		}
 	}()
+}
+
+// announce logs an accepted connection and makes its nonce.
+func (l *link) announce() {
+	l.nonce = rand.Text()[:nonceLength]
+	l.conn.Noticef("Leafnode connection created")
 }
 
 // greet sends the first INFO and runs the TLS handshake, in the configured order.
@@ -86,7 +91,7 @@ func (l *link) acceptCompression(info *peerproto.LeafInfo) {
 		l.conn.Fail(peer.AuthFailure, peer.AuthViolation)
 		return
 	}
-	setting := l.manager.options.Load().Listener.Compression
+	setting := l.ws.compression(l.manager.options.Load().Listener.Compression)
 	mode, err := setting.Negotiate(info.Compression)
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
@@ -142,7 +147,7 @@ func (l *link) Connect(document []byte) {
 // authenticate checks the credentials. If they are wrong, it closes the connection and returns nil.
 func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 	g := &login{proxySignature: c.ProxySignature, attempt: auth.Attempt{
-		ID: l.ID(), Type: auth.Leafnode, Remote: l.conn.Addr(), Nonce: []byte(l.nonce),
+		ID: l.ID(), Type: l.ws.connectionType(), Remote: l.conn.Addr(), Nonce: []byte(l.nonce),
 		Name: c.Name, Version: c.Version,
 		User: c.User, Password: c.Password, Token: c.Token, NKey: c.NKey, Signature: c.Signature, JWT: c.JWT,
 	}}
@@ -151,6 +156,14 @@ func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 			Cipher: s.state.CipherSuite}
 		if len(s.state.VerifiedChains) > 0 {
 			g.attempt.TLS.PeerCertificates = s.state.VerifiedChains[0]
+		}
+	}
+	if w := l.ws; w != nil {
+		if g.attempt.TLS != nil {
+			g.attempt.TLS.MapUser = w.mapUser
+		}
+		if l.manager.options.Load().Listener.Authenticate == nil {
+			w.login.ApplyDefaultUser(&g.attempt)
 		}
 	}
 	if g.identity = l.identify(&g.attempt, g.proxySignature); g.identity == nil {

@@ -2,6 +2,7 @@ package leaf
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -150,7 +152,14 @@ func (d *dialer) open(u *url.URL) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := m.startLink(socket, d, peer.Config{Solicited: true, TLS: true})
+	var ws *webSocket
+	if isWebSocket(u) {
+		if ws, err = d.upgrade(socket, n.remote, u); err != nil {
+			socket.Close()
+			return nil, err
+		}
+	}
+	l := m.startLink(socket, ws, d, peer.Config{Solicited: true, TLS: true})
 	if l == nil {
 		return nil, net.ErrClosed
 	}
@@ -189,7 +198,11 @@ func (d *dialer) nextURL() *url.URL {
 }
 
 // learn replaces the learned addresses. They get the scheme and the credentials of the URL that led to them.
-func (d *dialer) learn(addresses []string, from *url.URL) {
+func (d *dialer) learn(info *peerproto.LeafInfo, from *url.URL) {
+	addresses := info.LeafNodeURLs
+	if isWebSocket(from) {
+		addresses = info.WebSocketURLs
+	}
 	if !d.remote.Load().Discover || len(addresses) == 0 {
 		return
 	}
@@ -219,8 +232,16 @@ func (d *dialer) serverName(u *url.URL) string {
 	return u.Hostname()
 }
 
-func (d *dialer) noteTLSError(err error) {
+// connectTLS runs the client side of a TLS handshake.
+func (d *dialer) connectTLS(socket *netio.Conn, r *Remote, u *url.URL) (*tls.Conn, error) {
+	config, timeout := &tls.Config{MinVersion: tls.VersionTLS12}, tlsTimeout
+	if t := r.TLS; t != nil {
+		config, timeout = t.Config.Clone(), t.Timeout
+	}
+	config.ServerName = d.serverName(u)
+	conn, err := socket.ConnectTLS(config, timeout)
 	if errors.As(err, new(x509.HostnameError)) {
 		d.nameMismatches.Add(1)
 	}
+	return conn, err
 }

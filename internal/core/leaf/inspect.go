@@ -14,6 +14,7 @@ type Link struct {
 	peer.Stats
 	RemoteName, Account string
 	Spoke, Isolated     bool
+	WebSocket           bool
 	Proxy               string // the key of the trusted proxy that it came through, or ""
 	// Interest is the other side's subscriptions, if they were asked for.
 	Interest []peer.Subscription
@@ -36,7 +37,7 @@ func (m *Manager) Links(withInterest bool) (links []Link) {
 		b := l.state.Load()
 		snapshot := Link{
 			Stats: l.conn.Stats(), RemoteName: b.remote.Name, Account: b.Account.Name(),
-			Spoke: b.Spoke, Isolated: b.Isolated,
+			Spoke: b.Spoke, Isolated: b.Isolated, WebSocket: l.ws != nil,
 		}
 		if snapshot.Compression = cmp.Or(snapshot.Compression, b.compression); b.login != nil {
 			snapshot.Proxy = b.login.attempt.Proxy
@@ -86,6 +87,7 @@ func (l *link) Inspect() session.LeafStats {
 		Start: c.Start, LastActivity: c.LastActivity, Pending: c.Pending, In: c.Received, Out: c.Sent,
 		Subscriptions: c.Subscriptions,
 	}}
+	st.WebSocket = l.ws != nil
 	if t := l.tls.Load(); t != nil {
 		st.TLS, st.TLSFirst = &t.state, t.first
 	}

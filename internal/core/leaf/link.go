@@ -39,9 +39,10 @@ const gatewayReplies = "_GR_.>"
 type link struct {
 	manager     *Manager
 	conn        *peer.Conn
-	dialer      *dialer // nil if the connection was accepted
-	ownCluster  string  // the name that the handshake gave
-	masksDomain bool    // its INFO masks the JetStream domain
+	dialer      *dialer    // nil if the connection was accepted
+	ws          *webSocket // nil on plain TCP
+	ownCluster  string     // the name that the handshake gave
+	masksDomain bool       // its INFO masks the JetStream domain
 	expiry      clock.Timer
 
 	// These belong to the goroutine that reads, until state is set.
@@ -83,15 +84,20 @@ type binding struct {
 }
 
 // startLink registers a new connection. It returns nil if the manager is closed.
-func (m *Manager) startLink(socket *netio.Conn, d *dialer, config peer.Config) *link {
+func (m *Manager) startLink(socket *netio.Conn, ws *webSocket, d *dialer, config peer.Config) *link {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		socket.Close()
 		return nil
 	}
-	l := &link{manager: m, dialer: d, ownCluster: m.clusterNameLocked(), masksDomain: m.maskDomain.Load()}
-	config.Limits = m.options.Load().Limits
+	l := &link{manager: m, ws: ws, dialer: d, ownCluster: m.clusterNameLocked(), masksDomain: m.maskDomain.Load()}
+	config.Limits, config.Type = m.options.Load().Limits, ws.connectionType()
+	if ws != nil {
+		if ws.SetOwner(l); ws.TLS() != nil {
+			l.tls.Store(&tlsSession{state: ws.TLS().ConnectionState()})
+		}
+	}
 	l.conn = m.host.NewLeafConn(socket, l, config)
 	m.links[l] = struct{}{}
 	m.active.Add(1)
@@ -177,6 +183,7 @@ func (l *link) reconnectForPermissions() {
 
 // changeCompression applies a reloaded mode. Turning compression on or off takes a new handshake.
 func (l *link) changeCompression(old, next peerproto.Compression) {
+	old, next = l.ws.compression(old), l.ws.compression(next)
 	if old.Mode != next.Mode && (!old.Mode.Framed() || !next.Mode.Framed()) {
 		l.conn.Close(peer.PeerClosed)
 	} else if b := l.state.Load(); b != nil && b.compression.Framed() && next.Mode.Framed() {

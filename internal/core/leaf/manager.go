@@ -45,6 +45,8 @@ type Manager struct {
 	url          string          // its advertised address
 	clusterName  string          // as last reported
 	clusterURLs  []string        // of the other servers of the cluster
+	ownWSURLs    []string        // of this server's WebSocket listener
+	otherWSURLs  []string        // of those of the other servers
 	links        map[*link]struct{}
 	dialers      map[*dialer]struct{}
 	loopSubjects map[string]string // by account
@@ -124,12 +126,19 @@ func (m *Manager) URLs() []string {
 	return []string{m.url}
 }
 
-// SetCluster records the cluster's name and the addresses at which its other servers accept leaf nodes.
-func (m *Manager) SetCluster(name string, urls []string) {
+// SetWebSocketURLs records the addresses of this server's WebSocket listener. Call it before Listen.
+func (m *Manager) SetWebSocketURLs(urls []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	moved := !slices.Equal(urls, m.clusterURLs)
-	m.clusterName, m.clusterURLs = name, urls
+	m.ownWSURLs = urls
+}
+
+// SetCluster records the cluster's name and the addresses of its other servers' leaf node and WebSocket listeners.
+func (m *Manager) SetCluster(name string, urls, webSocketURLs []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	moved := !slices.Equal(urls, m.clusterURLs) || !slices.Equal(webSocketURLs, m.otherWSURLs)
+	m.clusterName, m.clusterURLs, m.otherWSURLs = name, urls, webSocketURLs
 	for l := range m.links {
 		switch {
 		case l.ownCluster != m.clusterNameLocked():
@@ -158,11 +167,12 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 	if l.masksDomain {
 		info.Domain, info.TrueDomain = o.JetStream.Domain+maskSuffix, &o.JetStream.Domain
 	}
-	if t := o.Listener.TLS; t != nil {
+	if t := o.Listener.TLS; t != nil && l.ws == nil {
 		info.TLSRequired, info.TLSVerify = true, t.Config.ClientAuth != 0
 	}
 	if !o.Listener.NoAdvertise {
 		info.LeafNodeURLs = append([]string{m.url}, m.clusterURLs...)
+		info.WebSocketURLs = slices.Concat(m.ownWSURLs, m.otherWSURLs)
 	}
 	return info
 }

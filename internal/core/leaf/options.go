@@ -106,6 +106,8 @@ type Remote struct {
 	Proxy           *Proxy
 	Compression     peerproto.Compression
 
+	WebSocketCompression, WebSocketNoMasking bool
+
 	Hub                       bool // this server is the hub
 	Isolate, RequestIsolation bool
 	DenyImports, DenyExports  []string
@@ -140,6 +142,10 @@ func (o *Options) Validate() error {
 			return fmt.Errorf("leafnode remote %s has no url", r.Name)
 		}
 		for _, u := range r.URLs {
+			if isWebSocket(u) != isWebSocket(r.URLs[0]) {
+				return fmt.Errorf("remote leaf node configuration cannot have a mix of websocket and non-websocket "+
+					"urls: %q and %q", r.URLs[0].Redacted(), u.Redacted())
+			}
 			if u.Hostname() == "" {
 				return fmt.Errorf("leafnode remote %q has no host; write it as nats://host:port", u.Redacted())
 			}

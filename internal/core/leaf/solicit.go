@@ -2,7 +2,6 @@ package leaf
 
 import (
 	"bytes"
-	"crypto/tls"
 	"fmt"
 	"net/url"
 	"reflect"
@@ -36,7 +35,7 @@ type negotiation struct {
 // solicit runs the handshake on a dialled socket, and then serves it.
 func (l *link) solicit(socket *netio.Conn) {
 	l.conn.Noticef("Leafnode connection created for account: %s", l.negotiation.account.Name())
-	if !l.readGreeting(socket) {
+	if l.ws == nil && !l.readGreeting(socket) { // over WebSocket, the INFO arrives through hubInfo
 		l.conn.Abort(peer.ReadError)
 		return
 	}
@@ -97,13 +96,7 @@ func (l *link) checkGreeting(info *peerproto.LeafInfo) bool {
 }
 
 func (l *link) connectTLS(socket *netio.Conn, first bool) bool {
-	config, timeout := &tls.Config{MinVersion: tls.VersionTLS12}, tlsTimeout
-	if t := l.negotiation.remote.TLS; t != nil {
-		config, timeout = t.Config.Clone(), t.Timeout
-	}
-	config.ServerName = l.dialer.serverName(l.negotiation.url)
-	conn, err := socket.ConnectTLS(config, timeout)
-	l.dialer.noteTLSError(err)
+	conn, err := l.dialer.connectTLS(socket, l.negotiation.remote, l.negotiation.url)
 	return l.secured(conn, err, first)
 }
 
@@ -114,7 +107,7 @@ func (l *link) requestCompression() {
 	if n.greeting == nil {
 		return
 	}
-	setting := n.remote.Compression
+	setting := l.ws.compression(n.remote.Compression)
 	mode, err := setting.Negotiate(n.greeting.Compression)
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
@@ -144,7 +137,7 @@ func (l *link) hubInfo(info *peerproto.LeafInfo) {
 		!(reflect.DeepEqual(info.Import, n.imports) && reflect.DeepEqual(info.Export, n.exports)):
 		l.reconnectForPermissions()
 	case established:
-		l.dialer.learn(info.LeafNodeURLs, n.url)
+		l.dialer.learn(info, n.url)
 	}
 }
 
@@ -190,7 +183,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 		l.failLoop(n.account.Name())
 		return
 	}
-	l.dialer.learn(info.LeafNodeURLs, n.url)
+	l.dialer.learn(info, n.url)
 	l.establish(&binding{
 		LeafLink: delivery.LeafLink{
 			Account: n.account, RemoteAccount: info.BoundAccount, Cluster: hub.Cluster, Spoke: !r.Hub,

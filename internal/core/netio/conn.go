@@ -3,8 +3,10 @@ package netio
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -21,18 +23,27 @@ type Conn struct {
 	socket  socket
 	remote  netip.AddrPort
 	tls     *tlsTransport // nil unless NegotiableTransport was called
-	peeked  []byte        // read but not yet consumed
+	peeked  []byte        // read but not yet consumed; plain text after a TLS handshake
+	layer   Layer         // nil unless SetLayer was called
 }
 
 // RemoteAddr returns the peer's address, which is invalid for a pipe.
 func (c *Conn) RemoteAddr() netip.AddrPort { return c.remote }
 
 // Transport returns the write side of a connection that negotiates nothing.
-func (c *Conn) Transport() outbox.Transport { return c.socket }
+func (c *Conn) Transport() outbox.Transport {
+	if c.layer != nil {
+		return c.layer
+	}
+	return c.socket
+}
 
 // NegotiableTransport returns the write side of a connection that will peek, read a PROXY header or start TLS. It
 // writes plain text until a handshake begins, and its Interrupt ends any negotiation.
 func (c *Conn) NegotiableTransport() outbox.Transport {
+	if c.layer != nil {
+		return c.layer
+	}
 	if c.tls == nil {
 		c.tls = &tlsTransport{socket: c.socket}
 	}
@@ -72,10 +83,33 @@ func (c *Conn) readMore(deadline time.Time) error {
 	if err := c.setDeadline(c.conn.SetReadDeadline, deadline); err != nil {
 		return err
 	}
-	at := len(c.peeked)
-	buf := append(c.peeked, make([]byte, peekSize)...)
-	n, err := c.conn.Read(buf[at:])
-	c.peeked = buf[:at+n]
+	var err error
+	if c.encrypted() {
+		c.peeked, err = c.tls.appendDecrypted(c.peeked, c.conn)
+	} else {
+		c.peeked, err = appendRead(c.peeked, c.conn)
+	}
+	return err
+}
+
+// appendRead appends the result of one read to p.
+func appendRead(p []byte, r io.Reader) ([]byte, error) {
+	p = slices.Grow(p, peekSize)
+	n, err := r.Read(p[len(p) : len(p)+peekSize])
+	return p[:len(p)+n], err
+}
+
+func (c *Conn) encrypted() bool { return c.tls != nil && c.tls.phase.Load() == encrypted }
+
+// Buffered returns the number of bytes that were read but not consumed.
+func (c *Conn) Buffered() int { return len(c.peeked) }
+
+// Write sends p during negotiation, encrypted after a handshake, and waits up to timeout for the socket to take it.
+func (c *Conn) Write(p []byte, timeout time.Duration) error {
+	if err := c.setDeadline(c.conn.SetWriteDeadline, time.Now().Add(timeout)); err != nil {
+		return err
+	}
+	_, err := c.tls.Write([][]byte{p})
 	return err
 }
 
@@ -97,28 +131,38 @@ func (c *Conn) EndNegotiation() error { return c.setDeadline(c.conn.SetDeadline,
 // Serve feeds h until the connection ends, then calls its Finish and closes the socket. It occupies the calling
 // goroutine, but returns early if the poller takes over.
 func (c *Conn) Serve(h Handler) {
+	h = c.wrap(h)
 	var in input = &Reader{blocking: c.socket.blocking()}
 	end := func(err error) { c.finish(h, err) }
-	if c.tls != nil && c.tls.phase.Load() == encrypted {
+	peeked, status := c.peeked, More
+	c.peeked = nil
+	if c.encrypted() {
 		r := &tlsReader{transport: c.tls, records: Reader{blocking: c.socket.blocking()}}
-		in, c.peeked = r, c.tls.records.in
+		status = feedAll(&r.plain, h, peeked)
+		in, peeked = r, c.tls.records.in
 		end = func(err error) { c.finish(h, r.failure(err)) }
 	}
-	for len(c.peeked) > 0 {
-		n := copy(in.Space(), c.peeked)
-		c.peeked = c.peeked[n:]
-		if in.Feed(h, n) == Closed {
-			in.Release()
-			end(nil)
-			return
-		}
+	if status == Closed || feedAll(in, h, peeked) == Closed {
+		in.Release()
+		end(nil)
+		return
 	}
-	c.peeked = nil
 	c.socket.serve(h, in, end)
 }
 
+// feedAll copies p into an input and feeds it to h.
+func feedAll(in input, h Handler, p []byte) Status {
+	for len(p) > 0 {
+		n := copy(in.Space(), p)
+		if p = p[n:]; in.Feed(h, n) == Closed {
+			return Closed
+		}
+	}
+	return More
+}
+
 // Abort ends a connection whose negotiation failed: it calls the Finish of h and closes the socket.
-func (c *Conn) Abort(h Handler) { c.finish(h, nil) }
+func (c *Conn) Abort(h Handler) { c.finish(c.wrap(h), nil) }
 
 func (c *Conn) finish(h Handler, err error) {
 	h.Finish(err)

@@ -1,7 +1,8 @@
 // Package netio moves bytes between sockets and protocol handlers.
 //
 // A [Network] listens and dials. Each [Conn] may read a PROXY header and negotiate TLS, and is then served by a
-// [Handler], which parses the bytes in place. The package knows no protocol above TLS.
+// [Handler], which parses the bytes in place. The package knows no protocol above TLS; a [Layer] adds
+// one, such as WebSocket.
 //
 // One goroutine at a time serves a connection. On Linux, connections with light traffic share the goroutine of a
 // poller, which serves them in a [PollBatch]; a connection gets its own goroutine while it is busy, or when its

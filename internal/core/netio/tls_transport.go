@@ -2,6 +2,7 @@ package netio
 
 import (
 	"crypto/tls"
+	"io"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/buffer"
@@ -96,6 +97,22 @@ func (t *tlsTransport) encrypt(at cursor) error {
 	_, err := t.conn.Write(p)
 	t.ahead = len(p)
 	return err
+}
+
+// appendDecrypted waits for plain text during negotiation, and appends that of all complete records to p.
+func (t *tlsTransport) appendDecrypted(p []byte, socket io.Reader) ([]byte, error) {
+	for before := len(p); ; {
+		var err error
+		switch p, err = appendRead(p, t.conn); {
+		case err == errWouldBlock && len(p) > before:
+			return p, nil
+		case err == errWouldBlock:
+			t.records.in, err = appendRead(t.records.in, socket)
+		}
+		if err != nil {
+			return p, err
+		}
+	}
 }
 
 // close sends close_notify if that is possible without blocking.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
 
@@ -141,6 +142,20 @@ func (o *Outbox) Post(b []byte) {
 	o.appendLocked([][]byte{b})
 	o.handOffLocked()
 	o.mu.Unlock()
+}
+
+// FlushTransport has the transport write the output that it produces itself, such as a WebSocket pong. It does not
+// block.
+func (o *Outbox) FlushTransport() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.mu.closing {
+		return
+	}
+	if n := len(o.mu.queue); n == 0 || n == 1 && o.mu.busy { // otherwise another write is sure to follow
+		o.mu.queue = append(o.mu.queue, chunk{buf: buffer.New(0), queued: o.clock.Now()})
+	}
+	o.flushDeferredLocked()
 }
 
 // Close stops accepting output. With flush, queued bytes are still written and the transport is interrupted

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/timing"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // closeLinger is how long a closed connection may take to write its queued output.
@@ -55,6 +56,8 @@ type Config struct {
 	AuthTimeout time.Duration
 	// InfoFirst lets an INFO precede CONNECT, as a leaf node that wants compression sends it.
 	InfoFirst bool
+	// Type is the connection type of a leaf node, which transforms see.
+	Type auth.ConnectionType
 }
 
 // Remote describes the other side once the handshake is over.

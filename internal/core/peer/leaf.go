@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 	"time"
@@ -63,7 +64,7 @@ func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []strin
 	c.target.SetLogged(c.host.log.Trace())
 	c.Establish(r)
 	l.publisher.Init(c.host.dispatcher, delivery.SourceConfig{
-		Kind: delivery.KindLeaf, Own: &c.target, Peer: &c.target, Type: auth.Leafnode, Link: &c.input.link,
+		Kind: delivery.KindLeaf, Own: &c.target, Peer: &c.target, Type: cmp.Or(c.config.Type, auth.Leafnode), Link: &c.input.link,
 	}, (*leafSender)(c))
 	l.publisher.Source().Bind(link.Account, nil)
 

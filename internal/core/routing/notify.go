@@ -51,6 +51,7 @@ func (r *Router) updateTopologyLocked() {
 	for _, server := range r.remotes {
 		if !server.info.LameDuck && !r.settings.Load().NoAdvertise {
 			t.ClientURLs = append(t.ClientURLs, server.info.ClientURLs...)
+			t.WebSocketURLs = append(t.WebSocketURLs, server.info.WebSocketURLs...)
 		}
 		if !server.info.LameDuck {
 			t.LeafURLs = append(t.LeafURLs, server.info.LeafNodeURLs...)
@@ -58,6 +59,8 @@ func (r *Router) updateTopologyLocked() {
 	}
 	slices.Sort(t.ClientURLs)
 	t.ClientURLs = slices.Compact(t.ClientURLs)
+	slices.Sort(t.WebSocketURLs)
+	t.WebSocketURLs = slices.Compact(t.WebSocketURLs)
 	slices.Sort(t.LeafURLs)
 	t.LeafURLs = slices.Compact(t.LeafURLs)
 	if r.config.OnTopology != nil && !reflect.DeepEqual(t, r.topology) {

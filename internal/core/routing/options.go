@@ -41,6 +41,8 @@ type Topology struct {
 	ClientURLs []string
 	// LeafURLs are the sorted addresses at which the other servers accept leaf nodes.
 	LeafURLs []string
+	// WebSocketURLs are the sorted WebSocket addresses of the other servers.
+	WebSocketURLs []string
 }
 
 // Options are the settings of a [Router]. A reload can change all but Host and Port.
@@ -64,6 +66,8 @@ type Options struct {
 	ClientURLs func() []string
 	// LeafURLs returns the address of this server's leaf node listener, or nothing. It may be nil.
 	LeafURLs func() []string
+	// WebSocketURLs returns the addresses of this server's WebSocket listener. It may be nil.
+	WebSocketURLs func() []string
 	// NoAdvertise keeps this server's client addresses from its peers, and theirs from its clients.
 	NoAdvertise bool
 

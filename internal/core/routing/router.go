@@ -149,6 +149,9 @@ func (r *Router) infoLocked() *peerproto.Info {
 	if !s.NoAdvertise && !r.lameDuck && s.ClientURLs != nil {
 		info.ClientURLs = s.ClientURLs()
 	}
+	if !s.NoAdvertise && !r.lameDuck && s.WebSocketURLs != nil {
+		info.WebSocketURLs = s.WebSocketURLs()
+	}
 	if s.LeafURLs != nil {
 		info.LeafNodeURLs = s.LeafURLs()
 	}
