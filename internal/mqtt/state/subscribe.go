@@ -103,6 +103,13 @@ func (s *Session) change(edit func(next *record)) error {
 	if edit(next); reflect.DeepEqual(old, next) {
 		return nil
 	}
+	if next.Clean && next.sameConsumers(old) {
+		// The session is never resumed, so its stored record only has to name what must be deleted after a crash.
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.record = next
+		return nil
+	}
 	seq, err := a.storeRecord(next, s.seq.Load())
 	if conflict(err) {
 		for key, config := range next.Consumers {
@@ -156,6 +163,11 @@ func consumerFilters(filter string) map[string]string {
 		filters[parent+parentSuffix] = messagePrefix + parent
 	}
 	return filters
+}
+
+// sameConsumers reports whether two records use the same consumers, their own and shared ones.
+func (r *record) sameConsumers(other *record) bool {
+	return r.PubRel == other.PubRel && maps.Equal(r.Consumers, other.Consumers) && maps.Equal(r.Shares, other.Shares)
 }
 
 func (r *record) removeConsumers(filter string) {
