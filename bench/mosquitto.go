@@ -27,7 +27,6 @@ func mosquittoConfiguration(addr address) ([]byte, error) {
 user %s
 allow_anonymous true
 connection_messages false
-set_tcp_nodelay true
 max_inflight_messages 1024
 max_queued_messages 0
 `, addr.mqtt.Port(), addr.mqtt.Addr(), current.Username), nil
