@@ -224,6 +224,28 @@ var intended = newDifferenceTable(
 		reason: "When a new filter excludes a pending message, nats-server no longer notices its removal and keeps it " +
 			"pending. Trellis does notice, and on an interest stream releases the message at once.",
 	},
+
+	// MQTT.
+	knownDifference{
+		operation: "mqtt NATS message with retain true", path: `header\.Nmqtt-Pub\.0`, when: addsRetainFlags,
+		reason: "Trellis appends the flags of a retained PUBLISH to its QoS, as both servers do in held QoS 2 " +
+			"messages. The MQTT 5 option Retain As Published needs them on every server.",
+	},
+	knownDifference{
+		avoidedBy: "retainable",
+		reason: "nats-server sends retained messages of \"$\" topics to filters that start with a wildcard, which " +
+			"MQTT forbids. Trellis does not.",
+	},
+	knownDifference{
+		avoidedBy: "matchesParent",
+		reason: "After an UNSUBSCRIBE of \"a/#\", nats-server still delivers QoS 0 messages on the topic \"a\". " +
+			"Trellis delivers nothing.",
+	},
+	knownDifference{
+		avoidedBy: "resubscribeQoS",
+		reason: "When a SUBSCRIBE changes a filter between QoS 1 and 2, nats-server keeps the old QoS until the client " +
+			"reconnects. Trellis applies the new one at once.",
+	},
 )
 
 // beside returns both servers' values of a field of the object that is some levels above the differing field.

@@ -9,4 +9,6 @@
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
 // toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust, Java and nsc
 // run at full size only.
+//
+// The MQTT tests run mosquitto_pub and mosquitto_sub where they are installed, and the Paho client for Python.
 package interop
