@@ -47,6 +47,9 @@ func tlsBlocks(o *config.Options) []namedBlock {
 	if w := o.WebSocket; w != nil && w.Port != 0 {
 		add("websocket", w.TLS, clientListener)
 	}
+	if m := o.MQTT; m != nil && m.Port != 0 {
+		add("mqtt", m.TLS, clientListener)
+	}
 	if l := o.LeafNodes; l != nil {
 		add("leafnodes", l.TLS, leafListener)
 		for i, remote := range l.Remotes {

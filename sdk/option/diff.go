@@ -14,6 +14,7 @@ type Difference struct {
 	Old, New any
 	// prefix is put before the text of a refusal inside a block.
 	prefix string
+	always bool // a block around the option is exempt from a refusal
 }
 
 // Refusal returns the reason why a reload cannot apply the difference, or "".
@@ -80,9 +81,10 @@ func (b Binding[P]) nested(old, new P) []Difference {
 	diffs := b.diff(old, new)
 	for i := range diffs {
 		d := &diffs[i]
-		if reload.Refused != "" && !d.Option.Reload.Always {
+		if reload.Refused != "" && !d.Option.Reload.Always && !d.always {
 			return nil
 		}
+		d.always = d.always || reload.Always
 		d.Path = b.desc.Name + "." + d.Path
 		if d.prefix == "" {
 			d.prefix = reload.Prefix

@@ -1,5 +1,5 @@
 // Package mqtt tests the MQTT protocols against a server, and has the packet-level [Client] that those tests use.
 //
-// The client encodes and decodes with the Eclipse Paho libraries, sends only what a test tells it to, and acknowledges
+// The client decodes with the Eclipse Paho libraries, sends only what a test tells it to, and acknowledges
 // nothing by itself.
 package mqtt

@@ -72,25 +72,32 @@ type Connect struct {
 
 // Encode returns the packet at protocol level 4 or 5.
 func (c Connect) Encode(level byte) []byte {
-	var b bytes.Buffer
-	w := cmp.Or(c.Will, new(Packet))
-	if level == 5 {
-		_, _ = (&v5.Connect{
-			ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: c.ID, CleanStart: !c.Resume, KeepAlive: c.KeepAlive,
-			UsernameFlag: c.User != "", Username: c.User, PasswordFlag: c.Password != "", Password: []byte(c.Password),
-			WillFlag: c.Will != nil, WillTopic: w.Topic, WillMessage: []byte(w.Payload), WillQOS: w.QoS,
-			WillRetain: w.Retain, WillProperties: &w.Props, Properties: &c.Props,
-		}).WriteTo(&b)
-		return b.Bytes()
+	flags, payload := bit(!c.Resume)<<1, Field(c.ID)
+	if w := c.Will; w != nil {
+		flags |= 1<<2 | w.QoS<<3 | bit(w.Retain)<<5
+		if level == 5 {
+			list, _ := w.Props.Pack(PUBLISH) // the library packs no message properties for CONNECT
+			if delay := w.Props.WillDelayInterval; delay != nil {
+				list = binary.BigEndian.AppendUint32(append(list, v5.PropWillDelayInterval), *delay)
+			}
+			payload += withLength(list)
+		}
+		payload += Field(w.Topic) + Field(w.Payload)
 	}
-	_ = (&v3.ConnectPacket{
-		FixedHeader: v3.FixedHeader{MessageType: CONNECT}, ProtocolName: "MQTT", ProtocolVersion: level,
-		ClientIdentifier: c.ID, CleanSession: !c.Resume, Keepalive: c.KeepAlive,
-		UsernameFlag: c.User != "", Username: c.User, PasswordFlag: c.Password != "", Password: []byte(c.Password),
-		WillFlag: c.Will != nil, WillTopic: w.Topic, WillMessage: []byte(w.Payload), WillQos: w.QoS, WillRetain: w.Retain,
-	}).Write(&b)
-	return b.Bytes()
+	if c.User != "" {
+		flags, payload = flags|1<<7, payload+Field(c.User)
+	}
+	if c.Password != "" {
+		flags, payload = flags|1<<6, payload+Field(c.Password)
+	}
+	if level == 5 {
+		list, _ := c.Props.Pack(CONNECT)
+		payload = withLength(list) + payload
+	}
+	return Frame(CONNECT<<4, Field("MQTT")+string(binary.BigEndian.AppendUint16([]byte{level, flags}, c.KeepAlive))+payload)
 }
+
+func withLength(properties []byte) string { return string(Frame(0, string(properties))[1:]) }
 
 // Frame returns a packet with the given first byte and body.
 func Frame(first byte, body string) []byte {
@@ -108,7 +115,7 @@ func (p Packet) Encode(level byte) []byte {
 	first, id, properties := p.Type<<4, string(binary.BigEndian.AppendUint16(nil, p.ID)), ""
 	if level == 5 {
 		list, _ := p.Props.Pack(p.Type)
-		properties = string(Frame(0, string(list))[1:])
+		properties = withLength(list)
 	}
 	switch p.Type {
 	case PUBLISH:

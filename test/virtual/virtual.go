@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/callout"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/tlsmap"
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -40,7 +41,9 @@ func Launch(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Se
 
 func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 	drivers := daemon.Drivers{
-		Auth:    []auth.Driver{jwt.Driver{}, nkey.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{}},
+		Auth: []auth.Driver{
+			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
+		},
 		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
 	}
 	o.InProcess = func(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {

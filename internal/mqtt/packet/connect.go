@@ -3,7 +3,6 @@ package packet
 import (
 	"bytes"
 	"math"
-	"strings"
 
 	v5 "github.com/eclipse/paho.golang/packets"
 	v3 "github.com/eclipse/paho.mqtt.golang/packets"
@@ -11,12 +10,16 @@ import (
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
 
-// connectPrefix is the size of the protocol name, level, flags and keep alive.
-const connectPrefix = 10
+// CONNECT starts with the protocol name, the level, the flags and the keep alive.
+const (
+	flagsIndex    = 7
+	connectPrefix = 10
+)
 
 // Bits of the CONNECT flags.
 const (
 	flagReserved   = 1 << 0
+	flagClean      = 1 << 1
 	flagWill       = 1 << 2
 	flagWillRetain = 1 << 5
 	flagPassword   = 1 << 6
@@ -70,17 +73,14 @@ func ReadConnect(body []byte) (*Connect, *Error) {
 	if len(body) < connectPrefix {
 		return c, truncated("flags and keep alive")
 	}
-	flags, read := rest[1], c.read311
+	read := c.read311
 	if c.Version == V5 {
 		read = c.read5
 	}
-	if err := checkConnectFlags(c.Version, flags); err != nil {
+	if err := checkConnectFlags(c.Version, body[flagsIndex]); err != nil {
 		return c, err
 	}
-	if err := read(body); err != nil {
-		return c, err
-	}
-	return c, c.checkNames(flags)
+	return c, read(body)
 }
 
 func checkConnectFlags(v Version, flags byte) *Error {
@@ -99,28 +99,41 @@ func checkConnectFlags(v Version, flags byte) *Error {
 	return nil
 }
 
-// checkFields checks that p is exactly n fields, so that a library allocates no more than the packet holds.
-func checkFields(p []byte, n int) *Error {
-	for range n {
-		var ok bool
-		if _, p, ok = cutField(p); !ok {
+// checkPayload checks what follows the properties, so that a library allocates no more than the packet holds and an
+// invalid name gets its own reason code. It reads the will's properties.
+func (c *Connect) checkPayload(flags byte, p []byte) (err *Error) {
+	id, p, ok := cutField(p)
+	if !ok {
+		return truncated("client ID")
+	}
+	if flags&flagWill != 0 {
+		if c.Will = new(Publish); c.Version == V5 {
+			if p, err = scanProperties(bytes.Clone(p), willProperties, c.Will); err != nil {
+				return err
+			}
+		}
+	}
+	var user []byte
+	for _, flag := range []byte{flagWill, flagWill, flagUser, flagPassword} { // a will has a topic and a payload
+		if flags&flag == 0 {
+			continue
+		}
+		var field []byte
+		if field, p, ok = cutField(p); !ok {
 			return truncated("the payload of CONNECT")
+		}
+		if flag == flagUser {
+			user = field
 		}
 	}
 	if len(p) > 0 {
 		return errTrailing
 	}
-	return nil
-}
-
-// laterFields returns the number of fields that follow the client ID and the will's properties.
-func laterFields(body []byte) int {
-	flags := body[connectPrefix-3]
-	return int(2*(flags>>2&1) + flags>>6&1 + flags>>7)
+	return c.checkNames(flags, id, user)
 }
 
 func (c *Connect) read311(body []byte) *Error {
-	if err := checkFields(body[connectPrefix:], 1+laterFields(body)); err != nil {
+	if err := c.checkPayload(body[flagsIndex], body[connectPrefix:]); err != nil {
 		return err
 	}
 	var p v3.ConnectPacket
@@ -140,17 +153,7 @@ func (c *Connect) read5(body []byte) *Error {
 	if err != nil {
 		return err
 	}
-	_, rest, ok := cutField(rest)
-	if !ok {
-		return truncated("client ID")
-	}
-	if body[connectPrefix-3]&flagWill != 0 {
-		c.Will = new(Publish)
-		if rest, err = scanProperties(bytes.Clone(rest), willProperties, c.Will); err != nil {
-			return err
-		}
-	}
-	if err := checkFields(rest, laterFields(body)); err != nil {
+	if err := c.checkPayload(body[flagsIndex], rest); err != nil {
 		return err
 	}
 	p := v5.Connect{Properties: new(v5.Properties)}
@@ -180,18 +183,18 @@ func valueOr[T any](p *T, absent T) T {
 	return *p
 }
 
-func (c *Connect) checkNames(flags byte) *Error {
+func (c *Connect) checkNames(flags byte, id, user []byte) *Error {
 	switch {
-	case c.ClientID == "" && !c.CleanStart && c.Version == V311:
+	case len(id) == 0 && flags&flagClean == 0 && c.Version == V311:
 		return Errorf(InvalidClientID, "when client ID is empty, clean session flag must be set to 1")
-	case !property.ValidString([]byte(c.ClientID)):
-		return Errorf(InvalidClientID, "invalid utf8 or null character in client ID %.100q", c.ClientID)
-	case strings.ContainsAny(c.ClientID, "\t\r\n\f"):
-		return Errorf(InvalidClientID, "invalid character in client ID %.100q", c.ClientID)
-	case flags&flagUser != 0 && c.User == "" && c.Version == V311:
+	case !property.ValidString(id):
+		return Errorf(InvalidClientID, "invalid utf8 or null character in client ID %.100q", id)
+	case bytes.ContainsAny(id, "\t\r\n\f"):
+		return Errorf(InvalidClientID, "invalid character in client ID %.100q", id)
+	case flags&flagUser != 0 && len(user) == 0 && c.Version == V311:
 		return Errorf(BadCredentials, "empty user name not allowed")
-	case !property.ValidString([]byte(c.User)):
-		return Errorf(BadCredentials, "invalid utf8 or null character in user name %.100q", c.User)
+	case !property.ValidString(user):
+		return Errorf(BadCredentials, "invalid utf8 or null character in user name %.100q", user)
 	}
 	return nil
 }
