@@ -8,6 +8,7 @@ readonly staticcheck_version=v0.8.2 natscli_version=v0.5.1 nsc_version=v2.15.0 n
 system_packages() {
   cat <<'LIST'
 cc gcc libc6-dev
+chromium chromium
 curl curl
 ip iproute2
 logrotate logrotate

@@ -55,7 +55,7 @@ func read(l *load, d *deployment) (reading, error) {
 // over from an earlier load.
 func measure(ctx context.Context, sc scenario, g generator, p program, dir string, t timing) (_ sample, err error) {
 	p.tls, p.monitor, p.streams = sc.tls, sc.monitor, sc.streams.of(p.name)
-	p.mqtt = sc.mqtt
+	p.mqtt, p.ws = sc.mqtt, sc.ws
 	if sc.changed != nil && p.name == trellisName {
 		if p.more, err = sc.changed.transforms(ctx, dir); err != nil {
 			return noSample(), err

@@ -56,7 +56,11 @@ func dialNats(addr address) (*natsAgent, error) {
 		options = append(options, nats.Secure(addr.tls))
 	}
 	var err error
-	a.conn, err = nats.Connect("nats://"+addr.String(), options...)
+	url := "nats://" + addr.String()
+	if addr.ws.IsValid() {
+		url = "ws://" + addr.ws.String()
+	}
+	a.conn, err = nats.Connect(url, options...)
 	if err != nil {
 		return nil, fmt.Errorf("nats.go: %w", err)
 	}

@@ -27,6 +27,7 @@ type program struct {
 	// monitor starts it with HTTP monitoring.
 	monitor bool
 	streams *keeping // how it keeps streams; nil for a server without any
+	ws      bool     // to be started with a WebSocket listener
 	mqtt    bool     // to be started with an MQTT listener
 	storage string   // where it keeps them, one of storages; empty for its own files
 	// more is added to its configuration.

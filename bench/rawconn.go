@@ -24,12 +24,17 @@ func (a address) connectLine() string {
 // cheapest way to send and receive from a goroutine that does nothing else.
 type rawConn struct {
 	fd  int
-	tls *tls.Conn // nil for a plain connection
+	tls *tls.Conn     // nil for a plain connection
+	ws  *rawWebSocket // nil unless the connection uses WebSocket
 }
 
 // dialRaw connects and authenticates.
 func dialRaw(addr address) (rawConn, error) {
-	c, err := openRaw(addr)
+	open := openRaw
+	if addr.ws.IsValid() {
+		open = openWebSocket
+	}
+	c, err := open(addr)
 	if err != nil {
 		return rawConn{}, err
 	}
@@ -103,6 +108,9 @@ func (c rawConn) awaitPong() error {
 
 // read returns at least one byte or an error, io.EOF at the end.
 func (c rawConn) read(buf []byte) (int, error) {
+	if c.ws != nil {
+		return c.ws.read(buf)
+	}
 	if c.tls != nil {
 		return c.tls.Read(buf)
 	}
@@ -122,6 +130,9 @@ func (c rawConn) read(buf []byte) (int, error) {
 
 // write sends all bytes.
 func (c rawConn) write(b []byte) error {
+	if c.ws != nil {
+		return c.ws.write(b)
+	}
 	if c.tls != nil {
 		_, err := c.tls.Write(b)
 		return err

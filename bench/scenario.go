@@ -16,6 +16,7 @@ type scenario struct {
 	tls      bool          // connections are secure
 	monitor  bool          // the server is watched over HTTP
 	mqtt     bool          // the server has an MQTT listener
+	ws       bool          // connections use WebSocket
 	tenants  bool          // there have to be accounts, so not for open servers
 	streams  *regime       // how streams are kept; nil for servers without any
 	restarts bool          // the load only fills streams, and how long the server takes to start again is measured
@@ -49,7 +50,7 @@ const herdSize = 5_000
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
 	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
-		replicatedScenarios(), mqttScenarios())
+		replicatedScenarios(), mqttScenarios(), webSocketScenarios())
 }
 
 // deliveryScenarios are those without streams.

@@ -92,6 +92,7 @@ type address struct {
 	// monitor is where the server is watched, the zero value for nowhere.
 	monitor netip.AddrPort
 	mqtt    netip.AddrPort // the zero value without an MQTT listener
+	ws      netip.AddrPort // where loads connect; the zero value without a WebSocket listener
 	streams *keeping       // nil for a server without streams
 	store   string         // directory of the streams
 }
@@ -110,6 +111,9 @@ func (a address) configuration() []byte {
 	text := fmt.Appendf(nil, "host: %v\nport: %d\n", a.Addr(), a.Port())
 	if a.monitor.IsValid() {
 		text = fmt.Appendf(text, "http: %q\n", a.monitor)
+	}
+	if a.ws.IsValid() {
+		text = fmt.Appendf(text, "websocket { listen: %q, no_tls: true }\n", a.ws)
 	}
 	if a.mqtt.IsValid() {
 		text = fmt.Appendf(text, "mqtt { listen: %q }\n", a.mqtt)
@@ -167,6 +171,11 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 	addr := address{AddrPort: free, open: b.open}
 	if b.monitor {
 		if addr.monitor, err = freeAddress(); err != nil {
+			return nil, err
+		}
+	}
+	if b.ws {
+		if addr.ws, err = freeAddress(); err != nil {
 			return nil, err
 		}
 	}

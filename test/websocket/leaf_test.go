@@ -52,10 +52,10 @@ func TestLeafNodes(t *testing.T) {
 		},
 	}
 	for name, options := range map[string]string{
-		"spec 07 #102 messages cross ws":                  "",
-		"spec 07 #102 messages cross ws with deflate":     "ws_compression: true",
-		"spec 07 #102 messages cross unmasked ws with S2": "ws_no_masking: true\ncompression: s2_fast",
-		"spec 07 #102 messages cross wss with deflate":    "ws_compression: true",
+		"spec 07 #102 messages cross ws":                           "",
+		"spec 07 #102 messages cross ws with deflate":              "ws_compression: true",
+		"spec 07 #102 messages cross unmasked ws and S2 stays off": "ws_no_masking: true\ncompression: s2_fast",
+		"spec 07 #102 messages cross wss with deflate":             "ws_compression: true",
 	} {
 		all[name] = func(t *testing.T) {
 			scheme, block, remote := "ws://", compression, options
@@ -70,7 +70,7 @@ func TestLeafNodes(t *testing.T) {
 				side.AwaitLeafs(1)
 				link := first(monitor(t, side, "/leafz")["leafs"])
 				equal(t, link["websocket"], true)
-				equal(t, link["compression"] == "off", options == "ws_compression: true")
+				equal(t, link["compression"], "off")
 			}
 			exchange(t, s.Connect(), hub.Connect(), func() { s.AwaitLeafInterest("data", 1) })
 			exchange(t, hub.Connect(), s.Connect(), func() { hub.AwaitLeafInterest("data", 1) })

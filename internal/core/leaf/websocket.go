@@ -38,9 +38,10 @@ func (m *Manager) WebSocketEndpoint(login *session.Login) websocket.Endpoint {
 	}
 }
 
-// compression returns the S2 setting of a link, which is off if its WebSocket, which may be nil, compresses.
+// compression returns the S2 setting of a link with this WebSocket, which may be nil. Over WebSocket it is off, because
+// a link on which nats-server agrees to S2 does not work with S2 inside the frames.
 func (w *webSocket) compression(configured peerproto.Compression) peerproto.Compression {
-	if w != nil && w.Compressed() {
+	if w != nil {
 		return peerproto.Compression{Mode: peerproto.Off}
 	}
 	return configured

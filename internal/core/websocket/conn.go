@@ -72,9 +72,6 @@ func (c *Conn) SetOwner(o Owner) { c.owner = o }
 // TLS returns the TLS connection, only for reading its state, or nil.
 func (c *Conn) TLS() *tls.Conn { return c.tls }
 
-// Compressed reports whether permessage-deflate was negotiated.
-func (c *Conn) Compressed() bool { return c.compress }
-
 // TryWrite implements [outbox.Transport].
 func (c *Conn) TryWrite(bufs [][]byte) (int, error) {
 	return c.out.write(bufs, outbox.Transport.TryWrite)

@@ -37,9 +37,10 @@ type description struct {
 	Routes    []int // the route ports of the cluster
 }
 
-// LeafNodes returns the test's leafnodes block, which may refer to the ports.
-func (d description) LeafNodes() (string, error) {
-	snippet, err := template.New("leafnode").Parse(d.Snippets["leafnode"])
+// Listener returns the test's block for a listener, which may refer to the ports and the certificates.
+func (d description) Listener(name string) (string, error) {
+	paths := strings.NewReplacer(".TLS.CertFile", ".TLS.Server", ".TLS.KeyFile", ".TLS.Key")
+	snippet, err := template.New(name).Parse(paths.Replace(d.Snippets[name]))
 	if err != nil {
 		return "", err
 	}
@@ -62,7 +63,8 @@ listen: "127.0.0.1:{{ .Port }}"
 {{ with .RoutePort }}cluster { name: ` + clusterName + `, listen: "127.0.0.1:{{ . }}"
   routes: [ {{ range $.Routes }}"nats://127.0.0.1:{{ . }}", {{ end }} ]
 }{{ end }}
-{{ .LeafNodes }}
+{{ .Listener "leafnode" }}
+{{ .Listener "websocket" }}
 {{ with .TLS }}tls {
   cert_file: "{{ .Server }}", key_file: "{{ .Key }}", ca_file: "{{ .CA }}"
   verify: {{ .Mutual }}, handshake_first: {{ .HandshakeFirst }}, timeout: {{ .Timeout }}
@@ -87,18 +89,19 @@ type server struct {
 
 // launch makes a server and returns when it takes clients. Its folder is there already.
 func launch(d description) (*server, error) {
-	for _, absent := range []string{"websocket", "mqtt"} {
-		if d.Snippets[absent] != "" {
-			return nil, errors.New("trellis has no " + absent)
-		}
+	if d.Snippets["mqtt"] != "" {
+		return nil, errors.New("trellis has no mqtt")
 	}
 	var err error
 	if d.Port, err = freePort(); err != nil {
 		return nil, err
 	}
-	if d.Snippets["leafnode"] != "" {
-		d.Ports = make(map[string]int)
-		if d.Ports["leafnode"], err = freePort(); err != nil {
+	d.Ports = make(map[string]int)
+	for _, listener := range []string{"leafnode", "websocket"} {
+		if d.Snippets[listener] == "" {
+			continue
+		}
+		if d.Ports[listener], err = freePort(); err != nil {
 			return nil, err
 		}
 	}

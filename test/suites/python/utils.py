@@ -143,7 +143,7 @@ def without(reason):
     return unittest.skip(reason)(type("Absent", (unittest.TestCase,), {}))
 
 
-SingleWebSocketServerTestCase = SingleWebSocketTLSServerTestCase = without("trellis has no WebSocket")
+SingleWebSocketServerTestCase = SingleWebSocketTLSServerTestCase = without("this helper starts no WebSocket")
 TLSServerTestCase = TLSServerHandshakeFirstTestCase = MultiTLSServerAuthTestCase = without("published without its certificates")
 NkeysServerTestCase = TrustedServerTestCase = without("published without its keys")
 
