@@ -49,8 +49,10 @@ func (s *Service) cluster(r api.CreateClusterRequest) (*api.CreateResponse, erro
 		s.servers[d.Name] = launched
 		s.mu.Unlock()
 		members = append(members, launched)
-		response.Servers = append(response.Servers,
-			&api.ManagedServer{Name: d.Name, Cluster: clusterName, Port: launched.described.Port, Running: true})
+		response.Servers = append(response.Servers, &api.ManagedServer{
+			Name: d.Name, Cluster: clusterName, Port: launched.described.Port, Ports: launched.described.Ports,
+			Running: true,
+		})
 	}
 	return response, awaitMesh(members)
 }
