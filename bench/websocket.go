@@ -18,7 +18,10 @@ func webSocketScenarios() []scenario {
 		return l.add(gather(l.addr, numbered("bench.idle.%d", idleWebSockets)))
 	}
 	return []scenario{
-		{name: "WebSocket 1:1 128 B", counts: delivered, ws: true, start: flood{publishers: 1, receivers: 1, size: 128}.start},
+		{
+			name: "WebSocket 1:1 128 B", counts: delivered, ws: true,
+			start: flood{publishers: 1, receivers: 1, size: 128}.start,
+		},
 		{name: "WebSocket 8 pairs 1,000/s", counts: delivered, ws: true, stretch: 2, start: light(8, 1_000)},
 		{
 			name: "WebSocket 10,000 idle connections", counts: "connection", rawOnly: true, ws: true,
