@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"testing"
@@ -183,7 +185,9 @@ func TestMessagesSurviveFaults(t *testing.T) {
 		equal(t, "address", Addr(s), addr)
 	})
 	run(t, "power loss", func(t *testing.T) {
-		config, addr := mqttConfig(t, "", "")
+		config, addr := mqttConfig(t, "none", "")
+		dir := t.TempDir()
+		config += fmt.Sprintf("jetstream { store_dir: %q }", dir)
 		s := testcluster.Start(t, testcluster.Options{}).Reserve()
 		s.Settings = testcluster.Settings{Standalone: true, Config: config}
 		disk := faulty.New()
@@ -195,8 +199,12 @@ func TestMessagesSurviveFaults(t *testing.T) {
 		}
 		boot()
 		runWorkload(t, testsize.Pick(6, 60), func() string { return addr }, func(round int) {
+			catalogue := filepath.Join(dir, "trellis.catalogue") // is on the real disk, where Stop may still change it
+			before, err := os.ReadFile(catalogue)
+			must(t, err)
 			disk = disk.Crash([]faulty.Loss{faulty.LoseUnsynced(), faulty.LoseSome(uint64(round))}[round%2])
 			s.Stop()
+			must(t, os.WriteFile(catalogue, before, 0o600))
 			boot()
 		})
 	})

@@ -75,6 +75,9 @@ func newAccount(m *Manager, name string) (*account, error) {
 		if domain := cmp.Or(a.domain, local); domain != "" {
 			a.sessions += domain + "."
 		}
+		if a.domain == local { // the server's own prefix is a subject mapping, which internal requests do not pass
+			a.domain = ""
+		}
 	}
 	a.mu.live, a.mu.claimed = make(map[string]*Session), make(map[string]semaphore)
 	a.mu.takeovers, a.mu.receivers = make(map[string]time.Time), make(map[uint32]receiver)
