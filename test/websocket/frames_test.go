@@ -31,12 +31,14 @@ func TestFrames(t *testing.T) {
 		"spec 09 #18 invalid frames get 1002 after the pending output": func(t *testing.T) {
 			s := start(t, compression, "")
 			for text, bad := range map[string][]byte{
-				"RSV2 and RSV3 must be clear":                                   frame(ws.OpBinary, true, 1, ""),
-				"unknown opcode 3":                                              frame(3, true, 0, ""),
-				"invalid continuation frame":                                    frame(ws.OpContinuation, true, 0, ""),
-				"control frame does not have final bit set":                     frame(ws.OpPing, false, 0, ""),
-				"control frame must not be compressed":                          frame(ws.OpPing, true, rsv1, ""),
-				"invalid 64-bit payload length":                                 []byte("\x82\xff\x80\x00\x00\x00\x00\x00\x00\x00mask"),
+				"RSV2 and RSV3 must be clear":               frame(ws.OpBinary, true, 1, ""),
+				"unknown opcode 3":                          frame(3, true, 0, ""),
+				"invalid continuation frame":                frame(ws.OpContinuation, true, 0, ""),
+				"control frame does not have final bit set": frame(ws.OpPing, false, 0, ""),
+				"control frame must not be compressed":      frame(ws.OpPing, true, rsv1, ""),
+
+				"invalid 64-bit payload length": []byte("\x82\xff\x80\x00\x00\x00\x00\x00\x00\x00mask"),
+
 				"control frame length bigger than maximum allowed of 125 bytes": frame(ws.OpPing, true, 0, noise(126)),
 				"new message started before final frame for previous message was received": slices.Concat(
 					frame(ws.OpBinary, false, 0, ""), frame(ws.OpBinary, true, 0, "")),

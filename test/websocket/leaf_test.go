@@ -17,7 +17,8 @@ const hubConfig = "leafnodes { listen: \"127.0.0.1:-1\", authorization { timeout
 func spoke(t *testing.T, url, options string) *testcluster.Server {
 	t.Helper()
 	return testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(
-		"%sserver_name: spoke\nleafnodes { remotes: [{url: %q, first_info_timeout: 30s\n%s}] }", monitoring, url, options)})
+		"%sserver_name: spoke\nleafnodes { remotes: [{url: %q, first_info_timeout: 30s\n%s}] }",
+		monitoring, url, options)})
 }
 
 func TestLeafNodes(t *testing.T) {
@@ -30,7 +31,8 @@ func TestLeafNodes(t *testing.T) {
 			defer conn.Close()
 			r := must(http.ReadRequest(bufio.NewReader(conn)))(t)
 			equal(t, []string{r.RequestURI, r.Header.Get("Nats-No-Masking"), r.Header.Get("Sec-WebSocket-Extensions")},
-				[]string{"/foo/leafnode", "true", "permessage-deflate; server_no_context_takeover; client_no_context_takeover"})
+				[]string{"/foo/leafnode", "true",
+					"permessage-deflate; server_no_context_takeover; client_no_context_takeover"})
 			fmt.Fprint(conn, "HTTP/1.1 404 Not Found\r\n\r\n")
 			s.Log.Await(`invalid websocket connection: status "404 Not Found"`)
 		},

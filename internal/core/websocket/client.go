@@ -56,7 +56,8 @@ func Connect(socket *netio.Conn, r Request) (*Conn, error) {
 func (r *Request) encode(key string) []byte {
 	target := url.URL{Path: strings.TrimSuffix(r.URL.Path, "/") + leafPath, RawQuery: r.URL.RawQuery}
 	out := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: trellis\r\nConnection: Upgrade\r\n"+
-		"Upgrade: websocket\r\nSec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\n", target.RequestURI(), r.URL.Host, key)
+		"Upgrade: websocket\r\nSec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\n",
+		target.RequestURI(), r.URL.Host, key)
 	if r.Compress {
 		out = append(out, extensionsHeader+": "+deflateExtension+"\r\n"...)
 	}

@@ -46,7 +46,8 @@ func formatHeaders(headers map[string]string) (lines []byte, err error) {
 			return nil, fmt.Errorf("websocket: invalid header %q not allowed", name)
 		case strings.HasPrefix(lower, "sec-websocket-"):
 			return nil, fmt.Errorf("websocket: invalid header %q, \"Sec-WebSocket-\" prefix not allowed", name)
-		case name == "" || strings.ContainsAny(name, " :") || strings.ContainsFunc(name+headers[name], unicode.IsControl):
+		case name == "" || strings.ContainsAny(name, " :") ||
+			strings.ContainsFunc(name+headers[name], unicode.IsControl):
 			return nil, fmt.Errorf("websocket: invalid header %q, its name or value has a forbidden character", name)
 		}
 		lines = fmt.Appendf(lines, "%s: %s\r\n", name, headers[name])

@@ -27,8 +27,8 @@ func parseAllowedOrigins(texts []string) (origins []origin, err error) {
 		case err != nil:
 			return nil, fmt.Errorf("unable to parse allowed origin: %w", err)
 		case u.Scheme != "http" && u.Scheme != "https":
-			return nil, fmt.Errorf(
-				"unable to parse allowed origin %q: allowed origins must be absolute URLs with http or https scheme", text)
+			return nil, fmt.Errorf("unable to parse allowed origin %q: "+
+				"allowed origins must be absolute URLs with http or https scheme", text)
 		case u.Hostname() == "":
 			return nil, fmt.Errorf("unable to parse allowed origin %q: host is required", text)
 		default:

@@ -101,7 +101,7 @@ func (s *Server) acceptTLS(socket *netio.Conn, config *session.TLS, deadline tim
 // upgrade reads the request and answers it. It returns nil unless the request was accepted.
 func (s *Server) upgrade(socket *netio.Conn, secure bool, deadline time.Time) *upgrade {
 	if first, err := socket.Peek(time.Until(deadline)); err == nil && netio.StartsTLS([]byte{first}) {
-		s.refuse(socket, &refusal{http.StatusBadRequest, "the client begins a TLS handshake, but TLS is not configured"})
+		s.refuse(socket, &refusal{http.StatusBadRequest, "the client begins TLS, which is not configured"})
 		return nil
 	}
 	head, err := readHead(socket, deadline)

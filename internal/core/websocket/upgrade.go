@@ -20,8 +20,9 @@ type refusal struct {
 
 func (r *refusal) response() []byte {
 	text := http.StatusText(r.status)
-	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nContent-Type: text/plain; charset=utf-8\r\nSec-Websocket-Version: 13\r\n"+
-		"X-Content-Type-Options: nosniff\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s\n",
+	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nContent-Type: text/plain; charset=utf-8\r\n"+
+		"Sec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n"+
+		"Content-Length: %d\r\n\r\n%s\n",
 		r.status, text, len(text)+1, text)
 }
 

@@ -142,7 +142,8 @@ func TestBothSidesOfAHandshakeAgree(t *testing.T) {
 			path[i] = "/a.% \r\n?#\xff"[r.IntN(10)]
 		}
 		request := Request{
-			URL: &url.URL{Host: "hub:80", Path: "/" + string(path)}, Compress: r.IntN(2) == 0, NoMasking: r.IntN(2) == 0,
+			URL:      &url.URL{Host: "hub:80", Path: "/" + string(path)},
+			Compress: r.IntN(2) == 0, NoMasking: r.IntN(2) == 0,
 		}
 		u, refused := testServer(offered).negotiate(request.encode(testKey), false)
 		if refused != nil {
