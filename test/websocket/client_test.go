@@ -188,8 +188,9 @@ func compress(text string) string {
 func (c *client) message() (frames []ws.Header, payload []byte) {
 	c.t.Helper()
 	for len(frames) == 0 || !frames[len(frames)-1].Fin {
-		f := must(ws.ReadFrame(c.in))(c.t)
-		frames, payload = append(frames, f.Header), append(payload, f.Payload...)
+		h := must(ws.ReadHeader(c.in))(c.t)
+		body := must(io.ReadAll(io.LimitReader(c.in, h.Length)))(c.t)
+		frames, payload = append(frames, h), append(payload, body...)
 	}
 	if frames[0].Rsv1() {
 		payload = append(payload, "\x00\x00\xff\xff\x01\x00\x00\xff\xff"...)
