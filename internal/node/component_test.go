@@ -45,7 +45,7 @@ func TestReloadIsUndoneWhicheverComponentFails(t *testing.T) {
 	components, started := s.components, s.started
 	// Where they are first needed, some parts begin goroutines that stay.
 	shownCertificate(t, s)
-	was := state(t, s) + shownCertificate(t, s)
+	was := describeState(t, s) + shownCertificate(t, s)
 	for i := range len(components) + 1 {
 		name := "nobody"
 		if i < len(components) {
@@ -61,7 +61,7 @@ func TestReloadIsUndoneWhicheverComponentFails(t *testing.T) {
 				t.Fatalf("error %v", err)
 			}
 			settle(t, goroutines, files)
-			if is := state(t, s) + shownCertificate(t, s); is != was {
+			if is := describeState(t, s) + shownCertificate(t, s); is != was {
 				t.Errorf("changed:\n%s\nbefore:\n%s", is, was)
 			}
 			if left, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(left) > 0 {

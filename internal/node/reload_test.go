@@ -108,8 +108,8 @@ func admits(t *testing.T, s *Node, user, password string) bool {
 	return true
 }
 
-// state is what a failed reload must leave as it was.
-func state(t *testing.T, s *Node) string {
+// describeState is what a failed reload must leave as it was.
+func describeState(t *testing.T, s *Node) string {
 	t.Helper()
 	var accounts []string
 	for _, a := range s.accounts.Accounts() {
@@ -173,7 +173,7 @@ func TestFailedReloadChangesNothing(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.owner, func(t *testing.T) {
 			s, _ := running(t, options(t, before))
-			was := state(t, s)
+			was := describeState(t, s)
 			next := options(t, after+test.change)
 			if next.Logging.File == "" {
 				next.Logging.File = filepath.Join(t.TempDir(), "server.log")
@@ -184,7 +184,7 @@ func TestFailedReloadChangesNothing(t *testing.T) {
 				t.Fatalf("error %v", err)
 			}
 			settle(t, goroutines, files)
-			if is := state(t, s); is != was {
+			if is := describeState(t, s); is != was {
 				t.Errorf("changed:\n%s\nbefore:\n%s", is, was)
 			}
 		})
