@@ -104,6 +104,7 @@ func (m *mqttService) prepare(_ context.Context, old, next *config.Options) (con
 	tls := m.tlsSettings(next)
 	return OnCommit(func() {
 		m.tls.Store(tls)
+		m.node.closeUnpinned(old.MQTT.TLS, next.MQTT.TLS, auth.MQTT)
 		m.state.Reload(mqttStateSettings(next.MQTT))
 		m.state.PruneRetained(mayStillRetain(old, next))
 	}), nil

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"crypto/tls"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -268,4 +269,21 @@ func TestAuthentication(t *testing.T) {
 		contains(t, b.Reload(b.config(block(ca.Issue(t, certstest.Localhost())), users)).Text, "Reloaded server configuration")
 		equal(t, "the same certificate after the reload", serial() == before, false)
 	})
+}
+
+func TestReloadOfPinnedCertificatesClosesOtherClients(t *testing.T) {
+	t.Parallel()
+	ca := certstest.NewAuthority(t, "ca")
+	own, a, other := ca.Issue(t, certstest.Localhost()), ca.Issue(t, certstest.Named("CN=a")), ca.Pair()
+	block := func(pinned *certstest.Pair) string {
+		return fmt.Sprintf("tls { %s\nverify: true, ca_file: %q, pinned_certs: [%q] }", own.Fields(), ca.File, pinned.Pin())
+	}
+	b := start(t, block(a), "")
+	conn, err := tls.Dial("tcp", b.addr, ca.Client(a))
+	must(t, err)
+	c := NewClient(t, conn, 4)
+	equal(t, "CONNACK", c.Connect(Connect{}).Code, byte(0))
+	contains(t, b.Reload(b.config(block(other), "")).Text, "Reloaded server configuration")
+	b.WaitFor("Disconnect 1 clients due to pinned certs reload")
+	c.ExpectClosed()
 }
