@@ -45,6 +45,7 @@ type codec struct {
 	message     delivery.Message
 	enhanced    *enhancedAuth     // nil without an authentication method
 	aliasTopics map[uint16][]byte // of the client's topic aliases
+	afterQoS0   bool              // the latest PUBLISH had QoS 0; maintained only if aliases is set
 
 	phase   atomic.Int32
 	open    atomic.Pointer[state.Session] // until it has been closed

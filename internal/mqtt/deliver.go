@@ -76,7 +76,9 @@ func (c *codec) AppendDelivery(dst, key []byte, m *delivery.Message, path delive
 	if holding && c.hold(s, found.round) {
 		return dst
 	}
-	s.sender = path.Source
+	if s.sender = path.Source; path.Own {
+		s.sender = ownSender
+	}
 	return c.appendPublish(dst, s)
 }
 

@@ -40,6 +40,9 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	if c.traced() {
 		c.tracePublish("<<-", &p)
 	}
+	if c.aliases != nil {
+		c.shareAliases(p.QoS)
+	}
 	var properties *property.Set
 	var now time.Time
 	room := len(body) + len(p.Topic) + plainHeaderSize + 2
@@ -80,6 +83,16 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	payload := append(append(block, p.Payload...), '\r', '\n')
 	c.message = delivery.Message{Subject: subject, Reply: reply, HeaderSize: len(block), Payload: payload[:size]}
 	return c.conn.PublishParsed(&c.message)
+}
+
+// shareAliases flushes the client's QoS 0 messages before its next message with a higher QoS. If the client subscribes
+// to them itself, the session can then use the aliases that they have defined.
+func (c *codec) shareAliases(qos uint8) {
+	if qos > 0 && c.afterQoS0 {
+		c.conn.Flush()
+		c.aliases.markFlushed()
+	}
+	c.afterQoS0 = qos == 0
 }
 
 // resolveAlias defines the alias if name is not empty, and returns its topic.
