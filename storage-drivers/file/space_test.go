@@ -6,7 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -24,10 +24,17 @@ import (
 // The tests of disk use run at a sixteenth of the default sizes, with a virtual clock.
 const scale = 16
 
-// meteredDisk notes the greatest length that its files ever had together.
+// meteredDisk notes the length of its files together whenever that may have peaked.
 type meteredDisk struct {
 	*faulty.Disk
-	peak atomic.Int64
+	mu    sync.Mutex
+	peaks []diskUse
+}
+
+// diskUse is the use of a disk at one moment.
+type diskUse struct {
+	length  int64
+	padding int64 // the header and padding of each file, which are not scaled down
 }
 
 func (d *meteredDisk) Open(name string, mode disk.Mode) (disk.File, error) {
@@ -62,9 +69,13 @@ func (f meteredFile) Truncate(size int64) error {
 }
 
 func (d *meteredDisk) note() {
-	now := d.length()
-	for peak := d.peak.Load(); now > peak && !d.peak.CompareAndSwap(peak, now); peak = d.peak.Load() {
+	var use diskUse
+	for _, size := range d.Files() {
+		use.length, use.padding = use.length+size, use.padding+2*segment.Page
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.peaks = append(d.peaks, use)
 }
 
 // sized is a store whose disk use is measured.
@@ -378,10 +389,18 @@ func TestLimitBoundsAllFiles(t *testing.T) {
 				s := startSized(t, limit, more)
 				c.work(s)
 				s.disk.note()
-				// Each file counts with its header and padding, which are not scaled down here.
-				live := s.live() + int64(len(s.disk.Files()))*2*segment.Page
-				if peak := s.disk.peak.Load(); peak > max(limit, live)+overhead || live < limit*9/10 {
-					t.Errorf("at most %d bytes of files for %d of records, with a limit of %d", peak, live, limit)
+				synctest.Wait() // compaction ends before the read below, which would hold the segments that it replaces
+				records := s.live()
+				s.disk.mu.Lock()
+				peaks := s.disk.peaks
+				s.disk.mu.Unlock()
+				if live := records + peaks[len(peaks)-1].padding; live < limit*9/10 {
+					t.Errorf("%d bytes of records do not reach the limit of %d", live, limit)
+				}
+				for _, use := range peaks {
+					if live := records + use.padding; use.length > max(limit, live)+overhead {
+						t.Fatalf("%d bytes of files for %d of records, with a limit of %d", use.length, live, limit)
+					}
 				}
 			})
 		})
