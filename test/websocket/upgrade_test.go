@@ -64,7 +64,8 @@ func TestListener(t *testing.T) {
 				return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
 			}
 			nc, before := natsClient(t, url, nats.Secure(config)), serial()
-			_, err := nats.Connect(url, nats.Secure(ca.Client(ca.Issue(t, certstest.Named("CN=bob")))))
+			_, err := nats.Connect(url, nats.Secure(ca.Client(ca.Issue(t, certstest.Named("CN=bob")))),
+				nats.SetCustomDialer(persistentReader{}))
 			failsWith(t, err, "Authorization Violation")
 			_, err = nats.Connect(url, nats.Secure(ca.Client(nil)))
 			equal(t, err != nil, true)
