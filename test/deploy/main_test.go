@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testrun"
 )
 
 func TestMain(m *testing.M) {
+	testrun.KeepOnDisk() // when the unit stops, RemoveIPC deletes its user's files in /dev/shm
 	code := server.Main(m)
 	if made.folder != "" {
 		os.RemoveAll(made.folder)
