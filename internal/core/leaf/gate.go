@@ -179,7 +179,7 @@ func (g *gate) MaySend(wire []byte, queue string) bool {
 }
 
 // MayReceive implements [delivery.LeafGate]. The caller has removed one gateway prefix. Another server would remove a
-// second one, and deliver on a subject that nobody has checked.
+// second one, and deliver on a subject that bypasses the permissions.
 func (g *gate) MayReceive(wire []byte) bool {
 	name := subject.View(wire)
 	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
