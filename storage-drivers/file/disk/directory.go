@@ -110,21 +110,7 @@ type osFile struct {
 	bypass bypass
 }
 
-var (
-	cachedRead   = fastpath.Enabled("cached-read")
-	writeThrough = fastpath.Enabled("journal-write-through")
-)
-
-// atOnceMost is how many bytes are copied without telling the scheduler.
-const atOnceMost = 64 << 10
-
-// ReadAt implements [File].
-func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
-	if cachedRead && len(p) > 0 && len(p) <= atOnceMost && readAtOnce(f.fd, p, off) {
-		return len(p), nil
-	}
-	return f.File.ReadAt(p, off)
-}
+var writeThrough = fastpath.Enabled("journal-write-through")
 
 // WriteThrough implements [File].
 func (f *osFile) WriteThrough(p []byte, off int64) (int, error) {
