@@ -15,9 +15,6 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
-	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
-	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
 	"github.com/trellismq/trellis/wasm"
 )
 
@@ -25,6 +22,7 @@ import (
 type Drivers = host.Drivers
 
 // BuiltinDrivers returns the drivers and runtimes of the trellis program. The caller may add to the lists.
+// The build tag slim leaves out the SQL storage drivers.
 func BuiltinDrivers() Drivers {
 	return Drivers{
 		Auth: []auth.Driver{
@@ -35,13 +33,11 @@ func BuiltinDrivers() Drivers {
 			token.Driver{},
 			callout.Driver{},
 		},
-		Storage: []storage.Driver{
+		Storage: append([]storage.Driver{
 			file.Driver{},
 			memory.Driver{},
-			sqlite.Driver{},
-			postgres.Driver{},
-			mysql.Driver{},
-		},
+		}, sqlDrivers()...),
+		OmittedStorage: omittedStorage(),
 		Transform: []transform.Driver{
 			mapping.Driver{},
 		},

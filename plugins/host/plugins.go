@@ -95,6 +95,10 @@ func (p *Plugins) Transform(at *config.Place, name string, report *option.Report
 
 // Storage finds a storage driver, as Transform does.
 func (p *Plugins) Storage(at *config.Place, name string, report *option.Report) (driver storage.Driver, origin string) {
+	if reason, omitted := p.registry.omittedStorage[at.Driver]; omitted && p.registry.storage[at.Driver] == nil {
+		report.Errorf(at.Pos, "store %q: storage driver %q is not available: %s", name, at.Driver, reason)
+		return nil, ""
+	}
 	if at.Driver != "" {
 		return compiledIn(p.registry.storage, fmt.Sprintf("store %q: unknown storage driver", name), at, report), ""
 	}

@@ -19,6 +19,9 @@ type Drivers struct {
 	Transform []transform.Driver
 	// Runtimes make drivers of artefacts.
 	Runtimes []Runtime
+	// OmittedStorage maps the names of storage drivers that this build leaves out to the reason, which the
+	// configuration error shows.
+	OmittedStorage map[string]string
 }
 
 // Registry knows the compiled-in drivers by name, and the runtimes of all others. It is immutable and safe for
@@ -28,6 +31,8 @@ type Registry struct {
 	storage   map[string]storage.Driver
 	transform map[string]transform.Driver
 	runtimes  map[string]Runtime
+
+	omittedStorage map[string]string
 }
 
 // registered is a driver with what it said of itself, which never changes.
@@ -44,6 +49,8 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 		storage:   make(map[string]storage.Driver, len(drivers.Storage)),
 		transform: make(map[string]transform.Driver, len(drivers.Transform)),
 		runtimes:  make(map[string]Runtime, len(drivers.Runtimes)),
+
+		omittedStorage: maps.Clone(drivers.OmittedStorage),
 	}
 	for _, runtime := range drivers.Runtimes {
 		if err := register(r.runtimes, "runtime", runtime.Name(), runtime.Options(), runtime); err != nil {

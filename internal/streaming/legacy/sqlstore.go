@@ -27,6 +27,9 @@ func Database(driver, source string) (Source, error) {
 	if driver == "postgres" {
 		registered = "pgx"
 	}
+	if len(sql.Drivers()) == 0 {
+		return nil, fmt.Errorf("the %s database: this is a slim build, without the SQL drivers", driver)
+	}
 	db, err := sql.Open(registered, stanstore.DSN(driver, source))
 	if err != nil {
 		return nil, fmt.Errorf("the %s database: %w", driver, err)

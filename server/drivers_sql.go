@@ -1,0 +1,16 @@
+//go:build !slim
+
+package server
+
+import (
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
+	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
+	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
+)
+
+func sqlDrivers() []storage.Driver {
+	return []storage.Driver{sqlite.Driver{}, postgres.Driver{}, mysql.Driver{}}
+}
+
+func omittedStorage() map[string]string { return nil }
