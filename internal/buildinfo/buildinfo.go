@@ -23,7 +23,13 @@ type Build struct {
 // Current returns the build of the running program.
 func Current() Build { return current() }
 
+// The linker sets these in a release (deploy/release). Other builds take what the go command has recorded.
+var releaseVersion, releaseCommit string
+
 var current = sync.OnceValue(func() Build {
+	if releaseVersion != "" {
+		return Build{Version: releaseVersion, Commit: releaseCommit}
+	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return Build{Version: unversioned}

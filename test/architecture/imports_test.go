@@ -39,6 +39,7 @@ var importRules = []importRule{
 	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
 	{folder: "cmd", ours: []string{""}},
 	{folder: "examples", ours: []string{"cmd", "server", "core", "sdk", "auth-drivers", "storage-drivers"}},
+	{folder: "deploy", standard: true},
 	{folder: "test", ours: []string{""}},
 }
 

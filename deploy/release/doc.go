@@ -1,0 +1,9 @@
+// Command release builds the files of a release: archives for Linux, macOS and Windows, deb and rpm packages, and
+// their checksums. Run it in the top folder of the repository:
+//
+//	go run ./deploy/release
+//	go run ./deploy/release -version 1.2.3 -platforms linux/amd64 -formats deb
+//
+// The same source, version and Go toolchain give the same bytes, whatever the folder, time, user and umask.
+// docs/install.md describes the files.
+package main
