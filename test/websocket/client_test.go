@@ -79,23 +79,6 @@ func start(t *testing.T, block, config string) *testcluster.Server {
 
 func address(s *testcluster.Server) string { return s.Node().Addresses().WebSocket.String() }
 
-// persistentReader is a connection that ignores write errors. nats.go sends CONNECT and PING in four writes. If a
-// refusal closes the connection between them, it would report the failed write and never read the refusal.
-type persistentReader struct{ net.Conn }
-
-func (persistentReader) Dial(network, address string) (net.Conn, error) {
-	conn, err := net.Dial(network, address)
-	if err != nil {
-		return nil, err
-	}
-	return persistentReader{conn}, nil
-}
-
-func (c persistentReader) Write(p []byte) (int, error) {
-	_, _ = c.Conn.Write(p)
-	return len(p), nil
-}
-
 func natsClient(t *testing.T, url string, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc := must(nats.Connect(url, append(options, nats.NoReconnect(), nats.Timeout(patience))...))(t)

@@ -64,8 +64,7 @@ func TestListener(t *testing.T) {
 				return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
 			}
 			nc, before := natsClient(t, url, nats.Secure(config)), serial()
-			_, err := nats.Connect(url, nats.Secure(ca.Client(ca.Issue(t, certstest.Named("CN=bob")))),
-				nats.SetCustomDialer(persistentReader{}))
+			_, err := nats.Connect(url, nats.Secure(ca.Client(ca.Issue(t, certstest.Named("CN=bob")))))
 			failsWith(t, err, "Authorization Violation")
 			_, err = nats.Connect(url, nats.Secure(ca.Client(nil)))
 			equal(t, err != nil, true)

@@ -176,8 +176,10 @@ func (c *Conn) close(reset bool) {
 	if c.tls != nil {
 		c.tls.close()
 	}
-	c.socket.close(reset)
-	c.network.active.Done()
+	if reset || !c.network.linger(c.socket) {
+		c.socket.close(reset)
+		c.network.active.Done()
+	}
 }
 
 // remoteAddr returns the peer's address, with IPv4 addresses unmapped.

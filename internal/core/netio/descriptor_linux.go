@@ -24,8 +24,8 @@ type descriptor struct {
 // registration is a descriptor that the runtime's poller watches.
 type registration struct {
 	file interface {
+		halfClosed
 		SetDeadline(time.Time) error
-		SetReadDeadline(time.Time) error
 		Close() error
 	}
 	raw syscall.RawConn

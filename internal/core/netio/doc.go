@@ -8,4 +8,7 @@
 // poller, which serves them in a [PollBatch]; a connection gets its own goroutine while it is busy, or when its
 // handler calls [Link.Detach] before blocking. On other systems, and with the build tag "ordinary", every connection
 // has its own goroutine.
+//
+// A TCP connection that the server ends has a lingering close: the peer gets FIN at once, and its further input is
+// discarded for up to one second, so that a reset does not overtake the last error.
 package netio

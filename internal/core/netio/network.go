@@ -6,6 +6,7 @@ import (
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -32,6 +33,8 @@ type Network struct {
 	// handshakeSlots limits the TLS handshakes that compute at a time to the number of processors.
 	handshakeSlots chan struct{}
 	active         sync.WaitGroup // listeners, connections and poller goroutines
+	lingerLimits   lingerLimits
+	lingering      atomic.Int32 // closed connections whose sockets are still being read
 
 	startPoller sync.Once
 	poller      *poller // nil if there is none
@@ -43,6 +46,7 @@ type Network struct {
 // NewNetwork returns a network without listeners.
 func NewNetwork(c *timing.Clock, log Logger) *Network {
 	n := &Network{clock: c, log: log, handshakeSlots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	n.lingerLimits = defaultLingerLimits
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }

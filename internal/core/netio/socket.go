@@ -18,6 +18,9 @@ type socket interface {
 	serve(h Handler, in input, end func(err error))
 	// blocking reports whether reads hold their buffer while they wait.
 	blocking() bool
+	// closeWrite sends FIN and returns the read side, or nil if no more input can arrive or the socket is not TCP.
+	// Nothing may be reading or writing.
+	closeWrite() halfClosed
 	// close closes the connection, optionally with a TCP reset. Nothing may be reading or writing.
 	close(reset bool)
 }
@@ -26,6 +29,7 @@ type socket interface {
 type portableSocket struct {
 	conn     net.Conn
 	tryWrite func(bufs [][]byte) (int, error) // nil if conn cannot write without blocking
+	eof      bool                             // the peer has closed its side
 }
 
 func newPortableSocket(conn net.Conn) *portableSocket {
@@ -45,6 +49,7 @@ func (s *portableSocket) readLoop(h Handler, in input) error {
 			return nil
 		}
 		if err != nil {
+			s.eof = errors.Is(err, io.EOF)
 			return readFailure(err)
 		}
 		in.Shrink()
@@ -52,6 +57,13 @@ func (s *portableSocket) readLoop(h Handler, in input) error {
 }
 
 func (s *portableSocket) blocking() bool { return true }
+
+func (s *portableSocket) closeWrite() halfClosed {
+	if tcp, ok := s.conn.(*net.TCPConn); ok && !s.eof && tcp.CloseWrite() == nil {
+		return tcp
+	}
+	return nil
+}
 
 func (s *portableSocket) close(reset bool) {
 	if tcp, ok := s.conn.(*net.TCPConn); ok && reset {

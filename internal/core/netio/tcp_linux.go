@@ -27,6 +27,7 @@ type rawSocket struct {
 	handler Handler
 	link    *Link
 	ended   bool
+	eof     bool            // the peer has closed its side
 	err     error           // why the connection ended
 	end     func(err error) // called once
 
@@ -50,6 +51,13 @@ func (s *rawSocket) serve(h Handler, in input, end func(err error)) {
 }
 
 func (s *rawSocket) blocking() bool { return false }
+
+func (s *rawSocket) closeWrite() halfClosed {
+	if s.eof || syscall.Shutdown(s.fd, syscall.SHUT_WR) != nil {
+		return nil
+	}
+	return s.registered().file
+}
 
 // run serves the connection on this goroutine until it ends or joins the poller.
 func (s *rawSocket) run() {
@@ -120,7 +128,10 @@ func (s *rawSocket) readOnce(read func(int, []byte) (int, syscall.Errno)) (int, 
 		case errno != 0:
 			s.err = errno
 			return 0, readEnd
-		case n == 0 || s.in.Feed(s.handler, n) == Closed:
+		case n == 0:
+			s.eof = true
+			return 0, readEnd
+		case s.in.Feed(s.handler, n) == Closed:
 			return n, readEnd
 		case n < len(space):
 			return n, readShort

@@ -46,6 +46,7 @@ type Conn struct {
 	lastActivity atomic.Int64 // Unix nanoseconds
 	evicted      atomic.Bool  // an error is being sent before the close
 	linger       clock.Timer
+	closing      sync.WaitGroup // the call of Close that closes the connection
 
 	mu struct {
 		sync.Mutex
@@ -186,6 +187,8 @@ func (c *Conn) Close(reason Reason) {
 	if c.mu.done != nil {
 		close(c.mu.done)
 	}
+	c.closing.Add(1)
+	defer c.closing.Done()
 	c.mu.Unlock()
 
 	delivery.RemoveAll(subs)

@@ -75,6 +75,7 @@ func (c *Conn) Finish(err error) {
 	}
 	c.Flush()
 	c.Close(reason)
+	c.closing.Wait() // another goroutine may still have the last packet to send
 	c.target.Outbox().Wait()
 	c.manager.clock.Stop(&c.linger)
 	c.publisher.Close()
