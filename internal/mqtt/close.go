@@ -137,6 +137,9 @@ func (c *codec) Stop() {
 	if e == nil {
 		e = &ending{code: c.codeFor(c.conn.Reason(), phase)}
 	}
+	if phase < connected {
+		c.countRefusal(e.code)
+	}
 	if e.code != packet.Success {
 		c.sendFailure(e, phase)
 	}

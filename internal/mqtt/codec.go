@@ -46,6 +46,7 @@ type codec struct {
 	enhanced    *enhancedAuth     // nil without an authentication method
 	aliasTopics map[uint16][]byte // of the client's topic aliases
 	afterQoS0   bool              // the latest PUBLISH had QoS 0; maintained only if aliases is set
+	published   [3]uint32         // by QoS, since flushCounts
 
 	phase   atomic.Int32
 	open    atomic.Pointer[state.Session] // until it has been closed
@@ -92,6 +93,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 }
 
 func (c *codec) flushSession() {
+	c.flushCounts()
 	if c.unflushed {
 		c.unflushed = false
 		c.session.Flush()

@@ -37,6 +37,7 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	if err != nil {
 		return c.fail(err)
 	}
+	c.published[p.QoS]++
 	if c.traced() {
 		c.tracePublish("<<-", &p)
 	}

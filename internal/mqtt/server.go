@@ -36,6 +36,7 @@ type Server struct {
 	clock    *timing.Clock
 	settings Settings
 	redirect atomic.Bool
+	counts   counts
 }
 
 // NewServer returns the MQTT protocol for a session manager.

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"strings"
+
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 
-// streamStats returns all streams for /metrics, ordered by account and name.
+// streamStats returns all streams for /metrics, /streamz and /consumerz, ordered by account and name.
 func (s jetStreamService) streamStats() []monitor.StreamStats {
 	js := s.jetstream.Load()
 	if js == nil {
@@ -26,9 +28,11 @@ func streamStatsOf(server, account string, r *jetstream.StreamReport) monitor.St
 		Account: account, Name: r.Name, Messages: r.State.Messages, Bytes: r.State.Bytes,
 		MaxMessages: r.Config.MaxMsgs, MaxBytes: r.Config.MaxBytes,
 		FirstSeq: r.State.FirstSeq, LastSeq: r.State.LastSeq, Subjects: r.State.NumSubjects,
+		SubjectFilters: r.Config.Subjects, Storage: r.Config.Storage.String(), Retention: r.Config.Retention.String(),
 	}
 	if c := r.Cluster; c.Group != nil {
 		stats.Leader, stats.RaftGroup, stats.Follower = c.Leader, c.RaftGroup, c.Leader != server
+		stats.Replicas = c.Replicas
 	}
 	if r.Mirror != nil {
 		stats.Mirror = new(sourceStatsOf(r.Mirror))
@@ -39,6 +43,7 @@ func streamStatsOf(server, account string, r *jetstream.StreamReport) monitor.St
 	for _, c := range r.Consumers {
 		stats.Consumers = append(stats.Consumers, monitor.ConsumerStats{
 			Name: c.Name, Description: c.Config.Description, Durable: c.Config.Durable != "",
+			Push: c.Config.Push(), Filter: strings.Join(c.Config.Filters(), " "),
 			DeliveredConsumerSeq: c.Delivered.Consumer, DeliveredStreamSeq: c.Delivered.Stream,
 			AckFloorConsumerSeq: c.AckFloor.Consumer, AckFloorStreamSeq: c.AckFloor.Stream,
 			AckPending: c.NumAckPending, Redelivered: c.NumRedelivered, Waiting: c.NumWaiting, Pending: c.NumPending,

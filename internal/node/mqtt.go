@@ -43,7 +43,7 @@ func mqttComponent(n *Node) Component {
 			}
 		},
 		Stop:    func(context.Context) { m.stop() },
-		Monitor: func(s *monitor.Source) { s.MQTT = m.varz },
+		Monitor: func(s *monitor.Source) { s.MQTT, s.MQTTStats = m.varz, m.stats },
 		ListenersDown: func() []string {
 			if m.listener.Load() != nil && n.broker.Sessions().Accepting() {
 				return nil

@@ -46,7 +46,7 @@ func webSocketComponent(n *Node) Component {
 		},
 		LameDuck: w.close,
 		Stop:     func(context.Context) { w.close() },
-		Monitor:  func(s *monitor.Source) { s.WebSocket = n.webSocketVarz },
+		Monitor:  func(s *monitor.Source) { s.WebSocket, s.WebSocketStats = n.webSocketVarz, w.stats },
 		ListenersDown: func() []string {
 			if w.accepting.Load() {
 				return nil

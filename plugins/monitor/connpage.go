@@ -95,7 +95,7 @@ func (p *connPage) choose(b *broker.Broker) {
 	pace := newPace(perConnection)
 	for c := range b.InspectConnections(p.options.State.phases()) {
 		pace.step()
-		if !p.options.inAccount(c) {
+		if !p.options.inAccount(c) || !p.options.filter.matches(c) {
 			continue
 		}
 		p.head.Total++

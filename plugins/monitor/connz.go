@@ -50,6 +50,8 @@ type ConnzOptions struct {
 	// FilterSubject selects open connections with a subscription that overlaps it;
 	// it needs Account.
 	FilterSubject string `json:"filter_subject"`
+
+	filter connFilter // only over HTTP
 }
 
 // Connz is connections of clients (monitoring, connz).
@@ -90,6 +92,7 @@ func answerConnz(m *Monitor, q *query) (any, error) {
 	o.Offset, o.Limit = q.number("offset"), q.number("limit")
 	o.CID, o.State = q.unsigned("cid"), q.state("state")
 	o.User, o.Account, o.MQTTClient = q.text("user"), q.text("acc"), q.text("mqtt_client")
+	o.filter = parseConnFilter(q)
 	if q.err != nil {
 		return nil, q.err
 	}
@@ -146,7 +149,8 @@ func accountOf(c *broker.Connection) string {
 
 // everyOpen reports whether all connections that are open are asked for.
 func (o *ConnzOptions) everyOpen() bool {
-	return o.State == StateOpen && o.CID == 0 && o.User == "" && o.Account == "" && o.MQTTClient == "" && !o.filters()
+	return o.State == StateOpen && o.CID == 0 && o.User == "" && o.Account == "" && o.MQTTClient == "" &&
+		!o.filters() && o.filter == connFilter{}
 }
 
 func (o *ConnzOptions) selects(c *broker.Connection) bool {

@@ -44,6 +44,9 @@ var endpoints = []endpoint{
 	{path: "/ipqueuesz", indent: wide, answer: answerIPQueuesz},
 	{path: "/raftz", indent: wide, answer: answerRaftz},
 	{path: "/transformz", indent: narrow, answer: answerTransformz},
+	{path: "/streamz", indent: narrow, answer: answerStreamz},
+	{path: "/consumerz", indent: narrow, answer: answerConsumerz},
+	{path: "/storez", indent: narrow, answer: answerStorez},
 }
 
 // Handler serves everything below a path, "" or "/" for the top. Paths match

@@ -11,7 +11,7 @@ import (
 // listed are the pages that the index links to.
 var listed = []string{
 	"varz", "jsz", "connz", "accountz", "accstatz", "subsz", "routez", "leafz", "gatewayz", "raftz", "ipqueuesz", "transformz", "pluginz", "healthz",
-	"stacksz", "debug/vars", "metrics",
+	"streamz", "consumerz", "storez", "stacksz", "debug/vars", "metrics",
 }
 
 var indexPage = sync.OnceValue(func() *template.Template {

@@ -98,10 +98,16 @@ type LeafDenyRules struct {
 
 func answerLeafz(m *Monitor, q *query) (any, error) {
 	o := LeafzOptions{Subscriptions: q.flag("subs"), Account: q.text("acc")}
+	offset, limit := q.number("offset"), q.number("limit")
 	if q.err != nil {
 		return nil, q.err
 	}
-	return m.LeafzWith(o), nil
+	z := m.LeafzWith(o)
+	if limit <= 0 {
+		limit = z.NumLeafs
+	}
+	z.Leafs = cut(z.Leafs, max(offset, 0), limit)
+	return z, nil
 }
 
 // Leafz lists all leaf node connections without their subscriptions.

@@ -75,6 +75,7 @@ type collector struct {
 	health    *prometheus.Desc
 	streams   *streamCollector
 	leafConns leafCollector
+	protocols protocolCollector
 }
 
 func newCollector(m *Monitor) *collector {
@@ -96,6 +97,7 @@ func newCollector(m *Monitor) *collector {
 		plugins:   describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
 		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
 		leafConns: newLeafCollector(),
+		protocols: newProtocolCollector(),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
 			"Counters defined by the plugin, named by the label figure.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
 		health: prometheus.NewDesc(prometheus.BuildFQName(namespace, "healthz", "status"),
@@ -132,6 +134,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	leafz := c.monitor.Leafz()
 	collect(to, c.leafs, leafz, id)
 	c.leafConns.collect(to, leafz)
+	c.protocols.collect(to, &c.monitor.source, leafz)
 	for _, a := range c.monitor.Accstatz(AccstatzOptions{Unused: true}).Accounts {
 		collect(to, c.accounts, &a, id, a.Account, a.Account, a.Name)
 	}

@@ -36,7 +36,7 @@ type Source struct {
 	Explain func(TransformzOptions) []Transform
 	// Streams returns what JetStream does, nil while it is off. Nil: it never is on.
 	Streams func(JszOptions) *Streams
-	// StreamStats returns every stream with its consumers, in a stable order, for /metrics. Nil: none.
+	// StreamStats returns every stream with its consumers, ordered by account and name. Nil: none.
 	StreamStats func() []StreamStats
 	// Complaints tells what is wrong with the streams that are asked for, and false while JetStream is off although it is configured. Nil:
 	// it never is on.
@@ -58,6 +58,9 @@ type Source struct {
 	PeerPlugins func() []ServerPlugins
 	// MQTT returns the settings of the MQTT listener. It may be nil.
 	MQTT func() MQTTVarz
+	// MQTTStats and WebSocketStats return nil without the listener. Both may be nil.
+	MQTTStats      func() *MQTTStats
+	WebSocketStats func() *WebSocketStats
 	// Streaming returns the NATS Streaming server, or nil while none runs. It may be nil.
 	Streaming func() StreamingServer
 	// WebSocket returns the settings of the WebSocket listener and the addresses that its clients get. It may be nil.
@@ -74,11 +77,13 @@ type Monitor struct {
 	source   Source
 	requests requests
 	process  process
+	streams  streamCache
 }
 
 // New makes a monitor.
 func New(s Source) *Monitor {
 	m := &Monitor{source: s}
+	m.streams.reader = newStreamReader(&m.source)
 	m.process.start(s.Now())
 	return m
 }

@@ -2,20 +2,34 @@ package monitor
 
 // Store is a store of messages as monitoring shows it.
 type Store struct {
-	Name   string
-	Driver string // empty if it is not configured
-	Class  string // what durable batches survive: none, process or power
-	Sealed bool
-	State  string // online, stalled, recovering or offline
-	Reason string // why it is not online
-	Logs   int
+	Name   string `json:"name"`
+	Driver string `json:"driver,omitempty"` // empty if it is not configured
+	Class  string `json:"class,omitempty"`  // what durable batches survive: none, process or power
+	Sealed bool   `json:"sealed"`
+	State  string `json:"state"`            // online, stalled, recovering or offline
+	Reason string `json:"reason,omitempty"` // why it is not online
+	Logs   int    `json:"logs"`
 
-	Epoch                            uint64
-	Waiting                          int    // bytes of batches on their way
-	Batches, Records, Bytes, Refused uint64 // since the start
-	Reopened                         uint64 // times it was taken up again after a failure
-	Verified                         uint64 // bytes read again to look for damage
-	Damaged                          uint64 // findings of damage
+	Epoch   uint64 `json:"epoch"`
+	Waiting int    `json:"waiting_bytes"` // bytes of batches on their way
+	// These count since the start.
+	Batches  uint64 `json:"batches"`
+	Records  uint64 `json:"records"`
+	Bytes    uint64 `json:"bytes"`
+	Refused  uint64 `json:"refused"`
+	Reopened uint64 `json:"reopened"`       // times it was taken up again after a failure
+	Verified uint64 `json:"verified_bytes"` // bytes read again to look for damage
+	Damaged  uint64 `json:"damaged"`        // findings of damage
+}
+
+// storez lists the stores. nats-server has no such endpoint.
+type storez struct {
+	envelope
+	Stores []Store `json:"stores"`
+}
+
+func answerStorez(m *Monitor, _ *query) (any, error) {
+	return storez{m.envelope(), append([]Store{}, m.source.stores()...)}, nil
 }
 
 // storeOnline is the state in which a store takes batches.

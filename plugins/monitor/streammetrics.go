@@ -8,18 +8,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-const (
-	// streamStatsTimeout bounds the wait for streams and consumers, so that a scrape still shows a stalled store.
-	streamStatsTimeout = 5 * time.Second
-	// maxDescription is the longest consumer description in a label, in bytes.
-	maxDescription = 256
-)
+// maxDescription is the longest consumer description in a label, in bytes.
+const maxDescription = 256
 
 // streamCollector collects the metrics of JetStream. The option metrics_limit bounds the number of accounts, streams,
 // consumers and sources that get series.
 type streamCollector struct {
-	monitor *Monitor
-	reading chan struct{} // holds a token while Source.StreamStats runs
+	monitor     *Monitor
+	reader      streamReader
+	replication replicationCollector
 
 	varz, server          []described[*Streams]
 	disabled              []described[bool]
@@ -37,7 +34,7 @@ func newStreamCollector(m *Monitor) *streamCollector {
 	consumer := slices.Concat(stream, consumerLabels)
 	const ns = streamNamespace
 	return &streamCollector{
-		monitor: m, reading: make(chan struct{}, 1),
+		monitor: m, reader: newStreamReader(&m.source), replication: newReplicationCollector(),
 
 		varz:         describe("varz_jetstream", jetStreamVarzMetrics),
 		omitted:      describe("jsz", []metric[int]{omittedMetric}, "kind"),
@@ -89,6 +86,9 @@ func (c *streamCollector) collect(to chan<- prometheus.Metric, id, serverName st
 		return
 	}
 	collect(to, c.varz, totals, id)
+	if totals.Meta != nil {
+		collect(to, c.replication.meta, totals.Meta, id)
+	}
 
 	options, _ := c.monitor.source.Options()
 	s := &streamScrape{
@@ -106,6 +106,9 @@ func (c *streamCollector) collect(to chan<- prometheus.Metric, id, serverName st
 	if streams, ok := c.readStreams(s.limit); ok {
 		s.now = c.monitor.source.Now()
 		s.collectStreams(streams, accounts, serverName)
+		if totals.Meta != nil {
+			c.replication.collectStreams(to, streams, id)
+		}
 	} else {
 		s.dropped["stream"], s.dropped["consumer"] = totals.Streams, totals.Consumers
 	}
@@ -114,29 +117,12 @@ func (c *streamCollector) collect(to chan<- prometheus.Metric, id, serverName st
 	}
 }
 
-// readStreams returns false if no stream is wanted or the streams do not answer in time. At most one call is
-// outstanding, however many scrapes time out.
+// readStreams returns false if no stream is wanted or the streams do not answer in time.
 func (c *streamCollector) readStreams(limit int64) ([]StreamStats, bool) {
-	if limit <= 0 || c.monitor.source.StreamStats == nil {
+	if limit <= 0 {
 		return nil, false
 	}
-	timeout := time.After(streamStatsTimeout)
-	select {
-	case c.reading <- struct{}{}:
-	case <-timeout:
-		return nil, false
-	}
-	result := make(chan []StreamStats, 1)
-	go func() {
-		result <- c.monitor.source.StreamStats()
-		<-c.reading
-	}()
-	select {
-	case streams := <-result:
-		return streams, true
-	case <-timeout:
-		return nil, false
-	}
+	return c.reader.read()
 }
 
 func (s *streamScrape) collectStreams(streams []StreamStats, accounts map[string][]string, serverName string) {

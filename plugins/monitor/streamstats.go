@@ -1,8 +1,13 @@
 package monitor
 
-import "time"
+import (
+	"slices"
+	"time"
 
-// StreamStats is what /metrics shows of one stream.
+	"github.com/trellismq/trellis/internal/replication/report"
+)
+
+// StreamStats is what /metrics and /streamz show of one stream.
 type StreamStats struct {
 	Account, Name         string
 	Messages, Bytes       uint64
@@ -15,12 +20,36 @@ type StreamStats struct {
 	// Leader and RaftGroup are empty unless the stream is replicated. Follower is set unless this server leads it.
 	Leader, RaftGroup string
 	Follower          bool
+	// Replicas leaves the leader out. Only the leader knows whether another server's replica is current.
+	Replicas []report.Peer
+
+	SubjectFilters     []string
+	Storage, Retention string
 }
 
-// ConsumerStats is what /metrics shows of one consumer.
+// The states of a stream's replication.
+const (
+	streamOK         = "ok"
+	streamDegraded   = "degraded"
+	streamLeaderless = "leaderless"
+)
+
+// status is degraded if a replica is offline, or if this server leads the stream and a replica is not current.
+func (s *StreamStats) status() string {
+	switch {
+	case s.RaftGroup != "" && s.Leader == "":
+		return streamLeaderless
+	case slices.ContainsFunc(s.Replicas, func(p report.Peer) bool { return p.Offline || !s.Follower && !p.Current }):
+		return streamDegraded
+	}
+	return streamOK
+}
+
+// ConsumerStats is what /metrics and /consumerz show of one consumer.
 type ConsumerStats struct {
 	Name, Description                        string
-	Durable                                  bool
+	Durable, Push                            bool
+	Filter                                   string // the filter subjects, separated by spaces
 	DeliveredConsumerSeq, DeliveredStreamSeq uint64
 	AckFloorConsumerSeq, AckFloorStreamSeq   uint64
 	AckPending, Redelivered, Waiting         int
@@ -28,9 +57,11 @@ type ConsumerStats struct {
 	LastDelivery, LastAck                    time.Time // zero: none yet
 }
 
-// SourceStats is what /metrics shows of the upstream of a mirror or a source.
+// SourceStats is what monitoring shows of the upstream of a mirror or a source.
 type SourceStats struct {
-	Name, APIPrefix, DeliverPrefix string
-	Lag                            uint64
-	Active                         time.Duration // since the last contact; -1: none yet
+	Name          string        `json:"name"`
+	APIPrefix     string        `json:"api,omitempty"`
+	DeliverPrefix string        `json:"deliver,omitempty"`
+	Lag           uint64        `json:"lag"`
+	Active        time.Duration `json:"active"` // since the last contact; -1: none yet
 }

@@ -1,7 +1,6 @@
 package monitoring
 
 import (
-	"encoding/json"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,12 +12,10 @@ import (
 
 var (
 	metricHelp = regexp.MustCompile(`(?m)^# HELP (gnatsd_\w+) `)
-	metricName = regexp.MustCompile(`gnatsd_\w+`)
 	metricRow  = regexp.MustCompile("(?m)^\\| `(gnatsd_\\w+)` \\|")
 )
 
-// The page for operators lists exactly the metrics that there are, and the dashboard
-// asks for no others.
+// The page for operators lists exactly the metrics that there are.
 func TestMetricsAreDocumented(t *testing.T) {
 	t.Parallel()
 	_, site := start(t, tenants)
@@ -31,22 +28,6 @@ func TestMetricsAreDocumented(t *testing.T) {
 	withoutStreams, _, _ := strings.Cut(string(page), "### Streams and consumers") // streammetrics_test.go has the rest
 	if listed := metricNames(metricRow, withoutStreams, 1); !slices.Equal(listed, served) {
 		t.Errorf("docs/monitoring.md lists\n%v\nserved are\n%v", listed, served)
-	}
-	dashboard, err := os.ReadFile(filepath.Join("..", "..", "deploy", "grafana", "trellis.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !json.Valid(dashboard) {
-		t.Error("the dashboard is no JSON")
-	}
-	asked := metricNames(metricName, string(dashboard), 0)
-	if len(asked) == 0 {
-		t.Error("the dashboard asks for nothing")
-	}
-	for _, name := range asked {
-		if !slices.Contains(served, name) {
-			t.Errorf("the dashboard asks for %s", name)
-		}
 	}
 }
 

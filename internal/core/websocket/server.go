@@ -34,6 +34,7 @@ type Server struct {
 	handshakes *netio.HandshakeLimiter
 	ctx        context.Context // ends at Close
 	cancel     context.CancelFunc
+	counts     counts
 }
 
 // NewServer returns a server. Pass its Accept method to a listener.
@@ -74,6 +75,7 @@ func (s *Server) serve(socket *netio.Conn) {
 		socket.Close()
 		return
 	}
+	s.counts.upgraded.Add(1)
 	result.Request = u.request
 	u.endpoint(newConn(socket, lower, result.TLS, u.mode, s.maxPayload), result)
 }
@@ -81,6 +83,7 @@ func (s *Server) serve(socket *netio.Conn) {
 // acceptTLS returns nil if the handshake fails.
 func (s *Server) acceptTLS(socket *netio.Conn, config *session.TLS, deadline time.Time) *tls.Conn {
 	if !s.handshakes.Allow(config.RateLimit) {
+		s.counts.refused[refusedLimit].Add(1)
 		return nil
 	}
 	conn, err := socket.AcceptTLS(config.Config, time.Until(deadline))
@@ -93,6 +96,9 @@ func (s *Server) acceptTLS(socket *netio.Conn, config *session.TLS, deadline tim
 		return nil
 	case errors.Is(err, netio.ErrNoHello), errors.Is(err, os.ErrDeadlineExceeded), s.ctx.Err() != nil:
 		logf = s.log.Debugf // health checks and port scans
+		s.counts.addIfTimeout(err)
+	default:
+		s.counts.refused[refusedTLS].Add(1)
 	}
 	logf("websocket: TLS handshake error from %s: %v", socket.RemoteAddr(), err)
 	return nil
@@ -110,6 +116,7 @@ func (s *Server) upgrade(socket *netio.Conn, secure bool, deadline time.Time) *u
 		s.refuse(socket, &refusal{http.StatusRequestHeaderFieldsTooLarge, err.Error()})
 		return nil
 	case err != nil:
+		s.counts.addIfTimeout(err)
 		s.log.Debugf("%s - websocket handshake error: no complete request: %v", socket.RemoteAddr(), err)
 		return nil
 	}
@@ -117,6 +124,7 @@ func (s *Server) upgrade(socket *netio.Conn, secure bool, deadline time.Time) *u
 	case refused != nil:
 		s.refuse(socket, refused)
 	case socket.Buffered() > 0:
+		s.counts.refused[refusedProtocol].Add(1)
 		s.logFailure(socket, "client sent data before handshake is complete")
 	case socket.Write(u.response, s.options.HandshakeTimeout) == nil:
 		return u
@@ -125,6 +133,7 @@ func (s *Server) upgrade(socket *netio.Conn, secure bool, deadline time.Time) *u
 }
 
 func (s *Server) refuse(socket *netio.Conn, r *refusal) {
+	s.counts.addStatus(r.status)
 	s.logFailure(socket, r.cause)
 	_ = socket.Write(r.response(), s.options.HandshakeTimeout) // the socket is closed next
 }

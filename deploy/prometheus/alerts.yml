@@ -1,0 +1,170 @@
+# Alert rules for Trellis. List this file under rule_files, and name the scrape job "trellis".
+# The thresholds are starting points; docs/monitoring.md describes the metrics.
+groups:
+  - name: trellis-server
+    rules:
+      - alert: TrellisDown
+        expr: up{job="trellis"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer on its monitoring port."
+      - alert: TrellisUnhealthy
+        expr: max by (instance) (gnatsd_healthz_status) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} fails its health check; /healthz?details=1 gives the causes."
+      - alert: TrellisRestarting
+        expr: changes(process_start_time_seconds{job="trellis"}[15m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 15 minutes."
+      - alert: TrellisSlowConsumers
+        expr: increase(gnatsd_varz_slow_consumers[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has detected slow consumers, which may have lost messages."
+      - alert: TrellisConnectionsNearLimit
+        expr: gnatsd_varz_connections / (gnatsd_varz_max_connections > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of max_connections."
+
+  - name: trellis-topology
+    rules:
+      - alert: TrellisRouteLost
+        expr: >-
+          max by (instance) (gnatsd_varz_remotes) < max by (instance) (max_over_time(gnatsd_varz_remotes[1h]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has fewer cluster peers than within the last hour."
+      - alert: TrellisGatewayDown
+        expr: gnatsd_gatewayz_peer_outbound_connections == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot send to the cluster {{ $labels.remote_gateway_name }}."
+      - alert: TrellisLeafRemoteDown
+        expr: gnatsd_leafz_remote_connected == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not connected to its remote {{ $labels.remote }}."
+
+  - name: trellis-jetstream
+    rules:
+      - alert: TrellisNoMetaLeader
+        expr: gnatsd_jsz_meta_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no meta leader, so streams cannot be created or changed."
+      - alert: TrellisStreamsLeaderless
+        expr: gnatsd_jsz_streams{status="leaderless"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} streams on {{ $labels.instance }} have no leader and accept no messages."
+      - alert: TrellisStreamsDegraded
+        expr: gnatsd_jsz_streams{status="degraded"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} streams on {{ $labels.instance }} have a replica that is offline or behind."
+      - alert: TrellisFileStorageNearLimit
+        expr: gnatsd_varz_jetstream_stats_storage / (gnatsd_varz_jetstream_config_max_storage > 0) > 0.85
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file storage limit."
+      - alert: TrellisMemoryStorageNearLimit
+        expr: gnatsd_varz_jetstream_stats_memory / (gnatsd_varz_jetstream_config_max_memory > 0) > 0.85
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory storage limit."
+      - alert: TrellisConsumerLagGrowing
+        expr: >-
+          max by (account, stream_name, consumer_name) (
+            jetstream_consumer_num_pending{is_consumer_leader="true"} > 10000
+            and deriv(jetstream_consumer_num_pending[10m]) > 0
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The consumer {{ $labels.consumer_name }} of {{ $labels.stream_name }} in {{ $labels.account }} is
+            {{ $value | humanize }} messages behind, and its lag grows.
+      - alert: TrellisMirrorBehind
+        expr: max by (account, stream_name) (jetstream_stream_mirror_lag) > 10000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.stream_name }} in {{ $labels.account }} lacks {{ $value }} messages."
+      - alert: TrellisMetricsOmitted
+        expr: gnatsd_jsz_omitted > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} exports no series for some of kind {{ $labels.kind }}; see metrics_limit."
+
+  - name: trellis-stores-and-plugins
+    rules:
+      - alert: TrellisStoreOffline
+        expr: gnatsd_storez_online == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The store {{ $labels.store }} on {{ $labels.instance }} is not writable."
+      - alert: TrellisStoreDamaged
+        expr: gnatsd_storez_damaged > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The store {{ $labels.store }} on {{ $labels.instance }} has damaged data."
+      - alert: TrellisPluginDown
+        expr: gnatsd_pluginz_running == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The plugin {{ $labels.plugin }} on {{ $labels.instance }} does not respond."
+      - alert: TrellisPluginRestarting
+        expr: increase(gnatsd_pluginz_restarts[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "The plugin {{ $labels.plugin }} on {{ $labels.instance }} keeps restarting."
+      - alert: TrellisPluginVersionsDiffer
+        expr: max by (plugin) (gnatsd_pluginz_version_mismatch) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The plugin {{ $labels.plugin }} differs between the servers of the cluster."
+      - alert: TrellisTransformFailing
+        expr: rate(gnatsd_transformz_failures[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Calls of the transform {{ $labels.transform }} on {{ $labels.instance }} fail."
+      - alert: TrellisAuthenticatorFailing
+        expr: rate(gnatsd_authenticatorz_failures[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The authenticator {{ $labels.authenticator }} on {{ $labels.instance }} fails, so logins fail."
+
+  - name: trellis-protocols
+    rules:
+      - alert: TrellisMQTTHandshakesRefused
+        expr: rate(gnatsd_mqtt_refused_handshakes_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing MQTT clients, with the reason {{ $labels.reason }}."
+      - alert: TrellisWebSocketHandshakesRefused
+        expr: rate(gnatsd_websocket_refused_handshakes_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing WebSocket clients, with the reason {{ $labels.reason }}."

@@ -1,0 +1,62 @@
+package monitor
+
+import (
+	"cmp"
+	"time"
+)
+
+// consumerz is one page of the consumers of the streams in /streamz. nats-server has no such endpoint.
+type consumerz struct {
+	pageHead
+	Consumers []*consumerRow `json:"consumers"`
+}
+
+type consumerRow struct {
+	Account      string    `json:"account"`
+	Stream       string    `json:"stream"`
+	Name         string    `json:"name"`
+	Durable      bool      `json:"durable"`
+	Push         bool      `json:"push"`
+	Filter       string    `json:"filter,omitempty"`
+	Pending      uint64    `json:"num_pending"`
+	AckPending   int       `json:"num_ack_pending"`
+	Redelivered  int       `json:"num_redelivered"`
+	Waiting      int       `json:"num_waiting"`
+	Deliveries   uint64    `json:"deliveries"`
+	AckFloor     uint64    `json:"ack_floor"` // stream sequence
+	LastDelivery time.Time `json:"last_delivery,omitzero"`
+}
+
+var consumerOrders = map[string]func(a, b *consumerRow) int{
+	"name":        nil,
+	"pending":     func(a, b *consumerRow) int { return cmp.Compare(b.Pending, a.Pending) },
+	"ack_pending": func(a, b *consumerRow) int { return cmp.Compare(b.AckPending, a.AckPending) },
+	"redelivered": func(a, b *consumerRow) int { return cmp.Compare(b.Redelivered, a.Redelivered) },
+}
+
+func consumerRows(streams []StreamStats) (rows []consumerRow) {
+	for i := range streams {
+		s := &streams[i]
+		for j := range s.Consumers {
+			c := &s.Consumers[j]
+			rows = append(rows, consumerRow{
+				Account: s.Account, Stream: s.Name, Name: c.Name, Durable: c.Durable, Push: c.Push, Filter: c.Filter,
+				Pending: c.Pending, AckPending: c.AckPending, Redelivered: c.Redelivered, Waiting: c.Waiting,
+				Deliveries: c.DeliveredConsumerSeq, AckFloor: c.AckFloorStreamSeq, LastDelivery: c.LastDelivery.UTC(),
+			})
+		}
+	}
+	return rows
+}
+
+func answerConsumerz(m *Monitor, q *query) (any, error) {
+	l := parseListing(q, consumerOrders)
+	if q.err != nil {
+		return nil, q.err
+	}
+	snapshot := m.streams.get(m.envelope())
+	head, rows := l.page(snapshot.envelope, snapshot.consumers, func(c *consumerRow) bool {
+		return l.includes(c.Account, c.Stream) && containsFold(l.search, c.Name, c.Stream, c.Account, c.Filter)
+	})
+	return consumerz{head, rows}, snapshot.err
+}

@@ -1,0 +1,79 @@
+package monitor
+
+import (
+	"cmp"
+
+	"github.com/trellismq/trellis/internal/replication/report"
+)
+
+// streamz is one page of the streams that have a copy on this server. nats-server has no such endpoint.
+type streamz struct {
+	pageHead
+	Streams []*streamRow `json:"streams"`
+}
+
+type streamRow struct {
+	Account     string   `json:"account"`
+	Name        string   `json:"name"`
+	Status      string   `json:"status"`
+	Subjects    []string `json:"subjects,omitempty"`
+	Storage     string   `json:"storage"`
+	Retention   string   `json:"retention"`
+	Messages    uint64   `json:"messages"`
+	Bytes       uint64   `json:"bytes"`
+	MaxMessages int64    `json:"max_msgs"`
+	MaxBytes    int64    `json:"max_bytes"`
+	FirstSeq    uint64   `json:"first_seq"`
+	LastSeq     uint64   `json:"last_seq"`
+	NumSubjects int      `json:"num_subjects"`
+	Consumers   int      `json:"consumer_count"`
+	MaxPending  uint64   `json:"max_pending"` // of the consumer with the most lag
+	// Leader and Replicas are empty unless the stream is replicated.
+	Leader   string        `json:"leader,omitempty"`
+	Follower bool          `json:"follower,omitempty"`
+	Replicas []report.Peer `json:"replicas,omitempty"`
+	Mirror   *SourceStats  `json:"mirror,omitempty"`
+	Sources  []SourceStats `json:"sources,omitempty"`
+}
+
+var streamOrders = map[string]func(a, b *streamRow) int{
+	"name":      nil,
+	"messages":  func(a, b *streamRow) int { return cmp.Compare(b.Messages, a.Messages) },
+	"bytes":     func(a, b *streamRow) int { return cmp.Compare(b.Bytes, a.Bytes) },
+	"consumers": func(a, b *streamRow) int { return cmp.Compare(b.Consumers, a.Consumers) },
+	"pending":   func(a, b *streamRow) int { return cmp.Compare(b.MaxPending, a.MaxPending) },
+	"status":    func(a, b *streamRow) int { return cmp.Compare(severity[b.Status], severity[a.Status]) },
+}
+
+var severity = map[string]int{streamOK: 0, streamDegraded: 1, streamLeaderless: 2}
+
+func streamRows(streams []StreamStats) []streamRow {
+	rows := make([]streamRow, len(streams))
+	for i := range streams {
+		s := &streams[i]
+		rows[i] = streamRow{
+			Account: s.Account, Name: s.Name, Status: s.status(), Subjects: s.SubjectFilters,
+			Storage: s.Storage, Retention: s.Retention, Messages: s.Messages, Bytes: s.Bytes,
+			MaxMessages: s.MaxMessages, MaxBytes: s.MaxBytes, FirstSeq: s.FirstSeq, LastSeq: s.LastSeq,
+			NumSubjects: s.Subjects, Consumers: len(s.Consumers),
+			Leader: s.Leader, Follower: s.Follower, Replicas: s.Replicas, Mirror: s.Mirror, Sources: s.Sources,
+		}
+		for j := range s.Consumers {
+			rows[i].MaxPending = max(rows[i].MaxPending, s.Consumers[j].Pending)
+		}
+	}
+	return rows
+}
+
+func answerStreamz(m *Monitor, q *query) (any, error) {
+	l := parseListing(q, streamOrders)
+	if q.err != nil {
+		return nil, q.err
+	}
+	snapshot := m.streams.get(m.envelope())
+	head, rows := l.page(snapshot.envelope, snapshot.streams, func(s *streamRow) bool {
+		return l.includes(s.Account, s.Name) &&
+			(containsFold(l.search, s.Name, s.Account) || containsFold(l.search, s.Subjects...))
+	})
+	return streamz{head, rows}, snapshot.err
+}
