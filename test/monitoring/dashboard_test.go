@@ -169,7 +169,7 @@ func startEveryFeature(t *testing.T) (servers []*server.Server, sites []*web.Sit
 	}
 	for _, site := range sites[:2] {
 		testcluster.Await(t, func() error {
-			if health := site.Get("/healthz"); health.Status != 200 {
+			if health := site.Request("GET", "/healthz"); health.Status != 200 {
 				return fmt.Errorf("not healthy: %s", health.Body)
 			}
 			return nil
