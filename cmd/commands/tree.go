@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/bench"
 	"github.com/trellismq/trellis/cmd/commands/configuration"
 	"github.com/trellismq/trellis/cmd/commands/internal/cluster"
+	"github.com/trellismq/trellis/cmd/commands/internal/health"
 	"github.com/trellismq/trellis/cmd/commands/message"
 	"github.com/trellismq/trellis/cmd/commands/nkey"
 	"github.com/trellismq/trellis/cmd/commands/passwd"
@@ -40,6 +41,7 @@ func tree(drivers daemon.Drivers) *cli.Command {
 			store.Command(drivers),
 			cluster.Command(),
 			plugin.Command(drivers),
+			health.Command(),
 			version(drivers),
 		},
 		Flags:                           daemonFlags(),
