@@ -14,12 +14,11 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG TARGETOS TARGETARCH
-RUN GOOS=$TARGETOS GOARCH=$TARGETARCH deploy/container/root.sh /image
+RUN GOOS=$TARGETOS GOARCH=$TARGETARCH deploy/container/root.sh /image && chown 10001:10001 /image/data
 
 # The broker and nothing else: no shell, no other program.
 FROM scratch AS small
 COPY --from=build /image /
-COPY --from=build --chown=10001:10001 /image/data /data
 USER 10001:10001
 WORKDIR /data
 ENV PATH=/usr/local/bin:/usr/bin:/bin TRELLIS_CONFIG=/etc/trellis/trellis.conf
@@ -33,7 +32,6 @@ ENTRYPOINT ["trellis"]
 # With a shell and its tools, for who wants to look around inside.
 FROM busybox:1.37-musl AS shell
 COPY --from=build /image /
-COPY --from=build --chown=10001:10001 /image/data /data
 USER 10001:10001
 WORKDIR /data
 ENV PATH=/usr/local/bin:/usr/bin:/bin TRELLIS_CONFIG=/etc/trellis/trellis.conf
