@@ -20,6 +20,7 @@ openssl openssl
 pgbouncer pgbouncer
 ps procps
 python3 python3
+rpm rpm
 systemd-analyze systemd
 wasm-ld clang lld
 /usr/include/nats/nats.h libnats-dev
@@ -53,6 +54,17 @@ install_system_packages() {
   } >"$out/apt.log" 2>&1 || { tail -n 5 "$out/apt.log"; return 1; }
 }
 
+# Debian has no helm, and its docker-compose is the retired version 1, so both come from conda-forge.
+install_deployment_tools() {
+  local packages=(kubernetes-helm=4.2.0 docker-compose=5.5.1) stamp
+  stamp=$tools/deploy/installed-$(printf %s "${packages[@]}")
+  [ ! -e "$stamp" ] || return 0
+  present micromamba || { echo "there is no micromamba; tests that need these are skipped: ${packages[*]}"; return 0; }
+  rm -rf "$tools/deploy"
+  micromamba create -q -y -p "$tools/deploy" -c conda-forge "${packages[@]}" &&
+    ln -sf "$tools"/deploy/bin/{helm,docker-compose} "$tools/bin/" && touch "$stamp"
+}
+
 install_linters() {
   [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python" || return 1
   "$tools/python/bin/pip" install -q -r .ci/lint/requirements.txt &&
@@ -71,6 +83,7 @@ install_go_tool() {
 install_go_tools() {
   install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" || return 1
   install_go_tool "github.com/nats-io/natscli/nats@$natscli_version" || return 1
+  go tool -modfile=deploy/release/nfpm.mod -n nfpm >/dev/null || return 1
   full || return 0
   install_go_tool "github.com/nats-io/nsc/v2@$nsc_version" &&
     install_go_tool "github.com/nats-io/nats-top@$nats_top_version"
@@ -80,7 +93,8 @@ install_go_tools() {
 # installed in examples/guests/schema.
 install_all() {
   local downloads failed=0
-  { install_system_packages && install_linters && npm_install examples/guests/schema; } &
+  { install_system_packages && install_linters && install_deployment_tools &&
+    npm_install examples/guests/schema; } &
   downloads=$!
   go mod download && GOGC=$compiler_gc install_go_tools || failed=1
   wait "$downloads" && return $failed

@@ -1,6 +1,8 @@
 package deploy
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -54,6 +56,27 @@ func steps(page string) []step {
 		}
 	}
 	return all
+}
+
+// readFile reads a file of the repository.
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(top, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// section returns a second-level section of a page. Empty lines replace the text before it, to keep line numbers.
+func section(t *testing.T, page, heading string) string {
+	t.Helper()
+	before, after, found := strings.Cut(readFile(t, page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no section %q", page, heading)
+	}
+	text, _, _ := strings.Cut(after, "\n## ")
+	return strings.Repeat("\n", strings.Count(before, "\n")+2) + text
 }
 
 // transcripts splits what a terminal shows; fence is the line before it.

@@ -24,22 +24,27 @@ const bootTime = 20 * time.Second
 // machine is a computer of its own, as far as namespaces make one: processes, mounts,
 // network with only a loopback interface, host name. Its files are those of the
 // machine around it, read-only, but for folders that begin empty: /etc, /run, /tmp,
-// /usr/local/bin, /var/lib and /var/log. The image's program is in /usr/local/bin.
+// /usr/local/bin, /usr/lib/systemd/system, /var/lib and /var/log. The image's program is in /usr/local/bin.
 type machine struct {
 	t      *testing.T
 	folder string // of the folders above
 	pid    int    // of its first process, as seen from here
+	// prelude runs before each command, for example to change the folder.
+	prelude string
 }
 
-// boot starts a machine with systemd as its first process, which knows only units in
-// /etc/systemd/system. The test is skipped where there cannot be a machine.
-func boot(t *testing.T) *machine {
+// boot starts a machine with systemd as its first process, which knows only the units that the test
+// installs. The functions may change its files first. The test is skipped where there cannot be a machine.
+func boot(t *testing.T, prepare ...func(*machine)) *machine {
 	t.Helper()
 	const systemd = "/lib/systemd/systemd"
 	if _, err := os.Stat(systemd); err != nil {
 		t.Skipf("NOT TESTED: %s: there is no systemd", t.Name())
 	}
 	m := newMachine(t)
+	for _, change := range prepare {
+		change(m)
+	}
 	// What units are tied to by default; those of a whole system would start much more.
 	for _, target := range []string{"sysinit", "basic", "shutdown", "network-online", "multi-user", "test"} {
 		m.write("/etc/systemd/system/"+target+".target", "[Unit]\nDefaultDependencies=no\n")
@@ -77,7 +82,7 @@ func drain(told *net.UnixConn) {
 	}
 }
 
-const unitPath = "/etc/systemd/system"
+const unitPath = "/etc/systemd/system:/usr/lib/systemd/system"
 
 // bootBare starts a machine whose first process does nothing.
 func bootBare(t *testing.T) *machine {
@@ -216,7 +221,7 @@ func (m *machine) read(path string) string {
 // repository.
 func (m *machine) command(ctx context.Context, script string) *exec.Cmd {
 	// The shell goes there itself: nsenter would look for the folder outside.
-	script = "cd /run/repository\n" + script
+	script = "cd /run/repository\n" + m.prelude + "\n" + script
 	cmd := exec.CommandContext(ctx, "nsenter", "--target", fmt.Sprint(m.pid), "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup",
 		"bash", "-c", script)
 	// nsenter has a child in the other namespace, which would go on without it.
@@ -242,8 +247,8 @@ func (m *machine) run(script string) string {
 	return string(out)
 }
 
-// commandTime is how long a command may take.
-const commandTime = 40 * time.Second
+// commandTime is how long a command may take. Some compile Go programs.
+const commandTime = 5 * time.Minute
 
 // Dial connects to an address on the machine; it is a dialer for nats.go.
 func (m *machine) Dial(network, address string) (net.Conn, error) {

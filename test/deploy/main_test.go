@@ -17,6 +17,10 @@ func TestMain(m *testing.M) {
 	if made.folder != "" {
 		os.RemoveAll(made.folder)
 	}
+	if released.folder != "" {
+		os.RemoveAll(released.folder)
+		os.RemoveAll(released.folder + "-newer")
+	}
 	os.Exit(code)
 }
 

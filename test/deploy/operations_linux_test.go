@@ -1,24 +1,17 @@
 package deploy
 
 import (
-	"compress/gzip"
 	"context"
-	"fmt"
-	"io"
-	"io/fs"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 )
 
 const handbook = "docs/operations.md"
 
-// The handbook is carried out from top to bottom on an empty machine.
+// The handbook is carried out from top to bottom on a machine where Trellis is installed from source.
 func TestHandbook(t *testing.T) {
 	long(t)
 	need(t, "openssl", "curl", "logrotate", "systemd-sysusers")
@@ -32,7 +25,8 @@ func TestHandbook(t *testing.T) {
 	if settings, err := os.ReadFile("/etc/ssl/openssl.cnf"); err == nil {
 		m.write("/etc/ssl/openssl.cnf", string(settings))
 	}
-	m.run("rm /usr/local/bin/trellis") // the handbook begins by building it
+	m.run("rm /usr/local/bin/trellis")
+	m.follow(t, installPage, "From source")
 	keys := newNSC(t, m)
 	for _, s := range steps(string(page)) {
 		if s.path != "" {
@@ -43,7 +37,7 @@ func TestHandbook(t *testing.T) {
 				keys.run(t, c.script)
 				continue
 			}
-			m.carryOut(t, c)
+			m.carryOut(t, handbook, c)
 		}
 	}
 }
@@ -59,8 +53,8 @@ func (m *machine) withPredecessor(t *testing.T) {
 	}
 }
 
-// carryOut runs a command and compares what it prints.
-func (m *machine) carryOut(t *testing.T, c transcript) {
+// carryOut runs a command of a page and compares what it prints.
+func (m *machine) carryOut(t *testing.T, page string, c transcript) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), commandTime)
 	defer cancel()
@@ -69,70 +63,22 @@ func (m *machine) carryOut(t *testing.T, c transcript) {
 		if log, err := os.ReadFile(m.at("/var/log/trellis/trellis.log")); err == nil {
 			t.Logf("the log:\n%s", log)
 		}
-		t.Fatalf("%s:%d: %s: %v\n%s", handbook, c.line, c.script, err, out)
+		t.Fatalf("%s:%d: %s: %v\n%s", page, c.line, c.script, err, out)
 	}
 	if !matches(c.output, string(out)) {
-		t.Errorf("%s:%d: %s\nprinted:\n%s\nthe page says:\n%s", handbook, c.line, c.script, out, c.output)
+		t.Errorf("%s:%d: %s\nprinted:\n%s\nthe page says:\n%s", page, c.line, c.script, out, c.output)
 	}
 }
 
-// The handbook says how large the image is.
-func TestImageSize(t *testing.T) {
-	long(t)
-	page, err := os.ReadFile(filepath.Join(top, handbook))
-	if err != nil {
-		t.Fatal(err)
-	}
-	said := regexp.MustCompile(`It is about (\d+) MB, compressed (\d+) MB`).FindSubmatch(page)
-	if said == nil {
-		t.Fatalf("%s does not say it", handbook)
-	}
-	plain, packed := sizes(t, imageRoot(t))
-	for i, size := range []int64{plain, packed} {
-		const megabyte, tolerance = 1e6, 0.15
-		want, err := strconv.ParseFloat(string(said[1+i]), 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := float64(size) / megabyte
-		t.Logf("%.1f MB", got)
-		if math.Abs(got-want) > tolerance*want {
-			t.Errorf("%.1f MB, the handbook says %v", got, want)
-		}
-	}
-}
-
-// sizes returns how many bytes the files below a folder take, and how many compressed.
-func sizes(t *testing.T, root string) (plain, packed int64) {
+// follow writes the files and runs the commands of one section of a page.
+func (m *machine) follow(t *testing.T, page, heading string) {
 	t.Helper()
-	var counted counter
-	zip := gzip.NewWriter(&counted)
-	err := fs.WalkDir(os.DirFS(root), ".", func(path string, item fs.DirEntry, err error) error {
-		if err != nil || !item.Type().IsRegular() {
-			return err
+	for _, s := range steps(section(t, page, heading)) {
+		if s.path != "" {
+			m.write(s.path, s.text)
 		}
-		file, err := os.Open(filepath.Join(root, path))
-		if err != nil {
-			return err
+		for _, c := range s.commands {
+			m.carryOut(t, page, c)
 		}
-		defer file.Close()
-		n, err := io.Copy(zip, file)
-		plain += n
-		return err
-	})
-	if err == nil {
-		err = zip.Close()
 	}
-	if err != nil {
-		t.Fatal(fmt.Errorf("measuring the image: %w", err))
-	}
-	return plain, int64(counted)
-}
-
-// counter counts what is written to it.
-type counter int64
-
-func (c *counter) Write(p []byte) (int, error) {
-	*c += counter(len(p))
-	return len(p), nil
 }

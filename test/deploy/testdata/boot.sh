@@ -19,7 +19,13 @@ mount -t tmpfs tmpfs /run
 mkdir /run/machine /run/repository
 mount --bind "$repository" /run/repository
 mount --bind "$folder" /run/machine
-for at in etc usr/local/bin var/lib var/log tmp; do
+# A machine that installs packages gets a writable layer over /usr.
+if [ -d /run/machine/overlay ]; then
+  mkdir /run/machine/overlay/upper /run/machine/overlay/work
+  mount -t overlay -o lowerdir=/usr,upperdir=/run/machine/overlay/upper,workdir=/run/machine/overlay/work overlay /usr
+fi
+for at in etc usr/local/bin usr/lib/systemd/system var/lib var/log tmp; do
+  [ -d "/$at" ] || continue
   mkdir -p "/run/machine/$at"
   mount --bind "/run/machine/$at" "/$at"
 done

@@ -1,0 +1,120 @@
+# docs/kubernetes.md explains these values. Each "config" is text in the NATS configuration language.
+
+# No image is published: build deploy/container/Dockerfile and push it to your registry.
+image:
+  repository: trellis
+  tag: latest
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Replaces the generated name of all resources. It is part of the server names, so do not change it later.
+fullnameOverride: ""
+
+# The number of servers. A stream with three replicas needs three.
+replicas: 3
+clusterDomain: cluster.local
+
+# Top-level configuration, such as accounts, auth, storage and transforms.
+config: ""
+# An existing Secret whose key trellis.conf holds more top-level configuration, such as users with passwords.
+configSecret: ""
+# Environment variables, which the configuration can use as $NAME.
+env: []
+envFrom: []
+
+# TLS for clients. Each tls.secretName is an existing Secret with tls.crt and tls.key, as cert-manager writes it.
+tls:
+  secretName: ""
+  # Requires client certificates that the Secret's ca.crt has signed.
+  verify: false
+
+cluster:
+  # The default is the name of the StatefulSet.
+  name: ""
+  # An existing Secret whose key "password" is the route password, of letters, digits and -._~ only.
+  # Without it, the chart generates a password and keeps it across upgrades.
+  passwordSecret: ""
+  # The Secret also needs ca.crt. The certificate is for *.NAME-headless.NAMESPACE.svc.cluster.local, and must allow
+  # both server and client authentication.
+  tls:
+    secretName: ""
+  config: ""
+
+jetstream:
+  # Memory streams may use this much per server. Keep it well below the memory limit.
+  maxMemoryStore: 256Mi
+  config: ""
+
+persistence:
+  size: 10Gi
+  # Empty selects the default storage class.
+  storageClassName: ""
+
+websocket:
+  enabled: false
+  port: 8080
+  tls: {secretName: "", verify: false}
+  config: ""
+mqtt:
+  enabled: false
+  port: 1883
+  tls: {secretName: "", verify: false}
+  config: ""
+leafnodes:
+  enabled: false
+  port: 7422
+  tls: {secretName: "", verify: false}
+  config: ""
+
+# WASM modules and process plugins. The files of each entry appear in /plugins/NAME.
+#   - {name: redact, configMap: redact}                                     # at most 1 MiB
+#   - {name: door, image: registry.example.com/door:1, path: /plugin}       # the image needs cp
+plugins: []
+
+# A stopping server closes its clients gradually. The pod's termination grace period is the duration plus 30 seconds.
+lameDuck:
+  gracePeriodSeconds: 10
+  durationSeconds: 30
+
+probes:
+  # Passes once the server has recovered its streams and caught up, so a rolling update waits for that.
+  # A restart would not speed this up, so the limit is a day.
+  startup: {path: /healthz, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 17280}
+  # Fails in lame duck mode. It ignores JetStream, or one stream without a leader would take out every server.
+  readiness: {path: "/healthz?js-server-only=true", periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
+  # Fails only if the process hangs, and not in lame duck mode or without a majority.
+  liveness: {path: /varz, periodSeconds: 20, timeoutSeconds: 10, failureThreshold: 6}
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+podDisruptionBudget:
+  enabled: true
+
+resources:
+  requests: {cpu: 100m, memory: 512Mi}
+
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+# The default prefers a different node for each server.
+affinity: {}
+topologySpreadConstraints: []
+priorityClassName: ""
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+extraVolumes: []
+extraVolumeMounts: []
