@@ -13,12 +13,6 @@ const asyncNatsVersion = "0.53.0"
 
 // unfitAsyncNats are parts of the names of tests that are left out, by the reason.
 var unfitAsyncNats = map[string][]string{
-	"WebSocket has not been tried with this helper": {
-		"websockets::", "tls_optional_keeps_each_websocket_url_its_own_scheme", "websocket_tries_every_resolved_address",
-		"a_pool_made_from_the_listed_pool_of_a_wss_client_is_taken",
-		"server_learned_on_a_websocket_is_connected_to_over_websocket",
-		"discovered_ip_is_verified_against_the_name_of_its_reporter_over_wss",
-	},
 	"they ask servers on the internet": {"connect_domain", "custom_tls_client", "tls_with_native_certs", "service::schemas", "cross_clients_tests"},
 }
 

@@ -21,7 +21,7 @@ func natsPy(folder, run string, files []string) (bool, error) {
 	python := filepath.Join(folder, "python", "bin", "python")
 	for _, step := range [][]string{
 		{"python3", "-m", "venv", "python"},
-		{python, "-m", "pip", "install", "--quiet", "pytest"},
+		{python, "-m", "pip", "install", "--quiet", "pytest", "aiohttp"},
 		{python, "-m", "pip", "download", "--quiet", "--no-deps", "--no-binary", "nats-py", "nats-py==" + natsPyVersion},
 		{"tar", "-xzf", client + ".tar.gz"},
 	} {

@@ -7,6 +7,7 @@ import asyncio
 import functools
 import os
 import shutil
+import ssl
 import subprocess
 import tempfile
 import time
@@ -106,6 +107,26 @@ class NoAuthUserServerTestCase(ServersTestCase):
     servers: ClassVar = [{"port": 4555, "config": USER_WITHOUT_LOGIN}]
 
 
+class SingleWebSocketServerTestCase(ServersTestCase):
+    servers: ClassVar = [{"config": 'websocket { listen: "127.0.0.1:8080", no_tls: true }'}]
+
+
+class SingleWebSocketTLSServerTestCase(ServersTestCase):
+    """Has a self-signed certificate, which the tests trust through ssl_ctx."""
+
+    def setUp(self):
+        folder = tempfile.mkdtemp(prefix="trellis-suite-")
+        self.addCleanup(shutil.rmtree, folder)
+        cert, key = os.path.join(folder, "cert.pem"), os.path.join(folder, "key.pem")
+        request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost"
+        options = ["-addext", "subjectAltName=DNS:localhost", "-out", cert, "-keyout", key]
+        subprocess.run(request.split() + options, check=True, capture_output=True)
+        self.ssl_ctx = ssl.create_default_context(cafile=cert)
+        tls = f"tls {{ cert_file: {cert!r}, key_file: {key!r} }}"
+        self.servers = [{"config": f'websocket {{ listen: "127.0.0.1:8081", {tls} }}'}]
+        super().setUp()
+
+
 class MultiServerAuthTestCase(ServersTestCase):
     servers: ClassVar = [
         {"port": 4223, "options": ["--user", "foo", "--pass", "bar"]},
@@ -143,7 +164,6 @@ def without(reason):
     return unittest.skip(reason)(type("Absent", (unittest.TestCase,), {}))
 
 
-SingleWebSocketServerTestCase = SingleWebSocketTLSServerTestCase = without("this helper starts no WebSocket")
 TLSServerTestCase = TLSServerHandshakeFirstTestCase = MultiTLSServerAuthTestCase = without("published without its certificates")
 NkeysServerTestCase = TrustedServerTestCase = without("published without its keys")
 

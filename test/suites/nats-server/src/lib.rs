@@ -72,7 +72,7 @@ pub fn run_cluster<'a>(configs: impl Into<Configs<'a>>) -> Cluster {
     let members = configs.into().0.into_iter().zip(reserved).enumerate();
     let servers = members.map(|(i, (config, port))| {
         drop(port);
-        let name = format!("node{i}");
+        let name = format!("node{}", i + 1);
         let flags = ["--cluster_name", "cluster", "--cluster", &routes[i], "--routes", &all, "-n", &name];
         start(config, None, flags.map(String::from).to_vec())
     });
