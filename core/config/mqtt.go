@@ -117,13 +117,13 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 	option.Into(option.Number("receive_maximum").Fallback(1024).Check(checkUint16).
 		Doc("Unacknowledged QoS 1 and 2 messages that an MQTT 5 client may send."),
 		func(m *MQTT) *int64 { return &m.ReceiveMaximum }),
-	option.Into(option.Number("topic_alias_maximum").Fallback(32).Check(checkUint16).
+	option.Into(option.Number("topic_alias_maximum").Default(32).Check(checkUint16).
 		Doc("Topic aliases that a client may define."),
 		func(m *MQTT) *int64 { return &m.TopicAliasMaximum }),
-	option.Into(option.Number("server_topic_alias_maximum").Fallback(32).Check(checkUint16).
+	option.Into(option.Number("server_topic_alias_maximum").Default(32).Check(checkUint16).
 		Doc("Topic aliases that the server defines for a client."),
 		func(m *MQTT) *int64 { return &m.ServerTopicAliasMaximum }),
-	option.Into(option.Switch("response_bridge").Fallback(true).
+	option.Into(option.Switch("response_bridge").Default(true).
 		Doc("Add the correlation data of an MQTT 5 request to the response of a NATS service."),
 		func(m *MQTT) *bool { return &m.ResponseBridge }),
 	option.Into(option.DurationOrSeconds("response_timeout").Fallback(time.Minute).Check(checkNotNegative).
