@@ -59,7 +59,7 @@ func (c *codec) AppendDelivery(dst, key []byte, m *delivery.Message, path delive
 		if len(key) == 0 {
 			return c.appendResponse(dst, m)
 		}
-		if !c.filters.lookup(&found, key, m.Subject, path.Own, v5) || qos > 0 && found.qos > 0 {
+		if !c.filters.lookup(&found, key, m.Subject, path.Own, v5) || qos > 0 && c.sessionDelivers(&found) {
 			return dst
 		}
 	}
@@ -80,6 +80,15 @@ func (c *codec) AppendDelivery(dst, key []byte, m *delivery.Message, path delive
 		s.sender = ownSender
 	}
 	return c.appendPublish(dst, s)
+}
+
+// sessionDelivers reports whether a matched message with QoS above 0 reaches the client, or its group, from a stream.
+func (c *codec) sessionDelivers(found *match) bool {
+	if found.qos > 0 || found.share == "" {
+		return found.qos > 0
+	}
+	s := c.open.Load()
+	return s != nil && s.SharesStored(found.share, found.subject)
 }
 
 // startsWithWildcard reports whether the first token of a subscription's key is a wildcard.

@@ -119,6 +119,8 @@ type match struct {
 	retain bool // a filter has the Retain As Published option
 	round  uint32
 	ids    []uint32
+
+	share, subject string // of first
 }
 
 func (m *match) add(f *filter, own bool) {
@@ -126,7 +128,7 @@ func (m *match) add(f *filter, own bool) {
 		return
 	}
 	if m.first == nil || f.order < m.first.order {
-		m.first, m.round = f, f.round
+		m.first, m.round, m.share, m.subject = f, f.round, f.Share, f.Subject
 	}
 	m.qos, m.retain = max(m.qos, f.QoS), m.retain || f.RetainAsPublished
 	if f.ID > 0 {

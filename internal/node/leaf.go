@@ -68,8 +68,9 @@ func (l leafNodes) start(_ context.Context, o *config.Options) error {
 	m, err := leaf.New(leaf.Config{
 		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
 		Sessions: l.broker.Sessions(), Dial: l.config.DialRoute, LoadAccount: l.loadAccount,
-		HasJetStream: func(account string) bool { return hasJetStream(l.Options(), account) },
-		Extension:    l.extension, Extended: l.discoverServers,
+		HasJetStream:  func(account string) bool { return hasJetStream(l.Options(), account) },
+		LocalSubjects: l.mqttLocalSubjects,
+		Extension:     l.extension, Extended: l.discoverServers,
 	}, l.options(o))
 	l.leafs.Store(m)
 	return err

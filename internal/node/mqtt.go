@@ -57,8 +57,9 @@ func (m *mqttService) start(_ context.Context, o *config.Options) error {
 	n := m.node
 	m.state = state.New(state.Config{
 		Broker: n.broker, Clock: n.clock, Log: n.log, ServerName: n.broker.Name(), Topic: topic.Name,
-		Domain:   func(account string) (api, local string) { return mqttDomains(n.Options(), account) },
-		Replicas: func() int { return mqttReplicas(n.Options()) },
+		Domain:     n.mqttDomains,
+		Standalone: !isClustered(o) && !hasGateways(o) && o.LeafNodes == nil,
+		Replicas:   func() int { return mqttReplicas(n.Options()) },
 	}, mqttStateSettings(o.MQTT))
 	m.server = mqtt.NewServer(n.broker.Sessions(), m.state, mqttSettings(o))
 	m.tls.Store(m.tlsSettings(o))

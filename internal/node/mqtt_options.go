@@ -88,14 +88,6 @@ func mqttStateSettings(c *config.MQTT) state.Settings {
 	}
 }
 
-// mqttDomains implements state.Config.Domain.
-func mqttDomains(o *config.Options, accountName string) (api, local string) {
-	if o.JetStream != nil {
-		local = o.JetStream.Domain
-	}
-	return cmp.Or(o.DefaultJSDomain[accountName], o.MQTT.JSDomain), local
-}
-
 // mqttReplicas returns the number of addresses behind the configured routes, from 1 to 3.
 func mqttReplicas(o *config.Options) int {
 	if !isClustered(o) || o.JetStream == nil || !o.JetStream.Enabled {

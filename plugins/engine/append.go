@@ -141,6 +141,9 @@ func (a *appender) appendOne(m *Message) Outcome {
 	if err := m.Refusals[AfterSequences]; err != nil {
 		return Outcome{Err: err}
 	}
+	if outcome, found := a.receiptOutcome(m); found {
+		return outcome
+	}
 	at := m.Time
 	if at == 0 {
 		at = s.nextTime(a.now)
@@ -159,6 +162,9 @@ func (a *appender) appendOne(m *Message) Outcome {
 	}
 	if err := m.Refusals[AfterDuplicates]; err != nil {
 		return Outcome{Err: err}
+	}
+	if a.needsReceipt(m) {
+		return a.appendWithReceipt(m)
 	}
 	outcome := a.admitAndStore(m, at)
 	if outcome.Err == nil {

@@ -22,8 +22,12 @@ type Message struct {
 	Rollup Rollup
 	// Replaces, if not empty, is a literal subject whose messages are removed when this one is stored.
 	Replaces []byte
-	Expect   Expect
-	Chain    *Chain // nil: none
+	// Receipt, if not empty, is a literal subject on which an empty message is committed just before this one. While
+	// that exists, a message with the same Receipt is a duplicate, whatever the duplicate window. An interest stream
+	// stores no receipt unless it would keep both. An atomic batch ignores it.
+	Receipt []byte
+	Expect  Expect
+	Chain   *Chain // nil: none
 	// Bookmark, if not nil, is the message's position in the upstream stream that it was copied from.
 	Bookmark *SourceOffset
 	// Deriver, if not nil, computes the header and the body.
@@ -106,6 +110,7 @@ const (
 type Outcome struct {
 	Seq       uint64 // the message's sequence, or the original's if it is a duplicate
 	Duplicate bool
+	Receipt   bool  // the stream has the message's receipt
 	Err       error // why it was rejected
 	// Time, in Unix nanoseconds, and Previous, the preceding sequence of the same subject or 0, are set only if the
 	// message was stored.

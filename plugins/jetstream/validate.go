@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -148,6 +149,9 @@ func isInteger(text []byte) bool {
 // applyHeaders translates the message id, expectations, rollup and TTL of a message for the engine.
 func applyHeaders(c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders) {
 	m.ID = h.MsgID
+	if isMQTTReceipt(c, h.MQTTReceipt) {
+		m.Receipt = h.MQTTReceipt
+	}
 	applyExpectations(&m.Expect, h)
 	if len(h.StreamSource) > 0 {
 		m.Refusals[engine.AfterSequences] = api.ErrMessageSourceHeaderNotAllowed
@@ -170,6 +174,12 @@ func applyHeaders(c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders
 		}
 		m.TTL = ttl
 	}
+}
+
+// isMQTTReceipt reports whether name is the subject of a receipt in the message stream of MQTT. Other streams ignore
+// the header, since it writes to a subject that the publisher's permissions were not checked for.
+func isMQTTReceipt(c *api.StreamConfig, name []byte) bool {
+	return bytes.HasPrefix(name, []byte("$MQTT.receipt.")) && c.Name == "$MQTT_msgs" && subject.ValidPublish(name)
 }
 
 func applyExpectations(e *engine.Expect, h *wire.PublishHeaders) {

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 
@@ -71,21 +72,15 @@ func TestCluster(t *testing.T) {
 		sub.Receive("b", "once")
 		sub.Receive("b", "next")
 	})
-	t.Run("a shared subscription spans servers", func(t *testing.T) {
-		got := make(chan string, 40)
-		for _, addr := range addrs[:2] {
-			member := Open(t, addr, 5, Connect{})
-			member.Subscribe("$share/g/s", 1)
-			go func() {
-				for p, err := member.Read(); err == nil; p, err = member.Read() {
-					got <- p.Payload
-				}
-			}()
+	t.Run("a shared subscription with mixed QoS spans servers", func(t *testing.T) {
+		g := newGroup(t)
+		for i, qos := range []byte{1, 0} {
+			member := Open(t, addrs[i], 5, Connect{})
+			member.Subscribe("$share/g/s", qos)
+			g.watch(member)
 		}
-		for i := range 20 {
-			pub.Publish(at(1, "s", fmt.Sprint(i)))
-			equal(t, "payload", <-got, fmt.Sprint(i))
-		}
+		c.Servers[2].AwaitInterest("$G", "s", 2)
+		g.getsEachOnce(pub, "s")
 	})
 	t.Run("spec 09 #109 retained messages are on every server", func(t *testing.T) {
 		pub.Publish(retainedAt(1, "r/kept", "x"))
@@ -108,6 +103,27 @@ func TestCluster(t *testing.T) {
 		c.Servers[0].Stop()
 		c.Servers[0].Start()
 		check(addrs[0])
+	})
+	t.Run("lame duck mode sends a client to another server with its session and its will", func(t *testing.T) {
+		leaving, connect := c.Reserve(), persistent("migrating")
+		config, addr := mqttConfig(t, "", "")
+		leaving.Settings = testcluster.Settings{
+			Config: config + "lame_duck_grace_period: 1ms", Routes: []string{c.Servers[1].RouteURL()},
+		}
+		leaving.Start()
+		connect.Will = new(at(1, "gone", "will"))
+		old, _ := openWhenReady(t, func() string { return addr }, 5, connect)
+		old.Subscribe("gone", 1)
+		leaving.Node().LameDuck()
+		old.ExpectDisconnect(0x9c)
+		if conn, err := net.Dial("tcp", addr); err == nil {
+			conn.Close()
+			t.Error("the MQTT listener is still open")
+		}
+		leaving.Stop()
+		next, present := openWhenReady(t, func() string { return addrs[1] }, 5, persistent("migrating"))
+		equal(t, "session present", present, true)
+		next.Receive("gone", "will")
 	})
 }
 
@@ -155,9 +171,10 @@ func TestMessagesSurviveFailovers(t *testing.T) {
 }
 
 // startLeaf returns the MQTT addresses of a hub with the domain HUB and of its leaf node.
-func startLeaf(t *testing.T, jetstream, mqttOptions string) (hubAddr, leafAddr string) {
+func startLeaf(t *testing.T, jetstream, mqttOptions, options string) (hubAddr, leafAddr string) {
 	hubConfig, hubAddr := mqttConfig(t, "domain: HUB", "")
 	leafConfig, leafAddr := mqttConfig(t, jetstream, mqttOptions)
+	leafConfig += options + "\n"
 	c := testcluster.Start(t, testcluster.Options{})
 	hub := c.Reserve()
 	listen := hub.ReserveLeafAddr()
@@ -173,7 +190,7 @@ func startLeaf(t *testing.T, jetstream, mqttOptions string) (hubAddr, leafAddr s
 func TestDomains(t *testing.T) {
 	t.Parallel()
 	run(t, "spec 09 #123 each domain has its own sessions", func(t *testing.T) {
-		hub, leaf := startLeaf(t, "domain: LEAF", "")
+		hub, leaf := startLeaf(t, "domain: LEAF", "", "")
 		first, second := device(t, hub, 4, false), device(t, leaf, 4, false)
 		first.Subscribe("a", 1)
 		second.Subscribe("b", 1)
@@ -181,9 +198,31 @@ func TestDomains(t *testing.T) {
 		Open(t, leaf, 4, Connect{}).Publish(at(1, "b", "y"))
 		first.Receive("a", "x")
 		second.Receive("b", "y")
+
+		// Both sides use the same packet identifier again and again, and their held streams the same sequences.
+		first.Subscribe("q", 2)
+		second.Subscribe("q", 2)
+		publishers := []*Client{Open(t, hub, 4, persistent("p")), Open(t, leaf, 4, persistent("p"))}
+		for i := range 6 {
+			p := at(2, "q", fmt.Sprint(i))
+			p.ID = 1
+			publishers[i%2].Publish(p)
+			first.Acknowledge(first.Receive("q", p.Payload))
+			second.Acknowledge(second.Receive("q", p.Payload))
+		}
+	})
+	run(t, "a leaf node reaches the JetStream of its hub through mappings", func(t *testing.T) {
+		hub, leaf := startLeaf(t, "domain: LEAF", "", `mappings {
+			"$JS.API.>": "$JS.HUB.API.>", "$MQTT.sess.LEAF.>": "$MQTT.sess.HUB.>" }`)
+		c, _ := openWhenReady(t, func() string { return leaf }, 4, persistent("dev1"))
+		c.Subscribe("a", 2)
+		c.Disconnect()
+		Open(t, leaf, 4, persistent("p")).Publish(at(2, "a", "queued"))
+		c = device(t, hub, 4, true)
+		c.Acknowledge(c.Receive("a", "queued"))
 	})
 	run(t, "spec 09 #124 a leaf node uses the JetStream of its hub", func(t *testing.T) {
-		hub, leaf := startLeaf(t, "none", "js_domain: HUB")
+		hub, leaf := startLeaf(t, "none", "js_domain: HUB", "")
 		c, pub := device(t, leaf, 4, false), Open(t, hub, 4, Connect{})
 		pub.Publish(retainedAt(1, "a", "kept"))
 		c.Subscribe("a", 2)

@@ -172,6 +172,9 @@ func TestAuthentication(t *testing.T) {
 				equal(t, connect.User, b.returnCode(t, 4, connect), 5)
 			}
 			equal(t, "wrong password", b.returnCode(t, 5, Connect{User: "ann", Password: "no"}), 0x86)
+			for _, password := range []string{"pw", "no"} { // another code would disclose the user's existence
+				equal(t, "forbidden type", b.returnCode(t, 5, Connect{User: "tcp", Password: password}), 0x86)
+			}
 			equal(t, "no credentials", b.returnCode(t, 5, Connect{}), 0x87)
 			b.as(t, 4, "ann")
 		})

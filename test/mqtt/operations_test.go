@@ -2,6 +2,8 @@ package mqtt
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -24,8 +26,10 @@ func contains(t *testing.T, text string, parts ...string) {
 
 func TestOperations(t *testing.T) {
 	t.Parallel()
-	const options = `http: "127.0.0.1:-1"
+	portsDir := t.TempDir()
+	options := fmt.Sprintf("ports_file_dir: %q\n", portsDir) + `http: "127.0.0.1:-1"
 		no_auth_user: a
+		websocket { listen: "127.0.0.1:-1", no_tls: true }
 		system_account: SYS
 		accounts { A { jetstream: enabled, users: [{user: a, password: pw}] }, SYS { users: [{user: sys, password: pw}] } }`
 	b := start(t, "", options)
@@ -53,6 +57,14 @@ func TestOperations(t *testing.T) {
 			contains(t, string(nextMessage(t, events).Data), `"client_type":"mqtt"`, `"client_id":"dev1"`)
 		}
 		contains(t, fmt.Sprint(site.Object("/varz")["mqtt"]), "port:"+b.addr[len("127.0.0.1:"):])
+	})
+	t.Run("the ports file has the WebSocket port", func(t *testing.T) {
+		port := web.Number(t, site.Object("/varz")["websocket"].(web.Object), "port")
+		eventually(t, "the file has the port", func() bool {
+			files, _ := filepath.Glob(filepath.Join(portsDir, "*.ports"))
+			text, _ := os.ReadFile(strings.Join(files, "")) // it may not exist yet
+			return strings.Contains(string(text), fmt.Sprintf(`"websocket":["ws://127.0.0.1:%d"]`, port))
+		})
 	})
 	t.Run("spec 09 #127 only some options can be reloaded", func(t *testing.T) {
 		contains(t, b.Reload(b.config("ack_wait: 5s, max_ack_pending: 7", options)).Text, "Reloaded server configuration")

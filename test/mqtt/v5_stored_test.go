@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestStoredDeliveriesFollowFilters(t *testing.T) {
@@ -100,5 +101,18 @@ func TestStoredDeliveriesFollowFilters(t *testing.T) {
 		publish(strings.Repeat("x", 100), "size")
 		publish("small", "size")
 		c.Receive("size", "small")
+	})
+}
+
+func TestStandaloneServerEndsTheSessionsOfItsEarlierName(t *testing.T) {
+	t.Parallel()
+	b := start(t, "", "")
+	b.open(t, 4).Disconnect()
+	js := b.streams(t)
+	_, err := js.Publish("$MQTT.sess.LDWVWtTn", []byte(`{"origin":"crashed0","id":"dev1","clean":true}`))
+	must(t, err)
+	eventually(t, "the session is deleted", func() bool {
+		b.clock.Elapse(4 * time.Second)
+		return js.info("$MQTT_sess").State.Msgs == 0
 	})
 }

@@ -195,3 +195,20 @@ func TestSubscriptionsAtLevel5(t *testing.T) {
 		equal(t, "size", len(c.Receive("s", fits).Raw), 100)
 	})
 }
+
+func TestResponseBridgeAndTopicAliasesCanBeTurnedOff(t *testing.T) {
+	t.Parallel()
+	b := start(t, "response_bridge: false, topic_alias_maximum: 0, server_topic_alias_maximum: 0", "")
+	service, c := subscribe(t, b.nats(t, ""), "time"), Dial(t, b.addr, 5)
+	ack := c.Connect(Connect{Props: Properties{TopicAliasMaximum: new(uint16(5))}})
+	equal(t, "topic alias maximum", *ack.Props.TopicAliasMaximum, 0)
+	c.Subscribe("replies/#", 0)
+	c.Publish(Packet{Topic: "time", Props: Properties{ResponseTopic: "replies/1", CorrelationData: []byte("id")}})
+	m := nextMessage(t, service)
+	equal(t, "reply subject and data", []string{m.Reply, m.Header.Get("Nmqtt-Correlation-Data")},
+		[]string{"replies.1", "aWQ="})
+	must(t, m.Respond([]byte("plain")))
+	equal(t, "correlation data", len(c.Receive("replies/1", "plain").Props.CorrelationData), 0)
+	must(t, m.RespondMsg(&nats.Msg{Header: m.Header, Data: []byte("copied")}))
+	equal(t, "correlation data", string(c.Receive("replies/1", "copied").Props.CorrelationData), "id")
+}

@@ -53,6 +53,17 @@ func TestMQTT(t *testing.T) {
 			c.send(packet(0xe0, ""))
 			c.expectClose(1000, "Client Closed")
 		},
+		"lame duck mode sends DISCONNECT and then 1001": func(t *testing.T) {
+			s := start(t, noTLS, mqttConfig+"lame_duck_grace_period: 1ms")
+			c := openMQTT(t, s)
+			c.send(packet(0x10, field("MQTT")+"\x05\x02\x00\x00\x00"+field("device")))
+			_, connack := c.message()
+			equal(t, []byte{connack[0], connack[3]}, []byte{0x20, 0})
+			s.Node().LameDuck()
+			_, disconnect := c.message()
+			equal(t, []byte{disconnect[0], disconnect[2]}, []byte{0xe0, 0x8b})
+			c.expectClose(1001, "Server Shutdown")
+		},
 		"spec 09 #65 MQTT_WS is a connection type of its own": func(t *testing.T) {
 			s := start(t, noTLS, mqttConfig+`authorization { timeout: 30, users: [
 				{user: ws, password: p, allowed_connection_types: [MQTT_WS]}

@@ -121,6 +121,9 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		g.responses = newResponses(l.conn, m.clock, *user.Responses)
 	}
 	outbound, inbound := m.options.Load().JetStream.denied(a.Name(), m.sessions.Dispatcher().IsSystem(a))
+	if m.config.LocalSubjects != nil && !r.extended {
+		outbound = slices.Concat(outbound, m.config.LocalSubjects(a.Name()))
+	}
 	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
 	filters := map[*filter]auth.Subjects{
 		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,

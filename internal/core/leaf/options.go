@@ -26,6 +26,8 @@ type Config struct {
 	LoadAccount func(ctx context.Context, name string) error
 	// HasJetStream reports whether an account uses this server's JetStream.
 	HasJetStream func(account string) bool
+	// LocalSubjects returns the subjects of an account that are not sent to another JetStream domain. It may be nil.
+	LocalSubjects func(account string) []string
 	// Extension returns the server's current part in extending a JetStream domain. Nil means none. If it is set,
 	// Extended is called when a connection of the system account has extended the domain. Neither may block.
 	Extension func() Extension

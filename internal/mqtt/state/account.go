@@ -20,6 +20,7 @@ const inboxSize = 256 << 20
 const (
 	tagResponse uint32 = iota + 1
 	tagSessionStored
+	tagShareChanged
 	tagIgnored
 	firstDeliveryTag
 )
@@ -40,6 +41,9 @@ type account struct {
 	verified  atomic.Bool // no CONNECT has since missed a stream or a response
 	// The streams accept Nats-TTL.
 	messageTTL, retainedTTL atomic.Bool
+	receiptsChecked         atomic.Bool // keepReceipts has run since the last sweep
+	// ackDomain is the domain in the acknowledgements of the account's streams; nil until a record is stored.
+	ackDomain atomic.Pointer[string]
 
 	shareChange semaphore // held while a session joins or leaves a shared subscription
 
@@ -52,7 +56,6 @@ type account struct {
 		shares    map[string]*shareGroup
 		lastTag   uint32
 		dirty     []*Session // to be flushed
-		ackDomain string     // in the acknowledgements of session records
 	}
 }
 
@@ -70,13 +73,9 @@ func newAccount(m *Manager, name string) (*account, error) {
 		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
 	}
 	if m.config.Domain != nil {
-		var local string
-		a.domain, local = m.config.Domain(name)
-		if domain := cmp.Or(a.domain, local); domain != "" {
-			a.sessions += domain + "."
-		}
-		if a.domain == local { // the server's own prefix is a subject mapping, which internal requests do not pass
-			a.domain = ""
+		var sessions string
+		if a.domain, sessions = m.config.Domain(name); sessions != "" {
+			a.sessions += sessions + "."
 		}
 	}
 	a.mu.live, a.mu.claimed = make(map[string]*Session), make(map[string]semaphore)
@@ -110,6 +109,7 @@ func (a *account) prepare() error {
 	if err := cmp.Or(
 		a.service.SubscribeTagged(tagResponse, a.name, a.api.replyPrefix+">", ""),
 		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
+		a.service.SubscribeTagged(tagShareChanged, a.name, shareChangedSubject, ""),
 	); err != nil {
 		return err
 	}
@@ -119,6 +119,7 @@ func (a *account) prepare() error {
 	if _, err := a.retained.restart(nil); err != nil {
 		return err
 	}
+	a.receiptsChecked.Store(false)
 	a.verified.Store(true)
 	if a.sweeper.next.Store(0); !a.ready.Swap(true) {
 		go a.sweeper.sweep()
@@ -132,6 +133,10 @@ func (a *account) handle(m *broker.Message) {
 		a.api.handleResponse(m)
 	case tagSessionStored:
 		a.handleSessionStored(m)
+	case tagShareChanged:
+		if g := a.shareGroup(string(m.Body())); g != nil {
+			go g.refresh()
+		}
 	case tagIgnored:
 	default:
 		a.mu.Lock()
@@ -150,12 +155,25 @@ func (a *account) handleSessionStored(m *broker.Message) {
 	if len(tokens) != 6 || string(tokens[2]) == a.manager.node || json.Unmarshal(m.Body(), &ack) != nil {
 		return
 	}
-	a.mu.Lock()
-	sameDomain := ack.Domain == a.mu.ackDomain
-	a.mu.Unlock()
-	if sameDomain && ack.Error == nil {
+	if ack.Error == nil && !a.fromOtherDomain(m.Body()) {
 		a.noteRemoteRecord(string(tokens[4]), ack.Seq)
 	}
+}
+
+// fromOtherDomain reports whether a stream's positive acknowledgement comes from another JetStream domain. Streams on
+// both sides of a leaf node connection store a message, and both respond.
+func (a *account) fromOtherDomain(response []byte) bool {
+	own := a.ackDomain.Load()
+	if own == nil || !bytes.HasPrefix(response, []byte(`{"stream":`)) {
+		return false
+	}
+	_, rest, _ := bytes.Cut(response, []byte(`"domain":"`))
+	domain, _, _ := bytes.Cut(rest, []byte{'"'})
+	if bytes.IndexByte(domain, '\\') >= 0 { // JSON escapes
+		var ack storeAck
+		return json.Unmarshal(response, &ack) == nil && ack.Domain != *own
+	}
+	return string(domain) != *own
 }
 
 // noteRemoteRecord closes the connection of a session of which another server has stored a newer record.

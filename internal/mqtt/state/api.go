@@ -16,9 +16,12 @@ type Config struct {
 	Clock      clock.Clock
 	Log        session.Logger
 	ServerName string
-	// Domain returns an account's JetStream domains, each of which may be empty. API requests go to the domain api
-	// (default_js_domain, else mqtt.js_domain). The subjects of sessions contain api, or else local, the server's own.
-	Domain func(account string) (api, local string)
+	// Standalone says that no other server can reach the streams. Every record is then this server's, even if it was
+	// stored under another name: a server without server_name has a new one at each start.
+	Standalone bool
+	// Domain returns the JetStream domain of an account's API requests, which is empty for the server's own, and the
+	// domain in the subjects of its sessions, which may be empty.
+	Domain func(account string) (api, sessions string)
 	// Replicas returns the number of replicas of new streams, if Settings.StreamReplicas is not positive. Nil means 1.
 	Replicas func() int
 	// Topic returns the MQTT topic of a subject.

@@ -171,7 +171,8 @@ func (c *apiClient) complete(id uint64, body []byte, err error) {
 
 func (c *apiClient) handleResponse(m *broker.Message) {
 	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
-	if err != nil {
+	isMessage := bytes.HasPrefix(m.Subject[len(c.replyPrefix):], []byte("MS."))
+	if err != nil || isMessage && c.account.fromOtherDomain(m.Body()) {
 		return
 	}
 	if status, ok := header.Status(m.Header()); ok && len(m.Body()) == 0 {

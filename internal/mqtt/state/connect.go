@@ -66,6 +66,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		s.Close(Disconnection{DiscardWill: true})
 		return nil, false, err
 	}
+	s.resumable = previous != nil || req.Expiry > 0
 	s.will = s.prepareWill(req.Will)
 	if req.Conn.IsClosed() {
 		s.Close(Disconnection{})

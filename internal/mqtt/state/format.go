@@ -20,6 +20,7 @@ const (
 	fieldPubRel   = "Nmqtt-PubRel"
 	fieldSent     = "Nmqtt-Sent" // the packet identifier of an outgoing QoS 2 message
 	fieldAck      = "Nmqtt-Ack"  // the subject that acknowledges its original
+	fieldReceipt  = "Nmqtt-Receipt"
 	fieldRetain   = "Nmqtt-Retain"
 	fieldSubIDs   = "Nmqtt-Subscriptions"
 	fieldTopic    = "Nmqtt-RTopic"
@@ -53,7 +54,7 @@ func appendProperties(dst, block []byte) []byte {
 	for name, value := range header.Fields(block) {
 		switch string(name) {
 		case property.Pub, fieldSubject, fieldMapped, fieldReply, fieldPubRel, fieldSent, fieldAck, fieldRetain,
-			fieldSubIDs, fieldTopic, fieldFlags, fieldNode, fieldUser:
+			fieldSubIDs, fieldTopic, fieldFlags, fieldNode, fieldUser, fieldReceipt:
 		default:
 			if !header.HasPrefix(name, "Nats-") {
 				dst = append(append(append(append(dst, name...), ": "...), value...), crlf...)

@@ -43,7 +43,8 @@ type operation struct {
 	bytes   int
 	err     error
 	// stored, if not nil, is called once when all requests have succeeded, and may add more.
-	stored func()
+	stored   func()
+	receipts []receipt // of a released QoS 2 message
 }
 
 // heldMessage is a QoS 2 message between its PUBLISH and its PUBCOMP.
@@ -148,10 +149,15 @@ func (s *Session) awaitRoomLocked() {
 // blockLocked is awaitLocked on the connection's goroutine.
 func (s *Session) blockLocked(condition func() bool) {
 	s.mu.Unlock()
-	s.conn.Flush()
-	s.conn.Link().Detach()
+	s.detach()
 	s.mu.Lock()
 	s.awaitLocked(condition)
+}
+
+// detach prepares the connection's goroutine for blocking.
+func (s *Session) detach() {
+	s.conn.Flush()
+	s.conn.Link().Detach()
 }
 
 // enqueueLocked appends an operation, which stays incomplete at least until endOperation.
@@ -290,7 +296,7 @@ func (s *Session) removeHeldLocked(id uint16) {
 }
 
 // release publishes a held message and then deletes it. If the server fails in between, the client repeats the PUBREL,
-// and the message ID keeps the stream from storing a second copy.
+// and the message's receipt keeps the stream from storing a second copy.
 func (s *Session) release(id uint16) netio.Status {
 	op := &operation{kind: PubComp, id: id}
 	s.mu.Lock()
@@ -318,9 +324,13 @@ func (s *Session) release(id uint16) netio.Status {
 
 func (s *Session) publishHeld(held *storedMessage, op *operation) (err error) {
 	a := s.account
+	if s.resumable {
+		if err := a.keepReceipts(s.detach); err != nil {
+			return pipelineError(op.id, err)
+		}
+	}
 	if held.Header == nil {
-		s.conn.Flush()
-		s.conn.Link().Detach()
+		s.detach()
 		if held, err = a.loadMessage(heldStream, messageQuery{Last: s.heldSubject(op.id)}); err != nil {
 			return pipelineError(op.id, err)
 		}
@@ -345,7 +355,9 @@ func (s *Session) publishHeld(held *storedMessage, op *operation) (err error) {
 	op.stored = func() {
 		op.waiting++
 		s.deleteLocked(heldStream, held.Seq, func(err error) {
-			s.removeHeldLocked(op.id)
+			if s.removeHeldLocked(op.id); err == nil {
+				s.deleteReceiptsLocked(op.receipts)
+			}
 			s.completeLocked(op, err)
 		})
 	}

@@ -2,7 +2,7 @@ package state
 
 import (
 	"bytes"
-	"strconv"
+	"cmp"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -59,6 +59,14 @@ func (in *ingest) Importing(m *delivery.Message) {
 	if a == nil || in.qos == 0 {
 		return
 	}
+	if in.heldSeq != 0 && s.resumable {
+		if err := a.keepReceipts(s.conn.Link().Detach); err != nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			in.op.err = cmp.Or(in.op.err, err)
+			return
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := newBatch()
@@ -80,16 +88,23 @@ func (in *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
 	if s.level >= 5 && a == own && !header.Has(m.Header(), property.Origin) {
 		block = appendField(block, property.Origin, s.hash)
 	}
+	completed := func(_ []byte, err error) { s.completeLocked(op, err) }
 	if in.heldSeq != 0 {
-		id := "q2-" + strconv.FormatUint(in.heldSeq, 10)
-		if in.copies > 0 || a != own {
-			id += "-" + strconv.Itoa(in.copies) + "-" + Hash(own.name)
+		block = appendField(block, fieldID, a.messageID(s, in.heldSeq, in.copies))
+		if s.resumable {
+			r := receipt{a, a.receiptSubject(s, in.heldSeq, in.copies)}
+			block = appendField(block, fieldReceipt, r.subject)
+			completed = func(body []byte, err error) {
+				if hasReceipt(body) {
+					op.receipts = append(op.receipts, r)
+				}
+				s.completeLocked(op, err)
+			}
 		}
-		block = appendField(block, fieldID, id)
 		in.copies++
 	}
 	op.waiting++
-	done := s.trackLocked(func(_ []byte, err error) { s.completeLocked(op, err) })
+	done := s.trackLocked(completed)
 	if a != own {
 		stored := done
 		done = func(body []byte, err error) {

@@ -55,7 +55,12 @@ func conflict(err error) bool { return hasCode(err, codeWrongSequence, codeSeque
 
 // ignoreMissing drops the error of deleting a message that is already gone.
 func ignoreMissing(err error) error {
-	if hasCode(err, codeNoMessage, codeSequenceNotFound, codeDeleteFailed) {
+	if hasCode(err, codeNoMessage, codeSequenceNotFound) {
+		return nil
+	}
+	// Store failures have this code too.
+	if e, ok := errors.AsType[*apiError](err); ok && e.Code == codeDeleteFailed &&
+		slices.Contains([]string{"no message found", "message not found", "stream store EOF"}, e.Description) {
 		return nil
 	}
 	return err
@@ -93,10 +98,11 @@ func storedSequence(body []byte, err error) (uint64, error) {
 }
 
 type storedMessage struct {
-	Subject string `json:"subject"`
-	Seq     uint64 `json:"seq"`
-	Header  []byte `json:"hdrs"`
-	Data    []byte `json:"data"`
+	Subject string    `json:"subject"`
+	Seq     uint64    `json:"seq"`
+	Header  []byte    `json:"hdrs"`
+	Data    []byte    `json:"data"`
+	Time    time.Time `json:"time"`
 }
 
 type messageQuery struct {

@@ -139,6 +139,9 @@ func (m *Manager) readyAccount(name string) *account {
 	return nil
 }
 
+// stored reports whether this server has written a record, perhaps before a restart.
+func (m *Manager) stored(r *record) bool { return m.config.Standalone || r.Origin == m.node }
+
 func (m *Manager) now() time.Time { return m.config.Clock.Now() }
 
 // wait waits for done, which may be nil, and reports false after the timeout or once the manager is closed.

@@ -165,7 +165,7 @@ func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
 func (s *Session) transmitLocked(o *outgoing, now time.Time) {
 	switch {
 	case o.phase != ready:
-	case s.writePublishLocked(&o.Delivery):
+	case s.writePublishLocked(&o.Delivery) && o.QoS > 0:
 		s.out.lastOrder++
 		o.phase, o.sentAt, o.order = sent, now, s.out.lastOrder
 	default:

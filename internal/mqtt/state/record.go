@@ -154,9 +154,7 @@ func (a *account) storeRecord(r *record, previous uint64) (uint64, error) {
 	if err := a.api.roundTrip("SP."+hash, a.sessions+hash, []byte(block), data, &ack); err != nil {
 		return 0, fmt.Errorf("unable to persist session %q (seq=%d): %w", r.ID, previous, err)
 	}
-	a.mu.Lock()
-	a.mu.ackDomain = ack.Domain
-	a.mu.Unlock()
+	a.ackDomain.Store(&ack.Domain)
 	return ack.Seq, nil
 }
 

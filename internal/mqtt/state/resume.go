@@ -112,10 +112,8 @@ func (s *Session) resumeConsumers(previous *record, r *recovery) error {
 		}
 	}
 	for key, options := range previous.Shares {
-		if options.QoS > 0 {
-			if err := s.joinShare(key); err != nil {
-				return err
-			}
+		if err := s.joinShare(key, options.QoS); err != nil {
+			return err
 		}
 	}
 	return nil

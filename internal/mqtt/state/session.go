@@ -15,12 +15,13 @@ const maxOutput = 64 << 10
 // Session is the session of one connection. Unless a method says otherwise, only the goroutine that serves the
 // connection may call it.
 type Session struct {
-	account  *account
-	conn     *session.Conn
-	client   Client
-	id, hash string
-	level    uint8
-	will     *storedWill // nil for none
+	account   *account
+	conn      *session.Conn
+	client    Client
+	id, hash  string
+	level     uint8
+	resumable bool        // the session may have begun before the connection, or may outlive it
+	will      *storedWill // nil for none
 
 	receiveMaximum, serverReceiveMaximum uint16
 

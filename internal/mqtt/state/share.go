@@ -2,17 +2,29 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
 )
 
+const (
+	// shareChangedSubject announces the key of a shared subscription whose consumer was created or deleted.
+	shareChangedSubject = "$MQTT.share.changed"
+	// maxQoS0Backlog is the queued output, in bytes, above which a member with QoS 0 gets no stored messages.
+	maxQoS0Backlog = 1 << 20
+)
+
 // shareGroup is the members of a shared subscription that are connected to this server. The servers form a queue group
-// on the delivery subject of one consumer. Each session that has the filter, connected or not, has an empty record in
-// the session stream, and the consumer lives as long as any of those.
+// on the delivery subject of one consumer. Each session that has the filter with QoS above 0, connected or not, has an
+// empty record in the session stream, and the consumer lives as long as any of those.
+//
+// While the consumer exists, it alone delivers the messages with QoS above 0, also to the members with QoS 0. Otherwise
+// those members get them through the core's queue group.
 type shareGroup struct {
 	account *account
 	key     string
@@ -20,6 +32,71 @@ type shareGroup struct {
 	tag     uint32
 	members []*Session // guarded by account.mu; replaced, never changed
 	next    int        // belongs to the account's goroutine
+
+	hasConsumer atomic.Bool
+	refreshing  semaphore // orders the lookups of hasConsumer
+}
+
+// shareGroup returns nil if no member is connected to this server.
+func (a *account) shareGroup(key string) *shareGroup {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.shares[key]
+}
+
+// SharesStored reports whether the session, and not the core, delivers the messages with QoS above 0 of one of its
+// shared subscriptions. Any goroutine may call it.
+func (s *Session) SharesStored(share, subject string) bool {
+	g := s.account.shareGroup(shareKey(share, subject))
+	return g != nil && g.hasConsumer.Load()
+}
+
+// lookUpConsumer updates hasConsumer, and returns the consumer's state or nil. It blocks.
+func (g *shareGroup) lookUpConsumer() (*consumerInfo, error) {
+	g.refreshing.acquire()
+	defer g.refreshing.release()
+	info, err := g.account.consumerInfo(messageStream, g.config.Durable)
+	if err == nil {
+		g.hasConsumer.Store(info != nil)
+	}
+	return info, err
+}
+
+// refresh is lookUpConsumer for callers that leave a failure to the next sweep.
+func (g *shareGroup) refresh() {
+	if _, err := g.lookUpConsumer(); err != nil {
+		g.account.manager.config.Log.Debugf("Unable to look up MQTT consumer %q: %v", g.config.Durable, err)
+	}
+}
+
+// refreshShares makes up for lost announcements. It blocks.
+func (a *account) refreshShares() {
+	a.mu.Lock()
+	groups := slices.Collect(maps.Values(a.mu.shares))
+	a.mu.Unlock()
+	for _, g := range groups {
+		g.refresh()
+	}
+}
+
+// announceShare makes every server look up the consumer of a shared subscription. It waits for this server's lookup.
+func (a *account) announceShare(key string) {
+	b := newBatch()
+	b.publish(shareChangedSubject, []byte(key))
+	a.api.send(b)
+	if g := a.shareGroup(key); g != nil {
+		g.refresh()
+	}
+}
+
+// ensureShareConsumer returns the state of a shared subscription's consumer, and creates it if it is missing.
+func (a *account) ensureShareConsumer(key string) (*consumerInfo, error) {
+	config := a.shareConfig(key)
+	if info, err := a.consumerInfo(messageStream, config.Durable); info != nil || err != nil {
+		return info, err
+	}
+	defer a.announceShare(key)
+	return a.createConsumer(messageStream, config)
 }
 
 func (a *account) shareConfig(key string) *consumerConfig {
@@ -40,7 +117,7 @@ func (a *account) registerShare(key, member string) (*consumerInfo, error) {
 	if err := a.api.roundTrip("MS", a.memberPrefix(key)+member, nil, nil, nil); err != nil {
 		return nil, err
 	}
-	return a.ensureConsumer(messageStream, a.shareConfig(key))
+	return a.ensureShareConsumer(key)
 }
 
 // leaveShare deletes the record of a member, and the consumer after the last one.
@@ -53,6 +130,7 @@ func (a *account) leaveShare(key, member string) error {
 	if m, err := a.loadMessage(sessionStream, anyMember); m != nil || err != nil {
 		return err
 	}
+	defer a.announceShare(key)
 	if err := a.deleteConsumer(messageStream, config.Durable); err != nil {
 		return err
 	}
@@ -63,33 +141,50 @@ func (a *account) leaveShare(key, member string) error {
 	return err
 }
 
-// joinShare makes the session receive messages of a shared subscription.
-func (s *Session) joinShare(key string) error {
-	a := s.account
-	info, err := a.ensureConsumer(messageStream, a.shareConfig(key))
-	if err != nil {
-		return err
+// joinShare makes the session receive the stored messages of a shared subscription, or notes its higher QoS.
+func (s *Session) joinShare(key string, qos uint8) (err error) {
+	a, config := s.account, new(consumerConfig)
+	if qos > 0 {
+		info, err := a.ensureShareConsumer(key)
+		if err != nil {
+			return err
+		}
+		config = &info.Config
 	}
+	g, created, err := s.enterGroup(key, config)
+	if created && err == nil {
+		_, err = g.lookUpConsumer()
+	}
+	return err
+}
+
+// enterGroup adds the session to the members on this server, unless it is one.
+func (s *Session) enterGroup(key string, config *consumerConfig) (g *shareGroup, created bool, err error) {
+	a := s.account
 	a.shareChange.acquire()
 	defer a.shareChange.release()
 	a.mu.Lock()
 	g, existed := a.mu.shares[key]
 	if !existed {
-		g = &shareGroup{account: a, key: key, config: a.shareConfig(key)}
+		g = &shareGroup{account: a, key: key, config: a.shareConfig(key), refreshing: make(semaphore, 1)}
 		a.mu.shares[key] = g
 	}
 	a.mu.Unlock()
 	s.mu.Lock()
-	put(&s.outboundLocked().shares, key, g)
-	s.out.noteAckWait(&info.Config)
+	isMember := s.outboundLocked().shares[key] == g
+	put(&s.out.shares, key, g)
+	s.out.noteAckWait(config)
 	s.mu.Unlock()
+	if isMember {
+		return g, false, nil
+	}
 	a.mu.Lock()
 	g.members = append(slices.Clone(g.members), s)
 	a.mu.Unlock()
 	if !existed {
 		g.tag, err = a.listen(g.config.DeliverSubject, g.config.DeliverGroup, g)
 	}
-	return err
+	return g, !existed, err
 }
 
 // leaveGroup stops the session's deliveries of a shared subscription, and returns the unsent ones to the group.
@@ -158,7 +253,7 @@ func (g *shareGroup) receive(m *broker.Message) {
 		}
 	}
 	b := newBatch()
-	if permitted && !hidden { // the members are leaving
+	if permitted && !hidden { // the members are leaving or slow
 		b.publish(o.ack, []byte(`-NAK {"delay":50000000}`))
 	} else {
 		b.publish(o.ack, ackDone)
@@ -170,13 +265,17 @@ func (g *shareGroup) receive(m *broker.Message) {
 func (s *Session) offerShared(g *shareGroup, o *outgoing, force bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out, options := s.out, s.record.Shares[g.key]
+	out := s.out
+	options, subscribed := s.record.Shares[g.key]
 	if out.byOrigin[o.origin] != nil {
 		return true
 	}
-	if !s.activeLocked() || out.shares[g.key] != g || options.QoS == 0 ||
+	if !s.activeLocked() || !subscribed || out.shares[g.key] != g ||
 		!force && out.admitted+len(out.queue) >= s.window() {
 		return false
+	}
+	if _, backlog := s.conn.Target().Outbox().Stats(); options.QoS == 0 && backlog > maxQoS0Backlog {
+		return false // no acknowledgements pace this member
 	}
 	o.shared, o.QoS = true, min(o.QoS, options.QoS)
 	if o.Retain = o.Retain && options.RetainAsPublished && s.level >= 5; options.ID != 0 && s.level >= 5 {

@@ -135,8 +135,10 @@ func (s *Session) change(edit func(next *record)) error {
 		}
 	}
 	for key, options := range old.Shares {
-		if options.QoS > 0 && next.Shares[key].QoS == 0 {
+		if _, kept := next.Shares[key]; !kept {
 			s.leaveGroup(key)
+		}
+		if options.QoS > 0 && next.Shares[key].QoS == 0 {
 			err = cmp.Or(err, a.leaveShare(key, s.hash))
 		}
 	}
@@ -149,8 +151,8 @@ func (s *Session) change(edit func(next *record)) error {
 		}
 	}
 	for key, options := range next.Shares {
-		if options.QoS > 0 && old.Shares[key].QoS == 0 {
-			err = cmp.Or(err, s.joinShare(key))
+		if before, existed := old.Shares[key]; !existed || before.QoS == 0 && options.QoS > 0 {
+			err = cmp.Or(err, s.joinShare(key, options.QoS))
 		}
 	}
 	return err

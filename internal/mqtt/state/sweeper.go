@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,7 +39,8 @@ func (w *sweeper) sweep() {
 		}
 		return true
 	})
-	if err != nil {
+	a.refreshShares()
+	if err = cmp.Or(err, a.sweepReceipts()); err != nil {
 		a.manager.config.Log.Debugf("Unable to read the MQTT sessions of account %q: %v", a.name, err)
 	}
 	a.manager.wheel.Arm(&w.timer, sweepInterval, func(time.Time) { go w.sweep() })
@@ -46,7 +48,7 @@ func (w *sweeper) sweep() {
 
 func (w *sweeper) inspect(r *record, seq uint64) {
 	a, hash := w.account, Hash(r.ID)
-	if r.Origin != a.manager.node {
+	if !a.manager.stored(r) {
 		a.noteRemoteRecord(hash, seq) // in case its announcement was lost
 	} else if r.Disconnected.IsZero() && (r.Clean || r.Expiry > 0) && a.liveSession(hash) == nil {
 		w.arm(hash, seq, 0) // this server has crashed while the client was connected
@@ -116,7 +118,7 @@ func (w *sweeper) expire(hash string) error {
 		return err
 	}
 	now := a.manager.now()
-	orphaned := r.Disconnected.IsZero() && r.Origin == a.manager.node
+	orphaned := r.Disconnected.IsZero() && a.manager.stored(r)
 	if orphaned {
 		r.Disconnected = now.UTC()
 	}

@@ -15,6 +15,7 @@ import (
 // Headers with which a publisher controls how a message is stored.
 const (
 	HeaderMsgID                  = "Nats-Msg-Id"
+	HeaderMQTTReceipt            = "Nmqtt-Receipt"
 	HeaderExpectedStream         = "Nats-Expected-Stream"
 	HeaderExpectedLastSeq        = "Nats-Expected-Last-Sequence"
 	HeaderExpectedLastSubjectSeq = "Nats-Expected-Last-Subject-Sequence"

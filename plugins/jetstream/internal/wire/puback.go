@@ -32,6 +32,9 @@ func (a *PubAcks) Append(dst []byte, m *engine.Message) []byte {
 		return a.AppendError(dst, m.Outcome.Err)
 	}
 	dst = strconv.AppendUint(append(dst, a.prefix...), m.Outcome.Seq, 10)
+	if m.Outcome.Receipt {
+		dst = append(dst, `,"receipt":true`...)
+	}
 	if m.Outcome.Duplicate {
 		dst = append(dst, `,"duplicate":true`...)
 	} else if m.Deriver != nil { // a counter, whose body is {"val":"..."}

@@ -5,7 +5,7 @@ import "github.com/trellismq/trellis/internal/header"
 // PublishHeaders holds the values of the headers that control how a message is stored. The slices point into the
 // message's header block. An empty value means the same as a missing header.
 type PublishHeaders struct {
-	MsgID []byte
+	MsgID, MQTTReceipt []byte
 
 	ExpectedStream         []byte
 	ExpectedLastSeq        []byte
@@ -44,6 +44,8 @@ func (h *PublishHeaders) field(name []byte) *[]byte {
 	switch string(name) {
 	case HeaderMsgID:
 		return &h.MsgID
+	case HeaderMQTTReceipt:
+		return &h.MQTTReceipt
 	case HeaderExpectedStream:
 		return &h.ExpectedStream
 	case HeaderExpectedLastSeq:

@@ -1,0 +1,80 @@
+package mqtt
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/server"
+)
+
+// group reads the members of a shared subscription, which acknowledge nothing.
+type group struct {
+	t        *testing.T
+	received chan Packet
+	sent     int
+}
+
+func newGroup(t *testing.T) *group { return &group{t: t, received: make(chan Packet, 1000)} }
+
+// watch takes over reading from a member.
+func (g *group) watch(member *Client) {
+	go func() {
+		for p, err := member.Read(); err == nil; p, err = member.Read() {
+			g.received <- p
+		}
+	}()
+}
+
+func (g *group) next() Packet {
+	g.t.Helper()
+	select {
+	case p := <-g.received:
+		return p
+	case <-time.After(server.Patience):
+		g.t.Fatal("no member has received a packet")
+		return Packet{}
+	}
+}
+
+// getsEachOnce publishes 21 messages with QoS 0, 1 and 2, and counts the deliveries of the latter two by their QoS.
+func (g *group) getsEachOnce(pub *Client, topic string) (byQoS [3]int) {
+	g.t.Helper()
+	for i := range 21 {
+		g.sent++
+		pub.Publish(at(byte(i%3), topic, fmt.Sprint(g.sent)))
+		p := g.next()
+		if equal(g.t, "payload", p.Payload, fmt.Sprint(g.sent)); i%3 > 0 {
+			byQoS[p.QoS]++
+		}
+	}
+	return byQoS
+}
+
+func TestSharedSubscriptionWithMixedQoSGetsOneCopy(t *testing.T) {
+	t.Parallel()
+	b := start(t, "", "")
+	g, pub := newGroup(t), b.open(t, 4)
+	low := Open(t, b.addr, 5, persistent("low"))
+	low.Subscribe("$share/g/jobs/#", 0)
+	low.Disconnect()
+	g.watch(Open(t, b.addr, 5, persistent("low")))
+	equal(t, "deliveries without a consumer", g.getsEachOnce(pub, "jobs"), [3]int{14, 0, 0})
+	equal(t, "consumers", len(b.streams(t).consumers("$MQTT_msgs")), 0)
+
+	high := device(t, b.addr, 5, false)
+	high.Subscribe("$share/g/jobs/#", 0)
+	high.Subscribe("$share/g/jobs/#", 1)
+	high.Disconnect()
+	b.streams(t).awaitAway()
+	equal(t, "deliveries while the member with QoS 1 is away", g.getsEachOnce(pub, "jobs/a"), [3]int{14, 0, 0})
+	b.streams(t).awaitMessages("$MQTT_msgs", 0)
+
+	high = device(t, b.addr, 5, true)
+	g.watch(high)
+	equal(t, "deliveries to both", g.getsEachOnce(pub, "jobs"), [3]int{7, 7, 0})
+
+	high.Send(Packet{Type: UNSUBSCRIBE, ID: 1, Filters: []Filter{{Topic: "$share/g/jobs/#"}}})
+	equal(t, "packet type", g.next().Type, UNSUBACK)
+	equal(t, "deliveries after the consumer is gone", g.getsEachOnce(pub, "jobs"), [3]int{14, 0, 0})
+}
