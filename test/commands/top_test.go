@@ -19,6 +19,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testsize"
@@ -55,11 +56,14 @@ var orders = []string{
 func TestTop(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 11 watching a server live", func(t *testing.T) {
-		s, port := monitored(t)
-		traffic(t, s)
-		t.Run("snapshot", func(t *testing.T) { topSnapshot(t, port) })
+		d := howto.Follow(t, 11).Dir(t)
+		traffic(t, d.Start("trellis -m 8222"))
+		port := d.Port("8222")
+		d.Run("-sort subs")
+		snapshot, refreshes, live := d.Run("nats-top"), d.Args("-r 3"), d.Args("127.0.0.1 -m 8222")
+		t.Run("snapshot", func(t *testing.T) { topSnapshot(t, port, snapshot) })
 		t.Run("refreshes", func(t *testing.T) {
-			r := run(t, "top", "-s", "127.0.0.1", "-m", port, "-r", "3").expect(t, succeeds)
+			r := run(t, refreshes...).expect(t, succeeds)
 			if n := strings.Count(r.stdout, "NATS server version"); n != 3 {
 				t.Errorf("%d snapshots:\n%s", n, r.stdout)
 			}
@@ -75,7 +79,7 @@ func TestTop(t *testing.T) {
 				}
 			}
 		})
-		t.Run("keys", func(t *testing.T) { topKeys(t, port) })
+		t.Run("keys", func(t *testing.T) { topKeys(t, live) })
 		t.Run("unreachable", func(t *testing.T) {
 			run(t, "top", "-s", "127.0.0.1", "-m", "1").expect(t, fails, "trellis: cannot reach the monitoring port of http://127.0.0.1:1: ")
 			r := run(t, "top", "-s", "http://ann:s3cr3t@127.0.0.1:1").expect(t, fails, "cannot reach the monitoring port of http://127.0.0.1:1: ")
@@ -92,8 +96,7 @@ func TestTop(t *testing.T) {
 }
 
 // topSnapshot compares what -o prints.
-func topSnapshot(t *testing.T, port string) {
-	r := command{name: "nats-top", args: []string{"-s", "127.0.0.1", "-m", port, "-o", "-", "-u"}}.run(t).expect(t, succeeds)
+func topSnapshot(t *testing.T, port, snapshot string) {
 	for _, form := range []string{
 		`(?m)^NATS server version \d+\.\d+\.\d+ \(uptime: \w+\)`,
 		`(?m)^Server:\n  Load: CPU:  [\d.]+%  Memory: [\d.]+M  Slow Consumers: 0$`,
@@ -104,8 +107,8 @@ func topSnapshot(t *testing.T, port string) {
 		`(?m)^  127\.0\.0\.1:\d+ +\d+ +reader +2 +0 +3 +0 +3\.0K +0 +go +[\d.]+ +\w+ +20\d\d-\d\d-\d\d \d\d:\d\d:\d\d +\S+, \S+$`,
 		`(?m)^  127\.0\.0\.1:\d+ +\d+ +writer\?\[31m +0 +0 +0 +3 +0 +3\.0K +go `,
 	} {
-		if !regexp.MustCompile(form).MatchString(r.stdout) {
-			t.Errorf("no %s in\n%s", form, r.stdout)
+		if !regexp.MustCompile(form).MatchString(snapshot) {
+			t.Errorf("no %s in\n%s", form, snapshot)
 		}
 	}
 	path := filepath.Join(t.TempDir(), "snapshot")
@@ -122,8 +125,8 @@ func topSnapshot(t *testing.T, port string) {
 }
 
 // topKeys types every key.
-func topKeys(t *testing.T, port string) {
-	term := command{args: []string{"top", "-s", "127.0.0.1", "-m", port, "-d", "3600"}}.open(t)
+func topKeys(t *testing.T, args []string) {
+	term := command{args: append(args, "-d", "3600")}.open(t)
 	at := term.waitFor(0, `(?s)\x1b\[\?1049h.*Connections: 2.*LAST ACTIVITY\x1b`)
 	for _, step := range []struct{ keys, shows string }{
 		{"s", "SUBSCRIPTIONS(?s).*orders.>"},

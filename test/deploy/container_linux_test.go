@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"github.com/trellismq/trellis/test/howto"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,8 +12,9 @@ import (
 
 func TestScenario(t *testing.T) {
 	t.Run("spec 10 scenario 23 container image and service manager", func(t *testing.T) {
-		t.Run("image", testImage)
-		t.Run("unit", testUnit)
+		doc := howto.Follow(t, 23)
+		t.Run("image", func(t *testing.T) { testImage(t, doc.Dir(t)) })
+		t.Run("unit", func(t *testing.T) { testUnit(t, doc.Dir(t)) })
 		t.Run("unit of nats-server", testUsualUnit)
 	})
 }
@@ -31,12 +33,13 @@ func (m *machine) withDocker(t *testing.T) {
 	m.copy("/usr/local/bin/docker", "test/deploy/testdata/docker")
 }
 
-func testImage(t *testing.T) {
+func testImage(t *testing.T, d *howto.Dir) {
 	long(t)
+	d.KeepPorts = true // the machine has its own network
 	m := bootBare(t)
 	m.withDocker(t)
 	t.Run("its file serves clients and monitoring", func(t *testing.T) {
-		m.run("docker run -d --name main -p 4222:4222 -p 6222:6222 -p 8222:8222 IMAGE")
+		m.run(d.Script("--name main"))
 		m.logs("/run/docker/main.log", "Using configuration file: /etc/trellis/trellis.conf")
 		m.logs("/run/docker/main.log", "Starting http monitor on 0.0.0.0:8222")
 		m.logs("/run/docker/main.log", "Listening for client connections on 0.0.0.0:4222")
@@ -67,7 +70,7 @@ func testImage(t *testing.T) {
 			m.run("docker stop " + name)
 		})
 	}
-	m.write("/etc/own.conf", "port: 4000\nhttp: 8224\n")
+	m.write("/etc/own.conf", d.File("/etc/own.conf"))
 	m.write("/etc/own.toml", "port = 4000\nhttp = 8224\n")
 	for i, c := range []struct{ file, command string }{
 		{"own.conf", "-c /conf/own.conf"},
@@ -76,7 +79,9 @@ func testImage(t *testing.T) {
 	} {
 		t.Run("another file replaces its: "+c.command, func(t *testing.T) {
 			name := fmt.Sprint("own", i)
-			m.run(fmt.Sprintf("docker run -d --name %s -v /etc/%s:/conf/%[2]s IMAGE %s -p 7222 -D -V", name, c.file, c.command))
+			variant := strings.NewReplacer("--name own", "--name "+name,
+				"-c /conf/own.conf", c.command, "own.conf", c.file)
+			m.run(variant.Replace(d.Script("--name own")))
 			log := "/run/docker/" + name + ".log"
 			m.logs(log, "Listening for client connections on 0.0.0.0:7222")
 			m.logs(log, "Using configuration file: /conf/"+c.file)
@@ -107,10 +112,10 @@ func testImage(t *testing.T) {
 		}
 	})
 	t.Run("signals by the name of nats-server", func(t *testing.T) {
-		m.run("docker exec main nats-server --signal reload=1")
+		m.run(d.Script("--signal reload=1"))
 		m.logs("/run/docker/main.log", "Reloaded server configuration")
 		// The end of the first process ends the one that signals, at times before its own end.
-		_ = m.command(t.Context(), "docker exec main nats-server --signal ldm=1").Run()
+		_ = m.command(t.Context(), d.Script("--signal ldm=1")).Run()
 		m.logs("/run/docker/main.log", "Entering lame duck mode, stop accepting new clients")
 		m.logs("/run/docker/main.log", "Server Exiting..")
 	})
@@ -122,10 +127,11 @@ func testImage(t *testing.T) {
 		{"secret", "-v /etc/secret.conf:/etc/trellis/route-password.conf"},
 	} {
 		t.Run("routes alone join a cluster "+c.options, func(t *testing.T) {
-			seed, joiner, user := fmt.Sprint("seed", i), fmt.Sprint("joiner", i), "ruser:"+c.password
-			m.run("docker run -d --name " + seed + " IMAGE -p 4240 -m 8240 --cluster nats://" + user + "@0.0.0.0:6240")
-			m.run(fmt.Sprintf("docker run -d --name %s %s IMAGE --routes=nats-route://%s@127.0.0.1:6240 -DV",
-				joiner, c.options, user))
+			seed, joiner := fmt.Sprint("seed", i), fmt.Sprint("joiner", i)
+			variant := strings.NewReplacer("seed", seed, "joiner", joiner,
+				"-e TRELLIS_ROUTE_PASSWORD=secret", c.options, "ruser:secret", "ruser:"+c.password)
+			m.run(variant.Replace(d.Script("--name seed")))
+			m.run(variant.Replace(d.Script("--name joiner")))
 			m.logs("/run/docker/"+joiner+".log", "Route connection created")
 			for _, port := range []string{"8240", "8222"} {
 				m.run("timeout 30 sh -c 'until curl -s localhost:" + port + "/routez | grep -q remote_id; do sleep 0.1; done'")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 )
 
@@ -66,7 +67,7 @@ func unit(t *testing.T) string {
 }
 
 // systemd runs the unit as it is shipped.
-func testUnit(t *testing.T) {
+func testUnit(t *testing.T, d *howto.Dir) {
 	long(t)
 	m := boot(t)
 	m.copy("/etc/systemd/system/trellis.service", "deploy/systemd/trellis.service")
@@ -86,14 +87,16 @@ func testUnit(t *testing.T) {
 	nc, closed := m.connect(t)
 	t.Run("reload keeps clients", func(t *testing.T) {
 		m.write("/etc/trellis/trellis.conf", serviceConfig+"max_payload: 2000\n")
-		m.run("systemctl reload trellis")
+		m.run(d.Script("systemctl reload"))
 		m.logs("/var/log/trellis/trellis.log", "Reloaded server configuration")
 		natsgo.Flush(t, nc)
 		if n := nc.Stats().Reconnects; n != 0 {
 			t.Errorf("the client reconnected %d times", n)
 		}
 	})
-	t.Run("stop is lame duck mode", func(t *testing.T) { m.stopsAsLameDuck(t, "trellis", "/var/log/trellis/trellis.log", closed) })
+	t.Run("stop is lame duck mode", func(t *testing.T) {
+		m.stopsAsLameDuck(t, d.Script("systemctl stop"), "/var/log/trellis/trellis.log", closed)
+	})
 	t.Run("killed is started again", func(t *testing.T) {
 		m.run("systemctl start trellis && systemctl kill --signal=KILL trellis")
 		m.eventually("the service is back", func() error {
@@ -115,7 +118,7 @@ func testUsualUnit(t *testing.T) {
 	_, closed := m.connect(t)
 	m.run("systemctl reload nats-server")
 	m.logs(log, "Reloaded server configuration")
-	m.stopsAsLameDuck(t, "nats-server", log, closed)
+	m.stopsAsLameDuck(t, "systemctl stop nats-server", log, closed)
 }
 
 // connect connects a client that says when it was sent away.
@@ -127,10 +130,11 @@ func (m *machine) connect(t *testing.T) (nc *nats.Conn, closed <-chan struct{}) 
 	return nc, away
 }
 
-// stopsAsLameDuck stops a service to which one client is connected.
-func (m *machine) stopsAsLameDuck(t *testing.T, service, log string, closed <-chan struct{}) {
+// stopsAsLameDuck runs the command that stops a service to which one client is connected.
+func (m *machine) stopsAsLameDuck(t *testing.T, stop, log string, closed <-chan struct{}) {
 	t.Helper()
-	m.run("systemctl stop " + service)
+	m.run(stop)
+	service := strings.TrimPrefix(stop, "systemctl stop ")
 	natsgo.Await(t, "the end of the connection", closed)
 	text := m.read(log)
 	rest := text

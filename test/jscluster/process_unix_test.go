@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/freeport"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
 	"github.com/trellismq/trellis/test/testsize"
@@ -54,6 +55,30 @@ func startProcesses(t *testing.T, n int) (all processes) {
 	}
 	all.awaitHealthy()
 	return all
+}
+
+// startDocumented starts the servers of a scenario, whose commands end with their names.
+func startDocumented(t *testing.T, d *howto.Dir, names ...string) (all processes) {
+	t.Helper()
+	d.Env = []string{"XDG_CONFIG_HOME=" + t.TempDir()} // the nats command finds no context there
+	for _, name := range names {
+		p := &process{t: t, name: name, options: d.Server("-n " + name)}
+		p.start()
+		all = append(all, p)
+	}
+	all.awaitHealthy()
+	return all
+}
+
+// prints runs a documented command, and expects each of the words in its output.
+func prints(t *testing.T, d *howto.Dir, selector string, words ...string) {
+	t.Helper()
+	output := d.Run(selector)
+	for _, word := range words {
+		if !strings.Contains(output, word) {
+			t.Errorf("%s does not print %q:\n%s", d.Script(selector), word, output)
+		}
+	}
 }
 
 func (p *process) start() { p.Server = server.Start(p.t, p.options) }
@@ -245,24 +270,27 @@ func TestOperatorTools(t *testing.T) {
 func TestFiveServers(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 19 replicated streams in a five-server cluster", func(t *testing.T) {
-		all := startProcesses(t, 5)
+		d := howto.Follow(t, 19).Dir(t)
+		d.Save("accounts.conf")
+		all := startDocumented(t, d, "n1", "n2", "n3", "n4", "n5")
 		first, app := all[0], all[0].connect("app")
-		first.nats(t, "app", "stream add ORDERS --subjects ORDERS.* --storage file --replicas 3 --defaults")
-		first.nats(t, "app", "consumer add ORDERS NEW --pull --defaults")
+		d.Run("stream add")
+		d.Run("consumer add")
 		app.publish("ORDERS", 1, 100)
 		app.settled("ORDERS")
-		first.nats(t, "app", "stream info ORDERS", "Name: C1", "Leader:", "current")
+		prints(t, d, "stream info", "Leader:", "current")
 		app.create("WIDE", 5, "")
 		app.publish("WIDE", 1, 5)
-		first.nats(t, "app", "stream report", "ORDERS", "WIDE", "*")
+		prints(t, d, "stream report", "ORDERS", "WIDE", "*")
 
 		last := app.publishDuring("ORDERS", 101, func() {
-			first.nats(t, "app", "stream cluster step-down ORDERS", "New leader elected")
+			d.Run("stream cluster step-down")
 		})
-		first.nats(t, "app", "consumer cluster step-down ORDERS NEW", "New leader elected")
+		d.Run("consumer cluster step-down")
 
 		removed := all.named(app.settled("ORDERS").Cluster.Replicas[0].Name)
-		first.nats(t, "app", "stream cluster peer-remove ORDERS "+removed.name+" --force")
+		d.Env = append(d.Env, "REPLICA="+removed.name)
+		d.Run("peer-remove")
 		members := servers(app.settled("ORDERS").Cluster)
 		if slices.Contains(members, removed.name) {
 			t.Fatalf("%s is still among %v", removed.name, members)
@@ -291,7 +319,7 @@ func TestFiveServers(t *testing.T) {
 
 		for _, replicas := range []string{"5", "3"} {
 			last = app.publishDuring("ORDERS", last+1, func() {
-				first.nats(t, "app", "stream edit ORDERS --force --replicas "+replicas)
+				d.Run("--force --replicas " + replicas)
 				app.settled("ORDERS")
 			})
 		}

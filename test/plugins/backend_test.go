@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,24 +13,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 )
 
-// backends is a configuration with a store of each kind. DEFAULT is the one for new streams.
-const backends = `store_dir: "state", jetstream: enabled
-storage {
-  default: DEFAULT
-  main { driver: file, dir: data }
-  lite { driver: sqlite, file: lite.db }
-  own { process: %q, args: [file], config { dir: own } }
-  guest { wasm: %q }
-  SERVERS
-}
-`
-
-// servers are what the configuration says of the database servers that are installed, and the names of the stores in them.
-func servers(t *testing.T) (settings string, names []string) {
+// servers returns the documented settings of the database servers that are installed, and the names of their stores.
+func servers(t *testing.T, d *howto.Dir) (settings string, names []string) {
+	documented := d.File("databases")
 	for _, s := range []struct {
 		name string
 		kind dbserver.Kind
@@ -41,7 +33,11 @@ func servers(t *testing.T) (settings string, names []string) {
 			t.Logf("NOT TESTED: %s in %s: not installed", s.kind.Name, t.Name())
 		default:
 			t.Cleanup(server.Stop)
-			settings += fmt.Sprintf("%s { driver: %[1]s, dsn: %q }\n", s.name, server.DSN)
+			line := regexp.MustCompile(`(?m)^(` + s.name + ` .* dsn: )".*"(.*)$`).FindStringSubmatch(documented)
+			if line == nil {
+				t.Fatalf("no store %s in\n%s", s.name, documented)
+			}
+			settings += fmt.Sprintf("%s%q%s\n", line[1], server.DSN, line[2])
 			names = append(names, s.name)
 		}
 	}
@@ -152,13 +148,15 @@ func TestBackendSwapped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		dir := t.TempDir()
-		settings, databases := servers(t)
-		all := strings.ReplaceAll(fmt.Sprintf(backends, program(t), guest), "SERVERS", settings)
+		d := howto.Follow(t, 24).Dir(t)
+		d.Relocate("/usr/local/bin/trellis", server.Binary(t))
+		d.Relocate("shelf.wasm", guest)
+		settings, databases := servers(t, d)
+		fileStore := "main"
 		start := func(store string) (*server.Server, jetstream.JetStream) {
 			t.Helper()
-			config := strings.ReplaceAll(all, "DEFAULT", store)
-			s := server.Start(t, server.Options{Dir: dir, Config: config, File: "server.conf"})
+			s := d.Start("-c server.conf",
+				d.Replace("default: main", "default: "+store+"\n"+settings), d.Replace("main {", fileStore+" {"))
 			js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
 			if err != nil {
 				t.Fatal(err)
@@ -180,9 +178,15 @@ func TestBackendSwapped(t *testing.T) {
 		at := "main"
 		for _, to := range append([]string{"lite"}, append(databases, "own", "main")...) {
 			s.Stop()
-			if out, ok := command(t, dir, "store", "migrate", "-c", "server.conf", "--from", at, "--to", to); !ok {
+			args := d.Args("store migrate")
+			if at != "main" { // the page shows the first migration
+				args[slices.Index(args, "--from")+1], args[slices.Index(args, "--to")+1] = at, to
+			}
+			out, ok := command(t, d.Path, args...)
+			if !ok {
 				t.Fatalf("from %s to %s: %s", at, to, out)
 			}
+			d.Check("store migrate", out)
 			s, js = start(to)
 			check("after the migration to " + to)
 			at = to
@@ -204,7 +208,7 @@ func TestBackendSwapped(t *testing.T) {
 		s, js = start("main")
 		check("after the server was killed")
 		s.Stop()
-		all = strings.ReplaceAll(all, "main {", "other {")
+		fileStore = "other"
 		s, js = start("other")
 		if _, err := js.Stream(ctx, "S"); err == nil || !strings.Contains(err.Error(), `store "main" is not configured`) {
 			t.Errorf("the stream of a store that is not there: %v", err)
@@ -213,7 +217,7 @@ func TestBackendSwapped(t *testing.T) {
 			t.Error("a stream was made in place of one that is offline")
 		}
 		s.Stop()
-		all = strings.ReplaceAll(all, "other {", "main {")
+		fileStore = "main"
 		s, js = start("main")
 		check("with the store back")
 		s.Stop()

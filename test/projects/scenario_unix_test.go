@@ -17,6 +17,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
@@ -27,25 +28,31 @@ import (
 func TestOwnPlugins(t *testing.T) {
 	t.Run("spec 10 scenario 25 custom authenticator and WASM transform", func(t *testing.T) {
 		runtimes.LargeGuest(t)
+		doc := howto.Follow(t, 25)
+		asWASM := strings.TrimSpace(doc.Dir(t).File("as-wasm"))
 		t.Run("authenticator as a process", func(t *testing.T) {
-			d := newDoor(t, "go", `process: "./badge"`, "{}")
+			d := newDoor(t, doc.Dir(t), "{}")
 			d.serves(t)
 			d.fails(t)
 		})
 		t.Run("authenticator as a module", func(t *testing.T) {
 			testsize.FullOnly(t) // the default size serves from a process, and builds a module in Go for the transform
-			newDoor(t, "go-wasm", `wasm: "badge.wasm", grants: { files: ["badges.txt"] }`, `{"grants": {"files": ["badges.txt"]}}`).serves(t)
+			dir := doc.Dir(t)
+			dir.Relocate("--lang go ", "--lang go-wasm ")
+			dir.Relocate(`process: "./badge"`, asWASM)
+			newDoor(t, dir, `{"grants": {"files": ["badges.txt"]}}`).serves(t)
 		})
-		t.Run("transform", ownTransform)
+		t.Run("transform", func(t *testing.T) { ownTransform(t, doc.Dir(t)) })
 	})
 }
 
-// begun is a project that was begun by the program, with a driver from testdata.
-func begun(t *testing.T, contract, language, name, file, runtime string) (folder string) {
+// begun creates a documented project, moves into it, and gives it a driver from testdata.
+func begun(t *testing.T, dir *howto.Dir, contract, name, file, runtime string) (folder string) {
 	t.Helper()
-	above := t.TempDir()
-	trellis(t, above, "plugin", "new", contract, "--lang", language, name)
-	folder = filepath.Join(above, name)
+	dir.Env = environment()
+	dir.Run("plugin new " + contract)
+	folder = filepath.Join(dir.Path, name)
+	dir.Path = folder
 	for from, to := range map[string]string{name + ".go": "driver/" + file, name + ".json": "cases.json"} {
 		text, err := os.ReadFile(filepath.Join("testdata", from))
 		if err != nil {
@@ -81,26 +88,18 @@ func edit(t *testing.T, folder, name, old, fresh string) {
 // door is a broker that knows people by badge, and others by password.
 type door struct {
 	folder string
+	dir    *howto.Dir
 	*server.Server
 	config string
 }
 
-const badges = "carol 1234-5678\ndave 2345-6789\n"
-
-func newDoor(t *testing.T, language, place, runtime string) *door {
+func newDoor(t *testing.T, dir *howto.Dir, runtime string) *door {
 	t.Helper()
-	d := &door{folder: begun(t, "auth", language, "badge", "driver.go", runtime)}
-	put(t, d.folder, "badges.txt", badges)
-	trellis(t, d.folder, "plugin", "build")
-	if out := trellis(t, d.folder, "plugin", "test"); !strings.Contains(out, "conforms to its contract") {
-		t.Errorf("tested: %s", out)
-	}
-	d.config = fmt.Sprintf(`
-		admin_socket: "badge.sock", http: "127.0.0.1:-1"
-		accounts { BADGE {} }
-		authorization { users: [ { user: derek, password: derek-secret }, { user: carol, password: other-secret } ] }
-		auth: [ { %s, config: { file: "badges.txt" } }, { driver: userpass } ]`, place)
-	d.Server = server.Start(t, server.Options{Dir: d.folder, Config: d.config})
+	d := &door{dir: dir, folder: begun(t, dir, "auth", "badge", "driver.go", runtime), config: dir.File("door.conf")}
+	dir.Save("badges.txt")
+	dir.Run("plugin build")
+	dir.Run("plugin test")
+	d.Server = dir.Start("door.conf")
 	return d
 }
 
@@ -140,7 +139,7 @@ func (d *door) serves(t *testing.T) {
 	put(t, d.folder, "badges.txt", "dave 2345-6789\n")
 	d.enter(t, "dave:2345-6789") // the driver is asked, and sees that the file has changed
 	natsgo.Await(t, "the end of a connection whose badge was taken away", gone)
-	put(t, d.folder, "badges.txt", badges)
+	d.dir.Save("badges.txt")
 
 	_, out := d.enter(t, "dave:2345-6789")
 	edit(t, d.folder, "driver/driver.go", "door.>", "gate.>")
@@ -162,7 +161,7 @@ func (d *door) serves(t *testing.T) {
 // exchange has what was built take the place of the plugin, while people come and go.
 func (d *door) exchange(t *testing.T) {
 	t.Helper()
-	reload := exec.Command(server.Binary(t), "plugin", "reload", "--socket", "badge.sock", "badge")
+	reload := exec.Command(server.Binary(t), d.dir.Args("plugin reload")...)
 	reload.Dir = d.folder
 	exchanged := make(chan error, 1)
 	go func() {
@@ -242,20 +241,11 @@ func (d *door) fails(t *testing.T) {
 }
 
 // ownTransform prefixes subjects with the account's name, redacts a card and rejects what is no JSON.
-func ownTransform(t *testing.T) {
-	folder := begun(t, "transform", "go-wasm", "tenant", "tenant.go", "")
-	trellis(t, folder, "plugin", "build")
-	if out := trellis(t, folder, "plugin", "test"); !strings.Contains(out, "conforms to its contract") {
-		t.Errorf("tested: %s", out)
-	}
-	config := `
-		admin_socket: "tenant.sock"
-		accounts {
-			SHOP { users: [ { user: shop, password: shop-secret } ] }
-			BANK { users: [ { user: bank, password: bank-secret } ] }
-		}
-		transforms: [ { name: tenant, wasm: "tenant.wasm", on: publish, subjects: ["orders.>"], emit: ["SHOP.orders.>"], accounts: [SHOP], on_error: reject } ]`
-	s := server.Start(t, server.Options{Dir: folder, Config: config})
+func ownTransform(t *testing.T, dir *howto.Dir) {
+	folder := begun(t, dir, "transform", "tenant", "tenant.go", "")
+	dir.Run("plugin build")
+	dir.Run("plugin test")
+	s := dir.Start("shop.conf")
 	told := make(chan error, 10)
 	shop := natsgo.Connect(t, s.URL("shop:shop-secret"), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { told <- err }))
 	bank := natsgo.Connect(t, s.URL("bank:bank-secret"))
@@ -281,7 +271,8 @@ func ownTransform(t *testing.T) {
 	undisturbed()
 	refused("tea", "no JSON object")
 
-	if line := s.Reload(strings.Replace(config, `emit: ["SHOP.orders.>"], `, "", 1)); line.Level != "INF" {
+	withoutEmit := dir.Server("shop.conf", dir.Replace(`emit: ["SHOP.orders.>"], `, ""))
+	if line := s.Reload(withoutEmit.Config); line.Level != "INF" {
 		t.Fatal(line.Raw)
 	}
 	refused(order, "rejected by tenant")
@@ -293,7 +284,7 @@ func ownTransform(t *testing.T) {
 	if out := trellis(t, folder, "plugin", "status", "--socket", "tenant.sock"); strings.Contains(out, "running  0") {
 		t.Errorf("no failure is shown in\n%s", out)
 	}
-	if out := trellis(t, folder, "plugin", "list", "--socket", "tenant.sock"); !strings.Contains(out, "failing") {
+	if out := dir.Run("plugin list"); !strings.Contains(out, "failing") {
 		t.Errorf("nothing is failing in\n%s", out)
 	}
 }

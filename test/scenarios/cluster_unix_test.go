@@ -4,12 +4,10 @@ package scenarios
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,51 +15,21 @@ import (
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/freeport"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
 	"github.com/trellismq/trellis/test/web"
 )
 
-// member is a server process that keeps its ports across restarts.
+// member is a running server of a cluster.
 type member struct {
 	*server.Server
-	t             *testing.T
-	listen, route string
-	options       server.Options
-	site          *web.Site
+	t    *testing.T
+	site *web.Site
 }
 
-func newMember(t *testing.T) *member {
-	return &member{t: t, listen: freeport.Addr(t), route: freeport.Addr(t)}
-}
-
-func (m *member) start(o server.Options) {
-	m.t.Helper()
-	m.options = o
-	o.Listen, o.Args = m.listen, append([]string{"-D", "-m", "-1"}, o.Args...)
-	m.Server = server.Start(m.t, o)
-	m.site = web.Of(m.Server, m.t)
-}
-
-// flags are the options of a member that is configured on the command line.
-func (m *member) flags(routes ...*member) server.Options {
-	var urls []string
-	for _, r := range routes {
-		urls = append(urls, "nats://"+r.route)
-	}
-	return server.Options{Args: []string{"-cluster", "nats://" + m.route, "-routes", strings.Join(urls, ",")}}
-}
-
-// file is the configuration of a member; block has further cluster options that read the same in both languages.
-func (m *member) file(block string, routes ...string) file {
-	var quoted []string
-	for _, r := range routes {
-		quoted = append(quoted, strconv.Quote("nats-route://"+r))
-	}
-	body := fmt.Sprintf("listen = %q\nroutes = [%s]\n%s\n", m.route, strings.Join(quoted, ", "), block)
-	return file{name: "member", conf: "cluster {\n" + body + "}\n", toml: "[cluster]\n" + body}
-}
+func memberOf(t *testing.T, s *server.Server) *member { return &member{s, t, web.Of(s, t)} }
 
 func (m *member) id() string { return m.site.Object("/varz")["server_id"].(string) }
 
@@ -116,13 +84,13 @@ func expectAllPairs(t *testing.T, subject string, members ...*member) {
 func TestClusterFromSeed(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 15 a cluster grown from a seed server", func(t *testing.T) {
-		seed, second, third := newMember(t), newMember(t), newMember(t)
-		seed.start(server.Options{Config: seed.file("").conf})
+		d := howto.Follow(t, 15).Dir(t)
+		seed := memberOf(t, d.Start("seed.conf"))
 		waitForLines(t, seed.Server, []string{
-			`\[INF\] Listening for route connections on ` + seed.route, `\[INF\] Server is ready`})
-		second.start(second.flags(seed))
+			`\[INF\] Listening for route connections on ` + d.Addr("4248"), `\[INF\] Server is ready`})
+		second := memberOf(t, d.Start("-p 5222"))
 		for _, line := range [][2]string{
-			{"DBG", "Trying to connect to route on " + seed.route}, {"INF", "Route connection created"},
+			{"DBG", "Trying to connect to route on " + d.Addr("4248")}, {"INF", "Route connection created"},
 			{"DBG", "Route connect msg sent"}, {"DBG", fmt.Sprintf("Registering remote route %q", seed.id())},
 			{"DBG", "Sent local subscriptions to route"},
 		} {
@@ -132,23 +100,26 @@ func TestClusterFromSeed(t *testing.T) {
 		seed.WaitForAt("DBG", fmt.Sprintf("Registering remote route %q", second.id()))
 		hides(t, seed.Server, "Route connect msg sent")
 
-		third.start(third.flags(seed))
+		third := memberOf(t, d.Start("-p 6222"))
 		awaitMesh(t, seed, second, third)
 		expectAllPairs(t, "hello", seed, second, third)
+		received := d.Background("trellis sub")
+		third.awaitInterest("greeting", 1)
+		d.Run("trellis pub")
+		received()
 
 		bystander := natsgo.Connect(t, second.URL(""), nats.NoReconnect())
 		third.Kill()
 		awaitMesh(t, seed, second)
 		second.WaitForAt("INF", "Router connection closed: ")
-		third.start(third.options)
+		third = memberOf(t, d.Start("-p 6222"))
 		awaitMesh(t, seed, second, third)
 		natsgo.Flush(t, bystander)
 		name := func(m *member) any { return m.site.Object("/varz")["cluster"].(web.Object)["name"] }
 		if name(seed) == nil || name(seed) != name(second) || name(seed) != name(third) {
 			t.Errorf("cluster names %v, %v and %v", name(seed), name(second), name(third))
 		}
-		fails(t, server.Options{Args: []string{"-routes", "nats://" + seed.route}},
-			"solicited routes require cluster capabilities, e.g. --cluster")
+		d.Fails("-p 7222")
 	})
 }
 
@@ -212,17 +183,16 @@ func (s *numberedStream) awaitFlow() {
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 16 rolling upgrade with a temporary third server", func(t *testing.T) {
-		for _, signal := range []os.Signal{os.Interrupt, syscall.SIGUSR2} {
-			t.Run(signal.String(), func(t *testing.T) {
-				t.Parallel()
-				rollingUpgrade(t, signal)
-			})
+		doc := howto.Follow(t, 16)
+		for _, signal := range []string{"quit", "ldm"} {
+			trial(func(t *testing.T, d *howto.Dir) { rollingUpgrade(t, d, signal) }).with(t, signal, doc, nil)
 		}
 	})
 }
 
-func rollingUpgrade(t *testing.T, signal os.Signal) {
-	a, b, temporary := newMember(t), newMember(t), newMember(t)
+func rollingUpgrade(t *testing.T, d *howto.Dir, signal string) {
+	a, b, temporary := new(member), new(member), new(member)
+	names := map[*member]string{a: "a", b: "b", temporary: "temporary"}
 	var clients []*nats.Conn
 	connect := func(m *member) *nats.Conn {
 		nc := natsgo.Connect(t, m.URL(""), nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond),
@@ -230,13 +200,9 @@ func rollingUpgrade(t *testing.T, signal os.Signal) {
 		clients = append(clients, nc)
 		return nc
 	}
-	start := func(m *member) {
-		o := m.flags(a, b)
-		o.Config, o.Args = `lame_duck_grace_period: "500ms"`, append(o.Args, "-cluster_name", "C1")
-		m.start(o)
-	}
+	start := func(m *member) { *m = *memberOf(t, d.Start("-P "+names[m]+".pid")) }
 	start(a)
-	a.WaitForAt("ERR", "Error trying to connect to route (attempt 1): dial tcp "+b.route)
+	a.WaitForAt("ERR", "Error trying to connect to route (attempt 1): dial tcp "+d.Addr("6333"))
 	start(b)
 	start(temporary)
 	awaitMesh(t, a, b, temporary)
@@ -254,7 +220,8 @@ func rollingUpgrade(t *testing.T, signal os.Signal) {
 			return nil
 		})
 		stream.awaitFlow()
-		if m.Signal(signal); m.Wait() != 0 {
+		d.Env = []string{"SERVER=" + names[m]}
+		if d.Run("--signal " + signal); m.Wait() != 0 {
 			t.Errorf("unclean exit:\n%s", m.Stderr())
 		}
 		if m != temporary {
@@ -277,24 +244,15 @@ func TestClusterFromFiles(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 17 three files and protected routes", func(t *testing.T) {
 		const password = "T0pS3cr3t"
-		const block = `name = "C1"` + "\n" +
-			`authorization = { user = "ruser", password = "` + password + `", timeout = 30 }`
-		login := func(m *member) string { return "ruser:" + password + "@" + m.route }
-		a, b, c := newMember(t), newMember(t), newMember(t)
-		trace := []string{"-V"}
-		a.start(server.Options{Config: a.file(block).conf, Args: trace})
-		b.start(server.Options{Config: b.file(block, login(a), login(c)).toml, File: "b.toml"})
-		c.start(server.Options{Config: c.file(block, login(a), login(b)).conf, Args: trace})
+		d := howto.Follow(t, 17).Dir(t)
+		a, b, c := memberOf(t, d.Start("a.conf")), memberOf(t, d.Start("b.toml")), memberOf(t, d.Start("c.conf"))
 		awaitMesh(t, a, b, c)
 		expectAllPairs(t, "hello", a, b, c)
 		waitForLines(t, c.Server, []string{`\[TRC\] .* - rid:\d+ - .*->> \[RMSG \$G hello 1\]`})
 		waitForLines(t, a.Server, []string{
 			`\[TRC\] .* - rid:\d+ - .*<<- \[RMSG \$G hello 1\]`, `\[TRC\] .* - cid:\d+ - .*->> \[MSG hello 1 1\]`})
 
-		invited, stranger := newMember(t), newMember(t)
-		invited.start(server.Options{Args: []string{
-			"--cluster", "nats://" + login(invited), "--routes=nats-route://" + login(a), "-DV"}})
-		stranger.start(stranger.flags(a))
+		invited, stranger := memberOf(t, d.Start("-p 4555")), memberOf(t, d.Start("-p 4666"))
 		stranger.WaitForAt("ERR", notAuthorized)
 		awaitMesh(t, a, b, c, invited)
 		awaitMesh(t, stranger)
@@ -312,55 +270,66 @@ func TestClusterFromFiles(t *testing.T) {
 func TestRoutesOverTLS(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 18 routes over TLS", func(t *testing.T) {
-		ca := certstest.NewAuthority(t, "cluster")
-		secured := func(pair *certstest.Pair) string {
-			return fmt.Sprintf("name: C1\ntls { %s, ca_file: %q, timeout: 30 }", pair.Fields(), ca.File)
+		doc, ca := howto.Follow(t, 18), certstest.NewAuthority(t, "cluster")
+		for name, wrong := range map[string]*certstest.Pair{
+			"another authority": certstest.NewAuthority(t, "other").Issue(t, certstest.Localhost()),
+			"expired":           ca.Issue(t, certstest.Expired()),
+			"no TLS":            nil,
+		} {
+			trial(func(t *testing.T, d *howto.Dir) { routeRefused(t, d, ca, wrong) }).with(t, name, doc, nil)
 		}
-		a, b := newMember(t), newMember(t)
-		a.start(server.Options{Config: a.file(secured(ca.Issue(t, certstest.Localhost()))).conf})
-		b.start(server.Options{Config: b.file(secured(ca.Issue(t, certstest.Localhost())), a.route).conf})
+		d := doc.Dir(t)
+		install(t, d, "a", ca.Issue(t, certstest.Localhost()), ca)
+		install(t, d, "b", ca.Issue(t, certstest.Localhost()), ca)
+		a, b := memberOf(t, d.Start("a.conf")), memberOf(t, d.Start("b.conf"))
 		awaitMesh(t, a, b)
 		expectAllPairs(t, "hello", a, b)
 		if c := a.site.Object("/varz")["cluster"].(web.Object); c["tls_required"] != true || c["tls_verify"] != true {
 			t.Errorf("/varz has the cluster %v", c)
 		}
-		failures := func() int { return strings.Count(a.Stderr(), "TLS route handshake error: ") }
-		for what, block := range map[string]string{
-			"another authority": secured(certstest.NewAuthority(t, "other").Issue(t, certstest.Localhost())),
-			"expired":           secured(ca.Issue(t, certstest.Expired())),
-			"no TLS":            "name: C1",
-		} {
-			b.Stop()
-			before := failures()
-			b.start(server.Options{Config: b.file(block, a.route).conf})
-			testcluster.Await(t, func() error {
-				if failures() < before+2 {
-					return fmt.Errorf("%s: no repeated handshake error:\n%s", what, a.Stderr())
-				}
-				return nil
-			})
-			awaitMesh(t, a)
-			awaitMesh(t, b)
-		}
 	})
+}
+
+// routeRefused starts the second server with a wrong certificate, or without TLS if that is nil.
+func routeRefused(t *testing.T, d *howto.Dir, ca *certstest.Authority, wrong *certstest.Pair) {
+	install(t, d, "a", ca.Issue(t, certstest.Localhost()), ca)
+	a := memberOf(t, d.Start("a.conf"))
+	o := d.Server("b.conf", d.Replace("tls {", "# tls {"))
+	if wrong != nil {
+		install(t, d, "b", wrong, ca)
+		o = d.Server("b.conf")
+	}
+	b := memberOf(t, server.Start(t, o))
+	testcluster.Await(t, func() error {
+		if strings.Count(a.Stderr(), "TLS route handshake error: ") < 2 {
+			return fmt.Errorf("no repeated handshake error:\n%s", a.Stderr())
+		}
+		return nil
+	})
+	awaitMesh(t, a)
+	awaitMesh(t, b)
+}
+
+func startMember(t *testing.T, flags ...string) *member {
+	t.Helper()
+	return memberOf(t, server.Start(t, server.Options{Args: slices.Concat(web.AnyPort, flags)}))
 }
 
 func TestClusterFlags(t *testing.T) {
 	t.Parallel()
 	const listening = "Listening for route connections on "
-	a, b := newMember(t), newMember(t)
-	a.start(server.Options{Args: []string{"--cluster", "nats://127.0.0.1:-1", "--cluster_name", "east"}})
-	a.route = strings.TrimPrefix(a.WaitFor(listening).Text, listening)
+	a := startMember(t, "--cluster", "nats://127.0.0.1:-1", "--cluster_name", "east")
+	routeA, routeB := strings.TrimPrefix(a.WaitFor(listening).Text, listening), freeport.Addr(t)
 	t.Run("spec 02 #51 routes on a random port", func(t *testing.T) {
-		if port, err := strconv.Atoi(strings.TrimPrefix(a.route, "127.0.0.1:")); err != nil || port <= 0 {
-			t.Errorf("listening on %s", a.route)
+		if port, err := strconv.Atoi(strings.TrimPrefix(routeA, "127.0.0.1:")); err != nil || port <= 0 {
+			t.Errorf("listening on %s", routeA)
 		}
 	})
 	t.Run("spec 02 #49 cluster flags and their aliases", func(t *testing.T) {
-		b.start(server.Options{Args: []string{
-			"--cluster_listen", "nats://" + b.route, "--cluster_advertise", b.route, "--cluster_name", "east",
-			"--routes", "nats://" + a.route, "--no_advertise", "--connect_retries", "2",
-		}})
+		b := startMember(t,
+			"--cluster_listen", "nats://"+routeB, "--cluster_advertise", routeB, "--cluster_name", "east",
+			"--routes", "nats://"+routeA, "--no_advertise", "--connect_retries", "2",
+		)
 		awaitMesh(t, a, b)
 		if urls := natsgo.Connect(t, b.URL("")).DiscoveredServers(); len(urls) > 0 {
 			t.Errorf("advertised %v", urls)
@@ -371,13 +340,9 @@ func TestClusterFlags(t *testing.T) {
 func TestCompleteSampleJoinsCluster(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 6 the sample file accepts a route", func(t *testing.T) {
-		sample, peer := newMember(t), newMember(t)
-		f := full.with("@DEREK@", "p").with("@ROUTE@", hash(t, "T0pS3cr3tT00!")).with("timeout: 0.5", "timeout: 30").
-			with("port: 4242", "port: -1").with("port: 8222", "port: -1").with("localhost:4244", sample.route).
-			with("pass1@127.0.0.1:4245", "pass1@"+freeport.Addr(t)).
-			with("pass2@127.0.0.1:4246", "pass2@"+freeport.Addr(t))
-		server.Launch(t, server.Options{Config: f.conf, Listen: "none"}).Ready("broker.log")
-		peer.start(server.Options{Config: peer.file("", "route_user:T0pS3cr3tT00!@"+sample.route).conf})
-		peer.awaitPeers(1)
+		d := howto.Read(t, 6).Dir(t)
+		server.Launch(t, d.Server("logs to broker.log", d.Replace("timeout: 0.5", "timeout: 30"))).Ready("broker.log")
+		route := "nats-route://route_user:T0pS3cr3tT00!@localhost:" + d.Port("4244")
+		startMember(t, "--cluster", "nats://"+freeport.Addr(t), "--routes", route).awaitPeers(1)
 	})
 }

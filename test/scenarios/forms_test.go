@@ -1,61 +1,75 @@
 package scenarios
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/server"
 )
 
-// TestForms compares what the program understands of the two forms of each file: the digest is made
-// of the tree of options, so it tells a difference in any of them.
+// TestForms compares the digests of documented files, of the TOML forms in testdata, and of the conversions of both.
+// A digest covers the tree of options, so it shows a difference in any of them.
 func TestForms(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 #4 configuration files also run as TOML", func(t *testing.T) {
-		secret := hash(t, "secret")
-		for _, f := range []file{single, users, hashedToken, perms, full, run} {
-			f = f.with("@HASH@", secret).with("@DEREK@", secret).with("@ROUTE@", secret).with("@PORT@", "4222")
-			var digests []string
-			f.in(t, func(t *testing.T, o server.Options) {
-				o.Env = []string{"EVE_PASS=s3cr3t"}
-				_, digest := checked(t, o)
-				digests = append(digests, digest)
-			})
-			if len(digests) != 2 || digests[0] != digests[1] {
-				t.Errorf("the forms of %s have the digests %q", f.name, digests)
-			}
-			f.converted(t).in(t, func(t *testing.T, o server.Options) {
-				o.Env = []string{"EVE_PASS=s3cr3t"}
-				if _, digest := checked(t, o); digest != digests[0] {
-					t.Errorf("converted, %s has the digest %s, not %s", o.File, digest, digests[0])
+		for name, scenario := range map[string]int{"single": 3, "users": 4, "token": 4, "perms": 5, "full": 6} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				d := howto.Read(t, scenario).Dir(t)
+				d.KeepPorts = true // no port is opened
+				toml, err := os.ReadFile(filepath.Join("testdata", name+".toml"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				digest := func(file, text string) string {
+					return checked(t, server.Options{File: file, Config: text, Env: []string{"EVE_PASS=s3cr3t"}})
+				}
+				conf := d.File(name + ".conf")
+				want := digest("documented.conf", conf)
+				for file, text := range map[string]string{
+					"written.toml":   string(toml),
+					"converted.toml": convert(t, "form.conf", conf),
+					"converted.conf": convert(t, "form.toml", string(toml)),
+				} {
+					if got := digest(file, text); got != want {
+						t.Errorf("%s has the digest %s, not %s", file, got, want)
+					}
 				}
 			})
 		}
 	})
 }
 
-// converted returns the file with each form made of the other by the program.
-func (f file) converted(t *testing.T) file {
+// convert returns a configuration in the other language.
+func convert(t *testing.T, name, text string) string {
 	t.Helper()
-	convert := func(name, text string) string {
-		path := filepath.Join(t.TempDir(), name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		out, err := exec.Command(server.Binary(t), "config", "convert", path).Output()
-		if err != nil {
-			t.Fatalf("converting %s: %v", name, err)
-		}
-		return string(out)
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	return file{name: f.name, conf: convert("form.toml", f.toml), toml: convert("form.conf", f.conf)}
+	out, err := exec.Command(server.Binary(t), "config", "convert", path).Output()
+	if err != nil {
+		t.Fatalf("converting %s: %v", name, err)
+	}
+	return string(out)
+}
+
+// toTOML converts a server's configuration file, if it has one.
+func toTOML(t *testing.T, o *server.Options) {
+	if o.Config != "" {
+		o.Config = convert(t, "form.conf", o.Config)
+		o.File = strings.TrimSuffix(cmp.Or(o.File, "server"), ".conf") + ".toml"
+	}
 }
 
 // checked runs -t on the file, expects it to be valid, and returns its digest.
-func checked(t *testing.T, o server.Options) (*server.Server, string) {
+func checked(t *testing.T, o server.Options) string {
 	t.Helper()
 	o.Listen, o.Args = "none", []string{"-t"}
 	s := server.Launch(t, o)
@@ -67,5 +81,5 @@ func checked(t *testing.T, o server.Options) (*server.Server, string) {
 	if code != 0 || s.Stdout() != "" || found == nil {
 		t.Fatalf("exit code %d, stdout %q, stderr %q", code, s.Stdout(), s.Stderr())
 	}
-	return s, found[1]
+	return found[1]
 }

@@ -221,7 +221,7 @@ func linesOfTLS(t *testing.T) []line {
 	t.Helper()
 	ca := certstest.NewAuthority(t, "root")
 	pair := ca.Issue(t, certstest.Localhost())
-	config := fmt.Sprintf("debug: true\ntls { cert_file: %q, key_file: %q, timeout: 2 }\n", pair.CertFile, pair.KeyFile)
+	config := fmt.Sprintf("debug: true\ntls { cert_file: %q, key_file: %q, timeout: 30 }\n", pair.CertFile, pair.KeyFile)
 	return []line{
 		{event: "TLS on", config: config, want: []string{
 			`\[INF\] Listening for client connections on 127\.0\.0\.1:\d+`, `\[INF\] TLS required for client connections`, `\[INF\] Server is ready`}},

@@ -6,35 +6,30 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
 
-var quiet = file{name: "quiet",
-	conf: "debug: false, trace: true, logtime: false, log_file: \"./f.log\"\n",
-	toml: "debug = false\ntrace = true\nlogtime = false\nlog_file = \"./f.log\"\n",
-}
-
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 9 log destinations and rotation", func(t *testing.T) {
-		t.Run("file and rotation", logMovedAway)
-		t.Run("without time", logWithoutTime)
-		t.Run("syslog", logToSyslog)
-		t.Run("a session", sessionInTheLog)
+		doc := howto.Follow(t, 9)
+		trial(logMovedAway).with(t, "file and rotation", doc, nil)
+		trial(logToSyslog).with(t, "syslog", doc, nil)
+		trial(sessionInTheLog).with(t, "a session", doc, nil)
+		inBothForms(t, doc, logWithoutTime)
 	})
 }
 
-func logMovedAway(t *testing.T) {
-	s := server.Launch(t, server.Options{Args: []string{"-DV", "-m", "-1", "-l", "broker.log", "-P", "broker.pid"}})
+func logMovedAway(t *testing.T, d *howto.Dir) {
+	s := server.Launch(t, d.Server("-l broker.log"))
 	s.Ready("broker.log")
 	c := wire.Ready(t, s.Addr())
 	if pid, err := os.ReadFile(s.Path("broker.pid")); err != nil || string(pid) != strconv.Itoa(s.PID()) {
@@ -44,26 +39,10 @@ func logMovedAway(t *testing.T) {
 	if s.Stderr() != "" {
 		t.Errorf("stderr has %q", s.Stderr())
 	}
-	moves := map[string]func(){
-		"kill": func() {
-			if err := os.Rename(s.Path("broker.log"), s.Path("broker.log.1")); err != nil {
-				t.Fatal(err)
-			}
-			s.Signal(syscall.SIGUSR1)
-		},
-		"logrotate": func() { logrotate(t, s) },
-		"--signal": func() {
-			if err := os.Rename(s.Path("broker.log"), s.Path("broker.log.1")); err != nil {
-				t.Fatal(err)
-			}
-			sent := server.Launch(t, server.Options{Listen: "none", Args: []string{"--signal", "reopen=" + s.Path("broker.pid")}})
-			if code := sent.Wait(); code != 0 {
-				t.Errorf("--signal: exit %d, %s", code, sent.Stderr())
-			}
-		},
-	}
-	for name, move := range moves {
-		move()
+	d.Relocate("/srv/broker", d.Path)
+	d.Save("rotate.conf")
+	for _, name := range []string{"kill -USR1", "--signal reopen", "logrotate"} {
+		d.Run(name)
 		text := s.WaitForFile("broker.log", "File log re-opened")
 		if first, _, _ := strings.Cut(text, "\n"); !strings.HasSuffix(first, "[INF] File log re-opened") {
 			t.Errorf("%s: the new file begins with %q", name, first)
@@ -73,21 +52,7 @@ func logMovedAway(t *testing.T) {
 	}
 }
 
-// logrotate rotates the log as an operator's configuration does, by a shell where there is no logrotate.
-func logrotate(t *testing.T, s *server.Server) {
-	t.Helper()
-	signal := fmt.Sprintf("kill -USR1 $(cat %s)", s.Path("broker.pid"))
-	cmd := exec.Command("sh", "-c", fmt.Sprintf("mv %s %s && %s", s.Path("broker.log"), s.Path("broker.log.1"), signal))
-	if program, err := exec.LookPath("logrotate"); err == nil {
-		s.Write("rotate.conf", fmt.Sprintf("%s {\n  rotate 3\n  nocreate\n  postrotate\n    %s\n  endscript\n}\n", s.Path("broker.log"), signal))
-		cmd = exec.Command(program, "--force", "--state", s.Path("rotate.state"), s.Path("rotate.conf"))
-	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v: %s", cmd, err, out)
-	}
-}
-
-func logWithoutTime(t *testing.T) {
+func logWithoutTime(t *testing.T, d *howto.Dir) {
 	bare := func(text string) {
 		t.Helper()
 		for line := range strings.Lines(text) {
@@ -96,18 +61,17 @@ func logWithoutTime(t *testing.T) {
 			}
 		}
 	}
-	for _, args := range [][]string{{"-T=false"}, {"-T", "false"}} {
-		bare(server.Start(t, server.Options{Args: args}).Stderr())
-	}
-	quiet.in(t, func(t *testing.T, o server.Options) {
-		s := server.Launch(t, o)
-		s.Ready("f.log")
-		wire.Ready(t, s.Addr()).Close()
-		bare(s.WaitForFile("f.log", "<<- [CONNECT "))
-	})
+	flagged := d.Start("-T=false")
+	bare(flagged.Stderr())
+	flagged.Stop()
+	bare(server.Start(t, server.Options{Args: []string{"-T", "false"}}).Stderr())
+	s := server.Launch(t, d.Server("quiet.conf"))
+	s.Ready("f.log")
+	wire.Ready(t, s.Addr()).Close()
+	bare(s.WaitForFile("f.log", "<<- [CONNECT "))
 }
 
-func logToSyslog(t *testing.T) {
+func logToSyslog(t *testing.T, d *howto.Dir) {
 	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -116,10 +80,10 @@ func logToSyslog(t *testing.T) {
 	if err := conn.SetReadDeadline(time.Now().Add(server.Patience)); err != nil {
 		t.Fatal(err)
 	}
-	address := conn.LocalAddr().String()
+	d.Relocate("127.0.0.1:5140", conn.LocalAddr().String())
 	datagram := make([]byte, 1<<16)
-	for _, args := range [][]string{{"-r", "udp://" + address}, {"-s", "udp://" + address}, {"-r", "syslog://" + address}} {
-		s := server.Launch(t, server.Options{Args: args})
+	for _, args := range []string{"-r udp:", "-s udp:", "-r syslog:"} {
+		s := server.Launch(t, d.Server(args))
 		form := regexp.MustCompile(fmt.Sprintf(`^<5>\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\S* \S+ \S+\[%d\]: [^\[]`, s.PID()))
 		for ready := false; !ready; {
 			n, err := conn.Read(datagram)
@@ -139,8 +103,8 @@ func logToSyslog(t *testing.T) {
 	}
 }
 
-func sessionInTheLog(t *testing.T) {
-	s := server.Start(t, server.Options{Args: []string{"-DV", "--user", "a", "--pass", "s3cr3t"}})
+func sessionInTheLog(t *testing.T, d *howto.Dir) {
+	s := d.Start("--user a")
 	c := admits(t, s, login("a", "s3cr3t"))
 	c.Send("SUB foo 1\r\n", "UNSUB 1 2\r\n", wire.Pub("foo", "one"), wire.Pub("foo", "three"))
 	c.Expect(wire.Msg("foo", "1", "one"), wire.Msg("foo", "1", "three"))

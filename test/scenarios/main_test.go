@@ -3,7 +3,6 @@ package scenarios
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -51,22 +50,6 @@ func (f file) with(mark, value string) file {
 	f.conf = strings.ReplaceAll(f.conf, mark, value)
 	f.toml = strings.ReplaceAll(f.toml, mark, value)
 	return f
-}
-
-// hash returns what a user gets from the command passwd, at a lower cost.
-func hash(t *testing.T, secret string) string {
-	t.Helper()
-	cmd := exec.Command(server.Binary(t), "passwd", "-p", "-c", "4")
-	cmd.Stdin = strings.NewReader(secret + "\n" + secret + "\n")
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	h, found := strings.CutPrefix(strings.TrimSpace(string(out)), "bcrypt hash: ")
-	if !found {
-		t.Fatalf("passwd printed %q", out)
-	}
-	return h
 }
 
 func login(user, password string) string {

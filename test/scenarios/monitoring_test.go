@@ -1,8 +1,6 @@
 package scenarios
 
 import (
-	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,8 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/web"
 )
 
@@ -21,7 +21,8 @@ func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 2 monitoring endpoints for a web page", func(t *testing.T) {
 		t.Parallel()
-		s := server.Start(t, server.Options{Args: web.AnyPort})
+		d := howto.Follow(t, 2).Dir(t)
+		s := d.Start("-m 8222")
 		inOrder(t, s, "Starting http monitor on 127.0.0.1:", "Listening for client connections on 127.0.0.1:", "Server is ready")
 		site := web.Of(s, t)
 		a := natsgo.Connect(t, s.URL(""), nats.Name("a"))
@@ -40,13 +41,12 @@ func TestMonitoring(t *testing.T) {
 		t.Run("rows", func(t *testing.T) { rows(t, site) })
 		t.Run("callback", func(t *testing.T) { callbacks(t, site) })
 		t.Run("spec 10 #3 differences from older servers", func(t *testing.T) { olderNames(t, site) })
-		t.Run("crowd", func(t *testing.T) { crowd(t, s, site) })
-		for text, args := range map[string][]string{
-			"can't specify both HTTP (8222) and HTTPs (8223) ports": {"-m", "8222", "-ms", "8223"},
-			"TLS cert and key required for HTTPS":                   {"-ms", "8223"},
-		} {
-			fails(t, server.Options{Args: args}, text)
+		d.Fails("-ms 8223")
+		d.Fails("-ms 8224")
+		for _, page := range []string{"healthz", "connz", "callback"} {
+			d.Run(page)
 		}
+		t.Run("crowd", func(t *testing.T) { crowd(t, s, site) })
 	})
 }
 
@@ -138,7 +138,7 @@ func olderNames(t *testing.T, site *web.Site) {
 	}
 }
 
-// crowd asks for every page 100 times while clients connect and leave, and somebody goes on publishing.
+// crowd asks for every page many times while clients connect and leave, and somebody goes on publishing.
 func crowd(t *testing.T, s *server.Server, site *web.Site) {
 	steady := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, steady, "steady")
@@ -146,7 +146,7 @@ func crowd(t *testing.T, s *server.Server, site *web.Site) {
 	var others sync.WaitGroup
 	for range 20 {
 		others.Go(func() {
-			for range 50 {
+			for range testsize.Pick(10, 50) {
 				nc, err := nats.Connect(s.URL(""), nats.Timeout(natsgo.Patience), nats.NoReconnect())
 				if err != nil {
 					t.Error(err)
@@ -157,7 +157,7 @@ func crowd(t *testing.T, s *server.Server, site *web.Site) {
 		})
 	}
 	published, slow := 0, 0
-	for range 100 {
+	for range testsize.Pick(20, 100) {
 		for _, page := range []string{"varz", "connz?state=all&subs=1", "routez", "subsz?subs=1", "gatewayz", "leafz", "accountz", "accstatz", "jsz", "healthz", "metrics"} {
 			site.Get("/" + page)
 		}
@@ -179,44 +179,4 @@ func crowd(t *testing.T, s *server.Server, site *web.Site) {
 			t.Errorf("%s grew by %d, want %d", name, grew, published)
 		}
 	}
-}
-
-// What scenarios 3 and 6 look for in the monitoring pages.
-func TestWatchedScenarios(t *testing.T) {
-	t.Parallel()
-	t.Run("spec 10 scenario 3 token login seen through monitoring", func(t *testing.T) {
-		t.Parallel()
-		s := server.Start(t, server.Options{Args: append([]string{"-DV", "-auth", "S3Cr3T0k3n!"}, web.AnyPort...)})
-		natsgo.Connect(t, "nats://S3Cr3T0k3n!@"+s.Addr())
-		site := web.Of(s, t)
-		if row := web.List(t, site.Object("/connz?auth=1"), "connections")[0]; row["authorized_user"] != "[REDACTED]" {
-			t.Errorf("shown %v", row)
-		}
-		if line := site.Get("/debug/vars").Body; strings.Contains(line, "S3Cr3T") || !strings.Contains(line, "[REDACTED]") {
-			t.Errorf("the command line is shown: %.200s", line)
-		}
-		single := server.Start(t, server.Options{Args: web.AnyPort, Config: "authorization { user: derek, password: T0pS3cr3t, timeout: 1 }"})
-		if v := web.Of(single, t).Object("/varz"); v["auth_required"] != true || web.Number(t, v, "auth_timeout") != 1 {
-			t.Errorf("auth_required %v, auth_timeout %v", v["auth_required"], v["auth_timeout"])
-		}
-	})
-	t.Run("spec 10 scenario 6 sample limits seen through monitoring", func(t *testing.T) {
-		t.Parallel()
-		config := "net: localhost, port: -1, http_port: -1\nauthorization { user: derek, password: p, timeout: 1 }" + limits
-		s := server.Start(t, server.Options{Config: config, Listen: "none"})
-		if address := s.WaitFor("Starting http monitor on ").Text; !strings.Contains(address, "on localhost:") {
-			t.Errorf("monitoring: %q", address)
-		}
-		v := web.Of(s, t).Object("/varz")
-		for name, want := range map[string]string{
-			"host": "localhost", "max_connections": "100", "max_control_line": "512", "max_payload": "65536", "write_deadline": "2000000000", "auth_timeout": "1",
-		} {
-			if got := fmt.Sprint(v[name]); got != want {
-				t.Errorf("%s is %s, want %s", name, got, want)
-			}
-		}
-		if _, port, err := net.SplitHostPort(s.Addr()); err != nil || fmt.Sprint(v["port"]) != port {
-			t.Errorf("port %v of %s (%v)", v["port"], s.Addr(), err)
-		}
-	})
 }

@@ -11,46 +11,48 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/accounts"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
 
-var operatorFile = file{
-	name: "server",
-	conf: `operator: %OPERATOR%
-system_account: %SYS%
-resolver: URL(%URL%/jwt/v1/accounts/)
-`,
-	toml: `operator = "%OPERATOR%"
-system_account = "%SYS%"
-resolver = "URL(%URL%/jwt/v1/accounts/)"
-`,
-}
-
 // What nsc writes into its folder is written by the test.
 func TestOperator(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 13 operator with an account server", func(t *testing.T) {
-		operatorFile.in(t, operated)
-		t.Run("as a process", func(t *testing.T) { operatorFile.at(t, asProcess, "jwt").in(t, operated) }) // modules have no network
+		doc := howto.Follow(t, 13)
+		inBothForms(t, doc, operated)
+		// Modules have no network.
+		trial(operated).with(t, "as a process", doc, placed(asProcess, "jwt"))
+		trial(operated).with(t, "as a process and TOML", doc, func(t *testing.T, o *server.Options) {
+			placed(asProcess, "jwt")(t, o)
+			toTOML(t, o)
+		})
 	})
 }
 
-// operated runs the scenario with a form of the file.
-func operated(t *testing.T, o server.Options) {
-	t.Parallel()
+func operated(t *testing.T, d *howto.Dir) {
 	r := realm.New(t)
-	dir := t.TempDir()
-	folder := r.NSC(dir)
-	store := accounts.Start(t, dir, "-nsc", folder)
+	folder := r.NSC(d.Path)
+	d.Relocate("/var/lib/nsc/stores/SHOP/SHOP.jwt", filepath.Join(folder, "realm.jwt"))
+	d.Relocate("/var/lib/nsc/stores/SHOP", folder)
+	d.Relocate("/var/lib/nsc/creds/SHOP/SYS/sys.creds", r.System.User().Credentials(d.Path))
+	d.Relocate("/etc/trellis/", "")
+	d.Env = []string{"ACCOUNT=" + r.System.Public}
+	accountServer := func(selector string) *accounts.Server {
+		args := d.Args(selector)
+		if args[0] != "account-server" {
+			t.Fatalf("the command is %s", args[0])
+		}
+		return accounts.Start(t, d.Path, args[1:]...)
+	}
+	store := accountServer("-hp localhost:9090")
 	serves(t, store, r)
+	d.Run("curl")
 
-	f := file{conf: o.Config}.with("%OPERATOR%", filepath.Join(folder, "realm.jwt")).with("%SYS%", r.System.Public).with("%URL%", store.URL)
-	o.Config = f.conf
-	s := server.Start(t, o)
-	s.WaitFor("Trusted Operators")
+	s := d.Start("url.conf", d.Replace("resolver:", "system_account: "+r.System.Public+"\nresolver:"))
 	refuses(t, s, wire.Login())
 	admin := natsgo.Connect(t, s.URL(""), r.System.User().Option())
 	e, _ := everything(t, admin)
@@ -66,8 +68,7 @@ func operated(t *testing.T, o server.Options) {
 	awaitMessage(t, e, "of.sys", "of.app")
 
 	store.Stop()
-	store = accounts.Start(t, dir, "-nsc", folder, "-hp", strings.TrimPrefix(store.URL, "http://"),
-		"-nats", s.URL(""), "-creds", r.System.User().Credentials(dir))
+	store = accountServer("-nats")
 	store.WaitFor("Connected to NATS")
 	update := "$SYS.ACCOUNT." + app.Public + ".CLAIMS.UPDATE"
 	app.Claims.Limits.Conn = 1
@@ -79,12 +80,12 @@ func operated(t *testing.T, o server.Options) {
 	first.Sync()
 
 	rejects(t, s, admin, r, app)
+	s.Stop()
+	s = d.Start("url.conf") // the operator's JWT names the system account too
+	d.Run("trellis request")
 	store.Stop()
 	s.Stop()
-	again := server.Launch(t, o)
-	if code := again.Wait(); code != 1 || !strings.Contains(again.Stderr(), `could not fetch <"`+store.URL+`/jwt/v1/accounts/">: `) {
-		t.Errorf("exit code %d:\n%s", code, again.Stderr())
-	}
+	d.Fails("is down")
 }
 
 // serves looks at the account server as a person does, with curl.

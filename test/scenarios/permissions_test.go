@@ -2,45 +2,15 @@ package scenarios
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
-
-var perms = file{name: "perms",
-	conf: `# perms.conf
-authorization {
-  ADMIN = { publish = ">", subscribe = ">" }
-  REQUESTOR = { publish = ["req.foo", "req.bar"], subscribe = "_INBOX.>" }
-  RESPONDER = { subscribe = ["req.foo", "req.bar"], publish = "_INBOX.>" }
-  DEFAULT_PERMISSIONS = { publish = "SANDBOX.*", subscribe = ["PUBLIC.>", "_INBOX.>"] }
-  PASS: abcdefghijklmnopqrstuvwxyz0123456789
-  users = [
-    {user: joe,     password: foo,   permissions: $ADMIN}
-    {user: alice,   password: bar,   permissions: $REQUESTOR}
-    {user: bob,     password: $PASS, permissions: $RESPONDER}
-    {user: charlie, password: bar}
-  ]
-}
-`, toml: `# perms.toml
-[authorization]
-PASS = "abcdefghijklmnopqrstuvwxyz0123456789"
-ADMIN = { publish = ">", subscribe = ">" }
-REQUESTOR = { publish = ["req.foo", "req.bar"], subscribe = "_INBOX.>" }
-RESPONDER = { subscribe = ["req.foo", "req.bar"], publish = "_INBOX.>" }
-DEFAULT_PERMISSIONS = { publish = "SANDBOX.*", subscribe = ["PUBLIC.>", "_INBOX.>"] }
-users = [
-  { user = "joe", password = "foo", permissions = "$ADMIN" },
-  { user = "alice", password = "bar", permissions = "$REQUESTOR" },
-  { user = "bob", password = "$PASS", permissions = "$RESPONDER" },
-  { user = "charlie", password = "bar" },
-]
-`}
 
 // rights is a row of the table that each user tries.
 type rights struct {
@@ -61,14 +31,15 @@ var rightsOf = map[string]rights{
 func TestSubjectPermissions(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 5 subject permissions of four users", func(t *testing.T) {
-		perms.everywhere(t, []string{"userpass"}, func(t *testing.T, o server.Options) {
-			s := server.Start(t, o)
+		everywhere(t, howto.Follow(t, 5), []string{"userpass"}, func(t *testing.T, d *howto.Dir) {
+			s := d.Start("perms.conf")
 			joe := admits(t, s, login("joe", "foo"))
 			joe.Send("SUB > 1\r\n")
 			joe.Sync()
 			for user, row := range rightsOf {
 				t.Run(user, func(t *testing.T) { tryRights(t, s, joe, user, row) })
 			}
+			d.Run("-user charlie")
 			alice, bob := natsgo.Connect(t, s.URL("alice:bar")), natsgo.Connect(t, s.URL("bob:"+rightsOf["bob"].password))
 			if _, err := bob.Subscribe("req.foo", func(m *nats.Msg) {
 				if err := m.Respond([]byte("answer to " + string(m.Data))); err != nil {
@@ -84,7 +55,8 @@ func TestSubjectPermissions(t *testing.T) {
 			charlie, sees := admits(t, s, login("charlie", "bar")), admits(t, s, login("joe", "foo"))
 			sees.Send("SUB > 1\r\n")
 			sees.Sync()
-			if line := s.Reload(strings.Replace(o.Config, "SANDBOX.*", "SANDBOX.>", 1)); line.Level != "INF" {
+			wider := d.Server("perms.conf", d.Replace("SANDBOX.*", "SANDBOX.>"))
+			if line := s.Reload(wider.Config); line.Level != "INF" {
 				t.Fatal(line.Raw)
 			}
 			charlie.Send(wire.Pub("SANDBOX.a.b", "charlie"))

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testsize"
@@ -24,50 +25,78 @@ func asModule(t *testing.T, driver string) []string {
 	return []string{fmt.Sprintf("wasm = %q", module(t, driver)), `grants = { files = "." }`}
 }
 
-// everywhere runs the test with each form of the file: with the authenticators that it needs compiled in, then with these elsewhere.
-func (f file) everywhere(t *testing.T, drivers []string, test func(t *testing.T, o server.Options)) {
+// A trial runs a scenario's steps in a directory.
+type trial func(t *testing.T, d *howto.Dir)
+
+// with runs the trial as a parallel subtest, with an edit to the options of each server.
+func (test trial) with(t *testing.T, name string, doc *howto.Scenario, edit func(*testing.T, *server.Options)) {
 	t.Helper()
-	f.in(t, test)
-	t.Run("as a process", func(t *testing.T) {
-		placed := f.at(t, asProcess, drivers...)
-		if testsize.Full() {
-			placed.in(t, test)
-		} else { // one form stands for both
-			test(t, server.Options{Config: placed.conf, File: f.name + ".conf"})
-		}
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		test.run(t, doc, edit)
 	})
-	asWASM(t, func(t *testing.T) {
-		if f.name != single.name { // one file stands for all at the default size
-			testsize.FullOnly(t)
-		}
-		test(t, server.Options{Config: f.at(t, asModule, drivers...).conf, File: f.name + ".conf"})
-	})
+}
+
+func (test trial) run(t *testing.T, doc *howto.Scenario, edit func(*testing.T, *server.Options)) {
+	d := doc.Dir(t)
+	if edit != nil {
+		d.Edit = func(o *server.Options) { edit(t, o) }
+	}
+	test(t, d)
+}
+
+// inBothForms runs the trial with the documented files, and with their conversions to TOML.
+func inBothForms(t *testing.T, doc *howto.Scenario, test trial) {
+	t.Helper()
+	test.with(t, "as documented", doc, nil)
+	test.with(t, "as TOML", doc, toTOML)
+}
+
+// everywhere runs the trial in both forms with the built-in authenticators, and then with these drivers as plugins.
+func everywhere(t *testing.T, doc *howto.Scenario, drivers []string, test trial) {
+	t.Helper()
+	inBothForms(t, doc, test)
+	asPlugins(t, doc, drivers, test)
+}
+
+// asPlugins runs the trial with the drivers in processes and, at full size, in WASM modules.
+func asPlugins(t *testing.T, doc *howto.Scenario, drivers []string, test trial) {
+	t.Helper()
+	test.with(t, "as a process", doc, placed(asProcess, drivers...))
+	if testsize.Full() {
+		test.with(t, "as a process and TOML", doc, func(t *testing.T, o *server.Options) {
+			placed(asProcess, drivers...)(t, o)
+			toTOML(t, o)
+		})
+		asWASM(t, doc, drivers, test)
+	}
 }
 
 // loading is held by the test whose server has modules of many megabytes, which keep all processors busy when they are loaded.
 var loading sync.Mutex
 
-// asWASM runs a test with authenticators that are modules.
-func asWASM(t *testing.T, test func(t *testing.T)) {
+// asWASM runs the trial with authenticators that are modules.
+func asWASM(t *testing.T, doc *howto.Scenario, drivers []string, test trial) {
 	t.Helper()
 	t.Run("as WASM", func(t *testing.T) {
+		t.Parallel()
 		runtimes.LargeGuest(t)
 		loading.Lock()
 		defer loading.Unlock()
-		test(t)
+		test.run(t, doc, placed(asModule, drivers...))
 	})
 }
 
-// at is the file with a chain of these authenticators, which live in a place.
-func (f file) at(t *testing.T, p place, drivers ...string) file {
-	t.Helper()
-	var links []string
-	for _, driver := range drivers {
-		links = append(links, "{ "+strings.Join(append(p(t, driver), fmt.Sprintf("serves = %q", driver)), ", ")+" }")
+// placed returns an edit that adds a chain of these authenticators, which live in a place.
+func placed(p place, drivers ...string) func(*testing.T, *server.Options) {
+	return func(t *testing.T, o *server.Options) {
+		var links []string
+		for _, driver := range drivers {
+			members := append(p(t, driver), fmt.Sprintf("serves = %q, timeout = %q", driver, server.Patience))
+			links = append(links, "{ "+strings.Join(members, ", ")+" }")
+		}
+		o.Config = "auth = [ " + strings.Join(links, ", ") + " ]\n" + o.Config
 	}
-	chain := "auth = [ " + strings.Join(links, ", ") + " ]\n" // the same in both languages
-	f.conf, f.toml = chain+f.conf, chain+f.toml
-	return f
 }
 
 // modules are the authenticators that were built for these tests. They are guarded by loading.

@@ -3,16 +3,17 @@
 package scenarios
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/realm"
 	"github.com/trellismq/trellis/test/server"
-	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -20,16 +21,14 @@ import (
 func TestResolvers(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 14 memory and directory resolvers", func(t *testing.T) {
-		resolvers := func(t *testing.T, chain string) {
-			t.Run("memory", func(t *testing.T) { memoryResolver(t, chain) })
-			t.Run("directory", func(t *testing.T) { directoryResolver(t, chain) })
+		doc := howto.Follow(t, 14)
+		for name, test := range map[string]trial{"memory": memoryResolver, "directory": directoryResolver} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				test.with(t, "as documented", doc, nil)
+				asPlugins(t, doc, []string{"jwt"}, test)
+			})
 		}
-		resolvers(t, "")
-		t.Run("as a process", func(t *testing.T) { resolvers(t, file{}.at(t, asProcess, "jwt").conf) })
-		asWASM(t, func(t *testing.T) {
-			testsize.FullOnly(t)
-			resolvers(t, file{}.at(t, asModule, "jwt").conf)
-		})
 		t.Run("without the system account", func(t *testing.T) {
 			r := realm.New(t)
 			s := server.Launch(t, server.Options{Config: r.Config("MEMORY", r.Account("A"))})
@@ -48,11 +47,18 @@ func show(t *testing.T, s *server.Server, u *realm.User) *wire.Conn {
 	return c
 }
 
-// memoryResolver runs the scenario with a chain of authenticators, empty for the usual one.
-func memoryResolver(t *testing.T, chain string) {
+// generate writes a configuration to the file that the documented nsc command names.
+func generate(d *howto.Dir, selector, config string) {
+	d.Relocate("/etc/trellis/", "")
+	args := d.Args(selector)
+	d.Write(args[slices.Index(args, "--config-file")+1], config)
+}
+
+func memoryResolver(t *testing.T, d *howto.Dir) {
 	r := realm.New(t)
 	a, b := r.Account("A"), r.Account("B")
-	s := server.Start(t, server.Options{Config: chain + r.Memory(a, b)})
+	generate(d, "--mem-resolver", r.Memory(a, b))
+	s := d.Start("memory.conf")
 	s.WaitFor("Trusted Operators")
 	s.WaitFor(r.System.Public)
 	listener := natsgo.Connect(t, s.URL(""), a.User().Option())
@@ -66,23 +72,22 @@ func memoryResolver(t *testing.T, chain string) {
 	user := b.User()
 	live := show(t, s, user)
 	live.Sync()
-	if line := s.Reload(chain + r.Memory(a)); line.Level != "INF" {
-		t.Fatal(line.Text)
-	}
+	generate(d, "--mem-resolver", r.Memory(a))
+	changed := d.Server("memory.conf")
+	d.Write(changed.File, changed.Config)
+	d.Run("--signal reload")
+	s.WaitForAt("INF", "Reloaded server configuration")
 	live.ExpectFatal(notAuthorized)
 	show(t, s, user).ExpectFatal(notAuthorized)
 }
 
-// directoryResolver runs the scenario as memoryResolver does.
-func directoryResolver(t *testing.T, chain string) {
+func directoryResolver(t *testing.T, d *howto.Dir) {
 	r := realm.New(t)
 	a, b := r.Account("A"), r.Account("B")
-	dir := t.TempDir()
-	run := func() *server.Server {
-		config := chain + r.Config("{ type: full, dir: './jwt', allow_delete: false, interval: '2m', timeout: '1.9s' }", r.System)
-		return server.Start(t, server.Options{Config: config, Dir: dir})
-	}
-	s := run()
+	const resolver = "{ type: full, dir: './jwt', allow_delete: false, interval: '2m', timeout: '1.9s' }"
+	generate(d, "--nats-resolver", r.Config(resolver, r.System))
+	options := d.Server("full.conf")
+	s := server.Start(t, options)
 	admin := natsgo.Connect(t, s.URL(""), r.System.User().Option())
 	push := func(account *realm.Account) {
 		t.Helper()
@@ -108,7 +113,7 @@ func directoryResolver(t *testing.T, chain string) {
 
 	admin.Close()
 	s.Stop()
-	s = run()
+	s = server.Start(t, options)
 	show(t, s, a.User()).Sync()
 	show(t, s, revoked).ExpectFatal(notAuthorized)
 	show(t, s, b.User(func(u *jwt.UserClaims) { u.BearerToken = true })).Sync()

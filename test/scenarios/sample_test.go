@@ -9,116 +9,66 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
 
-// full is the whole sample; run is what a program without routes starts with.
-var full = file{name: "full",
-	conf: `# full.conf
-port: 4242            # client port
-net: localhost        # listen interface
-http_port: 8222
-authorization {
-  user: derek
-  password: @DEREK@
-  timeout: 1
-}
-cluster {
-  listen: localhost:4244
-  authorization {
-    user: route_user
-    password: @ROUTE@
-    timeout: 0.5
-  }
-  routes = [
-    nats-route://user1:pass1@127.0.0.1:4245
-    nats-route://user2:pass2@127.0.0.1:4246
-  ]
-}
-` + limits + `
-log_file: "./broker.log"
-pid_file: "./broker.pid"
-`, toml: `# full.toml
-port = 4242
-net = "localhost"
-http_port = 8222
-log_file = "./broker.log"
-pid_file = "./broker.pid"
-` + limitsTOML + `
-[authorization]
-user = "derek"
-password = "@DEREK@"
-timeout = 1
-[cluster]
-listen = "localhost:4244"
-routes = ["nats-route://user1:pass1@127.0.0.1:4245", "nats-route://user2:pass2@127.0.0.1:4246"]
-[cluster.authorization]
-user = "route_user"
-password = "@ROUTE@"
-timeout = 0.5
-`}
-
-const limits = `
-debug:   false
-trace:   true
-logtime: false
-max_connections: 100
-max_control_line: 512
-max_payload: 65536
-write_deadline: "2s"
-`
-
-const limitsTOML = `
-debug = false
-trace = true
-logtime = false
-max_connections = 100
-max_control_line = 512
-max_payload = 65536
-write_deadline = "2s"
-`
-
-var run = file{name: "run",
-	conf: "port: @PORT@\nnet: localhost\nauthorization {\n  user: derek\n  password: @DEREK@\n  timeout: 1\n}\n" + limits +
-		"log_file: \"./broker.log\"\npid_file: \"./broker.pid\"\n",
-	toml: "port = @PORT@\nnet = \"localhost\"\nlog_file = \"./broker.log\"\npid_file = \"./broker.pid\"\n" + limitsTOML + "\n[authorization]\nuser = \"derek\"\npassword = \"@DEREK@\"\ntimeout = 1\n",
-}
-
 func TestCompleteSample(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 6 the complete sample file", func(t *testing.T) {
-		derek, route := hash(t, "T0pS3cr3t"), hash(t, "T0pS3cr3tT00!")
-		full.with("@DEREK@", derek).with("@ROUTE@", route).in(t, func(t *testing.T, o server.Options) {
-			s, _ := checked(t, o)
-			if files, err := os.ReadDir(s.Path(".")); err != nil || len(files) != 1 {
+		inBothForms(t, howto.Follow(t, 6), func(t *testing.T, d *howto.Dir) {
+			check := server.Launch(t, d.Server("-t -c"))
+			if code := check.Wait(); code != 0 || check.Stdout() != "" {
+				t.Errorf("exit code %d, stdout %q", code, check.Stdout())
+			}
+			d.Check("-t -c", strings.Replace(check.Stderr(), "full.toml", "full.conf", 1))
+			if files, err := os.ReadDir(d.Path); err != nil || len(files) != 1 {
 				t.Errorf("the check left files: %v, %v", files, err)
 			}
-		})
-		run.with("@DEREK@", derek).with("@PORT@", "-1").in(t, func(t *testing.T, o server.Options) {
-			o.Listen = "none"
-			s := server.Launch(t, o)
+
+			s := server.Launch(t, d.Server("logs to broker.log"))
 			s.Ready("broker.log")
-			if host, _, _ := net.SplitHostPort(s.Addr()); host != "localhost" {
+			if s.Addr() != "localhost:"+d.Port("4242") {
 				t.Errorf("the program listens on %s", s.Addr())
 			}
 			natsgo.Flush(t, natsgo.Connect(t, s.URL("derek:T0pS3cr3t")))
+			t.Run("monitoring", func(t *testing.T) { sampleVarz(t, s, d.Port("8222")) })
 			t.Run("limits", func(t *testing.T) { sampleLimits(t, s) })
 			t.Run("log", func(t *testing.T) { sampleLog(t, s) })
-		})
-		run.with("@DEREK@", derek).with("@PORT@", "4242").in(t, func(t *testing.T, o server.Options) {
-			o.Listen, o.Args = "none", []string{"-p", "-1", "-T"}
-			s := server.Launch(t, o)
-			s.Ready("broker.log")
-			if _, port, _ := net.SplitHostPort(s.Addr()); port == "4242" {
-				t.Error("the file won over the flag -p")
+			s.Kill()
+			if err := os.Remove(s.Path("broker.log")); err != nil {
+				t.Fatal(err)
 			}
-			if first := s.WaitForFile("broker.log", "\n"); !regexp.MustCompile(`^\[\d+\] \d{4}/\d\d/\d\d `).MatchString(first) {
+
+			s = server.Launch(t, d.Server("-T"))
+			s.Ready("broker.log")
+			if s.Addr() != "localhost:"+d.Port("4299") {
+				t.Errorf("with -p the program listens on %s", s.Addr())
+			}
+			stamped := regexp.MustCompile(`^\[\d+\] \d{4}/\d\d/\d\d `)
+			if first := s.WaitForFile("broker.log", "\n"); !stamped.MatchString(first) {
 				t.Errorf("with -T the log has %q", first)
 			}
 		})
 	})
+}
+
+func sampleVarz(t *testing.T, s *server.Server, monitorPort string) {
+	s.WaitForFile("broker.log", "Starting http monitor on localhost:"+monitorPort)
+	v := document(t, "http://localhost:"+monitorPort+"/varz", nil)
+	for name, want := range map[string]any{
+		"host": "localhost", "max_connections": 100.0, "max_control_line": 512.0, "max_payload": 65536.0,
+		"write_deadline": 2e9, "auth_timeout": 1.0,
+	} {
+		if v[name] != want {
+			t.Errorf("%s is %v, want %v", name, v[name], want)
+		}
+	}
+	if _, port, err := net.SplitHostPort(s.Addr()); err != nil || fmt.Sprint(v["port"]) != port {
+		t.Errorf("port %v of %s (%v)", v["port"], s.Addr(), err)
+	}
 }
 
 func sampleLimits(t *testing.T, s *server.Server) {

@@ -8,8 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/web"
 	"github.com/trellismq/trellis/test/wire"
@@ -19,9 +21,10 @@ func TestSlowAndSilent(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 10 slow and silent consumers", func(t *testing.T) {
 		t.Parallel()
-		t.Run("pending bytes", slowBySize)
-		t.Run("write deadline", slowByTime)
-		t.Run("silent", silent)
+		doc := howto.Follow(t, 10)
+		trial(slowBySize).with(t, "pending bytes", doc, nil)
+		trial(slowByTime).with(t, "write deadline", doc, nil)
+		trial(silent).with(t, "silent", doc, nil)
 		t.Run("client's own limit", slowByItself)
 		t.Run("scaling out", scalingOut)
 	})
@@ -51,9 +54,8 @@ func gone(t *testing.T, site *web.Site, name string) web.Object {
 	return found
 }
 
-func slowBySize(t *testing.T) {
-	t.Parallel()
-	s := server.Start(t, server.Options{Config: "max_pending: 8MB", Args: web.AnyPort})
+func slowBySize(t *testing.T, d *howto.Dir) {
+	s := d.Start("pending.conf")
 	site := web.Of(s, t)
 	sleeper(t, s)
 	reader, publisher := natsgo.Connect(t, s.URL("")), natsgo.Connect(t, s.URL(""))
@@ -61,21 +63,21 @@ func slowBySize(t *testing.T) {
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		t.Fatal(err)
 	}
-	const messages = 10_000
+	const batch = 50
 	filler := strings.Repeat("x", 16<<10-8)
-	for i := range messages {
-		natsgo.Publish(t, publisher, "foo", fmt.Sprintf("%08d", i)+filler)
-		if i%50 == 49 {
-			natsgo.Flush(t, publisher)
+	for first := 0; first < testsize.Pick(2_000, 10_000); first += batch {
+		for i := range batch {
+			natsgo.Publish(t, publisher, "foo", fmt.Sprintf("%08d", first+i)+filler)
 		}
-	}
-	for i := range messages {
-		m, err := sub.NextMsg(natsgo.Patience)
-		if err != nil {
-			t.Fatalf("message %d: %v", i, err)
-		}
-		if want := fmt.Sprintf("%08d", i); string(m.Data[:8]) != want {
-			t.Fatalf("got message %s, want %s", m.Data[:8], want)
+		natsgo.Flush(t, publisher)
+		for i := range batch {
+			m, err := sub.NextMsg(natsgo.Patience)
+			if err != nil {
+				t.Fatalf("message %d: %v", first+i, err)
+			}
+			if want := fmt.Sprintf("%08d", first+i); string(m.Data[:8]) != want {
+				t.Fatalf("got message %s, want %s", m.Data[:8], want)
+			}
 		}
 	}
 	c := gone(t, site, "sleeper")
@@ -95,9 +97,8 @@ func slowBySize(t *testing.T) {
 	}
 }
 
-func slowByTime(t *testing.T) {
-	t.Parallel()
-	s := server.Start(t, server.Options{Config: `write_deadline: "2s"`, Args: web.AnyPort})
+func slowByTime(t *testing.T, d *howto.Dir) {
+	s := d.Start("deadline.conf")
 	site := web.Of(s, t)
 	sleeper(t, s)
 	publisher := natsgo.Connect(t, s.URL(""))
@@ -119,10 +120,9 @@ func slowByTime(t *testing.T) {
 	}
 }
 
-func silent(t *testing.T) {
-	t.Parallel()
+func silent(t *testing.T, d *howto.Dir) {
 	clock := virtual.NewClock()
-	s := virtual.Start(t, clock, server.Options{Config: `ping_interval: "1s", ping_max: 2`, Args: web.AnyPort})
+	s := virtual.Start(t, clock, d.Server("ping.conf"))
 	site := web.Of(s, t)
 	idle := web.Number(t, site.Object("/varz"), "subscriptions") // the server's own
 	c := wire.Ready(t, s.Addr(), `"name":"silent"`)

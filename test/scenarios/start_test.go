@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
@@ -15,17 +16,22 @@ import (
 func TestFirstStart(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 10 scenario 1 first start and the raw protocol", func(t *testing.T) {
-		t.Run("start", startWithoutFile)
-		t.Run("version and help", versionAndHelp)
-		t.Run("by hand", protocolByHand)
-		t.Run("client", clientSaysHello)
-		t.Run("stop", stopAndStartAgain)
-		t.Run("port in use", portInUse)
+		doc := howto.Follow(t, 1)
+		for name, test := range map[string]trial{
+			"start": startWithoutFile, "version and help": versionAndHelp, "by hand": protocolByHand,
+			"client": clientSaysHello, "stop": stopAndStartAgain, "port in use": portInUse,
+		} {
+			test.with(t, name, doc, nil)
+		}
 	})
 }
 
-// bare runs the program without a file on a free port of every interface.
-func bare() server.Options { return server.Options{Listen: "none", Args: []string{"-p", "-1"}} }
+// bare starts the program without a file, on its default address.
+func bare(d *howto.Dir) *server.Server {
+	return d.Start("trellis", func(o *server.Options) {
+		o.Listen, o.Args = "none", append(o.Args, "-p", d.Port("4222"))
+	})
+}
 
 // local returns where a server that listens on every interface can be reached.
 func local(t *testing.T, s *server.Server) string {
@@ -37,8 +43,8 @@ func local(t *testing.T, s *server.Server) string {
 	return net.JoinHostPort("127.0.0.1", port)
 }
 
-func startWithoutFile(t *testing.T) {
-	s := server.Start(t, bare())
+func startWithoutFile(t *testing.T, d *howto.Dir) {
+	s := bare(d)
 	lines := s.Log()
 	form := regexp.MustCompile(`^\[\d+\] \d{4}/\d\d/\d\d \d\d:\d\d:\d\d\.\d{6} \[INF\] .+$`)
 	for _, line := range lines {
@@ -70,7 +76,7 @@ ports_file_dir l log log_size_limit T logtime logtime_utc s syslog r remote_sysl
 sd store_dir user pass auth tls tlscert tlskey tlscacert tlsverify routes cluster cluster_listen cluster_name cluster_advertise no_advertise
 connect_retries profile h help help_tls v version`)
 
-func versionAndHelp(t *testing.T) {
+func versionAndHelp(t *testing.T, d *howto.Dir) {
 	output := func(args ...string) string {
 		s := server.Launch(t, server.Options{Listen: "none", Args: args})
 		if code := s.Wait(); code != 0 || s.Stderr() != "" {
@@ -78,7 +84,7 @@ func versionAndHelp(t *testing.T) {
 		}
 		return s.Stdout()
 	}
-	version := output("-v")
+	version := output(d.Args(" -v")...)
 	if !regexp.MustCompile(`^` + name + `\b.*\d+\.\d+\.\d+.* v?2\.15\.2\b.*\n$`).MatchString(version) {
 		t.Errorf("-v prints %q", version)
 	}
@@ -87,7 +93,7 @@ func versionAndHelp(t *testing.T) {
 			t.Errorf("%s prints %q, -v %q", form, got, version)
 		}
 	}
-	help := output("-h")
+	help := output(d.Args(" -h")...)
 	for _, flag := range flags {
 		if !regexp.MustCompile(`(?m)(^|[\s,])--?` + flag + `\b`).MatchString(help) {
 			t.Errorf("-h does not tell of %s", flag)
@@ -98,7 +104,7 @@ func versionAndHelp(t *testing.T) {
 			t.Errorf("%s differs from -h", form)
 		}
 	}
-	tls := output("--help_tls")
+	tls := output(d.Args(" --help_tls")...)
 	for _, text := range []string{"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "X25519"} {
 		if !strings.Contains(tls, text) {
 			t.Errorf("--help_tls does not tell of %s", text)
@@ -106,39 +112,38 @@ func versionAndHelp(t *testing.T) {
 	}
 }
 
-func protocolByHand(t *testing.T) {
-	s := server.Start(t, bare())
+func protocolByHand(t *testing.T, d *howto.Dir) {
+	s := bare(d)
 	c := wire.Open(t, local(t, s))
 	if info := c.Info(); info["version"] != "2.15.2" || info["headers"] != true || info["max_payload"] != 1048576.0 {
 		t.Errorf("INFO is %v", info)
 	}
-	for _, step := range []struct{ typed, shown string }{
-		{"PING\r\n", "PONG\r\n"},
-		{"SUB foo.* 90\r\n", "+OK\r\n"},
-		{"PUB foo.bar 5\r\nhello\r\n", "+OK\r\nMSG foo.bar 90 5\r\nhello\r\n"},
-		{"UNSUB 90\r\n", "+OK\r\n"},
-		{"PUB foo.bar 2\r\nhi\r\n", "+OK\r\n"},
-		{"HELLO\r\n", "-ERR 'Unknown Protocol Operation'\r\n"},
-	} {
-		c.Send(step.typed)
-		c.Expect(step.shown)
+	// The server's lines are expected together, because one operation may take two.
+	for _, turn := range regexp.MustCompile(`(?m)(^C: .*\n)+|(^S: .*\n)+`).FindAllString(d.File("dialogue"), -1) {
+		text := strings.NewReplacer(turn[:3], "", "\n", "\r\n").Replace(turn)
+		if turn[0] == 'C' {
+			c.Send(text)
+		} else {
+			c.Expect(text)
+		}
 	}
 	c.ExpectClosed()
 }
 
-func clientSaysHello(t *testing.T) {
-	s := server.Start(t, bare())
+func clientSaysHello(t *testing.T, d *howto.Dir) {
+	s := bare(d)
 	url := "nats://" + local(t, s)
 	sub := natsgo.Subscribe(t, natsgo.Connect(t, url), "hello")
-	publisher := natsgo.Connect(t, url)
-	natsgo.Publish(t, publisher, "hello", "world")
+	received := d.Background("sub hello")
+	d.Run("pub hello")
+	received()
 	natsgo.Expect(t, sub, "hello", "world")
-	natsgo.Publish(t, publisher, "hello", "end")
+	natsgo.Publish(t, natsgo.Connect(t, url), "hello", "end")
 	natsgo.Expect(t, sub, "hello", "end")
 }
 
-func stopAndStartAgain(t *testing.T) {
-	s := server.Start(t, bare())
+func stopAndStartAgain(t *testing.T, d *howto.Dir) {
+	s := bare(d)
 	c := wire.Ready(t, local(t, s))
 	s.Signal(os.Interrupt)
 	if code := s.Wait(); code != 0 {
@@ -152,8 +157,8 @@ func stopAndStartAgain(t *testing.T) {
 	wire.Ready(t, local(t, again))
 }
 
-func portInUse(t *testing.T) {
-	s := server.Start(t, bare())
+func portInUse(t *testing.T, d *howto.Dir) {
+	s := bare(d)
 	second := server.Launch(t, server.Options{Listen: s.Addr()})
 	if code := second.Wait(); code != 1 {
 		t.Errorf("exit code %d", code)

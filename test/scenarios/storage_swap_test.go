@@ -24,6 +24,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // trellis runs a command, which must succeed, and returns what it printed.
@@ -151,7 +152,7 @@ func killWriter(t *testing.T, dir string) uint64 {
 			t.Fatalf("the writer says %q", lines.Text())
 		}
 		last = seq
-		if n == 400 {
+		if n == testsize.Pick(100, 400) {
 			if err := writer.Process.Kill(); err != nil {
 				t.Fatal(err)
 			}

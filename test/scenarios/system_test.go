@@ -10,30 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
-
-var systemFile = file{
-	name: "sys",
-	conf: `accounts: {
-    USERS: {
-        users: [ {user: a, password: a} ]
-    },
-    SYS: {
-        users: [ {user: admin, password: changeit} ]
-    },
-}
-system_account: SYS
-`,
-	toml: `system_account = "SYS"
-[accounts.USERS]
-users = [ {user = "a", password = "a"} ]
-[accounts.SYS]
-users = [ {user = "admin", password = "changeit"} ]
-`,
-}
 
 // traffic is messages and bytes in a document.
 type traffic struct{ Msgs, Bytes int64 }
@@ -93,9 +73,17 @@ func everything(t *testing.T, nc *nats.Conn) (<-chan *nats.Msg, *nats.Subscripti
 }
 
 func TestSystemEvents(t *testing.T) {
+	t.Parallel()
 	t.Run("spec 10 scenario 12 system events and services", func(t *testing.T) {
-		systemFile.in(t, func(t *testing.T, o server.Options) {
-			s := server.Start(t, o)
+		doc := howto.Follow(t, 12)
+		dir := doc.Dir(t)
+		dir.Start("sys.conf")
+		received := dir.Background("trellis sub")
+		dir.Run("trellis pub")
+		received()
+		dir.Run("trellis request")
+		inBothForms(t, doc, func(t *testing.T, dir *howto.Dir) {
+			s := dir.Start("sys.conf")
 			admin, user := natsgo.Connect(t, s.URL("admin:changeit")), natsgo.Connect(t, s.URL("a:a"))
 			id := admin.ConnectedServerId()
 			e, _ := everything(t, admin)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,49 +15,27 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/wire"
 )
 
-var tlsFile = file{name: "tls",
-	conf: `# tls.conf
-listen: 127.0.0.1:-1
-https_port: -1
-tls {
-  cert_file: "@CERT@"
-  key_file:  "@KEY@"
-  timeout: 2
-  @MORE@
-}
-authorization { user: derek, password: "@HASH@", timeout: 1 }
-`, toml: `# tls.toml
-listen = "127.0.0.1:-1"
-https_port = -1
-[tls]
-cert_file = "@CERT@"
-key_file = "@KEY@"
-timeout = 2
-@MORETOML@
-[authorization]
-user = "derek"
-password = "@HASH@"
-timeout = 1
-`}
-
-// keys puts the files of a pair into a configuration.
-func (f file) keys(p *certstest.Pair) file {
-	return f.with("@CERT@", p.CertFile).with("@KEY@", p.KeyFile)
-}
-
-// fields puts more fields into the tls block; lists are written the same in both forms.
-func (f file) fields(name, value string) file {
-	text, textTOML := "", ""
-	if name != "" {
-		text, textTOML = name+": "+value, name+" = "+value
+// install copies a certificate and its key into the directory, as NAME.pem and NAME.key, and the authority as ca.pem.
+func install(t *testing.T, d *howto.Dir, name string, pair *certstest.Pair, ca *certstest.Authority) {
+	t.Helper()
+	files := map[string]string{name + ".pem": pair.CertFile, name + ".key": pair.KeyFile, "ca.pem": ca.File}
+	for to, from := range files {
+		text, err := os.ReadFile(from)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.Write(to, string(text))
 	}
-	return f.with("@MORETOML@", textTOML).with("@MORE@", text)
 }
+
+// patient lengthens the handshake timeout, which has no flag, for a server that is configured by flags.
+func patient(o *server.Options) { o.Config = "tls { timeout: 30 }" }
 
 func TestTLS(t *testing.T) {
 	t.Parallel()
@@ -64,39 +43,37 @@ func TestTLS(t *testing.T) {
 	local := certstest.Localhost()
 	local.RSA = true
 	pair := ca.Issue(t, local)
-	sample := tlsFile.keys(pair).with("@HASH@", hash(t, "T0pS3cr3t"))
 	t.Run("spec 10 scenario 7 TLS for clients and monitoring", func(t *testing.T) {
-		sample.fields("", "").in(t, func(t *testing.T, o server.Options) {
-			o.Listen, o.Args = "none", []string{"-D"}
-			secured(t, server.Start(t, o), ca)
-		})
-		flags := []string{"--tls", "--tlscert=" + pair.CertFile}
-		s := server.Start(t, server.Options{Args: append(flags, "--tlskey="+pair.KeyFile)})
-		natsgo.Flush(t, natsgo.Connect(t, "tls://"+s.Addr(), nats.Secure(ca.Client(nil))))
-		fails(t, server.Options{Args: flags}, "TLS Server private key must be present and valid")
+		doc := howto.Follow(t, 7)
+		inBothForms(t, doc, func(t *testing.T, d *howto.Dir) {
+			install(t, d, "server", pair, ca)
+			s := d.Start("tls.conf")
+			secured(t, s, ca)
+			d.Run("trellis pub")
+			d.Run("curl")
+			s.Stop()
 
-		suites := `["TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"]`
-		sample.fields("cipher_suites", suites).in(t, func(t *testing.T, o server.Options) {
-			o.Listen = "none"
-			s := server.Start(t, o)
 			client := ca.Client(nil)
 			client.MaxVersion = tls.VersionTLS12
-			state := wire.Open(t, s.Addr()).Secure(client)
-			if got := tls.CipherSuiteName(state.CipherSuite); got != "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384" {
-				t.Errorf("the suite is %s", got)
-			}
-			client.MinVersion, client.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
-			_ = wire.Open(t, s.Addr()).ExpectRefusal(client)
-		})
-		sample.fields("cipher_suites", `["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"]`).in(t, func(t *testing.T, o server.Options) {
-			o.Listen = "none"
-			client := ca.Client(nil)
-			client.MaxVersion = tls.VersionTLS12
-			state := wire.Open(t, server.Start(t, o).Addr()).Secure(client)
-			if got := tls.CipherSuiteName(state.CipherSuite); got != "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256" {
-				t.Errorf("the suite is %s", got)
+			for suites, want := range map[string]string{
+				d.File("suites"): "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
+				`cipher_suites: ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"]`: "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
+			} {
+				s := d.Start("tls.conf", d.Replace("tls {", "tls {\n"+suites))
+				if got := tls.CipherSuiteName(wire.Open(t, s.Addr()).Secure(client).CipherSuite); got != want {
+					t.Errorf("the suite is %s, want %s", got, want)
+				}
+				old := client.Clone()
+				old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
+				_ = wire.Open(t, s.Addr()).ExpectRefusal(old)
+				s.Kill()
 			}
 		})
+		d := doc.Dir(t)
+		install(t, d, "server", pair, ca)
+		d.Fails("--tlscert=server.pem")
+		s := d.Start("--tlskey=server.key", patient)
+		natsgo.Flush(t, natsgo.Connect(t, "tls://"+s.Addr(), nats.Secure(ca.Client(nil))))
 	})
 }
 
@@ -106,8 +83,8 @@ func secured(t *testing.T, s *server.Server, ca *certstest.Authority) {
 	for _, text := range []string{"Starting TLS client connection handshake", "TLS handshake complete", "TLS version 1.3, cipher suite TLS_"} {
 		s.WaitForAt("DBG", text)
 	}
-	stranger := certstest.NewAuthority(t, "stranger")
-	if _, err := nats.Connect("tls://derek:T0pS3cr3t@"+s.Addr(), nats.Secure(stranger.Client(nil))); err == nil {
+	stranger := nats.Secure(certstest.NewAuthority(t, "stranger").Client(nil))
+	if _, err := nats.Connect("tls://derek:T0pS3cr3t@"+s.Addr(), stranger, nats.Timeout(natsgo.Patience)); err == nil {
 		t.Error("a client that trusts somebody else connected")
 	}
 	s.WaitForAt("ERR", "TLS handshake error: remote error: tls: bad certificate")
@@ -155,64 +132,18 @@ func document(t *testing.T, url string, config *tls.Config) map[string]any {
 	return d
 }
 
-var verifyFile = file{name: "verify",
-	conf: `# verify.conf
-http_port: -1
-tls {
-  cert_file: "@CERT@"
-  key_file:  "@KEY@"
-  ca_file:   "@CA@"
-  verify: true
-}
-`, toml: `# verify.toml
-http_port = -1
-[tls]
-cert_file = "@CERT@"
-key_file = "@KEY@"
-ca_file = "@CA@"
-verify = true
-`}
-
-var mapFile = file{name: "map",
-	conf: `# map.conf
-http_port: -1
-tls {
-  cert_file: "@CERT@"
-  key_file:  "@KEY@"
-  ca_file:   "@CA@"
-  verify_and_map: true
-}
-authorization {
-  users = [
-    {user: "derek@nats.io",          permissions: { publish: "foo" }}
-    {user: "CN=example.com,OU=CNCF", permissions: { publish: "bar" }}
-  ]
-}
-`, toml: `# map.toml
-http_port = -1
-[tls]
-cert_file = "@CERT@"
-key_file = "@KEY@"
-ca_file = "@CA@"
-verify_and_map = true
-[authorization]
-users = [
-  {user = "derek@nats.io", permissions = {publish = "foo"}},
-  {user = "CN=example.com,OU=CNCF", permissions = {publish = "bar"}},
-]
-`}
-
 func TestClientCertificates(t *testing.T) {
 	t.Parallel()
 	ca, other := certstest.NewAuthority(t, "root"), certstest.NewAuthority(t, "other")
 	leafA := certstest.Localhost()
-	leafA.Emails = []string{"derek@nats.io"}
+	leafA.Emails = []string{"derek@example.com"}
 	a, e := ca.Issue(t, leafA), other.Issue(t, leafA)
 	b := ca.Issue(t, certstest.Named("CN=example.com", "OU=CNCF"))
-	c := ca.Issue(t, certstest.Leaf{Emails: []string{"other@nats.io", "derek@nats.io"}})
+	c := ca.Issue(t, certstest.Leaf{Emails: []string{"other@example.com", "derek@example.com"}})
 	d := ca.Issue(t, certstest.Named("CN=nobody", "OU=CNCF"))
-	files := func(f file) file { return f.keys(ca.Issue(t, certstest.Localhost())).with("@CA@", ca.File) }
+	pair := ca.Issue(t, certstest.Localhost())
 	t.Run("spec 10 scenario 8 client certificates mapped to users", func(t *testing.T) {
+		doc := howto.Follow(t, 8)
 		verified := func(t *testing.T, s *server.Server) {
 			wire.ReadySecure(t, s.Addr(), ca.Client(a))
 			_ = wire.Open(t, s.Addr()).ExpectRefusal(ca.Client(e))
@@ -231,31 +162,35 @@ func TestClientCertificates(t *testing.T) {
 				}
 			}
 		}
-		files(verifyFile).in(t, func(t *testing.T, o server.Options) { verified(t, server.Start(t, o)) })
-		pair := ca.Issue(t, certstest.Localhost())
-		flags := []string{"-m", "-1", "--tlsverify", "--tlscert=" + pair.CertFile, "--tlskey=" + pair.KeyFile, "--tlscacert=" + ca.File}
-		verified(t, server.Start(t, server.Options{Args: flags}))
-		verifyFile := files(verifyFile)
-		verifyFile.conf += "authorization { user: derek, password: other }\n"
-		verifyFile.toml += "[authorization]\nuser = \"derek\"\npassword = \"other\"\n"
-		verifyFile.everywhere(t, []string{"userpass"}, func(t *testing.T, o server.Options) {
-			s := server.Start(t, o)
+		inBothForms(t, doc, func(t *testing.T, dir *howto.Dir) {
+			install(t, dir, "server", pair, ca)
+			verified(t, dir.Start("verify.conf"))
+		})
+		dir := doc.Dir(t)
+		install(t, dir, "server", pair, ca)
+		verified(t, dir.Start("--tlsverify", patient))
+		everywhere(t, doc, []string{"userpass"}, func(t *testing.T, dir *howto.Dir) {
+			install(t, dir, "server", pair, ca)
+			s := dir.Start("verify.conf", dir.Replace("tls {", "authorization { user: derek, password: other }\ntls {"))
 			unknown := wire.OpenSecure(t, s.Addr(), ca.Client(a))
 			unknown.Send(wire.Login())
 			unknown.ExpectFatal(notAuthorized)
 			wire.ReadySecure(t, s.Addr(), ca.Client(a), `"user":"derek","pass":"other"`)
 		})
-		files(mapFile).everywhere(t, []string{"tlsmap", "userpass"}, func(t *testing.T, o server.Options) {
-			s := server.Start(t, o)
+		everywhere(t, doc, []string{"tlsmap", "userpass"}, func(t *testing.T, dir *howto.Dir) {
+			install(t, dir, "server", pair, ca)
+			install(t, dir, "derek", a, ca)
+			s := dir.Start("map.conf")
+			dir.Run("trellis pub")
 			for _, test := range []struct {
 				name        string
 				pair        *certstest.Pair
 				user        string
 				may, mayNot string
 			}{
-				{"A", a, "derek@nats.io", "foo", "bar"},
+				{"A", a, "derek@example.com", "foo", "bar"},
 				{"B", b, "CN=example.com,OU=CNCF", "bar", "foo"},
-				{"C", c, "derek@nats.io", "foo", "bar"},
+				{"C", c, "derek@example.com", "foo", "bar"},
 			} {
 				conn := wire.ReadySecure(t, s.Addr(), ca.Client(test.pair), fmt.Sprintf(`"name":%q`, test.name))
 				conn.Send(wire.Pub(test.may, "x"))

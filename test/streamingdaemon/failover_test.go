@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/web"
 )
@@ -16,6 +17,11 @@ func member(t *testing.T, nats *server.Server, store []string) (*server.Server, 
 	t.Helper()
 	o := args("-m -1 -ft_group g -ns "+nats.URL(""), store...)
 	o.Program = link(t)
+	return launch(t, o)
+}
+
+func launch(t *testing.T, o server.Options) (*server.Server, *web.Site) {
+	t.Helper()
 	s := server.Launch(t, o)
 	s.WaitFor("Server is ready")
 	return s, web.Of(s, t)
@@ -29,13 +35,14 @@ func inState(t *testing.T, site *web.Site, state string, status int) {
 	}
 }
 
-func testFailover(t *testing.T, store ...string) {
-	nats := server.Start(t, server.Options{})
-	first, firstSite := member(t, nats, store)
+func testFailover(t *testing.T, d *howto.Dir, store string) {
+	nats := d.Start("trellis")
+	first, firstSite := launch(t, d.Server(store+" -m 8222"))
 	first.WaitFor(ready)
-	second, secondSite := member(t, nats, store)
+	second, secondSite := launch(t, d.Server(store+" -m 8223"))
 	inState(t, firstSite, "FT_ACTIVE", http.StatusOK)
 	inState(t, secondSite, "FT_STANDBY", http.StatusNoContent)
+	d.Run("isFTActive")
 	c := connect(t, nats.URL(""), "test-cluster", "c")
 	durable := subscribe(t, c, "foo", "", stan.DurableName("d"))
 	publish(t, c, "foo", 1, 3)
@@ -43,7 +50,7 @@ func testFailover(t *testing.T, store ...string) {
 
 	first.Kill()
 	second.WaitFor(ready)
-	_, returned := member(t, nats, store)
+	_, returned := launch(t, d.Server(store+" -m 8222"))
 	publish(t, c, "foo", 4, 4)
 	for m := range durable.messages { // the position may lag behind, so messages can come again
 		if m.Sequence > 4 || m.Sequence == 4 && string(m.Data) != "4" {
@@ -59,27 +66,31 @@ func testFailover(t *testing.T, store ...string) {
 
 func TestFaultTolerance(t *testing.T) {
 	t.Parallel()
+	doc := howto.Follow(t, 22)
 	t.Run("spec 10 scenario 22 a fault-tolerant pair on a directory", func(t *testing.T) {
 		t.Parallel()
-		refused(t, args("-ft_group g"), "ft: only FILE or SQL stores supported in FT mode")
-		testFailover(t, "-st", "file", "-dir", t.TempDir())
+		d := doc.Dir(t)
+		d.Fails("-ft_group g")
+		testFailover(t, d, "-dir shared")
 	})
 	t.Run("spec 10 scenario 22 a fault-tolerant pair on a database", func(t *testing.T) {
 		t.Parallel()
-		db := dbserver.Postgres.Start(t)
-		store := []string{"-st", "sql", "-sql_driver", "postgres", "-sql_source", db.DSN + " readTimeout=5s"}
-		testFailover(t, store...)
+		d := doc.Dir(t)
+		d.Env = []string{"DSN=" + dbserver.Postgres.Start(t).DSN + " readTimeout=5s"}
+		testFailover(t, d, "-st sql")
 	})
 	t.Run("spec 10 scenario 22 a server that loses the store stops acknowledging", func(t *testing.T) {
 		t.Parallel()
-		store := []string{"-st", "sql", "-sql_driver", "postgres", "-sql_source", dbserver.Postgres.Start(t).DSN}
+		one, two := doc.Dir(t), doc.Dir(t)
+		one.Env = []string{"DSN=" + dbserver.Postgres.Start(t).DSN}
+		two.Env = one.Env
 		// On separate NATS servers they do not hear each other, so the second takes the store.
-		here, there := server.Start(t, server.Options{}), server.Start(t, server.Options{})
-		first, _ := member(t, here, store)
+		here, there := one.Start("trellis"), two.Start("trellis")
+		first, _ := launch(t, one.Server("-st sql -m 8222"))
 		first.WaitFor(ready)
 		c := connect(t, here.URL(""), "test-cluster", "c")
 		publish(t, c, "foo", 1, 1)
-		second, _ := member(t, there, store)
+		second, _ := launch(t, two.Server("-st sql -m 8223"))
 		second.WaitFor(ready)
 		acknowledged := make(chan error, 1)
 		_, err := c.PublishAsync("foo", []byte("lost"), func(_ string, err error) { acknowledged <- err })

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/howto"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/web"
@@ -42,7 +43,21 @@ func has(t *testing.T, object any, want string) {
 
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	testMonitoring(t, "MEMORY")
+	doc := howto.Follow(t, 21)
+	t.Run("standalone", func(t *testing.T) {
+		t.Parallel()
+		testMonitoring(t, doc.Dir(t), "MEMORY")
+	})
+	t.Run("spec 10 scenario 21 a clustered server reports its role", func(t *testing.T) {
+		t.Parallel()
+		s := doc.Dir(t).Start("-clustered")
+		s.WaitFor(ready)
+		site := web.Of(s, t)
+		has(t, site.Object("/streaming/serverz"), "cluster_id server_id version go state=CLUSTERED role=Leader "+
+			"node_id=a now start_time uptime clients subscriptions channels total_msgs total_bytes "+
+			"in_msgs in_bytes out_msgs out_bytes")
+		has(t, site.Object("/streaming/storez"), "cluster_id server_id now type=RAFT_FILE limits total_msgs total_bytes")
+	})
 }
 
 func TestMonitoringOnEveryStore(t *testing.T) {
@@ -50,22 +65,26 @@ func TestMonitoringOnEveryStore(t *testing.T) {
 	if !testsize.Full() {
 		t.Skip("runs at full size")
 	}
+	doc := howto.Read(t, 21)
 	t.Run("file", func(t *testing.T) {
 		t.Parallel()
-		testMonitoring(t, "FILE", "-dir", t.TempDir())
+		testMonitoring(t, doc.Dir(t), "FILE", "-st", "file", "-dir", t.TempDir())
 	})
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
-		testMonitoring(t, "SQL", "-sql_driver", "sqlite", "-sql_source", filepath.Join(t.TempDir(), "stan.db"))
+		testMonitoring(t, doc.Dir(t), "SQL", "-st", "sql",
+			"-sql_driver", "sqlite", "-sql_source", filepath.Join(t.TempDir(), "stan.db"))
 	})
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel()
-		testMonitoring(t, "SQL", "-sql_driver", "postgres", "-sql_source", dbserver.Postgres.Start(t).DSN)
+		testMonitoring(t, doc.Dir(t), "SQL", "-st", "sql",
+			"-sql_driver", "postgres", "-sql_source", dbserver.Postgres.Start(t).DSN)
 	})
 }
 
-func testMonitoring(t *testing.T, storeType string, flags ...string) {
-	s := start(t, args("-m -1 -st "+storeType, flags...))
+func testMonitoring(t *testing.T, d *howto.Dir, storeType string, flags ...string) {
+	s := d.Start("-m 8222", func(o *server.Options) { o.Args = append(o.Args, flags...) })
+	s.WaitFor("STREAM: " + ready)
 	site := web.Of(s, t)
 	me, other := connect(t, s.URL(""), "test-cluster", "me"), connect(t, s.URL(""), "test-cluster", "a")
 	durable := subscribe(t, me, "foo", "", stan.DurableName("dur"))
@@ -76,6 +95,9 @@ func testMonitoring(t *testing.T, storeType string, flags ...string) {
 	publish(t, me, "foo", 1, 1)
 	durable.expect(1)
 	site.Until("/streaming/serverz", func(o web.Object) bool { return web.Number(t, o, "out_msgs") == 11 })
+	for _, page := range []string{"serverz", "storez", "clientsz", "channelsz"} {
+		d.Run(page)
+	}
 	const list = "cluster_id=test-cluster server_id now total=2 "
 	get := func(path string) map[string]any { return site.Object("/streaming/" + path) }
 
@@ -134,18 +156,6 @@ func testMonitoring(t *testing.T, storeType string, flags ...string) {
 		if a := site.Request("GET", "/streaming/isFTActive"); a.Status != http.StatusNoContent || a.Body != "" {
 			t.Error(a)
 		}
-	})
-}
-
-func TestMonitoringOfAClusterNode(t *testing.T) {
-	t.Parallel()
-	t.Run("spec 10 scenario 21 a clustered server reports its role", func(t *testing.T) {
-		s := start(t, args("-m -1 -clustered -cluster_bootstrap -cluster_node_id a -st file -dir", t.TempDir()))
-		site := web.Of(s, t)
-		has(t, site.Object("/streaming/serverz"), "cluster_id server_id version go state=CLUSTERED role=Leader "+
-			"node_id=a now start_time uptime clients subscriptions channels total_msgs total_bytes "+
-			"in_msgs in_bytes out_msgs out_bytes")
-		has(t, site.Object("/streaming/storez"), "cluster_id server_id now type=RAFT_FILE limits total_msgs total_bytes")
 	})
 }
 
