@@ -48,6 +48,8 @@ type Process struct {
 	Stderr      io.Writer          // mistakes, and the log unless it has a file
 	Signals     <-chan os.Signal   // of the operator, to the server
 	Ready       func()             // called when clients are let in; may be nil
+	// Starting is called every few seconds during a long start, with a line that describes it. It may be nil.
+	Starting func(status string)
 }
 
 // variable returns a variable of the environment, empty when it is not set.

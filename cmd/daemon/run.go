@@ -112,7 +112,7 @@ func (p Process) serve(
 	defer signals.wait()
 	defer quit()
 	c := node.Config{
-		Options: o, File: command.Config, Registry: registry, Log: log, Quit: quit,
+		Options: o, File: command.Config, Registry: registry, Log: log, Quit: quit, Starting: p.Starting,
 		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
 		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",

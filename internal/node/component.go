@@ -52,11 +52,13 @@ type Component struct {
 
 // newComponents returns the components in start order. The constructors acquire nothing, and do not read n yet.
 func (n *Node) newComponents() []Component {
+	changeoverCheck, changeover := changeoverComponents(n)
 	list := []Component{
 		loggingComponent(n),
 		certificatesComponent(n),
 		identityComponent(n),
 		authComponent(n),
+		changeoverCheck,
 		storesComponent(n),
 		brokerComponent(n),
 		transformsComponent(n),
@@ -67,6 +69,7 @@ func (n *Node) newComponents() []Component {
 	return append(list,
 		configurationComponent(n),
 		monitorComponent(n),
+		changeover,
 		adminComponent(n),
 		// Protocols that own connections go here. They listen after everything has started, and they stop after the
 		// services below have sent their last messages.

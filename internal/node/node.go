@@ -61,6 +61,8 @@ type Config struct {
 	// Quit asks the node's owner to call Shutdown, for example after the server's certificate was revoked. It must not
 	// block.
 	Quit func()
+	// Starting, if set, is called every few seconds during a long step of the start, with a line that describes it.
+	Starting func(status string)
 
 	// DontListen opens no client port, so that only in-process connections are served.
 	DontListen bool

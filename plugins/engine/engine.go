@@ -26,6 +26,9 @@ type Options struct {
 	// ReplicasAsStreams loads the stored replicas like unreplicated streams. It is for tools whose Stores discard
 	// writes: a change would make a replica differ from its group.
 	ReplicasAsStreams bool
+	// NoExpiry keeps messages past their age limit and TTL. It is for tools that must find what they have stored. The
+	// messages expire when the stores are next opened without it.
+	NoExpiry bool
 
 	// For tests:
 	checkpointTuning   checkpoint.Tuning
@@ -47,6 +50,7 @@ type Engine struct {
 	checkpointTuning   checkpoint.Tuning
 	treatAllPersistent bool
 	replicasAsStreams  bool
+	noExpiry           bool
 
 	tailBudget, valueBudget cache.Budget
 	batchPool               sync.Pool // of *writeBatch
@@ -74,6 +78,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		checkpointTuning:   cmp.Or(o.checkpointTuning, checkpoint.DefaultTuning),
 		treatAllPersistent: o.treatAllPersistent,
 		replicasAsStreams:  o.ReplicasAsStreams,
+		noExpiry:           o.NoExpiry,
 		streams:            make(map[layout.StreamID]*Stream),
 		replicas:           make(map[layout.StreamID]*Replica),
 		storedReplicas:     make(map[layout.StreamID]StoredReplica),

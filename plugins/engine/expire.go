@@ -75,10 +75,13 @@ func (x *expirer) run(ctx context.Context) {
 	}
 }
 
-// begin registers a pass. It returns false on a follower, whose leader decides what expires.
+// begin registers a pass. It returns false on a follower, whose leader decides what expires, and with NoExpiry.
 func (x *expirer) begin() bool {
 	x.stream.mu.Lock()
 	defer x.stream.mu.Unlock()
+	if x.stream.engine.noExpiry {
+		return false // due stays set, so that only an earlier deadline arms the timer again
+	}
 	if x.stream.followingLocked() {
 		x.due = 0
 		return false

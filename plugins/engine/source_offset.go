@@ -61,6 +61,20 @@ func (s *Stream) SourceOffset(ctx context.Context, name string) (SourceOffset, e
 	return offset, s.writer.flushAndUnlock(ctx)
 }
 
+// SetSourceOffsets replaces the offsets of some sources, and returns when they are durable.
+func (s *Stream) SetSourceOffsets(ctx context.Context, offsets []SourceOffset) error {
+	s.mu.Lock()
+	if s.stopped != nil {
+		defer s.mu.Unlock()
+		return s.stopped
+	}
+	wb := s.writer.batchLocked()
+	for _, o := range offsets {
+		s.sourceOffsets.update(wb, o)
+	}
+	return s.writer.commitAndUnlock(ctx)
+}
+
 // KeepSourceOffsets deletes the offsets of all sources except the named ones. It does not wait for the store, and does
 // nothing while the stream is stopped.
 func (s *Stream) KeepSourceOffsets(names []string) {

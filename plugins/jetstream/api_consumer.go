@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/header"
@@ -58,8 +59,13 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 // exchangeIdentity sends a mirror or source the identity of its upstream s, which changes when the stream is recreated.
 // It rejects a request whose offset refers to an earlier stream of the same name.
 func (r *request) exchangeIdentity(s *stream) error {
-	identity := wire.HashName(strconv.FormatInt(s.engine.Created().UnixNano(), 10))
-	if known := header.Get(r.header, wire.HeaderStreamIdentity); len(known) > 0 && string(known) != identity {
+	created := s.engine.Created()
+	identity := wire.HashName(strconv.FormatInt(created.UnixNano(), 10))
+	switch known := string(header.Get(r.header, wire.HeaderStreamIdentity)); known {
+	case "", identity:
+	case wire.HashName(created.UTC().Format(time.RFC3339Nano)): // under which nats-server served an imported stream
+		identity = known
+	default:
 		return api.ErrConsumerStreamIdentityMismatch.With(identity)
 	}
 	w := header.New(nil)

@@ -60,6 +60,9 @@ type cluster struct {
 	configs sync.Map // meta.ID to *assignedConfig
 	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
 
+	// unscaled holds the adopted streams that have fewer replicas than their configuration says.
+	unscaled sync.Map // meta.ID to whether a failure to scale was logged
+
 	shared sharedStores
 
 	mu         sync.Mutex
@@ -104,6 +107,7 @@ func (c *cluster) run(ctx context.Context) {
 			c.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.Unwritable = now })
 		}
 		c.adoptUnassigned(ctx)
+		c.scaleAdopted(ctx)
 		for _, l := range c.localCopies("") {
 			l.tick()
 		}
@@ -120,6 +124,11 @@ func (c *cluster) assigned(a *meta.Assignment) {
 		config, _ = c.configOf(a) // the stream's own servers report an error
 	}
 	c.mirrors.set(a, config)
+	if c.lacksReplicas(a) {
+		c.unscaled.LoadOrStore(a.ID, false)
+	} else {
+		c.unscaled.Delete(a.ID)
+	}
 	c.mu.Lock()
 	l := c.copies[a.ID]
 	if l == nil && a.Role(c.name) != meta.Unrelated {

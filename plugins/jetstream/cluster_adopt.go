@@ -76,6 +76,49 @@ func (c *cluster) adopt(ctx context.Context, u *unassignedStream) error {
 	return err
 }
 
+// lacksReplicas reports whether a stream was adopted with a configuration that asks for several replicas, and has not
+// been updated since. Such streams come from a cluster of nats-server.
+func (c *cluster) lacksReplicas(a *meta.Assignment) bool {
+	if a == nil || a.Deleted || a.Replicas != 1 || document.Version(a.Config) != 0 {
+		return false
+	}
+	config, err := c.configOf(a)
+	return err == nil && config.Replicas > 1
+}
+
+// scaleAdopted gives adopted streams their configured replicas, if this server leads the meta group. One that cannot
+// be placed yet is tried again later.
+func (c *cluster) scaleAdopted(ctx context.Context) {
+	for key, logged := range c.unscaled.Range {
+		a := c.Meta.Get(key.(meta.ID))
+		if !c.Meta.IsLeader() || a == nil {
+			continue
+		}
+		err := c.scale(ctx, a)
+		if err != nil && ctx.Err() == nil && !logged.(bool) && c.unscaled.CompareAndSwap(key, false, true) {
+			c.js.Log.Warn("A stream has one replica until the others can be placed",
+				"account", a.Account, "stream", a.Name, "error", err)
+		}
+	}
+}
+
+func (c *cluster) scale(ctx context.Context, a *meta.Assignment) error {
+	account := c.account(ctx, a.Account)
+	if account == nil {
+		return api.ErrNotEnabledForAccount
+	}
+	account.changeMu.Lock()
+	defer account.changeMu.Unlock()
+	if a = c.Meta.Get(a.ID); !c.lacksReplicas(a) { // a client has updated it meanwhile
+		return nil
+	}
+	config, err := c.configOf(a)
+	if err == nil {
+		_, err = c.Meta.Update(ctx, a.ID, specOf(a.Account, config, nextDocument(a, config)), "")
+	}
+	return err
+}
+
 func (c *cluster) dropUnassigned(id meta.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

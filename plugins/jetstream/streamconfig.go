@@ -99,6 +99,11 @@ var retentionPolicies = map[api.Retention]engine.Retention{
 
 // engineSettings translates a stream's configuration for the engine.
 func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
+	return streamSettings(c, js.Store)
+}
+
+// streamSettings is engineSettings with the function that names the default store of a storage type.
+func streamSettings(c *api.StreamConfig, defaultStore func(api.Storage) string) engine.Settings {
 	s := engine.Settings{
 		Store: c.Metadata[storeKey], Retention: retentionPolicies[c.Retention],
 		MaxMessages: c.MaxMsgs, MaxBytes: c.MaxBytes, MaxPerSubject: c.MaxPerSubject, MaxAge: c.MaxAge,
@@ -112,7 +117,7 @@ func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
 		s.Overhead, s.HeaderOverhead = memoryOverhead, 0
 	}
 	if s.Store == "" {
-		s.Store = js.Store(c.Storage)
+		s.Store = defaultStore(c.Storage)
 	}
 	return s
 }

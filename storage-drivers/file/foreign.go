@@ -6,15 +6,21 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/trellismq/trellis/internal/storedir"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-// ErrForeign: the directory holds the streams of a nats-server.
-var ErrForeign = errors.New("the directory holds streams of nats-server, and is left untouched; save them with 'nats stream backup' while that server runs, give Trellis another directory, and bring them in with 'nats stream restore' or 'trellis store import'")
+// ErrForeign is returned for a directory with streams of nats-server that the server has not imported.
+var ErrForeign = errors.New("the directory holds streams of nats-server, and is left untouched; to import them, " +
+	"start the server with JetStream and the store_dir that nats-server had, which is the folder above 'jetstream'; " +
+	"or use another directory, and copy them with 'nats stream backup' and 'nats stream restore'")
 
-// refuseForeign looks for the layout of nats-server: streams of an account in jetstream/ACCOUNT/streams/STREAM. The directory may also be
-// one further down.
+// refuseForeign looks for the layout of nats-server, jetstream/ACCOUNT/streams/STREAM, or a lower part of it. The
+// server creates the import record before it opens a store beside streams that it imports.
 func refuseForeign(d disk.Disk) error {
+	if has(d, "", storedir.ImportRecord, false) {
+		return nil
+	}
 	for _, dir := range []string{"jetstream", "", "streams"} {
 		entries, err := d.List(dir)
 		if errors.Is(err, fs.ErrNotExist) {

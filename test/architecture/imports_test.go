@@ -29,6 +29,8 @@ var importRules = []importRule{
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
 	{folder: "internal/streaming", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
 	{folder: "internal/mqtt", ours: []string{"core", "plugins/jetstream/api", "sdk", "internal"}},
+	{folder: "internal/natsstore", ours: []string{"internal"}},
+	{folder: "internal/changeover", ours: []string{"core", "plugins/engine", "plugins/jetstream", "sdk", "internal"}},
 	{folder: "internal", standard: true},
 	{folder: "core", ours: []string{"sdk", "internal"}},
 	{folder: "wasm/fuel", standard: true},

@@ -37,10 +37,16 @@ var startPolicies = map[api.DeliverPolicy]engine.Start{
 
 // engineSettings translates a consumer's configuration for the engine.
 func (s *Set) engineSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
+	settings := storedSettings(c)
+	settings.Volatile = c.Direct || !s.clustered && (s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage)
+	return settings
+}
+
+// storedSettings is engineSettings for a consumer whose state is stored with its stream.
+func storedSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
 	settings := engine.ConsumerSettings{
 		Start: startPolicies[c.DeliverPolicy], StartSeq: c.StartSequence, StartTime: c.Start(), Filters: c.Filters(),
 		Paused: c.PauseUntil, Hidden: c.Direct,
-		Volatile: c.Direct || !s.clustered && (s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage),
 	}
 	switch c.AckPolicy {
 	case api.AckNone:

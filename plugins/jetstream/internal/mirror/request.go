@@ -66,6 +66,9 @@ func (w *worker) consumerRequest(s *session, offset uint64) (endpoint string, bo
 // consumerName returns the name that the worker requests. It is the same after a restart, so that a durable consumer is
 // found again. The upstream adds a suffix to the name of an ephemeral one.
 func (w *worker) consumerName() string {
+	if name := w.importedConsumer.Load(); name != nil && *name != "" {
+		return *name
+	}
 	parts := []string{w.env.Name, w.env.Account, w.env.Domain}
 	if w.isMirror {
 		return "JS_MIRROR_" + wire.HashName(strings.Join(parts, " "))

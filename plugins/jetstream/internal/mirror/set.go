@@ -62,7 +62,7 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	s.workers, s.resuming = next, false
 	var offsets []string
 	for _, w := range next {
-		offsets = append(offsets, w.offsetName)
+		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix)
 	}
 	s.stream.Engine().KeepSourceOffsets(offsets)
 	return nil

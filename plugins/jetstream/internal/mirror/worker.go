@@ -54,6 +54,9 @@ type worker struct {
 	rules      string // describes the filters in the source header
 	offsetName string // key under which the engine stores the source offset
 
+	// importedConsumer is the name that nats-server gave the consumer, or empty. It is nil until the first session.
+	importedConsumer atomic.Pointer[string]
+
 	session  atomic.Pointer[session] // the latest one; nil before the first
 	progress progress
 
@@ -117,7 +120,7 @@ func (w *worker) remove(successors []*worker) {
 		return
 	}
 	for _, next := range successors {
-		if next.ownsConsumer() && next.consumerName() == w.consumerName() {
+		if next.ownsConsumer() && (next.offsetName == w.offsetName || next.consumerName() == w.consumerName()) {
 			next.durable.Store(true)
 			return
 		}
@@ -155,6 +158,9 @@ func (w *worker) run(ctx context.Context) {
 // runSession opens a session and monitors it. It returns why the session ended.
 func (w *worker) runSession(ctx context.Context) error {
 	if err := w.progress.drain(ctx); err != nil {
+		return err
+	}
+	if err := w.loadImportedConsumer(ctx); err != nil {
 		return err
 	}
 	offset, err := w.loadOffset(ctx)

@@ -1,0 +1,228 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/changeover"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// changeoverService imports the streams that nats-server has left in the store directory.
+type changeoverService struct {
+	*Node
+	running atomic.Pointer[changeover.Progress] // nil except during an import
+}
+
+// changeoverComponents returns two components. The first precedes the stores, so that a refusal leaves the directory as
+// it is. The second follows the monitor, which answers health checks during the import, and precedes the engine.
+func changeoverComponents(n *Node) (check, run Component) {
+	s := &changeoverService{Node: n}
+	check = Component{Name: "changeover check", Enabled: jetStreamEnabled, Start: s.explained(s.check)}
+	run = Component{
+		Name: "changeover", Enabled: jetStreamEnabled, Start: s.explained(s.run),
+		ListenersDown: func() []string {
+			if progress := s.running.Load(); progress != nil {
+				return []string{progress.String()}
+			}
+			return nil
+		},
+	}
+	return check, run
+}
+
+// changeoverOptions returns false if the configuration cannot be that of a nats-server's directory.
+func changeoverOptions(o *config.Options) (changeover.Options, bool) {
+	if !jetStreamEnabled(o) || o.Storage != nil && !hasStoreDir(o) {
+		return changeover.Options{}, false
+	}
+	c := changeover.Options{
+		Dir: store.Directory(o), Clustered: replicated(o), Decisions: os.Getenv(changeover.Variable),
+	}
+	if c.Source = c.Dir; hasStoreDir(o) { // the default directory already ends with this name
+		c.Source = filepath.Join(c.Dir, "jetstream")
+	}
+	for _, key := range []string{o.JetStream.Key, o.JetStream.PreviousKey} {
+		if key != "" {
+			c.Keys = append(c.Keys, key)
+		}
+	}
+	return c, true
+}
+
+func changeoverError(c *changeover.Options, err error) error {
+	return fmt.Errorf("cannot import the streams of nats-server in %q: %w", c.Source, err)
+}
+
+// DescribeChangeover says what a start would do about the streams of nats-server, or returns "" if there are none. An
+// error is why the start would fail. It writes nothing, and does not read the messages.
+func DescribeChangeover(o *config.Options) (string, error) {
+	c, possible := changeoverOptions(o)
+	if !possible {
+		return "", nil
+	}
+	plan, err := changeover.Inspect(c)
+	if err != nil {
+		return "", changeoverError(&c, err)
+	}
+	if plan == nil {
+		return "", nil
+	}
+	return plan.String(), nil
+}
+
+// explained turns a step into a Start function. The step is called only if there is a source.
+func (s *changeoverService) explained(
+	step func(context.Context, *config.Options, *changeover.Plan) error,
+) func(context.Context, *config.Options) error {
+	return func(ctx context.Context, o *config.Options) error {
+		c, possible := changeoverOptions(o)
+		if !possible || s.config.TemporaryStore && !hasStoreDir(o) {
+			return nil
+		}
+		plan, err := changeover.Inspect(c)
+		if err == nil && plan != nil {
+			err = step(ctx, o, plan)
+		}
+		if err != nil {
+			return changeoverError(&c, err)
+		}
+		return nil
+	}
+}
+
+func (s *changeoverService) check(_ context.Context, o *config.Options, plan *changeover.Plan) error {
+	if !plan.Writes() {
+		return nil
+	}
+	if plan.Imports() {
+		if s.serving.Load() {
+			return errors.New("that needs a restart")
+		}
+		if pid := plan.Writer(); pid != 0 {
+			return fmt.Errorf("process %d is writing to them; stop nats-server first", pid)
+		}
+		if err := s.probeClientPort(o); err != nil {
+			return fmt.Errorf("nats-server may still be running: %w", err)
+		}
+	}
+	return plan.Claim()
+}
+
+// probeClientPort fails now, instead of after the import, if another process has the client port.
+func (s *changeoverService) probeClientPort(o *config.Options) error {
+	if s.config.DontListen || o.Client.Port <= 0 {
+		return nil
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(o.Client.Host, strconv.Itoa(int(o.Client.Port))))
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// run acts on a plan that was made under the lock of the store directory.
+func (s *changeoverService) run(ctx context.Context, o *config.Options, plan *changeover.Plan) (err error) {
+	if plan.Imports() && s.serving.Load() {
+		return errors.New("that needs a restart")
+	}
+	s.log.Noticef("%v", plan)
+	if !plan.Imports() {
+		if plan.Writes() {
+			return plan.Run(ctx, changeover.Target{})
+		}
+		return nil
+	}
+	to, err := s.target(o)
+	if err != nil {
+		return err
+	}
+	defer s.reportProgress(ctx, to.Progress)()
+	e, err := engine.Open(ctx, engine.Options{
+		Stores: NewStoreSet(s.stores), Clock: s.clock, Log: to.Log, NoExpiry: true,
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, e.Close(context.WithoutCancel(ctx))) }()
+	to.Importer.Engine = e
+	return plan.Run(ctx, to)
+}
+
+// target describes the default store. Its Importer has no engine yet.
+func (s *changeoverService) target(o *config.Options) (changeover.Target, error) {
+	name, opened := s.stores.NameOf(store.Default), s.stores.Of(store.Default)
+	switch {
+	case opened == nil:
+		return changeover.Target{}, fmt.Errorf("store %q is not open. If servers share it, import as a single server, "+
+			"and add the cluster block afterwards", name)
+	case opened.Description().Capabilities&storage.Persistent == 0:
+		return changeover.Target{}, fmt.Errorf("store %q loses its data at a restart", name)
+	}
+	to := changeover.Target{
+		Importer: &jetstream.Importer{Store: name, Domain: o.JetStream.Domain, Clustered: replicated(o)},
+		Log:      host.NewLog(s.log), Progress: new(changeover.Progress),
+	}
+	stores, err := store.NewPlan(o, s.plugins)
+	if err != nil {
+		return to, err
+	}
+	for _, planned := range stores.Stores {
+		var dir string
+		switch driver := planned.Driver.Describe().Name; {
+		case planned.Name != name:
+		case driver == "file" && planned.Settings.Table().Lookup("dir") != nil:
+			dir, to.Compresses = planned.Settings.String("dir"), !opened.Sealed()
+		case driver == "sqlite" && planned.Settings.Table().Lookup("file") != nil:
+			dir = filepath.Dir(planned.Settings.String("file"))
+		}
+		if free := freeSpace(dir); free > 0 {
+			to.StoreDir, to.FreeBytes = dir, free
+		}
+	}
+	return to, nil
+}
+
+// reportProgress shows an import in the log, in health checks and to the service manager, until stop is called.
+func (s *changeoverService) reportProgress(ctx context.Context, progress *changeover.Progress) (stop func()) {
+	notify := func() {
+		if s.config.Starting != nil {
+			s.config.Starting(progress.String())
+		}
+	}
+	s.running.Store(progress)
+	notify()
+	ctx, cancel := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		ticker := time.NewTicker(importLogInterval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				s.log.Noticef("%v, stream %s", progress, progress.Stream())
+				notify()
+			}
+		}
+	})
+	return func() {
+		cancel()
+		reporter.Wait()
+		s.running.Store(nil)
+	}
+}

@@ -1,0 +1,48 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// A source of an interest or work queue stream has a durable consumer there, which nats-server names differently. An
+// imported source keeps that name, or the old consumer would retain messages for ever. The name is stored as the
+// identity of an additional source offset, so that it is replicated and moves with the stream.
+
+// importedSuffix is appended to a source's offset name for that entry.
+const importedSuffix = " consumer"
+
+// ImportedConsumers returns the entries that make the sources of a stream from nats-server keep their consumers.
+func ImportedConsumers(c *api.StreamConfig, account, domain string) (entries []engine.SourceOffset, err error) {
+	owner := wire.HashName(strings.TrimSuffix(c.Name+" "+account+" "+domain, " "))
+	for _, u := range c.Sources {
+		filters, err := compileFilters(u)
+		if err != nil {
+			return nil, err
+		}
+		offsetName, id := sourceLabel(u)+" "+sourceRules(filters), owner
+		if slices.ContainsFunc(c.Sources, func(other *api.StreamSource) bool { return other != u && other.Name == u.Name }) {
+			id += " " + offsetName
+		}
+		entry := engine.SourceOffset{Name: offsetName + importedSuffix, Identity: "JS_SRC_" + wire.HashName(id), Seq: 1}
+		entries = append(entries, entry)
+	}
+	return entries, nil
+}
+
+// loadImportedConsumer looks up, once, whether the worker continues a source of nats-server.
+func (w *worker) loadImportedConsumer(ctx context.Context) error {
+	if w.isMirror || w.importedConsumer.Load() != nil {
+		return nil
+	}
+	entry, err := w.stream.Engine().SourceOffset(ctx, w.offsetName+importedSuffix)
+	if err == nil {
+		w.importedConsumer.Store(&entry.Identity)
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package differential
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/freeport"
+	"github.com/trellismq/trellis/test/server"
+)
+
+// newClusterSites returns the sites of three servers.
+func newClusterSites(t *testing.T) (sites []*site) {
+	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
+	for i, route := range routes {
+		s := newSite(t, "")
+		s.config += fmt.Sprintf("server_name: n%d\ncluster { name: C, listen: %q, routes: [\"nats://%s\"] }\n",
+			i, route, strings.Join(routes, `", "nats://`))
+		sites = append(sites, s)
+	}
+	return sites
+}
+
+// await repeats an API request until it succeeds and its response passes a check.
+func (a tenant) await(subject, body string, check func(response any) bool) {
+	a.Helper()
+	eventually(a.T, func() error {
+		m, err := a.nc.Request(apiPrefix+subject, []byte(body), time.Second)
+		if err == nil && (strings.Contains(string(m.Data), `"error"`) || !check(convert[any](json.RawMessage(m.Data)))) {
+			err = fmt.Errorf("%s: %s", subject, m.Data)
+		}
+		return err
+	})
+}
+
+// hasCurrent checks that a stream or consumer has a leader and so many current followers.
+func hasCurrent(followers int) func(any) bool {
+	return func(info any) bool {
+		current := 0
+		for _, replica := range list(info, "cluster", "replicas") {
+			if field(replica, "current") == true {
+				current++
+			}
+		}
+		leader, _ := field(info, "cluster", "leader").(string)
+		return leader != "" && current >= followers
+	}
+}
+
+// The test follows docs/changeover.md. The importing server is the one whose replicas are behind.
+func TestChangeoverOfAStoppedCluster(t *testing.T) {
+	t.Parallel()
+	sites := newClusterSites(t)
+	var old []*server.Server
+	for i, s := range sites {
+		s.config += fmt.Sprintf("server_tags: [n%d]\n", i)
+		old = append(old, s.reference())
+	}
+	shop := tenantOf(t, old[1], "shop")
+	shop.await("STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders.>"],"num_replicas":3}`, hasCurrent(0))
+	shop.stream("COPY", `,"num_replicas":3,"sources":[{"name":"ORDERS"}]`)
+	shop.stream("LOCAL", `,"placement":{"tags":["n2"]}`)
+	shop.publish("local", 2)
+	shop.publish("orders", 6)
+	shop.consumer("ORDERS", "c", "")
+	shop.fetch("ORDERS", "c", ack)
+	shop.await("STREAM.INFO.ORDERS", "", hasCurrent(2))
+	old[0].Stop()
+	remaining := func(info any) bool { return hasCurrent(1)(info) && field(info, "cluster", "leader") != "n0" }
+	for _, subject := range []string{"STREAM.INFO.ORDERS", "STREAM.INFO.COPY", "CONSUMER.INFO.ORDERS.c"} {
+		shop.await(subject, "", remaining)
+	}
+	shop.await("STREAM.NAMES", "", func(any) bool { return true })
+	shop.publish("orders.late", 4)
+	shop.fetch("ORDERS", "c", ack, leave, ack)
+	shop.awaitLast("COPY", 10)
+	want := takeInventory(t, old[1])
+	old[1].Stop()
+	old[2].Stop()
+
+	log := sites[0].refusal("", "a cluster of 3 servers", "jetstream-peers")
+	for i, s := range sites[1:] {
+		if i == 1 {
+			sites[0].refusal("", "only 2 of their directories")
+		}
+		to := sites[0].path("jetstream-peers", fmt.Sprint("n", i+1))
+		if err := os.CopyFS(to, os.DirFS(s.path("jetstream"))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	servers := []*server.Server{sites[0].trellis()}
+	for _, s := range sites[1:] {
+		log = s.refusal("", "a cluster of 3 servers")
+		servers = append(servers, s.trellis(offered(t, log, "keep")))
+	}
+	shop = tenantOf(t, servers[1], "shop")
+	shop.await("STREAM.INFO.ORDERS", "", hasCurrent(2))
+	shop.await("STREAM.INFO.COPY", "", hasCurrent(2))
+	shop.await("STREAM.INFO.LOCAL", "", hasCurrent(0))
+	got := takeInventory(t, servers[1])
+	for key := range want {
+		if strings.HasSuffix(key, " created") { // each replica stores the time at which its server created it
+			got[key] = want[key]
+		}
+	}
+	want.require(t, got)
+
+	servers[0].Stop() // the others have the data now
+	shop.await("STREAM.INFO.ORDERS", "", remaining)
+	shop.await("STREAM.INFO.COPY", "", remaining)
+	shop.send("orders.a", "once")
+	shop.await("STREAM.MSG.GET.COPY", `{"seq":11}`, func(m any) bool { return field(m, "message", "data") == "b25jZQ==" })
+	if err := os.RemoveAll(sites[0].path("jetstream-peers")); err != nil {
+		t.Fatal(err)
+	}
+	sites[0].trellis().WaitFor("needed only to go back")
+	shop.await("STREAM.INFO.ORDERS", "", hasCurrent(2))
+}
