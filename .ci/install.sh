@@ -21,6 +21,7 @@ pgbouncer pgbouncer
 ps procps
 python3 python3
 rpm rpm
+slapd slapd
 systemd-analyze systemd
 wasm-ld clang lld
 /usr/include/nats/nats.h libnats-dev

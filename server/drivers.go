@@ -3,7 +3,9 @@ package server
 import (
 	"github.com/trellismq/trellis/auth-drivers/callout"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
+	"github.com/trellismq/trellis/auth-drivers/ldap"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/oidc"
 	"github.com/trellismq/trellis/auth-drivers/tlsmap"
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
@@ -32,6 +34,8 @@ func BuiltinDrivers() Drivers {
 			userpass.Driver{},
 			token.Driver{},
 			callout.Driver{},
+			oidc.Driver{},
+			ldap.Driver{},
 		},
 		Storage: append([]storage.Driver{
 			file.Driver{},

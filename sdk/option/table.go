@@ -8,6 +8,7 @@ type Table struct {
 	options []*Option
 	byName  map[string]*Option
 	unknown unknownRule
+	rules   []func(n *Node, s *Settings)
 }
 
 // unknownRule says what becomes of a field that is no option.
@@ -56,6 +57,13 @@ func (t *Table) IgnoreUnknown() *Table {
 	return t
 }
 
+// Check adds a rule that involves several options. It runs if each option is valid by itself, and reports what is
+// wrong on the block's node.
+func (t *Table) Check(rule func(n *Node, s *Settings)) *Table {
+	t.rules = append(t.rules, rule)
+	return t
+}
+
 // Options returns the rows in the order of their description. The slice is the
 // table's own and must not be changed.
 func (t *Table) Options() []*Option { return t.options }
@@ -73,6 +81,7 @@ func (t *Table) Read(n *Node) *Settings {
 		return s
 	}
 	s.written = n.Value
+	known := len(n.Report().Errors)
 	for _, field := range n.Fields() {
 		o := t.Lookup(field.Key)
 		if o == nil {
@@ -93,6 +102,11 @@ func (t *Table) Read(n *Node) *Settings {
 	for _, o := range t.options {
 		if o.Required && !s.Has(o.Name) {
 			n.Errorf("missing option %q", o.Name)
+		}
+	}
+	if len(n.Report().Errors) == known {
+		for _, rule := range t.rules {
+			rule(n, s)
 		}
 	}
 	return s

@@ -13,4 +13,6 @@
 // run at full size only.
 //
 // The MQTT tests run mosquitto_pub and mosquitto_sub where they are installed, and the Paho client for Python.
+//
+// The LDAP tests run the examples of docs/single-sign-on.md against slapd where it is installed.
 package interop

@@ -7,7 +7,9 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/callout"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
+	"github.com/trellismq/trellis/auth-drivers/ldap"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/oidc"
 	"github.com/trellismq/trellis/auth-drivers/tlsmap"
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
@@ -34,6 +36,7 @@ func driverOptionNames() []string {
 	}
 	for _, driver := range []auth.Driver{
 		callout.Driver{}, jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, token.Driver{}, userpass.Driver{},
+		ldap.Driver{}, oidc.Driver{},
 	} {
 		walk("auth("+driver.Describe().Name+").", driver.Describe().Options)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/callout"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/oidc"
 	"github.com/trellismq/trellis/auth-drivers/tlsmap"
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
@@ -42,7 +43,7 @@ func Launch(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Se
 func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 	drivers := daemon.Drivers{
 		Auth: []auth.Driver{
-			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
+			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{}, oidc.Driver{},
 		},
 		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
 	}

@@ -1,0 +1,93 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// Rule grants an account and permissions to the users who meet a driver's condition.
+type Rule[C any] struct {
+	condition C // the zero value if the rule has none
+	terms     auth.Terms
+	template  *template // nil if the permissions contain no placeholder
+}
+
+// List is the rules of one authenticator, in order. It is immutable.
+type List[C any] []Rule[C]
+
+// Option returns the option "rules". Each rule has the condition and the user options of sdk/auth. Besides {{user()}},
+// its permissions may contain {{function(NAME)}}.
+func Option[C any](condition *option.Of[C], function string) *option.Of[List[C]] {
+	table := option.NewTable(append([]option.Row{condition}, auth.TermsRows()...)...).Strict()
+	return option.Custom("rules", option.TypeBlocks, func(n *option.Node) List[C] {
+		if n.Kind() != option.List || len(n.Items()) == 0 {
+			n.Errorf(`"rules" must be a list of at least one rule`)
+			return nil
+		}
+		var list List[C]
+		for _, item := range n.Items() {
+			settings := table.Read(item)
+			rule := Rule[C]{condition: condition.Get(settings), terms: auth.TermsOf(settings)}
+			if strings.Contains(rule.terms.Account, opening) {
+				item.Errorf("account %q: placeholders are allowed only in permissions", rule.terms.Account)
+			}
+			var err error
+			if rule.template, err = parseTemplate(rule.terms.Permissions, function); err != nil {
+				item.Errorf("%v", err)
+			}
+			list = append(list, rule)
+		}
+		return list
+	}).Fields(table).Required().
+		Doc("Rules that assign an account and permissions. The first match applies; without one the login fails.")
+}
+
+// User is an authenticated user.
+type User[C any] struct {
+	// Identity has the user's name and key, and Expires if the credentials end.
+	Identity auth.Identity
+	// Meets reports whether the user meets a rule's condition.
+	Meets func(condition C) bool
+	// Values returns the values of the placeholder {{function(name)}}.
+	Values func(name string) []string
+}
+
+// Admit applies the first rule that matches the user.
+func (l List[C]) Admit(attempt *auth.Attempt, now time.Time, user User[C]) auth.Verdict {
+	id := user.Identity
+	at := slices.IndexFunc(l, func(r Rule[C]) bool { return user.Meets(r.condition) })
+	if at < 0 {
+		return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprintf("no rule matches user %q", id.User)}
+	}
+	terms := l[at].terms
+	if t := l[at].template; t != nil {
+		var err error
+		if terms.Permissions, err = t.expand(id.User, user.Values); err != nil {
+			return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprintf("rule %d, user %q: %v", at+1, id.User, err)}
+		}
+	}
+	verdict := terms.Admit(attempt, now, id)
+	// Terms.Admit has set Expires to the end of the rule's time range, if it has one.
+	if granted := verdict.Identity; granted != nil && !id.Expires.IsZero() &&
+		(granted.Expires.IsZero() || id.Expires.Before(granted.Expires)) {
+		granted.Expires = id.Expires
+	}
+	return verdict
+}
+
+// Names returns the arguments of all placeholders in the rules.
+func (l List[C]) Names() []string {
+	var names []string
+	for _, rule := range l {
+		if rule.template != nil {
+			names = append(names, rule.template.names...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,97 @@
+package ldap
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-ldap/ldap/v3"
+)
+
+// directory opens connections to the replicas of a directory. It is safe for concurrent use.
+type directory struct {
+	servers   []server
+	tls       *tls.Config
+	timeout   time.Duration // for one use of one server
+	slots     chan struct{} // one element for each open connection
+	preferred atomic.Int32  // index of the server to try first
+}
+
+// use calls exchange with a new connection, and repeats it on the next server while it fails. Later calls start after
+// the server that failed, so one that hangs costs only the logins that are waiting for it.
+func (d *directory) use(ctx context.Context, exchange func(*ldap.Conn) error) error {
+	select {
+	case d.slots <- struct{}{}:
+		defer func() { <-d.slots }()
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for a directory connection: %w", ctx.Err())
+	}
+	var failures []string
+	count, first := int32(len(d.servers)), d.preferred.Load()
+	for i := range count {
+		at := (first + i) % count
+		err := d.useServer(ctx, d.servers[at], exchange)
+		if err == nil {
+			return nil
+		}
+		failures = append(failures, fmt.Sprintf("%s: %v", d.servers[at].url, err))
+		if d.preferred.CompareAndSwap(at, (at+1)%count); ctx.Err() != nil {
+			break
+		}
+	}
+	return errors.New(strings.Join(failures, "; "))
+}
+
+func (d *directory) useServer(ctx context.Context, s server, exchange func(*ldap.Conn) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("no response in time: %w", err)
+		}
+	}()
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", s.address)
+	if err != nil {
+		return err
+	}
+	defer socket.Close()
+	// The library's requests take no context. Closing the socket ends them.
+	defer context.AfterFunc(ctx, func() { socket.Close() })()
+
+	config, stream := d.tls.Clone(), socket
+	config.ServerName = s.host
+	if s.ldaps {
+		secured := tls.Client(socket, config)
+		if err := secured.Handshake(); err != nil {
+			return err
+		}
+		stream = secured
+	}
+	conn := ldap.NewConn(stream, s.ldaps)
+	conn.Start()
+	defer conn.Close()
+	if s.startTLS {
+		if err := conn.StartTLS(config); err != nil {
+			return requestError("StartTLS", err)
+		}
+	}
+	return exchange(conn)
+}
+
+// requestError describes a failed request. It leaves out the directory's diagnostic message, which can quote the
+// request.
+func requestError(request string, err error) error {
+	result, ok := errors.AsType[*ldap.Error](err)
+	switch {
+	case !ok:
+		return fmt.Errorf("%s: %w", request, err)
+	case result.ResultCode == ldap.ErrorNetwork:
+		return fmt.Errorf("%s: %w", request, result.Err)
+	}
+	return fmt.Errorf("%s: %s (result code %d)", request, ldap.LDAPResultCodeMap[result.ResultCode], result.ResultCode)
+}
