@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
 	"github.com/eclipse/paho.mqtt.golang/packets"
 	"github.com/nats-io/nats.go"
 
@@ -26,7 +26,7 @@ func oidcExample(t *testing.T, i *sso.Issuer, more string) string {
 	return sso.Example(t, "OpenID Connect", `"https://login.example.com"`, local) + "authorization { timeout: 30 }\n"
 }
 
-func bearer(token string) string { return fmt.Sprintf(`"auth_token":%q`, token) }
+func withToken(token string) string { return fmt.Sprintf(`"auth_token":%q`, token) }
 
 var (
 	operatorClaims = sso.Claims{"groups": []string{"operators"}}
@@ -38,14 +38,14 @@ func TestOIDCClaimsGiveAccountAndPermissions(t *testing.T) {
 	i, monitor := sso.StartIssuer(t), freeport.Addr(t)
 	s := server.Start(t, server.Options{Config: oidcExample(t, i, "") + "http: " + monitor, Args: []string{"-DV"}})
 	staff, stranger := i.Token(staffClaims), i.Token(sso.Claims{"groups": "sales"})
-	if name, _ := account(t, s, bearer(i.Token(operatorClaims))); name != "OPS" {
+	if name, _ := account(t, s, withToken(i.Token(operatorClaims))); name != "OPS" {
 		t.Errorf("account %q", name)
 	}
-	refused(t, s, bearer(stranger))
+	refused(t, s, withToken(stranger))
 	refused(t, s, password("any", stranger))
 	s.WaitFor(`no rule matches user "alice"`)
 	accepted(t, s, password("any", staff))
-	c := accepted(t, s, bearer(staff))
+	c := accepted(t, s, withToken(staff))
 	c.Send("SUB _INBOX.jo%2Edoe.1 1\r\nPUB orders.%2A.new 0\r\n\r\n")
 	c.Sync()
 	c.Send("PUB orders.acme.new 0\r\n\r\n")
@@ -96,7 +96,7 @@ func TestOIDCLargeTokensOnEveryListener(t *testing.T) {
 
 	s.Reload(strings.Replace(config, "max_control_line: 16Ki", "", 1))
 	c := wire.Open(t, s.Addr())
-	c.Send(wire.Login(bearer(token)))
+	c.Send(wire.Login(withToken(token)))
 	c.ExpectErr("maximum control line exceeded")
 	if err := tryMQTT(mqtt, token); err != nil {
 		t.Errorf("MQTT with the default max_control_line: %v", err)
@@ -112,13 +112,23 @@ func tryNATS(url string, credentials nats.Option) error {
 }
 
 func tryMQTT(address, password string) error {
-	options := paho.NewClientOptions().AddBroker("tcp://" + address).SetProtocolVersion(4)
-	c := paho.NewClient(options.SetUsername("any").SetPassword(password))
-	connected := c.Connect()
-	if connected.Wait(); connected.Error() == nil {
-		c.Disconnect(0)
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return err
 	}
-	return connected.Error()
+	defer conn.Close()
+	connect := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
+	connect.ProtocolName, connect.ProtocolVersion, connect.CleanSession = "MQTT", 4, true
+	connect.UsernameFlag, connect.Username = true, "any"
+	connect.PasswordFlag, connect.Password = true, []byte(password)
+	if err := connect.Write(conn); err != nil {
+		return err
+	}
+	reply, err := packets.ReadPacket(conn)
+	if err != nil {
+		return err
+	}
+	return packets.ConnErrors[reply.(*packets.ConnackPacket).ReturnCode]
 }
 
 func TestOIDCConnectionEndsWithItsToken(t *testing.T) {
@@ -126,7 +136,7 @@ func TestOIDCConnectionEndsWithItsToken(t *testing.T) {
 	i, clock := sso.StartIssuer(t), virtual.NewClock()
 	s := startAt(t, clock, oidcExample(t, i, ""))
 	until := func(exp int64) *wire.Conn {
-		return accepted(t, s, bearer(i.Token(sso.Claims{"groups": "operators", "exp": exp})))
+		return accepted(t, s, withToken(i.Token(sso.Claims{"groups": "operators", "exp": exp})))
 	}
 	c, lasting := until(clock.Now().Add(lifetime).Unix()), until(253402300799)
 	outlive(clock, c)
@@ -139,8 +149,8 @@ func TestOIDCWithdrawnKeyClosesItsConnections(t *testing.T) {
 	i, next := sso.StartIssuer(t), sso.NewKey(t, "next")
 	i.Publish(i.Key.Public(), next.Public())
 	s := start(t, oidcExample(t, i, `key_cooldown: "1ms", key_refresh: "1ms"`))
-	old := accepted(t, s, bearer(i.Token(operatorClaims)))
-	current := accepted(t, s, bearer(i.TokenBy(next, operatorClaims)))
+	old := accepted(t, s, withToken(i.Token(operatorClaims)))
+	current := accepted(t, s, withToken(i.TokenBy(next, operatorClaims)))
 	i.Publish(next.Public())
 	old.ExpectFatal(notAuthorized)
 	current.Sync()
@@ -162,12 +172,12 @@ func TestOIDCChainServesOthersWhileAnIssuerIsDown(t *testing.T) {
 	}
 	s := start(t, config)
 	s.WaitForAt("WRN", "Cannot fetch the signing keys")
-	refused(t, s, bearer(down.Token(nil)))
-	accepted(t, s, bearer(up.Token(nil)))
+	refused(t, s, withToken(down.Token(nil)))
+	accepted(t, s, withToken(up.Token(nil)))
 	accepted(t, s, password("local", "secret"))
 	down.Override(nil)
 	s.WaitFor(`Fetched the signing keys issuer=` + down.URL)
-	accepted(t, s, bearer(down.Token(nil)))
+	accepted(t, s, withToken(down.Token(nil)))
 }
 
 func TestOIDCReloadAppliesRulesWhileTheIssuerIsDown(t *testing.T) {
@@ -175,7 +185,7 @@ func TestOIDCReloadAppliesRulesWhileTheIssuerIsDown(t *testing.T) {
 	i := sso.StartIssuer(t)
 	config := oidcExample(t, i, "")
 	s := start(t, config)
-	operator, staff := accepted(t, s, bearer(i.Token(operatorClaims))), accepted(t, s, bearer(i.Token(staffClaims)))
+	operator, staff := accepted(t, s, withToken(i.Token(operatorClaims))), accepted(t, s, withToken(i.Token(staffClaims)))
 	staff.Send("SUB _INBOX.jo%2Edoe.1 1\r\n")
 	staff.Sync()
 	i.Override(sso.Unavailable)

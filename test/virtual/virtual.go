@@ -43,7 +43,8 @@ func Launch(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Se
 func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 	drivers := daemon.Drivers{
 		Auth: []auth.Driver{
-			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{}, oidc.Driver{},
+			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
+			oidc.Driver{},
 		},
 		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
 	}
