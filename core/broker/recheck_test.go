@@ -1,8 +1,10 @@
 package broker_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,6 +56,45 @@ func TestChangedPermissions(t *testing.T) {
 	client.ExpectFatal("Maximum Payload Violation")
 	other.Send(wire.Pub("old", "6"))
 	other.Expect(wire.Msg("old", "1", "6"))
+}
+
+// slowJudge delays each verdict until the gate that was set when the call began is closed.
+type slowJudge struct {
+	judge
+	gate    atomic.Pointer[chan struct{}]
+	started chan struct{}
+}
+
+func (j *slowJudge) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
+	verdict, err := j.judge.Authenticate(ctx, a)
+	if gate := j.gate.Load(); gate != nil {
+		j.started <- struct{}{}
+		<-*gate
+	}
+	return verdict, err
+}
+
+func TestSlowRecheckDoesNotUndoALaterOne(t *testing.T) {
+	t.Parallel()
+	j := &slowJudge{started: make(chan struct{}, 8)}
+	j.set(accept(allowed("a", "b", "c")))
+	b := brokertest.Start(t, broker.Options{Authenticator: j})
+	client := wire.Ready(t, b.Addr().String(), `"user":"joe"`)
+	client.Send("SUB a 1\r\nSUB b 2\r\n")
+	client.Sync()
+	recheck := func(id auth.Identity) (finish func()) {
+		release := make(chan struct{})
+		j.set(accept(id))
+		j.gate.Store(&release)
+		b.Recheck(everybody)
+		<-j.started
+		return func() { close(release) }
+	}
+	finishFirst, finishSecond := recheck(allowed("b", "c")), recheck(allowed("c"))
+	finishFirst()
+	client.Expect(lost(`"a"`, "1"))
+	finishSecond()
+	client.Expect(lost(`"b"`, "2"))
 }
 
 // Permissions to answer requests come and go for a subscription that is there.

@@ -48,10 +48,16 @@ func recheckAll(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) 
 	workers.Wait()
 }
 
+// recheck repeats the check if the grant was replaced meanwhile, because the replacement may follow older rules.
 func (l *login) recheck() {
+	for l.recheckOnce() {
+	}
+}
+
+func (l *login) recheckOnce() (superseded bool) {
 	c, g := l.conn, l.grant.Load()
 	if g == nil || c.IsClosed() {
-		return
+		return false
 	}
 	attempt := *g.attempt
 	attempt.Before = g.identity
@@ -66,8 +72,9 @@ func (l *login) recheck() {
 	case cmp.Or(id.Account, account.Default) != g.account.Name():
 		c.Close(ClientClosed)
 	default:
-		l.regrant(g, id)
+		return l.regrant(g, id)
 	}
+	return false
 }
 
 // lockOut closes a connection whose credentials are no longer accepted.
@@ -100,21 +107,23 @@ func (l *login) revoke(g *grant, err *Error, reason Reason, verdict auth.Verdict
 	}
 }
 
-// regrant replaces g with a grant for id in the same account, unless the client has logged in again.
-func (l *login) regrant(g *grant, id *auth.Identity) { l.regrantAs(g, g.attempt, id) }
+// regrant replaces g with a grant for id in the same account, unless another grant has superseded g.
+func (l *login) regrant(g *grant, id *auth.Identity) (superseded bool) {
+	return l.regrantAs(g, g.attempt, id)
+}
 
 // regrantAs is regrant with other credentials.
-func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) {
+func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) (superseded bool) {
 	c := l.conn
 	next, err := c.manager.newGrant(attempt, id, g.account, g)
 	if err != nil {
 		c.Errorf("permissions of the user: %v", err)
 		l.revoke(g, ErrAuthorization, AuthFailure, auth.Verdict{})
-		return
+		return false
 	}
 	var revoked, kept []*delivery.Subscription
 	c.mu.Lock()
-	if l.grant.Load() == g && !c.mu.closed {
+	if superseded = l.grant.Load() != g; !superseded && !c.mu.closed {
 		l.setGrantLocked(next)
 		if next.permissions != g.permissions {
 			revoked, kept = c.subs.reviewLocked(next.permissions)
@@ -127,4 +136,5 @@ func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) {
 	for _, sub := range revoked {
 		c.subs.revoke(sub, id.User)
 	}
+	return superseded
 }
