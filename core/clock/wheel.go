@@ -77,10 +77,13 @@ func (w *Wheel) Close() {
 	<-w.done
 }
 
+// maxDelay keeps the arithmetic of Arm from overflowing, as for a credential that expires in the year 9999.
+const maxDelay = 100 * 365 * 24 * time.Hour
+
 // Arm calls fn once, d from now (d <= 0: at the next tick), on the wheel's
 // goroutine. A timer that is armed already is moved.
 func (w *Wheel) Arm(t *Timer, d time.Duration, fn func(now time.Time)) {
-	due := int64((w.clock.Now().Sub(w.start) + d + Tick - 1) / Tick)
+	due := int64((w.clock.Now().Sub(w.start) + min(d, maxDelay) + Tick - 1) / Tick)
 	w.mu.Lock()
 	w.unlinkLocked(t)
 	t.fn = fn

@@ -176,7 +176,7 @@ func TestOIDCChainServesOthersWhileAnIssuerIsDown(t *testing.T) {
 	accepted(t, s, withToken(up.Token(nil)))
 	accepted(t, s, password("local", "secret"))
 	down.Override(nil)
-	s.WaitFor(`Fetched the signing keys issuer=` + down.URL)
+	s.WaitFor(`Fetched the signing keys authenticator=oidc issuer=` + down.URL)
 	accepted(t, s, withToken(down.Token(nil)))
 }
 
