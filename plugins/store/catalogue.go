@@ -33,6 +33,8 @@ import (
 type Catalogue struct {
 	path string // empty: it is not kept
 	lock *flock.Flock
+	// damaged is set if lines were lost, so that a store may hold logs that are not listed.
+	damaged bool
 
 	syncing sync.Mutex // held while the file is synced without mu, or closed; taken before mu
 	synced  uint64     // how many of placed are durable; guarded by syncing
@@ -85,6 +87,7 @@ func OpenCatalogue(dir string) (*Catalogue, error) {
 	if err != nil {
 		return nil, errors.Join(err, c.lock.Close())
 	}
+	c.damaged = damage != nil
 	return c, damage
 }
 

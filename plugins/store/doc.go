@@ -8,5 +8,5 @@
 // A [Snapshot] is all that a store holds at one moment, for a backup while sessions write.
 //
 // [Stores] are all those that the configuration names. The [Catalogue] says which log lies in
-// which of them.
+// which of them. The [Implicit] store needs no configuration, and [Plan.Move] moves its contents.
 package store

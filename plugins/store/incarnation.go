@@ -127,11 +127,11 @@ func (s *Store) closeIncarnation(ctx context.Context) {
 	}
 }
 
-// writeSynced writes one operation in a session of its own, and syncs.
-func (s *Store) writeSynced(ctx context.Context, op storage.Op) error {
+// writeSynced writes one batch in a session of its own, and syncs.
+func (s *Store) writeSynced(ctx context.Context, ops ...storage.Op) error {
 	session, opening := s.Session()
 	done := make(chan error, 1)
-	batch := &storage.Batch{Epoch: opening.Epoch, Number: 1, Ops: []storage.Op{op}}
+	batch := &storage.Batch{Epoch: opening.Epoch, Number: 1, Ops: ops}
 	err := session.Submit(batch, func(err error) { done <- err })
 	if _, closing := session.Close(ctx); err != nil || closing != nil {
 		return errors.Join(err, closing)

@@ -2,10 +2,12 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -39,6 +41,16 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	planned := &p.plan.Stores[0]
 	planned.Master = shared.Master
 	own, err := planned.open(ctx, s.clock, s.log, nil)
+	if errors.Is(err, ErrNotSealed) || errors.Is(err, ErrSealed) || errors.Is(err, seal.ErrKey) {
+		// It may date from before the storage block, and is then encrypted like the implicit store.
+		if planned.Master = streamsMaster(o); o.Storage != nil {
+			if earlier, retry := planned.open(ctx, s.clock, s.log, nil); retry == nil {
+				s.log.Warn("The cluster's metadata keeps the encryption of the jetstream block, not that of the default store",
+					"sealed", earlier.Sealed())
+				own, err = earlier, nil
+			}
+		}
+	}
 	if err != nil {
 		return nil, nil, err
 	}

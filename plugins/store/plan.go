@@ -54,6 +54,12 @@ type Plan struct {
 	limit int64  // max_file in bytes; 0 if it is not set
 
 	namesReplicated bool // the configuration names the store of that role
+
+	// implicit is the implicit store of a configuration that defines others. It is nil if one of those, the adopter, has
+	// the store directory as its dir.
+	implicit     *Planned
+	adopter      string
+	commandFlags string // of a store command for this configuration
 }
 
 // Planned is a store that is to be open.
@@ -165,6 +171,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 			p.plan.limit = max(o.JetStream.MaxFile, 0)
 		}
 		p.read(o)
+		p.planImplicit(o)
 		p.assign()
 	}
 	if o.Streaming != nil && p.report.Clean() {
@@ -204,8 +211,8 @@ func (p *planner) read(o *config.Options) {
 			}
 		}
 	}
-	if len(p.plan.Stores) == 0 && p.report.Clean() {
-		p.builtIn("default", fileDriver, implied(o)...)
+	if (len(p.plan.Stores) == 0 || p.plan.roles[Default] == Implicit) && p.report.Clean() {
+		p.builtIn(Implicit, fileDriver, implied(o)...)
 	}
 	if master := streamsMaster(o); master != nil {
 		for i := range p.plan.Stores {
@@ -254,6 +261,11 @@ func Directory(o *config.Options) string {
 }
 
 func (p *planner) role(r Role, entry *option.Node) {
+	if r == Default && entry.Kind() == option.Map {
+		entry.Errorf("a store cannot be named %q: the key selects the default store, and the name is that of the "+
+			"implicit store in store_dir. Choose another name, such as main", entry.Key)
+		return
+	}
 	if entry.Kind() != option.String {
 		entry.Errorf("expected %s to be the name of a store, got %s", entry.Key, entry.TypeName())
 		return
@@ -380,6 +392,7 @@ func (p *planner) assign() {
 		}
 		chosen := p.plan.find(entry.Value.Text)
 		switch {
+		case Role(r) == Default && entry.Value.Text == Implicit:
 		case !slices.Contains(p.stores, entry.Value.Text):
 			entry.Errorf("%s: there is no store %q", entry.Key, entry.Value.Text)
 		case chosen == nil: // what is wrong with it has been said

@@ -64,7 +64,16 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 	if err := change.openCatalogue(); err != nil {
 		return nil, err
 	}
-	if err := change.add(ctx); err != nil {
+	if change.catalogue != nil {
+		err = plan.recoverMove(ctx, s.log, change.catalogue)
+	}
+	if err == nil {
+		err = change.keepImplicit(cmp.Or(change.catalogue, s.catalogue))
+	}
+	if err == nil {
+		err = change.add(ctx)
+	}
+	if err != nil {
 		change.Abort()
 		return nil, err
 	}
@@ -168,7 +177,8 @@ func (s *Stores) learn(store *Store, held []placed) error {
 	}
 	for _, l := range held {
 		delete(known, l.id)
-		if where, placed := s.catalogue.Where(l.id); placed && where != name {
+		where, placed := s.catalogue.Where(l.id)
+		if adopted := where == Implicit && name == s.plan.adopter; placed && where != name && !adopted {
 			s.log.Warn("A log exists in two stores", "log", l.id, "used", where, "left", name)
 			continue
 		}
@@ -247,8 +257,14 @@ func (c *change) Commit() {
 		s.shutCatalogue(idle)
 	}
 	for name, logs := range s.Missing() {
-		s.log.Warn("Logs are offline: their store is not configured", "store", name, "logs", logs)
+		log := s.log.With("store", name, "logs", logs)
+		if name != Implicit && c.plan.Of(Default) == Implicit {
+			log = log.With("remedy", "configure the store again; to do without it, then stop the server and run: "+
+				c.plan.migrateCommand(name, Implicit))
+		}
+		log.Warn("Logs are offline: their store is not configured")
 	}
+	s.reportImplicit()
 }
 
 // announce tells of a store that was opened.

@@ -108,10 +108,17 @@ type target struct {
 }
 
 func (s *shelf) target(ctx context.Context, name string) (target, error) {
+	if err := s.plan.Settled(); err != nil {
+		return target{}, err
+	}
 	opened, _, err := s.openStore(ctx, name, true) // what is written may be what is missing
 	if err != nil {
 		return target{}, err
 	}
+	return newTarget(opened)
+}
+
+func newTarget(opened *store.Store) (target, error) {
 	if err := keeps(opened); err != nil {
 		return target{}, err
 	}

@@ -63,7 +63,7 @@ func action(drivers daemon.Drivers, do func(ctx context.Context, cmd *cli.Comman
 		if cmd.Args().Present() {
 			return usage.Errorf("unexpected argument %q", cmd.Args().First())
 		}
-		s, err := openShelf(cmd.String("c"), drivers, cmd.Root().ErrWriter)
+		s, err := openShelf(cmd.String("c"), cmd.String("store_dir"), drivers, cmd.Root().ErrWriter)
 		if err != nil {
 			return err
 		}
@@ -72,7 +72,8 @@ func action(drivers daemon.Drivers, do func(ctx context.Context, cmd *cli.Comman
 	}
 }
 
-func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shelf, error) {
+// openShelf reads a configuration. storeDir, if not empty, replaces its store directory, as the server's flag does.
+func openShelf(file, storeDir string, drivers daemon.Drivers, complaints io.Writer) (*shelf, error) {
 	registry, err := host.NewRegistry(drivers)
 	if err != nil {
 		return nil, err
@@ -86,6 +87,11 @@ func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shel
 	}
 	if err != nil {
 		return nil, err
+	}
+	if storeDir != "" {
+		if o.StoreDir = storeDir; o.JetStream != nil {
+			o.JetStream.StoreDir = ""
+		}
 	}
 	plan, err := store.NewPlan(o, host.NewPlugins(registry, nil, ""))
 	if err != nil {
@@ -107,7 +113,7 @@ func openShelf(file string, drivers daemon.Drivers, complaints io.Writer) (*shel
 	} else if err != nil {
 		return nil, err
 	}
-	return &shelf{options: o, plan: plan, catalogue: catalogue, log: log}, nil
+	return &shelf{options: o, plan: plan.WithImplicit(catalogue), catalogue: catalogue, log: log}, nil
 }
 
 // store opens a store by its name, the default one without. It fails if the store lacks logs of the catalogue.
@@ -141,6 +147,9 @@ func (s *shelf) openStore(ctx context.Context, name string, accept bool) (*store
 
 // source opens a store that is to be copied from.
 func (s *shelf) source(ctx context.Context, name string) (*store.Store, error) {
+	if err := s.plan.Settled(); err != nil {
+		return nil, err
+	}
 	opened, err := s.store(ctx, name)
 	if err != nil {
 		return nil, err

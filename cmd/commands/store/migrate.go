@@ -2,53 +2,109 @@ package store
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 func migrateCommand(drivers daemon.Drivers) *cli.Command {
+	migrate := action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		switch from, to := cmd.String("from"), cmd.String("to"); {
+		case from == to:
+			return usage.Errorf("a store cannot be copied to itself")
+		case from == store.Implicit || to == store.Implicit:
+			return s.move(ctx, cmd, from, to)
+		default:
+			return s.copy(ctx, cmd, from, to)
+		}
+	})
 	return &cli.Command{
 		Name:  "migrate",
 		Usage: "copy everything from one store to another",
-		Description: `The source is not changed, and the target may hold other logs. Run the command again to resume an interrupted migration. At the end both sides are compared, their digests are printed, and the server switches to the copies. An older copy in the target is replaced; a different log that is in use there is refused.
+		Description: `The target may hold other logs. Run the command again to resume an interrupted migration. At the ` +
+			`end both sides are compared, their digests are printed, and the server switches to the copies. An older ` +
+			`copy in the target is replaced; a different log that is in use there is refused.
 
-   trellis store migrate -c server.conf --from main --to archive`,
+The source is not changed, unless one of the stores is "default", the implicit store in store_dir. The source is ` +
+			`then emptied once the copy is verified.
+
+   trellis store migrate -c server.conf --from default --to main`,
 		Flags: []cli.Flag{
 			configFlag(),
 			&cli.StringFlag{Name: "from", Required: true, Usage: "`NAME` of the store to copy"},
 			&cli.StringFlag{Name: "to", Required: true, Usage: "`NAME` of the store to write to"},
+			&cli.StringFlag{Name: "store_dir", TakesFile: true, Usage: "store `DIR`, if the server gets it by a flag"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
-			if cmd.String("from") == cmd.String("to") {
-				return usage.Errorf("a store cannot be copied to itself")
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			err := migrate(ctx, cmd)
+			if _, served := errors.AsType[*servedError](err); served {
+				return fmt.Errorf("%w: stop it first, or move each stream while it is in use with "+
+					"`nats stream edit STREAM --metadata trellis.store=%s`", err, cmd.String("to"))
 			}
-			from, err := s.source(ctx, cmd.String("from"))
-			if err != nil {
-				return err
-			}
-			to, err := s.target(ctx, cmd.String("to"))
-			if err != nil {
-				return err
-			}
-			source, _ := from.Session()
-			progress := newBar(cmd.Root().ErrWriter)
-			defer progress.end()
-			used := func(log storage.LogID) bool {
-				where, _ := s.catalogue.Where(log)
-				return where == to.store.Name()
-			}
-			report, err := transfer.Migrate(ctx, source, to.Target, used, progress.show)
-			if err != nil {
-				return err
-			}
-			progress.end()
-			tell(cmd, "copied", report)
-			return s.placed(to.store, report)
-		}),
+			return err
+		},
 	}
+}
+
+// copy migrates between two configured stores, and leaves the source as it is.
+func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName string) error {
+	from, err := s.source(ctx, fromName)
+	if err != nil {
+		return err
+	}
+	to, err := s.target(ctx, toName)
+	if err != nil {
+		return err
+	}
+	if err := from.NotEmpty(ctx); err != nil {
+		return err
+	}
+	source, _ := from.Session()
+	report, err := s.transfer(ctx, cmd, source, to)
+	if err != nil {
+		return err
+	}
+	tell(cmd, "copied", report)
+	return s.placed(to.store, report)
+}
+
+// move migrates from or to the implicit store, and empties the source.
+func (s *shelf) move(ctx context.Context, cmd *cli.Command, from, to string) error {
+	var report *transfer.Report
+	err := s.plan.Move(ctx, s.log, s.catalogue, from, to, func(source storage.Reader, opened *store.Store) error {
+		target, err := newTarget(opened)
+		if err == nil {
+			report, err = s.transfer(ctx, cmd, source, target)
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case report == nil:
+		fmt.Fprintln(cmd.Root().Writer, "finished the interrupted migration")
+	default:
+		tell(cmd, "moved", report)
+	}
+	return nil
+}
+
+// transfer copies a store's contents and compares both sides, with a progress bar.
+func (s *shelf) transfer(
+	ctx context.Context, cmd *cli.Command, from storage.Reader, to target,
+) (*transfer.Report, error) {
+	progress := newBar(cmd.Root().ErrWriter)
+	defer progress.end()
+	used := func(log storage.LogID) bool {
+		where, _ := s.catalogue.Where(log)
+		return where == to.store.Name()
+	}
+	return transfer.Migrate(ctx, from, to.Target, used, progress.show)
 }

@@ -1,0 +1,155 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/fsync"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Implicit is the name of the file store in the store directory, which serves when the configuration defines no store.
+// Beside configured stores it stays open while it holds logs.
+const Implicit = "default"
+
+// implicitFiles are the file driver's entries in the store directory. The directory also holds other state.
+var implicitFiles = []string{"checkpoint.1", "checkpoint.2", "journal", "segments", "lock"}
+
+var errAdoptionNeedsRestart = errors.New(
+	"its dir is the store directory, whose store is open: restart the server to give that store this name")
+
+// planImplicit plans the implicit store for a configuration that defines others. It is not added to the plan's stores.
+func (p *planner) planImplicit(o *config.Options) {
+	if p.plan.commandFlags = commandFlags(o); p.plan.find(Implicit) != nil {
+		return
+	}
+	for _, s := range p.plan.Stores {
+		d := s.Driver.Describe()
+		if d.Name == fileDriver && d.Options.Lookup("dir") != nil && sameDir(s.Settings.String("dir"), Directory(o)) {
+			p.plan.adopter = s.Name
+			return
+		}
+	}
+	own := planner{drivers: p.drivers, plan: new(Plan)}
+	own.builtIn(Implicit, fileDriver, implied(o)...)
+	if own.report.Clean() { // otherwise the program has no file driver
+		p.plan.implicit = &own.plan.Stores[0]
+		p.plan.implicit.Master = streamsMaster(o)
+	}
+}
+
+func sameDir(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	if errA != nil || errB != nil {
+		return absolute(a) == absolute(b)
+	}
+	return os.SameFile(infoA, infoB)
+}
+
+// WithImplicit returns a plan whose stores include the implicit store if that may hold logs.
+func (p *Plan) WithImplicit(c *Catalogue) *Plan {
+	if p.implicit == nil || p.dir == "" {
+		return p // without a store directory, the files may be those of another server
+	}
+	listed := c.Stores()
+	if listed[Implicit] > 0 || (len(listed) == 0 || c.damaged) && implicitExists(p.dir) {
+		return p.includeImplicit()
+	}
+	return p
+}
+
+func (p *Plan) includeImplicit() *Plan {
+	if p.implicit == nil || p.find(Implicit) != nil {
+		return p
+	}
+	with := *p
+	with.Stores = append(slices.Clip(p.Stores), *p.implicit)
+	return &with
+}
+
+func implicitExists(dir string) bool {
+	return slices.ContainsFunc(implicitFiles[:2], func(checkpoint string) bool {
+		_, err := os.Stat(filepath.Join(dir, checkpoint))
+		return err == nil
+	})
+}
+
+// removeImplicit deletes the files of the implicit store, which must be closed.
+func removeImplicit(dir string) error {
+	for _, name := range implicitFiles {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return fsync.Dir(dir)
+}
+
+// keepImplicit extends the plan by the implicit store if that is still needed.
+func (c *change) keepImplicit(catalogue *Catalogue) error {
+	s := c.stores
+	switch open := s.open[Implicit] != nil; {
+	case open && c.plan.adopter != "":
+		adopter := c.plan.find(c.plan.adopter)
+		return fmt.Errorf("%v: store %q: %w", adopter.Pos, adopter.Name, errAdoptionNeedsRestart)
+	case open && (s.plan.Of(Default) == Implicit || catalogue.Stores()[Implicit] > 0):
+		// While it is the default store, a stream can be created in it until this change is committed.
+		c.plan = c.plan.includeImplicit()
+	case !open && catalogue != nil:
+		c.plan = c.plan.WithImplicit(catalogue)
+	}
+	return nil
+}
+
+// reportImplicit logs how to move the streams that remain in the implicit store.
+func (s *Stores) reportImplicit() {
+	plan, to := s.plan, s.plan.find(s.plan.Of(Default))
+	if s.open[Implicit] == nil || to == nil || to.Name == Implicit || s.catalogue.Stores()[Implicit] == 0 {
+		return
+	}
+	const remain = "Existing streams stay in the implicit store, and new ones go to the default store"
+	log := s.log.With("store", to.Name)
+	switch {
+	case plan.dir == "":
+		log.Warn(remain+". The next start finds them only if store_dir names their directory",
+			"dir", plan.implicit.Settings.String("dir"))
+	case to.shared || to.Driver.Describe().Capabilities&storage.Persistent == 0:
+		log.Warn(remain + ". They cannot be migrated to it, because it is shared or volatile")
+	default:
+		dir, _ := os.Getwd() // relative paths in the configuration depend on it
+		log.Warn(remain+". To move them, stop the server and run this command in workdir",
+			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
+	}
+}
+
+// commandFlags returns the flags that give a store command the server's configuration.
+func commandFlags(o *config.Options) string {
+	if o.Written == nil || o.Written.Pos().File == "" {
+		return "-c CONFIG"
+	}
+	flags := "-c " + shellWord(o.Written.Pos().File)
+	if o.StoreDir != o.Written.String("store_dir") {
+		flags += " --store_dir " + shellWord(o.StoreDir) // from the server's command line
+	}
+	return flags
+}
+
+func (p *Plan) migrateCommand(from, to string) string {
+	return fmt.Sprintf("trellis store migrate %s --from %s --to %s", p.commandFlags, shellWord(from), shellWord(to))
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:@+,-]+$`)
+
+// shellWord quotes text for a POSIX shell, if it needs that.
+func shellWord(text string) string {
+	if plainWord.MatchString(filepath.ToSlash(text)) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

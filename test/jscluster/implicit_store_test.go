@@ -1,0 +1,95 @@
+package jscluster
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testcluster"
+)
+
+// migrateStore runs the command for a stopped server.
+func migrateStore(t *testing.T, s *testcluster.Server, from, to string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "server.conf")
+	check(t, os.WriteFile(file, []byte(s.ConfigText()), 0o600))
+	out, err := exec.Command(server.Binary(t), "store", "migrate", "-c", file, "--from", from, "--to", to).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", s.Name, err, out)
+	}
+}
+
+// addSQLite adds an encrypted SQLite store to a server's settings.
+func addSQLite(s *testcluster.Server, dir string) {
+	s.Settings.Config += fmt.Sprintf("storage { lite { driver: sqlite, file: %q, seal { key: secret } } }\n",
+		filepath.Join(dir, s.Name+".db"))
+}
+
+func TestReplicasLeaveTheImplicitStoreOneServerAtATime(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startCluster(t, 3)
+	app := connect(t, c.Servers[0], "app")
+	app.create("OLD", 3, "")
+	app.create("SINGLE", 1, on("n2"))
+	app.publish("OLD", 1, 5)
+	app.publish("SINGLE", 1, 5)
+	for _, s := range c.Servers {
+		addSQLite(s, dir)
+		s.Reload()
+		s.Log.Await("--from default --to lite")
+	}
+	app.create("NEW", 3, "")
+	app.publish("NEW", 1, 5)
+	last := uint64(5)
+	for _, s := range c.Servers {
+		s.Stop()
+		migrateStore(t, s, "default", "lite")
+		s.Start()
+		c.AwaitMesh()
+		c.awaitHealthy()
+		app = connect(t, s, "app")
+		last++
+		for _, stream := range []string{"OLD", "SINGLE", "NEW"} {
+			app.publish(stream, last, last)
+			app.settled(stream)
+		}
+	}
+	for _, stream := range []string{"OLD", "SINGLE", "NEW"} {
+		app.expectMessages(stream, last)
+	}
+	for _, s := range c.Servers {
+		if n := s.Log.Count("Storage opened store=default"); n != 1 {
+			t.Errorf("%s has opened the implicit store %d times", s.Name, n)
+		}
+	}
+}
+
+func TestStoppedClusterMigratesToSQLiteAndBack(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startCluster(t, 3)
+	app := connect(t, c.Servers[0], "app")
+	app.create("OLD", 3, "")
+	app.publish("OLD", 1, 5)
+	plain := make(map[string]string)
+	for round, way := range [][2]string{{"default", "lite"}, {"lite", "default"}} {
+		for _, s := range c.Servers {
+			s.Stop()
+			if round == 0 {
+				plain[s.Name] = s.Settings.Config
+				addSQLite(s, dir)
+			}
+			if migrateStore(t, s, way[0], way[1]); round == 1 {
+				s.Settings.Config = plain[s.Name]
+			}
+		}
+		app, last := connect(t, c.start().Servers[0], "app"), uint64(6+round)
+		app.publish("OLD", last, last)
+		app.settled("OLD")
+		app.expectMessages("OLD", last)
+	}
+}
