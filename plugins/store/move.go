@@ -70,8 +70,6 @@ func (p *Plan) recoverMove(ctx context.Context, log *slog.Logger, c *Catalogue) 
 	case r.Phase != copying:
 		log.Warn("Finishing an interrupted migration")
 		err = m.finish(ctx)
-	case m.plan.find(r.From) == nil:
-		log.Warn("An interrupted migration is not undone yet, because its source is not configured")
 	case m.plan.find(r.To) == nil:
 		log.Warn("The target of an interrupted migration is not configured; delete its files before using it again")
 		err = removeMoveRecord(p.dir)
@@ -153,6 +151,9 @@ func (m *mover) prepare(ctx context.Context, resuming bool) error {
 	if resuming {
 		return nil
 	}
+	if err := m.checkTarget(ctx); err != nil {
+		return err
+	}
 	if err := r.advance(dir, copying); err != nil {
 		return err
 	}
@@ -175,6 +176,18 @@ func (m *mover) checkSource(ctx context.Context) error {
 	identity, err := m.from.documents(ctx, m.from.inner, clusterIdentityKey, after(clusterIdentityKey), 1)
 	if len(identity) > 0 {
 		return fmt.Errorf("store %q holds the cluster's metadata, which cannot move: replace the server", m.from.name)
+	}
+	return err
+}
+
+// checkTarget refuses a target with a log that the catalogue does not list, since that may be the newer of two copies.
+func (m *mover) checkTarget(ctx context.Context) error {
+	logs, err := m.to.identities(ctx)
+	for _, l := range logs {
+		if _, listed := m.catalogue.Where(l.id); !listed {
+			return fmt.Errorf("the catalogue does not list log %v of store %q: start the server once to rebuild it",
+				l.id, m.to.name)
+		}
 	}
 	return err
 }
