@@ -98,25 +98,28 @@ func (eg *egress) deliver() {
 	b.release()
 }
 
-// reportRejection informs the publisher if a hook rejected the message.
+// reportRejection informs the publisher if a hook rejected the message. Without a publisher it logs the rejection.
 func (eg *egress) reportRejection(it *egressItem) {
 	stage, reason, rejected := it.rejection()
 	if !rejected {
 		return
 	}
 	eg.rejections++
-	m := it.message
+	m, source := it.message, eg.source
 	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
 		r := scope.account.responses.find(m.Reply)
 		if r == nil {
+			source.dispatcher.logRejection(m.Subject, stage, reason)
 			return
 		}
 		m.Reply = []byte(r.reply)
 		r.finish(statusNoResponders, nil)
 	}
-	if sender := eg.source.sender; sender != nil {
-		sender.Rejected(m.Subject, m.Reply, stage, reason)
+	if source.sender == nil {
+		source.dispatcher.logRejection(m.Subject, stage, reason)
+		return
 	}
+	source.sender.Rejected(m.Subject, m.Reply, stage, reason)
 }
 
 // sendOutputs sends d the messages that its hooks made of m.

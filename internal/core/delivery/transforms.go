@@ -103,10 +103,18 @@ func (d *Dispatcher) Ingest(accountName string, batch []transform.Message, resul
 		for _, item := range run.Outputs(n) {
 			outputs = append(outputs, item.Message)
 		}
-		stage, reason, _ := run.Rejection(n)
+		stage, reason, rejected := run.Rejection(n)
+		if rejected {
+			d.logRejection(batch[n].Subject, stage, reason)
+		}
 		result(n, outputs, stage, reason)
 	}
 	return nil
+}
+
+// logRejection writes a debug line for a rejected message that has no sender to log it.
+func (d *Dispatcher) logRejection(subject []byte, stage, reason string) {
+	d.config.Log.Debugf("Message on %q rejected by transform %s: %s", subject, stage, reason)
 }
 
 // chainPool keeps idle ingest chains by account, so that their caches last.

@@ -192,10 +192,9 @@ func (l *link) identify(a *auth.Attempt, proxySignature string) *auth.Identity {
 	}
 	if err != nil {
 		l.conn.Errorf("authentication failed: %v", err)
-	} else if verdict.Detail != "" {
-		l.conn.Debugf("authentication refused: %s", verdict.Detail)
 	}
 	reason, text := sessions.LeafAuthFailed(l, a, verdict, l.conn.Errorf), peer.AuthViolation
+	session.LogRefusal(verdict, l.conn.Noticef)
 	if verdict.Reason == auth.Revoked && a.Before != nil {
 		reason, text = session.CredentialsRevoked, session.ErrUserRevoked.Text
 	}

@@ -85,7 +85,7 @@ func (c *Conn) Establish(o Options) bool {
 	return true
 }
 
-// RefuseLogin closes the connection with an authorization error. detail goes to the debug log.
+// RefuseLogin closes the connection with an authorization error. detail goes to the log.
 func (c *Conn) RefuseLogin(detail string) {
 	c.login.reject(auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: detail})
 }
@@ -165,9 +165,7 @@ func (l *login) reject(verdict auth.Verdict) {
 	c := l.conn
 	reason := closeReason(verdict.Reason)
 	l.reportFailure(l.attempt, verdict, reason)
-	if verdict.Detail != "" {
-		c.Debugf("authentication refused: %s", verdict.Detail)
-	}
+	LogRefusal(verdict, c.Noticef)
 	err := ErrAuthorization
 	if verdict.Notice != "" {
 		c.Report(err)
@@ -175,6 +173,21 @@ func (l *login) reject(verdict auth.Verdict) {
 		err = &Error{Code: err.Code, Text: err.Text + ": " + notice, Detail: notice}
 	}
 	c.Fail(err, reason)
+}
+
+// maxDetail is how many characters of a verdict's detail are logged. A plugin may put a client's text into it.
+const maxDetail = 1000
+
+// LogRefusal logs why an attempt was refused: the verdict's detail, or else a reason more specific than bad
+// credentials. It is a separate line, because "authentication error" keeps the format of nats-server.
+func LogRefusal(verdict auth.Verdict, logf func(string, ...any)) {
+	detail := verdict.Detail
+	if detail == "" && verdict.Reason != auth.BadCredentials {
+		detail = verdict.Reason.String()
+	}
+	if detail != "" {
+		logf("authentication refused: %.*s", maxDetail, detail)
+	}
 }
 
 // reportFailure logs refused credentials and informs the observer.

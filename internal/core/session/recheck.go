@@ -79,9 +79,11 @@ func (l *login) recheckOnce() (superseded bool) {
 
 // lockOut closes a connection whose credentials are no longer accepted.
 func (l *login) lockOut(g *grant, verdict auth.Verdict) {
-	if verdict.Detail != "" {
-		l.conn.Debugf("authentication refused: %s", verdict.Detail)
+	logf := l.conn.Noticef
+	if verdict.Reason == auth.TermsChanged { // routine, and it may affect every client of an account
+		logf = l.conn.Debugf
 	}
+	LogRefusal(verdict, logf)
 	switch {
 	case verdict.Reason == auth.UnknownCredentials && g.hasOwnUser():
 		l.conn.Close(ClientClosed)
