@@ -20,11 +20,14 @@ type function struct {
 const (
 	moduleTrellis = "trellis"
 	moduleWASI    = "wasi_snapshot_preview1"
+	// moduleAssemblyScript is where the AssemblyScript standard library expects its host functions.
+	moduleAssemblyScript = "env"
 )
 
 const (
 	i32 = api.ValueTypeI32
 	i64 = api.ValueTypeI64
+	f64 = api.ValueTypeF64
 )
 
 type types = []api.ValueType
@@ -34,6 +37,9 @@ func functionNamed(module, name string) (f function, ok bool) {
 	switch module {
 	case moduleTrellis:
 		f, ok = functions[name]
+		return f, ok
+	case moduleAssemblyScript:
+		f, ok = assemblyScriptFunctions[name]
 		return f, ok
 	case moduleWASI:
 		if f, ok = wasiFunctions[name]; !ok {

@@ -56,8 +56,9 @@ func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest,
 	if err != nil {
 		return nil, err
 	}
-	if len(imported) == 0 {
-		// What imports nothing has no runtime of its own, whose work can be long in coming. Its calls are short, and cost less without slices.
+	if len(imported) == 0 || len(imported) == 1 && isAbort(imported[0]) {
+		// A module that never continues after a host function has no language runtime with long pauses. Its calls are
+		// short, and cost less without slices.
 		g.short = true
 		metered, err = fuel.Meter(module, startFuel)
 	}

@@ -160,3 +160,19 @@ func FuzzKits(f *testing.F) {
 		g.answers(t, input)
 	})
 }
+
+// Importing only abort must not give a module the large fuel budget and the slower metering of one with a runtime.
+func TestAbortImportKeepsShortCalls(t *testing.T) {
+	t.Parallel()
+	for path, short := range map[string]bool{
+		"../examples/guests/tenant/assemblyscript/tenant.wasm": true, "testdata/console.wasm": false,
+	} {
+		p, _, err := readPlugin(t.Context(), &artefact.Artefact{Name: "test", Location: path})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p.short != short || !bytes.Contains(p.metered, []byte("\x03env\x05abort")) {
+			t.Errorf("%s: short is %t, or it does not import abort", path, p.short)
+		}
+	}
+}

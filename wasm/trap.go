@@ -25,11 +25,14 @@ var (
 // trap says what ended a call of a guest that had so much fuel left.
 func trap(err error, left int64) error {
 	var exit *sys.ExitError
+	var aborted *abortError
 	switch {
 	case errors.Is(err, ErrTime):
 		return ErrTime
 	case left < 0:
 		return ErrFuel
+	case errors.As(err, &aborted):
+		return fmt.Errorf("%w: %w", ErrTrap, aborted)
 	case errors.As(err, &exit):
 		return fmt.Errorf("%w: it exited with code %d", ErrTrap, exit.ExitCode())
 	}

@@ -86,7 +86,7 @@ const packageManifest = `{
   "private": true,
   "type": "module",
   "scripts": {
-    "build": "asc NAME.ts -O --use abort= -o NAME.wasm"
+    "build": "asc NAME.ts -O -o NAME.wasm"
   },
   "devDependencies": {
     "assemblyscript": ">=0.27"

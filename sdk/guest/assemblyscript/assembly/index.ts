@@ -15,7 +15,10 @@
 //
 //   serve(new Tagged());
 //
-// It is built with: asc tagged.ts -O --use abort= -o tagged.wasm
+// It is built with: asc tagged.ts -O -o tagged.wasm
+//
+// console.log, console.warn and the like write to the broker's log. A failed assertion, a throw or an index out of
+// range fails the call, and the broker logs the message, file and line.
 //
 // What crosses the border is described byte by byte in docs/plugins/abi.md.
 
