@@ -55,7 +55,9 @@ func TestPluginCases(t *testing.T) {
 
 func TestPluginExplain(t *testing.T) {
 	t.Parallel()
-	s := server.Start(t, server.Options{Args: web.AnyPort, Config: `
+	socket := filepath.ToSlash(filepath.Join(t.TempDir(), "admin"))
+	s := server.Start(t, server.Options{Args: web.AnyPort, File: "server.conf", Config: `
+		admin_socket: "` + socket + `"
 		accounts: { A: { users: [ { user: a, password: a } ] }, $SYS: { users: [ { user: s, password: s } ] } }
 		transforms: [
 			{ name: second, driver: mapping, on: publish, order: 2, subjects: b, emit: c, config: { mappings: { b: c } } }
@@ -63,8 +65,10 @@ func TestPluginExplain(t *testing.T) {
 		]`})
 	want := []string{"ON", "publish", "first", "mapping", "a", "becomes b", "publish", "second", "mapping", "b", "becomes c", "deliver", "first"}
 	for name, args := range map[string][]string{
-		"NATS": {"--server", s.URL(""), "--user", "s", "--password", "s"},
-		"HTTP": {"--monitor", web.Of(s, t).URL()},
+		"NATS":          {"--server", s.URL(""), "--user", "s", "--password", "s"},
+		"HTTP":          {"--monitor", web.Of(s, t).URL()},
+		"configuration": {"-c", s.Path("server.conf")},
+		"socket":        {"--socket", socket},
 	} {
 		r := run(t, append([]string{"plugin", "explain", "a", "--account", "A"}, args...)...)
 		rest := r.stdout

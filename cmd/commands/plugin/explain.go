@@ -25,8 +25,10 @@ func explainCommand() *cli.Command {
 		Name:      "explain",
 		Usage:     "show the transforms that apply to a subject, their order and their cost",
 		ArgsUsage: "SUBJECT",
-		Description: `Queries a running server through its monitoring port or its system account. Costs are averages since the server started.
+		Description: `Queries a running server through its admin socket, its monitoring port or its system account.
+Costs are averages since the server started.
 
+   trellis plugin explain orders.new -c server.conf
    trellis plugin explain orders.new --monitor http://localhost:8222
    trellis plugin explain orders.new --account SHOP --user admin`,
 		Flags: append([]cli.Flag{
@@ -34,13 +36,13 @@ func explainCommand() *cli.Command {
 			&cli.StringFlag{Name: "kind", Usage: "`KIND` of the publishing or subscribing connection, as in allowed_connection_types; default: STANDARD"},
 			&cli.StringFlag{Name: "monitor", Usage: "`URL` of the monitoring port to query"},
 			&cli.BoolFlag{Name: "json", Usage: "print the raw response"},
-		}, connect.Flags()...),
+		}, connect.ServerFlags()...),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 1 {
 				return usage.Errorf("exactly one subject is required")
 			}
 			o := monitor.TransformzOptions{Subject: cmd.Args().First(), Account: cmd.String("account"), Kind: strings.ToUpper(cmd.String("kind"))}
-			ask := askByNATS
+			ask := askServer
 			if cmd.String("monitor") != "" {
 				ask = askByHTTP
 			}
@@ -87,6 +89,16 @@ func askByHTTP(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	return document, err
 }
 
+// askServer uses the admin socket if the flags name one, and otherwise the system account.
+func askServer(ctx context.Context, cmd *cli.Command, o monitor.TransformzOptions) ([]byte, error) {
+	if cmd.String("c") == "" && cmd.String("socket") == "" {
+		return askByNATS(ctx, cmd, o)
+	}
+	var document json.RawMessage
+	err := connect.Ask(ctx, cmd, "TRANSFORMZ", o, &document)
+	return document, err
+}
+
 func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOptions) ([]byte, error) {
 	dialer, err := connect.NewDialer(ctx, cmd)
 	if err != nil {
@@ -103,7 +115,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	}
 	m, err := nc.Request("$SYS.REQ.SERVER.PING.TRANSFORMZ", question, answerTime)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
-		return nil, errors.New("no response: connect as a user of the system account, or use --monitor")
+		return nil, errors.New("no response: connect as a user of the system account, or use -c or --monitor")
 	}
 	if err != nil {
 		return nil, err
