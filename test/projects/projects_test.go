@@ -22,8 +22,17 @@ func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 // buildTime is how long a build may take on a machine that has much else to do.
 const buildTime = 10 * time.Minute
 
-// environment keeps tools from asking a network. The tools of a distribution come first: they are
-// the ones that can make WASM modules of Rust.
+// toolchains skips a test that is slow because no cache helps its compiler, or that needs a package registry.
+func toolchains(t *testing.T) {
+	t.Helper()
+	runtimes.LargeGuest(t)
+	if os.Getenv("TRELLIS_TOOLCHAINS") == "" {
+		t.Skip("set TRELLIS_TOOLCHAINS=1 to build projects in all languages")
+	}
+}
+
+// environment keeps Go and Rust from using a network or downloaded modules. The tools of a distribution come first:
+// they are the ones that can make WASM modules of Rust. Linking is faster without debug information.
 func environment(more ...string) []string {
 	path := []string{"/usr/bin", os.Getenv("PATH")}
 	compilers, _ := filepath.Glob("../../examples/guests/*/node_modules/.bin") // the pattern is good
@@ -32,7 +41,9 @@ func environment(more ...string) []string {
 			path = append(path, absolute)
 		}
 	}
-	more = append(more, "GOPROXY=off", "GOFLAGS=-mod=vendor", "CARGO_NET_OFFLINE=true", "PATH="+strings.Join(path, string(os.PathListSeparator)))
+	more = append(more, "GOPROXY=off", "GOMODCACHE="+filepath.Join(os.TempDir(), "trellis-no-modules"),
+		"GOFLAGS=-trimpath -ldflags=-w", "CARGO_NET_OFFLINE=true",
+		"PATH="+strings.Join(path, string(os.PathListSeparator)))
 	return append(os.Environ(), more...)
 }
 
@@ -56,6 +67,7 @@ var tools = map[string][]string{
 	"go-wasm":        {"go"},
 	"rust":           {"cargo", "/usr/lib/rustlib/wasm32-unknown-unknown"},
 	"assemblyscript": {"asc"},
+	"python":         {"python3"},
 }
 
 // need leaves a test out that needs tools which are not here.
@@ -70,7 +82,25 @@ func need(t *testing.T, language string) {
 	}
 }
 
+// newProject creates a project named mine and returns its folder.
+func newProject(t *testing.T, contract, language string) string {
+	t.Helper()
+	above := t.TempDir()
+	trellis(t, above, "plugin", "new", contract, "--lang", language, "mine")
+	return filepath.Join(above, "mine")
+}
+
+// conforms runs the conformance tests that match a pattern on a project's last build.
+func conforms(t *testing.T, folder, pattern string) {
+	t.Helper()
+	if out := trellis(t, folder, "plugin", "test", "--run", pattern); !strings.Contains(out, "conforms to its contract") {
+		t.Errorf("tested: %s", out)
+	}
+}
+
 func TestProjects(t *testing.T) {
+	toolchains(t)
+	t.Parallel()
 	for contract, languages := range map[string][]string{
 		"transform": {"c", "rust", "assemblyscript", "go", "go-wasm"},
 		"auth":      {"c", "rust", "go", "go-wasm"},
@@ -78,19 +108,14 @@ func TestProjects(t *testing.T) {
 	} {
 		for _, language := range languages {
 			t.Run(contract+"/"+language, func(t *testing.T) {
-				runtimes.LargeGuest(t) // what the others need is built anew, too
 				if strings.HasPrefix(language, "go") {
 					testsize.FullOnly(t) // TestOwnPlugins builds projects in Go at the default size
 				}
 				t.Parallel()
 				need(t, language)
-				above := t.TempDir()
-				trellis(t, above, "plugin", "new", contract, "--lang", language, "mine")
-				folder := filepath.Join(above, "mine")
+				folder := newProject(t, contract, language)
 				trellis(t, folder, "plugin", "build")
-				if out := trellis(t, folder, "plugin", "test", "--run", checks[contract]); !strings.Contains(out, "conforms to its contract") {
-					t.Errorf("tested: %s", out)
-				}
+				conforms(t, folder, checks[contract])
 				serves[contract](t, server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf", "-sd", t.TempDir()}}))
 			})
 		}
@@ -115,6 +140,7 @@ var serves = map[string]func(*testing.T, *server.Server){
 			nc.Close()
 			t.Error("somebody got in without the phrase")
 		}
+		s.WaitFor("authentication refused: wrong phrase")
 	},
 	"storage": func(t *testing.T, s *server.Server) {
 		nc := natsgo.Connect(t, s.URL(""))

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"os/exec"
 
 	"github.com/urfave/cli/v3"
 
@@ -49,12 +48,10 @@ func chosenProject(cmd *cli.Command) (*project, error) {
 
 // build builds the artefact and gives it its manifest.
 func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors io.Writer) error {
-	command := exec.CommandContext(ctx, p.Build[0], p.Build[1:]...)
-	command.Dir, command.Stdout, command.Stderr, command.Env = p.folder, errors, errors, os.Environ()
-	for name, value := range p.Env {
-		command.Env = append(command.Env, name+"="+value)
+	if err := p.refreshVendor(ctx, errors); err != nil {
+		return err
 	}
-	if err := command.Run(); err != nil {
+	if err := p.command(ctx, errors, p.Build...).Run(); err != nil {
 		return fmt.Errorf("%s: %w", p.Build[0], err)
 	}
 	h, err := hold(drivers, p.artefact(), nil, slog.New(slog.NewTextHandler(errors, nil)))

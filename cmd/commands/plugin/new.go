@@ -15,9 +15,10 @@ import (
 func newCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "new",
-		Usage:     "create a plugin project that builds offline",
+		Usage:     "create a plugin project",
 		ArgsUsage: "auth|storage|transform FOLDER",
-		Description: `Creates the folder, whose name becomes the plugin's name. It contains the source, a configuration, test cases and all dependencies except the language's toolchain.
+		Description: `Creates the folder, whose name becomes the plugin's name. It contains the source, a configuration, test cases and the SDK.
+It builds offline once the language's toolchain is installed; only Python fetches gRPC at its first build.
 
    trellis plugin new transform --lang c geo
    cd geo && trellis plugin build && trellis plugin test && trellis -c geo.conf`,
@@ -37,7 +38,9 @@ func newCommand() *cli.Command {
 			if err := p.Write(folder); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.Root().Writer, "%s is a %s in %s. Next:\n   cd %s && trellis plugin build && trellis plugin test\n", p.Name, p.Contract, p.Language, folder)
+			_, err = fmt.Fprintf(cmd.Root().Writer,
+				"%s is a new %s plugin in %s. Next:\n   cd %s && trellis plugin build && trellis plugin test\n",
+				p.Name, p.Contract, p.Language, folder)
 			return err
 		},
 	}

@@ -1,10 +1,13 @@
 package plugin
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"os/exec"
 	"path/filepath"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
@@ -49,3 +52,14 @@ func openProject(folder string) (*project, error) {
 
 // artefact is the path of what comes of the project.
 func (p *project) artefact() string { return filepath.Join(p.folder, filepath.FromSlash(p.Artefact)) }
+
+// command prepares a program to run in the project's folder and environment, with all its output going to output.
+func (p *project) command(ctx context.Context, output io.Writer, args ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, args[0], args[1:]...)
+	command.Dir, command.Stdout, command.Stderr = p.folder, output, output
+	command.Env = command.Environ()
+	for name, value := range p.Env {
+		command.Env = append(command.Env, name+"="+value)
+	}
+	return command
+}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/conformance/transformtest"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // Suite is what a file of cases says.
@@ -40,7 +40,7 @@ type Suite struct {
 
 // Read reads a file of cases.
 func Read(path string) (*Suite, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -113,6 +113,18 @@ type authCase struct {
 	Attempt  auth.Attempt   `json:"attempt"`
 	Outcome  string         `json:"outcome"` // accept, reject, not mine or error
 	Identity *auth.Identity `json:"identity"`
+	Reason   string         `json:"reason"` // of a rejection, as in the log; default: bad credentials
+}
+
+func (c *authCase) reason() (auth.Reason, error) {
+	var known []string
+	for r := auth.BadCredentials; r <= auth.TermsChanged; r++ {
+		if c.Reason == "" || c.Reason == r.String() {
+			return r, nil
+		}
+		known = append(known, r.String())
+	}
+	return 0, fmt.Errorf("reason %q, want one of: %s", c.Reason, strings.Join(known, ", "))
 }
 
 var outcomes = map[string]auth.Outcome{"accept": auth.Accept, "reject": auth.Reject, "not mine": auth.NotMine}
@@ -128,8 +140,12 @@ func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 		if !known && c.Outcome != "error" {
 			t.Fatalf("case %d: outcome %q, want accept, reject, not mine or error", i+1, c.Outcome)
 		}
+		reason, err := c.reason()
+		if err != nil {
+			t.Fatalf("case %d: %v", i+1, err)
+		}
 		suite.Cases = append(suite.Cases, authtest.Case{
-			Name: c.Name, Attempt: c.Attempt, Outcome: outcome, Identity: c.Identity, Fails: !known,
+			Name: c.Name, Attempt: c.Attempt, Outcome: outcome, Identity: c.Identity, Reason: reason, Fails: !known,
 		})
 	}
 	authtest.Run(t, suite)

@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -101,7 +102,22 @@ func (p *Project) addConfiguration(f files) error {
 //go:embed templates/README.md
 var readme string
 
+const offlineNote = "All dependencies are in this folder, so it builds offline."
+
+// dependencyNotes end the README, by language.
+var dependencyNotes = map[string]string{
+	"go": offlineNote + `
+To use a library, import it and run "go get" or "go mod tidy". The next "trellis plugin build" updates the vendor
+folder; before a plain "go build" or "go test", run "go mod vendor" yourself. The folder kit is the Trellis SDK.`,
+	"go-wasm": offlineNote + `
+To use a library, import it and run "go get" or "go mod tidy". The folder kit is the Trellis SDK.`,
+	"python": `The driver is src/main.py, and the folder kit is the Trellis SDK. Add libraries to requirements.txt: the build
+installs them into .venv, and needs a network only when that file has changed. NAME.pyz runs with the .venv beside it.`,
+	"assemblyscript": `Run "npm install" once, unless asc is installed. After that it builds offline.`,
+}
+
 func (p *Project) addReadme(f files) error {
-	f["README.md"] = strings.NewReplacer("NAME", p.Name, "CONTRACT", p.Contract).Replace(readme)
+	text := strings.Replace(readme, "DEPENDENCIES", cmp.Or(dependencyNotes[p.Language], offlineNote), 1)
+	f["README.md"] = strings.NewReplacer("NAME", p.Name, "CONTRACT", p.Contract).Replace(text)
 	return nil
 }

@@ -1,4 +1,3 @@
-// Package scaffold writes projects of plugins that build without a network and pass their
-// conformance test: the source is that of an example, beside it lie the kit of the language
-// and, for a process in Go, the modules that it needs.
+// Package scaffold writes plugin projects that build and pass their conformance test. A project has the source of an
+// example, the kit of its language and, for a process in Go, the vendored modules that it needs.
 package scaffold

@@ -54,7 +54,7 @@ import (
 
 func main() { plugin.Serve(plugin.Drivers{%s: driver.%s{}}) }
 `, p.Name, s.field, s.driver)
-	if err := f.addModules(p.Name, processPackages, true); err != nil {
+	if err := f.addProcessModules(p.Name); err != nil {
 		return nil, err
 	}
 	return f, f.addBuild(&build{Artefact: p.Name, Command: []string{"go", "build", "-trimpath", "-o", p.Name, "."}})
@@ -80,7 +80,7 @@ var _ = guest.Serve(guest.Drivers{%s: driver.%s{}})
 
 func main() {}
 `, p.Name, s.field, s.driver)
-	if err := f.addModules(p.Name, guestPackages, false); err != nil {
+	if err := f.addGuestModules(p.Name); err != nil {
 		return nil, err
 	}
 	module := p.Name + ".wasm"

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
@@ -17,8 +19,9 @@ import (
 
 const (
 	ourModule = "github.com/trellismq/trellis"
-	// ourVersion is what projects call our module: its sources lie beside them.
+	// ourVersion is a placeholder: projects replace the module with the copy in kitFolder.
 	ourVersion = "v0.0.0"
+	kitFolder  = "./kit"
 	goVersion  = "1.26.0"
 )
 
@@ -31,55 +34,69 @@ var (
 		"artefact", "auth", "host", "option", "plugin", "proto", "proto/frame", "proto/pluginpb",
 		"storage", "textfile", "transform",
 	}
+	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.
+	testPackages = []string{
+		"conformance", "conformance/authtest", "conformance/storagetest", "conformance/transformtest",
+	}
+	testModules = []string{"github.com/nats-io/nkeys v0.4.17", "pgregory.net/rapid v1.3.0"}
 )
 
-// vendored are the modules of others that a process needs, packed by vendor.sh.
-//
-//go:embed vendor.tar.zst
-var vendored []byte
+// The third-party modules that a process needs, and their go.sum. vendor.sh writes both.
+var (
+	//go:embed vendor.tar.zst
+	vendored []byte
+	//go:embed vendor.sum
+	vendoredSums string
+)
 
-// addModules adds go.mod, and the sources of all modules that it names.
-func (f files) addModules(name string, packages []string, others bool) error {
-	listed := fmt.Sprintf("# %s %s\n## explicit; go %s\n", ourModule, ourVersion, goVersion)
-	for _, p := range packages {
-		listed += path.Join(ourModule, "sdk", p) + "\n"
-		if err := f.addPackage(p); err != nil {
-			return err
-		}
-	}
-	required := fmt.Sprintf("\t%s %s\n", ourModule, ourVersion)
-	if others {
-		list, err := f.unpack()
-		if err != nil {
-			return err
-		}
-		listed += list
-		for _, line := range strings.Split(list, "\n") {
-			if module, found := strings.CutPrefix(line, "# "); found {
-				required += fmt.Sprintf("\t%s // indirect\n", module)
-			}
-		}
-	}
-	f["go.mod"] = fmt.Sprintf("module %s\n\ngo %s\n\nrequire (\n%s)\n", name, goVersion, required)
-	f["vendor/modules.txt"] = listed
-	return nil
-}
+// addGuestModules adds go.mod and the kit. A guest needs no other module, so it builds offline without vendoring.
+func (f files) addGuestModules(name string) error { return f.addModule(name, guestPackages, "") }
 
-// addPackage adds a package of sdk, without what lies below it.
-func (f files) addPackage(name string) error {
-	entries, err := sdk.Sources.ReadDir(name)
+// addProcessModules adds go.mod, go.sum, the kit, and the vendor folder that "go mod vendor" would write.
+func (f files) addProcessModules(name string) error {
+	thirdParty, err := f.unpack()
 	if err != nil {
 		return err
 	}
-	for _, entry := range entries {
-		if entry.IsDir() || !strings.HasSuffix(entry.Name(), ".go") || strings.HasSuffix(entry.Name(), "_test.go") {
-			continue
+	var requirements strings.Builder
+	for line := range strings.SplitSeq(thirdParty, "\n") {
+		if module, found := strings.CutPrefix(line, "# "); found {
+			fmt.Fprintf(&requirements, "\t%s // indirect\n", module)
 		}
-		text, err := sdk.Sources.ReadFile(path.Join(name, entry.Name()))
+	}
+	list := fmt.Sprintf("# %s %s => %s\n## explicit; go %s\n", ourModule, ourVersion, kitFolder, goVersion)
+	for _, p := range processPackages {
+		list += path.Join(ourModule, "sdk", p) + "\n"
+	}
+	f["vendor/modules.txt"] = fmt.Sprintf("%s%s# %s => %s\n", list, thirdParty, ourModule, kitFolder)
+	f["go.sum"] = vendoredSums
+	if err := f.addPackages(path.Join("vendor", ourModule), processPackages); err != nil {
+		return err
+	}
+	return f.addModule(name, processPackages, fmt.Sprintf("\nrequire (\n%s)\n", &requirements))
+}
+
+// addModule adds the project's go.mod and the kit, a module of sdk packages. Both go.mod files get the requirements.
+func (f files) addModule(name string, packages []string, requirements string) error {
+	f["go.mod"] = fmt.Sprintf("module %s\n\ngo %s\n\nrequire %s %s\n%s\nreplace %[3]s => %[6]s\n",
+		name, goVersion, ourModule, ourVersion, requirements, kitFolder)
+	f[path.Join(kitFolder, "go.mod")] = fmt.Sprintf("module %s\n\ngo %s\n\nrequire (\n\t%s\n)\n%s",
+		ourModule, goVersion, strings.Join(testModules, "\n\t"), requirements)
+	return f.addPackages(kitFolder, slices.Concat(packages, testPackages))
+}
+
+// addPackages copies packages of sdk, without tests and subfolders, into the module at root.
+func (f files) addPackages(root string, packages []string) error {
+	for _, p := range packages {
+		names, err := fs.Glob(sdk.Sources, p+"/*.go")
 		if err != nil {
 			return err
 		}
-		f[path.Join("vendor", ourModule, "sdk", name, entry.Name())] = string(text)
+		for _, name := range names {
+			if err := f.copy(sdk.Sources, name, path.Join(root, "sdk", name)); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

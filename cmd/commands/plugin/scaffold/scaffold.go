@@ -29,6 +29,7 @@ var kits = map[string]func(*Project) (files, error){
 	"go":             goProcess,
 	"go-wasm":        goModule,
 	"c":              c,
+	"python":         python,
 	"rust":           rust,
 	"assemblyscript": assemblyScript,
 }
@@ -44,9 +45,9 @@ type files map[string]string
 
 // served lists the languages that have a kit for a contract.
 var served = map[string][]string{
-	"auth":      {"c", "go", "go-wasm", "rust"},
+	"auth":      {"c", "go", "go-wasm", "python", "rust"},
 	"storage":   {"c", "go", "go-wasm"},
-	"transform": {"assemblyscript", "c", "go", "go-wasm", "rust"},
+	"transform": {"assemblyscript", "c", "go", "go-wasm", "python", "rust"},
 }
 
 var validName = sync.OnceValue(func() *regexp.Regexp {

@@ -35,6 +35,11 @@ func TestVendoredVersions(t *testing.T) {
 	if modules < 10 {
 		t.Errorf("%d modules", modules)
 	}
+	for _, module := range testModules {
+		if !strings.Contains(string(own), "\t"+module) {
+			t.Errorf("testModules has %s, which go.mod does not", module)
+		}
+	}
 }
 
 // Projects are built without a network, so all that our packages import comes with them.
@@ -84,7 +89,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		"name":     {Project{"Geo", "transform", "c"}, "new", `"Geo" is not a valid plugin name`},
 		"contract": {Project{"geo", "routing", "c"}, "new", `unknown contract "routing", want one of: auth, storage, transform`},
-		"language": {Project{"geo", "transform", "cobol"}, "new", `there is no kit for transform in "cobol", only in assemblyscript, c, go, go-wasm, rust`},
+		"language": {Project{"geo", "transform", "cobol"}, "new", `there is no kit for transform in "cobol", only in assemblyscript, c, go, go-wasm, python, rust`},
 		"kit":      {Project{"geo", "storage", "rust"}, "new", `there is no kit for storage in "rust", only in c, go, go-wasm`},
 		"folder":   {Project{"geo", "transform", "c"}, full, "is not empty"},
 	} {

@@ -30,6 +30,21 @@ import "github.com/trellismq/trellis/sdk/plugin"
 func main() { plugin.Serve(plugin.Drivers{}) }
 GO
 go mod tidy
+# A project has only the SDK, as a module that requires what it imports. Its go.mod and go.sum are therefore shorter.
+imported=$(go list -deps -f '{{with .Module}}{{if ne .Path "example.com/plugin"}}{{.Path}}@{{.Version}}{{end}}{{end}}' .)
+rm go.mod
+go mod init example.com/plugin
+go mod edit -go="$(cd "$top" && go list -m -f '{{.GoVersion}}')"
+sort -u <<<"$imported" | xargs -I MODULE go mod edit -require=MODULE
+mkdir kit
+cp -r "$top/sdk" kit/
+find kit -name '*_test.go' -delete
+cp go.mod kit/
+go mod edit -module=github.com/trellismq/trellis -droprequire=github.com/trellismq/trellis \
+  -dropreplace=github.com/trellismq/trellis kit/go.mod
+go mod edit -replace=github.com/trellismq/trellis=./kit
+go mod tidy
+cp go.sum "$here/vendor.sum"
 go mod vendor
 rm -r vendor/github.com/trellismq
 # Ours is added when a project is made.

@@ -1,0 +1,100 @@
+"""The authentication contract."""
+
+from abc import abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import ClassVar, Literal
+
+from . import driver
+
+Field = Literal["user", "password", "token", "nkey", "signature", "jwt", "tls", "remote"]
+
+Reason = Literal[
+    "BAD_CREDENTIALS", "UNKNOWN_CREDENTIALS", "EXPIRED", "REVOKED",
+    "CONNECTION_TYPE_NOT_ALLOWED", "SOURCE_NOT_ALLOWED", "OUTSIDE_HOURS",
+]  # fmt: skip
+
+
+@dataclass(frozen=True, kw_only=True)
+class Description(driver.Description):
+    reads: Sequence[Field]
+    """The fields of an attempt that the driver receives; the others are empty."""
+    cache_key: Sequence[Field | Literal["client"]] = ()
+    """The fields that determine the verdict. With none, the driver is called for every attempt."""
+    capabilities: Sequence[Literal["needs_nonce", "reevaluates", "rereads"]] = ()
+    tick: str | None = None
+    """The interval at which `Authenticator.tick` is called, such as "30s"."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Attempt:
+    """What a connection presented."""
+
+    now: datetime
+    """The broker's time."""
+    connection_type: str = "STANDARD"
+    remote: str = ""
+    client_name: str = ""
+    user: str = ""
+    password: str = field(default="", repr=False)
+    token: str = field(default="", repr=False)
+    jwt: str = field(default="", repr=False)
+    nkey: str = ""
+    signature: str = field(default="", repr=False)
+    nonce: bytes = b""
+    certificates: Sequence[bytes] = ()
+    """The client's verified TLS chain in DER, leaf first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Subjects:
+    """Permissions for one direction. `allow=None` allows all subjects that are not denied, and `allow=[]` none."""
+
+    allow: Sequence[str] | None = None
+    deny: Sequence[str] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Accept:
+    """Accepts the connection with this identity. Without permissions it gets the account's default ones."""
+
+    user: str
+    key: str = ""
+    """Names the credential and is no secret; default: the user."""
+    account: str = ""
+    publish: Subjects | None = None
+    subscribe: Subjects | None = None
+    expires: datetime | None = None
+    tags: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
+class Reject:
+    """Refuses the connection."""
+
+    detail: str
+    """For the broker's log; the client does not see it."""
+    reason: Reason = "BAD_CREDENTIALS"
+    notice: str = ""
+    """Sent to the client."""
+
+
+@dataclass(frozen=True)
+class NotMine:
+    """Leaves the attempt to the next authenticator."""
+
+
+Verdict = Accept | Reject | NotMine
+
+
+class Authenticator(driver.Driver):
+    contract = "auth"
+    description: ClassVar[Description]
+
+    @abstractmethod
+    def authenticate(self, attempt: Attempt) -> Verdict:
+        """Decides on an attempt. An exception refuses the connection and is logged."""
+
+    def tick(self) -> None:
+        """Does periodic work, if the description has an interval."""

@@ -1,0 +1,96 @@
+"""Encodes batches of messages and their results in the frames of the guest ABI."""
+
+import struct
+from collections.abc import Iterator
+
+from .driver import describe_error, valid_text
+from .transform import Drop, Hook, Keep, Message, Reject, Replace, Result, Transform
+
+HEADER = struct.Struct("<IBBHII")  # size, version, item kind, hook, items, 0
+LENGTHS = struct.Struct("<4I")  # subject, reply, header, payload
+RESULT = struct.Struct("<BBBBI")  # verdict, changed parts, flags, 0, weight
+
+VERSION, RESULTS = 1, 2
+UNCHANGED, REPLACED, DROPPED, REJECTED, FAILED = 1, 2, 3, 4, 255
+MORE = 2  # flag: the next item replaces the same message
+MAX_FAILURE = 4096  # characters
+HOOKS: dict[int, Hook] = {1: "publish", 2: "import", 4: "export", 8: "deliver", 16: "ingest"}
+
+
+def transform_batch(driver: Transform, frame: bytes) -> bytes:
+    """Returns the frame of results for a frame of messages. It ends at the first message that fails."""
+    items: list[bytes] = []
+    try:
+        for message in read_messages(frame):
+            items += encode_result(driver.transform(message))
+    except Exception as error:  # noqa: BLE001 - reported to the broker
+        items.append(encode_item(FAILED, subject=describe_error(error)[:MAX_FAILURE].encode()))
+    body = b"".join(items)
+    return HEADER.pack(HEADER.size + len(body), VERSION, RESULTS, 0, len(items), 0) + body
+
+
+def read_messages(frame: bytes) -> Iterator[Message]:
+    _, _, _, hook, count, _ = HEADER.unpack_from(frame)
+    items = read_items(frame, count)
+    account, connection_type, subscriber, _ = map(decode_text, next(items))
+    for subject, reply, header, payload in items:
+        yield Message(
+            subject=decode_text(subject),
+            reply=decode_text(reply),
+            header=header,
+            payload=payload,
+            hook=HOOKS[hook],
+            account=account,
+            connection_type=connection_type,
+            subscriber=subscriber,
+        )
+
+
+def read_items(frame: bytes, count: int) -> Iterator[list[bytes]]:
+    offset = HEADER.size
+    for _ in range(count):
+        lengths = LENGTHS.unpack_from(frame, offset)
+        offset += LENGTHS.size
+        parts = []
+        for length in lengths:
+            parts.append(frame[offset : offset + length])
+            offset += length
+        yield parts
+
+
+def encode_result(result: Result) -> list[bytes]:
+    match result:
+        case Keep():
+            return [encode_item(UNCHANGED)]
+        case Drop() | []:
+            return [encode_item(DROPPED)]
+        case Reject(reason):
+            return [encode_item(REJECTED, subject=valid_text(reason).encode())]
+        case Replace():
+            return [encode_replacement(result, 0)]
+        case list():
+            return [encode_replacement(each, MORE if n < len(result) else 0) for n, each in enumerate(result, 1)]
+    raise TypeError(f"transform returned {type(result).__name__}, want Keep, Drop, Reject, Replace or a list")
+
+
+def encode_replacement(new: Replace, flags: int) -> bytes:
+    parts = [encode_text(new.subject), encode_text(new.reply), new.header, new.payload]
+    changed = sum(1 << n for n, part in enumerate(parts) if part is not None)
+    return RESULT.pack(REPLACED, changed, flags, 0, 0) + encode_parts([part or b"" for part in parts])
+
+
+def encode_item(verdict: int, subject: bytes = b"") -> bytes:
+    return RESULT.pack(verdict, 0, 0, 0, 0) + encode_parts([subject, b"", b"", b""])
+
+
+def encode_parts(parts: list[bytes]) -> bytes:
+    return LENGTHS.pack(*map(len, parts)) + b"".join(parts)
+
+
+# Clients can publish on subjects that are not UTF-8. Such bytes survive decoding and encoding.
+def decode_text(part: bytes) -> str:
+    return part.decode(errors="surrogateescape")
+
+
+def encode_text(part: str | None) -> bytes | None:
+    return None if part is None else part.encode(errors="surrogateescape")

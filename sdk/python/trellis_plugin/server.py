@@ -1,0 +1,55 @@
+"""The life of a plugin process: handshake, logging and exit."""
+
+import json
+import logging
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+
+from .driver import Driver
+from .services import Services, manifest
+
+MAX_MESSAGE = 128 << 20  # bytes, as in the broker
+THREADS = 64  # concurrent calls, including one for the open driver
+
+
+class JSONFormatter(logging.Formatter):
+    """Formats a record as one line of JSON, whose level the broker keeps."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        levels = {logging.ERROR: "ERROR", logging.WARNING: "WARN", logging.INFO: "INFO"}
+        level = next((name for least, name in levels.items() if record.levelno >= least), "DEBUG")
+        return json.dumps({"level": level, "msg": super().format(record)})
+
+
+def serve(driver: type[Driver]) -> None:
+    """Serves the broker that started this process, until it closes standard input.
+
+    Records of the `logging` module go to the broker's log, from level INFO unless the driver sets another.
+    """
+    if "TRELLIS_PLUGIN_KEY" not in os.environ:
+        if sys.argv[1:] != ["manifest"]:
+            sys.exit("This program is a Trellis plugin, which a broker starts. The argument 'manifest' describes it.")
+        print(manifest(driver), file=sys.__stdout__)
+        return
+    handler = logging.StreamHandler()
+    handler.setFormatter(JSONFormatter())
+    logging.basicConfig(level=logging.INFO, handlers=[handler])
+
+    server = grpc.server(
+        ThreadPoolExecutor(THREADS),
+        handlers=Services(driver).handlers(),
+        options=[("grpc.max_receive_message_length", MAX_MESSAGE)],
+    )
+    key, certificate, broker = (
+        os.environ[name].encode() for name in ("TRELLIS_PLUGIN_KEY", "TRELLIS_PLUGIN_CERT", "PLUGIN_CLIENT_CERT")
+    )
+    credentials = grpc.ssl_server_credentials([(key, certificate)], broker, require_client_auth=True)
+    socket = os.path.join(os.environ["PLUGIN_UNIX_SOCKET_DIR"], "python")
+    server.add_secure_port("unix:" + socket, credentials)
+    server.start()
+    print(f"1|1|unix|{socket}|grpc", file=sys.__stdout__, flush=True)
+    sys.stdin.read()
+    server.stop(grace=None).wait()

@@ -1,0 +1,79 @@
+"""The transform contract."""
+
+from abc import abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import ClassVar, Literal
+
+from . import driver
+
+Hook = Literal["publish", "import", "export", "deliver", "ingest"]
+Part = Literal["subject", "reply", "header", "payload"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Description(driver.Description):
+    hooks: Sequence[Hook]
+    reads: Sequence[Part | Literal["account", "connection", "subscriber"]]
+    """The parts of a message that the driver receives; the others are empty."""
+    writes: Sequence[Part] = ()
+    dependence: Literal["message", "subject"] = "message"
+    """With "subject", the broker caches the result for each subject."""
+    stateful: bool = False
+    effects: bool = False
+    """Calls have side effects, so no message is passed twice."""
+    expansion: int = 1
+    """The maximum number of messages that replace one."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Message:
+    subject: str = ""
+    reply: str = ""
+    header: bytes = b""
+    """The whole block, from "NATS/1.0" to the empty line."""
+    payload: bytes = b""
+    hook: Hook = "publish"
+    account: str = ""
+    connection_type: str = ""
+    subscriber: str = ""
+
+
+@dataclass(frozen=True)
+class Keep:
+    """Leaves the message unchanged."""
+
+
+@dataclass(frozen=True)
+class Drop:
+    """Drops the message silently."""
+
+
+@dataclass(frozen=True)
+class Reject:
+    """Drops the message and sends the reason to its publisher."""
+
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replace:
+    """Replaces the parts that are not None. An empty reply or header removes that part."""
+
+    subject: str | None = None
+    reply: str | None = None
+    header: bytes | None = None
+    payload: bytes | None = None
+
+
+Result = Keep | Drop | Reject | Replace | list[Replace]
+"""A list splits the message, and an empty one drops it."""
+
+
+class Transform(driver.Driver):
+    contract = "transform"
+    description: ClassVar[Description]
+
+    @abstractmethod
+    def transform(self, message: Message) -> Result:
+        """Returns what becomes of a message. After an exception, the pipeline's `on_error` applies to it."""

@@ -1,0 +1,63 @@
+"""Converts attempts and verdicts between the authentication contract and protocol buffers."""
+
+from datetime import UTC
+
+import trellis_plugin.plugin_pb2 as pb
+
+from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Subjects, Verdict
+from .driver import describe_error, valid_text
+
+
+def authenticate(driver: Authenticator, attempt: pb.Attempt) -> pb.Verdict:
+    try:
+        return encode_verdict(driver.authenticate(decode_attempt(attempt)))
+    except Exception as error:  # noqa: BLE001 - reported to the broker
+        return pb.Verdict(failure=pb.Failure(text=describe_error(error)))
+
+
+def decode_attempt(attempt: pb.Attempt) -> Attempt:
+    return Attempt(
+        now=attempt.now.ToDatetime(UTC),
+        connection_type=attempt.type,
+        remote=attempt.remote,
+        client_name=attempt.name,
+        user=attempt.user,
+        password=attempt.password,
+        token=attempt.token,
+        jwt=attempt.jwt,
+        nkey=attempt.nkey,
+        signature=attempt.signature,
+        nonce=attempt.nonce,
+        certificates=list(attempt.tls.peer_certificates),
+    )
+
+
+def encode_verdict(verdict: Verdict) -> pb.Verdict:
+    match verdict:
+        case Accept():
+            return pb.Verdict(outcome="ACCEPT", identity=encode_identity(verdict))
+        case Reject(detail, reason, notice):
+            return pb.Verdict(outcome="REJECT", reason=reason, detail=valid_text(detail), notice=valid_text(notice))
+        case NotMine():
+            return pb.Verdict(outcome="NOT_MINE")
+    raise TypeError(f"authenticate returned {type(verdict).__name__}, want Accept, Reject or NotMine")
+
+
+def encode_identity(accept: Accept) -> pb.Identity:
+    identity = pb.Identity(user=accept.user, key=accept.key or accept.user, account=accept.account, tags=accept.tags)
+    if accept.publish is not None:
+        identity.permissions.publish.CopyFrom(encode_subjects(accept.publish))
+    if accept.subscribe is not None:
+        identity.permissions.subscribe.CopyFrom(encode_subjects(accept.subscribe))
+    if accept.expires is not None:
+        identity.expires.FromDatetime(accept.expires.astimezone(UTC))
+    return identity
+
+
+def encode_subjects(subjects: Subjects) -> pb.Subjects:
+    # A string is a sequence too, of one-letter subjects such as ">".
+    if isinstance(subjects.allow, str) or isinstance(subjects.deny, str):
+        raise TypeError("allow and deny are lists of subjects")
+    return pb.Subjects(
+        allow=subjects.allow, deny=subjects.deny, nothing=subjects.allow is not None and not subjects.allow
+    )

@@ -1,0 +1,36 @@
+"""Does what the user name says."""
+
+from datetime import timedelta
+
+from trellis_plugin import Settings, serve
+from trellis_plugin.auth import Accept, Attempt, Authenticator, Description, NotMine, Reject, Subjects, Verdict
+
+
+class Obedient(Authenticator):
+    description = Description(name="mine", summary="does what the user name says", reads=["user"], tick="1s")
+
+    def __init__(self, settings: Settings) -> None:
+        pass
+
+    def authenticate(self, attempt: Attempt) -> Verdict:
+        match attempt.user:
+            case "limited":
+                return Accept(
+                    user="ann",
+                    account="SHOP",
+                    publish=Subjects(allow=["a.>"], deny=["a.b"]),
+                    subscribe=Subjects(allow=[]),
+                    expires=attempt.now + timedelta(hours=1),
+                    tags=["x"],
+                )
+            case "revoked":
+                return Reject("left the company", reason="REVOKED")
+            case "careless":
+                return Accept(user="ann", publish=Subjects(allow="a.>"))
+            case "fails":
+                raise LookupError("no directory")
+        return NotMine()
+
+
+def main() -> None:
+    serve(Obedient)
