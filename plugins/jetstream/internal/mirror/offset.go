@@ -11,6 +11,18 @@ import (
 // scanPage is how many sequences scanOffset examines at a time.
 const scanPage = 1 << 12
 
+// lastCopy is the last message that a scan found to be copied from a source.
+type lastCopy struct {
+	upstreamSeq uint64
+	storedAt    int64 // in this stream, Unix ns
+}
+
+// covers reports whether an upstream message was copied already, although the upstream has a new identity. That is so
+// if it was restored from a backup, which keeps sequences and times. The messages of a recreated one are all newer.
+func (c *lastCopy) covers(seq uint64, time int64) bool {
+	return c != nil && seq <= c.upstreamSeq && time <= c.storedAt
+}
+
 // loadOffset returns the upstream sequence after which copying continues, or 0 if nothing was copied.
 func (w *worker) loadOffset(ctx context.Context) (uint64, error) {
 	if w.isMirror { // a mirror keeps the upstream's sequences
@@ -49,6 +61,7 @@ func (w *worker) scanOffset(ctx context.Context) (offset uint64, identity string
 				if r := &page.Records[i]; r.Seq <= end {
 					if seq, id, ok := w.parseSourceHeader(r.Header); ok {
 						offset, identity = seq, id
+						w.scanned.Store(&lastCopy{seq, r.Time})
 					}
 				}
 			}

@@ -81,7 +81,7 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	}
 	w.unblock()
 	s.consumerSeq, s.streamSeq = at.ConsumerSeq, at.StreamSeq
-	if !w.progress.begin(at.StreamSeq) {
+	if w.scanned.Load().covers(at.StreamSeq, int64(at.Timestamp)) || !w.progress.begin(at.StreamSeq) {
 		w.lag.Store(at.Pending)
 		return
 	}

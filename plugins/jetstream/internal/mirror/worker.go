@@ -59,6 +59,7 @@ type worker struct {
 
 	session  atomic.Pointer[session] // the latest one; nil before the first
 	progress progress
+	scanned  atomic.Pointer[lastCopy] // nil unless the offset was found by a scan
 
 	activeAt  atomic.Int64              // last contact with the upstream, Unix ns; 0 if none
 	lag       atomic.Uint64             // messages on the upstream that are not stored yet
