@@ -76,6 +76,19 @@ func (u *UnservedAccount) Import(
 	return s.state(), nil
 }
 
+// Exists reports whether the account has a stream of that name, even one that is offline.
+func (u *UnservedAccount) Exists(name string) bool {
+	_, err := u.account.stream(name)
+	return err != api.ErrStreamNotFound
+}
+
+// Delete deletes a stream with its consumers.
+func (u *UnservedAccount) Delete(ctx context.Context, name string) error {
+	u.account.changeMu.Lock()
+	defer u.account.changeMu.Unlock()
+	return u.account.deleteStream(ctx, name)
+}
+
 // Close releases the streams. The engine keeps them.
 func (u *UnservedAccount) Close() { u.account.close() }
 

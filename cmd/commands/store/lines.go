@@ -86,10 +86,12 @@ func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *
 func importCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "import",
-		Usage: "import a stream, a log, or a store of nats-streaming-server",
-		Description: `A folder comes from export or "nats stream backup", a file from export. The stream or log must not exist yet. All lines are validated before anything is written.
+		Usage: "import backups of streams, a log, or a store of nats-streaming-server",
+		Description: `A folder comes from export, "nats stream backup" or "nats account backup", a file from export.
+The streams or the log must not exist yet. After an error, nothing is imported.
 
    trellis store import -c server.conf --from orders
+   trellis store import -c server.conf --account SHOP --from shop-backup
    trellis store import -c server.conf --store archive --from orders.jsonl
 
 A store of nats-streaming-server is only read, and is imported completely or not at all.
@@ -101,6 +103,7 @@ Without --from, it is the one that the streaming block names.
 			configFlag(), storeFlag(),
 			accountFlag(),
 			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "`FILE` or folder to read"},
+			&cli.BoolFlag{Name: "skip-existing", Usage: "skip streams that exist, as after an interrupted import"},
 		}, streamingFlags()...),
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
 			if source, err := s.streamingSource(ctx, cmd); err != nil {
@@ -110,7 +113,7 @@ Without --from, it is the one that the streaming block names.
 				return s.importStreaming(ctx, cmd, source)
 			}
 			if info, err := os.Stat(cmd.String("from")); err == nil && info.IsDir() {
-				return s.importStream(ctx, cmd)
+				return s.importStreams(ctx, cmd)
 			}
 			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
 				report, err := transfer.Import(ctx, file, to.Target, progress.show)

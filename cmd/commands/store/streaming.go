@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/urfave/cli/v3"
 
@@ -46,8 +45,8 @@ func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (legacy.S
 	if info, err := os.Stat(from); err != nil || !info.IsDir() {
 		return nil, nil
 	}
-	if _, err := os.Stat(filepath.Join(from, aboutFile)); err == nil {
-		return nil, nil
+	if backups, err := streamFolders(from); err != nil || len(backups) > 0 {
+		return nil, err
 	}
 	source := legacy.Dir(from)
 	if fingerprint, err := source.Fingerprint(ctx); fingerprint == "" {

@@ -19,13 +19,6 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/sdk/textfile"
-)
-
-// The files in the folder of a stream, as "nats stream backup" names them.
-const (
-	aboutFile   = "backup.json"
-	archiveFile = "stream.tar.s2"
 )
 
 func accountFlag() cli.Flag {
@@ -71,42 +64,6 @@ func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, nam
 	}
 	tellStream(cmd, "exported", about)
 	return nil
-}
-
-// importStream makes a stream of its folder.
-func (s *shelf) importStream(ctx context.Context, cmd *cli.Command) error {
-	dir := cmd.String("from")
-	about, err := readAbout(filepath.Join(dir, aboutFile))
-	if err != nil {
-		return err
-	}
-	err = s.load(ctx, cmd, filepath.Join(dir, archiveFile), func(file io.ReadSeeker, to target, progress *bar) error {
-		return s.streams(ctx, cmd.String("account"), lasting{daemon.Shelves(s), s}, to.store.Name(), func(r *jetstream.UnservedAccount) (err error) {
-			about.State, err = r.Import(ctx, about, file, progress.stream)
-			return err
-		})
-	})
-	if err != nil {
-		return err
-	}
-	tellStream(cmd, "imported", about)
-	return nil
-}
-
-// readAbout reads what a folder says about a stream that is to be imported.
-func readAbout(name string) (*api.RestoreRequest, error) {
-	text, err := textfile.Read(name)
-	if err != nil {
-		return nil, err
-	}
-	about := new(api.RestoreRequest)
-	if err := api.Decode(text, false, about); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	if about.Config.Storage == api.MemoryStorage {
-		return nil, fmt.Errorf("%s: a stream in memory can only be restored into a running server", name)
-	}
-	return about, nil
 }
 
 func tellStream(cmd *cli.Command, done string, about *api.RestoreRequest) {

@@ -12,7 +12,8 @@ import (
 
 // readFiles yields what the older form holds: a tar of files.
 func readFiles(r io.Reader, yield func(*Item, error) bool) {
-	f := files{tar: tar.NewReader(r), yield: yield}
+	input := &endReader{from: r}
+	f := files{input: input, tar: tar.NewReader(input), yield: yield}
 	if err := f.read(); err != nil && !errors.Is(err, errEnough) {
 		yield(nil, err)
 	}
@@ -20,6 +21,7 @@ func readFiles(r io.Reader, yield func(*Item, error) bool) {
 
 // files goes through the files of a stream.
 type files struct {
+	input     *endReader
 	tar       *tar.Reader
 	yield     func(*Item, error) bool
 	begun     bool
@@ -46,10 +48,14 @@ func (f *files) hand(m *Item) error {
 func (f *files) read() error {
 	for {
 		header, err := f.tar.Next()
-		if errors.Is(err, io.EOF) {
+		switch {
+		case f.input.ended && f.begun: // package tar accepts an archive that lacks its end marker
+			return ErrTruncated
+		case errors.Is(err, io.EOF):
 			return f.end()
-		}
-		if err != nil {
+		case errors.Is(err, ErrTruncated), errors.Is(err, ErrMalformed):
+			return err
+		case err != nil:
 			return fmt.Errorf("%w: %w", ErrMalformed, err)
 		}
 		if header.Size > maxPart {
@@ -69,6 +75,8 @@ func (f *files) read() error {
 func (f *files) file(name string, content []byte) error {
 	parts := strings.Split(name, "/")
 	switch {
+	case name == "error.txt":
+		return fmt.Errorf("%w: the server failed while it wrote the backup: %.200q", ErrMalformed, content)
 	case name == "meta.inf":
 		f.begun = true
 		return f.hand(&Item{Kind: Config, Document: content})

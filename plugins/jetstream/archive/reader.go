@@ -9,20 +9,15 @@ import (
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/klauspost/compress/s2"
 )
 
 // Read yields what an archive holds, in order. An error is the last item.
 func Read(r io.Reader) iter.Seq2[*Item, error] {
 	return func(yield func(*Item, error) bool) {
-		content := bufio.NewReaderSize(s2.NewReader(r), 64<<10)
+		content := bufio.NewReaderSize(newFrameReader(r), 64<<10)
 		begin, err := content.Peek(len(magic))
-		if errors.Is(err, io.EOF) && len(begin) > 0 {
-			err = ErrTruncated
-		}
 		if err != nil {
-			yield(nil, err)
+			yield(nil, broken(err))
 			return
 		}
 		if string(begin) != magic {
@@ -47,6 +42,7 @@ func Read(r io.Reader) iter.Seq2[*Item, error] {
 type entries struct {
 	content *bufio.Reader
 	begun   bool
+	lastSeq uint64
 	memory  []byte
 }
 
@@ -71,6 +67,9 @@ func (e *entries) next() (*Item, error) {
 		return nil, broken(err)
 	}
 	if name == 0 && e.begun {
+		if m.Time != 0 || m.Seq != 0 || header != 0 || payload != 0 { // the end marker is all zeros
+			return nil, fmt.Errorf("%w: an entry without a name after message %d", ErrMalformed, e.lastSeq)
+		}
 		return nil, io.EOF
 	}
 	if err := e.fill(name + header + payload); err != nil {
@@ -98,8 +97,10 @@ func (e *entries) fill(size int) error {
 func (e *entries) classify(m *Item) (*Item, error) {
 	consumer, isConsumer := strings.CutPrefix(m.Name, consumersFolder)
 	switch {
+	case m.Seq > e.lastSeq:
+		m.Kind, e.lastSeq = Message, m.Seq
 	case m.Seq != 0:
-		m.Kind = Message
+		return nil, fmt.Errorf("%w: message %d follows message %d", ErrMalformed, m.Seq, e.lastSeq)
 	case !e.begun && m.Name == stateName:
 		e.begun = true
 		m.Kind, m.Document = State, m.Payload
@@ -107,7 +108,7 @@ func (e *entries) classify(m *Item) (*Item, error) {
 	case isConsumer:
 		m.Kind, m.Name, m.Document = Consumer, consumer, m.Payload
 	default:
-		return nil, fmt.Errorf("%w: entry %q", ErrMalformed, m.Name)
+		return nil, fmt.Errorf("%w: entry %.100q", ErrMalformed, m.Name)
 	}
 	if !e.begun {
 		return nil, fmt.Errorf("%w: no state", ErrMalformed)

@@ -64,6 +64,9 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	}
 	config, rules := &d.Config, s.stream.ConsumerRules()
 	config.Name = from.Name
+	if config.Replicas > max(rules.Stream.Replicas, 1) { // the stream is restored with fewer replicas than it had
+		config.Replicas = 0
+	}
 	if err := config.Complete(rules, false); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -93,7 +94,7 @@ func (l *loader) Settled(batches []*engine.Batch) {
 
 func (l *loader) load(from io.Reader) error {
 	for item, err := range archive.Read(from) {
-		if err == nil {
+		if err = cmp.Or(err, l.ctx.Err()); err == nil {
 			err = l.handle(item)
 		}
 		if err != nil {
@@ -158,7 +159,8 @@ func (l *loader) addMessage(item *archive.Item) error {
 		limit = min(limit, int(config.MaxMsgSize))
 	}
 	if size > limit {
-		return fmt.Errorf("message %d has %d bytes, more than %d", item.Seq, size, limit)
+		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload or the stream's max_msg_size)",
+			item.Seq, size, limit)
 	}
 	if l.batch == nil {
 		l.batch = intake.NewBatch()

@@ -8,11 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/archive"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -23,7 +25,7 @@ const chunkTimeout = 5 * time.Second
 var errAbandoned = errors.New("the client stopped sending chunks")
 
 // RestoreFunc creates a stream from an archive. It returns a function that describes the stream to the client.
-type RestoreFunc func(ctx context.Context, archive io.Reader) (describe func() *api.StreamInfo, err error)
+type RestoreFunc func(ctx context.Context, from io.Reader) (describe func() *api.StreamInfo, err error)
 
 // Receiver receives an archive from a client. Each chunk is a request, and an empty one ends the archive.
 type Receiver struct {
@@ -116,12 +118,23 @@ func (r *Receiver) handleChunk(m *broker.Message) {
 	r.armTimeout() // also after the end: the timeout closes the service
 }
 
+// failure returns the error for the client. For empty and undecodable input it is that of nats-server; the log has more.
+func (r *Receiver) failure() error {
+	switch {
+	case errors.Is(r.err, archive.ErrTruncated) && r.bytes.Load() == 0:
+		return io.EOF
+	case errors.Is(r.err, s2.ErrCorrupt):
+		return s2.ErrCorrupt
+	}
+	return r.err
+}
+
 func (r *Receiver) awaitResult() []byte {
 	<-r.done
 	response := new(api.StreamResponse)
 	response.Name("stream_create_response")
 	if r.err != nil {
-		response.Error = wire.ClientError(r.err, api.ErrStreamRestore)
+		response.Error = wire.ClientError(r.failure(), api.ErrStreamRestore)
 	} else {
 		response.StreamInfo = r.describe()
 	}
