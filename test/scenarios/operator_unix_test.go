@@ -24,12 +24,7 @@ func TestOperator(t *testing.T) {
 	t.Run("spec 10 scenario 13 operator with an account server", func(t *testing.T) {
 		doc := howto.Follow(t, 13)
 		inBothForms(t, doc, operated)
-		// Modules have no network.
-		trial(operated).with(t, "as a process", doc, placed(asProcess, "jwt"))
-		trial(operated).with(t, "as a process and TOML", doc, func(t *testing.T, o *server.Options) {
-			placed(asProcess, "jwt")(t, o)
-			toTOML(t, o)
-		})
+		inProcesses(t, doc, []string{"jwt"}, operated) // modules have no network
 	})
 }
 
@@ -52,7 +47,11 @@ func operated(t *testing.T, d *howto.Dir) {
 	serves(t, store, r)
 	d.Run("curl")
 
-	s := d.Start("url.conf", d.Replace("resolver:", "system_account: "+r.System.Public+"\nresolver:"))
+	systemAccount := ""
+	if d.Edit != nil { // the documented file leaves it to the operator's JWT
+		systemAccount = "system_account: " + r.System.Public + "\n"
+	}
+	s := d.Start("url.conf", d.Replace("resolver:", systemAccount+"resolver:"))
 	refuses(t, s, wire.Login())
 	admin := natsgo.Connect(t, s.URL(""), r.System.User().Option())
 	e, _ := everything(t, admin)
@@ -80,8 +79,6 @@ func operated(t *testing.T, d *howto.Dir) {
 	first.Sync()
 
 	rejects(t, s, admin, r, app)
-	s.Stop()
-	s = d.Start("url.conf") // the operator's JWT names the system account too
 	d.Run("trellis request")
 	store.Stop()
 	s.Stop()

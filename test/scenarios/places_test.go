@@ -62,13 +62,21 @@ func everywhere(t *testing.T, doc *howto.Scenario, drivers []string, test trial)
 // asPlugins runs the trial with the drivers in processes and, at full size, in WASM modules.
 func asPlugins(t *testing.T, doc *howto.Scenario, drivers []string, test trial) {
 	t.Helper()
+	inProcesses(t, doc, drivers, test)
+	if testsize.Full() {
+		asWASM(t, doc, drivers, test)
+	}
+}
+
+// inProcesses runs the trial with the drivers in processes. At the default size, one form stands for both.
+func inProcesses(t *testing.T, doc *howto.Scenario, drivers []string, test trial) {
+	t.Helper()
 	test.with(t, "as a process", doc, placed(asProcess, drivers...))
 	if testsize.Full() {
 		test.with(t, "as a process and TOML", doc, func(t *testing.T, o *server.Options) {
 			placed(asProcess, drivers...)(t, o)
 			toTOML(t, o)
 		})
-		asWASM(t, doc, drivers, test)
 	}
 }
 

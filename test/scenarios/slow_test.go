@@ -107,6 +107,7 @@ func slowByTime(t *testing.T, d *howto.Dir) {
 		natsgo.Publish(t, publisher, "foo", strings.Repeat("x", 1<<20))
 	}
 	natsgo.Flush(t, publisher)
+	s.WaitForAt("INF", "Slow Consumer Detected: WriteDeadline of 2s exceeded with")
 	c := gone(t, site, "sleeper")
 	if took := time.Since(start); took < 2*time.Second || took > 10*time.Second {
 		t.Errorf("cut off after %v", took)
@@ -114,7 +115,6 @@ func slowByTime(t *testing.T, d *howto.Dir) {
 	if c["reason"] != "Slow Consumer (Write Deadline)" {
 		t.Errorf("reason %v", c["reason"])
 	}
-	s.WaitForAt("INF", "Slow Consumer Detected: WriteDeadline of 2s exceeded with")
 	if n := web.Number(t, site.Object("/varz"), "slow_consumers"); n != 1 {
 		t.Errorf("counted %d", n)
 	}

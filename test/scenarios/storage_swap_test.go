@@ -216,7 +216,11 @@ func TestDefaultStoreSwapped(t *testing.T) {
 				t.Errorf("from %s to %s: %s became %s, told as %s", before, name, original, copied, moved)
 			}
 		}
-		for range 2 {
+		kills := 2
+		if i >= 3 { // each store has had its first turn
+			kills = testsize.Pick(1, 2)
+		}
+		for range kills {
 			acknowledged := killWriter(t, dir)
 			checkWritten(t, dir, name, acknowledged)
 		}
