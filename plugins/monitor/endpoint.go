@@ -3,6 +3,8 @@ package monitor
 import (
 	"net/http"
 	"path"
+
+	"github.com/trellismq/trellis/internal/console"
 )
 
 // endpoint is one page of monitoring.
@@ -64,11 +66,12 @@ func (m *Monitor) Handler(basePath string) http.Handler {
 	mux.Handle(prefix+"/stacksz", http.HandlerFunc(serveStacks))
 	mux.Handle(prefix+"/debug/vars", http.HandlerFunc(m.serveVariables))
 	mux.Handle(prefix+"/metrics", m.metrics())
+	console.Register(mux, prefix)
 	m.handleStreaming(mux)
 	if prefix == "" {
 		mux.Handle("/{$}", m.index("."))
 	} else {
-		mux.Handle(prefix, m.index("."+prefix))
+		mux.Handle(prefix, m.index("./"+path.Base(prefix)))
 	}
 	return mux
 }

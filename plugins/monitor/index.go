@@ -29,6 +29,7 @@ const indexSource = `<!DOCTYPE html>
 <body>
 <h1>{{.Name}}</h1>
 <p>v{{.Version}}</p>
+<p><a href="{{.Base}}/console/"><strong>Console</strong></a>: live traffic, connections, streams and plugins</p>
 <ul>
 {{- range .Pages}}
 <li><a href="{{$.Base}}/{{.}}">{{.}}</a></li>

@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/test/server"
 )
 
-// The page logs in with a cookie and uses compression. A page of another origin is refused.
-func TestNATSJSInChromium(t *testing.T) {
+// installPlaywright installs the packages of the folder node, and returns the path of Chromium.
+func installPlaywright(t *testing.T) string {
 	if os.Getenv(enable) == "" {
 		t.Skipf("set %s=1 to install the client's packages and run it", enable)
 	}
@@ -21,8 +21,14 @@ func TestNATSJSInChromium(t *testing.T) {
 			t.Skipf("NOT TESTED: %s is missing", tool)
 		}
 	}
-	node := client{folder: "node"}
-	node.run(t, []string{"npm", "install", "--no-fund", "--no-audit", "--no-package-lock"})
+	client{folder: "node"}.run(t, []string{"npm", "install", "--no-fund", "--no-audit", "--no-package-lock"})
+	chromium, _ := exec.LookPath("chromium")
+	return chromium
+}
+
+// The page logs in with a cookie and uses compression. A page of another origin is refused.
+func TestNATSJSInChromium(t *testing.T) {
+	chromium, node := installPlaywright(t), client{folder: "node"}
 	address, site := freeport.Addr(t), freeport.Addr(t)
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(`
 		jetstream { store_dir: store }
@@ -31,7 +37,6 @@ func TestNATSJSInChromium(t *testing.T) {
 			token_cookie: token, authorization { token: secret, timeout: 30 }
 		}`, address, site)})
 	s.WaitFor("Listening for websocket clients")
-	chromium, _ := exec.LookPath("chromium")
 	_, port, _ := net.SplitHostPort(site)
 	node.run(t, []string{"node", "browser.mjs", chromium, "ws://" + address, port})
 	s.WaitFor("origin not allowed: not in the allowed list")

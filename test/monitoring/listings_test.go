@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/mqtt"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/web"
@@ -52,7 +53,9 @@ func TestStreamsAndConsumersAreListedInPages(t *testing.T) {
 	stores := web.List(t, site.Object("/storez"), "stores")
 	written := false
 	for _, store := range stores {
-		written = written || store["driver"] == "file" && store["state"] == "online" && web.Number(t, store, "records") >= 15
+		if store["driver"] == "file" && store["state"] == "online" && web.Number(t, store, "records") >= 15 {
+			written = true
+		}
 	}
 	if !written {
 		t.Errorf("no online file store has the records: %v", stores)
@@ -65,6 +68,23 @@ func TestListingsAreEmptyWithoutJetStream(t *testing.T) {
 	for path, list := range map[string]string{"/streamz": "streams", "/consumerz": "consumers"} {
 		if got := column(t, site.Object(path), list, "name"); got != "0: " {
 			t.Errorf("%s lists %q", path, got)
+		}
+	}
+}
+
+func TestLeafNodesAreListedInPages(t *testing.T) {
+	t.Parallel()
+	const accounts = "accounts { A { users: [{user: a, password: p}] }, B { users: [{user: b, password: p}] } }\n"
+	hub := freeport.Addr(t)
+	_, site := start(t, accounts+fmt.Sprintf("leafnodes { listen: %q }", hub))
+	start(t, accounts+fmt.Sprintf(`leafnodes { remotes: [
+		{url: "nats://a:p@%[1]s", account: A}, {url: "nats://b:p@%[1]s", account: B}] }`, hub))
+	all := site.Until("/leafz", func(z web.Object) bool { return web.Number(t, z, "leafnodes") == 2 })
+	for offset, want := range web.List(t, all, "leafs") {
+		page := site.Object(fmt.Sprint("/leafz?limit=1&offset=", offset))
+		got := web.List(t, page, "leafs")
+		if len(got) != 1 || got[0]["id"] != want["id"] || web.Number(t, page, "leafnodes") != 2 {
+			t.Errorf("the page at %d is %v, want the connection %v of 2", offset, page, want["id"])
 		}
 	}
 }

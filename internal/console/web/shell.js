@@ -1,0 +1,135 @@
+// The frame around every view: navigation, the server's status, and notices.
+
+import { h } from "./dom.js";
+import { clock, plural, uptime } from "./format.js";
+import { linkTo } from "./route.js";
+import { views } from "./views/index.js";
+import { badge, name } from "./widgets.js";
+
+/** @import {Child} from "./dom.js" */
+/** @import {Session} from "./session.js" */
+/** @import {View} from "./views/index.js" */
+/** @import {Tone} from "./widgets.js" */
+
+const maxWarnings = 3;
+
+/**
+ * @param {object} state
+ * @param {Session} state.session
+ * @param {View} state.view
+ * @param {Child} state.content
+ * @param {string | undefined} state.error of the view's latest load
+ * @param {boolean} state.paused
+ * @param {() => void} state.togglePause
+ * @param {() => void} state.dismissRestart
+ */
+export function shell({ session, view, content, error, paused, togglePause, dismissRestart }) {
+  const { varz, failure } = session;
+  const cluster = varz?.cluster.name && [" · cluster ", name(varz.cluster.name)];
+  const about = varz && [name(varz.server_name), cluster, ` · up ${uptime(varz.uptime)}`];
+  const header = h(
+    "header.top",
+    {},
+    h("h1", { tabindex: -1 }, view.title),
+    h("div.about", {}, about),
+    h("div.status", { role: "status" }, status(session, paused)),
+    h("button.button", { onclick: togglePause }, paused ? "Resume" : "Pause"),
+  );
+  const notices = [
+    failure && unreachable(session),
+    restarted(session, dismissRestart),
+    healthNotices(session),
+    !failure && error && notice("bad", "This view could not be loaded.", `${error}.`),
+  ];
+  const stale = (failure || error) && "stale";
+  return [
+    h("button.button.skip", { onclick: focusHeading }, "Skip to content"),
+    navigation(view),
+    h(
+      "main",
+      { tabindex: -1 },
+      header,
+      h("div.notices", { key: "notices", role: "alert" }, notices),
+      h("div.view", { key: view.title, class: stale }, content ?? (!stale && h("p.second", {}, "Loading…"))),
+    ),
+  ];
+}
+
+export function focusHeading() {
+  document.querySelector("h1")?.focus();
+}
+
+/** @param {View} current */
+function navigation(current) {
+  const links = [...views]
+    .filter(([, view]) => !view.parent)
+    .map(([id, view]) => {
+      const active = view === current || id === current.parent;
+      return h("a", { href: linkTo(id), "aria-current": active && "page" }, view.title);
+    });
+  return h(
+    "aside.side",
+    {},
+    h("div.brand", {}, h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "Trellis"),
+    h("nav", { "aria-label": "Views" }, links),
+  );
+}
+
+/**
+ * @param {Session} session
+ * @param {boolean} paused
+ */
+function status({ failure, health }, paused) {
+  if (failure) return badge("Unreachable", "bad");
+  if (paused) return badge("Paused", "warn");
+  if (!health) return badge("Connecting");
+  return health.status === "ok" ? badge("Healthy", "ok") : badge("Unhealthy", "bad");
+}
+
+/**
+ * @param {Tone} tone
+ * @param {string} title
+ * @param {string} text
+ * @param {Child} [action]
+ */
+function notice(tone, title, text, action) {
+  return h("div.notice", { key: title, class: tone }, h("p", {}, h("strong", {}, title), ` ${text}`), action);
+}
+
+/** @param {Session} session */
+function unreachable({ failure, varz }) {
+  const shown = varz ? ` The figures below are from ${clock(varz.now)}.` : "";
+  return notice("bad", "The server is unreachable:", `${failure}.${shown} The console keeps trying.`);
+}
+
+/**
+ * @param {Session} session
+ * @param {() => void} onclick
+ */
+function restarted({ restart }, onclick) {
+  if (!restart) return null;
+  const { before, after } = restart;
+  const dismiss = h("button.button", { onclick }, "Dismiss");
+  const renamed = after.server_name !== before.server_name && after.server_name !== after.server_id;
+  if (renamed || Date.parse(after.start) < Date.parse(before.start)) {
+    const text = `${after.server_name} has taken the place of ${before.server_name}, perhaps behind a load balancer.`;
+    return notice("warn", "Another server answers at this address.", text, dismiss);
+  }
+  return notice("warn", "The server has restarted.", `Its counters began again at ${clock(after.start)}.`, dismiss);
+}
+
+/** @param {Session} session */
+function healthNotices({ health }) {
+  if (!health) return null;
+  const warnings = [
+    ...(health.missing_stores ?? []).map(({ store }) => `The store ${store} holds data but is not configured.`),
+    ...(health.absent_plugins ?? []).map((plugin) => `The plugin ${plugin.name} is absent: ${plugin.reason}`),
+    ...(health.warnings ?? []).map((warning) => warning.error),
+  ];
+  const more = warnings.length - maxWarnings;
+  return [
+    health.status !== "ok" && notice("bad", "The health check fails:", health.error ?? health.status),
+    warnings.slice(0, maxWarnings).map((text) => notice("warn", "Warning:", text)),
+    more > 0 && notice("warn", `${plural(more, "more warning")}:`, "see /healthz."),
+  ];
+}

@@ -1,0 +1,104 @@
+import { get } from "../api.js";
+import { h } from "../dom.js";
+import { clock, compact, count, rate } from "../format.js";
+import { linkTo } from "../route.js";
+import { paged, searchBox, table, toolbar } from "../table.js";
+import { empty, meter, name, noJetStream, stack } from "../widgets.js";
+
+/** @import {Consumer, Endpoints, Varz} from "../../documents.js" */
+/** @import {Query} from "../api.js" */
+/** @import {Column} from "../table.js" */
+/** @import {Context} from "./index.js" */
+
+/** A snapshot that is older than this is shown with its time. */
+const staleMilliseconds = 5000;
+
+/**
+ * Says what a list of streams or consumers covers.
+ * @param {Varz} varz
+ * @param {string} now the time of the list
+ */
+export function coverage(varz, now) {
+  const notes = [
+    varz.jetstream.meta && "Only streams with a replica on this server are included.",
+    Date.parse(varz.now) - Date.parse(now) > staleMilliseconds && `The list is from ${clock(now)}.`,
+  ].filter(Boolean);
+  return notes.length > 0 && h("p.second", {}, notes.join(" "));
+}
+
+/** @param {Consumer} c */
+function key(c) {
+  return JSON.stringify([c.account, c.stream, c.name]);
+}
+
+/** @param {Consumer} c */
+function streamLink(c) {
+  return name(c.stream, linkTo("stream", { acc: c.account, stream: c.stream }));
+}
+
+/**
+ * The bar compares a consumer's lag with the highest in the table.
+ * @param {Consumer[]} rows
+ * @returns {Column<Consumer>}
+ */
+function lagColumn(rows) {
+  const max = Math.max(...rows.map((c) => c.num_pending));
+  /** @param {Consumer} c */
+  const cell = (c) => [count(c.num_pending), c.num_pending > 0 && meter(c.num_pending, max, "plain")];
+  return { title: "Lag", numeric: true, sort: "pending", cell };
+}
+
+/** @type {Column<Consumer>} */
+const unacknowledged = { title: "Unacked", numeric: true, sort: "ack_pending", cell: (c) => count(c.num_ack_pending) };
+
+/** @param {Endpoints["consumerz"]} page */
+export function lagSummary({ consumers: rows }) {
+  /** @type {Column<Consumer>[]} */
+  const columns = [
+    { title: "Consumer", cell: (c) => name(c.name) },
+    { title: "Stream", cell: streamLink },
+    lagColumn(rows),
+    { ...unacknowledged, optional: true },
+  ];
+  const otherwise = empty("No consumers on this server");
+  return table({ label: "Consumers with the most lag", columns, rows, key, otherwise });
+}
+
+/**
+ * @param {Context} context
+ * @param {Query} scope selects one stream, or is empty
+ */
+export async function consumerList({ params, rates }, scope) {
+  const { search, sort = "pending" } = params;
+  const page = await paged((range) => get("consumerz", { ...range, ...scope, sort, search }));
+  const rows = page.consumers;
+  /** @param {Consumer} c */
+  const kind = (c) => `${c.durable ? "durable" : "ephemeral"}, ${c.push ? "push" : "pull"}`;
+  /** @param {Consumer} c */
+  const deliveries = (c) => stack(compact(c.deliveries), rate(rates.of(key(c), c.deliveries, page.now)));
+  /** @type {Column<Consumer>[]} */
+  const stream = [{ title: "Stream", cell: (c) => stack(streamLink(c), name(c.account)) }];
+  /** @type {Column<Consumer>[]} */
+  const columns = [
+    { title: "Consumer", sort: "name", cell: (c) => stack(name(c.name), kind(c)) },
+    ...(scope.stream ? [] : stream),
+    { title: "Filter", optional: true, cell: (c) => h("code", {}, name(c.filter ?? ">")) },
+    lagColumn(rows),
+    unacknowledged,
+    { title: "Redelivered", numeric: true, sort: "redelivered", cell: (c) => count(c.num_redelivered) },
+    { title: "Deliveries", numeric: true, cell: deliveries },
+    { title: "Ack floor", numeric: true, optional: true, cell: (c) => count(c.ack_floor) },
+  ];
+  const otherwise = empty(search ? "No consumer matches" : "No consumers on this server");
+  const box = searchBox(scope.stream ? "Consumer or filter" : "Consumer, stream, account or filter");
+  const controls = toolbar([Boolean(scope.stream) && h("h2", {}, "Consumers"), box], page.pager);
+  const list = table({ label: "Consumers", columns, rows, key, sort, otherwise });
+  return { now: page.now, content: h("section.card", { key: "consumers" }, controls, list) };
+}
+
+/** @param {Context} context */
+export async function consumers(context) {
+  if (!context.varz.jetstream.stats) return noJetStream();
+  const { now, content } = await consumerList(context, {});
+  return [content, coverage(context.varz, now)];
+}
