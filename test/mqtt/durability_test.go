@@ -30,10 +30,11 @@ type workload struct {
 	completed  int
 	received   map[int]bool
 	unreleased map[uint16]bool // the subscriber's identifiers between PUBREC and PUBREL
+	pubRecs    []uint16        // those of the current connection, in order
 }
 
 // runWorkload calls fault in the middle of the traffic of each round, and checks that every message arrives, those
-// with QoS 2 once. addr returns the server for the next connection.
+// with QoS 2 once and with their PUBRELs in order. addr returns the server for the next connection.
 func runWorkload(t *testing.T, rounds int, addr func() string, fault func(round int)) {
 	w := &workload{t: t, open: map[uint16]Packet{}, received: map[int]bool{}, unreleased: map[uint16]bool{}}
 	random := rand.New(rand.NewPCG(25, uint64(rounds)))
@@ -85,6 +86,7 @@ func (w *workload) connect(addr func() string) {
 		w.pub.Conn.Close()
 		w.sub.Conn.Close()
 	}
+	w.pubRecs = nil
 	var subPresent, pubPresent bool
 	w.sub, subPresent = openWhenReady(w.t, addr, 5, persistent("subscriber"))
 	w.pub, pubPresent = openWhenReady(w.t, addr, 4, persistent("publisher"))
@@ -139,6 +141,11 @@ func (w *workload) readSubscriber(done func() bool) bool {
 			w.t.Logf("subscriber: %v, %v", p, err)
 			return false
 		case p.Type == PUBREL:
+			if i := slices.Index(w.pubRecs, p.ID); i > 0 {
+				w.t.Fatalf("PUBREL %d has overtaken PUBREL %d", p.ID, w.pubRecs[0])
+			} else if i == 0 {
+				w.pubRecs = w.pubRecs[1:]
+			}
 			delete(w.unreleased, p.ID)
 			w.send(w.sub, Packet{Type: PUBCOMP, ID: p.ID})
 		case p.QoS == 1:
@@ -151,6 +158,7 @@ func (w *workload) readSubscriber(done func() bool) bool {
 				}
 				w.received[n], w.unreleased[p.ID] = true, true
 			}
+			w.pubRecs = append(w.pubRecs, p.ID)
 			w.send(w.sub, Packet{Type: PUBREC, ID: p.ID})
 		}
 	}

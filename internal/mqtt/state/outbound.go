@@ -23,12 +23,13 @@ var (
 type phase uint8
 
 const (
-	queued    phase = iota // waits for room in the window
-	storing                // QoS 2: its journal record is being stored
-	ready                  // may be written once those before it are
-	sent                   // waits for PUBACK or PUBREC
-	releasing              // its PUBREL record is being stored
-	released               // waits for PUBCOMP
+	queued     phase = iota // waits for room in the window
+	storing                 // QoS 2: its journal record is being stored
+	ready                   // may be written once those before it are
+	sent                    // waits for PUBACK or PUBREC
+	releasing               // its PUBREL record is being stored
+	releasable              // its PUBREL may be written once those before it are
+	released                // waits for PUBCOMP
 	finished
 )
 
@@ -68,6 +69,7 @@ type outbound struct {
 	queue         []*outgoing // wait for the window
 	pausedAt      int         // length of queue when the deliveries were paused
 	sending       []*outgoing // admitted and not yet written, in order
+	releases      []*outgoing // PUBREC has arrived and PUBREL is not yet written, in order
 	byID          map[uint16]*outgoing
 	byOrigin      map[origin]*outgoing
 	admitted      int
@@ -232,7 +234,7 @@ func (s *Session) acknowledgeLocked(kind Ack, id uint16, reason Reason) {
 		s.finishLocked(o)
 	case kind == PubComp && o != nil && o.phase == released:
 		s.finishLocked(o)
-	case kind != PubRec || reason >= Unspecified || o != nil && o.phase == releasing:
+	case kind != PubRec || reason >= Unspecified || o != nil && (o.phase == releasing || o.phase == releasable):
 	case published && o.QoS == 2:
 		s.releaseOutgoingLocked(o)
 	case o != nil && o.phase == released:
@@ -250,13 +252,14 @@ func (s *Session) releaseOutgoingLocked(o *outgoing) {
 		s.out.pausedAt = min(s.out.pausedAt, len(s.out.queue))
 	}
 	o.phase, o.Header, o.Payload = releasing, nil, nil
+	s.out.releases = append(s.out.releases, o)
 	send := func(err error) {
 		if err != nil {
 			s.failLocked(pipelineError(o.ID, err))
 			return
 		}
-		o.phase, o.sentAt = released, s.account.manager.now()
-		s.writeAckLocked(PubRel, o.ID, Success)
+		o.phase = releasable
+		s.writeReleasesLocked()
 	}
 	block := append(appendField([]byte(header.VersionLine), fieldPubRel, strconv.Itoa(int(o.ID))), crlf...)
 	s.requestLocked("MS", s.journalSubject(), nil, block, nil, func(body []byte, err error) {
@@ -267,6 +270,16 @@ func (s *Session) releaseOutgoingLocked(o *outgoing) {
 			s.deleteLocked(outStream, message, send)
 		}
 	})
+}
+
+// writeReleasesLocked writes PUBRELs in the order of the PUBRECs, since most clients deliver a message at its PUBREL.
+// The deletions that precede them finish in any order.
+func (s *Session) writeReleasesLocked() {
+	for out := s.out; len(out.releases) > 0 && out.releases[0].phase == releasable; {
+		o := shift(&out.releases)
+		o.phase, o.sentAt = released, s.account.manager.now()
+		s.writeAckLocked(PubRel, o.ID, Success)
+	}
 }
 
 func (s *Session) ackWaitLocked() time.Duration {
