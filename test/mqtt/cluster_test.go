@@ -15,7 +15,7 @@ func startCluster(t *testing.T) (*testcluster.Cluster, []string) {
 	var configs, addrs, routes []string
 	for range 3 {
 		config, addr := mqttConfig(t, "", "")
-		configs, addrs = append(configs, config), append(addrs, addr)
+		configs, addrs = append(configs, config+"lame_duck_grace_period: 1ms"), append(addrs, addr)
 	}
 	c := testcluster.Start(t, testcluster.Options{})
 	for range 3 {
@@ -105,12 +105,7 @@ func TestCluster(t *testing.T) {
 		check(addrs[0])
 	})
 	t.Run("lame duck mode sends a client to another server with its session and its will", func(t *testing.T) {
-		leaving, connect := c.Reserve(), persistent("migrating")
-		config, addr := mqttConfig(t, "", "")
-		leaving.Settings = testcluster.Settings{
-			Config: config + "lame_duck_grace_period: 1ms", Routes: []string{c.Servers[1].RouteURL()},
-		}
-		leaving.Start()
+		leaving, addr, connect := c.Servers[0], addrs[0], persistent("migrating")
 		connect.Will = new(at(1, "gone", "will"))
 		old, _ := openWhenReady(t, func() string { return addr }, 5, connect)
 		old.Subscribe("gone", 1)

@@ -177,21 +177,18 @@ func mqttConfig(t *testing.T, jetstream, mqttOptions string) (config, addr strin
 
 func TestMessagesSurviveFaults(t *testing.T) {
 	t.Parallel()
-	run(t, "lost connections", func(t *testing.T) {
-		config, addr := mqttConfig(t, "", "")
-		testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{Standalone: true, Config: config})
-		runWorkload(t, testsize.Pick(2, 20), func() string { return addr }, func(int) {})
-	})
-	run(t, "restarts on a SQLite store", func(t *testing.T) {
+	run(t, "lost connections and restarts on a SQLite store", func(t *testing.T) {
 		config, addr := mqttConfig(t, "", "")
 		config += fmt.Sprintf("storage { db { driver: sqlite, file: %q } }", filepath.Join(t.TempDir(), "mqtt.db"))
 		s := testcluster.Start(t, testcluster.Options{}).Reserve()
 		s.Settings, s.Drivers = testcluster.Settings{Standalone: true, Config: config}, new(trellis.BuiltinDrivers())
 		s.Start()
 		Open(t, addr, 4, Connect{}).Publish(retainedAt(1, "kept", "x"))
-		runWorkload(t, testsize.Pick(1, 10), func() string { return addr }, func(int) {
-			s.Stop()
-			s.Start()
+		runWorkload(t, testsize.Pick(2, 40), func() string { return addr }, func(round int) {
+			if round%2 == 1 {
+				s.Stop()
+				s.Start()
+			}
 		})
 		c := Open(t, addr, 4, Connect{})
 		c.Subscribe("kept", 0)

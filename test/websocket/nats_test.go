@@ -111,8 +111,9 @@ func TestConnections(t *testing.T) {
 			c.expectClose(1001, "Stale Connection")
 			equal(t, s.Node().Broker().Overview().StaleConnections, int64(1))
 		},
-		"spec 09 #35 lame duck mode sends INFO and later 1001":      lameDuck,
-		"spec 02 #119 lame duck mode closes the WebSocket listener": lameDuck,
+		"spec 09 #35 lame duck mode sends INFO and later 1001": func(t *testing.T) {
+			t.Run("spec 02 #119 lame duck mode closes the WebSocket listener", lameDuck)
+		},
 		"spec 09 #42 X-Forwarded-For is only logged": func(t *testing.T) {
 			s := start(t, noTLS, monitoring)
 			c := ready(t, s, "X-Forwarded-For: 192.0.2.7")
@@ -154,10 +155,12 @@ func TestLogin(t *testing.T) {
 			c.expect("-ERR 'Authentication Timeout'\r\n")
 			c.expectClose(1008, "Authentication Timeout")
 		},
-		"spec 09 #36 the last cookie of a name counts without its quotes": cookies,
-		"spec 03 #24 cookies fill only empty CONNECT fields":              cookies,
-		"spec 09 #37 only a bearer JWT logs in from a cookie":             bearerJWT,
-		"spec 03 #34 a bearer JWT logs in over WebSocket":                 bearerJWT,
+		"spec 09 #36 the last cookie of a name counts without its quotes": func(t *testing.T) {
+			t.Run("spec 03 #24 cookies fill only empty CONNECT fields", cookies)
+		},
+		"spec 09 #37 only a bearer JWT logs in from a cookie": func(t *testing.T) {
+			t.Run("spec 03 #34 a bearer JWT logs in over WebSocket", bearerJWT)
+		},
 		"spec 09 #38 the authorization block applies only to WebSocket": func(t *testing.T) {
 			s := start(t, noTLS+"authorization { token: own, timeout: 30 }", "")
 			c := open(t, s)
