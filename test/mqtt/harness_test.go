@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"runtime/debug"
 	"testing"
 	"time"
 
@@ -14,7 +15,10 @@ import (
 	"github.com/trellismq/trellis/test/virtual"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // many short-lived servers on a small heap would spend a sixth of their time collecting
+	os.Exit(server.Main(m))
+}
 
 // broker is a server in this process with JetStream, MQTT and a virtual clock.
 type broker struct {
