@@ -105,6 +105,12 @@ func openShelf(file, storeDir string, drivers daemon.Drivers, complaints io.Writ
 		return nil, fmt.Errorf("%s configures no storage", file)
 	}
 	log := slog.New(slog.NewTextHandler(complaints, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	if err := checkOwner(plan.Dir()); err != nil {
+		if listening(o.Files.AdminSocket) { // an online backup opens no store
+			return nil, &servedError{err, o.Files.AdminSocket, plan.Of(store.Default)}
+		}
+		return nil, err
+	}
 	catalogue, err := store.OpenCatalogue(plan.Dir())
 	if errors.Is(err, store.ErrCatalogue) {
 		log.Warn("The catalogue of logs is damaged", "error", err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -22,6 +23,15 @@ import (
 type servedError struct {
 	error
 	socket, defaultStore string
+}
+
+// listening reports whether a server accepts connections on an admin socket.
+func listening(socket string) bool {
+	conn, err := net.Dial("unix", socket)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
 }
 
 // orOnline asks the server for the backup if it has the stores.
