@@ -22,9 +22,7 @@ func TestHandbook(t *testing.T) {
 	m := boot(t)
 	m.withDocker(t)
 	m.withPredecessor(t)
-	if settings, err := os.ReadFile("/etc/ssl/openssl.cnf"); err == nil {
-		m.write("/etc/ssl/openssl.cnf", string(settings))
-	}
+	m.withOpenSSL()
 	m.run("rm /usr/local/bin/trellis")
 	m.follow(t, installPage, "From source")
 	keys := newNSC(t, m)
@@ -39,6 +37,13 @@ func TestHandbook(t *testing.T) {
 			}
 			m.carryOut(t, handbook, c)
 		}
+	}
+}
+
+// withOpenSSL copies the host's settings, without which openssl makes no certificates.
+func (m *machine) withOpenSSL() {
+	if settings, err := os.ReadFile("/etc/ssl/openssl.cnf"); err == nil {
+		m.write("/etc/ssl/openssl.cnf", string(settings))
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // Commands run in a home folder that holds the files of the release.
 func bootWithRelease(t *testing.T) *machine {
 	t.Helper()
-	need(t, "useradd", "dpkg")
+	need(t, "useradd", "runuser", "dpkg")
 	files := releaseFolder(t)
 	m := boot(t, func(m *machine) {
 		execute(t, m.folder, "sh", "-c", `rm usr/local/bin/trellis && mkdir -p overlay tmp var/lib/dpkg/updates &&
@@ -26,6 +26,7 @@ func bootWithRelease(t *testing.T) *machine {
 		m.write("/var/lib/dpkg/status", "Package: passwd\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n"+
 			"Maintainer: test\nDescription: useradd of the host\n\n")
 		m.write("/var/lib/dpkg/info/passwd.list", strings.ReplaceAll(systemFolders, " ", "\n")+"\n")
+		m.write("/etc/pam.d/runuser", "auth sufficient pam_rootok.so\nsession required pam_permit.so\n")
 		m.write("/etc/rpm/macros", "%_dbpath /var/lib/rpm\n%_tmppath /tmp\n")
 	})
 	goCache := strings.TrimSpace(execute(t, top, "go", "env", "GOCACHE"))
@@ -81,6 +82,14 @@ func TestDebServesAStreamAndKeepsItThroughUpgradeAndRemoval(t *testing.T) {
 	m.run("logrotate --force --state /tmp/logrotate.state /etc/logrotate.d/trellis")
 	m.logs("/var/log/trellis/trellis.log", "File log re-opened")
 	m.expect("source /usr/share/bash-completion/completions/trellis && complete -p trellis", "complete ... trellis")
+
+	// Root's files in the data folder would keep the server from starting.
+	const config = " -c /etc/trellis/trellis.conf"
+	m.run("trellis store backup -out online.backup" + config + " && test -s online.backup && systemctl stop trellis")
+	m.expect("! trellis store inspect"+config, `...belongs to user trellis..."runuser -u trellis --"...`)
+	m.expect("find /var/lib/trellis ! -user trellis | wc -l", "0")
+	m.run("runuser -u trellis -- trellis store verify" + config + " && systemctl start trellis")
+	m.run(": >/var/log/trellis/trellis.log")
 
 	m.upgradesAndRemoves(t, "deb", "dpkg --install", "dpkg --remove trellis")
 	m.expect("grep max_payload /etc/trellis/trellis.conf", "max_payload: 2000")
