@@ -170,8 +170,9 @@ func TestGoInstallFromAGitURL(t *testing.T) {
 	// The dependencies come from the host's module cache, under a layer that takes the writes.
 	m.run("mount --bind /tmp /srv && mkdir /tmp/{home,modules,upper,work} && rm /usr/local/bin/trellis && " +
 		"mount -t overlay -o lowerdir=" + quote(settings[1]) + ",upperdir=/tmp/upper,workdir=/tmp/work overlay /tmp/modules")
+	// The build cache's module index would remember another run's files for this version, so it is off.
 	m.prelude = "export HOME=/tmp/home GOBIN=/usr/local/bin GOMODCACHE=/tmp/modules GOPROXY=off GOSUMDB=off " +
-		"GOFLAGS=-trimpath CGO_ENABLED=0 GOCACHE=" + quote(settings[0]) + "; cd"
+		"GODEBUG=goindex=0 GOFLAGS=-trimpath CGO_ENABLED=0 GOCACHE=" + quote(settings[0]) + "; cd"
 	if !testsize.Full() {
 		m.prelude += `; go() { command go install -n "$2" 2>/tmp/plan || { tail /tmp/plan; false; }; }`
 		m.follow(t, installPage, "With go install")
