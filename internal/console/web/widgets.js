@@ -30,6 +30,7 @@ export function badge(text, tone = "plain") {
  * @param {string} [href]
  */
 export function name(text, href) {
+  if (text === "") return null;
   return h(href ? "a.name" : "span.name", { href, title: text.slice(0, 1000), dir: "auto" }, text);
 }
 

@@ -89,7 +89,8 @@ export async function consumerList({ params, rates }, scope) {
     { title: "Deliveries", numeric: true, cell: deliveries },
     { title: "Ack floor", numeric: true, optional: true, cell: (c) => count(c.ack_floor) },
   ];
-  const otherwise = empty(search ? "No consumer matches" : "No consumers on this server");
+  const none = scope.stream ? "This stream has no consumers" : "No consumers on this server";
+  const otherwise = empty(search ? "No consumer matches" : none);
   const box = searchBox(scope.stream ? "Consumer or filter" : "Consumer, stream, account or filter");
   const controls = toolbar([Boolean(scope.stream) && h("h2", {}, "Consumers"), box], page.pager);
   const list = table({ label: "Consumers", columns, rows, key, sort, otherwise });

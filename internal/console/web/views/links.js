@@ -117,9 +117,14 @@ export async function loadLeafs(context, range) {
   const leafz = await get("leafz", range);
   const down = (range.offset > 0 ? [] : (leafz.remotes ?? []))
     .filter((r) => !r.connected)
-    .map((r) => ({ key: r.remote, name: r.remote, down: "disconnected", detail: r.error ?? r.account }));
+    .map((r) => ({ key: r.remote, name: remoteName(r.remote), down: "disconnected", detail: r.error ?? r.account }));
   const connected = leafz.leafs.map((l) => leafLink(context, l, leafz));
   return { leafs: [...down, ...connected], total: leafz.leafnodes, disconnected: down.length };
+}
+
+/** @param {string} remote its configured name, or a description such as `urls=["nats://hub:7422"], account="A"` */
+function remoteName(remote) {
+  return /^urls=\["([^"]+)"/.exec(remote)?.[1] ?? remote;
 }
 
 /**

@@ -8,7 +8,10 @@ import { consumerList, coverage } from "./consumers.js";
 
 /** @import {Peer, Stream, Upstream, Varz} from "../../documents.js" */
 /** @import {Column} from "../table.js" */
+/** @import {Tone} from "../widgets.js" */
 /** @import {Context} from "./index.js" */
+
+const maxServerName = 18;
 
 /** @param {Stream} s */
 function key(s) {
@@ -17,8 +20,19 @@ function key(s) {
 
 /** @param {Stream} s */
 function status(s) {
-  if (s.status === "ok") return badge("ok", "ok");
+  if (s.status === "ok") return s.replicas ? badge("ok", "ok") : badge("not replicated");
   return s.status === "degraded" ? badge("degraded", "warn") : badge("no leader", "bad");
+}
+
+/**
+ * Shortens the name, so that the state stays visible.
+ * @param {string} server
+ * @param {string} [state]
+ * @param {Tone} [tone]
+ */
+function replica(server, state = "", tone) {
+  const shown = server.length > maxServerName ? `…${server.slice(1 - maxServerName)}` : server;
+  return h("span.badge", { class: tone, title: server }, `${shown} ${state}`.trim());
 }
 
 /**
@@ -27,14 +41,14 @@ function status(s) {
  * @param {Varz} varz
  */
 function replicas(s, varz) {
-  if (!s.replicas) return badge(varz.server_name);
+  if (!s.replicas) return replica(varz.server_name);
   /** @param {Peer} p */
   const peer = (p) => {
-    if (p.offline) return badge(`${p.name} offline`, "bad");
-    if (p.current || !s.leader || (s.follower && p.name !== varz.server_name)) return badge(p.name);
-    return badge(p.lag ? `${p.name} ${count(p.lag)} behind` : `${p.name} not current`, "warn");
+    if (p.offline) return replica(p.name, "offline", "bad");
+    if (p.current || !s.leader || (s.follower && p.name !== varz.server_name)) return replica(p.name);
+    return replica(p.name, p.lag ? `${count(p.lag)} behind` : "not current", "warn");
   };
-  return [s.leader && badge(`${s.leader} leader`, "ok"), s.replicas.map(peer)];
+  return [s.leader && replica(s.leader, "leader", "ok"), s.replicas.map(peer)];
 }
 
 /** @param {Stream} s */
@@ -55,7 +69,7 @@ export async function streams({ params, varz, rates }) {
   /** @type {Column<Stream>[]} */
   const columns = [
     { title: "Stream", sort: "name", cell: title },
-    { title: "Status", sort: "status", cell: status },
+    { title: "Replication", sort: "status", cell: status },
     { title: "Subjects", optional: true, cell: (s) => h("code", {}, name(input(s))) },
     { title: "Replicas", optional: true, cell: (s) => replicas(s, varz) },
     { title: "Messages", numeric: true, sort: "messages", cell: messages },

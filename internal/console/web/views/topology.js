@@ -1,3 +1,4 @@
+import { h } from "../dom.js";
 import { bytes, count, rate, roundTrip, unknown } from "../format.js";
 import { paged, table } from "../table.js";
 import { badge, card, name, stack } from "../widgets.js";
@@ -12,7 +13,7 @@ const mapNodes = 6;
 
 /** @type {Column<Link>[]} */
 const columns = [
-  { title: "Name", cell: (l) => stack(name(l.name), name(l.detail ?? "")) },
+  { title: "Name", cell: (l) => stack(name(l.name), h("span.wrap", {}, l.detail)) },
   { title: "State", cell: (l) => [badge(l.down ?? "connected", l.down ? "bad" : "ok"), l.role && badge(l.role)] },
   { title: "Address", optional: true, cell: (l) => l.address ?? unknown },
   { title: "Round trip", numeric: true, cell: (l) => roundTrip(l.rtt) },
