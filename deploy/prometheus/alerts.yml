@@ -119,6 +119,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The store {{ $labels.store }} on {{ $labels.instance }} is not writable."
+      - alert: TrellisStoreFailed
+        expr: increase(gnatsd_storez_reopened[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The store {{ $labels.store }} on {{ $labels.instance }} was reopened after a failure; see the log."
       - alert: TrellisStoreDamaged
         expr: gnatsd_storez_damaged > 0
         labels: {severity: critical}

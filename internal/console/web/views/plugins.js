@@ -73,7 +73,7 @@ export async function plugins({ rates }) {
   const calls = new Map();
   for (const t of transforms) calls.set(`transform/${t.name}`, { latency: t.call_time, errors: t.failures });
   for (const a of authenticators) calls.set(`auth/${a.name}`, { latency: a.call_time, errors: a.failures });
-  for (const s of storez.stores) calls.set(`storage/${s.name}`, { errors: s.refused });
+  for (const s of storez.stores) calls.set(`storage/${s.name}`, { errors: s.refused + s.reopened });
   const rows = pluginz.plugins.map((p) => ({ ...p, ...calls.get(p.name) }));
 
   /** @type {(id: string, total: number) => ReturnType<typeof stack>} */
