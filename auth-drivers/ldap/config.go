@@ -57,8 +57,8 @@ var (
 	rulesOption = rules.Option(groupsOption, "attribute")
 
 	table = option.NewTable(urlOption, startTLSOption, transport.CAFile, transport.AllowPlaintext, userDNOption,
-		userSearchOption, groupSearchOption, bindDNOption, bindPasswordOption, userAttributeOption, groupAttributeOption,
-		rulesOption, lifetimeOption, timeoutOption, maxConnectionsOption).Check(checkSettings)
+		userSearchOption, groupSearchOption, bindDNOption, bindPasswordOption, userAttributeOption,
+		groupAttributeOption, rulesOption, lifetimeOption, timeoutOption, maxConnectionsOption).Check(checkSettings)
 )
 
 // search is a subtree search whose filter contains placeholders.
@@ -179,7 +179,8 @@ func serversOf(s *option.Settings) ([]server, error) {
 		if !one.ldaps {
 			one.startTLS, port = startTLSOption.Get(s), ldap.DefaultLdapPort
 			if !one.startTLS && !transport.IsLoopback(one.host) && !transport.AllowPlaintext.Get(s) {
-				return nil, fmt.Errorf("passwords would reach %s unencrypted: use ldaps, start_tls or allow_plaintext", u.Host)
+				return nil, fmt.Errorf("passwords would reach %s unencrypted: use ldaps, start_tls or allow_plaintext",
+					u.Host)
 			}
 		}
 		one.address = net.JoinHostPort(one.host, cmp.Or(u.Port(), port))

@@ -24,12 +24,13 @@ import (
 // Members of settings.
 const (
 	direct     = `"user_dn": "uid={{user()}},ou=people,dc=example,dc=com"`
-	userSearch = `"user_search": {"base": "ou=people,dc=example,dc=com", "filter": "(|(uid={{user()}})(mail={{user()}}))"}`
-	byMember   = `"group_search": {"base": "ou=groups,dc=example,dc=com", "filter": "(member={{dn()}})"}`
-	service    = `"bind_dn": "` + sso.ServiceDN + `", "bind_password": "` + sso.ServicePassword + `"`
-	patient    = `"server_timeout": "30s"`
-	everyUser  = `"rules": [{}]`
-	byGroup    = `"rules": [
+	userSearch = `"user_search": {"base": "ou=people,dc=example,dc=com",
+		"filter": "(|(uid={{user()}})(mail={{user()}}))"}`
+	byMember  = `"group_search": {"base": "ou=groups,dc=example,dc=com", "filter": "(member={{dn()}})"}`
+	service   = `"bind_dn": "` + sso.ServiceDN + `", "bind_password": "` + sso.ServicePassword + `"`
+	patient   = `"server_timeout": "30s"`
+	everyUser = `"rules": [{}]`
+	byGroup   = `"rules": [
 		{"groups": "CN=Operators, ou=groups,dc=example,dc=com", "account": "OPS"},
 		{"groups": ["cn=none,dc=com", "cn=staff,ou=groups,dc=example,dc=com"], "account": "APP",
 		 "permissions": {"publish": "{{attribute(departmentnumber)}}.{{user()}}"}}]`
@@ -79,21 +80,26 @@ func TestConformance(t *testing.T) {
 	for name, suite := range map[string]authtest.Suite{
 		"direct bind": {
 			Settings: settings(member("url", d.URL), patient, direct, byGroup),
-			Cases:    []authtest.Case{{Name: "wrong password", Attempt: login("alice", "bob-password"), Outcome: auth.NotMine}},
+			Cases: []authtest.Case{
+				{Name: "wrong password", Attempt: login("alice", "bob-password"), Outcome: auth.NotMine},
+			},
 		},
 		"search then bind": {
 			Settings: settings(member("url", d.URL), patient, service, userSearch, byMember, byGroup),
 			Cases: []authtest.Case{
 				{Name: "wrong password", Attempt: login("alice", "bob-password"), Outcome: auth.Reject},
 				{Name: "ambiguous name", Attempt: login("twin", "twin-password"), Outcome: auth.Reject},
-				{Name: "by mail", Attempt: login("alice@example.com", "alice-password"), Outcome: auth.Accept, Identity: alice},
+				{
+					Name: "by mail", Attempt: login("alice@example.com", "alice-password"),
+					Outcome: auth.Accept, Identity: alice,
+				},
 			},
 		},
 	} {
 		suite.Driver, suite.Cases = Driver{}, append(suite.Cases, common...)
 		suite.Invalid = map[string]string{
 			"nothing":         `{}`,
-			"missing CA file": settings(member("url", d.TLSURL), member("ca_file", "missing.pem"), service, direct, everyUser),
+			"missing CA file": settings(member("url", d.TLSURL), member("ca_file", "missing"), direct, everyUser),
 		}
 		t.Run(name, func(t *testing.T) { authtest.Run(t, suite) })
 		t.Run(name+" as a process", func(t *testing.T) {
@@ -107,25 +113,26 @@ func TestConformance(t *testing.T) {
 func TestSettingsAreCheckedWithoutOpening(t *testing.T) {
 	t.Parallel()
 	secure, plain := member("url", "ldaps://ldap.invalid"), member("url", "ldap://ldap.invalid")
+	const mixed = `"url": ["ldaps://a.invalid", "ldap://b.invalid"]`
 	filter := func(text string) string { return `"user_search": {"base": "dc=com", "filter": "` + text + `"}` }
 	for text, want := range map[string]string{
-		settings(plain, direct, everyUser):                                              "unencrypted",
-		settings(`"url": ["ldaps://a.invalid", "ldap://b.invalid"]`, direct, everyUser): "b.invalid unencrypted",
-		settings(plain, direct, everyUser, `"start_tls": true`):                         "",
-		settings(plain, direct, everyUser, `"allow_plaintext": true`):                   "",
-		settings(member("url", "ldap.invalid:389"), direct, everyUser):                  "expected ldaps://",
-		settings(member("url", "ldaps://u:p@ldap.invalid"), direct, everyUser):          "only a host",
-		settings(secure, everyUser):                                                     "either user_dn or user_search",
-		settings(secure, direct, userSearch, everyUser):                                 "either user_dn or user_search",
-		settings(secure, direct, everyUser, member("bind_dn", "cn=a")):                  "set together",
-		settings(secure, everyUser, member("user_dn", "uid=a,dc=com")):                  "must contain {{user()}}",
-		settings(secure, everyUser, member("user_dn", "{{user()}}@corp")):               "must follow an attribute",
-		settings(secure, everyUser, filter("(uid=%s)")):                                 "must contain {{user()}}",
-		settings(secure, everyUser, filter("(uid={{dn()}})")):                           "unknown placeholder",
-		settings(secure, everyUser, filter("(&(uid={{user()}})({{user()}}=a))")):        "must follow an attribute",
-		settings(secure, everyUser, filter("(&(uid={{user()}})")):                       "Filter Compile Error",
-		settings(secure, direct, `"rules": [{"groups": "staff"}]`):                      "is not a DN",
-		settings(secure, direct, `"rules": [{"groups": []}]`):                           "must not be empty",
+		settings(plain, direct, everyUser):                                       "unencrypted",
+		settings(mixed, direct, everyUser):                                       "b.invalid unencrypted",
+		settings(plain, direct, everyUser, `"start_tls": true`):                  "",
+		settings(plain, direct, everyUser, `"allow_plaintext": true`):            "",
+		settings(member("url", "ldap.invalid:389"), direct, everyUser):           "expected ldaps://",
+		settings(member("url", "ldaps://u:p@ldap.invalid"), direct, everyUser):   "only a host",
+		settings(secure, everyUser):                                              "either user_dn or user_search",
+		settings(secure, direct, userSearch, everyUser):                          "either user_dn or user_search",
+		settings(secure, direct, everyUser, member("bind_dn", "cn=a")):           "set together",
+		settings(secure, everyUser, member("user_dn", "uid=a,dc=com")):           "must contain {{user()}}",
+		settings(secure, everyUser, member("user_dn", "{{user()}}@corp")):        "must follow an attribute",
+		settings(secure, everyUser, filter("(uid=%s)")):                          "must contain {{user()}}",
+		settings(secure, everyUser, filter("(uid={{dn()}})")):                    "unknown placeholder",
+		settings(secure, everyUser, filter("(&(uid={{user()}})({{user()}}=a))")): "must follow an attribute",
+		settings(secure, everyUser, filter("(&(uid={{user()}})")):                "Filter Compile Error",
+		settings(secure, direct, `"rules": [{"groups": "staff"}]`):               "is not a DN",
+		settings(secure, direct, `"rules": [{"groups": []}]`):                    "must not be empty",
 	} {
 		_, err := conformance.Settings(t, table, text)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -138,7 +145,7 @@ func TestSettingsAreCheckedWithoutOpening(t *testing.T) {
 func expect(ctx context.Context, t *testing.T, a auth.Authenticator, want string) {
 	t.Helper()
 	v, err := a.Authenticate(ctx, new(login("alice", "alice-password")))
-	if (v.Outcome == auth.Accept) != (want == "") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+	if (v.Outcome == auth.Accept) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("got %v (%s), error %v; want %q", v.Outcome, v.Detail, err, want)
 	}
 }
@@ -162,7 +169,8 @@ func TestConnectionsAndTheirFailures(t *testing.T) {
 		"ldaps untrusted":    {[]string{secure, untrusted, direct}, "unknown authority"},
 		"StartTLS untrusted": {[]string{plain, startTLS, untrusted, direct}, "unknown authority"},
 		"other host name": {
-			[]string{strings.Replace(secure, "127.0.0.1", "localhost", 1), trusted, direct}, "wanted to match localhost",
+			[]string{strings.Replace(secure, "127.0.0.1", "localhost", 1), trusted, direct},
+			"wanted to match localhost",
 		},
 		"wrong service password": {
 			[]string{plain, userSearch, member("bind_dn", sso.ServiceDN), member("bind_password", "wrong")},

@@ -58,7 +58,8 @@ func (l *lookup) run(conn *ldap.Conn, login, password string) (result, error) {
 	// The directory ignores case and extra spaces, so the login name does not identify the user in subjects.
 	names := r.entry.GetEqualFoldAttributeValues(l.userAttribute)
 	if len(names) > 1 {
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.EqualFold(name, login) })
+		other := func(name string) bool { return !strings.EqualFold(name, login) }
+		names = slices.DeleteFunc(slices.Clone(names), other)
 	}
 	if len(names) != 1 || names[0] == "" {
 		return refusal(auth.Reject, "%q has no single value of the user_attribute %q", r.entry.DN, l.userAttribute), nil

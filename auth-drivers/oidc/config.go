@@ -123,7 +123,8 @@ func readConditions(n *option.Node) conditions {
 			case option.Int:
 				c[field.Key] = append(c[field.Key], strconv.FormatInt(value.Value.Int, 10))
 			default:
-				value.Errorf("claim %q: expected a string, boolean or integer; name a nested claim as \"a.b\"", field.Key)
+				value.Errorf("claim %q: expected a string, boolean or integer; name a nested claim as \"a.b\"",
+					field.Key)
 			}
 		}
 	}

@@ -127,9 +127,11 @@ func (a *authenticator) verify(ctx context.Context, attempt *auth.Attempt, token
 		return reject(auth.BadCredentials, "the email address %q is not verified", user)
 	}
 	return a.rules.Admit(attempt, a.host.Now(), rules.User[conditions]{
-		Identity: auth.Identity{User: user, Renamed: true, Key: cmp.Or(verified.Subject, user), Expires: verified.Expiry},
-		Meets:    c.meets,
-		Values:   c.values,
+		Identity: auth.Identity{
+			User: user, Renamed: true, Key: cmp.Or(verified.Subject, user), Expires: verified.Expiry,
+		},
+		Meets:  c.meets,
+		Values: c.values,
 	})
 }
 

@@ -127,7 +127,7 @@ func TestConformance(t *testing.T) {
 			 "permissions": {"publish": "t.{{claim(https://x.example/tenant)}}.{{user()}}"}}]}`, i.URL, i.CAFile),
 		Invalid: map[string]string{
 			"nothing":         `{}`,
-			"missing CA file": `{"issuer": "https://127.0.0.1", "audience": "a", "rules": [{}], "ca_file": "missing.pem"}`,
+			"missing CA file": `{"issuer": "https://127.0.0.1", "audience": "a", "rules": [{}], "ca_file": "missing"}`,
 			"not a CA file":   `{"issuer": "https://127.0.0.1", "audience": "a", "rules": [{}], "ca_file": "doc.go"}`,
 		},
 		Cases: cases,

@@ -83,7 +83,8 @@ type keyCache struct {
 func newKeyCache(p *provider, settings *option.Settings, h host.Host, notes *sync.Map) *keyCache {
 	c := &keyCache{
 		provider: p, host: h, notes: notes,
-		refresh: refreshOption.Get(settings), cooldown: cooldownOption.Get(settings), maxAge: maxAgeOption.Get(settings),
+		refresh: refreshOption.Get(settings), cooldown: cooldownOption.Get(settings),
+		maxAge: maxAgeOption.Get(settings),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if set, found := notes.Load(noteKey{p.issuer, p.jwksURL}); found {

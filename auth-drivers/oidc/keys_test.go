@@ -187,7 +187,8 @@ func TestCAFileMayHaveBOMAndCRLF(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(i.CAFile, []byte("\ufeff"+strings.ReplaceAll(string(pem), "\n", "\r\n")), 0o600); err != nil {
+	saved := "\ufeff" + strings.ReplaceAll(string(pem), "\n", "\r\n")
+	if err := os.WriteFile(i.CAFile, []byte(saved), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	a, _ := authtest.Open(t, Driver{}, settingsFor(i, ""))

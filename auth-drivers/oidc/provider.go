@@ -41,7 +41,9 @@ func newProvider(settings *option.Settings) (*provider, error) {
 		issuer:  issuerOption.Get(settings),
 		jwksURL: jwksOption.Get(settings),
 		client: &http.Client{Transport: &guard{
-			next:      &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true},
+			next: &http.Transport{
+				Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true,
+			},
 			start:     start,
 			plaintext: transport.AllowPlaintext.Get(settings),
 		}},

@@ -123,7 +123,7 @@ func (s *Stores) reportImplicit() {
 		log.Warn(remain + ". They cannot be migrated to it, because it is shared or volatile")
 	default:
 		dir, _ := os.Getwd() // relative paths in the configuration depend on it
-		log.Warn(remain+". To move them, stop the server and run this command in workdir",
+		log.Warn(remain+". To move them, stop the server and run the command",
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
 	}
 }

@@ -45,7 +45,7 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 		// It may date from before the storage block, and is then encrypted like the implicit store.
 		if planned.Master = streamsMaster(o); o.Storage != nil {
 			if earlier, retry := planned.open(ctx, s.clock, s.log, nil); retry == nil {
-				s.log.Warn("The cluster's metadata keeps the encryption of the jetstream block, not that of the default store",
+				s.log.Warn("The cluster's metadata keeps the encryption that it had before the storage block",
 					"sealed", earlier.Sealed())
 				own, err = earlier, nil
 			}

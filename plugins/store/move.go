@@ -78,6 +78,9 @@ func (p *Plan) recoverMove(ctx context.Context, log *slog.Logger, c *Catalogue) 
 		if err = m.open(ctx); err == nil {
 			err = m.undo(ctx)
 		}
+		if err != nil && r.From == Implicit {
+			err = fmt.Errorf("%w (to start without store %q, take it out of the configuration)", err, r.To)
+		}
 	}
 	if err = errors.Join(err, m.close(ctx)); err != nil {
 		return fmt.Errorf("the interrupted migration from store %q to %q: %w", r.From, r.To, err)
@@ -170,7 +173,8 @@ func (m *mover) checkSource(ctx context.Context) error {
 	}
 	for _, l := range logs {
 		if where, listed := m.catalogue.Where(l.id); listed && where != m.from.name {
-			return fmt.Errorf("store %q has a stale copy of log %v, which is in use in store %q", m.from.name, l.id, where)
+			return fmt.Errorf("store %q has a stale copy of log %v, which is in use in store %q",
+				m.from.name, l.id, where)
 		}
 	}
 	identity, err := m.from.documents(ctx, m.from.inner, clusterIdentityKey, after(clusterIdentityKey), 1)

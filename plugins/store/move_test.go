@@ -40,7 +40,8 @@ func TestHidingTheIdentityLosesNoOtherDocument(t *testing.T) {
 		}
 		all := append(slices.Clone(want), string(incarnationKey), string(dataIDKey))
 		slices.Sort(all)
-		err := storage.EachDocument(t.Context(), withoutIdentity{sortedDocuments{keys: all}}, func(d *storage.Document) error {
+		reader := withoutIdentity{sortedDocuments{keys: all}}
+		err := storage.EachDocument(t.Context(), reader, func(d *storage.Document) error {
 			got = append(got, string(d.Key))
 			return nil
 		})
@@ -55,7 +56,8 @@ func TestMoveRecordIsReadBack(t *testing.T) {
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		want := &moveRecord{From: Implicit, To: "to " + rapid.String().Draw(t, "name")}
-		if err := want.advance(dir, rapid.SampledFrom([]movePhase{copying, copied, switched}).Draw(t, "phase")); err != nil {
+		phase := rapid.SampledFrom([]movePhase{copying, copied, switched}).Draw(t, "phase")
+		if err := want.advance(dir, phase); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := readMoveRecord(dir); err != nil || *got != *want {

@@ -53,7 +53,8 @@ func (s *swap) check(err error) {
 
 func (s *swap) start(config string) {
 	s.t.Helper()
-	s.Server = server.Start(s.t, server.Options{Config: config, Dir: s.dir, Args: s.args})
+	env := []string{"TMPDIR=" + s.dir}
+	s.Server = server.Start(s.t, server.Options{Config: config, Dir: s.dir, Args: s.args, Env: env})
 	var err error
 	s.js, err = jetstream.New(natsgo.Connect(s.t, s.URL(""), nats.NoReconnect()),
 		jetstream.WithDefaultTimeout(server.Patience))
@@ -204,7 +205,8 @@ func TestEncryptedImplicitStore(t *testing.T) {
 			s.Stop()
 			for _, name := range []string{"lite.db", "data/trellis.catalogue"} {
 				content, err := os.ReadFile(s.path(name))
-				if s.check(err); bytes.Contains(content, []byte("confidential")) || bytes.Contains(content, []byte("/OLD ")) {
+				s.check(err)
+				if bytes.Contains(content, []byte("confidential")) || bytes.Contains(content, []byte("/OLD ")) {
 					t.Errorf("%s shows the stream", name)
 				}
 			}
@@ -240,6 +242,23 @@ func TestStoreInTheStoreDirTakesOverTheImplicitOne(t *testing.T) {
 	s.Stop()
 	s.migrate("default", "main").expect(t, fails, `is configured as "main"`)
 	s.start(config)
+	s.expect("OLD")
+	s.Stop()
+	s.check(os.Remove(s.path("data/trellis.catalogue")))
+	s.start(plainJetStream)
+	s.expect("OLD")
+}
+
+func TestImplicitStoreInTheTemporaryDirectoryNeedsAStoreDir(t *testing.T) {
+	t.Parallel()
+	s := &swap{storehouse: storehouse{dir: t.TempDir()}, t: t}
+	s.start("jetstream {}\n")
+	s.create("OLD")
+	s.Reload("jetstream {}\n" + liteBlock)
+	s.WaitFor("only if store_dir names their directory")
+	s.expect("OLD")
+	s.Stop()
+	s.start("jetstream { store_dir: nats/jetstream }\n" + liteBlock)
 	s.expect("OLD")
 }
 

@@ -16,8 +16,8 @@ func migrateStore(t *testing.T, s *testcluster.Server, from, to string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "server.conf")
 	check(t, os.WriteFile(file, []byte(s.ConfigText()), 0o600))
-	out, err := exec.Command(server.Binary(t), "store", "migrate", "-c", file, "--from", from, "--to", to).CombinedOutput()
-	if err != nil {
+	migrate := exec.Command(server.Binary(t), "store", "migrate", "-c", file, "--from", from, "--to", to)
+	if out, err := migrate.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", s.Name, err, out)
 	}
 }

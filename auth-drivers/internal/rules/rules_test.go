@@ -55,7 +55,8 @@ func TestEarlierOfCredentialAndTimeRangeEndsTheConnection(t *testing.T) {
 	t.Parallel()
 	const rules = `[{"times": [{"start": "08:00:00", "end": "18:00:00"}], "times_location": "UTC"}]`
 	for lifetime, want := range map[time.Duration]time.Duration{time.Hour: time.Hour, 9 * time.Hour: 6 * time.Hour} {
-		if got := admit(t, rules, auth.Identity{Expires: noon.Add(lifetime)}, nil).Identity.Expires; got.Sub(noon) != want {
+		got := admit(t, rules, auth.Identity{Expires: noon.Add(lifetime)}, nil).Identity.Expires
+		if got.Sub(noon) != want {
 			t.Errorf("a credential valid for %v ends at %v", lifetime, got)
 		}
 	}

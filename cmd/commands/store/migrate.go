@@ -28,9 +28,9 @@ func migrateCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "migrate",
 		Usage: "copy everything from one store to another",
-		Description: `The target may hold other logs. Run the command again to resume an interrupted migration. At the ` +
-			`end both sides are compared, their digests are printed, and the server switches to the copies. An older ` +
-			`copy in the target is replaced; a different log that is in use there is refused.
+		Description: `The target may hold other logs. Run the command again to resume an interrupted migration. ` +
+			`At the end both sides are compared, their digests are printed, and the server switches to the copies. ` +
+			`An older copy in the target is replaced; a different log that is in use there is refused.
 
 The source is not changed, unless one of the stores is "default", the implicit store in store_dir. The source is ` +
 			`then emptied once the copy is verified.
