@@ -184,16 +184,29 @@ func (m *mover) checkSource(ctx context.Context) error {
 	return err
 }
 
-// checkTarget refuses a target with a log that the catalogue does not list, since that may be the newer of two copies.
+// checkTarget refuses a log that both stores have if the catalogue cannot tell which copy is in use.
 func (m *mover) checkTarget(ctx context.Context) error {
-	logs, err := m.to.identities(ctx)
+	logs, held, err := m.listLogs(ctx)
 	for _, l := range logs {
-		if _, listed := m.catalogue.Where(l.id); !listed {
-			return fmt.Errorf("the catalogue does not list log %v of store %q: start the server once to rebuild it",
-				l.id, m.to.name)
+		if _, listed := m.catalogue.Where(l.id); !listed && held[l.id] {
+			return fmt.Errorf("both stores have log %v, and the catalogue does not say which copy is in use", l.id)
 		}
 	}
 	return err
+}
+
+// listLogs returns the logs of the source, and the set of those in the target.
+func (m *mover) listLogs(ctx context.Context) (source []placed, target map[storage.LogID]bool, err error) {
+	held, err := m.to.identities(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	target = make(map[storage.LogID]bool, len(held))
+	for _, l := range held {
+		target[l.id] = true
+	}
+	source, err = m.from.identities(ctx)
+	return source, target, err
 }
 
 // undo deletes an incomplete copy.
@@ -225,19 +238,11 @@ func (m *mover) switchOver(ctx context.Context) error {
 	if err := m.open(ctx); err != nil {
 		return err
 	}
-	logs, err := m.from.identities(ctx)
+	logs, held, err := m.listLogs(ctx)
 	if err != nil {
 		return err
 	}
-	held, err := m.to.identities(ctx)
-	if err != nil {
-		return err
-	}
-	inTarget := make(map[storage.LogID]bool, len(held))
-	for _, l := range held {
-		inTarget[l.id] = true
-	}
-	if i := slices.IndexFunc(logs, func(l placed) bool { return !inTarget[l.id] }); i >= 0 {
+	if i := slices.IndexFunc(logs, func(l placed) bool { return !held[l.id] }); i >= 0 {
 		return fmt.Errorf("store %q has lost the copy of log %v: check its volume and settings", m.to.name, logs[i].id)
 	}
 	if len(held) == len(logs) {
