@@ -32,6 +32,7 @@ contents:
   - {dst: /usr/share/doc/trellis, type: dir, file_info: {mode: 0755}}
   - {src: LICENSE, dst: /usr/share/doc/trellis/LICENSE}
   - {src: LICENSE, dst: /usr/share/doc/trellis/copyright, packager: deb}
+  - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/trellis/THIRD-PARTY-NOTICES}
   - {src: README.md, dst: /usr/share/doc/trellis/README.md}
   - {src: docs, dst: /usr/share/doc/trellis/docs, type: tree}
 

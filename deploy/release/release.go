@@ -65,6 +65,9 @@ func (r *release) buildPlatform(ctx context.Context, goos, goarch string) error 
 	if err != nil {
 		return err
 	}
+	if files[noticesFile], err = notices(ctx, goos, goarch); err != nil {
+		return err
+	}
 	suffix := fmt.Sprintf("_%s_%s_%s", r.version, goos, goarch)
 	if slices.Contains(r.formats, formatSlim) {
 		slim := maps.Clone(files)

@@ -64,6 +64,26 @@ func TestArchiveHasAStrippedVersionedProgram(t *testing.T) {
 	s.WaitFor(execute(t, top, "git", "rev-parse", "HEAD")[:7])
 }
 
+func TestArchiveHasTheLicenceOfEveryLinkedModule(t *testing.T) {
+	long(t)
+	t.Parallel()
+	folder := unpack(t, releaseFolder(t), "trellis"+hostSuffix)
+	info, err := buildinfo.ReadFile(filepath.Join(folder, "trellis"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	works := []string{"uplot"}
+	for _, module := range info.Deps {
+		works = append(works, module.Path+" "+module.Version)
+	}
+	notices := execute(t, folder, "cat", "THIRD-PARTY-NOTICES")
+	for _, work := range works {
+		if !strings.Contains(notices, "===== "+work+": ") {
+			t.Errorf("the notices lack %s", work)
+		}
+	}
+}
+
 func TestSlimBuildSaysWhySQLDriversAreMissing(t *testing.T) {
 	long(t)
 	t.Parallel()
