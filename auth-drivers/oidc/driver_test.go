@@ -73,7 +73,7 @@ func TestConformance(t *testing.T) {
 			Name: "nested claim and scope with wildcards in values", Outcome: auth.Accept,
 			Attempt: auth.Attempt{Token: i.Token(sso.Claims{
 				"sub": "*", "realm": sso.Claims{"roles": []string{"dev"}}, "scope": "a nats", "exp": expires.Unix(),
-				"https://x.example/tenant": []any{"a.> b", 9007199254740993},
+				"https://x.example/tenant": []any{"a.> b", int64(9007199254740993)},
 			})},
 			Identity: &auth.Identity{
 				User: "*", Key: "*", Renamed: true, Account: "APP", Expires: expires,
