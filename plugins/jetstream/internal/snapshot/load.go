@@ -118,6 +118,9 @@ func (l *loader) handle(item *archive.Item) error {
 			return err
 		}
 		l.FirstSeq, l.lastSeq, l.lastTime = state.FirstSeq, state.LastSeq, state.LastTime
+		if state.FirstSeq > state.LastSeq && state.LastSeq > 0 && !state.LastTime.IsZero() {
+			return l.create(state.LastSeq, time.Time{}) // it is empty: restoreGaps needs room for its placeholder
+		}
 		return l.create(state.FirstSeq, time.Time{})
 	case archive.Config: // the older format
 		var old struct {
