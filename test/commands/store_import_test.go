@@ -113,7 +113,8 @@ func TestImportOfDamagedAccountBackupLeavesNothing(t *testing.T) {
 		want   string
 	}{
 		{archive, func(s string) string { return s[:len(s)-9] }, archive + ": unexpected end of the archive after 619"},
-		{archive, func(s string) string { return s[:300] + "x" + s[301:] }, archive + ": malformed archive: damage before"},
+		{archive, func(s string) string { return s[:300] + "x" + s[301:] },
+			archive + ": malformed archive: damage before"},
 		{archive, func(string) string { return "" }, archive + ": unexpected end of the archive"},
 		{about, func(string) string { return "" }, "the backup of this stream did not finish"},
 		{about, func(s string) string { return strings.Replace(s, `"orders.`, `"$KV.prefs.`, 1) }, "overlap"},

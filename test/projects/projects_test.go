@@ -93,7 +93,8 @@ func newProject(t *testing.T, contract, language string) string {
 // conforms runs the conformance tests that match a pattern on a project's last build.
 func conforms(t *testing.T, folder, pattern string) {
 	t.Helper()
-	if out := trellis(t, folder, "plugin", "test", "--run", pattern); !strings.Contains(out, "conforms to its contract") {
+	out := trellis(t, folder, "plugin", "test", "--run", pattern)
+	if !strings.Contains(out, "conforms to its contract") {
 		t.Errorf("tested: %s", out)
 	}
 }

@@ -47,7 +47,8 @@ func TestPythonProjects(t *testing.T) {
 		conforms(t, transform, "transform/batches")
 
 		s := server.Start(t, server.Options{Dir: transform, Config: `transforms: [
-			{ name: mine, process: "./mine.pyz", on: publish, subjects: ">", on_error: pass, config: { SUFFIX: x } } ]`})
+			{ name: mine, process: "./mine.pyz", on: publish, subjects: ">", on_error: pass, config: { SUFFIX: x } }
+		]`})
 		s.WaitForAt("INF", "imported")
 		s.WaitForAt("WRN", "opened with x")
 		nc := natsgo.Connect(t, s.URL(""))

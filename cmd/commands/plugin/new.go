@@ -17,7 +17,8 @@ func newCommand() *cli.Command {
 		Name:      "new",
 		Usage:     "create a plugin project",
 		ArgsUsage: "auth|storage|transform FOLDER",
-		Description: `Creates the folder, whose name becomes the plugin's name. It contains the source, a configuration, test cases and the SDK.
+		Description: `Creates the folder, whose name becomes the plugin's name.
+It contains the source, a configuration, test cases and the SDK.
 It builds offline once the language's toolchain is installed; only Python fetches gRPC at its first build.
 
    trellis plugin new transform --lang c geo

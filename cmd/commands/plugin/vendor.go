@@ -18,7 +18,8 @@ func (p *project) refreshVendor(ctx context.Context, output io.Writer) error {
 	var complaint strings.Builder
 	list := p.command(ctx, &complaint, "go", "list", "-mod=vendor", "-deps", "-f", "{{.Name}}", "./...")
 	list.Stdout = nil
-	// Both "inconsistent vendoring" and a package that is not vendored mention the flag. The build reports other errors.
+	// Both "inconsistent vendoring" and a package that is not vendored mention the flag.
+	// The build reports other errors.
 	if list.Run() == nil || !strings.Contains(complaint.String(), "-mod=") {
 		return nil
 	}

@@ -32,8 +32,8 @@ func (s *shelf) importStreams(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	im := &streamImport{cmd: cmd}
-	stores := lasting{daemon.Shelves(s), s}
-	err = s.streams(ctx, cmd.String("account"), stores, to.store.Name(), func(a *jetstream.UnservedAccount) (err error) {
+	stores, account := lasting{daemon.Shelves(s), s}, cmd.String("account")
+	err = s.streams(ctx, account, stores, to.store.Name(), func(a *jetstream.UnservedAccount) (err error) {
 		im.account = a
 		if backups, err = im.choose(backups); err != nil {
 			return err

@@ -44,7 +44,8 @@ func TestMalformedEntriesAreRefused(t *testing.T) {
 		"message 5 follows message 5":             begin + message + message + "\x00\x00\x00\x00\x00",
 		"an entry without a name after message 5": begin + message + "\x00\x00\x06\x00\x00",
 	} {
-		if _, err := list(s2Frames(t, []byte(content))); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), want) {
+		_, err := list(s2Frames(t, []byte(content)))
+		if !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

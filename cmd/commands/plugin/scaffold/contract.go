@@ -111,8 +111,9 @@ To use a library, import it and run "go get" or "go mod tidy". The next "trellis
 folder; before a plain "go build" or "go test", run "go mod vendor" yourself. The folder kit is the Trellis SDK.`,
 	"go-wasm": offlineNote + `
 To use a library, import it and run "go get" or "go mod tidy". The folder kit is the Trellis SDK.`,
-	"python": `The driver is src/main.py, and the folder kit is the Trellis SDK. Add libraries to requirements.txt: the build
-installs them into .venv, and needs a network only when that file has changed. NAME.pyz runs with the .venv beside it.`,
+	"python": `The driver is src/main.py, and the folder kit is the Trellis SDK.
+Add libraries to requirements.txt. The build installs them into .venv, and needs a network only when that file has
+changed. NAME.pyz runs with the .venv beside it.`,
 	"assemblyscript": `Run "npm install" once, unless asc is installed. After that it builds offline.`,
 }
 

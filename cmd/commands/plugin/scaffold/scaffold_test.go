@@ -89,9 +89,10 @@ func TestRefusals(t *testing.T) {
 	}{
 		"name":     {Project{"Geo", "transform", "c"}, "new", `"Geo" is not a valid plugin name`},
 		"contract": {Project{"geo", "routing", "c"}, "new", `unknown contract "routing", want one of: auth, storage, transform`},
-		"language": {Project{"geo", "transform", "cobol"}, "new", `there is no kit for transform in "cobol", only in assemblyscript, c, go, go-wasm, python, rust`},
-		"kit":      {Project{"geo", "storage", "rust"}, "new", `there is no kit for storage in "rust", only in c, go, go-wasm`},
-		"folder":   {Project{"geo", "transform", "c"}, full, "is not empty"},
+		"language": {Project{"geo", "transform", "cobol"}, "new",
+			`there is no kit for transform in "cobol", only in assemblyscript, c, go, go-wasm, python, rust`},
+		"kit":    {Project{"geo", "storage", "rust"}, "new", `there is no kit for storage in "rust", only in c, go, go-wasm`},
+		"folder": {Project{"geo", "transform", "c"}, full, "is not empty"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			folder := test.folder

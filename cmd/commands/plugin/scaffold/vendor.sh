@@ -31,7 +31,8 @@ func main() { plugin.Serve(plugin.Drivers{}) }
 GO
 go mod tidy
 # A project has only the SDK, as a module that requires what it imports. Its go.mod and go.sum are therefore shorter.
-imported=$(go list -deps -f '{{with .Module}}{{if ne .Path "example.com/plugin"}}{{.Path}}@{{.Version}}{{end}}{{end}}' .)
+imported=$(go list -deps \
+  -f '{{with .Module}}{{if ne .Path "example.com/plugin"}}{{.Path}}@{{.Version}}{{end}}{{end}}' .)
 rm go.mod
 go mod init example.com/plugin
 go mod edit -go="$(cd "$top" && go list -m -f '{{.GoVersion}}')"

@@ -118,7 +118,8 @@ func (r *Receiver) handleChunk(m *broker.Message) {
 	r.armTimeout() // also after the end: the timeout closes the service
 }
 
-// failure returns the error for the client. For empty and undecodable input it is that of nats-server; the log has more.
+// failure returns the error for the client. For empty and undecodable input it is that of nats-server.
+// The log has the details.
 func (r *Receiver) failure() error {
 	switch {
 	case errors.Is(r.err, archive.ErrTruncated) && r.bytes.Load() == 0:
