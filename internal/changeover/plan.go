@@ -73,9 +73,9 @@ func (s *sourceStream) String() string { return fmt.Sprintf("%q of account %q", 
 // an error if the server must not start.
 func Inspect(o Options) (*Plan, error) {
 	p := &Plan{Options: o}
-	var err error
-	if p.record, err = readRecord(o.Dir); err != nil {
-		return nil, err
+	var recordErr error
+	if p.record, recordErr = readRecord(o.Dir); recordErr != nil {
+		p.record = new(record)
 	}
 	if err := p.survey(); err != nil {
 		return nil, err
@@ -84,6 +84,8 @@ func Inspect(o Options) (*Plan, error) {
 	switch {
 	case len(p.streams) == 0 && (finished || len(p.record.Owned) == 0):
 		return nil, nil
+	case recordErr != nil:
+		return nil, recordErr
 	case finished && p.decided(replace) && !p.Clustered:
 		p.action = doReplace
 	case finished && (len(p.own) == 0 || maps.Equal(p.own, p.record.Source)):
@@ -144,9 +146,7 @@ func (p *Plan) surveyRoot(root string, byKey map[string]*sourceStream) (clustere
 	p.servers = max(p.servers, listing.Servers)
 	for _, l := range listing.Streams {
 		fingerprint, size, err := l.Fingerprint()
-		if errors.Is(err, fs.ErrNotExist) {
-			return false, fmt.Errorf("%w; is nats-server still running?", err)
-		} else if err != nil {
+		if err != nil {
 			return false, err
 		}
 		s := &sourceStream{account: l.Account, name: l.Name}

@@ -96,8 +96,12 @@ func (s *Stream) readConsumers() error {
 		return err
 	}
 	for _, name := range names {
+		earlier := len(s.Damage)
 		if err := s.report(s.readConsumer(name)); err != nil {
 			return fmt.Errorf("consumer %q: %w", name, err)
+		}
+		for _, d := range s.Damage[earlier:] {
+			d.Consumer = name
 		}
 	}
 	return nil
@@ -111,6 +115,9 @@ func (s *Stream) readConsumer(name string) error {
 		return err
 	}
 	config, key, err := s.readConfig(dir, s.Name+"."+name, s.Name+"/"+name)
+	if errors.Is(err, ErrWrongKey) && s.key != nil { // the stream's own key file was readable
+		return damaged(filepath.Join(dir, configKeyFile), 0, "%v", ErrWrongKey)
+	}
 	if errors.Is(err, errNoConfig) && !hasState {
 		s.warn("%s is left out: nats-server had not finished creating or deleting the consumer", dir)
 		return nil

@@ -11,6 +11,8 @@ type Damage struct {
 	// Offset is in bytes. In a compressed block it counts the uncompressed bytes.
 	Offset int64
 	Reason string
+	// Consumer names the consumer that the file belongs to. It is empty for the stream's own files.
+	Consumer string
 }
 
 // Error implements error.

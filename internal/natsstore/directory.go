@@ -137,7 +137,8 @@ func (l Location) Fingerprint() (fingerprint string, size int64, err error) {
 		}
 		entries, err := os.ReadDir(path)
 		for _, entry := range entries {
-			if err := walk(filepath.Join(name, entry.Name())); err != nil {
+			// A file may vanish, since a configuration test also runs beside nats-server.
+			if err := walk(filepath.Join(name, entry.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

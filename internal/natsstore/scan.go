@@ -221,7 +221,7 @@ func (s *scanner) compareWithIndex() {
 		if i := slices.IndexFunc(s.blocks, func(b blockFile) bool { return b.number == x.tailBlock }); i >= 0 {
 			size = s.blocks[i].size
 		}
-		s.Damage = append(s.Damage, &Damage{s.blockPath(x.tailBlock), size, fmt.Sprintf(
+		s.Damage = append(s.Damage, &Damage{File: s.blockPath(x.tailBlock), Offset: size, Reason: fmt.Sprintf(
 			"the messages end with sequence %d, but %s lists them up to %d", s.State.Last, indexFile, tail.last)})
 	}
 	if s.tailMatches && !s.settings.hasLimits() {

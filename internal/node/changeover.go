@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -75,11 +76,15 @@ func DescribeChangeover(o *config.Options) (string, error) {
 		return "", nil
 	}
 	plan, err := changeover.Inspect(c)
-	if err != nil {
+	switch {
+	case errors.Is(err, fs.ErrPermission): // the server may run as another user
+		return fmt.Sprintf("Streams of nats-server are imported, if there are any (%v)", err), nil
+	case err != nil:
 		return "", changeoverError(&c, err)
-	}
-	if plan == nil {
+	case plan == nil:
 		return "", nil
+	case plan.Imports():
+		return fmt.Sprintf("%v; %s are free there", plan, config.FormatSize(freeSpace(c.Dir))), nil
 	}
 	return plan.String(), nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -418,4 +419,40 @@ func TestChangeoverSurvivesKills(t *testing.T) {
 	}
 	t.Logf("%d starts resumed an import", resumed)
 	want.require(t, takeInventory(t, s.trellis()))
+}
+
+func TestChangeoverAsksTheServiceManagerToWait(t *testing.T) {
+	t.Parallel()
+	s := smallSite(t, "")
+	name := fmt.Sprintf("@trellis-changeover-%d", os.Getpid())
+	manager, err := net.ListenPacket("unixgram", name)
+	if err != nil {
+		t.Skipf("NOT TESTED: %v", err)
+	}
+	defer manager.Close()
+	s.trellis("NOTIFY_SOCKET=" + name)
+	message := make([]byte, 200)
+	if err := manager.SetReadDeadline(time.Now().Add(server.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	n, _, err := manager.ReadFrom(message)
+	if got := string(message[:n]); !strings.Contains(got, "\nEXTEND_TIMEOUT_USEC=") {
+		t.Errorf("the first notification is %q, %v", got, err)
+	}
+}
+
+func TestChangeoverFromTheDefaultDirectory(t *testing.T) {
+	t.Parallel()
+	s := &site{t, t.TempDir(), "jetstream: enabled\n" + changeoverAccounts}
+	temporary := "TMPDIR=" + s.dir
+	old := server.Start(t, s.options(referenceBinary, temporary))
+	shop := tenantOf(t, old, "shop")
+	shop.stream("LOG", "")
+	shop.publish("log", 3)
+	old.Stop()
+	for _, program := range []string{server.Binary(t), server.Binary(t), referenceBinary} {
+		run := server.Start(t, s.options(program, temporary))
+		tenantOf(t, run, "shop").requireState("LOG", 3, 3)
+		run.Stop()
+	}
 }
