@@ -44,7 +44,7 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	}
 	began := time.Now()
 	s.log.Noticef("Starting JetStream")
-	settings := jetStreamSettings(o)
+	settings := s.settings(o)
 	js, err := jetstream.Start(jetstream.Options{
 		Broker: s.broker, Engine: s.engine, Clock: s.clock, Log: host.NewLog(s.log),
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
@@ -133,7 +133,7 @@ func (s jetStreamService) prepare(_ context.Context, old, next *config.Options) 
 		if js == nil {
 			return // it failed to start during an earlier reload
 		}
-		js.Configure(jetStreamSettings(next))
+		js.Configure(s.settings(next))
 		accounts := jetStreamAccounts(next)
 		for name := range jetStreamAccounts(old) {
 			if _, kept := accounts[name]; !kept {

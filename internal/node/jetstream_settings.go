@@ -42,6 +42,23 @@ func jetStreamSettings(o *config.Options) jetstream.Settings {
 	return settings
 }
 
+// settings is jetStreamSettings for an open engine. The default of max_file counts the room that the unreplicated
+// streams take as available, or a server that starts on a half-full disk, as after an import, would refuse messages.
+func (s jetStreamService) settings(o *config.Options) jetstream.Settings {
+	settings := jetStreamSettings(o)
+	if o.JetStream.MaxFile != config.Unset || settings.MaxFile == config.Unset {
+		return settings
+	}
+	var held int64
+	for _, e := range s.engine.Streams() {
+		if e.Name().Kind == "js" && e.Settings().Store == s.stores.NameOf(store.Default) {
+			held += int64(e.State().Bytes)
+		}
+	}
+	settings.MaxFile += held / 4 * 3
+	return settings
+}
+
 // defaultLimit returns three quarters of the available bytes, or no limit if they are unknown.
 func defaultLimit(bytes int64) int64 {
 	if bytes <= 0 {

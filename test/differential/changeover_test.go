@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -327,7 +328,15 @@ func TestChangeoverAsksAfterNATSServerHasRunAgain(t *testing.T) {
 	shop.requireState("OURS", 0, 0)
 	shop.publish("log.again", 1)
 	replaced.Stop()
-	tenantOf(t, s.trellis(offered(t, log, "replace")), "shop").requireState("LOG", 16, 16) // a decision counts once
+	restarted := s.trellis(offered(t, log, "replace")) // a decision counts once
+	tenantOf(t, restarted, "shop").requireState("LOG", 16, 16)
+	restarted.Stop()
+
+	if err := os.Remove(s.path("trellis.import")); err != nil {
+		t.Fatal(err)
+	}
+	log = s.refusal("", `already has a stream "LOG"`)
+	tenantOf(t, s.trellis(offered(t, log, "replace")), "shop").requireState("LOG", 15, 15)
 }
 
 func TestChangeoverRefusesWhileNATSServerRuns(t *testing.T) {
@@ -357,6 +366,29 @@ func TestChangeoverIgnoresLimitsThatTheDataExceeds(t *testing.T) {
 	if response := shop.try("log.a", "more"); number(response, "error", "err_code") != 10002 {
 		t.Errorf("a publish beyond the limit got %s", encode(response))
 	}
+}
+
+func TestAStreamGoesBackToNATSServerByBackup(t *testing.T) {
+	t.Parallel()
+	cli, err := exec.LookPath("nats")
+	if err != nil {
+		t.Skip("NOT TESTED: the nats CLI is not installed")
+	}
+	s := smallSite(t, "")
+	run := func(on *server.Server, args ...string) {
+		args = append([]string{"--no-context", "-s", on.URL("shop:p"), "stream"}, args...)
+		if output, err := exec.CommandContext(t.Context(), cli, args...).CombinedOutput(); err != nil {
+			t.Fatalf("nats %v: %v\n%s", args, err, output)
+		}
+	}
+	imported, backup := s.trellis(), filepath.Join(s.dir, "backup")
+	tenantOf(t, imported, "shop").publish("log.trellis", 2)
+	run(imported, "backup", "LOG", backup)
+	imported.Stop()
+	old := s.reference()
+	run(old, "rm", "-f", "LOG")
+	run(old, "restore", backup)
+	tenantOf(t, old, "shop").requireState("LOG", 12, 12)
 }
 
 func TestChangeoverKeepsTimersRunning(t *testing.T) {
