@@ -8,6 +8,8 @@ import (
 	"github.com/trellismq/trellis/internal/natsstore"
 )
 
+type streams = []*natsstore.Stream
+
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // replica returns a stream that has stored one message a minute up to last.
@@ -49,21 +51,21 @@ func TestTheMostAdvancedReplicaIsChosen(t *testing.T) {
 		replicas []*natsstore.Stream
 		damage   int
 	}{
-		"highest sequence": {replicas: []*natsstore.Stream{replica("a", 8, 8), replica("a", 8, 8), replica("best", 2, 9)}},
-		"missed deletion":  {replicas: []*natsstore.Stream{replica("a", 9, 9), replica("best", 8, 9), replica("b", 8, 9)}},
-		"no majority":      {replicas: []*natsstore.Stream{replica("a", 8, 9), replica("best", 9, 9)}},
+		"highest sequence": {replicas: streams{replica("a", 8, 8), replica("a", 8, 8), replica("best", 2, 9)}},
+		"missed deletion":  {replicas: streams{replica("a", 9, 9), replica("best", 8, 9), replica("b", 8, 9)}},
+		"no majority":      {replicas: streams{replica("a", 8, 9), replica("best", 9, 9)}},
 		"missed update": {
-			replicas: []*natsstore.Stream{replica("a", 9, 9, outdated), replica("best", 9, 9), replica("b", 9, 9)},
+			replicas: streams{replica("a", 9, 9, outdated), replica("best", 9, 9), replica("b", 9, 9)},
 		},
-		"damaged twin": {replicas: []*natsstore.Stream{replica("a", 9, 9, withDamage("")), replica("best", 9, 9)}},
+		"damaged twin": {replicas: streams{replica("a", 9, 9, withDamage("")), replica("best", 9, 9)}},
 		"damaged leader": {
-			replicas: []*natsstore.Stream{replica("a", 8, 8), replica("best", 8, 9, withDamage(""))}, damage: 1,
+			replicas: streams{replica("a", 8, 8), replica("best", 8, 9, withDamage(""))}, damage: 1,
 		},
 		"damaged consumer with a twin": {replicas: []*natsstore.Stream{
 			replica("best", 9, 9, withConsumer("c", 0), withDamage("c")), replica("a", 8, 8, withConsumer("c", 1)),
 		}},
 		"damaged consumer without one": {
-			replicas: []*natsstore.Stream{replica("best", 9, 9), replica("a", 8, 8, withDamage("c"))}, damage: 1,
+			replicas: streams{replica("best", 9, 9), replica("a", 8, 8, withDamage("c"))}, damage: 1,
 		},
 	} {
 		merged, err := mergeReplicas(c.replicas)
@@ -92,7 +94,7 @@ func TestEachConsumerComesFromItsMostAdvancedReplica(t *testing.T) {
 func TestAReplicaOfAnEarlierStreamIsRefused(t *testing.T) {
 	t.Parallel()
 	recreated := func(s *natsstore.Stream) { s.Created = start.Add(time.Hour) }
-	_, err := mergeReplicas([]*natsstore.Stream{replica("old", 9, 9), replica("new", 0, 0, recreated)})
+	_, err := mergeReplicas(streams{replica("old", 9, 9), replica("new", 0, 0, recreated)})
 	if err == nil || !strings.Contains(err.Error(), "old has higher sequences than new") {
 		t.Errorf("got %v", err)
 	}

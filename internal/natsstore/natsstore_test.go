@@ -266,7 +266,8 @@ func TestConsumerStatesAndSourcesAreDecoded(t *testing.T) {
 
 func FuzzFiles(f *testing.F) {
 	block := blockOf(1, 1, 2, 1|tombstoneBit)
-	for _, seed := range [][]byte{block, compress(block), encodeIndex(4, block, []uint64{1, 2, 1}), {22, 2, 0, 0, 1, 1}} {
+	index := encodeIndex(4, block, []uint64{1, 2, 1})
+	for _, seed := range [][]byte{block, compress(block), index, {22, 2, 0, 0, 1, 1}} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, file []byte) {

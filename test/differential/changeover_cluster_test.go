@@ -29,10 +29,13 @@ func (a tenant) await(subject, body string, check func(response any) bool) {
 	a.Helper()
 	eventually(a.T, func() error {
 		m, err := a.nc.Request(apiPrefix+subject, []byte(body), time.Second)
-		if err == nil && (strings.Contains(string(m.Data), `"error"`) || !check(convert[any](json.RawMessage(m.Data)))) {
-			err = fmt.Errorf("%s: %s", subject, m.Data)
+		if err != nil {
+			return fmt.Errorf("%s: %w", subject, err)
 		}
-		return err
+		if response := convert[object](json.RawMessage(m.Data)); response["error"] != nil || !check(response) {
+			return fmt.Errorf("%s: %s", subject, m.Data)
+		}
+		return nil
 	})
 }
 
@@ -81,10 +84,10 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	old[1].Stop()
 	old[2].Stop()
 
-	log := sites[0].refusal("", "a cluster of 3 servers", "jetstream-peers")
+	sites[0].refusal("a cluster of 3 servers", "jetstream-peers")
 	for i, s := range sites[1:] {
 		if i == 1 {
-			sites[0].refusal("", "only 2 of their directories")
+			sites[0].refusal("only 2 of their directories")
 		}
 		to := sites[0].path("jetstream-peers", fmt.Sprint("n", i+1))
 		if err := os.CopyFS(to, os.DirFS(s.path("jetstream"))); err != nil {
@@ -93,7 +96,7 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	}
 	servers := []*server.Server{sites[0].trellis()}
 	for _, s := range sites[1:] {
-		log = s.refusal("", "a cluster of 3 servers")
+		log := s.refusal("a cluster of 3 servers")
 		servers = append(servers, s.trellis(offered(t, log, "keep")))
 	}
 	shop = tenantOf(t, servers[1], "shop")
@@ -112,7 +115,9 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	shop.await("STREAM.INFO.ORDERS", "", remaining)
 	shop.await("STREAM.INFO.COPY", "", remaining)
 	shop.send("orders.a", "once")
-	shop.await("STREAM.MSG.GET.COPY", `{"seq":11}`, func(m any) bool { return field(m, "message", "data") == "b25jZQ==" })
+	shop.await("STREAM.MSG.GET.COPY", `{"seq":11}`, func(m any) bool {
+		return field(m, "message", "data") == "b25jZQ=="
+	})
 	if err := os.RemoveAll(sites[0].path("jetstream-peers")); err != nil {
 		t.Fatal(err)
 	}

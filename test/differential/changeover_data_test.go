@@ -94,7 +94,8 @@ func (a tenant) consumer(stream, name, settings string) {
 	if !strings.Contains(settings, "ack_policy") {
 		settings += fmt.Sprintf(`,"ack_policy":"explicit","ack_wait":%d`, decades)
 	}
-	a.api("CONSUMER.CREATE."+stream+"."+name, `{"stream_name":%q,"config":{"durable_name":%q%s}}`, stream, name, settings)
+	a.api("CONSUMER.CREATE."+stream+"."+name,
+		`{"stream_name":%q,"config":{"durable_name":%q%s}}`, stream, name, settings)
 }
 
 // publish sends n messages to three subjects below a prefix, every second one with headers.
@@ -370,7 +371,8 @@ func (all inventory) require(t *testing.T, got inventory) {
 	maps.Copy(keys, got)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		want, known := all[key]
-		if !known && strings.Contains(key, " config.") || want == `"0001-01-01T00:00:00Z"` && strings.Contains(key, "TAIL") {
+		forgotten := key == "shop TAIL state.last_ts" && want == `"0001-01-01T00:00:00Z"`
+		if forgotten || !known && strings.Contains(key, " config.") {
 			continue
 		}
 		if want != got[key] {

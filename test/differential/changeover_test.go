@@ -49,9 +49,9 @@ func (s *site) trellis(env ...string) *server.Server {
 }
 
 // refusal starts Trellis, and returns its log after it has failed with the given texts.
-func (s *site) refusal(env string, texts ...string) string {
+func (s *site) refusal(texts ...string) string {
 	s.Helper()
-	run := server.Launch(s.T, s.options(server.Binary(s.T), "TRELLIS_IMPORT="+strings.TrimPrefix(env, "TRELLIS_IMPORT=")))
+	run := server.Launch(s.T, s.options(server.Binary(s.T)))
 	code := run.Wait()
 	for _, text := range texts {
 		if code != 1 || !strings.Contains(run.Stderr(), text) {
@@ -260,7 +260,7 @@ func TestChangeoverReportsDamageAndSalvagesTheRest(t *testing.T) {
 			t.Parallel()
 			s := intact.clone(t)
 			s.edit("LOG/"+c.file, c.change)
-			log := s.refusal("", c.place)
+			log := s.refusal(c.place)
 			tenantOf(t, s.trellis(offered(t, log, "salvage")), "shop").requireState("LOG", c.messages, 10)
 		})
 	}
@@ -271,9 +271,9 @@ func TestChangeoverNeedsTheKey(t *testing.T) {
 	s := smallSite(t, "key: old, cipher: aes")
 	before := hashFiles(t, s.path())
 	s.configure("")
-	s.refusal("", "meta.key: it is encrypted, and the jetstream block has no key")
+	s.refusal("meta.key: it is encrypted, and the jetstream block has no key")
 	s.configure("key: new")
-	s.refusal("", "neither key nor prev_key")
+	s.refusal("neither key nor prev_key")
 	before.require(t, hashFiles(t, s.path()))
 
 	s.configure("key: new, prev_key: old")
@@ -316,7 +316,7 @@ func TestChangeoverAsksAfterNATSServerHasRunAgain(t *testing.T) {
 	old := s.reference()
 	tenantOf(t, old, "shop").publish("log.back", 5)
 	old.Stop()
-	log := s.refusal("", `changed since the import`, `"SHOP/LOG"`)
+	log := s.refusal(`changed since the import`, `"SHOP/LOG"`)
 
 	kept := s.clone(t)
 	kept.trellis(offered(t, log, "keep")).Stop()
@@ -335,7 +335,7 @@ func TestChangeoverAsksAfterNATSServerHasRunAgain(t *testing.T) {
 	if err := os.Remove(s.path("trellis.import")); err != nil {
 		t.Fatal(err)
 	}
-	log = s.refusal("", `already has a stream "LOG"`)
+	log = s.refusal(`already has a stream "LOG"`)
 	tenantOf(t, s.trellis(offered(t, log, "replace")), "shop").requireState("LOG", 15, 15)
 }
 
@@ -353,7 +353,7 @@ func TestChangeoverRefusesWhileNATSServerRuns(t *testing.T) {
 	}
 	if _, err := os.Stat("/proc/self/fd"); err == nil {
 		tenantOf(t, old, "shop").publish("log.more", 1)
-		s.refusal("", fmt.Sprintf("process %d is writing", old.PID()))
+		s.refusal(fmt.Sprintf("process %d is writing", old.PID()))
 	}
 }
 

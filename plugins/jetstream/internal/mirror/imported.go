@@ -26,7 +26,8 @@ func ImportedConsumers(c *api.StreamConfig, account, domain string) (entries []e
 			return nil, err
 		}
 		offsetName, id := sourceLabel(u)+" "+sourceRules(filters), owner
-		if slices.ContainsFunc(c.Sources, func(other *api.StreamSource) bool { return other != u && other.Name == u.Name }) {
+		sameUpstream := func(other *api.StreamSource) bool { return other != u && other.Name == u.Name }
+		if slices.ContainsFunc(c.Sources, sameUpstream) {
 			id += " " + offsetName
 		}
 		entry := engine.SourceOffset{Name: offsetName + importedSuffix, Identity: "JS_SRC_" + wire.HashName(id), Seq: 1}
