@@ -132,14 +132,18 @@ func (e *Engine) loadStream(
 	return s, nil
 }
 
-// findReplicas lists the replicas in a store without loading them.
+// findReplicas lists the replicas in a store without loading them. It skips the stale copies that a migration has left.
 func (e *Engine) findReplicas(ctx context.Context, store string) error {
 	session, err := e.stores.Open(ctx, store)
 	if err != nil {
 		return err
 	}
 	err = eachStreamDocument(ctx, session, layout.ReplicaPrefix, func(id layout.StreamID, d *streamDocument) {
-		e.storedReplicas[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
+		if where := e.stores.Where(id.Log(layout.Messages)); where == "" || where == store {
+			e.storedReplicas[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
+		} else if !slices.Contains(e.stores.Names(), where) {
+			e.staleReplicas[id] = where
+		}
 	})
 	return errors.Join(err, storeio.Close(ctx, session))
 }
@@ -174,6 +178,13 @@ func (e *Engine) OfflineEncrypted(n Name) (store string, ok bool) {
 	if len(e.offlineHashes) > 0 {
 		store, ok = e.offlineHashes[LabelHash(n.label(layout.Messages))]
 	}
+	return store, ok
+}
+
+// StaleReplica reports whether the configured stores have only a stale copy of a replica, which must not be opened. It
+// returns the name of the store with the current one.
+func (e *Engine) StaleReplica(id [15]byte) (store string, ok bool) {
+	store, ok = e.staleReplicas[id]
 	return store, ok
 }
 

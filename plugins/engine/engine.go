@@ -62,7 +62,8 @@ type Engine struct {
 	// Set by Open:
 	recovered     []*Stream // by creation time
 	offline       []OfflineStream
-	offlineHashes map[string]string // store names by LabelHash, for offline streams whose labels are encrypted
+	offlineHashes map[string]string          // store names by LabelHash, for offline streams whose labels are encrypted
+	staleReplicas map[layout.StreamID]string // see StaleReplica
 
 	mu      sync.Mutex
 	streams map[layout.StreamID]*Stream // not replicated
@@ -82,6 +83,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		streams:            make(map[layout.StreamID]*Stream),
 		replicas:           make(map[layout.StreamID]*Replica),
 		storedReplicas:     make(map[layout.StreamID]StoredReplica),
+		staleReplicas:      make(map[layout.StreamID]string),
 	}
 	if e.clock == nil {
 		e.clock = clock.System()

@@ -234,6 +234,9 @@ func (l *localCopy) reconcileReplica(ctx context.Context, a *meta.Assignment, co
 func (l *localCopy) openReplica(
 	ctx context.Context, a *meta.Assignment, config *api.StreamConfig,
 ) (*replica.Replica, error) {
+	if store, stale := l.cluster.js.Engine.StaleReplica(a.ID); stale {
+		return nil, storeMissingError(store)
+	}
 	options, plain := l.replicaOptions(a), l.engine.Load()
 	options.Settings = l.cluster.js.engineSettings(config)
 	switch {

@@ -26,6 +26,9 @@ var errAdoptionNeedsRestart = errors.New(
 
 // planImplicit plans the implicit store for a configuration that defines others. It is not added to the plan's stores.
 func (p *planner) planImplicit(o *config.Options) {
+	if o.Written != nil {
+		p.plan.configFile = o.Written.Pos().File
+	}
 	if p.plan.commandFlags = commandFlags(o); p.plan.find(Implicit) != nil {
 		return
 	}

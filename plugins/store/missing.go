@@ -118,11 +118,19 @@ var pathOptions = map[string]string{fileDriver: "dir", "sqlite": "file"}
 
 // location says where a store was looked for.
 func (p *Planned) location() string {
+	if path := p.path(); path != "" {
+		return "in " + absolute(path)
+	}
+	return "of the driver " + p.Driver.Describe().Name
+}
+
+// path returns a store's file or directory as it is configured, or "" if the driver has none.
+func (p *Planned) path() string {
 	d := p.Driver.Describe()
 	if name := pathOptions[d.Name]; name != "" && d.Options.Lookup(name) != nil {
-		return "in " + absolute(p.Settings.String(name))
+		return p.Settings.String(name)
 	}
-	return "of the driver " + d.Name
+	return ""
 }
 
 func absolute(path string) string {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -46,7 +48,7 @@ func (p *Plan) Move(
 		return err
 	}
 	source, _ := m.from.Session()
-	if err := transfer(withoutIdentity{source}, m.to); err != nil {
+	if err := transfer(withoutIdentity(source), m.to); err != nil {
 		if ctx.Err() != nil {
 			return err // the next run resumes
 		}
@@ -148,6 +150,9 @@ func (m *mover) prepare(ctx context.Context, resuming bool) error {
 	if err := m.checkSource(ctx); err != nil {
 		return err
 	}
+	if err := m.checkWorkingDirectory(); err != nil {
+		return err
+	}
 	if err := m.open(ctx); err != nil {
 		return err
 	}
@@ -163,8 +168,31 @@ func (m *mover) prepare(ctx context.Context, resuming bool) error {
 	return deleteFrom(ctx, m.to, m.from) // older copies, which a restore or an interrupted live move has left
 }
 
+// checkWorkingDirectory refuses to create the target where the server is unlikely to look for it. A relative path
+// depends on the working directory, and with an absolute store_dir the source is found from any.
+func (m *mover) checkWorkingDirectory() error {
+	to := m.plan.find(m.record.To)
+	if to == nil || to.path() == "" || filepath.IsAbs(to.path()) || !filepath.IsAbs(m.plan.dir) {
+		return nil
+	}
+	if _, err := os.Stat(to.path()); err == nil {
+		return nil
+	}
+	here, err := os.Stat(".")
+	if err != nil {
+		return err
+	}
+	for _, usual := range []string{filepath.Dir(m.plan.configFile), m.plan.dir, filepath.Dir(m.plan.dir)} {
+		if dir, err := os.Stat(usual); err == nil && os.SameFile(dir, here) {
+			return nil
+		}
+	}
+	return fmt.Errorf("store %q has a relative path, and %s does not exist: "+
+		"run the command in the server's working directory, or make the path absolute", to.Name, absolute(to.path()))
+}
+
 func (m *mover) checkSource(ctx context.Context) error {
-	if err := m.from.NotEmpty(ctx); err != nil {
+	if err := m.from.notEmpty(ctx); err != nil {
 		return err
 	}
 	logs, err := m.from.identities(ctx)
@@ -245,10 +273,8 @@ func (m *mover) switchOver(ctx context.Context) error {
 	if i := slices.IndexFunc(logs, func(l placed) bool { return !held[l.id] }); i >= 0 {
 		return fmt.Errorf("store %q has lost the copy of log %v: check its volume and settings", m.to.name, logs[i].id)
 	}
-	if len(held) == len(logs) {
-		if err := m.passIncarnation(ctx); err != nil {
-			return err
-		}
+	if err := m.from.passIncarnation(ctx, m.to); err != nil {
+		return err
 	}
 	entries := m.catalogue.entries()
 	var written uint64
@@ -267,16 +293,6 @@ func (m *mover) switchOver(ctx context.Context) error {
 		}
 	}
 	return errors.Join(m.catalogue.confirm(m.to.name, logs), m.catalogue.syncPlacings(written))
-}
-
-// passIncarnation gives the source's incarnation to a target that holds nothing else, so that the replicas stay members
-// of their groups. In any other target they rejoin as new members.
-func (m *mover) passIncarnation(ctx context.Context) error {
-	stored, ended, err := m.from.checkIncarnation(ctx, bootID())
-	if err != nil || stored.ID == 0 || ended != "" {
-		return err
-	}
-	return m.to.putIncarnation(ctx, incarnationDocument{ID: stored.ID})
 }
 
 func (m *mover) emptySource(ctx context.Context) error {
@@ -327,7 +343,7 @@ func deleteFrom(ctx context.Context, target, source *Store) error {
 func (s *Store) eachDeletion(ctx context.Context, visit func(storage.Op)) error {
 	session, _ := s.Session()
 	defer session.Close(ctx) //nolint:errcheck // nothing was written
-	err := storage.EachDocument(ctx, withoutIdentity{session}, func(d *storage.Document) error {
+	err := storage.EachDocument(ctx, withoutIdentity(session), func(d *storage.Document) error {
 		visit(storage.Op{Kind: storage.Delete, Document: storage.Document{Key: bytes.Clone(d.Key)}})
 		return nil
 	})
@@ -338,40 +354,4 @@ func (s *Store) eachDeletion(ctx context.Context, visit func(storage.Op)) error 
 		visit(storage.Op{Kind: storage.Drop, Log: l.ID})
 		return nil
 	})
-}
-
-// errEmpty is returned for a migration whose source holds no data.
-var errEmpty = errors.New("nothing to migrate")
-
-// NotEmpty fails if the store has no log, and no document but those that identify it.
-func (s *Store) NotEmpty(ctx context.Context) error {
-	empty := true
-	if err := s.eachDeletion(ctx, func(storage.Op) { empty = false }); err != nil || !empty {
-		return err
-	}
-	return fmt.Errorf("%w: store %q is empty", errEmpty, s.name)
-}
-
-// withoutIdentity hides the documents that identify a store, and so belong in no other.
-type withoutIdentity struct{ storage.Reader }
-
-// Documents keeps pages full, because a short one ends a listing.
-func (r withoutIdentity) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	var kept []storage.Document
-	for len(kept) < n {
-		wanted := n - len(kept)
-		page, err := r.Reader.Documents(ctx, from, to, wanted)
-		if err != nil {
-			return nil, err
-		}
-		for _, d := range page {
-			if from = after(d.Key); !bytes.Equal(d.Key, incarnationKey) && !bytes.Equal(d.Key, dataIDKey) {
-				kept = append(kept, d)
-			}
-		}
-		if len(page) < wanted {
-			break
-		}
-	}
-	return kept, nil
 }

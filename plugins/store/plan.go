@@ -60,6 +60,7 @@ type Plan struct {
 	implicit     *Planned
 	adopter      string
 	commandFlags string // of a store command for this configuration
+	configFile   string // empty if there is none
 }
 
 // Planned is a store that is to be open.

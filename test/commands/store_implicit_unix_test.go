@@ -129,6 +129,27 @@ func (s *swap) expectSettled(dir string) {
 	}
 }
 
+func TestMigrationFromAnotherDirectoryCreatesNoSecondTarget(t *testing.T) {
+	t.Parallel()
+	plain := fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir())
+	s := newSwap(t, plain)
+	s.Reload(plain + liteBlock)
+	s.Stop()
+
+	elsewhere := exec.Command(server.Binary(t), "store", "migrate", "-c", s.path("server.conf"),
+		"--from", "default", "--to", "lite")
+	elsewhere.Dir = t.TempDir()
+	out, err := elsewhere.CombinedOutput()
+	if created, _ := os.ReadDir(elsewhere.Dir); err == nil || len(created) > 0 ||
+		!bytes.Contains(out, []byte("run the command in the server's working directory")) {
+		t.Fatalf("the command ended with %v, created %v and printed:\n%s", err, created, out)
+	}
+
+	s.migrate("default", "lite").expect(t, succeeds, "moved 3 logs")
+	s.start(plain + liteBlock)
+	s.expect("OLD")
+}
+
 func TestImplicitStoreServesUntilMigratedAndTakesStreamsBack(t *testing.T) {
 	t.Parallel()
 	s := newSwap(t, plainJetStream)

@@ -93,3 +93,43 @@ func TestStoppedClusterMigratesToSQLiteAndBack(t *testing.T) {
 		app.expectMessages("OLD", last)
 	}
 }
+
+func TestStoppedClusterCopiesBetweenConfiguredStoresAndBack(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := startCluster(t, 3)
+	plain := make(map[string]string)
+	useStore := func(s *testcluster.Server, name string) {
+		s.Settings.Config = plain[s.Name] + fmt.Sprintf(
+			"storage { default: %s, main { driver: file, dir: %q }, lite { driver: sqlite, file: %q } }\n",
+			name, filepath.Join(dir, s.Name), filepath.Join(dir, s.Name+".db"))
+	}
+	for _, s := range c.Servers {
+		plain[s.Name] = s.Settings.Config
+		s.Stop()
+		useStore(s, "main")
+	}
+	app := connect(t, c.start().Servers[0], "app")
+	app.create("OLD", 3, "")
+	app.publish("OLD", 1, 5)
+	for round, way := range [][2]string{{"main", "lite"}, {"lite", "main"}} {
+		if round == 1 { // without the store lite, the stale copy in main must not be served
+			s := c.Servers[0]
+			s.Stop()
+			s.Settings.Config = plain[s.Name] +
+				fmt.Sprintf("storage { main { driver: file, dir: %q } }\n", filepath.Join(dir, s.Name))
+			s.Start()
+			s.Log.Await(`store "lite" is not configured`)
+			useStore(s, "lite")
+		}
+		for _, s := range c.Servers {
+			s.Stop()
+			migrateStore(t, s, way[0], way[1])
+			useStore(s, way[1])
+		}
+		app, last := connect(t, c.start().Servers[0], "app"), uint64(6+round)
+		app.publish("OLD", last, last)
+		app.settled("OLD")
+		app.expectMessages("OLD", last)
+	}
+}

@@ -63,11 +63,11 @@ func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName str
 	if err != nil {
 		return err
 	}
-	if err := from.NotEmpty(ctx); err != nil {
+	var report *transfer.Report
+	err = from.CopyTo(ctx, s.catalogue, to.store, func(source storage.Reader) (err error) {
+		report, err = s.transfer(ctx, cmd, source, to)
 		return err
-	}
-	source, _ := from.Session()
-	report, err := s.transfer(ctx, cmd, source, to)
+	})
 	if err != nil {
 		return err
 	}
