@@ -58,16 +58,7 @@ func (r *record) write(dir string) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, storedir.ImportRecord)
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(text, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return fsync.Rename(f.Name(), path)
+	return fsync.WriteFile(filepath.Join(dir, storedir.ImportRecord), append(text, '\n'), 0o600)
 }
 
 // Claim creates an empty record unless one exists. It needs no lock, so it can precede the opening of the stores.

@@ -33,6 +33,19 @@ func Rename(from, to string) error {
 	return Dir(filepath.Dir(to))
 }
 
+// WriteFile replaces a file atomically and durably. It writes to path+".new" first, so callers must not overlap.
+func WriteFile(path string, content []byte, perm fs.FileMode) error {
+	file, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, perm)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return Rename(file.Name(), path)
+}
+
 // MkdirAll is os.MkdirAll, followed by a sync of the parent of each directory that it has created.
 func MkdirAll(path string, perm fs.FileMode) error { return mkdirAll(path, perm, Dir) }
 

@@ -54,16 +54,7 @@ func readMoveRecord(dir string) (*moveRecord, error) {
 func (r *moveRecord) advance(dir string, phase movePhase) error {
 	r.Phase = phase
 	text, _ := json.Marshal(r) // strings always encode
-	path := filepath.Join(dir, moveRecordName)
-	file, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(append(text, '\n'))
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
-	}
-	return fsync.Rename(file.Name(), path)
+	return fsync.WriteFile(filepath.Join(dir, moveRecordName), append(text, '\n'), 0o640)
 }
 
 func removeMoveRecord(dir string) error {
