@@ -16,10 +16,16 @@ func BenchmarkPublish(b *testing.B) {
 
 // BenchmarkDeliver measures synchronous publishes to a subscriber that is caught up and acknowledges.
 func BenchmarkDeliver(b *testing.B) {
-	sc, payload := newFixture(b, "file", nil).start().stan("me"), make([]byte, 128)
-	_, err := sc.Subscribe("foo", func(*stan.Msg) {})
-	must(b, err)
-	for b.Loop() {
-		must(b, sc.Publish("foo", payload))
+	for _, driver := range []string{"file", "sqlite", "postgres"} {
+		b.Run(driver, func(b *testing.B) {
+			sc, payload := newFixture(b, driver, nil).start().stan("me"), make([]byte, 128)
+			received := make(chan struct{}, 1)
+			_, err := sc.Subscribe("foo", func(*stan.Msg) { received <- struct{}{} })
+			must(b, err)
+			for b.Loop() {
+				must(b, sc.Publish("foo", payload))
+				<-received
+			}
+		})
 	}
 }
