@@ -43,16 +43,21 @@ func TestAccountBackupsOfNATSServer(t *testing.T) {
 	for _, user := range users {
 		account(t, original, user, "backup", "--force", user)
 	}
-	// A backup does not say when a stream or consumer was created.
+	// A backup does not say when a stream or consumer was created. A source replaces its consumer, as checked below.
 	saved := func(t *testing.T, s *server.Server) inventory {
 		all := takeInventory(t, s)
-		maps.DeleteFunc(all, func(key, _ string) bool { return strings.HasSuffix(key, " created") })
+		maps.DeleteFunc(all, func(key, _ string) bool {
+			return strings.HasSuffix(key, " created") || strings.Contains(key, "JS_SRC_")
+		})
 		return all
 	}
 	want, wantNext := saved(t, original), continueWork(t, original, 15)
 	compare := func(t *testing.T, s *server.Server) {
 		want.require(t, saved(t, s))
 		wantNext.require(t, continueWork(t, s, 15))
+		tenantOf(t, s, "shop").await("STREAM.INFO.QUEUE", "", func(info any) bool {
+			return number(info, "state", "consumer_count") == 1 && number(info, "state", "messages") == 0
+		})
 	}
 
 	t.Run("nats account restore", func(t *testing.T) {

@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
@@ -48,7 +49,11 @@ func (s *Set) createForSource(ctx context.Context, r *api.ConsumerCreateRequest)
 	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
 	existing, err := s.Get(c.Name)
 	if err != nil {
-		return s.createOrUpdate(ctx, r)
+		created, err := s.createOrUpdate(ctx, r)
+		if err == nil {
+			err = s.deleteSuperseded(ctx, c)
+		}
+		return created, err
 	}
 	old := existing.Config()
 	c.DeliverPolicy, c.StartSequence, c.StartTime = old.DeliverPolicy, old.StartSequence, old.StartTime
@@ -61,6 +66,18 @@ func (s *Set) createForSource(ctx context.Context, r *api.ConsumerCreateRequest)
 	}
 	result.Info = existing.Info()
 	return result, nil
+}
+
+// deleteSuperseded deletes the consumer that a source had under nats-server, which a backup restores with the upstream.
+// The source now uses c, so the old one would retain messages for ever.
+func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error {
+	source := func(key string) string { return c.Metadata[wire.SourceMetadataPrefix+key] }
+	name := wire.NATSSourceConsumer(source("stream"), source("acc"), source("domain"), "")
+	old, err := s.Get(name)
+	if err != nil || name == c.Name || !old.Config().Sourcing || !slices.Equal(old.Config().Filters(), c.Filters()) {
+		return nil
+	}
+	return s.Delete(ctx, name)
 }
 
 func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {

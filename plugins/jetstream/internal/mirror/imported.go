@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -19,19 +18,18 @@ const importedSuffix = " consumer"
 
 // ImportedConsumers returns the entries that make the sources of a stream from nats-server keep their consumers.
 func ImportedConsumers(c *api.StreamConfig, account, domain string) (entries []engine.SourceOffset, err error) {
-	owner := wire.HashName(strings.TrimSuffix(c.Name+" "+account+" "+domain, " "))
 	for _, u := range c.Sources {
 		filters, err := compileFilters(u)
 		if err != nil {
 			return nil, err
 		}
-		offsetName, id := sourceLabel(u)+" "+sourceRules(filters), owner
+		offsetName, source := sourceLabel(u)+" "+sourceRules(filters), ""
 		sameUpstream := func(other *api.StreamSource) bool { return other != u && other.Name == u.Name }
 		if slices.ContainsFunc(c.Sources, sameUpstream) {
-			id += " " + offsetName
+			source = offsetName
 		}
-		entry := engine.SourceOffset{Name: offsetName + importedSuffix, Identity: "JS_SRC_" + wire.HashName(id), Seq: 1}
-		entries = append(entries, entry)
+		name := wire.NATSSourceConsumer(c.Name, account, domain, source)
+		entries = append(entries, engine.SourceOffset{Name: offsetName + importedSuffix, Identity: name, Seq: 1})
 	}
 	return entries, nil
 }

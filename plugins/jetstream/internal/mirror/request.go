@@ -79,7 +79,7 @@ func (w *worker) consumerName() string {
 
 // consumerMetadata shows the upstream's operators which stream a consumer copies to.
 func (w *worker) consumerMetadata() map[string]string {
-	prefix := "_nats.src."
+	prefix := wire.SourceMetadataPrefix
 	if w.isMirror {
 		prefix = "_nats.mirror."
 	}

@@ -1,0 +1,16 @@
+package wire
+
+import "strings"
+
+// SourceMetadataPrefix precedes "stream", "acc" and "domain" in the metadata of a source's consumer.
+const SourceMetadataPrefix = "_nats.src."
+
+// NATSSourceConsumer returns nats-server's name for the consumer through which a stream copies an upstream. source
+// tells several sources of one upstream apart, and is empty if there is only one.
+func NATSSourceConsumer(stream, account, domain, source string) string {
+	id := HashName(strings.TrimSuffix(stream+" "+account+" "+domain, " "))
+	if source != "" {
+		id += " " + source
+	}
+	return "JS_SRC_" + HashName(id)
+}
