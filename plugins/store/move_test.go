@@ -40,7 +40,7 @@ func TestHidingTheIdentityLosesNoOtherDocument(t *testing.T) {
 		}
 		all := append(slices.Clone(want), string(incarnationKey), string(dataIDKey))
 		slices.Sort(all)
-		reader := withoutIdentity{sortedDocuments{keys: all}}
+		reader := withoutIdentity(sortedDocuments{keys: all})
 		err := storage.EachDocument(t.Context(), reader, func(d *storage.Document) error {
 			got = append(got, string(d.Key))
 			return nil
