@@ -42,7 +42,8 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 		r.AuthTimeout = cmp.Or(a.Timeout, t.Timeout+time.Second)
 	}
 	checkURLs := t != nil && t.CheckKnownURLs
-	if a.User == "" && !checkURLs {
+	mapsUser := t != nil && t.VerifyAndMap
+	if a.User == "" && !checkURLs && !mapsUser {
 		return
 	}
 	r.Authenticate = func(user, password string, state *tls.ConnectionState) bool {
@@ -54,8 +55,8 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 		case checkURLs && (cert == nil || !namesRoute(cert, c.Routes)):
 			return false
 		case a.User == "":
-			return true
-		case t != nil && t.VerifyAndMap:
+			return checkURLs // verify_and_map alone has no user that a certificate could name
+		case mapsUser:
 			return cert != nil && slices.Contains(certificateNames(cert), a.User)
 		}
 		return user == a.User && passwordMatches(a.Password, password)

@@ -22,7 +22,9 @@ func TestCertificatesNameTheUserAndRemotesHaveTheirOwn(t *testing.T) {
 	for name, test := range map[string]struct{ a, toB, b, toA, refusal string }{
 		"the certificate names the user":     {a: mapped("localhost"), b: mapped("localhost")},
 		"the certificate names another user": {a: mapped("other"), b: plainEast, refusal: "authentication error"},
-		"each remote has a tls block":        {a: plainEast, toB: plainWest, b: plainWest, toA: plainEast},
+		"there is no user to name": {a: block(inEast, east, "verify_and_map: true"), b: plainEast,
+			refusal: "authentication error"},
+		"each remote has a tls block": {a: plainEast, toB: plainWest, b: plainWest, toA: plainEast},
 		"a remote lacks its tls block": {a: plainEast, toB: plainWest, b: plainWest,
 			refusal: "TLS gateway handshake"},
 	} {

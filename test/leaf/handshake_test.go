@@ -219,6 +219,13 @@ func TestLogin(t *testing.T) {
 			}
 		})
 	}
+	subtest(t, "verify_and_map without a user admits no certificate", func(t *testing.T) {
+		c := network(t, nil)
+		hub, address := addHub(c, "", secure("verify_and_map: true"))
+		addSpoke(c, "", remote(address, secure("")))
+		hub.Log.Await("there is no user that a certificate could name")
+		hub.AwaitLeafs(0)
+	})
 	subtest(t, "spec 07 #87 a credentials file with BOM and CRLF that appears later", func(t *testing.T) {
 		r, c := realm.New(t), network(t, nil)
 		app, path := r.Account("APP"), t.TempDir()+"/edge.creds"

@@ -267,6 +267,7 @@ func TestTLS(t *testing.T) {
 		"no TLS":     {block(good, ""), "", "does not look like a TLS handshake"},
 		"unknown URL": {block(good, "verify_cert_and_check_known_urls: true"), block(other, ""),
 			"authentication error"},
+		"no user to map to": {block(good, "verify_and_map: true"), block(other, ""), "authentication error"},
 		"other user": {block(good, "verify_and_map: true") + "authorization {user: elsewhere}", block(other, ""),
 			"authentication error"},
 	} {

@@ -56,6 +56,10 @@ func (m *Manager) AuthenticateLeaf(a *auth.Attempt, proxySignature string, own f
 	if own != nil {
 		return own(a), nil
 	}
+	if a.TLS != nil && a.TLS.MapUser && !m.AuthRequired() {
+		const detail = "verify_and_map is set, but there is no user that a certificate could name"
+		return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: detail}, nil
+	}
 	l := Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey, Timeout: settings.AuthTimeout}
 	l.ApplyDefaultUser(a)
 	return m.authenticate(a, l)
