@@ -44,7 +44,7 @@ type matchEntry struct {
 	shape    shape
 	denied   bool // the source may publish here only as a response
 	reserved bool // the source may never publish here
-	gated    bool // the source is a leaf node that may not send this subject
+	gated    bool // the source is another server that may not send this subject
 	checked  bool // a destination needs a check per message
 	response bool // the subject is the reply subject of an imported service
 	hooked   bool // an egress hook must run per message
@@ -102,7 +102,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
 	e.reserved = !s.role().MayPublish(name)
 	e.denied = e.reserved || s.permissions != nil && !s.permissions.CanPublish(name)
-	e.gated = s.leaf != nil && !s.leaf.Gate.MayReceive(name)
+	e.gated = s.peer != nil && !s.peer.peer.mayReceive(name)
 	e.findDestinations(s, s.account)
 	e.findStage(s)
 }

@@ -161,7 +161,7 @@ func (e *matchEntry) findReplyPath(s *Source, a *Account) *destination {
 	} else if target != nil && (target == s.peer && e.routed(s) || !target.peer.Leaf.Gate.MaySend(e.subject, "")) {
 		return nil
 	}
-	if target == nil || target.closed.Load() {
+	if target == nil || target.closed.Load() || !target.peer.maySend(e.subject, "") {
 		return nil
 	}
 	e.checked, e.hasPeers = true, true
@@ -185,6 +185,10 @@ func (s *Source) publishReturned(g *Gateways, m *Message) {
 	if string(clusterHash(m.Subject)) != string(clusterHash(g.ReplyPrefix)) {
 		return
 	}
+	name := m.Subject[replyPrefixLen:]
+	if !s.peer.peer.mayReceive(name) {
+		return
+	}
 	s.output.endRun()
 	if s.returned == nil {
 		s.returned = new(matchEntry)
@@ -192,11 +196,13 @@ func (s *Source) publishReturned(g *Gateways, m *Message) {
 	e := s.returned
 	if server := serverHash(m.Subject); s.kind == KindGateway && string(server) != string(serverHash(g.ReplyPrefix)) {
 		if route := g.Route(server, s.account); route != nil {
-			s.stageForPeer(e.directTo(s, route, s.account, m.Subject), m)
+			if route.peer.maySend(name, "") {
+				s.stageForPeer(e.directTo(s, route, s.account, m.Subject), m)
+			}
 			return
 		}
 	}
-	m.Subject, e.returned = m.Subject[replyPrefixLen:], true
+	m.Subject, e.returned = name, true
 	if e.build(s, m.Subject); e.hooked {
 		e = e.detached()
 	}

@@ -12,7 +12,7 @@ import (
 // for which it was chosen. Publish transforms, mappings and service imports run on the server where a message enters;
 // stream imports and their transforms, and deliver transforms, run on the subscriber's server.
 
-// Peer describes the server behind a target. Only Permissions may change after [Target.SetPeer].
+// Peer describes the server behind a target. Only Permissions and Imports may change after [Target.SetPeer].
 type Peer struct {
 	Dialect        peerproto.Dialect
 	Name           string
@@ -21,10 +21,26 @@ type Peer struct {
 	MessageOrigin  bool         // it is a route that takes the origin of a leaf node's messages
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
-	// Permissions deny subjects with their subscribe rules. A change needs an Invalidate of the accounts' interest.
-	Permissions atomic.Pointer[account.Permissions]
+	// Permissions limit the messages from the peer with their publish rules, and those to it with their subscribe
+	// rules. Imports has the publish rules that the peer applies to this server's messages. A change of either needs an
+	// Invalidate of the accounts' interest.
+	Permissions, Imports atomic.Pointer[account.Permissions]
 	// Log writes a frame to the trace log while the target is logged.
 	Log func(account string, line, payload []byte)
+}
+
+// maySend reports whether both servers let a message go to the peer. A subscription with wildcards matches subjects
+// that the permissions exclude, so filtering the interest is not enough.
+func (p *Peer) maySend(subject []byte, queue string) bool {
+	return !p.Permissions.Load().DeliveryDenied(subject, queue) && p.Imports.Load().CanPublish(subject)
+}
+
+// mayReceive reports whether the peer may send a message.
+func (p *Peer) mayReceive(subject []byte) bool {
+	if p.Leaf != nil {
+		return p.Leaf.Gate.MayReceive(subject)
+	}
+	return p.Permissions.Load().CanPublish(subject)
 }
 
 // SetPeer makes the target another server. It must precede the target's subscriptions.
@@ -71,6 +87,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		}
 	}
 	switch e := s.matcher.lookup(m.Subject); {
+	case e.gated:
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)
 	case e.shape == shapeQueue && !e.queues[0].namedIn(m):
@@ -105,7 +122,7 @@ func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
 		slices.ContainsFunc(s.matcher.result.Plain, sameServer)) {
 		return false
 	}
-	if sub.target.peer.Permissions.Load().DeliveryDenied(e.subject, sub.queue) {
+	if !sub.target.peer.maySend(e.subject, sub.queue) {
 		return false
 	}
 	if sub.queue != "" {

@@ -10,12 +10,15 @@ import (
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
-// Policy says which interest crosses a connection.
+// Policy says which interest and messages cross a connection.
 type Policy struct {
 	// Carries reports whether the local interest of an account is sent on the connection. It must not take locks.
 	Carries func(account string) bool
-	// Permissions limit the interest that is sent (as publish rules) and accepted (as subscribe rules). Nil allows all.
+	// Permissions limit the interest that is sent and the messages that are accepted (as publish rules), and the
+	// interest that is accepted and the messages that are sent (as subscribe rules). Nil allows all.
 	Permissions *account.Permissions
+	// Imports are the publish rules that the peer has announced. Messages that it would refuse are not sent.
+	Imports *account.Permissions
 }
 
 // interest exchanges interest over one connection. It records the peer's interest even for accounts that are not
@@ -63,10 +66,12 @@ func (c *Conn) SetPolicy(p Policy) {
 	if x.closed {
 		return
 	}
-	recheck := p.Permissions != x.policy.Permissions || c.target.Logged() != c.host.log.Trace()
+	recheck := p.Permissions != x.policy.Permissions || p.Imports != x.policy.Imports ||
+		c.target.Logged() != c.host.log.Trace()
 	x.policy = p
 	c.target.SetLogged(c.host.log.Trace())
 	c.target.Peer().Permissions.Store(p.Permissions)
+	c.target.Peer().Imports.Store(p.Imports)
 	for _, a := range c.host.accounts.Range {
 		x.announceLocked(a.(*delivery.Account))
 	}
@@ -75,9 +80,9 @@ func (c *Conn) SetPolicy(p Policy) {
 	}
 	for _, r := range x.remote {
 		x.dropLocked(r, func(subject, queue string) bool { return !p.Permissions.CanSubscribe(subject, queue) })
-		if r.account != nil {
-			r.account.Interest().Invalidate()
-		}
+	}
+	for _, a := range c.host.accounts.Range {
+		a.(*delivery.Account).Interest().Invalidate()
 	}
 }
 

@@ -3,6 +3,7 @@ package routing
 import (
 	"fmt"
 	"iter"
+	"reflect"
 	"slices"
 
 	"github.com/trellismq/trellis/core/account"
@@ -173,6 +174,7 @@ func (r *Router) displaceLocked(old, rt *route) bool {
 // establishLocked starts the exchange of interest on a registered route.
 func (r *Router) establishLocked(rt *route) {
 	info := rt.info
+	rt.imports = importRules(info.Import)
 	if rt.dialer != nil {
 		rt.sendInfoLocked(rt.compression)
 	}
@@ -203,7 +205,7 @@ func (r *Router) establishLocked(rt *route) {
 // policyLocked returns the accounts and permissions of a registered route.
 func (r *Router) policyLocked(rt *route) peer.Policy {
 	s := r.settings.Load()
-	p := peer.Policy{Permissions: s.permissions}
+	p := peer.Policy{Permissions: s.permissions, Imports: rt.imports}
 	if s.JetStream && rt.info.JetStream {
 		p.Permissions = s.foreignPermissions
 	}
@@ -267,6 +269,10 @@ func (r *Router) updateLocked(rt *route, info *peerproto.Info) {
 		r.updateTopologyLocked()
 	}
 	was, is := exportRules(rt.info.Export), exportRules(info.Export)
+	if !reflect.DeepEqual(rt.info.Import, info.Import) {
+		rt.imports = importRules(info.Import)
+		rt.conn.SetPolicy(r.policyLocked(rt))
+	}
 	rt.info.Import, rt.info.Export = info.Import, info.Export
 	if was != nil { // the peer has dropped the interest that it could not export
 		rt.conn.Reannounce(func(subject, queue string) bool {
@@ -281,5 +287,14 @@ func exportRules(export *peerproto.Subjects) *account.Permissions {
 		return nil
 	}
 	p, _ := account.Compile(&auth.Permissions{Subscribe: auth.Subjects{Allow: export.Allow, Deny: export.Deny}})
+	return p
+}
+
+// importRules compiles a peer's import permissions. Invalid ones count as none.
+func importRules(imports *peerproto.Subjects) *account.Permissions {
+	if imports == nil {
+		return nil
+	}
+	p, _ := account.Compile(&auth.Permissions{Publish: auth.Subjects{Allow: imports.Allow, Deny: imports.Deny}})
 	return p
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peer"
@@ -30,11 +31,12 @@ type route struct {
 	tlsState    *tls.ConnectionState
 	compression peerproto.Mode // empty until negotiated
 	info        *peerproto.Info
-	remote      *remote // non-nil while registered
-	poolSize    int     // this server's, at registration; 0 if either side does not pool
-	index       int     // in the pool
-	confirmed   bool    // the peer has answered a PING after registration
-	renamed     bool    // the cluster name changed during its life
+	imports     *account.Permissions // compiled from info, at registration and when it changes
+	remote      *remote              // non-nil while registered
+	poolSize    int                  // this server's, at registration; 0 if either side does not pool
+	index       int                  // in the pool
+	confirmed   bool                 // the peer has answered a PING after registration
+	renamed     bool                 // the cluster name changed during its life
 	reason      peer.Reason
 }
 
