@@ -113,6 +113,9 @@ type GroupOptions struct {
 	// leader. Their machines must hold equal state. It is ignored if the store knows the group already, or if it does
 	// not list this server with this Incarnation. A replica without state then waits until a leader adds it.
 	Bootstrap []Member
+	// HasData is for a new replica that waits to be added although its machine has data. If the group turns out not to
+	// exist, a rescue starts it from this replica rather than from an empty one.
+	HasData bool
 	// Lineage tells apart groups that use the same ID one after the other, as when a stream is scaled to one replica
 	// and up again. It must rise each time. Stored Raft state of a lower lineage is discarded.
 	Lineage uint64

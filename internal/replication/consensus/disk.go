@@ -113,6 +113,8 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 		} else if !unused && (v == nil || !v.left) {
 			g.logger.Warn("Replica lost its Raft state and rejoins as a new member")
 			start.term = 1 // its machine has data, so a rescue should prefer it to an empty replica
+		} else if unused && o.HasData {
+			start.term = 1
 		}
 		d.created = true
 		ops := append(d.resetLog(&start, info != nil), d.vote.set(fresh), d.putPosition(&start))

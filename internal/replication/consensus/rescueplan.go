@@ -54,7 +54,7 @@ func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool
 			cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
 		)
 	})
-	if len(best.Voters) == 0 {
+	if len(best.Voters) == 0 && best.LastTerm == 0 { // with a term, it has data but no membership
 		return "", nil, true
 	}
 	offline = slices.DeleteFunc(slices.Clone(best.Voters), func(voter string) bool {

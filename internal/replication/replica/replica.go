@@ -29,6 +29,7 @@ type Options struct {
 	// These are passed to the group; see consensus.GroupOptions.
 	Incarnation uint64
 	Bootstrap   []consensus.Member
+	HasData     bool
 	Lineage     uint64
 	LogBytes    int64
 	Quota       func() consensus.Quota
@@ -64,7 +65,7 @@ type Replica struct {
 }
 
 // Open loads or creates a replica, which stays passive until Start. If the engine has a stream with the same ID that is
-// not replicated, that stream is closed and becomes the replica; Bootstrap must then list only this server.
+// not replicated, that stream is closed and becomes the replica; Bootstrap must then list only this server, or none.
 func Open(ctx context.Context, o Options) (*Replica, error) {
 	r := &Replica{options: o, logger: o.Logger}
 	if r.logger == nil {
@@ -81,7 +82,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
 		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
-		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, Lineage: o.Lineage, LogBytes: o.LogBytes,
+		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage, LogBytes: o.LogBytes,
 		Quota:   withDiskReserve(o.Quota, r.session.Opening.Gauge),
 		Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
 	})
