@@ -86,7 +86,7 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 	if info.Domain = r.js.Domain; s.local == nil {
 		info.Cluster = &api.ClusterInfo{Leader: r.js.Broker.Name()}
 	} else {
-		info.Alternates = r.js.cluster.alternates(s.local.assignment.Load(), r.origin)
+		info.Alternates = r.js.cluster.alternates(s.local.Assignment(), r.origin)
 	}
 	if body.DeletedDetails {
 		info.State.Deleted = deletedSequences(s.engine)

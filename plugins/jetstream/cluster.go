@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,9 +9,9 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -34,13 +33,13 @@ const (
 	apiQueue = "$JS"
 	// clusterWorkers is how many API requests of one queue run at a time. Most of them wait for another server.
 	clusterWorkers = 128
-	// tickInterval is how often failed work is retried and waiting pull requests are reported.
+	// tickInterval is how often leaders are checked and waiting pull requests are reported.
 	tickInterval = time.Second
 	// closeTimeout bounds the wait for the stores when the replicas close.
 	closeTimeout = 30 * time.Second
 )
 
-// cluster turns the assignments of the meta group into local streams and replicas, and routes API requests.
+// cluster serves the streams that are assigned to this server, and routes API requests.
 type cluster struct {
 	Cluster
 	js   *JetStream
@@ -49,8 +48,10 @@ type cluster struct {
 	// The endpoint tables. Their handlers route requests, so naming the variables there would be a cycle.
 	public, internal []endpoint
 
+	controller *controller.Controller
+	feed       *controller.Feed
+
 	stopWatching []func()
-	synced       atomic.Bool // the assignments have been current at least once; nothing is served before
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
 	removed      atomic.Bool
 	leadsMeta    atomic.Bool
@@ -62,30 +63,17 @@ type cluster struct {
 
 	// unscaled holds the adopted streams that have fewer replicas than their configuration says.
 	unscaled sync.Map // meta.ID to whether a failure to scale was logged
-
-	shared sharedStores
-
-	mu         sync.Mutex
-	copies     map[meta.ID]*localCopy
-	unassigned map[meta.ID]*unassignedStream
 }
 
-// newCluster indexes the streams that the engine has found. They are served when their assignments are known.
+// newCluster hands the streams that the engine has found to a controller. They are served when their assignments are
+// known.
 func newCluster(js *JetStream, parts Cluster) *cluster {
-	c := &cluster{
-		Cluster: parts, js: js, name: parts.Meta.Name(), public: endpoints, internal: internalEndpoints,
-		copies: make(map[meta.ID]*localCopy), unassigned: make(map[meta.ID]*unassignedStream),
-	}
-	for _, e := range js.Engine.Recovered() {
-		if e.Name().Kind == frontendKind {
-			c.unassigned[meta.ID(e.ID())] = &unassignedStream{name: e.Name(), stream: e}
-		}
-	}
-	for _, r := range js.Engine.Replicas() {
-		if r.Name.Kind == frontendKind || r.Name.Kind == "" { // an incomplete replica may not know its name
-			c.unassigned[meta.ID(r.ID)] = &unassignedStream{name: r.Name, replicaStore: r.Store}
-		}
-	}
+	c := &cluster{Cluster: parts, js: js, name: parts.Meta.Name(), public: endpoints, internal: internalEndpoints}
+	c.controller = controller.New(js.ctx, controller.Options{
+		Engine: js.Engine, Node: parts.Node, Catalog: parts.Meta, Log: js.Log, Kind: frontendKind,
+		Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
+	})
+	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
 	js.writeQueue.MaxWorkers, js.readQueue.MaxWorkers = clusterWorkers, clusterWorkers
 	return c
 }
@@ -96,8 +84,8 @@ func (c *cluster) start() {
 	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
 	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged)}
 	c.metaChanged()
+	c.feed.Start()
 	c.js.background(c.run)
-	c.js.background(c.serveWithoutHub)
 }
 
 // run does the periodic work until ctx ends.
@@ -106,7 +94,6 @@ func (c *cluster) run(ctx context.Context) {
 		if now := c.Unwritable(); c.unwritable.Swap(now) != now {
 			c.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.Unwritable = now })
 		}
-		c.adoptUnassigned(ctx)
 		c.scaleAdopted(ctx)
 		for _, l := range c.localCopies("") {
 			l.tick()
@@ -129,29 +116,6 @@ func (c *cluster) assigned(a *meta.Assignment) {
 	} else {
 		c.unscaled.Delete(a.ID)
 	}
-	c.mu.Lock()
-	l := c.copies[a.ID]
-	if l == nil && a.Role(c.name) != meta.Unrelated {
-		l = newLocalCopy(c, a, c.unassigned[a.ID])
-		c.copies[a.ID] = l
-		delete(c.unassigned, a.ID)
-	}
-	if l != nil {
-		l.assignment.Store(a)
-	}
-	c.mu.Unlock()
-	if l != nil {
-		l.wake()
-	}
-}
-
-// forget drops a copy that has no data, unless its assignment has changed again.
-func (c *cluster) forget(l *localCopy, a *meta.Assignment) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if l.assignment.Load() == a && c.copies[a.ID] == l {
-		delete(c.copies, a.ID)
-	}
 }
 
 // metaChanged runs when the meta group's leader or servers change.
@@ -163,18 +127,13 @@ func (c *cluster) metaChanged() {
 		c.js.Log.Error("JetStream being DISABLED, our server was removed from the cluster")
 		c.js.adviseServer("REMOVED", "server_removed", "")
 		c.js.env.Service.Close() // the other servers take the API requests of this one's clients
-		c.wake("")
-	}
-	if c.Meta.Current() && !c.synced.Swap(true) {
-		c.wake("")
-		c.js.background(c.adoptUnassigned)
 	}
 }
 
-// wake reconciles the copies of an account's streams, or all for the empty name. The caller must not hold js.mu.
+// wake reconciles the copies of an account's streams. The caller must not hold js.mu.
 func (c *cluster) wake(account string) {
 	for _, l := range c.localCopies(account) {
-		l.wake()
+		l.Wake()
 	}
 }
 
@@ -182,24 +141,26 @@ func (c *cluster) wake(account string) {
 func (c *cluster) accountDisabled(name string) {
 	for _, l := range c.localCopies(name) {
 		_ = l.syncService() // stopping cannot fail
-		l.wake()
+		l.Wake()
 	}
 }
 
 // localCopies returns the copies of an account's streams, or all of them for the empty name.
-func (c *cluster) localCopies(account string) []*localCopy {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Collect(maps.Values(c.copies)), func(l *localCopy) bool {
-		return account != "" && l.env.Account != account
-	})
+func (c *cluster) localCopies(account string) (copies []*localCopy) {
+	for _, data := range c.controller.Copies() {
+		if l := data.Service().(*localCopy); account == "" || l.env.Account == account {
+			copies = append(copies, l)
+		}
+	}
+	return copies
 }
 
 // localCopy returns this server's copy of a stream, or nil.
 func (c *cluster) localCopy(id meta.ID) *localCopy {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.copies[id]
+	if data := c.controller.Copy(id); data != nil {
+		return data.Service().(*localCopy)
+	}
+	return nil
 }
 
 // account returns an enabled account, after loading it if necessary, or nil.
@@ -219,6 +180,7 @@ func (c *cluster) onlineOf(servers []string) []string {
 
 // close stops all copies. The background tasks have ended.
 func (c *cluster) close() {
+	c.feed.Close()
 	for _, stop := range c.stopWatching {
 		stop()
 	}
@@ -231,11 +193,7 @@ func (c *cluster) close() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	var closing sync.WaitGroup
-	for _, l := range c.localCopies("") {
-		closing.Go(func() { l.close(ctx) })
-	}
-	closing.Wait()
+	c.controller.Close(ctx)
 }
 
 // assignedConfig is the decoded configuration of one revision of an assignment.
@@ -288,13 +246,3 @@ func placementOf(p *api.Placement) meta.Placement {
 
 // peerID returns the ID under which the API shows a server.
 func peerID(server string) string { return broker.ShortHash(server) }
-
-// unassignedStream is stored data for which this server knows no assignment.
-type unassignedStream struct {
-	name         engine.Name
-	stream       *engine.Stream // nil for a replica
-	replicaStore string
-	sharedStore  string // the store of stream, if that is a shared one
-	adopting     bool   // a request to assign it is in progress
-	err          error  // why it stays offline
-}

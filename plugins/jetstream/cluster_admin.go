@@ -42,7 +42,7 @@ func (r *request) stepDownStream(response *api.SuccessResponse) error {
 		return err
 	}
 	response.Success = true
-	rep := s.local.replica.Load()
+	rep := s.local.Replica()
 	if rep == nil {
 		return nil
 	}

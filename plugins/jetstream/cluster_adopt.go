@@ -9,11 +9,11 @@ import (
 	"io"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -21,59 +21,16 @@ import (
 // This file brings streams into the cluster that exist on one server first: those of a former single server, and
 // restored backups.
 
-var errNotAssigned = errors.New("the cluster has not assigned it to this server")
-
-// adoptUnassigned asks the meta group to assign the streams that this server had before it joined. One that cannot be
-// assigned keeps its data, and is offered again later.
-func (c *cluster) adoptUnassigned(ctx context.Context) {
-	if !c.Meta.Current() || c.removed.Load() {
-		return
-	}
-	var due []*unassignedStream
-	c.mu.Lock()
-	for _, u := range c.unassigned {
-		if !u.adopting {
-			u.adopting, due = true, append(due, u)
-		}
-	}
-	c.mu.Unlock()
-	for _, u := range due {
-		err := c.adopt(ctx, u)
-		c.mu.Lock()
-		first := u.err == nil
-		u.adopting, u.err = false, err
-		c.mu.Unlock()
-		if name := u.name; err != nil && first && ctx.Err() == nil {
-			c.js.Log.Error("A stored stream is offline", "account", name.Account, "stream", name.Stream, "error", err)
-		}
-	}
-}
-
-func (c *cluster) adopt(ctx context.Context, u *unassignedStream) error {
-	e, name := u.stream, u.name
-	if e == nil {
-		return errNotAssigned
-	}
-	id := meta.ID(e.ID())
-	if a := c.Meta.Get(id); a != nil && a.Role(c.name) != meta.Unrelated {
-		return nil // its local copy is about to start
-	} else if a != nil {
-		return errNotAssigned
-	}
+// describeStored implements controller.Describer.
+func describeStored(e *engine.Stream) (meta.Spec, error) {
 	if incomplete(e) {
-		c.dropUnassigned(id)
-		e.Adopt(intake.Offline{})
-		return e.Delete(ctx)
-	}
-	if c.Meta.Lookup(name.Account, name.Stream) != nil {
-		return meta.ErrNameInUse
+		return meta.Spec{}, controller.ErrUnfinished
 	}
 	config, err := decodeStreamConfig(e.Config())
 	if err != nil {
-		return err
+		return meta.Spec{}, err
 	}
-	_, err = c.Meta.AdoptShared(ctx, specOf(name.Account, config, e.Config()), id, e.Created(), u.sharedStore)
-	return err
+	return specOf(e.Name().Account, config, e.Config()), nil
 }
 
 // lacksReplicas reports whether a stream was adopted with a configuration that asks for several replicas, and has not
@@ -117,12 +74,6 @@ func (c *cluster) scale(ctx context.Context, a *meta.Assignment) error {
 		_, err = c.Meta.Update(ctx, a.ID, specOf(a.Account, config, nextDocument(a, config)), "")
 	}
 	return err
-}
-
-func (c *cluster) dropUnassigned(id meta.ID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.unassigned, id)
 }
 
 // toPlacedServer sends STREAM.RESTORE to a server that satisfies the stream's placement, by preference this one.
@@ -200,18 +151,5 @@ func (c *cluster) adoptRestored(
 	if err := a.checkReservation(config, true); err != nil {
 		return nil, err
 	}
-	id, u := meta.ID(e.ID()), &unassignedStream{name: e.Name(), stream: e, adopting: true}
-	u.sharedStore = c.shared.holding(e)
-	c.mu.Lock()
-	c.unassigned[id] = u
-	c.mu.Unlock()
-	assignment, err := c.Meta.AdoptShared(ctx, specOf(a.name, config, e.Config()), id, e.Created(), u.sharedStore)
-	if errors.Is(err, meta.ErrUnknown) {
-		c.mu.Lock()
-		u.adopting = false
-		c.mu.Unlock()
-	} else if err != nil {
-		c.dropUnassigned(id)
-	}
-	return assignment, err
+	return c.feed.Adopt(ctx, specOf(a.name, config, e.Config()), e)
 }

@@ -124,7 +124,7 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 		}
 		return api.ErrClusterNotAvailable
 	}
-	if s.local.assignment.Load().Revision < body.Revision {
+	if s.local.Assignment().Revision < body.Revision {
 		return api.ErrClusterNotAvailable
 	}
 	response.StreamInfo = s.detailedInfo()
@@ -160,12 +160,11 @@ func (r *request) checkUpdate(*api.Response) error {
 
 // reassignStream handles STREAM.UPDATE.
 func (r *request) reassignStream(response *api.StreamResponse) error {
-	var body api.StreamRequest
-	if err := r.decode(&body); err != nil {
-		return err
-	}
 	c := r.js.cluster
-	a, old, err := c.update(r, r.account, r.arg(0), &body)
+	a, old, err := r.assignUpdate()
+	for errors.Is(err, errConcurrentUpdate) {
+		a, old, err = r.assignUpdate()
+	}
 	if err != nil {
 		return err
 	}
@@ -190,9 +189,41 @@ func (c *cluster) undoUpdate(ctx context.Context, account *account, a *meta.Assi
 	}
 }
 
-// update assigns a new configuration, and also returns the one that it replaces.
-func (c *cluster) update(
-	ctx context.Context, account *account, name string, body *api.StreamRequest,
+// errConcurrentUpdate means that a stream has changed while its leader was checking an update.
+var errConcurrentUpdate = errors.New("the stream was updated meanwhile")
+
+// assignUpdate assigns the configuration in the request, and also returns the one that it replaces. It holds no lock
+// while it asks the stream's leader.
+func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
+	var body api.StreamRequest
+	if err := r.decode(&body); err != nil {
+		return nil, nil, err
+	}
+	c, config := r.js.cluster, &body.StreamConfig
+	a, old, err := c.validateUpdate(r.account, r.arg(0), &body)
+	if err != nil {
+		return nil, nil, err
+	}
+	leader, err := c.askForConsent(r, a, old, config)
+	if err != nil {
+		return nil, nil, err
+	}
+	r.account.changeMu.Lock()
+	defer r.account.changeMu.Unlock()
+	if current := c.Meta.Get(a.ID); current == nil || current.Deleted || !bytes.Equal(current.Config, a.Config) {
+		return nil, nil, errConcurrentUpdate
+	}
+	if err := r.account.checkReservation(config, false); err != nil { // other streams may have changed too
+		return nil, nil, err
+	}
+	a, err = c.Meta.Update(r, a.ID, specOf(r.account.name, config, nextDocument(a, config)), leader)
+	return a, old, metaError(err, api.ErrStreamUpdate)
+}
+
+// validateUpdate completes and checks a new configuration, and returns the assignment and configuration that it is to
+// replace.
+func (c *cluster) validateUpdate(
+	account *account, name string, body *api.StreamRequest,
 ) (*meta.Assignment, *api.StreamConfig, error) {
 	account.changeMu.Lock()
 	defer account.changeMu.Unlock()
@@ -218,17 +249,21 @@ func (c *cluster) update(
 	if len(c.onlineOf(a.Holders())) == 0 {
 		return nil, nil, api.ErrStreamOffline
 	}
-	var leader string
-	needsCheck := config.ConsumerLimits != old.ConsumerLimits || config.Metadata[storeKey] != old.Metadata[storeKey]
-	if needsCheck || config.Replicas < old.Replicas { // asking also finds the leader, which stays
-		_, err := c.askLeader(ctx, a, "CHECK", config, new(api.Response))
-		if err != nil && (needsCheck || !errors.Is(err, api.ErrClusterNotAvailable)) {
-			return nil, nil, err
-		}
-		leader = c.knownLeader(a)
+	return a, old, nil
+}
+
+// askForConsent has the stream's leader check an update that depends on its state. It also finds the leader of a stream
+// that is scaled down, because that server stays. Otherwise it returns "".
+func (c *cluster) askForConsent(ctx context.Context, a *meta.Assignment, old, next *api.StreamConfig) (string, error) {
+	needsCheck := next.ConsumerLimits != old.ConsumerLimits || next.Metadata[storeKey] != old.Metadata[storeKey]
+	if !needsCheck && next.Replicas >= old.Replicas {
+		return "", nil
 	}
-	a, err = c.Meta.Update(ctx, a.ID, specOf(account.name, config, nextDocument(a, config)), leader)
-	return a, old, metaError(err, api.ErrStreamUpdate)
+	_, err := c.askLeader(ctx, a, "CHECK", next, new(api.Response))
+	if err != nil && (needsCheck || !errors.Is(err, api.ErrClusterNotAvailable)) {
+		return "", err
+	}
+	return c.knownLeader(a), nil
 }
 
 // nextDocument returns the stored form of the configuration that replaces the one in an assignment.

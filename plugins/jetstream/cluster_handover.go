@@ -31,7 +31,7 @@ func (js *JetStream) LameDuck() {
 	defer cancel()
 	var transfers sync.WaitGroup
 	for _, l := range c.localCopies("") {
-		if l.leads.Load() {
+		if l.Leads() {
 			transfers.Go(func() { l.handOver(ctx) })
 		}
 	}
@@ -40,7 +40,7 @@ func (js *JetStream) LameDuck() {
 
 // handOver transfers the leadership to another replica, if one is able to take it.
 func (l *localCopy) handOver(ctx context.Context) {
-	r := l.replica.Load()
+	r := l.Replica()
 	if r == nil {
 		return
 	}
@@ -57,10 +57,10 @@ func (l *localCopy) handOver(ctx context.Context) {
 // the replicas could take them. Without such a majority the leader stays, so that the stream can still be purged.
 func (l *localCopy) othersCanStore() bool {
 	c := l.cluster
-	if !c.unwritable.Load() || !l.leads.Load() || l.storage != api.FileStorage {
+	if !c.unwritable.Load() || !l.Leads() || l.storage != api.FileStorage {
 		return false
 	}
-	members := l.assignment.Load().Members
+	members := l.Assignment().Members
 	return len(c.writableOf(members)) > len(members)/2
 }
 
@@ -76,7 +76,7 @@ func (c *cluster) writableOf(servers []string) (writable []string) {
 
 // successor chooses the next leader. It prefers replicas that are current, that stay, and whose stores have room.
 func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
-	members, best := l.assignment.Load().Members, make(map[string]bool)
+	members, best := l.Assignment().Members, make(map[string]bool)
 	if l.storage == api.FileStorage {
 		members = l.cluster.writableOf(members)
 	}

@@ -72,13 +72,13 @@ func (l *localCopy) peers(a *meta.Assignment, status *consensus.Status) []report
 
 // clusterInfo returns the stream's cluster block.
 func (l *localCopy) clusterInfo() *api.ClusterInfo {
-	c, a := l.cluster, l.assignment.Load()
+	c, a := l.cluster, l.Assignment()
 	info := &api.ClusterInfo{Name: c.clusterName(), Leader: c.name}
 	if !a.Replicated() && a.Change == nil {
 		return info
 	}
 	status := consensus.Status{Leader: c.name}
-	if r := l.replica.Load(); r != nil {
+	if r := l.Replica(); r != nil {
 		status = r.Group().Status()
 	}
 	info.Leader = status.Leader
@@ -120,7 +120,7 @@ func (l *localCopy) consumerBlock(stream *api.ClusterInfo, info *api.ConsumerInf
 	block := &api.ClusterInfo{Name: stream.Name, Leader: stream.Leader}
 	if stream.Group != nil && info.Config.Replicas != 1 && !info.Config.Direct {
 		group := *stream.Group
-		group.RaftGroup = groupName(l.assignment.Load(), info.Name)
+		group.RaftGroup = groupName(l.Assignment(), info.Name)
 		block.Group = &group
 	}
 	return block
@@ -139,7 +139,7 @@ func (s *stream) addClusterBlocks(infos ...*api.ConsumerInfo) {
 
 // followerConsumers describes the consumers of a replica from their replicated state.
 func (l *localCopy) followerConsumers() (infos []*api.ConsumerInfo) {
-	e := l.engine.Load()
+	e := l.Stream()
 	if e == nil {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (l *localCopy) followerConsumers() (infos []*api.ConsumerInfo) {
 
 // followerInfo describes a copy that this server does not serve, or returns nil if it has no data.
 func (l *localCopy) followerInfo() *api.StreamInfo {
-	a, e := l.assignment.Load(), l.engine.Load()
+	a, e := l.Assignment(), l.Stream()
 	config, err := l.cluster.configOf(a)
 	if e == nil || err != nil || a.Deleted {
 		return nil
@@ -180,7 +180,7 @@ type leaderAdvisory struct {
 // adviseGroup publishes an advisory for the stream and each of its replicated consumers, in their account and in the
 // system account.
 func (l *localCopy) adviseGroup(event string, status *consensus.Status) {
-	a := l.assignment.Load()
+	a := l.Assignment()
 	if a.Replicas == 1 {
 		return
 	}

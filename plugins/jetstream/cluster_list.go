@@ -125,9 +125,9 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		switch s := l.leader(); {
 		case s != nil:
 			d.Info, d.Leads = s.info(), true
-		case l.replica.Load() == nil:
+		case l.Replica() == nil:
 			d.Offline = l.decline().Offline
-		case l.leaderName() == "":
+		case l.LeaderName() == "":
 			d.Info = l.followerInfo()
 		}
 		if d.Info != nil {

@@ -16,9 +16,10 @@ func (l *localCopy) reportMirrorCurrent() {
 		return
 	}
 	l.mirrorCurrent.Store(true)
-	for _, server := range c.onlineOf(l.assignment.Load().Members) {
+	id := l.ID()
+	for _, server := range c.onlineOf(l.Assignment().Members) {
 		if server != c.name {
-			c.Transport.Notify(server, methodMirrorCurrent, l.id[:])
+			c.Transport.Notify(server, methodMirrorCurrent, id[:])
 		}
 	}
 }
@@ -28,17 +29,17 @@ func (c *cluster) receiveMirrorCurrent(_ string, id []byte) {
 		return
 	}
 	if l := c.localCopy(meta.ID(id)); l != nil && !l.mirrorCurrent.Swap(true) {
-		l.wake()
+		l.Wake()
 	}
 }
 
 // syncUpstreamGetsLocked serves the upstream's direct gets on a follower of a mirror. On the leader, the mirror's
 // worker does.
-func (l *localCopy) syncUpstreamGetsLocked(r *replica.Replica, config *api.StreamConfig, current bool) (err error) {
+func (l *localCopy) syncUpstreamGetsLocked(r *replica.Replica, config *api.StreamConfig) (err error) {
 	switch {
-	case config.Mirror == nil || !config.MirrorDirect || !l.mirrorCurrent.Load() || l.leads.Load():
+	case config.Mirror == nil || !config.MirrorDirect || !l.mirrorCurrent.Load() || l.Leads():
 		closeDirectGets(&l.upstreamGets)
-	case l.upstreamGets == nil && current:
+	case l.upstreamGets == nil:
 		l.upstreamGets, err = l.startDirectGets(r, config.Mirror.Name)
 	}
 	return err

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -34,7 +35,7 @@ func (js *JetStream) MetaReport() *report.Meta {
 		r.LeaderID = peerID(r.Leader)
 	}
 	for _, l := range c.localCopies("") {
-		if l.replica.Load() != nil {
+		if l.Replica() != nil {
 			r.Groups++
 		}
 		if s := l.leader(); s != nil {
@@ -73,8 +74,8 @@ func (js *JetStream) RaftGroups(account, group string) report.RaftGroups {
 		add(metaGroupName, c.Meta.Status())
 	}
 	for _, l := range c.localCopies(account) {
-		if r := l.replica.Load(); r != nil {
-			add(groupName(l.assignment.Load(), ""), r.Group().Status())
+		if r := l.Replica(); r != nil {
+			add(groupName(l.Assignment(), ""), r.Group().Status())
 		}
 	}
 	if len(groups) == 0 {
@@ -117,7 +118,7 @@ func visibleConsumers(e *engine.Stream) (n int) {
 // sortedCopies returns the copies that this server should have of an account's streams, or of all for the empty name.
 func (c *cluster) sortedCopies(account string) []*localCopy {
 	copies := slices.DeleteFunc(c.localCopies(account), func(l *localCopy) bool {
-		return l.assignment.Load().Role(c.name) == meta.Obsolete
+		return l.Assignment().Role(c.name) == meta.Obsolete
 	})
 	slices.SortFunc(copies, func(a, b *localCopy) int {
 		return cmp.Or(cmp.Compare(a.env.Account, b.env.Account), cmp.Compare(a.env.Name, b.env.Name))
@@ -131,7 +132,7 @@ func (c *cluster) addFollowers(reports []AccountReport, d Detail) {
 		i, found := slices.BinarySearchFunc(reports, l.env.Account, func(r AccountReport, name string) int {
 			return cmp.Compare(r.Name, name)
 		})
-		if e := l.engine.Load(); found && e != nil && l.served.Load() == nil {
+		if e := l.Stream(); found && e != nil && l.served.Load() == nil {
 			l.addToReport(&reports[i], e, d)
 		}
 	}
@@ -141,7 +142,7 @@ func (c *cluster) addFollowers(reports []AccountReport, d Detail) {
 }
 
 func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
-	state, reserved := e.State(), uint64(l.assignment.Load().MaxBytes)
+	state, reserved := e.State(), uint64(l.Assignment().MaxBytes)
 	used, total := &r.Usage.Storage, &r.Usage.ReservedStorage
 	if l.storage == api.MemoryStorage {
 		used, total = &r.Usage.Memory, &r.Usage.ReservedMemory
@@ -180,7 +181,7 @@ func (l *localCopy) addGroupNames(r *StreamReport, d Detail) {
 	if !d.RaftGroups {
 		return
 	}
-	a := l.assignment.Load()
+	a := l.Assignment()
 	r.RaftGroup = groupName(a, "")
 	for _, info := range r.Consumers {
 		name := groupName(a, info.Name)
@@ -193,13 +194,8 @@ func (l *localCopy) addGroupNames(r *StreamReport, d Detail) {
 
 // health checks the meta group and this server's copies. The arguments are those of [JetStream.Health].
 func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue) {
-	switch {
-	case c.removed.Load():
-		return []HealthIssue{{Text: "JetStream is disabled: this server was removed from the cluster"}}
-	case c.Meta.Leader() == "":
-		return []HealthIssue{{Text: "JetStream has not established contact with a meta leader"}}
-	case !c.Meta.Current():
-		return []HealthIssue{{Text: "JetStream is not current with the meta leader"}}
+	if err := c.feed.Health(); err != nil {
+		return []HealthIssue{{Text: "JetStream " + err.Error()}}
 	}
 	copies := c.sortedCopies(account)
 	if account != "" && len(copies) == 0 {
@@ -213,7 +209,7 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 			issue.Text = fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)
 			return []HealthIssue{issue}
 		}
-		if e := copies[0].engine.Load(); consumer != "" && e != nil && e.Consumer(consumer) == nil {
+		if e := copies[0].Stream(); consumer != "" && e != nil && e.Consumer(consumer) == nil {
 			issue.Consumer = consumer
 			issue.Text = fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q",
 				consumer, stream, account)
@@ -240,40 +236,26 @@ func (l *localCopy) health() []HealthIssue {
 		}
 		return issues
 	}
-	issue := HealthIssue{Account: l.env.Account, Stream: l.env.Name}
-	var status consensus.Status
-	r, err := l.replica.Load(), l.failure()
-	if r != nil {
-		status = r.Group().Status()
+	err := l.Health()
+	if err == nil && l.Replica() == nil {
+		err = errors.New("it has not started")
 	}
-	var reason string
-	switch {
-	case err != nil || status.Err != nil:
-		reason = cmp.Or(err, status.Err).Error()
-		issue.Warning = err == api.ErrNotEnabledForAccount && l.cluster.js.StaticAccounts
-	case r == nil:
-		reason = "it has not started"
-	case status.CatchingUp:
-		reason = "it is catching up"
-	case status.Leader == "":
-		reason = "it has no leader"
-	case !status.Current:
-		reason = "it lags behind its leader"
-	default:
+	if err == nil {
 		return nil
 	}
-	issue.Text = fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", l.env.Account, l.env.Name, reason)
-	return []HealthIssue{issue}
+	return []HealthIssue{{
+		Account: l.env.Account, Stream: l.env.Name,
+		Warning: err == api.ErrNotEnabledForAccount && l.cluster.js.StaticAccounts,
+		Text:    fmt.Sprintf("JetStream stream '%s > %s' is not current: %v", l.env.Account, l.env.Name, err),
+	}}
 }
 
 // unassignedIssues warns of the stored streams that the cluster does not serve.
 func (c *cluster) unassignedIssues() (issues []HealthIssue) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, u := range c.unassigned {
-		if name := u.name; u.err != nil {
+	for _, stray := range c.controller.Strays() {
+		if name := stray.Name; stray.Err != nil {
 			text := fmt.Sprintf("JetStream stream '%s > %s' is stored but offline: %v",
-				name.Account, name.Stream, u.err)
+				name.Account, name.Stream, stray.Err)
 			issues = append(issues, HealthIssue{Account: name.Account, Stream: name.Stream, Warning: true, Text: text})
 		}
 	}

@@ -59,9 +59,9 @@ func (l *localCopy) passOnPulls(pulls consumer.Pulls) {
 
 func (l *localCopy) sendPulls(pulls consumer.Pulls) {
 	c := l.cluster
-	for _, server := range c.onlineOf(l.assignment.Load().Holders()) {
+	for _, server := range c.onlineOf(l.Assignment().Holders()) {
 		if server != c.name {
-			c.Transport.Notify(server, methodPulls, wire.MustMarshal(pullReport{l.id, pulls}))
+			c.Transport.Notify(server, methodPulls, wire.MustMarshal(pullReport{l.ID(), pulls}))
 		}
 	}
 }

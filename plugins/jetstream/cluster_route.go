@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -260,7 +261,7 @@ func (c *cluster) tryHolders(
 // knownLeader returns the server that last led a stream as far as this one knows, or "".
 func (c *cluster) knownLeader(a *meta.Assignment) string {
 	if l := c.localCopy(a.ID); l != nil {
-		return l.leaderName()
+		return l.LeaderName()
 	}
 	leader, _ := c.leaders.Load(a.ID)
 	name, _ := leader.(string)
@@ -350,24 +351,13 @@ func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwarded
 }
 
 func (l *localCopy) decline() forwardedResponse {
-	response := forwardedResponse{Declined: true, Leader: l.leaderName()}
-	if err := l.failure(); errors.Is(err, errWaiting) {
-		l.wake()
+	response := forwardedResponse{Declined: true, Leader: l.LeaderName()}
+	if err := l.Err(); errors.Is(err, controller.ErrWaiting) {
+		l.Wake()
 	} else if err != nil && l.leader() == nil {
 		response.Offline = publicReason(err)
 	}
 	return response
-}
-
-// leaderName returns the server that leads the stream, or "" if none is known.
-func (l *localCopy) leaderName() string {
-	if r := l.replica.Load(); r != nil {
-		return r.Group().Status().Leader
-	}
-	if l.leads.Load() {
-		return l.cluster.name
-	}
-	return ""
 }
 
 // askLeader sends an internal request to the leader of a stream, and decodes a successful response.

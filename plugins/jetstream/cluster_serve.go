@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -24,14 +25,12 @@ import (
 func (l *localCopy) syncService() error {
 	l.serviceMu.Lock()
 	defer l.serviceMu.Unlock()
-	account, a := l.cluster.js.account(l.env.Account), l.assignment.Load()
-	if role := a.Role(l.cluster.name); role != meta.Member && role != meta.Leaving {
-		account = nil
-	}
-	if s := l.served.Load(); s != nil && (!l.leads.Load() || s.account != account) {
+	account, a := l.cluster.js.account(l.env.Account), l.Assignment()
+	leads := l.Leads()
+	if s := l.served.Load(); s != nil && (!leads || s.account != account) {
 		l.stopLeadingLocked()
 	}
-	if err := l.syncDirectGetsLocked(a, account != nil); err != nil || account == nil || !l.leads.Load() {
+	if err := l.syncDirectGetsLocked(a, account != nil); err != nil || account == nil || !leads {
 		return err
 	}
 	if l.served.Load() == nil {
@@ -42,29 +41,20 @@ func (l *localCopy) syncService() error {
 	return l.applyConfigLocked(a)
 }
 
-// stop ends all service to clients.
-func (l *localCopy) stop() {
-	l.leads.Store(false)
-	l.serviceMu.Lock()
-	defer l.serviceMu.Unlock()
-	l.stopLeadingLocked()
-	l.stopDirectGetsLocked()
-}
-
 func (l *localCopy) startLeadingLocked(account *account) error {
-	e := l.engine.Load()
+	e := l.Stream()
 	config, err := decodeStreamConfig(e.Config())
 	if err != nil {
 		return err
 	}
 	if account.serves(config.Name) {
-		return fmt.Errorf("%w for a deleted stream of the same name to stop", errWaiting)
+		return fmt.Errorf("%w for a deleted stream of the same name to stop", controller.ErrWaiting)
 	}
 	s, err := account.wrapStored(e, config)
 	if err != nil {
 		return err
 	}
-	s.local, s.replicated = l, l.replica.Load() != nil
+	s.local, s.replicated = l, l.Replica() != nil
 	s.version.Store(document.Version(e.Config()))
 	l.served.Store(s)
 	l.countAsFollower()
@@ -83,7 +73,7 @@ func (l *localCopy) stopLeadingLocked() {
 		return
 	}
 	s.ready.Store(false)
-	a := l.assignment.Load()
+	a := l.Assignment()
 	if a.Deleted {
 		s.consumers.StreamDeleted()
 		s.upstreams.StreamDeleted()
@@ -140,33 +130,31 @@ type refusedConfig struct {
 	err     *api.Error
 }
 
-// syncDirectGetsLocked serves direct gets from a replica once it has been current. It goes on without a leader.
+// syncDirectGetsLocked serves direct gets from a replica while it is readable.
 func (l *localCopy) syncDirectGetsLocked(a *meta.Assignment, allowed bool) (err error) {
-	r := l.replica.Load()
-	if r == nil || !allowed {
+	r := l.Replica()
+	if r == nil || !allowed || !l.Readable() {
 		l.stopDirectGetsLocked()
 		return nil
 	}
 	config, err := l.cluster.configOf(a)
-	status := r.Group().Status()
-	if err != nil || status.CatchingUp || status.Removed || status.Err != nil {
+	if err != nil {
 		l.stopDirectGetsLocked()
 		return err
 	}
-	current := status.Current || status.Leading
 	switch {
 	case !config.AllowDirect:
 		closeDirectGets(&l.directGets)
-	case l.directGets == nil && current:
+	case l.directGets == nil:
 		l.directGets, err = l.startDirectGets(r, l.env.Name)
 	}
-	return errors.Join(err, l.syncUpstreamGetsLocked(r, config, current))
+	return errors.Join(err, l.syncUpstreamGetsLocked(r, config))
 }
 
 // startDirectGets serves the direct gets that are addressed to a stream name from a replica.
 func (l *localCopy) startDirectGets(r *replica.Replica, name string) (*directget.Service, error) {
 	return directget.StartOnReplica(l.env, r.Stream(), name, directget.Replica{
-		Leads: l.leads.Load,
+		Leads: l.Leads,
 		WaitReadable: func(ctx context.Context) {
 			_ = r.WaitReadable(ctx) // without a leader it answers from what it has
 		},
@@ -195,14 +183,17 @@ func (l *localCopy) leader() *stream {
 
 // countAsFollower counts a replica in the server's usage unless its frontend does.
 func (l *localCopy) countAsFollower() {
-	if r := l.replica.Load(); r != nil {
-		r.Stream().Held(func(bytes int64) {
-			if l.served.Load() != nil {
-				bytes = 0
-			}
-			l.setFollowerBytes(bytes)
-		})
+	r := l.Replica()
+	if r == nil {
+		l.setFollowerBytes(0)
+		return
 	}
+	r.Stream().Held(func(bytes int64) {
+		if l.served.Load() != nil {
+			bytes = 0
+		}
+		l.setFollowerBytes(bytes)
+	})
 }
 
 func (l *localCopy) setFollowerBytes(bytes int64) {
@@ -212,8 +203,8 @@ func (l *localCopy) setFollowerBytes(bytes int64) {
 // minOverdraft is the least by which a follower may exceed its server's limit to keep its group's majority.
 const minOverdraft = 16 << 20
 
-// quota implements the option of that name for the replica.
-func (l *localCopy) quota() consensus.Quota {
+// Quota implements controller.Service.
+func (l *localCopy) Quota() consensus.Quota {
 	js := l.cluster.js
 	q := consensus.Quota{Size: l.followerBytes.Load(), Free: math.MaxInt64}
 	if s := l.served.Load(); s != nil {
@@ -225,48 +216,47 @@ func (l *localCopy) quota() consensus.Quota {
 	return q
 }
 
-// replicaFrontend is the engine's frontend for the whole life of a replica. It forwards to that of the current term.
-type replicaFrontend localCopy
+// The copy is the engine's frontend for the whole life of a replica. It forwards to that of the current term.
 
-func (f *replicaFrontend) Admit(size, held int64) error {
-	if r := f.replica.Load(); r != nil && r.Group().Full() {
+func (l *localCopy) Admit(size, held int64) error {
+	if r := l.Replica(); r != nil && r.Group().Full() {
 		return api.ErrInsufficientResources
 	}
-	if s := f.served.Load(); s != nil {
+	if s := l.served.Load(); s != nil {
 		return s.Admit(size, held)
 	}
 	return api.ErrClusterNotAvailable
 }
 
-func (f *replicaFrontend) Shrunk(held int64) {
-	if s := f.served.Load(); s != nil {
+func (l *localCopy) Shrunk(held int64) {
+	if s := l.served.Load(); s != nil {
 		s.Shrunk(held)
 	} else {
-		(*localCopy)(f).setFollowerBytes(held)
+		l.setFollowerBytes(held)
 	}
 }
 
-func (f *replicaFrontend) Settled(batches []*engine.Batch) {
-	if s := f.served.Load(); s != nil {
+func (l *localCopy) Settled(batches []*engine.Batch) {
+	if s := l.served.Load(); s != nil {
 		s.Settled(batches)
 	}
 }
 
-func (f *replicaFrontend) Marker(subject, expired []byte) (marker []byte, ok bool) {
-	if s := f.served.Load(); s != nil {
+func (l *localCopy) Marker(subject, expired []byte) (marker []byte, ok bool) {
+	if s := l.served.Load(); s != nil {
 		return s.Marker(subject, expired)
 	}
 	return nil, false
 }
 
-func (f *replicaFrontend) Ready(c *engine.Consumer) {
-	if s := f.served.Load(); s != nil {
+func (l *localCopy) Ready(c *engine.Consumer) {
+	if s := l.served.Load(); s != nil {
 		s.Ready(c)
 	}
 }
 
-func (f *replicaFrontend) Happened(e engine.Event) {
-	if s := f.served.Load(); s != nil {
+func (l *localCopy) Happened(e engine.Event) {
+	if s := l.served.Load(); s != nil {
 		s.Happened(e)
 	}
 }

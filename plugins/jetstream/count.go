@@ -18,7 +18,7 @@ func (js *JetStream) CountMessages(stream string, except ...string) map[string]u
 	}
 	if js.cluster != nil {
 		for _, l := range js.cluster.localCopies("") {
-			if e := l.engine.Load(); e != nil && l.env.Name == stream {
+			if e := l.Stream(); e != nil && l.env.Name == stream {
 				count(l.env.Account, e)
 			}
 		}

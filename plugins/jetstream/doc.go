@@ -29,10 +29,10 @@
 //
 // # In a cluster
 //
-// The files cluster*.go are used only with [Options.Cluster]. The meta group assigns each stream to servers. Each of
-// them keeps a local copy (cluster_copy.go), and the one that leads it builds the same frontend as a single server
-// does, for as long as it leads (cluster_serve.go). An API request is forwarded to the leader that its endpoint names
-// (cluster_route.go).
+// The files cluster*.go are used only with [Options.Cluster]. The meta group assigns each stream to servers. On each
+// of them the replication controller keeps a local copy (cluster_copy.go), and the one that leads it builds the same
+// frontend as a single server does, for as long as it leads (cluster_serve.go). An API request is forwarded to the
+// leader that its endpoint names (cluster_route.go).
 //
 // Lock order: JetStream.enableMu, account.changeMu, localCopy.serviceMu, JetStream.mu, account.mu. The engine's
 // callbacks take none of them.

@@ -130,6 +130,7 @@ func Start(o Options) (*JetStream, error) {
 		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
 	}
 	if err != nil {
+		js.cancel()
 		js.env.Wheel.Close()
 		return nil, fmt.Errorf("starting JetStream: %w", err)
 	}

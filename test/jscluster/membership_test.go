@@ -91,17 +91,18 @@ func TestChangeInProgress(t *testing.T) {
 	c := startCluster(t, 5)
 	app := connect(t, c.Servers[0], "app")
 	const pair = `,"placement":{"tags":["!at:n3","!at:n4","!at:n5"]}`
-	const other = `,"placement":{"tags":["!at:n2"]}`
+	const other = `,"placement":{"tags":["!at:n4","!at:n5"]}`
+	app.create("GROW", 2, pair)
+	app.create("MOVE", 3, `,"placement":{"tags":["!at:n2","!at:n5"]}`)
 	for _, name := range []string{"GROW", "MOVE"} {
-		app.create(name, 2, pair)
 		app.publish(name, 1, 3)
 	}
 	app.must("STREAM.UPDATE.GROW", streamConfig("GROW", 2, ""), nil)
 	c.named("n2").Stop() // without it, neither stream can complete a change
 
-	responses := app.subscribe(nats.NewInbox()) // each comes only after the wait for a leader
+	responses := app.subscribe(nats.NewInbox()) // that of GROW comes only after the wait for a leader
 	for name, config := range map[string]string{
-		"GROW": streamConfig("GROW", 3, ""), "MOVE": streamConfig("MOVE", 2, other),
+		"GROW": streamConfig("GROW", 3, ""), "MOVE": streamConfig("MOVE", 3, other),
 	} {
 		check(t, app.nc.PublishRequest("$JS.API.STREAM.UPDATE."+name, responses.Subject, []byte(config)))
 	}
@@ -116,12 +117,12 @@ func TestChangeInProgress(t *testing.T) {
 	t.Run("spec 07 #117 concurrent changes are refused", func(t *testing.T) {
 		app := connect(t, c.Servers[0], "app")
 		app.refused("STREAM.UPDATE.GROW", streamConfig("GROW", 3, other), 10226, "")
-		app.refused("STREAM.UPDATE.MOVE", streamConfig("MOVE", 3, other), 10124, "")
+		app.refused("STREAM.UPDATE.MOVE", streamConfig("MOVE", 2, other), 10124, "")
 	})
 	app.call("STREAM.CANCEL_MOVE.MOVE", "", nil)
 
 	c.named("n2").Start()
-	if got := servers(app.settled("MOVE").Cluster); !slices.Equal(got, []string{"n1", "n2"}) {
+	if got := servers(app.settled("MOVE").Cluster); !slices.Equal(got, []string{"n1", "n3", "n4"}) {
 		t.Errorf("after the cancelled move: %v", got)
 	}
 	if got := servers(app.settled("GROW").Cluster); len(got) != 3 {

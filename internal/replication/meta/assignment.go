@@ -1,7 +1,7 @@
 package meta
 
 import (
-	"crypto/rand"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -14,8 +14,9 @@ import (
 // ID identifies a stream, or a cluster. It converts to consensus.GroupID.
 type ID [15]byte
 
-func newID() (id ID) {
-	_, _ = rand.Read(id[:]) // never fails
+func randomID(random func() uint64) (id ID) {
+	binary.BigEndian.PutUint64(id[:], random())
+	binary.BigEndian.PutUint64(id[len(id)-8:], random())
 	return id
 }
 
@@ -69,7 +70,8 @@ type Assignment struct {
 	Created time.Time `json:"created"`
 	// Revision rises with every change, across all assignments of the cluster.
 	Revision uint64 `json:"revision"`
-	// Deleted marks a tombstone. It has no members, and goes away when Obsolete is empty.
+	// Deleted marks a tombstone, which has no members. It goes away when Obsolete is empty, unless the stream was
+	// adopted; see [Cluster.Disowns].
 	Deleted bool `json:"deleted,omitempty"`
 
 	// Cluster is the name of the members' cluster.
@@ -82,6 +84,8 @@ type Assignment struct {
 	// Obsolete are the servers that must delete their copy and call [Cluster.Release], each with the revision that
 	// decided it. A server that is also a member again deletes its old copy first.
 	Obsolete map[string]uint64 `json:"obsolete,omitempty"`
+	// Released are the servers that have been obsolete, each with the meta group's generation at its last release.
+	Released map[string]uint64 `json:"released,omitempty"`
 	// Evacuated is the server that must not fill the place that it has left, while that place is empty.
 	Evacuated string `json:"evacuated,omitempty"`
 	// Change is set from a change of the members until [Cluster.Converged].
@@ -109,6 +113,8 @@ type Change struct {
 	Cluster   string    `json:"cluster"`
 	Replicas  int       `json:"replicas"`
 	Placement Placement `json:"placement,omitzero"`
+	// Sole are the servers that the change has made the only member at some time.
+	Sole []string `json:"sole,omitempty"`
 }
 
 // Role is what an assignment asks of one server.
@@ -116,7 +122,7 @@ type Role uint8
 
 // The roles.
 const (
-	// Unrelated servers hold no replica. If one has data of the stream nevertheless, it keeps that offline.
+	// Unrelated servers hold no replica. If one has data of the stream nevertheless, see [Cluster.Disowns].
 	Unrelated Role = iota
 	// Member servers run a replica.
 	Member
@@ -168,6 +174,7 @@ func (a *Assignment) clone() *Assignment {
 	b := *a
 	b.Members, b.Leaving, b.Retired = slices.Clone(a.Members), slices.Clone(a.Leaving), slices.Clone(a.Retired)
 	b.Obsolete = maps.Clone(a.Obsolete)
+	b.Released = maps.Clone(a.Released)
 	return &b
 }
 
@@ -183,6 +190,9 @@ func (a *Assignment) setMembers(old *Assignment, members []string, move bool, no
 		change = *old.Change
 	}
 	change.Move = change.Move || move
+	if len(members) == 1 {
+		change.Sole = append(without(change.Sole, members[0]), members[0])
+	}
 	a.Leaving, a.Members, a.Change = without(a.Holders(), members...), members, &change
 }
 
@@ -198,6 +208,15 @@ func (a *Assignment) discard(servers []string, revision uint64) {
 			a.Retired = append(a.Retired, server)
 		}
 	}
+}
+
+// release notes that a server has deleted its obsolete copy.
+func (a *Assignment) release(server string, generation uint64) {
+	delete(a.Obsolete, server)
+	if a.Released == nil {
+		a.Released = make(map[string]uint64)
+	}
+	a.Released[server] = generation
 }
 
 // without returns a copy of list that lacks the given servers.

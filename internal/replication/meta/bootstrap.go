@@ -86,7 +86,7 @@ func (b *bootstrap) advance(ctx context.Context) {
 	default:
 		var founders []consensus.Member
 		if founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter); err == nil {
-			err = b.propose(ctx, proposal{newID(), founders})
+			err = b.propose(ctx, proposal{randomID(b.random), founders})
 		}
 	}
 	if err != nil && time.Since(b.started) >= majorityAfter && time.Since(b.reported) >= waitingReportInterval {

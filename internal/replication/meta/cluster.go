@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,10 @@ type Options struct {
 	// Disconnected, if set, is polled for the accounts whose streams this server should not lead.
 	Disconnected func() []string
 	Log          *slog.Logger
+
+	// Simulations set these. Level replaces FormatLevel, and Random, which is called concurrently, supplies the IDs.
+	Level  int
+	Random func() uint64
 }
 
 // Cluster is one server's view of the meta group. It is safe for concurrent use.
@@ -44,6 +49,8 @@ type Cluster struct {
 	bootstrap bootstrap
 
 	disconnected func() []string // may be nil
+	level        int             // the highest format that this server knows
+	random       func() uint64
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -52,7 +59,8 @@ type Cluster struct {
 	wake, work chan struct{}
 	// deciding is a lock that is held from a decision until its step is committed or has failed.
 	deciding chan struct{}
-	rescuing sync.Mutex // held while a replica of this server restarts its group
+	// rescuing is a lock that is held while a replica of this server restarts its group.
+	rescuing chan struct{}
 
 	mu           sync.Mutex
 	state        *state
@@ -79,13 +87,17 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 		name: o.Transport.Name(), network: o.Transport, node: o.Node, store: o.Store,
 		log:  cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
-		state: newState(), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
-		changed: make(chan struct{}), disconnected: o.Disconnected,
+		rescuing: make(chan struct{}, 1), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
+		changed: make(chan struct{}), disconnected: o.Disconnected, level: cmp.Or(o.Level, FormatLevel), random: o.Random,
+	}
+	c.state = newState(c.level)
+	if c.random == nil {
+		c.random = rand.Uint64
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.reader, _ = o.Store.Session()
 	c.bootstrap = bootstrap{Cluster: c, topology: o.Topology, started: time.Now()}
-	o.Self.Name, o.Self.Level, o.Self.Incarnation = c.name, FormatLevel, incarnation
+	o.Self.Name, o.Self.Level, o.Self.Incarnation = c.name, c.level, incarnation
 	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
 	if err = c.loadIdentity(ctx); err == nil {
 		err = c.openGroup(ctx)
@@ -239,6 +251,9 @@ func (c *Cluster) Status() consensus.Status {
 	}
 	return consensus.Status{Self: consensus.Member{Server: c.name}, State: "FOLLOWER"}
 }
+
+// Generation rises when the meta group is rescued, which may undo changes.
+func (c *Cluster) Generation() uint64 { return c.Status().Generation }
 
 // Servers returns the members of the cluster, ordered by name.
 func (c *Cluster) Servers() []Server {

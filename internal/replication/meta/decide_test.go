@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -24,7 +25,9 @@ type leader struct {
 
 // newLeader returns the leader of servers n1, n2 and so on. Each has the tags in one string; "@B" puts it in cluster B.
 func newLeader(t rapid.TB, tags ...string) *leader {
-	l := &leader{&Cluster{name: "n1", leading: true, state: newState(), peers: make(map[string]*peer)}, t}
+	l := &leader{&Cluster{
+		name: "n1", leading: true, state: newState(FormatLevel), peers: make(map[string]*peer), random: rand.Uint64,
+	}, t}
 	for i, list := range tags {
 		info := ServerInfo{
 			Name: fmt.Sprint("n", i+1), Cluster: "A", Level: FormatLevel, Incarnation: 1,
@@ -185,7 +188,7 @@ func TestNamesAndSubjectsAreUniqueInAnAccount(t *testing.T) {
 	other := l.do(request{Op: opCreate, Spec: on("A", "T", "b")})
 	l.refuses(request{Op: opCreate, Spec: on("A", "U", "*.x")}, ErrSubjectOverlap)
 	l.refuses(request{Op: opUpdate, ID: other.ID, Spec: on("A", "T", "a.b")}, ErrSubjectOverlap)
-	l.refuses(request{Op: opAdopt, ID: newID(), Spec: on("A", "S", "c")}, ErrNameInUse)
+	l.refuses(request{Op: opAdopt, ID: randomID(rand.Uint64), Spec: on("A", "S", "c")}, ErrNameInUse)
 	large := Spec{Account: "A", Name: "L", Replicas: 1, Config: make([]byte, 1<<20)}
 	l.refuses(request{Op: opCreate, Spec: large}, ErrInvalid)
 	l.do(request{Op: opUpdate, ID: a.ID, Spec: on("A", "S", "a.>")})
@@ -221,6 +224,64 @@ func TestFormerMemberDeletesItsCopyBeforeItReturns(t *testing.T) {
 			t.Errorf("after releasing revision %d: %+v", release.revision, a)
 		}
 	}
+}
+
+func TestOldCopiesAreDisownedOnlyByCommittedChanges(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "")
+	release := func(id ID) {
+		for server, revision := range l.Get(id).Obsolete {
+			if _, err := l.request(server, request{Op: opRelease, Released: map[ID]uint64{id: revision}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	created, adopted := l.do(request{Op: opCreate, Spec: stream("CREATED", 3)}).ID, randomID(rand.Uint64)
+	l.do(request{Op: opAdopt, ID: adopted, Spec: stream("ADOPTED", 1)})
+	for _, id := range []ID{created, adopted} {
+		l.do(request{Op: opDelete, ID: id})
+		release(id)
+	}
+	if l.Get(created) != nil {
+		t.Errorf("a created stream leaves the tombstone %+v", l.Get(created))
+	}
+	shrunk := l.do(request{Op: opCreate, Spec: stream("SHRUNK", 3)}).ID
+	l.do(request{Op: opUpdate, ID: shrunk, Spec: stream("SHRUNK", 1), Name: "n2"})
+	l.do(request{Op: opConverged, ID: shrunk, List: []string{"n2"}})
+	release(shrunk)
+	uncommitted, _ := l.decide(func(*step) error { return nil })
+
+	for _, test := range []struct {
+		name, server string
+		id           ID
+		generation   uint64
+		want         bool
+	}{
+		{"created and deleted", "n1", created, 0, true},
+		{"adopted and deleted", "n1", adopted, 0, true},
+		{"deleted before a rescue", "n1", created, 1, true},
+		{"never known", "n1", randomID(rand.Uint64), 0, false},
+		{"its creation was lost", "n1", uncommitted.issueID(), 1, false},
+		{"a former member", "n1", shrunk, 0, true},
+		{"a former member, after a rescue", "n1", shrunk, 1, false},
+		{"the member", "n2", shrunk, 0, false},
+		{"never a member", "n4", shrunk, 0, false},
+	} {
+		if got := l.state.disowns(test.server, test.id, test.generation); got != test.want {
+			t.Errorf("%s: disowned is %v", test.name, got)
+		}
+	}
+}
+
+func TestConvergenceOfAnEarlierRevisionIsRefused(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "")
+	id := l.do(request{Op: opCreate, Spec: stream("S", 3)}).ID
+	first := l.do(request{Op: opUpdate, ID: id, Spec: stream("S", 1), Name: "n2"})
+	l.do(request{Op: opUpdate, ID: id, Spec: stream("S", 3)})
+	second := l.do(request{Op: opUpdate, ID: id, Spec: stream("S", 1), Name: "n2"})
+	l.refuses(request{Op: opConverged, ID: id, List: first.Members, Revision: first.Revision}, ErrConflict)
+	l.do(request{Op: opConverged, ID: id, List: second.Members, Revision: second.Revision})
 }
 
 func TestMoveCanBeCancelledButNotOverlapped(t *testing.T) {
@@ -283,7 +344,7 @@ func TestServerBelowTheFormatLevelIsNotAdmitted(t *testing.T) {
 		t.Errorf("level %d with %+v", l.Level(), l.Servers())
 	}
 	newer := put(clusterKey, fmt.Appendf(nil, `{"level":%d}`, FormatLevel+1))
-	if _, err := newState().apply(&newer); !errors.As(err, new(levelError)) {
+	if _, err := newState(FormatLevel).apply(&newer); !errors.As(err, new(levelError)) {
 		t.Errorf("reading a newer format: %v", err)
 	}
 }
@@ -398,7 +459,7 @@ func FuzzDocument(f *testing.F) {
 	f.Add(serverPrefix+"n1", []byte(`{"name":"n1","tags":["a"]}`))
 	f.Add(streamPrefix+ID{}.String(), []byte(`{"account":"A","name":"S","replicas":3,"members":["n1"],"max_bytes":5}`))
 	f.Fuzz(func(t *testing.T, key string, value []byte) {
-		s, op := newState(), put(key, value)
+		s, op := newState(FormatLevel), put(key, value)
 		a, err := s.apply(&op)
 		if err != nil || a == nil {
 			return

@@ -3,7 +3,7 @@
 //
 // An [Assignment] says what is wanted; a stream's own group says what is. The stream's leader closes the gap and
 // reports that with [Cluster.Converged]. Consumers are not recorded here. A server deletes a stream's data only when
-// a committed assignment tells it to; data without an assignment is kept.
+// a committed change tells it to; data that the cluster has never assigned is kept.
 //
 // Every change is decided by the leader, one at a time, and takes effect in memory when it is committed. The methods
 // that change something may be called on any server: they forward to the leader, and return when the change is visible
@@ -17,7 +17,7 @@
 //
 // The stored documents are JSON:
 //
-//	meta/cluster           the format level and the revision
+//	meta/cluster           the format level, the revision, and the series of stream IDs
 //	meta/server/<name>     one server, or the record of its removal
 //	meta/stream/<id>       one assignment or tombstone
 //	meta/store/<name>      the owner of a shared store

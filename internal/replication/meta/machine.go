@@ -47,7 +47,7 @@ func (m *machine) Reload(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the cluster metadata: %w", err)
 	}
-	next := newState()
+	next := newState(c.level)
 	for _, d := range documents {
 		if _, err := next.apply(&storage.Op{Kind: storage.Put, Document: d}); err != nil {
 			return err

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"reflect"
 	"time"
@@ -19,6 +20,7 @@ const (
 // maintain does the background work that waits for disks or other servers, until the cluster is closed.
 func (c *Cluster) maintain() {
 	var last repair
+	var pairs recovery
 	for {
 		ctx, cancel := context.WithTimeout(c.ctx, maintenanceTimeout)
 		var poll <-chan time.Time
@@ -32,7 +34,7 @@ func (c *Cluster) maintain() {
 		}
 		if !c.IsLeader() {
 			last = repair{}
-		} else if err := c.lead(ctx, &last); err != nil {
+		} else if err := errors.Join(c.lead(ctx, &last), c.recoverPairs(ctx, &pairs)); err != nil {
 			c.log.Debug("The meta leader's work was interrupted", "error", err)
 		}
 		c.reportReleased(ctx)

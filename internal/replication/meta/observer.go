@@ -95,7 +95,7 @@ func (b *bootstrap) extend(ctx context.Context, t *Topology, statuses map[string
 // foundAlone founds the cluster of a single server whose hub cannot be extended.
 func (b *bootstrap) foundAlone(ctx context.Context, self ServerInfo) error {
 	founders := []consensus.Member{{Server: b.name, Incarnation: self.Incarnation}}
-	return b.adopt(ctx, identity{Cluster: newID(), Founders: founders})
+	return b.adopt(ctx, identity{Cluster: randomID(b.random), Founders: founders})
 }
 
 // adopt stores an identity, unless the server has promised to found a cluster in the meantime.

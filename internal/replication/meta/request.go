@@ -37,6 +37,7 @@ type request struct {
 	ClusterID ID            `json:"cluster_id"`
 	Op        operation     `json:"op"`
 	ID        ID            `json:"id,omitzero"`
+	Revision  uint64        `json:"revision,omitempty"` // of the assignment
 	Spec      Spec          `json:"spec,omitzero"`
 	Created   time.Time     `json:"created,omitzero"`
 	Name      string        `json:"name,omitempty"` // of a server, cluster or store
@@ -80,10 +81,11 @@ func (c *Cluster) Delete(ctx context.Context, id ID) (*Assignment, error) {
 	return c.ask(ctx, request{Op: opDelete, ID: id})
 }
 
-// Converged is called by a stream's leader when its group consists of exactly these voters. It ends the assignment's
-// Change, and makes the leaving servers obsolete. It fails with [ErrConflict] if other members are wanted by now.
-func (c *Cluster) Converged(ctx context.Context, id ID, members []string) (*Assignment, error) {
-	return c.ask(ctx, request{Op: opConverged, ID: id, List: members})
+// Converged is called by a stream's leader when its group consists of exactly the members of an assignment. It ends the
+// Change, and makes the leaving servers obsolete. It fails with [ErrConflict] if the assignment has changed since.
+func (c *Cluster) Converged(ctx context.Context, a *Assignment) error {
+	_, err := c.ask(ctx, request{Op: opConverged, ID: a.ID, List: a.Members, Revision: a.Revision})
+	return err
 }
 
 // ReplacePeer moves one replica to another server, which has the given tags besides those of the placement.
@@ -229,7 +231,7 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 	case opDelete:
 		return s.delete(q.ID)
 	case opConverged:
-		return s.converged(q.ID, q.List)
+		return s.converged(q.ID, q.List, q.Revision)
 	case opReplacePeer:
 		return s.replacePeer(q.ID, q.Name, q.List)
 	case opMove:

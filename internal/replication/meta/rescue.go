@@ -67,9 +67,7 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) (found []Rescue, err e
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
 	})
 	for _, a := range streams {
-		holders := a.Holders()
-		stray := func(r consensus.ReplicaState) bool { return !slices.Contains(holders, r.Server) }
-		r, lost := judge(slices.DeleteFunc(survey[a.ID], stray))
+		r, lost := judge(replicasOf(a, survey))
 		if !lost {
 			continue
 		}
@@ -79,6 +77,13 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) (found []Rescue, err e
 		found = append(found, r)
 	}
 	return found, nil
+}
+
+// replicasOf returns the replicas in a survey that are on the holders of a stream.
+func replicasOf(a *Assignment, survey map[ID][]consensus.ReplicaState) []consensus.ReplicaState {
+	holders := a.Holders()
+	stray := func(r consensus.ReplicaState) bool { return !slices.Contains(holders, r.Server) }
+	return slices.DeleteFunc(survey[a.ID], stray)
 }
 
 // judge reports whether the replicas that are online cannot elect a leader, and chooses the most recent one.
@@ -139,8 +144,12 @@ func (c *Cluster) rescue(ctx context.Context, id ID, r *Rescue) (err error) {
 
 // handleRescue restarts a group from this server's replica, and returns when that leads.
 func (c *Cluster) handleRescue(ctx context.Context, _ string, id []byte) ([]byte, error) {
-	c.rescuing.Lock()
-	defer c.rescuing.Unlock()
+	select {
+	case c.rescuing <- struct{}{}:
+		defer func() { <-c.rescuing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	groups := c.node.Groups()
 	i := slices.IndexFunc(groups, func(g *consensus.Group) bool {
 		own := g.ID()

@@ -9,7 +9,7 @@ import (
 
 // registerServers records the servers that have joined or changed, and raises the format level when all know a new one.
 func (s *step) registerServers() error {
-	lowest := FormatLevel
+	lowest := s.knownLevel
 	for name, p := range s.peers {
 		record := s.servers[name]
 		known := record != nil && reflect.DeepEqual(record.ServerInfo, p.Info)

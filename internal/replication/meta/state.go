@@ -22,6 +22,8 @@ type clusterRecord struct {
 	// Level is the format that leaders write: the lowest FormatLevel of all servers. It never falls.
 	Level    int    `json:"level"`
 	Revision uint64 `json:"revision"`
+	// Series are the stream IDs that the cluster has issued.
+	Series []series `json:"series,omitempty"`
 }
 
 // Ownership names the server that has a shared store open.
@@ -50,6 +52,8 @@ func storageIndex(memory bool) int {
 
 // state is the committed content of the meta group. Its records are immutable.
 type state struct {
+	knownLevel int // the highest format that this server reads
+
 	cluster clusterRecord
 	servers map[string]*serverRecord
 	streams map[ID]*Assignment
@@ -60,9 +64,10 @@ type state struct {
 	loads    map[string]load
 }
 
-func newState() *state {
+func newState(knownLevel int) *state {
 	return &state{
-		servers: make(map[string]*serverRecord), streams: make(map[ID]*Assignment), stores: make(map[string]Ownership),
+		knownLevel: knownLevel,
+		servers:    make(map[string]*serverRecord), streams: make(map[ID]*Assignment), stores: make(map[string]Ownership),
 		accounts: make(map[string]map[string]*Assignment), loads: make(map[string]load),
 	}
 }
@@ -91,7 +96,9 @@ func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
 	case op.Kind != storage.Put:
 		err = fmt.Errorf("unexpected operation %q", op.Kind)
 	case string(key) == clusterKey:
-		if err = json.Unmarshal(value, &s.cluster); err == nil && s.cluster.Level > FormatLevel {
+		s.cluster = clusterRecord{} // the leader may be an older server, which writes no series
+		err = json.Unmarshal(value, &s.cluster)
+		if err == nil && s.cluster.Level > s.knownLevel {
 			err = levelError(s.cluster.Level)
 		}
 	case hasPrefix(serverPrefix):

@@ -29,6 +29,10 @@ type step struct {
 	now      time.Time
 	revision uint64
 	level    int
+	series   []series
+
+	generation uint64 // of the meta group
+	random     func() uint64
 
 	ops   []storage.Op
 	bytes int
@@ -50,13 +54,17 @@ func (s *step) put(key string, record any) {
 	s.ops, s.bytes = append(s.ops, put(key, value)), s.bytes+len(value)
 }
 
-// putAssignment writes an assignment, or deletes a tombstone that every server has released.
+// putAssignment writes an assignment. A tombstone that every server has released is deleted, or reduced to its name if
+// the ID alone would not show that the stream was deleted.
 func (s *step) putAssignment(a *Assignment) {
 	a.Revision = s.revision
-	if key := streamPrefix + a.ID.String(); a.Deleted && len(a.Obsolete) == 0 {
-		s.ops = append(s.ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(key)}})
-	} else {
+	switch key := streamPrefix + a.ID.String(); {
+	case !a.Deleted || len(a.Obsolete) > 0:
 		s.put(key, a)
+	case s.cluster.issued(a.ID):
+		s.ops = append(s.ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(key)}})
+	default:
+		s.put(key, Assignment{Spec: Spec{Account: a.Account, Name: a.Name}, ID: a.ID, Revision: a.Revision, Deleted: true})
 	}
 }
 
@@ -126,6 +134,7 @@ func (c *Cluster) commit(ctx context.Context, verify bool, decide func(*step) er
 
 // decide returns the step that a decision makes, which is empty after a refusal, or nil if this server does not lead.
 func (c *Cluster) decide(decide func(*step) error) (*step, error) {
+	generation := c.Generation()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.leading {
@@ -133,7 +142,8 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 	}
 	s := &step{
 		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, now: time.Now(),
-		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1),
+		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1), series: c.state.cluster.Series,
+		generation: generation, random: c.random,
 	}
 	err := decide(s)
 	if err != nil {
@@ -142,7 +152,7 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 	if len(s.ops) > 0 || err == nil && s.level != s.cluster.Level {
 		ops := s.ops
 		s.ops = nil
-		s.put(clusterKey, clusterRecord{Level: s.level, Revision: s.revision})
+		s.put(clusterKey, clusterRecord{Level: s.level, Revision: s.revision, Series: s.series})
 		s.ops = append(s.ops, ops...)
 	}
 	return s, err

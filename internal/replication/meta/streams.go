@@ -33,7 +33,7 @@ func (s *step) check(spec *Spec, id ID) (existing *Assignment, err error) {
 }
 
 func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
-	a := &Assignment{Spec: spec, ID: newID(), Created: s.now.UTC()}
+	a := &Assignment{Spec: spec, ID: s.issueID(), Created: s.now.UTC()}
 	existing, err := s.check(&spec, a.ID)
 	if err != nil {
 		return existing, err
@@ -148,7 +148,8 @@ func (s *step) delete(id ID) (*Assignment, error) {
 	return a, nil
 }
 
-func (s *step) converged(id ID, members []string) (*Assignment, error) {
+// converged ends a change. The revision is 0 in the requests of older servers.
+func (s *step) converged(id ID, members []string, revision uint64) (*Assignment, error) {
 	old, err := s.live(id)
 	switch {
 	case err != nil:
@@ -157,6 +158,8 @@ func (s *step) converged(id ID, members []string) (*Assignment, error) {
 		return nil, ErrConflict
 	case old.Change == nil:
 		return old, nil
+	case revision != 0 && revision != old.Revision: // the group may have had other members in between
+		return nil, ErrConflict
 	}
 	a := old.clone()
 	a.discard(a.Leaving, s.revision)
@@ -175,7 +178,7 @@ func (s *step) release(server string, released map[ID]uint64) {
 		if old := s.streams[id]; old != nil && !s.full() {
 			if since, ok := old.Obsolete[server]; ok && since <= revision {
 				a := old.clone()
-				delete(a.Obsolete, server)
+				a.release(server, s.generation)
 				s.putAssignment(a)
 			}
 		}

@@ -1,0 +1,209 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// This file has the actions that create, convert and delete a copy's data. They run on the reconciling goroutine.
+
+func (c *Copy) create(ctx context.Context, a *meta.Assignment) error {
+	settings, err := c.service.Settings(a, false)
+	if err != nil {
+		return err
+	}
+	settings.Created = a.Created
+	settings.Store = cmp.Or(a.SharedStore, settings.Store)
+	plain, err := c.controller.options.Engine.CreateWithID(ctx, a.ID, c.name, settings, a.Config, Offline{})
+	if err != nil {
+		return err
+	}
+	c.stream.Store(plain)
+	return nil
+}
+
+// storedState reads the state of a replica that is not open.
+func (c *Copy) storedState(ctx context.Context) (LocalState, error) {
+	session, err := c.controller.options.Engine.OpenSession(ctx, c.replicaStore)
+	if err != nil {
+		return LocalState{}, err
+	}
+	lineage, found, err := consensus.StoredLineage(ctx, session.Store, consensus.GroupID(c.id))
+	_, closing := session.Close(ctx)
+	if !found {
+		return LocalState{Data: Bare}, errors.Join(err, closing)
+	}
+	return LocalState{Data: Stored, Lineage: lineage}, closing
+}
+
+// openReplica opens the stored replica, creates one, or converts the plain stream. The next action starts it.
+func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignment, have LocalState) error {
+	settings, err := c.service.Settings(a, true)
+	if err != nil {
+		return err
+	}
+	switch have.Data {
+	case Plain:
+		settings.Store = c.Stream().Settings().Store
+	case Bare, Stored:
+		settings.Store = c.replicaStore
+	}
+	options := c.replicaOptions(a, settings)
+	if options.Incarnation == 0 {
+		return fmt.Errorf("store %q takes no replicas", settings.Store)
+	}
+	self := consensus.Member{Server: c.controller.server, Incarnation: options.Incarnation}
+	switch {
+	case action == Found && have.Data == Plain:
+		options.Bootstrap = []consensus.Member{self}
+	case action == Found:
+		options.Bootstrap = a.BootstrapFor(self)
+	case action == Offer:
+		options.HasData = true
+	case action == Open:
+		options.Lineage = have.Lineage
+	}
+	c.suspend()
+	c.leading.Store(false)
+	r, err := replica.Open(ctx, options)
+	if err != nil {
+		c.findData()
+		return err
+	}
+	c.freshness.recent.Store(false)
+	c.replicaStore = settings.Store
+	c.lineage.Store(options.Lineage)
+	c.replica.Store(r)
+	c.stream.Store(r.Stream())
+	c.service.Sync()
+	return nil
+}
+
+func (c *Copy) replicaOptions(a *meta.Assignment, settings engine.Settings) replica.Options {
+	o := &c.controller.options
+	setLeading := func(leading bool) func(*replica.Replica) {
+		return func(*replica.Replica) {
+			c.leading.Store(leading)
+			c.service.Sync()
+			c.Wake()
+		}
+	}
+	return replica.Options{
+		Engine: o.Engine, Node: o.Node, Logger: o.Log, ID: consensus.GroupID(a.ID), Name: c.name, Created: a.Created,
+		Settings: settings, Config: a.Config, Incarnation: o.Incarnation(settings.Store), Lineage: a.Lineage,
+		LogBytes: o.LogBytes, CheckInterval: o.CheckInterval, Frontend: c.service, Quota: c.service.Quota,
+		OnLead: setLeading(true), OnResign: setLeading(false), OnChange: func(*replica.Replica) { c.Wake() },
+	}
+}
+
+// findData asks the engine what it has of the stream, after a replica was closed or could not be opened.
+func (c *Copy) findData() {
+	defer c.service.Sync()
+	e := c.controller.options.Engine
+	c.replica.Store(nil)
+	c.stream.Store(nil)
+	c.replicaStore = ""
+	for _, stored := range e.Replicas() {
+		if stored.ID == c.id {
+			c.replicaStore = stored.Store
+			return
+		}
+	}
+	for _, plain := range e.Streams() {
+		if plain.ID() == c.id {
+			c.stream.Store(plain)
+		}
+	}
+}
+
+// rescue restarts the group of the stream's last replica, which was restored to a time when the group had others.
+func (c *Copy) rescue(ctx context.Context) error {
+	r := c.Replica()
+	err := r.Group().Rescue(ctx)
+	if !errors.Is(err, consensus.ErrIncomplete) {
+		return err
+	}
+	c.log.Error("The stream's only copy is an unfinished one from a backup; the stream starts empty")
+	c.suspend()
+	err = r.Delete(ctx)
+	c.findData()
+	return err
+}
+
+// localize turns the last replica of a stream into a plain stream.
+func (c *Copy) localize(ctx context.Context) error {
+	_, err := c.Replica().Localize(ctx)
+	if errors.Is(err, replica.ErrNotAlone) {
+		return fmt.Errorf("%w: %w", ErrWaiting, err)
+	}
+	c.suspend()
+	c.findData()
+	return err
+}
+
+// deleteData deletes the data, because the stream was deleted or has left this server.
+func (c *Copy) deleteData(ctx context.Context, a *meta.Assignment, have LocalState) (err error) {
+	c.suspend()
+	c.leading.Store(false)
+	r := c.Replica()
+	switch have.Data {
+	case Plain:
+		plain := c.Stream()
+		plain.Adopt(Offline{})
+		if err := plain.Delete(ctx); err != nil {
+			return err
+		}
+		c.stream.Store(nil)
+		return nil
+	case Bare, Stored:
+		options := c.replicaOptions(a, engine.Settings{Store: c.replicaStore})
+		options.Lineage = have.Lineage
+		r, err = replica.Open(ctx, options)
+		if err != nil {
+			return err
+		}
+	}
+	if a.Deleted {
+		err = r.Delete(ctx)
+	} else {
+		err = r.Leave(ctx)
+	}
+	c.findData()
+	return err
+}
+
+// close stops serving and replicating. The data stays.
+func (c *Copy) close(ctx context.Context) {
+	r := c.Replica()
+	if r == nil {
+		c.suspend()
+		return
+	}
+	if err := r.Close(ctx); err != nil {
+		c.log.Warn("Failed to close a replica", "error", err)
+	}
+	c.suspend()
+	c.replica.Store(nil)
+	c.stream.Store(nil)
+	c.service.Sync()
+}
+
+// errOffline refuses the messages of a stream that is not served.
+var errOffline = errors.New("the stream is offline")
+
+// Offline is the engine's frontend for a stream that is not served. It rejects messages and ignores events.
+type Offline struct{}
+
+func (Offline) Admit(_, _ int64) error            { return errOffline }
+func (Offline) Shrunk(int64)                      {}
+func (Offline) Settled([]*engine.Batch)           {}
+func (Offline) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
+func (Offline) Ready(*engine.Consumer)            {}
+func (Offline) Happened(engine.Event)             {}

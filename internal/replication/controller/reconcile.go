@@ -1,0 +1,175 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/invariant"
+	"github.com/trellismq/trellis/internal/replication/meta"
+)
+
+// shrinkTimeout is how long the last replica of a stream waits to become its leader before it restarts the group.
+const shrinkTimeout = 2 * time.Second
+
+// reconcile takes actions until the copy matches its assignment, or has to wait.
+func (c *Copy) reconcile(ctx context.Context) error {
+	if store := c.Assignment().SharedStore; store != "" {
+		return c.reconcileShared(ctx, store)
+	}
+	return c.converge(ctx)
+}
+
+func (c *Copy) converge(ctx context.Context) error {
+	for ctx.Err() == nil {
+		a := c.Assignment()
+		have, err := c.localState(ctx)
+		if err != nil {
+			return err
+		}
+		want := c.wanted(a)
+		action := Next(want, have)
+		invariant.Check(action != Delete || a.Role(c.controller.server) == meta.Obsolete ||
+			c.controller.options.Mistakes.Has(DeletesLeaving), "only an obsolete copy is deleted")
+		if action != Shrink {
+			c.shrinking = time.Time{}
+		}
+		done, err := c.act(ctx, action, a, have)
+		if done || err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// wanted returns what an assignment means for this server.
+func (c *Copy) wanted(a *meta.Assignment) Assignment {
+	owner := c.controller
+	want := Assignment{
+		Role: a.Role(owner.server), Trust: owner.Trust(), Current: owner.options.Catalog.Current(),
+		Removed: owner.removed.Load(), Replicated: owner.replicated(a), Lineage: a.Lineage, Changing: a.Change != nil,
+		NewGroup: c.isNewGroup(a.Lineage) || owner.options.Mistakes.Has(FoundsAgain),
+	}
+	switch origin := a.Origin(); {
+	case origin == owner.server || !want.Replicated:
+		want.Origin = ThisServer
+	case origin != "":
+		want.Origin = OtherServer
+	}
+	if want.Role == meta.Leaving && owner.options.Mistakes.Has(DeletesLeaving) {
+		want.Role = meta.Obsolete
+	}
+	return want
+}
+
+func (c *Copy) localState(ctx context.Context) (LocalState, error) {
+	if r := c.Replica(); r != nil {
+		status := r.Group().Status()
+		return LocalState{
+			Data: Running, Lineage: c.lineage.Load(), LeadsAlone: status.Leading && len(status.Members) == 1,
+			Stuck: !status.Leading && !c.shrinking.IsZero() && time.Since(c.shrinking) >= shrinkTimeout,
+		}, nil
+	}
+	switch {
+	case c.replicaStore != "":
+		return c.storedState(ctx)
+	case c.Stream() != nil:
+		return LocalState{Data: Plain}, nil
+	}
+	return LocalState{Data: NoData}, nil
+}
+
+// act carries out an action, and reports whether it ends the round.
+func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have LocalState) (done bool, err error) {
+	switch action {
+	case Wait:
+		return true, nil
+	case Suspend:
+		c.suspend()
+		return true, fmt.Errorf("%w for the meta group", ErrWaiting)
+	case Delete:
+		return false, c.deleteData(ctx, a, have)
+	case Release:
+		c.release(a)
+		return true, nil
+	case Close:
+		c.close(ctx)
+		return c.controller.removed.Load(), nil
+	case Abandon:
+		c.close(ctx)
+		c.controller.forget(c, a, c.stray())
+		return true, nil
+	case Create:
+		return false, c.create(ctx, a)
+	case Serve:
+		c.leading.Store(true)
+		c.active.Store(true)
+		return true, c.service.Maintain(ctx)
+	case Found, Offer, Join, Open:
+		return false, c.openReplica(ctx, action, a, have)
+	case Replicate:
+		return true, c.replicate(ctx, a)
+	case Shrink:
+		return true, c.shrink(ctx)
+	case Rescue:
+		return false, c.rescue(ctx)
+	default:
+		return false, c.localize(ctx)
+	}
+}
+
+// suspend ends all service to clients.
+func (c *Copy) suspend() {
+	c.active.Store(false)
+	c.service.Sync()
+}
+
+// release reports that the obsolete data is gone.
+func (c *Copy) release(a *meta.Assignment) {
+	owner := c.controller
+	if revision := a.Obsolete[owner.server]; c.released != revision {
+		c.released = revision
+		owner.options.Catalog.Release(a.ID)
+	}
+	if !slices.Contains(a.Members, owner.server) {
+		owner.forget(c, a, nil)
+	}
+}
+
+// replicate steers the group to the assigned members, and reports when it has them.
+func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
+	r := c.Replica()
+	c.noteGroup(a.Lineage)
+	r.Group().SetHolders(a.Holders())
+	r.Group().SetMembers(a.Members)
+	c.active.Store(true)
+	r.Start()
+	status := r.Group().Status()
+	c.watchFreshness(&status)
+	err := c.service.Maintain(ctx)
+	if a.Change == nil || !status.Leading || !status.Settled {
+		return err
+	}
+	if reporting := c.controller.options.Catalog.Converged(ctx, a); reporting != nil && err == nil {
+		return fmt.Errorf("%w for the meta group: %w", ErrWaiting, reporting)
+	}
+	return err
+}
+
+// shrink makes the replica the only member of its group. It goes on serving meanwhile if it may.
+func (c *Copy) shrink(ctx context.Context) error {
+	r, alone := c.Replica(), []string{c.controller.server}
+	r.Group().SetHolders(alone)
+	r.Group().SetMembers(alone)
+	c.active.Store(true)
+	r.Start()
+	if c.shrinking.IsZero() {
+		c.shrinking = time.Now()
+	}
+	if err := c.service.Maintain(ctx); err != nil && !errors.Is(err, ErrWaiting) {
+		return err
+	}
+	return fmt.Errorf("%w for its group to end", ErrWaiting)
+}

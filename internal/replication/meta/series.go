@@ -1,0 +1,72 @@
+package meta
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// A server that is restored from a backup can bring back a stream that was deleted long ago. The cluster must tell that
+// from a stream that it never had, which it adopts. Rather than keep a tombstone for each stream, it numbers the IDs
+// that it issues: such an ID without an assignment belongs to a deleted stream.
+
+// An issued ID has three parts of this size: the key of its series, its number, and random bytes.
+const idPartBytes = 5
+
+// series is the IDs that one generation of the meta group has issued. A rescue may lose the latest of them, so the next
+// generation begins another series.
+type series struct {
+	Key        uint64 `json:"key"`
+	Generation uint64 `json:"generation,omitempty"`
+	Issued     uint64 `json:"issued"`
+}
+
+const idPartMask = 1<<(8*idPartBytes) - 1
+
+// issueID returns the ID for a new stream. The step records it.
+func (s *step) issueID() (id ID) {
+	s.series = slices.Clone(s.series)
+	if n := len(s.series); n == 0 || s.series[n-1].Generation != s.generation {
+		s.series = append(s.series, series{Key: s.random() & idPartMask, Generation: s.generation})
+	}
+	current := &s.series[len(s.series)-1]
+	current.Issued++
+	for i, part := range [...]uint64{current.Key, current.Issued, s.random()} {
+		copy(id[i*idPartBytes:], binary.BigEndian.AppendUint64(nil, part)[8-idPartBytes:])
+	}
+	return id
+}
+
+// issued reports whether a committed step has issued an ID.
+func (r *clusterRecord) issued(id ID) bool {
+	key, number := idPart(id, 0), idPart(id, 1)
+	return slices.ContainsFunc(r.Series, func(s series) bool { return s.Key == key && number <= s.Issued })
+}
+
+func idPart(id ID, i int) (part uint64) {
+	for _, b := range id[i*idPartBytes:][:idPartBytes] {
+		part = part<<8 | uint64(b)
+	}
+	return part
+}
+
+// Disowns reports whether a committed change has deleted a stream, or has taken it from this server. A copy that the
+// server has nevertheless comes from a backup, and must be deleted. Call [Cluster.Barrier] first.
+func (c *Cluster) Disowns(id ID) bool {
+	generation := c.Generation()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.disowns(c.name, id, generation)
+}
+
+func (s *state) disowns(server string, id ID, generation uint64) bool {
+	a := s.streams[id]
+	switch {
+	case a == nil:
+		return s.cluster.issued(id)
+	case a.Deleted:
+		return true
+	}
+	// A rescue may have lost a change that gave the stream back to the server.
+	releasedIn, released := a.Released[server]
+	return a.Role(server) == Unrelated && released && releasedIn == generation
+}
