@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -44,6 +45,9 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	}
 	began := time.Now()
 	s.log.Noticef("Starting JetStream")
+	if r := s.Replication(); r != nil {
+		replica.ExpectStored(r.Node, s.engine)
+	}
 	settings := s.settings(o)
 	js, err := jetstream.Start(jetstream.Options{
 		Broker: s.broker, Engine: s.engine, Clock: s.clock, Log: host.NewLog(s.log),

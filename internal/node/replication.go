@@ -115,7 +115,9 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	if err != nil {
 		return err
 	}
-	r.Node = consensus.NewNode(consensus.Options{Server: s.broker.Name(), Network: r.Transport, Logger: log})
+	r.Node = consensus.NewNode(consensus.Options{
+		Server: s.broker.Name(), Network: r.Transport, Logger: log, Loading: true,
+	})
 	unobserve := func() {}
 	if router := s.Router(); router != nil {
 		unobserve = router.Observe(func(server routing.Server, joined bool) { s.routeChanged(r, server, joined) })

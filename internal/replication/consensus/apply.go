@@ -71,7 +71,7 @@ func (g *Group) apply(in *instance, e *raft.Log) error {
 		return err
 	case epoch == 0:
 		return g.beginEpoch(in, e)
-	case (epoch != at.epoch || number != at.number+1) && !g.node.mistakes.noEpochCheck:
+	case (epoch != at.epoch || number != at.number+1) && !g.node.mistakes.Has(NoEpochCheck):
 		// The library may refuse one proposal and accept the next. This one was decided on a state that never was.
 		g.advance(in, e, nil, func(*position) {})
 		if p != nil && p.epoch == epoch {
@@ -112,7 +112,7 @@ func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed 
 			durability = storage.Durable
 		}
 	}
-	if g.node.mistakes.acknowledgeEarly && !followed {
+	if g.node.mistakes.Has(AcknowledgeBeforeSync) && !followed {
 		finishSteps(steps, nil)
 		steps = nil
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus/memnet"
+	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -27,9 +28,11 @@ type testCluster struct {
 	net      *memnet.Net
 	founders []Member
 	id       GroupID
+	chance   *rand.Rand // for latencies, the clients and the seeds of the nodes
 
 	// Set before the servers start.
-	mistakes      mistakes
+	mistakes      invariant.Mistakes
+	dropProposal  func() bool
 	reuseIdentity bool // a new disk gets the incarnation of the old one
 	logBytes      int64
 	lineage       uint64
@@ -99,7 +102,7 @@ func inCluster(t *testing.T, founders string, test func(*testing.T, *testCluster
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, founders)
+		c := newTestCluster(t, founders, 0)
 		defer func() {
 			c.close()
 			violations, journal := c.findings()
@@ -115,18 +118,22 @@ func inCluster(t *testing.T, founders string, test func(*testing.T, *testCluster
 }
 
 // newTestCluster takes one letter for each founder.
-func newTestCluster(t *testing.T, founders string) *testCluster {
+func newTestCluster(t *testing.T, founders string, seed int) *testCluster {
 	c := &testCluster{
 		t: t, net: memnet.New(), id: GroupID{1}, servers: map[string]*testServer{}, disks: map[string]*faulty.Disk{},
 		incarnations: map[string]uint64{}, damaged: map[string]bool{}, history: map[uint64]string{},
-		candidacies: map[candidacy]bool{},
-		wanted:      strings.Split(founders, ""),
+		candidacies: map[candidacy]bool{}, chance: newRandom(uint64(seed) + 1),
+		wanted: strings.Split(founders, ""),
 	}
-	c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + rand.N(400*time.Microsecond) })
+	c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + c.upTo(400*time.Microsecond) })
 	for _, name := range c.wanted {
 		c.founders = append(c.founders, Member{name, 1})
 	}
 	return c
+}
+
+func (c *testCluster) upTo(limit time.Duration) time.Duration {
+	return time.Duration(c.chance.Int64N(int64(limit)))
 }
 
 func (c *testCluster) close() {
@@ -180,15 +187,19 @@ func (s *testServer) committed(m *toy, seq uint64, value string) {
 // start starts the servers that are named by the letters.
 func (c *testCluster) start(names string) {
 	for name := range strings.SplitSeq(names, "") {
-		s := c.boot(name)
-		s.toy = s.open(c.id, c.founders)
-		c.mu.Lock()
-		c.servers[name] = s
-		s.toy.group.SetMembers(c.wanted)
-		c.mu.Unlock()
-		s.toy.group.SetHolders(c.holders)
-		s.toy.group.Start()
+		c.join(c.boot(name))
 	}
+}
+
+// join opens and starts the group on a server that has booted.
+func (c *testCluster) join(s *testServer) {
+	s.toy = s.open(c.id, c.founders)
+	c.mu.Lock()
+	c.servers[s.name] = s
+	s.toy.group.SetMembers(c.wanted)
+	c.mu.Unlock()
+	s.toy.group.SetHolders(c.holders)
+	s.toy.group.Start()
 }
 
 // boot starts a server without groups.
@@ -224,8 +235,10 @@ func (c *testCluster) boot(name string) *testServer {
 		c.incarnations[name]++
 	}
 	logger := slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", name)
-	s.node = NewNode(Options{Server: name, Network: tap{c.net.Join(name), s}, Logger: logger})
-	s.node.mistakes = c.mistakes
+	s.node = NewNode(Options{
+		Server: name, Network: tap{c.net.Join(name), s}, Logger: logger, Seed: c.chance.Uint64(), Mistakes: c.mistakes,
+	})
+	s.node.dropProposal = c.dropProposal
 	s.running.Store(true)
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -91,6 +92,13 @@ type Options struct {
 	Logger  *slog.Logger // nil discards
 	// StoreLogBytes limits the Raft logs of all groups in one store. The default is 256 MiB.
 	StoreLogBytes int64
+	// Loading says that the server does not know yet which replicas it has stored. It must call Node.Expect.
+	Loading bool
+
+	// Seed, if not 0, determines the node's incarnations and pauses. It must differ for each start of each server.
+	Seed uint64
+	// Mistakes are planted by simulations.
+	Mistakes invariant.Mistakes
 }
 
 // GroupOptions configures one replica of a group.
@@ -111,7 +119,8 @@ type GroupOptions struct {
 
 	// Bootstrap lists the founding members, in the same order on each of them; the first is preferred as the first
 	// leader. Their machines must hold equal state. It is ignored if the store knows the group already, or if it does
-	// not list this server with this Incarnation. A replica without state then waits until a leader adds it.
+	// not list this server with this Incarnation. A replica without state then waits until a leader adds it. A founder
+	// that finds the group running votes only when it has followed a leader, or all voters have answered it.
 	Bootstrap []Member
 	// HasData is for a new replica that waits to be added although its machine has data. If the group turns out not to
 	// exist, a rescue starts it from this replica rather than from an empty one.

@@ -16,6 +16,8 @@ const (
 	raftLogNumber = 5
 	// documentPrefix begins the keys of the vote and the position.
 	documentPrefix = "g/"
+	// foundingIndex is the entry that the founders' state stands for. It is in no log: a later member must copy it.
+	foundingIndex = 1
 )
 
 // disk is a replica's Raft state in one epoch of its session. After a failure it is loaded anew.
@@ -36,7 +38,7 @@ func (g *Group) newDisk(epoch uint64) *disk {
 		log: &raftLog{
 			writer: w, budget: g.budget, changed: &g.news, first: 1, batchBytes: g.options.BatchBytes,
 		},
-		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), split: g.node.mistakes.splitVote},
+		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), mistakes: g.node.mistakes},
 		positionKey: []byte(prefix + "/position"),
 		label:       g.options.Name + " raft",
 	}
@@ -104,12 +106,11 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	}
 	unused := !hasVote && !hasPosition && info == nil || v != nil && v.lineage < o.Lineage
 	if unused || v == nil || v.left || at == nil {
-		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed()
+		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed(g.node.random)
 		start := position{incomplete: true, diverged: true, partial: !unused && at != nil && at.partial}
 		if unused && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
-			// The founding state stands for entry 1, which is in no log: a later member must copy it.
 			fresh.incarnation, fresh.term = o.Incarnation, 1
-			start = position{index: 1, term: 1, members: votersOf(1, bootstrap...)}
+			start = position{index: foundingIndex, term: 1, members: votersOf(foundingIndex, bootstrap...)}
 		} else if !unused && (v == nil || !v.left) {
 			g.logger.Warn("Replica lost its Raft state and rejoins as a new member")
 			start.term = 1 // its machine has data, so a rescue should prefer it to an empty replica
@@ -132,7 +133,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	}
 	if err != nil || v.storeIncarnation != o.Incarnation {
 		v.storeIncarnation, at.incomplete = o.Incarnation, true
-		ops = append(ops, d.vote.set(v.renewed()), d.putPosition(at))
+		ops = append(ops, d.vote.set(v.renewed(g.node.random)), d.putPosition(at))
 	}
 	return *at, d.writer.writeAndWait(ops...)
 }

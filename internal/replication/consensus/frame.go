@@ -60,11 +60,12 @@ type frame struct {
 	complete  bool // the sender's state is whole
 	hasLeader bool
 	full      bool // the follower is, or for a leader Group.Full; see Quota
+	opening   bool // in a refusal: the server may have stored a replica, and has not opened it yet
 
 	confirmed confirmations // in appends outside a pipeline
 
 	entries  []*raft.Log
-	position []byte // encoded, in answers to probes and cuts
+	position []byte // encoded, in probes, and in answers to probes and cuts
 	body     []byte // of the machine
 }
 
@@ -92,7 +93,8 @@ func (f *frame) encode() []byte {
 	e := append(make(encoder, 0, f.size()).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
 	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
 	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
-	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader, f.full, f.stateSize > 0, len(f.confirmed) > 0)
+	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader, f.full, f.stateSize > 0, len(f.confirmed) > 0,
+		f.opening)
 	if f.stateSize > 0 {
 		e = e.uint(f.stateSize)
 	}
@@ -122,7 +124,8 @@ func decodeFrame(data []byte) (*frame, error) {
 	f.term, f.index, f.logTerm = d.uint(), d.uint(), d.uint()
 	f.commit, f.applied, f.replicated = d.uint(), d.uint(), d.uint()
 	var hasSize, hasConfirmed bool
-	if d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader, &f.full, &hasSize, &hasConfirmed); hasSize {
+	d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader, &f.full, &hasSize, &hasConfirmed, &f.opening)
+	if hasSize {
 		f.stateSize = d.uint()
 	}
 	if hasConfirmed {

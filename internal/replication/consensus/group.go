@@ -23,7 +23,6 @@ type Group struct {
 	logger   *slog.Logger
 	budget   *logBudget
 	logBytes int64
-	reopened bool // OpenGroup found Raft state in the store
 
 	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
@@ -36,6 +35,7 @@ type Group struct {
 	disk     atomic.Pointer[disk]
 	loading  atomic.Pointer[disk]     // its successor, while that is read
 	instance atomic.Pointer[instance] // nil while the replica is stopped or restarting
+	loaded   atomic.Bool              // OpenGroup has read the state
 	restless atomic.Bool              // the supervisor wants to run at every tick
 	lagging  atomic.Bool              // the supervisor wants to know when the replica becomes current
 	stored   atomic.Uint64            // the last entry whose steps can be read from the store
@@ -56,7 +56,7 @@ type Group struct {
 	resigning   bool         // leadership has ended, and the machine does not know yet
 	stale       bool         // the machine's memory may differ from the store
 	removedAt   uint64       // the index of a committed membership without this replica
-	unchecked   bool         // checkForRollback has not ended
+	probation   *probation   // nil once the replica is known to lack nothing that it has confirmed
 	missing     confirmation // an entry that the log lacks, although the member has confirmed it
 	wanted      []string
 	observers   []string // the wanted servers that do not vote
@@ -94,10 +94,13 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		n.unregister(g)
 		return nil, fmt.Errorf("group %s: %w", o.Name, err)
 	}
+	d := g.disk.Load()
 	g.mu.Lock()
-	g.position, g.reopened = at, !g.disk.Load().created
+	g.position = at
+	g.probation = g.newProbation(d, &at)
 	g.mu.Unlock()
 	g.stored.Store(at.index)
+	g.loaded.Store(true)
 	return g, nil
 }
 
@@ -117,6 +120,7 @@ func (n *Node) register(g *Group) error {
 	g.budget.groups.Add(1)
 	g.disk.Store(g.newDisk(g.options.Epoch))
 	n.groups[g.id] = g
+	delete(n.expected, g.id)
 	return nil
 }
 
@@ -129,16 +133,13 @@ func (n *Node) unregister(g *Group) {
 }
 
 // Start makes the replica take part in the group. The machine must hold the state of the store by then, unless
-// Status().CatchingUp is set or Resync was called. Further calls do nothing.
+// Status().CatchingUp is set or Resync was called. Call SetMembers and SetHolders first if they are known: a replica
+// that was restored to an earlier membership learns from them whom else to ask. Further calls do nothing.
 func (g *Group) Start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.started && !g.closing {
 		g.started, g.stale = true, g.position.incomplete
-		if members := g.disk.Load().log.latest(); g.reopened && len(members.list) > 1 {
-			g.unchecked = true
-			g.tasks.Go(func() { g.checkForRollback(members) })
-		}
 		g.tasks.Go((&supervisor{Group: g}).run)
 	}
 }

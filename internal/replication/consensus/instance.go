@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/trellismq/trellis/internal/replication/invariant"
 )
 
 const (
@@ -30,6 +32,7 @@ type instance struct {
 	disk       *disk
 	self       Member
 	generation uint64
+	started    time.Time
 	library    atomic.Pointer[raft.Raft]
 
 	ctx       context.Context // ends when the instance is stopped
@@ -66,7 +69,7 @@ func (g *Group) startInstance() (*instance, error) {
 	d := g.disk.Load()
 	v := d.vote.get()
 	in := &instance{
-		group: g, disk: d, self: Member{g.node.server, v.incarnation}, generation: v.generation,
+		group: g, disk: d, self: Member{g.node.server, v.incarnation}, generation: v.generation, started: time.Now(),
 		requests: make(chan raft.RPC, 2*pipelineWindow), responses: make(chan raft.RPCResponse, 4),
 		shutDown: make(chan struct{}), ended: make(chan struct{}),
 	}
@@ -123,9 +126,14 @@ func (in *instance) canCampaign() bool {
 		r.ReloadableConfig().HeartbeatTimeout > backstopTimeout
 }
 
+// isSoleVoter reports whether the library can elect this replica without asking another.
+func (in *instance) isSoleVoter() bool {
+	return in.disk.log.latest().hasQuorum(func(m Member) bool { return m == in.self })
+}
+
 // propose hands an entry to the library. Its fate shows in the log; see Group.apply.
 func (in *instance) propose(data []byte) {
-	if drop := in.group.node.mistakes.dropProposal; drop == nil || !drop() {
+	if drop := in.group.node.dropProposal; !invariant.Enabled || drop == nil || !drop() {
 		in.raft().Apply(data, 0)
 	}
 }

@@ -75,6 +75,10 @@ func (m membership) hasServer(server string) bool {
 	return slices.ContainsFunc(m.list, func(e membershipEntry) bool { return e.Server == server })
 }
 
+func (m membership) hasVotingServer(server string) bool {
+	return slices.ContainsFunc(m.list, func(e membershipEntry) bool { return e.Server == server && e.voter })
+}
+
 func (m membership) voters() (count int) {
 	for _, e := range m.list {
 		if e.voter {

@@ -334,7 +334,9 @@ func TestLogsOfOneStoreShareABudget(t *testing.T) {
 				toys = append(toys, m)
 			}
 		}
-		time.Sleep(time.Second)
+		c.within(10*time.Second, "all leaders", func() bool {
+			return !slices.ContainsFunc(toys[:groups], func(m *toy) bool { return !m.group.Status().Leading })
+		})
 		for i := range 200 {
 			done := make(chan error, 1)
 			if !toys[i%groups].append("v "+strings.Repeat("x", 1000), func(_ uint64, err error) { done <- err }) ||

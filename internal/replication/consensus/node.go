@@ -9,12 +9,15 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/replication/invariant"
 )
 
 // The node has one timer. Limits that are counted in its ticks do not expire while the whole process is paused.
 const (
 	tickInterval = 250 * time.Millisecond
 	silenceTicks = 8    // a server that sends nothing for so long is down
+	connectTicks = 16   // a server may need so long to connect to one that has just started
 	stallTicks   = 20   // a store that answers nothing for so long has failed
 	callTicks    = 20   // the deadline of a Raft call
 	fetchTicks   = 480  // the deadline of a call that a machine answers
@@ -34,7 +37,10 @@ type Node struct {
 	logger        *slog.Logger
 	storeLogBytes int64
 	peerWindow    int
-	mistakes      mistakes
+	random        *rand.Rand
+	mistakes      invariant.Mistakes
+	// dropProposal imitates the library refusing an entry. Only builds that check invariants ask it.
+	dropProposal func() bool
 
 	ticked  signal
 	stop    context.CancelFunc
@@ -44,24 +50,19 @@ type Node struct {
 	closed   bool
 	ticks    uint64
 	groups   map[GroupID]*Group
+	loading  bool             // see Options.Loading
+	expected map[GroupID]bool // stored, and not opened yet
 	peers    map[string]*peer
 	budgets  map[string]*logBudget
 	calls    map[uint64]call
 	lastCall uint64
 }
 
-// mistakes switches safety measures off, so that tests can show that the simulation notices.
-type mistakes struct {
-	answerEarly, uncappedCommit, acknowledgeEarly bool // the three gates of StoreLogs
-	noEpochCheck, splitVote                       bool
-	// dropProposal, if set, is asked before each entry. It imitates the library refusing one.
-	dropProposal func() bool
-}
-
 // peer is another server.
 type peer struct {
 	up           bool
 	heard, asked uint64 // ticks
+	watched      uint64 // the tick of the first question or frame
 	unanswered   int    // bytes of requests
 	room         signal // unanswered has fallen below peerWindow
 	warned       bool   // about an unreadable frame
@@ -79,13 +80,14 @@ type call struct {
 // NewNode starts a node, and makes it listen to the network.
 func NewNode(o Options) *Node {
 	ctx, stop := context.WithCancel(context.Background())
+	random := newRandom(o.Seed)
 	n := &Node{
 		server: o.Server, network: o.Network, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		storeLogBytes: cmp.Or(o.StoreLogBytes, defaultStoreLogBytes), stop: stop, stopped: make(chan struct{}),
-		peerWindow: peerWindow,
-		groups:     make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
+		peerWindow: peerWindow, loading: o.Loading, random: random, mistakes: o.Mistakes,
+		groups: make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
 		// An answer to an earlier process matches no call.
-		calls: make(map[uint64]call), lastCall: rand.Uint64N(1 << 48),
+		calls: make(map[uint64]call), lastCall: random.Uint64N(1 << 48),
 	}
 	n.network.Listen(n.receive, n.down)
 	go n.run(ctx)
@@ -142,16 +144,44 @@ func (n *Node) Up(server string) bool {
 	return up
 }
 
-// starting reports whether the node is too young to tell a server that is down from one that is not connected yet.
-func (n *Node) starting() bool {
+// reachability says whether a server can be asked.
+type reachability byte
+
+const (
+	unreachable reachability = iota
+	connecting               // it is down, but has not been watched for long enough to rely on that
+	reachable
+)
+
+func (n *Node) reachability(server string) reachability {
+	if n.Up(server) {
+		return reachable
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.ticks < silenceTicks
+	if p := n.peers[server]; p != nil && n.ticks-p.watched < connectTicks {
+		return connecting
+	}
+	return unreachable
+}
+
+// Expect ends Options.Loading, and lists the groups of which this server has stored a replica. Until such a group is
+// opened, its replicas on other servers wait for this one before they vote, for at most 30 seconds.
+func (n *Node) Expect(stored []GroupID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.loading = false
+	n.expected = make(map[GroupID]bool, len(stored))
+	for _, id := range stored {
+		if n.groups[id] == nil {
+			n.expected[id] = true
+		}
+	}
 }
 
 func (n *Node) peerLocked(server string) (p *peer, known bool) {
 	if p, known = n.peers[server]; !known {
-		p = &peer{asked: n.ticks}
+		p = &peer{asked: n.ticks, watched: n.ticks}
 		n.peers[server] = p
 	}
 	return p, known
@@ -220,7 +250,7 @@ func (n *Node) receive(from string, data []byte) {
 	}
 	returned, closed := !p.up, n.closed
 	p.up, p.heard = true, n.ticks
-	g := n.groups[f.group]
+	g, opening := n.groups[f.group], n.loading || n.expected[f.group]
 	c, answered := n.calls[f.call]
 	if answered = answered && f.kind == kindAnswer && c.to == from; answered {
 		n.endCallLocked(f.call, &c)
@@ -239,6 +269,8 @@ func (n *Node) receive(from string, data []byte) {
 	case f.kind == kindPing || f.kind == kindAnswer:
 	case g != nil:
 		g.receive(from, f)
+	case opening:
+		n.refuseWhileOpening(f.group, request{server: from, call: f.call})
 	default:
 		n.refuse(f.group, request{server: from, call: f.call})
 	}

@@ -16,9 +16,12 @@ type request struct {
 // receive handles a request of another replica. It does not block.
 func (g *Group) receive(server string, f *frame) {
 	in, r := g.instance.Load(), request{server: server, call: f.call}
+	stopped := in == nil || in.disk.writer.failure() != nil
 	switch {
-	case in == nil || f.lineage != g.options.Lineage || in.disk.writer.failure() != nil:
+	case f.lineage != g.options.Lineage || stopped && f.kind != kindProbe:
 		g.node.refuse(g.id, r)
+	case stopped:
+		g.answerProbeWhileStopped(r, f)
 	case f.generation != in.generation:
 		g.noteGeneration(server, f.generation)
 		in.answer(r, &frame{outcome: otherGeneration})
@@ -33,6 +36,29 @@ func (n *Node) refuse(group GroupID, r request) {
 	if r.call != 0 {
 		n.send(r.server, &frame{kind: kindAnswer, outcome: unavailable, group: group, call: r.call})
 	}
+}
+
+// refuseWhileOpening refuses a request for a replica whose state is not known yet.
+func (n *Node) refuseWhileOpening(group GroupID, r request) {
+	if r.call != 0 {
+		n.send(r.server, &frame{kind: kindAnswer, outcome: unavailable, group: group, call: r.call, opening: true})
+	}
+}
+
+// answerProbeWhileStopped refuses a probe, but describes the replica for the sake of one that is on probation.
+func (g *Group) answerProbeWhileStopped(r request, probe *frame) {
+	d := g.disk.Load()
+	if !g.loaded.Load() || probe.generation != d.vote.get().generation {
+		g.node.refuseWhileOpening(g.id, r)
+		return
+	}
+	g.noteDescription(r.server, probe)
+	f := g.describe(d)
+	f.kind = kindAnswer
+	f.outcome = unavailable
+	f.call = r.call
+	g.stamp(d, f) // a stopped replica may say this much
+	g.node.send(r.server, f)
 }
 
 // answer completes and sends an answer.
@@ -54,7 +80,9 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	g := in.group
 	id := []byte(from.id())
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id}
-	if (f.kind == kindVote || f.kind == kindPreVote || f.kind == kindTransfer) && in.abstains() {
+	asksForVote := f.kind == kindVote || f.kind == kindPreVote
+	if asksForVote && !in.supports(from.Server, entryID{f.logTerm, f.index}) || f.kind == kindTransfer && in.abstains() {
+		in.urgeIfAhead(f)
 		g.node.refuse(g.id, r)
 		return
 	}
@@ -80,6 +108,7 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	case kindSnapshot:
 		in.handleSnapshot(from, r, f)
 	case kindProbe:
+		g.noteDescription(from.Server, f)
 		in.answer(r, in.describe())
 	case kindFetch, kindCut:
 		if !g.spawn(func() { in.answer(r, g.serve(f)) }) {
@@ -171,16 +200,22 @@ func (in *instance) handlePreVote(from Member, r request, header raft.RPCHeader,
 		in.nudge(from.Server)
 		in.dismiss(from)
 	}
+	in.urgeIfAhead(f)
+	in.pass(r, &raft.RequestPreVoteRequest{
+		RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm,
+	})
+}
+
+// urgeIfAhead makes the replica campaign at once if a pre-vote shows that its log is longer than the candidate's.
+func (in *instance) urgeIfAhead(f *frame) {
 	at := in.group.currentPosition()
-	if index, term := in.disk.log.lastEntry(&at); term > f.logTerm || term == f.logTerm && index > f.index {
+	index, term := in.disk.log.lastEntry(&at)
+	if f.kind == kindPreVote && (entryID{f.logTerm, f.index}).before(entryID{term, index}) {
 		in.mu.Lock()
 		in.urged = true
 		in.mu.Unlock()
 		in.group.poke()
 	}
-	in.pass(r, &raft.RequestPreVoteRequest{
-		RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm,
-	})
 }
 
 // pass queues a request for the library, or refuses it.
@@ -243,7 +278,7 @@ func (in *instance) sendResponse(r request, response raft.RPCResponse) {
 	switch {
 	case response.Error != nil:
 		in.group.node.refuse(in.group.id, r)
-	case r.end > 0 && f.success && !in.group.node.mistakes.answerEarly:
+	case r.end > 0 && f.success && !in.group.node.mistakes.Has(AnswerBeforeSync):
 		in.disk.log.whenDurable(r.end, func() { in.answer(r, f) })
 	default:
 		in.answer(r, f)

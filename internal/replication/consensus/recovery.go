@@ -84,7 +84,7 @@ func (s *supervisor) reopen() error {
 	if _, last, _ := d.log.extent(); err == nil && last < old.log.promisedIndex() {
 		s.logger.Warn("The store has lost entries that were reported durable; the replica rejoins as a new member")
 		at.incomplete = true
-		err = d.writer.writeAndWait(d.vote.set(d.vote.get().renewed()), d.putPosition(&at))
+		err = d.writer.writeAndWait(d.vote.set(d.vote.get().renewed(s.node.random)), d.putPosition(&at))
 	}
 	s.loading.Store(nil)
 	if err != nil {

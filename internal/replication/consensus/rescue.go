@@ -3,7 +3,6 @@ package consensus
 import (
 	"cmp"
 	"context"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -56,8 +55,9 @@ func (s *supervisor) rescue() error {
 		}
 	}
 	// The clock orders generations that know nothing of each other, and the random part tells apart simultaneous ones.
-	v := d.vote.get().renewed()
-	v.generation = max(v.generation>>16+1, uint64(max(time.Now().UnixMilli(), 0)))<<16 | rand.Uint64N(1<<16)
+	v := d.vote.get().renewed(s.node.random)
+	now := uint64(max(time.Now().UnixMilli(), 0))
+	v.generation = max(v.generation>>16+1, now)<<16 | s.node.random.Uint64N(1<<16)
 	last, lastTerm := d.log.lastEntry(&at)
 	v.term = max(v.term, lastTerm) + 1
 	alone := votersOf(1, Member{s.node.server, v.incarnation})
@@ -111,7 +111,7 @@ func (s *supervisor) adoptGeneration() {
 	}
 	s.cancelCatchUp()
 	s.halt()
-	v, at := d.vote.get().renewed(), position{incomplete: true, partial: true, diverged: true}
+	v, at := d.vote.get().renewed(s.node.random), position{incomplete: true, partial: true, diverged: true}
 	v.generation, v.term = generation, 0
 	s.beginTerm = 0
 	s.setRemovedAt(0)
@@ -144,10 +144,20 @@ type holder struct {
 
 // describe answers a probe.
 func (in *instance) describe() *frame {
-	at := in.group.currentPosition()
-	f := &frame{hasLeader: in.leader() != Member{}}
-	f.index, f.logTerm = in.disk.log.lastEntry(&at)
-	at.members, at.confirmed = in.disk.log.latest(), in.group.confirmations()
+	f := in.group.describe(in.disk)
+	f.hasLeader = in.leader() != Member{}
+	return f
+}
+
+// describe returns a frame with the end of the log and the position. A replica whose store has failed counts as
+// incomplete.
+func (g *Group) describe(d *disk) *frame {
+	at := g.currentPosition()
+	f := &frame{}
+	f.index, f.logTerm = d.log.lastEntry(&at)
+	at.members = d.log.latest()
+	at.confirmed = g.confirmations()
+	at.incomplete = at.incomplete || d.writer.failure() != nil
 	f.position = at.encode()
 	return f
 }

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"slices"
-	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -10,10 +9,7 @@ import (
 // A replica that is started on an old copy of its store looks intact, but lacks entries that it has confirmed. Only the
 // other replicas can tell. So the leader records the last committed entry that each member has confirmed, shares that
 // list with its followers, and all store it in their positions. A member whose log ends before its own confirmation
-// has been rolled back.
-
-// rollbackCheckLimit is how long a restarted replica withholds its vote while a server that is up gives no answer.
-const rollbackCheckLimit = 4 * time.Second
+// has been rolled back. The list lags behind, so a member that passes this test is still on probation.
 
 // entryID names a log entry.
 type entryID struct{ term, index uint64 }
@@ -113,14 +109,6 @@ func (in *instance) learnConfirmations(list confirmations) {
 	}
 }
 
-// abstains reports whether the replica may have been rolled back, and so must neither vote nor campaign.
-func (in *instance) abstains() bool {
-	g := in.group
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.unchecked || g.missing.Member == in.self
-}
-
 // superviseRollback makes a replica that was rolled back a new member, which votes again only after it has caught up.
 func (s *supervisor) superviseRollback() {
 	s.mu.Lock()
@@ -136,50 +124,5 @@ func (s *supervisor) superviseRollback() {
 	s.halt()
 	at := s.currentPosition()
 	at.incomplete = true
-	_ = s.install(d, &at, []storage.Op{d.vote.set(d.vote.get().renewed())}) // a failure stops the replica
-}
-
-// checkForRollback asks the other members what this replica has confirmed, and then lets it vote. It runs once, after
-// the replica was loaded from its store. It waits for a server that is down only while this one is starting.
-func (g *Group) checkForRollback(members membership) {
-	pending, deadline := members.list, time.Now().Add(rollbackCheckLimit)
-	for attempt := 0; g.ctx.Err() == nil && time.Now().Before(deadline); attempt++ {
-		retry := g.reachable.next()
-		in := g.instance.Load()
-		if in != nil {
-			pending = slices.DeleteFunc(slices.Clone(pending), func(m membershipEntry) bool {
-				if g.node.isLocal(m.Member) || !g.node.Up(m.Server) {
-					return g.node.isLocal(m.Member) || !g.node.starting()
-				}
-				return in.askForConfirmations(m.Server)
-			})
-		}
-		if len(pending) == 0 {
-			break
-		}
-		select {
-		case <-retry:
-		case <-time.After(backoff(minRetryPause, tickInterval, attempt)):
-		case <-g.ctx.Done():
-		}
-	}
-	_ = g.do(g.ctx, func(s *supervisor) error { // it fails only if the group is closed
-		s.mu.Lock()
-		s.unchecked = false
-		s.mu.Unlock()
-		s.announce() // a candidate that was refused asks again
-		return nil
-	})
-}
-
-// askForConfirmations reports whether the replica on a server has answered.
-func (in *instance) askForConfirmations(server string) bool {
-	answer := in.group.ask(in.ctx, in.disk, Member{Server: server}, &frame{kind: kindProbe}, silenceTicks)
-	if answer == nil || answer.outcome == unavailable {
-		return false
-	}
-	if at, err := decodePosition(answer.position); err == nil {
-		in.learnConfirmations(at.confirmed)
-	}
-	return true
+	_ = s.install(d, &at, []storage.Op{d.vote.set(d.vote.get().renewed(s.node.random))}) // a failure stops the replica
 }

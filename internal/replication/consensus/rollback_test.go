@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -93,5 +94,151 @@ func TestRestartedReplicasRemainMembers(t *testing.T) {
 				t.Errorf("%v has become %v", m, got)
 			}
 		}
+	})
+}
+
+// restoreCToNothing leaves all servers stopped. Only a has the last acknowledged values: c had them too, but was
+// restored to a moment before the group existed.
+func restoreCToNothing(c *testCluster) {
+	c.start("abc")
+	c.write(5, 0)
+	c.converge()
+	c.crash("b")
+	c.write(20, 0)
+	c.crashWith("a", faulty.LoseNothing())
+	c.reuseIdentity = true
+	c.wipe("c")
+}
+
+func TestRestoredFounderDoesNotVoteBeforeASlowPeerHasAnswered(t *testing.T) {
+	for _, delay := range []time.Duration{50 * time.Millisecond, 1500 * time.Millisecond} {
+		for id := range byte(3) { // the ID decides who campaigns first
+			t.Run(fmt.Sprint(delay, " group ", id), func(t *testing.T) {
+				inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+					c.id = GroupID{1, id}
+					restoreCToNothing(c)
+					c.net.SetDelay("a", delay)
+					c.start("bca")
+					c.within(time.Minute, "a leader", func() bool { return c.findLeader() != nil })
+					c.net.SetDelay("a", 0)
+					c.write(1, 0)
+					c.converge()
+				})
+			})
+		}
+	}
+}
+
+func TestFounderWithoutStateDoesNotVoteInAGroupThatHasRun(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("ab")
+		c.write(5, 0)
+		c.converge()
+		c.crash("ab")
+		for range 2 {
+			c.start("bc")
+			if eventually(time.Minute, func() bool { return c.findLeader() != nil }) {
+				t.Fatal("a founder without state has voted")
+			}
+			c.crash("bc")
+		}
+		c.start("abc")
+		c.converge()
+	})
+}
+
+func TestFounderThatStartsASecondLateCanReplaceTheFirstLeader(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		late := c.boot("c")
+		c.start("ab")
+		time.Sleep(time.Second)
+		c.join(late)
+		c.write(1, 0)
+		c.crash(c.leader().name)
+		c.write(1, 0)
+		c.converge()
+	})
+}
+
+func TestRestoredReplicaWaitsForAServerThatIsOpeningItsReplica(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		restoreB(c)
+		slow := c.boot("a")
+		slow.node.Expect([]GroupID{c.id})
+		c.start("bc")
+		time.Sleep(20 * time.Second)
+		c.join(slow)
+		c.write(1, 0)
+		c.converge()
+	})
+}
+
+func TestServerThatNeverOpensItsReplicaDelaysTheElectionOnly(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(1, 0)
+		c.crash("abc")
+		stuck := c.boot("a")
+		stuck.node.Expect([]GroupID{c.id})
+		c.start("bc")
+		c.within(time.Minute, "a leader", func() bool { return c.findLeader() != nil })
+		c.join(stuck)
+		c.converge()
+	})
+}
+
+// The followers hear of confirmations only with heartbeats, so only the logs show what the leader had.
+func TestRestoredLeaderDoesNotVoteAgainstALongerLog(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(3, 0)
+		time.Sleep(5 * time.Second)
+		restore := c.snapshot("a")
+		c.crash("c")
+		c.write(5, 0)
+		c.crashWith("ab", faulty.LoseNothing())
+		restore()
+		c.net.SetDelay("b", 300*time.Millisecond)
+		c.start("acb")
+		c.write(1, 0)
+		c.converge()
+	})
+}
+
+func TestReplicaRestoredToWhenItWasAloneDoesNotLead(t *testing.T) {
+	inCluster(t, "a", func(t *testing.T, c *testCluster) {
+		c.start("a")
+		c.write(3, 0)
+		restore := c.snapshot("a")
+		c.setMembers("abc")
+		c.start("bc")
+		c.converge()
+		c.write(5, 0)
+		restore()
+		c.net.SetDelay("a", 50*time.Millisecond)
+		c.start("a")
+		if eventually(time.Second, func() bool { return c.server("a").submit(0) != nil }) {
+			t.Error("the restored replica leads")
+		}
+		c.write(1, 0)
+		c.converge()
+	})
+}
+
+func TestReplicaRestoredToBeforeItsFirstCopyAsksBeforeItVotes(t *testing.T) {
+	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(3, 0)
+		restore := c.snapshot("c")
+		c.setMembers("abc")
+		c.converge()
+		c.crash("b")
+		c.write(5, 0)
+		c.crashWith("ac", faulty.LoseNothing())
+		restore()
+		c.net.SetDelay("a", 300*time.Millisecond)
+		c.start("bca")
+		c.write(1, 0)
+		c.converge()
 	})
 }

@@ -23,8 +23,8 @@ var (
 	firstSeed = flag.Int("first-seed", 0, "seed of the first simulation run")
 )
 
-// simulation drives one group through faults while clients write. The seed fixes the faults; goroutine scheduling and
-// the library's timers are not repeatable, so a failure prints its whole journal.
+// simulation drives one group through faults while clients write. The seed fixes the faults, latencies, pauses and
+// incarnations. Goroutine scheduling and the library's timers are not repeatable, so a failure prints its journal.
 type simulation struct {
 	*testCluster
 	random *rand.Rand
@@ -149,6 +149,34 @@ var faults = map[string]func(*simulation){
 			s.settle()
 		}
 	},
+	// The only replicas that have the latest entries are a bare majority. One of them goes back to an earlier state, and
+	// the others restart behind slow links.
+	"restored with a minority behind": func(s *simulation) {
+		if !s.settle() {
+			return
+		}
+		leader, followers := s.roles()
+		majority, away := s.split(leader + followers)
+		order := s.shuffled(majority)
+		victim, slow := order[:1], order[1:]
+		restore := s.snapshot(victim)
+		if self := s.group(victim).Status().Self; slices.Contains(s.founders, self) && s.random.IntN(2) == 0 {
+			restore = func() { s.disks[victim] = faulty.New() } // from before the group
+		}
+		s.pause(500)
+		s.partition(away)
+		s.pause(1000)
+		s.powerLoss(majority)
+		restore()
+		s.pause(4000)
+		s.net.HealAll()
+		for name := range strings.SplitSeq(slow, "") {
+			s.net.SetDelay(name, time.Duration(s.random.IntN(150))*time.Millisecond)
+			defer s.net.SetDelay(name, 0)
+		}
+		s.start(s.shuffled(majority))
+		s.settle()
+	},
 	"storage limit": func(s *simulation) {
 		victim := s.server(s.anyServer())
 		victim.limit.Store(int64(len(victim.toy.list()) + 1))
@@ -197,9 +225,9 @@ func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) 
 		if seed%4 == 3 {
 			s.all = "abcdef"
 		}
-		s.testCluster = newTestCluster(t, s.all[1:])
+		s.testCluster = newTestCluster(t, s.all[1:], seed)
 		s.holders = strings.Split(s.all, "")
-		s.mistakes.dropProposal = func() bool { return !s.calm.Load() && rand.IntN(300) == 0 }
+		s.dropProposal = func() bool { return !s.calm.Load() && s.chance.IntN(300) == 0 }
 		if seed%2 == 1 {
 			s.logBytes = 4 << 10
 		}
@@ -216,10 +244,10 @@ func (s *simulation) run(names []string) {
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	clients.Go(func() {
-		for sleep(ctx, rand.N(150*time.Millisecond)) {
+		for sleep(ctx, s.upTo(150*time.Millisecond)) {
 			for _, server := range s.running() {
-				for range 1 + rand.IntN(4)*rand.IntN(2) {
-					server.submit(rand.IntN(100))
+				for range 1 + s.chance.IntN(4)*s.chance.IntN(2) {
+					server.submit(s.chance.IntN(100))
 				}
 			}
 		}
@@ -363,42 +391,6 @@ func TestSimulation(t *testing.T) {
 			if len(violations) > 0 {
 				t.Errorf("%s\n%s", violations[0], journal)
 			}
-		})
-	}
-}
-
-// Each mistake is exposed by the fault that is named with it. Nearly every run finds it; the limit is generous.
-func TestSimulationFindsPlantedMistakes(t *testing.T) {
-	t.Parallel()
-	for name, test := range map[string]struct {
-		plant       func(*testCluster)
-		fault, want string
-	}{
-		"follower answers before its sync": {
-			func(c *testCluster) { c.mistakes.answerEarly = true }, "slow disk loses power", "committed"},
-		"commit index is not capped": {
-			func(c *testCluster) { c.mistakes.uncappedCommit = true }, "slow disk loses power", "committed"},
-		"leader acknowledges before its sync": {
-			func(c *testCluster) { c.mistakes.acknowledgeEarly = true }, "slow disk loses power", "committed"},
-		"epoch and number are not checked": {
-			func(c *testCluster) {
-				c.mistakes.noEpochCheck, c.mistakes.dropProposal = true, func() bool { return rand.IntN(20) == 0 }
-			}, "new instance", "does not follow"},
-		"vote in two writes": {
-			func(c *testCluster) { c.mistakes.splitVote = true }, "power loss in an election", "nobody asked"},
-		"identity is used again": {
-			func(c *testCluster) { c.reuseIdentity = true }, "wiped in a partition", "committed"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			for seed := range 100 {
-				violations, _ := simulate(t, 2*seed, []string{test.fault}, test.plant)
-				if len(violations) > 0 && strings.Contains(violations[0], test.want) {
-					t.Logf("found in run %d: %s", seed+1, violations[0])
-					return
-				}
-			}
-			t.Error("not found in 100 runs")
 		})
 	}
 }

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,7 +29,7 @@ type slowBatch struct {
 }
 
 func (s *slowStore) Submit(batch *storage.Batch, done func(error)) error {
-	if s.busy.Load() && rand.IntN(2) == 0 {
+	if s.busy.Load() && s.server.cluster.chance.IntN(2) == 0 {
 		return storage.ErrBusy
 	}
 	if s.pretend.Load() {
@@ -76,7 +75,7 @@ func (s *slowStore) run() {
 
 func (s *slowStore) delay() {
 	start := time.Now()
-	time.Sleep(200*time.Microsecond + rand.N(2*time.Millisecond))
+	time.Sleep(200*time.Microsecond + s.server.cluster.upTo(2*time.Millisecond))
 	for s.server.running.Load() && time.Since(start) < time.Duration(s.server.syncLag.Load()) {
 		time.Sleep(20 * time.Millisecond)
 	}

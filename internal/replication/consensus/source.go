@@ -3,7 +3,6 @@ package consensus
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 )
 
@@ -25,7 +24,7 @@ type source struct {
 // Peer returns another current replica at random, for example to fetch a message that is damaged here.
 func (g *Group) Peer() (Source, error) {
 	status := g.Status()
-	for _, i := range rand.Perm(len(status.Members)) {
+	for _, i := range g.node.random.Perm(len(status.Members)) {
 		m := status.Members[i]
 		if m.Member != status.Self && m.Online && m.Current {
 			return &source{group: g, disk: g.disk.Load(), server: m.Server}, nil

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -38,7 +37,8 @@ type supervisor struct {
 	campaigns  int
 	announced  time.Time
 
-	noRoomLogged time.Time
+	noRoomLogged   time.Time
+	awaitedWitness bool // at the last inspection; see probation
 
 	recovery recovery
 	catchUp  catchUp
@@ -103,6 +103,7 @@ func (s *supervisor) inspect() (restless bool) {
 		s.applying.unlock()
 	}
 	s.maintainLog(in)
+	restless = s.superviseProbation(in) || restless
 	switch {
 	case in.raft().State() == raft.Leader:
 		s.foundLeader()
@@ -142,6 +143,8 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 			(time.Since(heard) > leaderSilence || !s.node.Up(leader.Server)):
 			s.lostLeader = leader.Server
 			return "the leader is silent"
+		case time.Since(in.started) > backstopTimeout/2 && in.canCampaign() && in.isSoleVoter() && in.abstains():
+			return "the library would elect a replica on probation"
 		}
 		return ""
 	}
@@ -232,7 +235,7 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 	}
 	pause := backoff(minElectionPause, maxElectionPause, s.campaigns)
 	if now.Sub(election) < pause || !election.IsZero() && (in.votesAsked.Load() > 0 || !in.disk.writer.idle()) {
-		s.campaignAt = now.Add(rand.N(pause)) // an election is under way
+		s.campaignAt = now.Add(s.jitter(pause)) // an election is under way
 		return true
 	}
 	if now.Before(s.campaignAt) && !(urged && in.raft().State() == raft.Follower) {
@@ -245,8 +248,13 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 	}
 	in.campaign()
 	s.campaigns++
-	s.campaignAt = now.Add(pause + rand.N(pause))
+	s.campaignAt = now.Add(pause + s.jitter(pause))
 	return true
+}
+
+// jitter returns a random duration below limit.
+func (s *supervisor) jitter(limit time.Duration) time.Duration {
+	return time.Duration(s.node.random.Int64N(int64(limit)))
 }
 
 // rank returns how many voters campaign before this one. The order differs between groups, which spreads the leaders.

@@ -131,7 +131,7 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 // commitFor caps the commit index that is sent to a follower. The library counts the leader's copy of an entry before
 // it is durable, and lets a follower commit entries beyond the request, which may differ from the leader's.
 func (in *instance) commitFor(commit, end uint64) uint64 {
-	if in.group.node.mistakes.uncappedCommit {
+	if in.group.node.mistakes.Has(UncappedCommit) {
 		return commit
 	}
 	return min(commit, end, in.disk.log.durableIndex())

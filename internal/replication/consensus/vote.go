@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -20,8 +21,10 @@ type vote struct {
 }
 
 // renewed returns the vote of a new member, which has promised nothing.
-func (v vote) renewed() vote {
-	v.incarnation, v.votedTerm, v.votedFor, v.left = rand.Uint64()|1, 0, "", false
+func (v vote) renewed(random *rand.Rand) vote {
+	v.incarnation = random.Uint64() | 1
+	v.votedTerm, v.votedFor = 0, ""
+	v.left = false
 	return v
 }
 
@@ -49,9 +52,9 @@ const (
 // voteStore is the library's StableStore. It reports no write error, because the library would panic: a failed writer
 // cuts the replica off from the network instead.
 type voteStore struct {
-	writer *writer
-	key    []byte
-	split  bool // see mistakes
+	writer   *writer
+	key      []byte
+	mistakes invariant.Mistakes
 
 	mu         sync.Mutex
 	vote       vote
@@ -77,7 +80,8 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	v := s.get()
 	switch {
 	case string(key) == keyLastVoteTerm:
-		if s.stagedTerm = value; s.split {
+		s.stagedTerm = value
+		if s.mistakes.Has(SplitVote) {
 			v.votedTerm = value
 			_ = s.writer.writeAndWait(s.set(v))
 		}

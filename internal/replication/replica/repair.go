@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
 )
@@ -25,7 +24,8 @@ func (m *repairer) schedule() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.stopped && m.timer == nil {
-		m.timer = time.AfterFunc(repairInterval/2+rand.N(repairInterval), m.repair)
+		jitter := time.Duration(m.replica.options.Node.Random().Int64N(int64(repairInterval)))
+		m.timer = time.AfterFunc(repairInterval/2+jitter, m.repair)
 	}
 }
 

@@ -104,6 +104,15 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	return r, nil
 }
 
+// ExpectStored tells a node which replicas an engine has stored; see [consensus.Node.Expect].
+func ExpectStored(node *consensus.Node, e *engine.Engine) {
+	var ids []consensus.GroupID
+	for _, stored := range e.Replicas() {
+		ids = append(ids, stored.ID)
+	}
+	node.Expect(ids)
+}
+
 // reserveOverdraft is how much of its disk's reserve a follower may use to keep its group's majority.
 const reserveOverdraft = 4 << 20
 
@@ -121,7 +130,7 @@ func withDiskReserve(quota func() consensus.Quota, gauge storage.Gauge) func() c
 	}
 }
 
-// Start makes the replica take part in its group. Call the group's SetMembers and SetHolders before or after.
+// Start makes the replica take part in its group. Call the group's SetMembers and SetHolders first.
 func (r *Replica) Start() {
 	r.repairer.schedule()
 	r.group.Start()

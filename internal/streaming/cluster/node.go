@@ -92,6 +92,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.consensus = consensus.NewNode(consensus.Options{Server: n.self.ID, Network: n.transport, Logger: n.groupLog()})
+	replica.ExpectStored(n.consensus, o.Engine)
 	n.handleCalls()
 	o.Log.Info(fmt.Sprintf("Cluster Node ID: %q", n.self.ID))
 	n.tasks.Go(func() {

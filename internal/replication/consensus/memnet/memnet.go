@@ -13,6 +13,7 @@ type Net struct {
 	endpoints map[string]*Endpoint
 	links     map[[2]string]*link
 	latency   func() time.Duration
+	delays    map[string]time.Duration // by server
 	frames    uint64
 	closed    bool
 }
@@ -43,7 +44,9 @@ type Endpoint struct {
 
 // New returns a network without servers.
 func New() *Net {
-	return &Net{endpoints: make(map[string]*Endpoint), links: make(map[[2]string]*link)}
+	return &Net{
+		endpoints: make(map[string]*Endpoint), links: make(map[[2]string]*link), delays: make(map[string]time.Duration),
+	}
 }
 
 // SetLatency delays each frame by what latency returns. Frames of one link stay in order.
@@ -51,6 +54,13 @@ func (n *Net) SetLatency(latency func() time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.latency = latency
+}
+
+// SetDelay adds a delay to each frame from or to a server.
+func (n *Net) SetDelay(server string, delay time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.delays[server] = delay
 }
 
 // Frames returns how many frames were sent.
@@ -169,8 +179,12 @@ func (n *Net) pushLocked(l *link, frame []byte) {
 		l.lost = true
 		return
 	}
+	delay := n.delays[l.from] + n.delays[l.to]
 	if n.latency != nil {
-		d.due = time.Now().Add(n.latency())
+		delay += n.latency()
+	}
+	if delay > 0 {
+		d.due = time.Now().Add(delay)
 	}
 	if l.queue = append(l.queue, d); !l.running {
 		l.running = true
