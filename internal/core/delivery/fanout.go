@@ -87,7 +87,7 @@ func (o *output) stageRun() {
 // appendRun appends the run's messages in the encoding of d's target.
 func (o *output) appendRun(dst []byte, d *destination, e *matchEntry) []byte {
 	m := &o.run.scratch
-	*m = Message{Account: o.source.account.name, Subject: e.subject}
+	*m = Message{Account: e.account(o.source).name, Subject: e.subject}
 	for i := range o.run.messages {
 		rm := &o.run.messages[i]
 		m.Tail, m.Reply, m.Payload, m.HeaderSize = rm.tail, rm.reply, rm.payload, rm.headerSize
