@@ -116,7 +116,7 @@ func definesAccount(o *config.Options, name string) bool {
 func (l leafNodes) options(o *config.Options) leaf.Options {
 	c := o.LeafNodes
 	options := leaf.Options{
-		Isolate: c.IsolateInterest, Gateways: hasGateways(o),
+		Isolate: c.IsolateInterest, Gateways: hasGateways(o), Clustered: clustered(o),
 		Reconnect:             positiveOr(c.Reconnect, defaultLeafTimeout),
 		ConnectErrorReports:   int(o.Limits.ConnectErrorReports),
 		ReconnectErrorReports: int(o.Limits.ReconnectErrorReports),

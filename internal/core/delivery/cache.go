@@ -40,6 +40,7 @@ func (b *cacheBudget) release(n int) { b.used.Add(-int64(n)) }
 type matchCache struct {
 	budget     *cacheBudget
 	account    *Account // whose statistics count the entries; may be nil
+	share      share    // of the entries
 	entries    map[string]*matchEntry
 	last       *matchEntry // the latest hit
 	size       int         // bytes reserved from the budget
@@ -135,7 +136,7 @@ func (c *matchCache) moveTo(a *Account) {
 func (c *matchCache) clear() {
 	c.budget.release(c.size)
 	c.count(-len(c.entries))
-	*c = matchCache{budget: c.budget, account: c.account}
+	*c = matchCache{budget: c.budget, account: c.account, share: c.share}
 }
 
 // doorkeeper is a cache admission filter: a hash table with 16-bit fingerprints of recently missed subjects. False

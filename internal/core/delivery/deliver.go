@@ -27,8 +27,9 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	return true
 }
 
-// deliverStored is deliver for a message that may have a StoredSubject.
+// deliverStored is deliver for a message that may have a StoredSubject or a share.
 func (s *Source) deliverStored(e *matchEntry, m *Message) bool {
+	e = e.forShare(s, m)
 	if m.StoredSubject == nil {
 		return s.deliver(e, m)
 	}
@@ -44,6 +45,7 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	if s.trace == nil {
 		return s.deliverStored(e, m)
 	}
+	e = e.forShare(s, m)
 	s.output.endRun()
 	if e.hooked {
 		return s.egress.add(e, m)

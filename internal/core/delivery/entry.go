@@ -42,14 +42,15 @@ type matchEntry struct {
 	stamp    sublist.Stamp
 	policy   uint64
 	shape    shape
-	denied   bool // the source may publish here only as a response
-	reserved bool // the source may never publish here
-	gated    bool // the source is another server that may not send this subject
-	checked  bool // a destination needs a check per message
-	response bool // the subject is the reply subject of an imported service
-	hooked   bool // an egress hook must run per message
-	returned bool // for a response that came with a reply prefix, and counts as published here
-	hasPeers bool // a destination is another server
+	share    share // of the messages that the entry is for
+	denied   bool  // the source may publish here only as a response
+	reserved bool  // the source may never publish here
+	gated    bool  // the source is another server that may not send this subject
+	checked  bool  // a destination needs a check per message
+	response bool  // the subject is the reply subject of an imported service
+	hooked   bool  // an egress hook must run per message
+	returned bool  // for a response that came with a reply prefix, and counts as published here
+	hasPeers bool  // a destination is another server
 	subject  []byte
 	scope    *importScope // nil in the source's own account
 
@@ -197,13 +198,16 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	}
 	e.findServices(s, a)
 	e.hookIDs = nil
-	e.checked = e.checked || s.leaf != nil && len(e.queues) > 0 // only the named groups get a message
+	e.checked = e.checked || (s.leaf != nil || e.share != 0) && len(e.queues) > 0 // only the named groups get a message
 	e.shape = e.chooseShape()
 }
 
 // reaches reports whether the source may send to sub. A request that entered through a service import does not leave
 // through a stream export.
 func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
+	if e.share != 0 && !e.share.includes(s, sub) {
+		return false
+	}
 	if sub.target.peer != nil {
 		return e.reachesPeer(s, sub)
 	}
@@ -260,6 +264,7 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 			g.preferred = len(g.members)
 		}
 	}
+	g.pinEntryGroup(s)
 	if s.dispatcher.gateways.Load() != nil {
 		e.addGatewayMembers(s, &g, subs)
 	}

@@ -48,7 +48,7 @@ func serverHash(prefix []byte) []byte  { return prefix[serverHashAt:][:replyHash
 // replyPath is the way back to the server of a requester in another cluster.
 type replyPath struct {
 	prefix [replyPrefixLen]byte
-	hub    *Target // the leaf node connection that the request came from, or nil
+	hub    *Target // the leaf node connection or entry server that the request came from, or nil
 	expiry int64   // Unix nanoseconds
 }
 
@@ -131,6 +131,11 @@ func (s *Source) takeReplyPrefix(m *Message) {
 	path := replyPath{prefix: *prefix, expiry: s.link.BatchTime + int64(replyWindow)}
 	if m.replyPrefix = prefix; s.leaf != nil {
 		path.hub = s.peer
+	} else if s.isEntryServer() {
+		if s.hubWants(m.Reply) {
+			return
+		}
+		path.hub = s.peer
 	}
 	s.dispatcher.rememberReplyPath(s.account, m.Reply, path)
 }
@@ -143,7 +148,7 @@ func (d *destination) replyPrefix(m *Message) []byte {
 		if d.sub.account.cluster.recent.matches(m.Reply) {
 			return p.Gateway.ReplyPrefix
 		}
-	case m.replyPrefix != nil && (p.Leaf == nil || !p.Leaf.Spoke):
+	case m.replyPrefix != nil && (p.Leaf == nil || !p.Leaf.Spoke && *m.replyPrefix != entryPrefix):
 		return m.replyPrefix[:]
 	}
 	return nil
@@ -152,13 +157,17 @@ func (d *destination) replyPrefix(m *Message) []byte {
 // findReplyPath returns the only destination of a response on the entry's subject, or nil if it has no path.
 func (e *matchEntry) findReplyPath(s *Source, a *Account) *destination {
 	path, found := a.replies.find(e.subject)
-	if !found || e.returned || !e.reachesGateways(s) {
+	if !found || !e.reachesGateways(s) {
 		return nil
 	}
 	target := path.hub
+	toLeaf := target != nil && target.leafLink() != nil
+	if e.returned && !toLeaf {
+		return nil
+	}
 	if g := s.dispatcher.gateways.Load(); target == nil && g != nil {
 		target = g.Outbound(clusterHash(path.prefix[:]))
-	} else if target != nil && (target == s.peer && e.routed(s) || !target.peer.Leaf.Gate.MaySend(e.subject, "")) {
+	} else if toLeaf && (target == s.peer && e.routed(s) || !target.peer.Leaf.Gate.MaySend(e.subject, "")) {
 		return nil
 	}
 	if target == nil || target.closed.Load() || !target.peer.maySend(e.subject, "") {
@@ -180,9 +189,9 @@ func (e *matchEntry) takesReplyPath(s *Source, m *Message) bool {
 	return e.replyPath != nil && (!e.routed(s) || string(m.queues) == string(everyQueue))
 }
 
-// publishReturned handles a message from a route or gateway whose subject has a prefix.
+// publishReturned handles a message from a route or gateway whose subject has a prefix. g is nil without gateways.
 func (s *Source) publishReturned(g *Gateways, m *Message) {
-	if string(clusterHash(m.Subject)) != string(clusterHash(g.ReplyPrefix)) {
+	if g != nil && string(clusterHash(m.Subject)) != string(clusterHash(g.ReplyPrefix)) {
 		return
 	}
 	name := m.Subject[replyPrefixLen:]

@@ -28,7 +28,9 @@ type LeafLink struct {
 	Spoke bool
 	// Isolated keeps the interest of other leaf nodes from this one.
 	Isolated bool
-	Gate     LeafGate
+	// EntryGroup is set if Spoke is and this server has a cluster; see [EntryGroup].
+	EntryGroup string
+	Gate       LeafGate
 }
 
 // LeafGate holds the permissions of a leaf node connection. Its answers must not change.
@@ -68,16 +70,17 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		s.sender.DeniedSubject(m.Subject)
 		return netio.More
 	}
-	if m.queues = queues; e.mapping != nil && len(queues) == 0 {
-		m.queues = everyQueue // the other side cannot know the groups of the mapped subject
+	m.queues, m.share = queues, 0
+	if e.mapping != nil || len(e.services) > 0 || len(queues) > 0 {
+		if e = s.assignShare(e, m); e == nil {
+			return netio.More
+		}
 	}
-	if m.StoredSubject == nil {
-		return p.Publish(m)
+	if m.StoredSubject != nil {
+		p.checkStoredSubject(e, m)
+	} else if m.share == 0 {
+		return p.publishMapped(e, m)
 	}
-	if e.mapping != nil {
-		e = s.matcher.applyMapping(e)
-	}
-	p.checkStoredSubject(e, m)
 	return p.publishOrQueue(e, m)
 }
 
@@ -125,7 +128,8 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 
 // leafReachesServer reports whether a message from a leaf node may go to the subscription of a route or gateway.
 func (e *matchEntry) leafReachesServer(s *Source, sub *Subscription) bool {
-	return !e.routed(s) || !s.fromCluster(sub) && (!s.leaf.Spoke || sub.target.kind != KindRouter)
+	return !e.routed(s) ||
+		!s.fromCluster(sub) && (!s.leaf.Spoke || sub.target.kind != KindRouter || e.share != 0)
 }
 
 var shadowSeed = maphash.MakeSeed()

@@ -3,6 +3,7 @@ package delivery
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -34,7 +35,7 @@ type leafInterest struct {
 	counted  map[*Subscription]int // the weight that each one has in the counts
 	totals   map[interestKey][numClasses]int
 	held     map[heldKey]int // the part of totals that must not return to its holder
-	implied  []string        // subjects that are wanted without a subscription
+	implied  []string        // subjects that are wanted without a subscription, sorted
 	watchers []*leafWatcher
 	change   [1]Interest // scratch
 }
@@ -48,8 +49,9 @@ type heldKey struct {
 
 type leafWatcher struct {
 	InterestWatcher
-	holder string
-	sees   [numClasses]bool
+	holder     string
+	sees       [numClasses]bool
+	entryGroup string // of its connection, or ""
 }
 
 func holderOf(t *Target) string {
@@ -67,7 +69,7 @@ func (t *Target) WatchForLeaf(w InterestWatcher) (cancel func()) {
 	watcher := &leafWatcher{w, holderOf(t), [numClasses]bool{
 		classLocal: true, classServer: !link.Spoke,
 		classOwnLeaf: !link.Isolated, classRemoteLeaf: !link.Spoke && !link.Isolated,
-	}}
+	}, link.EntryGroup}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []Interest
@@ -77,6 +79,7 @@ func (t *Target) WatchForLeaf(w InterestWatcher) (cancel func()) {
 		}
 	}
 	w.InterestChanged(all)
+	watcher.announceEntryGroup(l.implied, nil, 1)
 	l.watchers = append(l.watchers, watcher)
 	return func() {
 		l.mu.Lock()
@@ -200,6 +203,12 @@ func (a *Account) refreshImplied() {
 	if a.local.responding.Load() {
 		next = append(next, a.responseWildcard())
 	}
+	slices.Sort(next)
+	next = slices.Compact(next)
+	for _, w := range l.watchers {
+		w.announceEntryGroup(next, l.implied, 1)
+		w.announceEntryGroup(l.implied, next, 0)
+	}
 	for _, name := range next { // first, so that a subject that stays is never withdrawn
 		l.addLocked(heldKey{interestKey: interestKey{subject: name}}, 1)
 	}
@@ -207,6 +216,21 @@ func (a *Account) refreshImplied() {
 		l.addLocked(heldKey{interestKey: interestKey{subject: name}}, -1)
 	}
 	l.implied = next
+}
+
+// announceEntryGroup sets the watcher's count in its entry group for the implied subjects, except for those in a
+// sorted list. The responses to this server's service imports need no entry server.
+func (w *leafWatcher) announceEntryGroup(implied, except []string, count int) {
+	if w.entryGroup == "" {
+		return
+	}
+	var changes []Interest
+	for _, name := range implied {
+		if _, skip := slices.BinarySearch(except, name); !skip && !strings.HasPrefix(name, responsePrefix) {
+			changes = append(changes, Interest{Subject: name, Queue: w.entryGroup, Count: count})
+		}
+	}
+	w.InterestChanged(changes)
 }
 
 // OriginSupport says which interest of leaf nodes a route announces with its origin. The rest counts as local.

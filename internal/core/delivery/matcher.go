@@ -11,6 +11,7 @@ type matcher struct {
 	cache  matchCache
 	// stageCaches[i] holds the entries for messages that have passed the publish transforms up to index i.
 	stageCaches []*matchCache
+	shareCaches *[numShares]*matchCache // nil until needed, like each cache
 
 	result     sublist.Result[*Subscription] // scratch
 	plainPeers []uint64                      // scratch: the servers among an entry's plain destinations
@@ -60,7 +61,7 @@ func (mt *matcher) build(c *matchCache, firstStage int, e *matchEntry, subject [
 		s.output.endRun()
 	}
 	oldSize := e.size // 0 for a new entry
-	e.firstStage = firstStage
+	e.firstStage, e.share = firstStage, c.share
 	e.build(s, subject)
 	if firstStage == 0 && appliesMappings[s.kind] {
 		e.findMapping(s, s.account)
@@ -78,4 +79,11 @@ func (mt *matcher) clearStageCaches() {
 		c.clear()
 	}
 	mt.stageCaches = nil
+	if mt.shareCaches != nil {
+		for _, c := range mt.shareCaches {
+			if c != nil {
+				c.clear()
+			}
+		}
+	}
 }

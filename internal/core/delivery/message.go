@@ -24,6 +24,7 @@ type Message struct {
 	Connection uint64
 
 	queues      []byte                // the groups that a routed message is for
+	share       share                 // of a routed message
 	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
 	transformed *egressItem           // the results of its egress hooks, once they have run
 	requester   *RequestInfo          // of a request that came through a service import
@@ -62,7 +63,7 @@ func (m *Message) withHeader(name, value string) Message {
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
 	next.Connection, next.requester = m.Connection, m.requester
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
-	next.replyPrefix = m.replyPrefix
+	next.share, next.replyPrefix = m.share, m.replyPrefix
 	return next
 }
 

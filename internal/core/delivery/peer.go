@@ -19,6 +19,7 @@ type Peer struct {
 	ImpliedAccount bool         // frames do not name the account
 	Tracing        bool         // it understands message tracing
 	MessageOrigin  bool         // it is a route that takes the origin of a leaf node's messages
+	GroupsOnly     bool         // frames to or from it can be for queue groups only; see [peerproto.IsGroupsOnly]
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
 	// Permissions limit the messages from the peer with their publish rules, and those to it with their subscribe
@@ -75,23 +76,26 @@ func (a *Account) RemovePeerInterest(subs []*Subscription) {
 // in queues, a list separated by spaces.
 func (s *Source) PublishRouted(m *Message, queues []byte) {
 	s.count(m)
-	m.queues = queues
+	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	if isMeasured(m.Reply) {
 		s.dispatcher.trackRequest(s.account, m.Reply)
 	}
 	if hasReplyPrefix(m.Subject) {
-		if g := s.dispatcher.gateways.Load(); g != nil {
+		if g := s.dispatcher.gateways.Load(); g != nil || s.isEntryServer() {
 			s.publishReturned(g, m)
 			return
 		}
+	}
+	if s.peer.peer.forGroupsOnly(queues) {
+		m.share = shareNoPlain
 	}
 	switch e := s.matcher.lookup(m.Subject); {
 	case e.gated:
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)
 	case e.shape == shapeQueue && !e.queues[0].namedIn(m):
-	case m.StoredSubject == nil:
+	case m.StoredSubject == nil && m.share == 0:
 		s.deliver(e, m)
 	default:
 		s.deliverStored(e, m)
@@ -175,15 +179,16 @@ func (s *Source) pickMember(g *queueGroup) int {
 
 // peerFrame collects what the current message owes to a server that several of an entry's destinations lead to.
 type peerFrame struct {
-	origin uint64
-	first  *destination // nil while nothing is owed
-	queues []byte
+	origin     uint64
+	groupsOnly bool
+	first      *destination // nil while nothing is owed
+	queues     []byte
 }
 
 // mergePeers gives the destinations of each server with queue members a common frame.
 func (e *matchEntry) mergePeers() {
 	e.peers = nil
-	if len(e.plain) == 0 && len(e.queues) == 1 {
+	if len(e.plain) == 0 && len(e.queues) == 1 && e.share == 0 {
 		return
 	}
 	find := func(d *destination) int {
@@ -193,7 +198,8 @@ func (e *matchEntry) mergePeers() {
 		for j := range e.queues[i].members {
 			if d := &e.queues[i].members[j]; d.sub.target.peer != nil {
 				if find(d) < 0 {
-					e.peers = append(e.peers, &peerFrame{origin: d.frameKey()})
+					groupsOnly := e.share.excludesPlain(d.sub.target.peer)
+					e.peers = append(e.peers, &peerFrame{origin: d.frameKey(), groupsOnly: groupsOnly})
 				}
 				d.frame = e.peers[find(d)]
 			}
@@ -215,6 +221,9 @@ func (s *Source) offerPeer(d *destination, m *Message) {
 		return
 	case f.first == nil:
 		f.first, f.queues = d, f.queues[:0]
+		if f.groupsOnly {
+			f.queues = append(f.queues, d.sub.queue...)
+		}
 	default:
 		s.output.countFor(d, 1)
 	}

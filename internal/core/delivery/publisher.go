@@ -72,6 +72,11 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 	if e.mapping != nil {
 		e = mt.applyMapping(e)
 	}
+	return p.publishMapped(e, m)
+}
+
+// publishMapped is Publish, given the entry for the subject after mappings.
+func (p *Publisher) publishMapped(e *matchEntry, m *Message) netio.Status {
 	// The usual message needs no trace, inspection or authorization, and follows none that waits for a transform.
 	if !p.inspect && !p.queue.busy() && !needsAuthorization(e, m) && !p.source.mayTrace(m) {
 		if next := e.final(&p.source); next != nil {
@@ -291,6 +296,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
 	if p.source.leaf != nil {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
+		it.share, it.replyPrefix = m.share, m.replyPrefix
 	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject
 		it.Subject = q.arena.Copy(e.subject)

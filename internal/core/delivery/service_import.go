@@ -36,7 +36,11 @@ type importScope struct {
 func (e *matchEntry) findServices(s *Source, a *Account) {
 	e.services = nil
 	e.response = bytes.HasPrefix(e.subject, []byte(responsePrefix))
-	if e.routed(s) && s.leaf == nil || e.returned { // the server where the request entered has applied the imports
+	if e.share&shareNoPlain != 0 {
+		e.response = false
+	}
+	// The server where a request enters applies the imports.
+	if e.routed(s) && s.leaf == nil || e.returned || e.share&shareNoImports != 0 {
 		return
 	}
 	for _, service := range a.imports.Load().services {
@@ -195,6 +199,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
 	defer im.giveBack(response)
 	*response = *m
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
+	response.share = 0
 	if !bytes.HasPrefix(response.Reply, []byte(ackPrefix)) {
 		response.Reply = nil
 	}

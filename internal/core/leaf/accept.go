@@ -254,7 +254,10 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 			Account: a, RemoteAccount: c.Account, Cluster: c.Cluster, Spoke: c.Hub,
 			Isolated: c.Isolate || m.options.Load().Isolate,
 		},
-		remote:  peer.Remote{ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing},
+		remote: peer.Remote{
+			ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing,
+			Extensions: c.Extensions,
+		},
 		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, gate: gate, login: g,
 	}
 }

@@ -123,6 +123,9 @@ func (l *link) establish(b *binding, accepted func()) {
 	m, name := l.manager, b.Account.Name()
 	o := m.options.Load()
 	b.Gate, b.compression, b.remote.Headers = b.gate, l.compression, b.remote.Headers && o.Headers
+	if b.Spoke && o.Clustered {
+		b.EntryGroup = entryGroup(l.ownCluster, b)
+	}
 	m.mu.Lock()
 	b.loopSubject = m.loopSubjectLocked(name)
 	l.state.Store(b)
@@ -146,6 +149,18 @@ func (l *link) establish(b *binding, accepted func()) {
 	l.conn.EstablishLeaf(b.remote, &b.LeafLink, subjects)
 	l.announceDomains(b, o)
 	l.Review()
+}
+
+// entryGroup returns the entry group of a connection to the hub. It returns "" if the permissions deny that group a
+// subject that they leave to plain subscriptions, as the hub would then never choose an entry server.
+func entryGroup(cluster string, b *binding) string {
+	group := delivery.EntryGroup(cluster, b.Account.Name(), b.RemoteAccount)
+	for _, entry := range b.gate.grantedReceive.lists.Deny {
+		if _, queues, scoped := strings.Cut(entry, " "); scoped && subject.Matches(strings.TrimSpace(queues), group) {
+			return ""
+		}
+	}
+	return group
 }
 
 func (l *link) applyLimits(b *binding) {

@@ -162,7 +162,7 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		GoVersion: runtime.Version(), Host: o.Listener.Host, Port: m.addr.Port, IP: m.url, Cluster: l.ownCluster,
 		Headers: o.Headers, MaxPayload: int64(o.Limits.MaxPayload), AuthRequired: true,
 		JetStream: o.JetStream.Enabled, Domain: o.JetStream.Domain,
-		Trellis: true, Replicates: o.JetStream.Clustered,
+		Trellis: true, Replicates: o.JetStream.Clustered, Extensions: peerproto.Extensions{GroupsOnly: true},
 	}
 	if l.masksDomain {
 		info.Domain, info.TrueDomain = o.JetStream.Domain+maskSuffix, &o.JetStream.Domain

@@ -44,6 +44,7 @@ type Options struct {
 	StandaloneName string
 	Isolate        bool
 	Gateways       bool // replies that came through a gateway must return here
+	Clustered      bool // the server has routes
 	JetStream      JetStream
 
 	Reconnect time.Duration

@@ -149,6 +149,7 @@ func (l *link) sendConnect() {
 		Cluster: l.ownCluster, Domain: o.JetStream.Domain, Account: name, Hub: r.Hub, Headers: o.Headers,
 		JetStream: m.config.HasJetStream(name), Isolate: r.RequestIsolation, Unwanted: r.DenyImports,
 		Compression: l.compression, Trellis: true, Extend: m.asksToExtend(n.greeting),
+		Extensions: peerproto.Extensions{GroupsOnly: true},
 	}
 	connect.System = connect.Extend && m.isSystem(n.account.Account)
 	n.extend = connect.Extend
@@ -190,7 +191,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 			Isolated: r.Isolate || m.options.Load().Isolate,
 		},
 		remote: peer.Remote{ID: hub.ID, Name: hub.Name, Headers: hub.Headers,
-			Tracing: hub.Proto >= peerproto.VersionTracing},
+			Tracing: hub.Proto >= peerproto.VersionTracing, Extensions: info.Extensions},
 		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
 	}, func() {
 		l.dialer.failingSince.Store(nil)

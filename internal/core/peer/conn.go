@@ -68,6 +68,7 @@ type Remote struct {
 	Headers     bool
 	Tracing     bool                  // it understands message tracing
 	LeafSupport peerproto.LeafSupport // of a route
+	Extensions  peerproto.Extensions
 
 	leaf    *delivery.LeafLink
 	gateway *delivery.GatewayLink
@@ -151,7 +152,7 @@ func (c *Conn) Establish(r Remote) {
 	c.target.SetPeer(&delivery.Peer{
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
-		Gateway: r.gateway,
+		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly,
 	})
 	r.hash = delivery.ReplyHash(r.ID)
 	c.remote.Store(&r)

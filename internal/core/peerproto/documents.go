@@ -46,7 +46,8 @@ type Info struct {
 	// speak the clustering protocol of nats-server.
 	Replicates bool `json:"trellis_jetstream,omitempty"`
 	// Trellis is set on gateways and leaf node connections, where nothing else tells it from a nats-server.
-	Trellis bool `json:"trellis,omitempty"`
+	Trellis    bool       `json:"trellis,omitempty"`
+	Extensions Extensions `json:"trellis_extensions,omitzero"`
 
 	ClientURLs    []string `json:"connect_urls,omitempty"`
 	WebSocketURLs []string `json:"ws_connect_urls,omitempty"`
@@ -71,6 +72,11 @@ type Info struct {
 	// interest of every account.
 	ReplyPrefixes bool `json:"gateway_nrp,omitempty"`
 	InterestOnly  bool `json:"gateway_iom,omitempty"`
+}
+
+// Extensions lists what a Trellis server understands beyond nats-server's protocol.
+type Extensions struct {
+	GroupsOnly bool `json:"groups_only,omitempty"` // see IsGroupsOnly
 }
 
 // GatewayCommand makes an INFO a command between gateways.

@@ -103,6 +103,14 @@ func HasQueue(list []byte, name string) bool {
 	return string(list) == name
 }
 
+// IsGroupsOnly reports whether the queue list of a message repeats its first group. Between servers with
+// [Extensions], that marks a message which is not for plain subscribers. Other servers ignore the repetition.
+func IsGroupsOnly(list []byte) bool {
+	first, rest, _ := bytes.Cut(list, []byte{' '})
+	second, _, _ := bytes.Cut(rest, []byte{' '})
+	return len(first) > 0 && bytes.Equal(first, second)
+}
+
 // ackPrefix begins the reply subject of a JetStream delivery.
 const ackPrefix = "$JS.ACK."
 

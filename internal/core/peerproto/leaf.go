@@ -45,7 +45,8 @@ type LeafConnect struct {
 	Compression Mode     `json:"compress_mode,omitempty"`
 	Proto       int      `json:"protocol,omitempty"`
 
-	Trellis bool `json:"trellis_leaf,omitempty"` // the sender is a Trellis server
+	Trellis    bool       `json:"trellis_leaf,omitempty"` // the sender is a Trellis server
+	Extensions Extensions `json:"trellis_extensions,omitzero"`
 	// Extend asks to join the receiver's JetStream cluster. System then says that Account is the system account.
 	Extend bool `json:"trellis_extend,omitempty"`
 	System bool `json:"trellis_system,omitempty"`

@@ -73,7 +73,8 @@ func (c *Conn) Subscriptions() []*delivery.Subscription {
 // authorize checks the permissions and the token limit, and sets up the delivery filters.
 func (s *subscriptions) authorize(sub *delivery.Subscription, permissions *account.Permissions) *Error {
 	c, name, queue := s.conn, sub.Subject(), sub.Queue()
-	allowed := account.MayQueue(queue) && (permissions == nil || permissions.CanSubscribe(name, queue))
+	allowed := account.MayQueue(queue) && !delivery.IsEntryGroup(queue) &&
+		(permissions == nil || permissions.CanSubscribe(name, queue))
 	switch maxTokens := c.manager.settings.Load().MaxSubscriptionTokens; {
 	case !allowed && queue == "":
 		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())

@@ -1,0 +1,187 @@
+package delivery
+
+import (
+	"bytes"
+	"cmp"
+	"hash/maphash"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// Each server of a leaf cluster has its own connection to the hub. It gets a copy of every message that its
+// subscribers want, and the hub chooses among the servers for each queue group. The hub cannot do that for what the
+// cluster's mappings and service imports make of a message, because it does not know them.
+//
+// So the servers also announce those subjects in a queue group of their own, the entry group. Any hub, also a
+// nats-server, then names that group on exactly one connection. That server is the message's entry server: it runs
+// the service imports, and serves the queue groups of a mapped subject in the whole cluster. Plain subscribers still
+// get the copy of their own server, so the entry server's frames are marked as being for queue groups only.
+
+const entryGroupPrefix = "_sys_leaf_"
+
+// IsEntryGroup reports whether a queue group has the name of an entry group, which no client may join.
+func IsEntryGroup(queue string) bool { return strings.HasPrefix(queue, entryGroupPrefix) }
+
+// EntryGroup returns the name of the entry group of a leaf cluster's connections between two accounts.
+func EntryGroup(cluster, localAccount, remoteAccount string) string {
+	return entryGroupPrefix + ShortHash(cluster+" "+localAccount+" "+remoteAccount)
+}
+
+// share is the part of a message's delivery that falls to this server. Zero is the usual delivery of its source.
+type share uint8
+
+const (
+	shareNoPlain       share = 1 << iota // the plain subscribers get another copy
+	shareNoImports                       // another server runs the service imports
+	shareClusterGroups                   // the queue groups of the whole cluster are served from here
+	shareClusterPlain                    // and so are its plain subscribers
+	numShares
+)
+
+// assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
+// queue groups. It returns the entry for the resulting subject, or nil if the message is left to another server.
+func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
+	groupsOnly := s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues)
+	clustered := s.leaf.EntryGroup != ""
+	entry := !groupsOnly
+	if clustered {
+		entry = peerproto.HasQueue(m.queues, s.leaf.EntryGroup)
+	}
+	if groupsOnly {
+		m.share = shareNoPlain
+	}
+	if e.mapping == nil {
+		return e.withoutMapping(m, entry)
+	}
+	random := e.mapping.isRandom()
+	if random && !entry { // each server would draw its own outcome
+		return nil
+	}
+	next := s.matcher.applyMapping(e)
+	switch mapped := !bytes.Equal(next.subject, m.Subject); {
+	case next == &droppedEntry:
+		m.share = 0
+	case random && clustered:
+		m.share, m.queues = shareClusterGroups|shareClusterPlain, everyQueue
+	case !mapped:
+		return next.withoutMapping(m, entry)
+	case !entry && groupsOnly:
+		return nil
+	case !entry:
+		m.share, m.queues = shareNoImports, nil
+	case clustered:
+		m.share, m.queues = m.share|shareClusterGroups, everyQueue
+	default:
+		m.queues = everyQueue // the other side cannot know the groups of the mapped subject
+	}
+	if m.share&shareClusterGroups != 0 {
+		s.addEntryPrefix(m)
+	}
+	return next
+}
+
+// withoutMapping is assignShare for a message that keeps its subject. The other side has chosen its groups.
+func (e *matchEntry) withoutMapping(m *Message, entry bool) *matchEntry {
+	if !entry && len(e.services) > 0 {
+		m.share |= shareNoImports
+	}
+	return e
+}
+
+// isRandom reports whether two messages on one subject can have different results.
+func (rw *cachedRewrite) isRandom() bool { return len(rw.outcomes) > 1 || rw.outcomes[0].perMessage }
+
+// forGroupsOnly reports whether the peer has marked a message as not being for plain subscribers.
+func (p *Peer) forGroupsOnly(queues []byte) bool {
+	return len(queues) > 0 && p.GroupsOnly && peerproto.IsGroupsOnly(queues)
+}
+
+// forShare returns the entry that has the destinations of m's share, given that of the usual delivery.
+func (e *matchEntry) forShare(s *Source, m *Message) *matchEntry {
+	if m.share == e.share {
+		return e
+	}
+	return s.matcher.lookupShare(m.share, e.subject)
+}
+
+// lookupShare is lookup for a share of a message that has passed its mappings and publish transforms.
+func (mt *matcher) lookupShare(sh share, subject []byte) *matchEntry {
+	if mt.shareCaches == nil {
+		mt.shareCaches = new([numShares]*matchCache)
+	}
+	if mt.shareCaches[sh] == nil {
+		mt.shareCaches[sh] = &matchCache{budget: mt.cache.budget, share: sh}
+	}
+	c := mt.shareCaches[sh]
+	e := c.find(subject)
+	if e != nil && e.fresh(mt.source) {
+		return e
+	}
+	return mt.build(c, math.MaxInt, e, subject)
+}
+
+// includes reports whether a subscription belongs to a share other than zero.
+func (sh share) includes(s *Source, sub *Subscription) bool {
+	p := sub.target.peer
+	switch {
+	case p != nil && (p.Gateway != nil || p.Leaf != nil && p.Leaf.Spoke): // every server has a connection there
+		return sh&shareClusterGroups != 0
+	case p != nil && p.Leaf == nil && s.leaf != nil:
+		// A server without entry groups serves its subscribers from its own copy.
+		return p.GroupsOnly && (sh&shareClusterPlain != 0 || sh&shareClusterGroups != 0 && sub.queue != "")
+	}
+	return sub.queue != "" || sh&shareNoPlain == 0
+}
+
+// excludesPlain reports whether the frames for a peer must be marked as being for queue groups only.
+func (sh share) excludesPlain(p *Peer) bool {
+	switch {
+	case !p.GroupsOnly:
+		return false
+	case p.Leaf != nil:
+		return sh&shareNoPlain != 0 && !p.Leaf.Spoke
+	}
+	return sh != 0 && sh&shareClusterPlain == 0
+}
+
+var entrySeed = maphash.MakeSeed()
+
+// pinEntryGroup makes the source send all messages for an entry group the same way, which keeps them in order.
+func (g *queueGroup) pinEntryGroup(s *Source) {
+	if g.preferred < 2 || !IsEntryGroup(g.members[0].sub.queue) {
+		return
+	}
+	score := func(d destination) uint64 { return maphash.Comparable(entrySeed, [2]uint64{s.id(), d.sub.origin}) }
+	slices.SortFunc(g.members[:g.preferred], func(a, b destination) int { return cmp.Compare(score(a), score(b)) })
+	g.preferred = 1
+}
+
+// A request that the entry server sends over a route can overtake the interest in its reply subject, which reaches the
+// responder's server on that server's own connection to the hub. That connection may also be down. So the reply gets a
+// prefix, as between gateways, and the response returns through the entry server if it has no other way.
+var entryPrefix = [replyPrefixLen]byte([]byte(gatewayReply + "_leaf_._entry."))
+
+func (s *Source) addEntryPrefix(m *Message) {
+	if len(m.Reply) > 0 && m.replyPrefix == nil && !peerproto.IsAck(m.Reply) && s.dispatcher.gateways.Load() == nil {
+		m.replyPrefix, m.Tail = &entryPrefix, nil
+	}
+}
+
+// isEntryServer reports whether the source's peer is a server that adds and takes entry prefixes.
+func (s *Source) isEntryServer() bool {
+	return s.kind == KindRouter && s.peer.peer.GroupsOnly && s.dispatcher.gateways.Load() == nil
+}
+
+// hubWants reports whether a hub of this server has a plain subscription to a subject.
+func (s *Source) hubWants(name []byte) bool {
+	found := &s.matcher.result
+	s.account.interest.Match(subject.View(name), found)
+	return slices.ContainsFunc(found.Plain, func(sub *Subscription) bool {
+		link := sub.target.leafLink()
+		return link != nil && link.Spoke
+	})
+}
