@@ -41,7 +41,7 @@ func TestMQTT(t *testing.T) {
 			s := start(t, noTLS, mqttConfig+monitoring)
 			c, hello := openMQTT(t, s), mqttConnect("\x04", "u")
 			for i := range len(hello) {
-				c.write(frame(ws.OpText, true, 0, hello[i:i+1]))
+				c.write(frame(ws.OpBinary, true, 0, hello[i:i+1]))
 			}
 			c.expect(accepted)
 			c.send(packet(0x82, "\x00\x01"+field("a/b")+"\x00"))
@@ -52,6 +52,16 @@ func TestMQTT(t *testing.T) {
 			equal(t, first(monitor(t, s, "/connz")["connections"])["type"], "mqtt")
 			c.send(packet(0xe0, ""))
 			c.expectClose(1000, "Client Closed")
+		},
+		"a text frame closes the connection": func(t *testing.T) {
+			c := openMQTT(t, start(t, noTLS, mqttConfig))
+			c.write(frame(ws.OpText, true, 0, mqttConnect("\x04", "u")))
+			c.expectClose(1003, "MQTT packets must be sent in binary frames")
+		},
+		"the login of the websocket block does not apply": func(t *testing.T) {
+			c := openMQTT(t, start(t, noTLS+"authorization { user: web, password: secret }", mqttConfig))
+			c.send(mqttConnect("\x04", "anyone"))
+			c.expect(accepted)
 		},
 		"lame duck mode sends DISCONNECT and then 1001": func(t *testing.T) {
 			s := start(t, noTLS, mqttConfig+"lame_duck_grace_period: 1ms")

@@ -191,10 +191,24 @@ func TestUpgrade(t *testing.T) {
 		"spec 09 #12 compression is negotiated without context takeover": func(t *testing.T) {
 			const name = "Sec-WebSocket-Extensions"
 			s := start(t, noTLS+"compression: true", "")
-			equal(t, open(t, s, name+": x, PerMessage-Deflate; server_max_window_bits=15").response.Header.Get(name),
+			equal(t, open(t, s, name+": x, PerMessage-Deflate; client_max_window_bits=15").response.Header.Get(name),
 				"permessage-deflate; server_no_context_takeover; client_no_context_takeover")
 			equal(t, open(t, s).response.Header.Get(name), "")
 			equal(t, open(t, start(t, noTLS, ""), deflate).response.Header.Get(name), "")
+		},
+		"an offer with a smaller window for the server is declined": func(t *testing.T) {
+			const name = "Sec-WebSocket-Extensions"
+			const offer = "permessage-deflate; server_max_window_bits="
+			const plain = "permessage-deflate; server_no_context_takeover; client_no_context_takeover"
+			s := start(t, noTLS+"compression: true", "")
+			for offers, want := range map[string]string{
+				offer + "10":                     "",
+				offer + "16":                     "",
+				offer + "10, permessage-deflate": plain,
+				offer + "8, " + offer + `"15"`:   plain + "; server_max_window_bits=15",
+			} {
+				equal(t, open(t, s, name+": "+offers).response.Header.Get(name), want)
+			}
 		},
 		"spec 09 #13 masking can be turned off": func(t *testing.T) {
 			s := start(t, noTLS, "")

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -83,9 +82,11 @@ func (r *Request) checkResponse(head []byte, key string) (mode, error) {
 	}
 	parameters, compress := findElement(h, extensionsHeader, deflateName)
 	has := func(name string) bool {
-		return slices.ContainsFunc(strings.Split(parameters, ";"), func(p string) bool { return sameToken(p, name) })
+		_, found := findParameter(parameters, name)
+		return found
 	}
-	if compress && !(r.Compress && has("server_no_context_takeover") && has("client_no_context_takeover")) {
+	asOffered := r.Compress && has("server_no_context_takeover") && has("client_no_context_takeover")
+	if compress && (!asOffered || has("client_max_window_bits")) {
 		return mode{}, errors.New("compression negotiation error")
 	}
 	return mode{client: true, compress: compress, masked: !r.NoMasking || h.Get(noMaskingHeader) != "true"}, nil

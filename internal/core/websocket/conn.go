@@ -29,6 +29,7 @@ type mode struct {
 	client   bool // this side sent the request
 	masked   bool // frames from the client must be masked
 	compress bool
+	noText   bool // the protocol above forbids text frames
 	browser  bool // frames to it are small
 	safari   bool // it cannot read a fragmented compressed message
 }

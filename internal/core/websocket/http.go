@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"encoding/base64"
 	"fmt"
+	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -46,13 +47,32 @@ func acceptKey(key string) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
+// elements yields the parameters of each element of a list header that has the given name.
+func elements(h http.Header, header, name string) iter.Seq[string] {
+	return func(yield func(parameters string) bool) {
+		for _, value := range h.Values(header) {
+			for element := range strings.SplitSeq(value, ",") {
+				if first, parameters, _ := strings.Cut(element, ";"); sameToken(first, name) && !yield(parameters) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // findElement returns the parameters of the first element of a list header that has the given name.
 func findElement(h http.Header, header, name string) (parameters string, found bool) {
-	for _, value := range h.Values(header) {
-		for element := range strings.SplitSeq(value, ",") {
-			if first, parameters, _ := strings.Cut(element, ";"); sameToken(first, name) {
-				return parameters, true
-			}
+	for parameters := range elements(h, header, name) {
+		return parameters, true
+	}
+	return "", false
+}
+
+// findParameter returns the value of one of an element's parameters, without quotes.
+func findParameter(parameters, name string) (value string, found bool) {
+	for parameter := range strings.SplitSeq(parameters, ";") {
+		if key, value, _ := strings.Cut(parameter, "="); sameToken(key, name) {
+			return strings.Trim(value, " \t\""), true
 		}
 	}
 	return "", false

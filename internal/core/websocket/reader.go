@@ -136,6 +136,8 @@ func (r *reader) check(h ws.Header) *frameError {
 		return protocolError("mask bit missing")
 	case h.OpCode.IsReserved():
 		return protocolError("unknown opcode %d", h.OpCode)
+	case h.OpCode == ws.OpText && c.noText:
+		return &frameError{ws.StatusUnsupportedData, "MQTT packets must be sent in binary frames"}
 	case control && h.Length > ws.MaxControlFramePayloadSize:
 		return protocolError("control frame length bigger than maximum allowed of 125 bytes")
 	case control && !h.Fin:

@@ -63,14 +63,16 @@ func (s *Server) negotiate(head []byte, secure bool) (*upgrade, *refusal) {
 	}
 	agent := r.Header.Get("User-Agent")
 	u.masked = r.Header.Get(noMaskingHeader) != "true"
-	u.compress = s.options.Compress && hasToken(r.Header, extensionsHeader, deflateName)
+	extension, offered := acceptDeflate(r.Header)
+	u.compress = s.options.Compress && offered
+	u.noText = mqtt
 	u.browser = strings.HasPrefix(agent, "Mozilla/")
 	u.safari = u.browser && strings.Contains(agent, "Version/") && strings.Contains(agent, "Safari/")
 
 	out := fmt.Appendf(nil, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
 		"Sec-WebSocket-Accept: %s\r\n", acceptKey(r.Header.Get("Sec-Websocket-Key")))
 	if u.compress {
-		out = append(out, extensionsHeader+": "+deflateExtension+"\r\n"...)
+		out = fmt.Appendf(out, "%s: %s\r\n", extensionsHeader, extension)
 	}
 	if !u.masked {
 		out = append(out, noMaskingHeader+": true\r\n"...)
@@ -80,6 +82,20 @@ func (s *Server) negotiate(head []byte, secure bool) (*upgrade, *refusal) {
 	}
 	u.response = append(append(out, s.headers...), "\r\n"...)
 	return u, nil
+}
+
+// acceptDeflate returns the response to the first offer of permessage-deflate that the server can keep to.
+func acceptDeflate(h http.Header) (response string, ok bool) {
+	for parameters := range elements(h, extensionsHeader, deflateName) {
+		// The shared compressors use the largest window.
+		switch bits, limited := findParameter(parameters, "server_max_window_bits"); {
+		case !limited:
+			return deflateExtension, true
+		case bits == "15":
+			return deflateExtension + "; server_max_window_bits=15", true
+		}
+	}
+	return "", false
 }
 
 // checkRequest applies the rules of RFC 6455. Its texts are those of nats-server.
