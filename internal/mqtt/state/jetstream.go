@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Error codes of the JetStream API.
@@ -35,10 +38,21 @@ type apiError struct {
 
 func (e *apiError) Error() string { return fmt.Sprintf("%s (%d)", e.Description, e.Code) }
 
+// storeLimits begin the descriptions of the limits that share codeStoreFailed with failures and rejections.
+var storeLimits = []string{"maximum messages", "maximum bytes", "message too large", storage.ErrFull.Error()}
+
 // Is makes the errors of limits match ErrQuota.
 func (e *apiError) Is(target error) bool {
-	limits := []int{codeAccountResources, codeResources, codeMaxConsumers, codeStorageResources, codeStoreFailed}
-	return target == ErrQuota && slices.Contains(limits, e.Code)
+	if target != ErrQuota {
+		return false
+	}
+	switch e.Code {
+	case codeAccountResources, codeResources, codeMaxConsumers, codeStorageResources:
+		return true
+	case codeStoreFailed:
+		return slices.ContainsFunc(storeLimits, func(text string) bool { return strings.HasPrefix(e.Description, text) })
+	}
+	return false
 }
 
 func hasCode(err error, codes ...int) bool {
