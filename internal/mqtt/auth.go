@@ -37,7 +37,11 @@ func (c *codec) challenge(identity []byte) netio.Status {
 	}
 	e := c.enhanced
 	e.challenged, e.identity = true, string(identity)
-	c.conn.Reply(packet.Auth(packet.ContinueAuthentication, e.method, c.conn.NewNonce()))
+	encoded := packet.Auth(packet.ContinueAuthentication, e.method, c.conn.NewNonce())
+	if err := c.checkResponse(packet.TypeAuth, encoded); err != nil {
+		return c.fail(err)
+	}
+	c.conn.Reply(encoded)
 	return netio.More
 }
 

@@ -189,7 +189,7 @@ func (c *codec) sendFailure(e *ending, phase int32) {
 	}
 	const maxText, overhead = 200, 10
 	p := new(packet.Properties)
-	if c.maxPacket == 0 || c.maxPacket >= maxText+overhead {
+	if c.fits(maxText + overhead) {
 		p.ReasonString = strings.ToValidUTF8(e.text[:min(len(e.text), maxText)], "")
 	}
 	if phase == connecting {
@@ -199,9 +199,22 @@ func (c *codec) sendFailure(e *ending, phase int32) {
 	}
 }
 
-// send writes a packet at once, and describes it in the trace log. Any goroutine may call it.
+// fits reports whether the client's Maximum Packet Size allows a packet of that many bytes.
+func (c *codec) fits(size int) bool { return c.maxPacket == 0 || int64(size) <= int64(c.maxPacket) }
+
+// checkResponse returns an error if the client cannot receive a response that it needs.
+func (c *codec) checkResponse(t packet.Type, encoded string) *packet.Error {
+	if c.fits(len(encoded)) {
+		return nil
+	}
+	return packet.Errorf(packet.TooLarge, "%s of %d bytes would exceed the client's maximum packet size of %d",
+		t, len(encoded), c.maxPacket)
+}
+
+// send writes a packet at once, if the client can receive it, and describes it in the trace log. Any goroutine may
+// call it.
 func (c *codec) send(encoded, format string, args ...any) {
-	if encoded == "" {
+	if encoded == "" || !c.fits(len(encoded)) {
 		return
 	}
 	if c.traced() {

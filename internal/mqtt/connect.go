@@ -90,6 +90,12 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 	if !c.conn.Authenticate(credentials, "") {
 		return
 	}
+	request := c.sessionRequest(r)
+	properties, failure := c.negotiate(r, &request)
+	if failure != nil {
+		c.fail(failure)
+		return
+	}
 	c.conn.SetRTT(0)
 	c.conn.Target().SetEncoder(c)
 	if n := min(r.TopicAliasMaximum, c.server.settings.OutboundAliases); n > 0 {
@@ -98,7 +104,6 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 	if !c.conn.Establish(session.Options{Echo: true, Headers: true}) {
 		return
 	}
-	request := c.sessionRequest(r)
 	s, present, err := c.server.state.Connect(request)
 	if err != nil {
 		c.refuseSession(err)
@@ -112,10 +117,6 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 			s.Close(state.Disconnection{DiscardWill: true})
 		}
 		return
-	}
-	var properties *packet.Properties
-	if c.version == packet.V5 {
-		properties = c.negotiate(r, request.Expiry)
 	}
 	c.conn.Debugf("Client connected")
 	c.startKeepAlive(r.KeepAlive)
@@ -161,8 +162,32 @@ func (c *codec) refuseSession(err error) {
 	c.end(ending{code: code}, reason)
 }
 
-// negotiate returns the properties of a successful CONNACK, and applies the server's keep alive to r.
-func (c *codec) negotiate(r *connectRequest, expiry uint32) *packet.Properties {
+// negotiate returns the properties of a successful CONNACK, which are nil at level 4. If the client's Maximum Packet
+// Size has no room for them, it leaves out those that the client can do without.
+func (c *codec) negotiate(r *connectRequest, request *state.ConnectRequest) (*packet.Properties, *packet.Error) {
+	if c.version != packet.V5 {
+		return nil, nil
+	}
+	p := c.connackProperties(r, request.Expiry)
+	if c.maxPacket == 0 {
+		return p, nil
+	}
+	encode := func() string { return packet.Connack(c.version, packet.Success, false, p) }
+	for _, omit := range []func(){
+		func() { p.ResponseInfo = "" },
+		func() { p.TopicAliasMaximum = nil },
+		func() { p.MaximumPacketSize = nil },
+		func() { p.ReceiveMaximum, request.ServerReceiveMaximum = nil, 0 },
+	} {
+		if !c.fits(len(encode())) {
+			omit()
+		}
+	}
+	return p, c.checkResponse(packet.TypeConnack, encode())
+}
+
+// connackProperties returns all properties of a successful CONNACK, and applies the server's keep alive to r.
+func (c *codec) connackProperties(r *connectRequest, expiry uint32) *packet.Properties {
 	settings := &c.server.settings
 	p := &packet.Properties{
 		ReceiveMaximum: new(settings.ReceiveMaximum), TopicAliasMaximum: new(settings.InboundAliases),

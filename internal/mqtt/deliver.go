@@ -125,14 +125,14 @@ func (c *codec) appendPublish(dst []byte, s *encoderScratch) []byte {
 		c.setProperties(s)
 	}
 	size := s.Size(c.version)
-	if c.maxPacket > 0 && int64(size) > int64(c.maxPacket) || size > packet.MaxLength {
+	if !c.fits(size) || size > packet.MaxLength {
 		c.conn.Debugf("A message on %q is not delivered: its packet of %d bytes is too large", s.subject, size)
 		return dst
 	}
 	if c.traced() {
 		c.tracePublish("->>", &s.Publish)
 	}
-	if c.aliases != nil && s.sender != 0 && (c.maxPacket == 0 || int64(size+aliasOverhead) <= int64(c.maxPacket)) {
+	if c.aliases != nil && s.sender != 0 && c.fits(size+aliasOverhead) {
 		var known bool
 		if s.Alias, known = c.aliases.use(s.Topic, s.sender); known {
 			s.Topic = nil

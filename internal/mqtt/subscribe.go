@@ -24,6 +24,10 @@ func (c *codec) subscribe(body []byte) netio.Status {
 			return c.fail(packet.Errorf(packet.ProtocolError, "a shared subscription cannot have the No Local option"))
 		}
 	}
+	response := packet.Suback(c.version, p.ID, make([]byte, len(p.Filters)))
+	if err := c.checkResponse(packet.TypeSuback, response); err != nil {
+		return c.fail(err)
+	}
 	return c.offload(func() {
 		codes := c.addFilters(p)
 		c.send(packet.Suback(c.version, p.ID, codes), "SUBACK pi=%d", p.ID)
@@ -162,8 +166,11 @@ func (c *codec) unsubscribe(body []byte) netio.Status {
 	if c.traced() {
 		c.conn.Tracef("<<- [UNSUBSCRIBE %q pi=%d]", filters, id)
 	}
+	codes := make([]byte, len(filters))
+	if err := c.checkResponse(packet.TypeUnsuback, packet.Unsuback(c.version, id, codes)); err != nil {
+		return c.fail(err)
+	}
 	return c.offload(func() {
-		codes := make([]byte, len(filters))
 		var removed []state.Subscription
 		for i, filter := range filters {
 			switch sub, err := c.parseFilter(filter); {

@@ -216,7 +216,7 @@ func (r *mqttRun) subscribe(s *mqttSession) {
 		}
 	}
 	if r.IntN(8) == 0 {
-		filters, qos = append(filters, oneOf(r.Rand, []string{"a b", "$MQTT/#"})), append(qos, 1)
+		filters, qos = append(filters, oneOf(r.Rand, []string{"a\tb", "$MQTT/#"})), append(qos, 1)
 	}
 	r.step("%s subscribes to %q at QoS %d", s.id, filters, qos)
 	r.compare("subscribe", func(b *mqttBroker) any { return b.clients[s.id].subscribe(filters, qos) })

@@ -65,7 +65,7 @@ func TestMosquittoClients(t *testing.T) {
 				"a persistent session queues messages":     mosquittoTools.resumeSession,
 				"a retained message is stored and cleared": mosquittoTools.retain,
 				"a killed client's will is published":      mosquittoTools.publishWill,
-				"topics with a space are refused":          mosquittoTools.refuseSpaces,
+				"topics may have spaces":                   mosquittoTools.carrySpaces,
 			} {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
@@ -119,13 +119,12 @@ func (m mosquittoTools) publishWill() {
 	out.WaitFor(m.t, "0|1|will|gone\n")
 }
 
-func (m mosquittoTools) refuseSpaces() {
-	want := map[string]string{"mqttv311": "connection was lost", "mqttv5": "Topic Name invalid"}[m.version]
-	out, _ := m.command("pub", "-t", "a b", "-m", "x", "-q", "1").CombinedOutput()
-	if !strings.Contains(string(out), want) {
-		m.t.Errorf("mosquitto_pub printed %q, want %q", out, want)
+func (m mosquittoTools) carrySpaces() {
+	const topic = "zigbee2mqtt/Living room/lamp"
+	if out, err := m.command("pub", "-t", topic, "-m", "on", "-q", "1", "-r").CombinedOutput(); err != nil {
+		m.t.Fatalf("mosquitto_pub: %v\n%s", err, out)
 	}
-	if out, _ := m.command("sub", "-t", "a b").CombinedOutput(); !strings.Contains(string(out), "were denied") {
+	if out, _ := m.command("sub", "-t", topic, "-v", "-C", "1").CombinedOutput(); string(out) != topic+" on\n" {
 		m.t.Errorf("mosquitto_sub printed %q", out)
 	}
 }

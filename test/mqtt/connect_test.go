@@ -50,7 +50,9 @@ func TestConnect(t *testing.T) {
 			equal(t, "response", b.answer(t, 4, connectFrame("MQTT", level, 2, Field("a"))), "\x20\x02\x00\x01")
 		}
 		equal(t, "code for level 6", b.answer(t, 5, connectFrame("MQTT", 6, 2, Field("a")))[3], 0x84)
-		equal(t, "response", b.answer(t, 4, connectFrame("MQIsdp", 3, 2, Field("a"))), "")
+		for _, level := range []byte{3, 0x83} {
+			equal(t, "response", b.answer(t, 4, connectFrame("MQIsdp", level, 2, Field("a"))), "\x20\x02\x00\x01")
+		}
 		equal(t, "response", b.answer(t, 4, connectFrame("MQTX", 4, 2, Field("a"))), "")
 	})
 	t.Run("spec 09 #56 an empty client ID needs a clean session", func(t *testing.T) {
@@ -85,7 +87,7 @@ func TestConnect(t *testing.T) {
 			"missing user":          connectFrame("MQTT", 4, 0x82, id),
 			"empty will topic":      Connect{Will: &Packet{}}.Encode(4),
 			"wildcard will topic":   Connect{Will: &Packet{Topic: "a/#"}}.Encode(4),
-			"blank in will topic":   Connect{Will: &Packet{Topic: "a b"}}.Encode(4),
+			"tab in will topic":     Connect{Will: &Packet{Topic: "a\tb"}}.Encode(4),
 		} {
 			equal(t, name, b.answer(t, 4, first), "")
 		}

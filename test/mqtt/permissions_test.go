@@ -57,11 +57,11 @@ func TestPermissions(t *testing.T) {
 		c := b.as(t, 5, "device")
 		for qos := byte(1); qos <= 2; qos++ {
 			equal(t, "denied", c.Publish(Packet{Topic: "closed/a", QoS: qos}), 0x87)
-			equal(t, "invalid", c.Publish(Packet{Topic: "open/a b", QoS: qos}), 0x90)
+			equal(t, "invalid", c.Publish(Packet{Topic: "open/a\tb", QoS: qos}), 0x90)
 			reserved := Properties{ResponseTopic: "$JS/API/STREAM/DELETE/x"}
 			equal(t, "reserved response topic", c.Publish(Packet{Topic: "open/a", QoS: qos, Props: reserved}), 0x90)
 		}
-		c.Publish(Packet{Topic: "open/a b"})
+		c.Publish(Packet{Topic: "open/a\tb"})
 		c.ExpectDisconnect(0x90)
 	})
 	t.Run("spec 09 #148 codes of SUBACK and UNSUBACK", func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestPermissions(t *testing.T) {
 		codes := c.SubscribeAll(Filter{Topic: "closed"}, Filter{Topic: "open/a+"}, Filter{Topic: "$share//a"},
 			Filter{Topic: "open/a", QoS: 1})
 		equal(t, "SUBACK", codes, []byte{0x87, 0x8f, 0x8f, 1})
-		equal(t, "UNSUBACK", c.Unsubscribe("open/a", "open/a", "a b"), []byte{0, 0x11, 0x8f})
+		equal(t, "UNSUBACK", c.Unsubscribe("open/a", "open/a", "a\tb"), []byte{0, 0x11, 0x8f})
 	})
 	t.Run("spec 09 #112 wills", func(t *testing.T) {
 		watcher := b.as(t, 4, "admin")

@@ -41,7 +41,7 @@ func TestTopics(t *testing.T) {
 			equal(t, topic, nextMessage(t, sub).Subject, subject)
 			c.Disconnect()
 		}
-		for _, character := range " \t\r\n\f\x7f" {
+		for _, character := range "\t\r\n\f\x7f" {
 			c, topic := b.open(t, 4), "a"+string(character)+"b"
 			equal(t, "code", c.SubscribeAll(Filter{Topic: topic}), []byte{0x80})
 			c.Publish(Packet{Topic: topic})
@@ -110,7 +110,7 @@ func TestTopics(t *testing.T) {
 		}()
 		for range 5 {
 			c := b.open(t, 4)
-			codes := c.SubscribeAll(Filter{Topic: "other", QoS: 1}, Filter{Topic: "a b"}, Filter{Topic: "order"})
+			codes := c.SubscribeAll(Filter{Topic: "other", QoS: 1}, Filter{Topic: "a\tb"}, Filter{Topic: "order"})
 			equal(t, "codes", codes, []byte{1, 0x80, 0})
 			equal(t, "RETAIN", c.Receive("order", "retained").Retain, true)
 			c.Receive("order", "live")
@@ -119,7 +119,7 @@ func TestTopics(t *testing.T) {
 	})
 	t.Run("spec 09 #106 UNSUBSCRIBE is always acknowledged", func(t *testing.T) {
 		c := b.open(t, 4)
-		c.Unsubscribe("unknown", "a b", "#/a")
+		c.Unsubscribe("unknown", "a\tb", "#/a")
 		c.Ping()
 	})
 }

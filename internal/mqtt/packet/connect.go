@@ -56,7 +56,7 @@ func ReadConnect(body []byte) (*Connect, *Error) {
 	case !ok:
 		return c, truncated("protocol name")
 	case string(name) == "MQIsdp":
-		return c, Errorf(Malformed, "older protocol %q not supported", name)
+		return c, Errorf(UnsupportedVersion, "older protocol %q not supported", name)
 	case string(name) != "MQTT":
 		return c, Errorf(Malformed, "expected connect packet with protocol name %q, got %.32q", "MQTT", name)
 	case len(rest) == 0:

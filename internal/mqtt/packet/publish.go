@@ -26,6 +26,9 @@ func (p *Publish) Read(v Version, flags byte, body []byte) (err *Error) {
 	if p.QoS == 3 {
 		return Errorf(Malformed, "QoS=3 is invalid in MQTT")
 	}
+	if p.QoS == 0 && p.Dup {
+		return Errorf(Malformed, "the DUP flag must be 0 with QoS=0")
+	}
 	var ok bool
 	if p.Topic, body, ok = cutField(body); !ok {
 		return truncated("topic")

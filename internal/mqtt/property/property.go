@@ -22,6 +22,9 @@ const (
 	ResponseTopic   = "Nmqtt-Response-Topic"
 	CorrelationData = "Nmqtt-Correlation-Data" // base64
 	UserProperty    = "Nmqtt-User-Property"    // base64url of the key, a dot, and base64url of the value
+	// These repeat, in base64, a value with white space at an end, which readers of header lines remove.
+	exactContentType   = "Nmqtt-Exact-Content-Type"
+	exactResponseTopic = "Nmqtt-Exact-Response-Topic"
 
 	ttl = "Nats-TTL"
 )
@@ -80,10 +83,10 @@ func (s *Set) AppendFields(dst []byte, now time.Time) []byte {
 		dst = append(strconv.AppendInt(append(dst, Expires+": "...), now.Unix()+int64(s.Expiry), 10), crlf...)
 	}
 	if s.ContentType != nil && SingleLine(s.ContentType) {
-		dst = append(append(append(dst, ContentType+": "...), s.ContentType...), crlf...)
+		dst = appendText(dst, ContentType, exactContentType, s.ContentType)
 	}
 	if s.ResponseTopic != nil && SingleLine(s.ResponseTopic) {
-		dst = append(append(append(dst, ResponseTopic+": "...), s.ResponseTopic...), crlf...)
+		dst = appendText(dst, ResponseTopic, exactResponseTopic, s.ResponseTopic)
 	}
 	if s.CorrelationData != nil {
 		dst = append(base64.StdEncoding.AppendEncode(append(dst, CorrelationData+": "...), s.CorrelationData), crlf...)
@@ -98,6 +101,29 @@ func (s *Set) AppendFields(dst []byte, now time.Time) []byte {
 		dst = append(dst, crlf...)
 	}
 	return dst
+}
+
+// appendText appends a field, and then its exact form if the line would not keep the value.
+func appendText(dst []byte, name, exactName string, value []byte) []byte {
+	dst = append(append(append(append(dst, name...), ": "...), value...), crlf...)
+	if !plainValue(value) {
+		dst = append(append(dst, exactName...), ": "...)
+		dst = append(base64.StdEncoding.AppendEncode(dst, value), crlf...)
+	}
+	return dst
+}
+
+// restoreText returns the value that an exact field encodes, unless the plain field has been changed or removed since.
+func restoreText(plain, encoded []byte) []byte {
+	if plain == nil || encoded == nil {
+		return plain
+	}
+	exact, err := base64.StdEncoding.AppendDecode(nil, encoded)
+	if err != nil || len(exact) == 0 || !ValidString(exact) ||
+		!bytes.Equal(bytes.TrimSpace(exact), bytes.TrimSpace(plain)) {
+		return plain
+	}
+	return exact
 }
 
 // SingleLine reports whether a header line can hold the text.
@@ -136,6 +162,7 @@ func ValidString(text []byte) bool {
 func (s *Set) Read(block []byte, now time.Time) (live bool) {
 	s.Reset()
 	live, absolute := true, false
+	var exactType, exactTopic []byte
 	for name, value := range header.Fields(block) {
 		switch string(name) {
 		case Pub:
@@ -154,18 +181,27 @@ func (s *Set) Read(block []byte, now time.Time) (live bool) {
 				s.HasExpiry, s.Expiry = true, seconds
 			}
 		case ResponseTopic:
-			if len(value) > 0 && ValidString(value) && !bytes.ContainsAny(value, "+#") {
+			if ValidString(value) && !bytes.ContainsAny(value, "+#") {
 				s.ResponseTopic = value
 			}
 		case CorrelationData:
 			if data, err := base64.StdEncoding.AppendDecode([]byte{}, value); err == nil && len(data) <= maxString {
 				s.CorrelationData = data
 			}
+		case exactContentType:
+			exactType = value
+		case exactResponseTopic:
+			exactTopic = value
 		case UserProperty:
 			s.addEncoded(value)
 		default:
 			s.addPlain(name, value)
 		}
+	}
+	s.ContentType = restoreText(s.ContentType, exactType)
+	s.ResponseTopic = restoreText(s.ResponseTopic, exactTopic)
+	if len(s.ResponseTopic) == 0 {
+		s.ResponseTopic = nil
 	}
 	return live
 }

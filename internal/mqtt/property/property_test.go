@@ -34,6 +34,14 @@ func checkRoundTrip(t *testing.T, key, value string, correlation []byte, expiry 
 	if !got.Read(block, now) || fmt.Sprint(got) != fmt.Sprint(sent) {
 		t.Fatalf("%v became %q, and then %v", sent, block, got)
 	}
+	if value == "" || !SingleLine(pair.Value) || strings.ContainsAny(value, "+#") {
+		return
+	}
+	sent = Set{ContentType: pair.Value, ResponseTopic: pair.Value}
+	block = AppendBlock(nil, 0, false, &sent, now)
+	if !got.Read(block, now) || !header.Valid(block) || fmt.Sprint(got) != fmt.Sprint(sent) {
+		t.Fatalf("%v became %q, and then %v", sent, block, got)
+	}
 }
 
 func TestRandomPropertiesRoundTrip(t *testing.T) {

@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -21,6 +22,9 @@ var (
 	ErrReserved  = errors.New("filters below $MQTT/ are reserved")
 	ErrShareName = errors.New("a shared subscription needs a name without wildcards or blanks, and a filter")
 )
+
+// escapedSpace stands for a space in a subject. No other topic yields a single "/" beside other characters of a token.
+const escapedSpace = "/%20"
 
 // special marks the bytes that are not copied unchanged and unchecked.
 var special = func() (table [256]bool) {
@@ -73,6 +77,8 @@ func convert(dst, name []byte, wildcards bool) ([]byte, error) {
 			out, level = append(out, '.'), i+1
 		case c == '.':
 			out = append(out, '/', '/')
+		case c == ' ':
+			out = append(out, escapedSpace...)
 		case c >= utf8.RuneSelf:
 			out, ascii = append(out, c), false
 		case c == 0:
@@ -115,6 +121,9 @@ func AppendTopic(dst, subject []byte) (out []byte, ok bool) {
 			if i+1 < len(subject) && subject[i+1] == '/' {
 				out = append(out, '.')
 				i++
+			} else if bytes.HasPrefix(subject[i:], []byte(escapedSpace)) {
+				out = append(out, ' ')
+				i += len(escapedSpace) - 1
 			}
 		case c == '+' || c == '#' || c == 0:
 			return dst, false

@@ -13,7 +13,7 @@ func TestFilterSubject(t *testing.T) {
 	t.Parallel()
 	for filter, want := range map[string]string{
 		"#": ">", "/#": "/.>", "foo//#": "foo./.>", "+": "*", "/+": "/.*", "+/": "*./", "foo//+//bar": "foo./.*./.bar",
-		"foo.bar/#": "foo//bar.>", "a/*": "a.*", "a/>": "a.>",
+		"foo.bar/#": "foo//bar.>", "a/*": "a.*", "a/>": "a.>", "a b/ /+": "a/%20b./%20.*", "a.%20": "a//%20",
 	} {
 		if got, err := FilterSubject(filter); got != want || err != nil {
 			t.Errorf("%q: got %q (%v), want %q", filter, got, err, want)
@@ -45,7 +45,7 @@ func check(t *testing.T, text string) {
 func TestRandomTopicsConvertBack(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
-	parts := strings.Split("a,b,/,/,/,.,.,é,$,*,>,+,#, ,\n,\x00,\xff", ",")
+	parts := strings.Split("a,b,/,/,/,.,.,é,$,*,>,+,#, , ,%20,\n,\x00,\xff", ",")
 	for range 20000 {
 		var text string
 		for range random.IntN(8) {
