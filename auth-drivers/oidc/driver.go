@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/rules"
@@ -48,13 +47,8 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		userClaim: userClaimOption.Get(settings),
 		rules:     rulesOption.Get(settings),
 		keys:      newKeyCache(p, settings, h, auth.Notes(ctx)),
-		config: oidc.Config{
-			SupportedSigningAlgs: algorithmsOption.Get(settings),
-			SkipClientIDCheck:    true, // the library takes one audience, so verify checks them
-			Now:                  h.Now,
-		},
 	}
-	for _, name := range a.config.SupportedSigningAlgs {
+	for _, name := range algorithmsOption.Get(settings) {
 		a.algorithms = append(a.algorithms, jose.SignatureAlgorithm(name))
 	}
 	a.keys.startFetch()
@@ -69,7 +63,6 @@ type authenticator struct {
 	audiences  []string
 	userClaim  string
 	algorithms []jose.SignatureAlgorithm
-	config     oidc.Config
 	rules      rules.List[conditions]
 	keys       *keyCache
 }
@@ -98,25 +91,28 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if err != nil {
 		return auth.Verdict{}, err
 	}
-	return a.verify(ctx, attempt, token, payload), nil
+	return a.verify(attempt, signed.Signatures[0].Protected, decodeClaims(payload)), nil
 }
 
-// verify checks the claims of a token whose signature is correct, and applies the rules.
-func (a *authenticator) verify(ctx context.Context, attempt *auth.Attempt, token string, payload []byte) auth.Verdict {
-	verified, err := oidc.NewVerifier(a.issuer, verifiedPayload(payload), &a.config).Verify(ctx, token)
-	if expired, ok := errors.AsType[*oidc.TokenExpiredError](err); ok {
-		if expired.Expiry.IsZero() {
-			return reject(auth.BadCredentials, "the token has no exp claim")
-		}
-		return reject(auth.Expired, "the token expired at %s", expired.Expiry.UTC().Format(time.RFC3339))
+// verify checks the claims of a token whose issuer and signature are correct, and applies the rules. The claims are not
+// decoded into a struct, because encoding/json would let "AUD" override "aud".
+func (a *authenticator) verify(attempt *auth.Attempt, header jose.Header, c claims) auth.Verdict {
+	expiry, expiryErr := c.time("exp")
+	notBefore, notBeforeErr := c.time("nbf")
+	now, audiences := a.host.Now(), c.values("aud")
+	switch err := cmp.Or(checkPurpose(header, c), expiryErr, notBeforeErr); {
+	case err != nil:
+		return reject(auth.BadCredentials, "%v", err)
+	case expiry.IsZero():
+		return reject(auth.BadCredentials, "the token has no exp claim")
+	case expiry.Before(now):
+		return reject(auth.Expired, "the token expired at %s", expiry.UTC().Format(time.RFC3339))
+	case now.Add(notBeforeTolerance).Before(notBefore):
+		return reject(auth.BadCredentials, "the token is not valid before %s", notBefore.UTC().Format(time.RFC3339))
+	case !intersects(audiences, a.audiences):
+		return reject(auth.BadCredentials, "the token is for %.100q, not for %q", audiences, a.audiences)
 	}
-	if err != nil {
-		return reject(auth.BadCredentials, "%s", printable(err.Error()))
-	}
-	if !intersects(verified.Audience, a.audiences) {
-		return reject(auth.BadCredentials, "the token is for %.100q, not for %q", verified.Audience, a.audiences)
-	}
-	c := decodeClaims(payload)
+	subject, _ := c["sub"].(string)
 	user, _ := c.lookup(a.userClaim).(string)
 	if user == "" {
 		return reject(auth.BadCredentials, "the token's claim %q is missing or is not a string", a.userClaim)
@@ -126,20 +122,14 @@ func (a *authenticator) verify(ctx context.Context, attempt *auth.Attempt, token
 		!slices.Equal(c.values("email_verified"), []string{"true"}) {
 		return reject(auth.BadCredentials, "the email address %q is not verified", user)
 	}
-	return a.rules.Admit(attempt, a.host.Now(), rules.User[conditions]{
+	return a.rules.Admit(attempt, now, rules.User[conditions]{
 		Identity: auth.Identity{
-			User: user, Renamed: true, Key: cmp.Or(verified.Subject, user), Expires: verified.Expiry,
+			User: user, Renamed: true, Key: cmp.Or(subject, user), Expires: expiry,
 		},
 		Meets:  c.meets,
 		Values: c.values,
 	})
 }
-
-// verifiedPayload is the oidc.KeySet for one token whose signature the key cache has checked. The verifier would
-// flatten the cache's errors, which distinguish a forged token from an unreachable provider.
-type verifiedPayload []byte
-
-func (p verifiedPayload) VerifySignature(context.Context, string) ([]byte, error) { return p, nil }
 
 func reject(reason auth.Reason, format string, args ...any) auth.Verdict {
 	return auth.Verdict{Outcome: auth.Reject, Reason: reason, Detail: fmt.Sprintf(format, args...)}

@@ -110,6 +110,10 @@ func TestConformance(t *testing.T) {
 			"no audience":                    opsWith("aud", nil),
 			"no expiry":                      opsWith("exp", nil),
 			"not yet valid":                  opsWith("nbf", expires.Unix()),
+			"exp is not a number":            opsWith("exp", "Inf"),
+			"logout event":                   opsWith("events", sso.Claims{}),
+			"refresh token":                  opsWith("typ", "Refresh"),
+			"bound to a key":                 opsWith("cnf", sso.Claims{"jkt": "x"}),
 			"no user":                        opsWith("sub", nil),
 			"no matching rule":               opsWith("groups", "ops dev"),
 			"one of two conditions":          i.Token(sso.Claims{"scope": "nats", "https://x.example/tenant": "a"}),
@@ -166,6 +170,54 @@ func TestSettingsAreCheckedWithoutOpening(t *testing.T) {
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", settings, err, want)
 		}
+	}
+}
+
+// signed returns a token with the header typ and the given members, in that order, after iss and sub.
+func signed(t *testing.T, i *sso.Issuer, typ, members string) string {
+	t.Helper()
+	key := jose.SigningKey{Algorithm: jose.SignatureAlgorithm(i.Key.Algorithm), Key: i.Key}
+	signer, err := jose.NewSigner(key, new(jose.SignerOptions).WithType(jose.ContentType(typ)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	signature, err := signer.Sign(fmt.Appendf(nil, `{"iss":%q,"sub":"alice",%s}`, i.URL, members))
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, err := signature.CompactSerialize()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
+}
+
+const validClaims = `"aud":"trellis","exp":99999999999`
+
+func TestClaimNamesAreCaseSensitive(t *testing.T) {
+	t.Parallel()
+	i := sso.StartIssuer(t)
+	a, _ := authtest.Open(t, Driver{}, settingsFor(i, ""))
+	for members, want := range map[string]auth.Outcome{
+		`"aud":"other","exp":99999999999,"AUD":"trellis"`: auth.Reject,
+		`"aud":"trellis","exp":1,"EXP":99999999999`:       auth.Reject,
+		`"Aud":"trellis","Exp":99999999999`:               auth.Reject,
+		validClaims + `,"nbf":99999999990,"NBF":1`:        auth.Reject,
+		validClaims + `,"AUD":"other","EXP":1,"ISS":"x"`:  auth.Accept,
+	} {
+		t.Run(members, func(t *testing.T) { expect(t, a, signed(t, i, "JWT", members), want) })
+	}
+}
+
+func TestOnlyTokensForLoggingInAreAccepted(t *testing.T) {
+	t.Parallel()
+	i := sso.StartIssuer(t)
+	a, _ := authtest.Open(t, Driver{}, settingsFor(i, ""))
+	for typ, want := range map[string]auth.Outcome{
+		"JWT": auth.Accept, "at+jwt": auth.Accept, "application/at+JWT": auth.Accept,
+		"logout+jwt": auth.Reject, "secevent+jwt": auth.Reject, "dpop+jwt": auth.Reject,
+	} {
+		t.Run(typ, func(t *testing.T) { expect(t, a, signed(t, i, typ, validClaims), want) })
 	}
 }
 
