@@ -29,9 +29,15 @@ type record struct {
 	Owned []string `json:"owned,omitempty"`
 }
 
+// maxRecordSize bounds the record, in bytes. It takes about 100 for each stream.
+const maxRecordSize = 64 << 20
+
 // readRecord returns an empty record if there is none.
 func readRecord(dir string) (*record, error) {
 	path := filepath.Join(dir, storedir.ImportRecord)
+	if info, err := os.Stat(path); err == nil && info.Size() > maxRecordSize {
+		return nil, fmt.Errorf("the import record %s is damaged: it exceeds %d bytes", path, maxRecordSize)
+	}
 	text, err := os.ReadFile(path)
 	r := &record{Format: recordFormat}
 	switch {

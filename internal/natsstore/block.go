@@ -117,7 +117,7 @@ func (r *blockReader) startsWithRecord(b blockFile, data []byte) bool {
 
 func (r *blockReader) decrypt(b blockFile, data []byte) error {
 	s, path := r.stream, strings.TrimSuffix(b.path, ".blk")+".key"
-	file, found, err := readOptional(path)
+	file, found, err := readOptional(path, maxKeySize)
 	switch {
 	case err != nil:
 		return err

@@ -110,9 +110,9 @@ func (s *Stream) readConsumers() error {
 func (s *Stream) readConsumer(name string) error {
 	dir := filepath.Join(s.Dir, consumersDir, name)
 	path := filepath.Join(dir, stateFile)
-	file, hasState, err := readOptional(path)
-	if err != nil {
-		return err
+	file, hasState, stateErr := readOptional(path, maxStateSize)
+	if stateErr != nil && !errors.As(stateErr, new(*Damage)) {
+		return stateErr
 	}
 	config, key, err := s.readConfig(dir, s.Name+"."+name, s.Name+"/"+name)
 	if errors.Is(err, ErrWrongKey) && s.key != nil { // the stream's own key file was readable
@@ -129,6 +129,10 @@ func (s *Stream) readConsumer(name string) error {
 	s.Consumers = append(s.Consumers, c)
 	if !hasState {
 		return nil
+	}
+	if stateErr != nil {
+		c.StateLost = true
+		return stateErr
 	}
 	if len(file) > 0 {
 		var ok bool

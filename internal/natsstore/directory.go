@@ -72,7 +72,7 @@ func clusterSize(dir string) int {
 	if _, err := os.Stat(dir); err != nil {
 		return 0
 	}
-	peers, err := os.ReadFile(filepath.Join(dir, "peers.idx"))
+	peers, _, err := readOptional(filepath.Join(dir, "peers.idx"), maxPeersSize)
 	if err != nil || len(peers) < 4 {
 		return 1
 	}
@@ -105,15 +105,6 @@ func readDir(dir string) ([]fs.DirEntry, error) {
 		return nil, nil
 	}
 	return entries, err
-}
-
-// readOptional returns the content of a file, and whether it exists.
-func readOptional(path string) (content []byte, found bool, err error) {
-	content, err = os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, false, nil
-	}
-	return content, err == nil, err
 }
 
 // fingerprintTail is how many bytes at the end of a block or an index stand for the file. Both end with a checksum.

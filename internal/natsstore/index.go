@@ -1,7 +1,6 @@
 package natsstore
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -41,13 +40,9 @@ const (
 // errIndexVersion stops an import, because deletions that only the index records would be undone.
 var errIndexVersion = errors.New("it was written by a nats-server later than 2.15")
 
-// decodeIndexFile verifies, decrypts and decodes index.db.
-func decodeIndexFile(file []byte, stream string, key *fileKey) (*index, error) {
-	end := len(file) - checksumSize
-	if end < 0 || !bytes.Equal(checksumOf(stream, file[:end]), file[end:]) {
-		return nil, errors.New("its checksum does not match")
-	}
-	plain, ok := key.open(file[:end])
+// decodeIndexFile decrypts and decodes an index.db whose checksum is correct.
+func decodeIndexFile(file []byte, key *fileKey) (*index, error) {
+	plain, ok := key.open(file[:max(len(file)-checksumSize, 0)])
 	if !ok {
 		return nil, errors.New("it cannot be decrypted")
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -181,6 +182,48 @@ func TestUnknownFormatsAreRefused(t *testing.T) {
 	}
 }
 
+// It is not parallel, because it counts the allocations of the process.
+func TestHugeDamagedFilesAreNotReadIntoMemory(t *testing.T) {
+	config := []byte(`{"name":"S","sources":[{}]}`)
+	for name, want := range map[string]string{
+		"msgs/index.db":  "its checksum does not match",
+		"sources.db":     "is malformed",
+		"meta.inf":       "629145600 bytes exceed the limit of 67108864",
+		"meta.key":       "629145600 bytes exceed the limit of 4096",
+		"meta.sum":       "does not match the checksum",
+		"msgs/1.key":     "exceed the limit",
+		"msgs/2.blk":     "too many for a block",
+		"obs/C/o.dat":    "exceed the limit",
+		"obs/C/meta.inf": "exceed the limit",
+	} {
+		l := Location{Account: "A", Name: "S", Dir: t.TempDir()}
+		files := map[string][]byte{"meta.inf": config, "msgs/1.blk": blockOf(1, 1), "obs/C/meta.inf": config}
+		files[name] = nil
+		for name, content := range files {
+			path := filepath.Join(l.Dir, name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := os.Truncate(filepath.Join(l.Dir, name), 600<<20); err != nil { // a sparse file
+			t.Fatal(err)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		s, err := l.Read(t.Context(), nil, func(int64) {})
+		runtime.ReadMemStats(&after)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if got := fmt.Sprint(s.Damage, s.Warnings); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %q", name, got, want)
+		}
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 8<<20 {
+			t.Errorf("%s: %d bytes were allocated", name, allocated)
+		}
+	}
+}
+
 // Whatever byte changes, no record is altered, and only the one with that byte is lost.
 func TestOneChangedByteLosesOneRecord(t *testing.T) {
 	t.Parallel()
@@ -220,7 +263,7 @@ func TestIndexesOfAllVersionsAreDecoded(t *testing.T) {
 		deleted := rapid.SliceOfNDistinct(rapid.Uint64Range(first, first+4999), 0, 5, rapid.ID).Draw(t, "deleted")
 		version := byte(rapid.IntRange(1, maxIndexVersion).Draw(t, "version"))
 		file := encodeIndex(version, blockOf(1, 1), append([]uint64{first, first + 4999}, deleted...))
-		x, err := decodeIndexFile(file, "S", nil)
+		x, err := decodeIndexFile(file, nil)
 		want := make(seqSet)
 		for _, seq := range deleted {
 			want.add(seq)

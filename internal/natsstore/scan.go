@@ -59,14 +59,17 @@ type scanner struct {
 // loadIndex reads index.db and finds out whether it is current.
 func (s *scanner) loadIndex() error {
 	path := filepath.Join(s.dir, indexFile)
-	file, found, err := readOptional(path)
-	if err != nil {
+	file, found, err := readIndex(path, s.Name)
+	if err != nil && !errors.Is(err, errIndexChecksum) {
 		return err
 	}
 	if !found {
 		return s.refuseOldFormat()
 	}
-	if s.index, err = decodeIndexFile(file, s.Name, s.key); errors.Is(err, errIndexVersion) {
+	if err == nil {
+		s.index, err = decodeIndexFile(file, s.key)
+	}
+	if errors.Is(err, errIndexVersion) {
 		return fmt.Errorf("%s: %w", path, err)
 	} else if err != nil {
 		s.warn("%s is ignored, as nats-server would ignore it: %v", path, err)

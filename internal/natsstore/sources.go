@@ -1,6 +1,7 @@
 package natsstore
 
 import (
+	"errors"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -17,12 +18,12 @@ type SourceOffset struct {
 // readSources reads sources.db, which versions before 2.15 do not write.
 func (s *Stream) readSources() error {
 	path := filepath.Join(s.Dir, sourcesFile)
-	file, found, err := readOptional(path)
-	if !found {
+	file, found, err := readOptional(path, maxStateSize)
+	if !found || err != nil && !errors.As(err, new(*Damage)) {
 		return err
 	}
 	offsets, from, ok := decodeSources(file)
-	if !ok {
+	if !ok { // or too large
 		s.warn("%s is malformed; the positions of the sources are taken from the messages", path)
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"os"
 	"path/filepath"
 	"time"
 )
@@ -118,14 +117,14 @@ func (l Location) Read(ctx context.Context, keys []string, progress func(bytes i
 // readConfig returns the JSON in the meta.inf of a stream or consumer, and the key of the files in its folder.
 func (s *Stream) readConfig(dir, keyContext, checksumOwner string) (config []byte, key *fileKey, err error) {
 	path := filepath.Join(dir, configFile)
-	file, found, err := readOptional(path)
+	file, found, err := readOptional(path, maxStateSize)
 	if err != nil {
 		return nil, nil, err
 	}
 	if !found {
 		return nil, nil, errors.Join(damaged(path, 0, "the file is missing"), errNoConfig)
 	}
-	wrapped, encrypted, err := readOptional(filepath.Join(dir, configKeyFile))
+	wrapped, encrypted, err := readOptional(filepath.Join(dir, configKeyFile), maxKeySize)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -142,7 +141,7 @@ func (s *Stream) readConfig(dir, keyContext, checksumOwner string) (config []byt
 	if err := json.Unmarshal(config, new(any)); errors.As(err, &syntax) {
 		return nil, nil, damaged(path, int(syntax.Offset), "%v", err)
 	}
-	sum, err := os.ReadFile(filepath.Join(dir, configSumFile))
+	sum, _, err := readOptional(filepath.Join(dir, configSumFile), maxKeySize)
 	if key == nil && (err != nil || string(sum) != hex.EncodeToString(checksumOf(checksumOwner, file))) {
 		s.Damage = append(s.Damage, damaged(path, 0, "the file does not match the checksum in %s", configSumFile))
 	}

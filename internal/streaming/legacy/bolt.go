@@ -111,11 +111,41 @@ func (w boltWalk) page(id uint64, depth int, visit boltVisitor) error {
 	}
 	w.seen[id] = true
 	if overflow := uint64(little.Uint32(page[12:])); overflow > 0 {
-		if page, err = w.readAt(offset, (overflow+1)*w.pageSize); err != nil {
+		if page, err = w.readUsed(offset, page, (overflow+1)*w.pageSize); err != nil {
 			return err
 		}
 	}
 	return w.elements(page, offset, depth, visit)
+}
+
+// readUsed reads a page that states a size beyond its first part. It ends with the last element, so that a damaged size
+// costs no memory.
+func (w boltWalk) readUsed(offset uint64, first []byte, size uint64) ([]byte, error) {
+	end := boltHeaderSize + uint64(little.Uint16(first[10:]))*boltElementSize
+	if size > w.size-offset || end > size {
+		return nil, invalidPage(offset)
+	}
+	table, err := w.readAt(offset, end)
+	if err != nil || little.Uint16(first[8:]) != boltLeaf {
+		return table, err
+	}
+	used := end
+	for at := uint64(boltHeaderSize); at < end; at += boltElementSize {
+		_, _, next := leafElement(table, at)
+		used = max(used, next)
+	}
+	if used > size {
+		return nil, invalidPage(offset)
+	}
+	return w.readAt(offset, used)
+}
+
+// leafElement returns where in a page the key and the value of an element begin, and where the value ends.
+func leafElement(page []byte, at uint64) (key, value, end uint64) {
+	element := page[at:]
+	key = at + uint64(little.Uint32(element[4:]))
+	value = key + uint64(little.Uint32(element[8:]))
+	return key, value, value + uint64(little.Uint32(element[12:]))
 }
 
 func (w boltWalk) elements(page []byte, offset uint64, depth int, visit boltVisitor) error {
@@ -134,9 +164,7 @@ func (w boltWalk) elements(page []byte, offset uint64, depth int, visit boltVisi
 			}
 			continue
 		}
-		key := uint64(at) + uint64(little.Uint32(element[4:]))
-		value := key + uint64(little.Uint32(element[8:]))
-		next := value + uint64(little.Uint32(element[12:]))
+		key, value, next := leafElement(page, uint64(at))
 		if next > uint64(len(page)) {
 			return invalidPage(offset)
 		}

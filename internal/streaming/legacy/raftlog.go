@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc64"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -157,7 +158,7 @@ func (l *raftLog) restoreSnapshot(folder string) (uint64, error) {
 		}
 		var meta metadata
 		name := filepath.Join(folder, entry.Name(), "meta.json")
-		data, err := os.ReadFile(name)
+		data, err := readMetadata(name)
 		if err != nil {
 			return 0, err
 		}
@@ -171,14 +172,9 @@ func (l *raftLog) restoreSnapshot(folder string) (uint64, error) {
 	if path == "" {
 		return 0, nil
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return 0, err
-	}
-	sum := binary.BigEndian.AppendUint64(nil, crc64.Checksum(data, crc64.MakeTable(crc64.ECMA)))
+	data, err := readSnapshot(path, latest.CRC)
 	switch {
-	case !bytes.Equal(sum, latest.CRC):
-		err = errors.New("corrupted data")
+	case err != nil:
 	case len(data) == 0: // the server had no state
 	case len(data) < 4 || uint64(little.Uint32(data)) > uint64(len(data)-4):
 		err = errors.New("invalid length")
@@ -189,6 +185,33 @@ func (l *raftLog) restoreSnapshot(folder string) (uint64, error) {
 		return 0, fmt.Errorf("%s: %w", path, err)
 	}
 	return latest.Index, nil
+}
+
+// maxMetadataSize bounds the meta.json of a snapshot, in bytes.
+const maxMetadataSize = 1 << 20
+
+func readMetadata(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxMetadataSize {
+		return nil, fmt.Errorf("%s: %d bytes exceed the limit of %d", path, info.Size(), maxMetadataSize)
+	}
+	return os.ReadFile(path)
+}
+
+// readSnapshot reads a file into memory only if it has the given checksum.
+func readSnapshot(path string, crc []byte) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	if _, err := io.Copy(sum, f); err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(sum.Sum(nil), crc) {
+		return nil, errors.New("corrupted data")
+	}
+	return os.ReadFile(path)
 }
 
 // checkUnchanged fails if a running server has written to the log since it was opened.

@@ -130,11 +130,32 @@ func (f *recordFile) next() bool {
 	if f.typed {
 		f.kind, size = byte(size>>typeShift), size&(1<<typeShift-1)
 	}
-	if !f.take(int64(size)) {
+	if size > largeRecord && !f.checkLarge(int64(size), sum) || !f.take(int64(size)) {
 		return false
 	}
-	if got := crc32.Checksum(f.payload, f.table); got != sum && !f.options.SkipCRC {
-		f.fail(fmt.Errorf("corrupted data, expected crc to be 0x%08x, got 0x%08x", sum, got))
+	return f.checkCRC(crc32.Checksum(f.payload, f.table), sum)
+}
+
+// largeRecord is the size in bytes beyond which a record is checked before it is read into memory.
+const largeRecord = 4 << 20
+
+// checkLarge reports whether the next size bytes may be read. A damaged size could otherwise cost gigabytes.
+func (f *recordFile) checkLarge(size int64, want uint32) bool {
+	file, ok := f.file.(io.ReaderAt)
+	if !ok || f.options.SkipCRC || size > f.size-f.end {
+		return true
+	}
+	sum := crc32.New(f.table)
+	if _, err := io.Copy(sum, io.NewSectionReader(file, f.end, size)); err != nil {
+		f.fail(err)
+		return false
+	}
+	return f.checkCRC(sum.Sum32(), want)
+}
+
+func (f *recordFile) checkCRC(got, want uint32) bool {
+	if got != want && !f.options.SkipCRC {
+		f.fail(fmt.Errorf("corrupted data, expected crc to be 0x%08x, got 0x%08x", want, got))
 	}
 	return f.err == nil
 }
