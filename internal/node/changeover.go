@@ -203,13 +203,8 @@ func (s *changeoverService) target(o *config.Options) (changeover.Target, error)
 
 // reportProgress shows an import in the log, in health checks and to the service manager, until stop is called.
 func (s *changeoverService) reportProgress(ctx context.Context, progress *changeover.Progress) (stop func()) {
-	notify := func() {
-		if s.config.Starting != nil {
-			s.config.Starting(progress.String())
-		}
-	}
 	s.running.Store(progress)
-	notify()
+	s.progress.report(progress.String())
 	ctx, cancel := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
 	reporter.Go(func() {
@@ -221,7 +216,7 @@ func (s *changeoverService) reportProgress(ctx context.Context, progress *change
 				return
 			case <-ticker.C:
 				s.log.Noticef("%v, stream %s", progress, progress.Stream())
-				notify()
+				s.progress.set(progress.String())
 			}
 		}
 	})

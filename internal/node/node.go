@@ -89,6 +89,7 @@ type Node struct {
 	background sync.WaitGroup // goroutines that Shutdown waits for
 	shutdown   sync.Once
 	serving    atomic.Bool // Start has succeeded
+	progress   startProgress
 
 	// control is a lock whose waiters can give up. It serializes Start, reloads and Shutdown, and guards the fields of
 	// this group.
@@ -135,6 +136,7 @@ func New(ctx context.Context, c Config) *Node {
 	if n.clock == nil {
 		n.clock = clock.System()
 	}
+	n.progress.notify = c.Starting
 	n.ctx, n.cancel = context.WithCancel(ctx)
 	n.components = n.newComponents()
 	n.started = make([]bool, len(n.components))
@@ -154,6 +156,7 @@ func (n *Node) Start() error {
 			return ErrStarted
 		}
 		n.begun = true
+		defer n.progress.repeat()()
 		o := n.Options()
 		var enabled []int
 		for i := range n.components {
@@ -175,6 +178,7 @@ func (n *Node) startComponents(indexes []int, o *config.Options) error {
 	for _, i := range indexes {
 		n.started[i] = true
 		if start := n.components[i].Start; start != nil {
+			n.progress.set("Starting: " + n.components[i].Name)
 			if err := start(n.ctx, o); err != nil {
 				return err
 			}
@@ -182,6 +186,7 @@ func (n *Node) startComponents(indexes []int, o *config.Options) error {
 	}
 	for _, i := range indexes {
 		if listen := n.components[i].Listen; listen != nil {
+			n.progress.set("Starting: " + n.components[i].Name)
 			if err := listen(o); err != nil {
 				return err
 			}

@@ -142,7 +142,7 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	options.OpenEngine = func(context.Context) (*engine.Engine, func(context.Context) error, error) {
 		return s.engine, nil, nil
 	}
-	return options, importAtStart(s.ctx, o.Streaming, LegacyTarget(o.Streaming, plan, s.engine), log)
+	return options, s.importAtStart(s.ctx, o.Streaming, LegacyTarget(o.Streaming, plan, s.engine), log)
 }
 
 // stopped shuts the node down after the streaming server has ended by itself.

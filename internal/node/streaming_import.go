@@ -46,7 +46,7 @@ func LegacyTarget(c *config.Streaming, plan *store.Plan, e *engine.Engine) legac
 
 // importAtStart imports the store of nats-streaming-server that the configuration names, unless there is none or it
 // has been imported. Any other outcome stops the start, so a server never runs empty beside old data.
-func importAtStart(ctx context.Context, c *config.Streaming, to legacy.Target, log *slog.Logger) error {
+func (n *Node) importAtStart(ctx context.Context, c *config.Streaming, to legacy.Target, log *slog.Logger) error {
 	from, err := LegacySource(c)
 	if from == nil {
 		return err
@@ -58,7 +58,11 @@ func importAtStart(ctx context.Context, c *config.Streaming, to legacy.Target, l
 	o.Progress = func(p legacy.Progress) {
 		if p.Messages%1024 == 1 && time.Since(logged) >= importLogInterval {
 			logged = time.Now()
-			log.Info(fmt.Sprintf("Importing %v: %d%%, channel %q", from, 100*p.Done/max(p.Total, 1), p.Channel))
+			status := fmt.Sprintf("Importing %v: %d%%, channel %q", from, 100*p.Done/max(p.Total, 1), p.Channel)
+			log.Info(status)
+			if !n.serving.Load() { // a standby imports after the start
+				n.progress.report(status)
+			}
 		}
 	}
 	switch summary, err := legacy.Import(ctx, from, to, o); {

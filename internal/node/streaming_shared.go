@@ -36,7 +36,7 @@ func (s streamingService) openShared(
 		return nil, nil, errors.Join(err, closeStore(context.WithoutCancel(ctx)))
 	}
 	release := func(ctx context.Context) error { return errors.Join(e.Close(ctx), closeStore(ctx)) }
-	if err := importAtStart(ctx, c, LegacyTarget(c, plan, e), streamLog); err != nil {
+	if err := s.importAtStart(ctx, c, LegacyTarget(c, plan, e), streamLog); err != nil {
 		if ctx.Err() == nil {
 			s.stopped(err) // trying again would not help
 		}
