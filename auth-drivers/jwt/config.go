@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -50,7 +51,7 @@ var (
 				n.Errorf("unknown resolver type %q", kind)
 			}
 		})
-	urlOption     = option.Text("url").Doc("URL that account keys are appended to; url only.")
+	urlOption     = option.Text("url").ShowAs(redact.URL).Doc("URL that account keys are appended to; url only.")
 	tlsOption     = option.Block("tls", tlsTable).Doc("TLS settings for the URL; url only.")
 	dirOption     = option.Text("dir").Doc("Directory of the JWTs; full and cache only.")
 	limitOption   = option.Number("limit").Doc("Maximum number of stored JWTs; full and cache only.")

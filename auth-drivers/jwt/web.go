@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/textfile"
@@ -84,19 +85,19 @@ func (w *web) load(ctx context.Context, key string) (string, error) {
 func (w *web) get(ctx context.Context, key string) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.base+key, nil)
 	if err != nil {
-		return "", fmt.Errorf("could not fetch <%q>: %w", redacted(w.base+key), unwrapped(err))
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), unwrapped(err))
 	}
 	response, err := w.client.Do(request)
 	if err != nil {
-		return "", fmt.Errorf("could not fetch <%q>: %w", redacted(w.base+key), unwrapped(err))
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), unwrapped(err))
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("could not fetch <%q>: %w", redacted(w.base+key), statusError(response.StatusCode))
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), statusError(response.StatusCode))
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, jwt.MaxTokenSize+1))
 	if err != nil {
-		return "", fmt.Errorf("could not fetch <%q>: %w", redacted(w.base+key), err)
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), err)
 	}
 	return string(body), nil
 }
@@ -105,19 +106,10 @@ func (w *web) get(ctx context.Context, key string) (string, error) {
 // credentials.
 func unwrapped(err error) error {
 	var of *url.Error
-	if errors.As(err, &of) {
+	if errors.As(redact.Error(err), &of) {
 		return of.Err
 	}
 	return err
-}
-
-// redacted is a URL without its password.
-func redacted(text string) string {
-	u, err := url.Parse(text)
-	if err != nil {
-		return "invalid URL"
-	}
-	return u.Redacted()
 }
 
 func (*web) save(d *document, _ auth.Origin, inUse bool) (auth.Saved, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/internal/rules"
 	"github.com/trellismq/trellis/auth-drivers/internal/transport"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -36,7 +37,7 @@ var (
 			Doc("Claim that holds the user name.")
 	algorithmsOption = option.TextOrList("algorithms").Default(supportedAlgorithms).
 				Doc("Accepted signature algorithms.").Check(checkAlgorithms)
-	jwksOption = option.Text("jwks_url").
+	jwksOption = option.Text("jwks_url").ShowAs(redact.URL).
 			Doc("URL of the provider's keys; default: found by discovery.")
 	refreshOption = option.Duration("key_refresh").Default(5 * time.Minute).
 			Doc("Interval at which the keys are fetched.")

@@ -13,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/transport"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -66,17 +67,17 @@ func (p *provider) fetchKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
 	request.Header.Set("Cache-Control", "no-cache")
 	response, err := p.client.Do(request)
 	if err != nil {
-		return nil, err
+		return nil, redact.Error(err)
 	}
 	defer response.Body.Close()
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.NewDecoder(response.Body).Decode(&set); err != nil {
-		return nil, fmt.Errorf("key set %s: %w", request.URL.Redacted(), err)
+		return nil, fmt.Errorf("key set %s: %w", redact.URL(request.URL.String()), err)
 	}
 	if set.Keys == nil {
-		return nil, fmt.Errorf("key set %s has no member \"keys\"", request.URL.Redacted())
+		return nil, fmt.Errorf("key set %s has no member \"keys\"", redact.URL(request.URL.String()))
 	}
 	return signingKeys(set.Keys), nil
 }

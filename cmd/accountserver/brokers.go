@@ -16,6 +16,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/internal/clientfiles"
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 const (
@@ -53,8 +54,10 @@ func (s *Server) connect(ctx context.Context) error {
 	options := []nats.Option{
 		nats.Name(name), nats.NoEcho(), nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
 		nats.MaxReconnects(int(o.MaxReconnects)), nats.ReconnectWait(o.ReconnectWait), nats.Timeout(o.ConnectTimeout),
-		nats.ConnectHandler(func(nc *nats.Conn) { s.log.Noticef("Connected to NATS at %s", nc.ConnectedUrlRedacted()) }),
-		nats.ReconnectHandler(func(nc *nats.Conn) { s.log.Noticef("Reconnected to NATS at %s", nc.ConnectedUrlRedacted()) }),
+		nats.ConnectHandler(func(nc *nats.Conn) { s.log.Noticef("Connected to NATS at %s", redact.URL(nc.ConnectedUrl())) }),
+		nats.ReconnectHandler(func(nc *nats.Conn) {
+			s.log.Noticef("Reconnected to NATS at %s", redact.URL(nc.ConnectedUrl()))
+		}),
 		nats.ReconnectErrHandler(s.unreachable()),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
@@ -80,6 +83,7 @@ func (s *Server) connect(ctx context.Context) error {
 	}
 	var err error
 	if b.nc, err = nats.Connect(strings.Join(o.Servers, ","), options...); err != nil {
+		err = redact.Error(err)
 		return fmt.Errorf("connecting to NATS: %w", err)
 	}
 	s.brokers.Store(b)

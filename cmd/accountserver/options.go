@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -133,7 +134,8 @@ var schema = option.NewSchema([]option.Binding[*Options]{
 	option.Into(option.Text("systemaccountjwtpath").Doc("File with the system account's JWT, which is served when the store does not have it."),
 		func(o *Options) *string { return &o.SystemAccountFile }),
 }, option.Within(func(o *Options) *Replication { return &o.Replication },
-	option.Into(option.Text("primary").Doc("URL of an account server to replicate from at start."), func(r *Replication) *string { return &r.Primary }),
+	option.Into(option.Text("primary").ShowAs(redact.URL).Doc("URL of an account server to replicate from at start."),
+		func(r *Replication) *string { return &r.Primary }),
 	option.Into(milliseconds("replicationtimeout").Default(5*time.Second).Doc("Timeout of that replication."), func(r *Replication) *time.Duration { return &r.Timeout }),
 	option.Into(option.Number("maxreplicationpack").Default(defaultMaxPack).Check(func(n *option.Node, most int64) {
 		if most < 0 {

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/jwt/v2"
+
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 // copyPrimary takes over what another account server has. A server that cannot do so
@@ -24,7 +26,7 @@ func (s *Server) copyPrimary(ctx context.Context) {
 		s.log.Warnf("Cannot replicate from the primary, using the stored JWTs: %v", err)
 		return
 	}
-	s.log.Noticef("Replicated %d JWTs from the primary %s", n, r.Primary)
+	s.log.Noticef("Replicated %d JWTs from the primary %s", n, redact.URL(r.Primary))
 }
 
 // download merges a pack and returns its number of lines.
@@ -33,15 +35,15 @@ func (s *Server) download(ctx context.Context, url string) (int, error) {
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return 0, err
+		return 0, redact.Error(err)
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return 0, err
+		return 0, redact.Error(err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("%s returned %s", request.URL.Redacted(), response.Status)
+		return 0, fmt.Errorf("%s returned %s", redact.URL(request.URL.String()), response.Status)
 	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, 2*jwt.MaxTokenSize)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -188,11 +189,11 @@ func readURLs(n *option.Node, what string) []*url.URL {
 	for _, entry := range entries {
 		u, err := url.Parse(entry.String())
 		if entry.Kind() != option.String || err != nil {
-			entry.Errorf("error parsing %s url [%q]", what, entry)
+			entry.Errorf("error parsing %s url [%q]", what, redact.URL(entry.String()))
 			continue
 		}
 		if seen[u.String()] {
-			entry.Key = u.Redacted()
+			entry.Key = redact.URL(u.String())
 			entry.Misuse("Duplicate %s entry detected", what)
 			continue
 		}
@@ -202,11 +203,11 @@ func readURLs(n *option.Node, what string) []*url.URL {
 	return urls
 }
 
-// showURLs renders URLs without their passwords.
+// showURLs renders URLs without their secrets.
 func showURLs(urls []*url.URL) string {
 	shown := make([]string, len(urls))
 	for i, u := range urls {
-		shown[i] = u.Redacted()
+		shown[i] = redact.URL(u.String())
 	}
 	return "[" + strings.Join(shown, " ") + "]"
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -197,7 +198,7 @@ var commandFlags = []*Flag{
 		command: func(c *CommandLine, v *option.Value) { c.HelpTLS = v.Bool }},
 }
 
-// hideUserInfo blanks the user part of each URL of a comma-separated list.
+// hideUserInfo blanks the user part and the query of each URL of a comma-separated list.
 func hideUserInfo(value string) string {
 	urls := strings.Split(value, ",")
 	for i, u := range urls {
@@ -209,6 +210,9 @@ func hideUserInfo(value string) string {
 		}
 		if at := strings.LastIndexByte(rest, '@'); at >= 0 {
 			urls[i] = scheme + option.Redacted + rest[at:]
+		}
+		if strings.ContainsAny(u, "?#") {
+			urls[i] = redact.URL(u)
 		}
 	}
 	return strings.Join(urls, ",")

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -185,7 +186,7 @@ func applyClusterURL(o *Options, v *option.Value) error {
 // parseListenURL accepts the port -1, which url.Parse does not.
 func parseListenURL(text string) (*url.URL, error) {
 	random := strings.HasSuffix(text, ":-1")
-	u, err := url.Parse(strings.TrimSuffix(text, ":-1"))
+	u, err := redact.ParseURL(strings.TrimSuffix(text, ":-1"))
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +205,7 @@ func applyRoutes(o *Options, v *option.Value) error {
 		if text = strings.TrimSpace(text); text == "" {
 			continue
 		}
-		u, err := url.Parse(text)
+		u, err := redact.ParseURL(text)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -174,7 +175,7 @@ func checkRemotes(n *option.Node, remotes []*Remote) {
 func (r *Remote) String() string {
 	urls := make([]string, len(r.URLs))
 	for i, u := range r.URLs {
-		urls[i] = `"` + u.Redacted() + `"`
+		urls[i] = `"` + redact.URL(u.String()) + `"`
 	}
 	text := "urls=[" + strings.Join(urls, " ") + `], account="` + r.Account + `"`
 	switch {
@@ -251,7 +252,7 @@ var migrateTable = option.NewTable(
 )
 
 var remoteProxySchema = option.NewSchema([]option.Binding[*RemoteProxy]{
-	option.Into(option.Text("url").
+	option.Into(option.Text("url").ShowAs(redact.URL).
 		Doc("URL of the proxy, http or https."),
 		func(p *RemoteProxy) *string { return &p.URL }),
 	option.Into(option.Text("username").
@@ -275,7 +276,7 @@ func checkRemoteProxy(p *RemoteProxy, n *option.Node) {
 		}
 		return
 	}
-	u, err := url.Parse(p.URL)
+	u, err := redact.ParseURL(p.URL)
 	switch {
 	case err != nil:
 		n.Errorf("invalid proxy URL: %v", err)

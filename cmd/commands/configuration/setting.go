@@ -131,8 +131,17 @@ func within(o *option.Option) *option.Option {
 	return &option.Option{Name: o.Name, Type: option.TypeBlock, Table: o.Table}
 }
 
-// userInfo is the part of a URL that holds a password or a token.
-var userInfo = regexp.MustCompile(`//[^/@\s"]*@`)
+// The parts of a URL that may hold a password or a token.
+var (
+	userInfo = regexp.MustCompile(`//[^\s",]*@`)
+	query    = regexp.MustCompile(`(://[^\s"?]*\?)[^\s"]*`)
+)
+
+// redactURLs hides the secrets of the URLs within a text.
+func redactURLs(text string) string {
+	text = query.ReplaceAllString(text, "${1}"+option.Redacted)
+	return userInfo.ReplaceAllString(text, "//"+option.Redacted+"@")
+}
 
 // shown renders a value as it is written. Of a value that no table describes only
 // the keys are, since what is secret is not known.
@@ -144,7 +153,7 @@ func shown(v *option.Value, undescribed bool) string {
 	if v.Kind != option.String {
 		text = string(digest.JSON(v))
 	}
-	return userInfo.ReplaceAllString(text, "//"+option.Redacted+"@")
+	return redactURLs(text)
 }
 
 // blanked returns a copy of a value without its texts.

@@ -160,7 +160,7 @@ func lookUp(tree *option.Value, o *option.Option) *option.Field {
 
 // text renders a value as the options have it.
 func text(o *option.Option, value any) string {
-	return userInfo.ReplaceAllString(o.Show(value), "//"+option.Redacted+"@")
+	return redactURLs(o.Show(value))
 }
 
 // isEmpty reports whether a value says nothing: no text, no list, no block.

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/internal/clientfiles"
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 // patience is how long a server may take to answer a connection attempt.
@@ -45,7 +46,7 @@ func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
 func (d *Dialer) Dial(name string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(d.servers, append(append([]nats.Option{nats.Name(name)}, d.options...), options...)...)
 	if err != nil {
-		return nil, &Error{Servers: hosts(d.servers), Err: err}
+		return nil, &Error{Servers: hosts(d.servers), Err: redact.Error(err)}
 	}
 	return nc, nil
 }
@@ -80,7 +81,7 @@ func hosts(servers string) string {
 				server = scheme + "://" + server
 			}
 		}
-		list[i] = server
+		list[i] = redact.URL(server)
 	}
 	return strings.Join(list, ",")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 // Config is the fixed environment of a [Manager].
@@ -88,7 +89,8 @@ func (o *Options) Validate() error {
 		}
 		for _, u := range r.URLs {
 			if u.Hostname() == "" {
-				return fmt.Errorf("URL %q of gateway %q has no host; write it as nats://host:port", u.Redacted(), r.Name)
+				return fmt.Errorf("URL %q of gateway %q has no host; write it as nats://host:port",
+					redact.URL(u.String()), r.Name)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -147,10 +148,11 @@ func (o *Options) Validate() error {
 		for _, u := range r.URLs {
 			if isWebSocket(u) != isWebSocket(r.URLs[0]) {
 				return fmt.Errorf("remote leaf node configuration cannot have a mix of websocket and non-websocket "+
-					"urls: %q and %q", r.URLs[0].Redacted(), u.Redacted())
+					"urls: %q and %q", redact.URL(r.URLs[0].String()), redact.URL(u.String()))
 			}
 			if u.Hostname() == "" {
-				return fmt.Errorf("leafnode remote %q has no host; write it as nats://host:port", u.Redacted())
+				return fmt.Errorf("leafnode remote %q has no host; write it as nats://host:port",
+					redact.URL(u.String()))
 			}
 		}
 		if err := r.Compression.Validate(); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 const (
@@ -105,7 +106,7 @@ func (d *dialer) run() {
 		case d.ctx.Err() != nil:
 			return
 		case err == errSelf:
-			r.log.Debugf("Detected route to self, ignoring %q", d.url.Redacted())
+			r.log.Debugf("Detected route to self, ignoring %q", redact.URL(d.url.String()))
 			return
 		case err != nil:
 			failures++

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -130,7 +131,7 @@ func (o Options) compile() (*settings, error) {
 	}
 	for _, u := range o.Routes {
 		if u.Hostname() == "" {
-			return nil, fmt.Errorf("route %q has no host; write it as nats://host:port", u.Redacted())
+			return nil, fmt.Errorf("route %q has no host; write it as nats://host:port", redact.URL(u.String()))
 		}
 	}
 	err := o.Compression.Validate()

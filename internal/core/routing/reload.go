@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 // Prepare validates new options, and returns the function that applies them to a listening router.
@@ -88,7 +89,7 @@ func (r *Router) reloadDialersLocked(urls []*url.URL) {
 		d.stop()
 		delete(r.dialers, d)
 		r.closeRoutesLocked(peer.RouteRemoved, func(rt *route) bool { return rt.dialer == d })
-		r.log.Noticef("Removed route %s", d.url.Redacted())
+		r.log.Noticef("Removed route %s", redact.URL(d.url.String()))
 	}
 	for _, u := range added {
 		r.startDialerLocked(&dialer{url: u, explicit: true})

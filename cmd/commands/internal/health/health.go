@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/redact"
 )
 
 const (
@@ -45,7 +46,7 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	}
 	target, err := url.Parse(address)
 	if err != nil || (target.Scheme != "http" && target.Scheme != "https") || target.Host == "" {
-		return usage.Errorf("%q is not a URL such as %s", address, defaultURL)
+		return usage.Errorf("%q is not a URL such as %s", redact.URL(address), defaultURL)
 	}
 	if target.Path == "" {
 		target.Path = "/healthz" // the index page would always pass
@@ -62,7 +63,7 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: timeout}
 	response, err := client.Do(request)
 	if err != nil {
-		return err
+		return redact.Error(err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxShown))
