@@ -45,6 +45,12 @@ func (in *instance) progressOf(m Member) progress {
 	return *in.progressLocked(m)
 }
 
+func (in *instance) forgetProgress(m Member) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	delete(in.followers, m)
+}
+
 // record notes the answer of a follower, which is nil if there was none.
 func (in *instance) record(m Member, term, match uint64, answer *frame) {
 	if in.updateProgress(m, term, match, answer) {

@@ -64,6 +64,7 @@ func (s *supervisor) reconfigure(in *instance) (restless bool) {
 			continue
 		}
 		if incarnation := in.probe(server); incarnation != 0 {
+			in.forgetProgress(Member{server, incarnation}) // a restored server can return as a member that was removed
 			in.raft().AddNonvoter(change("Adding a learner", Member{server, incarnation}))
 			return true
 		}
