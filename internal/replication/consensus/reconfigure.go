@@ -37,7 +37,7 @@ func (s *supervisor) reconfigure(in *instance) (restless bool) {
 		return raft.ServerID(m.id()), raft.ServerAddress(m.id()), members.index, changeTimeout
 	}
 	complete := !slices.ContainsFunc(wanted, func(server string) bool {
-		votes := func(m membershipEntry) bool { return m.Server == server && m.voter }
+		votes := func(m membershipEntry) bool { return m.Server == server && m.voter && !in.progressOf(m.Member).gone }
 		return !slices.Contains(observers, server) && !slices.ContainsFunc(members.list, votes)
 	})
 	if complete && !slices.Contains(wanted, s.node.server) {
