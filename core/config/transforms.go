@@ -20,6 +20,8 @@ type Transform struct {
 	On []string
 	// Subjects are patterns of which a message's subject has to match one.
 	Subjects []string
+	// Except are patterns of subjects that are left out although they match Subjects.
+	Except []string
 	// Accounts whose messages are shown; empty means all but the system account.
 	Accounts []string
 	// Kinds are the types of connections whose messages are shown; empty means all.
@@ -67,6 +69,10 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		Check(patterns).
 		Doc("One or more subject patterns that select messages."),
 		func(t *Transform) *[]string { return &t.Subjects }),
+	option.Into(option.TextOrList("except").
+		Check(patterns).
+		Doc("One or more subject patterns that the transform skips although they match subjects."),
+		func(t *Transform) *[]string { return &t.Except }),
 	option.Into(option.TextOrList("accounts").
 		Doc("Accounts that the transform applies to; default: all but the system account."),
 		func(t *Transform) *[]string { return &t.Accounts }),

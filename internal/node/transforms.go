@@ -31,10 +31,15 @@ func transformsComponent(n *Node) Component {
 			if err := applyInitial(ctx, n.transforms, o); err != nil {
 				return fmt.Errorf("cannot open the transforms: %w", err)
 			}
+			n.warnOfProtocolSubjects(o)
 			return nil
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
-			return n.transforms.Prepare(ctx, old, next)
+			change, err := n.transforms.Prepare(ctx, old, next)
+			if change != nil {
+				n.warnOfProtocolSubjects(next)
+			}
+			return change, err
 		},
 		Stop: func(ctx context.Context) {
 			if err := n.transforms.Close(ctx); err != nil {

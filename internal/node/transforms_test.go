@@ -34,3 +34,24 @@ func TestTransformsArePlanned(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+func TestWarningNamesTheProtocolSubjectsThatATransformCovers(t *testing.T) {
+	t.Parallel()
+	const all, mqtt = `["$JS.>", "$SYS.>", "_INBOX.>"]`, "mqtt { port: 1883 }\n"
+	for _, test := range []struct{ top, transform, want string }{
+		{"", `on: publish, subjects: ">"`, all},
+		{"", `on: [ingest, deliver], subjects: "*.>"`, all},
+		{"", `on: publish, subjects: ">", except: ` + all, ""},
+		{"", `on: publish, subjects: ">", except: ["$JS.API.>", "$SYS.>", "_INBOX.>"]`, `["$JS.>"]`},
+		{"", `on: publish, subjects: "$JS.API.STREAM.>"`, `["$JS.>"]`},
+		{"", `on: publish, subjects: ["*.orders", "*.orders.>", "$KV.>", "*"]`, ""},
+		{"", `on: ingest, subjects: ">"`, ""},
+		{mqtt, `on: ingest, subjects: ">"`, `["$MQTT.>"]`},
+		{"streaming {}\n", `on: publish, subjects: ">", except: ` + all, `["_STAN.>"]`},
+	} {
+		o := options(t, test.top+"transforms: [ { name: m, driver: mapping, "+test.transform+" } ]")
+		if _, got, _ := strings.Cut(strings.Join(protocolWarnings(o), "\n"), "add except: "); got != test.want {
+			t.Errorf("%s%s: suggests %q, want %q", test.top, test.transform, got, test.want)
+		}
+	}
+}

@@ -59,7 +59,8 @@ func validate(o, active *config.Options) error {
 }
 
 // CheckDrivers checks the driver settings in o without running any external plugin. It returns a line for each thing
-// that it could not check. An error in the configuration is an *option.InvalidError.
+// that it could not check, and for each transform that covers protocol subjects. An error in the configuration is an
+// *option.InvalidError.
 func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
 	plugins := host.Inspect(registry)
 	_, authErr := plugins.Plan(o)
@@ -75,5 +76,5 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 			return nil, err
 		}
 	}
-	return plugins.Unchecked(), all.Err()
+	return append(plugins.Unchecked(), protocolWarnings(o)...), all.Err()
 }

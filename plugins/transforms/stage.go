@@ -61,7 +61,7 @@ func concerns(t *config.Transform, system string) func(string, auth.ConnectionTy
 			len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)):
 			return false
 		}
-		return matchesAny(t.Subjects, name)
+		return matchesAny(t.Subjects, name) && !matchesAny(t.Except, name)
 	}
 }
 

@@ -82,6 +82,8 @@ func TestEmissions(t *testing.T) {
 		"another connection":  {plain + ", kinds: STANDARD", "drop", "in.x", ""},
 		"its connection":      {plain + ", kinds: [IN_PROCESS]", "drop", "", ""},
 		"another subject":     {`driver: fake, on: publish, subjects: "other"`, "drop", "in.x", ""},
+		"excepted":            {plain + `, except: [other, "*.x"]`, "drop", "in.x", ""},
+		"not excepted":        {plain + `, except: "in.y"`, "drop", "", ""},
 		"one of its subjects": {`driver: fake, on: publish, subjects: ["other", "*.x"]`, "drop", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
