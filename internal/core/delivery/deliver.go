@@ -2,6 +2,10 @@ package delivery
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
+	if len(m.Payload)+len(m.Reply) > e.safeSize && e.shape != shapeHooked {
+		s.output.endRun()
+		return s.deliverEach(e, m)
+	}
 	switch e.shape {
 	case shapeNone:
 		return false
@@ -61,10 +65,18 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
 	} else {
 		accepted = s.offerAll(e, m)
 	}
+	excess := s.excessCause
+	if excess != "" {
+		s.excessCause = ""
+	}
 	for i := range e.services {
 		accepted = s.importer.request(&e.services[i], m) || accepted
 	}
-	return e.response && s.importer.respond(e, m) || accepted
+	accepted = e.response && s.importer.respond(e, m) || accepted
+	if excess != "" {
+		return s.reportExcess(e, m, excess, accepted)
+	}
+	return accepted
 }
 
 // offerAll offers m to the plain destinations and the queue groups of e.
@@ -125,12 +137,11 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 	return deliverable
 }
 
-// send stages m for d, and reports false if the subscription has reached its limit.
+// send stages m for d, and reports false if the subscription has reached its limit or a peer cannot take m.
 func (s *Source) send(d *destination, m *Message) bool {
 	sub, last := d.sub, false
 	if sub.target.peer != nil {
-		s.offerPeer(d, m)
-		return true
+		return s.offerPeer(d, m)
 	}
 	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
 		return s.egress.sendOutputs(d, m, outputs)

@@ -62,6 +62,8 @@ type matchEntry struct {
 	firstStage int             // index of the first publish transform that may still apply
 	nextStage  int             // index of the one after stage
 
+	safeSize int // bytes of payload and reply that need no check against the limits of peers
+
 	replyPath *destination // of responses to a requester in another cluster, or nil
 
 	plain    []destination
@@ -188,6 +190,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	if e.hasPeers {
 		e.mergePeers()
 	}
+	e.findSafeSize()
 	a.fanout.add(len(e.plain) + len(e.queues))
 	if len(e.plain) > 1 {
 		e.groupFrames()

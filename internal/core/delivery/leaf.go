@@ -19,6 +19,10 @@ import (
 // at both ends: its messages pass mappings, publish transforms and service imports, and its interest reaches through
 // stream imports. Like a route, it carries each message once, with the names of the queue groups that it is for.
 
+// LoopPrefix begins the subjects by which servers find loops of leaf node connections. Local subscriptions to them are
+// not announced, since a server closes the connection that brings its own subject back.
+const LoopPrefix = "$LDS."
+
 // LeafLink describes a leaf node connection. It is immutable.
 type LeafLink struct {
 	Account       *Account
@@ -106,7 +110,7 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 		key = shadowKey(shadow.parent, name)
 	}
 	switch routed := e.routed(s); {
-	case shadow != nil && e.scope != nil:
+	case shadow != nil && (e.scope != nil || len(name) == 0): // a mapping function can leave nothing of a subject
 		return false
 	case routed && s.kind == KindRouter && link.Spoke && !bytes.HasPrefix(name, []byte(responsePrefix)):
 		return false // the entry server has its own connection to the hub

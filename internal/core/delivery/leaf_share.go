@@ -100,6 +100,9 @@ func (p *Peer) forGroupsOnly(queues []byte) bool {
 	return len(queues) > 0 && p.GroupsOnly && peerproto.IsGroupsOnly(queues)
 }
 
+// takesGroupsOnly reports whether the peer honours that mark. A hub does not take it from its leaf nodes.
+func (p *Peer) takesGroupsOnly() bool { return p.GroupsOnly && (p.Leaf == nil || !p.Leaf.Spoke) }
+
 // forShare returns the entry that has the destinations of m's share, given that of the usual delivery.
 func (e *matchEntry) forShare(s *Source, m *Message) *matchEntry {
 	if m.share == e.share {
@@ -140,10 +143,10 @@ func (sh share) includes(s *Source, sub *Subscription) bool {
 // excludesPlain reports whether the frames for a peer must be marked as being for queue groups only.
 func (sh share) excludesPlain(p *Peer) bool {
 	switch {
-	case !p.GroupsOnly:
+	case !p.takesGroupsOnly():
 		return false
 	case p.Leaf != nil:
-		return sh&shareNoPlain != 0 && !p.Leaf.Spoke
+		return sh&shareNoPlain != 0
 	}
 	return sh != 0 && sh&shareClusterPlain == 0
 }

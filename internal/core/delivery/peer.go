@@ -28,6 +28,9 @@ type Peer struct {
 	Permissions, Imports atomic.Pointer[account.Permissions]
 	// Log writes a frame to the trace log while the target is logged.
 	Log func(account string, line, payload []byte)
+
+	limits       atomic.Pointer[peerproto.Limits]
+	excessLogged atomic.Int64 // Unix nanoseconds
 }
 
 // maySend reports whether both servers let a message go to the peer. A subscription with wildcards matches subjects
@@ -212,13 +215,15 @@ func (e *matchEntry) mergePeers() {
 	}
 }
 
-// offerPeer sends m to a peer, or adds d to its frame, which sendFrames sends.
-func (s *Source) offerPeer(d *destination, m *Message) {
+// offerPeer sends m to a peer, or adds d to its frame, which sendFrames sends. It reports false if m is too large.
+func (s *Source) offerPeer(d *destination, m *Message) bool {
 	f := d.frame
 	switch {
+	case d.mayExceed(m, d.sub.key) && s.refusesOffer(d, m):
+		return false
 	case f == nil:
 		s.sendToPeer(d, m)
-		return
+		return true
 	case f.first == nil:
 		f.first, f.queues = d, f.queues[:0]
 		if f.groupsOnly {
@@ -231,6 +236,7 @@ func (s *Source) offerPeer(d *destination, m *Message) {
 		f.queues = append(f.queues, ' ')
 	}
 	f.queues = append(f.queues, d.sub.queue...)
+	return true
 }
 
 func (s *Source) sendFrames(e *matchEntry, m *Message) {
@@ -256,6 +262,23 @@ func (s *Source) stageForPeer(d *destination, m *Message) {
 			return
 		}
 	}
+	if d.mayExceed(m, d.queueList()) {
+		s.stageLarge(d, m)
+	} else {
+		s.stageFrame(d, m)
+	}
+}
+
+// queueList returns the groups that the current message's frame for a peer names.
+func (d *destination) queueList() []byte {
+	if d.frame != nil {
+		return d.frame.queues
+	}
+	return d.sub.key
+}
+
+// stageFrame stages a message that is within the peer's limits.
+func (s *Source) stageFrame(d *destination, m *Message) {
 	if t := d.sub.target; t.logged.Load() {
 		line, payload := d.appendPeerLine(nil, m)
 		t.peer.Log(d.sub.account.name, line, payload)
@@ -283,9 +306,9 @@ func (d *destination) appendPeerFrame(dst []byte, m *Message) []byte {
 // appendPeerLine appends the control line of m for a peer, and returns the payload that must follow.
 func (d *destination) appendPeerLine(dst []byte, m *Message) (extended, payload []byte) {
 	t := d.staged.target
-	line := peerproto.MessageLine{Reply: m.Reply, Queues: d.sub.key, Stored: m.StoredSubject, HeaderSize: m.HeaderSize}
-	if line.ReplyPrefix = d.replyPrefix(m); d.frame != nil {
-		line.Queues = d.frame.queues
+	line := peerproto.MessageLine{
+		Reply: m.Reply, ReplyPrefix: d.replyPrefix(m), Queues: d.queueList(), Stored: m.StoredSubject,
+		HeaderSize: m.HeaderSize,
 	}
 	if payload = m.Payload; !t.headers.Load() {
 		line.HeaderSize, payload = 0, m.Body()

@@ -48,6 +48,8 @@ type Source struct {
 
 	// storedDenied is set when a receiver's permissions deny the StoredSubject of the message being delivered.
 	storedDenied bool
+	// excessCause is set while a message is offered, if it exceeds the limits of a peer.
+	excessCause string
 
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter

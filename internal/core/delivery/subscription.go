@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
@@ -54,6 +55,9 @@ func NewSubscription(t *Target, a *Account, c SubscriptionConfig) *Subscription 
 	s := &Subscription{
 		target: t, account: a, subject: c.Subject, queue: c.Queue, key: slices.Clone(c.Key),
 		weight: max(c.Weight, 1), origin: c.Origin, localOnly: c.LocalOnly, leaf: c.Leaf, cluster: c.Cluster,
+	}
+	if t.peer == nil && strings.HasPrefix(c.Subject, LoopPrefix) {
+		s.localOnly = true
 	}
 	if t.peer != nil && c.Queue != "" {
 		s.key = []byte(c.Queue)

@@ -181,7 +181,7 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		Host: host, Port: port, Headers: o.Headers, MaxPayload: o.MaxPayload,
 		AuthRequired: o.Authenticate != nil, TLSRequired: o.TLS != nil, TLSVerify: o.TLS != nil,
 		Gateway: m.name, GatewayURL: m.address, GatewayURLs: m.addressesLocked(), ReplyPrefixes: true, InterestOnly: true,
-		Trellis: true, Replicates: o.JetStream, Domain: o.Domain,
+		Trellis: true, Replicates: o.JetStream, Domain: o.Domain, Limits: o.Limits.Announced(),
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,6 @@ import (
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // Texts of -ERR that the other side acts on.
@@ -37,13 +37,14 @@ const gatewayReplies = "_GR_.>"
 
 // link is one leaf node connection. It implements [peer.LeafRole] and [session.Leaf].
 type link struct {
-	manager     *Manager
-	conn        *peer.Conn
-	dialer      *dialer    // nil if the connection was accepted
-	ws          *webSocket // nil on plain TCP
-	ownCluster  string     // the name that the handshake gave
-	masksDomain bool       // its INFO masks the JetStream domain
-	expiry      clock.Timer
+	manager        *Manager
+	conn           *peer.Conn
+	dialer         *dialer    // nil if the connection was accepted
+	ws             *webSocket // nil on plain TCP
+	ownCluster     string     // the name that the handshake gave
+	masksDomain    bool       // its INFO masks the JetStream domain
+	maxControlLine int        // which a reload does not change
+	expiry         clock.Timer
 
 	// These belong to the goroutine that reads, until state is set.
 	nonce        string
@@ -57,6 +58,9 @@ type link struct {
 	maxSubs atomic.Int64            // negative for no limit
 	pause   atomic.Int64            // nanoseconds to add before the next dial
 	ended   atomic.Pointer[ending]
+
+	limitsMu  sync.Mutex       // keeps the announcements of limits in the order of their changes
+	announced peerproto.Limits // guarded by limitsMu
 }
 
 type tlsSession struct {
@@ -93,6 +97,7 @@ func (m *Manager) startLink(socket *netio.Conn, ws *webSocket, d *dialer, config
 	}
 	l := &link{manager: m, ws: ws, dialer: d, ownCluster: m.clusterNameLocked(), masksDomain: m.maskDomain.Load()}
 	config.Limits, config.Type = m.options.Load().Limits, ws.connectionType()
+	l.maxControlLine = config.Limits.MaxControlLine
 	if ws != nil {
 		if ws.SetOwner(l); ws.TLS() != nil {
 			l.tls.Store(&tlsSession{state: ws.TLS().ConnectionState()})
@@ -138,6 +143,9 @@ func (l *link) establish(b *binding, accepted func()) {
 		l.conn.Fail(peer.TooManyLeafs, account.ErrTooManyConnections.Error())
 		return
 	}
+	l.limitsMu.Lock()
+	l.announced = peerproto.Limits{} // a concurrent Review may have sent them before the handshake was over
+	l.limitsMu.Unlock()
 	l.applyLimits(b)
 	subjects := []string{b.loopSubject}
 	if o.Gateways {
@@ -161,20 +169,6 @@ func entryGroup(cluster string, b *binding) string {
 		}
 	}
 	return group
-}
-
-func (l *link) applyLimits(b *binding) {
-	id := new(auth.Identity)
-	if b.login != nil {
-		id = b.login.identity
-	}
-	limits := l.manager.options.Load().Limits
-	payload, subs := l.manager.sessions.Limits(b.Account.Account, id)
-	if payload >= 0 {
-		limits.MaxPayload = int(payload)
-	}
-	l.conn.SetLimits(limits)
-	l.maxSubs.Store(subs)
 }
 
 // Review implements [session.Leaf].
@@ -212,6 +206,8 @@ func (l *link) Info(document []byte) {
 	switch {
 	case err != nil:
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("invalid INFO: %v", err))
+	case info.Limits.Valid() && l.state.Load() != nil:
+		l.conn.SetPeerLimits(info.Limits)
 	case l.dialer != nil:
 		l.hubInfo(info)
 	case l.state.Load() == nil:
@@ -282,7 +278,7 @@ func (l *link) UseResponse(name []byte) bool {
 // a denied acknowledgement, which every leaf node forwards.
 func (l *link) Denied(name []byte) {
 	switch g := l.state.Load().gate; {
-	case g.userSends.allows(string(name), ""):
+	case g.userSends.allows(withoutGatewayPrefix(string(name)), ""): // as the other side has judged it
 	case g.responses != nil || isServerReply(string(name)):
 		if !l.deniedLogged {
 			l.deniedLogged = true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -21,7 +22,7 @@ import (
 )
 
 // loopPrefix begins the subjects with which servers detect that their own interest has come back to them.
-const loopPrefix = "$LDS."
+const loopPrefix = delivery.LoopPrefix
 
 // Manager maintains one server's leaf node connections. It is safe for concurrent use.
 type Manager struct {
@@ -162,7 +163,7 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		GoVersion: runtime.Version(), Host: o.Listener.Host, Port: m.addr.Port, IP: m.url, Cluster: l.ownCluster,
 		Headers: o.Headers, MaxPayload: int64(o.Limits.MaxPayload), AuthRequired: true,
 		JetStream: o.JetStream.Enabled, Domain: o.JetStream.Domain,
-		Trellis: true, Replicates: o.JetStream.Clustered, Extensions: peerproto.Extensions{GroupsOnly: true},
+		Trellis: true, Replicates: o.JetStream.Clustered, Extensions: extensions,
 	}
 	if l.masksDomain {
 		info.Domain, info.TrueDomain = o.JetStream.Domain+maskSuffix, &o.JetStream.Domain

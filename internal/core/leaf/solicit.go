@@ -137,6 +137,9 @@ func (l *link) hubInfo(info *peerproto.LeafInfo) {
 		!(reflect.DeepEqual(info.Import, n.imports) && reflect.DeepEqual(info.Export, n.exports)):
 		l.reconnectForPermissions()
 	case established:
+		if !l.state.Load().remote.Extensions.Limits {
+			l.conn.SetPeerLimits(l.assumedLimits(info.MaxPayload))
+		}
 		l.dialer.learn(info, n.url)
 	}
 }
@@ -149,7 +152,7 @@ func (l *link) sendConnect() {
 		Cluster: l.ownCluster, Domain: o.JetStream.Domain, Account: name, Hub: r.Hub, Headers: o.Headers,
 		JetStream: m.config.HasJetStream(name), Isolate: r.RequestIsolation, Unwanted: r.DenyImports,
 		Compression: l.compression, Trellis: true, Extend: m.asksToExtend(n.greeting),
-		Extensions: peerproto.Extensions{GroupsOnly: true},
+		Extensions: extensions,
 	}
 	connect.System = connect.Extend && m.isSystem(n.account.Account)
 	n.extend = connect.Extend
@@ -191,7 +194,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 			Isolated: r.Isolate || m.options.Load().Isolate,
 		},
 		remote: peer.Remote{ID: hub.ID, Name: hub.Name, Headers: hub.Headers,
-			Tracing: hub.Proto >= peerproto.VersionTracing, Extensions: info.Extensions},
+			Tracing: hub.Proto >= peerproto.VersionTracing, Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload)},
 		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
 	}, func() {
 		l.dialer.failingSince.Store(nil)

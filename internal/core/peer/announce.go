@@ -108,7 +108,7 @@ func (n *announcer) send(entries []delivery.Interest, include func(*delivery.Int
 	b := buffer.New(min(len(entries)*64, announceBatch))
 	defer b.Free()
 	for i := range entries {
-		if e := &entries[i]; include(e) {
+		if e := &entries[i]; include(e) && c.fitsLine(name, e) {
 			start := len(b.B)
 			if e.Origin == "" {
 				b.B = c.target.Peer().Dialect.AppendInterest(b.B, name, e.Subject, e.Queue, e.Count)

@@ -36,6 +36,8 @@ type Role interface {
 type Limits struct {
 	MaxControlLine int           // bytes
 	MaxPayload     int           // bytes
+	Allowance      int           // bytes beyond MaxPayload that the servers behind a leaf node connection may add
+	DropOversized  bool          // a leaf node's message above both is dropped, and does not close the connection
 	MaxPending     int64         // bytes of queued output; more closes the connection
 	WriteDeadline  time.Duration // 0 for none
 	// CloseSlow closes a connection whose output misses the deadline, even if it makes progress.
@@ -69,6 +71,8 @@ type Remote struct {
 	Tracing     bool                  // it understands message tracing
 	LeafSupport peerproto.LeafSupport // of a route
 	Extensions  peerproto.Extensions
+	// Limits are what the other side accepts. Unless they are valid, it is taken to have the limits of this side.
+	Limits peerproto.Limits
 
 	leaf    *delivery.LeafLink
 	gateway *delivery.GatewayLink
@@ -96,6 +100,8 @@ type Conn struct {
 	received outbox.Counter
 	lastIn   atomic.Int64 // Unix nanoseconds
 	wasSlow  atomic.Bool
+
+	excessLogged atomic.Int64 // Unix nanoseconds
 
 	authTimer, writeTimer, lingerTimer clock.Timer
 
@@ -149,11 +155,16 @@ var originSeed = maphash.MakeSeed()
 func (c *Conn) Establish(r Remote) {
 	c.origin = maphash.String(originSeed, r.ID) | 1
 	c.target.SetHeaders(r.Headers)
-	c.target.SetPeer(&delivery.Peer{
+	if !r.Limits.Valid() {
+		r.Limits = c.limits.Load().Announced()
+	}
+	p := &delivery.Peer{
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly,
-	})
+	}
+	p.SetLimits(r.Limits)
+	c.target.SetPeer(p)
 	r.hash = delivery.ReplyHash(r.ID)
 	c.remote.Store(&r)
 	c.input.establish(&r)

@@ -25,6 +25,7 @@ type input struct {
 	inflater    *decompressor // nil while the input is plain
 	traced      bool          // during this batch
 	busy        bool          // the batch had interest or messages
+	discard     int           // bytes of an oversized message that are still to come
 
 	implied  string // the account of a dedicated connection
 	sources  map[string]*source
@@ -55,7 +56,7 @@ func (in *input) init(c *Conn) {
 func (in *input) establish(r *Remote) {
 	in.implied, in.parser.ImpliedAccount = r.Account, r.Account != ""
 	in.parser.UnsubOrigin = r.LeafSupport.UnsubOrigin || r.LeafSupport.NoOrigin
-	in.parser.MaxPayload = in.conn.limits.Load().MaxPayload
+	in.parser.MaxPayload = in.conn.limits.Load().Announced().Message
 	in.sources, in.link.Established = make(map[string]*source), true
 }
 
@@ -70,7 +71,7 @@ func (in *input) Ingest(p []byte) (int, netio.Status) {
 // parse handles plain operations.
 func (in *input) parse(p []byte) (used int, status netio.Status) {
 	c := in.conn
-	in.parser.MaxPayload, in.traced = c.limits.Load().MaxPayload, c.host.log.Trace()
+	in.parser.MaxPayload, in.traced = c.limits.Load().Announced().Message, c.host.log.Trace()
 	for used < len(p) && !c.Closed() {
 		if !in.link.Established {
 			if in.mayCompress && p[used] == peerproto.StreamHeader[0] {
@@ -120,7 +121,7 @@ func (in *input) reject(err error, p []byte) {
 	case errors.Is(err, peerproto.ErrControlLine):
 		c.refuse(ControlLineTooLong, fmt.Sprintf("%v: the limit is %d bytes", err, in.parser.MaxControlLine))
 	case errors.Is(err, peerproto.ErrPayload):
-		c.refuse(PayloadTooLarge, "Maximum Payload Violation")
+		c.refuse(PayloadTooLarge, payloadViolation)
 	case errors.Is(err, peerproto.ErrArguments):
 		c.Close(ProtocolViolation)
 	default:

@@ -2,6 +2,8 @@ package peer
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -146,6 +148,8 @@ func (l *leafState) endBatch() {
 func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
 	c, op := in.conn, &in.op
 	l := c.leaf
+	maxPayload := c.limits.Load().MaxPayload
+	used = in.skipDiscarded(p)
 	for used < len(p) && status == netio.More && !c.Closed() {
 		n, err := in.parser.Next(p[used:], op)
 		isMessage := n > 0 && op.Kind == peerproto.OpMessage
@@ -155,6 +159,10 @@ func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
 			}
 		}
 		if n == 0 {
+			if errors.Is(err, peerproto.ErrPayload) && in.discardMessage(p[used:]) {
+				used += in.skipDiscarded(p[used:])
+				continue
+			}
 			if err != nil {
 				in.reject(err, p[used:])
 			}
@@ -166,6 +174,10 @@ func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
 		if !isMessage {
 			l.publisher.Source().Sync()
 			in.control(op)
+			continue
+		}
+		if len(op.Payload) > maxPayload && !c.withinAllowance(op) {
+			c.refuseMessage(fmt.Sprintf("%d bytes on %.256q", len(op.Payload), op.Subject))
 			continue
 		}
 		if !l.inBatch {

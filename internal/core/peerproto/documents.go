@@ -48,6 +48,7 @@ type Info struct {
 	// Trellis is set on gateways and leaf node connections, where nothing else tells it from a nats-server.
 	Trellis    bool       `json:"trellis,omitempty"`
 	Extensions Extensions `json:"trellis_extensions,omitzero"`
+	Limits     Limits     `json:"trellis_limits,omitzero"`
 
 	ClientURLs    []string `json:"connect_urls,omitempty"`
 	WebSocketURLs []string `json:"ws_connect_urls,omitempty"`
@@ -77,7 +78,19 @@ type Info struct {
 // Extensions lists what a Trellis server understands beyond nats-server's protocol.
 type Extensions struct {
 	GroupsOnly bool `json:"groups_only,omitempty"` // see IsGroupsOnly
+	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
+	Limits bool `json:"limits,omitempty"`
 }
+
+// Limits are the sizes in bytes that a server accepts on a connection.
+type Limits struct {
+	Payload int `json:"payload"` // header block and body, as a client publishes them
+	Message int `json:"message"` // header block and body, with what servers have added
+	Line    int `json:"line"`    // a control line
+}
+
+// Valid reports whether the limits are present and consistent.
+func (l Limits) Valid() bool { return l.Payload >= 0 && l.Message >= l.Payload && l.Line > 0 }
 
 // GatewayCommand makes an INFO a command between gateways.
 type GatewayCommand uint8

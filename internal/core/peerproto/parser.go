@@ -3,6 +3,7 @@ package peerproto
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 )
 
 // Parser parses the operations of one connection. It keeps no state between calls, and its fields may change between
@@ -83,6 +84,15 @@ func (p *Parser) Missing(b []byte) int {
 	var op Op
 	n, _ := p.parse(b, &op)
 	return max(n, len(b)+1)
+}
+
+// Length returns the length of the message at the start of b, for which Next has returned ErrPayload. It returns 0 if
+// the message has another fault.
+func (p *Parser) Length(b []byte) int {
+	unlimited := *p
+	unlimited.MaxPayload = math.MaxInt
+	n, _ := unlimited.parse(b, new(Op))
+	return n
 }
 
 // parse is Next, except that it returns the full length of a message whose payload is incomplete.

@@ -88,6 +88,26 @@ func (d Dialect) AppendMessageLine(dst, prefix []byte, l *MessageLine) []byte {
 	return append(appendNumber(dst, l.Size), crlf...)
 }
 
+// AppendQueues appends as many groups as fit into a queue list of limit bytes, and returns their number. With
+// groupsOnly, the list is marked; see [IsGroupsOnly].
+func AppendQueues(dst []byte, groups [][]byte, groupsOnly bool, limit int) (extended []byte, n int) {
+	start := len(dst)
+	for ; n < len(groups); n++ {
+		end := len(dst)
+		if n == 0 && groupsOnly {
+			dst = append(dst, groups[0]...)
+		}
+		if len(dst) > start {
+			dst = append(dst, ' ')
+		}
+		dst = append(dst, groups[n]...)
+		if len(dst)-start > limit {
+			return dst[:end], n
+		}
+	}
+	return dst, n
+}
+
 // appendNumber is faster than strconv for three digits.
 func appendNumber(dst []byte, n int) []byte {
 	if n >= 100 && n < 1000 {
