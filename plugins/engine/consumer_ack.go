@@ -12,6 +12,8 @@ type Acknowledgement struct {
 	Kind     AckKind
 	Seq      uint64        // stream sequence
 	Position uint64        // consumer sequence
+	Time     int64         // of the message, as delivered, in Unix nanoseconds; 0: it is not compared
+	Answered bool          // the caller responds to the acknowledgement, so Foreign matters even if it has no effect
 	Delay    time.Duration // Nak: time until the redelivery; 0 or less: none
 	Reason   string        // Term: the client's reason
 }
@@ -32,19 +34,25 @@ type AckResult struct {
 	// Ahead reports that the message was not delivered yet, or that the consumer is deleted or on a follower. Nothing
 	// has changed, and there is nothing to confirm.
 	Ahead bool
+	// Foreign reports that the acknowledgement has a Time, and that this consumer has delivered no such message.
+	// Ahead is then set too.
+	Foreign bool
 	// Effective reports that the message was unacknowledged and the acknowledgement was accepted.
 	Effective bool
 	Given     time.Time // of the message's last delivery or progress report
 	Attempts  int       // number of its deliveries
 }
 
-// Acknowledge applies an acknowledgement without waiting for the store. Unless the result is Ahead, a non-nil durable
-// is called when this and all earlier changes are durable, or with the reason why they are not. It runs on the
-// goroutine that calls Frontend.Settled.
+// Acknowledge applies an acknowledgement without waiting for a write. It may have to read the message to compare its
+// time. Unless the result is Ahead, a non-nil durable is called when this and all earlier changes are durable, or with
+// the reason why they are not. It runs on the goroutine that calls Frontend.Settled.
 func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult {
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !c.frozenLocked() && c.isForeignLocked(&a) {
+		return AckResult{Ahead: true, Foreign: true}
+	}
 	if c.frozenLocked() {
 		return AckResult{Ahead: true}
 	}

@@ -275,6 +275,7 @@ func (f *fetch) deliverStoredLocked(r *storage.Record, redelivery bool) {
 		c.acks.Deliver(r.Seq)
 		c.remaining.count--
 	}
+	c.acks.SetMessageTime(r.Seq, r.Time)
 	f.emitLocked(r, attempts)
 	if c.settings.Ack != AckNone || s.settings.Retention == Limits {
 		return

@@ -197,6 +197,26 @@ func (s *State) Redeliver(seq uint64) (attempts int) {
 	return int(s.at(first).Attempts)
 }
 
+// SetMessageTime remembers the time of an unacknowledged message, in Unix nanoseconds. It is not part of the changes.
+func (s *State) SetMessageTime(seq uint64, time int64) {
+	at := s.last
+	if at != 0 && s.at(at).Seq != seq {
+		at = s.find(seq)
+	}
+	if at != 0 {
+		s.at(at).messageTime = time
+	}
+}
+
+// MessageTime returns the time that SetMessageTime was given, or 0, and whether the message is unacknowledged.
+func (s *State) MessageTime(seq uint64) (time int64, held bool) {
+	at := s.find(seq)
+	if at == 0 {
+		return 0, false
+	}
+	return s.at(at).messageTime, true
+}
+
 // Return undoes deliveries that reached no client. The mode must not be AckNone.
 func (s *State) Return(seqs []uint64) {
 	if s.canRewind(seqs) {

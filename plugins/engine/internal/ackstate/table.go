@@ -36,12 +36,13 @@ type slot uint32
 // entry is a Delivery with its links.
 type entry struct {
 	Delivery
-	lower, higher slot // neighbours by sequence
-	prev, next    slot // neighbours in its list; while Delayed, prev is its position in the delay heap
+	messageTime   int64 // in Unix nanoseconds; 0 unless SetMessageTime was called, since it is not stored
+	lower, higher slot  // neighbours by sequence
+	prev, next    slot  // neighbours in its list; while Delayed, prev is its position in the delay heap
 }
 
 // table holds the unacknowledged messages in sequence order. Insertion and removal take constant time, and a million
-// entries take about 70 MB.
+// entries take about 80 MB.
 type table struct {
 	chunks      [][]entry
 	used        slot // highest slot ever allocated

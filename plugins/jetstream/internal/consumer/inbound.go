@@ -59,11 +59,13 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	if !ok {
 		return
 	}
-	now := c.touch()
 	kind, argument := wire.ParseAck(m.Body())
-	ack := engine.Acknowledgement{Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq}
+	ack := engine.Acknowledgement{
+		Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq, Time: metadata.MessageTime(), Answered: len(m.Reply) > 0,
+	}
 	switch kind {
 	case wire.AckUnknown:
+		c.touch()
 		c.confirm(m.Reply)
 		return
 	case wire.Nak:
@@ -83,6 +85,10 @@ func (c *Consumer) handleAck(m *broker.Message) {
 		}
 	}
 	result := c.engine.Acknowledge(ack, onDurable)
+	if result.Foreign { // for a consumer of the same name in another domain or account
+		return
+	}
+	now := c.touch()
 	if result.Ahead && (kind == wire.Nak || kind == wire.AckProgress) {
 		c.confirm(m.Reply) // the message was never delivered, but confirming these two kinds promises nothing
 	}
@@ -171,13 +177,17 @@ func (c *Consumer) admitPull(connection uint64, request api.PullRequest, inbox [
 // acknowledges all messages up to the one named in its headers.
 func (c *Consumer) handleFlowResponse(m *broker.Message) {
 	c.touch()
-	if c.Config().AckPolicy == api.AckFlowControl {
-		last := header.Get(m.Header(), wire.HeaderLastStream)
-		if seq := wire.ParseSequence(last); len(last) > 0 && seq != 0 {
-			consumerSeq := wire.ParseSequence(header.Get(m.Header(), wire.HeaderLastConsumer))
-			c.engine.Acknowledge(engine.Acknowledgement{Seq: seq, Position: consumerSeq}, nil)
-		}
+	var ack engine.Acknowledgement
+	if last := header.Get(m.Header(), wire.HeaderLastStream); len(last) > 0 && c.Config().AckPolicy == api.AckFlowControl {
+		ack.Seq = wire.ParseSequence(last)
+		ack.Position = wire.ParseSequence(header.Get(m.Header(), wire.HeaderLastConsumer))
 	}
 	reply := string(m.Subject)
-	c.post(func() { c.push.ConfirmFlow(reply) })
+	c.post(func() {
+		// A consumer of the same name in another domain gets this response too, but has not asked for it.
+		if ack.Seq != 0 && c.push.AwaitsFlow(reply) {
+			c.engine.Acknowledge(ack, nil)
+		}
+		c.push.ConfirmFlow(reply)
+	})
 }

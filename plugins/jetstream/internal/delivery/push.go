@@ -106,6 +106,9 @@ func (p *Push) CaughtUp() { p.requestAcks(p.config.MaxAckPending) }
 // Stop implements [Demand]. Subscribers of a push consumer get no status message.
 func (p *Push) Stop(bool) {}
 
+// AwaitsFlow reports whether reply is the subject of the outstanding flow control request.
+func (p *Push) AwaitsFlow(reply string) bool { return reply == p.flow.reply }
+
 // ConfirmFlow handles a flow control response. If the bytes sent since the request fill the window by themselves, no
 // further delivery can trigger the next request, so it is sent here.
 func (p *Push) ConfirmFlow(reply string) {

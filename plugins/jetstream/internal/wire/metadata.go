@@ -69,3 +69,13 @@ func ParseAckSubject(reply []byte) (m Metadata, ok bool) {
 	}
 	return ParseMetadata(reply)
 }
+
+// MessageTime returns the timestamp, or 0 for a placeholder. Tools that acknowledge by sequence make up the subject,
+// with a number that is no time in nanoseconds of this century.
+func (m *Metadata) MessageTime() int64 {
+	const year2001 = 1e18
+	if m.Timestamp < year2001 {
+		return 0
+	}
+	return int64(m.Timestamp)
+}
