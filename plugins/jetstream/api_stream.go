@@ -157,6 +157,7 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		return err
 	}
 	s.account.replaceConfig(s, compiled)
+	s.recallHeaders(old, c)
 	if !c.AllowAtomic {
 		s.publisher.atomic.DropAll()
 	}

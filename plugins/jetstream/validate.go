@@ -68,7 +68,7 @@ func (s *stream) validate(c *api.StreamConfig, m *engine.Message, h *wire.Publis
 // a message, so a header that the stream does not allow is stored and ignored.
 func allowedHeaders(c *api.StreamConfig, block []byte, h *wire.PublishHeaders, route intake.Route) wire.PublishHeaders {
 	var allowed wire.PublishHeaders
-	if route == intake.Sourced {
+	if route == intake.Sourced || route == intake.Mirrored { // a mirror remembers the ID, and stores duplicates
 		allowed.MsgID = h.MsgID
 	}
 	if c.AllowCounter {
@@ -168,12 +168,17 @@ func applyHeaders(c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders
 			m.Refusals[engine.AfterInterest] = err
 			return
 		}
-		if ttl < c.MarkerTTL && c.MaxPerSubject != 1 { // it must not expire before a marker that precedes it
+		if expiresBeforeMarker(c, ttl) {
 			ttl = c.MarkerTTL.Truncate(time.Second)
 			m.Header = header.AppendReplaced(nil, m.Header, wire.HeaderTTL, strconv.Itoa(int(ttl/time.Second)))
 		}
 		m.TTL = ttl
 	}
+}
+
+// expiresBeforeMarker reports whether a TTL must be raised, so that its message outlives a marker that precedes it.
+func expiresBeforeMarker(c *api.StreamConfig, ttl time.Duration) bool {
+	return ttl < c.MarkerTTL && c.MaxPerSubject != 1
 }
 
 // isMQTTReceipt reports whether name is the subject of a receipt in the message stream of MQTT. Other streams ignore

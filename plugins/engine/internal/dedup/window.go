@@ -133,6 +133,15 @@ func (w *Window) Expire(upTo int64) {
 	}
 }
 
+// Newest returns the time of the newest entry, or 0.
+func (w *Window) Newest() int64 {
+	if w.count == 0 {
+		return 0
+	}
+	c := w.chunks[w.queue[len(w.queue)-1]]
+	return c.time(len(c.slots) - 1)
+}
+
 // Len returns the number of entries.
 func (w *Window) Len() int { return w.count }
 
