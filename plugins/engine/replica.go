@@ -45,15 +45,25 @@ type ReplicaOptions struct {
 	Replicator Replicator
 	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
 	CheckInterval time.Duration
+	// Others, if set, replaces Replicator.Ask for repairs. It returns a new list with a function like Ask for each other
+	// replica of the same history that can be reached, even if that one is behind or incomplete.
+	Others func() []func(ctx context.Context, request []byte) ([]byte, error)
+	// Whole, if set, reports whether the replica has followed all batches that its last copy may already include. It is
+	// called with the stream locked.
+	Whole func() bool
 }
 
 // Replica controls the role of a replicated stream on this server. It starts as a follower. AnnounceLimits, Answer,
-// Incomplete, Repair and Start are safe for concurrent use; the other methods must be called one at a time.
+// Incomplete, Repair, RequestCheck, Scrub and Start are safe for concurrent use; the other methods must be called one
+// at a time. Internal use: only the server's replication needs it.
 type Replica struct {
 	stream     *Stream
 	replicator Replicator
-	local      *storeio.Local // writes that bypass replication
-	ownLimits  storage.Limits // of the local store
+	local      *storeio.Local        // writes that bypass replication
+	ownLimits  storage.Limits        // of the local store
+	others     func() []catchup.Call // see ReplicaOptions.Others
+	copyBytes  int                   // bounds one write of a copy or a repair
+	damage     damageSet
 
 	// Guarded by Stream.mu.
 	divergence divergence
@@ -95,8 +105,9 @@ func (e *Engine) Replicas() []StoredReplica {
 // not replicated yet is closed and becomes the replica, without its volatile consumers.
 func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error) {
 	s := newStream(e, o.ID, o.Name, o.Created)
-	r := &Replica{stream: s, replicator: o.Replicator, divergence: contentsAhead}
+	r := &Replica{stream: s, replicator: o.Replicator, others: o.Others, divergence: contentsAhead}
 	r.checker.stream, r.checker.interval = s, cmp.Or(o.CheckInterval, defaultCheckInterval)
+	r.checker.whole = o.Whole
 	s.replica, s.frontend = r, o.Frontend
 	if err := e.closeUnreplicated(ctx, &o); err != nil {
 		return nil, fmt.Errorf("replicating stream %q: %w", o.Name.Stream, err)
@@ -106,6 +117,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	}
 	s.stopped, r.local, r.ownLimits = ErrFollowing, storeio.NewLocal(s.store.Session), replicable(s.store.limits)
 	r.applyLimitsLocked()
+	r.copyBytes = s.store.batchBytes
 	s.store.Store = replicaStore{s.store.Store, r}
 	if err := r.prepare(ctx, &o); err != nil {
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
@@ -304,22 +316,4 @@ func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 	defer e.mu.Unlock()
 	e.streams[s.id] = local
 	return local, nil
-}
-
-// replicaStore is the store as a replica's stream reads it.
-type replicaStore struct {
-	storage.Store
-	replica *Replica
-}
-
-// Sync does nothing: syncing the local store would not hasten a commit.
-func (replicaStore) Sync(context.Context) error { return nil }
-
-// Read replaces damaged messages with copies from another replica.
-func (st replicaStore) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	err := st.Store.Read(ctx, q, f)
-	if damaged, ok := catchup.DamagedMessages(err); ok && st.replica.repair(ctx, damaged) == nil {
-		return st.Store.Read(ctx, q, f)
-	}
-	return err
 }

@@ -15,10 +15,12 @@ import (
 const defaultCheckInterval = 10 * time.Second
 
 // stateChecker detects replicas that have drifted apart. Some time after a change, the leader writes a summary of its
-// state to the check document, and each follower compares that with its own. An idle stream writes nothing.
+// state to the check document, and each follower compares that with its own. An idle stream writes nothing
+// unless a follower returns.
 type stateChecker struct {
 	stream   *Stream
 	interval time.Duration
+	whole    func() bool // see ReplicaOptions.Whole
 	timer    clock.Timer
 	writing  bool // the batch that is being submitted is a check, and calls for no further one
 	catchup.Check
@@ -49,6 +51,16 @@ func (k *stateChecker) summarizeLocked() summary {
 func (k *stateChecker) scheduleLocked() {
 	if e := k.stream.engine; !k.writing && !k.timer.Armed() {
 		e.wheel.Arm(&k.timer, k.interval, func(time.Time) { e.tasks.Go(k.write) })
+	}
+}
+
+// RequestCheck makes a leader compare the replicas within the check interval, even if nothing changes.
+func (r *Replica) RequestCheck() {
+	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped == nil {
+		r.checker.scheduleLocked()
 	}
 }
 
@@ -89,7 +101,9 @@ func (k *stateChecker) followLocked(d *storage.Document) error {
 	if err != nil {
 		return fmt.Errorf("check document: %w", err)
 	}
-	if check.Revision <= k.Revision { // the replica was copied from a later state, and may lack messages of this one
+	// A replica that was copied from a later state may lack messages of this one. Any other that knows a later check
+	// has it from another history.
+	if check.Revision <= k.Revision && (k.whole == nil || !k.whole()) {
 		return nil
 	}
 	if k.Check = check; len(encoded) == 0 {

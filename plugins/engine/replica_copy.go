@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
@@ -33,6 +33,9 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 	_ = r.failLocked(errors.New("it is catching up"))
 	s.mu.Unlock()
 	c := r.copier(source.Fetch)
+	if !source.Diverged() {
+		_ = r.Repair(ctx) // the copy replaces or removes what remains damaged
+	}
 	if err := r.beginCopy(ctx, source.Diverged()); err != nil {
 		return err
 	}
@@ -48,7 +51,8 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 		loadErr = r.failLocked(fmt.Errorf("its messages from %d on differ from the source's", differsFrom))
 	}
 	s.mu.Unlock()
-	if loadErr != nil && differs && ctx.Err() == nil {
+	// If no replica can read a message, copying again cannot succeed either, and other messages may exist only here.
+	if loadErr != nil && differs && ctx.Err() == nil && !r.awaitsGoodCopy(ctx, c) {
 		discard := storage.Op{Kind: storage.TruncateAfter, Log: s.id.Log(layout.Messages), Seq: differsFrom - 1}
 		return errors.Join(loadErr, r.local.Apply(ctx, discard, r.initialDocumentOp(Settings{}, nil, true)))
 	}
@@ -56,6 +60,11 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 		return loadErr
 	}
 	return r.writeCheckpoints(ctx)
+}
+
+// awaitsGoodCopy reports whether the source of a copy cannot supply the messages that are damaged here.
+func (r *Replica) awaitsGoodCopy(ctx context.Context, c *catchup.Copier) bool {
+	return slices.ContainsFunc(r.stream.Lost().Ranges, func(lost storage.Range) bool { return !c.Offers(ctx, lost) })
 }
 
 // writeCheckpoints brings the checkpoint log of a fresh copy up to date, since no batch may follow that would.
@@ -87,9 +96,7 @@ func (r *Replica) writeCheckpoints(ctx context.Context) error {
 
 func (r *Replica) copier(fetch catchup.Call) *catchup.Copier {
 	s := r.stream
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return &catchup.Copier{ID: s.id, Store: r.local, BatchBytes: s.store.batchBytes, Fetch: fetch}
+	return &catchup.Copier{ID: s.id, Store: r.local, Repairing: &s.store, BatchBytes: r.copyBytes, Fetch: fetch}
 }
 
 // beginCopy marks the stored replica as incomplete, and drops the checkpoint log, which would not match the copy.
@@ -116,9 +123,14 @@ func (r *Replica) beginCopy(ctx context.Context, discard bool) error {
 func (r *Replica) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	s := r.stream
 	source := catchup.Source{
-		ID: s.id, Store: &s.store, Status: r.sourceStatus, ListIndex: r.listIndex, Restrict: r.restrict,
+		ID: s.id, Store: &s.store, Unrepaired: r.local, Status: r.sourceStatus, ListIndex: r.listIndex,
+		Restrict: r.restrict,
 	}
-	return source.Answer(ctx, request)
+	response, err := source.Answer(ctx, request)
+	if d, ok := catchup.DamageIn(err); ok && d.Log != layout.Messages && r.Repair(ctx) == nil {
+		return source.Answer(ctx, request)
+	}
+	return response, err
 }
 
 func (r *Replica) sourceStatus() (catchup.Status, error) {
@@ -149,32 +161,4 @@ func (r *Replica) listIndex(ctx context.Context, part storage.Range) (catchup.In
 	}
 	page := catchup.ListIndex(s.index, part)
 	return page, status, s.writer.flushAndUnlock(ctx)
-}
-
-// repairTimeout limits how long a read waits for the copy of a damaged message.
-const repairTimeout = 5 * time.Second
-
-// repair replaces damaged messages with another replica's.
-func (r *Replica) repair(ctx context.Context, damaged storage.Range) error {
-	s := r.stream
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
-	defer cancel()
-	repaired, err := r.copier(r.replicator.Ask).Repair(ctx, damaged)
-	if repaired > 0 {
-		s.store.Losses.Clear()
-		s.logger().Warn("Replaced damaged messages with copies from another server",
-			"first", damaged.First, "last", damaged.Last, "messages", repaired)
-	}
-	return err
-}
-
-// Repair replaces the messages that the store knows to be damaged with another replica's. Reads repair the damage that
-// they meet by themselves.
-func (r *Replica) Repair(ctx context.Context) error {
-	s := r.stream
-	messages, err := s.store.logState(ctx, s, layout.Messages)
-	for _, damaged := range messages.Damage {
-		err = errors.Join(err, r.repair(ctx, damaged))
-	}
-	return err
 }

@@ -166,10 +166,14 @@ func (r *Replica) Reload(ctx context.Context) error {
 	return r.reload(ctx)
 }
 
-// Salvage is Reload for the last copy of a stream: it gives up damaged messages instead of waiting for another replica.
+// Salvage is Reload for the last copy of a stream: it gives up damaged messages that no reachable replica can read.
 // A replica that has never caught up becomes an empty stream.
 func (r *Replica) Salvage(ctx context.Context) error {
 	s := r.stream
+	if r.Reload(ctx) == nil || r.Restore(ctx) == nil {
+		return nil
+	}
+	s.store.Losses.Clear() // some may be repaired by now
 	if err := r.Reload(ctx); err == nil || ctx.Err() != nil {
 		return err
 	}

@@ -15,6 +15,9 @@ const (
 	maxCatchUpPause = 5 * time.Second
 )
 
+// errRestored ends a catch-up that the Repairer has made unnecessary.
+var errRestored = errors.New("the replica was restored in place")
+
 // catchUp is the supervisor's state for copying the machine's state from another replica. It takes the place of
 // Raft's InstallSnapshot.
 type catchUp struct {
@@ -84,7 +87,8 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 		return at.incomplete
 	}
 	server := s.chooseSource(in)
-	if server == "" {
+	restorable := s.canRestore(&at) && in.leader() == Member{}
+	if server == "" && !restorable {
 		return false
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -95,7 +99,13 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 	result := make(chan error, 1)
 	c.source, c.cancel, c.result = src, cancel, result
 	s.tasks.Go(func() {
-		result <- s.copyFrom(ctx, src)
+		err := s.copyFrom(ctx, src)
+		if now := s.currentPosition(); errors.Is(err, ErrNoPeer) && restorable && !now.partial {
+			if s.restore(ctx, src.disk) == nil { // otherwise the replica goes on waiting for a source
+				err = errRestored
+			}
+		}
+		result <- err
 		s.poke()
 	})
 	return false
@@ -120,6 +130,9 @@ func (s *supervisor) chooseSource(in *instance) string {
 }
 
 func (g *Group) copyFrom(ctx context.Context, src *source) error {
+	if src.server == "" {
+		return ErrNoPeer
+	}
 	// The local state may be the last usable copy, so it stays untouched until a source is known to be good.
 	answer := g.ask(ctx, src.disk, Member{Server: src.server}, &frame{kind: kindProbe}, callTicks)
 	if answer == nil || answer.outcome != delivered || !answer.complete || answer.applied < src.least {
@@ -153,10 +166,16 @@ func (s *supervisor) endCatchUp(err error) {
 	c := &s.catchUp
 	src := c.source
 	c.cancel()
+	c.source = nil
+	if errors.Is(err, errRestored) {
+		c.attempts = 0
+		s.endRestore()
+		return
+	}
 	if first, _, _ := src.disk.log.extent(); err == nil && src.cut.index+1 < first {
 		err = errors.New("the copy ends before the Raft log begins")
 	}
-	if c.source = nil; err != nil {
+	if err != nil {
 		if !errors.Is(err, ErrNoPeer) {
 			s.logger.Warn("Failed to catch up; trying again", "source", src.server, "error", err)
 		}

@@ -51,8 +51,8 @@ type Machine interface {
 	Reload(ctx context.Context) error
 	// CatchUp replaces the machine's state, in the store and in memory, with a copy from another replica. It calls
 	// Source.Cut at least once, and writes with SubmitLocal or durably in a session of its own. After an error or a
-	// restart it is called again, and no other method is called until it has succeeded. Every replica but the founding
-	// members starts with it.
+	// restart it is called again, and until it has succeeded only Serve is called, for Group.Others. Every replica but
+	// the founding members starts with it.
 	CatchUp(ctx context.Context, source Source) error
 	// Serve answers a request that another replica's machine made through a Source. On a leader, memory may be ahead
 	// of what is committed; the store never is.
@@ -130,9 +130,14 @@ type GroupOptions struct {
 	Lineage uint64
 
 	Machine Machine
+	// Repairer is optional.
+	Repairer Repairer
 	// OnChange, if set, is called when the leader, the membership or a flag of the status has changed. Calls come one
 	// at a time. It must not block, and must not call Close, Delete, Leave or Rescue.
 	OnChange func(Status)
+
+	// OnRejoin, if set, is called on a leader when a follower has restarted or is reachable again. It must not block.
+	OnRejoin func()
 
 	// Quota, if set, keeps a follower within its server's storage limit. It is called often, and must not block.
 	Quota func() Quota

@@ -138,7 +138,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	return *at, d.writer.writeAndWait(ops...)
 }
 
-// loadLog reads and verifies the log, and returns the operations that repair it. Damage before the position is cut off.
+// loadLog reads and verifies the log, and returns the operations that repair it. Damage up to the position is cut off.
 func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position) (repairs []storage.Op, err error) {
 	switch {
 	case info == nil:
@@ -155,7 +155,7 @@ func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position)
 	for {
 		var damage *storage.DamageError
 		err = d.log.scan(ctx, first, at)
-		if !errors.As(err, &damage) || damage.Range.Last < first || damage.Range.Last >= at.index {
+		if !errors.As(err, &damage) || damage.Range.Last < first || damage.Range.Last > at.index {
 			break
 		}
 		first = damage.Range.Last + 1

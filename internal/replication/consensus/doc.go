@@ -18,7 +18,9 @@
 //     learner. So does one whose log ends before an entry that the others know it to have confirmed.
 //  6. A replica whose store fails, is full, or answers nothing for five seconds falls silent until the session is
 //     reopened and its state reloaded.
-//  7. Time affects only liveness.
+//  7. A replica that may be an old copy helps to elect no candidate whose log ends before that of a replica that it can
+//     reach; see probation. One whose applied entries contradict its leader's discards them.
+//  8. Time affects only liveness, and how long a replica on probation waits for a server.
 //
 // # Elections
 //
@@ -29,7 +31,8 @@
 //
 // The log is trimmed once all members have it. For a member that is down it is kept up to GroupOptions.LogBytes,
 // within the store's budget; a leader keeps five times as much for one that is up. A replica that the log no longer
-// reaches, and every new member, copies the state through Machine.CatchUp.
+// reaches, and every new member, copies the state through Machine.CatchUp. If all replicas are damaged,
+// none can be copied; each then repairs its own state from the others, through a Repairer.
 //
 // # Stored state
 //

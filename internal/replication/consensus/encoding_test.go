@@ -121,7 +121,11 @@ func TestFramesRoundTrip(t *testing.T) {
 		} {
 			*n = rapid.Uint64().Draw(t, "number")
 		}
-		for _, flag := range []*bool{&want.success, &want.transfer, &want.complete, &want.hasLeader, &want.full} {
+		shared := &want.transfer
+		if want.kind == kindFetch {
+			shared = &want.anyState
+		}
+		for _, flag := range []*bool{&want.success, shared, &want.complete, &want.hasLeader, &want.full, &want.opening} {
 			*flag = rapid.Bool().Draw(t, "flag")
 		}
 		for i := range rapid.Uint64Range(0, 3).Draw(t, "entries") {
@@ -211,6 +215,11 @@ func FuzzDecode(f *testing.F) {
 		if first, err := decodeFrame(data); err == nil {
 			if second, err := decodeFrame(first.encode()); err != nil || !reflect.DeepEqual(first, second) {
 				t.Errorf("frame %+v became %+v, %v", first, second, err)
+			}
+		}
+		if first, err := decodeLeaderState(data); err == nil {
+			if second, err := decodeLeaderState(first.encode()); err != nil || first != second {
+				t.Errorf("leader state %+v became %+v, %v", first, second, err)
 			}
 		}
 		if first, err := decodeEntry(GroupID{7}, data); err == nil {

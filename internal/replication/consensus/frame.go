@@ -57,6 +57,7 @@ type frame struct {
 
 	success   bool // an append was accepted, a vote granted, or no catch-up is needed
 	transfer  bool // a vote request follows a leadership transfer
+	anyState  bool // a fetch may be answered by a replica that is not whole; it shares the bit of transfer
 	complete  bool // the sender's state is whole
 	hasLeader bool
 	full      bool // the follower is, or for a leader Group.Full; see Quota
@@ -66,7 +67,7 @@ type frame struct {
 
 	entries  []*raft.Log
 	position []byte // encoded, in probes, and in answers to probes and cuts
-	body     []byte // of the machine
+	body     []byte // of the machine; a leaderState in a heartbeat, and a checksum in appends outside a pipeline
 }
 
 // isHeartbeat relies on index 1 never being in a log: any other append follows an entry.
@@ -93,8 +94,8 @@ func (f *frame) encode() []byte {
 	e := append(make(encoder, 0, f.size()).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
 	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
 	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
-	e = e.flags(f.success, f.transfer, f.complete, f.hasLeader, f.full, f.stateSize > 0, len(f.confirmed) > 0,
-		f.opening)
+	e = e.flags(f.success, f.transfer || f.anyState, f.complete, f.hasLeader, f.full, f.stateSize > 0,
+		len(f.confirmed) > 0, f.opening)
 	if f.stateSize > 0 {
 		e = e.uint(f.stateSize)
 	}
@@ -125,6 +126,9 @@ func decodeFrame(data []byte) (*frame, error) {
 	f.commit, f.applied, f.replicated = d.uint(), d.uint(), d.uint()
 	var hasSize, hasConfirmed bool
 	d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader, &f.full, &hasSize, &hasConfirmed, &f.opening)
+	if f.kind == kindFetch {
+		f.anyState, f.transfer = f.transfer, false
+	}
 	if hasSize {
 		f.stateSize = d.uint()
 	}

@@ -64,6 +64,7 @@ type Group struct {
 	superseded  uint64 // a later generation that another server has reported
 	err         error
 	leaderSince time.Time
+	leaderLost  time.Time // or when the replica was opened
 	started     bool
 	closing     bool
 }
@@ -81,7 +82,7 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		node: n, id: o.ID, hash: uint64(crc32.ChecksumIEEE(o.ID[:])), options: o, machine: o.Machine,
 		logger: n.logger.With("group", o.Name), logBytes: cmp.Or(o.LogBytes, defaultLogBytes),
 		wake: make(chan struct{}, 1), commands: make(chan func(*supervisor)), closed: make(chan struct{}),
-		applying: make(slowMutex, 1),
+		applying: make(slowMutex, 1), leaderLost: time.Now(),
 	}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	if err := n.register(g); err != nil {

@@ -57,11 +57,13 @@ type instance struct {
 	heard                     time.Time
 	leaderApplied, replicated uint64
 	target                    uint64 // its applied index when it first spoke
+	lastHeartbeat             heartbeat
 	// For the supervisor.
-	retired  string    // why the instance should be replaced
-	lost     string    // the server of a leader that is gone
-	urged    bool      // a candidate has a shorter log than this replica
-	election time.Time // when a vote was last asked for, by either side
+	contradiction string    // why the replica's history cannot be its leader's
+	retired       string    // why the instance should be replaced
+	lost          string    // the server of a leader that is gone
+	urged         bool      // a candidate has a shorter log than this replica
+	election      time.Time // when a vote was last asked for, by either side
 }
 
 // startInstance starts the library at the position.

@@ -45,6 +45,7 @@ type logSlot struct {
 	end  int64 // the sum of the sizes of all entries up to this one
 	data []byte
 	kind raft.LogType
+	sum  uint32 // see checksumOf
 }
 
 type durableWaiter struct {
@@ -82,6 +83,16 @@ func (l *raftLog) lastEntry(at *position) (index, term uint64) {
 		return at.index, at.term
 	}
 	return l.lastLocked(), l.slots[len(l.slots)-1].term
+}
+
+// checksum returns that of an entry, and whether the log has the entry.
+func (l *raftLog) checksum(e entryID) (sum uint32, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e.index < l.first || e.index > l.lastLocked() || l.slots[e.index-l.first].term != e.term {
+		return 0, false
+	}
+	return l.slots[e.index-l.first].sum, true
 }
 
 func (l *raftLog) durableIndex() uint64 {
@@ -188,7 +199,7 @@ func (l *raftLog) add(entries []*raft.Log) (storage.Op, error) {
 
 func (l *raftLog) addLocked(e *raft.Log) {
 	size := int64(len(e.Data) + entryOverhead)
-	l.slots = append(l.slots, logSlot{e.Term, l.offsetLocked(e.Index) + size, e.Data, e.Type})
+	l.slots = append(l.slots, logSlot{e.Term, l.offsetLocked(e.Index) + size, e.Data, e.Type, checksumOf(e)})
 	l.budget.used.Add(size)
 	if e.Type == raft.LogConfiguration && e.Index > l.memberships[0].index {
 		l.memberships = append(l.memberships, membershipOf(e))

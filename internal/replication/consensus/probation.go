@@ -65,14 +65,29 @@ func (p *probation) witness(server string) *witness {
 	return w
 }
 
+// requires reports whether a founder must hear a voter of a group that has run, since its own part in that may be lost.
+func (p *probation) requires(server string) bool {
+	return p.founding && p.committed.index > foundingIndex && p.members.hasVotingServer(server)
+}
+
+// awaitsVoter reports whether the replica abstains until a voter answers, however long that takes.
+func (p *probation) awaitsVoter() bool {
+	for server, w := range p.witnesses {
+		if w.described.IsZero() && p.requires(server) {
+			return true
+		}
+	}
+	return false
+}
+
 // awaits reports whether the replica must abstain until a server has answered.
 func (p *probation) awaits(server string, w *witness, state reachability) bool {
 	limit := answerLimit
 	switch {
 	case !w.described.IsZero():
 		return false
-	case p.founding && p.committed.index > foundingIndex && p.members.hasVotingServer(server):
-		return true // the group has run, and this replica's part in that may be lost
+	case p.requires(server):
+		return true
 	case state != reachable:
 		return state == connecting
 	case w.refused && p.founding:

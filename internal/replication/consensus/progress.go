@@ -53,8 +53,17 @@ func (in *instance) forgetProgress(m Member) {
 
 // record notes the answer of a follower, which is nil if there was none.
 func (in *instance) record(m Member, term, match uint64, answer *frame) {
+	if answer != nil && answer.outcome == delivered && !in.progressOf(m).failingSince.IsZero() {
+		in.noteRejoin()
+	}
 	if in.updateProgress(m, term, match, answer) {
 		in.updateMajorityFull()
+	}
+}
+
+func (in *instance) noteRejoin() {
+	if onRejoin := in.group.options.OnRejoin; onRejoin != nil && in.group.leaderEpoch() != nil {
+		onRejoin()
 	}
 }
 

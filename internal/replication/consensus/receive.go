@@ -18,10 +18,14 @@ func (g *Group) receive(server string, f *frame) {
 	in, r := g.instance.Load(), request{server: server, call: f.call}
 	stopped := in == nil || in.disk.writer.failure() != nil
 	switch {
-	case f.lineage != g.options.Lineage || stopped && f.kind != kindProbe:
+	case f.lineage != g.options.Lineage:
 		g.node.refuse(g.id, r)
-	case stopped:
+	case f.anyState:
+		g.serveAnyState(r, f)
+	case stopped && f.kind == kindProbe:
 		g.answerProbeWhileStopped(r, f)
+	case stopped:
+		g.node.refuse(g.id, r)
 	case f.generation != in.generation:
 		g.noteGeneration(server, f.generation)
 		in.answer(r, &frame{outcome: otherGeneration})
@@ -118,6 +122,7 @@ func (in *instance) handle(from Member, r request, f *frame) {
 		in.forgetLeader(from.Server)
 		in.nudge(from.Server)
 		in.dismiss(from)
+		in.noteRejoin()
 		g.poke()
 	case kindRemoved:
 		g.setRemovedAt(f.index)
@@ -126,6 +131,10 @@ func (in *instance) handle(from Member, r request, f *frame) {
 }
 
 func (in *instance) handleAppend(from Member, r request, header raft.RPCHeader, f *frame) {
+	if !in.checkHistory(f) {
+		in.group.node.refuse(in.group.id, r)
+		return
+	}
 	in.hearLeader(from, f)
 	if len(f.confirmed) > 0 {
 		in.learnConfirmations(f.confirmed)

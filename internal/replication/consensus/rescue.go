@@ -131,6 +131,7 @@ func (g *Group) SetHolders(servers []string) {
 // survey is the supervisor's state for the automatic rescue.
 type survey struct {
 	running  atomic.Bool
+	scrubbed atomic.Bool // since the group last had a leader
 	next     time.Time
 	verdicts int // in a row that found the group lost and this replica the best
 }
@@ -180,6 +181,12 @@ func (s *supervisor) superviseSurvey(in *instance) (restless bool) {
 	s.tasks.Go(func() {
 		defer s.survey.running.Store(false)
 		needed := judge(in.self, in.surveyHolders(servers))
+		if needed > 0 && s.options.Repairer != nil && !s.survey.scrubbed.Load() {
+			s.survey.scrubbed.Store(true)
+			if err := s.options.Repairer.Scrub(s.ctx); err != nil && s.ctx.Err() == nil {
+				s.logger.Warn("Failed to repair the replica before restarting its group", "error", err)
+			}
+		}
 		_ = s.do(s.ctx, func(s *supervisor) error {
 			now := s.instance.Load()
 			if s.survey.verdicts++; needed == 0 || now == nil || now.self != in.self || now.leader() != (Member{}) {

@@ -16,6 +16,12 @@ type ReplicaState struct {
 	LastTerm   uint64   `json:"last_term"`
 	LastIndex  uint64   `json:"last_index"`
 	Voters     []string `json:"voters,omitempty"`
+	// Partial is set if a catch-up has begun to overwrite the state, so that a rescue cannot use it.
+	Partial bool `json:"partial,omitempty"`
+	// CannotVote is set if the replica is no voter, or waits without a limit for one that has not answered.
+	CannotVote bool `json:"cannot_vote,omitempty"`
+	// Leaderless is how long the replica has known no leader.
+	Leaderless time.Duration `json:"leaderless,omitempty"`
 }
 
 // ReplicaState returns the state of this replica. up reports whether the link to a server is up.
@@ -25,6 +31,14 @@ func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 		Server: g.node.server, HasLeader: s.Leader != "" && up(s.Leader), CatchingUp: s.CatchingUp,
 		Generation: s.Generation, LastTerm: s.LastTerm, LastIndex: max(s.LastIndex, s.Applied),
 	}
+	voter := g.disk.Load().log.latest().hasVoter(s.Self)
+	g.mu.Lock()
+	r.Partial = g.position.partial
+	r.CannotVote = !voter || g.probation != nil && g.probation.member == s.Self && g.probation.awaitsVoter()
+	if s.Leader == "" {
+		r.Leaderless = time.Since(g.leaderLost)
+	}
+	g.mu.Unlock()
 	for _, m := range s.Members {
 		if m.Voter {
 			r.Voters = append(r.Voters, m.Server)
@@ -33,8 +47,12 @@ func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	return r
 }
 
-// PlanRescue reports whether a group's online replicas cannot elect a leader. from is the server with the most recent
-// one, or "" if none has any state, and offline are the voters that a rescue gives up.
+// electionLimit is how long an election may take before the group counts as unable to elect, whatever the cause.
+const electionLimit = 10 * time.Second
+
+// PlanRescue reports whether a group's online replicas cannot elect a leader: too few can vote, none is whole, or they
+// have tried for ten seconds. from is the server with the most recent one, or "" if none has any state, and offline are
+// the voters that a rescue gives up.
 func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool) {
 	if slices.ContainsFunc(online, func(r ReplicaState) bool { return r.HasLeader }) {
 		return "", nil, false
@@ -43,7 +61,10 @@ func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool
 		return "", nil, true
 	}
 	partial := func(r ReplicaState) int {
-		if r.CatchingUp {
+		switch {
+		case r.Partial:
+			return 2
+		case r.CatchingUp:
 			return 1
 		}
 		return 0
@@ -60,7 +81,14 @@ func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool
 	offline = slices.DeleteFunc(slices.Clone(best.Voters), func(voter string) bool {
 		return slices.ContainsFunc(online, func(r ReplicaState) bool { return r.Server == voter })
 	})
-	return best.Server, offline, len(best.Voters)-len(offline) <= len(best.Voters)/2
+	votes, stalled := 0, true
+	for _, r := range online {
+		if !r.CannotVote && slices.Contains(best.Voters, r.Server) {
+			votes++
+		}
+		stalled = stalled && r.Leaderless >= electionLimit
+	}
+	return best.Server, offline, votes <= len(best.Voters)/2 || best.CatchingUp || stalled
 }
 
 // RescueLeaderless calls [Group.Rescue] unless the group has a leader that is up, and returns when it has one. A

@@ -140,6 +140,9 @@ func TestFounderWithoutStateDoesNotVoteInAGroupThatHasRun(t *testing.T) {
 			if eventually(time.Minute, func() bool { return c.findLeader() != nil }) {
 				t.Fatal("a founder without state has voted")
 			}
+			if from, _, lost := c.planRescue(); !lost || from != "b" {
+				t.Errorf("the rescue plan says lost=%t from %q", lost, from)
+			}
 			c.crash("bc")
 		}
 		c.start("abc")
@@ -240,5 +243,32 @@ func TestReplicaRestoredToBeforeItsFirstCopyAsksBeforeItVotes(t *testing.T) {
 		c.start("bca")
 		c.write(1, 0)
 		c.converge()
+	})
+}
+
+func (c *testCluster) planRescue() (from string, offline []string, lost bool) {
+	var states []ReplicaState
+	for _, s := range c.running() {
+		states = append(states, s.toy.group.ReplicaState(s.node.Up))
+	}
+	return PlanRescue(states)
+}
+
+func TestRescuePlanDoesNotCountAVoterThatHasBecomeANewMember(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(3, 0)
+		c.converge()
+		c.crash("abc")
+		c.start("bc")
+		if _, _, lost := c.planRescue(); lost {
+			t.Error("the plan includes a group that is about to elect a leader")
+		}
+		c.crash("c")
+		c.incarnations["c"]++
+		c.start("c")
+		if from, _, lost := c.planRescue(); !lost || from != "b" {
+			t.Errorf("the plan says lost=%t from %q", lost, from)
+		}
 	})
 }

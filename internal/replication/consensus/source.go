@@ -14,6 +14,7 @@ type source struct {
 	least    uint64 // it must have applied this much
 	diverged bool
 	copying  bool // for a catch-up
+	anyState bool // see Group.Others
 
 	mu      sync.Mutex
 	cut     *position // of the last Cut
@@ -48,7 +49,7 @@ func (s *source) Cut(ctx context.Context, request []byte) ([]byte, error) {
 
 func (s *source) ask(ctx context.Context, kind frameKind, request []byte) ([]byte, error) {
 	g := s.group
-	f := &frame{kind: kind, index: s.least, body: request}
+	f := &frame{kind: kind, index: s.least, body: request, anyState: s.anyState && kind == kindFetch}
 	answer := g.ask(ctx, s.disk, Member{Server: s.server}, f, fetchTicks)
 	switch {
 	case ctx.Err() != nil:

@@ -45,6 +45,13 @@ type MemberStatus struct {
 	LastContact time.Time // zero if there was none, and for this replica
 }
 
+// Whole reports whether the replica has applied all steps that its last copy may already include. Machine.Follow may
+// call it.
+func (g *Group) Whole() bool {
+	at := g.currentPosition()
+	return at.whole()
+}
+
 // Status returns the state of the group. It does not block.
 func (g *Group) Status() Status {
 	d, in := g.disk.Load(), g.instance.Load()

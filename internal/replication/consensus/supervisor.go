@@ -82,6 +82,7 @@ func (s *supervisor) inspect() (restless bool) {
 	}
 	s.adoptGeneration()
 	s.superviseRollback()
+	s.superviseHistory()
 	s.superviseQuota()
 	restless = s.superviseCatchUp()
 	in := s.instance.Load()
@@ -193,7 +194,10 @@ func (s *supervisor) restart() *instance {
 }
 
 func (s *supervisor) foundLeader() {
-	s.leaderless, s.campaignAt, s.campaigns, s.lostLeader, s.survey.verdicts = time.Time{}, time.Time{}, 0, "", 0
+	s.leaderless, s.lostLeader = time.Time{}, ""
+	s.campaignAt, s.campaigns = time.Time{}, 0
+	s.survey.verdicts = 0
+	s.survey.scrubbed.Store(false)
 }
 
 // lead begins a leader epoch, and then looks after the membership.
@@ -282,6 +286,11 @@ func (s *supervisor) report() {
 	s.lagging.Store(!status.Current)
 	if !status.differs(&s.reported) {
 		return
+	}
+	if status.Leader == "" && s.reported.Leader != "" {
+		s.mu.Lock()
+		s.leaderLost = time.Now()
+		s.mu.Unlock()
 	}
 	if status.Leader != "" && (status.Leader != s.reported.Leader || status.Epoch != s.reported.Epoch) {
 		status.LeaderSince = time.Now()

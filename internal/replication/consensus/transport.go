@@ -67,6 +67,9 @@ func (t transport) AppendEntries(
 				return err
 			}
 			f.confirmed = g.confirmations()
+			if sum, ok := t.disk.log.checksum(entryID{f.logTerm, f.index}); ok {
+				f.body = encoder(nil).byte(format).uint(uint64(sum))
+			}
 			answer = g.ask(t.ctx, t.disk, to, f, callTicks)
 			if answer != nil && f.isHeartbeat() && answer.outcome == delivered && answer.applied < f.applied {
 				t.nudge(to.Server) // it may have restarted, and forgotten the commit index
@@ -124,6 +127,9 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 	}
 	f.commit, f.applied = in.commitFor(req.LeaderCommitIndex, f.end()), in.group.stored.Load()
 	_, f.replicated = in.retained()
+	if f.isHeartbeat() {
+		f.body = in.leaderState().encode()
+	}
 	in.offerSize(f)
 	return f, nil
 }

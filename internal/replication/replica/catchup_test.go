@@ -277,19 +277,45 @@ func TestReplicaThatDiffersCatchesUpAnew(t *testing.T) {
 		c.start("abc")
 		c.converge().fill(10, 10)
 		c.converge()
-		name := c.follower().name
-		c.crash(name, faulty.LoseNothing())
-		s, err := c.boot(name)
-		c.check(err)
-		removal := storage.Op{Kind: storage.Remove, Log: messageLog, Ranges: []storage.Range{{First: 5, Last: 5}}}
-		c.check(enginetest.NewWriter(&enginetest.Store{Store: s.store}).Write([]storage.Op{removal}))
-		c.check(s.openReplica())
+		c.restartWith(storage.Op{Kind: storage.Remove, Log: messageLog, Ranges: []storage.Range{{First: 5, Last: 5}}})
 		c.leader().publish("a", "leads to a check")
 		c.expectEqualContents(11)
 		if c.logged("differs from the leader's") != 1 {
 			t.Error("the difference was not reported")
 		}
 	})
+}
+
+// restartWith restarts a follower after writing to its store behind its back.
+func (c *cluster) restartWith(ops ...storage.Op) {
+	c.t.Helper()
+	name := c.follower().name
+	c.crash(name, faulty.LoseNothing())
+	s, err := c.boot(name)
+	c.check(err)
+	c.check(enginetest.NewWriter(&enginetest.Store{Store: s.store}).Write(ops))
+	c.check(s.openReplica())
+}
+
+func TestReplicaThatReturnsDifferentToAnIdleStreamIsCompared(t *testing.T) {
+	removal := storage.Op{Kind: storage.Remove, Log: messageLog, Ranges: []storage.Range{{First: 5, Last: 5}}}
+	// The check document of a history that has had more checks: no erasures, no limits.
+	check := storage.Document{Key: []byte("k/" + streamID.String()), Value: make([]byte, 8), Revision: 1000}
+	for name, ops := range map[string][]storage.Op{
+		"same number of checks": {removal},
+		"more checks":           {removal, {Kind: storage.Put, Document: check}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, "abc", func(t *testing.T, c *cluster) {
+				c.start("abc")
+				c.converge().fill(10, 10)
+				time.Sleep(time.Minute)
+				c.restartWith(ops...)
+				c.await("the comparison", func() bool { return c.logged("differs from the leader's") > 0 })
+				c.expectEqualContents(10)
+			})
+		})
+	}
 }
 
 func TestSecureEraseReachesEveryDisk(t *testing.T) {

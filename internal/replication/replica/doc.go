@@ -12,7 +12,7 @@
 //   - A consumer that expects acknowledgements delivers a message only after that delivery is committed.
 //   - Followers decide nothing. One whose state does not fit a step, or differs from the leader's at a periodic check,
 //     copies the stream anew.
-//   - A damaged message is fetched from another replica when it is read, or found by the store.
+//   - A damaged record is fetched from any replica that can read it, even one that is damaged elsewhere.
 //
 // Lookups are not linearizable: a follower, or a leader that is cut off, may return older data, but never data that is
 // not committed. Volatile consumers exist only on the leader, and end with its leadership.

@@ -23,8 +23,9 @@ type machine struct {
 }
 
 var (
-	_ consensus.Machine = (*machine)(nil)
-	_ engine.Replicator = (*machine)(nil)
+	_ consensus.Machine  = (*machine)(nil)
+	_ consensus.Repairer = (*machine)(nil)
+	_ engine.Replicator  = (*machine)(nil)
 )
 
 // Propose implements engine.Replicator.
@@ -64,8 +65,17 @@ func (m *machine) Ask(ctx context.Context, request []byte) ([]byte, error) {
 	return peer.Fetch(ctx, request)
 }
 
+// others implements engine.ReplicaOptions.Others.
+func (m *machine) others() (fetches []func(context.Context, []byte) ([]byte, error)) {
+	for _, other := range m.group.Others() {
+		fetches = append(fetches, other.Fetch)
+	}
+	return fetches
+}
+
 // Follow implements consensus.Machine.
 func (m *machine) Follow(ops []storage.Op) error {
+	m.noteUsable()
 	private, written, err := m.engine.Follow(ops)
 	if err != nil {
 		return err
@@ -83,7 +93,17 @@ func (m *machine) Follow(ops []storage.Op) error {
 func isDocumentOp(op storage.Op) bool { return op.Kind == storage.Put || op.Kind == storage.Delete }
 
 // Lead implements consensus.Machine.
-func (m *machine) Lead() { m.role.lead() }
+func (m *machine) Lead() {
+	m.noteUsable()
+	m.role.lead()
+}
+
+// noteUsable ends the state of a replica that was restored in place, once the group has accepted that.
+func (m *machine) noteUsable() {
+	if m.damaged.Load() {
+		m.damaged.Store(false)
+	}
+}
 
 // Resign implements consensus.Machine.
 func (m *machine) Resign(ctx context.Context) error { return m.role.resign(ctx) }
@@ -91,11 +111,29 @@ func (m *machine) Resign(ctx context.Context) error { return m.role.resign(ctx) 
 // Reload implements consensus.Machine.
 func (m *machine) Reload(ctx context.Context) error {
 	defer m.role.noteChange()
+	reload := m.engine.Reload
 	if m.group.Status().CatchingUp { // only a rescue loads such a replica, since there is no better one
-		return m.engine.Salvage(ctx)
+		reload = m.engine.Salvage
 	}
-	return m.engine.Reload(ctx)
+	err := reload(ctx)
+	m.damaged.Store(err != nil)
+	return err
 }
+
+// Restore implements consensus.Repairer.
+func (m *machine) Restore(ctx context.Context) error {
+	if !m.damaged.Load() {
+		return consensus.ErrIncomplete
+	}
+	if err := m.engine.Restore(ctx); err != nil {
+		return err
+	}
+	m.role.noteChange()
+	return nil
+}
+
+// Scrub implements consensus.Repairer.
+func (m *machine) Scrub(ctx context.Context) error { return m.engine.Scrub(ctx) }
 
 // resync makes a replica catch up that cannot use what it has loaded.
 func (m *machine) resync(cause error) {

@@ -82,9 +82,10 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
 		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
-		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage, LogBytes: o.LogBytes,
-		Quota:   withDiskReserve(o.Quota, r.session.Opening.Gauge),
-		Machine: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
+		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage,
+		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
+		Machine: &r.machine, Repairer: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
+		OnRejoin: r.role.noteRejoin,
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))
@@ -93,13 +94,16 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	r.engine, err = o.Engine.Attach(ctx, engine.ReplicaOptions{
 		ID: o.ID, Name: o.Name, Created: o.Created, Settings: o.Settings, Config: o.Config,
 		Founder:  !status.CatchingUp && status.Epoch == 0, // once a leader has begun, an empty stream would be a loss
-		Frontend: o.Frontend, Replicator: &r.machine, CheckInterval: o.CheckInterval,
+		Frontend: o.Frontend, Replicator: &r.machine, Others: r.machine.others, Whole: r.group.Whole,
+		CheckInterval: o.CheckInterval,
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.group.Close(ctx), r.closeSession(ctx))
 	}
 	if err := r.engine.Incomplete(); err != nil && !status.CatchingUp {
 		r.machine.resync(err)
+	} else if err != nil && status.Applied > 0 { // it was damaged at an earlier start too
+		r.machine.damaged.Store(true)
 	}
 	return r, nil
 }

@@ -20,6 +20,7 @@ type role struct {
 	granted   uint64 // the leadership that the group has granted; 0: none
 	announced uint64 // the one that OnLead was called for, until OnResign
 	changed   bool   // OnChange is due
+	rejoined  bool   // a follower has returned, so the replicas should be compared
 	stopped   bool
 	idle      chan struct{} // closed when the goroutine in run ends; nil if there is none
 }
@@ -39,6 +40,8 @@ func (ro *role) update(change func()) {
 }
 
 func (ro *role) noteChange() { ro.update(func() { ro.changed = true }) }
+
+func (ro *role) noteRejoin() { ro.update(func() { ro.rejoined = true }) }
 
 func (ro *role) lead() {
 	ro.update(func() {
@@ -120,6 +123,9 @@ func (ro *role) nextTask() func() {
 				r.engine.Start()
 			}
 		}
+	case ro.rejoined && !ro.stopped:
+		ro.rejoined = false
+		return r.engine.RequestCheck
 	case ro.changed && !ro.stopped:
 		ro.changed = false
 		return func() {

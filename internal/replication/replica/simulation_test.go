@@ -48,6 +48,9 @@ type simulation struct {
 	all      string // those, and the ones that were members before
 	// victim is the only server that loses acknowledged data, so that a majority always has it.
 	victim string
+	// marks are old messages whose copies damageSeveral may damage, once.
+	marks   map[uint64]string
+	damaged bool
 }
 
 func (s *simulation) run(faults int) {
@@ -64,6 +67,9 @@ func (s *simulation) run(faults int) {
 	}
 	s.logf("victim %s, in memory %q, sealed %q, log of %d bytes", s.victim, s.inMemory, s.sealed, s.logBytes)
 	s.start(s.members)
+	if s.random.IntN(4) == 0 {
+		s.storeMarks()
+	}
 	s.workload = startWorkload(s.cluster)
 	defer s.workload.stop()
 	for range faults {
@@ -81,6 +87,12 @@ func (s *simulation) run(faults int) {
 		}
 	}
 	s.workload.finish()
+	contents := s.leader().contents()
+	for seq, text := range s.marks {
+		if !strings.HasSuffix(contents[seq], text) {
+			s.violate("message %d is lost, although one good copy was left", seq)
+		}
+	}
 	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used", "is an old copy"} {
 		if s.logged(text) > 0 && s.logged("FLIP") == 0 {
 			s.violate("without damage, a server logged %q", text)
@@ -120,6 +132,10 @@ func (s *simulation) loss() faulty.Loss {
 func (s *simulation) inject() {
 	target := s.target()
 	if target == nil {
+		return
+	}
+	if len(s.marks) > 0 && !s.damaged && s.random.IntN(2) == 0 {
+		s.damageSeveral()
 		return
 	}
 	switch s.random.IntN(13) {
@@ -196,6 +212,39 @@ func (s *simulation) flipBits() {
 			offset := s.random.Int64N(int64(used))
 			s.logf("FLIP %s: %s at %d", s.victim, name, offset)
 			s.check(d.Flip(name, offset, 1<<s.random.IntN(8)))
+		}
+	}
+}
+
+// storeMarks stores messages that no client removes, and enough others that they leave the journals.
+func (s *simulation) storeMarks() {
+	leader := s.converge()
+	s.marks = make(map[uint64]string)
+	for i := range 6 {
+		s.marks[leader.publish(fmt.Sprint("mark.", i), mark(i))] = mark(i)
+	}
+	for range 30 {
+		leader.publish("filler", strings.Repeat("x", 20000))
+	}
+	time.Sleep(time.Minute)
+}
+
+// damageSeveral damages each marked message on most servers. It spares one founder that will not lose its disk. The
+// servers are running, or all are down.
+func (s *simulation) damageSeveral() {
+	s.damaged = true
+	if s.random.IntN(2) == 0 {
+		s.crash(s.all, faulty.LoseNothing())
+	}
+	keepers := strings.ReplaceAll(s.all[:len(s.founders)], s.victim, "")
+	for i := range len(s.marks) {
+		keeper := s.pick(keepers)
+		for name := range strings.SplitSeq(s.all, "") {
+			d := s.disks[name]
+			if name != keeper && d != nil && s.random.IntN(4) > 0 && len(findOnDisk(d, mark(i))) > 0 {
+				s.logf("FLIP %s: %q", name, mark(i))
+				s.damage(name, mark(i))
+			}
 		}
 	}
 }

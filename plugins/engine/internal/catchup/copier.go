@@ -26,7 +26,8 @@ var everything = storage.Range{First: 1, Last: storage.MaxSequence}
 type Copier struct {
 	ID         layout.StreamID
 	Store      *storeio.Local
-	BatchBytes int // bounds the records and documents in one write
+	Repairing  storage.Reader // reads Store, and repairs the messages that it cannot read
+	BatchBytes int            // bounds the records and documents in one write
 	Fetch      Call
 
 	source   *Status     // of the latest response
@@ -151,7 +152,7 @@ func (c *Copier) removeHeadOps(first uint64) (ops []storage.Op) {
 func (c *Copier) has(ctx context.Context, want *storage.Record) bool {
 	var f storage.Frame
 	q := storage.Query{Log: c.log(), From: want.Seq, To: want.Seq, Fields: storage.AllFields}
-	if c.Store.Read(ctx, &q, &f) != nil || len(f.Records) == 0 {
+	if c.Repairing.Read(ctx, &q, &f) != nil || len(f.Records) == 0 {
 		return false
 	}
 	got := &f.Records[0]
@@ -161,9 +162,10 @@ func (c *Copier) has(ctx context.Context, want *storage.Record) bool {
 
 // fetchPage returns the first records of a range, and the sequence to continue with or 0.
 func (c *Copier) fetchPage(
-	ctx context.Context, log layout.Log, r storage.Range,
+	ctx context.Context, via Call, q *request,
 ) (records []storage.Record, next uint64, err error) {
-	in, err := c.call(ctx, c.Fetch, &request{kind: askRecords, log: log, span: r})
+	r := q.span
+	in, err := c.call(ctx, via, q)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -173,6 +175,13 @@ func (c *Copier) fetchPage(
 		in.Fail()
 	}
 	return records, next, finish(in)
+}
+
+// Offers reports whether the source can read the first messages of a range.
+func (c *Copier) Offers(ctx context.Context, r storage.Range) bool {
+	r.Last = min(r.Last, everything.Last)
+	_, _, err := c.fetchPage(ctx, c.Fetch, &request{kind: askRecords, log: layout.Messages, span: r})
+	return err == nil
 }
 
 // copyMessages appends the source's messages up to last.
@@ -196,7 +205,8 @@ func (c *Copier) copyRecords(ctx context.Context, log layout.Log, copied, last u
 	written := make(chan error, 1)
 	written <- nil
 	for from := copied + 1; from != 0 && from <= last; {
-		records, next, err := c.fetchPage(ctx, log, storage.Range{First: from, Last: last})
+		q := request{kind: askRecords, log: log, span: storage.Range{First: from, Last: last}}
+		records, next, err := c.fetchPage(ctx, c.Fetch, &q)
 		if err := errors.Join(err, <-written); err != nil {
 			return 0, err
 		}
@@ -323,37 +333,4 @@ func (c *Copier) deleteConsumerOps(ctx context.Context) (ops []storage.Op, err e
 			return ops, err
 		}
 	}
-}
-
-// DamagedMessages returns the range of messages that the error of a read reports as damaged, if it does.
-func DamagedMessages(err error) (storage.Range, bool) {
-	if err == nil {
-		return storage.Range{}, false
-	}
-	damage, ok := errors.AsType[*storage.DamageError](err)
-	if !ok || damage.Range.First == 0 {
-		return storage.Range{}, false
-	}
-	_, log := layout.SplitLogID(damage.Log)
-	return damage.Range, log == layout.Messages
-}
-
-// Repair replaces damaged messages with the source's, and returns their number. It fails if the source has none.
-func (c *Copier) Repair(ctx context.Context, damaged storage.Range) (repaired int, err error) {
-	damaged.Last = min(damaged.Last, everything.Last)
-	for damaged.First != 0 && damaged.First <= damaged.Last {
-		c.source = nil // any replica will do
-		records, next, err := c.fetchPage(ctx, layout.Messages, damaged)
-		if err == nil {
-			err = c.writeRecords(ctx, storage.Op{Kind: storage.Repair, Log: c.log(), Records: records})
-		}
-		if err != nil {
-			return repaired, err
-		}
-		repaired, damaged.First = repaired+len(records), next
-	}
-	if repaired == 0 {
-		return 0, errors.New("the other replica does not have the messages")
-	}
-	return repaired, nil
 }

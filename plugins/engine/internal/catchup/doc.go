@@ -1,5 +1,5 @@
 // Package catchup copies a stream from one replica to another while the stream keeps changing, and fetches single
-// damaged messages. A [Copier] sends requests, and a [Source] answers them without keeping any state.
+// damaged records. A [Copier] sends requests, and a [Source] answers them without keeping any state.
 //
 // A committed message never changes, so messages need no frozen view. A copy has these steps:
 //

@@ -21,6 +21,8 @@ var framePool sync.Pool
 type Source struct {
 	ID    layout.StreamID
 	Store storage.Reader
+	// Unrepaired reads the store without asking other replicas for damaged messages.
+	Unrepaired storage.Reader
 	// Status returns an error if the replica cannot serve as a source.
 	Status func() (Status, error)
 	// ListIndex applies the function of that name to a committed state of the stream's index, and returns the status
@@ -35,6 +37,9 @@ func (s *Source) Answer(ctx context.Context, encoded []byte) ([]byte, error) {
 	q, err := decodeRequest(encoded)
 	if err != nil {
 		return nil, err
+	}
+	if q.kind == askReadable {
+		return s.appendReadable(ctx, new(Status).append(nil), &q)
 	}
 	if q.kind == askIndex {
 		page, status, err := s.ListIndex(ctx, q.span)
@@ -51,7 +56,12 @@ func (s *Source) Answer(ctx context.Context, encoded []byte) ([]byte, error) {
 	case askNewest:
 		return s.appendNewest(ctx, response, q.span)
 	case askRecords:
-		return s.appendPage(ctx, response, q.log, q.span)
+		page, next, err := readPage(ctx, s.Store, s.ID.Log(q.log), q.span)
+		if err != nil {
+			return nil, err
+		}
+		defer framePool.Put(page)
+		return appendPage(response, page.Records, next), nil
 	case askManifest:
 		return s.appendManifest(ctx, response, &q)
 	default:
@@ -84,27 +94,34 @@ func (s *Source) appendNewest(ctx context.Context, response []byte, r storage.Ra
 	return appendRecords(appendUints(response, state.First), f.Records), nil
 }
 
-func (s *Source) appendPage(ctx context.Context, response []byte, log layout.Log, r storage.Range) ([]byte, error) {
-	f, ok := framePool.Get().(*storage.Frame)
+// readPage returns the first records of a range in a frame from framePool, and the sequence to continue with or 0.
+func readPage(
+	ctx context.Context, store storage.Reader, log storage.LogID, r storage.Range,
+) (page *storage.Frame, next uint64, err error) {
+	page, ok := framePool.Get().(*storage.Frame)
 	if !ok {
-		f = new(storage.Frame)
+		page = new(storage.Frame)
 	}
-	defer framePool.Put(f)
 	q := storage.Query{
-		Log: s.ID.Log(log), From: r.First, To: r.Last, Fields: storage.AllFields,
+		Log: log, From: r.First, To: r.Last, Fields: storage.AllFields,
 		MaxBytes: pageBytes, MaxRecords: pageBytes / recordOverhead,
 	}
-	if err := s.Store.Read(ctx, &q, f); err != nil {
-		return nil, err
+	if err := store.Read(ctx, &q, page); err != nil {
+		framePool.Put(page)
+		return nil, 0, err
 	}
-	next, size := uint64(0), 2*recordOverhead
-	if f.More {
-		next = f.Next
+	if page.More {
+		next = page.Next
 	}
-	for i := range f.Records {
-		size += f.Records[i].Size() + recordOverhead
+	return page, next, nil
+}
+
+func appendPage(response []byte, records []storage.Record, next uint64) []byte {
+	size := 2 * recordOverhead
+	for i := range records {
+		size += records[i].Size() + recordOverhead
 	}
-	return appendRecords(appendUints(slices.Grow(response, size), next), f.Records), nil
+	return appendRecords(appendUints(slices.Grow(response, size), next), records)
 }
 
 func (s *Source) appendManifest(ctx context.Context, response []byte, q *request) ([]byte, error) {

@@ -23,6 +23,7 @@ const (
 	askManifest                 // a manifest
 	askIndex                    // an IndexPage for the start of the range
 	tellLimits                  // nothing
+	askReadable                 // like askRecords, without the damaged ones; an incomplete replica answers too
 )
 
 // request is a request of any kind. The fields that its kind does not use are zero.
@@ -36,6 +37,9 @@ type request struct {
 
 // stateLogs are the logs that a copy replaces as a whole.
 var stateLogs = [...]layout.Log{layout.Consumers, layout.Metadata}
+
+// isShared reports whether all replicas have the same records in a log.
+func isShared(log layout.Log) bool { return slices.Contains(layout.RequiredLogs[:], log) }
 
 // ErrMalformed reports a request or response that cannot be decoded.
 var ErrMalformed = errors.New("malformed catch-up message")
@@ -83,9 +87,9 @@ func decodeRequest(encoded []byte) (q request, err error) {
 	}
 	q.limits = readLimits(&in)
 	hasSpan := q.span.First > 0 && q.span.First <= q.span.Last && q.span.Last <= storage.MaxSequence
-	hasLog := slices.Contains(layout.RequiredLogs[:], q.log)
+	hasLog := (q.kind == askRecords || q.kind == askReadable) && isShared(q.log)
 	if valid := q.kind == askManifest || q.kind == tellLimits ||
-		hasSpan && (q.kind == askNewest || q.kind == askIndex || q.kind == askRecords && hasLog); !valid {
+		hasSpan && (q.kind == askNewest || q.kind == askIndex || hasLog); !valid {
 		in.Fail()
 	}
 	return q, finish(&in)

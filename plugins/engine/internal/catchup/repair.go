@@ -1,0 +1,108 @@
+package catchup
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Damage is a range of records that a store cannot read, in a log that all replicas share.
+type Damage struct {
+	Log   layout.Log
+	Range storage.Range
+}
+
+// DamageIn returns the damage that the error of a read reports, if another replica could repair it.
+func DamageIn(err error) (Damage, bool) {
+	if err == nil {
+		return Damage{}, false
+	}
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	if !ok || damage.Range.First == 0 {
+		return Damage{}, false
+	}
+	_, log := layout.SplitLogID(damage.Log)
+	return Damage{log, damage.Range}, isShared(log)
+}
+
+// ErrNoCopy reports damaged records that no replica has supplied.
+var ErrNoCopy = errors.New("no reachable replica can read the damaged records")
+
+// Repair replaces damaged records with whatever each of the other replicas can read of them, until none is left. It
+// returns how many records it has received. It does not use Fetch.
+func (c *Copier) Repair(ctx context.Context, d Damage, replicas []Call) (received int, err error) {
+	local, err := logState(ctx, c.Store, c.ID.Log(d.Log))
+	if err != nil {
+		return 0, err
+	}
+	d.Range.Last = min(d.Range.Last, local.Last)
+	var failures error
+	for i := 0; ; i++ {
+		if d.Range.First, err = c.firstDamaged(ctx, d); err != nil || d.Range.First == 0 {
+			return received, err
+		}
+		if i == len(replicas) {
+			return received, errors.Join(ErrNoCopy, failures)
+		}
+		n, err := c.repairFrom(ctx, replicas[i], askReadable, d)
+		if err != nil && n == 0 { // an earlier version answers only if it can read the whole page
+			n, err = c.repairFrom(ctx, replicas[i], askRecords, d)
+		}
+		received += n
+		failures = errors.Join(failures, err)
+	}
+}
+
+// firstDamaged returns the first sequence in a range that cannot be read, or 0.
+func (c *Copier) firstDamaged(ctx context.Context, d Damage) (uint64, error) {
+	if d.Range.First > d.Range.Last {
+		return 0, nil
+	}
+	err := storage.EachRecord(ctx, c.Store, c.ID.Log(d.Log), d.Range, func([]storage.Record) error { return nil })
+	if found, ok := DamageIn(err); ok {
+		return max(found.Range.First, d.Range.First), nil
+	}
+	return 0, err
+}
+
+func (c *Copier) repairFrom(ctx context.Context, replica Call, ask kind, d Damage) (received int, err error) {
+	for rest := d.Range; rest.First != 0 && rest.First <= rest.Last; {
+		c.source = nil // committed records are the same in any state of any replica
+		records, next, err := c.fetchPage(ctx, replica, &request{kind: ask, log: d.Log, span: rest})
+		if err == nil {
+			err = c.writeRecords(ctx, storage.Op{Kind: storage.Repair, Log: c.ID.Log(d.Log), Records: records})
+		}
+		if err != nil {
+			return received, err
+		}
+		received += len(records)
+		rest.First = next
+	}
+	return received, nil
+}
+
+// appendReadable appends a page that leaves out damaged records rather than repairing them.
+func (s *Source) appendReadable(ctx context.Context, response []byte, q *request) ([]byte, error) {
+	for part := q.span; ; {
+		page, next, err := readPage(ctx, s.Unrepaired, s.ID.Log(q.log), part)
+		damage, damaged := DamageIn(err)
+		switch {
+		case err == nil:
+			defer framePool.Put(page)
+			if next == 0 && part.Last < q.span.Last {
+				next = part.Last + 1
+			}
+			return appendPage(response, page.Records, next), nil
+		case !damaged || damage.Range.Last < part.First || damage.Range.First > part.Last:
+			return nil, err
+		case damage.Range.First > part.First:
+			part.Last = damage.Range.First - 1
+		case damage.Range.Last >= q.span.Last:
+			return appendPage(response, nil, 0), nil
+		default:
+			part = storage.Range{First: damage.Range.Last + 1, Last: q.span.Last}
+		}
+	}
+}
