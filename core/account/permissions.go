@@ -112,6 +112,11 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	return p.publish.deny == nil || p.publish.deny.Match(literal, found)
 }
 
+// PublishDenied reports whether the deny list names a literal subject, whatever the allow list says.
+func (p *Permissions) PublishDenied(name []byte) bool {
+	return p != nil && p.publish.denies(subject.View(name), "")
+}
+
 // CanSubscribe reports whether name may be subscribed to in queue, empty for a plain subscription. An allow entry must
 // cover every subject of the subscription. A deny entry must match name as literal text, so "a.*" refuses "a.>", as in
 // nats-server; any other subscription that is wider than a denied subject is accepted (see NeedsDeliveryFilter). If

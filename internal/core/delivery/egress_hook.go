@@ -117,8 +117,9 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 		at.Subscriber = subscriber.User()
 	}
 	h := egressHook{chain: s.egress.chainAt(at), previous: d.hook, name: name, local: name}
+	h.name = presentedSubject(s.dispatcher.ctx, h.chain.Chain, name)
 	if h.previous == nil {
-		from, resolved, done := h.chain.Resolve(s.dispatcher.ctx, name)
+		from, resolved, done := h.chain.Resolve(s.dispatcher.ctx, h.name)
 		if h.resolved = done; !done {
 			h.startAt(from, resolved)
 		} else if !bytes.Equal(resolved, name) {

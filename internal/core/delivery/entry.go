@@ -76,6 +76,8 @@ type matchEntry struct {
 
 	names []byte // backs the names and prefixes of destinations
 	size  int    // approximate bytes of memory
+
+	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
 }
 
 // destination is a subscription as one source sees it.
@@ -104,7 +106,7 @@ type queueGroup struct {
 func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
 	e.reserved = !s.role().MayPublish(name)
-	e.denied = e.reserved || s.permissions != nil && !s.permissions.CanPublish(name)
+	e.denied = e.reserved || s.permissions != nil && !CanPublish(s.permissions, name)
 	e.gated = s.peer != nil && !s.peer.peer.mayReceive(name)
 	e.findDestinations(s, s.account)
 	e.findStage(s)
@@ -215,7 +217,7 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 		return e.reachesPeer(s, sub)
 	}
 	return reaches[s.kind][sub.target.kind] && (sub.origin == 0 || sub.origin != s.origin) &&
-		(e.scope == nil || sub.shadowOf == nil) && !sub.skips(e.subject)
+		(e.scope == nil || sub.shadowOf == nil) && !sub.skips(e.subject) && !e.hidesInternal(s, sub)
 }
 
 func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {

@@ -39,6 +39,7 @@ type LeafLink struct {
 
 // LeafGate holds the permissions of a leaf node connection. Its answers must not change.
 type LeafGate interface {
+	CopyGate
 	// MaySend reports whether a message may go to a subscription of the other side.
 	MaySend(subject []byte, queue string) bool
 	// MayReceive reports whether the other side may send a message.
@@ -79,6 +80,9 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		if e = s.assignShare(e, m); e == nil {
 			return netio.More
 		}
+	}
+	if (m.HeaderSize > 0 || m.StoredSubject != nil) && !s.admitCopy(e, m) {
+		return netio.More
 	}
 	if m.StoredSubject != nil {
 		p.checkStoredSubject(e, m)
@@ -126,7 +130,8 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 		mt.plainPeers = append(mt.plainPeers, key)
 	}
 	// Messages from other servers may have an origin to compare, and imported requests a header to adjust.
-	e.checked = e.checked || e.scope != nil || s.peer != nil && s.leaf == nil || link.Gate.TracksReplies()
+	e.checked = e.checked || e.scope != nil || s.peer != nil && s.leaf == nil || link.Gate.TracksReplies() ||
+		e.adjustsCopies(sub)
 	return true
 }
 
@@ -175,6 +180,10 @@ func (s *Source) sendToLeaf(d *destination, m *Message) {
 			}
 			s.sendToLeaf(to, s.egress.apply(m, item))
 		})
+		return
+	}
+	m = d.copyForLeaf(m)
+	if m == nil {
 		return
 	}
 	link := d.sub.target.peer.Leaf

@@ -3,6 +3,7 @@ package delivery
 import (
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -89,10 +90,14 @@ func (m *Message) exportParts(parts transform.Parts, to *transform.Message) {
 // importParts replaces the given parts of m with copies, in arena, of those of a transform's output.
 func (m *Message) importParts(parts transform.Parts, from *transform.Message, arena *buffer.Arena) {
 	if parts&(transform.Header|transform.Payload) != 0 {
-		n := len(from.Header) + len(from.Payload)
-		payload := append(append(arena.Alloc(n+len(protocol.CRLF)), from.Header...), from.Payload...)
+		block := from.Header
+		if mqttcopy.Announced(m.Header()) {
+			block = mqttcopy.Reannounce(block)
+		}
+		n := len(block) + len(from.Payload)
+		payload := append(append(arena.Alloc(n+len(protocol.CRLF)), block...), from.Payload...)
 		payload = append(payload, protocol.CRLF...)
-		m.HeaderSize, m.Payload, m.Tail = len(from.Header), payload[:n], nil
+		m.HeaderSize, m.Payload, m.Tail = len(block), payload[:n], nil
 	}
 	if parts&transform.Reply != 0 {
 		m.Reply, m.Tail, m.replyPrefix = arena.Copy(from.Reply), nil, nil

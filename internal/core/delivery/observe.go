@@ -14,8 +14,9 @@ import (
 type Observer interface {
 	// Publishing is called for each resulting message, and reports whether to deliver it.
 	Publishing(m *Message) bool
-	// Importing is called for each message that a service import forwards to another account, m.Account.
-	Importing(m *Message)
+	// Importing is called for each message that a service import forwards to another account, m.Account. It reports
+	// whether it stores a copy there.
+	Importing(m *Message) bool
 	// Refused is called if permissions deny the message or a publish transform rejects it.
 	Refused()
 }
@@ -107,6 +108,7 @@ func (d *Dispatcher) TransformDeliveries(
 		part := batch[first:min(first+pipeline.MaxBatch, len(batch))]
 		run := pipeline.NewRun(chain, &ingestOwner{d, a})
 		for _, m := range part {
+			m.Subject = presentedSubject(ctx, chain, m.Subject)
 			run.Add(m, 0, 0, pipeline.MaxOutputs)
 		}
 		run.Execute(ctx)
@@ -114,6 +116,9 @@ func (d *Dispatcher) TransformDeliveries(
 			outputs = outputs[:0]
 			for _, item := range run.Outputs(n) {
 				outputs = append(outputs, item.Message)
+				if item.Changed&transform.Subject == 0 {
+					outputs[len(outputs)-1].Subject = part[n].Subject
+				}
 			}
 			result(first+n, outputs)
 		}

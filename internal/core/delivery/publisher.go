@@ -189,6 +189,9 @@ func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) 
 
 // publishOrQueue is the general case of Publish.
 func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
+	if e.transformsOriginal {
+		return p.publishCopy(e, m)
+	}
 	unauthorized := needsAuthorization(e, m)
 	if p.queue.busy() && (e.stage == nil || e.rewrite != nil || unauthorized) {
 		if status := p.queue.drain(); status != netio.More {

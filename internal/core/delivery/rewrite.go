@@ -162,11 +162,15 @@ func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
 // findStage finds the first publish transform from firstStage on that applies to the entry's subject. A transform
 // that depends only on the subject is called now, and skipped if it changes nothing.
 func (e *matchEntry) findStage(s *Source) {
-	e.stage, e.rewrite, e.rewritten = nil, nil, nil
+	e.stage, e.rewrite, e.rewritten, e.transformsOriginal = nil, nil, nil, false
 	if !s.stagesActive() || s.sender == nil {
 		return
 	}
 	stages := s.pipeline.At(transform.OnPublish)
+	e.transformsOriginal = e.findOriginalStage(s, stages)
+	if e.transformsOriginal {
+		return
+	}
 	for i := e.firstStage; i < len(stages); i++ {
 		stage := &stages[i]
 		if !stage.Concerns(s.account.name, s.connType, e.subject) {

@@ -148,8 +148,8 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
-	if s.observer != nil {
-		s.observer.Importing(request)
+	if stored := s.observer != nil && s.observer.Importing(request); !stored {
+		*request = *request.WithoutStoredCopy()
 	}
 	if s.deliverTraceable(e, request) {
 		return true
@@ -197,7 +197,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
 	}
 	response := im.borrow()
 	defer im.giveBack(response)
-	*response = *m
+	*response = *m.WithoutStoredCopy()
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
 	response.share = 0
 	if !bytes.HasPrefix(response.Reply, []byte(ackPrefix)) {

@@ -105,6 +105,7 @@ type gate struct {
 	grantedSend, grantedReceive filter
 	// outbound and inbound are the deny lists of the remote and of JetStream.
 	outbound, inbound filter
+	copies            copyRules
 }
 
 // gateRules are the lists from which a gate is made.
@@ -132,6 +133,8 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		&g.outbound: {Deny: slices.Concat(outbound, r.denyOutbound)},
 		&g.inbound:  {Deny: slices.Concat(inbound, reserved, r.denyInbound)},
 	}
+	filters[&g.copies.outbound] = auth.Subjects{Deny: r.denyOutbound}
+	filters[&g.copies.inbound] = auth.Subjects{Deny: r.denyInbound}
 	if r.extended {
 		crossing := m.extendedSubjects(a)
 		g.outbound.except, g.inbound.except = new(filter), new(filter)
@@ -145,6 +148,7 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		}
 		f.lists, f.compiled = compiled.lists, compiled.compiled
 	}
+	g.initCopyRules(l)
 	return g, nil
 }
 
@@ -178,7 +182,7 @@ func announcedLists(s auth.Subjects) *peerproto.Subjects {
 func (g *gate) MaySend(wire []byte, queue string) bool {
 	name := withoutGatewayPrefix(subject.View(wire))
 	return g.outbound.allows(name, queue) && g.userReceives.allows(name, queue) &&
-		(g.grantedSend.allows(name, "") || isServerReply(name))
+		(g.grantedSend.allows(name, "") || isServerReply(name)) && originalsPass(name, &g.copies.sending)
 }
 
 // MayReceive implements [delivery.LeafGate]. The caller has removed one gateway prefix. Another server would remove a
@@ -186,7 +190,8 @@ func (g *gate) MaySend(wire []byte, queue string) bool {
 func (g *gate) MayReceive(wire []byte) bool {
 	name := subject.View(wire)
 	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
-		(g.userSends.allows(name, "") || isServerReply(name) && g.userAcks.allows(name, ""))
+		(g.userSends.allows(name, "") || isServerReply(name) && g.userAcks.allows(name, "")) &&
+		originalsPass(name, &g.copies.receiving)
 }
 
 // MayPresent implements [delivery.LeafGate]. The deny lists do not apply: they keep buckets and subjects from being
@@ -207,11 +212,11 @@ func (g *gate) Sending(reply []byte) {
 // maySendSome reports whether the other side's interest can ever be served.
 func (g *gate) maySendSome(name, queue string) bool {
 	return g.outbound.allowsSome(name, queue) && g.userReceives.allowsSome(name, queue) &&
-		(g.grantedSend.allowsSome(name, "") || isServerReply(name))
+		(g.grantedSend.allowsSome(name, "") || isServerReply(name)) && offerPasses(name, &g.copies.sending)
 }
 
 // mayReceiveSome reports whether this side's interest can ever be served.
 func (g *gate) mayReceiveSome(name, queue string) bool {
 	return g.inbound.allowsSome(name, "") && g.grantedReceive.allowsSome(name, queue) &&
-		(g.userSends.allowsSome(name, "") || isServerReply(name))
+		(g.userSends.allowsSome(name, "") || isServerReply(name)) && offerPasses(name, &g.copies.receiving)
 }

@@ -4,6 +4,8 @@ import (
 	"reflect"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -65,10 +67,10 @@ func (c *Conn) Grant() (id *auth.Identity, in *account.Account, permissions *aut
 // Permissions returns the client's compiled permissions, or nil if they allow everything. Any goroutine may call it.
 func (c *Conn) Permissions() *account.Permissions { return c.login.current().permissions }
 
-// CanPublish reports whether the permissions allow a message on a subject. Any goroutine may call it, and the next two.
+// CanPublish reports whether the permissions allow a message on a subject. Any goroutine may call it, and those below.
 func (c *Conn) CanPublish(subject []byte) bool {
 	p := c.login.current().permissions
-	return p == nil || p.CanPublish(subject)
+	return p == nil || delivery.CanPublish(p, subject)
 }
 
 // CanSubscribe reports whether the permissions allow a subscription without a queue group.
@@ -79,6 +81,30 @@ func (c *Conn) CanSubscribe(subject string) bool {
 
 // DeliveryDenied reports whether the permissions keep a message from the client, whichever subscription matches it.
 func (c *Conn) DeliveryDenied(subject []byte) bool {
+	return DeliveryDenied(c.login.current().permissions, subject, "")
+}
+
+// MayReceive reports whether the permissions let a message reach the client through a filter, in a queue group or "".
+// It is for messages that a protocol takes from a store, and that thus pass no subscription of the connection.
+func (c *Conn) MayReceive(filter, queue string, subject []byte) bool {
 	p := c.login.current().permissions
-	return p != nil && p.DeliveryDenied(subject, "")
+	return p == nil || p.CanSubscribe(filter, queue) && !DeliveryDenied(p, subject, queue)
+}
+
+// DeliveryDenied reports whether permissions, which may be nil, keep a message from a client's subscription. A deny
+// list also covers the copies that MQTT makes of a denied message, and the traffic of sessions, which has any message.
+func DeliveryDenied(p *account.Permissions, subject []byte, queue string) bool {
+	if p == nil {
+		return false
+	}
+	denies := func(name []byte) bool { return p.DeliveryDenied(name, queue) }
+	if denies(subject) || mqttcopy.AnyOriginal(subject, denies) {
+		return true
+	}
+	return mqttcopy.IsSessionTraffic(subject) && p.NeedsDeliveryFilter(">", queue)
+}
+
+// needsDeliveryFilter reports whether DeliveryDenied may be true for a message of an allowed subscription.
+func needsDeliveryFilter(p *account.Permissions, name, queue string) bool {
+	return p.NeedsDeliveryFilter(name, queue) || mqttcopy.MayMatch(name) && p.NeedsDeliveryFilter(">", queue)
 }

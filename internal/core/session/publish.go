@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -15,9 +16,7 @@ func (c *Conn) Publish(name, reply, header, body []byte) netio.Status {
 	if !c.login.require() {
 		return netio.Closed
 	}
-	size := int64(len(header) + len(body))
-	if limit := c.MaxPayload(); limit >= 0 && size > limit {
-		c.Errorf("maximum payload exceeded: %d vs %d", size, limit)
+	if !c.CheckPayload(len(header) + len(body)) {
 		return c.afterQueued(func() { c.Fail(ErrMaxPayload, PayloadTooLarge) })
 	}
 	m := delivery.BuildMessage(c.arena.Alloc(delivery.MessageSize(name, reply, header, body)), "", name, reply, header, body)
@@ -28,6 +27,16 @@ func (c *Conn) Publish(name, reply, header, body []byte) netio.Status {
 		return c.afterQueued(func() { c.Report(ErrInvalidPublish) })
 	}
 	return c.PublishParsed(&m)
+}
+
+// CheckPayload reports whether the connection may publish so many bytes of header and body, and logs it if not. Any
+// goroutine may call it.
+func (c *Conn) CheckPayload(size int) bool {
+	if limit := c.MaxPayload(); limit >= 0 && int64(size) > limit {
+		c.Errorf("maximum payload exceeded: %d vs %d", size, limit)
+		return false
+	}
+	return true
 }
 
 // afterQueued calls report once the messages that wait for transforms are complete, to keep errors in order.
@@ -45,6 +54,9 @@ func (c *Conn) afterQueued(report func()) netio.Status {
 // the payload limit and the syntax of subjects.
 func (c *Conn) PublishParsed(m *delivery.Message) netio.Status {
 	c.active = true
+	if m.HeaderSize > 0 && mqttcopy.Announced(m.Header()) { // only PublishObserved stores a copy
+		m = m.WithoutStoredCopy()
+	}
 	return c.publisher.Publish(m)
 }
 
@@ -132,8 +144,13 @@ func (s *sender) Describe(info *delivery.RequestInfo) {
 	}
 }
 
-// PublishObserved copies a valid message and publishes it; see [delivery.Publisher.PublishObserved].
+// PublishObserved copies a valid message and publishes it; see [delivery.Publisher.PublishObserved]. One above the
+// payload limit is refused.
 func (c *Conn) PublishObserved(name, reply, header, body []byte, o delivery.Observer) netio.Status {
+	if !c.CheckPayload(len(header) + len(body)) {
+		o.Refused()
+		return netio.More
+	}
 	c.active = true
 	mem := c.arena.Alloc(delivery.MessageSize(name, reply, header, body))
 	m := delivery.BuildMessage(mem, "", name, reply, header, body)

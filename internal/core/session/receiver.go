@@ -22,8 +22,7 @@ func (r *receiver) TracksReplies() bool               { return r.login.current()
 func (r *receiver) Expire(sub *delivery.Subscription) { r.subs.remove(sub) }
 
 func (r *receiver) Denies(sub *delivery.Subscription, subject []byte) bool {
-	permissions := r.login.current().permissions
-	return permissions != nil && permissions.DeliveryDenied(subject, sub.Queue())
+	return DeliveryDenied(r.login.current().permissions, subject, sub.Queue())
 }
 
 func (r *receiver) DeniesStored(sub *delivery.Subscription, subject []byte) bool {

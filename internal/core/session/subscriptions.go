@@ -86,7 +86,7 @@ func (s *subscriptions) authorize(sub *delivery.Subscription, permissions *accou
 		c.Errorf("Subscription Violation - Subject %q, SID %s: too many tokens", name, sub.Key())
 		return violation(CodeSubscribeDenied, "Subscription to %q, too many tokens", name)
 	}
-	sub.SetFiltered(permissions != nil && permissions.NeedsDeliveryFilter(name, queue))
+	sub.SetFiltered(permissions != nil && needsDeliveryFilter(permissions, name, queue))
 	if permissions.EnablesStreamFilter(name, queue) {
 		s.filtersStored.Store(true)
 	}
@@ -157,7 +157,7 @@ func (s *subscriptions) reviewLocked(permissions *account.Permissions) (revoked,
 			revoked = append(revoked, sub)
 			continue
 		}
-		sub.SetFiltered(permissions.NeedsDeliveryFilter(name, queue))
+		sub.SetFiltered(needsDeliveryFilter(permissions, name, queue))
 		filtersStored = filtersStored || permissions.EnablesStreamFilter(name, queue)
 		kept = append(kept, sub)
 	}

@@ -53,18 +53,18 @@ func (in *ingest) Publishing(m *delivery.Message) bool {
 }
 
 // Importing stores a message in the account that exports a service, if MQTT clients use that account.
-func (in *ingest) Importing(m *delivery.Message) {
+func (in *ingest) Importing(m *delivery.Message) bool {
 	s := in.session
 	a := s.account.manager.readyAccount(m.Account)
 	if a == nil || in.qos == 0 {
-		return
+		return false
 	}
 	if in.heldSeq != 0 && s.resumable {
 		if err := a.keepReceipts(s.conn.Link().Detach); err != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			in.op.err = cmp.Or(in.op.err, err)
-			return
+			return false
 		}
 	}
 	s.mu.Lock()
@@ -72,6 +72,7 @@ func (in *ingest) Importing(m *delivery.Message) {
 	b := newBatch()
 	in.storeLocked(a, b, m)
 	a.api.send(b)
+	return true
 }
 
 func (in *ingest) Refused() {

@@ -41,7 +41,7 @@ func (w *storedWill) Publishing(m *delivery.Message) bool {
 }
 
 // Importing implements [delivery.Observer].
-func (*storedWill) Importing(*delivery.Message) {}
+func (*storedWill) Importing(*delivery.Message) bool { return false }
 
 // Refused implements [delivery.Observer].
 func (*storedWill) Refused() {}

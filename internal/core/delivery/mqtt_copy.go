@@ -1,0 +1,140 @@
+package delivery
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// MQTT copies messages to subjects of its own; see package mqttcopy. Any client or leaf node can publish or subscribe
+// there, so the deny lists and transforms of the original subject apply to the copy too.
+
+// CanPublish reports whether permissions allow a message on a subject, and do not deny one that it is a copy of.
+func CanPublish(p *account.Permissions, name []byte) bool {
+	return p.CanPublish(name) && !mqttcopy.AnyOriginal(name, p.PublishDenied)
+}
+
+// withBlock returns a copy of m, in its own memory, with another header block and body.
+func (m *Message) withBlock(block, body []byte) *Message {
+	next := *m
+	built := BuildMessage(nil, m.Account, nil, nil, block, body)
+	next.HeaderSize, next.Payload, next.Tail = built.HeaderSize, built.Payload, nil
+	return &next
+}
+
+// WithoutStoredCopy returns m, or a copy of it that MQTT clients get with QoS 0 if m announces a stored copy.
+func (m *Message) WithoutStoredCopy() *Message {
+	if !mqttcopy.Announced(m.Header()) || mqttcopy.IsInternal(m.Subject) {
+		return m
+	}
+	next := m.withBlock(m.Header(), m.Body())
+	mqttcopy.ClearQoS(next.Header())
+	return next
+}
+
+// findOriginalStage reports whether the entry is for a stored or retained copy whose original subject has a publish
+// transform. It then makes that the entry's stage.
+func (e *matchEntry) findOriginalStage(s *Source, stages []pipeline.Stage) bool {
+	_, original, ok := mqttcopy.CutStream(e.subject)
+	if !ok || e.firstStage > 0 || string(original) == mqttcopy.Withheld {
+		return false
+	}
+	for i := range stages {
+		if stages[i].Concerns(s.account.name, s.connType, original) {
+			e.stage, e.nextStage = &stages[i], i+1
+			return true
+		}
+	}
+	return false
+}
+
+// publishCopy passes a stored or retained copy through the publish transforms under its original subject, and delivers
+// the results as copies. It waits for blocking transforms.
+func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
+	s, name := &p.source, bytes.Clone(e.subject)
+	if p.finishQueued() == netio.Closed {
+		return netio.Closed
+	}
+	afterStages := len(s.pipeline.At(transform.OnPublish))
+	e = s.matcher.lookupFrom(afterStages, name)
+	published := p.accept(e, m)
+	if p.inspect {
+		s.sender.Received(m, published)
+	}
+	if needsAuthorization(e, m) && !p.authorize(e, m) {
+		return netio.More
+	}
+	prefix, original, _ := mqttcopy.CutStream(name)
+	p.enqueue(e, m, published)
+	item := &p.queue.items[p.queue.head]
+	item.Subject, item.stage, item.nextStage = original, nil, 0
+
+	s.output.endRun()
+	results := &copyCollector{prefix: prefix, outer: s.observer}
+	s.observer = results
+	status := p.finishQueued()
+	s.observer = results.outer
+	if len(results.messages) == 0 && len(m.Reply) > 0 && s.leaf != nil { // its MQTT client waits for the stream
+		empty := m.withBlock(nil, nil)
+		empty.Subject = []byte(mqttcopy.Messages + mqttcopy.Withheld)
+		results.messages = append(results.messages, empty)
+	}
+	for _, next := range results.messages {
+		p.deliverTransformed(s.matcher.lookupFrom(afterStages, next.Subject), next, &publishResult{subject: published})
+	}
+	return status
+}
+
+// copyCollector is the [Observer] that turns the results of publish transforms into copies again.
+type copyCollector struct {
+	prefix   string
+	outer    Observer // may be nil
+	messages []*Message
+}
+
+func (c *copyCollector) Publishing(m *Message) bool {
+	next := *m
+	next.Subject = slices.Concat([]byte(c.prefix), m.Subject)
+	c.messages = append(c.messages, &next)
+	return false
+}
+
+func (c *copyCollector) Importing(*Message) bool { return false }
+
+func (c *copyCollector) Refused() {
+	if c.outer != nil {
+		c.outer.Refused()
+	}
+}
+
+// presentedSubject returns the subject under which a chain of deliver transforms sees a message. For a copy that is
+// the original subject, if a transform of messages applies to it.
+func presentedSubject(ctx context.Context, chain *pipeline.Chain, name []byte) []byte {
+	presented := name
+	for original := range mqttcopy.Originals(name) {
+		if _, _, done := chain.Resolve(ctx, original); !done {
+			presented = original
+		}
+	}
+	return presented
+}
+
+// hidesInternal reports whether a client's subscription misses a message of MQTT's state that it matches only through
+// a leading wildcard. With transforms, such a message may hold what they would remove.
+func (e *matchEntry) hidesInternal(s *Source, sub *Subscription) bool {
+	return s.stagesActive() && sub.target.subscriber != nil && mqttcopy.IsInternal(e.subject) &&
+		!strings.HasPrefix(sub.subject, mqttcopy.Internal)
+}
+
+// DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
+func (d *Dispatcher) DeliverReadsSubscriber() bool {
+	p := d.pipeline.Load()
+	return p != nil && p.Reads(transform.OnDeliver)&transform.Subscriber != 0
+}

@@ -1,0 +1,96 @@
+package delivery
+
+import (
+	"bytes"
+
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/header"
+)
+
+// CopyGate is the part of a [LeafGate] for the copies that MQTT makes of messages. MaySend and MayReceive judge those
+// whose own subject names the original.
+type CopyGate interface {
+	// MaySendOriginal and MayReceiveOriginal report whether copies of a message on a subject may cross.
+	MaySendOriginal(subject []byte) bool
+	MayReceiveOriginal(subject []byte) bool
+	// SendsCopies is false if this side's deny list keeps all stored copies back.
+	SendsCopies() bool
+	// ReceivesCopy reports whether the stored copy of a message from the other side can follow it.
+	ReceivesCopy(subject []byte) bool
+	// Domains returns the JetStream domains of both sides, and whether this side stores messages in one of its own.
+	Domains() (local, remote string, separate bool)
+}
+
+// adjustsCopies reports whether copyForLeaf must see the messages of an entry for a leaf node's subscription.
+func (e *matchEntry) adjustsCopies(sub *Subscription) bool {
+	return sub.shadowOf != nil || mqttcopy.IsInternal(e.subject) || !sub.target.peer.Leaf.Gate.SendsCopies()
+}
+
+// copyForLeaf returns m as a leaf node connection may get it, or nil.
+func (d *destination) copyForLeaf(m *Message) *Message {
+	gate := d.sub.target.peer.Leaf.Gate
+	switch {
+	case m.StoredSubject != nil:
+		return m.withheldUnless(gate.MaySendOriginal)
+	case m.HeaderSize == 0:
+	case mqttcopy.IsInternal(m.Subject):
+		if original := mqttcopy.InExchange(m.Subject, m.Header()); original != nil && !gate.MaySendOriginal(original) {
+			return nil
+		}
+		if header.Has(m.Header(), mqttcopy.DomainField) {
+			return m.withBlock(withoutDomain(m.Header()), m.Body())
+		}
+	case d.shadow != nil || !gate.SendsCopies():
+		return m.WithoutStoredCopy()
+	}
+	return m
+}
+
+// withheldUnless returns a consumer's delivery, or an empty one if it is a copy whose original is not allowed. The
+// consumer would otherwise repeat it for ever.
+func (m *Message) withheldUnless(allowed func(original []byte) bool) *Message {
+	prefix, original, isCopy := mqttcopy.CutStream(m.StoredSubject)
+	if !isCopy || allowed(original) {
+		return m
+	}
+	empty := m.withBlock(nil, nil)
+	empty.StoredSubject = []byte(prefix + mqttcopy.Withheld)
+	return empty
+}
+
+// admitCopy adjusts a message from the source's leaf node connection if MQTT has made it, and reports whether it may
+// be published. e is the entry after mappings.
+func (s *Source) admitCopy(e *matchEntry, m *Message) bool {
+	gate := s.leaf.Gate
+	switch {
+	case m.StoredSubject != nil:
+		*m = *m.withheldUnless(gate.MayReceiveOriginal)
+	case m.HeaderSize == 0:
+	case header.HasPrefix(m.Subject, mqttcopy.Messages):
+		if block := s.blockForDomain(m.Subject[len(mqttcopy.Messages):], m.Header()); !bytes.Equal(block, m.Header()) {
+			*m = *m.withBlock(block, m.Body())
+		}
+	case mqttcopy.IsInternal(m.Subject):
+		original := mqttcopy.InExchange(m.Subject, m.Header())
+		return original == nil || gate.MayReceiveOriginal(original)
+	case mqttcopy.Announced(m.Header()) && (!bytes.Equal(e.subject, m.Subject) || !gate.ReceivesCopy(m.Subject)):
+		*m = *m.WithoutStoredCopy()
+	}
+	return true
+}
+
+// blockForDomain returns the header block with which this side stores a copy from a leaf node connection.
+func (s *Source) blockForDomain(original, block []byte) []byte {
+	local, remote, separate := s.leaf.Gate.Domains()
+	if remote != "" && remote != local {
+		block = mqttcopy.QualifyID(block, ShortHash(remote))
+	}
+	if !separate {
+		return withoutDomain(block)
+	}
+	offers := s.account.pickOffers(original, block, nil, s.leaf)
+	if len(offers) == 0 && !header.Has(block, mqttcopy.ShareField) {
+		return block
+	}
+	return withShareFields(block, offers, local)
+}
