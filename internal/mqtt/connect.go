@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"math"
@@ -55,12 +56,16 @@ func (c *codec) connect(body []byte) netio.Status {
 
 // checkConnect applies the server's options to a CONNECT, and converts its will.
 func (c *codec) checkConnect(r *connectRequest) *packet.Error {
-	settings, w := &c.server.settings, r.Will
+	settings, w, recordLimit := &c.server.settings, r.Will, c.server.state.RecordLimit()
 	switch {
 	case w != nil && w.QoS == 2 && settings.RejectQoS2:
 		return packet.Errorf(packet.QoSNotSupported, "server does not accept QoS2 for Will messages")
 	case settings.StrictClientID && strings.ContainsAny(r.ClientID, " .*>"):
 		return packet.Errorf(packet.InvalidClientID, "invalid character in client ID %.100q", r.ClientID)
+	case state.JSONSize(r.ClientID) > recordLimit/8:
+		return packet.Errorf(packet.InvalidClientID, "the client ID is too long for the connections to other servers")
+	case state.JSONSize(r.User)+state.JSONSize(r.Password) > recordLimit/4:
+		return packet.Errorf(packet.BadCredentials, "the credentials are too long for the connections to other servers")
 	case w == nil:
 		return nil
 	case len(w.Topic) == 0:
@@ -80,7 +85,23 @@ func (c *codec) checkConnect(r *connectRequest) *packet.Error {
 		Subject: subject, Reply: reply, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain,
 		Header: property.AppendBlock(nil, w.QoS, w.Retain, &w.Properties, time.Time{}),
 	}
+	stored := base64.StdEncoding.EncodedLen(willSize(r.will)) + state.JSONSize(string(subject)+string(reply))
+	if r.WillDelay > 0 && stored > recordLimit/4 {
+		return packet.Errorf(packet.TooLarge, "the will is too large to be stored with the session for its delay")
+	}
 	return nil
+}
+
+// willSize returns the size in bytes of the header and the payload that a will, which may be nil, is published with.
+func willSize(w *state.Will) int {
+	if w == nil {
+		return 0
+	}
+	size := len(w.Header) + len(w.Payload)
+	if w.Expiry > 0 {
+		size += len(property.Expires + ": 4294967295\r\n")
+	}
+	return size
 }
 
 // login authenticates the client, binds its session and sends CONNACK. It blocks.
@@ -88,6 +109,10 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 	c.server.clock.Stop(&c.timer)
 	credentials.Name = r.ClientID
 	if !c.conn.Authenticate(credentials, "") {
+		return
+	}
+	if size, limit := willSize(r.will), c.conn.MaxPayload(); limit >= 0 && int64(size) > limit {
+		c.failSize(size)
 		return
 	}
 	request := c.sessionRequest(r)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/mqtt/packet"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 	"github.com/trellismq/trellis/internal/mqtt/state"
@@ -50,8 +51,8 @@ func (c *codec) AppendDelivery(dst, key []byte, m *delivery.Message, path delive
 		return dst
 	}
 	qos, retain, fromMQTT := property.Published(m.Header())
-	if path.Imported {
-		qos = 0 // its stored copy is in another account
+	if qos > 0 && (path.Imported || !mqttcopy.HasStoredCopy(m.Header())) {
+		qos = 0 // its stored copy is in another account, or has another subject
 	}
 	v5, holding := c.version == packet.V5, c.held.active.Load()
 	var found match

@@ -2,9 +2,9 @@ package mqtt
 
 import (
 	"iter"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/mqtt/state"
@@ -23,9 +23,11 @@ type filter struct {
 // filterTable is the filters of one connection. Its goroutine changes it, and publishers read it.
 type filterTable struct {
 	mu        sync.RWMutex
-	byKey     map[string]*filter // by the keys of their core subscriptions
-	wildcards []*filter          // those that are not shared
+	byKey     map[string]*filter   // by the keys of their core subscriptions
+	wildcards topic.Index[*filter] // those that are not shared
 	added     uint64
+	// lastFirst is the oldest filter of a recent match, or nil. It saves each of many overlapping filters the search.
+	lastFirst atomic.Pointer[filter]
 }
 
 // keyOf returns the key of a filter's first core subscription.
@@ -67,7 +69,7 @@ func (t *filterTable) add(sub state.Subscription, round uint32) {
 		t.byKey[key] = f
 	}
 	if sub.Share == "" && strings.ContainsAny(sub.Subject, "*>") {
-		t.wildcards = append(t.wildcards, f)
+		t.wildcards.Set(sub.Subject, f)
 	}
 }
 
@@ -105,11 +107,13 @@ func (t *filterTable) rollBack(sub state.Subscription) (remove bool) {
 func (t *filterTable) remove(sub state.Subscription) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	removed := t.byKey[keyOf(sub)]
 	for _, key := range coreSubscriptions(sub) {
 		delete(t.byKey, key)
 	}
-	t.wildcards = slices.DeleteFunc(t.wildcards, func(f *filter) bool { return f == removed })
+	if sub.Share == "" {
+		t.wildcards.Delete(sub.Subject)
+	}
+	t.lastFirst.Store(nil)
 }
 
 // match is what the filters of a client make of one message.
@@ -136,10 +140,11 @@ func (m *match) add(f *filter, own bool) {
 	}
 }
 
-func (f *filter) matches(name []byte) bool {
-	parent, ok := topic.Parent(f.Subject)
-	return !topic.Hides(f.Subject, subject.View(name)) &&
-		(subject.Matches(f.Subject, name) || ok && subject.Matches(parent, name))
+func (f *filter) matches(name []byte) bool { return topic.Matches(f.Subject, subject.View(name)) }
+
+// delivers reports whether f, which may be nil, delivers a message in place of another filter.
+func (f *filter) delivers(other *filter, name []byte, own bool) bool {
+	return f != nil && f.order < other.order && !(own && f.NoLocal) && f.matches(name)
 }
 
 // lookup fills in m for a message that arrives on the core subscription with the given key, and reports whether that
@@ -152,11 +157,16 @@ func (t *filterTable) lookup(m *match, key, name []byte, own, merge bool) bool {
 	switch {
 	case f == nil:
 		return false
-	case !merge || f.Share != "" || len(t.wildcards) == 0 || t.added == 1,
+	case !merge || f.Share != "" || t.wildcards.Len() == 0 || t.added == 1,
 		!f.matches(name): // a transform has changed the subject
 		m.add(f, own)
+	case t.lastFirst.Load().delivers(f, name, own):
+		return false
 	default:
 		t.matchLocked(m, name, own)
+		if m.first != f {
+			t.lastFirst.Store(m.first)
+		}
 	}
 	return m.first == f
 }
@@ -174,9 +184,10 @@ func (t *filterTable) matchLocked(m *match, name []byte, own bool) {
 	if exact != nil {
 		m.add(exact, own)
 	}
-	for _, f := range t.wildcards {
-		if f != exact && f.matches(name) {
+	t.wildcards.Match(subject.View(name), func(f *filter) bool {
+		if f != exact {
 			m.add(f, own)
 		}
-	}
+		return true
+	})
 }

@@ -18,7 +18,7 @@ import (
 const (
 	// plainHeaderSize is that of the header block of a message without properties, with the RETAIN flag.
 	plainHeaderSize = len(header.VersionLine + property.Pub + ":01\r\n\r\n")
-	// heldOverhead is what the stored copy of a QoS 2 message adds to its header block, besides the subject.
+	// heldOverhead is what the stored copy of a QoS 2 message adds to its header block, besides its subjects.
 	heldOverhead = 17
 	// propertyRoom covers the field names of a typical set of properties.
 	propertyRoom = 192
@@ -63,7 +63,7 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	block := property.AppendBlock(mem[used:used], p.QoS, p.Retain, properties, now)
 	size := len(block) + len(p.Payload)
 	if p.QoS == 2 {
-		size += heldOverhead + len(subject)
+		size += heldOverhead + len(subject) + len(reply)
 	}
 	if limit := c.conn.MaxPayload(); limit >= 0 && int64(size) > limit {
 		return c.failSize(size)
@@ -71,10 +71,7 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	if len(reply) > 0 && p.Properties.CorrelationData != nil {
 		reply = c.bridgeRequest(reply, p.Properties.CorrelationData)
 	}
-	if subject[0] == sparkplugPrefix[0] && !p.Retain && len(p.Payload) > 0 && isBirth(subject) {
-		c.certifyBirth(subject, p.Payload)
-	}
-	if p.QoS > 0 || p.Retain {
+	if p.QoS > 0 || p.Retain || subject[0] == sparkplugPrefix[0] && isBirth(subject) {
 		c.unflushed = true
 		return c.session.Publish(&state.Message{
 			Subject: subject, Reply: reply, Header: block, Payload: p.Payload,

@@ -15,6 +15,8 @@ type Settings struct {
 	ConnectTimeout time.Duration // for clients that need no credentials
 	// MaxSubject is the limit in bytes for the subject and the reply subject of a message together.
 	MaxSubject int
+	// MaxShareName is the limit in bytes for the name of a shared subscription.
+	MaxShareName int
 
 	RejectQoS2, DowngradeQoS2 bool
 	StrictClientID            bool

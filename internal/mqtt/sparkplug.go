@@ -7,16 +7,11 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/mqtt/property"
-	"github.com/trellismq/trellis/internal/mqtt/state"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 )
 
-// The subjects of Sparkplug B start with these, which are "spBv1.0/" and "$sparkplug/certificates/" as topics.
-const (
-	sparkplugPrefix   = "spBv1//0."
-	certificatePrefix = "$sparkplug.certificates."
-)
+// sparkplugPrefix starts the subjects of Sparkplug B. It is "spBv1.0/" as a topic.
+const sparkplugPrefix = "spBv1//0."
 
 // timestampField is the number of the timestamp in a Sparkplug B payload.
 const timestampField = 1
@@ -51,22 +46,16 @@ func isDeath(subject []byte) bool {
 }
 
 func isCertificate(subject []byte) bool {
-	rest, ok := bytes.CutPrefix(subject, []byte(certificatePrefix))
+	rest, ok := mqttcopy.CutCertificate(subject)
 	return ok && isBirth(rest)
 }
 
-// certifyBirth publishes and retains the certificate of a birth message, if the client may publish that message.
-func (c *codec) certifyBirth(subject, payload []byte) {
-	if !c.conn.CanPublish(subject) {
-		return
+// Certificate implements [state.Client].
+func (*codec) Certificate(subject []byte) []byte {
+	if !isBirth(subject) {
+		return nil
 	}
-	name := slices.Concat([]byte(certificatePrefix), subject)
-	c.unflushed = true
-	c.session.Retain(&state.Message{
-		Subject: name, Header: property.AppendBlock(nil, 0, true, nil, time.Time{}), Payload: payload, Retain: true,
-	})
-	source := c.conn.Publisher().Source()
-	source.Publish(new(delivery.BuildMessage(nil, source.Account().Name(), name, nil, nil, payload)))
+	return slices.Concat([]byte(mqttcopy.Certificates), subject)
 }
 
 // withTimestamp returns a Sparkplug B payload with the given time as its timestamp. A payload that is not a protocol

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
@@ -96,6 +97,9 @@ func (c *codec) parseFilter(filter string) (sub state.Subscription, err error) {
 
 func (c *codec) newSubscription(f packet.Filter, id uint32) (state.Subscription, packet.Code) {
 	sub, err := c.parseFilter(f.Topic)
+	if limit := c.server.settings.MaxShareName; err == nil && len(sub.Share) > limit {
+		err = fmt.Errorf("the share name has more than %d bytes, too many for the connections to other servers", limit)
+	}
 	if err != nil {
 		c.conn.Errorf("invalid topic filter %.100q: %v", f.Topic, err)
 		return sub, packet.InvalidFilter

@@ -54,14 +54,16 @@ func mqttComponent(n *Node) Component {
 }
 
 func (m *mqttService) start(_ context.Context, o *config.Options) error {
-	n := m.node
+	n, settings := m.node, mqttSettings(o)
 	m.state = state.New(state.Config{
 		Broker: n.broker, Clock: n.clock, Log: n.log, ServerName: n.broker.Name(), Topic: topic.Name,
 		Domain:     n.mqttDomains,
-		Standalone: !isClustered(o) && !hasGateways(o) && o.LeafNodes == nil,
+		Standalone: isStandalone(o),
+		MaxSubject: settings.MaxSubject,
+		MaxPayload: func() int { return n.broker.Sessions().Settings().MaxPayload },
 		Replicas:   func() int { return mqttReplicas(n.Options()) },
 	}, mqttStateSettings(o.MQTT))
-	m.server = mqtt.NewServer(n.broker.Sessions(), m.state, mqttSettings(o))
+	m.server = mqtt.NewServer(n.broker.Sessions(), m.state, settings)
 	m.tls.Store(m.tlsSettings(o))
 	n.mqtt = m
 	return nil

@@ -27,6 +27,8 @@ const (
 	maxMQTTReplicas = 3
 	// peerLineReserve is the part of a line between servers that is left for other fields than the subjects, in bytes.
 	peerLineReserve = 1024
+	// maxLinkedShareName is the part of that reserve, in bytes, for the queue group of a shared subscription.
+	maxLinkedShareName = 512
 )
 
 func mqttEnabled(o *config.Options) bool { return o.MQTT != nil && o.MQTT.Port != 0 }
@@ -34,6 +36,10 @@ func mqttEnabled(o *config.Options) bool { return o.MQTT != nil && o.MQTT.Port !
 func mqttHost(c *config.MQTT) string { return cmp.Or(c.Host, "0.0.0.0") }
 
 func isClustered(o *config.Options) bool { return o.Cluster != nil && o.Cluster.Port != 0 }
+
+func isStandalone(o *config.Options) bool {
+	return !isClustered(o) && !hasGateways(o) && o.LeafNodes == nil
+}
 
 // validateMQTT refuses MQTT options that the server cannot run with.
 func validateMQTT(o *config.Options) error {
@@ -60,7 +66,8 @@ func mqttSettings(o *config.Options) mqtt.Settings {
 	c := o.MQTT
 	s := mqtt.Settings{
 		ConnectTimeout: cmp.Or(c.ConnectTimeout, mqttConnectTimeout), MaxSubject: 2 * topic.MaxLength,
-		RejectQoS2: c.RejectQoS2Publish, DowngradeQoS2: c.DowngradeQoS2Subscribe, StrictClientID: c.StrictClientID,
+		MaxShareName: topic.MaxLength,
+		RejectQoS2:   c.RejectQoS2Publish, DowngradeQoS2: c.DowngradeQoS2Subscribe, StrictClientID: c.StrictClientID,
 		ShareLevel4: c.ShareLevel4, GenericSubackFailure: c.SubackGenericFailure,
 		MaxSessionExpiry: uint32(min(wholeSeconds(c.MaxSessionExpiry), math.MaxUint32)),
 		MaxKeepAlive:     uint16(min(wholeSeconds(c.MaxKeepAlive), math.MaxUint16)),
@@ -70,9 +77,10 @@ func mqttSettings(o *config.Options) mqtt.Settings {
 	if c.ResponseBridge {
 		s.ResponseTimeout = cmp.Or(c.ResponseTimeout, mqttResponseTimeout)
 	}
-	if isClustered(o) || hasGateways(o) || o.LeafNodes != nil {
+	if !isStandalone(o) {
 		line := routeLineFactor * int(cmp.Or(o.Limits.MaxControlLine, defaultControlLine))
 		s.MaxSubject = max(line-peerLineReserve, line/2)
+		s.MaxShareName = maxLinkedShareName
 	}
 	return s
 }

@@ -137,11 +137,11 @@ func TestExchanges(t *testing.T) {
 		c.Send(Packet{Type: PUBACK, ID: 1})
 		equal(t, "DUP", c.Receive("b", "waits").Dup, false)
 	})
-	run(t, "spec 09 #101 the sum of max_ack_pending", func(t *testing.T) {
+	run(t, "spec 09 #101 the sum of max_ack_pending does not limit the filters", func(t *testing.T) {
 		c := start(t, "max_ack_pending: 20000", "").open(t, 4)
 		codes := c.SubscribeAll(Filter{Topic: "a/#", QoS: 1}, Filter{Topic: "b/#", QoS: 1}, Filter{Topic: "c", QoS: 1},
 			Filter{Topic: "d", QoS: 1}, Filter{Topic: "e"})
-		equal(t, "codes", codes, []byte{1, 0x80, 1, 0x80, 0})
+		equal(t, "codes", codes, []byte{1, 1, 1, 1, 0})
 		c.Unsubscribe("c")
 		c.Subscribe("d", 1)
 	})

@@ -124,13 +124,14 @@ func (p Packet) Encode(level byte) []byte {
 		}
 		return Frame(first, Field(p.Topic)+id+properties+p.Payload)
 	case SUBSCRIBE, UNSUBSCRIBE:
-		body := id + properties
+		body := []byte(id + properties)
 		for _, f := range p.Filters {
-			if body += Field(f.Topic); p.Type == SUBSCRIBE {
-				body += string([]byte{f.Pack()})
+			body = append(body, Field(f.Topic)...)
+			if p.Type == SUBSCRIBE {
+				body = append(body, f.Pack())
 			}
 		}
-		return Frame(first|2, body)
+		return Frame(first|2, string(body))
 	case PINGREQ:
 		return Frame(first, "")
 	case PUBREL:

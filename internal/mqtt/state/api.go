@@ -19,6 +19,10 @@ type Config struct {
 	// Standalone says that no other server can reach the streams. Every record is then this server's, even if it was
 	// stored under another name: a server without server_name has a new one at each start.
 	Standalone bool
+	// MaxSubject is the length in bytes of the longest text that may be part of a subject.
+	MaxSubject int
+	// MaxPayload returns the size in bytes of the largest message between servers. It is not used if Standalone is set.
+	MaxPayload func() int
 	// Domain returns the JetStream domain of an account's API requests, which is empty for the server's own, and the
 	// domain in the subjects of its sessions, which may be empty.
 	Domain func(account string) (api, sessions string)
@@ -47,6 +51,8 @@ type Client interface {
 	AppendPublish(dst []byte, d *Delivery) []byte
 	// AppendAck appends an acknowledgement. Level 4 omits the reason.
 	AppendAck(dst []byte, kind Ack, id uint16, reason Reason) []byte
+	// Certificate returns the subject of the retained copy that Sparkplug B makes of a message, or nil.
+	Certificate(subject []byte) []byte
 	// Disconnect closes the connection because of ErrTakenOver, ErrProtocol, ErrReceiveMaximum or a JetStream failure.
 	// The cause has been logged.
 	Disconnect(cause error)

@@ -27,6 +27,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		receiveMaximum: req.ReceiveMaximum, serverReceiveMaximum: req.ServerReceiveMaximum,
 		finished: make(chan struct{}), changing: make(semaphore, 1), paused: true,
 	}
+	s.memberPermissions.Store(req.Conn.Permissions())
 	if a.recentlyTakenOver(s.hash) {
 		req.Conn.Debugf("CONNECT is held back, since client ID %q has just been taken over", s.id)
 		m.wait(nil, flapWindow)
@@ -227,6 +228,10 @@ func (s *Session) finish(d Disconnection) error {
 	if will != nil {
 		will.Due, next.Will = next.Disconnected.Add(will.delay), will
 	}
+	if s.membersOutdated() {
+		_ = s.storeMembers() // a failure of JetStream is reported below
+	}
+	next.trimUnacked(a.manager.RecordLimit())
 	seq, err := a.storeRecord(next, s.seq.Load())
 	if conflict(err) {
 		return s.finishSuperseded(will)

@@ -3,6 +3,9 @@
 // It reaches the streams through the JetStream API, as an internal client of each account, and uses the names and
 // formats of nats-server. It knows NATS subjects and headers, but no MQTT wire format: a [Client] encodes the packets.
 //
+// Permissions belong to the connection, never to the stored session, which another user may resume. A message with QoS
+// above 0 is checked when it enters the client's window.
+//
 // # Use by a connection
 //
 // After authentication, the codec calls [Manager.Connect], sends CONNACK, restores the core subscriptions of

@@ -8,25 +8,28 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
 
 // Header fields of stored messages.
 const (
-	fieldSubject  = "Nmqtt-Subject"
-	fieldMapped   = "Nmqtt-Mapped" // the subject before nats-server mapped it
-	fieldReply    = "Nmqtt-Reply"
-	fieldPubRel   = "Nmqtt-PubRel"
-	fieldSent     = "Nmqtt-Sent" // the packet identifier of an outgoing QoS 2 message
-	fieldAck      = "Nmqtt-Ack"  // the subject that acknowledges its original
-	fieldReceipt  = "Nmqtt-Receipt"
-	fieldRetain   = "Nmqtt-Retain"
-	fieldSubIDs   = "Nmqtt-Subscriptions"
-	fieldTopic    = "Nmqtt-RTopic"
-	fieldFlags    = "Nmqtt-RFlags"
-	fieldNode     = "Nmqtt-ROrigin"
-	fieldUser     = "Nmqtt-RSource"
+	fieldSubject = mqttcopy.SubjectField
+	fieldMapped  = "Nmqtt-Mapped" // the subject before a mapping of nats-server or a deliver transform
+	fieldReply   = "Nmqtt-Reply"
+	fieldPubRel  = "Nmqtt-PubRel"
+	fieldSent    = "Nmqtt-Sent" // the packet identifier of an outgoing QoS 2 message
+	fieldAck     = "Nmqtt-Ack"  // the subject that acknowledges its original
+	fieldReceipt = "Nmqtt-Receipt"
+	fieldRetain  = "Nmqtt-Retain"
+	fieldSubIDs  = "Nmqtt-Subscriptions"
+	fieldTopic   = "Nmqtt-RTopic"
+	fieldFlags   = "Nmqtt-RFlags"
+	fieldNode    = "Nmqtt-ROrigin"
+	fieldUser    = "Nmqtt-RSource"
+	// fieldResponse marks a held message that its user may publish only as a response.
+	fieldResponse = "Nmqtt-Response-Only"
 	fieldID       = "Nats-Msg-Id"
 	fieldTTL      = "Nats-TTL"
 	fieldExpected = "Nats-Expected-Last-Subject-Sequence"
@@ -54,7 +57,8 @@ func appendProperties(dst, block []byte) []byte {
 	for name, value := range header.Fields(block) {
 		switch string(name) {
 		case property.Pub, fieldSubject, fieldMapped, fieldReply, fieldPubRel, fieldSent, fieldAck, fieldRetain,
-			fieldSubIDs, fieldTopic, fieldFlags, fieldNode, fieldUser, fieldReceipt:
+			fieldSubIDs, fieldTopic, fieldFlags, fieldNode, fieldUser, fieldReceipt, fieldResponse,
+			mqttcopy.ShareField, mqttcopy.DomainField:
 		default:
 			if !header.HasPrefix(name, "Nats-") {
 				dst = append(append(append(append(dst, name...), ": "...), value...), crlf...)
@@ -89,6 +93,11 @@ func expired(block []byte, now time.Time) bool {
 
 func field(block []byte, name string) []byte { return bytes.TrimSpace(header.Get(block, name)) }
 
+// fieldValue returns what field reads after appendField has written a text.
+func fieldValue(text string) string {
+	return string(bytes.TrimSpace(appendField(nil, "", text)[len(":"):]))
+}
+
 func parseID(text []byte) uint16 {
 	id, err := strconv.ParseUint(string(text), 10, 16)
 	if err != nil {
@@ -98,15 +107,15 @@ func parseID(text []byte) uint16 {
 }
 
 // heldSubjectPrefix returns the subject of a client's held QoS 2 messages, without the packet identifier.
-func heldSubjectPrefix(clientID string) string {
-	if strings.ContainsAny(clientID, " .*>\t\r\n\f\v\x7f") {
+func (a *account) heldSubjectPrefix(clientID string) string {
+	if len(clientID) > a.manager.config.MaxSubject || strings.ContainsAny(clientID, " .*>\t\r\n\f\v\x7f") {
 		clientID = Hash(clientID)
 	}
 	return heldPrefix + clientID + "."
 }
 
-// appendHeldHeader appends the header block of a QoS 2 message that waits for its PUBREL.
-func appendHeldHeader(dst []byte, m *Message) []byte {
+// appendHeldHeader appends the header block of a QoS 2 message that waits for its PUBREL. user may be empty.
+func appendHeldHeader(dst []byte, m *Message, user string, responseOnly bool) []byte {
 	flags := uint64(4)
 	if m.Retain {
 		flags |= 1
@@ -117,6 +126,12 @@ func appendHeldHeader(dst []byte, m *Message) []byte {
 	dst = appendField(append(dst, header.VersionLine...), property.Pub, "2"+strconv.FormatUint(flags, 16))
 	if dst = appendField(dst, fieldSubject, m.Subject); len(m.Reply) > 0 {
 		dst = appendField(dst, fieldReply, m.Reply)
+	}
+	if user != "" {
+		dst = appendField(dst, fieldUser, user)
+	}
+	if responseOnly {
+		dst = appendField(dst, fieldResponse, "1")
 	}
 	return append(appendProperties(dst, m.Header), crlf...)
 }
@@ -227,11 +242,17 @@ func parseAck(reply []byte) (info ackInfo, ok bool) {
 	return info, ok
 }
 
-// appendSentHeader appends the header block of the journal record of an outgoing QoS 2 message.
-func appendSentHeader(dst []byte, o *outgoing) []byte {
+// appendSentHeader appends the header block of the journal record of an outgoing QoS 2 message for a user.
+func appendSentHeader(dst []byte, o *outgoing, user string) []byte {
 	dst = appendField(append(dst, header.VersionLine...), fieldSent, strconv.Itoa(int(o.ID)))
 	if dst = appendField(dst, fieldSubject, o.Subject); o.ack != "" {
 		dst = appendField(dst, fieldAck, o.ack)
+	}
+	if o.original != nil {
+		dst = appendField(dst, fieldMapped, o.original)
+	}
+	if user != "" {
+		dst = appendField(dst, fieldUser, user)
 	}
 	if o.Retain {
 		dst = appendField(dst, fieldRetain, "1")
@@ -250,6 +271,7 @@ func decodeJournal(block, payload []byte) *outgoing {
 	}
 	o.ID, o.phase, o.Retain = parseID(field(block, fieldSent)), ready, header.Has(block, fieldRetain)
 	o.Subject, o.Header, o.Payload = header.Get(block, fieldSubject), block, payload
+	o.original = header.Get(block, fieldMapped)
 	if ack := header.Get(block, fieldAck); sendable(ack) {
 		if _, ok := parseAck(ack); ok {
 			o.ack = string(ack)

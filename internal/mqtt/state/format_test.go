@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/mqtt/property"
+	"github.com/trellismq/trellis/internal/mqtt/topic"
 )
 
 func TestHashMatchesNATSServer(t *testing.T) {
@@ -63,7 +64,7 @@ func TestStoredMessagesRoundTrip(t *testing.T) {
 	a := &account{manager: &Manager{node: "node", config: Config{Topic: strings.ToUpper}}}
 	for range 1000 {
 		m := randomMessage(r)
-		held, err := decodeHeld(appendHeldHeader(nil, m), m.Payload)
+		held, err := decodeHeld(appendHeldHeader(nil, m, "user", true), m.Payload)
 		if err != nil || !bytes.Equal(held.Subject, m.Subject) || !bytes.Equal(held.Header, m.Header) ||
 			held.Retain != m.Retain {
 			t.Fatalf("held %+v is read as %+v, %v", m, held, err)
@@ -73,7 +74,7 @@ func TestStoredMessagesRoundTrip(t *testing.T) {
 			Subject: m.Subject, Header: m.Header, Retain: m.Retain, ID: uint16(1 + r.IntN(65535)),
 			SubscriptionIDs: []uint32{1 + r.Uint32N(1<<28-1), 7}[:r.IntN(3)],
 		}}
-		sent := decodeJournal(appendSentHeader(nil, o), m.Payload)
+		sent := decodeJournal(appendSentHeader(nil, o, "user"), m.Payload)
 		if sent == nil || sent.ID != o.ID || sent.ack != o.ack || sent.Retain != o.Retain ||
 			!bytes.Equal(sent.Subject, m.Subject) || !slices.Equal(sent.SubscriptionIDs, o.SubscriptionIDs) ||
 			userProperties(sent.Header) != userProperties(m.Header) {
@@ -139,7 +140,7 @@ func TestIndexMatchesLikeFilters(t *testing.T) {
 			got = append(got, m.subject)
 		}
 		for name, m := range model {
-			if m != nil && filterMatches(filter, name) {
+			if m != nil && topic.Matches(filter, name) {
 				want = append(want, name)
 			}
 		}

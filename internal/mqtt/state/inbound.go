@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/header"
 )
 
 const (
@@ -35,7 +36,7 @@ type inbound struct {
 // operation is one packet whose response waits for JetStream, or for earlier packets.
 type operation struct {
 	next    *operation
-	kind    Ack // 0 for a retained message with QoS 0
+	kind    Ack // 0 for a message with QoS 0
 	id      uint16
 	reason  Reason
 	final   bool // the response ends the exchange that inbound.open has
@@ -53,10 +54,12 @@ type heldMessage struct {
 	header, payload []byte // nil if not cached
 	storing         bool
 	releasing       bool
+	foreign         bool // another user has published it
 }
 
-// Publish handles a PUBLISH with QoS above 0 or with RETAIN. It publishes the message through the connection, stores
-// it, and acknowledges it. A QoS 2 message is only held, until its PUBREL. It returns More or Closed.
+// Publish handles a PUBLISH with QoS above 0, RETAIN or a certificate. It publishes the message through the
+// connection, stores it, and acknowledges it. A QoS 2 message is only held, until its PUBREL. It returns More or
+// Closed.
 func (s *Session) Publish(m *Message) netio.Status {
 	s.unsent = true
 	if m.QoS == 2 {
@@ -92,18 +95,6 @@ func (s *Session) Refuse(qos uint8, id uint16, reason Reason) {
 	s.mu.Lock()
 	s.awaitRoomLocked()
 	s.enqueueLocked(op)
-	s.mu.Unlock()
-	s.endOperation(op)
-}
-
-// Retain stores a retained message without publishing it, and without mappings, permissions or transforms.
-func (s *Session) Retain(m *Message) {
-	s.unsent = true
-	op := &operation{bytes: len(m.Payload)}
-	s.mu.Lock()
-	s.awaitRoomLocked()
-	s.enqueueLocked(op)
-	s.retainLocked(op, m.Subject, m.Header, m.Payload, m.QoS)
 	s.mu.Unlock()
 	s.endOperation(op)
 }
@@ -221,10 +212,12 @@ func (s *Session) respondLocked(op *operation) {
 	s.writeAckLocked(op.kind, op.id, op.reason)
 }
 
-// hold stores a QoS 2 message until its PUBREL.
+// hold stores a QoS 2 message until its PUBREL. It checks the permission now too, since a session may be resumed by
+// a user with other rights.
 func (s *Session) hold(m *Message) netio.Status {
 	op := &operation{kind: PubRec, id: m.ID, bytes: len(m.Payload)}
-	if s.level >= 5 && s.conn.Publisher().Denies(m.Subject) && s.conn.Permissions().Responses() == nil {
+	denied := s.conn.Publisher().Denies(m.Subject)
+	if denied && s.conn.Permissions().Responses() == nil {
 		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
 		op.reason = NotAuthorized
 	}
@@ -235,29 +228,37 @@ func (s *Session) hold(m *Message) netio.Status {
 	}
 	s.enqueueLocked(op)
 	_, used := s.in.open[m.ID]
-	switch {
-	case s.in.held[m.ID] != nil:
+	switch h := s.in.held[m.ID]; {
+	case h != nil && !h.foreign:
 		op.reason = Success
 	case used:
 		op.reason = IdentifierInUse
 	case op.reason == Success:
 		if s.openLocked(m.ID); s.activeLocked() {
-			s.storeHeldLocked(m, op)
+			s.storeHeldLocked(appendHeldHeader(nil, m, s.publisher(), denied), bytes.Clone(m.Payload), op)
 		}
 	}
 	s.mu.Unlock()
 	return s.endOperation(op)
 }
 
-func (s *Session) storeHeldLocked(m *Message, op *operation) {
-	h, block := &heldMessage{storing: true}, appendHeldHeader(nil, m)
-	s.addHeldLocked(op.id, h, block, m.Payload)
+// hasPublished reports whether the header block of a held message names the client's user.
+func (s *Session) hasPublished(block []byte) bool {
+	return string(field(block, fieldUser)) == fieldValue(s.publisher())
+}
+
+// storeHeldLocked stores a held message, in place of any that another connection has left under its identifier. That
+// one was never released, or else the client would not be sending a PUBLISH.
+func (s *Session) storeHeldLocked(block, payload []byte, op *operation) {
+	h, name := &heldMessage{storing: true}, s.heldSubject(op.id)
+	s.removeHeldLocked(op.id)
+	s.addHeldLocked(op.id, h, block, payload)
 	op.waiting++
-	s.requestLocked("MS", s.heldSubject(op.id), nil, block, m.Payload, func(body []byte, err error) {
+	stored := func(body []byte, err error) {
 		h.seq, err = storedSequence(body, err)
 		h.storing = false
-		if e, ok := errors.AsType[*apiError](err); ok && strings.Contains(e.Description, "per subject") {
-			s.uncacheLocked(h) // an earlier connection has stored it
+		if subjectInUse(err) { // the stream of another domain has responded first
+			s.uncacheLocked(h)
 			err = nil
 		} else if err != nil {
 			s.removeHeldLocked(op.id)
@@ -266,17 +267,37 @@ func (s *Session) storeHeldLocked(m *Message, op *operation) {
 			}
 		}
 		s.completeLocked(op, err)
+	}
+	s.requestLocked("MS", name, nil, block, payload, func(body []byte, err error) {
+		if !subjectInUse(err) {
+			stored(body, err)
+			return
+		}
+		s.purgeLocked(heldStream, name, func(err error) {
+			if err != nil {
+				stored(nil, err)
+				return
+			}
+			s.requestLocked("MS", name, nil, block, payload, stored)
+		})
 	})
 }
 
-func (s *Session) heldSubject(id uint16) string {
-	return heldSubjectPrefix(s.id) + strconv.Itoa(int(id))
+// subjectInUse reports whether the held stream has refused a message because it has one with that identifier.
+func subjectInUse(err error) bool {
+	e, ok := errors.AsType[*apiError](err)
+	return ok && strings.Contains(e.Description, "per subject")
 }
 
+func (s *Session) heldSubject(id uint16) string {
+	return s.account.heldSubjectPrefix(s.id) + strconv.Itoa(int(id))
+}
+
+// addHeldLocked may keep block and payload.
 func (s *Session) addHeldLocked(id uint16, h *heldMessage, block, payload []byte) {
 	in := &s.in
 	if size := len(block) + len(payload); len(in.held) < maxCachedHeld && in.heldBytes+size <= maxCachedHeldBytes {
-		h.header, h.payload = block, bytes.Clone(payload)
+		h.header, h.payload = block, payload
 		in.heldBytes += size
 	}
 	put(&in.held, id, h)
@@ -346,7 +367,9 @@ func (s *Session) publishHeld(held *storedMessage, op *operation) (err error) {
 		s.conn.Link().Detach()
 		return errors.Join(err, a.deleteMessage(heldStream, held.Seq))
 	}
-	if s.ingest(m, op, held.Seq) == netio.Closed {
+	if header.Has(held.Header, fieldResponse) && !s.hasPublished(held.Header) {
+		s.conn.Errorf("Publish Violation - Subject %q was left in the session by another user", m.Subject)
+	} else if s.ingest(m, op, held.Seq) == netio.Closed {
 		return nil // a transform was interrupted; the message stays held
 	}
 	s.mu.Lock()

@@ -18,12 +18,17 @@ type ingest struct {
 	copies  int
 	qos     uint8
 	retain  bool
+	// certificates are published after the message, since an observer must not publish.
+	certificates []delivery.Message
 }
 
 // ingest publishes a message through the connection, and adds the requests that store it to op.
 func (s *Session) ingest(m *Message, op *operation, heldSeq uint64) netio.Status {
 	s.observer = ingest{session: s, op: op, heldSeq: heldSeq, qos: m.QoS, retain: m.Retain}
 	status := s.conn.PublishObserved(m.Subject, m.Reply, m.Header, m.Payload, &s.observer)
+	for i := range s.observer.certificates {
+		s.conn.Publisher().Source().Publish(&s.observer.certificates[i])
+	}
 	s.observer = ingest{}
 	return status
 }
@@ -45,6 +50,9 @@ func (in *ingest) Publishing(m *delivery.Message) bool {
 	defer s.mu.Unlock()
 	if in.retain {
 		s.retainLocked(in.op, m.Subject, m.Header(), m.Body(), in.qos)
+	} else if name := s.client.Certificate(m.Subject); name != nil && len(m.Body()) > 0 {
+		s.retainLocked(in.op, name, nil, m.Body(), 0)
+		in.certificates = append(in.certificates, delivery.BuildMessage(nil, s.account.name, name, nil, nil, m.Body()))
 	}
 	if in.qos > 0 {
 		in.storeLocked(s.account, s.batchLocked(), m)
@@ -113,7 +121,7 @@ func (in *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
 			own.flushDirty()
 		}
 	}
-	a.api.request(b, "MS", messagePrefix, m.Subject, append(block, crlf...), m.Body(), done)
+	a.api.request(b, "MS", messagePrefix, m.Subject, a.endMessageBlock(block, m.Subject), m.Body(), done)
 }
 
 // appendMessageFields appends the header of a message in the message stream, without the end of the block.
@@ -127,6 +135,15 @@ func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool)
 		dst = appendTTL(dst, block, a.manager.now())
 	}
 	return dst
+}
+
+// endMessageBlock completes the header of a message in the message stream. Other JetStream domains may store it too.
+func (a *account) endMessageBlock(fields, name []byte) []byte {
+	block, domain := append(fields, crlf...), a.ackDomain.Load()
+	if a.manager.config.Standalone || domain == nil {
+		return block
+	}
+	return a.manager.dispatcher.AssignShares(a.name, name, block, *domain)
 }
 
 // appendRetainedBlock appends the header block of a retained record.

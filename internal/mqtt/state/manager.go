@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -137,6 +138,16 @@ func (m *Manager) readyAccount(name string) *account {
 		return a
 	}
 	return nil
+}
+
+// RecordLimit returns the size in bytes of the largest record that another server can load, which gets it in base64.
+// Filters take at most half of that, a will a quarter, and the client ID an eighth. It is math.MaxInt for no limit.
+func (m *Manager) RecordLimit() int {
+	const minPayload, envelope = 64 << 10, 1 << 10
+	if m.config.Standalone {
+		return math.MaxInt
+	}
+	return (max(m.config.MaxPayload(), minPayload) - envelope) / 4 * 3
 }
 
 // stored reports whether this server has written a record, perhaps before a restart.

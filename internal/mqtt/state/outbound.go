@@ -36,15 +36,25 @@ const (
 // outgoing is a message on its way to the client.
 type outgoing struct {
 	Delivery
-	origin   origin // zero for a retained message
-	ack      string // acknowledges the consumer's message; "" if there is none, or once that is done
-	shared   bool
-	retained string // the subject of a retained message
+	origin      origin // zero for a retained message
+	ack         string // acknowledges the consumer's message; "" if there is none, or once that is done
+	shared      bool
+	retained    string // the subject of a retained message
+	retainedSeq uint64
+	// original is the subject by which permissions judge the message, if a deliver transform has changed it.
+	original []byte
 	phase    phase
 	admitted bool   // it counts against the window
 	journal  uint64 // the sequence of its record in the outgoing stream, or 0
 	order    uint64 // of its first transmission
 	sentAt   time.Time
+}
+
+func (o *outgoing) judgedSubject() []byte {
+	if o.original != nil {
+		return o.original
+	}
+	return o.Subject
 }
 
 // origin identifies a message of a consumer.
@@ -145,6 +155,11 @@ func shift(list *[]*outgoing) *outgoing {
 // admitLocked gives a message its place in the window, or drops it. It reports false if no identifier is free.
 func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
 	out := s.out
+	// Permissions may have changed while it waited, and a resumed session may have another user.
+	if !s.mayReceiveLocked(o.judgedSubject()) {
+		s.returnLocked(o)
+		return true
+	}
 	if o.ID == 0 {
 		if expired(o.Header, now) {
 			s.finishLocked(o)
@@ -187,7 +202,8 @@ func (s *Session) journalLocked(o *outgoing) {
 			o.phase = ready
 		}
 	}
-	s.requestLocked("MS", s.journalSubject(), nil, appendSentHeader(nil, o), o.Payload, func(body []byte, err error) {
+	block := appendSentHeader(nil, o, s.user())
+	s.requestLocked("MS", s.journalSubject(), nil, block, o.Payload, func(body []byte, err error) {
 		switch o.journal, err = storedSequence(body, err); {
 		case err == nil && s.superseded(): // the other server may not have seen it, and gets the consumer's message
 			s.deleteLocked(outStream, o.journal, func(error) {})

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -28,12 +29,6 @@ func filterOf(key string) string {
 		return parent + ".>"
 	}
 	return key
-}
-
-// filterMatches reports whether a filter's subject matches a subject by the rules of MQTT.
-func filterMatches(filter, name string) bool {
-	parent, hasParent := topic.Parent(filter)
-	return (subject.Matches(filter, name) || hasParent && subject.Matches(parent, name)) && !topic.Hides(filter, name)
 }
 
 // newOutgoing copies a consumer's delivery, with the QoS and RETAIN flag of its publisher. It returns nil if m is none.
@@ -75,49 +70,77 @@ func (c *consumer) receive(m *broker.Message) {
 	s.countRecoveredLocked(o.origin)
 }
 
-// permits reports whether the client's permissions let it receive a subject through a filter.
-func (s *Session) permits(filter, queue string, name []byte) bool {
-	p := s.conn.Permissions()
-	return p == nil || p.CanSubscribe(filter, queue) && !p.DeliveryDenied(name, queue)
+// mayReceiveLocked reports whether the client's permissions let it receive a subject through any subscription.
+func (s *Session) mayReceiveLocked(name []byte) bool {
+	if s.conn.MayReceive(subject.View(name), "", name) {
+		return true
+	}
+	for key := range s.record.Shares {
+		queue, filter, _ := strings.Cut(key, "/")
+		if topic.Matches(filter, subject.View(name)) && s.conn.MayReceive(filter, queue, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// sourceLocked returns the filter for which a consumer has delivered a message, or nil if it is no longer wanted.
+// key is that of the filter or of a page.
+func (s *Session) sourceLocked(key string, o *outgoing) (source *filterEntry) {
+	name := subject.View(o.Subject)
+	if !isPageKey(key) {
+		if topic.Hides(key, name) || name == mqttcopy.Withheld {
+			return nil
+		}
+		return s.filters.Get(key)
+	}
+	s.filters.Match(name, func(f *filterEntry) bool {
+		if f.page == key && f.qos > 0 && o.origin.seq > f.options.Since {
+			source = f
+		}
+		return source == nil
+	})
+	return source
 }
 
 // applyFiltersLocked sets the QoS, RETAIN flag and subscription identifiers of a message that the consumer of a filter
-// has delivered. It reports false if the message is not to be sent for that filter.
+// or a page has delivered. It reports false if the message is not to be sent for that filter.
 //
 // Level 5 gets one copy for all matching filters. The oldest filter supplies it, because its consumer has every message
 // that the others have.
-func (s *Session) applyFiltersLocked(filter string, o *outgoing) bool {
-	r, name := s.record, subject.View(o.Subject)
-	granted, retain := r.Subs[filter], o.Retain
-	if o.Retain = false; granted == 0 || topic.Hides(filter, name) || !s.permits(filter, "", o.Subject) {
+func (s *Session) applyFiltersLocked(key string, o *outgoing) bool {
+	source, retain := s.sourceLocked(key, o), o.Retain
+	o.Retain = false
+	if source == nil || source.qos == 0 || !s.conn.MayReceive(source.subject, "", o.Subject) {
 		return false
 	}
 	if s.level < 5 {
-		o.QoS = min(o.QoS, granted)
+		o.QoS = min(o.QoS, source.qos)
 		return true
 	}
-	own, since := string(field(o.Header, property.Origin)) == s.hash, r.Options[filter].Since
-	if own && r.Options[filter].NoLocal {
+	own, granted := string(field(o.Header, property.Origin)) == s.hash, source.qos
+	if own && source.options.NoLocal {
 		return false
 	}
-	for other, qos := range r.Subs {
-		options := r.Options[other]
-		if other != filter {
-			if own && options.NoLocal || !filterMatches(other, name) || !s.permits(other, "", o.Subject) {
-				continue
-			}
-			if qos > 0 && (options.Since < since || options.Since == since && other < filter) {
-				return false
-			}
+	supplies := s.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
+		if f != source && (own && f.options.NoLocal || !s.conn.MayReceive(f.subject, "", o.Subject)) {
+			return true
 		}
-		granted, o.Retain = max(granted, qos), o.Retain || retain && options.RetainAsPublished
-		if options.ID != 0 {
-			o.SubscriptionIDs = append(o.SubscriptionIDs, options.ID)
+		granted = max(granted, f.qos)
+		o.Retain = o.Retain || retain && f.options.RetainAsPublished
+		if f.options.ID != 0 {
+			o.SubscriptionIDs = append(o.SubscriptionIDs, f.options.ID)
 		}
-	}
+		return f.qos == 0 || !f.olderThan(source)
+	})
 	slices.Sort(o.SubscriptionIDs)
 	o.QoS = min(o.QoS, granted)
-	return true
+	return supplies
+}
+
+func (f *filterEntry) olderThan(other *filterEntry) bool {
+	since, otherSince := f.options.Since, other.options.Since
+	return since < otherSince || since == otherSince && f.subject < other.subject
 }
 
 // acceptLocked queues a consumer's message, behind the deliver transforms if there are any.
@@ -189,12 +212,15 @@ func (s *Session) transform(list []*outgoing) ([][]transform.Message, error) {
 
 // split returns one delivery for each output of a transform. The last is o, which acknowledges the original.
 func (o *outgoing) split(outputs []transform.Message) []*outgoing {
-	parts := make([]*outgoing, len(outputs))
+	parts, original := make([]*outgoing, len(outputs)), o.Subject
 	for i, output := range outputs {
 		part := o
 		if i < len(outputs)-1 {
 			part = &outgoing{Delivery: o.Delivery, origin: o.origin}
 			part.ID = 0
+		}
+		if !bytes.Equal(output.Subject, original) {
+			part.original = original
 		}
 		part.Subject, part.Header, part.Payload = output.Subject, output.Header, output.Payload
 		parts[i] = part

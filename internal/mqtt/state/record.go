@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -43,7 +44,7 @@ type filterOptions struct {
 	RetainAsPublished bool   `json:"rap,omitempty"`
 	RetainHandling    uint8  `json:"rh,omitempty"`
 	ID                uint32 `json:"id,omitempty"`
-	// Since is the last sequence of the message stream before the filter's consumers were created.
+	// Since is the last sequence of the message stream before a consumer had the filter.
 	Since uint64 `json:"since,omitempty"`
 }
 
@@ -108,6 +109,75 @@ func (r *record) clone() *record {
 	return &c
 }
 
+// setFilter adds or replaces a filter that is not shared.
+func (r *record) setFilter(f *filterEntry) {
+	put(&r.Subs, f.subject, f.qos)
+	delete(r.Options, f.subject)
+	if f.options != (filterOptions{}) {
+		put(&r.Options, f.subject, f.options)
+	}
+}
+
+// sameFilters reports whether two records have the same filters that are not shared.
+func (r *record) sameFilters(other *record) bool {
+	return maps.Equal(r.Subs, other.Subs) && maps.Equal(r.Options, other.Options)
+}
+
+// sameConsumers reports whether two records use the same consumers, their own and shared ones.
+func (r *record) sameConsumers(other *record) bool {
+	return r.PubRel == other.PubRel && maps.Equal(r.Consumers, other.Consumers) && maps.Equal(r.Shares, other.Shares)
+}
+
+func (r *record) removeConsumers(filter string) {
+	for key := range consumerFilters(filter) {
+		delete(r.Consumers, key)
+	}
+}
+
+// ackPendingTotal returns the number of messages that the consumers of a session can have open.
+func (r *record) ackPendingTotal() (total int) {
+	for _, c := range r.Consumers {
+		total += c.MaxAckPending
+	}
+	if r.PubRel != nil {
+		total += r.PubRel.MaxAckPending
+	}
+	return total
+}
+
+// trimUnacked forgets the latest open deliveries until the record has at most limit bytes.
+func (r *record) trimUnacked(limit int) {
+	for limit < math.MaxInt && len(r.Unacked) > 0 {
+		if data, err := json.Marshal(r); err != nil || len(data) <= limit {
+			return
+		}
+		r.Unacked = r.Unacked[:len(r.Unacked)/2]
+	}
+}
+
+func (r *record) hasPages() bool {
+	for name := range r.Subs {
+		if isPageKey(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// JSONSize returns the number of bytes that a text needs in a record.
+func JSONSize(text string) int {
+	size := len(text)
+	for _, c := range text {
+		switch {
+		case c == '"' || c == '\\':
+			size++
+		case c < ' ' || c == '<' || c == '>' || c == '&' || c == '\u2028' || c == '\u2029':
+			size += len(`\u0000`) - 1
+		}
+	}
+	return size
+}
+
 func (r *record) setExpiry(seconds uint32) {
 	if r.Clean, r.Expiry = seconds == 0, seconds; seconds == NeverExpires {
 		r.Expiry = 0
@@ -148,17 +218,22 @@ func (a *account) storeRecord(r *record, previous uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	block := header.VersionLine + "Nats-Expected-Last-Subject-Sequence:" + strconv.FormatUint(previous, 10) + "\r\n\r\n"
 	var ack storeAck
 	hash := Hash(r.ID)
-	if err := a.api.roundTrip("SP."+hash, a.sessions+hash, []byte(block), data, &ack); err != nil {
+	if err := a.api.roundTrip("SP."+hash, a.sessions+hash, expectSequence(previous), data, &ack); err != nil {
 		return 0, fmt.Errorf("unable to persist session %q (seq=%d): %w", r.ID, previous, err)
 	}
 	a.ackDomain.Store(&ack.Domain)
 	return ack.Seq, nil
 }
 
-// discard deletes the consumers and the held messages of a session, but not its record.
+// expectSequence returns the header block of a message that replaces the one with a sequence, or 0 for none.
+func expectSequence(previous uint64) []byte {
+	block := appendField([]byte(header.VersionLine), fieldExpected, strconv.FormatUint(previous, 10))
+	return append(block, crlf...)
+}
+
+// discard deletes the consumers, the pages and the held messages of a session, but not its record.
 func (a *account) discard(r *record, purgeHeld bool) error {
 	var errs []error
 	for _, c := range r.Consumers {
@@ -172,8 +247,11 @@ func (a *account) discard(r *record, purgeHeld bool) error {
 			errs = append(errs, a.leaveShare(key, Hash(r.ID)))
 		}
 	}
+	if r.hasPages() {
+		errs = append(errs, a.purge(sessionStream, a.pagePrefix(Hash(r.ID))+"*"))
+	}
 	if purgeHeld {
-		errs = append(errs, a.purge(heldStream, heldSubjectPrefix(r.ID)+"*"))
+		errs = append(errs, a.purge(heldStream, a.heldSubjectPrefix(r.ID)+"*"))
 	}
 	return errors.Join(errs...)
 }

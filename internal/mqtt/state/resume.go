@@ -16,6 +16,8 @@ const (
 	recoveryTimeout = time.Second
 	// maxBlindRetries is the longest range of sequences that is retried without looking for the consumer's messages.
 	maxBlindRetries = 4096
+	// maxPageRetries is that range for the consumer of a page. Older messages come after its ack wait.
+	maxPageRetries = 1 << 16
 	// maxUnackedRecords bounds the open deliveries in a record. Further QoS 1 messages get new identifiers.
 	maxUnackedRecords = 2048
 )
@@ -23,7 +25,7 @@ const (
 // recovery collects the unacknowledged messages of the previous connection, to send them in their original order.
 type recovery struct {
 	delivered map[string]uint64 // by consumer: the last stream sequence that it had delivered
-	missing   int
+	missing   map[string]int    // by consumer: the unacknowledged messages that have not come yet
 	ids       map[origin]uint16 // the packet identifiers that the previous connection used
 	complete  bool              // ids has every message that was sent
 	started   bool              // all consumers are subscribed
@@ -35,11 +37,15 @@ func (s *Session) resume(previous *record) error {
 	if err := s.loadHeld(); err != nil {
 		return fmt.Errorf("loading held messages of session %q: %w", s.id, err)
 	}
-	if len(previous.Consumers)+len(previous.Shares)+len(previous.Unacked) == 0 && previous.PubRel == nil {
+	if err := s.loadFilters(previous); err != nil {
+		return fmt.Errorf("loading filters of session %q: %w", s.id, err)
+	}
+	if len(s.record.Consumers)+len(previous.Shares)+len(previous.Unacked) == 0 && previous.PubRel == nil {
 		return nil
 	}
 	r := &recovery{
-		delivered: make(map[string]uint64), ids: make(map[origin]uint16), complete: !previous.Disconnected.IsZero(),
+		delivered: make(map[string]uint64), missing: make(map[string]int), ids: make(map[origin]uint16),
+		complete: !previous.Disconnected.IsZero(),
 	}
 	s.mu.Lock()
 	out := s.outboundLocked()
@@ -71,12 +77,12 @@ func (s *Session) resume(previous *record) error {
 }
 
 func (s *Session) loadHeld() error {
-	prefix := heldSubjectPrefix(s.id)
+	prefix := s.account.heldSubjectPrefix(s.id)
 	return s.account.walk(heldStream, prefix+"*", 0, func(m *storedMessage) bool {
 		if id := parseID([]byte(strings.TrimPrefix(m.Subject, prefix))); id != 0 {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.addHeldLocked(id, &heldMessage{seq: m.Seq}, m.Header, m.Data)
+			s.addHeldLocked(id, &heldMessage{seq: m.Seq, foreign: !s.hasPublished(m.Header)}, m.Header, m.Data)
 		}
 		return true
 	})
@@ -95,14 +101,16 @@ func (s *Session) resumeConsumers(previous *record, r *recovery) error {
 	if err := s.restoreRetained(previous.Unacked); err != nil {
 		return err
 	}
-	for key, config := range previous.Consumers {
+	for key, config := range s.record.Consumers {
 		info, err := a.ensureConsumer(messageStream, config)
 		if err != nil {
 			return err
 		}
 		s.mu.Lock()
 		r.delivered[config.Durable] = info.Delivered.Stream
-		r.missing += info.AckPending
+		if info.AckPending > 0 {
+			r.missing[config.Durable] = info.AckPending
+		}
 		s.mu.Unlock()
 		if err := a.retryUnacked(info); err != nil {
 			return err
@@ -110,6 +118,9 @@ func (s *Session) resumeConsumers(previous *record, r *recovery) error {
 		if err := s.listen(key, config); err != nil {
 			return err
 		}
+	}
+	if err := s.storeMembers(); err != nil { // the session may have another user now
+		return err
 	}
 	for key, options := range previous.Shares {
 		if err := s.joinShare(key, options.QoS); err != nil {
@@ -138,7 +149,7 @@ func (s *Session) loadJournal() error {
 	})
 	err = cmp.Or(err, s.acknowledgeJournaled(list))
 	list = slices.DeleteFunc(list, func(o *outgoing) bool {
-		drop := latest[o.ID] != o || o.phase == finished
+		drop := latest[o.ID] != o || o.phase == finished || s.transformedForOther(o)
 		if drop {
 			obsolete = append(obsolete, o.journal)
 		}
@@ -165,6 +176,12 @@ func (s *Session) loadJournal() error {
 		out.queue = append(out.queue, o)
 	}
 	return nil
+}
+
+// transformedForOther reports whether a message in the journal has what deliver transforms let another user see.
+func (s *Session) transformedForOther(o *outgoing) bool {
+	user := field(o.Header, fieldUser)
+	return len(user) > 0 && string(user) != fieldValue(s.user()) && s.account.manager.dispatcher.DeliverReadsSubscriber()
 }
 
 // acknowledgeJournaled acknowledges the originals of the journal's messages, in case a failure has prevented that. If a
@@ -214,7 +231,8 @@ func (s *Session) restoreRetained(unacked []unackedRecord) error {
 		return err
 	}
 	for _, u := range unacked {
-		list, err := s.retainedFor(feed, Subscription{Subject: u.Retained, QoS: max(u.QoS, 1)})
+		other := func(m *retainedMessage) bool { return m.subject != u.Retained }
+		list, err := s.retainedFor(feed, Subscription{Subject: u.Retained, QoS: max(u.QoS, 1)}, other)
 		if err != nil {
 			return err
 		}
@@ -245,7 +263,11 @@ func (a *account) retryUnacked(info *consumerInfo) error {
 			ackPrefix, messageStream, info.Config.Durable, seq, info.Delivered.Consumer)
 	}
 	b := newBatch()
-	if last-first < maxBlindRetries {
+	isPage := len(info.Config.Filters) > 0 // JetStream cannot look for several filters at once
+	if isPage {
+		first = max(first, last-min(last, maxPageRetries))
+	}
+	if isPage || last-first < maxBlindRetries {
 		for seq := first; seq < last; seq++ {
 			b.publish(ackSubject(seq), ackRetry)
 		}
@@ -284,9 +306,12 @@ func (s *Session) countRecoveredLocked(from origin) {
 		return
 	}
 	if from.consumer != "" && from.seq <= r.delivered[from.consumer] {
-		r.missing--
+		r.missing[from.consumer]--
+		if r.missing[from.consumer] <= 0 {
+			delete(r.missing, from.consumer)
+		}
 	}
-	if r.started && r.missing <= 0 && !s.out.transforming {
+	if r.started && len(r.missing) == 0 && !s.out.transforming {
 		s.endRecoveryLocked()
 	}
 }

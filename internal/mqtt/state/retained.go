@@ -247,11 +247,13 @@ func (f *retainedFeed) setLocked(name string, m *retainedMessage) {
 	}
 }
 
-// match returns the messages that a filter matches, oldest first, with their payloads.
-func (f *retainedFeed) match(filter string) ([]*retainedMessage, error) {
+// match returns the messages that a filter matches, oldest first, with their payloads. It leaves out those that skip
+// selects.
+func (f *retainedFeed) match(filter string, skip func(*retainedMessage) bool) ([]*retainedMessage, error) {
 	f.store.mu.Lock()
 	list := f.index.appendMatches(nil, filter)
 	f.store.mu.Unlock()
+	list = slices.DeleteFunc(list, skip)
 	slices.SortFunc(list, func(a, b *retainedMessage) int { return cmp.Compare(a.seq, b.seq) })
 	loaded := list[:0]
 	for _, m := range list {
@@ -263,6 +265,7 @@ func (f *retainedFeed) match(filter string) ([]*retainedMessage, error) {
 				continue
 			}
 			record, valid := decodeRetained(m.subject, stored.Header, stored.Data)
+			record.seq = stored.Seq
 			if m = &record; !valid || m.cleared {
 				continue
 			}

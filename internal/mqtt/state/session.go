@@ -1,12 +1,16 @@
 package state
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"sync"
 	"sync/atomic"
 
+	permissions "github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/mqtt/topic"
 )
 
 // maxOutput is the size in bytes at which encoded packets are written without waiting for the flush.
@@ -32,6 +36,10 @@ type Session struct {
 	finished  chan struct{} // closed once the state after the connection is stored
 	// changing is held while the record is being changed, from Connect to the end of the connection.
 	changing semaphore
+	pages    map[string]*page // by key; guarded by changing
+	// memberPermissions are those that the records of its shared subscriptions reflect.
+	memberPermissions atomic.Pointer[permissions.Permissions]
+
 	observer ingest
 	unsent   bool // the connection's goroutine has left something for Flush
 
@@ -39,6 +47,7 @@ type Session struct {
 	mu sync.Mutex
 	// record is replaced, never changed, with both changing and mu held.
 	record   *record
+	filters  topic.Index[*filterEntry] // of the record and the pages; changed with both changing and mu held
 	in       inbound
 	out      *outbound // nil until the session has a consumer or a delivery
 	paused   bool      // deliveries wait for Start
@@ -185,6 +194,13 @@ func (s *Session) deleteLocked(stream string, seq uint64, done func(error)) {
 	s.requestLocked("MD", subject, nil, nil, deleteRequest(seq), func(_ []byte, err error) { done(ignoreMissing(err)) })
 }
 
+// purgeLocked adds the deletion of the messages on a subject to the session's batch.
+func (s *Session) purgeLocked(stream, filter string, done func(error)) {
+	subject := s.account.apiSubject("STREAM.PURGE." + stream)
+	request, _ := json.Marshal(map[string]string{"filter": filter}) // texts always encode
+	s.requestLocked("MD", subject, nil, nil, request, func(_ []byte, err error) { done(err) })
+}
+
 // awaitLocked releases the lock until a condition holds or no request is open. Every request has a timeout.
 func (s *Session) awaitLocked(condition func() bool) {
 	stopped := s.account.manager.ctx
@@ -226,6 +242,14 @@ func pipelineError(id uint16, err error) error {
 func (s *Session) user() string {
 	if id, _, _, ok := s.conn.Grant(); ok && id != nil {
 		return id.User
+	}
+	return ""
+}
+
+// publisher names the client's user in its held messages. An auth callout may give a user no name.
+func (s *Session) publisher() string {
+	if id, _, _, ok := s.conn.Grant(); ok && id != nil {
+		return cmp.Or(id.User, id.Key)
 	}
 	return ""
 }

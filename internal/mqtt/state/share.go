@@ -1,14 +1,17 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
 )
 
@@ -20,8 +23,8 @@ const (
 )
 
 // shareGroup is the members of a shared subscription that are connected to this server. The servers form a queue group
-// on the delivery subject of one consumer. Each session that has the filter with QoS above 0, connected or not, has an
-// empty record in the session stream, and the consumer lives as long as any of those.
+// on the delivery subject of one consumer. Each session that has the filter with QoS above 0, connected or not, has a
+// record in the session stream, and the consumer lives as long as any of those.
 //
 // While the consumer exists, it alone delivers the messages with QoS above 0, also to the members with QoS 0. Otherwise
 // those members get them through the core's queue group.
@@ -35,6 +38,14 @@ type shareGroup struct {
 
 	hasConsumer atomic.Bool
 	refreshing  semaphore // orders the lookups of hasConsumer
+
+	mu struct {
+		sync.Mutex
+		offer    string // the queue that advertises the group to other domains, or ""
+		closed   bool   // the last member has left
+		denied   []deniedMessage
+		settling bool // settleDenied is running
+	}
 }
 
 // shareGroup returns nil if no member is connected to this server.
@@ -58,8 +69,41 @@ func (g *shareGroup) lookUpConsumer() (*consumerInfo, error) {
 	info, err := g.account.consumerInfo(messageStream, g.config.Durable)
 	if err == nil {
 		g.hasConsumer.Store(info != nil)
+		g.advertise(info != nil)
 	}
 	return info, err
+}
+
+// advertise starts or stops telling other JetStream domains that this one has a consumer and a connected member.
+func (g *shareGroup) advertise(serves bool) {
+	a, offer := g.account, ""
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if domain := a.ackDomain.Load(); serves && !g.mu.closed && !a.manager.config.Standalone && domain != nil {
+		offer = mqttcopy.Offer(g.config.Durable, *domain)
+	}
+	if offer == g.mu.offer {
+		return
+	}
+	_, filter, _ := strings.Cut(g.key, "/")
+	for _, name := range topic.Subjects(filter) { // these fail only if the account or the service is gone
+		if g.mu.offer != "" {
+			_ = a.service.Unsubscribe(a.name, mqttcopy.Shares+name, g.mu.offer)
+		}
+		if offer != "" {
+			_ = a.service.SubscribeTagged(tagIgnored, a.name, mqttcopy.Shares+name, offer)
+		}
+	}
+	g.mu.offer = offer
+}
+
+// close ends the subscriptions of a group whose last member has left.
+func (g *shareGroup) close() {
+	g.mu.Lock()
+	g.mu.closed = true
+	g.mu.Unlock()
+	g.advertise(false)
+	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
 }
 
 // refresh is lookUpConsumer for callers that leave a failure to the next sweep.
@@ -102,7 +146,7 @@ func (a *account) ensureShareConsumer(key string) (*consumerInfo, error) {
 func (a *account) shareConfig(key string) *consumerConfig {
 	name, filter, _ := strings.Cut(key, "/")
 	id := hash(key, 16)
-	config := a.durableConfig("$MQTT_share_"+id, messagePrefix+filter, "$MQTT.share."+id)
+	config := a.durableConfig(mqttcopy.ShareConsumer+id, messagePrefix+filter, "$MQTT.share."+id)
 	if parent, ok := topic.Parent(filter); ok {
 		config.Filter, config.Filters = "", []string{config.Filter, messagePrefix + parent}
 	}
@@ -110,14 +154,13 @@ func (a *account) shareConfig(key string) *consumerConfig {
 	return config
 }
 
-func (a *account) memberPrefix(key string) string { return a.sessions + "share." + hash(key, 16) + "." }
-
-// registerShare records a session as a member, and creates the consumer if it is missing.
-func (a *account) registerShare(key, member string) (*consumerInfo, error) {
-	if err := a.api.roundTrip("MS", a.memberPrefix(key)+member, nil, nil, nil); err != nil {
-		return nil, err
+// registerShare records the session as a member, and creates the consumer if it is missing.
+func (s *Session) registerShare(key string) error {
+	if err := s.storeMember(key); err != nil {
+		return err
 	}
-	return a.ensureShareConsumer(key)
+	_, err := s.account.ensureShareConsumer(key)
+	return err
 }
 
 // leaveShare deletes the record of a member, and the consumer after the last one.
@@ -207,7 +250,7 @@ func (s *Session) leaveGroup(key string) {
 	}
 	a.mu.Unlock()
 	if empty {
-		a.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
+		g.close()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -226,39 +269,57 @@ func (s *Session) returnSharedLocked(selects func(*outgoing) bool) {
 	}
 	slices.SortFunc(list, func(a, b *outgoing) int { return cmp.Compare(a.origin.seq, b.origin.seq) })
 	for _, o := range list {
+		s.returnLocked(o)
+	}
+}
+
+// returnLocked ends a delivery that was not sent. If it belongs to a shared subscription, another member gets it.
+func (s *Session) returnLocked(o *outgoing) {
+	if o.shared && o.ack != "" && o.journal == 0 {
 		s.batchLocked().publish(o.ack, ackRetry)
 		o.ack = ""
-		s.finishLocked(o)
 	}
+	s.finishLocked(o)
 }
 
 // receive gives a message to the next member with room in its window, or else to the next member.
 func (g *shareGroup) receive(m *broker.Message) {
-	o, _ := newOutgoing(g.config.Durable, m)
+	o, info := newOutgoing(g.config.Durable, m)
 	if o == nil {
+		return
+	}
+	name, filter, _ := strings.Cut(g.key, "/")
+	if !topic.Matches(filter, subject.View(o.Subject)) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable) {
+		g.acknowledge(o, ackDone)
 		return
 	}
 	a := g.account
 	a.mu.Lock()
 	members := g.members
 	a.mu.Unlock()
-	name, filter, _ := strings.Cut(g.key, "/")
-	hidden, permitted := topic.Hides(filter, subject.View(o.Subject)), len(members) == 0
-	for i := 0; i < 2*len(members) && !hidden; i++ {
+	permitted := len(members) == 0
+	for i := range 2 * len(members) {
 		g.next++
-		if s := members[g.next%len(members)]; s.permits(filter, name, o.Subject) {
-			if permitted = true; s.offerShared(g, o, i >= len(members)) {
-				return
-			}
+		s := members[g.next%len(members)]
+		if !s.conn.MayReceive(filter, name, o.Subject) {
+			continue
+		}
+		permitted = true
+		if s.offerShared(g, o, i >= len(members)) {
+			return
 		}
 	}
-	b := newBatch()
-	if permitted && !hidden { // the members are leaving or slow
-		b.publish(o.ack, []byte(`-NAK {"delay":50000000}`))
+	if permitted { // the members are leaving or slow
+		g.acknowledge(o, retryLater(1))
 	} else {
-		b.publish(o.ack, ackDone)
+		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.deliveries})
 	}
-	a.api.send(b)
+}
+
+func (g *shareGroup) acknowledge(o *outgoing, body []byte) {
+	b := newBatch()
+	b.publish(o.ack, body)
+	g.account.api.send(b)
 }
 
 // offerShared reports whether the session takes a message. Unless force is set, it needs room in its window.

@@ -4,9 +4,10 @@ package state
 type MessageCounter func(stream string, except ...string) map[string]uint64
 
 // CountSessions returns the number of stored sessions by account. Their stream also lists the members of shared
-// subscriptions, with or without a domain in the subject.
+// subscriptions and the pages of filters, with or without a domain in the subject.
 func CountSessions(count MessageCounter) map[string]uint64 {
-	return count(sessionStream, sessionPrefix+"share.*.*", sessionPrefix+"*.share.*.*")
+	return count(sessionStream, sessionPrefix+"share.*.*", sessionPrefix+"*.share.*.*",
+		sessionPrefix+"page.*.*", sessionPrefix+"*.page.*.*")
 }
 
 // CountRetained returns the number of retained messages by account. A cleared one counts for up to tombstoneAge.

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 )
 
 // The streams, and the prefixes of their subjects.
@@ -19,11 +21,11 @@ const (
 	retainedStream = "$MQTT_rmsgs"
 
 	sessionPrefix  = "$MQTT.sess."
-	messagePrefix  = "$MQTT.msgs."
-	heldPrefix     = "$MQTT.qos2.in."
-	outPrefix      = "$MQTT.out."
-	retainedPrefix = "$MQTT.rmsgs."
-	deliverPrefix  = "$MQTT.sub."
+	messagePrefix  = mqttcopy.Messages
+	heldPrefix     = mqttcopy.Held
+	outPrefix      = mqttcopy.Outgoing
+	retainedPrefix = mqttcopy.Retained
+	deliverPrefix  = mqttcopy.Deliveries
 
 	legacyRetainedSubject = "$MQTT.rmsgs"
 )
@@ -39,7 +41,10 @@ func (c streamConfig) with(key, value string) streamConfig {
 
 type streamInfo struct {
 	Config streamConfig
-	State  struct{ Messages uint64 }
+	State  struct {
+		Messages uint64
+		Last     uint64 `json:"last_seq"`
+	}
 }
 
 func (a *account) streamInfo(name string) (*streamInfo, error) {

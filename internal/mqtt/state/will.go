@@ -60,26 +60,25 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 		return nil
 	}
 	// Permissions apply to the subject after mappings and before transforms, which is usually one of these two.
-	permissions := s.conn.Permissions()
 	for _, name := range [][]byte{[]byte(will.Messages[0].Subject), bytes.Clone(w.Subject)} {
-		if will.subject == nil && (permissions == nil || permissions.CanPublish(name)) {
+		if will.subject == nil && s.conn.CanPublish(name) {
 			will.subject = name
 		}
 	}
 	return will
 }
 
-// mayPublishWill reports whether the client has a will whose permission has not been revoked since it connected.
+// mayPublishWill reports whether the client has a will that its current permissions and payload limit allow.
 func (s *Session) mayPublishWill() bool {
 	if s.will == nil {
 		return false
 	}
-	permissions := s.conn.Permissions()
-	if permissions == nil || s.will.subject == nil || permissions.CanPublish(s.will.subject) {
-		return true
+	if s.will.subject != nil && !s.conn.CanPublish(s.will.subject) {
+		s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
+		return false
 	}
-	s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
-	return false
+	tooLarge := func(m willMessage) bool { return !s.conn.CheckPayload(len(m.Header) + len(m.Payload)) }
+	return !slices.ContainsFunc(s.will.Messages, tooLarge)
 }
 
 // publishWill publishes a will, and waits until its copies are stored.
@@ -97,7 +96,7 @@ func (a *account) publishWill(w *storedWill) {
 		}
 		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
 		if w.QoS > 0 {
-			stored := append(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), crlf...)
+			stored := a.endMessageBlock(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), name)
 			errs = append(errs, a.api.roundTrip("MS", messagePrefix+m.Subject, stored, m.Payload, nil))
 		}
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {

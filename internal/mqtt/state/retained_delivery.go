@@ -1,0 +1,111 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/mqtt/topic"
+)
+
+const (
+	// maxRetainedBacklog is the size in bytes of a session's waiting retained messages above which none waits twice.
+	maxRetainedBacklog = 8 << 20
+	// outgoingSize is the approximate memory of a delivery without its payload, in bytes.
+	outgoingSize = 320
+)
+
+// retainedBacklog is the retained messages that wait to be sent to a client. Each matching filter gets its own copy,
+// until repeated or overlapping filters would multiply the memory.
+type retainedBacklog struct {
+	added   []*outgoing
+	size    int              // bytes
+	waiting map[uint64]uint8 // the highest QoS, by the sequence in the retained stream
+	filters map[string]uint8 // the highest QoS of those that were added
+}
+
+func (b *retainedBacklog) note(o *outgoing) {
+	b.size += outgoingSize + len(o.Subject) + len(o.Payload)
+	put(&b.waiting, o.retainedSeq, max(o.QoS, b.waiting[o.retainedSeq]))
+}
+
+// covers reports whether the backlog is full and has a message with at least the QoS that a filter would give it.
+func (b *retainedBacklog) covers(m *retainedMessage, qos uint8) bool {
+	waiting, ok := b.waiting[m.seq]
+	return b.size > maxRetainedBacklog && ok && waiting >= min(m.qos, qos)
+}
+
+// collectRetained keeps the retained messages of filters for Start.
+func (s *Session) collectRetained(subs []Subscription) error {
+	feed, err := s.account.retained.current()
+	if err != nil {
+		return fmt.Errorf("unable to load retained messages: %w", err)
+	}
+	var backlog retainedBacklog
+	s.mu.Lock()
+	if s.out != nil {
+		for _, o := range s.out.queue {
+			if o.retained != "" {
+				backlog.note(o)
+			}
+		}
+	}
+	s.mu.Unlock()
+	for _, sub := range subs {
+		if qos, seen := backlog.filters[sub.Subject]; seen && qos >= sub.QoS && backlog.size > maxRetainedBacklog {
+			continue
+		}
+		put(&backlog.filters, sub.Subject, sub.QoS)
+		list, err := s.retainedFor(feed, sub, func(m *retainedMessage) bool { return backlog.covers(m, sub.QoS) })
+		if err != nil {
+			return fmt.Errorf("unable to load retained messages: %w", err)
+		}
+		if len(subs) > 1 {
+			for _, o := range list {
+				backlog.note(o)
+			}
+		}
+		backlog.added = append(backlog.added, list...)
+	}
+	if len(backlog.added) > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.outboundLocked().retained = backlog.added
+	}
+	return nil
+}
+
+// retainedFor returns the deliveries of the retained messages that match a filter, except those that skip selects.
+func (s *Session) retainedFor(
+	feed *retainedFeed, sub Subscription, skip func(*retainedMessage) bool,
+) ([]*outgoing, error) {
+	m := s.account.manager
+	matches, err := feed.match(sub.Subject, skip)
+	if err != nil {
+		return nil, err
+	}
+	var ids []uint32
+	if sub.ID != 0 {
+		ids = []uint32{sub.ID}
+	}
+	now, rejectQoS2 := m.now(), m.settings.Load().RejectQoS2
+	list, memory := make([]*outgoing, 0, len(matches)), make([]outgoing, len(matches))
+	for i, r := range matches {
+		qos, name := min(r.qos, sub.QoS), []byte(r.subject)
+		if topic.Hides(sub.Subject, r.subject) || qos == 2 && rejectQoS2 || expired(r.header, now) ||
+			!s.conn.MayReceive(sub.Subject, "", name) {
+			continue
+		}
+		memory[i] = outgoing{retained: r.subject, retainedSeq: r.seq, Delivery: Delivery{
+			Subject: name, Header: r.header, Payload: r.payload, QoS: qos, Retain: true, SubscriptionIDs: ids,
+		}}
+		list = append(list, &memory[i])
+	}
+	if len(list) == 0 || !m.dispatcher.HasDeliverStages() {
+		return list, nil
+	}
+	results, err := s.transform(list)
+	var transformed []*outgoing
+	for i, outputs := range results {
+		transformed = append(transformed, list[i].split(outputs)...)
+	}
+	return transformed, err
+}

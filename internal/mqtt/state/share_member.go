@@ -1,0 +1,149 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	permissions "github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// A message that no member on this server may receive waits in the consumer while any other member may, connected or
+// not. So the record of a member has its deny list. Its allow list covers the whole filter.
+
+const (
+	// shareRetryDelay is the pause before a message that found no member is offered again. It grows with each attempt.
+	shareRetryDelay    = 50 * time.Millisecond
+	maxShareRetryDelay = time.Second
+	// minShareAttempts gives the members with QoS 0 on other servers, which have no record, their chance.
+	minShareAttempts = 10
+)
+
+// memberRecord is the body of a member's record. An empty body denies nothing.
+type memberRecord struct {
+	Deny []string `json:"deny"`
+}
+
+// deniedMessage is a delivery of a shared subscription's consumer that no member on this server may receive.
+type deniedMessage struct {
+	subject    []byte
+	ack        string
+	deliveries uint64
+}
+
+func (a *account) memberPrefix(key string) string { return a.sessions + "share." + hash(key, 16) + "." }
+
+// storeMember writes the record that makes the session a member of a shared subscription.
+func (s *Session) storeMember(key string) (err error) {
+	var body []byte
+	if _, _, rules, _ := s.conn.Grant(); rules != nil && len(rules.Subscribe.Deny) > 0 {
+		if body, err = json.Marshal(memberRecord{rules.Subscribe.Deny}); err != nil {
+			return err
+		}
+	}
+	return s.account.api.roundTrip("MS", s.account.memberPrefix(key)+s.hash, nil, body, nil)
+}
+
+// storeMembers writes the session's member records again. The caller holds s.changing.
+func (s *Session) storeMembers() (err error) {
+	current := s.conn.Permissions()
+	for key, options := range s.record.Shares {
+		if options.QoS > 0 {
+			err = cmp.Or(err, s.storeMember(key))
+		}
+	}
+	if err == nil {
+		s.memberPermissions.Store(current)
+	}
+	return err
+}
+
+// membersOutdated reports whether the client's permissions have changed since its member records were written.
+func (s *Session) membersOutdated() bool { return s.memberPermissions.Load() != s.conn.Permissions() }
+
+// refreshMembers is storeMembers for any goroutine. A failure is repaired by the next call.
+func (s *Session) refreshMembers() {
+	s.changing.acquire()
+	defer s.changing.release()
+	if !s.closed.Load() && s.membersOutdated() {
+		_ = s.storeMembers()
+	}
+}
+
+// retryLater returns the acknowledgement that makes a consumer offer a message again.
+func retryLater(deliveries uint64) []byte {
+	delay := min(time.Duration(min(deliveries, 1000))*shareRetryDelay, maxShareRetryDelay)
+	return fmt.Appendf(nil, `-NAK {"delay":%d}`, delay)
+}
+
+// noteDenied hands a message to settleDenied.
+func (g *shareGroup) noteDenied(m deniedMessage) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.mu.denied = append(g.mu.denied, m)
+	if !g.mu.settling {
+		g.mu.settling = true
+		go g.settleDenied()
+	}
+}
+
+// settleDenied returns each denied message to the consumer if some member may receive it, and drops the others.
+func (g *shareGroup) settleDenied() {
+	a := g.account
+	queue, _, _ := strings.Cut(g.key, "/")
+	for {
+		g.mu.Lock()
+		list := g.mu.denied
+		g.mu.denied, g.mu.settling = nil, len(list) > 0
+		g.mu.Unlock()
+		if len(list) == 0 {
+			return
+		}
+		members, err := g.memberPermissions()
+		b := newBatch()
+		for _, m := range list {
+			permits := func(p *permissions.Permissions) bool { return !session.DeliveryDenied(p, m.subject, queue) }
+			if err != nil || slices.ContainsFunc(members, permits) ||
+				!a.manager.config.Standalone && m.deliveries < minShareAttempts {
+				b.publish(m.ack, retryLater(m.deliveries))
+			} else {
+				b.publish(m.ack, ackDone)
+			}
+		}
+		a.api.send(b)
+	}
+}
+
+// memberPermissions returns the permissions of the members, at least up to the first that denies nothing. It blocks.
+func (g *shareGroup) memberPermissions() (list []*permissions.Permissions, err error) {
+	a := g.account
+	a.mu.Lock()
+	members := g.members
+	a.mu.Unlock()
+	prefix, connected := a.memberPrefix(g.key), make(map[string]bool)
+	for _, s := range members {
+		list = append(list, s.conn.Permissions())
+		connected[prefix+s.hash] = true
+		if s.membersOutdated() {
+			go s.refreshMembers()
+		}
+	}
+	err = a.walk(sessionStream, prefix+"*", 0, func(m *storedMessage) bool {
+		if connected[m.Subject] {
+			return true
+		}
+		var r memberRecord
+		var p *permissions.Permissions // an invalid record denies nothing
+		if json.Unmarshal(m.Data, &r) == nil {
+			p, _ = permissions.Compile(&auth.Permissions{Subscribe: auth.Subjects{Deny: r.Deny}})
+		}
+		list = append(list, p)
+		return p != nil
+	})
+	return list, err
+}
