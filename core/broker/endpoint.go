@@ -19,6 +19,8 @@ type endpoint struct {
 	origin uint64
 	echo   bool
 
+	reachesServices func(subject []byte) bool // see ServiceOptions; may be nil
+
 	mu struct {
 		sync.Mutex
 		subs    map[string]*delivery.Subscription // by subscriptionKey
@@ -196,7 +198,9 @@ func (e *endpoint) sourceLocked(a *delivery.Account) (*delivery.Source, error) {
 	source := e.mu.sources[a]
 	if source == nil {
 		source = new(delivery.Source)
-		source.Init(e.broker.dispatcher, delivery.SourceConfig{Kind: e.target.Kind(), Own: &e.target, Origin: e.origin})
+		source.Init(e.broker.dispatcher, delivery.SourceConfig{
+			Kind: e.target.Kind(), Own: &e.target, Origin: e.origin, ReachesServices: e.reachesServices,
+		})
 		source.SetEcho(e.echo)
 		source.Bind(a, nil)
 		e.mu.sources[a] = source

@@ -23,6 +23,9 @@ type ServiceOptions struct {
 	Refusal Refusal
 	// NoEcho keeps the service from receiving its own messages.
 	NoEcho bool
+	// ReachesServices, if set, says on which subjects the service's messages may reach services of this broker, such as
+	// streams. It protects those from a service that sends where its clients ask. Its answers must not change.
+	ReachesServices func(subject []byte) bool
 	// EverywhereQueue is the queue group of SubscribeEverywhere. If it is set, servers without such a subscription
 	// send their messages to one of the servers that have it.
 	EverywhereQueue string
@@ -77,7 +80,7 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 		Limits: &outbox.Limits{MaxPending: o.MaxPending, Refuse: true},
 		Owner:  (*serviceReceiver)(s), Service: (*serviceReceiver)(s),
 	})
-	s.echo = !o.NoEcho
+	s.echo, s.reachesServices = !o.NoEcho, o.ReachesServices
 	return s, b.endpoints.add(&s.endpoint, s.Close)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -25,6 +26,9 @@ type streamingState struct {
 	// recovering is held from the end of the import until server is set. The server logs that it is ready in
 	// between, and monitoring must answer once that line is logged.
 	recovering sync.RWMutex
+
+	user    natsconn.User // whose permissions its in-process connections have
+	account string        // on this server; set at the start
 }
 
 // streamingServer is a running server with its limits.
@@ -49,6 +53,7 @@ func streamingComponent(n *Node) Component {
 		Enabled:    func(o *config.Options) bool { return o.Streaming != nil && o.Streaming.FTGroup == "" },
 		UsesEngine: true,
 		Listen:     s.start,
+		Prepare:    s.prepareUser,
 		Stop:       s.stop,
 		Monitor:    func(m *monitor.Source) { m.Streaming = s.running },
 		Endpoints: func() []system.Endpoint {
@@ -65,6 +70,7 @@ func streamingStandbyComponent(n *Node) Component {
 		Name:    "streaming standby",
 		Enabled: func(o *config.Options) bool { return o.Streaming != nil && o.Streaming.FTGroup != "" },
 		Listen:  s.start,
+		Prepare: s.prepareUser,
 		Stop:    s.stop,
 	}
 }
@@ -121,9 +127,10 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	}
 	options = configuredStreamingOptions(o.Streaming, streamingStoreType(plan))
 	options.Store, options.Log, options.OnStop = plan.Of(store.Streaming), log, s.stopped
-	if options.Network, err = s.network(o, log); err != nil {
+	if options.Network, s.streaming.account, err = s.network(o, log); err != nil {
 		return options, err
 	}
+	options.HasPermissions = func() bool { return o.Streaming.NATSURL != "" || s.broker.Sessions().AuthRequired() }
 	if plan.Standby != nil {
 		options.OpenEngine = func(ctx context.Context) (*engine.Engine, func(context.Context) error, error) {
 			return s.openShared(ctx, o.Streaming, plan, log)

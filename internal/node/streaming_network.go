@@ -10,57 +10,79 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/redact"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 )
 
-// network returns how the streaming server reaches NATS. On this server it is an internal service if the
-// configuration tells its account. Otherwise it logs in like a client, over an in-process connection.
-func (s streamingService) network(o *config.Options, log *slog.Logger) (natsconn.Network, error) {
+// network returns how the streaming server reaches NATS, and its account on this server. Here it is an internal
+// service with the permissions of its user, if the configuration defines that. Otherwise it logs in like a client,
+// over an in-process connection.
+func (s streamingService) network(o *config.Options, log *slog.Logger) (natsconn.Network, string, error) {
 	c := o.Streaming
-	if account, known := streamingAccount(o); known && c.NATSURL == "" {
-		return natsconn.InProcess(s.broker, account), nil
+	user, err := configuredStreamingUser(o)
+	if err != nil {
+		return nil, "", err
+	}
+	if user != nil {
+		s.applyUser(c.User, user)
+		return s.streaming.user.Restrict(natsconn.InProcess(s.broker, user.account)), user.account, nil
 	}
 	options, err := streamingCredentials(c)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	options = append(options, connectionLogging(log)...)
 	if c.NATSURL == "" {
-		return natsconn.External("", append(options, nats.InProcessServer(s.broker))...), nil
+		options = append(options, nats.InProcessServer(s.broker))
+		account, err := s.loginAccount(options)
+		if err == nil && c.Account != "" && c.Account != account {
+			err = fmt.Errorf("its credentials belong to the account %q, not to %q", account, c.Account)
+		}
+		return natsconn.External("", options...), account, err
 	}
 	if c.TLS.Insecure {
 		log.Warn("TLS certificate chain and hostname will not be verified. DO NOT USE IN PRODUCTION!")
 	}
 	urls, err := externalURL(c.NATSURL)
-	return natsconn.External(urls, append(options, streamingTLS(c)...)...), err
+	return natsconn.External(urls, append(options, streamingTLS(c)...)...), cmp.Or(c.Account, config.DefaultAccount), err
 }
 
-// streamingAccount returns the account of the streaming server, or false if only a login can tell it.
-func streamingAccount(o *config.Options) (account string, known bool) {
-	c := o.Streaming
-	if c.Account != "" {
-		return c.Account, true
+// loginAccount logs in to this server, and returns the account that it gets.
+func (s streamingService) loginAccount(options []nats.Option) (string, error) {
+	nc, err := nats.Connect("", options...)
+	if err != nil {
+		return "", fmt.Errorf("cannot log in with its credentials: %w", err)
 	}
-	if c.Credentials != "" || c.NKeySeedFile != "" || operatorMode(o) {
-		return "", false
+	defer nc.Close()
+	id, err := nc.GetClientID()
+	if err != nil {
+		return "", err
 	}
-	name := cmp.Or(c.User, o.System.NoAuthUser)
-	for account, u := range o.AccountUsers() {
-		if name != "" && u.Key() == name {
-			return account, true
+	for c := range s.broker.InspectConnections(broker.OpenPhase) {
+		if c.ID == id {
+			return cmp.Or(c.Account, config.DefaultAccount), nil
 		}
 	}
-	return config.DefaultAccount, len(o.Accounts) == 0 || c.User == "" && c.Token == ""
+	return "", nats.ErrConnectionClosed
 }
 
 // externalURL checks the option nats_server_url. A single URL must have a scheme and a host.
 func externalURL(text string) (string, error) {
+	for one := range strings.SplitSeq(text, ",") {
+		if one = strings.TrimSpace(one); !strings.Contains(one, "://") {
+			one = "nats://" + one
+		}
+		if _, err := redact.ParseURL(one); err != nil { // the error of nats.go would quote it
+			return "", fmt.Errorf("malformed url: %w", err)
+		}
+	}
 	if text == "" || strings.ContainsAny(text, "@,") {
 		return text, nil
 	}
 	if u, err := url.Parse(text); err != nil || u.Host == "" {
-		return "", fmt.Errorf("malformed url: %s", text)
+		return "", fmt.Errorf("malformed url: %s", redact.URL(text))
 	}
 	return text, nil
 }
@@ -106,7 +128,8 @@ func connectionLogging(log *slog.Logger) []nats.Option {
 			}
 		}),
 		nats.ReconnectHandler(func(nc *nats.Conn) {
-			log.Info(fmt.Sprintf("connection %q reconnected to NATS Server at %q", nc.Opts.Name, nc.ConnectedUrlRedacted()))
+			address := redact.URL(nc.ConnectedUrl())
+			log.Info(fmt.Sprintf("connection %q reconnected to NATS Server at %q", nc.Opts.Name, address))
 		}),
 		nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
 			log.Error(fmt.Sprintf("Asynchronous error on connection %q: %v", nc.Opts.Name, err))

@@ -23,6 +23,9 @@ func validateStreaming(o *config.Options) error {
 	if _, err := externalURL(s.NATSURL); err != nil {
 		return err
 	}
+	if _, err := configuredStreamingUser(o); err != nil {
+		return err
+	}
 	storeType := cmp.Or(s.Store, streaming.StoreMemory)
 	if o.Storage != nil {
 		storeType = streaming.StoreFile // the start checks the store that has the role

@@ -26,6 +26,8 @@ const (
 	discoveryTimeout = 250 * time.Millisecond
 	// maxDeferredBytes bounds the requests that wait for one probe.
 	maxDeferredBytes = 8 << 20
+	// maxInbox bounds the length of a client's inbox in bytes. It must fit the control line of other servers.
+	maxInbox = 1024
 )
 
 // client is a registered client. The service's lock guards its fields, except unhealthy.
@@ -51,6 +53,17 @@ func validClientID(id string) bool {
 	})
 }
 
+// checkInbox refuses a subject that a client may not have the server send to.
+func checkInbox(inbox string) error {
+	switch {
+	case len(inbox) > maxInbox:
+		return fmt.Errorf("an inbox of %d bytes exceeds the limit of %d", len(inbox), maxInbox)
+	case natsconn.Reserved(inbox):
+		return fmt.Errorf("the inbox %q is a subject of the server", inbox)
+	}
+	return nil
+}
+
 func (s *service) connectLocked(m *natsconn.Message) {
 	r, replyTo := new(pb.ConnectRequest), string(m.Reply)
 	switch err := r.Unmarshal(m.Data); {
@@ -58,6 +71,8 @@ func (s *service) connectLocked(m *natsconn.Message) {
 		s.refuseConnect(replyTo, errInvalidConnect)
 	case !validClientID(r.ClientID):
 		s.refuseConnect(replyTo, errInvalidClientID)
+	case checkInbox(r.HeartbeatInbox) != nil:
+		s.refuseConnect(replyTo, fmt.Errorf("%w: %w", errInvalidConnect, checkInbox(r.HeartbeatInbox)))
 	case s.probes[r.ClientID] != nil:
 		s.refuseConnect(replyTo, errClientRegistered)
 	case s.clients[r.ClientID] != nil:
@@ -210,7 +225,16 @@ func (s *service) checkAlone(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	data, err := s.requester.Request(ctx, s.info.Discovery, request, discoveryTimeout)
+	requester, err := natsconn.NewRequester(s.network(s.info.Discovery, "_STAN.close."), s.connName("discovery"), nil)
+	if err != nil {
+		return err
+	}
+	defer requester.Close()
+	data, err := requester.Request(ctx, s.info.Discovery, request, discoveryTimeout)
+	if _, denied := errors.AsType[*natsconn.PublishError](err); denied {
+		s.Log.Warn(fmt.Sprintf("Cannot look for another server with this cluster ID: %v", err))
+		return nil
+	}
 	if errors.Is(err, natsconn.ErrNoResponders) || errors.Is(err, natsconn.ErrTimeout) {
 		return nil
 	} else if err != nil {
@@ -221,7 +245,7 @@ func (s *service) checkAlone(ctx context.Context) error {
 		return nil
 	}
 	if response.CloseRequests != "" {
-		reply(s.requester, response.CloseRequests, &pb.CloseRequest{ClientID: s.ClusterID})
+		reply(requester, response.CloseRequests, &pb.CloseRequest{ClientID: s.ClusterID})
 	}
 	return fmt.Errorf("discovered another streaming server with cluster ID %q", s.ClusterID)
 }

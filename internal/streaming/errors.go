@@ -12,6 +12,7 @@ var (
 	errInvalidClose     = errors.New("stan: invalid close request")
 
 	errInvalidPublish  = errors.New("stan: invalid publish request")
+	errOtherChannel    = errors.New("stan: invalid publish request: its subject names another channel")
 	errTooManyChannels = errors.New("too many channels")
 	errChannelDeleting = errors.New("stan: channel is being deleted")
 

@@ -30,7 +30,7 @@ type ftMember struct {
 func (s *Server) startStandby() (err error) {
 	m := &ftMember{Server: s, heard: make(chan string, 1)}
 	s.setState(FTStandby)
-	m.conn, err = s.options.Network.Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
+	m.conn, err = s.options.network(m.subject()).Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
 	if err != nil {
 		return err
 	}

@@ -169,6 +169,10 @@ func (s *service) publishLocked(m *natsconn.Message) {
 		s.refusePublish(m, &p, errInvalidPublish)
 		return
 	}
+	if !bytes.Equal(m.Subject[len(in.publishPrefix):], p.Channel) && s.HasPermissions != nil && s.HasPermissions() {
+		s.refusePublish(m, &p, errOtherChannel)
+		return
+	}
 	if entry == nil || entry.deleting {
 		name := string(p.Channel)
 		if !s.serves(name) {

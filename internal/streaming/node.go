@@ -11,8 +11,9 @@ import (
 // startNode makes the server a node of a cluster.
 func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 	o := &s.options
+	network := o.network("_STAN.raft." + o.ClusterID + ".link.")
 	node, err := cluster.Start(ctx, cluster.Options{
-		Membership: *o.Cluster, ClusterID: o.ClusterID, Network: o.Network, Engine: e, Store: s.storeConfig(), Log: o.Log,
+		Membership: *o.Cluster, ClusterID: o.ClusterID, Network: network, Engine: e, Store: s.storeConfig(), Log: o.Log,
 		Serve: s.lead, OnChannelLead: s.wakeChannel, OnStop: s.fail,
 	})
 	if err != nil {

@@ -38,7 +38,11 @@ type Options struct {
 	ClusterID      string
 	DiscoverPrefix string
 
+	// Network is used through [Options.network], except by bridges.
 	Network natsconn.Network
+	// HasPermissions, if set, reports whether clients may be subject to permissions. These judge the subject of a
+	// publish request, so the request may then name no other channel.
+	HasPermissions func() bool
 	// OpenEngine returns the engine, and a function that releases it, which may be nil. Start calls it once. In a
 	// fault-tolerant group it is called whenever no active server is heard, until it succeeds, and the stores must not
 	// be open before: opening them is what locks out or fences the other servers.
@@ -85,6 +89,10 @@ func (o Options) withDefaults() Options {
 	}
 	return o
 }
+
+// network returns the network for connections that answer requests. Of the subjects of servers, they may send only to
+// those that begin with one of own.
+func (o *Options) network(own ...string) natsconn.Network { return natsconn.Confine(o.Network, own...) }
 
 // Validate checks the options without using Network or OpenEngine. Start calls it.
 func (o Options) Validate() error {

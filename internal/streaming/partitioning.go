@@ -69,7 +69,8 @@ type partition struct {
 
 func (s *Server) startPartitioning(ctx context.Context) (err error) {
 	p := &partition{Server: s, patterns: s.options.servedPatterns()}
-	if p.conn, err = natsconn.NewRequester(s.options.Network, s.options.connName("pc"), p.answer); err != nil {
+	p.conn, err = natsconn.NewRequester(s.options.network(p.subject()), s.options.connName("pc"), p.answer)
+	if err != nil {
 		return err
 	}
 	s.onShutdown(func(context.Context) error {

@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -29,6 +30,9 @@ func parseSubscribe(data []byte) (*pb.SubscriptionRequest, error) {
 		return nil, errInvalidStart
 	case !limits.ValidName(r.Subject):
 		return nil, errInvalidSubject
+	}
+	if err := checkInbox(r.Inbox); err != nil {
+		return nil, fmt.Errorf("%w: %w", errInvalidSubscribe, err)
 	}
 	return r, nil
 }

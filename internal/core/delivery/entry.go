@@ -216,6 +216,9 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 	if sub.target.peer != nil {
 		return e.reachesPeer(s, sub)
 	}
+	if sub.target.kind == KindService && s.reachesServices != nil && !s.reachesServices(e.subject) {
+		return false
+	}
 	return reaches[s.kind][sub.target.kind] && (sub.origin == 0 || sub.origin != s.origin) &&
 		(e.scope == nil || sub.shadowOf == nil) && !sub.skips(e.subject) && !e.hidesInternal(s, sub)
 }

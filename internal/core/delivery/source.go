@@ -53,6 +53,8 @@ type Source struct {
 
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter
+
+	reachesServices func(subject []byte) bool // see SourceConfig; may be nil
 }
 
 // SourceConfig describes a [Source].
@@ -68,6 +70,8 @@ type SourceConfig struct {
 	Type auth.ConnectionType
 	// Link is the connection's link to its socket, or nil if there is none.
 	Link *netio.Link
+	// ReachesServices, if set, says on which subjects the source's messages may go to services.
+	ReachesServices func(subject []byte) bool
 }
 
 // Init prepares the source, with echo on.
@@ -77,6 +81,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 		s.link = new(netio.Link)
 	}
 	s.peer, s.echo = c.Peer, true
+	s.reachesServices = c.ReachesServices
 	if c.Peer != nil && c.Peer.leafLink() != nil {
 		s.leaf = c.Peer.leafLink()
 		s.cluster = []byte(s.leaf.Cluster)

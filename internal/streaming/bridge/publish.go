@@ -127,6 +127,8 @@ func (p *publisher) send(b *publishBatch) {
 	err := p.conn.Send(p.outgoing)
 	if err == nil {
 		err = errNoStream
+	} else {
+		err = fmt.Errorf("stan: %w", err)
 	}
 	for i := range p.outgoing {
 		if !p.outgoing[i].Reached {

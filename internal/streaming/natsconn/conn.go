@@ -13,7 +13,7 @@ type Conn interface {
 	Subscribe(subject string) error
 	Unsubscribe(subject string) error
 	// Send publishes messages in order, and keeps none of their slices. It leaves Reached false only if a message is
-	// known to have had no receiver.
+	// known to have had no receiver, or was not sent. The error is the first; later messages may have been sent.
 	Send(batch []Outgoing) error
 	// Flush returns when the NATS server has processed the earlier calls.
 	Flush() error
@@ -41,6 +41,8 @@ type Handler struct {
 	// the publisher's goroutine, and calls release as soon as other messages may be handled.
 	Now   func(m *Message, release func())
 	Suits func(m *Message) bool
+
+	reachesServices func(subject []byte) bool // see broker.ServiceOptions; set by Confine
 }
 
 // Publish sends one message, and reports whether it may have had a receiver.

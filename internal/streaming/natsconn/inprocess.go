@@ -20,7 +20,7 @@ func (n inProcess) Connect(name string, h Handler) (Conn, error) {
 		return &scratch
 	}
 	o := broker.ServiceOptions{
-		Name: name, MaxPending: maxPendingBytes, Drained: h.Drained,
+		Name: name, MaxPending: maxPendingBytes, Drained: h.Drained, ReachesServices: h.reachesServices,
 		Handle: func(m *broker.Message) { h.Handle(convert(m)) },
 	}
 	if h.Now != nil {
