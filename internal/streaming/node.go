@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -28,7 +29,7 @@ func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 }
 
 // Rescue is [cluster.Node.Rescue].
-func (s *Server) Rescue(ctx context.Context, apply bool) ([]cluster.Rescue, error) {
+func (s *Server) Rescue(ctx context.Context, apply bool) ([]meta.Rescue, error) {
 	s.mu.Lock()
 	node := s.node
 	s.mu.Unlock()

@@ -50,6 +50,7 @@ type cluster struct {
 
 	controller *controller.Controller
 	feed       *controller.Feed
+	calls      calls
 
 	stopWatching []func()
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
@@ -74,6 +75,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 		Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
+	c.calls = c.newCalls()
 	js.writeQueue.MaxWorkers, js.readQueue.MaxWorkers = clusterWorkers, clusterWorkers
 	return c
 }
@@ -186,11 +188,7 @@ func (c *cluster) close() {
 	}
 	c.js.Broker.Sessions().SetFallbackResponder(nil)
 	c.Meta.ReportUsage(nil, nil)
-	c.Transport.OnNotify(methodPulls, nil)
-	c.Transport.OnNotify(methodMirrorCurrent, nil)
-	for _, method := range []string{methodRequest, methodList, methodUsage, methodStopped} {
-		c.Transport.Handle(method, nil)
-	}
+	c.stopCalls()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	c.controller.Close(ctx)

@@ -304,7 +304,7 @@ func (c *cluster) delete(ctx context.Context, a *meta.Assignment) error {
 	var calls sync.WaitGroup
 	for _, server := range c.onlineOf(a.Holders()) {
 		calls.Go(func() {
-			if _, err := callJSON(ctx, c, server, methodStopped, c.awaitStopped, &a.ID); err != nil {
+			if _, err := c.calls.stopped.Call(ctx, server, &a.ID); err != nil {
 				c.js.Log.Debug("A server has not confirmed the deletion of a stream", "server", server, "error", err)
 			}
 		})

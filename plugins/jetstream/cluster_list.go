@@ -96,7 +96,7 @@ func (c *cluster) gatherStreams(ctx context.Context, streams []*meta.Assignment)
 	var calls sync.WaitGroup
 	for server, ids := range byServer {
 		calls.Go(func() {
-			described, err := callJSON(ctx, c, server, methodList, c.describeStreams, &ids)
+			described, err := c.calls.list.Call(ctx, server, &ids)
 			if err != nil {
 				c.js.Log.Debug("A server has not described its streams", "server", server, "error", err)
 			}

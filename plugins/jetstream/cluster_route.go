@@ -19,17 +19,6 @@ import (
 // The server that receives an API request sends it to the leader of the meta group or of the stream, and responds to
 // the client itself. So a request gets exactly one response, and survives a change of leader.
 
-// Methods of the calls between servers.
-const (
-	methodRequest = "js.request"
-	methodList    = "js.list"
-	methodUsage   = "js.usage"
-	methodStopped = "js.stopped"
-	methodPulls   = "js.pulls"
-
-	methodMirrorCurrent = "js.mirror_current"
-)
-
 const (
 	// leaderTimeout is how long a request looks for a leader. It is below the five seconds that clients wait.
 	leaderTimeout = 4 * time.Second
@@ -67,49 +56,6 @@ type forwardedResponse struct {
 type subscriptionRef struct {
 	Subject string `json:"subject"`
 	Queue   string `json:"queue,omitempty"`
-}
-
-func (c *cluster) serveCalls() {
-	c.Transport.Handle(methodRequest, serveJSON(c, c.execute))
-	c.Transport.Handle(methodList, serveJSON(c, c.describeStreams))
-	c.Transport.Handle(methodUsage, serveJSON(c, c.accountUsage))
-	c.Transport.Handle(methodStopped, serveJSON(c, c.awaitStopped))
-	c.Transport.OnNotify(methodPulls, c.receivePulls)
-	c.Transport.OnNotify(methodMirrorCurrent, c.receiveMirrorCurrent)
-}
-
-// serveJSON makes a transport handler of a function. Close waits for the calls in progress.
-func serveJSON[In, Out any](
-	c *cluster, serve func(context.Context, *In) Out,
-) func(context.Context, string, []byte) ([]byte, error) {
-	return func(ctx context.Context, _ string, text []byte) ([]byte, error) {
-		in := new(In)
-		if err := json.Unmarshal(text, in); err != nil {
-			return nil, err
-		}
-		if !c.js.beginTask() {
-			return nil, errors.New("JetStream is stopping")
-		}
-		defer c.js.tasks.Done()
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(c.js.ctx, cancel)()
-		return json.Marshal(serve(ctx, in))
-	}
-}
-
-// callJSON runs serve on a server, which may be this one. The other servers have it registered as method.
-func callJSON[In, Out any](
-	ctx context.Context, c *cluster, server, method string, serve func(context.Context, *In) Out, in *In,
-) (out Out, err error) {
-	if server == c.name {
-		return serve(ctx, in), nil
-	}
-	text, err := c.Transport.Call(ctx, server, method, wire.MustMarshal(in))
-	if err == nil {
-		err = json.Unmarshal(text, &out)
-	}
-	return out, err
 }
 
 // route has a client's request executed by the server that is responsible for it.
@@ -165,7 +111,7 @@ func (c *cluster) send(
 ) (forwardedResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	response, err := callJSON(ctx, c, server, methodRequest, c.execute, f)
+	response, err := c.calls.request.Call(ctx, server, f)
 	switch {
 	case err == nil:
 		return response, nil

@@ -203,7 +203,7 @@ func (l *localCopy) setFollowerBytes(bytes int64) {
 // minOverdraft is the least by which a follower may exceed its server's limit to keep its group's majority.
 const minOverdraft = 16 << 20
 
-// Quota implements controller.Service.
+// Quota implements controller.Limited.
 func (l *localCopy) Quota() consensus.Quota {
 	js := l.cluster.js
 	q := consensus.Quota{Size: l.followerBytes.Load(), Free: math.MaxInt64}

@@ -162,7 +162,7 @@ func (c *cluster) gatherUsage(ctx context.Context, account string) []serverUsage
 		}
 		calls.Go(func() {
 			var err error
-			if all[i], err = callJSON(ctx, c, server.Name, methodUsage, c.accountUsage, &account); err != nil {
+			if all[i], err = c.calls.usage.Call(ctx, server.Name, &account); err != nil {
 				failed.Add(1)
 			}
 		})

@@ -32,7 +32,9 @@ func (f *fixture) rescue(groups int) {
 	lost, err := f.server.Rescue(context.Background(), true)
 	must(f, err)
 	for _, r := range lost {
-		must(f, r.Err)
+		if !r.Done {
+			f.Fatalf("%q was not rescued: %s", r.Stream, r.Error)
+		}
 	}
 }
 

@@ -35,13 +35,17 @@ type Service interface {
 	engine.Frontend
 	// Settings returns the settings with which the copy is created. Their store is that of a new copy.
 	Settings(a *meta.Assignment, replicated bool) (engine.Settings, error)
-	// Quota implements the option of that name for a replica.
-	Quota() consensus.Quota
 	// Sync starts or stops the service to clients, so that it matches the copy's Leads and Readable. It is also called
 	// when the copy's stream has been replaced. It may be called concurrently.
 	Sync()
 	// Maintain runs at the end of each round that leaves the copy as it is assigned. After an error it runs again soon.
 	Maintain(context.Context) error
+}
+
+// Limited is a [Service] whose follower must keep within a storage limit.
+type Limited interface {
+	// Quota implements the option of that name for a replica.
+	Quota() consensus.Quota
 }
 
 // Options describe a [Controller].

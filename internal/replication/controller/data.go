@@ -95,10 +95,14 @@ func (c *Copy) replicaOptions(a *meta.Assignment, settings engine.Settings) repl
 			c.Wake()
 		}
 	}
+	var quota func() consensus.Quota
+	if limited, ok := c.service.(Limited); ok {
+		quota = limited.Quota
+	}
 	return replica.Options{
 		Engine: o.Engine, Node: o.Node, Logger: o.Log, ID: consensus.GroupID(a.ID), Name: c.name, Created: a.Created,
 		Settings: settings, Config: a.Config, Incarnation: o.Incarnation(settings.Store), Lineage: a.Lineage,
-		LogBytes: o.LogBytes, CheckInterval: o.CheckInterval, Frontend: c.service, Quota: c.service.Quota,
+		LogBytes: o.LogBytes, CheckInterval: o.CheckInterval, Frontend: c.service, Quota: quota,
 		OnLead: setLeading(true), OnResign: setLeading(false), OnChange: func(*replica.Replica) { c.Wake() },
 	}
 }

@@ -43,7 +43,7 @@ func (c *Cluster) recoverPairs(ctx context.Context, last *recovery) error {
 		}
 		c.log.Info("Restarting a stream's group without its removed replica",
 			"account", a.Account, "stream", a.Name, "server", dead)
-		if err := c.rescue(ctx, a.ID, &Rescue{From: survivor}); err != nil {
+		if err := c.restart(ctx, survivor, a.ID); err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,7 @@ const (
 
 // Rescue describes a group that has lost its majority.
 type Rescue struct {
-	// Account and Stream are empty for the meta group.
+	// Account and Stream are empty for the meta group. For NATS Streaming, Stream is a channel or else the registry.
 	Account string `json:"account,omitempty"`
 	Stream  string `json:"stream,omitempty"`
 	// From is the server with the most recent replica, or "" if none is online.
@@ -31,6 +31,44 @@ type Rescue struct {
 	Error   string   `json:"error,omitempty"`
 }
 
+// Surveyed is a group, and its replicas on the servers that are online.
+type Surveyed struct {
+	ID              ID
+	Account, Stream string
+	Replicas        []consensus.ReplicaState
+}
+
+// Restarter restarts a group from its replica on a server, and returns when that leads.
+type Restarter func(ctx context.Context, server string, id ID) error
+
+// RescueLost returns those of the groups that cannot elect a leader. Unless restart is nil, it restarts them in order,
+// each from its most recent replica, and records the outcomes.
+func RescueLost(ctx context.Context, groups []Surveyed, restart Restarter) (found []Rescue) {
+	for _, g := range groups {
+		from, offline, lost := consensus.PlanRescue(g.Replicas)
+		if !lost {
+			continue
+		}
+		r := Rescue{Account: g.Account, Stream: g.Stream, From: from, Offline: offline}
+		if restart != nil {
+			r.apply(ctx, g.ID, restart)
+		}
+		found = append(found, r)
+	}
+	return found
+}
+
+func (r *Rescue) apply(ctx context.Context, id ID, restart Restarter) {
+	err := errors.New("no server that is online has a replica")
+	if r.From != "" {
+		err = restart(ctx, r.From, id)
+	}
+	r.Done = err == nil
+	if err != nil {
+		r.Error = err.Error()
+	}
+}
+
 // RescueMeta restarts the meta group from the most recent replica that is online, which it returns. It fails with
 // [ErrHasLeader] unless the group has lost its majority. Changes that only the missing servers had are lost.
 func (c *Cluster) RescueMeta(ctx context.Context) (from string, err error) {
@@ -38,45 +76,46 @@ func (c *Cluster) RescueMeta(ctx context.Context) (from string, err error) {
 	if err != nil {
 		return "", err
 	}
-	r, lost := judge(survey[c.ID()])
-	if !lost {
+	found := RescueLost(ctx, []Surveyed{{ID: c.ID(), Replicas: survey[c.ID()]}}, c.restart)
+	switch {
+	case len(found) == 0:
 		return "", ErrHasLeader
+	case !found[0].Done:
+		return found[0].From, errors.New(found[0].Error)
 	}
-	return r.From, c.rescue(ctx, c.ID(), &r)
+	return found[0].From, nil
 }
 
 // Rescue finds the groups that have lost their majority, the meta group first. If apply is set, it restarts each from
 // the most recent replica that is online. What only the missing servers had is then lost, even if they return.
-func (c *Cluster) Rescue(ctx context.Context, apply bool) (found []Rescue, err error) {
+func (c *Cluster) Rescue(ctx context.Context, apply bool) ([]Rescue, error) {
 	survey, err := c.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if r, lost := judge(survey[c.ID()]); lost {
-		if apply {
-			if err = c.rescue(ctx, c.ID(), &r); err == nil {
-				err = c.await(ctx, func() bool { return c.current })
-			}
+	var restart Restarter
+	if apply {
+		restart = c.restart
+	}
+	found := RescueLost(ctx, []Surveyed{{ID: c.ID(), Replicas: survey[c.ID()]}}, restart)
+	if apply && len(found) > 0 {
+		if !found[0].Done {
+			return found, errors.New(found[0].Error)
 		}
-		if found = append(found, r); err != nil {
+		if err := c.await(ctx, func() bool { return c.current }); err != nil {
 			return found, err
 		}
 	}
-	streams := slices.DeleteFunc(c.All(), func(a *Assignment) bool { return a.Deleted || !a.Replicated() })
-	slices.SortFunc(streams, func(a, b *Assignment) int {
-		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
-	})
-	for _, a := range streams {
-		r, lost := judge(replicasOf(a, survey))
-		if !lost {
-			continue
+	var streams []Surveyed
+	for _, a := range c.All() {
+		if !a.Deleted && a.Replicated() {
+			streams = append(streams, Surveyed{a.ID, a.Account, a.Name, replicasOf(a, survey)})
 		}
-		if r.Account, r.Stream = a.Account, a.Name; apply {
-			_ = c.rescue(ctx, a.ID, &r) // the error is in r, and the other streams may still be saved
-		}
-		found = append(found, r)
 	}
-	return found, nil
+	slices.SortFunc(streams, func(a, b Surveyed) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream))
+	})
+	return append(found, RescueLost(ctx, streams, restart)...), nil
 }
 
 // replicasOf returns the replicas in a survey that are on the holders of a stream.
@@ -84,12 +123,6 @@ func replicasOf(a *Assignment, survey map[ID][]consensus.ReplicaState) []consens
 	holders := a.Holders()
 	stray := func(r consensus.ReplicaState) bool { return !slices.Contains(holders, r.Server) }
 	return slices.DeleteFunc(survey[a.ID], stray)
-}
-
-// judge reports whether the replicas that are online cannot elect a leader, and chooses the most recent one.
-func judge(replicas []consensus.ReplicaState) (r Rescue, lost bool) {
-	r.From, r.Offline, lost = consensus.PlanRescue(replicas)
-	return r, lost
 }
 
 // survey returns the replicas of all groups on the servers that are online.
@@ -129,16 +162,9 @@ func (c *Cluster) handleSurvey(context.Context, string, []byte) ([]byte, error) 
 	return json.Marshal(replicas)
 }
 
-// rescue restarts a group on r.From, and records the outcome in r.
-func (c *Cluster) rescue(ctx context.Context, id ID, r *Rescue) (err error) {
-	if r.From == "" {
-		err = errors.New("no server that is online has a replica")
-	} else {
-		_, err = c.network.Call(ctx, r.From, rescueMethod, id[:])
-	}
-	if r.Done = err == nil; err != nil {
-		r.Error = err.Error()
-	}
+// restart implements Restarter.
+func (c *Cluster) restart(ctx context.Context, server string, id ID) error {
+	_, err := c.network.Call(ctx, server, rescueMethod, id[:])
 	return err
 }
 

@@ -1,14 +1,13 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/internal/streaming/registry"
 )
 
@@ -17,17 +16,15 @@ const callTimeout = 2 * time.Second
 
 var errNotLeader = errors.New("node is not the leader")
 
-// method is a call between nodes.
-type method[Request, Response any] string
-
-const (
-	callDescribe method[bool, description]       = "describe"
-	callJoin     method[string, bool]            = "join"   // adds a node; for the leader
-	callOpen     method[registry.Channel, bool]  = "open"   // opens the replica of a new channel
-	callExists   method[consensus.GroupID, bool] = "exists" // of a channel; for the leader
-	callSurvey   method[bool, []surveyed]        = "survey"
-	callRescue   method[consensus.GroupID, bool] = "rescue"
-)
+// calls are the calls between nodes.
+type calls struct {
+	describe *transport.Method[bool, description]
+	join     *transport.Method[string, bool]            // adds a node; for the leader
+	open     *transport.Method[registry.Channel, bool]  // opens the replica of a new channel
+	exists   *transport.Method[consensus.GroupID, bool] // of a channel; for the leader
+	survey   *transport.Method[bool, []surveyed]
+	rescue   *transport.Method[consensus.GroupID, bool]
+}
 
 // description is what a node tells others of itself.
 type description struct {
@@ -37,54 +34,38 @@ type description struct {
 	Nodes    int               // of its cluster
 }
 
-func (m method[Request, Response]) call(ctx context.Context, n *Node, to string, r Request) (Response, error) {
+// call calls a method within callTimeout.
+func call[Request, Response any](
+	ctx context.Context, m *transport.Method[Request, Response], to string, request Request,
+) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return m.callWithin(ctx, n, to, r)
-}
-
-// callWithin is call with only the context's deadline.
-func (m method[Request, Response]) callWithin(ctx context.Context, n *Node, to string, r Request) (Response, error) {
-	var response Response
-	var request bytes.Buffer
-	if err := gob.NewEncoder(&request).Encode(r); err != nil {
-		return response, err
-	}
-	data, err := n.transport.Call(ctx, to, string(m), request.Bytes())
-	if err == nil {
-		err = gob.NewDecoder(bytes.NewReader(data)).Decode(&response)
-	}
-	return response, err
-}
-
-func (m method[Request, Response]) handle(n *Node, f func(context.Context, Request) (Response, error)) {
-	n.transport.Handle(string(m), func(ctx context.Context, _ string, data []byte) ([]byte, error) {
-		var request Request
-		if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&request); err != nil {
-			return nil, err
-		}
-		response, err := f(ctx, request)
-		if err != nil {
-			return nil, err
-		}
-		var encoded bytes.Buffer
-		err = gob.NewEncoder(&encoded).Encode(response)
-		return encoded.Bytes(), err
-	})
+	return m.Call(ctx, to, request)
 }
 
 func (n *Node) handleCalls() {
-	callDescribe.handle(n, func(context.Context, bool) (description, error) { return n.describe(), nil })
-	callJoin.handle(n, func(ctx context.Context, id string) (bool, error) { return true, n.addNode(ctx, id) })
-	callOpen.handle(n, func(_ context.Context, c registry.Channel) (bool, error) {
-		_, err := n.openChannel(&c)
+	describe := func(context.Context, bool) (description, error) { return n.describe(), nil }
+	join := func(ctx context.Context, id string) (bool, error) { return true, n.addNode(ctx, id) }
+	open := func(ctx context.Context, record registry.Channel) (bool, error) {
+		_, err := n.openNew(ctx, &record)
 		return true, err
-	})
-	callExists.handle(n, n.channelExists)
-	callSurvey.handle(n, func(ctx context.Context, _ bool) ([]surveyed, error) { return n.surveyReplicas(ctx), nil })
-	callRescue.handle(n, func(ctx context.Context, id consensus.GroupID) (bool, error) {
-		return true, n.rescueReplica(ctx, id)
-	})
+	}
+	survey := func(ctx context.Context, _ bool) ([]surveyed, error) { return n.surveyReplicas(ctx), nil }
+	rescue := func(ctx context.Context, id consensus.GroupID) (bool, error) { return true, n.rescueReplica(ctx, id) }
+	n.calls = calls{
+		describe: transport.NewMethod(n.transport, "describe", transport.Gob, describe),
+		join:     transport.NewMethod(n.transport, "join", transport.Gob, join),
+		open:     transport.NewMethod(n.transport, "open", transport.Gob, open),
+		exists:   transport.NewMethod(n.transport, "exists", transport.Gob, n.channelExists),
+		survey:   transport.NewMethod(n.transport, "survey", transport.Gob, survey),
+		rescue:   transport.NewMethod(n.transport, "rescue", transport.Gob, rescue),
+	}
+	n.calls.describe.Serve()
+	n.calls.join.Serve()
+	n.calls.open.Serve()
+	n.calls.exists.Serve()
+	n.calls.survey.Serve()
+	n.calls.rescue.Serve()
 	n.transport.Observe(func(id string, _ bool) { // it may return with another store
 		n.mu.Lock()
 		delete(n.incarnations, id)
@@ -102,7 +83,7 @@ func (n *Node) describe() description {
 // ask returns the description of another node. Its error is a seedError if that node and this one are rival seeds, and
 // this one must give way.
 func (n *Node) ask(ctx context.Context, id string) (description, error) {
-	other, err := callDescribe.call(ctx, n, id, true)
+	other, err := call(ctx, n.calls.describe, id, true)
 	if err != nil {
 		return other, err
 	}

@@ -3,37 +3,13 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/replication/consensus"
-	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/internal/streaming/registry"
-	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 )
-
-// channelReplica is this node's replica of a channel.
-type channelReplica struct {
-	*replica.Replica
-	name         string
-	transferring atomic.Bool
-}
-
-func (n *Node) channelReplicas() []*channelReplica {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Collect(maps.Values(n.channels))
-}
-
-func (n *Node) channelReplica(id consensus.GroupID) *channelReplica {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.channels[id]
-}
 
 // Channels returns the streams of the channels that this node's registry lists and that are open, by name.
 func (n *Node) Channels(ctx context.Context) (map[string]*engine.Stream, error) {
@@ -48,45 +24,6 @@ func (n *Node) Channels(ctx context.Context) (map[string]*engine.Stream, error) 
 		}
 	}
 	return streams, nil
-}
-
-// openChannel returns the replica of a channel, which it opens or creates if need be.
-func (n *Node) openChannel(record *registry.Channel) (*channelReplica, error) {
-	if c := n.channelReplica(groupID(record)); c != nil {
-		return c, nil
-	}
-	n.opening.Lock()
-	defer n.opening.Unlock()
-	if c := n.channelReplica(groupID(record)); c != nil || n.ctx.Err() != nil {
-		return c, n.ctx.Err()
-	}
-	c := &channelReplica{name: record.Name}
-	// All founders must begin with equal settings, whatever their limits. The leader then applies its own.
-	o := n.replicaOptions(record, store.ChannelName(record.Name), n.options.Store.ReplicaSettings())
-	o.Config = []byte(record.Name)
-	o.OnLead = func(*replica.Replica) { n.channelLeads(c) }
-	var err error
-	if c.Replica, err = replica.Open(n.ctx, o); err != nil {
-		return nil, err
-	}
-	n.mu.Lock()
-	n.channels[o.ID] = c
-	c.Group().SetMembers(n.nodes)
-	n.mu.Unlock()
-	c.Start()
-	return c, nil
-}
-
-func (n *Node) channelLeads(c *channelReplica) {
-	n.poke()
-	if err := n.options.Store.ApplyLimits(n.ctx, c.name, c.Stream()); err != nil {
-		n.options.Log.Debug(fmt.Sprintf("The limits of channel %q are left to its next leader: %v", c.name, err))
-	}
-	n.mu.Lock()
-	close(n.changed)
-	n.changed = make(chan struct{})
-	n.mu.Unlock()
-	n.options.OnChannelLead(c.name)
 }
 
 // Create makes a channel on all nodes, and returns its stream when this node, which must lead, can write to it.
@@ -105,11 +42,11 @@ func (n *Node) Create(ctx context.Context, name string) (*engine.Stream, error) 
 	var opened sync.WaitGroup
 	for _, founder := range record.Founders {
 		if founder.ID != n.self.ID { // a node that misses the call finds the channel in the registry
-			opened.Go(func() { _, _ = callOpen.call(ctx, n, founder.ID, *record) })
+			opened.Go(func() { _, _ = call(ctx, n.calls.open, founder.ID, *record) })
 		}
 	}
 	opened.Wait() // so that they can vote at once
-	c, err := n.openChannel(record)
+	c, err := n.openNew(ctx, record)
 	if err != nil {
 		return nil, err
 	}
@@ -183,22 +120,4 @@ func (n *Node) Delete(ctx context.Context, name string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// deleteReplica deletes the replica of a channel from this node's store, whether or not it is open.
-func (n *Node) deleteReplica(ctx context.Context, id consensus.GroupID) error {
-	n.opening.Lock()
-	defer n.opening.Unlock()
-	if c := n.channelReplica(id); c != nil {
-		n.mu.Lock()
-		delete(n.channels, id)
-		n.mu.Unlock()
-		return c.Delete(ctx)
-	}
-	record := &registry.Channel{StreamID: string(id[:])}
-	r, err := replica.Open(ctx, n.replicaOptions(record, store.ChannelName(""), n.options.Store.ReplicaSettings()))
-	if err != nil {
-		return fmt.Errorf("deleting a channel's replica: %w", err)
-	}
-	return r.Delete(ctx)
 }

@@ -86,7 +86,7 @@ func (n *Node) survey() (others []description, err error) {
 // join reports whether one of the nodes leads, and has added this one.
 func (n *Node) join(others []description) bool {
 	return slices.ContainsFunc(others, func(d description) bool {
-		_, err := callJoin.call(n.ctx, n, d.Node.ID, n.self.ID)
+		_, err := call(n.ctx, n.calls.join, d.Node.ID, n.self.ID)
 		return err == nil
 	})
 }

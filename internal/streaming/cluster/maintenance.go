@@ -3,13 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/streaming/registry"
-	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -31,17 +29,14 @@ func (n *Node) maintain() error {
 	var logged string
 	for {
 		n.transferChannels()
-		if last := n.Registry().Stream().State().Last; last == 0 || last != reconciled {
-			listed, err := n.openListed(n.ctx)
-			if err == nil {
-				err = n.deleteUnlisted(listed)
-			}
+		if last := n.Registry().Stream().State().Last; last == 0 || last != reconciled || !n.confirmed() {
+			err := n.followRegistry()
 			switch {
 			case err == nil:
 				reconciled = last
 			case !errors.Is(err, engine.ErrIncomplete) && !errors.Is(err, errNotLeader) && err.Error() != logged:
 				logged = err.Error()
-				n.options.Log.Debug("Replicas do not match the registry yet: " + logged)
+				n.options.Log.Debug("The registry was not applied yet: " + logged)
 			}
 		}
 		if err := n.meetNodes(); err != nil {
@@ -85,49 +80,6 @@ func (n *Node) removed() bool {
 		!slices.ContainsFunc(n.channelReplicas(), func(c *channelReplica) bool { return !c.Group().Status().Removed })
 }
 
-// openListed applies the registry's list of nodes, opens the channels that it lists, and returns those.
-func (n *Node) openListed(ctx context.Context) ([]*registry.Channel, error) {
-	n.changing.Lock()
-	stored, err := n.Registry().Load(ctx, "nodes", "channel.*")
-	if err == nil {
-		n.setNodes(stored.Nodes)
-	}
-	n.changing.Unlock()
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range stored.Channels {
-		if _, openErr := n.openChannel(c); openErr != nil {
-			err = fmt.Errorf("opening channel %q: %w", c.Name, openErr)
-		}
-	}
-	return stored.Channels, err
-}
-
-// deleteUnlisted deletes the replicas of deleted channels. This node's registry may be behind, so it asks the leader.
-func (n *Node) deleteUnlisted(listed []*registry.Channel) error {
-	ids := make(map[consensus.GroupID]bool, len(listed))
-	for _, c := range listed {
-		ids[groupID(c)] = true
-	}
-	group := n.registryReplica().Group()
-	for _, stored := range n.options.Engine.Replicas() {
-		if stored.Name.Kind != store.Kind || ids[stored.ID] || stored.ID == group.ID() {
-			continue
-		}
-		exists, err := callExists.call(n.ctx, n, group.Status().Leader, stored.ID)
-		if err == nil && exists {
-			err = errors.New("the registry is behind")
-		} else if err == nil {
-			err = n.deleteReplica(n.ctx, stored.ID)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // channelExists reports whether the committed registry lists a channel. It fails unless this node leads.
 func (n *Node) channelExists(ctx context.Context, id consensus.GroupID) (bool, error) {
 	r := n.Registry()
@@ -151,7 +103,11 @@ func (n *Node) transferChannels() {
 		return
 	}
 	for _, c := range n.channelReplicas() {
-		if c.Leading() && c.transferring.CompareAndSwap(false, true) {
+		if !c.Leading() {
+			continue
+		}
+		busy := c.transferring.Swap(true)
+		if !busy {
 			n.tasks.Go(func() {
 				defer c.transferring.Store(false)
 				ctx, cancel := context.WithTimeout(n.ctx, callTimeout)

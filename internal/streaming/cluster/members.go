@@ -15,7 +15,7 @@ const (
 	maxNodes  = 64
 )
 
-// setNodes tells all groups which nodes they should have. Without a stored list those are the founders.
+// setNodes records which nodes the groups should have. Without a stored list those are the founders.
 func (n *Node) setNodes(stored *registry.Nodes) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -32,9 +32,6 @@ func (n *Node) setNodes(stored *registry.Nodes) {
 	}
 	n.nodes = nodes
 	n.replica.Group().SetMembers(nodes)
-	for _, c := range n.channels {
-		c.Group().SetMembers(nodes)
-	}
 }
 
 func (n *Node) addNode(ctx context.Context, id string) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
@@ -57,6 +58,9 @@ type Node struct {
 	conn      natsconn.Conn      // of the transport
 	transport *transport.Transport
 	consensus *consensus.Node
+	calls     calls
+	// controller keeps the replicas of the channels.
+	controller *controller.Controller
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -64,7 +68,6 @@ type Node struct {
 	wake   chan struct{} // asks for maintenance
 
 	leadership leadership
-	opening    sync.Mutex // held while a channel's replica is opened or deleted
 	changing   sync.Mutex // held while the list of nodes is changed
 	rescuing   sync.Mutex // held while a replica is rescued
 
@@ -73,7 +76,6 @@ type Node struct {
 	replica      *replica.Replica  // of the registry; nil until it is open
 	registry     *registry.Registry
 	nodes        []string
-	channels     map[consensus.GroupID]*channelReplica
 	incarnations map[string]uint64 // of the other nodes' stores, as last heard
 	changed      chan struct{}     // closed and replaced when a channel has become writable
 }
@@ -82,7 +84,7 @@ type Node struct {
 func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		options: o, wake: make(chan struct{}, 1), changed: make(chan struct{}),
-		channels: make(map[consensus.GroupID]*channelReplica), incarnations: make(map[string]uint64),
+		incarnations: make(map[string]uint64),
 	}
 	if err := n.loadIdentity(ctx); err != nil {
 		return nil, err
@@ -93,6 +95,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.consensus = consensus.NewNode(consensus.Options{Server: n.self.ID, Network: n.transport, Logger: n.groupLog()})
 	replica.ExpectStored(n.consensus, o.Engine)
+	n.startController()
 	n.handleCalls()
 	o.Log.Info(fmt.Sprintf("Cluster Node ID: %q", n.self.ID))
 	n.tasks.Go(func() {
@@ -207,11 +210,14 @@ func (n *Node) run() error {
 }
 
 func (n *Node) openRegistry(founding *registry.Channel) error {
-	o := n.replicaOptions(founding, store.RegistryName, registry.Settings(n.options.Store.Store))
-	o.OnLead = func(*replica.Replica) { n.beginLeading() }
-	o.OnResign = func(*replica.Replica) { n.endLeading() }
-	o.OnChange = func(*replica.Replica) { n.poke() }
-	r, err := replica.Open(n.ctx, o)
+	r, err := replica.Open(n.ctx, replica.Options{
+		Engine: n.options.Engine, Node: n.consensus, Logger: n.groupLog(), ID: groupID(founding),
+		Name: store.RegistryName, Created: createdOf(founding), Settings: registry.Settings(n.options.Store.Store),
+		Incarnation: n.self.Incarnation, Bootstrap: foundersOf(founding), Frontend: n.options.Store.Frontend(),
+		OnLead:   func(*replica.Replica) { n.beginLeading() },
+		OnResign: func(*replica.Replica) { n.endLeading() },
+		OnChange: func(*replica.Replica) { n.poke() },
+	})
 	if err != nil {
 		return fmt.Errorf("stan: opening the registry: %w", err)
 	}
@@ -222,16 +228,13 @@ func (n *Node) openRegistry(founding *registry.Channel) error {
 	return nil
 }
 
-func (n *Node) replicaOptions(c *registry.Channel, name engine.Name, settings engine.Settings) replica.Options {
-	o := replica.Options{
-		Engine: n.options.Engine, Node: n.consensus, Logger: n.groupLog(), ID: groupID(c), Name: name,
-		Created: time.Unix(0, int64(c.Created)).UTC(), Settings: settings, Incarnation: n.self.Incarnation,
-		Frontend: n.options.Store.Frontend(),
-	}
+func createdOf(c *registry.Channel) time.Time { return time.Unix(0, int64(c.Created)).UTC() }
+
+func foundersOf(c *registry.Channel) (founders []consensus.Member) {
 	for _, founder := range c.Founders {
-		o.Bootstrap = append(o.Bootstrap, consensus.Member{Server: founder.ID, Incarnation: founder.Incarnation})
+		founders = append(founders, consensus.Member{Server: founder.ID, Incarnation: founder.Incarnation})
 	}
-	return o
+	return founders
 }
 
 func groupID(c *registry.Channel) (id consensus.GroupID) {
@@ -278,11 +281,7 @@ func (n *Node) Close(ctx context.Context) (err error) {
 	if r := n.registryReplica(); r != nil {
 		err = r.Close(ctx)
 	}
-	n.opening.Lock()
-	for _, c := range n.channelReplicas() {
-		err = errors.Join(err, c.Close(ctx))
-	}
-	n.opening.Unlock()
+	n.controller.Close(ctx)
 	n.consensus.Close()
 	_ = n.conn.Flush() // without the farewell the others wait for a timeout
 	n.transport.Close()

@@ -9,18 +9,8 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
 )
-
-// Rescue describes a group that has lost its majority.
-type Rescue struct {
-	Channel string   // empty for the registry
-	From    string   // the node with the most recent replica, or "" if none is online
-	Offline []string // the nodes that are given up
-	Done    bool
-	Err     error
-
-	id consensus.GroupID
-}
 
 // surveyed is the state of one replica on one node.
 type surveyed struct {
@@ -31,24 +21,32 @@ type surveyed struct {
 
 // Rescue finds the groups that have lost their majority. If apply is set, it restarts each from the most recent replica
 // that is online. What only the missing nodes had is then lost, even if they return.
-func (n *Node) Rescue(ctx context.Context, apply bool) ([]Rescue, error) {
-	lost, err := n.findLost(ctx)
-	if err != nil || !apply || len(lost) == 0 {
-		return lost, err
+func (n *Node) Rescue(ctx context.Context, apply bool) ([]meta.Rescue, error) {
+	groups, err := n.surveyGroups(ctx)
+	if err != nil || !apply {
+		return meta.RescueLost(ctx, groups, nil), err
 	}
-	n.rescueAll(ctx, lost)
+	found := meta.RescueLost(ctx, groups, n.restart)
+	if len(found) == 0 {
+		return nil, nil
+	}
 	// The rescue of the registry commits its whole log, which may list further channels.
-	late, err := n.findLost(ctx)
-	late = slices.DeleteFunc(late, func(r Rescue) bool {
-		return slices.ContainsFunc(lost, func(tried Rescue) bool { return tried.id == r.id })
+	groups, err = n.surveyGroups(ctx)
+	groups = slices.DeleteFunc(groups, func(g meta.Surveyed) bool {
+		return slices.ContainsFunc(found, func(tried meta.Rescue) bool { return tried.Stream == g.Stream })
 	})
-	n.rescueAll(ctx, late)
-	return append(lost, late...), err
+	return append(found, meta.RescueLost(ctx, groups, n.restart)...), err
 }
 
-// findLost returns the groups that cannot elect a leader. The registry comes last, so that its next leader finds all
-// channels writable.
-func (n *Node) findLost(ctx context.Context) (lost []Rescue, err error) {
+// restart implements meta.Restarter.
+func (n *Node) restart(ctx context.Context, node string, id meta.ID) error {
+	_, err := n.calls.rescue.Call(ctx, node, consensus.GroupID(id))
+	return err
+}
+
+// surveyGroups returns the replicas of all groups. The registry comes last, so that after a rescue its next leader
+// finds all channels writable.
+func (n *Node) surveyGroups(ctx context.Context) (groups []meta.Surveyed, err error) {
 	own := n.surveyReplicas(ctx)
 	if len(own) == 0 {
 		return nil, errors.New("this node has not joined a cluster")
@@ -64,9 +62,9 @@ func (n *Node) findLost(ctx context.Context) (lost []Rescue, err error) {
 	}
 	add(own)
 	for _, id := range n.transport.Peers() {
-		node, err := callSurvey.callWithin(ctx, n, id, true)
+		node, err := n.calls.survey.Call(ctx, id, true)
 		if err != nil && ctx.Err() == nil && !n.transport.Up(id) {
-			return n.findLost(ctx) // the earlier answers may name it as their leader
+			return n.surveyGroups(ctx) // the earlier answers may name it as their leader
 		} else if err != nil {
 			return nil, fmt.Errorf("asking node %q for its replicas: %w", id, err)
 		}
@@ -75,11 +73,9 @@ func (n *Node) findLost(ctx context.Context) (lost []Rescue, err error) {
 	byName := func(a, b consensus.GroupID) int { return cmp.Compare(names[a], names[b]) }
 	ids := slices.SortedFunc(maps.Keys(names), byName)
 	for _, id := range append(ids[1:], ids[0]) { // the registry has no name, so it sorts first
-		if from, offline, isLost := consensus.PlanRescue(replicas[id]); isLost {
-			lost = append(lost, Rescue{Channel: names[id], From: from, Offline: offline, id: id})
-		}
+		groups = append(groups, meta.Surveyed{ID: meta.ID(id), Stream: names[id], Replicas: replicas[id]})
 	}
-	return lost, nil
+	return groups, nil
 }
 
 // surveyReplicas returns the state of this node's replicas, the registry first.
@@ -94,21 +90,6 @@ func (n *Node) surveyReplicas(ctx context.Context) []surveyed {
 		all = append(all, surveyed{c.Group().ID(), c.name, c.Group().ReplicaState(n.transport.Up)})
 	}
 	return all
-}
-
-// rescueAll restarts the groups in order, and records each outcome.
-func (n *Node) rescueAll(ctx context.Context, groups []Rescue) {
-	for i := range groups {
-		switch r := &groups[i]; r.From {
-		case "":
-			r.Err = errors.New("no node that is online has a replica")
-		case n.self.ID:
-			r.Err = n.rescueReplica(ctx, r.id)
-		default:
-			_, r.Err = callRescue.callWithin(ctx, n, r.From, r.id)
-		}
-		groups[i].Done = groups[i].Err == nil
-	}
 }
 
 // rescueReplica restarts a group from this node's replica.

@@ -1,0 +1,68 @@
+package jetstream
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
+)
+
+// The notifications between servers.
+const (
+	methodPulls         = "js.pulls"
+	methodMirrorCurrent = "js.mirror_current"
+)
+
+// calls are the calls between the JetStream servers.
+type calls struct {
+	request *transport.Method[*forwardedRequest, forwardedResponse]
+	list    *transport.Method[*[]meta.ID, map[meta.ID]describedStream]
+	usage   *transport.Method[*string, serverUsage]
+	stopped *transport.Method[*meta.ID, bool]
+}
+
+func (c *cluster) newCalls() calls {
+	return calls{
+		request: newCall(c, "js.request", c.execute), list: newCall(c, "js.list", c.describeStreams),
+		usage: newCall(c, "js.usage", c.accountUsage), stopped: newCall(c, "js.stopped", c.awaitStopped),
+	}
+}
+
+// newCall returns a method whose calls end when JetStream closes, and are waited for.
+func newCall[Request, Response any](
+	c *cluster, name string, serve func(context.Context, *Request) Response,
+) *transport.Method[*Request, Response] {
+	handle := func(ctx context.Context, request *Request) (none Response, err error) {
+		if request == nil {
+			return none, errors.New("the request is empty")
+		}
+		if !c.js.beginTask() {
+			return none, errors.New("JetStream is stopping")
+		}
+		defer c.js.tasks.Done()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(c.js.ctx, cancel)()
+		return serve(ctx, request), nil
+	}
+	return transport.NewMethod(c.Transport, name, transport.JSON, handle)
+}
+
+func (c *cluster) serveCalls() {
+	c.calls.request.Serve()
+	c.calls.list.Serve()
+	c.calls.usage.Serve()
+	c.calls.stopped.Serve()
+	c.Transport.OnNotify(methodPulls, c.receivePulls)
+	c.Transport.OnNotify(methodMirrorCurrent, c.receiveMirrorCurrent)
+}
+
+func (c *cluster) stopCalls() {
+	c.calls.request.Stop()
+	c.calls.list.Stop()
+	c.calls.usage.Stop()
+	c.calls.stopped.Stop()
+	c.Transport.OnNotify(methodPulls, nil)
+	c.Transport.OnNotify(methodMirrorCurrent, nil)
+}
