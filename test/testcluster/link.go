@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"time"
 )
 
 var errCut = errors.New("the link is cut")
@@ -15,6 +16,7 @@ type Link struct {
 	changed sync.Cond
 	state   linkState
 	conns   map[net.Conn]struct{}
+	rate    int // bytes per second of each direction of each connection; 0: no limit
 }
 
 type linkState uint8
@@ -45,6 +47,13 @@ func (l *Link) Stall() { l.set(stalled) }
 
 // Heal ends a cut or a stall. Stalled bytes then arrive.
 func (l *Link) Heal() { l.set(healthy) }
+
+// Narrow limits each direction of each of the link's connections to so many bytes per second. 0 removes the limit.
+func (l *Link) Narrow(bytesPerSecond int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rate = bytesPerSecond
+}
 
 func (l *Link) set(state linkState) {
 	l.mu.Lock()
@@ -114,9 +123,13 @@ func (l *Link) pump(to, from net.Conn) {
 		for l.state == stalled {
 			l.changed.Wait()
 		}
+		rate := l.rate
 		l.mu.Unlock()
 		if err != nil {
 			return
+		}
+		if rate > 0 {
+			time.Sleep(time.Duration(n) * time.Second / time.Duration(rate))
 		}
 		if _, err := to.Write(buf[:n]); err != nil {
 			return

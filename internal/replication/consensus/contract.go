@@ -31,6 +31,9 @@ type Network interface {
 	// Listen is called once, before Send. A received frame belongs to the receiver. Neither function may block.
 	// Both may call Send, and Send must not call either.
 	Listen(receive func(from string, frame []byte), down func(server string))
+	// Traffic returns how many bytes have arrived from a server, and how many are known to have reached it. Parts of
+	// frames count.
+	Traffic(server string) (received, delivered uint64)
 }
 
 // Machine is the state that a group replicates: a stream, or the cluster's metadata. Except for Serve, its methods

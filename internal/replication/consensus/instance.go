@@ -54,6 +54,8 @@ type instance struct {
 	probes    map[string]*probe
 	// What the last leader has said.
 	claimant                  string
+	claimedBy                 Member
+	claimedTerm               uint64
 	heard                     time.Time
 	leaderApplied, replicated uint64
 	target                    uint64 // its applied index when it first spoke

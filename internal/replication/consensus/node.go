@@ -16,11 +16,11 @@ import (
 // The node has one timer. Limits that are counted in its ticks do not expire while the whole process is paused.
 const (
 	tickInterval = 250 * time.Millisecond
-	silenceTicks = 8    // a server that sends nothing for so long is down
+	silenceTicks = 8    // a server that sends not one byte for so long is down
 	connectTicks = 16   // a server may need so long to connect to one that has just started
 	stallTicks   = 20   // a store that answers nothing for so long has failed
-	callTicks    = 20   // the deadline of a Raft call
-	fetchTicks   = 480  // the deadline of a call that a machine answers
+	callTicks    = 20   // how long a server has to answer a Raft call
+	fetchTicks   = 480  // the same for a call that a machine answers
 	quietTicks   = 8    // between two inspections of a healthy group
 	forgetTicks  = 2400 // a server that is down is pinged for so long after the last question about it
 
@@ -65,16 +65,19 @@ type peer struct {
 	watched      uint64 // the tick of the first question or frame
 	unanswered   int    // bytes of requests
 	room         signal // unanswered has fallen below peerWindow
-	warned       bool   // about an unreadable frame
+	flow         flow
+	warned       bool // about an unreadable frame
 }
 
 // call is a request that waits for its answer.
 type call struct {
-	to       string
-	peer     *peer
-	size     int
-	deadline uint64
-	done     func(*frame) // gets nil if there is no answer
+	to      string
+	peer    *peer
+	size    int
+	ticks   uint64       // that the server has to answer
+	sent    uint64       // the tick
+	arrived uint64       // a tick at which the server had the request; 0 if that is not known
+	done    func(*frame) // gets nil if there is no answer
 }
 
 // NewNode starts a node, and makes it listen to the network.
@@ -203,7 +206,7 @@ func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
 	}
 	n.lastCall++
 	f.call = n.lastCall
-	n.calls[f.call] = call{to, p, size, n.ticks + ticks, done}
+	n.calls[f.call] = call{to: to, peer: p, size: size, ticks: ticks, sent: n.ticks, done: done}
 	p.unanswered += size
 	n.mu.Unlock()
 	n.send(to, f)
@@ -216,7 +219,7 @@ func (n *Node) endCallLocked(id uint64, c *call) {
 	}
 }
 
-// awaitRoom waits until entries may be sent to a server. Every call has a deadline, so the wait is bounded.
+// awaitRoom waits until entries may be sent to a server. Every call is answered or expires, so the wait ends.
 func (n *Node) awaitRoom(ctx context.Context, server string) error {
 	for {
 		n.mu.Lock()
@@ -249,7 +252,8 @@ func (n *Node) receive(from string, data []byte) {
 		return
 	}
 	returned, closed := !p.up, n.closed
-	p.up, p.heard = true, n.ticks
+	p.up = true
+	p.heard, p.flow.framed = n.ticks, n.ticks
 	g, opening := n.groups[f.group], n.loading || n.expected[f.group]
 	c, answered := n.calls[f.call]
 	if answered = answered && f.kind == kindAnswer && c.to == from; answered {
@@ -324,7 +328,7 @@ func (n *Node) run(ctx context.Context) {
 }
 
 func (n *Node) tick() {
-	var watched, silent []string
+	var watched []string
 	n.mu.Lock()
 	n.ticks++
 	now := n.ticks
@@ -333,18 +337,22 @@ func (n *Node) tick() {
 			delete(n.peers, server)
 			continue
 		}
-		if watched = append(watched, server); p.up && now-p.heard > silenceTicks {
-			silent = append(silent, server)
-		}
+		watched = append(watched, server)
 	}
 	n.mu.Unlock()
-	for _, server := range silent {
-		n.down(server)
+	n.watchTraffic(watched, now)
+	for _, server := range watched {
+		n.mu.Lock()
+		silent := now-min(now, n.peers[server].heard) > silenceTicks
+		n.mu.Unlock()
+		if silent {
+			n.down(server)
+		}
 	}
 	for _, server := range watched {
 		n.ping(server)
 	}
-	n.failCalls(func(c call) bool { return c.deadline < now })
+	n.failCalls(func(c call) bool { return c.expired(now) })
 	n.ticked.notify()
 	for _, g := range n.Groups() {
 		g.tick(now)

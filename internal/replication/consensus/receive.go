@@ -80,10 +80,13 @@ func (in *instance) answer(r request, f *frame) {
 	g.node.send(r.server, f)
 }
 
+func rpcHeader(sender Member) raft.RPCHeader {
+	id := []byte(sender.id())
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id}
+}
+
 func (in *instance) handle(from Member, r request, f *frame) {
-	g := in.group
-	id := []byte(from.id())
-	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id}
+	g, header := in.group, rpcHeader(from)
 	asksForVote := f.kind == kindVote || f.kind == kindPreVote
 	if asksForVote && !in.supports(from.Server, entryID{f.logTerm, f.index}) || f.kind == kindTransfer && in.abstains() {
 		in.urgeIfAhead(f)
@@ -158,7 +161,10 @@ func (in *instance) hearLeader(from Member, f *frame) {
 		in.claimant, in.target = from.Server, f.applied
 		in.group.poke()
 	}
-	if in.heard, in.leaderApplied = time.Now(), f.applied; f.kind == kindAppend {
+	in.claimedBy, in.claimedTerm = from, f.term
+	in.heard = time.Now()
+	in.leaderApplied = f.applied
+	if f.kind == kindAppend {
 		in.replicated = f.replicated
 	}
 }

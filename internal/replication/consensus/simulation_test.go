@@ -75,6 +75,22 @@ var faults = map[string]func(*simulation){
 		s.pause(5000)
 		s.net.HealAll()
 	},
+	// A large entry takes seconds on each link, and no leader may be deposed for that.
+	"narrow links": func(s *simulation) {
+		if !s.settle() {
+			return
+		}
+		defer s.calm.Store(s.calm.Swap(true))
+		s.expectProgress("before the links become narrow")
+		s.net.SetBandwidth(16 << 10)
+		defer s.net.SetBandwidth(0)
+		if leader := s.findLeader(); leader != nil {
+			outcome := leader.submit((16 + s.random.IntN(100)) << 10)
+			if outcome != nil && <-outcome != nil {
+				s.fail("a large entry has failed on narrow links")
+			}
+		}
+	},
 	"transfer": func(s *simulation) {
 		leader, _ := s.roles()
 		s.transfer(leader)

@@ -111,6 +111,7 @@ func (s *supervisor) inspect() (restless bool) {
 		return s.lead(in) || restless
 	case in.leader() != Member{}:
 		s.foundLeader()
+		in.keepLeader()
 		return restless
 	default:
 		return s.seekLeader(in) || restless
@@ -141,7 +142,8 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 			s.lostLeader = lost
 			return "the leader is gone"
 		case leader.Server != "" && leader != in.self &&
-			(time.Since(heard) > leaderSilence || !s.node.Up(leader.Server)):
+			(time.Since(heard) > leaderSilence && !s.node.congested(leader.Server, leaderSilence) ||
+				!s.node.Up(leader.Server)):
 			s.lostLeader = leader.Server
 			return "the leader is silent"
 		case time.Since(in.started) > backstopTimeout/2 && in.canCampaign() && in.isSoleVoter() && in.abstains():
@@ -159,6 +161,7 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 		return "the leader must catch up"
 	case !members.hasQuorum(in.responsive):
 		return "the leader has lost its majority"
+	case in.waitsForNetwork(members):
 	case stuck || p == nil && s.beginTerm == in.raft().CurrentTerm() && time.Since(s.beginTime) > commitLimit:
 		return "the leader commits nothing"
 	}

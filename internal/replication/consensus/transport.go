@@ -22,7 +22,7 @@ const (
 var errUnreachable = errors.New("replica is unreachable")
 
 // transport is the library's Transport. It repeats failed calls itself, because the library would back off for up to
-// ten seconds. It never answers in a peer's name.
+// ten seconds. It answers in a peer's name only to a heartbeat; see awaitHeartbeat.
 type transport struct{ *instance }
 
 // Consumer returns the requests of other replicas.
@@ -70,7 +70,16 @@ func (t transport) AppendEntries(
 			if sum, ok := t.disk.log.checksum(entryID{f.logTerm, f.index}); ok {
 				f.body = encoder(nil).byte(format).uint(uint64(sum))
 			}
-			answer = g.ask(t.ctx, t.disk, to, f, callTicks)
+			congested := false
+			if f.isHeartbeat() {
+				answer, congested = t.awaitHeartbeat(to, f)
+			} else {
+				answer = g.ask(t.ctx, t.disk, to, f, callTicks)
+			}
+			if congested {
+				*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
+				return nil
+			}
 			if answer != nil && f.isHeartbeat() && answer.outcome == delivered && answer.applied < f.applied {
 				t.nudge(to.Server) // it may have restarted, and forgotten the commit index
 			}

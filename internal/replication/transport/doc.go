@@ -10,7 +10,7 @@
 // Between two servers, a link turns those messages into an ordered byte stream of frames. It joins small frames into
 // one packet and cuts large ones. It does not retransmit: a gap, a closed route or silence resets the link, which both
 // sides report as the other server going down. A sender has at most one window of unacknowledged bytes on the way to
-// each server, so replication never makes a route a slow consumer.
+// each server, so replication never makes a route a slow consumer. A link is removed after ten minutes down.
 //
 // Lock order: Transport.receiving, then calls.mu or link.mu.
 package transport

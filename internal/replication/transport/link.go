@@ -15,6 +15,8 @@ const (
 	maxQueued = 256 << 20
 	// maxSilentTicks resets a link. Ticks are counted, not time, so that a server that was paused blames nobody else.
 	maxSilentTicks = 10
+	// maxDownTicks removes a link whose server has not been heard for ten minutes.
+	maxDownTicks = 1200
 )
 
 // link is the connection to the server of one name. It outlives that server's restarts.
@@ -22,6 +24,7 @@ type link struct {
 	transport *Transport
 	name      string
 	wake      chan struct{}
+	removed   chan struct{} // closed when the transport has forgotten the link
 
 	incoming assembler // guarded by Transport.receiving
 
@@ -40,6 +43,8 @@ type link struct {
 	sent, acked    uint64 // positions in the outgoing stream
 	received       uint64 // position in the incoming stream
 	reported       uint64 // the last value of received that was sent
+	// Bytes of all connections together.
+	totalReceived, totalAcked uint64
 }
 
 func (l *link) signal() {
@@ -70,7 +75,7 @@ func (l *link) isUp() bool {
 	return l.up
 }
 
-// write sends packets until the transport is closed.
+// write sends packets until the link is removed or the transport is closed.
 func (l *link) write() {
 	t := l.transport
 	var buffer []byte
@@ -78,6 +83,8 @@ func (l *link) write() {
 	for {
 		select {
 		case <-l.wake:
+		case <-l.removed:
+			return
 		case <-t.ctx.Done():
 			return
 		}
@@ -123,6 +130,16 @@ func (l *link) ping() {
 	defer l.mu.Unlock()
 	l.pingDue = true
 	l.signal()
+}
+
+// downTicks returns for how long a link that is down has been silent, or 0 if it is up.
+func (l *link) downTicks() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.up {
+		return 0
+	}
+	return l.silentTicks
 }
 
 // tick keeps a link alive, and resets it after silence.
@@ -180,6 +197,8 @@ func (l *link) receive(p *packet) {
 	inOrder := p.offset == l.received && p.acked >= l.acked && p.acked <= l.sent
 	if inOrder {
 		l.received += uint64(len(p.body))
+		l.totalReceived += uint64(len(p.body))
+		l.totalAcked += p.acked - l.acked
 		if l.queue.size > 0 && p.acked > l.acked || l.received-l.reported >= ackThreshold {
 			l.signal()
 		}

@@ -64,12 +64,13 @@ type Transport struct {
 	tasks  sync.WaitGroup
 
 	// receiving orders the callbacks, so that no frame of a connection follows the report of its end.
-	receiving  sync.Mutex
-	bySession  map[uint64]*link
-	duplicates map[string]int // hellos of a second server with a name
-	onFrame    func(from string, frame []byte)
-	onDown     func(server string)
-	observers  []func(server string, up bool)
+	receiving   sync.Mutex
+	bySession   map[uint64]*link
+	duplicates  map[string]int // hellos of a second server with a name
+	limitLogged bool           // since a link was last added
+	onFrame     func(from string, frame []byte)
+	onDown      func(server string)
+	observers   []func(server string, up bool)
 }
 
 // New starts a transport, which begins to look for other servers.
@@ -129,6 +130,17 @@ func (t *Transport) Listen(receive func(from string, frame []byte), down func(se
 // Send implements consensus.Network.
 func (t *Transport) Send(to string, data []byte) { t.enqueue(to, frame{channelConsensus, data}) }
 
+// Traffic implements consensus.Network.
+func (t *Transport) Traffic(server string) (received, delivered uint64) {
+	l := t.link(server)
+	if l == nil {
+		return 0, 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.totalReceived, l.totalAcked
+}
+
 func (t *Transport) enqueue(to string, f frame) bool {
 	l := t.link(to)
 	return l != nil && l.enqueue(f)
@@ -181,6 +193,9 @@ func (t *Transport) keepAlive() {
 		case <-ticker.C:
 			for _, l := range *t.links.Load() {
 				l.tick()
+				if l.downTicks() > maxDownTicks {
+					t.expire(l)
+				}
 			}
 		case <-t.ctx.Done():
 			return
@@ -244,23 +259,65 @@ func (t *Transport) meet(name string, session uint64) {
 		return
 	}
 	if l == nil {
-		links := maps.Clone(*t.links.Load())
-		if len(links) >= maxLinks {
-			return
-		}
-		l = &link{transport: t, name: name, wake: make(chan struct{}, 1)}
-		links[name] = l
-		t.links.Store(&links)
-		t.tasks.Go(l.write)
+		l = t.addLink(name)
+	}
+	if l == nil {
+		return
 	}
 	delete(t.duplicates, name)
 	t.sayHello(t.subject(session))
 	l.mu.Lock()
 	delete(t.bySession, l.session)
 	l.session, l.subject, l.peerGeneration = session, []byte(t.subject(session)), 0
+	l.silentTicks = 0
 	t.bySession[session] = l
 	l.mu.Unlock()
 	l.reset("it has restarted")
+}
+
+// addLink returns nil at the limit, unless a link that has long been down can make room. The caller holds receiving.
+func (t *Transport) addLink(name string) *link {
+	if links := *t.links.Load(); len(links) >= maxLinks {
+		oldest := slices.MaxFunc(slices.Collect(maps.Values(links)), func(a, b *link) int {
+			return cmp.Compare(a.downTicks(), b.downTicks())
+		})
+		if oldest.downTicks() <= maxSilentTicks {
+			if !t.limitLogged {
+				t.log.Error("Ignoring a JetStream server: the domain has too many", "server", name, "limit", maxLinks)
+			}
+			t.limitLogged = true
+			return nil
+		}
+		t.removeLink(oldest)
+	}
+	l := &link{transport: t, name: name, wake: make(chan struct{}, 1), removed: make(chan struct{})}
+	links := maps.Clone(*t.links.Load())
+	links[name] = l
+	t.links.Store(&links)
+	t.limitLogged = false
+	t.tasks.Go(l.write)
+	return l
+}
+
+// expire removes a link, unless its server has just returned.
+func (t *Transport) expire(l *link) {
+	t.receiving.Lock()
+	defer t.receiving.Unlock()
+	if t.link(l.name) == l && l.downTicks() > maxDownTicks {
+		t.removeLink(l)
+	}
+}
+
+// removeLink forgets a link that is down. A later hello of its server begins a new one. The caller holds receiving.
+func (t *Transport) removeLink(l *link) {
+	links := maps.Clone(*t.links.Load())
+	delete(links, l.name)
+	t.links.Store(&links)
+	l.mu.Lock()
+	delete(t.bySession, l.session)
+	l.mu.Unlock()
+	delete(t.duplicates, l.name)
+	close(l.removed)
 }
 
 // linkUp and linkDown are called with receiving held.

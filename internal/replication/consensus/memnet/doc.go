@@ -1,3 +1,3 @@
-// Package memnet is a consensus.Network in memory, for tests. Its links can be cut in one direction or both, and it
-// works in a testing/synctest bubble.
+// Package memnet is a consensus.Network in memory, for tests. Its links can be slow, narrow, or cut in one direction or
+// both, and it works in a testing/synctest bubble.
 package memnet

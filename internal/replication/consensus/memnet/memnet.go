@@ -14,6 +14,7 @@ type Net struct {
 	links     map[[2]string]*link
 	latency   func() time.Duration
 	delays    map[string]time.Duration // by server
+	bandwidth int                      // bytes per second of each link; 0: no limit
 	frames    uint64
 	closed    bool
 }
@@ -25,6 +26,7 @@ type link struct {
 	lost     bool // a frame was dropped since the last report
 	queue    []delivery
 	running  bool
+	arrived  uint64 // bytes, also of a frame that is not complete
 }
 
 // delivery is a frame, or without one the report that the sender is down.
@@ -61,6 +63,13 @@ func (n *Net) SetDelay(server string, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delays[server] = delay
+}
+
+// SetBandwidth limits each direction of each link to so many bytes per second. 0 removes the limit.
+func (n *Net) SetBandwidth(bytesPerSecond int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.bandwidth = bytesPerSecond
 }
 
 // Frames returns how many frames were sent.
@@ -161,6 +170,14 @@ func (e *Endpoint) Send(to string, frame []byte) {
 	}
 }
 
+// Traffic implements consensus.Network.
+func (e *Endpoint) Traffic(server string) (received, delivered uint64) {
+	n := e.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.linkLocked(server, e.name).arrived, n.linkLocked(e.name, server).arrived
+}
+
 func (n *Net) linkLocked(from, to string) *link {
 	l := n.links[[2]string{from, to}]
 	if l == nil {
@@ -204,7 +221,7 @@ func (n *Net) deliver(l *link) {
 			time.Sleep(time.Until(d.due))
 			n.mu.Lock()
 		}
-		if l.lost = l.lost || l.cut; l.cut || n.endpoints[l.to] != d.to {
+		if !n.transmitLocked(l, &d) {
 			continue
 		}
 		receive, down := d.to.receive, d.to.down
@@ -217,4 +234,30 @@ func (n *Net) deliver(l *link) {
 		n.mu.Lock()
 	}
 	l.running = false
+}
+
+// packetsPerSecond is how often a part of a large frame arrives on a narrow link.
+const packetsPerSecond = 10
+
+// transmitLocked waits for as long as the bandwidth requires, and reports whether the whole frame has arrived. It
+// releases the lock meanwhile.
+func (n *Net) transmitLocked(l *link, d *delivery) bool {
+	for rest := len(d.frame); ; {
+		packet := rest
+		if bandwidth := n.bandwidth; bandwidth > 0 && rest > 0 {
+			packet = min(rest, max(bandwidth/packetsPerSecond, 1))
+			n.mu.Unlock()
+			time.Sleep(time.Duration(packet) * time.Second / time.Duration(bandwidth))
+			n.mu.Lock()
+		}
+		l.lost = l.lost || l.cut
+		if l.cut || n.endpoints[l.to] != d.to {
+			return false
+		}
+		l.arrived += uint64(packet)
+		rest -= packet
+		if rest == 0 {
+			return true
+		}
+	}
 }
