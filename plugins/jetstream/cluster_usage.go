@@ -143,7 +143,10 @@ func (c *cluster) accountUsage(_ context.Context, name *string) (u serverUsage) 
 		u.Tiers[replicas] = a.ledUsage(replicas)
 	}
 	for _, s := range a.sortedStreams() {
-		u.Tiers[tierIndex(s.Config().Replicas)].Consumers += int64(s.consumers.Count())
+		for _, consumer := range s.consumers.Visible() {
+			tier, _ := s.consumerLimits(consumer.Config().Replicas)
+			u.Tiers[tier].Consumers++
+		}
 	}
 	return u
 }
@@ -207,7 +210,7 @@ func (r *request) clusterAccountInfo(response *api.AccountInfoResponse) error {
 		info.Memory, info.ReservedMemory = info.Memory+u.Memory, info.ReservedMemory+u.ReservedMemory
 		info.Storage, info.ReservedStorage = info.Storage+u.Storage, info.ReservedStorage+u.ReservedStorage
 		info.Streams, info.Consumers = info.Streams+u.Streams, info.Consumers+u.Consumers
-		if limits.Tiers != nil && u.Streams > 0 {
+		if limits.Tiers != nil && (u.Streams > 0 || u.Consumers > 0) {
 			u.Limits = limits.Tiers[tierName(replicas)]
 			info.Tiers[tierName(replicas)] = u
 		}

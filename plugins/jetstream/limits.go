@@ -54,8 +54,9 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 	}
 	old := a.streamConfig(c.Name)
 	others, reserved := a.reservedByOthers(c, old)
+	joinsTier := isNew || old != nil && a.limits.Load().tier(old.Replicas) != a.limits.Load().tier(c.Replicas)
 	switch {
-	case isNew && limits.MaxStreams > 0 && others >= limits.MaxStreams:
+	case joinsTier && limits.MaxStreams > 0 && others >= limits.MaxStreams:
 		return api.ErrMaximumStreamsLimit
 	case limits.MaxConsumers > 0 && c.MaxConsumers > limits.MaxConsumers:
 		return api.ErrMaximumConsumersLimit
@@ -126,24 +127,35 @@ func (s *stream) accountLimits() api.Limits {
 	return limits
 }
 
-// ConsumerRules returns the limits of the stream, account and server that a consumer's configuration must meet.
-func (s *stream) ConsumerRules() *api.ConsumerPlace {
+// ConsumerRules returns the limits of the stream, account and server that a consumer's configuration must meet, given
+// its num_replicas.
+func (s *stream) ConsumerRules(replicas int) *api.ConsumerPlace {
 	settings := s.js.settings.Load()
 	rules := &api.ConsumerPlace{
 		Stream: s.Config(), MaxAckPending: settings.MaxAckPending, MaxRequestBatch: settings.MaxRequestBatch,
 	}
-	limit := s.accountLimits().MaxAckPending
+	_, limits := s.consumerLimits(replicas)
+	limit := limits.MaxAckPending
 	if limit > 0 && (rules.MaxAckPending <= 0 || limit < rules.MaxAckPending) {
 		rules.MaxAckPending = limit
 	}
 	return rules
 }
 
-// MaxConsumers returns the lower of the stream's and the account's limit, or a negative number if neither has one.
-func (s *stream) MaxConsumers() int {
-	own := s.Config().MaxConsumers
-	if limit := s.accountLimits().MaxConsumers; limit >= 0 && (own < 0 || limit < own) {
-		return limit
+// ConsumerTier returns the tier of a consumer with a value of num_replicas, and the account's limit of such consumers
+// in one stream.
+func (s *stream) ConsumerTier(replicas int) (tier, limit int) {
+	tier, limits := s.consumerLimits(replicas)
+	return tier, limits.MaxConsumers
+}
+
+// consumerLimits returns the account's limits for a consumer, and the number of replicas of their tier. A consumer
+// whose own number has no tier, such as an ordered consumer in an account with only R3, counts in that of the stream.
+func (s *stream) consumerLimits(replicas int) (tier int, limits api.Limits) {
+	if tiers := s.account.limits.Load().Tiers; tiers != nil && replicas > 0 {
+		if limits, ok := tiers[tierName(replicas)]; ok {
+			return tierIndex(replicas), limits
+		}
 	}
-	return own
+	return tierIndex(s.Config().Replicas), s.accountLimits()
 }

@@ -82,7 +82,7 @@ func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error
 
 func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
 	config := r.Config
-	rules := s.stream.ConsumerRules()
+	rules := s.stream.ConsumerRules(config.Replicas)
 	if err := resolveConfig(&config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
@@ -91,6 +91,8 @@ func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) 
 	switch existing, err := s.Get(config.Name); {
 	case s.resigned:
 		return Created{}, api.ErrClusterNotAvailable
+	case err == nil && r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, rules.Stream):
+		return Created{}, api.ErrConsumerAlreadyExists
 	case err == nil:
 		info, err := existing.update(ctx, &config, r.Action)
 		if err == nil && info.Paused {
@@ -109,6 +111,13 @@ func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) 
 	return s.createNew(ctx, &config)
 }
 
+// omitsThreshold reports whether a request leaves the inactive threshold of an ephemeral consumer to the server's
+// default. A single nats-server applies that default only to the stored consumer, so the same request then differs from
+// it. Clients rely on the error to find that a name is taken.
+func omitsThreshold(requested *api.ConsumerConfig, stream *api.StreamConfig) bool {
+	return requested.Durable == "" && requested.InactiveThreshold <= 0 && stream.ConsumerLimits.InactiveThreshold <= 0
+}
+
 // resolveConfig fills in the defaults of a configuration and validates it.
 func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedantic bool) error {
 	if err := config.Complete(rules, pedantic); err != nil {
@@ -125,7 +134,7 @@ func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedanti
 
 // checkNew returns an error if the stream cannot have this consumer in addition to its others.
 func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) error {
-	if limit := s.stream.MaxConsumers(); limit > 0 && ordinary(config) && s.countOrdinary() >= limit {
+	if limit := stream.MaxConsumers; limit > 0 && ordinary(config) && s.countOrdinary() >= limit || s.tierIsFull(config) {
 		return api.ErrMaximumConsumersLimit
 	}
 	if stream.Retention == api.WorkQueueRetention {

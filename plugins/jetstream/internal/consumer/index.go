@@ -21,6 +21,7 @@ type index struct {
 
 	// These cover only ordinary consumers. See [ordinary].
 	ordinaryCount int
+	byReplicas    map[int]int                    // counts by num_replicas
 	byFilter      *subjectindex.Index[*Consumer] // nil unless the stream is a work queue, which never changes
 }
 
@@ -39,6 +40,10 @@ func filtersOrAll(c *api.ConsumerConfig) []string {
 func (x *index) addConfig(c *Consumer, config *api.ConsumerConfig) {
 	if ordinary(config) {
 		x.ordinaryCount++
+		if x.byReplicas == nil {
+			x.byReplicas = make(map[int]int)
+		}
+		x.byReplicas[config.Replicas]++
 		if x.byFilter != nil {
 			x.byFilter.Add(c, filtersOrAll(config)...)
 		}
@@ -48,6 +53,7 @@ func (x *index) addConfig(c *Consumer, config *api.ConsumerConfig) {
 func (x *index) removeConfig(c *Consumer, config *api.ConsumerConfig) {
 	if ordinary(config) {
 		x.ordinaryCount--
+		x.byReplicas[config.Replicas]--
 		if x.byFilter != nil {
 			x.byFilter.Remove(c, filtersOrAll(config)...)
 		}
@@ -123,6 +129,23 @@ func (s *Set) countOrdinary() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.ordinaryCount
+}
+
+// tierIsFull reports whether the account's limit leaves no room for another consumer in the tier of config.
+func (s *Set) tierIsFull(config *api.ConsumerConfig) bool {
+	tier, limit := s.stream.ConsumerTier(config.Replicas)
+	if limit <= 0 || !ordinary(config) {
+		return false
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	count := 0
+	for replicas, n := range s.byReplicas {
+		if other, _ := s.stream.ConsumerTier(replicas); other == tier {
+			count += n
+		}
+	}
+	return count >= limit
 }
 
 // competitors yields the configurations of the work queue's consumers, other than self, whose filters overlap those of

@@ -16,10 +16,12 @@ import (
 type Stream interface {
 	Config() *api.StreamConfig
 	Engine() *engine.Stream
-	// ConsumerRules returns the limits of the stream, account and server that a consumer's configuration must meet.
-	ConsumerRules() *api.ConsumerPlace
-	// MaxConsumers returns how many consumers the stream may have; 0 or less means any number.
-	MaxConsumers() int
+	// ConsumerRules returns the limits of the stream, account and server that a consumer's configuration must meet,
+	// given its num_replicas.
+	ConsumerRules(replicas int) *api.ConsumerPlace
+	// ConsumerTier identifies the account's tier for a value of num_replicas, and returns how many consumers the stream
+	// may have in it; 0 or less means any number.
+	ConsumerTier(replicas int) (tier, limit int)
 	// MaxMessageSize returns the size in bytes of the largest message that the stream can hold.
 	MaxMessageSize() int64
 }

@@ -62,7 +62,7 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	if err := json.Unmarshal(from.Document, &d); err != nil {
 		return fmt.Errorf("consumer %q: %w", from.Name, err)
 	}
-	config, rules := &d.Config, s.stream.ConsumerRules()
+	config, rules := &d.Config, s.stream.ConsumerRules(d.Config.Replicas)
 	config.Name = from.Name
 	if config.Replicas > max(rules.Stream.Replicas, 1) { // the stream is restored with fewer replicas than it had
 		config.Replicas = 0

@@ -32,6 +32,10 @@ func (c *Consumer) update(
 	if err := old.CheckUpdate(config); err != nil {
 		return nil, err
 	}
+	oldTier, _ := c.set.stream.ConsumerTier(old.Replicas)
+	if tier, _ := c.set.stream.ConsumerTier(config.Replicas); tier != oldTier && c.set.tierIsFull(config) {
+		return nil, api.ErrMaximumConsumersLimit
+	}
 	if config.DeliverSubject != old.DeliverSubject && c.env.Broker.Interested(c.env.Account, old.DeliverSubject) {
 		return nil, api.ErrConsumerNameExist
 	}
