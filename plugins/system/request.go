@@ -15,6 +15,8 @@ type request struct {
 	reply   string // empty when no answer is awaited
 	header  []byte // valid while the request is handled
 	body    []byte // valid while the request is handled
+	// connection is the ID of the client that sent the request, or 0.
+	connection uint64
 }
 
 // field returns the first value of a header, whose name may be in any case. A more lenient reader could find a forged
@@ -44,7 +46,7 @@ func (s *System) handle(m *broker.Message) {
 	if h == nil || s.withdrawn() && (about == everyServer || kind == kindAccount) {
 		return
 	}
-	h(&request{account: about, reply: string(m.Reply), header: m.Header(), body: m.Body()})
+	h(&request{account: about, reply: string(m.Reply), header: m.Header(), body: m.Body(), connection: m.Connection})
 }
 
 // parse takes a subject apart that the service subscribed to:

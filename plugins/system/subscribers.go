@@ -30,7 +30,12 @@ type subscriberQuery struct {
 // If the request names a queue group, only its members count.
 func (s *System) answerSubscribers(r *request) {
 	subject, queue, _ := strings.Cut(strings.TrimSpace(string(r.body)), " ")
-	if r.reply == "" || subject == "" {
+	if r.reply == "" {
+		return
+	}
+	respond := func(n int) { s.publish(s.account, r.reply, plain, strconv.AppendInt(nil, int64(n), 10)) }
+	if subject == "" {
+		respond(0)
 		return
 	}
 	q := subscriberQuery{s.account, subject, []byte(queue)}
@@ -38,7 +43,6 @@ func (s *System) answerSubscribers(r *request) {
 		q.Account = from.Account
 	}
 	local := s.Broker.Subscribers(q.Account, subject, queue)
-	respond := func(n int) { s.publish(s.account, r.reply, plain, strconv.AppendInt(nil, int64(n), 10)) }
 	c := s.cluster
 	if c == nil {
 		respond(local)

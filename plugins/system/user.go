@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 
@@ -51,6 +52,7 @@ func permissionsOf(p *auth.Permissions) *permissionsDocument {
 // requester is what the broker says of who sent a request through an import.
 type requester struct {
 	Account string `json:"acc"`
+	Service string `json:"svc"` // the account that forwarded the request, if any
 	ID      uint64 `json:"id"`
 	Server  string `json:"server"`
 }
@@ -64,7 +66,8 @@ func requesterOf(r *request) (*requester, error) {
 	return &from, nil
 }
 
-// answerUserInfo answers those who are connected to this server.
+// answerUserInfo answers those who are connected to this server. It describes the requester, whatever account the
+// subject names, and names the user only if the import shares that.
 func (s *System) answerUserInfo(r *request) {
 	if r.reply == "" {
 		return
@@ -74,7 +77,8 @@ func (s *System) answerUserInfo(r *request) {
 		s.conclude(r, nil, err)
 		return
 	}
-	c, found := s.Broker.Client(from.ID)
+	shared := from.ID != 0
+	c, found := s.Broker.Client(cmp.Or(from.ID, r.connection))
 	if !found || from.Server != "" && from.Server != s.Broker.Name() { // client IDs repeat across servers
 		return
 	}
@@ -87,6 +91,12 @@ func (s *System) answerUserInfo(r *request) {
 	}
 	if !grant.Expires.IsZero() {
 		d.Expires = grant.Expires.Sub(s.Clock.Now()).Truncate(time.Second)
+	}
+	if !shared {
+		d.User, d.UserName = "", ""
+	}
+	if !shared && from.Service != "" { // the response passes through that account
+		d = &userDocument{Account: grant.Account}
 	}
 	s.conclude(r, d, nil)
 }

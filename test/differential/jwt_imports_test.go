@@ -181,13 +181,12 @@ func planSystemImports(p *accessPlan, exported bool) {
 	for _, subject := range []string{"SERVER.PING.VARZ", "CLAIMS.UPDATE", "ACCOUNT." + other.Public + ".CLAIMS.LOOKUP"} {
 		p.refused("server API", service(fixed("$SYS.REQ."+subject), ""))
 	}
-	spy, foreignInfo := importing(jwt.Service, fixed("$SYS.REQ.USER."+other.Public+".INFO"))
-	p.stricter("user info of another account", probe{foreignInfo, func(t *testing.T, addr string) bool {
-		// Trellis does not respond at all, so a second one marks the end.
-		c, _ := login(t, addr, spy)
-		return len(c.await("MSG end", "SUB * 1\r\nPUB %s spy 0\r\n\r\nPUB $SYS.REQ.USER.INFO end 0\r\n\r\n",
-			foreignInfo)) > 1
-	}})
+	foreignInfo := fixed("$SYS.REQ.USER." + other.Public + ".INFO")
+	p.allowed("user info without sharing", service(foreignInfo, `"data":{"user":"","account":"A`),
+		service(func(own string) string { return "$SYS.REQ.USER." + own + ".INFO" }, `"account":"A`))
+	p.refused("user info of another account", service(foreignInfo, other.Public))
+	counter, count := importing(jwt.Service, fixed("$SYS.DEBUG.SUBSCRIBERS"))
+	p.allowed("subscribers", requests(counter, count, "", "\r\n0"), requests(counter, count, "nobody", "\r\n0"))
 	wild, _ := importing(jwt.Service, fixed("$SYS.REQ.ACCOUNT.*.CONNZ"))
 	p.refused("wildcard import", requests(wild, "$SYS.REQ.ACCOUNT."+other.Public+".CONNZ", "", ""))
 

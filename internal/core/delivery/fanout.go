@@ -16,11 +16,12 @@ const (
 // fanoutRun is consecutive messages on one subject with several plain destinations. They stay in the read buffer, and
 // are encoded once per frame group instead of once per destination.
 type fanoutRun struct {
-	entry    *matchEntry // nil if there is no run; egressRun while the egress batch holds messages
-	messages []runMessage
-	bytes    int
-	scratch  Message
-	bufs     [1][]byte
+	entry      *matchEntry // nil if there is no run; egressRun while the egress batch holds messages
+	messages   []runMessage
+	connection uint64 // that published the messages, or 0
+	bytes      int
+	scratch    Message
+	bufs       [1][]byte
 }
 
 // runMessage is the part of a message that follows the subject.
@@ -38,7 +39,7 @@ func (o *output) addToRun(e *matchEntry, m *Message) {
 	r := &o.run
 	if r.entry != e {
 		o.endRun()
-		r.entry = e
+		r.entry, r.connection = e, m.Connection
 	}
 	r.messages = append(r.messages, runMessage{tail: m.Tail, reply: m.Reply, payload: m.Payload, headerSize: m.HeaderSize})
 	r.bytes += len(m.Payload) + len(m.Reply) + len(e.subject) + frameOverhead
@@ -87,7 +88,7 @@ func (o *output) stageRun() {
 // appendRun appends the run's messages in the encoding of d's target.
 func (o *output) appendRun(dst []byte, d *destination, e *matchEntry) []byte {
 	m := &o.run.scratch
-	*m = Message{Account: e.account(o.source).name, Subject: e.subject}
+	*m = Message{Account: e.account(o.source).name, Subject: e.subject, Connection: o.run.connection}
 	for i := range o.run.messages {
 		rm := &o.run.messages[i]
 		m.Tail, m.Reply, m.Payload, m.HeaderSize = rm.tail, rm.reply, rm.payload, rm.headerSize
