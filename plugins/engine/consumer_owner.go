@@ -20,7 +20,8 @@ func (c *Consumer) isForeignLocked(a *Acknowledgement) bool {
 	if stored != 0 {
 		return stored != a.Time
 	}
-	if !held && !a.Answered && c.settings.Ack != AckAllBelow || !s.index.Contains(a.Seq) { // it has no effect, or no proof
+	matters := held || a.Answered || c.settings.Ack == AckAllBelow
+	if !matters || !s.index.Contains(a.Seq) {
 		return false
 	}
 	s.mu.Unlock()

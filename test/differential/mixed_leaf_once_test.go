@@ -175,7 +175,8 @@ func TestMixedRoutesAndGatewaysKeepTheConnectionForLongLines(t *testing.T) {
 		conns = append(conns, nc)
 		natsgo.Subscribe(t, nc, "long.>")
 		for n := range groups {
-			if _, err := nc.ChanQueueSubscribe("work", fmt.Sprint(i, "-", n, strings.Repeat("q", 4000)), jobs); err != nil {
+			queue := fmt.Sprint(i, "-", n, strings.Repeat("q", 4000))
+			if _, err := nc.ChanQueueSubscribe("work", queue, jobs); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -25,7 +25,8 @@ func startSameNames(t *testing.T, consumer string) *sameNames {
 	for i, s := range d.servers {
 		nc := s.Connect()
 		d.conns = append(d.conns, nc)
-		call(t, nc, "$JS.API.STREAM.CREATE.JOBS", fmt.Sprintf(`{"name":"JOBS","subjects":["jobs.%d"],"retention":"workqueue"}`, i))
+		call(t, nc, "$JS.API.STREAM.CREATE.JOBS",
+			fmt.Sprintf(`{"name":"JOBS","subjects":["jobs.%d"],"retention":"workqueue"}`, i))
 		has(t, call(t, nc, "$JS.API.CONSUMER.CREATE.JOBS.W",
 			`{"stream_name":"JOBS","config":{"durable_name":"W",`+fmt.Sprintf(consumer, i)+`}}`), "error", nil)
 		has(t, call(t, nc, fmt.Sprint("jobs.", i), "job"), "seq", 1)

@@ -30,7 +30,8 @@ var (
 		{"x.0", `"x.0"`, func(name string) string { return name }},
 		{"y.*", `"x.{{wildcard(1)}}"`, func(name string) string { return "x" + name[1:] }},
 		{"y.1", `"y.{{partition(1)}}"`, func(string) string { return "y.0" }},
-		{"x.1", `[{destination: w.a, weight: 50}, {destination: w.b, weight: 50}]`, func(string) string { return "w.any" }},
+		{"x.1", `[{destination: w.a, weight: 50}, {destination: w.b, weight: 50}]`,
+			func(string) string { return "w.any" }},
 	}
 )
 

@@ -32,7 +32,7 @@ func TestEverythingHappensOnce(t *testing.T) {
 			})
 			w.start(r)
 			w.exchange() // once these have crossed a connection, later interest follows its initial interest
-			w.subscribe()
+			w.subscribe(r)
 			w.exchange()
 			w.check(w.publish())
 		})
@@ -79,7 +79,8 @@ func (w *onceWorld) start(r *rand.Rand) {
 		var hubs []*onceServer
 		if s.parent != nil { // a leaf cluster connects to one cluster of a super-cluster
 			cluster := r.IntN(len(s.parent.clusters))
-			hubs = slices.DeleteFunc(slices.Clone(w.hosts[s.parent]), func(h *onceServer) bool { return h.cluster != cluster })
+			elsewhere := func(h *onceServer) bool { return h.cluster != cluster }
+			hubs = slices.DeleteFunc(slices.Clone(w.hosts[s.parent]), elsewhere)
 		}
 		for _, h := range w.hosts[s] {
 			var remotes []string
@@ -160,7 +161,7 @@ func (w *onceWorld) exchange() {
 	})
 }
 
-func (w *onceWorld) subscribe() {
+func (w *onceWorld) subscribe(random *rand.Rand) {
 	for s, hosts := range w.hosts {
 		for _, r := range s.receivers {
 			h := hosts[r.server]
@@ -172,6 +173,9 @@ func (w *onceWorld) subscribe() {
 			must(h.clients[r.account].QueueSubscribe(r.pattern, r.queue, record))(w.t)
 		}
 		for _, h := range hosts {
+			if random.IntN(4) == 0 { // an observer attracts messages that nobody else on its server wants
+				must(h.clients[oneOf(random, linked, services)].Subscribe(">", func(*nats.Msg) {}))(w.t)
+			}
 			must(h.clients[linked].Subscribe("reply-"+h.Name, func(m *nats.Msg) {
 				if len(m.Data) > 0 { // otherwise it says that there are no responders
 					w.record(responses, m.Data)

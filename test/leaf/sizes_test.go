@@ -22,7 +22,7 @@ func expectNoLoss(t *testing.T, servers ...*member) {
 	t.Helper()
 	for _, s := range servers {
 		for _, line := range s.Log.Lines() {
-			if strings.Contains(line, "onnection closed") && !strings.Contains(line, "Duplicate Route") {
+			if strings.Contains(line, "onnection closed") {
 				t.Errorf("%s: %.200s", s.Name, line)
 			}
 		}
@@ -129,6 +129,7 @@ func startMesh(t *testing.T, config string) *mesh {
 	near := c.ReserveCluster("NEAR", 2, settings{Config: config})
 	far := c.ReserveCluster("FAR", 1, settings{Config: config, Gateways: []string{testcluster.Remote(near[0])}})
 	m := &mesh{entry: near[0], address: near[0].ReserveLeafAddr()}
+	m.entry.Settings.Routes = nil // so that no duplicate route is closed
 	m.entry.Settings.Config += leafBlock(m.address, "")
 	for _, s := range c.Servers {
 		s.Start()
@@ -179,7 +180,8 @@ func TestLongLinesCloseNoConnection(t *testing.T) {
 	t.Log("A leaf node sends lines of the greatest length, to which routes and gateways add the account.")
 	c := offer(t, m.address, `"cluster":"EDGE"`)
 	name := "long." + strings.Repeat("x", 65536-len("long. 0"))
-	c.Send("LS+ "+name+".y\r\n", "LS+ q "+name[2:]+" 1\r\n", "LMSG "+name+" 0\r\n\r\n", "LMSG long.x "+name[8:]+" 0\r\n\r\n")
+	c.Send("LS+ "+name+".y\r\n", "LS+ q "+name[2:]+" 1\r\n")
+	c.Send("LMSG "+name+" 0\r\n\r\n", "LMSG long.x "+name[8:]+" 0\r\n\r\n")
 	c.Send("LS- "+name+".y\r\n", "LS+ done\r\n")
 	m.others[0].AwaitInterest("$G", "done", 1)
 	m.entry.Log.Await("is not passed on")
@@ -246,7 +248,8 @@ func TestOddRepliesAndHeadersCrossEveryConnection(t *testing.T) {
 	c, sent := client(t, m.entry), 0
 	for _, name := range []string{"plain", "queue"} {
 		for _, reply := range []string{"", "|", "+", "5", "a@b", "\x00\v\f"} {
-			do(c, fmt.Sprintf("PUB %s %s 1\r\nx\r\n", name, reply), fmt.Sprintf("HPUB %s\t%s  0 1\r\nx\r\n", name, reply),
+			do(c, fmt.Sprintf("PUB %s %s 1\r\nx\r\n", name, reply),
+				fmt.Sprintf("HPUB %s\t%s  0 1\r\nx\r\n", name, reply),
 				fmt.Sprintf("HPUB %s %s 12 12\r\nNATS/1.0\r\n\r\n\r\n", name, reply))
 			sent += 3
 		}

@@ -7,7 +7,9 @@ import (
 
 func TestPromotedMirrorKnowsTheIDsThatItCopied(t *testing.T) {
 	t.Parallel()
-	for name, window := range map[string]string{"without a window": "", "with a short one": `,"duplicate_window":100000000`} {
+	for name, window := range map[string]string{
+		"without a window": "", "with a short one": `,"duplicate_window":100000000`,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
@@ -30,7 +32,9 @@ func TestPromotedMirrorKnowsTheIDsThatItCopied(t *testing.T) {
 
 func TestAllowingTTLsExpiresTheCopiesThatHaveOne(t *testing.T) {
 	t.Parallel()
-	for name, origin := range map[string]string{"mirror": `"mirror":{"name":"O"}`, "source": `"sources":[{"name":"O"}]`} {
+	for name, origin := range map[string]string{
+		"mirror": `"mirror":{"name":"O"}`, "source": `"sources":[{"name":"O"}]`,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

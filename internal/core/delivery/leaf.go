@@ -76,7 +76,8 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return netio.More
 	}
 	m.queues, m.share = queues, 0
-	if e.mapping != nil || len(e.services) > 0 || len(queues) > 0 {
+	mapped := e.mapping != nil
+	if mapped || len(e.services) > 0 || len(queues) > 0 {
 		if e = s.assignShare(e, m); e == nil {
 			return netio.More
 		}
@@ -86,8 +87,8 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	}
 	if m.StoredSubject != nil {
 		p.checkStoredSubject(e, m)
-	} else if m.share == 0 {
-		return p.publishMapped(e, m)
+	} else if m.share == 0 && !mapped {
+		return p.Publish(m)
 	}
 	return p.publishOrQueue(e, m)
 }
@@ -116,7 +117,7 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 	switch routed := e.routed(s); {
 	case shadow != nil && (e.scope != nil || len(name) == 0): // a mapping function can leave nothing of a subject
 		return false
-	case routed && s.kind == KindRouter && link.Spoke && !bytes.HasPrefix(name, []byte(responsePrefix)):
+	case routed && s.kind == KindRouter && link.Spoke && !s.relaysResponse(name):
 		return false // the entry server has its own connection to the hub
 	case routed && s.leaf != nil && shadow == nil && (link == s.leaf || s.fromCluster(sub)):
 		return false
@@ -133,6 +134,12 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 	e.checked = e.checked || e.scope != nil || s.peer != nil && s.leaf == nil || link.Gate.TracksReplies() ||
 		e.adjustsCopies(sub)
 	return true
+}
+
+// relaysResponse reports whether a message from a route goes on to the hub, as a nats-server expects for the response
+// to an imported service. A server with entry groups has sent it there itself, or returns it through the entry server.
+func (s *Source) relaysResponse(name []byte) bool {
+	return !s.peer.peer.GroupsOnly && bytes.HasPrefix(name, []byte(responsePrefix))
 }
 
 // leafReachesServer reports whether a message from a leaf node may go to the subscription of a route or gateway.

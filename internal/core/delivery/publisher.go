@@ -72,11 +72,6 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 	if e.mapping != nil {
 		e = mt.applyMapping(e)
 	}
-	return p.publishMapped(e, m)
-}
-
-// publishMapped is Publish, given the entry for the subject after mappings.
-func (p *Publisher) publishMapped(e *matchEntry, m *Message) netio.Status {
 	// The usual message needs no trace, inspection or authorization, and follows none that waits for a transform.
 	if !p.inspect && !p.queue.busy() && !needsAuthorization(e, m) && !p.source.mayTrace(m) {
 		if next := e.final(&p.source); next != nil {

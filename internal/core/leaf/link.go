@@ -278,6 +278,7 @@ func (l *link) UseResponse(name []byte) bool {
 // a denied acknowledgement, which every leaf node forwards.
 func (l *link) Denied(name []byte) {
 	switch g := l.state.Load().gate; {
+	case g.userSends.allows(string(name), ""):
 	case g.userSends.allows(withoutGatewayPrefix(string(name)), ""): // as the other side has judged it
 	case g.responses != nil || isServerReply(string(name)):
 		if !l.deniedLogged {

@@ -193,8 +193,10 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 			Account: n.account, RemoteAccount: info.BoundAccount, Cluster: hub.Cluster, Spoke: !r.Hub,
 			Isolated: r.Isolate || m.options.Load().Isolate,
 		},
-		remote: peer.Remote{ID: hub.ID, Name: hub.Name, Headers: hub.Headers,
-			Tracing: hub.Proto >= peerproto.VersionTracing, Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload)},
+		remote: peer.Remote{
+			ID: hub.ID, Name: hub.Name, Headers: hub.Headers, Tracing: hub.Proto >= peerproto.VersionTracing,
+			Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload),
+		},
 		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
 	}, func() {
 		l.dialer.failingSince.Store(nil)

@@ -134,7 +134,8 @@ func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedanti
 
 // checkNew returns an error if the stream cannot have this consumer in addition to its others.
 func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) error {
-	if limit := stream.MaxConsumers; limit > 0 && ordinary(config) && s.countOrdinary() >= limit || s.tierIsFull(config) {
+	streamIsFull := stream.MaxConsumers > 0 && ordinary(config) && s.countOrdinary() >= stream.MaxConsumers
+	if streamIsFull || s.tierIsFull(config) {
 		return api.ErrMaximumConsumersLimit
 	}
 	if stream.Retention == api.WorkQueueRetention {

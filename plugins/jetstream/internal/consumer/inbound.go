@@ -61,7 +61,8 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	}
 	kind, argument := wire.ParseAck(m.Body())
 	ack := engine.Acknowledgement{
-		Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq, Time: metadata.MessageTime(), Answered: len(m.Reply) > 0,
+		Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq, Time: metadata.MessageTime(),
+		Answered: len(m.Reply) > 0,
 	}
 	switch kind {
 	case wire.AckUnknown:
@@ -178,7 +179,8 @@ func (c *Consumer) admitPull(connection uint64, request api.PullRequest, inbox [
 func (c *Consumer) handleFlowResponse(m *broker.Message) {
 	c.touch()
 	var ack engine.Acknowledgement
-	if last := header.Get(m.Header(), wire.HeaderLastStream); len(last) > 0 && c.Config().AckPolicy == api.AckFlowControl {
+	last := header.Get(m.Header(), wire.HeaderLastStream)
+	if len(last) > 0 && c.Config().AckPolicy == api.AckFlowControl {
 		ack.Seq = wire.ParseSequence(last)
 		ack.Position = wire.ParseSequence(header.Get(m.Header(), wire.HeaderLastConsumer))
 	}
