@@ -25,9 +25,11 @@ func (c *codec) subscribe(body []byte) netio.Status {
 			return c.fail(packet.Errorf(packet.ProtocolError, "a shared subscription cannot have the No Local option"))
 		}
 	}
-	response := packet.Suback(c.version, p.ID, make([]byte, len(p.Filters)))
-	if err := c.checkResponse(packet.TypeSuback, response); err != nil {
-		return c.fail(err)
+	if c.maxPacket > 0 {
+		response := packet.Suback(c.version, p.ID, make([]byte, len(p.Filters)))
+		if err := c.checkResponse(packet.TypeSuback, response); err != nil {
+			return c.fail(err)
+		}
 	}
 	return c.offload(func() {
 		codes := c.addFilters(p)

@@ -269,8 +269,13 @@ func TestLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
 	})
 	t.Run("the largest message is retained and delivered", func(t *testing.T) {
 		payload := strings.Repeat("x", 1<<20-46)
-		for _, addr := range addrs[:2] {
-			equal(t, "code", Open(t, addr, 5, persistent("large"+addr)).Publish(retainedAt(2, "big", payload)), 0)
+		for i, addr := range addrs[:2] {
+			first, p := Open(t, addr, 5, persistent("large"+addr)), retainedAt(2, "big", payload)
+			p.ID = 1
+			first.Send(p)
+			equal(t, "code", first.Expect(PUBREC).Code, 0)
+			first.Disconnect()
+			release(Open(t, addrs[1-i], 5, persistent("large"+addr)), 1)
 			watcher.Acknowledge(watcher.Receive("big", payload))
 		}
 	})

@@ -270,3 +270,31 @@ func TestWaitingMessageObeysANewDenyList(t *testing.T) {
 	c.Acknowledge(first)
 	c.Receive("news/open", "")
 }
+
+func TestWillKeepsToThePayloadLimitOfItsAccount(t *testing.T) {
+	t.Parallel()
+	b := start(t, "", `no_auth_user: a
+		accounts { A { jetstream: true, users: [{user: a, password: pw}], limits { max_payload: 100 } } }`)
+	watcher := b.open(t, 4)
+	watcher.Subscribe("will", 0)
+	fits := strings.Repeat("x", 75) // the header takes 25 bytes
+	equal(t, "code", Dial(t, b.addr, 5).Connect(Connect{Will: new(at(0, "will", fits+"x"))}).Code, 0x95)
+	refused := Dial(t, b.addr, 4)
+	refused.Write(Connect{Will: new(at(0, "will", fits+"x"))}.Encode(4))
+	refused.ExpectClosed()
+	Open(t, b.addr, 4, Connect{Will: new(at(0, "will", fits))}).Conn.Close()
+	watcher.Receive("will", fits)
+}
+
+func TestImportOfEverythingCarriesNoCopyPastItsTransforms(t *testing.T) {
+	t.Parallel()
+	_, addr := startWithTransforms(t, `{ name: out, driver: scripted, on: export, subjects: "news" }`, `accounts {
+		A { jetstream: true, users: [{user: a, password: pw}], exports: [{stream: ">"}] }
+		B { jetstream: true, users: [{user: b, password: pw}], imports: [{stream: {account: A, subject: ">"}}] } }`)
+	pub, sub := Open(t, addr, 4, Connect{User: "a", Password: "pw"}), Open(t, addr, 4, Connect{User: "b", Password: "pw"})
+	sub.SubscribeAll(Filter{Topic: "news", QoS: 1})
+	pub.Publish(retainedAt(1, "news", "x"))
+	sub.Receive("news", "[x]")
+	sub.Subscribe("news", 1)
+	sub.Ping()
+}

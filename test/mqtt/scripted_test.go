@@ -19,7 +19,7 @@ type scripted struct{}
 func (scripted) Describe() transform.Description {
 	return transform.Description{
 		Name: "scripted", Options: option.NewTable(), Dependence: transform.OnMessage,
-		Hooks:  transform.OnPublish | transform.OnDeliver | transform.OnIngest,
+		Hooks:  transform.OnPublish | transform.OnDeliver | transform.OnIngest | transform.OnExport,
 		Reads:  transform.Header | transform.Payload | transform.Subscriber,
 		Writes: transform.Header | transform.Payload,
 	}

@@ -126,11 +126,16 @@ func presentedSubject(ctx context.Context, chain *pipeline.Chain, name []byte) [
 	return presented
 }
 
-// hidesInternal reports whether a client's subscription misses a message of MQTT's state that it matches only through
-// a leading wildcard. With transforms, such a message may hold what they would remove.
+// hidesInternal reports whether a client or an importing account misses a message of MQTT's state that it matches only
+// through a leading wildcard. With transforms, such a message may hold what they would remove.
 func (e *matchEntry) hidesInternal(s *Source, sub *Subscription) bool {
-	return s.stagesActive() && sub.target.subscriber != nil && mqttcopy.IsInternal(e.subject) &&
-		!strings.HasPrefix(sub.subject, mqttcopy.Internal)
+	if !s.stagesActive() || !mqttcopy.IsInternal(e.subject) {
+		return false
+	}
+	if sub.shadowOf != nil {
+		return !strings.HasPrefix(sub.shadowOf.stream.Remote, mqttcopy.Internal)
+	}
+	return sub.target.subscriber != nil && !strings.HasPrefix(sub.subject, mqttcopy.Internal)
 }
 
 // DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.

@@ -64,7 +64,8 @@ func (c *apiClient) timeout() time.Duration { return c.account.manager.settings.
 type batch struct {
 	messages []broker.Outgoing
 	requests []batchRequest
-	memory   []byte // backs the messages
+	memory   []byte    // backs the messages
+	scratch  [256]byte // for a header block before it is copied to memory
 }
 
 type batchRequest struct {
@@ -124,7 +125,7 @@ func (c *apiClient) send(b *batch) {
 	if cap(b.memory) <= maxPooledBatch {
 		clear(b.messages)
 		clear(b.requests)
-		*b = batch{b.messages[:0], b.requests[:0], b.memory[:0]}
+		b.messages, b.requests, b.memory = b.messages[:0], b.requests[:0], b.memory[:0]
 		batches.Put(b)
 	}
 }

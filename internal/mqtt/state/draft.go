@@ -174,8 +174,8 @@ func (d *draft) addFilter(f *filterEntry) (err error) {
 	return nil
 }
 
-// reserveInRecord reports whether a filter can be in the session's record. nats-server resumes a session only if the
-// packet identifiers suffice for all its consumers.
+// reserveInRecord reports whether a filter can be in the session's record. The sum of max_ack_pending stays within the
+// packet identifiers, as nats-server requires.
 func (d *draft) reserveInRecord(f *filterEntry) bool {
 	size := filterSize(f.subject)
 	if f.qos > 0 {

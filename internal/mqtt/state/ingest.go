@@ -92,8 +92,7 @@ func (in *ingest) Refused() {
 // storeLocked adds the request that stores m in the message stream of a to b.
 func (in *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
 	s, op, own := in.session, in.op, in.session.account
-	var scratch [128]byte
-	block := a.appendMessageFields(scratch[:0], m.Header(), in.qos, in.retain)
+	block := a.appendMessageFields(b.scratch[:0], m.Header(), in.qos, in.retain)
 	if s.level >= 5 && a == own && !header.Has(m.Header(), property.Origin) {
 		block = appendField(block, property.Origin, s.hash)
 	}

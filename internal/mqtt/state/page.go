@@ -17,7 +17,7 @@ import (
 // scale: a stream admits 1,000 consumers by default, and a record must fit into one message. So further filters are
 // kept in pages. A page has a record of its own, and one consumer for all its filters with QoS above 0.
 //
-// The session's record lists each page like a filter, on a subject that no client can use. A server that knows no
+// The session's record lists each page like a filter, on a subject that no client can use. A Trellis server without
 // pages thus keeps that entry, delivers the consumer's messages with QoS 1, and deletes the consumer with the session.
 
 const (

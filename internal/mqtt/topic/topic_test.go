@@ -61,3 +61,36 @@ func FuzzTopic(f *testing.F) {
 	}
 	f.Fuzz(check)
 }
+
+func TestIndexFindsTheFiltersThatMatch(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(3, 4))
+	pick := func(tokens ...string) string {
+		var picked []string
+		for range 1 + random.IntN(3) {
+			picked = append(picked, tokens[random.IntN(len(tokens))])
+		}
+		return strings.Join(picked, ".")
+	}
+	var index Index[string]
+	filters := make(map[string]bool)
+	for range 3000 {
+		filter, name := pick("a", "$b", "*")+[]string{"", ".>"}[random.IntN(2)], pick("a", "$b")
+		filters[filter] = !filters[filter]
+		if filters[filter] {
+			index.Set(filter, filter)
+		} else {
+			index.Delete(filter)
+		}
+		found := make(map[string]int)
+		index.Match(name, func(f string) bool {
+			found[f]++
+			return true
+		})
+		for f, present := range filters {
+			if want := present && Matches(f, name); found[f] > 1 || (found[f] == 1) != want {
+				t.Fatalf("%q was found %d times for %q", f, found[f], name)
+			}
+		}
+	}
+}
