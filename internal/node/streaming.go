@@ -130,6 +130,8 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	if options.Network, s.streaming.account, err = s.network(o, log); err != nil {
 		return options, err
 	}
+	options.Transforms = streamingTransforms{s.broker.Sessions().Dispatcher(), s.streaming.account}
+	options.BridgeIsClient = natsconn.IsExternal(options.Network)
 	options.HasPermissions = func() bool { return o.Streaming.NATSURL != "" || s.broker.Sessions().AuthRequired() }
 	if plan.Standby != nil {
 		options.OpenEngine = func(ctx context.Context) (*engine.Engine, func(context.Context) error, error) {

@@ -56,7 +56,11 @@ func (s *service) channelLocked(name string) (*channelEntry, error) {
 }
 
 func (s *service) addChannelLocked(name string, log channel.Log) *channelEntry {
-	entry := &channelEntry{Channel: channel.New(name, log, s.Limits.For(name), &s.shared)}
+	transforms := s.Transforms
+	if s.Bridge[name] != "" && s.BridgeIsClient {
+		transforms = nil
+	}
+	entry := &channelEntry{Channel: channel.New(name, log, s.Limits.For(name), transforms, &s.shared)}
 	s.channels[name], s.folded[strings.ToLower(name)] = entry, entry
 	return entry
 }

@@ -26,6 +26,7 @@ var inlinePublish = fastpath.Enabled("stan-inline-publish")
 // intake is the state of one batch of requests. The service's lock guards it.
 type intake struct {
 	publishPrefix   []byte
+	queued          []queuedPublish    // wait for transforms
 	open            []*channel.Channel // have publishes to store
 	acked           []*channel.Channel // must be woken
 	messages, bytes uint64             // of the publishes
@@ -114,6 +115,9 @@ func (s *service) drained() {
 // flushLocked stores the collected publishes, and wakes the channels that got acknowledgements.
 func (s *service) flushLocked() {
 	in := &s.intake
+	if len(in.queued) > 0 {
+		s.transformQueuedLocked()
+	}
 	if in.messages > 0 {
 		s.shared.Traffic.InMessages.Add(in.messages)
 		s.shared.Traffic.InBytes.Add(in.bytes)
@@ -173,26 +177,35 @@ func (s *service) publishLocked(m *natsconn.Message) {
 		s.refusePublish(m, &p, errOtherChannel)
 		return
 	}
-	if entry == nil || entry.deleting {
-		name := string(p.Channel)
-		if !s.serves(name) {
-			return
-		}
-		var err error
-		if entry, err = s.channelLocked(name); err != nil {
-			s.refusePublish(m, &p, err)
-			return
-		}
+	if entry == nil && !s.serves(string(p.Channel)) {
+		return
 	}
 	if s.Tracef != nil {
 		s.Tracef("[Client:%s] Received message from publisher subj=%q guid=%q", publisher.ID, p.Channel, p.GUID)
+	}
+	if s.needsTransformsLocked(p.Channel) {
+		in.run = 0 // transforms may block, so they do not run on the publisher's goroutine
+		s.queueLocked(&p, m.Reply)
+		return
+	}
+	if entry == nil || entry.deleting {
+		var err error
+		if entry, err = s.channelLocked(string(p.Channel)); err != nil {
+			s.refusePublish(m, &p, err)
+			return
+		}
 	}
 	if in.lastPublisher != publisher {
 		in.lastPublisher, in.run = publisher, 0
 	}
 	in.run = min(in.run+1, solePublisherRun)
-	if entry.Add(&p, m.Reply) {
-		in.open = append(in.open, entry.Channel)
+	s.addLocked(entry, &p, m.Reply)
+}
+
+// addLocked adds a message to the batch that the next flush stores.
+func (s *service) addLocked(entry *channelEntry, p *wire.Publish, replyTo []byte) {
+	if entry.Add(p, replyTo) {
+		s.intake.open = append(s.intake.open, entry.Channel)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
@@ -63,6 +64,11 @@ type Options struct {
 	Cluster      *ClusterOptions // nil: not clustered
 	// Bridge maps channels to the JetStream streams that hold their messages.
 	Bridge map[string]string
+
+	// Transforms, if set, applies to the messages of channels. BridgeIsClient says that the connections of Network are
+	// ordinary clients, so that their NATS server runs the transforms of bridged channels.
+	Transforms     channel.Transforms
+	BridgeIsClient bool
 
 	// Log receives complete sentences such as "Streaming Server is ready". The owner adds any prefix. nil discards.
 	Log *slog.Logger

@@ -26,6 +26,7 @@ var errNoJetStream = errors.New("JetStream does not answer; it must be enabled f
 
 // apiError is an error of JetStream.
 type apiError struct {
+	Status      int    `json:"code"`
 	Code        int    `json:"err_code"`
 	Description string `json:"description"`
 }
@@ -35,6 +36,13 @@ func (e *apiError) Error() string { return e.Description }
 func hasCode(err error, code int) bool {
 	e, ok := errors.AsType[*apiError](err)
 	return ok && e.Code == code
+}
+
+// isRejection reports whether a deliver transform has rejected the message that a get asks for.
+func isRejection(err error) bool {
+	const forbidden = 403
+	e, ok := errors.AsType[*apiError](err)
+	return ok && e.Status == forbidden
 }
 
 // streamConfig has the settings of a stream that the bridge sets or checks.

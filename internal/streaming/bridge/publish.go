@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -151,6 +152,9 @@ func (p *publisher) answered(m *natsconn.Message) {
 func parseAck(m *natsconn.Message, stream string) (engine.Outcome, bool) {
 	if natsconn.IsNoResponders(m) {
 		return engine.Outcome{Err: errNoStream}, true
+	}
+	if status, _ := header.Status(m.Header); bytes.HasPrefix(status, []byte("403 ")) { // of a publish transform
+		return engine.Outcome{Err: fmt.Errorf("stan: %s", status[len("403 "):])}, true
 	}
 	var ack struct {
 		Stream string    `json:"stream"`

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -29,7 +30,12 @@ func (l *Log) Read(ctx context.Context, from uint64, n int, f *storage.Frame) er
 		}
 	}
 	// A replica that answers direct gets may be behind, so only the leader can say that there is no message.
+	state := l.State()
 	r, err := l.getNext(ctx, map[string]any{"seq": from})
+	if r == nil && (err == nil || isRejection(err)) && from <= state.Last && natsconn.IsExternal(l.Network) {
+		// A deliver transform of the NATS server may hide the next message, and with it all later ones.
+		r, err = &storage.Record{Seq: min(max(from, state.First), state.Last), Time: store.Withheld}, nil
+	}
 	if r != nil {
 		f.Add(r, storage.AllFields)
 	}

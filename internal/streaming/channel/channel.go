@@ -20,7 +20,8 @@ type Log interface {
 	// gets it back, in order and one batch at a time.
 	Append(b *engine.Batch)
 	AppendInline(b *engine.Batch, release func())
-	// Read fills f with up to n messages from a sequence on. f is empty if there are none.
+	// Read fills f with up to n messages from a sequence on. f is empty if there are none. In their place it may hold
+	// one record whose time is store.Withheld.
 	Read(ctx context.Context, from uint64, n int, f *storage.Frame) error
 	// Seek returns the sequence of the first message at or after t, or 0 if there is none.
 	Seek(ctx context.Context, t time.Time) (uint64, error)
@@ -55,6 +56,8 @@ type Channel struct {
 	limits limits.Channel
 	shared *Shared
 
+	transforms Transforms // of deliveries; may be nil
+
 	open    *engine.Batch // collects publishes until Take
 	scratch []byte        // of Add
 	direct  sender        // of Settled
@@ -78,10 +81,10 @@ type Channel struct {
 	stopped         bool // there will be no more rounds
 }
 
-// New returns a channel that does not deliver until Start.
-func New(name string, log Log, l limits.Channel, shared *Shared) *Channel {
+// New returns a channel that does not deliver until Start. transforms may be nil.
+func New(name string, log Log, l limits.Channel, transforms Transforms, shared *Shared) *Channel {
 	return &Channel{
-		name: name, log: log, limits: l, shared: shared, named: make(map[groupKey]*group),
+		name: name, log: log, limits: l, transforms: transforms, shared: shared, named: make(map[groupKey]*group),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), lastActivity: time.Now(),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -169,8 +170,15 @@ func (d *deliverer) deliverNew(ctx context.Context, g *group) {
 		g.lastSent, g.due, g.changed = messages[i].seq, min(g.due, deadline), true
 		s.Trace("Delivering", messages[i].seq)
 		d.out.deliver(s.inbox, p.bytes(&messages[i]))
+		for _, part := range p.laterParts[messages[i].seq] {
+			d.out.deliver(s.inbox, part)
+		}
 	}
-	if len(messages) > 0 && g.lastSent < last {
+	if g.lastSent < p.last { // transforms have dropped the rest of the page
+		g.lastSent = p.last
+		g.changed = true
+	}
+	if p.last >= next && g.lastSent < last {
 		d.Wake()
 	}
 }
@@ -181,7 +189,7 @@ func (d *deliverer) freshPage(seq uint64) *page {
 	if len(d.batches) == 0 || !deliverFromBatch || seq < d.batches[0].Messages[0].Outcome.Seq {
 		return nil
 	}
-	if len(p.messages) == 0 {
+	if len(p.messages) == 0 && !d.transformsDeliveries() {
 		d.encodeBatches()
 	}
 	if !p.covers(seq) {
@@ -200,7 +208,7 @@ func (d *deliverer) encodeBatches() {
 			if m.Outcome.Err != nil || m.Outcome.Time == 0 || p.first != 0 && m.Outcome.Seq != p.last+1 {
 				return
 			}
-			p.add(d.name, m.Outcome.Seq, m.Outcome.Time, m.Header, m.Body)
+			p.add(d.name, m.Outcome.Seq, m.Outcome.Time, store.Reply(m.Header), m.Body)
 			p.first = p.messages[0].seq
 		}
 	}
@@ -217,6 +225,9 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 	}
 	p.reset()
 	err := d.log.Read(ctx, from, n, &d.frame)
+	if err == nil {
+		err = d.addRecords(ctx, p, d.frame.Records)
+	}
 	if err != nil && !d.failing && ctx.Err() == nil {
 		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%v)", d.name, from, err))
 	}
@@ -225,10 +236,21 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 		d.failing, d.failed = true, true
 		return nil
 	}
-	for i := range d.frame.Records {
-		r := &d.frame.Records[i]
-		p.add(d.name, r.Seq, r.Time, r.Header, r.Payload)
-	}
 	p.first = from
 	return p
+}
+
+func (d *deliverer) addRecords(ctx context.Context, p *page, records []storage.Record) error {
+	if len(records) == 1 && records[0].Time == store.Withheld {
+		p.last = records[0].Seq
+		return nil
+	}
+	if d.transformsDeliveries() {
+		return d.addTransformed(ctx, p, records)
+	}
+	for i := range records {
+		r := &records[i]
+		p.add(d.name, r.Seq, r.Time, store.Reply(r.Header), r.Payload)
+	}
+	return nil
 }

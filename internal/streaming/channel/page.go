@@ -3,18 +3,20 @@ package channel
 import (
 	"sort"
 
-	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/internal/streaming/wire"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // maxPageMessages bounds the messages that one read returns.
 const maxPageMessages = 1024
 
-// page holds all messages of a range of sequences, encoded for their first delivery.
+// page holds the deliverable messages of a range of sequences, encoded for their first delivery.
 type page struct {
 	first, last uint64 // of the range; 0 if the page is empty
 	messages    []encoded
 	memory      []byte
+	// laterParts has the parts after the first of the messages that a transform has split, by sequence.
+	laterParts map[uint64][][]byte
 }
 
 type encoded struct {
@@ -25,11 +27,26 @@ type encoded struct {
 
 func (p *page) reset() { *p = page{messages: p.messages[:0], memory: p.memory[:0]} }
 
-func (p *page) add(channel string, seq uint64, time int64, header, body []byte) {
+func (p *page) add(channel string, seq uint64, time int64, reply, body []byte) {
 	start := len(p.memory)
-	p.memory = wire.AppendMessage(p.memory, seq, channel, store.Reply(header), body, time)
+	p.memory = wire.AppendMessage(p.memory, seq, channel, reply, body, time)
 	p.messages = append(p.messages, encoded{seq, time, start, len(p.memory)})
 	p.last = seq
+}
+
+// addParts adds what the deliver transforms have made of a message. Clients acknowledge by channel and sequence, so all
+// parts keep those.
+func (p *page) addParts(channel string, seq uint64, time int64, parts []transform.Message) {
+	if len(parts) == 0 {
+		return
+	}
+	p.add(channel, seq, time, parts[0].Reply, parts[0].Payload)
+	for _, part := range parts[1:] {
+		if p.laterParts == nil {
+			p.laterParts = make(map[uint64][][]byte)
+		}
+		p.laterParts[seq] = append(p.laterParts[seq], wire.AppendMessage(nil, seq, channel, part.Reply, part.Payload, time))
+	}
 }
 
 func (p *page) covers(seq uint64) bool { return p.first != 0 && p.first <= seq && seq <= p.last }

@@ -27,7 +27,7 @@ func (d *deliverer) redeliver(ctx context.Context, g *group) bool {
 			d.mu.Unlock()
 			return false
 		}
-		for ; len(rest) > 0 && (rest[0] <= p.last || len(p.messages) == 0); rest = rest[1:] {
+		for ; len(rest) > 0 && (rest[0] <= p.last || p.last == 0); rest = rest[1:] {
 			d.resendLocked(g, rest[0], p)
 		}
 		d.mu.Unlock()
@@ -60,7 +60,7 @@ func (d *deliverer) findExpired(g *group) []uint64 {
 	return d.expired
 }
 
-// resendLocked redelivers one message, which is in from unless it was removed.
+// resendLocked redelivers one message, which is in from unless it was removed or a transform withholds it.
 func (d *deliverer) resendLocked(g *group, seq uint64, from *page) {
 	p := g.pending.find(seq)
 	if p == nil || !p.holder.ready {
@@ -88,8 +88,16 @@ func (d *deliverer) resendLocked(g *group, seq uint64, from *page) {
 	}
 	p.redeliveries++
 	g.due = min(g.due, p.deadline)
-	start := len(d.resending)
-	d.resending = wire.AppendRedelivery(append(d.resending, from.bytes(&messages[0])...), p.redeliveries)
 	p.holder.Trace("Redelivering", p.seq)
+	d.resend(p, from.bytes(&messages[0]))
+	for _, part := range from.laterParts[seq] {
+		d.resend(p, part)
+	}
+}
+
+// resend sends an encoded message, marked as a redelivery.
+func (d *deliverer) resend(p *pending, message []byte) {
+	start := len(d.resending)
+	d.resending = wire.AppendRedelivery(append(d.resending, message...), p.redeliveries)
 	d.out.deliver(p.holder.inbox, d.resending[start:])
 }

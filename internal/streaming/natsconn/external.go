@@ -21,6 +21,12 @@ const (
 // meanwhile. url may be a list with commas, and options add credentials, TLS and callbacks.
 func External(url string, options ...nats.Option) Network { return external{url, options} }
 
+// IsExternal reports whether [External] has made the network.
+func IsExternal(n Network) bool {
+	_, is := n.(external)
+	return is
+}
+
 type external struct {
 	url     string
 	options []nats.Option

@@ -109,6 +109,9 @@ func AppendReplyHeader(dst, reply []byte) []byte {
 	return w.End()
 }
 
+// Withheld is the time of a record that has only a sequence. It says that the log has nothing to deliver up to there.
+const Withheld = -1 << 63
+
 // Reply returns the reply subject in a header block.
 func Reply(block []byte) []byte {
 	if len(block) == 0 {

@@ -1,0 +1,65 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// HookApplies reports whether a transform at a hook point selects a subject. It does not block.
+func (d *Dispatcher) HookApplies(at pipeline.HookPoint, subject []byte) bool {
+	p := d.pipeline.Load()
+	return p != nil && slices.ContainsFunc(p.At(at.Hook), func(s pipeline.Stage) bool {
+		return s.Concerns(at.Account, at.Connection, subject)
+	})
+}
+
+// HookResult is what the transforms at a hook point have made of one message.
+type HookResult struct {
+	Outputs []transform.Message
+	// Stage is the transform that has rejected the message or a part of it, or "".
+	Stage, Reason string
+	// Failed means that the rejection is for lack of a result.
+	Failed bool
+}
+
+// RunHook runs the transforms at a hook point on messages that are not published on a subject. It calls result for
+// each message in order; the outputs are valid during that call. It may block.
+func (d *Dispatcher) RunHook(
+	ctx context.Context, at pipeline.HookPoint, batch []transform.Message, result func(n int, r HookResult),
+) error {
+	p := d.acquirePipeline()
+	if p == nil {
+		for n := range batch {
+			result(n, HookResult{Outputs: batch[n : n+1 : n+1]})
+		}
+		return nil
+	}
+	defer p.Release()
+	a, err := d.Account(at.Account)
+	if err != nil {
+		return err
+	}
+	run := pipeline.NewRun(pipeline.NewChain(p, at), &ingestOwner{d, a})
+	defer run.Release()
+	for _, m := range batch {
+		run.Add(m, 0, 0, pipeline.MaxOutputs)
+	}
+	run.Execute(ctx)
+	var r HookResult
+	for n := range batch {
+		r.Outputs = r.Outputs[:0]
+		for _, item := range run.Outputs(n) {
+			r.Outputs = append(r.Outputs, item.Message)
+		}
+		r.Stage, r.Reason, _ = run.Rejection(n)
+		r.Failed = r.Reason == pipeline.NoResult
+		if r.Stage != "" {
+			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
+		}
+		result(n, r)
+	}
+	return nil
+}
