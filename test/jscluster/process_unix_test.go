@@ -36,7 +36,13 @@ type process struct {
 
 type processes []*process
 
-func startProcesses(t *testing.T, n int) (all processes) {
+func startProcesses(t *testing.T, n int) processes {
+	t.Helper()
+	return startProgram(t, n, "")
+}
+
+// startProgram starts a cluster of a program, or of the one under test if that is "".
+func startProgram(t *testing.T, n int, program string) (all processes) {
 	t.Helper()
 	var routes []string
 	for range n {
@@ -45,7 +51,7 @@ func startProcesses(t *testing.T, n int) (all processes) {
 	for i, route := range routes {
 		p := &process{t: t, name: fmt.Sprint("n", i+1)}
 		p.options = server.Options{
-			Listen: freeport.Addr(t), Dir: t.TempDir(), Args: []string{"-m", "-1"},
+			Listen: freeport.Addr(t), Dir: t.TempDir(), Args: []string{"-m", "-1"}, Program: program,
 			Config: fmt.Sprintf("server_name: %s\njetstream { store_dir: js }\n"+
 				"cluster { name: C1, listen: %s, routes: [%s] }\n%s",
 				p.name, strings.Replace(route, "nats-route://", "", 1), strings.Join(routes, ", "), accounts),

@@ -1,0 +1,71 @@
+//go:build unix
+
+package jscluster
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// releasedVariable names the program of the last release.
+const releasedVariable = "TRELLIS_TEST_RELEASED"
+
+func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
+	t.Parallel()
+	released := os.Getenv(releasedVariable)
+	if released == "" {
+		t.Skipf("runs with the program of the last release in %s", releasedVariable)
+	}
+	const current = ""
+	all := startProgram(t, 3, released)
+	app := all[0].connect("app")
+	app.create("S", 3, "")
+	app.create("OLD0", 1, "")
+	_, err := app.CreateConsumer(app.ctx, "S", jetstream.ConsumerConfig{Durable: "C"})
+	check(t, err)
+
+	var last, acked uint64
+	for i, step := range []struct {
+		server  int
+		program string
+	}{{0, current}, {1, current}, {1, released}, {0, released}, {0, current}, {1, current}, {2, current}} {
+		p := all[step.server]
+		app = all.except(p.name)[0].connect("app")
+		last = app.publishDuring("S", last+1, func() {
+			p.Stop()
+			p.options.Program = step.program
+			p.start()
+			all.awaitHealthy()
+		})
+		app.lead("S", p.name)
+		acked = app.acknowledge("S", "C", acked, last)
+
+		// Each program deletes and scales what another has created.
+		p.connect("sys").leadMeta(p)
+		older, newer := fmt.Sprint("OLD", i), fmt.Sprint("OLD", i+1)
+		app.create(newer, 1, "")
+		app.publish(older, 1, 2)
+		for _, replicas := range []int{3, 1, 2} {
+			app.update(older, replicas, "")
+		}
+		app.expectMessages(older, 2)
+		app.must("STREAM.DELETE."+older, "", nil)
+	}
+	app.expectMessages("S", last)
+	var names api.StreamNamesResponse
+	app.must("STREAM.NAMES", "", &names)
+	if fmt.Sprint(names.Streams) != "[OLD7 S]" {
+		t.Errorf("the streams are %v", names.Streams)
+	}
+}
+
+// leadMeta asks the meta leader to hand over to a server. It refuses if that is the server itself.
+func (c *client) leadMeta(p *process) {
+	c.t.Helper()
+	c.call("META.LEADER.STEPDOWN", `{"placement":{"preferred":"`+p.name+`"}}`, nil)
+}
