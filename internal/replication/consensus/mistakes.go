@@ -10,4 +10,5 @@ const (
 	NoEpochCheck          invariant.Mistake = "an entry applies whatever its epoch and number"
 	SplitVote             invariant.Mistake = "the term and the candidate of a vote are written separately"
 	FounderSkipsProbation invariant.Mistake = "a founder without state votes without asking the other servers"
+	IgnoresWitnesses      invariant.Mistake = "a replica on probation votes whatever its witnesses know"
 )

@@ -133,7 +133,7 @@ func (in *instance) supports(candidate string, last entryID) bool {
 	}
 	g.mu.Unlock()
 	states := in.witnessStates()
-	if rolledBack || states == nil {
+	if rolledBack || states == nil || g.node.mistakes.Has(IgnoresWitnesses) {
 		return !rolledBack
 	}
 	g.mu.Lock()

@@ -74,8 +74,10 @@ type Options struct {
 
 // The mistakes that a simulation can plant.
 const (
-	// FoundsAgain lets a server found a group that may have run before.
+	// FoundsAgain lets a server turn a plain stream into a group that may have run before.
 	FoundsAgain invariant.Mistake = "founds a group again"
+	// FoundsWithoutData makes a server without data one of the founders of a group that may have run before.
+	FoundsWithoutData invariant.Mistake = "is a founder again"
 	// AdoptsDeleted makes a server treat every stray as a stream that the cluster has never had.
 	AdoptsDeleted invariant.Mistake = "adopts a deleted stream"
 	// HealthyAsLearner makes a server healthy before it votes.

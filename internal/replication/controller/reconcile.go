@@ -50,7 +50,7 @@ func (c *Copy) wanted(a *meta.Assignment) Assignment {
 	want := Assignment{
 		Role: a.Role(owner.server), Trust: owner.Trust(), Current: owner.options.Catalog.Current(),
 		Removed: owner.removed.Load(), Replicated: owner.replicated(a), Lineage: a.Lineage, Changing: a.Change != nil,
-		NewGroup: c.isNewGroup(a.Lineage) || owner.options.Mistakes.Has(FoundsAgain),
+		NewGroup: c.isNewGroup(a.Lineage),
 	}
 	switch origin := a.Origin(); {
 	case origin == owner.server || !want.Replicated:
@@ -58,7 +58,16 @@ func (c *Copy) wanted(a *meta.Assignment) Assignment {
 	case origin != "":
 		want.Origin = OtherServer
 	}
-	if want.Role == meta.Leaving && owner.options.Mistakes.Has(DeletesLeaving) {
+	return c.withMistakes(want)
+}
+
+// withMistakes changes nothing outside simulations.
+func (c *Copy) withMistakes(want Assignment) Assignment {
+	planted := c.controller.options.Mistakes
+	if planted.Has(FoundsAgain) && c.Stream() != nil || planted.Has(FoundsWithoutData) && want.Origin == NoOrigin {
+		want.NewGroup = true
+	}
+	if planted.Has(DeletesLeaving) && want.Role == meta.Leaving {
 		want.Role = meta.Obsolete
 	}
 	return want

@@ -1,0 +1,276 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/controller"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/simkit"
+)
+
+const (
+	kind      = "simulation"
+	account   = "A"
+	dataStore = "data"
+	// messageLog is the last byte of the ID of a stream's message log.
+	messageLog = 1
+)
+
+// disks are a server's storage: one disk for its streams, and one for the meta group.
+type disks struct{ data, meta *faulty.Disk }
+
+func newDisks() disks { return disks{faulty.New(), faulty.New()} }
+
+// after returns what a crash leaves.
+func (d disks) after(loss faulty.Loss) disks { return disks{d.data.Crash(loss), d.meta.Crash(loss)} }
+
+// server is one run of a server, from its start to its end.
+type server struct {
+	cluster *cluster
+	name    string
+	disks   disks
+
+	engine     *engine.Engine
+	transport  *transport.Transport
+	meta       *meta.Cluster
+	controller *controller.Controller
+	feed       *controller.Feed
+	closers    []func() // in the order of acquisition
+
+	alive   atomic.Bool // false from the moment of a crash
+	stalled atomic.Bool // its data disk does not complete durable writes
+}
+
+func (s *server) openStore(name string, disk *faulty.Disk) (opened *store.Store, incarnation uint64, err error) {
+	ctx, driver := context.Background(), file.Driver{Disk: disk}
+	const text = `{"dir": "x", "journal_size": 131072, "segment_size": 32768, "reserve": 0}`
+	settings, err := conformance.Settings(s.cluster.t, driver.Describe().Options, text)
+	if err != nil {
+		return nil, 0, err
+	}
+	opened, err = store.Open(ctx, store.Options{
+		Name: name, Driver: driver, Settings: settings, Host: new(conformance.Host), Log: s.cluster.Logger(s.name),
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	s.closers = append(s.closers, func() { _, _ = opened.Close(ctx) })
+	incarnation, err = opened.Incarnation(ctx)
+	return opened, incarnation, err
+}
+
+func (s *server) openEngine() (incarnation uint64, err error) {
+	data, incarnation, err := s.openStore(dataStore, s.disks.data)
+	if err != nil {
+		return 0, err
+	}
+	stores := simkit.SlowStores{Stores: enginetest.Shelf{dataStore: {Store: data}}, Delay: s.sync, Inspect: s.inspect}
+	s.engine, err = engine.Open(context.Background(), engine.Options{Stores: stores, Log: s.cluster.Logger(s.name)})
+	if err == nil {
+		s.closers = append(s.closers, func() { _ = s.engine.Close(context.Background()) })
+	}
+	return incarnation, err
+}
+
+// open assembles the server as internal/node does.
+func (s *server) open(level int) error {
+	c, ctx, log := s.cluster, context.Background(), s.cluster.Logger(s.name)
+	incarnation, err := s.openEngine()
+	if err != nil {
+		return err
+	}
+	metaStore, _, err := s.openStore("meta", s.disks.meta)
+	if err != nil {
+		return err
+	}
+	var connection *endpoint
+	s.transport, err = transport.New(transport.Options{
+		Name: s.name, Log: log, Connect: func(receive func([]byte)) (transport.Endpoint, error) {
+			connection = c.network.connect(s.name, receive)
+			return connection, nil
+		},
+	})
+	if err != nil {
+		return err
+	}
+	connection.transport.Store(s.transport)
+	node := consensus.NewNode(consensus.Options{
+		Server: s.name, Network: s.transport, Logger: log, Loading: true, Seed: c.identifiers.Uint64(),
+		Mistakes: c.mistakes,
+	})
+	s.closers = append(s.closers, s.transport.Close, node.Close)
+	s.meta, err = meta.Open(ctx, meta.Options{
+		Transport: s.transport, Node: node, Store: metaStore, Topology: s.topology, Log: log, Level: level,
+		Random: c.identifiers.Uint64, Self: meta.ServerInfo{
+			Cluster: "C", Tags: []string{s.name}, File: meta.StoreInfo{Incarnation: incarnation, Capacity: -1},
+		},
+	})
+	if err != nil {
+		return err
+	}
+	replica.ExpectStored(node, s.engine)
+	s.controller = controller.New(ctx, controller.Options{
+		Engine: s.engine, Node: node, Catalog: s.meta, Log: log, Kind: kind,
+		Incarnation: func(string) uint64 { return incarnation },
+		NewService:  func(local *controller.Copy) controller.Service { return &service{server: s, local: local} },
+		LogBytes:    c.logBytes, CheckInterval: time.Second, Mistakes: c.mistakes,
+	})
+	s.feed = controller.NewFeed(s.controller, s.meta, func(e *engine.Stream) (meta.Spec, error) {
+		return specOf(e.Name().Stream, 1), nil
+	})
+	s.feed.Start()
+	s.closers = append(s.closers, func() { s.meta.Close(ctx) }, func() { s.controller.Close(ctx) }, s.feed.Close)
+	return nil
+}
+
+func specOf(name string, replicas int) meta.Spec {
+	return meta.Spec{Account: account, Name: name, Replicas: replicas, Config: []byte(name)}
+}
+
+// topology is that of a server whose routes list all others.
+func (s *server) topology() meta.Topology {
+	linked := s.transport.Peers()
+	return meta.Topology{Peers: linked, Configured: linked, Unanswered: len(s.cluster.names) - 1 - len(linked)}
+}
+
+func (s *server) close() {
+	for _, release := range slices.Backward(s.closers) {
+		release()
+	}
+}
+
+// sync takes the time of a durable write.
+func (s *server) sync() {
+	time.Sleep(200*time.Microsecond + upTo(s.cluster.delays, 2*time.Millisecond))
+	for s.alive.Load() && s.stalled.Load() {
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// inspect checks that the meta group has ordered each deletion of a stream's data.
+func (s *server) inspect(batch *storage.Batch) {
+	for _, op := range batch.Ops {
+		id := meta.ID(op.Log[:len(meta.ID{})])
+		if op.Kind != storage.Drop || op.Log[len(id)] != messageLog || s.meta == nil || !s.alive.Load() {
+			continue
+		}
+		a := s.meta.Get(id)
+		ordered := s.meta.Disowns(id) || a != nil && a.Role(s.name) == meta.Obsolete
+		if !ordered && !s.cluster.history.wasDestroyed(id) && !s.wasDisowned(id) {
+			s.cluster.Violate("%s deletes its copy of %v without an order: %+v", s.name, id, a)
+		}
+	}
+}
+
+// wasDisowned reports whether the deletion of an old copy has begun. The server may have become a member since.
+func (s *server) wasDisowned(id meta.ID) bool {
+	a := s.meta.Get(id)
+	if a == nil {
+		return false
+	}
+	_, released := a.Released[s.name]
+	return released && s.cluster.Count("Deleting an old copy") > 0
+}
+
+// health is what /healthz reports.
+func (s *server) health() error {
+	if err := s.feed.Health(); err != nil {
+		return fmt.Errorf("%s %w", s.name, err)
+	}
+	for _, local := range s.controller.Copies() {
+		a := local.Assignment()
+		if err := local.Health(); err != nil && a.Role(s.name) != meta.Obsolete {
+			return fmt.Errorf("%s on %s: %w", a.Name, s.name, err)
+		}
+	}
+	return nil
+}
+
+// service is the frontend of a copy. It passes the outcome of each publish to the channel in its tag.
+type service struct {
+	controller.Offline
+	server  *server
+	local   *controller.Copy
+	adopted atomic.Pointer[engine.Stream]
+}
+
+func (*service) Admit(_, _ int64) error { return nil }
+func (*service) Sync()                  {}
+
+func (*service) Settings(*meta.Assignment, bool) (engine.Settings, error) {
+	return engine.Settings{Store: dataStore}, nil
+}
+
+func (f *service) Maintain(context.Context) error {
+	if plain := f.local.Stream(); f.local.Replica() == nil && f.adopted.Load() != plain {
+		plain.Adopt(f)
+		f.adopted.Store(plain)
+	}
+	return nil
+}
+
+func (f *service) Settled(batches []*engine.Batch) {
+	for _, b := range batches {
+		if f.server.alive.Load() {
+			b.Messages[0].Tag.(chan engine.Outcome) <- b.Messages[0].Outcome
+		}
+	}
+}
+
+// writable returns the stream if this server takes its writes, or nil.
+func (f *service) writable() *engine.Stream {
+	stream := f.local.Stream()
+	if !f.local.Leads() || f.local.Replica() == nil && f.adopted.Load() != stream {
+		return nil
+	}
+	return stream
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// publish stores a message, and returns its sequence. The body is padded with blanks to a size.
+func publish(stream *engine.Stream, body string, size int) (uint64, error) {
+	answer := make(chan engine.Outcome, 1)
+	m := engine.Message{Subject: []byte("s"), Body: fmt.Appendf(nil, "%-*s", size, body), Tag: answer}
+	stream.Append(&engine.Batch{Messages: []engine.Message{m}})
+	select {
+	case outcome := <-answer:
+		return outcome.Seq, outcome.Err
+	case <-time.After(time.Second):
+		return 0, errNoAnswer
+	}
+}
+
+// contents returns the bodies of all messages by sequence.
+func contents(stream *engine.Stream) (map[uint64]string, error) {
+	all := make(map[uint64]string)
+	var f storage.Frame
+	for q := (engine.Lookup{Select: engine.From, Messages: 1000}); ; {
+		_, err := stream.Get(context.Background(), &q, &f)
+		if errors.Is(err, engine.ErrNotFound) {
+			return all, nil
+		} else if err != nil {
+			return nil, err
+		}
+		for _, r := range f.Records {
+			all[r.Seq] = string(bytes.TrimSpace(r.Payload))
+			q.Seq = r.Seq + 1
+		}
+	}
+}
