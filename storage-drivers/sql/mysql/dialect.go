@@ -33,6 +33,8 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 		Migrations: migrations,
 		Views:      views,
 		Prepare:    s.prepare,
+		Label:      label,
+		Evict:      evict,
 		Fault:      fault,
 	}
 }
@@ -59,8 +61,8 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	if err := verifyServer(ctx, conn); err != nil {
 		return 0, err
 	}
-	// A transaction of a broker that cannot be reached any more must not keep others from taking over. MySQL has
-	// no such setting.
+	// A transaction of a broker that cannot be reached any more must not keep others from taking over, even if
+	// they may not end its connection. MySQL has no such setting.
 	_, err := conn.ExecContext(ctx, "SET SESSION idle_transaction_timeout = ?", int64(2*s.timeout/time.Second)+1)
 	if err != nil && number(err) != unknownVariable {
 		return 0, err

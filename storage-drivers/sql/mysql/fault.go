@@ -18,6 +18,7 @@ const (
 	databaseMissing      = 1049
 	tableExists          = 1050
 	serverShutdown       = 1053
+	unknownConnection    = 1094
 	tableFull            = 1114
 	commandDenied        = 1142
 	unknownVariable      = 1193

@@ -31,6 +31,7 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Arrays:     arrayType,
 		Migrations: migrations,
 		Views:      views,
+		Evict:      evict,
 		Fault:      fault,
 	}
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {
@@ -80,7 +81,8 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 		commit = "SELECT set_config('synchronous_commit', 'on', true) " +
 			"WHERE current_setting('synchronous_commit') = 'off'"
 	}
-	// A transaction of a broker that cannot be reached any more must not keep others from taking over.
+	// A transaction of a broker that cannot be reached any more must not keep others from taking over, even if
+	// they may not end its session.
 	const idle = "idle_in_transaction_session_timeout"
 	text := "BEGIN ISOLATION LEVEL READ COMMITTED"
 	for _, setting := range []struct{ name, statement string }{

@@ -148,6 +148,7 @@ func (s *Store) resume(ctx context.Context) error {
 		w.discard()
 		return err
 	}
+	s.label(ctx, w.conn)
 	s.writer, s.unsure = w, false
 	return nil
 }

@@ -41,6 +41,11 @@ type Dialect struct {
 	// Prepare makes a connection ready to write, and tells how durable what it commits will
 	// be. It fails if the database is too old or less durable than the settings ask for.
 	Prepare func(ctx context.Context, conn *sql.Conn) (storage.Class, error)
+	// Label marks the connection with which a holder of the store writes, so that Evict finds it; may be nil.
+	Label func(ctx context.Context, conn *sql.Conn, holder string) error
+	// Evict ends the session in which a holder keeps the row of the given table locked, and reports whether there was
+	// one; may be nil.
+	Evict func(ctx context.Context, db *sql.DB, table, holder string) (ended bool, err error)
 	// Committing is called in each transaction that writes batches, before it is committed; may be nil.
 	Committing func()
 	// Fault tells what an error of the database means.

@@ -66,7 +66,7 @@ func (r *storeRow) notAfter(other *storeRow) bool {
 // what is read after it is final.
 func (s *Store) begin(ctx context.Context, w *writer) (storage.Opening, error) {
 	conn := w.conn
-	result, err := conn.ExecContext(ctx, s.tables.sql("UPDATE {store} SET epoch = epoch"))
+	result, err := s.lockRow(ctx, conn)
 	if err != nil {
 		return storage.Opening{}, err
 	}

@@ -168,6 +168,9 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 			opening.Unwritable = unwritable
 		}
 	}
+	if err == nil {
+		s.label(ctx, w.conn)
+	}
 	opening.Class = class
 	return opening, err
 }
