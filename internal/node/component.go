@@ -92,6 +92,15 @@ func (n *Node) newComponents() []Component {
 
 func (c *Component) enabled(o *config.Options) bool { return c.Enabled == nil || c.Enabled(o) }
 
+// stop gives the component its own deadline, so that a slow one takes no time from the stores.
+func (c *Component) stop() {
+	if c.Stop != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+		defer cancel()
+		c.Stop(ctx)
+	}
+}
+
 // OnCommit is a prepared change that holds no resources, so there is nothing to abort.
 type OnCommit func()
 

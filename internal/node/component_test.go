@@ -189,3 +189,20 @@ func TestEngineOpensForAFrontendOtherThanJetStream(t *testing.T) {
 		t.Errorf("error %v, engine %p, JetStream %p; want an engine alone", err, got, n.jetstream.Load())
 	}
 }
+
+func TestEachComponentHasItsOwnTimeToStop(t *testing.T) {
+	var slowEnded, nextDeadline time.Time
+	next := Component{Stop: func(ctx context.Context) { nextDeadline, _ = ctx.Deadline() }}
+	slow := Component{Stop: func(context.Context) {
+		time.Sleep(10 * time.Millisecond)
+		slowEnded = time.Now()
+	}}
+	n := withComponents(t, config.Default(), next, slow)
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	n.Shutdown()
+	if left := nextDeadline.Sub(slowEnded); left < stopTimeout {
+		t.Errorf("after a slow component, the next has %v", left)
+	}
+}

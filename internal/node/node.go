@@ -27,7 +27,7 @@ import (
 	"github.com/trellismq/trellis/plugins/transforms"
 )
 
-// stopTimeout bounds how long drivers may take to close.
+// stopTimeout bounds how long the drivers of each component may take to close.
 const stopTimeout = 10 * time.Second
 
 // Life cycle errors.
@@ -202,14 +202,10 @@ func (n *Node) startComponents(indexes []int, o *config.Options) error {
 
 // stopComponents stops the started components that match, in reverse order.
 func (n *Node) stopComponents(matches func(*Component) bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-	defer cancel()
 	for i, c := range slices.Backward(n.components) {
 		if n.started[i] && matches(&c) {
 			n.started[i] = false
-			if c.Stop != nil {
-				c.Stop(ctx)
-			}
+			c.stop()
 		}
 	}
 }
