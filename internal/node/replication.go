@@ -93,6 +93,9 @@ func (s *replicationService) start(ctx context.Context, o *config.Options) error
 }
 
 func (s *replicationService) open(ctx context.Context, o *config.Options) error {
+	if err := consensus.CheckLibrary(); err != nil {
+		return err
+	}
 	account := s.accounts.System()
 	if account == nil {
 		return errors.New("it requires a system account")

@@ -72,6 +72,9 @@ type Group struct {
 // OpenGroup loads or creates this server's replica of a group. The replica takes no part in the group, and calls no
 // method of its machine, until Start.
 func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
+	if err := CheckLibrary(); err != nil {
+		return nil, err
+	}
 	o.Name = cmp.Or(o.Name, o.ID.String())
 	for i, m := range o.Bootstrap {
 		if m.Server == "" || slices.ContainsFunc(o.Bootstrap[:i], func(e Member) bool { return e.Server == m.Server }) {

@@ -3,7 +3,10 @@ package consensus
 import (
 	"errors"
 	"io"
+	"os"
+	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -369,4 +372,28 @@ func TestLibraryRefusesAMembershipChangeFromAnOutdatedIndex(t *testing.T) {
 			t.Errorf("the changes ended with %v and %v", first, second)
 		}
 	})
+}
+
+func TestAnotherVersionOfTheLibraryIsRefused(t *testing.T) {
+	t.Parallel()
+	required, err := os.ReadFile("../../../go.mod")
+	if err != nil || !strings.Contains(string(required), libraryPath+" "+libraryVersion+"\n") {
+		t.Errorf("go.mod does not require %s: %v", libraryVersion, err)
+	}
+	for name, test := range map[string]struct {
+		module  debug.Module
+		refused bool
+	}{
+		"the pinned one":         {debug.Module{Version: libraryVersion}, false},
+		"a later one":            {debug.Module{Version: "v1.8.0"}, true},
+		"replaced by the pinned": {debug.Module{Version: "v1.8.0", Replace: &debug.Module{Version: libraryVersion}}, false},
+		"replaced by a later":    {debug.Module{Version: libraryVersion, Replace: &debug.Module{Version: "v1.8.0"}}, true},
+		"replaced by a folder":   {debug.Module{Version: libraryVersion, Replace: &debug.Module{Path: "../raft"}}, false},
+	} {
+		test.module.Path = libraryPath
+		err := checkModules([]*debug.Module{{Path: "example.com/other", Version: "v9.0.0"}, &test.module})
+		if (err != nil) != test.refused || err != nil && !strings.Contains(err.Error(), "links v1.8.0") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
