@@ -227,7 +227,7 @@ func (e *Engine) unregister(s *Stream) error {
 // forget removes a stream's logs from the catalogue.
 func (e *Engine) forget(id layout.StreamID) error {
 	var errs []error
-	for log := layout.Messages; log <= layout.Checkpoints; log++ {
+	for log := layout.Messages; log <= layout.Raft; log++ {
 		errs = append(errs, e.stores.Forget(id.Log(log)))
 	}
 	return errors.Join(errs...)

@@ -119,7 +119,11 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	r.applyLimitsLocked()
 	r.copyBytes = s.store.batchBytes
 	s.store.Store = replicaStore{s.store.Store, r}
-	if err := r.prepare(ctx, &o); err != nil {
+	err := r.prepare(ctx, &o)
+	if err == nil { // so that the catalogue tells replicas from only copies if the store cannot be opened
+		err = e.stores.Place(s.id.Log(layout.Raft), s.store.name, "")
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
 	}
 	_ = r.load(ctx) // Incomplete reports a failure
@@ -308,6 +312,9 @@ func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 		return nil, fmt.Errorf("ending the replication of stream %q: %w", s.name.Stream, err)
 	}
 	e.unlistReplica(s.id)
+	if err := e.stores.Forget(s.id.Log(layout.Raft)); err != nil {
+		s.logger().Warn("Failed to remove the stream's Raft log from the catalogue", "error", err)
+	}
 	local, err := e.loadStream(ctx, s.id, s.store.name, d)
 	if err != nil {
 		return nil, err

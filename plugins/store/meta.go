@@ -41,6 +41,12 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	planned := &p.plan.Stores[0]
 	planned.Master = shared.Master
 	own, err := planned.open(ctx, s.clock, s.log, nil)
+	if plan.clustered && planned.unopenable(err) {
+		if err := s.setAside(planned, err); err != nil {
+			return nil, nil, err
+		}
+		own, err = planned.open(ctx, s.clock, s.log, nil)
+	}
 	if errors.Is(err, ErrNotSealed) || errors.Is(err, ErrSealed) || errors.Is(err, seal.ErrKey) {
 		// It may date from before the storage block, and is then encrypted like the implicit store.
 		if planned.Master = streamsMaster(o); o.Storage != nil {

@@ -53,6 +53,7 @@ type Plan struct {
 	dir   string // of the catalogue; empty: none is kept
 	limit int64  // max_file in bytes; 0 if it is not set
 
+	clustered       bool // JetStream is replicated between servers
 	namesReplicated bool // the configuration names the store of that role
 
 	// implicit is the implicit store of a configuration that defines others. It is nil if one of those, the adopter, has

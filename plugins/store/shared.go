@@ -20,6 +20,7 @@ func (p *planner) markShared(o *config.Options) {
 	if !linked || o.JetStream == nil || !o.JetStream.Enabled {
 		return
 	}
+	p.plan.clustered = true
 	for i := range p.plan.Stores {
 		s := &p.plan.Stores[i]
 		s.shared = s.Driver.Describe().Capabilities&(storage.Persistent|storage.Local) == storage.Persistent

@@ -108,6 +108,12 @@ func (c *change) add(ctx context.Context) error {
 		case held == nil:
 			catalogue := cmp.Or(c.catalogue, c.stores.catalogue)
 			fresh, logs, err := planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
+			if c.plan.clustered && planned.unopenable(err) {
+				if err := c.stores.setAsideReplicas(&planned, catalogue, err); err != nil {
+					return err
+				}
+				fresh, logs, err = planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
+			}
 			if planned.locked(err) {
 				c.stores.log.Warn("The store is offline until its key is configured; its data is unchanged", "store", planned.Name, "error", err)
 				continue

@@ -35,6 +35,7 @@ const (
 	Consumers   Log = 2 // acknowledgement state of all stored consumers; see package ackstate
 	Metadata    Log = 3 // message IDs, TTLs and source offsets; see package metalog
 	Checkpoints Log = 4 // a compact copy of the index, only for large streams; see package checkpoint
+	Raft        Log = 5 // only of a replica; its group writes it, and the engine lists it in the catalogue
 )
 
 // RequiredLogs are the logs that are created with every stream.

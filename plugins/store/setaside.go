@@ -1,0 +1,92 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/fsync"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// raftLogNumber is the last byte of the ID of a replica's Raft log. The other bytes are those of all logs of its stream.
+const raftLogNumber = 5
+
+// unopenable reports whether err says that a file store as a whole is too damaged to be opened.
+func (p *Planned) unopenable(err error) bool {
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	return ok && damage.Key == nil && damage.Log == storage.LogID{} &&
+		p.Driver.Describe().Name == fileDriver && p.path() != ""
+}
+
+// setAsideReplicas makes room for an empty store in the place of a damaged one, if other servers have all its streams.
+// Otherwise it returns the damage, with the reason why the store stays.
+func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error {
+	const remedy = "Put a backup of its files in their place. To give the data up, move them away and run " +
+		"`trellis store repair -c CONFIG --store %s --yes`"
+	if c.path == "" || c.damaged {
+		return fmt.Errorf("%w. Without an intact catalogue of logs, it may hold the only copy of a stream. "+remedy,
+			damage, p.Name)
+	}
+	if labels := c.unreplicated(p.Name); len(labels) > 0 {
+		return fmt.Errorf("%w. It holds the only copy of %d logs, such as %q. "+remedy,
+			damage, len(labels), slices.Max(labels), p.Name)
+	}
+	// The catalogue goes first: after a crash in between, the next start then finds the same damage.
+	var err error
+	for _, id := range c.In(p.Name) {
+		err = cmp.Or(err, c.Forget(id))
+	}
+	if err = cmp.Or(err, c.sync()); err != nil {
+		return errors.Join(damage, err)
+	}
+	return s.setAside(p, damage)
+}
+
+// unreplicated returns the labels of a store's logs that belong to no Raft group.
+func (c *Catalogue) unreplicated(store string) (labels []string) {
+	entries := c.entries()
+	for id, p := range entries {
+		raftLog := id
+		raftLog[len(raftLog)-1] = raftLogNumber
+		if p.store == store && entries[raftLog].store != store {
+			labels = append(labels, cmp.Or(p.label, id.String()))
+		}
+	}
+	return labels
+}
+
+func (c *Catalogue) sync() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.write("")
+}
+
+// setAside moves the files of a file store into a new folder within its directory. It deletes nothing.
+func (s *Stores) setAside(p *Planned, damage error) error {
+	dir := p.path()
+	folder, err := os.MkdirTemp(dir, "damaged-"+s.clock.Now().UTC().Format("20060102T150405Z")+"-")
+	if err == nil {
+		err = moveFiles(dir, folder)
+	}
+	if err != nil {
+		return errors.Join(damage, fmt.Errorf("setting the store aside: %w", err))
+	}
+	s.log.Error("The store is damaged; its files were set aside, and it will be copied from the other servers",
+		"store", p.Name, "folder", absolute(folder), "error", damage)
+	return nil
+}
+
+func moveFiles(from, to string) error {
+	for _, name := range implicitFiles {
+		err := os.Rename(filepath.Join(from, name), filepath.Join(to, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return errors.Join(fsync.Dir(to), fsync.Dir(from))
+}
