@@ -98,6 +98,7 @@ func (g *Group) advance(in *instance, e *raft.Log, steps []step, change func(*po
 // here, although the library counts the leader's copy as soon as it is queued.
 func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed bool) {
 	at, index, count, durability := &g.position, e.Index, 1, storage.Deferred
+	assertAdvances(at, e.Index, e.Term)
 	at.index, at.term = e.Index, e.Term
 	for i := range steps {
 		count += len(steps[i].ops) + len(steps[i].local)
@@ -125,6 +126,7 @@ func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed 
 			finishSteps(steps, fmt.Errorf("%w: %w", ErrUnknown, err))
 			return
 		}
+		in.assertWrittenBehind(index)
 		finishSteps(steps, nil)
 		g.stored.Store(index)
 		if g.progress.notify(); g.lagging.Load() {
@@ -173,6 +175,7 @@ func (g *Group) beginEpoch(in *instance, e *raft.Log) error {
 
 // applyOwn writes an entry of this leader, whose steps are in the machine's memory already.
 func (g *Group) applyOwn(in *instance, e *raft.Log, p *proposer, number uint64) {
+	in.assertCommitted(p, e.Index, number)
 	g.mu.Lock()
 	steps := p.proposed[0].steps
 	p.proposed[0] = proposal{}

@@ -22,6 +22,8 @@
 //     reach; see probation. One whose applied entries contradict its leader's discards them.
 //  8. Time affects only liveness, and how long a replica on probation waits for a server.
 //
+// Race builds and simulations assert the first five; see invariants.go.
+//
 // # Elections
 //
 // The library's timeouts are a backstop of 20 seconds. The Node detects failures per server: a broken connection, or

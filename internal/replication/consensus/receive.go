@@ -72,6 +72,7 @@ func (in *instance) answer(r request, f *frame) {
 		g.node.refuse(g.id, r)
 		return
 	}
+	in.assertDurable(r, f)
 	g.mu.Lock()
 	f.complete, f.applied = g.position.whole(), max(f.applied, g.position.index)
 	g.mu.Unlock()

@@ -135,6 +135,7 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 		kind: kindAppend, term: req.Term, index: req.PrevLogEntry, logTerm: req.PrevLogTerm, entries: req.Entries,
 	}
 	f.commit, f.applied = in.commitFor(req.LeaderCommitIndex, f.end()), in.group.stored.Load()
+	in.assertCapped(f)
 	_, f.replicated = in.retained()
 	if f.isHeartbeat() {
 		f.body = in.leaderState().encode()

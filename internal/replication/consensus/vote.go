@@ -71,6 +71,7 @@ func (s *voteStore) get() vote {
 func (s *voteStore) set(v vote) storage.Op {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.assertKeepsPromises(&s.vote, &v)
 	s.vote = v
 	return putDocument(s.key, v.encode())
 }

@@ -39,6 +39,7 @@ type cluster struct {
 	t       *testing.T
 	net     *memnet.Net
 	elected chan struct{} // signals that a server has begun to lead
+	chance  *rand.Rand    // for latencies, the clients and the seeds of the nodes; safe for concurrent use
 
 	// Set before the servers start.
 	founders []consensus.Member
@@ -62,14 +63,36 @@ type cluster struct {
 // inCluster runs a test in virtual time. The founders are not started yet.
 func inCluster(t *testing.T, founders string, test func(*testing.T, *cluster)) {
 	t.Helper()
+	inSeededCluster(t, founders, 0, test)
+}
+
+// lockedSource makes a source of random numbers safe for concurrent use.
+type lockedSource struct {
+	mu     sync.Mutex
+	source rand.Source
+}
+
+func (s *lockedSource) Uint64() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.source.Uint64()
+}
+
+func (c *cluster) upTo(limit time.Duration) time.Duration {
+	return time.Duration(c.chance.Int64N(int64(limit)))
+}
+
+func inSeededCluster(t *testing.T, founders string, seed uint64, test func(*testing.T, *cluster)) {
+	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{
 			t: t, net: memnet.New(), wanted: strings.Split(founders, ""), holders: strings.Split(founders, ""),
 			servers: map[string]*server{}, disks: map[string]*faulty.Disk{}, incarnations: map[string]uint64{},
 			settings: engine.Settings{Duplicates: time.Hour}, elected: make(chan struct{}, 1),
+			chance: rand.New(&lockedSource{source: rand.NewPCG(seed, 23)}),
 		}
-		c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + rand.N(400*time.Microsecond) })
+		c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + c.upTo(400*time.Microsecond) })
 		for _, name := range c.wanted {
 			c.founders = append(c.founders, consensus.Member{Server: name, Incarnation: 1})
 		}
@@ -291,7 +314,9 @@ func (c *cluster) boot(name string) (*server, error) {
 		_, _ = s.store.Close(ctx)
 		return nil, err
 	}
-	s.node = consensus.NewNode(consensus.Options{Server: name, Network: c.net.Join(name), Logger: s.logger})
+	s.node = consensus.NewNode(consensus.Options{
+		Server: name, Network: c.net.Join(name), Logger: s.logger, Seed: c.chance.Uint64(),
+	})
 	s.alive.Store(true)
 	return s, nil
 }

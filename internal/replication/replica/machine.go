@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -75,6 +76,7 @@ func (m *machine) others() (fetches []func(context.Context, []byte) ([]byte, err
 
 // Follow implements consensus.Machine.
 func (m *machine) Follow(ops []storage.Op) error {
+	invariant.Check(!m.role.leading(), "a step of another leader arrives while the engine leads")
 	m.noteUsable()
 	private, written, err := m.engine.Follow(ops)
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/replication/invariant"
 )
 
 // role makes the engine and the owner follow the group's leadership. The engine resigns at once, on the group's
@@ -95,6 +97,7 @@ func (ro *role) promoteEngine(epoch uint64) bool {
 		r.machine.resync(err)
 		return false
 	}
+	invariant.Check(!ro.writable.Load(), "the engine leads twice")
 	ro.writable.Store(granted)
 	return granted
 }

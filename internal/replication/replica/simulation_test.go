@@ -17,7 +17,7 @@ import (
 )
 
 // TestSimulation runs clients against a replicated stream while servers, disks and links fail. A seed chooses the
-// configuration and the faults. Scheduling is not repeatable, so a failure prints its whole history.
+// configuration, the faults, latencies and incarnations. Scheduling is not repeatable, so a failure prints its history.
 // TRELLIS_SIMULATION_SEEDS overrides the number of seeds, and TRELLIS_SIMULATION_FIRST_SEED the first one.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
@@ -32,7 +32,7 @@ func TestSimulation(t *testing.T) {
 			if seed%10 == 9 {
 				founders = "abcde"
 			}
-			inCluster(t, founders, func(_ *testing.T, c *cluster) {
+			inSeededCluster(t, founders, seed, func(_ *testing.T, c *cluster) {
 				(&simulation{cluster: c, random: random}).run(testsize.Pick(3, 6))
 			})
 		})

@@ -2,7 +2,6 @@ package replica_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -61,7 +60,7 @@ func (s *slowSession) run() {
 		}
 		s.mu.Unlock()
 		if slices.ContainsFunc(group, func(b slowBatch) bool { return b.Durability == storage.Durable }) {
-			time.Sleep(200*time.Microsecond + rand.N(2*time.Millisecond))
+			time.Sleep(200*time.Microsecond + s.server.cluster.upTo(2*time.Millisecond))
 			for s.server.alive.Load() && s.server.stalled.Load() {
 				time.Sleep(100 * time.Millisecond)
 			}

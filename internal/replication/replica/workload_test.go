@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -73,13 +72,13 @@ func (w *workload) next() *server {
 		}
 		w.paceMu.Unlock()
 		select {
-		case <-time.After(rand.N(pause)):
+		case <-time.After(w.upTo(pause)):
 		case <-wake:
 		case <-w.ctx.Done():
 			return nil
 		}
 		if leaders := w.leaders(); len(leaders) > 0 {
-			return leaders[rand.IntN(len(leaders))]
+			return leaders[w.chance.IntN(len(leaders))]
 		}
 	}
 }
@@ -116,9 +115,9 @@ func (sequenceProbe) Forget([]byte) {}
 
 // compareAndSet reads a key on any replica, and then updates it if it is unchanged.
 func (w *workload) compareAndSet(s *server, client int) {
-	key, op := fmt.Sprint("kv.", rand.IntN(2)), casOp{client: client}
+	key, op := fmt.Sprint("kv.", w.chance.IntN(2)), casOp{client: client}
 	if running := w.running(); len(running) > 0 {
-		reader := running[rand.IntN(len(running))]
+		reader := running[w.chance.IntN(len(running))]
 		if reader.replica.WaitReadable(w.ctx) != nil {
 			reader = s
 		}
@@ -127,7 +126,7 @@ func (w *workload) compareAndSet(s *server, client int) {
 			op.expect = r.Seq
 		}
 	}
-	m, probe := message(key, fmt.Sprint(rand.Uint64())), make(sequenceProbe, 1)
+	m, probe := message(key, fmt.Sprint(w.chance.Uint64())), make(sequenceProbe, 1)
 	m.Expect, m.Deriver = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: op.expect}, probe
 	op.key, op.call = key, w.history.now()
 	op.outcome = s.request(m)
@@ -149,13 +148,13 @@ func (w *workload) consume(s *server, careless bool) {
 		}
 		return
 	}
-	deliveries, _ := s.fetch(c, 1+rand.IntN(4)) // after an error there are none
+	deliveries, _ := s.fetch(c, 1+w.chance.IntN(4)) // after an error there are none
 	for i := range deliveries {
 		w.history.delivered(&deliveries[i])
 	}
 	for i := range deliveries {
 		d := &deliveries[i]
-		switch choice := rand.IntN(10); {
+		switch choice := w.chance.IntN(10); {
 		case careless && choice == 0:
 		case careless && choice == 1:
 			c.Acknowledge(engine.Acknowledgement{Kind: engine.Nak, Seq: d.Seq, Position: d.Position}, nil)
@@ -175,10 +174,10 @@ func (w *workload) administer(s *server) {
 	stream := s.stream()
 	_ = s.within(func(ctx context.Context) error { // any request may fail
 		other := stream.Consumer("other")
-		switch choice := rand.IntN(12); {
+		switch choice := w.chance.IntN(12); {
 		case choice < 3:
-			m := message(fmt.Sprint("tmp.", rand.IntN(3)), "temporary")
-			m.TTL = rand.N(3 * time.Second)
+			m := message(fmt.Sprint("tmp.", w.chance.IntN(3)), "temporary")
+			m.TTL = w.upTo(3 * time.Second)
 			return s.request(m).Err
 		case choice == 3:
 			_, err := stream.Purge(ctx, engine.Purge{Filter: "tmp.0"})
@@ -186,12 +185,12 @@ func (w *workload) administer(s *server) {
 		case choice == 4:
 			return stream.Remove(ctx, stream.LastOf([]byte("tmp.1")), true)
 		case choice == 5:
-			return stream.Update(ctx, stream.Settings(), fmt.Append(nil, rand.Uint64()))
+			return stream.Update(ctx, stream.Settings(), fmt.Append(nil, w.chance.Uint64()))
 		case choice == 6: // far enough for a checkpoint
 			return stream.Skip(ctx, stream.State().Last+5000)
 		case choice == 7:
 			if worker := stream.Consumer(workerConsumer); worker != nil {
-				return worker.Update(ctx, worker.Settings(), fmt.Append(nil, rand.Uint64()))
+				return worker.Update(ctx, worker.Settings(), fmt.Append(nil, w.chance.Uint64()))
 			}
 			return nil
 		case other == nil:
