@@ -54,7 +54,9 @@ func (s *Server) connect(ctx context.Context) error {
 	options := []nats.Option{
 		nats.Name(name), nats.NoEcho(), nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
 		nats.MaxReconnects(int(o.MaxReconnects)), nats.ReconnectWait(o.ReconnectWait), nats.Timeout(o.ConnectTimeout),
-		nats.ConnectHandler(func(nc *nats.Conn) { s.log.Noticef("Connected to NATS at %s", redact.URL(nc.ConnectedUrl())) }),
+		nats.ConnectHandler(func(nc *nats.Conn) {
+			s.log.Noticef("Connected to NATS at %s", redact.URL(nc.ConnectedUrl()))
+		}),
 		nats.ReconnectHandler(func(nc *nats.Conn) {
 			s.log.Noticef("Reconnected to NATS at %s", redact.URL(nc.ConnectedUrl()))
 		}),

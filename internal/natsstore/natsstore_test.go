@@ -201,7 +201,8 @@ func TestHugeDamagedFilesAreNotReadIntoMemory(t *testing.T) {
 		files[name] = nil
 		for name, content := range files {
 			path := filepath.Join(l.Dir, name)
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
+			err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600))
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -46,7 +46,8 @@ func (s streamingService) network(o *config.Options, log *slog.Logger) (natsconn
 		log.Warn("TLS certificate chain and hostname will not be verified. DO NOT USE IN PRODUCTION!")
 	}
 	urls, err := externalURL(c.NATSURL)
-	return natsconn.External(urls, append(options, streamingTLS(c)...)...), cmp.Or(c.Account, config.DefaultAccount), err
+	options = append(options, streamingTLS(c)...)
+	return natsconn.External(urls, options...), cmp.Or(c.Account, config.DefaultAccount), err
 }
 
 // loginAccount logs in to this server, and returns the account that it gets.

@@ -47,7 +47,7 @@ func configuredStreamingUser(o *config.Options) (*streamingUser, error) {
 	}
 	// The flags -pass and -auth give both sides the same text, which may be a hash.
 	if given != "" && given != configured && !passwordMatches(configured, given) {
-		return nil, errors.New("streaming: Authorization Violation: its password or token is not that of the server's user")
+		return nil, errors.New("streaming: Authorization Violation: its password or token is wrong")
 	}
 	if u != nil && u.Permissions == nil && user.account != home {
 		user.permissions = defaultPermissions(o, home)
@@ -92,7 +92,8 @@ func (s streamingService) prepareUser(_ context.Context, old, next *config.Optio
 		return nil, err
 	}
 	if user == nil {
-		return nil, fmt.Errorf("config reload not supported for removing %q, the user of NATS Streaming", old.Streaming.User)
+		return nil, fmt.Errorf("config reload not supported for removing %q, the user of NATS Streaming",
+			old.Streaming.User)
 	}
 	user.account = s.streaming.account // a running server does not move
 	return OnCommit(func() { s.applyUser(next.Streaming.User, user) }), nil

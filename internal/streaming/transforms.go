@@ -60,7 +60,8 @@ func (s *service) transformQueuedLocked() {
 			q.refusal = s.addTransformedLocked(q)
 		}
 		if q.refusal != nil || len(q.messages) == 0 { // the publisher does not learn of a drop
-			reply(s.shared.Conn, string(q.replyTo), &pb.PubAck{Guid: string(q.guid), Error: channel.ErrorText(q.refusal)})
+			ack := &pb.PubAck{Guid: string(q.guid), Error: channel.ErrorText(q.refusal)}
+			reply(s.shared.Conn, string(q.replyTo), ack)
 		}
 	}
 }
@@ -127,7 +128,8 @@ func (s *service) addTransformedLocked(q *queuedPublish) error {
 		if i == len(q.messages)-1 {
 			replyTo = q.replyTo
 		}
-		s.addLocked(entries[i], &wire.Publish{GUID: q.guid, Channel: m.Subject, Reply: m.Reply, Data: m.Payload}, replyTo)
+		p := wire.Publish{GUID: q.guid, Channel: m.Subject, Reply: m.Reply, Data: m.Payload}
+		s.addLocked(entries[i], &p, replyTo)
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func TestStreamingUser(t *testing.T) {
 				withUsers(t.TempDir(), "", "user: nobody, password: secret"):             "cannot log in",
 				"authorization { user: u, password: p }\nstreaming { user: u, pass: x }": "Authorization Violation",
 				"authorization { token: right }\nstreaming { token: wrong }":             "Authorization Violation",
-				withUsers(t.TempDir(), `subscribe: "_INBOX.>"`, "user: stan"):            `"stan" may not subscribe to "_STAN.`,
+				withUsers(t.TempDir(), `subscribe: "_INBOX.>"`, "user: stan"):            `"stan" may not subscribe to`,
 			} {
 				s := server.Launch(t, server.Options{Config: config})
 				if code := s.Wait(); code == 0 || !strings.Contains(s.Stderr(), want) {

@@ -24,8 +24,8 @@ type obedient struct{ failures *atomic.Int64 }
 func (obedient) Describe() transform.Description {
 	parts := transform.Subject | transform.Payload
 	return transform.Description{
-		Name: "obedient", Summary: "obeys payloads", Reads: parts, Writes: parts, Expansion: 2, Options: option.NewTable(),
-		Hooks: transform.OnPublish | transform.OnIngest | transform.OnDeliver,
+		Name: "obedient", Summary: "obeys payloads", Reads: parts, Writes: parts, Expansion: 2,
+		Options: option.NewTable(), Hooks: transform.OnPublish | transform.OnIngest | transform.OnDeliver,
 	}
 }
 

@@ -45,7 +45,8 @@ func (p *page) addParts(channel string, seq uint64, time int64, parts []transfor
 		if p.laterParts == nil {
 			p.laterParts = make(map[uint64][][]byte)
 		}
-		p.laterParts[seq] = append(p.laterParts[seq], wire.AppendMessage(nil, seq, channel, part.Reply, part.Payload, time))
+		message := wire.AppendMessage(nil, seq, channel, part.Reply, part.Payload, time)
+		p.laterParts[seq] = append(p.laterParts[seq], message)
 	}
 }
 
