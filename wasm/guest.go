@@ -33,12 +33,15 @@ const (
 type guest struct {
 	name    string
 	metered []byte // the module with its fuel counter
+	sliced  []byte // the same with its fuel in slices
 	limits  limits
 	grants  grants
 	cache   string // a folder, or empty
 	short   bool   // its fuel is not in slices
-	figures *figures
-	log     *slog.Logger
+	// scalesFuel is set if the fuel limit is the default, which grows with the size of a message.
+	scalesFuel bool
+	figures    *figures
+	log        *slog.Logger
 
 	cacheWarning, interpreterWarning sync.Once
 }
@@ -52,6 +55,7 @@ func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest,
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrGuest, err)
 	}
+	g.sliced, g.scalesFuel = metered, g.limits.fuel == 0
 	imported, err := g.validate(ctx, module)
 	if err != nil {
 		return nil, err

@@ -29,8 +29,10 @@ var (
 			}
 		})
 	fuelOption = option.Number("fuel").Unit("units").
-			Doc("Instruction budget per message or call; default: 10 million (about 1 ms), or 100 times that for modules with imports. A runaway module without imports can pause the broker for its whole budget, others for 1 ms.").
-			Check(func(n *option.Node, v int64) {
+			Doc("Instruction budget per message or call; default: 10 million (about 1 ms), or 100 times that " +
+			"for modules with imports, and at least 1,000 per byte of a message. If it is set, a runaway module " +
+			"without imports can pause the broker for its whole budget; otherwise for 1 ms.").
+		Check(func(n *option.Node, v int64) {
 			if v < 1000 {
 				n.Errorf("fuel: %d units, expected 1000 or more", v)
 			}

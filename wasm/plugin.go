@@ -135,9 +135,12 @@ func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *op
 }
 
 // newPool makes a pool of at most that many instances, which have their settings.
-func (o *opened) newPool(most int) *pool {
+func (o *opened) newPool(most int) *pool { return o.newPoolOf(o.program, most) }
+
+// newPoolOf is newPool for any program of the guest.
+func (o *opened) newPoolOf(p *program, most int) *pool {
 	q := newPool(most, func() (*instance, error) {
-		i, _, err := o.start()
+		i, _, err := o.startProgram(p)
 		return i, err
 	})
 	o.mu.Lock()
@@ -147,8 +150,10 @@ func (o *opened) newPool(most int) *pool {
 }
 
 // start makes an instance that has its settings. The reply is what it said to them, valid until the instance runs again.
-func (o *opened) start() (*instance, *frame.Reply, error) {
-	i, err := o.program.start(o.seat)
+func (o *opened) start() (*instance, *frame.Reply, error) { return o.startProgram(o.program) }
+
+func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
+	i, err := p.start(o.seat)
 	if err != nil {
 		return nil, nil, err
 	}

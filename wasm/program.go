@@ -20,24 +20,31 @@ type program struct {
 	module  wazero.CompiledModule
 	// imports is set when the guest calls functions of the host.
 	imports bool
+	// short is set when its fuel is not in slices.
+	short bool
 }
 
 // compile makes a program, which the caller closes. A cache that cannot be written or read costs only time.
 func (g *guest) compile(ctx context.Context) (*program, error) {
+	return g.compileModule(ctx, g.metered, g.short)
+}
+
+// compileModule is compile for one of the guest's metered modules.
+func (g *guest) compileModule(ctx context.Context, module []byte, short bool) (*program, error) {
 	config := g.configured(wazero.NewRuntimeConfig())
 	if g.cache == "" {
-		return g.compileWith(ctx, config)
+		return g.compileWith(ctx, config, module, short)
 	}
 	dir := filepath.Join(g.cache, "wasm")
 	cache, cacheErr := wazero.NewCompilationCacheWithDir(dir)
 	if cacheErr == nil {
 		var p *program
-		if p, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache)); cacheErr == nil {
+		if p, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache), module, short); cacheErr == nil {
 			return p, nil
 		}
 	}
 	// wazero does not tell cache errors from others: the cache is the cause if compiling works without it.
-	p, err := g.compileWith(ctx, config)
+	p, err := g.compileWith(ctx, config, module, short)
 	if err == nil {
 		g.cacheWarning.Do(func() {
 			g.log.Warn("The cache of compiled modules cannot be used; the module is compiled at every start",
@@ -47,11 +54,13 @@ func (g *guest) compile(ctx context.Context) (*program, error) {
 	return p, err
 }
 
-func (g *guest) compileWith(ctx context.Context, config wazero.RuntimeConfig) (*program, error) {
-	p := &program{guest: g, runtime: wazero.NewRuntimeWithConfig(ctx, config)}
+func (g *guest) compileWith(
+	ctx context.Context, config wazero.RuntimeConfig, module []byte, short bool,
+) (*program, error) {
+	p := &program{guest: g, short: short, runtime: wazero.NewRuntimeWithConfig(ctx, config)}
 	var err error
 	ctx = experimental.WithCompilationWorkers(ctx, goruntime.GOMAXPROCS(0))
-	if p.module, err = p.runtime.CompileModule(ctx, g.metered); err == nil {
+	if p.module, err = p.runtime.CompileModule(ctx, module); err == nil {
 		imported := p.module.ImportedFunctions()
 		p.imports = len(imported) > 0
 		err = g.grants.provide(ctx, p.runtime, imported)

@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,12 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 	} else {
 		p.close()
 	}
+	if err := t.openSliced(ctx); err != nil {
+		return nil, errors.Join(err, o.close())
+	}
+	if t.shared != nil && t.sliced != nil {
+		t.large = t.newPoolOf(t.sliced, t.plugin.limits.instances)
+	}
 	return t, nil
 }
 
@@ -59,6 +66,8 @@ type transformer struct {
 	reads   transform.Parts // as the guest itself declares
 	shared  *pool           // whose instances serve any account; nil when they remember something
 	effects bool            // a message must not be shown twice
+	sliced  *program        // for large messages, and for all if instances remember something; may be nil
+	large   *pool           // of sliced, beside shared; may be nil
 
 	byAccount sync.Map     // of *pool, when none is shared
 	making    sync.Mutex   // held while a pool is made
@@ -78,7 +87,7 @@ func (t *transformer) pool(account string) *pool {
 	defer t.making.Unlock()
 	p, ok := t.byAccount.Load(account)
 	if !ok {
-		p = t.newPool(t.plugin.limits.instances)
+		p = t.newPoolOf(cmp.Or(t.sliced, t.program), t.plugin.limits.instances)
 		t.byAccount.Store(account, p)
 	}
 	return p.(*pool)
@@ -86,7 +95,8 @@ func (t *transformer) pool(account string) *pool {
 
 // Transform implements transform.Transformer. A message that ends an instance is left unanswered, and it alone.
 func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	p := t.pool(batch.Account)
+	usual := t.pool(batch.Account)
+	p := usual
 	i, err := p.take(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
@@ -94,6 +104,17 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 	var fault error
 	for at := 0; at < len(batch.Messages); {
 		n := t.portion(batch.Messages[at:])
+		wanted := usual
+		if n == 1 && t.large != nil && t.isLarge(&batch.Messages[at]) {
+			wanted = t.large
+		}
+		if wanted != p {
+			p.put(i)
+			p = wanted
+			if i, err = p.take(ctx); err != nil {
+				return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
+			}
+		}
 		err := t.ask(ctx, i, batch, at, n, answer)
 		if err == nil {
 			t.plugin.answered()
@@ -112,6 +133,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 			fault = err
 			for range n {
 				answer.Skip()
+				answer.Fail(answer.Answered()-1, failureReason(err))
 			}
 			at += n
 		}
@@ -138,7 +160,9 @@ func (t *transformer) portion(messages []transform.Message) int {
 	most := min(int64(len(messages)), max(1, t.most()/2/(t.spending.Load()+1)))
 	size := 0
 	for n := range messages[:most] {
-		if size += frame.MessageSize(&messages[n]); size > callBytes {
+		own := frame.MessageSize(&messages[n])
+		size += own
+		if size > callBytes || t.plugin.scalesFuel && int64(own)*fuelPerByte > t.plugin.limits.fuel {
 			return max(n, 1)
 		}
 	}
@@ -161,6 +185,9 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 	frame.AppendBatch(b, &i.shown)
 	i.shown.Messages = nil
 	budget := min(int64(n)*t.plugin.limits.fuel, t.most())
+	if n == 1 && !i.program.short {
+		budget = t.budget(&batch.Messages[at])
+	}
 	if b, err = i.ask(i.convert, size, budget); err != nil {
 		return err
 	}
@@ -190,4 +217,10 @@ func (t *transformer) learn(i *instance, budget int64, n int) {
 }
 
 // Close implements transform.Transformer.
-func (t *transformer) Close(context.Context) error { return t.close() }
+func (t *transformer) Close(ctx context.Context) error {
+	err := t.close()
+	if t.sliced != nil {
+		err = errors.Join(err, t.sliced.close(ctx))
+	}
+	return err
+}

@@ -1,0 +1,50 @@
+package wasm
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/sdk/proto/frame"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// fuelPerByte is the default budget of a large message. Parsing JSON into a tree and writing it again takes several
+// hundred units per byte.
+const fuelPerByte = 1000
+
+// budget returns the fuel for one message.
+func (t *transformer) budget(m *transform.Message) int64 {
+	if !t.plugin.scalesFuel {
+		return t.plugin.limits.fuel
+	}
+	return max(t.plugin.limits.fuel, int64(frame.MessageSize(m))*fuelPerByte)
+}
+
+// isLarge reports whether a message gets more fuel than the limit of a call.
+func (t *transformer) isLarge(m *transform.Message) bool { return t.budget(m) > t.plugin.limits.fuel }
+
+// openSliced compiles the module a second time with its fuel in slices, if large messages would otherwise pause the
+// broker for longer than one slice. Small messages stay on the faster code.
+func (t *transformer) openSliced(ctx context.Context) (err error) {
+	g := t.plugin.guest
+	if !g.short || !g.scalesFuel || t.reads&(transform.Header|transform.Payload) == 0 {
+		return nil
+	}
+	t.sliced, err = g.compileModule(ctx, g.sliced, false)
+	return err
+}
+
+// failureReason returns what a publisher is told about an error that ended an instance.
+func failureReason(err error) string {
+	switch {
+	case errors.Is(err, ErrFuel):
+		return "out of fuel"
+	case errors.Is(err, ErrTrap):
+		return "trap"
+	case errors.Is(err, ErrTime):
+		return "timeout"
+	case errors.Is(err, ErrAnswer):
+		return "invalid result"
+	}
+	return "out of memory"
+}
