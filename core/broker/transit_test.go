@@ -370,7 +370,7 @@ func TestTransformDeadline(t *testing.T) {
 	s.Timeout = 20 * time.Millisecond
 	b.SetTransforms([]passage.Stage{s}, func() {})
 	got := hear(t, b, "SUB > 1\r\nPUB in.1 2\r\nhi\r\nPUB out 2\r\nho\r\n")
-	want := "-ERR 'Permissions Violation for Publish to \"in.1\": rejected by test: no answer'\r\nMSG out 1 2\r\nho\r\n"
+	want := "-ERR 'Permissions Violation for Publish to \"in.1\": rejected by test: timeout'\r\nMSG out 1 2\r\nho\r\n"
 	if got != want {
 		t.Errorf("got %q", got)
 	}

@@ -155,3 +155,6 @@ type absentTransformer struct{ *absence }
 func (t absentTransformer) Transform(context.Context, *transform.Batch, *transform.Answer) error {
 	return fmt.Errorf("%w: %w", transform.ErrUnavailable, t.reason)
 }
+
+// Outage returns why the plugin is not there.
+func (t absentTransformer) Outage() error { return t.reason }

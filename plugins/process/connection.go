@@ -29,6 +29,8 @@ type connection struct {
 	reason func() error
 	// close gives up the connection, and ends the process if it is ours.
 	close func()
+	// kill ends the process at once; nil if it is not ours.
+	kill func()
 }
 
 // dialOptions are what connections to plugins have in common.

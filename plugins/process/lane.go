@@ -56,8 +56,9 @@ func (l *lane) listen() {
 	}
 }
 
-// ask sends a frame and returns the answer to it.
-func (l *lane) ask(ctx context.Context, frame []byte) ([]byte, error) {
+// ask sends a frame and returns the answer to it. It waits for grace beyond the deadline of ctx, and an answer in that
+// time gives errLate.
+func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]byte, error) {
 	question := &pluginpb.Frame{Frame: frame}
 	if deadline, ok := ctx.Deadline(); ok {
 		question.Timeout = int64(max(time.Until(deadline), 1))
@@ -83,9 +84,18 @@ func (l *lane) ask(ctx context.Context, frame []byte) ([]byte, error) {
 		}
 		return frame, nil
 	case <-ctx.Done():
-		l.forget(question.Id)
-		return nil, context.Cause(ctx)
 	}
+	defer l.forget(question.Id)
+	if grace > 0 && passed(ctx) {
+		select {
+		case _, ok := <-answer:
+			if ok {
+				return nil, errLate
+			}
+		case <-time.After(grace):
+		}
+	}
+	return nil, context.Cause(ctx)
 }
 
 // send can have to wait behind frames that the plugin has not taken. If the deadline passes meanwhile the lane is given up: nothing else

@@ -80,6 +80,7 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 	process.forget()
 	return &connection{
 		conn: conn, pid: process.command.Process.Pid, ended: process.exited, reason: process.reason,
+		kill: func() { _ = process.Kill(context.Background()) }, // it has no error
 		close: func() {
 			process.end()
 			client.Kill() // which has its own things to tidy up

@@ -41,6 +41,9 @@ type session struct {
 	requests chan struct{} // one for each that is being served
 	served   atomic.Bool   // set when a call was answered
 
+	stuck     chan struct{} // closed when a call has outlasted its deadline
+	stuckOnce sync.Once
+
 	over   chan struct{}    // closed when the plugin says nothing more
 	closed *pluginpb.Closed // what it said at the end, nil when it did not; written before over is closed
 	broken error            // why it says nothing more; likewise
@@ -52,6 +55,7 @@ var errMute = errors.New("the plugin did not respond to Open")
 // openSession opens the driver over a connection, which then is the session's to close.
 func openSession(ctx context.Context, c *connection, o *opening) (*session, error) {
 	s := &session{connection: c, host: o.host, requests: make(chan struct{}, maxRequests), over: make(chan struct{})}
+	s.stuck = make(chan struct{})
 	lasting, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	defer context.AfterFunc(ctx, cancel)()

@@ -170,6 +170,12 @@ func (s *supervisor) watch(ctx context.Context, current *session) (told chan<- e
 			return nil, current.why()
 		case <-ctx.Done():
 			return nil, nil
+		case <-current.stuck:
+			current.served.Store(true) // a message must not be able to stop the plugin for good
+			if current.kill != nil {
+				current.kill()
+			}
+			return nil, errStuck
 		case told := <-s.renew:
 			return told, errRenewed
 		case <-checks.C:
@@ -268,7 +274,7 @@ func (s *supervisor) session(ctx context.Context) (*session, error) {
 		current, changed, state, reason := s.current, s.changed, s.status.State, s.status.Reason
 		s.mu.Unlock()
 		switch {
-		case current != nil && !current.gone():
+		case current != nil && !current.gone() && !current.isStuck():
 			return current, nil
 		case state == artefact.Stopped:
 			return nil, fmt.Errorf("%w: %w", ErrStopped, reason)

@@ -2,9 +2,11 @@ package process
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -33,7 +35,7 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 	if err != nil {
 		return nil, err
 	}
-	return &transformer{supervisor: s, effects: d.description.Effects}, nil
+	return &transformer{supervisor: s, effects: d.description.Effects, repeating: make(chan struct{}, 1)}, nil
 }
 
 // lanes is over how many calls the batches of a transformer are spread.
@@ -44,6 +46,8 @@ type transformer struct {
 	*supervisor
 	effects bool // a batch is never shown twice
 	next    atomic.Uint64
+	// repeating is held while a batch is repeated after a hang.
+	repeating chan struct{}
 
 	mu    sync.Mutex // guards all below
 	of    *session   // that the lanes belong to
@@ -70,6 +74,13 @@ func (t *transformer) ask(ctx context.Context, batch *transform.Batch, answer *t
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 	}
+	return t.askSession(ctx, current, 0, batch, answer)
+}
+
+// askSession is ask with a session. See lane.ask for grace.
+func (t *transformer) askSession(
+	ctx context.Context, current *session, grace time.Duration, batch *transform.Batch, answer *transform.Answer,
+) (lost bool, err error) {
 	l, err := t.lane(current)
 	if err != nil {
 		return current.lost(err), told(ctx, err)
@@ -77,7 +88,10 @@ func (t *transformer) ask(ctx context.Context, batch *transform.Batch, answer *t
 	question := questions.Get().(*[]byte)
 	defer questions.Put(question)
 	*question = frame.AppendBatch((*question)[:0], batch)
-	reply, err := l.ask(ctx, *question)
+	reply, err := l.ask(ctx, *question, grace)
+	if grace > 0 && err != nil && passed(ctx) && !errors.Is(err, errLate) {
+		return false, errStuck
+	}
 	if err != nil {
 		return ctx.Err() == nil && current.lost(err), told(ctx, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -29,18 +30,14 @@ type isolation struct {
 // the messages that make it fail. One whose calls have effects is not asked again.
 func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *transform.Answer, err error) error {
 	answered, n := answer.Answered(), len(batch.Messages)
-	for i := range answered {
-		// An answer that was voided with a reason has been quarantined by checkOutput.
-		if r := answer.Result(i, 0); r.Verdict == transform.Unanswered && len(r.Reason()) == 0 {
-			s.ledger.quarantine(s.seat.log, s.seat.Now(), batch, &batch.Messages[i], err)
-		}
-	}
 	if answered == n {
 		return nil
 	}
 	i := isolation{stage: s, ctx: ctx, batch: batch, answer: answer}
-	if errors.Is(err, transform.ErrUnavailable) || ctx.Err() != nil || s.description.Effects && n-answered > 1 {
+	answer.Truncate(answered)
+	if blamesNoMessage(err) || ctx.Err() != nil || s.description.Effects && n-answered > 1 {
 		i.lost = err
+		pipeline.FailRest(answer, n, publicReason(err))
 	} else {
 		i.search(answered, n, err)
 	}
@@ -55,7 +52,7 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 func (i *isolation) search(from, to int, why error) {
 	if to-from == 1 {
 		i.ledger.quarantine(i.seat.log, i.seat.Now(), i.batch, &i.batch.Messages[from], why)
-		i.answer.Skip()
+		pipeline.FailRest(i.answer, to, publicReason(why))
 		return
 	}
 	middle := from + (to-from)/2
@@ -65,11 +62,9 @@ func (i *isolation) search(from, to int, why error) {
 
 // half asks about one half of messages that fail together, and searches what fails of it.
 func (i *isolation) half(from, to int, why error) {
-	if i.retries == mostRetries || i.ctx.Err() != nil || errors.Is(why, transform.ErrUnavailable) {
+	if i.retries == mostRetries || i.ctx.Err() != nil || blamesNoMessage(why) {
 		i.lost = why
-		for range to - from {
-			i.answer.Skip()
-		}
+		pipeline.FailRest(i.answer, to, publicReason(why))
 		return
 	}
 	i.retries++
@@ -81,5 +76,24 @@ func (i *isolation) half(from, to int, why error) {
 	i.answer.Append(&i.partial)
 	if answered < to-from {
 		i.search(from+answered, to, err)
+	}
+}
+
+// blamesNoMessage reports whether calling the transformer again with fewer messages would be of no use.
+func blamesNoMessage(err error) bool {
+	return errors.Is(err, transform.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// quarantineSkipped quarantines the messages that a failed call has left out, and gives each a reason.
+func (s *stage) quarantineSkipped(batch *transform.Batch, answer *transform.Answer, err error) {
+	for i := range answer.Answered() {
+		r := answer.Result(i, 0)
+		if r.Verdict != transform.Unanswered {
+			continue
+		}
+		s.ledger.quarantine(s.seat.log, s.seat.Now(), batch, &batch.Messages[i], err)
+		if len(r.Reason()) == 0 {
+			answer.Fail(i, publicReason(err))
+		}
 	}
 }

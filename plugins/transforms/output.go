@@ -2,21 +2,23 @@ package transforms
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"unicode/utf8"
 
-	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Errors for output that a transformer may not produce. The text of the first two is also sent to the publisher.
+// Errors for output that a transformer may not produce. The text of the first three is also sent to the publisher.
 var (
 	errInvalidSubject = errors.New("invalid subject")
 	errInvalidHeader  = errors.New("invalid header")
+	errInvalidResult  = errors.New("invalid result")
 	errSubject        = errors.New("emitted a subject outside its emit list")
 	errReserved       = errors.New("emitted a reserved subject")
 )
@@ -43,12 +45,20 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 // publicReason is the part of err that the publisher may see. It never quotes the output, which may belong to another
 // account.
 func publicReason(err error) string {
-	for _, public := range []error{errInvalidSubject, errInvalidHeader} {
+	for _, public := range []error{errInvalidSubject, errInvalidHeader, errInvalidResult} {
 		if errors.Is(err, public) {
 			return public.Error()
 		}
 	}
-	return passage.NoAnswer
+	switch {
+	case errors.Is(err, errSubject), errors.Is(err, errReserved):
+		return errInvalidSubject.Error()
+	case errors.Is(err, transform.ErrUnavailable):
+		return "plugin is not running"
+	case errors.Is(err, context.DeadlineExceeded):
+		return pipeline.TimedOut
+	}
+	return "internal error"
 }
 
 func (s *stage) checkResult(r *transform.Result) error {

@@ -3,6 +3,7 @@ package transforms
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -22,6 +23,8 @@ type stage struct {
 	ledger *ledger
 	// maxSubject is the longest subject or reply that the transformer may produce, in bytes.
 	maxSubject int
+	system     string        // the name of the system account
+	timeout    time.Duration // of one call
 }
 
 var _ transform.Transformer = (*stage)(nil)
@@ -35,14 +38,18 @@ func (g *generation) placed(p *planned, plan *Plan) []passage.Stage {
 	if timeout == 0 && p.description.Capabilities&transform.Waits != 0 {
 		timeout = defaultTimeout
 	}
+	limit := timeout
+	if _, ok := g.transformer.(restartable); ok {
+		limit = recoveryTimeout(timeout)
+	}
 	var stages []passage.Stage
 	for _, name := range p.On {
 		hook, _ := transform.HookNamed(name)
-		s := &stage{g, p.Transform, g.seat.owner.ledgers.of(p.Name), plan.maxSubject}
+		s := &stage{g, p.Transform, g.seat.owner.ledgers.of(p.Name), plan.maxSubject, plan.system, timeout}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
-			Concerns: concerns(p.Transform, plan.system), Timeout: timeout, Failure: failures[p.OnError],
+			Concerns: concerns(p.Transform, plan.system), Timeout: limit, Failure: failures[p.OnError],
 		})
 	}
 	return stages
@@ -55,14 +62,18 @@ var failures = map[config.OnError]transform.Verdict{
 // concerns reports which messages a transform is shown.
 func concerns(t *config.Transform, system string) func(string, auth.ConnectionType, []byte) bool {
 	return func(account string, connection auth.ConnectionType, name []byte) bool {
-		switch {
-		case len(t.Accounts) > 0 && !slices.Contains(t.Accounts, account),
-			len(t.Accounts) == 0 && account == system,
-			len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)):
+		if !coversAccount(t, system, account) || len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)) {
 			return false
 		}
 		return matchesAny(t.Subjects, name) && !matchesAny(t.Except, name)
 	}
+}
+
+func coversAccount(t *config.Transform, system, account string) bool {
+	if len(t.Accounts) == 0 {
+		return account != system
+	}
+	return slices.Contains(t.Accounts, account)
 }
 
 func matchesAny(patterns []string, name []byte) bool {
@@ -87,14 +98,27 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 
 // ask asks the transformer, and voids what it may not answer. A panic is an error.
 func (s *stage) ask(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
+	err = s.call(ctx, batch, answer)
+	fault := s.description.Check(answer, len(batch.Messages))
+	if err == nil && fault != nil {
+		err = fmt.Errorf("%w: %w", errInvalidResult, fault)
+	}
+	if err != nil {
+		s.quarantineSkipped(batch, answer, err)
+	}
+	return cmp.Or(err, s.checkOutput(batch, answer))
+}
+
+func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = tenure.Caught(r)
 		}
 	}()
-	err = s.transformer.Transform(ctx, batch, answer)
-	fault := s.description.Check(answer, len(batch.Messages))
-	return cmp.Or(err, fault, s.checkOutput(batch, answer))
+	if t, ok := s.transformer.(restartable); ok {
+		return t.TransformWithin(ctx, s.timeout, batch, answer)
+	}
+	return s.transformer.Transform(ctx, batch, answer)
 }
 
 // Close is the owner's to do.

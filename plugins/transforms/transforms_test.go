@@ -52,29 +52,29 @@ func TestPlans(t *testing.T) {
 // What a transformer may answer, and what becomes of the rest.
 func TestEmissions(t *testing.T) {
 	const plain = `driver: fake, on: publish, subjects: "in.>"`
-	refused := `nats: permissions violation: Permissions Violation for Publish to "in.x": rejected by t1: no answer`
-	invalid := func(part string) string { return strings.Replace(refused, "no answer", "invalid "+part, 1) }
+	refused := `nats: permissions violation: Permissions Violation for Publish to "in.x": rejected by t1: internal error`
+	invalid := func(part string) string { return strings.Replace(refused, "internal error", "invalid "+part, 1) }
 	for name, test := range map[string]struct{ inside, payload, subject, told string }{
 		"where it is shown":   {plain, "to in.y", "in.y", ""},
-		"elsewhere":           {plain, "to out", "", refused},
+		"elsewhere":           {plain, "to out", "", invalid("subject")},
 		"elsewhere, emit":     {plain + `, emit: out`, "to out", "out", ""},
-		"not where shown":     {plain + `, emit: out`, "to in.y", "", refused},
-		"system":              {`driver: fake, on: publish, subjects: ">"`, "to $SYS.x", "", refused},
-		"jetstream":           {`driver: fake, on: publish, subjects: ">"`, "to $JS.API.x", "", refused},
-		"answers on the way":  {`driver: fake, on: publish, subjects: ">"`, "to _R_.x", "", refused},
+		"not where shown":     {plain + `, emit: out`, "to in.y", "", invalid("subject")},
+		"system":              {`driver: fake, on: publish, subjects: ">"`, "to $SYS.x", "", invalid("subject")},
+		"jetstream":           {`driver: fake, on: publish, subjects: ">"`, "to $JS.API.x", "", invalid("subject")},
+		"answers on the way":  {`driver: fake, on: publish, subjects: ">"`, "to _R_.x", "", invalid("subject")},
 		"no subject":          {plain, "to in..y", "", invalid("subject")},
 		"a pattern":           {plain, "to in.*", "", invalid("subject")},
 		"reply":               {plain, "reply r", "in.x", ""},
-		"reserved reply":      {plain, "reply $JS.ACK.x", "", refused},
+		"reserved reply":      {plain, "reply $JS.ACK.x", "", invalid("subject")},
 		"header":              {plain, "header NATS/1.0\r\nA: b\r\n\r\n", "in.x", ""},
 		"not a header":        {plain, "header A: b", "", invalid("header")},
-		"undeclared":          {plain, "payload", "", refused},
-		"too many":            {plain, "thrice", "", refused},
+		"undeclared":          {plain, "payload", "", invalid("result")},
+		"too many":            {plain, "thrice", "", invalid("result")},
 		"panic":               {plain, "panic", "", refused},
 		"failure":             {plain, "fail", "", refused},
 		"failure, passed":     {plain + ", on_error: pass", "fail", "in.x", ""},
 		"failure, dropped":    {plain + ", on_error: drop", "fail", "", ""},
-		"rejected":            {plain, "reject it is wrong", "", strings.Replace(refused, "no answer", "it is wrong", 1)},
+		"rejected":            {plain, "reject it is wrong", "", strings.Replace(refused, "internal error", "it is wrong", 1)},
 		"dropped":             {plain, "drop", "", ""},
 		"waits":               {plain + `, timeout: "10s"`, "to in.y", "in.y", ""},
 		"another account":     {plain + ", accounts: A", "drop", "in.x", ""},

@@ -112,6 +112,7 @@ func (q *ingressQueue) resume() {
 	call := q.endCall()
 	if !call.returned {
 		p.source.sender.Errorf("Transform %s: %v", q.items[q.head].stage.Name, pipeline.ErrTimeout)
+		pipeline.FailRest(&q.io.answer, call.messages, pipeline.TimedOut)
 	}
 	q.applyAnswer(call.messages)
 	if q.drain() != netio.More || q.postponedEntry == nil {

@@ -42,6 +42,7 @@ type Run struct {
 type input struct {
 	maxOutputs, outputs int
 	rejected            bool
+	failed              bool   // a rejection is the failure policy's, and not a transform's verdict
 	stage, reason       string // of the first rejection
 	from, to            int    // its range in items after Execute
 }
@@ -108,6 +109,9 @@ func (r *Run) Rejection(n int) (stage, reason string, rejected bool) {
 	in := &r.inputs[n]
 	return in.stage, in.reason, in.rejected
 }
+
+// Failed reports whether input n, or a message made of it, was rejected because a stage had no result for it.
+func (r *Run) Failed(n int) bool { return r.inputs[n].failed }
 
 // selectItems finds the items that a stage applies to, and reports whether there are any.
 func (r *Run) selectItems(stage int) bool {
@@ -181,7 +185,9 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.A
 		if ctx.Err() == nil {
 			r.owner.Report(s.Name, ErrTimeout)
 		}
-		return new(transform.Answer)
+		timedOut := new(transform.Answer)
+		FailRest(timedOut, len(items), TimedOut)
+		return timedOut
 	}
 	clear(c.batch.Messages)
 	r.usedCalls++
@@ -251,6 +257,7 @@ func (r *Run) fail(s *Stage, item *Item, reason string) {
 	case transform.Unchanged:
 		r.next = append(r.next, *item)
 	case transform.Rejected:
+		r.inputs[item.input].failed = true
 		r.reject(s, item, cmp.Or(reason, NoResult))
 	}
 }

@@ -192,10 +192,11 @@ func TestWaits(t *testing.T) {
 		owner    owner
 		timeout  time.Duration
 		reported string
+		reason   string
 	}{
-		"late":    {owner{ctx: t.Context()}, time.Millisecond, "[slow: no answer in time]"},
-		"gone":    {owner{ctx: gone}, time.Hour, "[]"},
-		"refused": {owner{ctx: t.Context(), refusal: errors.New("full")}, time.Hour, "[slow: full]"},
+		"late":    {owner{ctx: t.Context()}, time.Millisecond, "[slow: no answer in time]", "timeout"},
+		"gone":    {owner{ctx: gone}, time.Hour, "[]", "timeout"},
+		"refused": {owner{ctx: t.Context(), refusal: errors.New("full")}, time.Hour, "[slow: full]", "no answer"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, f := stage("slow", "", func(_ transform.Message, a *transform.Answer) error { a.Drop(); return nil })
@@ -206,7 +207,7 @@ func TestWaits(t *testing.T) {
 			if test.owner.refusal == nil {
 				<-f.ended
 			}
-			if got[0] != "slow rejected: no answer" || fmt.Sprint(test.owner.reported) != test.reported {
+			if got[0] != "slow rejected: "+test.reason || fmt.Sprint(test.owner.reported) != test.reported {
 				t.Errorf("got %q, reported %q", got, test.owner.reported)
 			}
 			if test.owner.refusal == nil && test.owner.waited != 0 {

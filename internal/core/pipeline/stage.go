@@ -15,7 +15,18 @@ const (
 	MaxOutputs = 1024
 	// NoResult is the reason given for a message that is rejected because its transform returned no result.
 	NoResult = "no answer"
+	// TimedOut is the reason given if the transform did not return in time.
+	TimedOut = "timeout"
 )
+
+// FailRest gives a reason to the messages of a batch of n that come after the answered ones.
+func FailRest(answer *transform.Answer, n int, reason string) {
+	answer.Truncate(answer.Answered())
+	for i := answer.Answered(); i < n; i++ {
+		answer.Skip()
+		answer.Fail(i, reason)
+	}
+}
 
 // Stage is a transform at one hook. core/passage.Stage, its public form, documents the fields.
 type Stage struct {
@@ -51,13 +62,15 @@ func (s *Stage) ResetBatch(batch *transform.Batch, at *HookPoint) {
 	}
 }
 
-// CallSubject calls the transform with a message that has only a subject. An empty answer means that it failed.
+// CallSubject calls the transform with a message that has only a subject. The result is Unanswered if it failed.
 func (s *Stage) CallSubject(ctx context.Context, at *HookPoint, subject []byte) *transform.Answer {
 	c := new(call)
 	s.ResetBatch(&c.batch, at)
 	c.batch.Messages = append(c.batch.Messages, transform.Message{Subject: subject})
 	if !s.invoke(ctx, c) {
-		return new(transform.Answer)
+		timedOut := new(transform.Answer)
+		FailRest(timedOut, 1, TimedOut)
+		return timedOut
 	}
 	return &c.answer
 }
