@@ -35,3 +35,12 @@ func (b *Broker) Ingest(accountName string, batch []transform.Message, take func
 
 // Ingests reports whether any account has ingest transforms.
 func (b *Broker) Ingests() bool { return b.dispatcher.HasIngestStages() }
+
+// IngestOutage returns an error if the plugin of an ingest transform is down, so that messages of an account on one of
+// the subject patterns cannot be stored. The empty account stands for any account and subject.
+func (b *Broker) IngestOutage(accountName string, patterns []string) error {
+	return b.dispatcher.IngestOutage(accountName, patterns)
+}
+
+// MayWithhold reports whether any account has transforms that can keep a sent message from its receiver.
+func (b *Broker) MayWithhold() bool { return b.dispatcher.HasEgressStages() }

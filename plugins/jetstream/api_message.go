@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
@@ -35,11 +36,9 @@ func (r *request) getMessage(response *api.MsgGetResponse) error {
 	}
 	m := &page.Records[0]
 	response.Message = &api.StoredMsg{
-		Subject: string(m.Subject), Seq: m.Seq, Data: m.Payload, Time: time.Unix(0, m.Time).UTC(),
+		Subject: string(m.Subject), Seq: m.Seq, Header: m.Header, Data: m.Payload, Time: time.Unix(0, m.Time).UTC(),
 	}
-	if !body.NoHeaders {
-		response.Message.Header = m.Header
-	}
+	r.responseMark = getresponse.AppendMark(nil, getresponse.API, body.NoHeaders)
 	return nil
 }
 

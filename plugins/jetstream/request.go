@@ -39,6 +39,7 @@ type request struct {
 	// Set by handlers.
 	interest       []subscriptionRef
 	responseHeader []byte
+	responseMark   []byte // the reply subject of a response that holds a stored message; see package getresponse
 	afterResponse  func() // called once the response is sent
 }
 
@@ -113,6 +114,7 @@ func (r *request) enqueue(e *endpoint) {
 // outcome is an executed request.
 type outcome struct {
 	Header []byte          `json:"header,omitempty"`
+	Mark   []byte          `json:"mark,omitempty"` // see request.responseMark
 	Body   json.RawMessage `json:"body,omitempty"` // nil if there is no response
 	Failed bool            `json:"failed,omitempty"`
 	// Interest lists the subscriptions that the response tells the client to use.
@@ -142,6 +144,7 @@ func (r *request) serve(e *endpoint) {
 			r.account.calls.add(result.Failed)
 		}
 	}
+	r.responseMark = result.Mark
 	r.respond(result.Header, result.Body)
 	if r.afterResponse != nil {
 		r.afterResponse()
@@ -171,7 +174,7 @@ func (r *request) encode(response api.Answer) outcome {
 	}
 	failure := response.Head().Error
 	return outcome{
-		Header: r.responseHeader, Body: text, Failed: failure != nil, Interest: r.interest,
+		Header: r.responseHeader, Mark: r.responseMark, Body: text, Failed: failure != nil, Interest: r.interest,
 		unavailable: failure == api.ErrClusterNotAvailable,
 	}
 }
@@ -180,7 +183,7 @@ func (r *request) respond(block, body []byte) {
 	if r.reply == "" {
 		return
 	}
-	response := []broker.Outgoing{{Subject: []byte(r.reply), Header: block, Body: body}}
+	response := []broker.Outgoing{{Subject: []byte(r.reply), Reply: r.responseMark, Header: block, Body: body}}
 	if err := r.js.env.Service.Send(r.accountName, response); err != nil && !errors.Is(err, broker.ErrClosed) {
 		r.js.Log.Debug("Failed to send an API response", "subject", r.subject, "error", err)
 	}

@@ -1,7 +1,12 @@
 package delivery
 
+import "github.com/trellismq/trellis/internal/core/getresponse"
+
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
+	if getresponse.IsMark(m.Reply) {
+		return s.deliverGet(e, m)
+	}
 	if len(m.Payload)+len(m.Reply) > e.safeSize && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m)
@@ -51,7 +56,10 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	}
 	e = e.forShare(s, m)
 	s.output.endRun()
-	if e.hooked {
+	if getresponse.IsMark(m.Reply) {
+		return s.deliverGet(e, m)
+	}
+	if e.hooked || m.StoredSubject != nil && e.hooksApplyTo(s, m.StoredSubject) {
 		return s.egress.add(e, m)
 	}
 	return s.deliverEach(e, m)
@@ -139,12 +147,27 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 
 // send stages m for d, and reports false if the subscription has reached its limit or a peer cannot take m.
 func (s *Source) send(d *destination, m *Message) bool {
-	sub, last := d.sub, false
-	if sub.target.peer != nil {
+	t := d.sub.target
+	if t.peer != nil {
 		return s.offerPeer(d, m)
 	}
-	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
-		return s.egress.sendOutputs(d, m, outputs)
+	if it := m.transformed; it != nil {
+		if it.outputsOf(d.hook) != nil {
+			return s.egress.sendOutputs(d, m)
+		}
+		it.reached = true
+	}
+	if t.shifts.Load() != nil {
+		m = s.egress.renumber(d, m)
+	}
+	return s.sendTransformed(d, m)
+}
+
+// sendTransformed is send for a message that has passed the hooks of a receiver on this server.
+func (s *Source) sendTransformed(d *destination, m *Message) bool {
+	sub, last := d.sub, false
+	if getresponse.IsMark(m.Reply) {
+		m = s.egress.unmarked(m)
 	}
 	if limit := sub.limit.Load(); limit > 0 {
 		n := sub.delivered.Add(1)

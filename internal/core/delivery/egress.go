@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -16,6 +18,7 @@ type egress struct {
 	source     *Source
 	chains     map[pipeline.HookPoint]*hookChain // of the source's pipeline
 	batch      *egressBatch                      // non-nil while output.run.entry is egressRun
+	scratch    *Message                          // see copyOf; nil until needed
 	rejections int                               // total number of rejected messages
 }
 
@@ -27,9 +30,7 @@ type hookChain struct {
 
 // active reports whether the pipeline has any egress transforms.
 func (eg *egress) active() bool {
-	p := eg.source.pipeline
-	return eg.source.stagesActive() &&
-		len(p.At(transform.OnDeliver))+len(p.At(transform.OnImport))+len(p.At(transform.OnExport)) > 0
+	return eg.source.stagesActive() && hasEgressStages(eg.source.pipeline)
 }
 
 func (eg *egress) chainAt(at pipeline.HookPoint) *hookChain {
@@ -45,7 +46,10 @@ func (eg *egress) chainAt(at pipeline.HookPoint) *hookChain {
 }
 
 // add puts m into the batch, and reports whether it has a receiver, provided that no transform drops it.
-func (eg *egress) add(e *matchEntry, m *Message) bool {
+func (eg *egress) add(e *matchEntry, m *Message) bool { return eg.addItem(e, m, nil) }
+
+// addItem is add for a message that may be the response to a get.
+func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) bool {
 	hasReceiver := eg.hasReceiver(e, m)
 	out := &eg.source.output
 	if out.run.entry != &egressRun {
@@ -53,7 +57,7 @@ func (eg *egress) add(e *matchEntry, m *Message) bool {
 		out.run.entry, eg.batch = &egressRun, egressBatches.Get().(*egressBatch)
 	}
 	b := eg.batch
-	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m})
+	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m, get: get})
 	if len(b.items) == pipeline.MaxBatch {
 		out.endRun()
 	}
@@ -94,6 +98,7 @@ func (eg *egress) deliver() {
 			s.deliverEach(it.entry, &it.message)
 			eg.reportRejection(it)
 		}
+		eg.reportWithheld(b)
 	}
 	b.release()
 }
@@ -106,6 +111,10 @@ func (eg *egress) reportRejection(it *egressItem) {
 	}
 	eg.rejections++
 	m, source := it.message, eg.source
+	if stored := it.storedSubject(); stored != nil {
+		source.dispatcher.logRejection(stored, stage, reason)
+		return
+	}
 	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
 		r := scope.account.responses.find(m.Reply)
 		if r == nil {
@@ -123,16 +132,45 @@ func (eg *egress) reportRejection(it *egressItem) {
 }
 
 // sendOutputs sends d the messages that its hooks made of m.
-func (eg *egress) sendOutputs(d *destination, m *Message, outputs *hookOutputs) bool {
+func (eg *egress) sendOutputs(d *destination, m *Message) bool {
 	sent := true
-	outputs.each(func(item *pipeline.Item) {
-		next := eg.apply(m, item)
+	eg.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
 		if item.Changed&transform.Subject != 0 {
 			next.StoredSubject = eg.source.arena.Copy(item.Subject)
 		}
-		sent = eg.source.send(d, next) && sent
+		sent = eg.source.sendTransformed(d, next) && sent
 	})
 	return sent
+}
+
+// eachOutput calls send with each message that the hooks of d made of m, and notes a delivery of which nothing is left.
+func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pipeline.Item)) {
+	it := m.transformed
+	if it.get != nil {
+		eg.eachResponse(d, m, send)
+		return
+	}
+	outputs := it.outputsOf(d.hook)
+	var ack ackSubject
+	renumbered := false
+	if isConsumerDelivery(m) {
+		n := outputs.len()
+		if n == 0 {
+			it.withheld = it.reportAt(d.hook)
+		}
+		if n > 0 || it.withheld.Cause != withheld.Failed {
+			ack, renumbered = eg.numberOutputs(d, m, n)
+		}
+	}
+	outputs.each(func(item *pipeline.Item) {
+		it.reached = true
+		next := eg.apply(m, item)
+		if renumbered && item.Changed&transform.Reply == 0 {
+			next.Reply, next.Tail = ack.withSequence(ack.sequence), nil
+		}
+		ack.sequence++
+		send(next, item)
+	})
 }
 
 // apply returns m with the header, payload and reply of a hook's output. It is valid until the next call.

@@ -3,7 +3,9 @@ package delivery
 import (
 	"sync"
 
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -26,6 +28,18 @@ type egressItem struct {
 	message Message
 	first   int           // index of its first element in egressBatch.outputs
 	outputs []hookOutputs // by egressHook.index; set once all hooks have run
+
+	get      *getresponse.Response // nil unless the message is the response to a get
+	withheld *withheld.Report      // why a receiver did not get a consumer's delivery, or nil
+	reached  bool                  // a receiver on this server got the message
+}
+
+// storedSubject returns the subject under which a stream holds the message, or nil.
+func (it *egressItem) storedSubject() []byte {
+	if it.get != nil {
+		return it.get.Stored.Subject
+	}
+	return it.message.StoredSubject
 }
 
 // hookOutputs locates what one message became at one hook: the outputs of count inputs of a run. It is zero if the
@@ -42,6 +56,13 @@ func (o *hookOutputs) each(do func(*pipeline.Item)) {
 			do(&items[i])
 		}
 	}
+}
+
+func (o *hookOutputs) len() (total int) {
+	for n := o.first; n < o.first+o.count; n++ {
+		total += len(o.run.Outputs(n))
+	}
+	return total
 }
 
 // outputsOf returns what the message became at h, or nil if h did not run for it. Both may be nil.
@@ -90,7 +111,7 @@ func (b *egressBatch) startRuns(eg *egress, depth int) bool {
 	for i := range b.items {
 		it := &b.items[i]
 		for _, h := range it.entry.hooks {
-			if h.depth != depth || h.resolved && it.message.StoredSubject == nil {
+			if h.depth != depth || h.resolved && it.storedSubject() == nil {
 				continue
 			}
 			if h.chain.run == nil {
@@ -114,11 +135,13 @@ func (b *egressBatch) addToHook(h *egressHook, it *egressItem) {
 		}
 		out.count++
 	}
-	stored := it.message.StoredSubject
+	stored := it.storedSubject()
 	if h.previous == nil {
 		var m transform.Message
 		it.message.exportParts(allParts, &m)
 		switch m.Subject = h.name; {
+		case it.get != nil:
+			add(it.get.Stored, 0, 0, pipeline.MaxOutputs)
 		case stored != nil:
 			m.Subject = stored
 			add(m, 0, 0, pipeline.MaxOutputs)
@@ -129,8 +152,8 @@ func (b *egressBatch) addToHook(h *egressHook, it *egressItem) {
 		}
 		return
 	}
-	previous, total := b.outputs[it.first+h.previous.index], 0
-	previous.each(func(*pipeline.Item) { total++ })
+	previous := b.outputs[it.first+h.previous.index]
+	total := previous.len()
 	previous.each(func(item *pipeline.Item) {
 		m := item.Message
 		switch {

@@ -178,17 +178,24 @@ func (e *matchEntry) appendPeerPrefix(dst []byte, s *Source, sub *Subscription, 
 
 // sendToLeaf sends m, or what the hooks of a stream import made of it.
 func (s *Source) sendToLeaf(d *destination, m *Message) {
-	if outputs := m.transformed.outputsOf(d.hook); outputs != nil {
-		outputs.each(func(item *pipeline.Item) {
+	if m.transformed.outputsOf(d.hook) != nil {
+		s.egress.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
 			to := d
 			if item.Changed&transform.Subject != 0 {
 				to = new(*d)
 				to.count, to.prefix = 0, peerproto.AppendPrefix(nil, "", item.Subject)
 			}
-			s.sendToLeaf(to, s.egress.apply(m, item))
+			s.stageForLeaf(to, next)
 		})
 		return
 	}
+	if d.sub.target.shifts.Load() != nil {
+		m = s.egress.renumber(d, m)
+	}
+	s.stageForLeaf(d, m)
+}
+
+func (s *Source) stageForLeaf(d *destination, m *Message) {
 	m = d.copyForLeaf(m)
 	if m == nil {
 		return

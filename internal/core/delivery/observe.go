@@ -82,14 +82,16 @@ type Recipient struct {
 }
 
 // TransformDeliveries runs the deliver transforms on messages that reach a client without a subscription of its
-// connection. It calls result for each message in order; the outputs are valid during that call. It may block.
+// connection. It calls result for each message in order; the outputs are valid during that call. failed says that a
+// transform gave no result, so that the message should be tried again. It may block.
 func (d *Dispatcher) TransformDeliveries(
-	ctx context.Context, to Recipient, batch []transform.Message, result func(n int, outputs []transform.Message),
+	ctx context.Context, to Recipient, batch []transform.Message,
+	result func(n int, outputs []transform.Message, failed bool),
 ) error {
 	p := d.acquirePipeline()
 	if p == nil {
 		for n := range batch {
-			result(n, batch[n:n+1:n+1])
+			result(n, batch[n:n+1:n+1], false)
 		}
 		return nil
 	}
@@ -120,7 +122,7 @@ func (d *Dispatcher) TransformDeliveries(
 					outputs[len(outputs)-1].Subject = part[n].Subject
 				}
 			}
-			result(first+n, outputs)
+			result(first+n, outputs, run.Failed(n))
 		}
 		run.Release()
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -20,6 +21,7 @@ type Peer struct {
 	Tracing        bool         // it understands message tracing
 	MessageOrigin  bool         // it is a route that takes the origin of a leaf node's messages
 	GroupsOnly     bool         // frames to or from it can be for queue groups only; see [peerproto.IsGroupsOnly]
+	MarkedGets     bool         // it takes the responses to gets with their mark; see [getresponse]
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
 	// Permissions limit the messages from the peer with their publish rules, and those to it with their subscribe
@@ -257,6 +259,9 @@ func (s *Source) sendToPeer(d *destination, m *Message) {
 }
 
 func (s *Source) stageForPeer(d *destination, m *Message) {
+	if getresponse.IsMark(m.Reply) && !d.sub.target.peer.MarkedGets {
+		m = s.egress.unmarked(m)
+	}
 	if s.trace != nil {
 		if m = s.traceHop(d, m); m == nil {
 			return

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -190,7 +191,7 @@ func IsAPIResponse(body []byte) bool { return bytes.HasPrefix(body, []byte(apiRe
 // so only the message itself can tell. An error must not take the place of any other message, which might be stored.
 func isResponse(m *Message) bool {
 	if len(m.Reply) > 0 {
-		return false
+		return getresponse.IsMark(m.Reply)
 	}
 	h := m.Header()
 	directGet := header.Has(h, "Nats-Time-Stamp") && !header.Has(h, "Nats-Last-Sequence") // unlike a republish

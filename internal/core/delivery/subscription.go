@@ -145,7 +145,7 @@ func RemoveAll(subs map[string]*Subscription) {
 // needsChecks reports whether each message must be counted, checked or logged.
 func (s *Subscription) needsChecks() bool {
 	t := s.target
-	return s.filtered.Load() || s.limit.Load() > 0 || t.logged.Load() ||
+	return s.filtered.Load() || s.limit.Load() > 0 || t.logged.Load() || s.renumbered() ||
 		t.subscriber != nil && t.subscriber.TracksReplies()
 }
 

@@ -24,6 +24,7 @@ type Target struct {
 	logged       atomic.Bool
 	lastDelivery atomic.Int64 // Unix nanoseconds
 	closed       atomic.Bool
+	shifts       atomic.Pointer[sequenceShifts] // nil until a hook drops or splits a consumer's delivery
 }
 
 // Framer encodes messages for one protocol. A message is encoded once per distinct framer and key, so

@@ -69,6 +69,38 @@ func (d *Dispatcher) HasIngestStages() bool {
 	return p != nil && len(p.At(transform.OnIngest)) > 0
 }
 
+// HasEgressStages reports whether any account has export, import or deliver transforms.
+func (d *Dispatcher) HasEgressStages() bool {
+	p := d.pipeline.Load()
+	return p != nil && hasEgressStages(p)
+}
+
+func hasEgressStages(p *pipeline.Pipeline) bool {
+	return len(p.At(transform.OnDeliver))+len(p.At(transform.OnImport))+len(p.At(transform.OnExport)) > 0
+}
+
+// outageReporter is a transformer that knows when its plugin is down.
+type outageReporter interface {
+	Outage(account string, patterns []string) error
+}
+
+// IngestOutage returns an error if an ingest transform is down that messages of an account on the patterns need. The
+// empty account stands for any account and subject.
+func (d *Dispatcher) IngestOutage(accountName string, patterns []string) error {
+	p := d.pipeline.Load()
+	if p == nil {
+		return nil
+	}
+	for _, stage := range p.At(transform.OnIngest) {
+		if reporter, ok := stage.Transformer.(outageReporter); ok {
+			if err := reporter.Outage(accountName, patterns); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // IngestResult receives the outputs of message n, and the stage and reason of a rejection, if there was one.
 type IngestResult func(n int, outputs []transform.Message, stage, reason string)
 

@@ -207,7 +207,7 @@ func (l *link) registerLocked(info *peerproto.Info) {
 	m, o := l.manager, l.manager.options.Load()
 	other := peer.Remote{
 		ID: info.ID, Name: info.Name, Headers: info.Headers && o.Headers, Tracing: info.Proto >= peerproto.VersionTracing,
-		Limits: info.Limits,
+		Limits: info.Limits, Extensions: info.Extensions,
 	}
 	if o.JetStream && !info.Trellis {
 		l.policy.Permissions = routing.ForeignPermissions(o.Domain)

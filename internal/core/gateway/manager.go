@@ -182,6 +182,7 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		AuthRequired: o.Authenticate != nil, TLSRequired: o.TLS != nil, TLSVerify: o.TLS != nil,
 		Gateway: m.name, GatewayURL: m.address, GatewayURLs: m.addressesLocked(), ReplyPrefixes: true, InterestOnly: true,
 		Trellis: true, Replicates: o.JetStream, Domain: o.Domain, Limits: o.Limits.Announced(),
+		Extensions: peerproto.Extensions{MarkedGets: true},
 	}
 }
 

@@ -161,7 +161,7 @@ func (c *Conn) Establish(r Remote) {
 	p := &delivery.Peer{
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
-		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly,
+		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)

@@ -78,6 +78,7 @@ type Info struct {
 // Extensions lists what a Trellis server understands beyond nats-server's protocol.
 type Extensions struct {
 	GroupsOnly bool `json:"groups_only,omitempty"` // see IsGroupsOnly
+	MarkedGets bool `json:"marked_gets,omitempty"` // see package getresponse
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 }

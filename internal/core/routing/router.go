@@ -139,7 +139,8 @@ func (r *Router) infoLocked() *peerproto.Info {
 		Cluster: r.name, Dynamic: r.dynamic, LameDuck: r.lameDuck, PoolSize: s.PoolSize, LeafSupport: leafSupport,
 	}
 	info.Replicates, info.Domain = s.JetStream, s.Domain
-	info.Extensions, info.Limits = peerproto.Extensions{GroupsOnly: true}, s.Limits.Announced()
+	info.Extensions = peerproto.Extensions{GroupsOnly: true, MarkedGets: true}
+	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL
 	if s.advertiseHost != "" {
 		if info.Host = s.advertiseHost; s.advertisePort > 0 {

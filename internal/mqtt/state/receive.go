@@ -166,7 +166,7 @@ func (s *Session) transformQueued() {
 		list := out.untransformed
 		out.untransformed = nil
 		s.mu.Unlock()
-		results, err := s.transform(list)
+		results, failed, err := s.transform(list)
 		s.mu.Lock()
 		if err != nil {
 			s.failLocked(err)
@@ -175,6 +175,9 @@ func (s *Session) transformQueued() {
 		for i, o := range list {
 			switch {
 			case o.phase == finished:
+			case len(results[i]) == 0 && failed[i]:
+				o.ack = "" // the consumer delivers it again after its ack wait
+				s.finishLocked(o)
 			case len(results[i]) == 0:
 				s.finishLocked(o)
 			default:
@@ -188,15 +191,17 @@ func (s *Session) transformQueued() {
 	s.flushLocked()
 }
 
-// transform returns copies of what the deliver transforms make of each message.
-func (s *Session) transform(list []*outgoing) ([][]transform.Message, error) {
+// transform returns copies of what the deliver transforms make of each message, and on which they failed.
+func (s *Session) transform(list []*outgoing) ([][]transform.Message, []bool, error) {
+	failures := make([]bool, len(list))
 	batch, results := make([]transform.Message, len(list)), make([][]transform.Message, len(list))
 	for i, o := range list {
 		batch[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
 	}
 	m := s.account.manager
 	to := delivery.Recipient{Account: s.account.name, User: s.user(), Type: s.conn.Type()}
-	err := m.dispatcher.TransformDeliveries(m.ctx, to, batch, func(n int, outputs []transform.Message) {
+	err := m.dispatcher.TransformDeliveries(m.ctx, to, batch, func(n int, outputs []transform.Message, failed bool) {
+		failures[n] = failed
 		for _, output := range outputs {
 			results[n] = append(results[n], transform.Message{
 				Subject: bytes.Clone(output.Subject), Header: bytes.Clone(output.Header),
@@ -205,9 +210,9 @@ func (s *Session) transform(list []*outgoing) ([][]transform.Message, error) {
 		}
 	})
 	if err != nil {
-		return nil, fmt.Errorf("running deliver transforms: %w", err)
+		return nil, nil, fmt.Errorf("running deliver transforms: %w", err)
 	}
-	return results, nil
+	return results, failures, nil
 }
 
 // split returns one delivery for each output of a transform. The last is o, which acknowledges the original.

@@ -102,7 +102,7 @@ func (s *Session) retainedFor(
 	if len(list) == 0 || !m.dispatcher.HasDeliverStages() {
 		return list, nil
 	}
-	results, err := s.transform(list)
+	results, _, err := s.transform(list)
 	var transformed []*outgoing
 	for i, outputs := range results {
 		transformed = append(transformed, list[i].split(outputs)...)

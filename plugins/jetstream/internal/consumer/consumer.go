@@ -43,6 +43,7 @@ type Consumer struct {
 	cancel context.CancelFunc
 
 	mailbox mailbox
+	failed  failedDeliveries
 
 	// The consumer's goroutine owns the remaining fields.
 	demand      delivery.Demand // pull or push
@@ -82,6 +83,9 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
 		c.demand = c.pull
 	}
 	c.applyConfig(&stored.Config)
+	if !c.takesAcks() {
+		c.demand.HoldUntil(s.holdUntil.Load())
+	}
 	e.EnableLive()
 	return c
 }

@@ -72,6 +72,9 @@ func (c *Consumer) assign(limit int, now int64) {
 	if len(page.Deliveries) > 0 {
 		c.deliveredAt = now
 	}
+	if c.pull != nil && c.env.Broker.MayWithhold() {
+		c.pull.ExpectWithheld()
+	}
 	headersOnly := c.Config().HeadersOnly
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]
@@ -79,6 +82,9 @@ func (c *Consumer) assign(limit int, now int64) {
 		if !c.demand.Assign(&m, d, now) {
 			c.returnUnassigned(page.Deliveries[i:])
 			break
+		}
+		if d.Attempts > 1 {
+			c.failed.redelivered(d.Seq, d.Position)
 		}
 	}
 	if page.More {

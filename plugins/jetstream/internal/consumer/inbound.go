@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -26,11 +27,18 @@ const (
 // tagDeadLetterAck tags the one subscription for the publish acks of all dead letters. Tag 0 is left to the stream.
 const tagDeadLetterAck uint32 = 1
 
+// tagWithheld tags the one subscription for the reports to consumers without acknowledgements.
+const tagWithheld uint32 = 2
+
 // Handle processes a message that arrived on a subscription of the set, that is, with a tag other than 0. It and the
 // handlers in this file run on the stream's service goroutine.
 func (s *Set) Handle(m *broker.Message) {
 	if m.Tag == tagDeadLetterAck {
 		s.handleDeadLetterAck(m)
+		return
+	}
+	if m.Tag == tagWithheld {
+		s.handleWithheld(m)
 		return
 	}
 	s.mu.RLock()
@@ -60,10 +68,8 @@ func (c *Consumer) handleAck(m *broker.Message) {
 		return
 	}
 	kind, argument := wire.ParseAck(m.Body())
-	ack := engine.Acknowledgement{
-		Seq: metadata.StreamSeq, Position: metadata.ConsumerSeq, Time: metadata.MessageTime(),
-		Answered: len(m.Reply) > 0,
-	}
+	ack := acknowledgementOf(&metadata)
+	ack.Answered = len(m.Reply) > 0
 	switch kind {
 	case wire.AckUnknown:
 		c.touch()
@@ -76,6 +82,12 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	case wire.AckTerm:
 		ack.Kind, ack.Reason = engine.Term, string(argument)
 	}
+	if m.HeaderSize > 0 {
+		if cause, size, isReport := withheld.Parse(m.Header()); isReport {
+			c.settleWithheld(ack, cause, size)
+			return
+		}
+	}
 	var onDurable func(error)
 	if len(m.Reply) > 0 && kind != wire.AckNext {
 		reply := bytes.Clone(m.Reply)
@@ -85,7 +97,7 @@ func (c *Consumer) handleAck(m *broker.Message) {
 			}
 		}
 	}
-	result := c.engine.Acknowledge(ack, onDurable)
+	result := c.acknowledge(ack, onDurable)
 	if result.Foreign { // for a consumer of the same name in another domain or account
 		return
 	}
@@ -99,6 +111,10 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	if kind == wire.AckNext {
 		c.handlePull(m.Connection, argument, m.Reply, false)
 	}
+}
+
+func acknowledgementOf(m *wire.Metadata) engine.Acknowledgement {
+	return engine.Acknowledgement{Seq: m.StreamSeq, Position: m.ConsumerSeq, Time: m.MessageTime()}
 }
 
 // metadataTokens strips the prefix and the consumer's short or long path from an ack subject.

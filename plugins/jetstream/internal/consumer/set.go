@@ -52,6 +52,9 @@ type Set struct {
 	longReplies  bool
 	clustered    bool
 
+	withheldOnce sync.Once    // subscribes to the reports of withheld messages
+	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
+
 	changeMu sync.Mutex // serializes creating, updating and deleting, so that checks hold until the change is made
 
 	mu sync.RWMutex // guards the fields below

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -22,7 +21,7 @@ func (c *Consumer) subscriptions() (all []subscription) {
 		all = append(all, subscription{tagPull, wire.PullPrefix + strings.TrimSuffix(c.shortPath, ".")})
 	}
 	config := c.Config()
-	if config.AckPolicy == api.AckExplicit || config.AckPolicy == api.AckAll {
+	if c.takesAcks() {
 		all = append(all,
 			subscription{tagAck, wire.AckPrefix + c.shortPath + "*.*.*.*.*"},
 			subscription{tagAck, wire.AckPrefix + c.longPath + "*.*.*.*.>"})
@@ -47,6 +46,9 @@ func (c *Consumer) start() error {
 // subscribe starts receiving the messages of clients and the changes of interest in the deliver subject.
 func (c *Consumer) subscribe() (err error) {
 	c.set.interest.move(c, "", c.Config().DeliverSubject)
+	if !c.takesAcks() {
+		err = c.subscribeWithheld()
+	}
 	for _, sub := range c.subscriptions() {
 		err = errors.Join(err, c.set.service.SubscribeTagged(c.id<<tagBits|sub.kind, c.env.Account, sub.subject, ""))
 	}

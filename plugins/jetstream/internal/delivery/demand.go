@@ -25,6 +25,10 @@ type Demand interface {
 	Assign(m *broker.Outgoing, d *engine.Delivery, now int64) bool
 	// Undeliverable records that a message sent to this subject reached no subscriber.
 	Undeliverable(to []byte)
+	// Withheld records that transforms kept the delivery with this consumer sequence and size from its client.
+	Withheld(position uint64, size int)
+	// HoldUntil delays further deliveries.
+	HoldUntil(t int64)
 	// CaughtUp records that the consumer has no more messages for now.
 	CaughtUp()
 	// Stop ends delivery because the consumer is deleted or, if not, because the server shuts down.

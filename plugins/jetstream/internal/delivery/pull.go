@@ -19,6 +19,8 @@ type Pull struct {
 	pin   pin
 	pacer pacer
 
+	history history
+
 	generation uint64 // each request's inbox is checked for interest once per generation
 	deadline   int64  // no request or pin needs attention before this time
 	expiredAt  int64  // when a request last expired
@@ -55,7 +57,7 @@ func (p *Pull) LastExpiry() int64 { return p.expiredAt }
 func (p *Pull) Tick(now int64) int64 {
 	unblocked := p.pacer.tick(now)
 	p.expire(now)
-	return min(unblocked, p.deadline)
+	return min(unblocked, p.deadline, p.history.tick(now))
 }
 
 // expire ends the requests and the pin that have timed out, and sends the heartbeats that are due.
@@ -142,6 +144,7 @@ func (p *Pull) Assign(m *broker.Outgoing, d *engine.Delivery, now int64) bool {
 		m.Header = p.out.withField(m.Header, wire.HeaderPinID, p.pin.id)
 	}
 	p.out.add(*m, d.Seq)
+	p.history.add(r, d.Position, now)
 	p.charge(r, size, now)
 	return true
 }
@@ -177,6 +180,8 @@ func (p *Pull) charge(r *request, size int, now int64) {
 		p.enqueue(r)
 	case r.messagesLeft == 0 && r.bytesLeft > 0:
 		p.out.AddStatus(r.statusWithRemainder(wire.StatusBatchCompleted))
+	default:
+		r.usedUp = true
 	}
 }
 

@@ -19,6 +19,9 @@ type Push struct {
 	heartbeatAt int64
 	flow        flowControl
 	pacer       pacer
+
+	// The latest run of withheld deliveries, in consumer sequences.
+	withheldAfter, withheldTo uint64
 }
 
 // NewPush returns an unbound Push, which needs Configure before use. lastSeq is the stream's last sequence, at which a
@@ -58,7 +61,11 @@ func (p *Push) Tick(now int64) int64 {
 		return next
 	}
 	if p.heartbeatAt <= now {
-		w := newHeartbeat(p.consumer.State())
+		state := p.consumer.State()
+		if state.Delivered.Consumer == p.withheldTo {
+			state.Delivered.Consumer = p.withheldAfter
+		}
+		w := newHeartbeat(state)
 		if p.flow.reply != "" {
 			w.Add(wire.HeaderStalled, p.flow.reply)
 		}

@@ -21,6 +21,10 @@ type request struct {
 	heartbeatAt  int64  // 0 means never
 	checked      uint64 // the value of Pull.generation when its inbox was last checked for interest
 
+	queued        bool
+	usedUp        bool // it has ended without a status, because it got all that it asked for
+	remainderSent bool // it has ended with a status that states its remainder
+
 	previous, next *request
 }
 
@@ -49,6 +53,7 @@ func (r *request) endsWhenCaughtUp() bool { return r.NoWait && (r.Expires == 0 |
 
 // statusWithRemainder returns a status message that also states how much of the request was not served.
 func (r *request) statusWithRemainder(status string) broker.Outgoing {
+	r.remainderSent = true
 	w := wire.NewStatus(status)
 	w.AddUint(wire.HeaderPendingMessages, uint64(r.messagesLeft))
 	w.AddUint(wire.HeaderPendingBytes, uint64(max(r.bytesLeft, 0)))
@@ -80,6 +85,7 @@ func (q *requestQueue) push(r *request, byPriority bool) {
 	} else {
 		q.tail = r
 	}
+	r.queued = true
 	q.length++
 	q.messages += r.messagesLeft
 	if r.NoWait {
@@ -99,6 +105,7 @@ func (q *requestQueue) remove(r *request) {
 		q.tail = r.previous
 	}
 	r.previous, r.next = nil, nil
+	r.queued = false
 	q.length--
 	q.messages -= r.messagesLeft
 	if r.NoWait {

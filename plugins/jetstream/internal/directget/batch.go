@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
@@ -100,9 +101,8 @@ func (r *responder) sendPages(q *engine.Lookup, notFound string, b *batchState) 
 func (r *responder) addToBatch(b *batchState, m *storage.Record) {
 	b.pending--
 	response := broker.Outgoing{Subject: b.reply, Body: m.Payload}
-	if !b.noHeaders {
-		response.Header = r.headerOf(m, b)
-	}
+	response.Header = r.headerOf(m, b)
+	response.Reply = r.mark(getresponse.Batch, b.noHeaders)
 	r.out = append(r.out, response)
 	b.lastSeq = m.Seq
 	b.messagesLeft--

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -61,11 +62,18 @@ func (r *responder) getOne(ctx context.Context, reply []byte, q *engine.Lookup, 
 	start := len(r.arena)
 	r.arena = append(r.arena, m.Payload...) // the next request reuses the page before this response is sent
 	response := broker.Outgoing{Subject: reply, Body: slices.Clip(r.arena[start:])}
-	if !noHeaders {
-		response.Header = r.headerOf(m, nil)
-	}
+	response.Header = r.headerOf(m, nil)
+	response.Reply = r.mark(getresponse.Direct, noHeaders)
 	r.out = append(r.out, response)
 	return true
+}
+
+// mark returns the reply subject by which the requester's server finds a stored message in a response. That server also
+// removes the headers if the request declines them.
+func (r *responder) mark(form getresponse.Form, noHeaders bool) []byte {
+	start := len(r.arena)
+	r.arena = getresponse.AppendMark(r.arena, form, noHeaders)
+	return slices.Clip(r.arena[start:])
 }
 
 // addError responds to a failed lookup. notFound is the status for an empty result.

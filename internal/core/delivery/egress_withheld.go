@@ -1,0 +1,69 @@
+package delivery
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/withheld"
+)
+
+// isConsumerDelivery reports whether a consumer has sent m.
+func isConsumerDelivery(m *Message) bool {
+	return peerproto.IsAck(m.Reply) && !getresponse.IsMark(m.Reply)
+}
+
+// reportAt says why nothing is left of the message after the hook h and those before it.
+func (it *egressItem) reportAt(h *egressHook) *withheld.Report {
+	report := withheld.Report{Cause: withheld.Dropped}
+	for ; h != nil; h = h.previous {
+		o := &it.outputs[h.index]
+		for n := o.first; n < o.first+o.count; n++ {
+			if stage, reason, rejected := o.run.Rejection(n); rejected && report.Cause != withheld.Failed {
+				report = withheld.NewRejection(stage, reason, o.run.Failed(n))
+			}
+		}
+	}
+	m := &it.message
+	report.Size = len(m.StoredSubject) + len(m.Reply) + len(m.Payload)
+	return &report
+}
+
+// reportWithheld tells consumers of the deliveries in a batch that hooks have kept from all receivers on this server.
+func (eg *egress) reportWithheld(b *egressBatch) {
+	var reporter *Source // unlike a route's source, it reaches the server that the deliveries come from
+	a := eg.source.account
+	for i := range b.items {
+		it := &b.items[i]
+		if it.withheld == nil || it.reached {
+			continue
+		}
+		if reporter == nil {
+			reporter = new(Source)
+			reporter.Init(eg.source.dispatcher, SourceConfig{Kind: KindService})
+			reporter.Bind(a, nil)
+			reporter.Begin()
+			defer reporter.Close()
+		}
+		ack := it.message.Reply
+		block, body := it.withheld.Encode()
+		reporter.Publish(new(BuildMessage(nil, a.name, ack, nil, block, body)))
+		if !a.takesAcks(ack) {
+			to := slices.Concat(ack, []byte(withheld.Suffix))
+			reporter.Publish(new(BuildMessage(nil, a.name, to, nil, block, body)))
+		}
+	}
+}
+
+// takesAcks reports whether a consumer is known to listen on an ack subject. An import on another server can hide it.
+func (a *Account) takesAcks(ack []byte) bool {
+	var found sublist.Result[*Subscription]
+	a.interest.Match(subject.View(ack), &found)
+	return slices.ContainsFunc(found.Plain, func(sub *Subscription) bool {
+		return strings.HasPrefix(sub.subject, ackPrefix) &&
+			(strings.HasSuffix(sub.subject, ".*.*.*.*.*") || strings.HasSuffix(sub.subject, ".*.*.*.*.>"))
+	})
+}

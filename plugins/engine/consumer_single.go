@@ -1,0 +1,48 @@
+package engine
+
+import "slices"
+
+// AcknowledgeOnly applies an Ack or Term to one pending message. Even with AckAll it leaves earlier messages pending.
+func (c *Consumer) AcknowledgeOnly(a Acknowledgement) {
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d, ok := c.acks.Get(a.Seq)
+	if !ok || !d.Pending() || c.frozenLocked() {
+		return
+	}
+	if a.Kind == Term {
+		c.acks.TermOnly(a.Seq)
+		s.writer.emitLocked(Event{
+			Kind: Terminated, Consumer: c, Seq: a.Seq, Position: a.Position, Attempts: int(d.Attempts), Reason: a.Reason,
+		})
+	} else {
+		c.acks.Drop(a.Seq)
+	}
+	c.propagateLocked()
+}
+
+// AcknowledgeBelow acknowledges the messages below seq, except those in spared, which must be sorted. It returns those
+// of spared that are not pending anyway.
+func (c *Consumer) AcknowledgeBelow(seq uint64, spared []uint64) (finished []uint64) {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if c.frozenLocked() {
+		return nil
+	}
+	for d := range c.acks.Unacked {
+		if d.Seq >= seq {
+			break
+		}
+		if _, found := slices.BinarySearch(spared, d.Seq); !found && !d.DeadLetterPending() {
+			c.acks.Drop(d.Seq)
+		}
+	}
+	c.propagateLocked()
+	for _, seq := range spared {
+		if d, ok := c.acks.Get(seq); !ok || !d.Pending() {
+			finished = append(finished, seq)
+		}
+	}
+	return finished
+}

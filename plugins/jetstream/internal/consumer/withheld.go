@@ -1,0 +1,158 @@
+package consumer
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/withheld"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// failurePause is how long consumers without acknowledgements wait after a transform has failed. Their clients retry by
+// creating a new consumer, and would otherwise do so in a tight loop.
+const failurePause = time.Second
+
+// takesAcks reports whether the consumer listens on its ack subjects.
+func (c *Consumer) takesAcks() bool {
+	policy := c.Config().AckPolicy
+	return policy == api.AckExplicit || policy == api.AckAll
+}
+
+// subscribeWithheld starts receiving the reports for all consumers of the stream that take no acknowledgements.
+func (c *Consumer) subscribeWithheld() (err error) {
+	s := c.set
+	s.withheldOnce.Do(func() {
+		reports := strings.TrimSuffix(c.ackPrefix, c.name+".") + "*.*.*.*.*.*" + withheld.Suffix
+		err = s.service.SubscribeTagged(tagWithheld, c.env.Account, reports, "")
+	})
+	return err
+}
+
+// handleWithheld processes a report on a subject that ends with <consumer>.<metadata>.withheld.
+func (s *Set) handleWithheld(m *broker.Message) {
+	const trailingTokens = 7
+	tokens := bytes.Split(m.Subject, []byte{'.'})
+	cause, size, isReport := withheld.Parse(m.Header())
+	if !isReport || len(tokens) < trailingTokens {
+		return
+	}
+	tokens = tokens[len(tokens)-trailingTokens:]
+	metadata, ok := wire.ParseMetadata(bytes.Join(tokens[1:], []byte{'.'}))
+	if !ok {
+		return
+	}
+	holdUntil := s.env.Now() + int64(failurePause)
+	if cause == withheld.Failed {
+		s.holdUntil.Store(holdUntil)
+	}
+	c, err := s.Get(string(tokens[0]))
+	switch {
+	case err != nil || c.takesAcks():
+	case cause == withheld.Failed: // no refund: a pull request would use up the stream while a transform is down
+		c.post(func() { c.demand.HoldUntil(holdUntil) })
+	case c.pull != nil:
+		c.post(func() { c.pull.Withheld(metadata.ConsumerSeq, size) })
+	case c.Config().AckPolicy == api.AckFlowControl:
+		ack := acknowledgementOf(&metadata)
+		if c.probe(ack, nil).Effective {
+			c.engine.AcknowledgeOnly(ack)
+		}
+	}
+}
+
+// settleWithheld applies a report that came as an acknowledgement. A failed message waits for its redelivery.
+func (c *Consumer) settleWithheld(ack engine.Acknowledgement, cause withheld.Cause, size int) {
+	if !c.probe(ack, nil).Effective {
+		return
+	}
+	switch {
+	case cause != withheld.Failed:
+		c.engine.AcknowledgeOnly(ack)
+	case c.Config().AckPolicy == api.AckAll:
+		c.failed.add(ack.Seq)
+	}
+	c.post(func() { c.demand.Withheld(ack.Position, size) })
+}
+
+// probe finds out whether an acknowledgement concerns a pending message of this consumer. It only restarts the ack wait.
+func (c *Consumer) probe(ack engine.Acknowledgement, onDurable func(error)) engine.AckResult {
+	ack.Kind = engine.Progress
+	return c.engine.Acknowledge(ack, onDurable)
+}
+
+// acknowledge applies a client's acknowledgement. With AckAll it does not cover the messages that failed on their way.
+func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)) engine.AckResult {
+	if ack.Kind != engine.Ack && ack.Kind != engine.Term || c.Config().AckPolicy != api.AckAll {
+		return c.engine.Acknowledge(ack, onDurable)
+	}
+	spared := c.failed.unseenAt(ack)
+	if len(spared) == 0 {
+		return c.engine.Acknowledge(ack, onDurable)
+	}
+	result := c.probe(ack, nil)
+	if result.Effective {
+		c.engine.AcknowledgeOnly(ack)
+		c.failed.remove(c.engine.AcknowledgeBelow(ack.Seq, spared))
+	}
+	c.probe(ack, onDurable)
+	return result
+}
+
+// failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform.
+type failedDeliveries struct {
+	mu sync.Mutex
+	// retries has, by stream sequence, the consumer sequence of the redelivery, or notRetried.
+	retries map[uint64]uint64
+}
+
+const notRetried = math.MaxUint64
+
+func (f *failedDeliveries) add(seq uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.retries == nil {
+		f.retries = make(map[uint64]uint64)
+	}
+	f.retries[seq] = notRetried
+}
+
+func (f *failedDeliveries) redelivered(seq, position uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, found := f.retries[seq]; found {
+		f.retries[seq] = position
+	}
+}
+
+func (f *failedDeliveries) remove(seqs []uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, seq := range seqs {
+		delete(f.retries, seq)
+	}
+}
+
+// unseenAt returns, sorted, the messages below that of ack which the client cannot have seen before it. It forgets
+// those that it has seen.
+func (f *failedDeliveries) unseenAt(ack engine.Acknowledgement) (seqs []uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for seq, position := range f.retries {
+		switch {
+		case seq > ack.Seq:
+		case seq == ack.Seq || position < ack.Position:
+			delete(f.retries, seq)
+		default:
+			seqs = append(seqs, seq)
+		}
+	}
+	slices.Sort(seqs)
+	return seqs
+}
