@@ -88,6 +88,7 @@ func (c *cluster) start() {
 	c.metaChanged()
 	c.feed.Start()
 	c.js.background(c.run)
+	c.startIngestWatch()
 }
 
 // run does the periodic work until ctx ends.

@@ -20,7 +20,12 @@ type HealthIssue struct {
 // Health checks all accounts, or the named account, stream or consumer. An empty name selects all.
 func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIssue) {
 	if js.cluster != nil {
-		return js.cluster.health(account, stream, consumer)
+		issues = js.cluster.health(account, stream, consumer)
+		if err := js.Broker.IngestOutage("", nil); err != nil && account == "" {
+			text := fmt.Sprintf("JetStream cannot lead the streams that need %v", err)
+			issues = append(issues, HealthIssue{Warning: true, Text: text})
+		}
+		return issues
 	}
 	if account != "" {
 		a := js.account(account)
@@ -96,5 +101,5 @@ func (s *stream) health() (issues []HealthIssue) {
 	if reason := s.engine.Lost().Reason; reason != "" {
 		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Warning: true, Text: reason})
 	}
-	return issues
+	return append(issues, s.ingestIssues()...)
 }

@@ -39,6 +39,8 @@ func serve(which string) {
 		plugin.Serve(plugin.Drivers{Transform: reversed{}})
 	case "stamp":
 		plugin.Serve(plugin.Drivers{Transform: stamp{}})
+	case "fragile":
+		serveFragile(os.Args[2])
 	case "veto":
 		plugin.Serve(plugin.Drivers{Transform: veto{}})
 	case "file":
