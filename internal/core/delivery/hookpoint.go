@@ -55,7 +55,7 @@ func (d *Dispatcher) RunHook(
 			r.Outputs = append(r.Outputs, item.Message)
 		}
 		r.Stage, r.Reason, _ = run.Rejection(n)
-		r.Failed = r.Reason == pipeline.NoResult
+		r.Failed = run.Failed(n)
 		if r.Stage != "" {
 			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
 		}
