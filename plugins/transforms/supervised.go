@@ -42,6 +42,7 @@ func (s *stage) Outage(account string, patterns []string) error {
 func (s *stage) overlaps(pattern string) bool {
 	return slices.ContainsFunc(s.config.Subjects, func(selected string) bool {
 		both, ok := subject.Intersection(selected, pattern)
-		return ok && !slices.ContainsFunc(s.config.Except, func(except string) bool { return subject.SubsetOf(both, except) })
+		excepted := func(except string) bool { return subject.SubsetOf(both, except) }
+		return ok && !slices.ContainsFunc(s.config.Except, excepted)
 	})
 }

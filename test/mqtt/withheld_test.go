@@ -39,7 +39,8 @@ func TestSubscriberPassesDroppedMessagesAndGetsFailedOnesLater(t *testing.T) {
 		s.Drivers = new(trellis.BuiltinDrivers())
 		s.Drivers.Transform = append(s.Drivers.Transform, driver)
 		s.Settings = testcluster.Settings{
-			Standalone: true, Config: config + "transforms: [ { name: out, driver: scripted, on: deliver, subjects: a } ]",
+			Standalone: true,
+			Config:     config + "transforms: [ { name: out, driver: scripted, on: deliver, subjects: a } ]",
 		}
 		s.Start()
 		pub, c := Open(t, addr, 4, Connect{}), Open(t, addr, 4, Connect{})

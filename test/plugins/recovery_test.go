@@ -47,7 +47,8 @@ func serveFragile(file string) {
 
 func (fragile) Describe() transform.Description {
 	return transform.Description{
-		Name: "fragile", Hooks: transform.OnPublish | transform.OnIngest, Reads: transform.Payload, Options: option.NewTable(),
+		Name: "fragile", Hooks: transform.OnPublish | transform.OnIngest, Reads: transform.Payload,
+		Options: option.NewTable(),
 	}
 }
 
@@ -99,7 +100,8 @@ func TestEndlessLoopRestartsThePluginAndSparesOtherMessages(t *testing.T) {
 	}
 	natsgo.Expect(t, sub, "in.x", "before")
 	natsgo.Expect(t, sub, "in.x", "after")
-	if err := natsgo.Await(t, "the rejection", refusals); !strings.HasSuffix(err.Error(), "rejected by fragile: timeout") {
+	err := natsgo.Await(t, "the rejection", refusals)
+	if !strings.HasSuffix(err.Error(), "rejected by fragile: timeout") {
 		t.Errorf("the publisher is told: %v", err)
 	}
 	s.WaitFor("the plugin is stuck in a message")
@@ -175,7 +177,8 @@ func TestLeaderWithoutItsIngestTransformHandsOver(t *testing.T) {
 	health := make(map[string]string)
 	for _, s := range c.Servers {
 		health[s.Name] = freeport.Addr(t)
-		s.Settings = testcluster.Settings{Routes: routes, Config: fragileOn(t, "ingest", filepath.Join(dir, s.Name+".down")) +
+		down := filepath.Join(dir, s.Name+".down")
+		s.Settings = testcluster.Settings{Routes: routes, Config: fragileOn(t, "ingest", down) +
 			fmt.Sprintf("http: %q\njetstream { store_dir: %q }", health[s.Name], filepath.Join(dir, s.Name))}
 		s.Start()
 	}

@@ -77,7 +77,8 @@ system_account: SYS
 accounts {
   SYS {}
   APP { jetstream: enabled, users: [{user: app, password: p}], exports: [
-    {service: "$JS.API.>", response_type: stream}, {service: "$JS.ACK.>"}, {service: "$JS.FC.>"}, {stream: "_INBOX.>"}] }
+    {service: "$JS.API.>", response_type: stream}, {service: "$JS.ACK.>"}, {service: "$JS.FC.>"},
+    {stream: "_INBOX.>"}] }
   GUEST { users: [{user: guest, password: p}], imports: [
     {service: {account: APP, subject: "$JS.API.>"}}, {service: {account: APP, subject: "$JS.ACK.>"}},
     {service: {account: APP, subject: "$JS.FC.>"}}, {stream: {account: APP, subject: "_INBOX.>"}}] }

@@ -81,7 +81,7 @@ func (c *Consumer) settleWithheld(ack engine.Acknowledgement, cause withheld.Cau
 	c.post(func() { c.demand.Withheld(ack.Position, size) })
 }
 
-// probe finds out whether an acknowledgement concerns a pending message of this consumer. It only restarts the ack wait.
+// probe finds out whether an acknowledgement concerns a pending message of this consumer. It restarts the ack wait.
 func (c *Consumer) probe(ack engine.Acknowledgement, onDurable func(error)) engine.AckResult {
 	ack.Kind = engine.Progress
 	return c.engine.Acknowledge(ack, onDurable)
