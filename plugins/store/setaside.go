@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// raftLogNumber is the last byte of the ID of a replica's Raft log. The other bytes are those of all logs of its stream.
+// raftLogNumber is the last byte of the ID of a replica's Raft log. All logs of a stream share the other bytes.
 const raftLogNumber = 5
 
 // unopenable reports whether err says that a file store as a whole is too damaged to be opened.
