@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -15,12 +14,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/simkit"
 	"github.com/trellismq/trellis/test/testsize"
-)
-
-var (
-	seeds     = flag.Int("seeds", testsize.Pick(12, 2000), "number of simulation runs")
-	firstSeed = flag.Int("first-seed", 0, "seed of the first simulation run")
 )
 
 // simulation drives one group through faults while clients write. The seed fixes the faults, latencies, pauses and
@@ -400,10 +395,10 @@ func (s *simulation) transfer(name string) {
 
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	for _, seed := range simkit.Seeds(testsize.Pick(12, 2000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			violations, journal := simulate(t, seed, slices.Sorted(maps.Keys(faults)), func(*testCluster) {})
+			violations, journal := simulate(t, int(seed), slices.Sorted(maps.Keys(faults)), func(*testCluster) {})
 			if len(violations) > 0 {
 				t.Errorf("%s\n%s", violations[0], journal)
 			}

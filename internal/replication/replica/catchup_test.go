@@ -41,8 +41,8 @@ func TestWipedServerCatchesUpWhileTheStreamChanges(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second) // for a state check
 		c.expectEqualContents(int(leader.stream().State().Messages))
-		if c.logged(caughtUp) != 1 || c.logged(diverged) != 0 {
-			t.Errorf("it took %d copies", c.logged(caughtUp))
+		if c.Count(caughtUp) != 1 || c.Count(diverged) != 0 {
+			t.Errorf("it took %d copies", c.Count(caughtUp))
 		}
 	})
 }
@@ -54,7 +54,7 @@ func TestCopyHasCheckpoints(t *testing.T) {
 		c.converge().fill(3000, 10)
 		c.setMembers("abc")
 		c.start("c")
-		c.await("the copy", func() bool { return c.logged(caughtUp) > 0 })
+		c.await("the copy", func() bool { return c.Count(caughtUp) > 0 })
 		checkpointLog := storage.LogID(append(streamID[:], 4))
 		if logs, _ := c.server("c").store.Logs(t.Context(), checkpointLog, 1); logs[0].ID != checkpointLog {
 			t.Error("the copy has no checkpoint log")
@@ -64,7 +64,7 @@ func TestCopyHasCheckpoints(t *testing.T) {
 		c.converge()
 		c.crash("c", faulty.LoseNothing())
 		c.start("c")
-		if c.expectEqualContents(7999); c.logged("Checkpoint is unusable") > 0 {
+		if c.expectEqualContents(7999); c.Count("Checkpoint is unusable") > 0 {
 			t.Error("the checkpoints do not match the messages")
 		}
 	})
@@ -126,8 +126,8 @@ func TestLaggingReplicaCopiesOnlyWhatChanged(t *testing.T) {
 		c.outrun(leader, 200)
 		c.start(behind)
 		c.expectEqualContents(1098)
-		if written := c.server(behind).store.Status().Counts.Bytes; c.logged(caughtUp) != 1 || written > 500_000 {
-			t.Errorf("%d copies wrote %d bytes", c.logged(caughtUp), written)
+		if written := c.server(behind).store.Status().Counts.Bytes; c.Count(caughtUp) != 1 || written > 500_000 {
+			t.Errorf("%d copies wrote %d bytes", c.Count(caughtUp), written)
 		}
 	})
 }
@@ -213,8 +213,8 @@ func TestDamagedMessageIsFetchedFromAPeer(t *testing.T) {
 				t.Errorf("%s reports the loss %+v", s.name, lost)
 			}
 		}
-		if repairs := c.logged("Replaced damaged messages"); repairs != 2 || c.logged(caughtUp) > 0 {
-			t.Errorf("there were %d repairs and %d copies", repairs, c.logged(caughtUp))
+		if repairs := c.Count("Replaced damaged messages"); repairs != 2 || c.Count(caughtUp) > 0 {
+			t.Errorf("there were %d repairs and %d copies", repairs, c.Count(caughtUp))
 		}
 		c.expectEqualContents(611)
 	})
@@ -247,8 +247,8 @@ func TestReplicaThatStartsWithDamageCatchesUp(t *testing.T) {
 		c.damage("a", "precious payload") // a is the preferred leader
 		c.start("abc")
 		c.expectEqualContents(611)
-		if c.logged(caughtUp) != 1 {
-			t.Errorf("there were %d copies", c.logged(caughtUp))
+		if c.Count(caughtUp) != 1 {
+			t.Errorf("there were %d copies", c.Count(caughtUp))
 		}
 	})
 }
@@ -280,7 +280,7 @@ func TestReplicaThatDiffersCatchesUpAnew(t *testing.T) {
 		c.restartWith(storage.Op{Kind: storage.Remove, Log: messageLog, Ranges: []storage.Range{{First: 5, Last: 5}}})
 		c.leader().publish("a", "leads to a check")
 		c.expectEqualContents(11)
-		if c.logged("differs from the leader's") != 1 {
+		if c.Count("differs from the leader's") != 1 {
 			t.Error("the difference was not reported")
 		}
 	})
@@ -311,7 +311,7 @@ func TestReplicaThatReturnsDifferentToAnIdleStreamIsCompared(t *testing.T) {
 				c.converge().fill(10, 10)
 				time.Sleep(time.Minute)
 				c.restartWith(ops...)
-				c.await("the comparison", func() bool { return c.logged("differs from the leader's") > 0 })
+				c.await("the comparison", func() bool { return c.Count("differs from the leader's") > 0 })
 				c.expectEqualContents(10)
 			})
 		})

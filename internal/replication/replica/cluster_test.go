@@ -2,7 +2,6 @@ package replica_test
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -26,6 +25,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/simkit"
 )
 
 var (
@@ -36,6 +36,7 @@ var (
 // cluster is a set of servers with one stream, on the real engine and file driver, faulty disks and a network in
 // memory. Each server is named by one letter.
 type cluster struct {
+	simkit.Journal
 	t       *testing.T
 	net     *memnet.Net
 	elected chan struct{} // signals that a server has begun to lead
@@ -56,26 +57,12 @@ type cluster struct {
 	incarnations map[string]uint64
 	wanted       []string
 	holders      []string
-	journal      []string
-	violations   []string
 }
 
 // inCluster runs a test in virtual time. The founders are not started yet.
 func inCluster(t *testing.T, founders string, test func(*testing.T, *cluster)) {
 	t.Helper()
 	inSeededCluster(t, founders, 0, test)
-}
-
-// lockedSource makes a source of random numbers safe for concurrent use.
-type lockedSource struct {
-	mu     sync.Mutex
-	source rand.Source
-}
-
-func (s *lockedSource) Uint64() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.source.Uint64()
 }
 
 func (c *cluster) upTo(limit time.Duration) time.Duration {
@@ -90,7 +77,7 @@ func inSeededCluster(t *testing.T, founders string, seed uint64, test func(*test
 			t: t, net: memnet.New(), wanted: strings.Split(founders, ""), holders: strings.Split(founders, ""),
 			servers: map[string]*server{}, disks: map[string]*faulty.Disk{}, incarnations: map[string]uint64{},
 			settings: engine.Settings{Duplicates: time.Hour}, elected: make(chan struct{}, 1),
-			chance: rand.New(&lockedSource{source: rand.NewPCG(seed, 23)}),
+			chance: simkit.Random(seed, 23),
 		}
 		c.net.SetLatency(func() time.Duration { return 100*time.Microsecond + c.upTo(400*time.Microsecond) })
 		for _, name := range c.wanted {
@@ -105,43 +92,12 @@ func (c *cluster) close() {
 	c.crash(c.runningNames(), faulty.LoseNothing())
 	c.net.Close()
 	time.Sleep(time.Minute) // for the Raft library's timers
-	for _, v := range c.violations {
+	for _, v := range c.Violations() {
 		c.t.Error(v)
 	}
 	if c.t.Failed() {
-		c.t.Log("\n" + strings.Join(c.journal, ""))
+		c.t.Log("\n" + c.Journal.String())
 	}
-}
-
-// Write adds a line to the journal, which is shown if the test fails.
-func (c *cluster) Write(line []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.journal = append(c.journal, string(line))
-	return len(line), nil
-}
-
-func (c *cluster) logf(format string, args ...any) {
-	fmt.Fprintf(c, "%s %s\n", time.Now().Format("04:05.0000"), fmt.Sprintf(format, args...))
-}
-
-func (c *cluster) violate(format string, args ...any) {
-	c.logf("VIOLATION "+format, args...)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.violations = append(c.violations, fmt.Sprintf(format, args...))
-}
-
-// logged counts the lines of the journal that contain a text.
-func (c *cluster) logged(text string) (lines int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, line := range c.journal {
-		if strings.Contains(line, text) {
-			lines++
-		}
-	}
-	return lines
 }
 
 func (c *cluster) check(err error) {
@@ -157,7 +113,7 @@ func (c *cluster) await(what string, condition func() bool) {
 	for start, pause := time.Now(), time.Millisecond; !condition(); pause = min(2*pause, 100*time.Millisecond) {
 		if time.Since(start) > 2*time.Minute {
 			for _, s := range c.running() {
-				c.logf("%s: %+v %+v", s.name, s.replica.Group().Status(), s.stream().State())
+				c.Logf("%s: %+v %+v", s.name, s.replica.Group().Status(), s.stream().State())
 			}
 			c.t.Fatalf("timed out waiting for %s", what)
 		}
@@ -210,7 +166,7 @@ func (c *cluster) follower() *server {
 
 // setMembers changes the wanted servers, as the meta group would.
 func (c *cluster) setMembers(names string) {
-	c.logf("MEMBERS %s", names)
+	c.Logf("MEMBERS %s", names)
 	wanted := strings.Split(names, "")
 	c.mu.Lock()
 	c.wanted, c.holders = wanted, slices.Compact(slices.Sorted(slices.Values(append(c.holders, wanted...))))
@@ -277,9 +233,9 @@ func (c *cluster) start(names string) {
 
 // boot starts a server without a replica.
 func (c *cluster) boot(name string) (*server, error) {
-	c.logf("START %s", name)
+	c.Logf("START %s", name)
 	s := &server{cluster: c, name: name, events: make(chan engine.Event, 1000)}
-	s.logger = slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{ReplaceAttr: shortTime})).With("on", name)
+	s.logger = c.Logger(name)
 	var driver storage.Driver = memory.Driver{}
 	text := "{}"
 	if c.disks[name] == nil {
@@ -309,7 +265,7 @@ func (c *cluster) boot(name string) (*server, error) {
 	if len(s.store.Status().Damage) > 0 { // it may have lost what it has promised
 		c.incarnations[name]++
 	}
-	stores := slowStores{enginetest.Shelf{s.storeName(): {Store: s.store}}, s}
+	stores := simkit.SlowStores{Stores: enginetest.Shelf{s.storeName(): {Store: s.store}}, Delay: s.sync}
 	if s.engine, err = engine.Open(ctx, engine.Options{Stores: stores, Log: s.logger}); err != nil {
 		_, _ = s.store.Close(ctx)
 		return nil, err
@@ -332,11 +288,12 @@ func (d limitedDriver) Describe() storage.Description {
 	return description
 }
 
-func shortTime(_ []string, a slog.Attr) slog.Attr {
-	if a.Key == slog.TimeKey {
-		return slog.String("at", a.Value.Time().Format("04:05.0000"))
+// sync takes the time of a durable write.
+func (s *server) sync() {
+	time.Sleep(200*time.Microsecond + s.cluster.upTo(2*time.Millisecond))
+	for s.alive.Load() && s.stalled.Load() {
+		time.Sleep(100 * time.Millisecond)
 	}
-	return a
 }
 
 func (s *server) storeName() string { return "store of " + s.name }
@@ -366,9 +323,9 @@ func (s *server) openReplica() (err error) {
 }
 
 func (s *server) setServing(serving bool) {
-	s.cluster.logf("%s leads: %v", s.name, serving)
+	s.cluster.Logf("%s leads: %v", s.name, serving)
 	if s.serving.Swap(serving) == serving {
-		s.cluster.violate("%s: OnLead and OnResign do not alternate", s.name)
+		s.cluster.Violate("%s: OnLead and OnResign do not alternate", s.name)
 	}
 	if serving {
 		select {
@@ -380,7 +337,7 @@ func (s *server) setServing(serving bool) {
 
 // crash stops servers at the same moment. Their disks keep what the loss leaves.
 func (c *cluster) crash(names string, loss faulty.Loss) {
-	c.logf("CRASH %s: %v", names, loss)
+	c.Logf("CRASH %s: %v", names, loss)
 	var victims []*server
 	c.mu.Lock()
 	for name := range strings.SplitSeq(names, "") {
@@ -415,7 +372,7 @@ func (s *server) shutDown() {
 	_ = s.engine.Close(ctx)
 	_, _ = s.store.Close(ctx)
 	if s.serving.Load() {
-		s.cluster.violate("%s: OnResign was not called", s.name)
+		s.cluster.Violate("%s: OnResign was not called", s.name)
 	}
 }
 

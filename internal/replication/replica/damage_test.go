@@ -108,7 +108,7 @@ func TestAutomaticRescueFirstRepairsFromTheOtherReplicas(t *testing.T) {
 		c.incarnations["b"]++
 		c.incarnations["c"]++
 		c.start("bc")
-		c.await("the rescue", func() bool { return c.logged("Restarted the group") > 0 })
+		c.await("the rescue", func() bool { return c.Count("Restarted the group") > 0 })
 		c.expectContents(want)
 	})
 }

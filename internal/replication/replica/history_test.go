@@ -18,7 +18,7 @@ import (
 
 // reporter receives the findings of a history.
 type reporter interface {
-	violate(format string, args ...any)
+	Violate(format string, args ...any)
 }
 
 // history records what the clients of a simulation have seen, and checks it.
@@ -55,14 +55,14 @@ func (h *history) observed(seq uint64, subject, body []byte) {
 
 func (h *history) observedLocked(seq uint64, text string) {
 	if before, seen := h.messages[seq]; seen && before != text {
-		h.violate("sequence %d stood for %q and for %q", seq, before, text)
+		h.Violate("sequence %d stood for %q and for %q", seq, before, text)
 	}
 	h.messages[seq] = text
 	if !strings.HasPrefix(text, "log.") {
 		return
 	}
 	if before, seen := h.sequences[text]; seen && before != seq {
-		h.violate("%q was stored twice, as %d and as %d", text, before, seq)
+		h.Violate("%q was stored twice, as %d and as %d", text, before, seq)
 	}
 	h.sequences[text] = seq
 }
@@ -74,11 +74,11 @@ func (h *history) delivered(d *engine.Delivery) {
 	h.observedLocked(d.Seq, describe(d.Subject, d.Payload))
 	switch {
 	case h.confirmedAck[d.Seq]:
-		h.violate("message %d was delivered after its confirmed acknowledgement", d.Seq)
+		h.Violate("message %d was delivered after its confirmed acknowledgement", d.Seq)
 	case d.Position <= h.position:
-		h.violate("consumer sequence %d came after %d", d.Position, h.position)
+		h.Violate("consumer sequence %d came after %d", d.Position, h.position)
 	case d.Attempts <= h.attempts[d.Seq]:
-		h.violate("delivery %d of message %d came after delivery %d", d.Attempts, d.Seq, h.attempts[d.Seq])
+		h.Violate("delivery %d of message %d came after delivery %d", d.Attempts, d.Seq, h.attempts[d.Seq])
 	}
 	h.position, h.attempts[d.Seq] = d.Position, d.Attempts
 }
@@ -140,11 +140,11 @@ func (h *history) check(final map[uint64]string, retention engine.Retention) {
 	for text, seq := range h.sequences {
 		switch _, stored := final[seq]; {
 		case !h.acknowledged[seq]:
-			h.violate("the consumer has skipped message %d, %q", seq, text)
+			h.Violate("the consumer has skipped message %d, %q", seq, text)
 		case retention == engine.Limits && !stored:
-			h.violate("message %d, %q, is lost", seq, text)
+			h.Violate("message %d, %q, is lost", seq, text)
 		case retention == engine.WorkQueue && stored:
-			h.violate("message %d, %q, is still in the work queue", seq, text)
+			h.Violate("message %d, %q, is still in the work queue", seq, text)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(last)) {
@@ -172,13 +172,13 @@ func (h *history) checkKeyLocked(key string, all []casOp) {
 			op.call, op.done, op.expect, op.seq, err))
 	}
 	if !porcupine.CheckOperations(casModel, ops) {
-		h.violate("the updates of %s are not linearizable:\n%s", key, strings.Join(lines, "\n"))
+		h.Violate("the updates of %s are not linearizable:\n%s", key, strings.Join(lines, "\n"))
 	}
 }
 
 type findings []string
 
-func (f *findings) violate(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
+func (f *findings) Violate(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
 
 func TestHistoryCheckFindsAnomalies(t *testing.T) {
 	t.Parallel()

@@ -281,7 +281,7 @@ func TestStoreWithSmallBatchesKeepsUp(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if c.expectEqualContents(len(answers) - 1); c.logged("has stopped") > 0 {
+		if c.expectEqualContents(len(answers) - 1); c.Count("has stopped") > 0 {
 			t.Error("a store refused a write")
 		}
 	})

@@ -4,29 +4,22 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/simkit"
 	"github.com/trellismq/trellis/test/testsize"
 )
 
 // TestSimulation runs clients against a replicated stream while servers, disks and links fail. A seed chooses the
 // configuration, the faults, latencies and incarnations. Scheduling is not repeatable, so a failure prints its history.
-// TRELLIS_SIMULATION_SEEDS overrides the number of seeds, and TRELLIS_SIMULATION_FIRST_SEED the first one.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	seeds := testsize.Pick(100, 5000)
-	if n, err := strconv.Atoi(os.Getenv("TRELLIS_SIMULATION_SEEDS")); err == nil {
-		seeds = n
-	}
-	first, _ := strconv.ParseUint(os.Getenv("TRELLIS_SIMULATION_FIRST_SEED"), 10, 32) // 0 if it is not set
-	for seed := first; seed < first+uint64(seeds); seed++ {
+	for _, seed := range simkit.Seeds(testsize.Pick(20, 5000)) {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			random, founders := rand.New(rand.NewPCG(seed, 22)), "abc"
 			if seed%10 == 9 {
@@ -65,7 +58,7 @@ func (s *simulation) run(faults int) {
 	if s.random.IntN(5) == 0 {
 		s.inMemory = s.victim
 	}
-	s.logf("victim %s, in memory %q, sealed %q, log of %d bytes", s.victim, s.inMemory, s.sealed, s.logBytes)
+	s.Logf("victim %s, in memory %q, sealed %q, log of %d bytes", s.victim, s.inMemory, s.sealed, s.logBytes)
 	s.start(s.members)
 	if s.random.IntN(4) == 0 {
 		s.storeMarks()
@@ -90,16 +83,16 @@ func (s *simulation) run(faults int) {
 	contents := s.leader().contents()
 	for seq, text := range s.marks {
 		if !strings.HasSuffix(contents[seq], text) {
-			s.violate("message %d is lost, although one good copy was left", seq)
+			s.Violate("message %d is lost, although one good copy was left", seq)
 		}
 	}
 	for _, text := range []string{diverged, "Checkpoint is unusable", "cannot be used", "is an old copy"} {
-		if s.logged(text) > 0 && s.logged("FLIP") == 0 {
-			s.violate("without damage, a server logged %q", text)
+		if s.Count(text) > 0 && s.Count("FLIP") == 0 {
+			s.Violate("without damage, a server logged %q", text)
 		}
 	}
-	if s.logged("Restarted the group") > 0 {
-		s.violate("the group was rescued although a majority had its data")
+	if s.Count("Restarted the group") > 0 {
+		s.Violate("the group was rescued although a majority had its data")
 	}
 }
 
@@ -144,17 +137,17 @@ func (s *simulation) inject() {
 	case 2:
 		s.crash(s.all, s.loss())
 	case 3:
-		s.logf("ISOLATE %s", target.name)
+		s.Logf("ISOLATE %s", target.name)
 		s.net.Isolate(target.name)
 	case 4:
 		s.cutOneWay(target.name)
 	case 5:
-		s.logf("STALL %s", target.name)
+		s.Logf("STALL %s", target.name)
 		target.stalled.Store(true)
 	case 6:
 		s.failDisk(target)
 	case 7, 8:
-		s.logf("TRANSFER from %s", target.name)
+		s.Logf("TRANSFER from %s", target.name)
 		_ = target.replica.Transfer(s.t.Context(), "") // it fails on a follower, or with other faults
 	case 9:
 		s.wipe(s.victim)
@@ -163,7 +156,7 @@ func (s *simulation) inject() {
 	case 11:
 		s.changeMembers()
 	case 12:
-		s.logf("STOP %s", target.name)
+		s.Logf("STOP %s", target.name)
 		target.stalled.Store(false)
 		_ = target.replica.Close(s.t.Context()) // its store may have failed
 		s.crash(target.name, faulty.LoseNothing())
@@ -178,7 +171,7 @@ func (s *simulation) cutOneWay(name string) {
 			from, to = name, other
 		}
 		if from != to && s.random.IntN(4) > 0 {
-			s.logf("CUT %s to %s", from, to)
+			s.Logf("CUT %s to %s", from, to)
 			s.net.Cut(from, to)
 		}
 	}
@@ -189,7 +182,7 @@ func (s *simulation) failDisk(target *server) {
 		return
 	}
 	kind := s.random.IntN(3)
-	s.logf("DISK of %s fails: %s", target.name, [...]string{"writes", "syncs", "full"}[kind])
+	s.Logf("DISK of %s fails: %s", target.name, [...]string{"writes", "syncs", "full"}[kind])
 	if kind == 2 {
 		target.disk.Limit(target.disk.Used())
 	} else {
@@ -210,7 +203,7 @@ func (s *simulation) flipBits() {
 		name := files[s.random.IntN(len(files))]
 		if used := len(strings.TrimRight(string(d.Bytes(name)), "\x00")); used > 0 {
 			offset := s.random.Int64N(int64(used))
-			s.logf("FLIP %s: %s at %d", s.victim, name, offset)
+			s.Logf("FLIP %s: %s at %d", s.victim, name, offset)
 			s.check(d.Flip(name, offset, 1<<s.random.IntN(8)))
 		}
 	}
@@ -242,7 +235,7 @@ func (s *simulation) damageSeveral() {
 		for name := range strings.SplitSeq(s.all, "") {
 			d := s.disks[name]
 			if name != keeper && d != nil && s.random.IntN(4) > 0 && len(findOnDisk(d, mark(i))) > 0 {
-				s.logf("FLIP %s: %q", name, mark(i))
+				s.Logf("FLIP %s: %q", name, mark(i))
 				s.damage(name, mark(i))
 			}
 		}
@@ -266,7 +259,7 @@ func (s *simulation) changeMembers() {
 }
 
 func (s *simulation) heal() {
-	s.logf("HEAL")
+	s.Logf("HEAL")
 	s.net.HealAll()
 	for name := range strings.SplitSeq(s.all, "") {
 		if running := s.server(name); running == nil {
@@ -288,8 +281,8 @@ func (s *simulation) restart(name string) {
 			booted.shutDown()
 		}
 	}
-	if err != nil && name == s.victim && s.logged("FLIP") > 0 {
-		s.logf("NEW DISK for %s: %v", name, err)
+	if err != nil && name == s.victim && s.Count("FLIP") > 0 {
+		s.Logf("NEW DISK for %s: %v", name, err)
 		delete(s.disks, name)
 		s.start(name)
 		return

@@ -144,7 +144,7 @@ func (w *workload) consume(s *server, careless bool) {
 	c := s.stream().Consumer(workerConsumer)
 	if c == nil {
 		if s.barrier() == nil && s.stream().Consumer(workerConsumer) == nil && s.replica.Leading() {
-			w.violate("%s leads without the consumer", s.name)
+			w.Violate("%s leads without the consumer", s.name)
 		}
 		return
 	}
@@ -241,7 +241,7 @@ func (w *workload) finish() {
 	for _, name := range w.wanted {
 		for seq, got := range w.server(name).contents() {
 			if got != want[seq] {
-				w.violate("message %d is %q on %s, but %q on the leader", seq, got, name, want[seq])
+				w.Violate("message %d is %q on %s, but %q on the leader", seq, got, name, want[seq])
 			}
 		}
 	}
