@@ -147,8 +147,7 @@ func TestTransformsOfDeliveries(t *testing.T) {
 			live.expectData("2 first", "2 second", "2 first", "2 second")
 		},
 	}
-	for _, kind := range []string{"plain", "bridged"} {
-		options := kindsOfChannel[kind]
+	for kind, options := range kindsOfChannel {
 		tests["dropped and rejected messages do not stall a channel that is "+kind] = func(t *testing.T) {
 			sc := withTransform(t, "deliver", options)
 			live := subscribe(t, sc, "t.a", "", stan.MaxInflight(1))
