@@ -40,15 +40,19 @@ func (c *webSocketConn) Write(p []byte) (int, error) {
 
 func (c *webSocketConn) Read(p []byte) (int, error) {
 	for c.received.Len() == 0 {
-		frame, err := ws.ReadFrame(c.frames)
+		header, err := ws.ReadHeader(c.frames)
 		if err != nil {
 			return 0, err
 		}
-		if frame.Header.OpCode == ws.OpClose {
+		if header.OpCode == ws.OpClose {
 			return 0, io.EOF
 		}
-		if !frame.Header.OpCode.IsControl() {
-			c.received.Write(frame.Payload)
+		var to io.Writer = &c.received
+		if header.OpCode.IsControl() {
+			to = io.Discard
+		}
+		if _, err := io.CopyN(to, c.frames, header.Length); err != nil {
+			return 0, err
 		}
 	}
 	return c.received.Read(p)
