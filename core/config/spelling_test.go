@@ -405,6 +405,7 @@ var spelled = []struct {
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, %s } ]", `
 		accounts = A
 		kinds = [ standard ]
+		except = [ "s.x" ]
 		on_error = pass
 		order = 7
 		emit = [ "a.>" ]

@@ -1,4 +1,3 @@
-// Package redact removes secrets from texts that are logged or shown.
 package redact
 
 import (

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"os"
 	"testing"
 
@@ -14,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 
-// Subscribers read what was published; the stream, read past the transform, holds something else.
+// Subscribers and gets read what was published, while the stream holds the longer, sealed message.
 func TestSealedStream(t *testing.T) {
 	top := program.Build(t, "bin/sealed", "./examples/transform-sealed/plugin")
 	s := server.Start(t, server.Options{
@@ -38,7 +37,15 @@ func TestSealedStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if bytes.Contains(held.Data, []byte("flu")) || len(held.Data) != 24+3+16 {
-		t.Errorf("the stream holds %q", held.Data)
+	if string(held.Data) != "flu" {
+		t.Errorf("a get returns %q", held.Data)
+	}
+	info, err := js.StreamInfo("PATIENTS")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const record, nonce, tag = 30, 24, 16
+	if want := record + len("patients.7") + nonce + len("flu") + tag; info.State.Bytes != uint64(want) {
+		t.Errorf("the stream holds %d bytes, want %d", info.State.Bytes, want)
 	}
 }

@@ -1,0 +1,2 @@
+// Package redact removes secrets from texts that are logged or shown.
+package redact
