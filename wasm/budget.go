@@ -34,7 +34,7 @@ func (t *transformer) openSliced(ctx context.Context) (err error) {
 	return err
 }
 
-// failureReason returns what a publisher is told about an error that ended an instance.
+// failureReason returns the publisher's error text for a failure that ended an instance.
 func failureReason(err error) string {
 	switch {
 	case errors.Is(err, ErrFuel):

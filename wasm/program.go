@@ -39,7 +39,8 @@ func (g *guest) compileModule(ctx context.Context, module []byte, short bool) (*
 	cache, cacheErr := wazero.NewCompilationCacheWithDir(dir)
 	if cacheErr == nil {
 		var p *program
-		if p, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache), module, short); cacheErr == nil {
+		p, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache), module, short)
+		if cacheErr == nil {
 			return p, nil
 		}
 	}
@@ -60,7 +61,8 @@ func (g *guest) compileWith(
 	p := &program{guest: g, short: short, runtime: wazero.NewRuntimeWithConfig(ctx, config)}
 	var err error
 	ctx = experimental.WithCompilationWorkers(ctx, goruntime.GOMAXPROCS(0))
-	if p.module, err = p.runtime.CompileModule(ctx, module); err == nil {
+	p.module, err = p.runtime.CompileModule(ctx, module)
+	if err == nil {
 		imported := p.module.ImportedFunctions()
 		p.imports = len(imported) > 0
 		err = g.grants.provide(ctx, p.runtime, imported)

@@ -111,7 +111,8 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		if wanted != p {
 			p.put(i)
 			p = wanted
-			if i, err = p.take(ctx); err != nil {
+			i, err = p.take(ctx)
+			if err != nil {
 				return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 			}
 		}

@@ -127,7 +127,8 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	}
 	options = configuredStreamingOptions(o.Streaming, streamingStoreType(plan))
 	options.Store, options.Log, options.OnStop = plan.Of(store.Streaming), log, s.stopped
-	if options.Network, s.streaming.account, err = s.network(o, log); err != nil {
+	options.Network, s.streaming.account, err = s.network(o, log)
+	if err != nil {
 		return options, err
 	}
 	options.Transforms = streamingTransforms{s.broker.Sessions().Dispatcher(), s.streaming.account}

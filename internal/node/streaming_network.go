@@ -72,7 +72,8 @@ func (s streamingService) loginAccount(options []nats.Option) (string, error) {
 // externalURL checks the option nats_server_url. A single URL must have a scheme and a host.
 func externalURL(text string) (string, error) {
 	for one := range strings.SplitSeq(text, ",") {
-		if one = strings.TrimSpace(one); !strings.Contains(one, "://") {
+		one = strings.TrimSpace(one)
+		if !strings.Contains(one, "://") {
 			one = "nats://" + one
 		}
 		if _, err := redact.ParseURL(one); err != nil { // the error of nats.go would quote it

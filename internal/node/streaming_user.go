@@ -72,7 +72,7 @@ func defaultPermissions(o *config.Options, accountName string) *auth.Permissions
 	return o.DefaultPermissions()
 }
 
-// applyUser puts the user's permissions in force. The accounts must be those of the same configuration.
+// applyUser installs the user's permissions. The accounts must be those of the same configuration.
 func (s streamingService) applyUser(name string, u *streamingUser) {
 	a, found := s.accounts.Lookup(u.account)
 	if !u.named || !found {

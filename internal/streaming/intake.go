@@ -190,7 +190,8 @@ func (s *service) publishLocked(m *natsconn.Message) {
 	}
 	if entry == nil || entry.deleting {
 		var err error
-		if entry, err = s.channelLocked(string(p.Channel)); err != nil {
+		entry, err = s.channelLocked(string(p.Channel))
+		if err != nil {
 			s.refusePublish(m, &p, err)
 			return
 		}

@@ -125,7 +125,8 @@ func (s *service) restoreGroup(g *registry.Group) {
 // start begins to serve. The service must be stopped even if it fails.
 func (s *service) start(ctx context.Context) (err error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if s.requester, err = natsconn.NewRequester(s.network(), s.connName("hb"), s.ping); err != nil {
+	s.requester, err = natsconn.NewRequester(s.network(), s.connName("hb"), s.ping)
+	if err != nil {
 		return err
 	}
 	if s.Cluster == nil && s.FTGroup == "" && !s.Partitioning {
@@ -143,7 +144,8 @@ func (s *service) start(ctx context.Context) (err error) {
 	if err := s.startBridges(); err != nil {
 		return err
 	}
-	if s.shared.Conn, err = s.network().Connect(s.connName("general"), s.handler()); err != nil {
+	s.shared.Conn, err = s.network().Connect(s.connName("general"), s.handler())
+	if err != nil {
 		return err
 	}
 	return s.serve()

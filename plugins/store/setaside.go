@@ -41,7 +41,8 @@ func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error 
 	for _, id := range c.In(p.Name) {
 		err = cmp.Or(err, c.Forget(id))
 	}
-	if err = cmp.Or(err, c.sync()); err != nil {
+	err = cmp.Or(err, c.sync())
+	if err != nil {
 		return errors.Join(damage, err)
 	}
 	return s.setAside(p, damage)

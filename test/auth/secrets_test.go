@@ -23,7 +23,7 @@ func expectNoSecret(t *testing.T, where, text string) {
 	}
 }
 
-// withSecretURLs returns a configuration with secrets in all URLs. They lead to an address where nobody listens.
+// withSecretURLs returns a configuration with secrets in all URLs. They lead to a closed port.
 func withSecretURLs(address, gateway, more string) string {
 	return strings.NewReplacer("SECRET", urlSecret, "ADDRESS", address, "GATEWAY", gateway, "MORE", more).Replace(`
 		debug: true, trace: true, trace_verbose: true, http: "127.0.0.1:-1"

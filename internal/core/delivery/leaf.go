@@ -78,7 +78,8 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	m.queues, m.share = queues, 0
 	mapped := e.mapping != nil
 	if mapped || len(e.services) > 0 || len(queues) > 0 {
-		if e = s.assignShare(e, m); e == nil {
+		e = s.assignShare(e, m)
+		if e == nil {
 			return netio.More
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // A peer closes a connection that brings a frame beyond its limits, which loses everybody's messages. So no such frame
-// is sent: that one message fails, and whoever waits for it learns why.
+// is sent: that one message fails, and its sender or requester learns why.
 
 const (
 	// lineOverhead exceeds what a control line adds to its prefix, reply, stored subject and queue groups.
@@ -109,7 +109,7 @@ func (s *Source) refusesOffer(d *destination, m *Message) bool {
 }
 
 // reportExcess tells the sender of m that a peer could not take it, and reports whether m counts as accepted. A request
-// that nobody has accepted gets a response.
+// that no receiver has accepted gets a response.
 func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted bool) bool {
 	switch {
 	case s.isMQTT():

@@ -62,7 +62,8 @@ func (in *input) discardMessage(p []byte) bool {
 	if !in.conn.limits.Load().DropOversized {
 		return false
 	}
-	if in.discard = in.parser.Length(p); in.discard > 0 {
+	in.discard = in.parser.Length(p)
+	if in.discard > 0 {
 		in.conn.refuseMessage(fmt.Sprintf("%q", excerpt(p)))
 	}
 	return in.discard > 0

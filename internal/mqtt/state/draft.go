@@ -220,7 +220,8 @@ func (s *Session) newConsumerConfig(filter string) *consumerConfig {
 func (d *draft) choosePage(f *filterEntry) (err error) {
 	s := d.session
 	if f.qos > 0 {
-		if f.options.Since, err = d.lastSequence(); err != nil {
+		f.options.Since, err = d.lastSequence()
+		if err != nil {
 			return err
 		}
 	}

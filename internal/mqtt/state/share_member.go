@@ -42,7 +42,8 @@ func (a *account) memberPrefix(key string) string { return a.sessions + "share."
 func (s *Session) storeMember(key string) (err error) {
 	var body []byte
 	if _, _, rules, _ := s.conn.Grant(); rules != nil && len(rules.Subscribe.Deny) > 0 {
-		if body, err = json.Marshal(memberRecord{rules.Subscribe.Deny}); err != nil {
+		body, err = json.Marshal(memberRecord{rules.Subscribe.Deny})
+		if err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@ const (
 	chatterBytes = 1 << 10
 	// congestedTicks is how late an echo must be to show a queue.
 	congestedTicks = 4
-	// keepAliveInterval is how often the library is told that a congested peer is alive. It is well below
+	// keepAliveInterval is how often the library hears that a congested peer is alive. It is well below
 	// backstopTimeout.
 	keepAliveInterval = 5 * time.Second
 )

@@ -111,7 +111,8 @@ func (w boltWalk) page(id uint64, depth int, visit boltVisitor) error {
 	}
 	w.seen[id] = true
 	if overflow := uint64(little.Uint32(page[12:])); overflow > 0 {
-		if page, err = w.readUsed(offset, page, (overflow+1)*w.pageSize); err != nil {
+		page, err = w.readUsed(offset, page, (overflow+1)*w.pageSize)
+		if err != nil {
 			return err
 		}
 	}

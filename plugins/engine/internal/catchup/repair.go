@@ -40,7 +40,8 @@ func (c *Copier) Repair(ctx context.Context, d Damage, replicas []Call) (receive
 	d.Range.Last = min(d.Range.Last, local.Last)
 	var failures error
 	for i := 0; ; i++ {
-		if d.Range.First, err = c.firstDamaged(ctx, d); err != nil || d.Range.First == 0 {
+		d.Range.First, err = c.firstDamaged(ctx, d)
+		if err != nil || d.Range.First == 0 {
 			return received, err
 		}
 		if i == len(replicas) {
