@@ -87,7 +87,7 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 		return at.incomplete
 	}
 	server := s.chooseSource(in)
-	restorable := s.canRestore(&at) && in.leader() == Member{}
+	restorable := s.canRestore(&at) && (in.leader() == Member{} || in.leader() == in.self)
 	if server == "" && !restorable {
 		return false
 	}

@@ -298,11 +298,13 @@ func (s *server) sync() {
 
 func (s *server) storeName() string { return "store of " + s.name }
 
-func (s *server) openReplica() (err error) {
+func (s *server) openReplica() error { return s.openReplicaWithin(context.Background()) }
+
+func (s *server) openReplicaWithin(ctx context.Context) (err error) {
 	c := s.cluster
 	settings := c.settings
 	settings.Store = s.storeName()
-	s.replica, err = replica.Open(context.Background(), replica.Options{
+	s.replica, err = replica.Open(ctx, replica.Options{
 		Engine: s.engine, Node: s.node, Logger: s.logger, ID: streamID, Name: streamName, Created: time.Unix(1, 0),
 		Settings: settings, Config: []byte("config"), Frontend: s, CheckInterval: time.Second,
 		Incarnation: c.incarnations[s.name], Bootstrap: c.founders, Lineage: c.lineage, LogBytes: c.logBytes,

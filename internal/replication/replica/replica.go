@@ -100,6 +100,9 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	if err != nil {
 		return nil, errors.Join(err, r.group.Close(ctx), r.closeSession(ctx))
 	}
+	if r.engine.Incomplete() != nil && ctx.Err() != nil { // the load was interrupted, which is no damage
+		return nil, errors.Join(ctx.Err(), r.Close(context.WithoutCancel(ctx)))
+	}
 	if err := r.engine.Incomplete(); err != nil && !status.CatchingUp {
 		r.machine.resync(err)
 	} else if err != nil && status.Applied > 0 { // it was damaged at an earlier start too
