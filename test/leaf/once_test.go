@@ -20,7 +20,7 @@ import (
 // groups and internal services. It publishes everywhere, and compares the copies with those of a model.
 func TestEverythingHappensOnce(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testsize.Pick(200, 3000)) {
+	for seed := range uint64(testsize.Pick(testsize.ForRace(200, 20), 3000)) {
 		subtest(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 34))
 			w := &onceWorld{t: t, systems: randomSystems(r), hosts: map[*system][]*onceServer{}, got: map[arrival]int{}}

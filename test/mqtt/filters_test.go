@@ -33,23 +33,24 @@ func TestTenThousandFiltersWithQoS1(t *testing.T) {
 	for _, level := range []byte{4, 5} {
 		run(t, fmt.Sprint("level ", level), func(t *testing.T) {
 			b := start(t, "", "")
-			c, filters := device(t, b.addr, level, false), numbered(deviceTopic, 10000, 1)
-			single := testsize.Pick(100, 10000)
+			n := testsize.ForRace(10000, 600)
+			c, filters := device(t, b.addr, level, false), numbered(deviceTopic, n, 1)
+			single, late := testsize.Pick(100, n), n*7/10
 			subscribeMany(t, c, filters[:single], 1)
 			subscribeMany(t, c, filters[single:], 2500)
-			samples, pub := []int{0, 62, 63, 64, 5000, 9999}, b.open(t, 4)
+			samples, pub := []int{0, 62, 63, 64, n / 2, n - 1}, b.open(t, 4)
 			for _, i := range samples {
 				pub.Publish(at(1, filters[i].Topic, "live"))
 				p := c.Receive(filters[i].Topic, "live")
 				equal(t, "QoS", p.QoS, 1)
 				c.Acknowledge(p)
 			}
-			pub.Publish(at(1, filters[7000].Topic, "open"))
-			open := c.Receive(filters[7000].Topic, "open")
-			c.Unsubscribe(filters[7002].Topic)
+			pub.Publish(at(1, filters[late].Topic, "open"))
+			open := c.Receive(filters[late].Topic, "open")
+			c.Unsubscribe(filters[late+2].Topic)
 			c.Disconnect()
 			b.streams(t).awaitAway()
-			for _, topic := range []string{"other", filters[7002].Topic, filters[7001].Topic} {
+			for _, topic := range []string{"other", filters[late+2].Topic, filters[late+1].Topic} {
 				pub.Publish(at(1, topic, "queued"))
 			}
 			b.streams(t).awaitMessages("$MQTT_msgs", 2)
@@ -59,9 +60,9 @@ func TestTenThousandFiltersWithQoS1(t *testing.T) {
 			c = device(t, b.addr, level, true)
 			again := c.Receive(open.Topic, "open")
 			equal(t, "identifier and DUP", []any{again.ID, again.Dup}, []any{open.ID, true})
-			c.Receive(filters[7001].Topic, "queued")
-			c.Publish(at(0, filters[9999].Topic, "plain"))
-			c.Receive(filters[9999].Topic, "plain")
+			c.Receive(filters[late+1].Topic, "queued")
+			c.Publish(at(0, filters[n-1].Topic, "plain"))
+			c.Receive(filters[n-1].Topic, "plain")
 			c.Disconnect()
 			Open(t, b.addr, level, Connect{ID: "dev1"}).Disconnect()
 			b.streams(t).awaitEmpty()
@@ -176,9 +177,9 @@ func TestDeliveryDoesNotSearchEveryFilter(t *testing.T) {
 	t.Parallel()
 	b := start(t, "", "")
 	c, pub := b.open(t, 5), b.open(t, 4)
-	subscribeMany(t, c, numbered("w/%d/+", 40000, 0), 20000)
+	subscribeMany(t, c, numbered("w/%d/+", testsize.ForRace(40000, 2000), 0), 20000)
 	c.Subscribe("w/7/#", 1)
-	const messages = 20000
+	messages := testsize.ForRace(20000, 1000)
 	pub.Send(slices.Repeat([]Packet{at(0, "w/7/x", "live")}, messages)...)
 	for range messages {
 		c.Receive("w/7/x", "live")

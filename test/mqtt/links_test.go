@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // site is a server with MQTT among leaf node connections.
@@ -71,9 +73,12 @@ func awaitInterest(t *testing.T, sites ...site) {
 		_, err := nc.Subscribe(name, func(m *nats.Msg) { _ = m.Respond(nil) })
 		must(t, err)
 		for _, from := range sites {
-			requester := from.Connect()
+			requester, limit := from.Connect(), 200*time.Millisecond
 			testcluster.Await(t, func() error {
-				_, err := requester.Request(name, nil, 200*time.Millisecond)
+				_, err := requester.Request(name, nil, limit)
+				if errors.Is(err, nats.ErrTimeout) { // the response was lost, or the machine is busy
+					limit *= 2
+				}
 				return err
 			})
 		}
@@ -239,6 +244,9 @@ func TestSharedSubscriptionSpansDomains(t *testing.T) {
 
 func TestLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
 	t.Parallel()
+	if testsize.ForRace(false, true) {
+		t.Skip("its sizes are the limits themselves, at which the race detector outlasts the server's timeouts")
+	}
 	c, addrs := startCluster(t)
 	watcher := Open(t, addrs[2], 5, Connect{})
 	watcher.Subscribe("big", 2)

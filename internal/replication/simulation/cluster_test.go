@@ -148,9 +148,10 @@ func (c *cluster) storeAsSingleServer(name, stream string) {
 	}
 	id := meta.ID{byte(c.identifiers.Uint64())}
 	label, settings := engine.Name{Kind: kind, Account: account, Stream: stream}, engine.Settings{Store: dataStore}
-	plain, err := s.engine.CreateWithID(context.Background(), id, label, settings, []byte(stream), &service{server: s})
+	frontend := &service{server: s}
+	plain, err := s.engine.CreateWithID(context.Background(), id, label, settings, []byte(stream), frontend)
 	if err == nil {
-		err = c.history.publish(id, plain)
+		err = c.history.publish(id, &writer{plain, frontend})
 	}
 	if err != nil {
 		c.abort("%s cannot store a stream: %v", name, err)
@@ -225,7 +226,7 @@ func (c *cluster) assignments() (live []*meta.Assignment) {
 }
 
 // writer returns the stream on a server that takes its writes, or nil.
-func (c *cluster) writer(id meta.ID) *engine.Stream {
+func (c *cluster) writer(id meta.ID) *writer {
 	for _, s := range c.running() {
 		if local := s.controller.Copy(id); local != nil {
 			if stream := local.Service().(*service).writable(); stream != nil {

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/test/simkit"
 )
 
@@ -45,7 +44,7 @@ func (h *history) update(id meta.ID, change func(*promises)) {
 }
 
 // publish stores a message with a unique body, and records its acknowledgement.
-func (h *history) publish(id meta.ID, stream *engine.Stream) error {
+func (h *history) publish(id meta.ID, stream *writer) error {
 	var body string
 	var destructions, size int
 	h.update(id, func(p *promises) {
@@ -56,7 +55,7 @@ func (h *history) publish(id meta.ID, stream *engine.Stream) error {
 			size = 20_000
 		}
 	})
-	seq, err := publish(stream, body, size)
+	seq, err := stream.publish(body, size)
 	if err != nil {
 		return err
 	}

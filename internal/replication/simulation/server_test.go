@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -208,10 +209,25 @@ type service struct {
 	server  *server
 	local   *controller.Copy
 	adopted atomic.Pointer[engine.Stream]
+
+	appending sync.Mutex // held from the check that the copy leads until the engine has the batch
+	unsettled atomic.Int64
 }
 
 func (*service) Admit(_, _ int64) error { return nil }
-func (*service) Sync()                  {}
+
+// Sync returns when a plain stream that is no longer served has settled all batches, as JetStream does.
+func (f *service) Sync() {
+	for !f.local.Leads() && f.local.Replica() == nil && !f.idle() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func (f *service) idle() bool {
+	f.appending.Lock()
+	defer f.appending.Unlock()
+	return f.unsettled.Load() == 0
+}
 
 func (*service) Settings(*meta.Assignment, bool) (engine.Settings, error) {
 	return engine.Settings{Store: dataStore}, nil
@@ -230,25 +246,47 @@ func (f *service) Settled(batches []*engine.Batch) {
 		if f.server.alive.Load() {
 			b.Messages[0].Tag.(chan engine.Outcome) <- b.Messages[0].Outcome
 		}
+		f.unsettled.Add(-1)
 	}
 }
 
-// writable returns the stream if this server takes its writes, or nil.
-func (f *service) writable() *engine.Stream {
+// writer is a stream on a server that takes its writes.
+type writer struct {
+	*engine.Stream
+	service *service
+}
+
+// writable returns nil unless this server takes the stream's writes.
+func (f *service) writable() *writer {
 	stream := f.local.Stream()
 	if !f.local.Leads() || f.local.Replica() == nil && f.adopted.Load() != stream {
 		return nil
 	}
-	return stream
+	return &writer{stream, f}
 }
 
 var errNoAnswer = errors.New("no answer")
 
+// submit passes a message to the engine, unless the server has stopped taking the stream's writes.
+func (w *writer) submit(m engine.Message) error {
+	f := w.service
+	f.appending.Lock()
+	defer f.appending.Unlock()
+	if f.local != nil && (!f.local.Leads() || f.local.Stream() != w.Stream) {
+		return engine.ErrFollowing
+	}
+	f.unsettled.Add(1)
+	w.Append(&engine.Batch{Messages: []engine.Message{m}})
+	return nil
+}
+
 // publish stores a message, and returns its sequence. The body is padded with blanks to a size.
-func publish(stream *engine.Stream, body string, size int) (uint64, error) {
+func (w *writer) publish(body string, size int) (uint64, error) {
 	answer := make(chan engine.Outcome, 1)
 	m := engine.Message{Subject: []byte("s"), Body: fmt.Appendf(nil, "%-*s", size, body), Tag: answer}
-	stream.Append(&engine.Batch{Messages: []engine.Message{m}})
+	if err := w.submit(m); err != nil {
+		return 0, err
+	}
 	select {
 	case outcome := <-answer:
 		return outcome.Seq, outcome.Err
