@@ -83,7 +83,7 @@ func TestFiltersThatShareConsumersFollowAModel(t *testing.T) {
 			b := start(t, "max_ack_pending: 65535", "")
 			c, pub, js := device(t, b.addr, level, false), b.open(t, 4), b.streams(t)
 			random, granted := rand.New(rand.NewPCG(16, uint64(level))), map[string]byte{}
-			for step := range testsize.Pick(120, 3000) {
+			for step := range testsize.Pick(testsize.ForRace(120, 30), 3000) {
 				switch name := names[random.IntN(len(names))]; random.IntN(6) {
 				case 0:
 					c.Disconnect()

@@ -42,6 +42,10 @@ func checksum(b []byte) uint32 {
 // ChunkBound returns the capacity that AppendChunk needs for a block of n bytes.
 func ChunkBound(n int) int { return chunkHeaderSize + checksumSize + s2.MaxEncodedLen(n) }
 
+// minBest is the smallest block that gets the level Best. That encoder clears megabytes of tables for each block, so on
+// small ones it would raise the round-trip time by which the automatic mode has chosen it.
+const minBest = 16 << 10
+
 // AppendChunk appends block, of at most 4 MiB, as one chunk at the given level.
 func AppendChunk(dst, block []byte, level Mode) []byte {
 	const head = chunkHeaderSize + checksumSize
@@ -53,7 +57,7 @@ func AppendChunk(dst, block []byte, level Mode) []byte {
 	case len(block) < minCompressed:
 	case level == Fast:
 		data = s2.Encode(room, block)
-	case level == Better:
+	case level == Better, level == Best && len(block) < minBest:
 		data = s2.EncodeBetter(room, block)
 	case level == Best:
 		data = s2.EncodeBest(room, block)
