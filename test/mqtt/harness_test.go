@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"reflect"
@@ -12,11 +13,16 @@ import (
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/virtual"
 )
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // many short-lived servers on a small heap would spend a sixth of their time collecting
+	// Under the race detector, more servers at a time would outlast the 4 seconds that a CONNECT waits for JetStream.
+	if err := flag.Set("test.parallel", testsize.ForRace("16", "3")); err != nil {
+		panic(err)
+	}
 	os.Exit(server.Main(m))
 }
 
