@@ -43,6 +43,11 @@ func TestSuperClusterAdministration(t *testing.T) {
 
 		victim := all.named("n2-c2")
 		victim.Kill()
+		// The other cluster's gateways may have led through the victim. Requests fail until they are connected again.
+		for _, p := range all.except(victim.name, "n1-c2", "n3-c2") {
+			p.awaitGateway("c2", "n1-c2", "n3-c2")
+		}
+		app.must("STREAM.CREATE.AFTER", streamConfig("AFTER", 1, ""), nil)
 		testcluster.Await(t, func() error {
 			leader, _ := meta()["leader"].(string)
 			if leader == "" || leader == victim.name {
@@ -59,5 +64,17 @@ func TestSuperClusterAdministration(t *testing.T) {
 		d.Run("SERVER.REMOVE")
 		all.except(victim.name).awaitHealthy()
 		app.expectMessages("A", last)
+	})
+}
+
+// awaitGateway waits until the server's outbound gateway to a cluster leads to one of the named servers.
+func (p *process) awaitGateway(cluster string, servers ...string) {
+	testcluster.Await(p.t, func() error {
+		gateway, _ := p.site().Object("/gatewayz")["outbound_gateways"].(web.Object)[cluster].(web.Object)
+		connection, _ := gateway["connection"].(web.Object)
+		if name, _ := connection["name"].(string); !slices.Contains(servers, name) {
+			return fmt.Errorf("the gateway of %s leads to %q", p.name, name)
+		}
+		return nil
 	})
 }
