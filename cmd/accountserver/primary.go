@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"github.com/trellismq/trellis/internal/redact"
+	"github.com/trellismq/trellis/internal/base/redact"
 )
 
 // copyPrimary takes over what another account server has. A server that cannot do so

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/fsync"
+	"github.com/trellismq/trellis/internal/base/fsync"
 )
 
 // store is the account JWTs of a folder. What is asked for comes from memory; files

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/buildinfo"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 // documented are the flags of nats-server, all names of one flag together

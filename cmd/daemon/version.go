@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/buildinfo"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 const name = buildinfo.Name

@@ -1,6 +1,6 @@
 package protocol
 
-import "github.com/trellismq/trellis/internal/header"
+import "github.com/trellismq/trellis/internal/base/header"
 
 // ValidHeader reports whether block is exactly one well-formed header block: the line "NATS/1.0" with an optional
 // status, any number of "name: value" lines, and an empty line, each ended by CRLF. A name is printable ASCII without

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
 var canonicalPub = fastpath.Enabled("canonical-pub")

@@ -110,7 +110,7 @@ func programName(goos string) string {
 
 // compile builds the stripped program with the given build tags.
 func (r *release) compile(ctx context.Context, goos, goarch, tags string) (file, error) {
-	const buildinfo = "github.com/trellismq/trellis/internal/buildinfo"
+	const buildinfo = "github.com/trellismq/trellis/internal/base/buildinfo"
 	path := filepath.Join(r.work, "program")
 	ldflags := fmt.Sprintf("-s -w -X %s.releaseVersion=%s -X %[1]s.releaseCommit=%[3]s", buildinfo, r.version, r.commit)
 	build := goCommand(ctx, goos, goarch, "build", "-tags="+tags, "-ldflags="+ldflags, "-o", path, "./cmd/trellis")

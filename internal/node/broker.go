@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/buildinfo"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 )
 
 // validateRouteTLS refuses a tls block without the certificate that both ends of a route need.

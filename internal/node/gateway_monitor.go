@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/gateway"
+	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/leaf"
+	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 

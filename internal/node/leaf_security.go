@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/leaf"
+	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/gateway"
-	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/mesh/gateway"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/buildinfo"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 // loggingComponent logs the version at the start and applies the logging options at a reload. It is first in the list

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/internal/streaming/legacy"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -18,27 +18,27 @@ import (
 const importLogInterval = 5 * time.Second
 
 // LegacySource returns where the configuration would have nats-streaming-server keep its data, or nil.
-func LegacySource(c *config.Streaming) (legacy.Source, error) {
+func LegacySource(c *config.Streaming) (stan.Source, error) {
 	switch {
 	case c.Store == streaming.StoreFile:
-		return legacy.Dir(c.Dir), nil
+		return stan.Dir(c.Dir), nil
 	case c.Store == streaming.StoreSQL && c.SQL.Driver != "sqlite": // which that program does not support
-		return legacy.Database(c.SQL.Driver, c.SQL.Source)
+		return stan.Database(c.SQL.Driver, c.SQL.Source)
 	}
 	return nil, nil
 }
 
 // LegacyOptions returns how the configuration says to read an old store. The caller sets Log.
-func LegacyOptions(c *config.Streaming) legacy.Options {
-	return legacy.Options{
+func LegacyOptions(c *config.Streaming) stan.Options {
+	return stan.Options{
 		Key: c.Key(), SkipCRC: !c.File.CRC, CRCPolynomial: uint32(c.File.CRCPolynomial),
 		TruncateBadEOF: c.File.TruncateBadEOF,
 	}
 }
 
 // LegacyTarget returns the target of an import into the store with the streaming role.
-func LegacyTarget(c *config.Streaming, plan *store.Plan, e *engine.Engine) legacy.Target {
-	return legacy.Target{
+func LegacyTarget(c *config.Streaming, plan *store.Plan, e *engine.Engine) stan.Target {
+	return stan.Target{
 		Engine: e, ClusterID: c.ClusterID, Clustered: c.Clustered,
 		ImportOptions: streaming.ImportOptions{Store: plan.Of(store.Streaming), StoreType: streamingStoreType(plan)},
 	}
@@ -46,7 +46,7 @@ func LegacyTarget(c *config.Streaming, plan *store.Plan, e *engine.Engine) legac
 
 // importAtStart imports the store of nats-streaming-server that the configuration names, unless there is none or it
 // has been imported. Any other outcome stops the start, so a server never runs empty beside old data.
-func (n *Node) importAtStart(ctx context.Context, c *config.Streaming, to legacy.Target, log *slog.Logger) error {
+func (n *Node) importAtStart(ctx context.Context, c *config.Streaming, to stan.Target, log *slog.Logger) error {
 	from, err := LegacySource(c)
 	if from == nil {
 		return err
@@ -55,7 +55,7 @@ func (n *Node) importAtStart(ctx context.Context, c *config.Streaming, to legacy
 	o := LegacyOptions(c)
 	o.Log = log
 	var logged time.Time
-	o.Progress = func(p legacy.Progress) {
+	o.Progress = func(p stan.Progress) {
 		if p.Messages%1024 == 1 && time.Since(logged) >= importLogInterval {
 			logged = time.Now()
 			status := fmt.Sprintf("Importing %v: %d%%, channel %q", from, 100*p.Done/max(p.Total, 1), p.Channel)
@@ -65,12 +65,12 @@ func (n *Node) importAtStart(ctx context.Context, c *config.Streaming, to legacy
 			}
 		}
 	}
-	switch summary, err := legacy.Import(ctx, from, to, o); {
+	switch summary, err := stan.Import(ctx, from, to, o); {
 	case err == nil:
 		log.Info(fmt.Sprintf("Imported %v (%v)", from, summary))
-	case errors.Is(err, legacy.ErrImported):
+	case errors.Is(err, stan.ErrImported):
 		log.Info(fmt.Sprintf("The data of nats-streaming-server in %v has been imported, and may be removed", from))
-	case !errors.Is(err, legacy.ErrNoStore):
+	case !errors.Is(err, stan.ErrNoStore):
 		return fmt.Errorf("cannot import %v: %w", from, err)
 	}
 	return nil

@@ -12,9 +12,9 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/peer"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/core/websocket"
+	"github.com/trellismq/trellis/internal/mesh/peer"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/sdk/auth"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/test/enginetest"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 

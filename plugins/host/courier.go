@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 	sdk "github.com/trellismq/trellis/sdk/host"
 )
 

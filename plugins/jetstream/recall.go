@@ -3,7 +3,7 @@ package jetstream
 import (
 	"time"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )

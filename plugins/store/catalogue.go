@@ -16,7 +16,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/trellismq/trellis/internal/fsync"
+	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

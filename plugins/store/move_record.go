@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/trellismq/trellis/internal/fsync"
+	"github.com/trellismq/trellis/internal/base/fsync"
 )
 
 // moveRecordName is the file in the store directory that exists while a move is unfinished.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/storelimit"
+	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

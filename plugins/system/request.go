@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // request is a message that somebody sent to the server.

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/storelimit"
+	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path"
 
-	"github.com/trellismq/trellis/internal/storedir"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/stanstore"
+	"github.com/trellismq/trellis/internal/migrate/stanstore"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/web"

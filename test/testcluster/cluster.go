@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/test/freeport"
 )
 

@@ -3,7 +3,7 @@ package testcluster
 import (
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/core/leaf"
+	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/test/freeport"
 )
 

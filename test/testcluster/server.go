@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/syntax"
-	"github.com/trellismq/trellis/internal/core/routing"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/server"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/gateway"
+	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/test/freeport"
 )
 

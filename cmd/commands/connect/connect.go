@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/internal/clientfiles"
-	"github.com/trellismq/trellis/internal/redact"
+	"github.com/trellismq/trellis/internal/base/redact"
 )
 
 // patience is how long a server may take to answer a connection attempt.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
-	"github.com/trellismq/trellis/internal/streaming/legacy"
+	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 
@@ -38,7 +38,7 @@ func (b *bar) stream(name string, done, of uint64) {
 }
 
 // channel draws the progress of an import from nats-streaming-server.
-func (b *bar) channel(p legacy.Progress) {
+func (b *bar) channel(p stan.Progress) {
 	if !b.shown || time.Since(b.last) < barInterval {
 		return
 	}

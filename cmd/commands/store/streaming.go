@@ -10,8 +10,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/internal/streaming/legacy"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -29,10 +29,10 @@ func streamingFlags() []cli.Flag {
 }
 
 // streamingSource returns the store of nats-streaming-server that the flags name, or nil if they name something else.
-func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (legacy.Source, error) {
+func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (stan.Source, error) {
 	from := cmd.String("from")
 	if driver := cmd.String("sql-driver"); driver != "" {
-		return legacy.Database(driver, from)
+		return stan.Database(driver, from)
 	}
 	if from == "" {
 		if c := s.options.Streaming; c != nil {
@@ -48,7 +48,7 @@ func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (legacy.S
 	if backups, err := streamFolders(from); err != nil || len(backups) > 0 {
 		return nil, err
 	}
-	source := legacy.Dir(from)
+	source := stan.Dir(from)
 	if fingerprint, err := source.Fingerprint(ctx); fingerprint == "" {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (legacy.S
 }
 
 // importStreaming imports a store of nats-streaming-server into the store with the streaming role.
-func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from legacy.Source) (err error) {
+func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from stan.Source) (err error) {
 	c, name := s.options.Streaming, s.plan.Of(store.Streaming)
 	switch {
 	case c == nil:
@@ -84,10 +84,10 @@ func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from lega
 	o := node.LegacyOptions(c)
 	o.Log, o.MessagesOnly, o.KeepUndecryptable = s.log, cmd.Bool("messages-only"), cmd.Bool("keep-undecryptable")
 	o.RaftLog, o.Progress = cmd.String("raft-log"), progress.channel
-	summary, err := legacy.Import(ctx, from, node.LegacyTarget(c, s.plan, e), o)
+	summary, err := stan.Import(ctx, from, node.LegacyTarget(c, s.plan, e), o)
 	progress.end()
 	switch {
-	case errors.Is(err, legacy.ErrImported):
+	case errors.Is(err, stan.ErrImported):
 		fmt.Fprintf(cmd.Root().Writer, "%v has been imported already\n", from)
 	case err != nil:
 		return fmt.Errorf("cannot import %v: %w", from, err)

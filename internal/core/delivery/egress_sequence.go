@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Ordered consumers, mirrors and sources take a gap or a repeat in the consumer sequence for a loss, and start again at

@@ -2,9 +2,9 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

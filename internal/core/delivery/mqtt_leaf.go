@@ -3,8 +3,8 @@ package delivery
 import (
 	"bytes"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/header"
 )
 
 // CopyGate is the part of a [LeafGate] for the copies that MQTT makes of messages. MaySend and MayReceive judge those

@@ -6,8 +6,8 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/header"
 )
 
 // maxShareFields bounds the shared subscriptions that one stored copy names. Every domain delivers to the others.

@@ -6,9 +6,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

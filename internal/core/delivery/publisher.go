@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/fastpath"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/buffer"
-	"github.com/trellismq/trellis/internal/header"
 )
 
 const requestInfoHeader = "Nats-Request-Info"

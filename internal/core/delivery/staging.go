@@ -2,9 +2,9 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/fastpath"
 )
 
 // Sizes in bytes.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Messages that did not pass the NATS parser may hold any text, from JSON requests, JWTs, plugins, stores or other

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/withheld"
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

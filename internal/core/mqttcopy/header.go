@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // A live message with a stored copy is not sent to filters with QoS above 0, which get the copy. It is recognized by

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 func TestOriginals(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Every JetStream domain stores a copy of a message, and has a consumer of its own for a shared subscription. To let

@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Prefixes of subjects.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/account/exchange"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Headers of distributed tracing systems, in canonical form.

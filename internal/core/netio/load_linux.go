@@ -5,7 +5,7 @@ package netio
 import (
 	"time"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
 // Bounds of a poll batch's capacity, in connections. More processors mean smaller batches.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/fastpath"
 )
 
 var rawSockets = fastpath.Enabled("raw-sockets")

@@ -1,6 +1,6 @@
 package outbox
 
-import "github.com/trellismq/trellis/internal/fastpath"
+import "github.com/trellismq/trellis/internal/base/fastpath"
 
 const (
 	// pauseMark is the queue size in bytes above which producers pause for a receiver that is still reading. Direct

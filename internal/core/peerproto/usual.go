@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
 var usualMessages = fastpath.Enabled("usual-rmsg")

@@ -3,7 +3,7 @@ package withheld
 import (
 	"strconv"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Suffix follows the ack subject in a report to a consumer without acknowledgements.

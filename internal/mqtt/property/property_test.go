@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 var now = time.Unix(1_700_000_000, 0)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
 

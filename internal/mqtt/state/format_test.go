@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
 )

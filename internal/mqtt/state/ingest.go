@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // parentSuffix marks the key of the consumer for the level above a filter's "#".

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/header"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
 

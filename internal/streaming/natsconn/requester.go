@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Errors of requests.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/trellismq/trellis/internal/fastpath"
-	"github.com/trellismq/trellis/internal/fsync"
+	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/fsync"
 )
 
 // Directory is the disk that is a directory of the operating system.

@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/redact"
+	"github.com/trellismq/trellis/internal/base/redact"
 )
 
 const (

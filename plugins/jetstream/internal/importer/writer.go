@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/header"
-	"github.com/trellismq/trellis/internal/natsstore"
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"

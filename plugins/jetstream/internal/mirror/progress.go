@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 

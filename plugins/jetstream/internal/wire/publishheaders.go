@@ -1,6 +1,6 @@
 package wire
 
-import "github.com/trellismq/trellis/internal/header"
+import "github.com/trellismq/trellis/internal/base/header"
 
 // PublishHeaders holds the values of the headers that control how a message is stored. The slices point into the
 // message's header block. An empty value means the same as a missing header.

@@ -2,7 +2,7 @@ package wire
 
 import (
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/header"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // Status lines of the header-only messages that consumers send. Clients match on the exact text.

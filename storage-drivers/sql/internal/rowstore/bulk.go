@@ -3,7 +3,7 @@ package rowstore
 import (
 	"context"
 
-	"github.com/trellismq/trellis/internal/fastpath"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
 // bulk inserts many rows with few statements.

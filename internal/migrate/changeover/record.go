@@ -1,0 +1,77 @@
+package changeover
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/storedir"
+)
+
+// recordFormat is the version of the record's format.
+const recordFormat = 1
+
+// record is the stored state of the import.
+type record struct {
+	Format int `json:"format"`
+	// Generation is random, and part of every stream's ID. It changes when an import replaces an earlier one.
+	Generation string `json:"generation,omitempty"`
+	// Finished is zero until every stream is imported and durable. No client has been served before that.
+	Finished time.Time `json:"finished,omitzero"`
+	// Source maps each ACCOUNT/STREAM of this server's own directory to its fingerprint when the import finished.
+	Source map[string]string `json:"source,omitempty"`
+	// Owned lists the IDs, in hexadecimal, of the streams that the import has created or may delete.
+	Owned []string `json:"owned,omitempty"`
+}
+
+// maxRecordSize bounds the record, in bytes. It takes about 100 for each stream.
+const maxRecordSize = 64 << 20
+
+// readRecord returns an empty record if there is none.
+func readRecord(dir string) (*record, error) {
+	path := filepath.Join(dir, storedir.ImportRecord)
+	if info, err := os.Stat(path); err == nil && info.Size() > maxRecordSize {
+		return nil, fmt.Errorf("the import record %s is damaged: it exceeds %d bytes", path, maxRecordSize)
+	}
+	text, err := os.ReadFile(path)
+	r := &record{Format: recordFormat}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return r, nil
+	case err != nil:
+		return nil, err
+	case len(text) == 0: // see Claim
+		return r, nil
+	}
+	if err := json.Unmarshal(text, r); err != nil {
+		return nil, fmt.Errorf("the import record %s is damaged: %w; without it, the streams that Trellis no "+
+			"longer has may be imported again", path, err)
+	}
+	if r.Format != recordFormat {
+		return nil, fmt.Errorf("the import record %s has format %d, which needs a later version", path, r.Format)
+	}
+	return r, nil
+}
+
+// write replaces the record atomically and durably.
+func (r *record) write(dir string) error {
+	text, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return fsync.WriteFile(filepath.Join(dir, storedir.ImportRecord), append(text, '\n'), 0o600)
+}
+
+// Claim creates an empty record unless one exists. It needs no lock, so it can precede the opening of the stores.
+func (p *Plan) Claim() error {
+	f, err := os.OpenFile(filepath.Join(p.Dir, storedir.ImportRecord), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
