@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/resident"
 	"github.com/trellismq/trellis/plugins/host"
 )
 
@@ -32,7 +31,6 @@ func Main(drivers Drivers) {
 		Stdout:      os.Stdout,
 		Stderr:      os.Stderr,
 		Signals:     signals,
-		Ready:       resident.UnmapExecutable,
 	}, drivers))
 }
 

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package resident
-
-// UnmapExecutable does nothing on this system.
-func UnmapExecutable() {}
