@@ -36,7 +36,8 @@ func (c *codec) challenge(identity []byte) netio.Status {
 		return c.fail(packet.Errorf(packet.NotAuthorized, "the authentication data names no key or JWT"))
 	}
 	e := c.enhanced
-	e.challenged, e.identity = true, string(identity)
+	e.challenged = true
+	e.identity = string(identity)
 	encoded := packet.Auth(packet.ContinueAuthentication, e.method, c.conn.NewNonce())
 	if err := c.checkResponse(packet.TypeAuth, encoded); err != nil {
 		return c.fail(err)

@@ -49,7 +49,8 @@ func (c *codec) bridgeRequest(reply, correlation []byte) []byte {
 		if b.sub.Insert() != nil {
 			return reply
 		}
-		if c.bridge.Store(b); c.conn.IsClosed() {
+		c.bridge.Store(b)
+		if c.conn.IsClosed() {
 			b.close()
 		}
 	}
@@ -112,7 +113,11 @@ func (c *codec) appendResponse(dst []byte, m *delivery.Message) []byte {
 	}
 	s := scratchPool.Get().(*encoderScratch)
 	defer s.release()
-	s.subject, s.reply, s.header, s.Payload = r.subject, m.Reply, m.Header(), m.Body()
-	s.correlation, s.SubscriptionIDs = r.correlation, found.ids
+	s.subject = r.subject
+	s.reply = m.Reply
+	s.header = m.Header()
+	s.Payload = m.Body()
+	s.correlation = r.correlation
+	s.SubscriptionIDs = found.ids
 	return c.appendPublish(dst, s)
 }

@@ -72,7 +72,8 @@ func (c *codec) Disconnect(cause error) {
 	code, reason := packet.Unspecified, session.ProtocolViolation
 	switch {
 	case errors.Is(cause, state.ErrTakenOver):
-		code, reason = packet.SessionTakenOver, session.DuplicateClientID
+		code = packet.SessionTakenOver
+		reason = session.DuplicateClientID
 	case errors.Is(cause, state.ErrReceiveMaximum):
 		code = packet.ReceiveMaximumExceeded
 	case errors.Is(cause, state.ErrProtocol):

@@ -81,10 +81,12 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		}
 		if body := p[n+h.Start : n+h.Size]; h.Type == packet.TypePublish {
 			status = c.publish(h.Flags, body)
-		} else if status = c.conn.Drain(); status == netio.More {
-			status = c.execute(h.Type, body)
 		} else {
-			break // the packet is parsed again after the wait
+			status = c.conn.Drain()
+			if status != netio.More {
+				break // the packet is parsed again after the wait
+			}
+			status = c.execute(h.Type, body)
 		}
 		n += h.Size
 	}

@@ -30,7 +30,8 @@ type connectRequest struct {
 // connect handles CONNECT.
 func (c *codec) connect(body []byte) netio.Status {
 	p, err := packet.ReadConnect(body)
-	c.version, c.maxPacket = p.Version, p.MaxPacketSize
+	c.version = p.Version
+	c.maxPacket = p.MaxPacketSize
 	c.hasCredentials = p.AuthMethod == "" && (p.User != "" || p.Password != "")
 	if !c.phase.CompareAndSwap(awaitingConnect, connecting) {
 		return netio.Closed
@@ -56,7 +57,9 @@ func (c *codec) connect(body []byte) netio.Status {
 
 // checkConnect applies the server's options to a CONNECT, and converts its will.
 func (c *codec) checkConnect(r *connectRequest) *packet.Error {
-	settings, w, recordLimit := &c.server.settings, r.Will, c.server.state.RecordLimit()
+	settings := &c.server.settings
+	w := r.Will
+	recordLimit := c.server.state.RecordLimit()
 	switch {
 	case w != nil && w.QoS == 2 && settings.RejectQoS2:
 		return packet.Errorf(packet.QoSNotSupported, "server does not accept QoS2 for Will messages")
@@ -135,7 +138,8 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 		return
 	}
 	c.open.Store(s)
-	c.session, c.temporary = s, r.SessionExpiry == 0
+	c.session = s
+	c.temporary = r.SessionExpiry == 0
 	c.restoreFilters()
 	if !c.phase.CompareAndSwap(connecting, connected) { // closed meanwhile, perhaps before Stop could see the session
 		if s := c.open.Swap(nil); s != nil {
@@ -156,7 +160,8 @@ func (c *codec) sessionRequest(r *connectRequest) state.ConnectRequest {
 	}
 	if c.version == packet.V5 {
 		request.Expiry = r.SessionExpiry
-		request.ReceiveMaximum, request.ServerReceiveMaximum = r.ReceiveMaximum, c.server.settings.ReceiveMaximum
+		request.ReceiveMaximum = r.ReceiveMaximum
+		request.ServerReceiveMaximum = c.server.settings.ReceiveMaximum
 	} else if !r.CleanStart {
 		request.Expiry = state.NeverExpires
 	}
@@ -177,7 +182,8 @@ func (c *codec) refuseSession(err error) {
 	case errors.Is(err, state.ErrClientIDCollision):
 		code = packet.InvalidClientID
 	case errors.Is(err, state.ErrFlapping):
-		code, reason = packet.RateExceeded, session.DuplicateClientID
+		code = packet.RateExceeded
+		reason = session.DuplicateClientID
 	case errors.Is(err, state.ErrBusy):
 		code = packet.ServerBusy
 	case errors.Is(err, state.ErrQuota):
@@ -202,7 +208,10 @@ func (c *codec) negotiate(r *connectRequest, request *state.ConnectRequest) (*pa
 		func() { p.ResponseInfo = "" },
 		func() { p.TopicAliasMaximum = nil },
 		func() { p.MaximumPacketSize = nil },
-		func() { p.ReceiveMaximum, request.ServerReceiveMaximum = nil, 0 },
+		func() {
+			p.ReceiveMaximum = nil
+			request.ServerReceiveMaximum = 0
+		},
 	} {
 		if !c.fits(len(encode())) {
 			omit()
@@ -228,7 +237,8 @@ func (c *codec) connackProperties(r *connectRequest, expiry uint32) *packet.Prop
 		p.SessionExpiryInterval = &expiry
 	}
 	if limit := settings.MaxKeepAlive; limit > 0 && (r.KeepAlive == 0 || r.KeepAlive > limit) {
-		r.KeepAlive, p.ServerKeepAlive = limit, &limit
+		r.KeepAlive = limit
+		p.ServerKeepAlive = &limit
 	}
 	if settings.RejectQoS2 {
 		p.MaximumQOS = new(byte(1))

@@ -72,12 +72,17 @@ func (c *codec) AppendDelivery(dst, key []byte, m *delivery.Message, path delive
 	}
 	s := scratchPool.Get().(*encoderScratch)
 	defer s.release()
-	s.subject, s.reply, s.header, s.Payload = m.Subject, m.Reply, m.Header(), m.Body()
-	s.Retain, s.SubscriptionIDs = retain || isCertificate(m.Subject), found.ids
+	s.subject = m.Subject
+	s.reply = m.Reply
+	s.header = m.Header()
+	s.Payload = m.Body()
+	s.Retain = retain || isCertificate(m.Subject)
+	s.SubscriptionIDs = found.ids
 	if holding && c.hold(s, found.round) {
 		return dst
 	}
-	if s.sender = path.Source; path.Own {
+	s.sender = path.Source
+	if path.Own {
 		s.sender = ownSender
 	}
 	return c.appendPublish(dst, s)
@@ -116,10 +121,12 @@ func appendPlain(dst []byte, v packet.Version, m *delivery.Message, retain bool)
 // appendPublish appends any PUBLISH packet, or nothing if the client cannot receive it.
 func (c *codec) appendPublish(dst []byte, s *encoderScratch) []byte {
 	var ok bool
-	if s.names, ok = topic.AppendTopic(s.names[:0], s.subject); !ok {
+	s.names, ok = topic.AppendTopic(s.names[:0], s.subject)
+	if !ok {
 		return dst
 	}
-	if s.Topic = s.names; isDeath(s.subject) {
+	s.Topic = s.names
+	if isDeath(s.subject) {
 		s.Payload = withTimestamp(s.Payload, c.server.clock.Now())
 	}
 	if c.version == packet.V5 {
@@ -135,7 +142,8 @@ func (c *codec) appendPublish(dst []byte, s *encoderScratch) []byte {
 	}
 	if c.aliases != nil && s.sender != 0 && c.fits(size+aliasOverhead) {
 		var known bool
-		if s.Alias, known = c.aliases.use(s.Topic, s.sender); known {
+		s.Alias, known = c.aliases.use(s.Topic, s.sender)
+		if known {
 			s.Topic = nil
 		}
 	}
@@ -161,7 +169,8 @@ func responseTopic(s *encoderScratch) []byte {
 	start := len(s.names)
 	s.names, _ = topic.AppendTopic(s.names, s.reply)
 	end := len(s.names)
-	if s.names, _ = topic.AppendSubject(s.names, s.names[start:]); !bytes.Equal(s.names[end:], s.reply) {
+	s.names, _ = topic.AppendSubject(s.names, s.names[start:])
+	if !bytes.Equal(s.names[end:], s.reply) {
 		return nil
 	}
 	return s.names[start:end]
@@ -171,8 +180,15 @@ func responseTopic(s *encoderScratch) []byte {
 func (c *codec) AppendPublish(dst []byte, d *state.Delivery) []byte {
 	s := scratchPool.Get().(*encoderScratch)
 	defer s.release()
-	s.subject, s.header, s.Payload, s.sender = d.Subject, d.Header, d.Payload, sessionSender
-	s.QoS, s.Retain, s.Dup, s.ID, s.SubscriptionIDs = d.QoS, d.Retain, d.Dup, d.ID, d.SubscriptionIDs
+	s.subject = d.Subject
+	s.header = d.Header
+	s.Payload = d.Payload
+	s.sender = sessionSender
+	s.QoS = d.QoS
+	s.Retain = d.Retain
+	s.Dup = d.Dup
+	s.ID = d.ID
+	s.SubscriptionIDs = d.SubscriptionIDs
 	return c.appendPublish(dst, s)
 }
 

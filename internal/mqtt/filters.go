@@ -90,7 +90,9 @@ func (t *filterTable) confirm(sub state.Subscription) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.byKey[keyOf(sub)]
-	f.Subscription, f.confirmed, f.storedQoS = sub, true, sub.QoS
+	f.Subscription = sub
+	f.confirmed = true
+	f.storedQoS = sub.QoS
 }
 
 // rollBack undoes a change that was not confirmed, and reports whether the filter must be removed.
@@ -132,9 +134,13 @@ func (m *match) add(f *filter, own bool) {
 		return
 	}
 	if m.first == nil || f.order < m.first.order {
-		m.first, m.round, m.share, m.subject = f, f.round, f.Share, f.Subject
+		m.first = f
+		m.round = f.round
+		m.share = f.Share
+		m.subject = f.Subject
 	}
-	m.qos, m.retain = max(m.qos, f.QoS), m.retain || f.RetainAsPublished
+	m.qos = max(m.qos, f.QoS)
+	m.retain = m.retain || f.RetainAsPublished
 	if f.ID > 0 {
 		m.ids = append(m.ids, f.ID)
 	}

@@ -48,7 +48,8 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	var now time.Time
 	room := len(body) + len(p.Topic) + plainHeaderSize + 2
 	if c.version == packet.V5 && !p.Properties.Empty() {
-		properties, now = &p.Properties, time.Unix(0, c.conn.Link().BatchTime)
+		properties = &p.Properties
+		now = time.Unix(0, c.conn.Link().BatchTime)
 		room += len(body) - len(p.Payload) + propertyRoom
 	}
 	mem := c.conn.Alloc(room)
@@ -118,10 +119,12 @@ func (c *codec) convertTopics(mem []byte, p *packet.Publish) (subject, reply []b
 	}
 	n := len(mem)
 	if name := p.Properties.ResponseTopic; name != nil {
-		if mem, err = topic.AppendSubject(mem, name); err != nil {
+		mem, err = topic.AppendSubject(mem, name)
+		if err != nil {
 			return nil, nil, topicError(err, name, packet.ProtocolError)
 		}
-		if reply = mem[n:]; reply[0] == '$' || header.HasPrefix(reply, "_GR_.", "_R_.") {
+		reply = mem[n:]
+		if reply[0] == '$' || header.HasPrefix(reply, "_GR_.", "_R_.") {
 			return nil, nil, errReservedReply
 		}
 	}

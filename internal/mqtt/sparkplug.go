@@ -72,7 +72,8 @@ func withTimestamp(payload []byte, now time.Time) []byte {
 		case number != timestampField || kind != protowire.VarintType:
 			out = append(out, rest[:n]...)
 		case !replaced:
-			out, replaced = append(out, stamp...), true
+			out = append(out, stamp...)
+			replaced = true
 		}
 		rest = rest[n:]
 	}

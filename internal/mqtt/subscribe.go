@@ -49,8 +49,11 @@ func (c *codec) addFilters(p *packet.Subscribe) []byte {
 		if code == packet.Success {
 			code = c.subscribeCore(sub)
 		}
-		if codes[i] = c.failureCode(code); code == packet.Success {
-			codes[i], accepted, indexes = sub.QoS, append(accepted, sub), append(indexes, i)
+		codes[i] = c.failureCode(code)
+		if code == packet.Success {
+			codes[i] = sub.QoS
+			accepted = append(accepted, sub)
+			indexes = append(indexes, i)
 		}
 	}
 	if len(accepted) == 0 {
@@ -86,7 +89,8 @@ func (c *codec) failureCode(code packet.Code) byte {
 // parseFilter returns a subscription with the subject and the share name of a topic filter.
 func (c *codec) parseFilter(filter string) (sub state.Subscription, err error) {
 	if c.version == packet.V5 || c.server.settings.ShareLevel4 {
-		if sub.Share, filter, err = topic.CutShare(filter); err != nil {
+		sub.Share, filter, err = topic.CutShare(filter)
+		if err != nil {
 			return sub, err
 		}
 	}
@@ -106,8 +110,11 @@ func (c *codec) newSubscription(f packet.Filter, id uint32) (state.Subscription,
 		c.conn.Errorf("invalid topic filter %.100q: %v", f.Topic, err)
 		return sub, packet.InvalidFilter
 	}
-	sub.QoS, sub.ID = f.QoS, id
-	sub.NoLocal, sub.RetainAsPublished, sub.RetainHandling = f.NoLocal, f.RetainAsPublished, f.RetainHandling
+	sub.QoS = f.QoS
+	sub.ID = id
+	sub.NoLocal = f.NoLocal
+	sub.RetainAsPublished = f.RetainAsPublished
+	sub.RetainHandling = f.RetainHandling
 	if sub.QoS == 2 && c.server.settings.DowngradeQoS2 {
 		c.server.sessions.Log().Warnf("%s - Downgrading subscription QoS2 to QoS1 for %q, as configured", c.conn, sub.Subject)
 		sub.QoS = 1

@@ -106,16 +106,20 @@ func (e *Engine) Replicas() []StoredReplica {
 func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error) {
 	s := newStream(e, o.ID, o.Name, o.Created)
 	r := &Replica{stream: s, replicator: o.Replicator, others: o.Others, divergence: contentsAhead}
-	r.checker.stream, r.checker.interval = s, cmp.Or(o.CheckInterval, defaultCheckInterval)
+	r.checker.stream = s
+	r.checker.interval = cmp.Or(o.CheckInterval, defaultCheckInterval)
 	r.checker.whole = o.Whole
-	s.replica, s.frontend = r, o.Frontend
+	s.replica = r
+	s.frontend = o.Frontend
 	if err := e.closeUnreplicated(ctx, &o); err != nil {
 		return nil, fmt.Errorf("replicating stream %q: %w", o.Name.Stream, err)
 	}
 	if err := s.store.open(ctx, s, o.Settings.Store); err != nil {
 		return nil, err
 	}
-	s.stopped, r.local, r.ownLimits = ErrFollowing, storeio.NewLocal(s.store.Session), replicable(s.store.limits)
+	s.stopped = ErrFollowing
+	r.local = storeio.NewLocal(s.store.Session)
+	r.ownLimits = replicable(s.store.limits)
 	r.applyLimitsLocked()
 	r.copyBytes = s.store.batchBytes
 	s.store.Store = replicaStore{s.store.Store, r}
@@ -129,7 +133,8 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	_ = r.load(ctx) // Incomplete reports a failure
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.replicas[s.id], e.storedReplicas[s.id] = r, StoredReplica{s.id, s.name, s.store.name}
+	e.replicas[s.id] = r
+	e.storedReplicas[s.id] = StoredReplica{s.id, s.name, s.store.name}
 	return r, nil
 }
 
@@ -218,7 +223,8 @@ func (r *Replica) missingLogOps(ctx context.Context) (ops []storage.Op, err erro
 	s := r.stream
 	for _, log := range layout.RequiredLogs {
 		if _, err = s.store.logState(ctx, s, log); errors.Is(err, storage.ErrNoLog) {
-			ops, err = append(ops, s.createLogOps(log)...), s.place(log, s.store.name)
+			ops = append(ops, s.createLogOps(log)...)
+			err = s.place(log, s.store.name)
 		}
 		if err != nil {
 			return nil, err
@@ -245,7 +251,8 @@ func (r *Replica) failLocked(cause error) error {
 	if !errors.Is(cause, ErrIncomplete) {
 		cause = fmt.Errorf("%w: %w", ErrIncomplete, cause)
 	}
-	r.divergence, r.cause = incomplete, cause
+	r.divergence = incomplete
+	r.cause = cause
 	return cause
 }
 
@@ -302,7 +309,8 @@ func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 	}
 	var d *storage.Document
 	err := r.detach(ctx, func() (err error) {
-		if d, err = storeio.Document(ctx, &s.store, s.id.ReplicaKey()); d == nil {
+		d, err = storeio.Document(ctx, &s.store, s.id.ReplicaKey())
+		if d == nil {
 			return cmp.Or(err, ErrIncomplete)
 		}
 		return r.local.Apply(ctx, storeio.DeleteDocument(d.Key), storeio.DeleteDocument(s.id.CheckKey()),

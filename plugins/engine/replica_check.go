@@ -106,7 +106,8 @@ func (k *stateChecker) followLocked(d *storage.Document) error {
 	if check.Revision <= k.Revision && (k.whole == nil || !k.whole()) {
 		return nil
 	}
-	if k.Check = check; len(encoded) == 0 {
+	k.Check = check
+	if len(encoded) == 0 {
 		return nil
 	}
 	in := varint.NewReader(encoded)

@@ -32,7 +32,8 @@ func (r *Replica) Follow(ops []storage.Op) (private []storage.Op, written func(e
 	if s.state.Bytes != w.submitted.Bytes {
 		s.frontend.Shrunk(int64(s.state.Bytes))
 	}
-	w.submitted, wb.entry.State = s.state, s.state
+	w.submitted = s.state
+	wb.entry.State = s.state
 	w.serial = w.queue.Push(&wb.entry)
 	return wb.batch.Ops, wb.done, nil
 }
@@ -83,14 +84,19 @@ func (f *follower) apply(ops []storage.Op) error {
 // has the whole snapshot, which replaces what the follower knows. Otherwise it ends a snapshot in parts.
 func (f *follower) beginMetadataSnapshot(first uint64) {
 	s := f.stream
-	if f.metadataSnapshot = true; first > s.metadata.lastRecord {
+	f.metadataSnapshot = true
+	if first > s.metadata.lastRecord {
 		s.metadata.bytes = 0
-		s.duplicates, s.deadlines, s.sourceOffsets = dedup.NewWindow(s.id), ttl.New(), make(sourceOffsets)
+		s.duplicates = dedup.NewWindow(s.id)
+		s.deadlines = ttl.New()
+		s.sourceOffsets = make(sourceOffsets)
 	}
 }
 
 func (f *follower) applyDocument(op *storage.Op) error {
-	s, cs, put := f.stream, &f.stream.consumers, op.Kind == storage.Put
+	s := f.stream
+	cs := &f.stream.consumers
+	put := op.Kind == storage.Put
 	d := &storage.Document{ // a copy, since the operation shares its memory with the whole batch
 		Key: slices.Clone(op.Document.Key), Value: slices.Clone(op.Document.Value), Revision: op.Document.Revision,
 	}

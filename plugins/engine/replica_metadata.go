@@ -41,7 +41,9 @@ func (r *Replica) writeSnapshotLocked(upTo int64) {
 		wb := s.writer.batchLocked()
 		wb.continues = true // the snapshot may interrupt a request
 		wb.addOps(storage.Op{Kind: storage.Append, Log: log, Records: []storage.Record{record}})
-		if subject, left = laterSnapshotPart, left-len(payload); left == 0 {
+		subject = laterSnapshotPart
+		left -= len(payload)
+		if left == 0 {
 			wb.addOps(storeio.TruncateBefore(log, first))
 		}
 		s.writer.submitLocked()
@@ -51,9 +53,11 @@ func (r *Replica) writeSnapshotLocked(upTo int64) {
 // noteRecord accounts for a record that is read or followed, and reports whether it only repeats the earlier ones.
 func (l *metadataLog) noteRecord(r *storage.Record) (repeats bool) {
 	if len(r.Subject) == 0 {
-		l.partBytes, l.partsRepeat = 0, false
+		l.partBytes = 0
+		l.partsRepeat = false
 	} else if bytes.Equal(r.Subject, firstSnapshotPart) {
-		l.partBytes, l.partsRepeat = len(r.Payload), l.bytes > 0
+		l.partBytes = len(r.Payload)
+		l.partsRepeat = l.bytes > 0
 	} else {
 		l.partBytes += len(r.Payload)
 	}

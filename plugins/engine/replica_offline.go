@@ -15,7 +15,8 @@ func (e *Engine) loadReplicasAsStreams(ctx context.Context) {
 			e.log.Error("A replica cannot be read", "account", r.Name.Account, "stream", r.Name.Stream, "error", err)
 			continue
 		}
-		e.streams[r.ID], e.recovered = s, append(e.recovered, s)
+		e.streams[r.ID] = s
+		e.recovered = append(e.recovered, s)
 	}
 }
 

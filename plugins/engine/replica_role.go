@@ -21,7 +21,8 @@ func (r *Replica) Lead() error {
 	if err := r.followableLocked(); err != nil {
 		return err
 	}
-	s.stopped, r.consumers = nil, nil
+	s.stopped = nil
+	r.consumers = nil
 	r.restrictLocked(r.ownLimits)
 	s.consumers.reconcileLocked()
 	if s.revision == initialRevision { // the founders may have started with different settings
@@ -117,7 +118,8 @@ func (r *Replica) stopLocked() {
 		c.cursor.stopWaitingLocked()
 		c.live.setActiveLocked(false)
 		c.cursor.resetLocked()
-		c.stored.dirty, c.tentative = false, nil
+		c.stored.dirty = false
+		c.tentative = nil
 	}
 	if wb := s.writer.open; wb != nil {
 		if len(wb.consumerRecord) > 0 {
@@ -252,13 +254,16 @@ func (r *Replica) load(ctx context.Context) error {
 	if messages.Count != s.state.Messages || messages.Cut != nil && messages.Cut.Acknowledged {
 		return r.failLocked(errors.New("its store has lost messages"))
 	}
-	r.checker.Check, r.generation = check, rand.Uint64()
+	r.checker.Check = check
+	r.generation = rand.Uint64()
 	r.becomeFollowerLocked()
 	return nil
 }
 
 func (r *Replica) becomeFollowerLocked() {
-	r.divergence, r.cause, r.consumers = inSync, nil, make(map[uint64]*Consumer)
+	r.divergence = inSync
+	r.cause = nil
+	r.consumers = make(map[uint64]*Consumer)
 	for c := range r.stream.consumers.log.storedLocked {
 		r.consumers[c.stored.id] = c
 	}

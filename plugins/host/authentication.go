@@ -83,7 +83,8 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 			g.Hold()
 		} else {
 			a.opened++
-			if g, err = openGeneration(current.bequeath(ctx, &p), p, &a.environment, a.opened, a.ledgers.of(p.name)); err != nil {
+			g, err = openGeneration(current.bequeath(ctx, &p), p, &a.environment, a.opened, a.ledgers.of(p.name))
+			if err != nil {
 				newChain(links).release()
 				return nil, err
 			}

@@ -126,7 +126,9 @@ func (c *cache) settle(key cacheKey, shared *sharedCall, given answer) {
 		until = id.Expires
 	}
 	if len(c.young) >= mostKept/2 || now.Sub(c.moved) >= c.keep {
-		c.old, c.young, c.moved = c.young, make(map[cacheKey]keptAnswer), now
+		c.old = c.young
+		c.young = make(map[cacheKey]keptAnswer)
+		c.moved = now
 	}
 	c.young[key] = keptAnswer{given.verdict, until}
 }
@@ -139,7 +141,8 @@ func (c *cache) leave(key cacheKey, shared *sharedCall) {
 	if c.calls[key] == shared {
 		delete(c.calls, key)
 	}
-	if shared.waiting--; shared.waiting == 0 {
+	shared.waiting--
+	if shared.waiting == 0 {
 		shared.cancel()
 	}
 }

@@ -66,7 +66,8 @@ func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.V
 		}
 		answer, err := ask(ctx, attempt, &verdict)
 		if err != nil {
-			rescuer, failure = next, fmt.Errorf("authenticator %s: %w", g.name, err)
+			rescuer = next
+			failure = fmt.Errorf("authenticator %s: %w", g.name, err)
 			if rescuer == nil {
 				return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, failure
 			}

@@ -68,7 +68,8 @@ func (c *courier) running() (*broker.Service, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.service, c.waiting = service, make(map[string]chan []byte)
+		c.service = service
+		c.waiting = make(map[string]chan []byte)
 	}
 	return c.service, nil
 }

@@ -79,7 +79,8 @@ func (g *generation) ask(ctx context.Context, attempt *auth.Attempt, before *aut
 // like this.
 func (g *generation) shown(attempt *auth.Attempt, before *auth.Verdict) *auth.Attempt {
 	shown := attempt.Only(g.description.Reads...)
-	if shown.Judged = nil; g.reviews() {
+	shown.Judged = nil
+	if g.reviews() {
 		shown.Judged = before
 	}
 	if shown.Before != nil && shown.Before.Driver != g.name {
@@ -113,7 +114,8 @@ func (g *generation) checked(verdict auth.Verdict) (auth.Verdict, error) {
 	if !id.Expires.IsZero() && !id.Expires.After(g.environment.Now()) {
 		return auth.Verdict{Outcome: auth.Reject, Reason: auth.Expired, Detail: fmt.Sprintf("%q expired at %v", id.Key, id.Expires)}, nil
 	}
-	id.Generation, id.Driver = g.number, g.name
+	id.Generation = g.number
+	id.Driver = g.name
 	verdict.Identity = &id
 	return verdict, nil
 }

@@ -40,7 +40,9 @@ func (s *seat) Server() (sdk.Server, error) {
 	}
 	b := s.environment.Broker()
 	server := s.environment.Server
-	server.ID, server.Name, server.XKey = b.ID(), b.Name(), b.XKey()
+	server.ID = b.ID()
+	server.Name = b.Name()
+	server.XKey = b.XKey()
 	return server, nil
 }
 

@@ -31,7 +31,8 @@ func (p *Plugins) inspect(runtime Runtime, a *artefact.Artefact, pos option.Posi
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.unchecked.Warnf(pos, "the settings of %s were not checked: it has no manifest", a.Location)
-		m, err = unknown(), nil
+		m = unknown()
+		err = nil
 	}
 	if err != nil {
 		return nil, err

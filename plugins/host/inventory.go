@@ -50,7 +50,8 @@ func (p *Plugins) Renew(ctx context.Context, name string) (again bool, err error
 		return false, err
 	}
 	if strings.HasPrefix(one.Name, storageContract+"/") {
-		if one = p.reinstate(one); one.Restart == nil {
+		one = p.reinstate(one)
+		if one.Restart == nil {
 			return false, fmt.Errorf("%s: %w", one.Name, ErrNoExchange)
 		}
 		return false, one.exchange(ctx)
@@ -79,7 +80,8 @@ func (p *Plugins) reinstate(one *Plugin) *Plugin {
 func (p *Plugin) exchange(ctx context.Context) (err error) {
 	var sum artefact.Sum
 	if p.Sum != sum { // an address has none
-		if sum, err = p.source.Digest(); err != nil {
+		sum, err = p.source.Digest()
+		if err != nil {
 			return err
 		}
 	}

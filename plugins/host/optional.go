@@ -71,7 +71,8 @@ func (o *optional) miss(reason error) (*absence, error) {
 		return nil, reason
 	}
 	o.absent++
-	o.since, o.reason = time.Now(), reason
+	o.since = time.Now()
+	o.reason = reason
 	if o.log != nil {
 		o.log("optional plugin is unavailable: %v", reason)
 	}
@@ -103,7 +104,8 @@ func (d optionalAuth) Open(ctx context.Context, settings *option.Settings, h sdk
 	err := d.err
 	if err == nil {
 		var opened auth.Authenticator
-		if opened, err = d.Driver.Open(ctx, settings, h); err == nil {
+		opened, err = d.Driver.Open(ctx, settings, h)
+		if err == nil {
 			return opened, nil
 		}
 	}
@@ -138,7 +140,8 @@ func (d optionalTransform) Open(ctx context.Context, settings *option.Settings, 
 	err := d.err
 	if err == nil {
 		var opened transform.Transformer
-		if opened, err = d.Driver.Open(ctx, settings, h); err == nil {
+		opened, err = d.Driver.Open(ctx, settings, h)
+		if err == nil {
 			return opened, nil
 		}
 	}

@@ -80,7 +80,9 @@ func (p *planner) explicit(o *config.Options) {
 			part := cmp.Or(entry.Driver, entry.Serves)
 			if i := slices.IndexFunc(p.needs, func(n need) bool { return n.driver == part }); i >= 0 {
 				// The operator bound these users to their accounts already.
-				settings, l.scope.except, l.grant = p.needs[i].settings, "", p.needs[i].grant
+				settings = p.needs[i].settings
+				l.scope.except = ""
+				l.grant = p.needs[i].grant
 				p.needs = slices.Delete(p.needs, i, i+1)
 				if entry.Driver == userpassDriver {
 					l.locals = localUsers(o)

@@ -155,11 +155,13 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 	if runtime.Options().Lookup("sha256") != nil {
 		a.Sum = artefact.SumOption.Get(settings)
 	}
-	fresh.source, fresh.loader = a, runtime
+	fresh.source = a
+	fresh.loader = runtime
 	var err error
 	fresh.Plugin, err = p.load(runtime, a, at.Pos)
 	if wanted := p.wants(fresh.Name); fresh.Optional && (err == nil || !wanted) {
-		fresh.Plugin, err = p.optional(runtime, a, fresh.Plugin, err, wanted), nil
+		fresh.Plugin = p.optional(runtime, a, fresh.Plugin, err, wanted)
+		err = nil
 	}
 	if err != nil {
 		report.Errorf(at.Pos, "%s: %v", fresh.Name, err)

@@ -76,7 +76,8 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
 	c.calls = c.newCalls()
-	js.writeQueue.MaxWorkers, js.readQueue.MaxWorkers = clusterWorkers, clusterWorkers
+	js.writeQueue.MaxWorkers = clusterWorkers
+	js.readQueue.MaxWorkers = clusterWorkers
 	return c
 }
 
@@ -208,8 +209,10 @@ func (c *cluster) configOf(a *meta.Assignment) (*api.StreamConfig, error) {
 		return cached.(*assignedConfig).config, cached.(*assignedConfig).err
 	}
 	decoded := &assignedConfig{revision: a.Revision}
-	if decoded.config, decoded.err = decodeStreamConfig(a.Config); decoded.err != nil {
-		decoded.config, decoded.err = nil, api.ErrStreamOfflineReason.With(decoded.err)
+	decoded.config, decoded.err = decodeStreamConfig(a.Config)
+	if decoded.err != nil {
+		decoded.config = nil
+		decoded.err = api.ErrStreamOfflineReason.With(decoded.err)
 	}
 	if !a.Deleted {
 		c.configs.Store(a.ID, decoded)

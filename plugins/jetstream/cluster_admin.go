@@ -151,11 +151,13 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 		return api.ErrStreamReconfigureNotInProgress
 	}
 	config := *current
-	config.Replicas, config.Placement = a.Change.Replicas, nil
+	config.Replicas = a.Change.Replicas
+	config.Placement = nil
 	if p := a.Change.Placement; !p.Equal(meta.Placement{}) {
 		config.Placement = &api.Placement{Cluster: p.Cluster, Tags: p.Tags}
 	}
-	if a, err = c.Meta.CancelChange(r, a.ID, nextDocument(a, &config)); err != nil {
+	a, err = c.Meta.CancelChange(r, a.ID, nextDocument(a, &config))
+	if err != nil {
 		return metaError(err, api.ErrStreamUpdate)
 	}
 	response.StreamInfo, _, err = c.awaitStream(r, a)
@@ -183,7 +185,8 @@ func (r *request) moveStream(response *api.StreamResponse) error {
 	if body.Server != "" && !known {
 		return api.ErrClusterServerNotMember
 	}
-	if a, err = c.Meta.Move(r, a.ID, body.Server, body.Tags...); err != nil {
+	a, err = c.Meta.Move(r, a.ID, body.Server, body.Tags...)
+	if err != nil {
 		return metaError(err, api.ErrStreamUpdate)
 	}
 	response.StreamInfo, _, err = c.awaitStream(r, a)

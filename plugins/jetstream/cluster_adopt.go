@@ -66,7 +66,8 @@ func (c *cluster) scale(ctx context.Context, a *meta.Assignment) error {
 	}
 	account.changeMu.Lock()
 	defer account.changeMu.Unlock()
-	if a = c.Meta.Get(a.ID); !c.lacksReplicas(a) { // a client has updated it meanwhile
+	a = c.Meta.Get(a.ID)
+	if !c.lacksReplicas(a) { // a client has updated it meanwhile
 		return nil
 	}
 	config, err := c.configOf(a)
@@ -121,7 +122,8 @@ func (c *cluster) restore(
 		s.resign()
 		assignment, err = c.adoptRestored(ctx, a, config, loaded.Stream)
 		if errors.Is(err, meta.ErrUnknown) { // the data must stay, since the stream may exist now
-			unknown, err = err, nil
+			unknown = err
+			err = nil
 		}
 		return err
 	})

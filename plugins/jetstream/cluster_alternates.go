@@ -34,10 +34,12 @@ func (x *mirrorIndex) set(a *meta.Assignment, config *api.StreamConfig) {
 		return
 	}
 	if x.upstream == nil {
-		x.upstream, x.mirrors = make(map[meta.ID]streamKey), make(map[streamKey][]*meta.Assignment)
+		x.upstream = make(map[meta.ID]streamKey)
+		x.mirrors = make(map[streamKey][]*meta.Assignment)
 	}
 	key := streamKey{a.Account, config.Mirror.Name}
-	x.upstream[a.ID], x.mirrors[key] = key, append(x.mirrors[key], a)
+	x.upstream[a.ID] = key
+	x.mirrors[key] = append(x.mirrors[key], a)
 }
 
 // alternates lists a stream and its mirrors, with those in the requester's cluster first. It is nil without mirrors.

@@ -61,12 +61,14 @@ func (c *cluster) create(
 	if err := account.resolveConfig(config, true, body.Pedantic); err != nil {
 		return nil, false, err
 	}
-	if a = c.Meta.Lookup(account.name, config.Name); a == nil {
+	a = c.Meta.Lookup(account.name, config.Name)
+	if a == nil {
 		if err := config.CheckFilters(); err != nil {
 			return nil, false, err
 		}
 		spec := specOf(account.name, config, document.WithVersion(wire.MustMarshal(config), 1))
-		if a, err = c.Meta.Create(ctx, spec, origin); a == nil || !errors.Is(err, meta.ErrNameInUse) {
+		a, err = c.Meta.Create(ctx, spec, origin)
+		if a == nil || !errors.Is(err, meta.ErrNameInUse) {
 			return a, err == nil, metaError(err, api.ErrStreamCreate)
 		}
 	}

@@ -83,7 +83,8 @@ func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, erro
 	var voters []string
 	for _, m := range r.Group().Status().Members {
 		if m.Voter {
-			voters, best[m.Server] = append(voters, m.Server), m.Current && slices.Contains(members, m.Server)
+			voters = append(voters, m.Server)
+			best[m.Server] = m.Current && slices.Contains(members, m.Server)
 		}
 	}
 	suitable, err := l.cluster.Meta.Successors(l.cluster.name, voters, p.Preferred, placementOf(&p))

@@ -43,7 +43,8 @@ func (r *request) listAssigned(response *api.StreamListResponse) error {
 			break
 		}
 	}
-	response.Page, response.Offline = page, make(map[string]string)
+	response.Page = page
+	response.Offline = make(map[string]string)
 	for _, a := range assignments {
 		described := found[a.ID]
 		if described.Info != nil {
@@ -124,7 +125,8 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		var d describedStream
 		switch s := l.leader(); {
 		case s != nil:
-			d.Info, d.Leads = s.info(), true
+			d.Info = s.info()
+			d.Leads = true
 		case l.Replica() == nil:
 			d.Offline = l.decline().Offline
 		case l.LeaderName() == "":

@@ -30,7 +30,8 @@ func (js *JetStream) MetaReport() *report.Meta {
 		PendingInfos:    js.dispatcher.Stats(&js.readQueue).Waiting,
 	}
 	r.Pending = r.PendingRequests + r.PendingInfos
-	r.Quorum, r.Replicas = r.Size/2+1, c.metaPeers(c.name)
+	r.Quorum = r.Size/2 + 1
+	r.Replicas = c.metaPeers(c.name)
 	if r.Leader != "" {
 		r.LeaderID = peerID(r.Leader)
 	}
@@ -39,7 +40,8 @@ func (js *JetStream) MetaReport() *report.Meta {
 			r.Groups++
 		}
 		if s := l.leader(); s != nil {
-			r.LedStreams, r.LedConsumers = r.LedStreams+1, r.LedConsumers+s.consumers.Count()
+			r.LedStreams++
+			r.LedConsumers += s.consumers.Count()
 		}
 	}
 	return r
@@ -145,10 +147,14 @@ func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
 	state, reserved := e.State(), uint64(l.Assignment().MaxBytes)
 	used, total := &r.Usage.Storage, &r.Usage.ReservedStorage
 	if l.storage == api.MemoryStorage {
-		used, total = &r.Usage.Memory, &r.Usage.ReservedMemory
+		used = &r.Usage.Memory
+		total = &r.Usage.ReservedMemory
 	}
-	*used, *total, r.Messages = *used+state.Bytes, *total+reserved, r.Messages+state.Messages
-	r.Usage.Streams, r.Usage.Consumers = r.Usage.Streams+1, r.Usage.Consumers+visibleConsumers(e)
+	*used = *used + state.Bytes
+	*total = *total + reserved
+	r.Messages += state.Messages
+	r.Usage.Streams++
+	r.Usage.Consumers += visibleConsumers(e)
 	if !d.Streams && !d.Consumers || d.LeadersOnly {
 		return
 	}
@@ -167,7 +173,8 @@ func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
 		})
 	}
 	for _, consumer := range stream.Consumers {
-		if consumer.Cluster = l.consumerBlock(info.Cluster, consumer); !d.Configurations {
+		consumer.Cluster = l.consumerBlock(info.Cluster, consumer)
+		if !d.Configurations {
 			consumer.Config = nil
 		}
 	}

@@ -20,7 +20,8 @@ const (
 
 // objectBucket returns the object store that a subject belongs to, if any.
 func objectBucket(subject []byte) (bucket []byte, ok bool) {
-	if subject, ok = bytes.CutPrefix(subject, []byte(objectSubjectPrefix)); ok {
+	subject, ok = bytes.CutPrefix(subject, []byte(objectSubjectPrefix))
+	if ok {
 		bucket, _, ok = bytes.Cut(subject, []byte("."))
 	}
 	return bucket, ok

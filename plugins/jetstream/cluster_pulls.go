@@ -37,18 +37,22 @@ type pullReport struct {
 func (l *localCopy) reportPulls() {
 	s, h := l.leader(), &l.pulls
 	if s == nil || !s.replicated {
-		h.reporter, h.reported = nil, nil
+		h.reporter = nil
+		h.reported = nil
 		return
 	}
 	newTerm, now := s != h.reporter, l.env.Now()
 	if newTerm {
-		h.reported, h.scannedAt = nil, 0
+		h.reported = nil
+		h.scannedAt = 0
 	}
 	pulls := s.consumers.WaitingPulls(h.reported, h.scannedAt)
 	if newTerm || !maps.EqualFunc(pulls, h.reported, slices.Equal) {
 		l.sendPulls(pulls)
 	}
-	h.reporter, h.reported, h.scannedAt = s, pulls, now
+	h.reporter = s
+	h.reported = pulls
+	h.scannedAt = now
 }
 
 // passOnPulls leaves the requests of a resigned frontend to the next leader, which may be this server.

@@ -194,7 +194,8 @@ func (c *cluster) tryHolders(
 		i := max(slices.Index(untried, next), 0)
 		server := untried[i]
 		untried = slices.Delete(untried, i, i+1)
-		if response, err = c.send(ctx, server, f, e); err != nil || !response.Declined {
+		response, err = c.send(ctx, server, f, e)
+		if err != nil || !response.Declined {
 			if server != c.name && a.Replicated() {
 				c.leaders.Store(a.ID, server)
 			}
@@ -280,7 +281,8 @@ func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwarded
 	if s == nil {
 		return l.decline()
 	}
-	r.account, r.target = s.account, s
+	r.account = s.account
+	r.target = s
 	result := r.execute(e)
 	if r.afterResponse != nil {
 		r.afterResponse()
@@ -290,7 +292,8 @@ func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwarded
 		if e.repeatable() {
 			return l.decline()
 		}
-		r.unavailable, r.target = api.ErrClusterNotAvailable, nil
+		r.unavailable = api.ErrClusterNotAvailable
+		r.target = nil
 		result = r.execute(e)
 	}
 	return forwardedResponse{outcome: result}

@@ -54,7 +54,8 @@ func (l *localCopy) startLeadingLocked(account *account) error {
 	if err != nil {
 		return err
 	}
-	s.local, s.replicated = l, l.Replica() != nil
+	s.local = l
+	s.replicated = l.Replica() != nil
 	s.version.Store(document.Version(e.Config()))
 	l.served.Store(s)
 	l.countAsFollower()
@@ -211,7 +212,8 @@ func (l *localCopy) Quota() consensus.Quota {
 		q.Size = s.accountedBytes.Load()
 	}
 	if limit := js.storageLimit(l.storage); limit >= 0 {
-		q.Free, q.Overdraft = limit-js.usage[l.storage].Load(), max(limit/8, minOverdraft)
+		q.Free = limit - js.usage[l.storage].Load()
+		q.Overdraft = max(limit/8, minOverdraft)
 	}
 	return q
 }

@@ -43,7 +43,8 @@ func (s *stream) setLed(old, bytes int64) {
 	c, led := s.Config(), &s.account.cluster.led
 	if tier := tierIndex(c.Replicas); tier != s.ledTier {
 		led[s.ledTier][c.Storage].Add(-old)
-		s.ledTier, old = tier, 0
+		s.ledTier = tier
+		old = 0
 	}
 	led[s.ledTier][c.Storage].Add(bytes - old)
 }
@@ -165,12 +166,14 @@ func (c *cluster) gatherUsage(ctx context.Context, account string) []serverUsage
 		}
 		calls.Go(func() {
 			var err error
-			if all[i], err = c.calls.usage.Call(ctx, server.Name, &account); err != nil {
+			all[i], err = c.calls.usage.Call(ctx, server.Name, &account)
+			if err != nil {
 				failed.Add(1)
 			}
 		})
 	}
-	if calls.Wait(); failed.Load() > 0 {
+	calls.Wait()
+	if failed.Load() > 0 {
 		c.js.Log.Debug("Some servers have not reported their usage", "account", account, "servers", failed.Load())
 	}
 	return all
@@ -194,7 +197,8 @@ func (r *request) clusterAccountInfo(response *api.AccountInfoResponse) error {
 	}
 	for _, a := range c.Meta.List(r.accountName) {
 		tier, reserved := &tiers[tierIndex(a.Replicas)], chargedBytes(a.MaxBytes, a.Replicas, limits.Tiers != nil)
-		if tier.Streams++; a.Memory {
+		tier.Streams++
+		if a.Memory {
 			tier.ReservedMemory += uint64(reserved)
 		} else {
 			tier.ReservedStorage += uint64(reserved)
@@ -207,9 +211,12 @@ func (r *request) clusterAccountInfo(response *api.AccountInfoResponse) error {
 		}
 	}
 	for replicas, u := range tiers {
-		info.Memory, info.ReservedMemory = info.Memory+u.Memory, info.ReservedMemory+u.ReservedMemory
-		info.Storage, info.ReservedStorage = info.Storage+u.Storage, info.ReservedStorage+u.ReservedStorage
-		info.Streams, info.Consumers = info.Streams+u.Streams, info.Consumers+u.Consumers
+		info.Memory += u.Memory
+		info.ReservedMemory += u.ReservedMemory
+		info.Storage += u.Storage
+		info.ReservedStorage += u.ReservedStorage
+		info.Streams += u.Streams
+		info.Consumers += u.Consumers
 		if limits.Tiers != nil && (u.Streams > 0 || u.Consumers > 0) {
 			u.Limits = limits.Tiers[tierName(replicas)]
 			info.Tiers[tierName(replicas)] = u

@@ -142,9 +142,11 @@ func (c *Catalogue) apply(line string) bool {
 	}
 	var p placing
 	var quoted string
-	if p.store, quoted, ok = strings.Cut(place, "\t"); ok {
+	p.store, quoted, ok = strings.Cut(place, "\t")
+	if ok {
 		var err error
-		if p.label, err = strconv.Unquote(quoted); err != nil {
+		p.label, err = strconv.Unquote(quoted)
+		if err != nil {
 			return false
 		}
 	}
@@ -202,7 +204,8 @@ func (c *Catalogue) rewrite() error {
 		_ = c.file.Close() // the new file says all that it does; Windows replaces no open file
 	}
 	renaming := fsync.Rename(fresh, c.path)
-	if file, err = os.OpenFile(c.path, os.O_WRONLY|os.O_APPEND, 0); err == nil {
+	file, err = os.OpenFile(c.path, os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
 		c.file = file // else the closed one stays, and makes every write fail
 	}
 	return errors.Join(renaming, err)
@@ -244,7 +247,9 @@ func (c *Catalogue) writePlacing(id storage.LogID, store, label string) (placed 
 	if p.store != store {
 		p.state = logPlaced
 	}
-	if p.store, p.label = store, label; c.file != nil {
+	p.store = store
+	p.label = label
+	if c.file != nil {
 		if _, err := c.file.WriteString(p.lines(id)); err != nil {
 			return 0, err
 		}
@@ -284,7 +289,8 @@ func (c *Catalogue) Forget(id storage.LogID) error {
 		return nil
 	}
 	_, err := c.file.WriteString(line('-', id, placing{store: p.store}))
-	if c.forgotten++; err == nil && c.forgotten >= max(rewriteFrom, len(c.where)) && c.syncing.TryLock() {
+	c.forgotten++
+	if err == nil && c.forgotten >= max(rewriteFrom, len(c.where)) && c.syncing.TryLock() {
 		defer c.syncing.Unlock()
 		c.forgotten = 0
 		_ = c.rewrite() // the old file goes on serving, or the next write reports the error

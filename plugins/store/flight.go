@@ -32,8 +32,12 @@ func (e *Session) board(batch *storage.Batch, done func(error)) *flight {
 		f = new(flight)
 		f.settled = func(err error) { f.session.store.settle(f, err) }
 	}
-	f.session, f.number, f.done, f.batch = e, batch.Number, done, *batch
-	f.size, f.records = batch.Size()+batchOverhead, 0
+	f.session = e
+	f.number = batch.Number
+	f.done = done
+	f.batch = *batch
+	f.size = batch.Size() + batchOverhead
+	f.records = 0
 	return f
 }
 
@@ -58,7 +62,8 @@ func (q *flights) push(f *flight) {
 	if q.head > len(q.list)/2 && q.head > 64 {
 		n := copy(q.list, q.list[q.head:])
 		clear(q.list[n:])
-		q.list, q.head = q.list[:n], 0
+		q.list = q.list[:n]
+		q.head = 0
 	}
 	q.list = append(q.list, f)
 }
@@ -66,8 +71,10 @@ func (q *flights) push(f *flight) {
 // pop takes the oldest out.
 func (q *flights) pop() {
 	q.list[q.head] = nil
-	if q.head++; q.head == len(q.list) {
-		q.list, q.head = q.list[:0], 0
+	q.head++
+	if q.head == len(q.list) {
+		q.list = q.list[:0]
+		q.head = 0
 	}
 }
 
@@ -91,12 +98,16 @@ func (q *flights) next() *flight {
 }
 
 // replace makes the queue consist of others.
-func (q *flights) replace(others []*flight) { q.list, q.head = others, 0 }
+func (q *flights) replace(others []*flight) {
+	q.list = others
+	q.head = 0
+}
 
 // submit takes a batch from a session.
 func (s *Store) submit(e *Session, batch *storage.Batch, done func(error)) error {
 	f := e.board(batch, done)
-	if f.failed = batch.Refusal(s.description.Limits); f.failed == nil {
+	f.failed = batch.Refusal(s.description.Limits)
+	if f.failed == nil {
 		if err := s.finish(f); err != nil {
 			f.retire()
 			return err
@@ -193,7 +204,8 @@ func (s *Store) finish(f *flight) error {
 // lets it fly at once.
 func (s *Store) launchLocked(f *flight) {
 	f.at = position{s.epoch, s.number + 1}
-	f.batch.Epoch, f.batch.Number = f.at.epoch, f.at.number
+	f.batch.Epoch = f.at.epoch
+	f.batch.Number = f.at.number
 	s.flying++
 }
 
@@ -208,7 +220,8 @@ func (s *Store) fly(f *flight) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f.at, f.batch.Lend = position{}, nil
+	f.at = position{}
+	f.batch.Lend = nil
 	s.flying--
 	if errors.Is(err, storage.ErrBusy) {
 		return storage.ErrBusy

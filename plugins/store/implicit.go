@@ -29,7 +29,8 @@ func (p *planner) planImplicit(o *config.Options) {
 	if o.Written != nil {
 		p.plan.configFile = o.Written.Pos().File
 	}
-	if p.plan.commandFlags = commandFlags(o); p.plan.find(Implicit) != nil {
+	p.plan.commandFlags = commandFlags(o)
+	if p.plan.find(Implicit) != nil {
 		return
 	}
 	for _, s := range p.plan.Stores {

@@ -43,8 +43,10 @@ func readKeyFile(m *seal.Master, path string) error {
 	}
 	m.Key = bytes.TrimSpace(raw)
 	text, err := textfile.Decode(raw)
-	if text = bytes.TrimSpace(text); err == nil && !bytes.Equal(text, m.Key) { // otherwise the key is binary
-		m.Key, m.Previous = text, append(m.Previous, m.Key)
+	text = bytes.TrimSpace(text)
+	if err == nil && !bytes.Equal(text, m.Key) { // otherwise the key is binary
+		m.Previous = append(m.Previous, m.Key)
+		m.Key = text
 	}
 	return nil
 }

@@ -49,11 +49,13 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	}
 	if errors.Is(err, ErrNotSealed) || errors.Is(err, ErrSealed) || errors.Is(err, seal.ErrKey) {
 		// It may date from before the storage block, and is then encrypted like the implicit store.
-		if planned.Master = streamsMaster(o); o.Storage != nil {
+		planned.Master = streamsMaster(o)
+		if o.Storage != nil {
 			if earlier, retry := planned.open(ctx, s.clock, s.log, nil); retry == nil {
 				s.log.Warn("The cluster's metadata keeps the encryption that it had before the storage block",
 					"sealed", earlier.Sealed())
-				own, err = earlier, nil
+				own = earlier
+				err = nil
 			}
 		}
 	}

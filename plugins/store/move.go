@@ -113,7 +113,8 @@ func (m *mover) openStore(ctx context.Context, s **Store, name string) (err erro
 	case planned.Driver.Describe().Capabilities&storage.Persistent == 0:
 		return fmt.Errorf("store %q is volatile and keeps nothing after this command", name)
 	default:
-		if *s, err = planned.OpenListed(ctx, m.log, m.catalogue, false); err != nil {
+		*s, err = planned.OpenListed(ctx, m.log, m.catalogue, false)
+		if err != nil {
 			return err
 		}
 		return (*s).Finished(ctx)
@@ -134,7 +135,8 @@ func (m *mover) close(ctx context.Context) (err error) {
 			err = errors.Join(err, closing)
 		}
 	}
-	m.from, m.to = nil, nil
+	m.from = nil
+	m.to = nil
 	return err
 }
 
@@ -283,7 +285,8 @@ func (m *mover) switchOver(ctx context.Context) error {
 		if m.from.Sealed() != m.to.Sealed() {
 			label = "" // the catalogue has hashes for a sealed store; the server fills them in
 		}
-		if written, err = m.catalogue.writePlacing(l.id, m.to.name, label); err != nil {
+		written, err = m.catalogue.writePlacing(l.id, m.to.name, label)
+		if err != nil {
 			return fmt.Errorf("writing the catalogue of logs: %w", err)
 		}
 	}

@@ -14,7 +14,8 @@ func (s *Store) read(ctx context.Context, from storage.Reader, q *storage.Query,
 	wanted := q.Fields
 	if s.sealer != nil {
 		all := *q
-		all.Fields, all.Subjects = storage.AllFields, nil
+		all.Fields = storage.AllFields
+		all.Subjects = nil
 		q = &all
 	}
 	if err := from.Read(ctx, q, f); err != nil {
@@ -71,7 +72,8 @@ func (s *Store) cut(q *storage.Query, f *storage.Frame, at int, why string) erro
 			Log: q.Log, Range: storage.Range{First: seq, Last: seq}, Where: "store " + s.name, Why: why, Acknowledged: true,
 		}}
 	}
-	f.More, f.Next = true, seq
+	f.More = true
+	f.Next = seq
 	if len(q.Seqs) > 0 {
 		f.Next = uint64(slices.Index(q.Seqs, seq))
 	}

@@ -231,16 +231,19 @@ func (s *Store) goOnline(ctx context.Context, opening storage.Opening) {
 func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []verdict) {
 	s.counts.Reopened++
 	s.checkRollbackLocked(opening.Previous)
-	opening.Gauge, opening.BatchBytes = s.opening.Gauge, s.opening.BatchBytes
+	opening.Gauge = s.opening.Gauge
+	opening.BatchBytes = s.opening.BatchBytes
 	s.opening = opening
-	s.epoch, s.number = opening.Epoch, 0
+	s.epoch = opening.Epoch
+	s.number = 0
 	var rest, stay []*flight
 	for _, f := range s.flights.all() {
 		if f.at != (position{}) && f.at.within(opening.Previous) {
 			s.doneLocked(f)
 			applied = append(applied, f)
 		} else {
-			f.at, f.failed = position{}, nil
+			f.at = position{}
+			f.failed = nil
 			f.batch.Lend = nil // the submitter has long returned, and would never run the commit
 			rest = append(rest, f)
 		}

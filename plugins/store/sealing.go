@@ -30,7 +30,8 @@ func (s *Store) unlock(ctx context.Context, master *seal.Master) error {
 	var envelope []byte
 	revision := uint64(1)
 	if len(documents) > 0 {
-		envelope, revision = documents[0].Value, documents[0].Revision+1
+		envelope = documents[0].Value
+		revision = documents[0].Revision + 1
 		if !documents[0].Intact() {
 			return &storage.DamageError{Damage: storage.Damage{Key: envelopeKey, Where: "the store's envelope", Why: "wrong checksum"}}
 		}
@@ -84,9 +85,12 @@ func sealedLimits(l storage.Limits) storage.Limits {
 	}
 	if l.Batch > 0 { // a record counts for more than it was, the smaller the more
 		l.Batch /= 2
-		l.Record, l.Document = min(l.Record, l.Batch), min(l.Document, l.Batch)
+		l.Record = min(l.Record, l.Batch)
+		l.Document = min(l.Document, l.Batch)
 	}
-	l.Subject, l.Header, l.Label = 0, 0, 0
+	l.Subject = 0
+	l.Header = 0
+	l.Label = 0
 	return l
 }
 

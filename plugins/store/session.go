@@ -123,7 +123,8 @@ func (e *Session) refusalLocked() []verdict {
 
 // appliedLocked notes that a batch of the session is in the store.
 func (e *Session) appliedLocked(o outcome) {
-	e.last, e.at = storage.State{Epoch: e.epoch, Number: o.number}, o.at
+	e.last = storage.State{Epoch: e.epoch, Number: o.number}
+	e.at = o.at
 }
 
 // learnLocked settles what is not known of the session's batches, after the store was
@@ -136,7 +137,8 @@ func (e *Session) learnLocked(held storage.State) {
 	}
 	e.unknown = nil
 	if e.at != (position{}) && !e.at.within(held) {
-		e.last, e.at = storage.State{}, position{}
+		e.last = storage.State{}
+		e.at = position{}
 		if e.stopped == nil {
 			e.stopped = stoppedBy(errRolledBack)
 		}
@@ -207,7 +209,9 @@ func (e *Session) Reopen(ctx context.Context) (storage.Opening, error) {
 	case s.phase != online:
 		return storage.Opening{}, stoppedBy(s.cause)
 	}
-	e.epoch, e.number, e.stopped = s.nextEpochLocked(), 0, nil
+	e.epoch = s.nextEpochLocked()
+	e.number = 0
+	e.stopped = nil
 	return storage.Opening{Epoch: e.epoch, Previous: e.last, Class: s.opening.Class, Damage: s.opening.Damage}, nil
 }
 

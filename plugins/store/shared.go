@@ -25,7 +25,8 @@ func (p *planner) markShared(o *config.Options) {
 		s := &p.plan.Stores[i]
 		s.shared = s.Driver.Describe().Capabilities&(storage.Persistent|storage.Local) == storage.Persistent
 		if s.shared && o.Streaming != nil && s.Name == p.plan.roles[Streaming] {
-			if s.shared = false; s.Name == p.plan.roles[Default] {
+			s.shared = false
+			if s.Name == p.plan.roles[Default] {
 				p.report.Errorf(o.Pos("streaming"),
 					"the shared store %q of clustered JetStream cannot also hold NATS Streaming", s.Name)
 			}

@@ -145,7 +145,8 @@ func (s *spill) read(p place, r storage.Range, q *storage.Query, f *storage.Fram
 		}
 		size += record.Size()
 		if n := len(f.Records); n > 0 && (n == q.MaxRecords || q.MaxBytes > 0 && size > q.MaxBytes) {
-			f.More, f.Next = true, record.Seq
+			f.More = true
+			f.Next = record.Seq
 			return nil
 		}
 		f.Add(&record, q.Fields)

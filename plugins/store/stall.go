@@ -31,7 +31,8 @@ func (s *Store) watchLocked() {
 	if w.armed {
 		return
 	}
-	w.armed, w.answered = true, false
+	w.armed = true
+	w.answered = false
 	if w.timer == nil {
 		w.timer = time.AfterFunc(stallPoll, s.pollStall)
 	} else {
@@ -45,7 +46,8 @@ func (s *Store) pollStall() {
 	defer s.mu.Unlock()
 	w := &s.stall
 	was, pending := w.stalled(), s.flights.len()
-	if w.silence += stallPoll; w.answered || pending == 0 {
+	w.silence += stallPoll
+	if w.answered || pending == 0 {
 		w.silence = 0
 	}
 	switch {
@@ -54,7 +56,8 @@ func (s *Store) pollStall() {
 	case was && !w.stalled():
 		s.log.Info("Storage is no longer stalled", "store", s.name)
 	}
-	if w.armed = false; pending > 0 {
+	w.armed = false
+	if pending > 0 {
 		s.watchLocked()
 	}
 }

@@ -144,7 +144,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	s.since = s.clock.Now()
 	s.report(opening)
 	if opening.Unwritable != nil {
-		s.phase, s.cause = offline, opening.Unwritable
+		s.phase = offline
+		s.cause = opening.Unwritable
 		s.recover <- struct{}{}
 	}
 	go s.keep(running)
@@ -208,7 +209,8 @@ func (s *Store) Status() Status {
 		Waiting: s.bytes, Counts: s.counts, Damage: s.opening.Damage,
 	}
 	if s.phase == online && s.stall.stalled() {
-		status.Phase, status.Cause = "stalled", errStalled
+		status.Phase = "stalled"
+		status.Cause = errStalled
 	}
 	return status
 }
@@ -250,7 +252,9 @@ func (s *Store) turnLocked(p phase, cause error) {
 	if s.phase == closed {
 		return
 	}
-	s.phase, s.cause, s.since = p, cause, s.clock.Now()
+	s.phase = p
+	s.cause = cause
+	s.since = s.clock.Now()
 	s.changed.Broadcast()
 }
 

@@ -233,7 +233,8 @@ func (c *change) Commit() {
 	c.committed.Store(true)
 	var idle *Catalogue
 	if len(c.plan.Stores) == 0 {
-		idle, s.catalogue = s.catalogue, nil
+		idle = s.catalogue
+		s.catalogue = nil
 	}
 	s.mu.Unlock()
 	for name, held := range c.fresh {

@@ -67,7 +67,9 @@ func (v *view) close() { v.spill.close() }
 
 // capture lists the logs and keeps the documents.
 func (v *view) capture(ctx context.Context) error {
-	v.infos, v.documents, v.logs = nil, nil, make(map[storage.LogID]*frozen)
+	v.infos = nil
+	v.documents = nil
+	v.logs = make(map[storage.LogID]*frozen)
 	err := storage.EachLog(ctx, v.inner, func(l *storage.LogInfo) error {
 		v.infos = append(v.infos, *l)
 		v.logs[l.ID] = &frozen{id: l.ID, first: l.First, last: l.Last}
@@ -84,12 +86,14 @@ func (v *view) capture(ctx context.Context) error {
 		}
 		at, err := v.spill.documents(page)
 		v.documents = append(v.documents, documents{page[0].Key, at})
-		page, size = nil, 0
+		page = nil
+		size = 0
 		return err
 	}
 	err = storage.EachDocument(ctx, v.inner, func(d *storage.Document) error {
 		page = append(page, *d)
-		if size += len(d.Key) + len(d.Value); size < keptBytes {
+		size += len(d.Key) + len(d.Value)
+		if size < keptBytes {
 			return nil
 		}
 		return write()
@@ -253,7 +257,8 @@ func (v *view) page(ctx context.Context, log *frozen, q *storage.Query, r *stora
 			end = min(end, p.First-1)
 		}
 		live := *q
-		live.From, live.To = r.First, end
+		live.From = r.First
+		live.To = end
 		err = v.inner.Read(ctx, &live, f)
 		v.mu.Lock()
 		p = log.from(r.First)
@@ -284,7 +289,8 @@ func (v *view) page(ctx context.Context, log *frozen, q *storage.Query, r *stora
 		f.Reset()
 		return false, nil
 	}
-	f.More, f.Next = r.First <= r.Last, r.First
+	f.More = r.First <= r.Last
+	f.Next = r.First
 	if !f.More {
 		v.passed(log, r.First)
 	}

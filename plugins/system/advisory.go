@@ -66,10 +66,12 @@ func describe(e *broker.Event) client {
 		Name: c.Name, Lang: c.Lang, Version: c.Version, Kind: "Client", Type: protocolOf(c.Type),
 	}
 	if c.Kind == broker.KindLeaf {
-		about.Kind, about.Type = "Leafnode", ""
+		about.Kind = "Leafnode"
+		about.Type = ""
 	}
 	if about.Type == "mqtt" {
-		about.Name, about.ClientID = "", c.Name
+		about.Name = ""
+		about.ClientID = c.Name
 	}
 	if c.Remote.IsValid() {
 		about.Host = c.Remote.Addr().Unmap().String()
@@ -129,7 +131,8 @@ func (s *System) ending(e *broker.Event, reason broker.CloseReason) disconnectAd
 		Sent: traffic(e.Connection.In), Received: traffic(e.Connection.Out),
 	}
 	a.Client.RTT = e.Connection.RTT
-	if a.Client.Stop = e.Connection.Stop.UTC(); e.Connection.IsOpen() {
+	a.Client.Stop = e.Connection.Stop.UTC()
+	if e.Connection.IsOpen() {
 		a.Client.Stop = a.Time
 	}
 	return a
@@ -154,7 +157,8 @@ func (s *System) refused(e *broker.Event) {
 	a.Client.Account = cmp.Or(e.Connection.Account, account.Default)
 	a.Client.NameTag = a.Client.Account
 	told := a
-	told.Client.Account, told.Reason = e.Account, e.Text
+	told.Client.Account = e.Account
+	told.Reason = e.Text
 	s.send(s.account, s.serverSubject(authError), func(sv *server) any {
 		a.Server = sv
 		return &a

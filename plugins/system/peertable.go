@@ -61,7 +61,9 @@ func (t *peerTable) record(r *peerReport, now time.Time) (discovered bool) {
 		e = &peerEntry{Peer: Peer{ID: id}, counts: map[string]connectionCount{}}
 		t.peers[id] = e
 	}
-	e.Name, e.Cluster, e.heard = r.Server.Name, r.Server.Cluster, now
+	e.Name = r.Server.Name
+	e.Cluster = r.Server.Cluster
+	e.heard = now
 	if r.Statistics != nil {
 		e.Statistics = r.Statistics
 	}
@@ -126,7 +128,8 @@ func (t *peerTable) applyLocked(account string) {
 	for id, e := range t.peers {
 		n := e.counts[account].n
 		remote.Leafs += e.counts[account].leafs
-		if remote.Total += n; id < t.ownID {
+		remote.Total += n
+		if id < t.ownID {
 			remote.Senior += n
 		}
 	}

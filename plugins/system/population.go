@@ -90,7 +90,8 @@ func (p *population) repeat(now time.Time) time.Duration {
 		case !known:
 			told = now
 		case now.Sub(told) >= repeatAfter:
-			if told = now; p.system.populationHeard(a.Name) {
+			told = now
+			if p.system.populationHeard(a.Name) {
 				p.tell(a.Name, now)
 			}
 		}

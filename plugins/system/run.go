@@ -69,7 +69,8 @@ func (s *System) run() {
 			discovered = nil
 			resume, releaseResume = s.Clock.After(announcePause)
 		case <-resume:
-			discovered, resume = s.cluster.discovered, nil
+			discovered = s.cluster.discovered
+			resume = nil
 		case <-statsz:
 			if s.cluster != nil {
 				s.cluster.table.expire(s.Clock.Now())

@@ -29,7 +29,8 @@ func (s *System) dispatch(account, subject string, as encoding, build func(*serv
 func (s *System) write(build func(*server) any) ([]byte, error) {
 	if i := s.Identity(); s.introduced == nil || s.introduced.Identity != i {
 		var err error
-		if s.introduced, err = introduce(i); err != nil {
+		s.introduced, err = introduce(i)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -93,7 +93,8 @@ func (s *System) answerUserInfo(r *request) {
 		d.Expires = grant.Expires.Sub(s.Clock.Now()).Truncate(time.Second)
 	}
 	if !shared {
-		d.User, d.UserName = "", ""
+		d.User = ""
+		d.UserName = ""
 	}
 	if !shared && from.Service != "" { // the response passes through that account
 		d = &userDocument{Account: grant.Account}

@@ -60,7 +60,8 @@ func (t *Transforms) Explain(ctx context.Context, q Question) []Encounter {
 			if s.Dependence != transform.OnMessage {
 				e.ask(ctx, s, passage.Place{Hook: hook, Account: q.Account, Connection: q.Connection})
 			}
-			if met = append(met, e); len(e.Becomes) == 1 {
+			met = append(met, e)
+			if len(e.Becomes) == 1 {
 				subject = e.Becomes[0]
 			}
 		}

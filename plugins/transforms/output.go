@@ -117,7 +117,8 @@ func printable(name []byte) bool {
 func (s *stage) checkEmit(name []byte) error {
 	emits, list := s.config.Emit, "emit"
 	if len(emits) == 0 {
-		emits, list = s.config.Subjects, "subjects"
+		emits = s.config.Subjects
+		list = "subjects"
 	}
 	if !matchesAny(emits, name) {
 		return fmt.Errorf("%w: %s is missing from its list %q", errSubject, name, list)

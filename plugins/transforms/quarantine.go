@@ -58,7 +58,8 @@ func (l *ledger) quarantine(log *slog.Logger, now time.Time, b *transform.Batch,
 	}
 	log.Error("transform failed on a message", "error", why, "on", q.On, "subject", q.Subject,
 		"bytes", len(m.Header)+len(m.Payload), "sha256", q.SHA256[:16], "others", l.suppressed)
-	l.told, l.suppressed = now, 0
+	l.told = now
+	l.suppressed = 0
 }
 
 // keepLocked adds a message, for which the oldest make room.

@@ -54,9 +54,12 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 		g := t.serving(p)
 		if g != nil {
 			g.Hold()
-		} else if g, err = t.open(ctx, *p); err != nil {
-			r.release()
-			return nil, err
+		} else {
+			g, err = t.open(ctx, *p)
+			if err != nil {
+				r.release()
+				return nil, err
+			}
 		}
 		r.generations = append(r.generations, g)
 		r.stages = append(r.stages, g.placed(p, plan)...)

@@ -37,10 +37,15 @@ func (d *Description) Validate() error {
 // driver's CacheKey.
 func (d *Description) Deciding(attempt *Attempt) *Attempt {
 	a := attempt.Only(d.CacheKey...)
-	a.ID, a.Before, a.Judged = 0, nil, nil
+	a.ID = 0
+	a.Before = nil
+	a.Judged = nil
 	a.Remote = netip.AddrPortFrom(a.Remote.Addr(), 0)
 	if !slices.Contains(d.CacheKey, ReadsClient) {
-		a.Name, a.Lang, a.Version, a.Protocol = "", "", "", 0
+		a.Name = ""
+		a.Lang = ""
+		a.Version = ""
+		a.Protocol = 0
 	}
 	return a
 }

@@ -38,14 +38,17 @@ func (a *Attempt) Only(fields ...AttemptField) *Attempt {
 }
 
 var blanks = map[AttemptField]func(*Attempt){
-	ReadsUser:      func(a *Attempt) { a.User = "" },
-	ReadsPassword:  func(a *Attempt) { a.Password = "" },
-	ReadsToken:     func(a *Attempt) { a.Token = "" },
-	ReadsNKey:      func(a *Attempt) { a.NKey = "" },
-	ReadsSignature: func(a *Attempt) { a.Signature, a.Nonce = "", nil },
-	ReadsJWT:       func(a *Attempt) { a.JWT = "" },
-	ReadsTLS:       func(a *Attempt) { a.TLS = nil },
-	ReadsRemote:    func(a *Attempt) { a.Remote = netip.AddrPort{} },
+	ReadsUser:     func(a *Attempt) { a.User = "" },
+	ReadsPassword: func(a *Attempt) { a.Password = "" },
+	ReadsToken:    func(a *Attempt) { a.Token = "" },
+	ReadsNKey:     func(a *Attempt) { a.NKey = "" },
+	ReadsSignature: func(a *Attempt) {
+		a.Signature = ""
+		a.Nonce = nil
+	},
+	ReadsJWT:    func(a *Attempt) { a.JWT = "" },
+	ReadsTLS:    func(a *Attempt) { a.TLS = nil },
+	ReadsRemote: func(a *Attempt) { a.Remote = netip.AddrPort{} },
 }
 
 // Format prints whose attempt it is and never a secret, whatever the verb.

@@ -24,7 +24,9 @@ func (t *Terms) Admit(attempt *Attempt, now time.Time, id Identity) Verdict {
 	if !ok {
 		return Verdict{Outcome: Reject, Reason: reason, Detail: fmt.Sprintf("%q: %v", id.Key, reason)}
 	}
-	id.Account, id.Permissions, id.Expires = t.Account, t.Permissions, expires
+	id.Account = t.Account
+	id.Permissions = t.Permissions
+	id.Expires = expires
 	return Verdict{Outcome: Accept, Identity: &id}
 }
 

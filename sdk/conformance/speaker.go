@@ -25,7 +25,8 @@ type speaker struct {
 func (h *Host) AnswerWith(answer Answer) {
 	s := &speaker{answer: answer, server: host.Server{Name: "server", Version: "2.15.2", Host: "127.0.0.1"}}
 	var err error
-	if s.key, err = nkeys.CreateServer(); err == nil {
+	s.key, err = nkeys.CreateServer()
+	if err == nil {
 		s.server.ID, err = s.key.PublicKey()
 	}
 	if err == nil {

@@ -90,7 +90,12 @@ func (d *described) option() (*Option, error) {
 			return nil, err
 		}
 	}
-	o.Aliases, o.Unit, o.Secret, o.Required, o.Doc, o.Deprecated = d.Aliases, d.Unit, d.Secret, d.Required, d.Doc, d.Deprecated
+	o.Aliases = d.Aliases
+	o.Unit = d.Unit
+	o.Secret = d.Secret
+	o.Required = d.Required
+	o.Doc = d.Doc
+	o.Deprecated = d.Deprecated
 	o.Table = d.Fields
 	return o, nil
 }

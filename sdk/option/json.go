@@ -128,7 +128,8 @@ func (r *jsonReader) at() Position {
 	for end := int(r.decoder.InputOffset()); r.offset < end; r.offset++ {
 		r.pos.Column++
 		if r.text[r.offset] == '\n' {
-			r.pos.Line, r.pos.Column = r.pos.Line+1, 1
+			r.pos.Line++
+			r.pos.Column = 1
 		}
 	}
 	return r.pos

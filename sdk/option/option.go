@@ -209,7 +209,8 @@ func (o *Of[V]) Default(v V) *Of[V] {
 
 // Fallback sets the value used when the option is absent, zero or empty.
 func (o *Of[V]) Fallback(v V) *Of[V] {
-	o.desc.Default, o.desc.ZeroIsDefault = v, true
+	o.desc.Default = v
+	o.desc.ZeroIsDefault = true
 	return o
 }
 

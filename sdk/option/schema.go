@@ -207,7 +207,8 @@ func newStruct[P any](name string, typ Type, schema *Schema[P], other func(o *Op
 	}
 	of.nested = func(old, new P) []Difference {
 		if of.desc.Reload.Flat {
-			old, new = schema.orEmpty(old), schema.orEmpty(new)
+			old = schema.orEmpty(old)
+			new = schema.orEmpty(new)
 		}
 		return schema.diffBlocks(old, new)
 	}

@@ -95,7 +95,8 @@ func (t *Table) Read(n *Node) *Settings {
 		// on top of it.
 		e := entry{value: o.Default, pos: field.Pos, set: true, bad: true}
 		if v, ok := o.Read(field); ok {
-			e.value, e.bad = v, false
+			e.value = v
+			e.bad = false
 		}
 		s.entries[o.Name] = e
 	}

@@ -70,7 +70,8 @@ func (t *Table) resolve(v *Value) *Value {
 		if o == nil {
 			return child
 		}
-		if child = o.resolve(child); o.Table != nil {
+		child = o.resolve(child)
+		if o.Table != nil {
 			return o.Table.resolve(child)
 		}
 		return child
@@ -83,7 +84,8 @@ func withChildren(v *Value, replace func(key string, child *Value) *Value) *Valu
 	detach := func() {
 		if result == v {
 			copied := *v
-			copied.List, copied.Fields = slices.Clone(v.List), slices.Clone(v.Fields)
+			copied.List = slices.Clone(v.List)
+			copied.Fields = slices.Clone(v.Fields)
 			result = &copied
 		}
 	}

@@ -21,7 +21,8 @@ func (c *clock) set(now *timestamppb.Timestamp) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.said, c.at = proto.DecodeTime(now), time.Now()
+	c.said = proto.DecodeTime(now)
+	c.at = time.Now()
 }
 
 func (c *clock) now() time.Time {

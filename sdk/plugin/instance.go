@@ -46,15 +46,18 @@ func (i *instance) open(ctx context.Context, d Drivers, request *pluginpb.OpenRe
 	var settings *option.Settings
 	switch {
 	case request.GetContract() == proto.Auth && d.Auth != nil:
-		if settings, err = read(d.Auth.Describe().Options, request, opened); err == nil {
+		settings, err = read(d.Auth.Describe().Options, request, opened)
+		if err == nil {
 			i.authenticator, err = d.Auth.Open(ctx, settings, i.seat)
 		}
 	case request.GetContract() == proto.Transform && d.Transform != nil:
-		if settings, err = read(d.Transform.Describe().Options, request, opened); err == nil {
+		settings, err = read(d.Transform.Describe().Options, request, opened)
+		if err == nil {
 			i.transformer, err = d.Transform.Open(ctx, settings, i.seat)
 		}
 	case request.GetContract() == proto.Storage && d.Storage != nil:
-		if settings, err = read(d.Storage.Describe().Options, request, opened); err == nil {
+		settings, err = read(d.Storage.Describe().Options, request, opened)
+		if err == nil {
 			var found storage.Opening
 			i.store, found, err = d.Storage.Open(ctx, settings, i.seat)
 			opened.Opening = frame.AppendReply(nil, frame.Open, &frame.Reply{Opening: found, Failure: err})

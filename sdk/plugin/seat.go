@@ -47,7 +47,8 @@ func (s *seat) listen() {
 		if err != nil {
 			return
 		}
-		if s.closing = m.GetClose(); s.closing != nil {
+		s.closing = m.GetClose()
+		if s.closing != nil {
 			return
 		}
 		if answer := m.GetAnswer(); answer != nil {

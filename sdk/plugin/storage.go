@@ -46,7 +46,8 @@ func (s storeServer) Submit(stream grpc.BidiStreamingServer[pluginpb.Frame, plug
 	}()
 	for err == nil {
 		var m *pluginpb.Frame
-		if m, err = stream.Recv(); err == nil {
+		m, err = stream.Recv()
+		if err == nil {
 			a.submit(store, m.GetFrame())
 		}
 	}
@@ -187,7 +188,8 @@ func (s storeServer) Ask(ctx context.Context, m *pluginpb.Frame) (*pluginpb.Fram
 		if q.Query == nil {
 			q.Query = new(storage.Query)
 		}
-		if reply.Failure = store.Read(ctx, q.Query, page); reply.Failure == nil {
+		reply.Failure = store.Read(ctx, q.Query, page)
+		if reply.Failure == nil {
 			reply.Page = *page
 		}
 	case frame.Logs:

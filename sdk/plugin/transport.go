@@ -74,7 +74,8 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	}
 	network, path := "tcp", *address
 	if socket, ok := strings.CutPrefix(*address, "unix:"); ok {
-		network, path = "unix", socket
+		network = "unix"
+		path = socket
 	}
 	var options []grpc.ServerOption
 	switch {

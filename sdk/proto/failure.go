@@ -27,7 +27,9 @@ func EncodeFailure(err error) *pluginpb.Failure {
 	m := &pluginpb.Failure{Text: strings.ToValidUTF8(err.Error(), "\uFFFD")}
 	var document *auth.DocumentError
 	if errors.As(err, &document) {
-		m.Kind, m.Account, m.Invalid = pluginpb.Failure_DOCUMENT, document.Account, document.Invalid
+		m.Kind = pluginpb.Failure_DOCUMENT
+		m.Account = document.Account
+		m.Invalid = document.Invalid
 		return m
 	}
 	for kind, sentinel := range sentinels {

@@ -46,7 +46,10 @@ func DecodeVerdict(m *pluginpb.Verdict) (auth.Verdict, error) {
 	default:
 		return v, fmt.Errorf("verdict has the unknown outcome %d", m.GetOutcome())
 	}
-	v.Identity, v.Reason = decodeIdentity(m.GetIdentity()), auth.Reason(m.GetReason())
-	v.Detail, v.Missing, v.Notice = m.GetDetail(), m.GetMissing(), m.GetNotice()
+	v.Identity = decodeIdentity(m.GetIdentity())
+	v.Reason = auth.Reason(m.GetReason())
+	v.Detail = m.GetDetail()
+	v.Missing = m.GetMissing()
+	v.Notice = m.GetNotice()
 	return v, nil
 }

@@ -43,7 +43,9 @@ type Frame struct {
 
 // Reset makes the frame ready for the next page. It keeps its memory.
 func (f *Frame) Reset() {
-	f.Records, f.More, f.Next = f.Records[:0], false, 0
+	f.Records = f.Records[:0]
+	f.More = false
+	f.Next = 0
 	f.space = f.space[:0]
 }
 
@@ -53,7 +55,8 @@ func (f *Frame) Room(n int) []byte {
 	used := len(f.space)
 	if cap(f.space)-used < n {
 		// Records may point into the old room: it is left to them.
-		f.space, used = make([]byte, 0, max(n, 2*cap(f.space), 4096)), 0
+		f.space = make([]byte, 0, max(n, 2*cap(f.space), 4096))
+		used = 0
 	}
 	f.space = f.space[: used+n : cap(f.space)]
 	return f.space[used : used+n : used+n]

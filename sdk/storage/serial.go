@@ -119,7 +119,8 @@ func (s *Serial) run(ctx context.Context) {
 			s.changed.Wait()
 		}
 		group, stopped := s.waiting, s.stopped
-		s.waiting, s.spare = s.spare[:0], nil
+		s.waiting = s.spare[:0]
+		s.spare = nil
 		s.mu.Unlock()
 		if len(group) == 0 {
 			return
@@ -154,7 +155,8 @@ func (s *Serial) apply(ctx context.Context, batches []*Batch, stopped error) ver
 	fit := len(batches)
 	var refusal error
 	for i, b := range batches {
-		if refusal = b.Refusal(s.limits); refusal != nil {
+		refusal = b.Refusal(s.limits)
+		if refusal != nil {
 			fit = i
 			break
 		}
@@ -256,7 +258,8 @@ func (s *Serial) Reopen(ctx context.Context) (Opening, error) {
 		s.stopped = stoppedBy(err)
 		return Opening{}, err
 	}
-	s.epoch, s.number = opening.Epoch, 0
+	s.epoch = opening.Epoch
+	s.number = 0
 	s.stopped = stoppedBy(opening.Unwritable)
 	return opening, nil
 }

@@ -24,7 +24,8 @@ func Decode(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	if order != nil {
-		if data, err = io.ReadAll(&utf16Reader{from: bufio.NewReader(bytes.NewReader(data)), order: order}); err != nil {
+		data, err = io.ReadAll(&utf16Reader{from: bufio.NewReader(bytes.NewReader(data)), order: order})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -86,7 +87,8 @@ type utf16Reader struct {
 func (r *utf16Reader) Read(p []byte) (int, error) {
 	for len(r.pending) < len(p) && r.err == nil {
 		var c rune
-		if c, r.err = r.next(); r.err == nil {
+		c, r.err = r.next()
+		if r.err == nil {
 			r.pending = utf8.AppendRune(r.pending, c)
 		}
 	}
@@ -106,12 +108,14 @@ func (r *utf16Reader) next() (rune, error) {
 	}
 	c, size := utf8.RuneError, 0
 	if len(units) >= 2 {
-		c, size = rune(r.order.Uint16(units)), 2
+		c = rune(r.order.Uint16(units))
+		size = 2
 	}
 	if utf16.IsSurrogate(c) {
 		size = 0
 		if len(units) == 4 {
-			if c = utf16.DecodeRune(c, rune(r.order.Uint16(units[2:]))); c != utf8.RuneError {
+			c = utf16.DecodeRune(c, rune(r.order.Uint16(units[2:])))
+			if c != utf8.RuneError {
 				size = 4
 			}
 		}

@@ -70,9 +70,14 @@ type changed struct {
 
 // Reset forgets everything.
 func (a *Answer) Reset() {
-	a.messages, a.entries, a.changes, a.bytes = a.messages[:0], a.entries[:0], a.changes[:0], a.bytes[:0]
+	a.messages = a.messages[:0]
+	a.entries = a.entries[:0]
+	a.changes = a.changes[:0]
+	a.bytes = a.bytes[:0]
 	a.scratch = a.scratch[:0]
-	a.share, a.next, a.once = 0, 0, false
+	a.share = 0
+	a.next = 0
+	a.once = false
 }
 
 // Keep answers that the message goes on as it is.
@@ -138,18 +143,23 @@ func (a *Answer) Append(b *Answer) {
 	if answered == 0 {
 		return
 	}
-	entries, changes, bytes := len(a.entries), len(a.changes), len(a.bytes)
+	entries := len(a.entries)
+	changes := len(a.changes)
+	bytes := len(a.bytes)
 	moved := func(s span, by int) span { return span{s.from + by, s.to + by} }
 	for _, m := range b.messages[:answered] {
 		a.messages = append(a.messages, moved(m, entries))
 	}
 	for _, e := range b.entries[:b.messages[answered-1].to] {
-		e.changes, e.reason = moved(e.changes, changes), moved(e.reason, bytes)
+		e.changes = moved(e.changes, changes)
+		e.reason = moved(e.reason, bytes)
 		a.entries = append(a.entries, e)
 	}
 	for _, c := range b.changes {
-		c.subject, c.reply = moved(c.subject, bytes), moved(c.reply, bytes)
-		c.header, c.payload = moved(c.header, bytes), moved(c.payload, bytes)
+		c.subject = moved(c.subject, bytes)
+		c.reply = moved(c.reply, bytes)
+		c.header = moved(c.header, bytes)
+		c.payload = moved(c.payload, bytes)
 		a.changes = append(a.changes, c)
 	}
 	a.bytes = append(a.bytes, b.bytes...)
@@ -186,7 +196,8 @@ func (a *Answer) Once() { a.once = true }
 func (a *Answer) Scratch(n int) []byte {
 	at := len(a.scratch)
 	if cap(a.scratch)-at < n {
-		a.scratch, at = make([]byte, 0, max(n, 2*cap(a.scratch), minScratch)), 0
+		a.scratch = make([]byte, 0, max(n, 2*cap(a.scratch), minScratch))
+		at = 0
 	}
 	a.scratch = a.scratch[:at+n]
 	return a.scratch[at : at : at+n]
@@ -203,7 +214,11 @@ func (a *Answer) add(verdict Verdict, changes, reason span) {
 	a.entries = extend(a.entries)
 	n := len(a.entries)
 	e := &a.entries[n-1]
-	e.verdict, e.once, e.share, e.changes, e.reason = verdict, a.once, share, changes, reason
+	e.verdict = verdict
+	e.once = a.once
+	e.share = share
+	e.changes = changes
+	e.reason = reason
 	if a.share == 0 {
 		a.messages = extend(a.messages)
 		a.messages[len(a.messages)-1].from = n - 1
@@ -213,6 +228,7 @@ func (a *Answer) add(verdict Verdict, changes, reason span) {
 	if a.share >= Whole {
 		a.share = 0
 	}
-	a.next, a.once = 0, false
+	a.next = 0
+	a.once = false
 	a.scratch = a.scratch[:0]
 }

@@ -46,8 +46,12 @@ func (a *Answer) Read(message, alternative int, r *Result) {
 		return
 	}
 	e := &a.entries[a.messages[message].from+alternative]
-	r.Verdict, r.Share, r.Once, r.Messages = e.verdict, e.share, e.once, e.changes.to-e.changes.from
-	r.answer, r.entry = a, e
+	r.Verdict = e.verdict
+	r.Share = e.share
+	r.Once = e.once
+	r.Messages = e.changes.to - e.changes.from
+	r.answer = a
+	r.entry = e
 }
 
 // Void takes the answer about a message back: its only result is Unanswered.
@@ -72,7 +76,9 @@ func (a *Answer) Fail(message int, reason string) {
 // been given.
 func (a *Answer) Truncate(n int) {
 	a.messages = a.messages[:min(n, len(a.messages))]
-	a.share, a.next, a.once = 0, 0, false
+	a.share = 0
+	a.next = 0
+	a.once = false
 }
 
 // Reason is why the message was rejected, or why its answer was voided by [Answer.Fail]. It is empty otherwise.

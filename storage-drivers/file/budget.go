@@ -80,9 +80,13 @@ func (s *Store) budget(im *image.Image) budget {
 	}
 	overhead := max(s.thresholds.MinOverhead, max(limit, live)/overheadPart)
 	ceiling := max(limit, live) + overhead
-	b.limited, b.overhead, b.room = true, overhead, ceiling-live
+	b.limited = true
+	b.overhead = overhead
+	b.room = ceiling - live
 	ceiling += s.limiter.pinned.Load()
-	b.reclaim, b.stop, b.ceiling = ceiling-b.room/8*3, ceiling-b.room/8, ceiling
+	b.reclaim = ceiling - b.room/8*3
+	b.stop = ceiling - b.room/8
+	b.ceiling = ceiling
 	fit := func(size *int64, most int64) { *size = min(*size, max(most/segment.Page*segment.Page, minFitted)) }
 	fit(&b.journal, b.room/20)
 	fit(&b.reserve, b.room/4)

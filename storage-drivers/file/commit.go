@@ -101,7 +101,8 @@ func (s *Store) take(batch *storage.Batch, done func(error), size int, refusal e
 		return
 	}
 	if g.batches == 0 {
-		g.first, g.epoch = batch.Number, batch.Epoch
+		g.first = batch.Number
+		g.epoch = batch.Epoch
 		if g.buf == nil {
 			g.buf = make([]byte, 0, journal.Page)
 		}
@@ -193,7 +194,8 @@ func (s *Store) commit() int {
 		next = &group{}
 	}
 	next.reset(g.id + 1)
-	s.open, s.current = next, g
+	s.open = next
+	s.current = g
 	err := s.broken
 	s.mu.Unlock()
 	if err == nil && g.batches > 0 {

@@ -57,7 +57,8 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host
 		if err != nil {
 			return nil, storage.Opening{}, err
 		}
-		place, space = directory, directory.Space
+		place = directory
+		space = directory.Space
 	}
 	if err := refuseForeign(place); err != nil {
 		return nil, storage.Opening{}, err

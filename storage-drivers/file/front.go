@@ -40,7 +40,8 @@ func (f *front) admit(b *storage.Batch, keys []string) ([]string, error) {
 		switch op.Kind {
 		case storage.Put, storage.Delete:
 			var key string
-			if key, err = f.document(op); err == nil {
+			key, err = f.document(op)
+			if err == nil {
 				keys = append(keys, key)
 			}
 		default:

@@ -107,10 +107,13 @@ func (k *keeper) tick(ctx context.Context) error {
 	s, im := k.store, k.image
 	k.quiet++
 	if applied := im.Mark().Applied; applied != k.applied {
-		k.applied, k.quiet, k.passed = applied, 0, false
+		k.applied = applied
+		k.quiet = 0
+		k.passed = false
 	}
 	idle := k.quiet >= idleTicks
-	if k.sincePass++; k.sincePass >= passTicks || idle && !k.passed && k.plan.Empty() {
+	k.sincePass++
+	if k.sincePass >= passTicks || idle && !k.passed && k.plan.Empty() {
 		k.pass(ctx, idle)
 	}
 	if idle {
@@ -154,9 +157,12 @@ func (k *keeper) pass(ctx context.Context, idle bool) {
 	_, total := s.ring.Usage()
 	written, effort := total-k.written, image.Periodic
 	if idle {
-		written, effort = 0, image.Idle
+		written = 0
+		effort = image.Idle
 	}
-	k.written, k.sincePass, k.passed = total, 0, idle
+	k.written = total
+	k.sincePass = 0
+	k.passed = idle
 	b := s.budget(k.image)
 	if written < b.journal { // else the ring turns by itself, and all its files are of use
 		k.trim = func() { s.ring.Trim(1, max(2*written, s.thresholds.RestingJournal)) }
@@ -190,7 +196,8 @@ func (k *keeper) round(ctx context.Context) error {
 	b := s.budget(k.image)
 	if b.limited {
 		s.trimJournal(b)
-		if b = s.budget(k.image); b.excess() > 0 {
+		b = s.budget(k.image)
+		if b.excess() > 0 {
 			s.files.Shrink()
 			b = s.budget(k.image)
 		}
@@ -220,7 +227,8 @@ func (k *keeper) relieve(ctx context.Context, b budget) {
 		s.needCheckpoint()
 		return
 	}
-	if b = s.budget(k.image); b.excess() > 0 {
+	b = s.budget(k.image)
+	if b.excess() > 0 {
 		s.limiter.pinned.Add(b.excess())
 	}
 	s.limiter.announce()

@@ -115,7 +115,8 @@ func (s *Store) recover(ctx context.Context, limit uint64, fresh bool) (*recover
 		return r, err
 	}
 	s.log.Warn("The journal ends in a group with incomplete records", "group", torn.group)
-	if r, err = s.recoverTo(ctx, torn.group-1, fresh); err != nil {
+	r, err = s.recoverTo(ctx, torn.group-1, fresh)
+	if err != nil {
 		return nil, err
 	}
 	return r, r.forgo(s)
@@ -143,10 +144,12 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 	if err != nil {
 		return nil, err
 	}
-	s.id, s.serial = latest.Store, latest.Serial
+	s.id = latest.Store
+	s.serial = latest.Serial
 	sizes := s.fitted
 	if s.files == nil {
-		if s.files, err = segment.OpenFiles(s.disk, segmentsDir, s.maxOpen, sizes.reserve, sizes.segment); err != nil {
+		s.files, err = segment.OpenFiles(s.disk, segmentsDir, s.maxOpen, sizes.reserve, sizes.segment)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -267,7 +270,8 @@ func (s *Store) beginEpoch(im *image.Image, mark image.Mark, replayed []uint64) 
 		if err != nil {
 			return err
 		}
-		ring.Elsewhere, ring.Unhurried = s.settlePlaced, !s.always
+		ring.Elsewhere = s.settlePlaced
+		ring.Unhurried = !s.always
 		s.ring = ring
 	}
 	at, err := s.ring.Begin(mark.Epoch+1, mark.Position.Number, replayed)
@@ -287,8 +291,10 @@ func (s *Store) use(im *image.Image, epoch uint64, err error) {
 	defer s.mu.Unlock()
 	s.image.Store(im)
 	s.front = newFront(im)
-	s.epoch, s.number = epoch, 0
-	s.broken, s.stopped = err, stoppedBy(err)
+	s.epoch = epoch
+	s.number = 0
+	s.broken = err
+	s.stopped = stoppedBy(err)
 	if err == nil {
 		s.synced = s.finished
 		s.work(im)
@@ -330,7 +336,8 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 		defer undo()
 		var err error
 		limit := found.image.Mark().Position.Number - 1
-		if found, err = s.recover(ctx, limit, true); err != nil {
+		found, err = s.recover(ctx, limit, true)
+		if err != nil {
 			return storage.Opening{}, diskError(err)
 		}
 	}
@@ -338,7 +345,8 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.broken, s.stopped = err, stoppedBy(err)
+		s.broken = err
+		s.stopped = stoppedBy(err)
 		return storage.Opening{}, err
 	}
 	s.use(found.image, opening.Epoch, nil)

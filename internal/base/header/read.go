@@ -86,7 +86,8 @@ func Valid(block []byte) bool {
 		return false
 	}
 	for {
-		if rest, ok = skipText(rest); !ok {
+		rest, ok = skipText(rest)
+		if !ok {
 			return false
 		}
 		if string(rest) == crlf {
@@ -120,7 +121,8 @@ func cutLine(b []byte) (line, rest []byte) {
 		if i < 0 {
 			return b, nil
 		}
-		if i += from; i > 0 && b[i-1] == '\r' {
+		i += from
+		if i > 0 && b[i-1] == '\r' {
 			return b[:i-1], b[i+1:]
 		}
 		from = i + 1

@@ -141,7 +141,8 @@ func AppendSet(dst, block []byte, name string, value []byte) []byte {
 	w := Writer{append(append(dst, first...), crlf...)}
 	for {
 		var line []byte
-		if line, rest = cutLine(rest); len(line) == 0 {
+		line, rest = cutLine(rest)
+		if len(line) == 0 {
 			break
 		}
 		if !mentions(line, name) {

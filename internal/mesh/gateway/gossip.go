@@ -91,7 +91,8 @@ func (m *Manager) memberChanged(server routing.Server, joined bool) {
 		}
 		return
 	}
-	if m.members[server.ID] = server.GatewayURL; !joined {
+	m.members[server.ID] = server.GatewayURL
+	if !joined {
 		delete(m.members, server.ID)
 	}
 	info := m.infoLocked().Line()

@@ -68,11 +68,13 @@ func (m *Manager) Connections(withInterest bool) []Connection {
 		if withInterest {
 			c.Accounts = maps.Clone(l.accounts)
 		}
-		all, conns = append(all, c), append(conns, l.conn)
+		all = append(all, c)
+		conns = append(conns, l.conn)
 	}
 	m.mu.Unlock()
 	for i, conn := range conns {
-		if all[i].Stats = conn.Stats(); withInterest {
+		all[i].Stats = conn.Stats()
+		if withInterest {
 			all[i].Interest = conn.Subscriptions()
 		}
 	}

@@ -51,7 +51,9 @@ func (m *Manager) startLink(socket *netio.Conn, a *attempt) *link {
 	}
 	o, l := m.options.Load(), &link{manager: m, attempt: a, done: make(chan struct{})}
 	if a != nil {
-		l.cluster, l.accounts, l.delivery.ReplyPrefix = a.remote.name, make(map[string]bool), m.replyPrefix
+		l.cluster = a.remote.name
+		l.accounts = make(map[string]bool)
+		l.delivery.ReplyPrefix = m.replyPrefix
 	}
 	t := l.tls(o)
 	l.conn = m.host.NewConn(socket, l, peer.Config{
@@ -106,7 +108,8 @@ func (l *link) handshakeTLS(socket *netio.Conn, t *routing.TLS) (err error) {
 	}
 	l.manager.mu.Lock()
 	defer l.manager.mu.Unlock()
-	if l.tlsErr = err; err == nil {
+	l.tlsErr = err
+	if err == nil {
 		l.tlsState = new(conn.ConnectionState())
 	}
 	return err
@@ -217,7 +220,8 @@ func (l *link) registerLocked(info *peerproto.Info) {
 				"routed, but its clients and those of Trellis each see only the streams of their own side", l.cluster)
 		}
 	}
-	if l.info = info; l.attempt == nil {
+	l.info = info
+	if l.attempt == nil {
 		l.conn.Noticef("Inbound gateway connection from %q (%s) registered", l.cluster, peer.Printable(info.ID))
 		l.conn.Send(m.infoLocked().Line()) // servers may have joined since the greeting
 		l.conn.EstablishInbound(other, m.name, l.policy)
@@ -268,10 +272,12 @@ func (l *link) Pong() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	confirmed := l.rtt > 0
-	if l.rtt = l.conn.RTT(); l.target == nil {
+	l.rtt = l.conn.RTT()
+	if l.target == nil {
 		return
 	}
-	if m.outboundChangedLocked(); !confirmed {
+	m.outboundChangedLocked()
+	if !confirmed {
 		m.gossipLocked(l.attempt.remote)
 	}
 }
@@ -287,7 +293,8 @@ func (l *link) Closed(reason peer.Reason) {
 	} else {
 		l.conn.Noticef("Gateway connection closed: %s - Remote: %s", reason, peer.Printable(l.info.Name))
 	}
-	if delete(m.links, l); l.target != nil {
+	delete(m.links, l)
+	if l.target != nil {
 		l.attempt.remote.link = nil
 		m.outboundChangedLocked()
 	}

@@ -192,7 +192,8 @@ func (m *Manager) outboundChangedLocked() {
 	var links []*link
 	for name, r := range m.remotes {
 		if r.link != nil {
-			targets[delivery.ReplyHash(name)], links = r.link.target, append(links, r.link)
+			targets[delivery.ReplyHash(name)] = r.link.target
+			links = append(links, r.link)
 		}
 	}
 	m.outbound.Store(&targets)

@@ -87,7 +87,9 @@ func (r *remote) run() {
 		case m.ctx.Err() != nil:
 			return
 		case err == nil:
-			if failures, reconnecting = 0, true; r.configured != nil {
+			failures = 0
+			reconnecting = true
+			if r.configured != nil {
 				delay = retryDelay
 			}
 		default:
@@ -96,7 +98,8 @@ func (r *remote) run() {
 			if r.configured == nil && failures > o.ConnectRetries && r.forget() {
 				return
 			}
-			if delay = retryDelay; o.ConnectBackoff {
+			delay = retryDelay
+			if o.ConnectBackoff {
 				delay = min(retryDelay<<min(failures-1, 5), maxRetryDelay)
 			}
 		}
@@ -212,7 +215,8 @@ func (r *remote) dial(address string) (conn net.Conn, err error) {
 	for _, i := range rand.Perm(len(ips)) {
 		ctx, cancel := context.WithTimeout(m.ctx, dialTimeout)
 		conn, err = m.config.Dial(ctx, net.JoinHostPort(ips[i], port))
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			break
 		}
 	}

@@ -81,7 +81,8 @@ func (l *link) sendGreeting(mode peerproto.Mode) {
 	m.mu.Lock()
 	info := m.infoLocked(l)
 	m.mu.Unlock()
-	info.Nonce, info.Compression = l.nonce, mode
+	info.Nonce = l.nonce
+	info.Compression = mode
 	l.conn.Send(info.Line())
 }
 
@@ -97,7 +98,9 @@ func (l *link) acceptCompression(info *peerproto.LeafInfo) {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return
 	}
-	if l.compression, setting.Mode = mode, mode; mode.Framed() {
+	l.compression = mode
+	setting.Mode = mode
+	if mode.Framed() {
 		l.conn.StartCompression(setting)
 		l.sendGreeting(mode)
 	}
@@ -129,10 +132,12 @@ func (l *link) Connect(document []byte) {
 	l.evictDuplicate(b)
 	l.establish(b, func() {
 		info, user := m.infoLocked(l), effectivePermissions(g.rules)
-		info.Accepted, info.BoundAccount = true, b.Account.Name()
+		info.Accepted = true
+		info.BoundAccount = b.Account.Name()
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
 		info.Extended = b.extended
-		info.Import, info.Export = announcedLists(user.Subscribe), announcedLists(user.Publish)
+		info.Import = announcedLists(user.Subscribe)
+		info.Export = announcedLists(user.Publish)
 		if user.Responses != nil { // the lists would keep the other side from responding
 			info.Export = nil
 		}
@@ -166,7 +171,8 @@ func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 			w.login.ApplyDefaultUser(&g.attempt)
 		}
 	}
-	if g.identity = l.identify(&g.attempt, g.proxySignature); g.identity == nil {
+	g.identity = l.identify(&g.attempt, g.proxySignature)
+	if g.identity == nil {
 		return nil
 	}
 	return g
@@ -196,7 +202,8 @@ func (l *link) identify(a *auth.Attempt, proxySignature string) *auth.Identity {
 	reason, text := sessions.LeafAuthFailed(l, a, verdict, l.conn.Errorf), peer.AuthViolation
 	session.LogRefusal(verdict, l.conn.Noticef)
 	if verdict.Reason == auth.Revoked && a.Before != nil {
-		reason, text = session.CredentialsRevoked, session.ErrUserRevoked.Text
+		reason = session.CredentialsRevoked
+		text = session.ErrUserRevoked.Text
 	}
 	l.conn.Refuse(peer.Reason(reason), text)
 	return nil

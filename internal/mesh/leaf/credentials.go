@@ -29,7 +29,8 @@ type credentials struct {
 func loadCredentials(r *Remote, u *url.URL) (c credentials, err error) {
 	switch {
 	case r.CredentialsFile != "":
-		if c, err = readCredentials(r.CredentialsFile); err != nil {
+		c, err = readCredentials(r.CredentialsFile)
+		if err != nil {
 			err = fmt.Errorf("credentials file %q: %w", r.CredentialsFile, err)
 		}
 	case r.Seed != "":
@@ -59,12 +60,14 @@ func readCredentials(path string) (credentials, error) {
 // parseCredentials finds the user JWT and the seed, each on a line of its own. Errors never quote the text.
 func parseCredentials(text []byte) (c credentials, err error) {
 	for line := range bytes.Lines(bytes.TrimPrefix(text, []byte("\ufeff"))) {
-		switch line = bytes.TrimSpace(line); {
+		line = bytes.TrimSpace(line)
+		switch {
 		case bytes.ContainsAny(line, " \t"):
 		case c.jwt == "" && bytes.HasPrefix(line, []byte("eyJ")) && bytes.Count(line, []byte(".")) == 2:
 			c.jwt = string(line)
 		case c.key == nil && bytes.HasPrefix(line, []byte("SU")):
-			if c.key, err = nkeys.FromSeed(line); err != nil {
+			c.key, err = nkeys.FromSeed(line)
+			if err != nil {
 				return credentials{}, errors.New("its nkey seed is damaged")
 			}
 		}
@@ -78,7 +81,10 @@ func parseCredentials(text []byte) (c credentials, err error) {
 // addTo fills in the credentials of CONNECT. A user without a password may also be a token.
 func (c *credentials) addTo(connect *peerproto.LeafConnect, nonce string) (err error) {
 	password, hasPassword := c.user.Password()
-	if connect.User, connect.Password, connect.JWT = c.user.Username(), password, c.jwt; !hasPassword {
+	connect.User = c.user.Username()
+	connect.Password = password
+	connect.JWT = c.jwt
+	if !hasPassword {
 		connect.Token = connect.User
 	}
 	if c.key == nil {
@@ -88,7 +94,8 @@ func (c *credentials) addTo(connect *peerproto.LeafConnect, nonce string) (err e
 		return errors.New("the nonce is a JSON object")
 	}
 	if c.jwt == "" {
-		if connect.NKey, err = c.key.PublicKey(); err != nil {
+		connect.NKey, err = c.key.PublicKey()
+		if err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,8 @@ func (m *Manager) reloadDialersLocked(remotes []Remote) {
 			return
 		}
 		d := &dialer{manager: m, configured: slices.Clone(r.URLs), failure: "not dialled yet"}
-		if d.remote.Store(&r); r.Shuffle {
+		d.remote.Store(&r)
+		if r.Shuffle {
 			rand.Shuffle(len(d.configured), reflect.Swapper(d.configured))
 		}
 		d.ctx, d.stop = context.WithCancel(m.ctx)
@@ -78,8 +79,13 @@ func (m *Manager) reloadDialersLocked(remotes []Remote) {
 // sameRemote reports whether a connection to a serves b too.
 func sameRemote(a, b Remote) bool {
 	for _, r := range []*Remote{&a, &b} {
-		r.TLS, r.Proxy, r.Compression, r.DialTimeout, r.InfoTimeout = nil, nil, peerproto.Compression{}, 0, 0
-		r.Migrate, r.MigrateDelay = false, 0
+		r.TLS = nil
+		r.Proxy = nil
+		r.Compression = peerproto.Compression{}
+		r.DialTimeout = 0
+		r.InfoTimeout = 0
+		r.Migrate = false
+		r.MigrateDelay = 0
 	}
 	return reflect.DeepEqual(a, b)
 }
@@ -101,7 +107,8 @@ func (d *dialer) run() {
 			d.report(u, err, failures, reconnecting)
 			delay += rand.N(delay + 1)
 		default:
-			failures, reconnecting = 0, true
+			failures = 0
+			reconnecting = true
 			delay += time.Duration(l.pause.Load())
 			d.setFailure(fmt.Sprintf("%s: %s", u.Host, l.ended.Load().reason))
 		}
@@ -154,7 +161,8 @@ func (d *dialer) open(u *url.URL) (*link, error) {
 	}
 	var ws *webSocket
 	if isWebSocket(u) {
-		if ws, err = d.upgrade(socket, n.remote, u); err != nil {
+		ws, err = d.upgrade(socket, n.remote, u)
+		if err != nil {
 			socket.Close()
 			return nil, err
 		}
@@ -236,7 +244,8 @@ func (d *dialer) serverName(u *url.URL) string {
 func (d *dialer) connectTLS(socket *netio.Conn, r *Remote, u *url.URL) (*tls.Conn, error) {
 	config, timeout := &tls.Config{MinVersion: tls.VersionTLS12}, tlsTimeout
 	if t := r.TLS; t != nil {
-		config, timeout = t.Config.Clone(), t.Timeout
+		config = t.Config.Clone()
+		timeout = t.Timeout
 	}
 	config.ServerName = d.serverName(u)
 	conn, err := socket.ConnectTLS(config, timeout)

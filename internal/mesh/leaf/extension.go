@@ -62,7 +62,8 @@ func (m *Manager) ExtensionRefused(systemAccount string) (refused bool) {
 	defer m.mu.Unlock()
 	for d := range m.dialers {
 		if d.remote.Load().Account == systemAccount {
-			if refused = d.separate.Load(); !refused {
+			refused = d.separate.Load()
+			if !refused {
 				break
 			}
 		}

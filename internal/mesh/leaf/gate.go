@@ -29,7 +29,8 @@ func (j *JetStream) denied(account string, system bool) (outbound, inbound []str
 	if !j.shares(account) {
 		inbound = slices.Concat(inbound, jetStreamSubjects)
 	}
-	if outbound = inbound; j.Enabled && j.Domain != "" {
+	outbound = inbound
+	if j.Enabled && j.Domain != "" {
 		outbound = append(slices.Clip(outbound), "$JS."+j.Domain+".API.>")
 	}
 	return outbound, inbound
@@ -67,7 +68,8 @@ type filter struct {
 }
 
 func newFilter(lists auth.Subjects) (f filter, err error) {
-	if f.lists = lists; lists.Allow != nil || len(lists.Deny) > 0 {
+	f.lists = lists
+	if lists.Allow != nil || len(lists.Deny) > 0 {
 		f.compiled, err = account.Compile(&auth.Permissions{Subscribe: lists})
 	}
 	return f, err
@@ -117,7 +119,9 @@ type gateRules struct {
 }
 
 func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
-	m, g, user := l.manager, new(gate), effectivePermissions(r.user)
+	m := l.manager
+	g := new(gate)
+	user := effectivePermissions(r.user)
 	if user.Responses != nil {
 		g.responses = newResponses(l.conn, m.clock, *user.Responses)
 	}
@@ -137,7 +141,8 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 	filters[&g.copies.inbound] = auth.Subjects{Deny: r.denyInbound}
 	if r.extended {
 		crossing := m.extendedSubjects(a)
-		g.outbound.except, g.inbound.except = new(filter), new(filter)
+		g.outbound.except = new(filter)
+		g.inbound.except = new(filter)
 		filters[g.outbound.except] = auth.Subjects{Allow: crossing, Deny: r.denyOutbound}
 		filters[g.inbound.except] = auth.Subjects{Allow: crossing, Deny: slices.Concat(reserved, r.denyInbound)}
 	}
@@ -146,7 +151,8 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		if err != nil {
 			return nil, fmt.Errorf("invalid leafnode permissions: %w", err)
 		}
-		f.lists, f.compiled = compiled.lists, compiled.compiled
+		f.lists = compiled.lists
+		f.compiled = compiled.compiled
 	}
 	g.initCopyRules(l)
 	return g, nil

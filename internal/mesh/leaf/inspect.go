@@ -39,7 +39,8 @@ func (m *Manager) Links(withInterest bool) (links []Link) {
 			Stats: l.conn.Stats(), RemoteName: b.remote.Name, Account: b.Account.Name(),
 			Spoke: b.Spoke, Isolated: b.Isolated, WebSocket: l.ws != nil,
 		}
-		if snapshot.Compression = cmp.Or(snapshot.Compression, b.compression); b.login != nil {
+		snapshot.Compression = cmp.Or(snapshot.Compression, b.compression)
+		if b.login != nil {
 			snapshot.Proxy = b.login.attempt.Proxy
 		}
 		if withInterest {
@@ -89,13 +90,18 @@ func (l *link) Inspect() session.LeafStats {
 	}}
 	st.WebSocket = l.ws != nil
 	if t := l.tls.Load(); t != nil {
-		st.TLS, st.TLSFirst = &t.state, t.first
+		st.TLS = &t.state
+		st.TLSFirst = t.first
 	}
 	if end := l.ended.Load(); end != nil {
-		st.Stop, st.Reason = end.at, session.Reason(end.reason)
+		st.Stop = end.at
+		st.Reason = session.Reason(end.reason)
 	}
 	if b := l.state.Load(); b != nil {
-		st.Account, st.AccountLabel, st.Name, st.Version = b.Account.Name(), b.Account.Label(), b.remote.Name, b.version
+		st.Account = b.Account.Name()
+		st.AccountLabel = b.Account.Label()
+		st.Name = b.remote.Name
+		st.Version = b.version
 		if b.login != nil {
 			st.DescribeLogin(&b.login.attempt, b.login.identity)
 		}
@@ -106,9 +112,15 @@ func (l *link) Inspect() session.LeafStats {
 // Describe implements [peer.LeafRole].
 func (l *link) Describe(info *delivery.RequestInfo) {
 	st := l.Inspect()
-	info.Kind, info.Start, info.ID, info.User = "Leafnode", new(st.Start.UTC()), l.ID(), st.User
-	info.Name, info.Version = st.Name, st.Version
-	info.Issuer, info.UserName, info.Tags = st.Issuer, st.UserName, st.Tags
+	info.Kind = "Leafnode"
+	info.Start = new(st.Start.UTC())
+	info.ID = l.ID()
+	info.User = st.User
+	info.Name = st.Name
+	info.Version = st.Version
+	info.Issuer = st.Issuer
+	info.UserName = st.UserName
+	info.Tags = st.Tags
 	if !st.Bearer { // another account could log in with it
 		info.JWT = st.JWT
 	}

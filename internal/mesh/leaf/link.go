@@ -96,10 +96,12 @@ func (m *Manager) startLink(socket *netio.Conn, ws *webSocket, d *dialer, config
 		return nil
 	}
 	l := &link{manager: m, ws: ws, dialer: d, ownCluster: m.clusterNameLocked(), masksDomain: m.maskDomain.Load()}
-	config.Limits, config.Type = m.options.Load().Limits, ws.connectionType()
+	config.Limits = m.options.Load().Limits
+	config.Type = ws.connectionType()
 	l.maxControlLine = config.Limits.MaxControlLine
 	if ws != nil {
-		if ws.SetOwner(l); ws.TLS() != nil {
+		ws.SetOwner(l)
+		if ws.TLS() != nil {
 			l.tls.Store(&tlsSession{state: ws.TLS().ConnectionState()})
 		}
 	}
@@ -127,7 +129,9 @@ func (l *link) secured(conn *tls.Conn, err error, first bool) bool {
 func (l *link) establish(b *binding, accepted func()) {
 	m, name := l.manager, b.Account.Name()
 	o := m.options.Load()
-	b.Gate, b.compression, b.remote.Headers = b.gate, l.compression, b.remote.Headers && o.Headers
+	b.Gate = b.gate
+	b.compression = l.compression
+	b.remote.Headers = b.remote.Headers && o.Headers
 	if b.Spoke && o.Clustered {
 		b.EntryGroup = entryGroup(l.ownCluster, b)
 	}
@@ -192,7 +196,8 @@ func (l *link) reconnectForPermissions() {
 
 // changeCompression applies a reloaded mode. Turning compression on or off takes a new handshake.
 func (l *link) changeCompression(old, next peerproto.Compression) {
-	old, next = l.ws.compression(old), l.ws.compression(next)
+	old = l.ws.compression(old)
+	next = l.ws.compression(next)
 	if old.Mode != next.Mode && (!old.Mode.Framed() || !next.Mode.Framed()) {
 		l.conn.Close(peer.PeerClosed)
 	} else if b := l.state.Load(); b != nil && b.compression.Framed() && next.Mode.Framed() {

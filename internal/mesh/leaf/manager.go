@@ -83,7 +83,8 @@ func (m *Manager) Listen() error {
 		if err != nil {
 			return fmt.Errorf("cannot listen for leaf nodes on port %d: %w", l.Port, err)
 		}
-		m.listener, m.addr = listener, listener.Addr()
+		m.listener = listener
+		m.addr = listener.Addr()
 		m.url = advertisedAddress(l, m.addr)
 		m.log.Noticef("Listening for leafnode connections on %s", net.JoinHostPort(l.Host, strconv.Itoa(m.addr.Port)))
 		listener.Start(m.accept)
@@ -139,7 +140,9 @@ func (m *Manager) SetCluster(name string, urls, webSocketURLs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	moved := !slices.Equal(urls, m.clusterURLs) || !slices.Equal(webSocketURLs, m.otherWSURLs)
-	m.clusterName, m.clusterURLs, m.otherWSURLs = name, urls, webSocketURLs
+	m.clusterName = name
+	m.clusterURLs = urls
+	m.otherWSURLs = webSocketURLs
 	for l := range m.links {
 		switch {
 		case l.ownCluster != m.clusterNameLocked():
@@ -166,10 +169,12 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		Trellis: true, Replicates: o.JetStream.Clustered, Extensions: extensions,
 	}
 	if l.masksDomain {
-		info.Domain, info.TrueDomain = o.JetStream.Domain+maskSuffix, &o.JetStream.Domain
+		info.Domain = o.JetStream.Domain + maskSuffix
+		info.TrueDomain = &o.JetStream.Domain
 	}
 	if t := o.Listener.TLS; t != nil && l.ws == nil {
-		info.TLSRequired, info.TLSVerify = true, t.Config.ClientAuth != 0
+		info.TLSRequired = true
+		info.TLSVerify = t.Config.ClientAuth != 0
 	}
 	if !o.Listener.NoAdvertise {
 		info.LeafNodeURLs = append([]string{m.url}, m.clusterURLs...)
@@ -197,7 +202,8 @@ func (m *Manager) Prepare(o Options) (commit func(), err error) {
 		old := m.options.Swap(&o)
 		m.reloadDialersLocked(o.Remotes)
 		for l := range m.links {
-			if l.Review(); l.dialer == nil {
+			l.Review()
+			if l.dialer == nil {
 				l.changeCompression(old.Listener.Compression, o.Listener.Compression)
 			}
 		}

@@ -72,7 +72,8 @@ func (p *Proxy) connect(conn net.Conn, address string) error {
 	if err != nil {
 		return err
 	}
-	if response.Body.Close(); response.StatusCode != http.StatusOK {
+	response.Body.Close()
+	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("CONNECT was refused with %q", response.Status)
 	}
 	return nil

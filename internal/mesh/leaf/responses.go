@@ -65,7 +65,8 @@ func (r *responses) use(reply string) bool {
 	if !ok || r.expired(e, now) {
 		return false
 	}
-	if e.used++; e.used == r.max {
+	e.used++
+	if e.used == r.max {
 		r.withdrawLocked(reply)
 	} else {
 		r.open[reply] = e

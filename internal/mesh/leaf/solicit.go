@@ -113,7 +113,9 @@ func (l *link) requestCompression() {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return
 	}
-	if l.compression, setting.Mode = mode, mode; !mode.Framed() {
+	l.compression = mode
+	setting.Mode = mode
+	if !mode.Framed() {
 		l.sendConnect()
 		return
 	}
@@ -146,7 +148,9 @@ func (l *link) hubInfo(info *peerproto.LeafInfo) {
 
 func (l *link) sendConnect() {
 	m, n := l.manager, l.negotiation
-	o, r, name := m.options.Load(), n.remote, n.account.Name()
+	o := m.options.Load()
+	r := n.remote
+	name := n.account.Name()
 	connect := &peerproto.LeafConnect{
 		Version: m.config.Version, Proto: peerproto.Version, ID: m.config.ServerID, Name: m.config.ServerName,
 		Cluster: l.ownCluster, Domain: o.JetStream.Domain, Account: name, Hub: r.Hub, Headers: o.Headers,
@@ -161,7 +165,8 @@ func (l *link) sendConnect() {
 		l.conn.Close(peer.AuthFailure)
 		return
 	}
-	n.connected, n.credentials = true, credentials{}
+	n.connected = true
+	n.credentials = credentials{}
 	l.conn.Send(connect.Line())
 	if !n.greeting.AnswersConnect {
 		l.finishConnect(n.greeting)
@@ -173,7 +178,8 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 	m, n := l.manager, l.negotiation
 	r, hub := n.remote, n.greeting
 	m.clock.Stop(&l.expiry)
-	n.imports, n.exports = info.Import, info.Export
+	n.imports = info.Import
+	n.exports = info.Export
 	extended := n.extend && info.Extended
 	gate, err := l.newGate(n.account.Account, gateRules{
 		imports: info.Import, exports: info.Export, denyOutbound: r.DenyExports, denyInbound: r.DenyImports,

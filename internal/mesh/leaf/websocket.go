@@ -61,7 +61,8 @@ func (d *dialer) upgrade(socket *netio.Conn, r *Remote, u *url.URL) (*webSocket,
 	var secure *tls.Conn
 	if u.Scheme == "wss" || r.TLS != nil {
 		var err error
-		if secure, err = d.connectTLS(socket, r, u); err != nil {
+		secure, err = d.connectTLS(socket, r, u)
+		if err != nil {
 			return nil, fmt.Errorf("TLS leafnode handshake error: %w", err)
 		}
 	}

@@ -36,7 +36,8 @@ type transport struct {
 }
 
 func (t *transport) init(inner outbox.Transport, c *timing.Clock) {
-	t.Transport, t.clock = inner, c
+	t.Transport = inner
+	t.clock = c
 	t.plainBytes.Store(neverCompressed)
 }
 
@@ -62,15 +63,18 @@ func (t *transport) write(bufs [][]byte, write func(outbox.Transport, [][]byte) 
 		if t.chunk != nil {
 			rest := t.unsent[0]
 			n, err := write(t.Transport, t.unsent[:])
-			if t.unsent[0] = rest[n:]; n < len(rest) || err != nil {
+			t.unsent[0] = rest[n:]
+			if n < len(rest) || err != nil {
 				return done, err
 			}
 			t.chunk.Free()
-			t.chunk, t.unsent[0] = nil, nil
+			t.chunk = nil
+			t.unsent[0] = nil
 		}
 		n := min(t.ahead, total-done)
 		t.ahead -= n
-		if done += n; done == total {
+		done += n
+		if done == total {
 			return done, nil
 		}
 	}
@@ -88,7 +92,8 @@ func (t *transport) encode(bufs [][]byte, offset int) {
 		offset -= skip
 		block.B = append(block.B, b[skip:min(len(b), skip+size-len(block.B))]...)
 	}
-	t.chunk, t.ahead = block, len(block.B)
+	t.chunk = block
+	t.ahead = len(block.B)
 	t.consumed += int64(t.ahead)
 	if plain <= 0 {
 		t.chunk = buffer.New(len(peerproto.StreamHeader) + peerproto.ChunkBound(t.ahead))
@@ -127,11 +132,14 @@ func (d *decompressor) ingest(p []byte) (used int, status netio.Status) {
 		}
 		for used += n; len(block) > 0; {
 			k := copy(space[filled:], block)
-			if block, filled = block[k:], filled+k; filled == len(space) {
+			block = block[k:]
+			filled += k
+			if filled == len(space) {
 				if d.reader.Feed(d.plain, filled) == netio.Closed {
 					return used, netio.Closed
 				}
-				space, filled = d.reader.Space(), 0
+				space = d.reader.Space()
+				filled = 0
 			}
 		}
 	}

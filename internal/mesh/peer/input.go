@@ -48,16 +48,20 @@ var dialects = map[delivery.Kind]peerproto.Dialect{
 }
 
 func (in *input) init(c *Conn) {
-	in.conn, in.connected, in.link.Outbox = c, c.config.Solicited, c.target.Outbox()
+	in.conn = c
+	in.connected = c.config.Solicited
+	in.link.Outbox = c.target.Outbox()
 	in.parser = peerproto.Parser{Dialect: dialects[c.config.Kind], MaxControlLine: c.config.Limits.MaxControlLine}
 	in.parser.ImpliedAccount = c.config.Kind == delivery.KindLeaf
 }
 
 func (in *input) establish(r *Remote) {
-	in.implied, in.parser.ImpliedAccount = r.Account, r.Account != ""
+	in.implied = r.Account
+	in.parser.ImpliedAccount = r.Account != ""
 	in.parser.UnsubOrigin = r.LeafSupport.UnsubOrigin || r.LeafSupport.NoOrigin
 	in.parser.MaxPayload = in.conn.limits.Load().Announced().Message
-	in.sources, in.link.Established = make(map[string]*source), true
+	in.sources = make(map[string]*source)
+	in.link.Established = true
 }
 
 // Ingest implements [netio.Handler].
@@ -71,11 +75,13 @@ func (in *input) Ingest(p []byte) (int, netio.Status) {
 // parse handles plain operations.
 func (in *input) parse(p []byte) (used int, status netio.Status) {
 	c := in.conn
-	in.parser.MaxPayload, in.traced = c.limits.Load().Announced().Message, c.host.log.Trace()
+	in.parser.MaxPayload = c.limits.Load().Announced().Message
+	in.traced = c.host.log.Trace()
 	for used < len(p) && !c.Closed() {
 		if !in.link.Established {
 			if in.mayCompress && p[used] == peerproto.StreamHeader[0] {
-				in.mayCompress, in.inflater = false, &decompressor{plain: plainInput{in}}
+				in.inflater = &decompressor{plain: plainInput{in}}
+				in.mayCompress = false
 				n, status := in.inflater.ingest(p[used:])
 				return used + n, status
 			}
@@ -158,7 +164,8 @@ func (in *input) control(op *peerproto.Op) {
 			c.Fail(ProtocolViolation, "interest or message received before INFO")
 			return
 		}
-		if in.busy = true; !c.refusesInterest() {
+		in.busy = true
+		if !c.refusesInterest() {
 			c.interest.update(op)
 		}
 	case peerproto.OpAccountSub, peerproto.OpAccountEnd:
@@ -171,7 +178,8 @@ func (in *input) publish(op *peerproto.Op) {
 	in.received.Bytes += int64(len(op.Payload))
 	s := in.current
 	if s == nil || op.Account != nil && string(op.Account) != s.name {
-		if s = in.begin(op.Account); s == nil {
+		s = in.begin(op.Account)
+		if s == nil {
 			return
 		}
 	}
@@ -182,8 +190,13 @@ func (in *input) publish(op *peerproto.Op) {
 // messageOf returns the message of an operation. It is valid until the next call.
 func (in *input) messageOf(op *peerproto.Op, account string) *delivery.Message {
 	m := &in.message
-	m.Account, m.Subject, m.Reply, m.StoredSubject = account, op.Subject, op.Reply, nil
-	m.HeaderSize, m.Payload, m.Tail = op.HeaderSize, op.Payload, op.Tail
+	m.Account = account
+	m.Subject = op.Subject
+	m.Reply = op.Reply
+	m.StoredSubject = nil
+	m.HeaderSize = op.HeaderSize
+	m.Payload = op.Payload
+	m.Tail = op.Tail
 	if peerproto.IsAck(m.Reply) {
 		m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)
 		m.Tail = nil
@@ -217,7 +230,8 @@ func (in *input) begin(account []byte) *source {
 		in.sources[name] = s
 	}
 	if !s.active {
-		s.active, in.active = true, append(in.active, s)
+		in.active = append(in.active, s)
+		s.active = true
 		s.Begin()
 	}
 	in.current = s
@@ -251,7 +265,8 @@ func (in *input) endSources() {
 		s.active = false
 	}
 	clear(in.active)
-	in.active, in.current = in.active[:0], nil
+	in.active = in.active[:0]
+	in.current = nil
 	if c := in.conn; in.received.Messages > 0 {
 		c.received.Add(in.received)
 		c.host.received.Add(in.received)
@@ -263,7 +278,8 @@ func (in *input) endSources() {
 // EndBatch implements [netio.Handler].
 func (in *input) EndBatch() {
 	in.endSources()
-	in.op, in.message = peerproto.Op{}, delivery.Message{}
+	in.op = peerproto.Op{}
+	in.message = delivery.Message{}
 	if in.busy {
 		in.busy = false
 		in.conn.lastIn.Store(in.conn.clock.Now().UnixNano())

@@ -150,7 +150,8 @@ func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
 			x.remote = make(map[string]*remoteAccount)
 		}
 		r = &remoteAccount{name: name, account: x.conn.host.account(name), entries: make(map[string]remoteEntry)}
-		if x.remote[name] = r; r.account == nil {
+		x.remote[name] = r
+		if r.account == nil {
 			x.conn.host.signalInactiveAccount()
 		}
 	}
@@ -177,7 +178,8 @@ func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
 
 // subscribe gives e its subscription in a, or none if a is nil.
 func (x *interest) subscribe(a *delivery.Account, key string, e *remoteEntry) {
-	if e.sub = nil; a != nil {
+	e.sub = nil
+	if a != nil {
 		name, queue := e.names(key)
 		e.sub = delivery.NewSubscription(&x.conn.target, a, delivery.SubscriptionConfig{
 			Subject: name, Queue: queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
@@ -230,7 +232,8 @@ func (x *interest) accountChanged(a *delivery.Account, active bool) {
 	if r == nil || active == (r.account == a) {
 		return
 	}
-	if r.account = a; !active {
+	r.account = a
+	if !active {
 		r.account = nil
 	}
 	for key, e := range r.entries {

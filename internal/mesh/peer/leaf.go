@@ -61,7 +61,8 @@ func (h *Host) NewLeafConn(socket *netio.Conn, role LeafRole, config Config) *Co
 // EstablishLeaf is Establish for a leaf node connection. It announces the given subjects and the account's interest.
 func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []string) {
 	l := c.leaf
-	r.Account, r.leaf = link.Account.Name(), link
+	r.Account = link.Account.Name()
+	r.leaf = link
 	r.ID += " " + strconv.FormatUint(c.ID(), 10) // each connection gets its own copy of a message
 	c.target.SetLogged(c.host.log.Trace())
 	c.Establish(r)
@@ -154,7 +155,8 @@ func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
 		n, err := in.parser.Next(p[used:], op)
 		isMessage := n > 0 && op.Kind == peerproto.OpMessage
 		if !isMessage {
-			if status = l.publisher.Drain(); status != netio.More {
+			status = l.publisher.Drain()
+			if status != netio.More {
 				break // the operation is parsed again after the wait
 			}
 		}
@@ -168,7 +170,8 @@ func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
 			}
 			break
 		}
-		if used += n; in.traced {
+		used += n
+		if in.traced {
 			c.traceReceived(op)
 		}
 		if !isMessage {

@@ -57,7 +57,8 @@ func (r *Router) startDialerLocked(d *dialer) {
 	if r.closed {
 		return
 	}
-	d.router, d.wake = r, make(chan struct{}, 1)
+	d.router = r
+	d.wake = make(chan struct{}, 1)
 	d.ctx, d.stop = context.WithCancel(r.ctx)
 	r.dialers[d] = struct{}{}
 	r.active.Go(func() {
@@ -98,7 +99,9 @@ func (r *Router) missingLocked(server *remote) (missing []string) {
 
 func (d *dialer) run() {
 	r := d.router
-	failures, refusals, reconnecting := 0, 0, false
+	failures := 0
+	refusals := 0
+	reconnecting := false
 	for {
 		complete, raced, err := d.fill()
 		s, delay := r.settings.Load(), rand.N(maxJitter)
@@ -114,16 +117,21 @@ func (d *dialer) run() {
 			if !d.explicit && failures > s.ConnectRetries {
 				return
 			}
-			if delay = retryDelay; s.ConnectBackoff {
+			delay = retryDelay
+			if s.ConnectBackoff {
 				delay = min(retryDelay<<min(failures-1, 5), maxRetryDelay)
 			}
 		case complete:
-			failures, refusals, reconnecting = 0, 0, true
+			failures = 0
+			refusals = 0
+			reconnecting = true
 			if urgent := d.awaitLoss(); d.explicit && !urgent {
 				delay += retryDelay
 			}
 		default:
-			if failures, refusals = 0, refusals+1; !d.explicit && refusals > maxRefusals {
+			failures = 0
+			refusals++
+			if !d.explicit && refusals > maxRefusals {
 				return
 			}
 			if !raced || refusals > quickRetries {
@@ -154,7 +162,9 @@ func (d *dialer) awaitLoss() (urgent bool) {
 	for {
 		r.mu.Lock()
 		missing := len(r.missingLocked(r.remotes[d.remoteID])) > 0
-		urgent, d.urgent, d.gossip = d.urgent, false, peerproto.GossipDefault
+		urgent = d.urgent
+		d.urgent = false
+		d.gossip = peerproto.GossipDefault
 		r.mu.Unlock()
 		if missing {
 			return urgent
@@ -211,7 +221,8 @@ func (d *dialer) open(account string, connected bool) (*route, error) {
 	addresses := []string{d.address}
 	if !connected || d.address == "" || slices.Contains(d.self, d.address) {
 		var err error
-		if addresses, err = d.resolve(); err != nil {
+		addresses, err = d.resolve()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -10,7 +10,8 @@ import (
 func (r *Router) SetGateway(address string, learned func(*peerproto.Info)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.gatewayURL, r.gatewayLearned = address, learned
+	r.gatewayURL = address
+	r.gatewayLearned = learned
 }
 
 // Broadcast sends a line to every other server of the cluster.

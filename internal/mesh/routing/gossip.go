@@ -18,7 +18,10 @@ func (r *Router) gossipLocked(rt *route) {
 		return
 	}
 	info := *rt.info
-	info.Nonce, info.Account, info.Cluster, info.Dynamic = "", rt.account, r.name, r.dynamic
+	info.Nonce = ""
+	info.Account = rt.account
+	info.Cluster = r.name
+	info.Dynamic = r.dynamic
 	for _, other := range r.remotes {
 		if other == rt.remote || rt.account != "" && !other.pooled {
 			continue
@@ -68,7 +71,8 @@ func (r *Router) dialRemoteLocked(info *peerproto.Info, gossip peerproto.GossipM
 func (r *Router) dialledLocked(server *remote) (solicited, configured bool) {
 	for d := range r.dialers {
 		if d.remoteID == server.info.ID {
-			solicited, configured = true, configured || d.explicit
+			solicited = true
+			configured = configured || d.explicit
 		}
 	}
 	return solicited, configured

@@ -97,7 +97,8 @@ func (r *Router) Routes(withInterest bool) []Route {
 	for i, rt := range conns {
 		stats := rt.conn.Stats()
 		stats.Compression = cmp.Or(stats.Compression, routes[i].Compression)
-		if routes[i].Stats = stats; withInterest {
+		routes[i].Stats = stats
+		if withInterest {
 			routes[i].Interest = rt.conn.Subscriptions()
 		}
 	}

@@ -62,7 +62,8 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 			info.IP = routeURL(addr.Addr().String(), info.Port)
 		}
 	}
-	if rt.info = info; rt.dialer != nil {
+	rt.info = info
+	if rt.dialer != nil {
 		rt.dialer.remoteID = info.ID
 	} else {
 		rt.account = info.Account
@@ -86,7 +87,10 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 		rt.conn.Close(peer.DuplicateRoute)
 		return
 	}
-	rt.remote, server.info, server.pooled, r.remotes[info.ID] = server, info, rt.poolSize > 0, server
+	rt.remote = server
+	r.remotes[info.ID] = server
+	server.info = info
+	server.pooled = rt.poolSize > 0
 	r.establishLocked(rt)
 	if rt.account != "" || firstOfPool {
 		r.gossipLocked(rt)
@@ -242,7 +246,8 @@ func (r *Router) unregisterLocked(rt *route) {
 	if server == nil {
 		return
 	}
-	if rt.remote = nil; rt.account != "" {
+	rt.remote = nil
+	if rt.account != "" {
 		delete(server.dedicated, rt.account)
 	} else {
 		server.pool[rt.index] = nil
@@ -274,7 +279,8 @@ func (r *Router) updateLocked(rt *route, info *peerproto.Info) {
 		rt.imports = importRules(info.Import)
 		rt.conn.SetPolicy(r.policyLocked(rt))
 	}
-	rt.info.Import, rt.info.Export = info.Import, info.Export
+	rt.info.Import = info.Import
+	rt.info.Export = info.Export
 	if was != nil { // the peer has dropped the interest that it could not export
 		rt.conn.Reannounce(func(subject, queue string) bool {
 			return !was.CanSubscribe(subject, queue) && is.CanSubscribe(subject, queue)

@@ -74,7 +74,8 @@ func (r *Router) notifyLocked(call func()) {
 	if r.closed {
 		return
 	}
-	if r.pending = append(r.pending, call); len(r.pending) > 1 {
+	r.pending = append(r.pending, call)
+	if len(r.pending) > 1 {
 		return
 	}
 	r.active.Go(func() {

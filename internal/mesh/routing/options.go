@@ -138,10 +138,12 @@ func (o Options) compile() (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.advertiseHost, s.advertisePort, err = peer.SplitAdvertise(o.Advertise); err != nil {
+	s.advertiseHost, s.advertisePort, err = peer.SplitAdvertise(o.Advertise)
+	if err != nil {
 		return nil, fmt.Errorf("invalid Cluster.Advertise value of %s, err=%w", o.Advertise, err)
 	}
-	if s.permissions, err = account.Compile(o.Permissions); err == nil && o.JetStream {
+	s.permissions, err = account.Compile(o.Permissions)
+	if err == nil && o.JetStream {
 		s.foreignPermissions, err = account.Compile(withoutJetStream(o.Permissions, o.Domain))
 	}
 	return s, err

@@ -36,7 +36,8 @@ func (r *Router) apply(next *settings) (rechecks []func()) {
 	}
 	r.settings.Store(next)
 	if next.Name != old.Name {
-		if r.dynamic = next.Name == ""; !r.dynamic && next.Name != r.name {
+		r.dynamic = next.Name == ""
+		if !r.dynamic && next.Name != r.name {
 			r.renameLocked(next.Name, false, nil)
 		}
 	}
@@ -105,7 +106,8 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 		if slices.Contains(next.Accounts, name) {
 			continue
 		}
-		if delete(server.requested, name); server.refused[name] {
+		delete(server.requested, name)
+		if server.refused[name] {
 			delete(server.refused, name)
 			continue
 		}
@@ -151,7 +153,8 @@ func (r *Router) accountRequestLocked(rt *route, info *peerproto.Info) {
 			pooled.conn.ForgetAccount(name)
 		}
 	}
-	if delete(server.refused, name); answer {
+	delete(server.refused, name)
+	if answer {
 		r.applyPoliciesLocked(server)
 		r.wakeDialersLocked(server, true)
 		r.dialRemoteLocked(server.info, peerproto.GossipDefault)

@@ -84,7 +84,8 @@ func (rt *route) handshakeTLS(socket *netio.Conn, t *TLS) error {
 	} else {
 		config := t.Config.Clone()
 		config.ServerName = d.serverName()
-		if conn, err = socket.ConnectTLS(config, t.Timeout); errors.As(err, new(x509.HostnameError)) {
+		conn, err = socket.ConnectTLS(config, t.Timeout)
+		if errors.As(err, new(x509.HostnameError)) {
 			d.nameMismatches.Add(1)
 		}
 	}
@@ -127,9 +128,12 @@ func (rt *route) greet() {
 // sendInfoLocked sends an INFO of the handshake.
 func (rt *route) sendInfoLocked(compression peerproto.Mode) {
 	info := rt.router.infoLocked()
-	info.Nonce, info.Compression, info.Account = rand.Text()[:nonceLength], compression, rt.account
+	info.Nonce = rand.Text()[:nonceLength]
+	info.Compression = compression
+	info.Account = rt.account
 	if rt.dialer != nil {
-		info.PoolIndex, info.GossipMode = rt.index, rt.dialer.gossip
+		info.PoolIndex = rt.index
+		info.GossipMode = rt.dialer.gossip
 	}
 	rt.conn.Send(info.Line())
 }
@@ -244,7 +248,8 @@ func (rt *route) negotiateLocked(info *peerproto.Info) (complete bool) {
 		rt.conn.Fail(peer.ProtocolViolation, err.Error())
 		return false
 	}
-	if rt.compression = mode; !mode.Framed() {
+	rt.compression = mode
+	if !mode.Framed() {
 		return true
 	}
 	setting.Mode = mode
@@ -284,7 +289,8 @@ func (rt *route) Closed(reason peer.Reason) {
 		defer r.dedicatedRefusedLocked(rt.remote, rt.account)
 	}
 	r.unregisterLocked(rt)
-	if rt.reason = reason; !rt.confirmed {
+	rt.reason = reason
+	if !rt.confirmed {
 		close(rt.done)
 	}
 }

@@ -66,7 +66,8 @@ func New(c Config, o Options) (*Router, error) {
 	r.untrack = c.Dispatcher.WatchAccounts(func(a *delivery.Account, _ bool) { a.LocalInterest().Track() })
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if r.name == "" {
-		r.name, r.dynamic = nuid.Next(), true
+		r.name = nuid.Next()
+		r.dynamic = true
 	}
 	r.topology.Name = r.name
 	return r, nil
@@ -138,12 +139,14 @@ func (r *Router) infoLocked() *peerproto.Info {
 		AuthRequired: s.Authenticate != nil, TLSRequired: s.TLS != nil, TLSVerify: s.TLS != nil,
 		Cluster: r.name, Dynamic: r.dynamic, LameDuck: r.lameDuck, PoolSize: s.PoolSize, LeafSupport: leafSupport,
 	}
-	info.Replicates, info.Domain = s.JetStream, s.Domain
+	info.Replicates = s.JetStream
+	info.Domain = s.Domain
 	info.Extensions = peerproto.Extensions{GroupsOnly: true, MarkedGets: true}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL
 	if s.advertiseHost != "" {
-		if info.Host = s.advertiseHost; s.advertisePort > 0 {
+		info.Host = s.advertiseHost
+		if s.advertisePort > 0 {
 			info.Port = s.advertisePort
 		}
 		info.IP = routeURL(info.Host, info.Port)
@@ -158,7 +161,8 @@ func (r *Router) infoLocked() *peerproto.Info {
 		info.LeafNodeURLs = s.LeafURLs()
 	}
 	if p := s.Permissions; p != nil {
-		info.Import, info.Export = peerproto.SubjectsOf(p.Publish), peerproto.SubjectsOf(p.Subscribe)
+		info.Import = peerproto.SubjectsOf(p.Publish)
+		info.Export = peerproto.SubjectsOf(p.Subscribe)
 	}
 	return info
 }
@@ -184,7 +188,8 @@ func (r *Router) adoptNameLocked(from *route, name string, dynamic bool) bool {
 
 // renameLocked changes the cluster name, and closes the routes that were opened under the old one.
 func (r *Router) renameLocked(name string, dynamic bool, except *route) {
-	r.name, r.dynamic = name, dynamic
+	r.name = name
+	r.dynamic = dynamic
 	r.closeRoutesLocked(peer.ClusterNameConflict, func(rt *route) bool {
 		rt.renamed = true
 		return rt != except

@@ -107,8 +107,10 @@ func (c *Connect) checkPayload(flags byte, p []byte) (err *Error) {
 		return truncated("client ID")
 	}
 	if flags&flagWill != 0 {
-		if c.Will = new(Publish); c.Version == V5 {
-			if p, err = scanProperties(bytes.Clone(p), willProperties, c.Will); err != nil {
+		c.Will = new(Publish)
+		if c.Version == V5 {
+			p, err = scanProperties(bytes.Clone(p), willProperties, c.Will)
+			if err != nil {
 				return err
 			}
 		}
@@ -119,7 +121,8 @@ func (c *Connect) checkPayload(flags byte, p []byte) (err *Error) {
 			continue
 		}
 		var field []byte
-		if field, p, ok = cutField(p); !ok {
+		field, p, ok = cutField(p)
+		if !ok {
 			return truncated("the payload of CONNECT")
 		}
 		if flag == flagUser {
@@ -140,8 +143,11 @@ func (c *Connect) read311(body []byte) *Error {
 	if err := p.Unpack(bytes.NewBuffer(body)); err != nil {
 		return Errorf(Malformed, "error reading CONNECT: %v", err)
 	}
-	c.ClientID, c.CleanStart, c.KeepAlive = p.ClientIdentifier, p.CleanSession, p.Keepalive
-	c.User, c.Password = p.Username, string(p.Password)
+	c.ClientID = p.ClientIdentifier
+	c.CleanStart = p.CleanSession
+	c.KeepAlive = p.Keepalive
+	c.User = p.Username
+	c.Password = string(p.Password)
 	if p.WillFlag {
 		c.Will = &Publish{QoS: p.WillQos, Retain: p.WillRetain, Topic: []byte(p.WillTopic), Payload: p.WillMessage}
 	}
@@ -160,16 +166,26 @@ func (c *Connect) read5(body []byte) *Error {
 	if err := p.Unpack(bytes.NewBuffer(body)); err != nil {
 		return Errorf(Malformed, "error reading CONNECT: %v", err)
 	}
-	c.ClientID, c.CleanStart, c.KeepAlive = p.ClientID, p.CleanStart, p.KeepAlive
-	c.User, c.Password = p.Username, string(p.Password)
+	c.ClientID = p.ClientID
+	c.CleanStart = p.CleanStart
+	c.KeepAlive = p.KeepAlive
+	c.User = p.Username
+	c.Password = string(p.Password)
 	if w := c.Will; w != nil {
-		w.QoS, w.Retain, w.Topic, w.Payload = p.WillQOS, p.WillRetain, []byte(p.WillTopic), p.WillMessage
+		w.Topic = []byte(p.WillTopic)
+		w.QoS = p.WillQOS
+		w.Retain = p.WillRetain
+		w.Payload = p.WillMessage
 		c.WillDelay = valueOr(p.WillProperties.WillDelayInterval, 0)
 	}
 	o := p.Properties
-	c.SessionExpiry, c.ReceiveMaximum = valueOr(o.SessionExpiryInterval, 0), valueOr(o.ReceiveMaximum, math.MaxUint16)
-	c.MaxPacketSize, c.TopicAliasMaximum = valueOr(o.MaximumPacketSize, 0), valueOr(o.TopicAliasMaximum, 0)
-	c.RequestResponseInfo, c.AuthMethod, c.AuthData = valueOr(o.RequestResponseInfo, 0) == 1, o.AuthMethod, o.AuthData
+	c.SessionExpiry = valueOr(o.SessionExpiryInterval, 0)
+	c.ReceiveMaximum = valueOr(o.ReceiveMaximum, math.MaxUint16)
+	c.MaxPacketSize = valueOr(o.MaximumPacketSize, 0)
+	c.TopicAliasMaximum = valueOr(o.TopicAliasMaximum, 0)
+	c.RequestResponseInfo = valueOr(o.RequestResponseInfo, 0) == 1
+	c.AuthMethod = o.AuthMethod
+	c.AuthData = o.AuthData
 	if c.AuthMethod == "" && c.AuthData != nil {
 		return Errorf(ProtocolError, "authentication data without a method")
 	}

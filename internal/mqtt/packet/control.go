@@ -58,11 +58,13 @@ func ReadUnsubscribe(v Version, body []byte) (id uint16, filters []string, err *
 	if v == V5 {
 		p := v5.Unsubscribe{Properties: new(v5.Properties)}
 		unpackErr = p.Unpack(bytes.NewBuffer(body))
-		id, filters = p.PacketID, p.Topics
+		id = p.PacketID
+		filters = p.Topics
 	} else {
 		p := v3.UnsubscribePacket{FixedHeader: v3.FixedHeader{RemainingLength: len(body)}}
 		unpackErr = p.Unpack(bytes.NewBuffer(body))
-		id, filters = p.MessageID, p.Topics
+		id = p.MessageID
+		filters = p.Topics
 	}
 	if unpackErr != nil {
 		return 0, nil, Errorf(Malformed, "error reading UNSUBSCRIBE: %v", unpackErr)
@@ -78,12 +80,16 @@ func checkFilters(v Version, t Type, body []byte) (err *Error) {
 	if binary.BigEndian.Uint16(body) == 0 {
 		return errZeroID
 	}
-	rest, allowed, name := body[2:], unsubscribeProperties, "unsubscribe"
+	rest := body[2:]
+	allowed := unsubscribeProperties
+	name := "unsubscribe"
 	if t == TypeSubscribe {
-		allowed, name = subscribeProperties, "subscribe"
+		allowed = subscribeProperties
+		name = "subscribe"
 	}
 	if v == V5 {
-		if rest, err = scanProperties(rest, allowed, nil); err != nil {
+		rest, err = scanProperties(rest, allowed, nil)
+		if err != nil {
 			return err
 		}
 	}
@@ -92,7 +98,8 @@ func checkFilters(v Version, t Type, body []byte) (err *Error) {
 	}
 	for len(rest) > 0 && err == nil {
 		filter, after, ok := cutField(rest)
-		switch rest = after; {
+		rest = after
+		switch {
 		case !ok || t == TypeSubscribe && len(rest) == 0:
 			return truncated("topic filter")
 		case len(filter) == 0:
@@ -100,7 +107,8 @@ func checkFilters(v Version, t Type, body []byte) (err *Error) {
 		case !property.ValidString(filter):
 			return Errorf(Malformed, "invalid utf8 or null character in topic filter %.100q", filter)
 		case t == TypeSubscribe:
-			err, rest = checkOptions(v, rest[0]), rest[1:]
+			err = checkOptions(v, rest[0])
+			rest = rest[1:]
 		}
 	}
 	return err

@@ -51,23 +51,28 @@ func ReadHeader(p []byte) (Header, *Error) {
 		return h, errVarint
 	}
 	if n > 0 {
-		h.Start, h.Size = 1+n, 1+n+length
+		h.Start = 1 + n
+		h.Size = 1 + n + length
 	}
 	return h, nil
 }
 
 // Check reports whether a client may send a packet with this type, flags and length.
 func (h Header) Check(v Version) *Error {
-	flags, length, exact := byte(0), 0, v != V5
+	flags := byte(0)
+	length := 0
+	exact := v != V5
 	switch h.Type {
 	case TypePublish:
 		return nil
 	case TypePubrel:
-		flags, length = 2, 2
+		flags = 2
+		length = 2
 	case TypePuback, TypePubrec, TypePubcomp:
 		length = 2
 	case TypeSubscribe, TypeUnsubscribe:
-		flags, exact = 2, false
+		flags = 2
+		exact = false
 	case TypeConnect:
 		exact = false
 	case TypePingreq:
@@ -90,7 +95,8 @@ func (h Header) Check(v Version) *Error {
 // readVarint returns a variable byte integer and its size, which is 0 if p ends early and -1 after four bytes.
 func readVarint(p []byte) (value, size int) {
 	for i, c := range p {
-		if value |= int(c&127) << (7 * i); c < 128 {
+		value |= int(c&127) << (7 * i)
+		if c < 128 {
 			return value, i + 1
 		}
 		if i == 3 {

@@ -52,7 +52,8 @@ func scanProperties(p []byte, allowed propertySet, to *Publish) (rest []byte, er
 		seen |= bit
 		var value propertyValue
 		var ok bool
-		if list, ok = value.read(id, list[1:]); !ok {
+		list, ok = value.read(id, list[1:])
+		if !ok {
 			return nil, Errorf(Malformed, "property %#x is truncated or not valid UTF-8", id)
 		}
 		if err := value.check(id); err != nil {
@@ -80,7 +81,8 @@ func (v *propertyValue) read(id byte, p []byte) (rest []byte, ok bool) {
 		v.data, rest, ok = cutField(p)
 		return rest, ok
 	case v5.PropUser:
-		if v.key, p, ok = cutField(p); !ok || !property.ValidString(v.key) {
+		v.key, p, ok = cutField(p)
+		if !ok || !property.ValidString(v.key) {
 			return nil, false
 		}
 		fallthrough
@@ -118,9 +120,11 @@ func (v *propertyValue) check(id byte) *Error {
 func (p *Publish) set(id byte, v *propertyValue) {
 	switch s := &p.Properties; id {
 	case v5.PropPayloadFormat:
-		s.HasFormat, s.Format = true, byte(v.number)
+		s.HasFormat = true
+		s.Format = byte(v.number)
 	case v5.PropMessageExpiry:
-		s.HasExpiry, s.Expiry = true, v.number
+		s.HasExpiry = true
+		s.Expiry = v.number
 	case v5.PropContentType:
 		s.ContentType = v.data
 	case v5.PropResponseTopic:

@@ -22,7 +22,9 @@ type Publish struct {
 
 // Read decodes a packet into an empty p. body is the packet without its fixed header.
 func (p *Publish) Read(v Version, flags byte, body []byte) (err *Error) {
-	p.QoS, p.Retain, p.Dup = flags>>1&3, flags&1 != 0, flags&8 != 0
+	p.QoS = flags >> 1 & 3
+	p.Retain = flags&1 != 0
+	p.Dup = flags&8 != 0
 	if p.QoS == 3 {
 		return Errorf(Malformed, "QoS=3 is invalid in MQTT")
 	}
@@ -30,14 +32,17 @@ func (p *Publish) Read(v Version, flags byte, body []byte) (err *Error) {
 		return Errorf(Malformed, "the DUP flag must be 0 with QoS=0")
 	}
 	var ok bool
-	if p.Topic, body, ok = cutField(body); !ok {
+	p.Topic, body, ok = cutField(body)
+	if !ok {
 		return truncated("topic")
 	}
 	if p.QoS > 0 {
 		if len(body) < 2 {
 			return truncated("packet identifier")
 		}
-		if p.ID, body = binary.BigEndian.Uint16(body), body[2:]; p.ID == 0 {
+		p.ID = binary.BigEndian.Uint16(body)
+		body = body[2:]
+		if p.ID == 0 {
 			return Errorf(ProtocolError, "with QoS=%d, packet identifier cannot be 0", p.QoS)
 		}
 	}
@@ -85,7 +90,8 @@ func (p *Publish) Append(dst []byte, v Version) []byte {
 		dst = binary.BigEndian.AppendUint16(dst, p.ID)
 	}
 	if v == V5 {
-		if dst = appendVarint(dst, properties); properties > 0 {
+		dst = appendVarint(dst, properties)
+		if properties > 0 {
 			dst = p.appendProperties(dst)
 		}
 	}
@@ -94,7 +100,8 @@ func (p *Publish) Append(dst []byte, v Version) []byte {
 
 // ReadAck decodes the body of a PUBACK, PUBREC, PUBREL or PUBCOMP whose header has passed its check.
 func ReadAck(body []byte) (id uint16, code Code, err *Error) {
-	if id = binary.BigEndian.Uint16(body); id == 0 {
+	id = binary.BigEndian.Uint16(body)
+	if id == 0 {
 		return 0, 0, errZeroID
 	}
 	code, err = readReason(body[2:], ackProperties)

@@ -67,7 +67,8 @@ func AppendBlock(dst []byte, qos byte, retain bool, s *Set, now time.Time) []byt
 	if retain {
 		dst = append(dst, '0'+(qos<<1|1))
 	}
-	if dst = append(dst, crlf...); s != nil {
+	dst = append(dst, crlf...)
+	if s != nil {
 		dst = s.AppendFields(dst, now)
 	}
 	return append(dst, crlf...)
@@ -173,12 +174,15 @@ func (s *Set) Read(block []byte, now time.Time) (live bool) {
 			}
 		case Expires:
 			if at, err := strconv.ParseInt(string(value), 10, 64); err == nil {
-				s.HasExpiry, absolute, live = true, true, at >= now.Unix()
+				s.HasExpiry = true
+				absolute = true
+				live = at >= now.Unix()
 				s.Expiry = uint32(min(max(at, now.Unix())-now.Unix(), math.MaxUint32))
 			}
 		case ttl:
 			if seconds, ok := parseTTL(string(value)); ok && !absolute {
-				s.HasExpiry, s.Expiry = true, seconds
+				s.HasExpiry = true
+				s.Expiry = seconds
 			}
 		case ResponseTopic:
 			if ValidString(value) && !bytes.ContainsAny(value, "+#") {

@@ -74,13 +74,17 @@ func newAccount(m *Manager, name string) (*account, error) {
 	}
 	if m.config.Domain != nil {
 		var sessions string
-		if a.domain, sessions = m.config.Domain(name); sessions != "" {
+		a.domain, sessions = m.config.Domain(name)
+		if sessions != "" {
 			a.sessions += sessions + "."
 		}
 	}
-	a.mu.live, a.mu.claimed = make(map[string]*Session), make(map[string]semaphore)
-	a.mu.takeovers, a.mu.receivers = make(map[string]time.Time), make(map[uint32]receiver)
-	a.mu.shares, a.mu.lastTag = make(map[string]*shareGroup), firstDeliveryTag
+	a.mu.live = make(map[string]*Session)
+	a.mu.claimed = make(map[string]semaphore)
+	a.mu.takeovers = make(map[string]time.Time)
+	a.mu.receivers = make(map[uint32]receiver)
+	a.mu.shares = make(map[string]*shareGroup)
+	a.mu.lastTag = firstDeliveryTag
 	a.api.init(a)
 	a.retained.init(a)
 	a.sweeper.account = a
@@ -121,7 +125,8 @@ func (a *account) prepare() error {
 	}
 	a.receiptsChecked.Store(false)
 	a.verified.Store(true)
-	if a.sweeper.next.Store(0); !a.ready.Swap(true) {
+	a.sweeper.next.Store(0)
+	if !a.ready.Swap(true) {
 		go a.sweeper.sweep()
 	}
 	return nil

@@ -53,7 +53,8 @@ type call struct {
 }
 
 func (c *apiClient) init(a *account) {
-	c.account, c.replyPrefix = a, responsePrefix+a.manager.node+"."
+	c.account = a
+	c.replyPrefix = responsePrefix + a.manager.node + "."
 	c.lastID.Store(rand.Uint64() >> 16) // responses to an earlier process must not match
 	c.mu.calls = make(map[uint64]call)
 }
@@ -125,7 +126,9 @@ func (c *apiClient) send(b *batch) {
 	if cap(b.memory) <= maxPooledBatch {
 		clear(b.messages)
 		clear(b.requests)
-		b.messages, b.requests, b.memory = b.messages[:0], b.requests[:0], b.memory[:0]
+		b.messages = b.messages[:0]
+		b.requests = b.requests[:0]
+		b.memory = b.memory[:0]
 		batches.Put(b)
 	}
 }

@@ -122,11 +122,16 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 			return nil, fmt.Errorf("discarding session %q: %w", s.id, err)
 		}
 	default:
-		previous, next = stored, stored.clone()
-		next.Resumed, next.Disconnected, next.Will, next.Unacked = true, time.Time{}, nil, nil
+		previous = stored
+		next = stored.clone()
+		next.Resumed = true
+		next.Disconnected = time.Time{}
+		next.Will = nil
+		next.Unacked = nil
 	}
 	next.setExpiry(req.Expiry)
-	if seq, err = a.storeRecord(next, seq); err != nil {
+	seq, err = a.storeRecord(next, seq)
+	if err != nil {
 		return nil, err
 	}
 	s.seq.Store(seq)
@@ -226,7 +231,8 @@ func (s *Session) finish(d Disconnection) error {
 		return errors.Join(a.discard(next, held), a.deleteMessage(sessionStream, s.seq.Load()))
 	}
 	if will != nil {
-		will.Due, next.Will = next.Disconnected.Add(will.delay), will
+		next.Will = will
+		will.Due = next.Disconnected.Add(will.delay)
 	}
 	if s.membersOutdated() {
 		_ = s.storeMembers() // a failure of JetStream is reported below

@@ -157,7 +157,8 @@ func (d *draft) addFilter(f *filterEntry) (err error) {
 	stays := old != nil && (old.qos > 0 || f.qos == 0)
 	switch {
 	case stays && f.qos > 0:
-		f.page, f.options.Since = old.page, old.options.Since
+		f.page = old.page
+		f.options.Since = old.options.Since
 	case stays:
 		f.page = old.page
 	case !d.reserveInRecord(f):
@@ -238,7 +239,8 @@ func (d *draft) choosePage(f *filterEntry) (err error) {
 	if !p.accepts(f, maxSize) || !d.reserve(2*filterSize(p.key)+consumerOverhead, 2) {
 		return errRecordFull
 	}
-	d.pages[p.key], f.page = p, p.key
+	d.pages[p.key] = p
+	f.page = p.key
 	return nil
 }
 
@@ -284,7 +286,9 @@ func (d *draft) remove(sub Subscription) {
 // applyPage makes the consumer of a page, and its entry in the record, match its filters. The commit deletes a
 // consumer that is no longer needed.
 func (d *draft) applyPage(p *page) error {
-	s, r, subjects := d.session, d.record, p.consumerSubjects()
+	s := d.session
+	r := d.record
+	subjects := p.consumerSubjects()
 	switch {
 	case len(p.filters) == 0:
 		delete(r.Subs, p.key)
@@ -322,7 +326,9 @@ func (s *Session) change(edit func(d *draft)) error {
 // commit stores a draft and makes it the state of the session. It deletes the consumers that are no longer needed, and
 // with listen it subscribes to the new ones.
 func (s *Session) commit(d *draft, listen bool) (err error) {
-	a, old, next := s.account, s.record, d.record
+	a := s.account
+	old := s.record
+	next := d.record
 	if err := s.store(d); err != nil {
 		for key, config := range next.Consumers {
 			if conflict(err) && old.Consumers[key] != config {

@@ -124,7 +124,8 @@ func appendHeldHeader(dst []byte, m *Message, user string, responseOnly bool) []
 		flags |= 8
 	}
 	dst = appendField(append(dst, header.VersionLine...), property.Pub, "2"+strconv.FormatUint(flags, 16))
-	if dst = appendField(dst, fieldSubject, m.Subject); len(m.Reply) > 0 {
+	dst = appendField(dst, fieldSubject, m.Subject)
+	if len(m.Reply) > 0 {
 		dst = appendField(dst, fieldReply, m.Reply)
 	}
 	if user != "" {
@@ -184,7 +185,8 @@ func appendRetainedHeader(dst []byte, topic string, qos uint8, cleared bool, nod
 		flags = "-" + flags
 	}
 	dst = appendField(appendField(append(dst, header.VersionLine...), fieldTopic, topic), fieldFlags, flags)
-	if dst = appendField(dst, fieldNode, node); user != "" {
+	dst = appendField(dst, fieldNode, node)
+	if user != "" {
 		dst = appendField(dst, fieldUser, user)
 	}
 	return dst
@@ -199,7 +201,8 @@ func decodeRetained(name string, block, body []byte) (m retainedMessage, ok bool
 		m.cleared = true
 	case len(text) > 0:
 		var err error
-		if flags, err = strconv.ParseUint(string(text), 16, 8); err != nil {
+		flags, err = strconv.ParseUint(string(text), 16, 8)
+		if err != nil {
 			return m, false
 		}
 	default:
@@ -207,7 +210,9 @@ func decodeRetained(name string, block, body []byte) (m retainedMessage, ok bool
 		if json.Unmarshal(body, &old) != nil {
 			return m, false
 		}
-		flags, m.payload, m.cleared = uint64(old.Flags), old.Payload, len(old.Payload) == 0
+		flags = uint64(old.Flags)
+		m.payload = old.Payload
+		m.cleared = len(old.Payload) == 0
 		m.header = append(appendRetainedHeader(nil, "", old.Flags>>1&3, m.cleared, old.Origin, old.Source), crlf...)
 	}
 	m.qos = uint8(flags >> 1 & 3)
@@ -245,7 +250,8 @@ func parseAck(reply []byte) (info ackInfo, ok bool) {
 // appendSentHeader appends the header block of the journal record of an outgoing QoS 2 message for a user.
 func appendSentHeader(dst []byte, o *outgoing, user string) []byte {
 	dst = appendField(append(dst, header.VersionLine...), fieldSent, strconv.Itoa(int(o.ID)))
-	if dst = appendField(dst, fieldSubject, o.Subject); o.ack != "" {
+	dst = appendField(dst, fieldSubject, o.Subject)
+	if o.ack != "" {
 		dst = appendField(dst, fieldAck, o.ack)
 	}
 	if o.original != nil {
@@ -269,8 +275,12 @@ func decodeJournal(block, payload []byte) *outgoing {
 	if o.ID != 0 {
 		return o
 	}
-	o.ID, o.phase, o.Retain = parseID(field(block, fieldSent)), ready, header.Has(block, fieldRetain)
-	o.Subject, o.Header, o.Payload = header.Get(block, fieldSubject), block, payload
+	o.ID = parseID(field(block, fieldSent))
+	o.phase = ready
+	o.Retain = header.Has(block, fieldRetain)
+	o.Subject = header.Get(block, fieldSubject)
+	o.Header = block
+	o.Payload = payload
 	o.original = header.Get(block, fieldMapped)
 	if ack := header.Get(block, fieldAck); sendable(ack) {
 		if _, ok := parseAck(ack); ok {

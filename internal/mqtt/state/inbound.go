@@ -177,7 +177,8 @@ func (s *Session) completeLocked(op *operation, err error) {
 	if op.err == nil {
 		op.err = err
 	}
-	if op.waiting--; op.waiting == 0 && op.err == nil && op.stored != nil {
+	op.waiting--
+	if op.waiting == 0 && op.err == nil && op.stored != nil {
 		stored := op.stored
 		op.stored = nil
 		stored()
@@ -185,7 +186,8 @@ func (s *Session) completeLocked(op *operation, err error) {
 	in := &s.in
 	for in.first != nil && in.first.waiting == 0 {
 		op := in.first
-		if in.first = op.next; in.first == nil {
+		in.first = op.next
+		if in.first == nil {
 			in.last = nil
 		}
 		in.count--
@@ -234,7 +236,8 @@ func (s *Session) hold(m *Message) netio.Status {
 	case used:
 		op.reason = IdentifierInUse
 	case op.reason == Success:
-		if s.openLocked(m.ID); s.activeLocked() {
+		s.openLocked(m.ID)
+		if s.activeLocked() {
 			s.storeHeldLocked(appendHeldHeader(nil, m, s.publisher(), denied), bytes.Clone(m.Payload), op)
 		}
 	}
@@ -297,7 +300,8 @@ func (s *Session) heldSubject(id uint16) string {
 func (s *Session) addHeldLocked(id uint16, h *heldMessage, block, payload []byte) {
 	in := &s.in
 	if size := len(block) + len(payload); len(in.held) < maxCachedHeld && in.heldBytes+size <= maxCachedHeldBytes {
-		h.header, h.payload = block, payload
+		h.header = block
+		h.payload = payload
 		in.heldBytes += size
 	}
 	put(&in.held, id, h)
@@ -306,7 +310,8 @@ func (s *Session) addHeldLocked(id uint16, h *heldMessage, block, payload []byte
 
 func (s *Session) uncacheLocked(h *heldMessage) {
 	s.in.heldBytes -= len(h.header) + len(h.payload)
-	h.header, h.payload = nil, nil
+	h.header = nil
+	h.payload = nil
 }
 
 func (s *Session) removeHeldLocked(id uint16) {
@@ -331,7 +336,8 @@ func (s *Session) release(id uint16) netio.Status {
 	case h.storing:
 		s.failLocked(fmt.Errorf("%w: QoS2 PUBREL (pi=%d) received before its PUBREC was sent", ErrProtocol, id))
 	case !h.releasing && s.activeLocked():
-		h.releasing, op.final = true, true
+		h.releasing = true
+		op.final = true
 		held = storedMessage{Seq: h.seq, Header: h.header, Data: h.payload}
 	}
 	s.mu.Unlock()
@@ -352,7 +358,8 @@ func (s *Session) publishHeld(held *storedMessage, op *operation) (err error) {
 	}
 	if held.Header == nil {
 		s.detach()
-		if held, err = a.loadMessage(heldStream, messageQuery{Last: s.heldSubject(op.id)}); err != nil {
+		held, err = a.loadMessage(heldStream, messageQuery{Last: s.heldSubject(op.id)})
+		if err != nil {
 			return pipelineError(op.id, err)
 		}
 	}
@@ -378,7 +385,8 @@ func (s *Session) publishHeld(held *storedMessage, op *operation) (err error) {
 	op.stored = func() {
 		op.waiting++
 		s.deleteLocked(heldStream, held.Seq, func(err error) {
-			if s.removeHeldLocked(op.id); err == nil {
+			s.removeHeldLocked(op.id)
+			if err == nil {
 				s.deleteReceiptsLocked(op.receipts)
 			}
 			s.completeLocked(op, err)

@@ -22,7 +22,8 @@ func (n *indexNode) set(name string, m *retainedMessage) (previous *retainedMess
 	if more {
 		previous = child.set(rest, m)
 	} else {
-		previous, child.message = child.message, m
+		previous = child.message
+		child.message = m
 	}
 	if child.message == nil && len(child.children) == 0 {
 		delete(n.children, token)

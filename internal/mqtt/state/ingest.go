@@ -91,7 +91,9 @@ func (in *ingest) Refused() {
 
 // storeLocked adds the request that stores m in the message stream of a to b.
 func (in *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
-	s, op, own := in.session, in.op, in.session.account
+	s := in.session
+	op := in.op
+	own := in.session.account
 	block := a.appendMessageFields(b.scratch[:0], m.Header(), in.qos, in.retain)
 	if s.level >= 5 && a == own && !header.Has(m.Header(), property.Origin) {
 		block = appendField(block, property.Origin, s.hash)
@@ -130,7 +132,8 @@ func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool)
 	if len(block) == len(dst)-start+len(crlf) && bytes.HasPrefix(block, dst[start:]) {
 		return dst // there are no properties
 	}
-	if dst = appendProperties(dst, block); a.messageTTL.Load() {
+	dst = appendProperties(dst, block)
+	if a.messageTTL.Load() {
 		dst = appendTTL(dst, block, a.manager.now())
 	}
 	return dst
@@ -150,8 +153,10 @@ func (a *account) appendRetainedBlock(
 	dst []byte, name string, block []byte, qos uint8, cleared bool, user string,
 ) []byte {
 	m := a.manager
-	if dst = appendRetainedHeader(dst, m.config.Topic(name), qos, cleared, m.node, user); !cleared {
-		if dst = appendProperties(dst, block); a.retainedTTL.Load() {
+	dst = appendRetainedHeader(dst, m.config.Topic(name), qos, cleared, m.node, user)
+	if !cleared {
+		dst = appendProperties(dst, block)
+		if a.retainedTTL.Load() {
 			dst = appendTTL(dst, block, m.now())
 		}
 	}
@@ -165,7 +170,8 @@ func (s *Session) retainLocked(op *operation, subject, block, payload []byte, qo
 	op.waiting++
 	a.retained.beginWrite()
 	s.requestLocked("MS", retainedPrefix, subject, block, payload, func(_ []byte, err error) {
-		if a.retained.endWrite(); err != nil {
+		a.retained.endWrite()
+		if err != nil {
 			s.conn.Errorf("unable to store retained message for account %q, subject %q: %v", a.name, name, err)
 		}
 		s.completeLocked(op, err)

@@ -168,7 +168,8 @@ func (a *account) apiSubject(operation string) string {
 func (a *account) call(kind, operation string, request, result any) (err error) {
 	var body []byte
 	if request != nil {
-		if body, err = json.Marshal(request); err != nil {
+		body, err = json.Marshal(request)
+		if err != nil {
 			return err
 		}
 	}

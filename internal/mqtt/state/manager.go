@@ -119,7 +119,8 @@ func (m *Manager) account(name string) (*account, error) {
 	if m.closing.Load() {
 		err = errShutdown
 	} else if a == nil {
-		if a, err = newAccount(m, name); err == nil {
+		a, err = newAccount(m, name)
+		if err == nil {
 			m.mu.accounts[name] = a
 		}
 	}

@@ -146,7 +146,8 @@ func (s *Session) pumpLocked() {
 
 func shift(list *[]*outgoing) *outgoing {
 	o := (*list)[0]
-	if (*list)[0], *list = nil, (*list)[1:]; len(*list) == 0 {
+	(*list)[0], *list = nil, (*list)[1:]
+	if len(*list) == 0 {
 		*list = nil
 	}
 	return o
@@ -165,7 +166,8 @@ func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
 			s.finishLocked(o)
 			return true
 		}
-		if o.ID = out.nextID(); o.ID == 0 {
+		o.ID = out.nextID()
+		if o.ID == 0 {
 			return false
 		}
 		out.byID[o.ID] = o
@@ -173,7 +175,8 @@ func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
 	o.admitted = true
 	out.admitted++
 	out.sending = append(out.sending, o)
-	if o.phase = ready; o.QoS == 2 && o.journal == 0 {
+	o.phase = ready
+	if o.QoS == 2 && o.journal == 0 {
 		s.journalLocked(o)
 	}
 	return true
@@ -184,7 +187,9 @@ func (s *Session) transmitLocked(o *outgoing, now time.Time) {
 	case o.phase != ready:
 	case s.writePublishLocked(&o.Delivery) && o.QoS > 0:
 		s.out.lastOrder++
-		o.phase, o.sentAt, o.order = sent, now, s.out.lastOrder
+		o.phase = sent
+		o.sentAt = now
+		o.order = s.out.lastOrder
 	default:
 		s.finishLocked(o)
 	}
@@ -198,13 +203,17 @@ func (s *Session) journalLocked(o *outgoing) {
 	proceed := func(_ []byte, err error) {
 		if err != nil && (o.ack != "" || o.journal == 0) { // without o.ack, the consumer is being deleted
 			s.failLocked(pipelineError(o.ID, err))
-		} else if o.ack = ""; o.phase == storing {
+			return
+		}
+		o.ack = ""
+		if o.phase == storing {
 			o.phase = ready
 		}
 	}
 	block := appendSentHeader(nil, o, s.user())
 	s.requestLocked("MS", s.journalSubject(), nil, block, o.Payload, func(body []byte, err error) {
-		switch o.journal, err = storedSequence(body, err); {
+		o.journal, err = storedSequence(body, err)
+		switch {
 		case err == nil && s.superseded(): // the other server may not have seen it, and gets the consumer's message
 			s.deleteLocked(outStream, o.journal, func(error) {})
 		case err == nil && o.ack != "":
@@ -218,7 +227,8 @@ func (s *Session) journalLocked(o *outgoing) {
 // finishLocked ends a delivery. Its identifier stays in use until its journal record is deleted.
 func (s *Session) finishLocked(o *outgoing) {
 	out := s.out
-	if o.phase = finished; o.ack != "" {
+	o.phase = finished
+	if o.ack != "" {
 		s.batchLocked().publish(o.ack, ackDone)
 	}
 	if o.admitted {
@@ -232,7 +242,8 @@ func (s *Session) finishLocked(o *outgoing) {
 		return
 	}
 	s.deleteLocked(outStream, o.journal, func(err error) {
-		if delete(out.byID, o.ID); err != nil {
+		delete(out.byID, o.ID)
+		if err != nil {
 			s.failLocked(pipelineError(o.ID, err))
 		}
 	})
@@ -267,7 +278,9 @@ func (s *Session) releaseOutgoingLocked(o *outgoing) {
 		s.out.queue = slices.DeleteFunc(s.out.queue, func(other *outgoing) bool { return other == o })
 		s.out.pausedAt = min(s.out.pausedAt, len(s.out.queue))
 	}
-	o.phase, o.Header, o.Payload = releasing, nil, nil
+	o.phase = releasing
+	o.Header = nil
+	o.Payload = nil
 	s.out.releases = append(s.out.releases, o)
 	send := func(err error) {
 		if err != nil {
@@ -280,7 +293,8 @@ func (s *Session) releaseOutgoingLocked(o *outgoing) {
 	block := append(appendField([]byte(header.VersionLine), fieldPubRel, strconv.Itoa(int(o.ID))), crlf...)
 	s.requestLocked("MS", s.journalSubject(), nil, block, nil, func(body []byte, err error) {
 		message := o.journal
-		if o.journal, err = storedSequence(body, err); err != nil || message == 0 {
+		o.journal, err = storedSequence(body, err)
+		if err != nil || message == 0 {
 			send(err)
 		} else {
 			s.deleteLocked(outStream, message, send)
@@ -293,7 +307,8 @@ func (s *Session) releaseOutgoingLocked(o *outgoing) {
 func (s *Session) writeReleasesLocked() {
 	for out := s.out; len(out.releases) > 0 && out.releases[0].phase == releasable; {
 		o := shift(&out.releases)
-		o.phase, o.sentAt = released, s.account.manager.now()
+		o.phase = released
+		o.sentAt = s.account.manager.now()
 		s.writeAckLocked(PubRel, o.ID, Success)
 	}
 }
@@ -314,8 +329,11 @@ func (s *Session) armLocked(after time.Duration) {
 func (s *Session) tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out, now, ackWait := s.out, s.account.manager.now(), s.ackWaitLocked()
-	if out.armed = false; !s.activeLocked() {
+	out := s.out
+	now := s.account.manager.now()
+	ackWait := s.ackWaitLocked()
+	out.armed = false
+	if !s.activeLocked() {
 		return
 	}
 	for _, o := range out.byOrigin {
@@ -332,7 +350,9 @@ func (s *Session) tick() {
 				next = min(next, wait)
 				continue
 			}
-			if o.sentAt, o.Dup = now, true; o.phase == released {
+			o.sentAt = now
+			o.Dup = true
+			if o.phase == released {
 				s.writeAckLocked(PubRel, o.ID, Success)
 			} else if !s.writePublishLocked(&o.Delivery) {
 				s.finishLocked(o)

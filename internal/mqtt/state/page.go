@@ -118,7 +118,8 @@ func (p *page) consumerSubjects() (subjects []string) {
 // withFilters returns the full configuration of a page's consumer. The one in the session's record matches nothing.
 func (c *consumerConfig) withFilters(subjects []string) *consumerConfig {
 	full := *c
-	full.Filter, full.Filters = "", subjects
+	full.Filter = ""
+	full.Filters = subjects
 	return &full
 }
 

@@ -95,7 +95,8 @@ func (a *account) sweepReceipts() (err error) {
 			return false
 		}
 		var obsolete bool
-		if obsolete, err = a.receiptIsObsolete(m.Subject); obsolete {
+		obsolete, err = a.receiptIsObsolete(m.Subject)
+		if obsolete {
 			err = a.deleteMessage(messageStream, m.Seq)
 		}
 		return err == nil

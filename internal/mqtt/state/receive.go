@@ -40,7 +40,9 @@ func newOutgoing(consumer string, m *broker.Message) (*outgoing, ackInfo) {
 	}
 	data := append(append(make([]byte, 0, len(name)+len(m.Payload)), name...), m.Payload...)
 	o := &outgoing{origin: origin{consumer, info.streamSeq}, ack: string(m.Reply)}
-	o.Subject, o.Header, o.Payload = data[:len(name)], data[len(name):][:m.HeaderSize], data[len(name)+m.HeaderSize:]
+	o.Subject = data[:len(name)]
+	o.Header = data[len(name):][:m.HeaderSize]
+	o.Payload = data[len(name)+m.HeaderSize:]
 	o.QoS, o.Retain, _ = property.Published(o.Header)
 	o.QoS = max(o.QoS, 1)
 	return o, info
@@ -151,7 +153,8 @@ func (s *Session) acceptLocked(o *outgoing) {
 		out.queue = append(out.queue, o)
 		return
 	}
-	if out.untransformed = append(out.untransformed, o); !out.transforming {
+	out.untransformed = append(out.untransformed, o)
+	if !out.transforming {
 		out.transforming = true
 		go s.transformQueued()
 	}
@@ -227,7 +230,9 @@ func (o *outgoing) split(outputs []transform.Message) []*outgoing {
 		if !bytes.Equal(output.Subject, original) {
 			part.original = original
 		}
-		part.Subject, part.Header, part.Payload = output.Subject, output.Header, output.Payload
+		part.Subject = output.Subject
+		part.Header = output.Header
+		part.Payload = output.Payload
 		parts[i] = part
 	}
 	return parts

@@ -104,8 +104,10 @@ func validLiteral(name string) bool { return validFilter(name) && !subject.HasWi
 // clone returns a copy whose maps may be changed.
 func (r *record) clone() *record {
 	c := *r
-	c.Subs, c.Consumers = maps.Clone(r.Subs), maps.Clone(r.Consumers)
-	c.Options, c.Shares = maps.Clone(r.Options), maps.Clone(r.Shares)
+	c.Subs = maps.Clone(r.Subs)
+	c.Consumers = maps.Clone(r.Consumers)
+	c.Options = maps.Clone(r.Options)
+	c.Shares = maps.Clone(r.Shares)
 	return &c
 }
 
@@ -179,7 +181,9 @@ func JSONSize(text string) int {
 }
 
 func (r *record) setExpiry(seconds uint32) {
-	if r.Clean, r.Expiry = seconds == 0, seconds; seconds == NeverExpires {
+	r.Clean = seconds == 0
+	r.Expiry = seconds
+	if seconds == NeverExpires {
 		r.Expiry = 0
 	}
 }

@@ -63,7 +63,8 @@ func (s *Session) resume(previous *record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.started = true
-	if s.countRecoveredLocked(origin{}); out.recovery != nil {
+	s.countRecoveredLocked(origin{})
+	if out.recovery != nil {
 		s.account.manager.wheel.Arm(&r.timer, recoveryTimeout, func(time.Time) {
 			go func() {
 				s.mu.Lock()
@@ -143,7 +144,8 @@ func (s *Session) loadJournal() error {
 			obsolete = append(obsolete, m.Seq)
 			return true
 		}
-		o.journal, latest[o.ID] = m.Seq, o
+		latest[o.ID] = o
+		o.journal = m.Seq
 		list = append(list, o)
 		return true
 	})
@@ -166,7 +168,8 @@ func (s *Session) loadJournal() error {
 	out := s.out
 	for _, o := range list {
 		out.lastOrder++
-		o.order, out.byID[o.ID] = out.lastOrder, o
+		out.byID[o.ID] = o
+		o.order = out.lastOrder
 		if o.phase == released {
 			o.admitted = true
 			out.admitted++
@@ -198,7 +201,8 @@ func (s *Session) acknowledgeJournaled(list []*outgoing) error {
 		state, known := consumers[name]
 		if !known {
 			var err error
-			if state, err = s.account.consumerInfo(messageStream, name); err != nil {
+			state, err = s.account.consumerInfo(messageStream, name)
+			if err != nil {
 				return err
 			}
 			consumers[name] = state
@@ -208,7 +212,8 @@ func (s *Session) acknowledgeJournaled(list []*outgoing) error {
 		} else if state != nil {
 			acks = append(acks, o.ack)
 		}
-		o.origin.seq, o.ack = info.streamSeq, ""
+		o.origin.seq = info.streamSeq
+		o.ack = ""
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,7 +247,9 @@ func (s *Session) restoreRetained(unacked []unackedRecord) error {
 				continue
 			}
 			if u.ID != 0 && s.out.byID[u.ID] == nil {
-				o.ID, o.Dup, s.out.byID[u.ID] = u.ID, true, o
+				s.out.byID[u.ID] = o
+				o.ID = u.ID
+				o.Dup = true
 			}
 			s.out.queue = append(s.out.queue, o)
 		}
@@ -293,7 +300,10 @@ func (s *Session) restoreLocked(o *outgoing, info ackInfo) {
 	id := r.ids[o.origin]
 	delete(r.ids, o.origin)
 	if reserved := out.byID[id]; reserved != nil && reserved.Subject == nil && reserved.phase == queued {
-		o.ID, o.Dup, o.QoS, out.byID[id] = id, true, 1, o
+		out.byID[id] = o
+		o.ID = id
+		o.Dup = true
+		o.QoS = 1
 	} else {
 		o.Dup = info.deliveries > 1 && !r.complete && o.QoS == 1
 	}
@@ -347,7 +357,8 @@ func (s *Session) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.out
-	if s.paused = false; out == nil || !s.activeLocked() {
+	s.paused = false
+	if out == nil || !s.activeLocked() {
 		return
 	}
 	now := s.account.manager.now()
@@ -365,7 +376,8 @@ func (s *Session) Start() {
 		}
 		return o.QoS == 0
 	})
-	out.queue, out.retained = slices.Insert(out.queue, min(out.pausedAt, len(out.queue)), acknowledged...), nil
+	out.queue = slices.Insert(out.queue, min(out.pausedAt, len(out.queue)), acknowledged...)
+	out.retained = nil
 	s.flushLocked()
 }
 

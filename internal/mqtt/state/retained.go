@@ -52,7 +52,10 @@ type retainedFeed struct {
 	broken   bool   // a delivery was lost
 }
 
-func (r *retainedStore) init(a *account) { r.account, r.restarting = a, make(semaphore, 1) }
+func (r *retainedStore) init(a *account) {
+	r.account = a
+	r.restarting = make(semaphore, 1)
+}
 
 func (r *retainedStore) beginWrite() {
 	r.mu.Lock()
@@ -107,7 +110,8 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 		DeliverPolicy:  "all", AckPolicy: "none", ReplayPolicy: "instant",
 		InactiveThreshold: 5 * time.Minute, FlowControl: true, Heartbeat: time.Minute,
 	}}
-	if feed.tag, err = a.listen(feed.config.DeliverSubject, "", feed); err != nil {
+	feed.tag, err = a.listen(feed.config.DeliverSubject, "", feed)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := a.createConsumer(retainedStream, feed.config); err != nil {
@@ -115,7 +119,8 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 		return nil, err
 	}
 	r.mu.Lock()
-	r.feed, r.audited = feed, a.manager.now()
+	r.feed = feed
+	r.audited = a.manager.now()
 	if old != nil {
 		old.broken = true
 		r.notifyLocked()
@@ -140,7 +145,8 @@ func (r *retainedStore) current() (*retainedFeed, error) {
 			return feed, nil
 		}
 		var err error
-		if feed, err = r.restart(feed); err != nil {
+		feed, err = r.restart(feed)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -161,13 +167,15 @@ func (f *retainedFeed) catchUp() bool {
 		var broken bool
 		// Pending records may be replaced before they are delivered, so the target is read again after a pause.
 		if r.await(func() bool {
-			received, broken = f.received, f.broken
+			received = f.received
+			broken = f.broken
 			return broken || received >= info.Delivered.Consumer+info.Pending
 		}, retryInterval) {
 			return !broken
 		}
 		if received != previous {
-			previous, progressed = received, m.now()
+			previous = received
+			progressed = m.now()
 		}
 	}
 	return false
@@ -224,7 +232,8 @@ func (f *retainedFeed) receive(m *broker.Message) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f.broken, f.received = f.broken || info.consumerSeq != f.received+1, info.consumerSeq
+	f.broken = f.broken || info.consumerSeq != f.received+1
+	f.received = info.consumerSeq
 	if valid && !record.cleared {
 		f.setLocked(name, &record)
 	} else {
@@ -236,7 +245,8 @@ func (f *retainedFeed) receive(m *broker.Message) {
 func (f *retainedFeed) setLocked(name string, m *retainedMessage) {
 	if m != nil {
 		if f.cached+len(m.payload) > maxCachedRetained {
-			m.header, m.payload = bytes.Clone(m.header), nil
+			m.header = bytes.Clone(m.header)
+			m.payload = nil
 		}
 		f.messages++
 		f.cached += len(m.payload)
@@ -266,7 +276,8 @@ func (f *retainedFeed) match(filter string, skip func(*retainedMessage) bool) ([
 			}
 			record, valid := decodeRetained(m.subject, stored.Header, stored.Data)
 			record.seq = stored.Seq
-			if m = &record; !valid || m.cleared {
+			m = &record
+			if !valid || m.cleared {
 				continue
 			}
 		}

@@ -98,7 +98,8 @@ func (s *Session) writeLocked() {
 	if o == nil {
 		return
 	}
-	s.output, o.buffers[0] = nil, o.packets
+	s.output = nil
+	o.buffers[0] = o.packets
 	if len(o.packets) > 0 {
 		s.conn.Target().Outbox().Send(o.buffers[:], o.traffic, nil)
 	}
@@ -139,7 +140,8 @@ func (s *Session) writeAckLocked(kind Ack, id uint16, reason Reason) {
 func (s *Session) writePublishLocked(d *Delivery) bool {
 	o := s.outputLocked()
 	before := len(o.packets)
-	if o.packets = s.client.AppendPublish(o.packets, d); len(o.packets) == before {
+	o.packets = s.client.AppendPublish(o.packets, d)
+	if len(o.packets) == before {
 		return false
 	}
 	o.traffic.Add(outbox.Traffic{Messages: 1, Bytes: int64(len(d.Payload))})

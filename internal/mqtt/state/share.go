@@ -148,7 +148,8 @@ func (a *account) shareConfig(key string) *consumerConfig {
 	id := hash(key, 16)
 	config := a.durableConfig(mqttcopy.ShareConsumer+id, messagePrefix+filter, "$MQTT.share."+id)
 	if parent, ok := topic.Parent(filter); ok {
-		config.Filter, config.Filters = "", []string{config.Filter, messagePrefix + parent}
+		config.Filters = []string{config.Filter, messagePrefix + parent}
+		config.Filter = ""
 	}
 	config.DeliverGroup = name
 	return config
@@ -338,8 +339,10 @@ func (s *Session) offerShared(g *shareGroup, o *outgoing, force bool) bool {
 	if _, backlog := s.conn.Target().Outbox().Stats(); options.QoS == 0 && backlog > maxQoS0Backlog {
 		return false // no acknowledgements pace this member
 	}
-	o.shared, o.QoS = true, min(o.QoS, options.QoS)
-	if o.Retain = o.Retain && options.RetainAsPublished && s.level >= 5; options.ID != 0 && s.level >= 5 {
+	o.shared = true
+	o.QoS = min(o.QoS, options.QoS)
+	o.Retain = o.Retain && options.RetainAsPublished && s.level >= 5
+	if options.ID != 0 && s.level >= 5 {
 		o.SubscriptionIDs = []uint32{options.ID}
 	}
 	s.acceptLocked(o)

@@ -100,7 +100,8 @@ func (g *shareGroup) settleDenied() {
 	for {
 		g.mu.Lock()
 		list := g.mu.denied
-		g.mu.denied, g.mu.settling = nil, len(list) > 0
+		g.mu.denied = nil
+		g.mu.settling = len(list) > 0
 		g.mu.Unlock()
 		if len(list) == 0 {
 			return

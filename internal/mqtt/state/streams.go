@@ -61,7 +61,8 @@ func (a *account) createStreams() error {
 	m := a.manager
 	replicas := m.settings.Load().StreamReplicas
 	if replicas <= 0 {
-		if replicas = 1; m.config.Replicas != nil {
+		replicas = 1
+		if m.config.Replicas != nil {
 			replicas = m.config.Replicas()
 		}
 	}
@@ -104,7 +105,8 @@ func (a *account) createStreams() error {
 				s.what, current, wanted, a.name, s.name)
 		}
 		if s.name == retainedStream {
-			if info.Config, err = a.upgradeRetained(info.Config); err != nil {
+			info.Config, err = a.upgradeRetained(info.Config)
+			if err != nil {
 				return fmt.Errorf("upgrade %s stream for account %q: %w", s.what, a.name, err)
 			}
 		}
@@ -176,7 +178,8 @@ func (a *account) transferLegacySessions() error {
 				legacy = append(legacy, name)
 			}
 		}
-		if offset += len(page.Streams); offset >= page.Total || len(page.Streams) == 0 {
+		offset += len(page.Streams)
+		if offset >= page.Total || len(page.Streams) == 0 {
 			break
 		}
 	}

@@ -45,7 +45,8 @@ func (s *Session) Subscriptions() []Subscription {
 func (s *Session) Subscribe(subs []Subscription) []error {
 	s.mu.Lock()
 	s.flushLocked()
-	if s.paused = true; s.out != nil {
+	s.paused = true
+	if s.out != nil {
 		s.out.pausedAt = len(s.out.queue)
 	}
 	s.mu.Unlock()
@@ -57,7 +58,8 @@ func (s *Session) Subscribe(subs []Subscription) []error {
 		for i, sub := range subs {
 			n := positions[i]
 			isNew := !seen[n] && s.filters.Get(sub.Subject) == nil
-			seen[n], errs[i] = true, failures[n]
+			seen[n] = true
+			errs[i] = failures[n]
 			if errs[i] == nil && sub.Share == "" && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && isNew) {
 				wantRetained = append(wantRetained, sub)
 			}
@@ -156,7 +158,8 @@ func (s *Session) unlisten(key string) {
 		if from.consumer != c.config.Durable {
 			continue
 		}
-		if o.ack = ""; o.QoS == 1 && o.phase == sent || o.phase == queued && !s.stillWantedLocked(o) {
+		o.ack = ""
+		if o.QoS == 1 && o.phase == sent || o.phase == queued && !s.stillWantedLocked(o) {
 			s.finishLocked(o)
 		}
 	}

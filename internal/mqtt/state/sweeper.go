@@ -60,7 +60,8 @@ func (w *sweeper) inspect(r *record, seq uint64) {
 func (w *sweeper) schedule(r *record, seq uint64) {
 	at, ok := r.endsAt()
 	if r.Will != nil && (!ok || r.Will.Due.Before(at)) {
-		at, ok = r.Will.Due, true
+		at = r.Will.Due
+		ok = true
 	}
 	if ok {
 		w.arm(Hash(r.ID), seq, at.Sub(w.account.manager.now()))
@@ -127,10 +128,12 @@ func (w *sweeper) expire(hash string) error {
 		will = nil
 	}
 	if orphaned || ended || will != nil {
-		if r.Clean = r.Clean || ended; will != nil { // a clean session is never resumed
+		r.Clean = r.Clean || ended
+		if will != nil { // a clean session is never resumed
 			r.Will = nil
 		}
-		if seq, err = a.storeRecord(r, seq); err != nil {
+		seq, err = a.storeRecord(r, seq)
+		if err != nil {
 			return err
 		}
 	}

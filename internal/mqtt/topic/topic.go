@@ -65,7 +65,9 @@ func convert(dst, name []byte, wildcards bool) ([]byte, error) {
 	if len(name) == 0 {
 		return dst, ErrEmpty
 	}
-	out, level, ascii := dst, 0, true // level is the index at which the current level starts
+	out := dst
+	level := 0 // the index at which the current level starts
+	ascii := true
 	for i, c := range name {
 		switch {
 		case !special[c]:
@@ -74,13 +76,15 @@ func convert(dst, name []byte, wildcards bool) ([]byte, error) {
 			if i == level {
 				out = append(out, '/')
 			}
-			out, level = append(out, '.'), i+1
+			out = append(out, '.')
+			level = i + 1
 		case c == '.':
 			out = append(out, '/', '/')
 		case c == ' ':
 			out = append(out, escapedSpace...)
 		case c >= utf8.RuneSelf:
-			out, ascii = append(out, c), false
+			out = append(out, c)
+			ascii = false
 		case c == 0:
 			return dst, ErrEncoding
 		case c != '+' && c != '#':
@@ -128,7 +132,8 @@ func AppendTopic(dst, subject []byte) (out []byte, ok bool) {
 		case c == '+' || c == '#' || c == 0:
 			return dst, false
 		default:
-			out, ascii = append(out, c), ascii && c < utf8.RuneSelf
+			out = append(out, c)
+			ascii = ascii && c < utf8.RuneSelf
 		}
 	}
 	if name := out[len(dst):]; len(name) == 0 || len(name) > MaxLength || !ascii && !utf8.Valid(name) {

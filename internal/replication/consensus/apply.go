@@ -40,7 +40,8 @@ func (a applier) ApplyBatch(entries []*raft.Log) []any {
 		for i := 0; err == nil && i < len(filled); i++ {
 			err = g.apply(in, filled[i])
 		}
-		rest, in.skipping = rest[len(filled):], err != nil
+		rest = rest[len(filled):]
+		in.skipping = err != nil
 		if errors.Is(err, errEntryGone) {
 			in.disk.writer.fail(fmt.Errorf("applying the Raft log: %w", err))
 		}
@@ -97,16 +98,21 @@ func (g *Group) advance(in *instance, e *raft.Log, steps []step, change func(*po
 // advanceLocked queues the write behind that of the entry itself. So a step is done only when its entry is durable
 // here, although the library counts the leader's copy as soon as it is queued.
 func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed bool) {
-	at, index, count, durability := &g.position, e.Index, 1, storage.Deferred
+	at := &g.position
+	index := e.Index
+	count := 1
+	durability := storage.Deferred
 	assertAdvances(at, e.Index, e.Term)
-	at.index, at.term = e.Index, e.Term
+	at.index = e.Index
+	at.term = e.Term
 	for i := range steps {
 		count += len(steps[i].ops) + len(steps[i].local)
 	}
 	ops := make([]storage.Op, 0, count)
 	for i := range steps {
 		s := &steps[i]
-		if ops = append(append(ops, s.ops...), s.local...); erases(s.ops) {
+		ops = append(append(ops, s.ops...), s.local...)
+		if erases(s.ops) {
 			at.erase = index
 		}
 		if s.localOnly && s.durability == storage.Durable {
@@ -129,7 +135,8 @@ func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed 
 		in.assertWrittenBehind(index)
 		finishSteps(steps, nil)
 		g.stored.Store(index)
-		if g.progress.notify(); g.lagging.Load() {
+		g.progress.notify()
+		if g.lagging.Load() {
 			g.poke()
 		}
 	})
@@ -154,7 +161,10 @@ func (g *Group) beginEpoch(in *instance, e *raft.Log) error {
 	if err := in.disk.writer.failure(); err != nil {
 		return err
 	}
-	g.advance(in, e, nil, func(at *position) { at.epoch, at.number = e.Index, 0 })
+	g.advance(in, e, nil, func(at *position) {
+		at.epoch = e.Index
+		at.number = 0
+	})
 	if !in.leads(e.Term) {
 		return nil
 	}
@@ -179,7 +189,9 @@ func (g *Group) applyOwn(in *instance, e *raft.Log, p *proposer, number uint64) 
 	g.mu.Lock()
 	steps := p.proposed[0].steps
 	p.proposed[0] = proposal{}
-	p.proposed, p.pending, p.since = p.proposed[1:], p.pending-len(steps), time.Now()
+	p.proposed = p.proposed[1:]
+	p.pending -= len(steps)
+	p.since = time.Now()
 	g.position.number = number
 	g.recordConfirmationsLocked(p, e.Index)
 	g.advanceLocked(in, e, steps, false)
@@ -199,7 +211,8 @@ func (g *Group) follow(in *instance, e *raft.Log) error {
 	}
 	g.mu.Lock()
 	steps := g.following
-	if g.following = nil; err == nil {
+	g.following = nil
+	if err == nil {
 		g.position.number = decoded.number
 		g.advanceLocked(in, e, steps, true)
 	} else {
@@ -230,12 +243,14 @@ func (g *Group) resignLocked(ctx context.Context) {
 	}
 	w := p.instance.disk.writer
 	p.abandon(w)
-	g.proposer, g.resigning = nil, true
+	g.proposer = nil
+	g.resigning = true
 	g.mu.Unlock()
 	_ = w.writeAndWait()
 	err := g.machine.Resign(ctx)
 	g.mu.Lock()
-	g.resigning, g.stale = false, g.stale || err != nil
+	g.resigning = false
+	g.stale = g.stale || err != nil
 	g.mu.Unlock()
 	if err != nil && ctx.Err() == nil {
 		w.fail(fmt.Errorf("resigning: %w", err))

@@ -37,7 +37,10 @@ func (g *Group) Resync() {
 
 // markIncomplete makes the replica catch up.
 func (g *Group) markIncomplete(diverged bool) {
-	g.changePosition(func(at *position) { at.incomplete, at.diverged = true, at.diverged || diverged })
+	g.changePosition(func(at *position) {
+		at.incomplete = true
+		at.diverged = at.diverged || diverged
+	})
 	g.mu.Lock()
 	g.stale = true
 	g.mu.Unlock()
@@ -60,7 +63,8 @@ func (in *instance) handleSnapshot(from Member, r request, f *frame) {
 	at := g.currentPosition()
 	reaches := at.index+1 >= f.index
 	if f.term >= term {
-		if in.hearLeader(from, f); !in.hasRoomFor(r, f) {
+		in.hearLeader(from, f)
+		if !in.hasRoomFor(r, f) {
 			return
 		}
 		if !at.incomplete && !reaches {
@@ -97,7 +101,9 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 		src.least = first - 1 // the machine starts afresh, so any copy will do that the log continues
 	}
 	result := make(chan error, 1)
-	c.source, c.cancel, c.result = src, cancel, result
+	c.source = src
+	c.cancel = cancel
+	c.result = result
 	s.tasks.Go(func() {
 		err := s.copyFrom(ctx, src)
 		if now := s.currentPosition(); errors.Is(err, ErrNoPeer) && restorable && !now.partial {
@@ -183,7 +189,8 @@ func (s *supervisor) endCatchUp(err error) {
 		c.attempts++
 		return
 	}
-	c.attempts, c.unreported = 0, true
+	c.attempts = 0
+	c.unreported = true
 	s.halt()
 	at := *src.cut
 	at.wholeAt = src.applied
@@ -205,7 +212,8 @@ func (s *supervisor) endCatchUp(err error) {
 // install replaces the position, in one durable batch with ops. No instance runs.
 func (g *Group) install(d *disk, at *position, ops []storage.Op) error {
 	g.mu.Lock()
-	g.position, g.stale = *at, at.incomplete
+	g.position = *at
+	g.stale = at.incomplete
 	d.writer.enqueue(storage.Durable, append(ops, d.putPosition(at)), nil)
 	g.mu.Unlock()
 	err := d.writer.writeAndWait()

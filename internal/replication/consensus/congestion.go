@@ -68,7 +68,8 @@ func (p *peer) noteTraffic(received, delivered, now uint64) (transferring bool) 
 	if transferring || delivered != f.delivered { // a transfer also holds up the news of what was delivered
 		f.moved = now
 	}
-	f.received, f.delivered = received, delivered
+	f.received = received
+	f.delivered = delivered
 	if f.echoing && now-f.echoSent >= congestedTicks && now-f.moved < congestedTicks {
 		f.congested = now
 	}
@@ -143,7 +144,9 @@ func (in *instance) awaitHeartbeat(to Member, f *frame) (answer *frame, congeste
 // keepLeader repeats the leader's last heartbeat to the library while the next one is held up by a congested link.
 func (in *instance) keepLeader() {
 	in.mu.Lock()
-	leader, term, heard := in.claimedBy, in.claimedTerm, in.heard
+	leader := in.claimedBy
+	term := in.claimedTerm
+	heard := in.heard
 	claimed := in.claimant != ""
 	in.mu.Unlock()
 	if claimed && time.Since(heard) > keepAliveInterval && in.group.node.congested(leader.Server, keepAliveInterval) {

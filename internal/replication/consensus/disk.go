@@ -109,7 +109,8 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed(g.node.random)
 		start := position{incomplete: true, diverged: true, partial: !unused && at != nil && at.partial}
 		if unused && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
-			fresh.incarnation, fresh.term = o.Incarnation, 1
+			fresh.incarnation = o.Incarnation
+			fresh.term = 1
 			start = position{index: foundingIndex, term: 1, members: votersOf(foundingIndex, bootstrap...)}
 		} else if !unused && (v == nil || !v.left) {
 			g.logger.Warn("Replica lost its Raft state and rejoins as a new member")
@@ -132,7 +133,8 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 		ops = d.resetLog(at, info != nil)
 	}
 	if err != nil || v.storeIncarnation != o.Incarnation {
-		v.storeIncarnation, at.incomplete = o.Incarnation, true
+		v.storeIncarnation = o.Incarnation
+		at.incomplete = true
 		ops = append(ops, d.vote.set(v.renewed(g.node.random)), d.putPosition(at))
 	}
 	return *at, d.writer.writeAndWait(ops...)
@@ -148,7 +150,8 @@ func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position)
 	case info.Cut != nil:
 		repairs = append(repairs, storage.Op{Kind: storage.Accept, Log: d.log.id})
 	}
-	if d.log.reset(at); info.Count == 0 && info.Last <= at.index {
+	d.log.reset(at)
+	if info.Count == 0 && info.Last <= at.index {
 		return repairs, nil
 	}
 	first := info.First

@@ -45,7 +45,8 @@ type decoder struct {
 func newDecoder(data []byte) decoder {
 	d := decoder{rest: data}
 	if f := d.byte(); d.err == nil && f != format {
-		d.rest, d.err = nil, fmt.Errorf("%w %d: this server reads format %d", errFormat, f, format)
+		d.rest = nil
+		d.err = fmt.Errorf("%w %d: this server reads format %d", errFormat, f, format)
 	}
 	return d
 }

@@ -64,7 +64,8 @@ func (e encoder) op(group GroupID, op *storage.Op) encoder {
 		for i := range op.Records {
 			r := &op.Records[i]
 			e = e.uint(r.Seq - seq).int(r.Time - time).bytes(r.Subject).bytes(r.Header).bytes(r.Payload)
-			seq, time = r.Seq, r.Time
+			seq = r.Seq
+			time = r.Time
 		}
 	case storage.Remove:
 		e = e.uint(uint64(len(op.Ranges)))
@@ -96,7 +97,8 @@ func decodeEntry(group GroupID, data []byte) (entry, error) {
 // entryHeader decodes only the epoch and number of an entry.
 func entryHeader(data []byte) (epoch, number uint64, err error) {
 	d := newDecoder(data)
-	epoch, number = d.uint(), d.uint()
+	epoch = d.uint()
+	number = d.uint()
 	return epoch, number, d.err
 }
 
@@ -125,7 +127,11 @@ func (d *decoder) op(group GroupID, op *storage.Op) {
 			seq += d.uint()
 			time += d.int()
 			r := &op.Records[i]
-			r.Seq, r.Time, r.Subject, r.Header, r.Payload = seq, time, d.bytes(), d.bytes(), d.bytes()
+			r.Seq = seq
+			r.Time = time
+			r.Subject = d.bytes()
+			r.Header = d.bytes()
+			r.Payload = d.bytes()
 		}
 	case storage.Remove:
 		op.Ranges = make([]storage.Range, d.count(2))

@@ -117,17 +117,27 @@ func decodeFrame(data []byte) (*frame, error) {
 	if f.kind == kindPing {
 		return f, d.finish()
 	}
-	if f.outcome = outcome(d.byte()); f.kind == 0 || f.kind >= kindEnd || f.outcome >= outcomeEnd {
+	f.outcome = outcome(d.byte())
+	if f.kind == 0 || f.kind >= kindEnd || f.outcome >= outcomeEnd {
 		d.fail("unknown kind of frame")
 	}
 	copy(f.group[:], d.take(uint64(len(f.group))))
-	f.call, f.lineage, f.generation, f.from, f.to = d.uint(), d.uint(), d.uint(), d.fixed(), d.fixed()
-	f.term, f.index, f.logTerm = d.uint(), d.uint(), d.uint()
-	f.commit, f.applied, f.replicated = d.uint(), d.uint(), d.uint()
+	f.call = d.uint()
+	f.lineage = d.uint()
+	f.generation = d.uint()
+	f.from = d.fixed()
+	f.to = d.fixed()
+	f.term = d.uint()
+	f.index = d.uint()
+	f.logTerm = d.uint()
+	f.commit = d.uint()
+	f.applied = d.uint()
+	f.replicated = d.uint()
 	var hasSize, hasConfirmed bool
 	d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader, &f.full, &hasSize, &hasConfirmed, &f.opening)
 	if f.kind == kindFetch {
-		f.anyState, f.transfer = f.transfer, false
+		f.anyState = f.transfer
+		f.transfer = false
 	}
 	if hasSize {
 		f.stateSize = d.uint()
@@ -139,14 +149,16 @@ func decodeFrame(data []byte) (*frame, error) {
 		logs := make([]raft.Log, n)
 		f.entries = make([]*raft.Log, n)
 		for i := range logs {
-			logs[i].Index, logs[i].Term = f.index+1+uint64(i), d.uint()
+			logs[i].Index = f.index + 1 + uint64(i)
+			logs[i].Term = d.uint()
 			if err := importEntry(&logs[i], d.byte(), d.bytes()); err != nil {
 				d.fail("invalid entry")
 			}
 			f.entries[i] = &logs[i]
 		}
 	}
-	f.position, f.body = d.bytes(), d.bytes()
+	f.position = d.bytes()
+	f.body = d.bytes()
 	return f, d.finish()
 }
 
@@ -173,10 +185,12 @@ func importEntry(l *raft.Log, kind byte, payload []byte) error {
 	d := decoder{rest: payload}
 	switch {
 	case kind == entryCommand && len(payload) > 0:
-		l.Type, l.Data = raft.LogCommand, payload
+		l.Type = raft.LogCommand
+		l.Data = payload
 		return nil
 	case kind == entryMembership:
-		l.Type, l.Data = raft.LogConfiguration, raft.EncodeConfiguration(d.membership().configuration())
+		l.Data = raft.EncodeConfiguration(d.membership().configuration())
+		l.Type = raft.LogConfiguration
 	case kind == entryNoop:
 		l.Type = raft.LogNoop
 	default:

@@ -117,7 +117,8 @@ func (n *Node) register(g *Group) error {
 	if n.groups[g.id] != nil {
 		return errors.New("it is open already")
 	}
-	if g.budget = n.budgets[g.options.StoreName]; g.budget == nil {
+	g.budget = n.budgets[g.options.StoreName]
+	if g.budget == nil {
 		g.budget = &logBudget{limit: n.storeLogBytes}
 		n.budgets[g.options.StoreName] = g.budget
 	}
@@ -143,7 +144,8 @@ func (g *Group) Start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.started && !g.closing {
-		g.started, g.stale = true, g.position.incomplete
+		g.started = true
+		g.stale = g.position.incomplete
 		g.tasks.Go((&supervisor{Group: g}).run)
 	}
 }

@@ -91,11 +91,19 @@ func (g *Group) startInstance() (*instance, error) {
 
 func libraryConfig(self Member) *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID, c.Logger, c.NoLegacyTelemetry = raft.ServerID(self.id()), hclog.NewNullLogger(), true
-	c.BatchApplyCh, c.ShutdownOnRemove, c.CommitTimeout = true, false, commitTimeout
-	c.NoSnapshotRestoreOnStart, c.SnapshotInterval, c.SnapshotThreshold = true, 1000*time.Hour, math.MaxUint64
+	c.LocalID = raft.ServerID(self.id())
+	c.Logger = hclog.NewNullLogger()
+	c.NoLegacyTelemetry = true
+	c.BatchApplyCh = true
+	c.ShutdownOnRemove = false
+	c.CommitTimeout = commitTimeout
+	c.NoSnapshotRestoreOnStart = true
+	c.SnapshotInterval = 1000 * time.Hour
+	c.SnapshotThreshold = math.MaxUint64
 	// One nanosecond more, so that campaign can lower it.
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = backstopTimeout+1, backstopTimeout+1, backstopTimeout
+	c.HeartbeatTimeout = backstopTimeout + 1
+	c.ElectionTimeout = backstopTimeout + 1
+	c.LeaderLeaseTimeout = backstopTimeout
 	return c
 }
 
@@ -170,7 +178,8 @@ func (in *instance) forgetLeader(server string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.claimant == server {
-		in.claimant, in.lost = "", server
+		in.claimant = ""
+		in.lost = server
 		in.group.poke()
 	}
 }

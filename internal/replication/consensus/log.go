@@ -171,11 +171,14 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 // enqueueExcess writes the first records of an append until the rest fits one batch, and returns that rest.
 func (l *raftLog) enqueueExcess(op storage.Op) storage.Op {
 	for n, size := 0, 0; l.batchBytes > 0 && n < len(op.Records); n++ {
-		if size += op.Records[n].Size(); size > l.batchBytes && n > 0 {
+		size += op.Records[n].Size()
+		if size > l.batchBytes && n > 0 {
 			part := op
-			part.Records, op.Records = op.Records[:n], op.Records[n:]
+			part.Records = op.Records[:n]
+			op.Records = op.Records[n:]
 			l.writer.enqueue(storage.Deferred, []storage.Op{part}, nil)
-			n, size = 0, op.Records[0].Size()
+			n = 0
+			size = op.Records[0].Size()
 		}
 	}
 	return op
@@ -209,7 +212,8 @@ func (l *raftLog) addLocked(e *raft.Log) {
 func (l *raftLog) setDurable(index uint64) {
 	l.mu.Lock()
 	index = min(index, l.lastLocked()) // a write that hung may end after the table was cut
-	l.durable, l.promised = index, index
+	l.durable = index
+	l.promised = index
 	n := 0
 	for n < len(l.waiters) && l.waiters[n].index <= index {
 		n++
@@ -227,7 +231,8 @@ func (l *raftLog) setDurable(index uint64) {
 // whenDurable calls run once the log is durable up to index; never, if the store fails.
 func (l *raftLog) whenDurable(index uint64, run func()) {
 	l.mu.Lock()
-	if index = min(index, l.lastLocked()); index > l.durable {
+	index = min(index, l.lastLocked())
+	if index > l.durable {
 		l.waiters = append(l.waiters, durableWaiter{index, run})
 		l.mu.Unlock()
 		return
@@ -248,7 +253,9 @@ func (l *raftLog) DeleteRange(from, _ uint64) error {
 	l.budget.used.Add(-l.bytesFromLocked(from))
 	clear(l.slots[from-l.first:])
 	l.slots = l.slots[:from-l.first]
-	l.durable, l.promised, l.cachedFrom = min(l.durable, from-1), min(l.promised, from-1), min(l.cachedFrom, from)
+	l.durable = min(l.durable, from-1)
+	l.promised = min(l.promised, from-1)
+	l.cachedFrom = min(l.cachedFrom, from)
 	for n := len(l.memberships); n > 1 && l.memberships[n-1].index >= from; n-- {
 		l.memberships = l.memberships[:n-1]
 	}
@@ -260,8 +267,15 @@ func (l *raftLog) reset(at *position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.budget.used.Add(-l.bytesFromLocked(l.first))
-	l.first, l.slots, l.start, l.waiters, l.promised = at.index+1, nil, 0, nil, 0
-	l.cachedFrom, l.durable, l.erased, l.memberships = l.first, at.index, 0, []membership{at.members}
+	l.first = at.index + 1
+	l.slots = nil
+	l.start = 0
+	l.waiters = nil
+	l.promised = 0
+	l.cachedFrom = l.first
+	l.durable = at.index
+	l.erased = 0
+	l.memberships = []membership{at.members}
 }
 
 // errEntryGone reports that an entry was trimmed or replaced after GetLog returned it.
@@ -308,11 +322,13 @@ func (l *raftLog) prefix(entries []*raft.Log, maxBytes int64) (_ []*raft.Log, mi
 			if e.Index <= l.lastLocked() {
 				size = l.offsetLocked(e.Index+1) - l.offsetLocked(e.Index)
 			}
-			if missing.Last = e.Index; missing.First == 0 {
+			missing.Last = e.Index
+			if missing.First == 0 {
 				missing.First = e.Index
 			}
 		}
-		if maxBytes -= size; maxBytes <= 0 {
+		maxBytes -= size
+		if maxBytes <= 0 {
 			return entries[:i+1], missing
 		}
 	}

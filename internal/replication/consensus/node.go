@@ -183,7 +183,8 @@ func (n *Node) Expect(stored []GroupID) {
 }
 
 func (n *Node) peerLocked(server string) (p *peer, known bool) {
-	if p, known = n.peers[server]; !known {
+	p, known = n.peers[server]
+	if !known {
 		p = &peer{asked: n.ticks, watched: n.ticks}
 		n.peers[server] = p
 	}
@@ -214,7 +215,8 @@ func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
 
 func (n *Node) endCallLocked(id uint64, c *call) {
 	delete(n.calls, id)
-	if c.peer.unanswered -= c.size; c.peer.unanswered < n.peerWindow {
+	c.peer.unanswered -= c.size
+	if c.peer.unanswered < n.peerWindow {
 		c.peer.room.notify()
 	}
 }
@@ -253,10 +255,12 @@ func (n *Node) receive(from string, data []byte) {
 	}
 	returned, closed := !p.up, n.closed
 	p.up = true
-	p.heard, p.flow.framed = n.ticks, n.ticks
+	p.heard = n.ticks
+	p.flow.framed = n.ticks
 	g, opening := n.groups[f.group], n.loading || n.expected[f.group]
 	c, answered := n.calls[f.call]
-	if answered = answered && f.kind == kindAnswer && c.to == from; answered {
+	answered = answered && f.kind == kindAnswer && c.to == from
+	if answered {
 		n.endCallLocked(f.call, &c)
 	}
 	n.mu.Unlock()

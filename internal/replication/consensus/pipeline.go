@@ -67,7 +67,8 @@ func (p *pipeline) AppendEntries(
 	future, end := &appendFuture{time.Now(), req, resp}, f.end()
 	in.group.call(in.disk, p.to, f, callTicks, func(answer *frame) {
 		defer func() { <-p.window }()
-		if in.record(p.to, req.Term, end, answer); answer == nil || answer.outcome != delivered {
+		in.record(p.to, req.Term, end, answer)
+		if answer == nil || answer.outcome != delivered {
 			p.cancel()
 			return
 		}

@@ -41,7 +41,8 @@ func decodePosition(data []byte) (position, error) {
 	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed)
 	index := d.uint()
 	p.members = d.membership()
-	if p.members.index = index; hasConfirmed {
+	p.members.index = index
+	if hasConfirmed {
 		p.confirmed = d.confirmations()
 	}
 	return p, d.finish()

@@ -73,12 +73,15 @@ func (in *instance) updateProgress(m Member, term, match uint64, answer *frame) 
 	defer in.mu.Unlock()
 	p := in.progressLocked(m)
 	if p.term == term && answer != nil && (answer.outcome == delivered || answer.outcome == noRoom) {
-		p.full, fullChanged = answer.full, p.full != answer.full
+		fullChanged = p.full != answer.full
+		p.full = answer.full
 	}
 	switch {
 	case p.term != term:
 	case answer != nil && answer.outcome == delivered:
-		p.contact, p.failingSince, p.complete = time.Now(), time.Time{}, answer.complete
+		p.contact = time.Now()
+		p.failingSince = time.Time{}
+		p.complete = answer.complete
 		if answer.success {
 			p.match = max(p.match, match)
 		}
@@ -112,7 +115,8 @@ func (in *instance) nudge(server string) {
 	in.mu.Lock()
 	for m, p := range in.followers {
 		if server == "" || m.Server == server {
-			if p.nudged = true; !p.failingSince.IsZero() && server == "" {
+			p.nudged = true
+			if !p.failingSince.IsZero() && server == "" {
 				p.failingSince = time.Now()
 			}
 		}
@@ -135,7 +139,8 @@ func (in *instance) takeNudge(m Member) bool {
 // entries, but keeps those that it would need as leader. Nothing is kept for a member that refuses entries for lack of
 // room: replaying them could take more space than a copy of their result.
 func (in *instance) retained() (needed, replicated uint64) {
-	needed, replicated = math.MaxUint64, math.MaxUint64
+	needed = math.MaxUint64
+	replicated = math.MaxUint64
 	leading, members := in.raft().State() == raft.Leader, in.disk.log.latest()
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -148,7 +153,8 @@ func (in *instance) retained() (needed, replicated uint64) {
 			if p.full && !p.failingSince.IsZero() {
 				continue
 			}
-			if replicated = min(replicated, p.match); p.failingSince.IsZero() {
+			replicated = min(replicated, p.match)
+			if p.failingSince.IsZero() {
 				needed = min(needed, p.match)
 			}
 		}

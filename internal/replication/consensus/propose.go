@@ -79,7 +79,9 @@ func (g *Group) SubmitStep(ops, local []storage.Op, done func(error)) error {
 	if p == nil {
 		return ErrNotLeader
 	}
-	p.waiting, p.waitingBytes, p.pending = append(p.waiting, s), p.waitingBytes+s.size, p.pending+1
+	p.waiting = append(p.waiting, s)
+	p.waitingBytes += s.size
+	p.pending++
 	g.proposeLocked(p, smallEntryWindow)
 	return nil
 }
@@ -105,10 +107,12 @@ func (g *Group) SubmitLocal(batch *storage.Batch, done func(error)) error {
 	case g.following != nil:
 		g.following = append(g.following, s)
 	case p != nil && len(p.waiting) > 0:
-		p.waiting, p.pending = append(p.waiting, s), p.pending+1
+		p.waiting = append(p.waiting, s)
+		p.pending++
 	case p != nil && len(p.proposed) > 0:
 		last := &p.proposed[len(p.proposed)-1]
-		last.steps, p.pending = append(last.steps, s), p.pending+1
+		last.steps = append(last.steps, s)
+		p.pending++
 	default:
 		w = g.disk.Load().writer
 		w.enqueue(s.durability, s.local, done)
@@ -167,7 +171,9 @@ func (p *proposer) take() []step {
 		size += s.size
 	}
 	steps := p.waiting[:n:n]
-	if p.waiting, p.waitingBytes = p.waiting[n:], p.waitingBytes-size; len(p.waiting) == 0 {
+	p.waiting = p.waiting[n:]
+	p.waitingBytes -= size
+	if len(p.waiting) == 0 {
 		p.waiting = nil
 	}
 	return steps
@@ -189,7 +195,9 @@ func (p *proposer) abandon(w *writer) {
 	}
 	waiting := slices.Clip(p.waiting)
 	w.enqueue(storage.Deferred, nil, func(error) { finishSteps(waiting, ErrNotLeader) })
-	p.proposed, p.waiting, p.pending = nil, nil, 0
+	p.proposed = nil
+	p.waiting = nil
+	p.pending = 0
 }
 
 func finishSteps(steps []step, err error) {

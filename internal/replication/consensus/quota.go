@@ -35,7 +35,8 @@ func (g *Group) Full() bool {
 func (in *instance) offerSize(f *frame) {
 	if quota := in.group.options.Quota; quota != nil {
 		in.updateMajorityFull()
-		f.stateSize, f.full = uint64(max(quota().Size, 0)), in.majorityFull.Load()
+		f.stateSize = uint64(max(quota().Size, 0))
+		f.full = in.majorityFull.Load()
 	}
 }
 

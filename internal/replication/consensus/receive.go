@@ -74,10 +74,14 @@ func (in *instance) answer(r request, f *frame) {
 	}
 	in.assertDurable(r, f)
 	g.mu.Lock()
-	f.complete, f.applied = g.position.whole(), max(f.applied, g.position.index)
+	f.complete = g.position.whole()
+	f.applied = max(f.applied, g.position.index)
 	g.mu.Unlock()
 	f.full = in.full.Load()
-	f.kind, f.call, f.from, f.generation = kindAnswer, r.call, in.self.Incarnation, in.generation
+	f.kind = kindAnswer
+	f.call = r.call
+	f.from = in.self.Incarnation
+	f.generation = in.generation
 	g.node.send(r.server, f)
 }
 
@@ -143,7 +147,8 @@ func (in *instance) handleAppend(from Member, r request, header raft.RPCHeader, 
 	if len(f.confirmed) > 0 {
 		in.learnConfirmations(f.confirmed)
 	}
-	if r.end = f.end(); in.hasRoomFor(r, f) {
+	r.end = f.end()
+	if in.hasRoomFor(r, f) {
 		in.pass(r, in.appendRequest(header, f))
 	} else if f.isHeartbeat() {
 		in.pass(request{}, in.appendRequest(header, f)) // so that the library keeps its leader
@@ -159,10 +164,12 @@ func (in *instance) hearLeader(from Member, f *frame) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.claimant != from.Server {
-		in.claimant, in.target = from.Server, f.applied
+		in.claimant = from.Server
+		in.target = f.applied
 		in.group.poke()
 	}
-	in.claimedBy, in.claimedTerm = from, f.term
+	in.claimedBy = from
+	in.claimedTerm = f.term
 	in.heard = time.Now()
 	in.leaderApplied = f.applied
 	if f.kind == kindAppend {
@@ -197,7 +204,8 @@ func (in *instance) appendRequest(header raft.RPCHeader, f *frame) *raft.AppendE
 		LeaderCommitIndex: f.commit,
 	}
 	if first, _, _ := in.disk.log.extent(); f.index < first {
-		req.PrevLogEntry, req.PrevLogTerm = 0, 0
+		req.PrevLogEntry = 0
+		req.PrevLogTerm = 0
 		req.Entries = f.entries[min(first-1-f.index, uint64(len(f.entries))):]
 	}
 	return req
@@ -284,12 +292,16 @@ func (in *instance) sendResponse(r request, response raft.RPCResponse) {
 	f := &frame{}
 	switch resp := response.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		f.term, f.index, f.success = resp.Term, resp.LastLog, resp.Success
+		f.term = resp.Term
+		f.index = resp.LastLog
+		f.success = resp.Success
 	case *raft.RequestVoteResponse:
-		f.term, f.success = resp.Term, resp.Granted
+		f.term = resp.Term
+		f.success = resp.Granted
 		in.noteElection()
 	case *raft.RequestPreVoteResponse:
-		f.term, f.success = resp.Term, resp.Granted
+		f.term = resp.Term
+		f.success = resp.Granted
 	}
 	switch {
 	case response.Error != nil:

@@ -23,7 +23,10 @@ type probe struct {
 // reconfigure makes at most one change towards the wanted membership, and reports whether more remain.
 func (s *supervisor) reconfigure(in *instance) (restless bool) {
 	s.mu.Lock()
-	members, applied, wanted, observers := s.position.members, s.position.index, s.wanted, s.observers
+	members := s.position.members
+	applied := s.position.index
+	wanted := s.wanted
+	observers := s.observers
 	paused := s.proposer == nil || s.proposer.paused
 	s.mu.Unlock()
 	if len(wanted) == 0 {
@@ -109,7 +112,8 @@ func (in *instance) probe(server string) uint64 {
 	g.call(in.disk, Member{Server: server}, &frame{kind: kindProbe}, callTicks, func(answer *frame) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		if p.open = false; answer != nil && answer.outcome == delivered {
+		p.open = false
+		if answer != nil && answer.outcome == delivered {
 			p.incarnation = answer.from
 			g.poke()
 		}

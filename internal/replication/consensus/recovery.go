@@ -33,7 +33,9 @@ func (s *supervisor) recover() bool {
 			r.attempts = 0
 			s.logger.Error("Replica has stopped and will try to resume", "error", cause)
 		}
-		r.stopped, r.failed, r.next = true, s.instance.Load(), time.Now()
+		r.stopped = true
+		r.failed = s.instance.Load()
+		r.next = time.Now()
 		s.setErr(cause)
 		s.stopInstance()
 		s.announce()
@@ -50,11 +52,15 @@ func (s *supervisor) recover() bool {
 	}
 	err := s.reopen()
 	r.attempts++
-	if s.setErr(err); err != nil {
+	s.setErr(err)
+	if err != nil {
 		r.next = time.Now().Add(backoff(minRecoveryPause, maxRecoveryPause, r.attempts))
 		return false
 	}
-	r.stopped, r.failed, r.reloads, r.next = false, nil, 0, time.Now()
+	r.stopped = false
+	r.failed = nil
+	r.reloads = 0
+	r.next = time.Now()
 	if r.attempts == 1 {
 		s.logger.Info("Replica has resumed")
 	}
@@ -96,7 +102,8 @@ func (s *supervisor) reopen() error {
 	old.log.reset(&position{members: old.log.latest()})
 	s.mu.Lock()
 	before := s.position
-	s.position, s.stale = at, true
+	s.position = at
+	s.stale = true
 	s.disk.Store(d)
 	s.mu.Unlock()
 	s.stored.Store(at.index)
@@ -109,7 +116,8 @@ func (s *supervisor) reopen() error {
 	if err = s.reload(); err == nil {
 		return nil
 	}
-	if s.recovery.reloads++; s.recovery.reloads >= reloadAttempts && len(at.members.list) > 1 && s.ctx.Err() == nil {
+	s.recovery.reloads++
+	if s.recovery.reloads >= reloadAttempts && len(at.members.list) > 1 && s.ctx.Err() == nil {
 		s.logger.Error("Replica cannot load its state and catches up anew", "error", err)
 		s.markIncomplete(true)
 		return nil

@@ -61,7 +61,9 @@ func (s *supervisor) rescue() error {
 	last, lastTerm := d.log.lastEntry(&at)
 	v.term = max(v.term, lastTerm) + 1
 	alone := votersOf(1, Member{s.node.server, v.incarnation})
-	at.incomplete, at.diverged, at.wholeAt = false, false, 0
+	at.incomplete = false
+	at.diverged = false
+	at.wholeAt = 0
 	var ops []storage.Op
 	if at.index == 0 {
 		at = position{index: 1, term: v.term, members: alone}
@@ -112,7 +114,8 @@ func (s *supervisor) adoptGeneration() {
 	s.cancelCatchUp()
 	s.halt()
 	v, at := d.vote.get().renewed(s.node.random), position{incomplete: true, partial: true, diverged: true}
-	v.generation, v.term = generation, 0
+	v.generation = generation
+	v.term = 0
 	s.beginTerm = 0
 	s.setRemovedAt(0)
 	_ = s.install(d, &at, append(d.resetLog(&at, true), d.vote.set(v))) // a failure stops the replica
@@ -189,7 +192,8 @@ func (s *supervisor) superviseSurvey(in *instance) (restless bool) {
 		}
 		_ = s.do(s.ctx, func(s *supervisor) error {
 			now := s.instance.Load()
-			if s.survey.verdicts++; needed == 0 || now == nil || now.self != in.self || now.leader() != (Member{}) {
+			s.survey.verdicts++
+			if needed == 0 || now == nil || now.self != in.self || now.leader() != (Member{}) {
 				s.survey.verdicts = 0
 			} else if s.survey.verdicts >= needed {
 				if err := s.rescue(); err != nil {
@@ -208,7 +212,8 @@ func (in *instance) surveyHolders(servers []string) []holder {
 	var holders []holder
 	for _, server := range servers {
 		answer := in.describe()
-		if answer.from = in.self.Incarnation; server != in.self.Server {
+		answer.from = in.self.Incarnation
+		if server != in.self.Server {
 			answer = in.group.ask(in.group.ctx, in.disk, Member{Server: server}, &frame{kind: kindProbe}, callTicks)
 		}
 		if answer == nil || answer.outcome != delivered || answer.hasLeader {

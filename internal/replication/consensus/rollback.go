@@ -74,7 +74,8 @@ func (g *Group) recordConfirmationsLocked(p *proposer, committed uint64) {
 		durable := g.stored.Load()
 		if m != in.self {
 			progress := in.progressOf(m)
-			if durable = progress.match; progress.term != p.term {
+			durable = progress.match
+			if progress.term != p.term {
 				return entryID{}
 			}
 		}

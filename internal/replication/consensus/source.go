@@ -64,12 +64,14 @@ func (s *source) ask(ctx context.Context, kind frameKind, request []byte) ([]byt
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.applied = max(s.applied, answer.applied); kind == kindCut {
+	s.applied = max(s.applied, answer.applied)
+	if kind == kindCut {
 		at, err := decodePosition(answer.position)
 		if err != nil {
 			return nil, fmt.Errorf("replica on %s: %w", s.server, err)
 		}
-		s.cut, s.term = &at, answer.term
+		s.cut = &at
+		s.term = answer.term
 	}
 	return answer.body, nil
 }

@@ -56,7 +56,10 @@ func (g *Group) Whole() bool {
 func (g *Group) Status() Status {
 	d, in := g.disk.Load(), g.instance.Load()
 	g.mu.Lock()
-	at, removedAt, wanted, observers := g.position, g.removedAt, g.wanted, g.observers
+	at := g.position
+	removedAt := g.removedAt
+	wanted := g.wanted
+	observers := g.observers
 	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
 	if g.proposer != nil {
 		s.Pending = g.proposer.pending
@@ -64,18 +67,25 @@ func (g *Group) Status() Status {
 	g.mu.Unlock()
 
 	vote := d.vote.get()
-	s.Self, s.Term, s.Generation = Member{g.node.server, vote.incarnation}, vote.term, vote.generation
+	s.Self = Member{g.node.server, vote.incarnation}
+	s.Term = vote.term
+	s.Generation = vote.generation
 	if vote.votedTerm == vote.term {
 		s.Vote = parseMember(vote.votedFor).Server
 	}
-	s.Current, s.CatchingUp = g.Current(), at.incomplete
+	s.Current = g.Current()
+	s.CatchingUp = at.incomplete
 	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
 	s.Settled = at.members.consistsOf(wanted, observers...)
-	s.Epoch, s.Applied, s.Commit = at.epoch, at.index, at.index
+	s.Epoch = at.epoch
+	s.Applied = at.index
+	s.Commit = at.index
 	s.FirstIndex, s.LastIndex, s.LogBytes = d.log.extent()
 	_, s.LastTerm = d.log.lastEntry(&at)
 	if in != nil {
-		s.State, s.Leader, s.Commit = in.stateName(), in.leader().Server, max(in.raft().CommitIndex(), at.index)
+		s.State = in.stateName()
+		s.Leader = in.leader().Server
+		s.Commit = max(in.raft().CommitIndex(), at.index)
 		if s.Err == nil && in.outOfRoom() {
 			s.Err = ErrNoRoom
 		}
@@ -96,10 +106,12 @@ func (g *Group) Status() Status {
 		case in == nil:
 		case s.Leading:
 			p := in.progressOf(m.Member)
-			ms.Current, ms.LastContact = ms.Online && p.current(at.index), p.contact
+			ms.Current = ms.Online && p.current(at.index)
+			ms.LastContact = p.contact
 			ms.Lag = at.index - min(at.index, p.match)
 		case m.Server == s.Leader:
-			ms.Current, ms.LastContact = true, in.raft().LastContact()
+			ms.LastContact = in.raft().LastContact()
+			ms.Current = true
 		}
 		s.Members = append(s.Members, ms)
 	}

@@ -130,7 +130,9 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 		return "none is running"
 	}
 	in.mu.Lock()
-	retired, lost, heard := in.retired, in.lost, in.heard
+	retired := in.retired
+	lost := in.lost
+	heard := in.heard
 	in.lost = ""
 	in.mu.Unlock()
 	if retired != "" {
@@ -197,8 +199,10 @@ func (s *supervisor) restart() *instance {
 }
 
 func (s *supervisor) foundLeader() {
-	s.leaderless, s.lostLeader = time.Time{}, ""
-	s.campaignAt, s.campaigns = time.Time{}, 0
+	s.leaderless = time.Time{}
+	s.lostLeader = ""
+	s.campaignAt = time.Time{}
+	s.campaigns = 0
 	s.survey.verdicts = 0
 	s.survey.scrubbed.Store(false)
 }
@@ -209,7 +213,8 @@ func (s *supervisor) lead(in *instance) (restless bool) {
 		return s.reconfigure(in)
 	}
 	if term := in.raft().CurrentTerm(); term != s.beginTerm && in.leads(term) && !s.currentPosition().incomplete {
-		s.beginTerm, s.beginTime = term, time.Now()
+		s.beginTerm = term
+		s.beginTime = time.Now()
 		in.propose(encodeEntry(s.id, 0, 0, nil))
 	}
 	return true
@@ -230,7 +235,8 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 	eligible := !s.position.incomplete && s.removedAt <= members.index && members.hasVoter(in.self)
 	s.mu.Unlock()
 	if !eligible || in.abstains() || !members.hasQuorum(func(m Member) bool { return s.node.Up(m.Server) }) {
-		s.campaignAt, s.campaigns = time.Time{}, 0
+		s.campaignAt = time.Time{}
+		s.campaigns = 0
 		return restless
 	}
 	in.mu.Lock()
@@ -249,7 +255,8 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 		return true
 	}
 	if !in.canCampaign() {
-		if in = s.restart(); in == nil {
+		in = s.restart()
+		if in == nil {
 			return true
 		}
 	}
@@ -305,7 +312,8 @@ func (s *supervisor) report() {
 		s.catchUp.unreported = false
 		s.announce() // so that the leader learns it before the next heartbeat
 	}
-	if s.reported = status; s.options.OnChange != nil {
+	s.reported = status
+	if s.options.OnChange != nil {
 		s.options.OnChange(status)
 	}
 }

@@ -112,7 +112,8 @@ func (g *Group) pause(p *proposer) error {
 func (g *Group) resume(p *proposer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p.paused = false; g.proposer == p {
+	p.paused = false
+	if g.proposer == p {
 		g.proposeLocked(p, smallEntryWindow)
 	}
 }

@@ -134,7 +134,8 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 	f := &frame{
 		kind: kindAppend, term: req.Term, index: req.PrevLogEntry, logTerm: req.PrevLogTerm, entries: req.Entries,
 	}
-	f.commit, f.applied = in.commitFor(req.LeaderCommitIndex, f.end()), in.group.stored.Load()
+	f.commit = in.commitFor(req.LeaderCommitIndex, f.end())
+	f.applied = in.group.stored.Load()
 	in.assertCapped(f)
 	_, f.replicated = in.retained()
 	if f.isHeartbeat() {
@@ -165,7 +166,8 @@ func (t transport) InstallSnapshot(
 		answer, match := t.offerLog(to, req.Term)
 		t.record(to, req.Term, match, answer)
 		if answer != nil && answer.outcome == delivered && (answer.success || answer.term > req.Term) {
-			resp.Term, resp.Success = answer.term, answer.success
+			resp.Term = answer.term
+			resp.Success = answer.success
 			handle.meta.Index = match // the library continues after this index
 			return nil
 		}
@@ -212,7 +214,8 @@ func (t transport) RequestPreVote(
 	if answer == nil {
 		return errUnreachable
 	}
-	resp.Term, resp.Granted = answer.term, answer.success
+	resp.Term = answer.term
+	resp.Granted = answer.success
 	return nil
 }
 
@@ -229,7 +232,8 @@ func (t transport) RequestVote(
 	if answer == nil {
 		return errUnreachable
 	}
-	resp.Term, resp.Granted = answer.term, answer.success
+	resp.Term = answer.term
+	resp.Granted = answer.success
 	return nil
 }
 
@@ -266,14 +270,18 @@ func (in *instance) noteElection() {
 // library takes failed writes for durable.
 func (g *Group) stamp(d *disk, f *frame) bool {
 	v := d.vote.get()
-	f.group, f.lineage, f.generation, f.from = g.id, v.lineage, v.generation, v.incarnation
+	f.group = g.id
+	f.lineage = v.lineage
+	f.generation = v.generation
+	f.from = v.incarnation
 	return d.writer.failure() == nil
 }
 
 // call sends a request to a member, or to any replica on its server if the incarnation is 0. done gets nil if there is
 // no answer.
 func (g *Group) call(d *disk, to Member, f *frame, ticks uint64, done func(*frame)) {
-	if f.to = to.Incarnation; !g.stamp(d, f) {
+	f.to = to.Incarnation
+	if !g.stamp(d, f) {
 		done(nil)
 		return
 	}

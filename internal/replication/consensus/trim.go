@@ -113,7 +113,10 @@ func (l *raftLog) dropBeforeLocked(first uint64) {
 	start := l.offsetLocked(first)
 	l.budget.used.Add(l.start - start)
 	clear(l.slots[:first-l.first])
-	l.slots, l.first, l.start, l.cachedFrom = l.slots[first-l.first:], first, start, max(l.cachedFrom, first)
+	l.slots = l.slots[first-l.first:]
+	l.first = first
+	l.start = start
+	l.cachedFrom = max(l.cachedFrom, first)
 	for len(l.memberships) > 1 && l.memberships[1].index < first {
 		l.memberships = l.memberships[1:]
 	}

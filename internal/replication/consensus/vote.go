@@ -23,7 +23,8 @@ type vote struct {
 // renewed returns the vote of a new member, which has promised nothing.
 func (v vote) renewed(random *rand.Rand) vote {
 	v.incarnation = random.Uint64() | 1
-	v.votedTerm, v.votedFor = 0, ""
+	v.votedTerm = 0
+	v.votedFor = ""
 	v.left = false
 	return v
 }
@@ -96,7 +97,8 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 // Set stores both halves of a vote.
 func (s *voteStore) Set(_, candidate []byte) error {
 	v := s.get()
-	v.votedTerm, v.votedFor = s.stagedTerm, string(candidate)
+	v.votedTerm = s.stagedTerm
+	v.votedFor = string(candidate)
 	_ = s.writer.writeAndWait(s.set(v))
 	return nil
 }

@@ -73,7 +73,8 @@ func (w *writer) sendAndUnlock() {
 			continue
 		}
 		if w.err != nil {
-			x.finished, x.err = true, w.err
+			x.finished = true
+			x.err = w.err
 			continue
 		}
 		x.batch.Number = w.number + 1
@@ -94,7 +95,8 @@ func (w *writer) sendAndUnlock() {
 			})
 			return
 		}
-		w.number, w.busy = w.number+1, 0
+		w.number++
+		w.busy = 0
 	}
 	w.sending = false
 	w.reportAndUnlock()
@@ -105,7 +107,9 @@ func (w *writer) finish(x *write, err error) {
 		w.fail(err)
 	}
 	w.mu.Lock()
-	x.finished, x.err, w.waited = true, err, 0
+	x.finished = true
+	x.err = err
+	w.waited = 0
 	w.reportAndUnlock()
 }
 
@@ -116,7 +120,8 @@ func (w *writer) reportAndUnlock() {
 		for len(w.queue) > 0 && w.queue[0].finished {
 			x := w.queue[0]
 			w.queue[0] = nil
-			w.queue, w.sent = w.queue[1:], w.sent-1
+			w.queue = w.queue[1:]
+			w.sent--
 			if w.reported == nil {
 				w.reported = x.err
 			}
@@ -164,7 +169,8 @@ func (w *writer) idle() bool {
 // tick detects a store that hangs. It counts ticks, so a pause of the whole process does not look like one.
 func (w *writer) tick() {
 	w.mu.Lock()
-	if w.waited++; len(w.queue) == 0 {
+	w.waited++
+	if len(w.queue) == 0 {
 		w.waited = 0
 	}
 	hangs := w.waited > stallTicks

@@ -172,7 +172,9 @@ func (a *Assignment) Origin() string {
 // clone returns a copy whose lists of servers may be modified.
 func (a *Assignment) clone() *Assignment {
 	b := *a
-	b.Members, b.Leaving, b.Retired = slices.Clone(a.Members), slices.Clone(a.Leaving), slices.Clone(a.Retired)
+	b.Members = slices.Clone(a.Members)
+	b.Leaving = slices.Clone(a.Leaving)
+	b.Retired = slices.Clone(a.Retired)
 	b.Obsolete = maps.Clone(a.Obsolete)
 	b.Released = maps.Clone(a.Released)
 	return &b
@@ -193,7 +195,9 @@ func (a *Assignment) setMembers(old *Assignment, members []string, move bool, no
 	if len(members) == 1 {
 		change.Sole = append(without(change.Sole, members[0]), members[0])
 	}
-	a.Leaving, a.Members, a.Change = without(a.Holders(), members...), members, &change
+	a.Leaving = without(a.Holders(), members...)
+	a.Members = members
+	a.Change = &change
 }
 
 // discard tells servers to delete their copies.

@@ -85,7 +85,8 @@ func (b *bootstrap) advance(ctx context.Context) {
 		err = b.checkPromise(ctx, id.Promise)
 	default:
 		var founders []consensus.Member
-		if founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter); err == nil {
+		founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter)
+		if err == nil {
 			err = b.propose(ctx, proposal{randomID(b.random), founders})
 		}
 	}
@@ -105,7 +106,8 @@ func existingCluster(statuses map[string]status, promised ID) (best ID) {
 		case id == promised:
 			return id
 		default:
-			if servers[id]++; servers[id] > servers[best] {
+			servers[id]++
+			if servers[id] > servers[best] {
 				best = id
 			}
 		}

@@ -97,7 +97,9 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.reader, _ = o.Store.Session()
 	c.bootstrap = bootstrap{Cluster: c, topology: o.Topology, started: time.Now()}
-	o.Self.Name, o.Self.Level, o.Self.Incarnation = c.name, c.level, incarnation
+	o.Self.Name = c.name
+	o.Self.Level = c.level
+	o.Self.Incarnation = incarnation
 	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
 	if err = c.loadIdentity(ctx); err == nil {
 		err = c.openGroup(ctx)
@@ -194,7 +196,8 @@ func (c *Cluster) UpdateSelf(change func(*ServerInfo)) {
 func (c *Cluster) setLeading(leading bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.leading, c.leadingSince = leading, time.Now()
+	c.leading = leading
+	c.leadingSince = time.Now()
 	if leading {
 		c.leader = c.name
 	} else if c.leader == c.name {
@@ -267,7 +270,8 @@ func (c *Cluster) serversLocked() (servers []Server) {
 		if record := c.state.member(name); record != nil {
 			s := Server{ServerInfo: record.ServerInfo}
 			if p := c.peers[name]; p != nil {
-				s.Online, s.LastSeen = p.member, p.lastSeen
+				s.Online = p.member
+				s.LastSeen = p.lastSeen
 			}
 			servers = append(servers, s)
 		}

@@ -62,7 +62,8 @@ func (c *Cluster) saveIdentity(ctx context.Context, id identity) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.identity = id; id.Cluster != (ID{}) {
+	c.identity = id
+	if id.Cluster != (ID{}) {
 		c.peers[c.name].Topology = nil
 	}
 	c.classifyPeersLocked()

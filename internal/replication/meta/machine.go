@@ -133,7 +133,8 @@ func (m *machine) storedKeys(ctx context.Context) (keys [][]byte, err error) {
 		if !errors.As(err, &damage) || string(damage.Key) < string(from) {
 			return keys, err
 		}
-		keys, from = append(keys, damage.Key), after(damage.Key)
+		keys = append(keys, damage.Key)
+		from = after(damage.Key)
 	}
 }
 
@@ -153,7 +154,8 @@ func readRange(ctx context.Context, s storage.Store, from, to []byte) (all []sto
 	const page = 4096
 	for {
 		documents, err := s.Documents(ctx, from, to, page)
-		if all = append(all, documents...); err != nil || len(documents) < page {
+		all = append(all, documents...)
+		if err != nil || len(documents) < page {
 			return all, err
 		}
 		from = after(documents[page-1].Key)

@@ -69,7 +69,8 @@ func (s *step) choose(q selection) ([]string, error) {
 		}
 	}
 	online := len(slices.DeleteFunc(slices.Clone(chosen), func(name string) bool { return !s.online(name) }))
-	if why.Offline = online < len(chosen); len(chosen) < q.spec.Replicas || online <= len(chosen)/2 {
+	why.Offline = online < len(chosen)
+	if len(chosen) < q.spec.Replicas || online <= len(chosen)/2 {
 		return nil, why
 	}
 	return chosen, nil
@@ -165,7 +166,8 @@ func (u uniqueTags) claim(server *ServerInfo) bool {
 		return true
 	}
 	for _, tag := range server.Tags {
-		if tag = strings.ToLower(tag); strings.HasPrefix(tag, u.prefix) {
+		tag = strings.ToLower(tag)
+		if strings.HasPrefix(tag, u.prefix) {
 			taken := u.taken[tag]
 			u.taken[tag] = true
 			return !taken

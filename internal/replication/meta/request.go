@@ -168,7 +168,8 @@ func (c *Cluster) askLeader(ctx context.Context, q *request) (r response, err er
 		return c.execute(ctx, c.name, q)
 	}
 	body, _ := json.Marshal(q) // it holds nothing that fails to encode
-	if body, err = c.network.Call(ctx, leader, requestMethod, body); err == nil {
+	body, err = c.network.Call(ctx, leader, requestMethod, body)
+	if err == nil {
 		err = json.Unmarshal(body, &r)
 	}
 	switch {

@@ -110,7 +110,8 @@ func (s *step) refill(old *Assignment, keep []string, avoid string) {
 		return
 	}
 	a := old.clone()
-	if a.Evacuated = ""; len(members) < a.Replicas {
+	a.Evacuated = ""
+	if len(members) < a.Replicas {
 		a.Evacuated = avoid
 	}
 	a.setMembers(old, members, false, s.now)

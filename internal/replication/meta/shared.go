@@ -64,7 +64,8 @@ func (s *step) followStores() error {
 		if a.Deleted {
 			a.Obsolete = map[string]uint64{owner: s.revision}
 		} else {
-			a.Members, a.Cluster = []string{owner}, s.servers[owner].Cluster
+			a.Members = []string{owner}
+			a.Cluster = s.servers[owner].Cluster
 			a.Founders = []consensus.Member{s.servers[owner].member(a.Memory)}
 		}
 		s.putAssignment(a)
@@ -110,6 +111,8 @@ func (s *step) placeShared(a *Assignment, store string) error {
 	if owner == nil || !s.online(owner.Name) || s.stores[store].DataID == "" {
 		return fmt.Errorf("%w: no server has store %q open", ErrStoreUnavailable, store)
 	}
-	a.SharedStore, a.Members, a.Cluster = store, []string{owner.Name}, owner.Cluster
+	a.SharedStore = store
+	a.Members = []string{owner.Name}
+	a.Cluster = owner.Cluster
 	return nil
 }

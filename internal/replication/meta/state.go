@@ -116,7 +116,8 @@ func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
 		if err = json.Unmarshal(value, a); err == nil {
 			s.index(s.streams[a.ID], -1)
 			s.index(a, 1)
-			s.streams[a.ID], changed = a, a
+			s.streams[a.ID] = a
+			changed = a
 		}
 	default:
 		err = fmt.Errorf("unknown kind of document")
@@ -144,7 +145,8 @@ func (s *state) index(a *Assignment, sign int) {
 	case sign > 0:
 		names[a.Name] = a
 	default:
-		if delete(names, a.Name); len(names) == 0 {
+		delete(names, a.Name)
+		if len(names) == 0 {
 			delete(s.accounts, a.Account)
 		}
 	}

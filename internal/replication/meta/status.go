@@ -57,7 +57,9 @@ func (c *Cluster) linkChanged(server string, _ bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peerLocked(server)
-	p.known, p.sentStatus, p.sentUsage = false, nil, nil
+	p.known = false
+	p.sentStatus = nil
+	p.sentUsage = nil
 	c.classifyPeersLocked()
 }
 
@@ -70,8 +72,11 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peerLocked(from)
-	if p.status, p.known = s, true; s.Greeting {
-		p.sentStatus, p.sentUsage = nil, nil
+	p.status = s
+	p.known = true
+	if s.Greeting {
+		p.sentStatus = nil
+		p.sentUsage = nil
 	}
 	c.classifyPeersLocked()
 }
@@ -79,7 +84,9 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 // classifyPeersLocked follows a change of a status, a link or this server's identity.
 func (c *Cluster) classifyPeersLocked() {
 	id, self := c.identity.Cluster, c.peers[c.name]
-	self.ClusterID, self.Promised, self.Info.Observer = id, c.identity.Promise.Cluster, c.identity.Observer
+	self.ClusterID = id
+	self.Promised = c.identity.Promise.Cluster
+	self.Info.Observer = c.identity.Observer
 	for name, p := range c.peers {
 		member := p.known && id != ID{} && (p.ClusterID == id || p.Promised == id)
 		if member {
@@ -122,7 +129,8 @@ func (c *Cluster) publishStatus() {
 		observing := observerNames(next.servers)
 		changed := !slices.Equal(names, wanted) || !slices.Equal(observing, observers)
 		if group := c.group.Load(); group != nil && len(names) > 0 && changed {
-			wanted, observers = names, observing
+			wanted = names
+			observers = observing
 			group.SetMembership(names, observers)
 			group.SetHolders(names)
 		}
@@ -162,7 +170,8 @@ func (c *Cluster) refresh() view {
 	for _, name := range linked {
 		p, s := c.peerLocked(name), self.status
 		c.removed = c.removed || p.member && p.Barred == self.Info.Incarnation
-		if s.Greeting = !p.known; p.member && c.state.servers[name].bars(&p.Info) {
+		s.Greeting = !p.known
+		if p.member && c.state.servers[name].bars(&p.Info) {
 			s.Barred = p.Info.Incarnation
 		}
 		body, _ := json.Marshal(s) // it holds nothing that fails to encode

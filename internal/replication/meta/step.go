@@ -51,7 +51,8 @@ func (s *step) note(text string, attrs ...any) { s.notes = append(s.notes, note{
 
 func (s *step) put(key string, record any) {
 	value, _ := json.Marshal(record) // records hold nothing that fails to encode
-	s.ops, s.bytes = append(s.ops, put(key, value)), s.bytes+len(value)
+	s.ops = append(s.ops, put(key, value))
+	s.bytes += len(value)
 }
 
 // putAssignment writes an assignment. A tombstone that every server has released is deleted, or reduced to its name if
@@ -71,7 +72,8 @@ func (s *step) putAssignment(a *Assignment) {
 // putSpec is putAssignment for one that holds a client's input.
 func (s *step) putSpec(a *Assignment) error {
 	before := s.bytes
-	if s.putAssignment(a); s.bytes-before > maxRecordBytes {
+	s.putAssignment(a)
+	if s.bytes-before > maxRecordBytes {
 		return fmt.Errorf("%w: the stream's configuration takes %d bytes when stored, and the limit is %d",
 			ErrInvalid, s.bytes-before, maxRecordBytes)
 	}

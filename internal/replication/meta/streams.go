@@ -38,7 +38,8 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 	if err != nil {
 		return existing, err
 	}
-	if a.Members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, isNew: true, cluster: cluster}); err != nil {
+	a.Members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, isNew: true, cluster: cluster})
+	if err != nil {
 		return nil, err
 	}
 	s.leaderFirst(a.Members)
@@ -143,7 +144,12 @@ func (s *step) delete(id ID) (*Assignment, error) {
 	}
 	a := old.clone()
 	a.discard(a.Holders(), s.revision)
-	a.Deleted, a.Members, a.Leaving, a.Change, a.Founders, a.Retired = true, nil, nil, nil, nil, nil
+	a.Deleted = true
+	a.Members = nil
+	a.Leaving = nil
+	a.Change = nil
+	a.Founders = nil
+	a.Retired = nil
 	s.putAssignment(a)
 	return a, nil
 }
@@ -163,9 +169,11 @@ func (s *step) converged(id ID, members []string, revision uint64) (*Assignment,
 	}
 	a := old.clone()
 	a.discard(a.Leaving, s.revision)
-	a.Leaving, a.Change = nil, nil
+	a.Leaving = nil
+	a.Change = nil
 	if len(a.Members) == 1 {
-		a.Founders, a.Retired = []consensus.Member{s.servers[a.Members[0]].member(a.Memory)}, nil
+		a.Founders = []consensus.Member{s.servers[a.Members[0]].member(a.Memory)}
+		a.Retired = nil
 		a.Lineage++
 	}
 	s.putAssignment(a)
@@ -221,7 +229,9 @@ func (s *step) cancelChange(id ID, config []byte) (*Assignment, error) {
 		return nil, ErrUnknownServer
 	}
 	a := old.clone()
-	a.Cluster, a.Replicas, a.Placement = old.Change.Cluster, old.Change.Replicas, old.Change.Placement
+	a.Cluster = old.Change.Cluster
+	a.Replicas = old.Change.Replicas
+	a.Placement = old.Change.Placement
 	if config != nil {
 		a.Config = config
 	}

@@ -24,7 +24,9 @@ type usageReports struct {
 func (c *Cluster) ReportUsage(collect func() []Usage, remote func(account string, usage []Usage)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.usage.collect, c.usage.remote, c.usage.counted = collect, remote, nil
+	c.usage.collect = collect
+	c.usage.remote = remote
+	c.usage.counted = nil
 	signal(c.wake)
 }
 
@@ -53,7 +55,8 @@ func (r *usageReports) invalidate(usage []Usage) {
 }
 
 func (p *peer) setUsage(usage []Usage) {
-	p.usage, p.used = usage, [2]int64{}
+	p.usage = usage
+	p.used = [2]int64{}
 	for i := range usage {
 		p.used[storageIndex(false)] += usage[i].File
 		p.used[storageIndex(true)] += usage[i].Memory
@@ -129,7 +132,10 @@ func addUsage(tiers []Usage, u Usage) []Usage {
 		return append(tiers, u)
 	}
 	t := &tiers[i]
-	t.Memory, t.File, t.Consumers = t.Memory+u.Memory, t.File+u.File, t.Consumers+u.Consumers
-	t.APITotal, t.APIErrors = t.APITotal+u.APITotal, t.APIErrors+u.APIErrors
+	t.Memory += u.Memory
+	t.File += u.File
+	t.Consumers += u.Consumers
+	t.APITotal += u.APITotal
+	t.APIErrors += u.APIErrors
 	return tiers
 }

@@ -33,7 +33,9 @@ func (m *repairer) repair() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	m.mu.Lock()
-	if m.timer, m.cancel = nil, cancel; m.stopped {
+	m.timer = nil
+	m.cancel = cancel
+	if m.stopped {
 		m.mu.Unlock()
 		return
 	}
@@ -51,7 +53,8 @@ func (m *repairer) repair() {
 // stop ends the repairs, and waits for one in progress.
 func (m *repairer) stop() {
 	m.mu.Lock()
-	if m.stopped = true; m.timer != nil {
+	m.stopped = true
+	if m.timer != nil {
 		m.timer.Stop()
 	}
 	if m.cancel != nil {

@@ -75,7 +75,8 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	r.role.init(r)
 	r.machine.Replica, r.repairer.replica = r, r
 	var err error
-	if r.session, err = o.Engine.OpenSession(ctx, o.Settings.Store); err != nil {
+	r.session, err = o.Engine.OpenSession(ctx, o.Settings.Store)
+	if err != nil {
 		return nil, fmt.Errorf("stream %q: %w", o.Name.Stream, err)
 	}
 	r.group, err = o.Node.OpenGroup(ctx, consensus.GroupOptions{
@@ -131,7 +132,8 @@ func withDiskReserve(quota func() consensus.Quota, gauge storage.Gauge) func() c
 	return func() consensus.Quota {
 		q := quota()
 		if gauge.Crowded() {
-			q.Free, q.Overdraft = min(q.Free, -1), reserveOverdraft
+			q.Free = min(q.Free, -1)
+			q.Overdraft = reserveOverdraft
 		}
 		return q
 	}

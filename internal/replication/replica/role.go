@@ -27,7 +27,10 @@ type role struct {
 	idle      chan struct{} // closed when the goroutine in run ends; nil if there is none
 }
 
-func (ro *role) init(r *Replica) { ro.replica, ro.switching = r, make(chan struct{}, 1) }
+func (ro *role) init(r *Replica) {
+	ro.replica = r
+	ro.switching = make(chan struct{}, 1)
+}
 
 func (ro *role) leading() bool { return ro.writable.Load() }
 
@@ -35,7 +38,8 @@ func (ro *role) leading() bool { return ro.writable.Load() }
 func (ro *role) update(change func()) {
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
-	if change(); ro.idle == nil && !ro.stopped {
+	change()
+	if ro.idle == nil && !ro.stopped {
 		ro.idle = make(chan struct{})
 		go ro.run()
 	}

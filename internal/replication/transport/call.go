@@ -65,7 +65,8 @@ func parseCall(b []byte) (callMessage, error) {
 		if n <= 0 {
 			return callMessage{}, errMalformed
 		}
-		fields[i], b = value, b[n:]
+		fields[i] = value
+		b = b[n:]
 	}
 	if fields[2] > uint64(len(b)) {
 		return callMessage{}, errMalformed
@@ -91,8 +92,10 @@ type pendingCall struct {
 }
 
 func (c *calls) init(t *Transport) {
-	c.transport, c.slots = t, make(chan struct{}, maxHandlers)
-	c.handlers, c.pending = make(map[string]Handler), make(map[uint64]pendingCall)
+	c.transport = t
+	c.slots = make(chan struct{}, maxHandlers)
+	c.handlers = make(map[string]Handler)
+	c.pending = make(map[uint64]pendingCall)
 	c.listeners = make(map[string]func(string, []byte))
 }
 

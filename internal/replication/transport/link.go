@@ -62,7 +62,8 @@ func (l *link) enqueue(f frame) bool {
 		l.dropped = l.dropped || f.channel == channelConsensus
 		return false
 	}
-	if l.overflowed = l.queue.size > maxQueued || len(f.data) > maxFrameSize; !l.overflowed {
+	l.overflowed = l.queue.size > maxQueued || len(f.data) > maxFrameSize
+	if !l.overflowed {
 		l.queue.push(f)
 	}
 	l.signal()
@@ -92,7 +93,9 @@ func (l *link) write() {
 			l.mu.Lock()
 			buffer = l.nextPacketLocked(buffer[:0])
 			out[0] = broker.Outgoing{Subject: l.subject, Body: buffer}
-			generation, up, overflowed := l.generation, l.up, l.overflowed
+			generation := l.generation
+			up := l.up
+			overflowed := l.overflowed
 			l.mu.Unlock()
 			if overflowed {
 				l.resetGeneration(generation, "too much data waits for it")
@@ -120,7 +123,9 @@ func (l *link) nextPacketLocked(b []byte) []byte {
 	if l.heard {
 		p.peerGeneration = l.peerGeneration
 	}
-	l.sent, l.reported, l.pingDue = l.sent+uint64(size), l.received, false
+	l.sent += uint64(size)
+	l.reported = l.received
+	l.pingDue = false
 	return l.queue.appendTo(p.appendTo(b), size)
 }
 
@@ -146,7 +151,9 @@ func (l *link) downTicks() int {
 func (l *link) tick() {
 	l.mu.Lock()
 	l.silentTicks++
-	up, silent, generation := l.up, l.silentTicks > maxSilentTicks, l.generation
+	up := l.up
+	silent := l.silentTicks > maxSilentTicks
+	generation := l.generation
 	l.mu.Unlock()
 	if up && silent {
 		l.resetGeneration(generation, "it is silent")
@@ -170,7 +177,8 @@ func (l *link) resetGeneration(generation uint64, reason string) {
 // reset begins a new generation. The caller holds Transport.receiving.
 func (l *link) reset(reason string) {
 	l.mu.Lock()
-	l.generation, l.heard = l.transport.generations.Add(1), false
+	l.generation = l.transport.generations.Add(1)
+	l.heard = false
 	wasUp := l.disconnectLocked()
 	l.mu.Unlock()
 	if wasUp {
@@ -181,9 +189,15 @@ func (l *link) reset(reason string) {
 // disconnectLocked discards both streams. The caller also holds Transport.receiving.
 func (l *link) disconnectLocked() (wasUp bool) {
 	wasUp = l.up
-	l.up, l.overflowed, l.pingDue = false, false, true
-	l.queue, l.incoming = sendQueue{}, assembler{}
-	l.sent, l.acked, l.received, l.reported = 0, 0, 0, 0
+	l.up = false
+	l.overflowed = false
+	l.pingDue = true
+	l.queue = sendQueue{}
+	l.incoming = assembler{}
+	l.sent = 0
+	l.acked = 0
+	l.received = 0
+	l.reported = 0
 	l.signal()
 	return wasUp
 }
@@ -202,7 +216,8 @@ func (l *link) receive(p *packet) {
 		if l.queue.size > 0 && p.acked > l.acked || l.received-l.reported >= ackThreshold {
 			l.signal()
 		}
-		l.acked, l.silentTicks = p.acked, 0
+		l.acked = p.acked
+		l.silentTicks = 0
 	}
 	l.mu.Unlock()
 	if !inOrder {
@@ -217,12 +232,14 @@ func (l *link) handshake(p *packet) bool {
 	var wentDown, cameUp, dropped bool
 	l.mu.Lock()
 	if p.generation > l.peerGeneration {
-		l.peerGeneration, wentDown = p.generation, l.disconnectLocked()
+		wentDown = l.disconnectLocked()
+		l.peerGeneration = p.generation
 	}
 	known := p.generation == l.peerGeneration
 	current := known && p.peerGeneration == l.generation
 	if known && (!l.heard || current && !l.up) {
-		l.heard, l.pingDue = true, true
+		l.heard = true
+		l.pingDue = true
 		l.signal()
 	}
 	l.mu.Unlock()
@@ -231,9 +248,12 @@ func (l *link) handshake(p *packet) bool {
 	}
 	if current {
 		l.mu.Lock()
-		cameUp, dropped = !l.up, l.dropped
+		cameUp = !l.up
+		dropped = l.dropped
 		if cameUp {
-			l.up, l.dropped, l.pingDue = true, false, true
+			l.up = true
+			l.dropped = false
+			l.pingDue = true
 			l.signal()
 		}
 		l.mu.Unlock()

@@ -88,7 +88,8 @@ func (q *sendQueue) push(f frame) {
 	if q.next > len(q.frames)/2 {
 		n := copy(q.frames, q.frames[q.next:])
 		clear(q.frames[n:])
-		q.frames, q.next = q.frames[:n], 0
+		q.frames = q.frames[:n]
+		q.next = 0
 	}
 	q.frames = append(q.frames, f)
 	q.size += frameHeaderSize + len(f.data)
@@ -110,9 +111,13 @@ func (q *sendQueue) appendTo(b []byte, limit int) []byte {
 			part = f.data[q.read-frameHeaderSize:]
 		}
 		n := min(len(part), limit)
-		b, limit, q.read = append(b, part[:n]...), limit-n, q.read+n
+		b = append(b, part[:n]...)
+		limit -= n
+		q.read += n
 		if q.read == frameHeaderSize+len(f.data) {
-			*f, q.next, q.read = frame{}, q.next+1, 0
+			*f = frame{}
+			q.next++
+			q.read = 0
 		}
 	}
 	return b
@@ -131,7 +136,9 @@ func (a *assembler) feed(b []byte, deliver func(frame)) error {
 	for len(b) > 0 {
 		if a.filled < frameHeaderSize {
 			n := copy(a.header[a.filled:], b)
-			if b, a.filled = b[n:], a.filled+n; a.filled < frameHeaderSize {
+			b = b[n:]
+			a.filled += n
+			if a.filled < frameHeaderSize {
 				return nil
 			}
 			size := binary.LittleEndian.Uint32(a.header[1:])
@@ -139,15 +146,19 @@ func (a *assembler) feed(b []byte, deliver func(frame)) error {
 				return errFrameTooLarge
 			}
 			// A frame within this packet is allocated by append, which need not zero it first.
-			if a.missing = int(size); a.missing > len(b) {
+			a.missing = int(size)
+			if a.missing > len(b) {
 				a.data = make([]byte, 0, min(a.missing, window))
 			}
 		}
 		n := min(a.missing, len(b))
-		a.data, b, a.missing = append(a.data, b[:n]...), b[n:], a.missing-n
+		a.data = append(a.data, b[:n]...)
+		b = b[n:]
+		a.missing -= n
 		if a.missing == 0 {
 			f := frame{channel(a.header[0]), a.data}
-			a.data, a.filled = nil, 0
+			a.data = nil
+			a.filled = 0
 			deliver(f)
 		}
 	}

@@ -93,7 +93,8 @@ func New(o Options) (*Transport, error) {
 		connect = o.connectService
 	}
 	var err error
-	if t.endpoint, err = connect(t.handle); err != nil {
+	t.endpoint, err = connect(t.handle)
+	if err != nil {
 		return nil, err
 	}
 	for _, subject := range []string{t.subject(t.session), t.prefix + "hello"} {
@@ -124,7 +125,8 @@ func (t *Transport) Name() string { return t.name }
 func (t *Transport) Listen(receive func(from string, frame []byte), down func(server string)) {
 	t.receiving.Lock()
 	defer t.receiving.Unlock()
-	t.onFrame, t.onDown = receive, down
+	t.onFrame = receive
+	t.onDown = down
 }
 
 // Send implements consensus.Network.
@@ -250,7 +252,8 @@ const duplicateHellos = 30
 func (t *Transport) meet(name string, session uint64) {
 	l := t.link(name)
 	if name == t.name || l != nil && l.isUp() {
-		if t.duplicates[name]++; t.duplicates[name] == duplicateHellos {
+		t.duplicates[name]++
+		if t.duplicates[name] == duplicateHellos {
 			t.log.Error("Ignoring a second JetStream server with the same name", "server", name)
 		}
 		if l != nil {
@@ -268,7 +271,9 @@ func (t *Transport) meet(name string, session uint64) {
 	t.sayHello(t.subject(session))
 	l.mu.Lock()
 	delete(t.bySession, l.session)
-	l.session, l.subject, l.peerGeneration = session, []byte(t.subject(session)), 0
+	l.subject = []byte(t.subject(session))
+	l.session = session
+	l.peerGeneration = 0
 	l.silentTicks = 0
 	t.bySession[session] = l
 	l.mu.Unlock()

@@ -47,7 +47,8 @@ func (n *Node) findCluster() (*registry.Channel, error) {
 			founding = n.foundWith(peers, others)
 		case listed:
 		case o.Bootstrap && founded < 0 && waited >= seedWait:
-			if founding, err = n.foundAlone(peers); err != nil {
+			founding, err = n.foundAlone(peers)
+			if err != nil {
 				return nil, err
 			}
 		case waited >= joinWait:

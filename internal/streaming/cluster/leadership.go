@@ -26,7 +26,8 @@ func (n *Node) beginLeading() {
 	defer l.mu.Unlock()
 	ctx, cancel := context.WithCancel(n.ctx)
 	done := make(chan struct{})
-	l.cancel, l.done = cancel, done
+	l.cancel = cancel
+	l.done = done
 	go func() {
 		defer close(done)
 		n.lead(ctx)

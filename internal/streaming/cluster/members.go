@@ -79,9 +79,12 @@ func (n *Node) changeNodes(ctx context.Context, id string, change func([]string)
 func (n *Node) serveAdministration(ctx context.Context) (natsconn.Conn, error) {
 	add, remove := n.subject("node.add"), n.subject("node.remove")
 	handle := func(m *natsconn.Message) {
-		id, verb, change := string(m.Data), "adding", n.addNode
+		id := string(m.Data)
+		verb := "adding"
+		change := n.addNode
 		if string(m.Subject) == remove {
-			verb, change = "removing", n.removeNode
+			verb = "removing"
+			change = n.removeNode
 		}
 		response := "+OK"
 		if err := change(ctx, id); err != nil {

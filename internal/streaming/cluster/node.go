@@ -114,7 +114,8 @@ func (n *Node) loadIdentity(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if n.local, err = store.OpenRegistry(ctx, o.Engine, store.NodeName, o.Store); err != nil {
+	n.local, err = store.OpenRegistry(ctx, o.Engine, store.NodeName, o.Store)
+	if err != nil {
 		return err
 	}
 	stored, err := n.local.Load(ctx)
@@ -137,10 +138,12 @@ func (n *Node) loadIdentity(ctx context.Context) (err error) {
 	}
 	info := &registry.Info{ClusterID: o.ClusterID}
 	if r := store.FindRegistry(o.Engine, store.RegistryName); r != nil {
-		if n.imported, err = store.OpenLocal(ctx, o.Engine, o.Store); err != nil {
+		n.imported, err = store.OpenLocal(ctx, o.Engine, o.Store)
+		if err != nil {
 			return err
 		}
-		if stored, err = r.Load(ctx, "info"); err != nil {
+		stored, err = r.Load(ctx, "info")
+		if err != nil {
 			return err
 		}
 		info = stored.Info
@@ -222,7 +225,8 @@ func (n *Node) openRegistry(founding *registry.Channel) error {
 		return fmt.Errorf("stan: opening the registry: %w", err)
 	}
 	n.mu.Lock()
-	n.replica, n.registry = r, registry.New(r.Stream())
+	n.replica = r
+	n.registry = registry.New(r.Stream())
 	n.mu.Unlock()
 	r.Start()
 	return nil

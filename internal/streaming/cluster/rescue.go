@@ -57,7 +57,8 @@ func (n *Node) surveyGroups(ctx context.Context) (groups []meta.Surveyed, err er
 			return
 		}
 		for _, r := range node {
-			names[r.ID], replicas[r.ID] = r.Channel, append(replicas[r.ID], r.State)
+			names[r.ID] = r.Channel
+			replicas[r.ID] = append(replicas[r.ID], r.State)
 		}
 	}
 	add(own)

@@ -75,14 +75,16 @@ func (s *Sealer) Document(d *storage.Document) error {
 		return ErrForged
 	}
 	size := int(binary.LittleEndian.Uint16(plain))
-	if plain = plain[2:]; size > len(plain) {
+	plain = plain[2:]
+	if size > len(plain) {
 		return ErrForged
 	}
 	key := plain[:size:size]
 	if !hmac.Equal(s.Key(key), d.Key) {
 		return ErrForged
 	}
-	d.Key, d.Value = key, plain[size:]
+	d.Key = key
+	d.Value = plain[size:]
 	return nil
 }
 

@@ -99,7 +99,8 @@ func (m *Master) Open(sealed []byte) (*Sealer, []byte, error) {
 		return newSealer(plain, m.Cipher), nil, nil
 	}
 	for _, key := range m.Previous {
-		if plain, err = unwrap(key, sealed); err == nil {
+		plain, err = unwrap(key, sealed)
+		if err == nil {
 			grown := plain.grown()
 			rewritten, err := m.wrap(grown)
 			return newSealer(grown, m.Cipher), rewritten, err

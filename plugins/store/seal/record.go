@@ -40,7 +40,8 @@ func (s *Sealer) records(log storage.LogID, records []storage.Record) ([]storage
 		r := &records[i]
 		if next := s.current().of(log, r.Seq); next != name {
 			var err error
-			if aead, err = s.aead(next); err != nil {
+			aead, err = s.aead(next)
+			if err != nil {
 				return nil, err
 			}
 			name = next
@@ -80,8 +81,10 @@ func (o *Opener) Record(r *storage.Record) error {
 	if err != nil {
 		return err
 	}
-	if name = name.of(o.log, r.Seq); name != o.name || o.aead == nil {
-		if o.aead, err = o.sealer.aead(name); err != nil {
+	name = name.of(o.log, r.Seq)
+	if name != o.name || o.aead == nil {
+		o.aead, err = o.sealer.aead(name)
+		if err != nil {
 			return err
 		}
 		o.name = name
@@ -99,7 +102,9 @@ func (o *Opener) Record(r *storage.Record) error {
 	if uint64(subject)+uint64(header) > uint64(len(plain)) {
 		return ErrForged
 	}
-	r.Subject, plain = plain[:subject:subject], plain[subject:]
-	r.Header, r.Payload = plain[:header:header], plain[header:]
+	r.Subject = plain[:subject:subject]
+	plain = plain[subject:]
+	r.Header = plain[:header:header]
+	r.Payload = plain[header:]
 	return nil
 }

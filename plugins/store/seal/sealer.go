@@ -42,13 +42,15 @@ const (
 
 // of is the name for a record.
 func (n keyName) of(log storage.LogID, seq uint64) keyName {
-	n.log, n.block = log, seq/sequencesPerKey
+	n.log = log
+	n.block = seq / sequencesPerKey
 	return n
 }
 
 // ofDocument is the name for a document whose key is hashed.
 func (n keyName) ofDocument(d *storage.Document) keyName {
-	n.document, n.block = true, d.Revision/sequencesPerKey
+	n.document = true
+	n.block = d.Revision / sequencesPerKey
 	copy(n.log[:], d.Key)
 	return n
 }
@@ -92,7 +94,8 @@ func (s *Sealer) aead(name keyName) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a, err = name.cipher.aead(key); err != nil {
+	a, err = name.cipher.aead(key)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrForged, err)
 	}
 	s.mu.Lock()

@@ -114,7 +114,8 @@ func (r *chunkReader) chunk() error {
 	if err != nil {
 		return r.unread(err)
 	}
-	r.content, r.next = content, r.offset+chunkHead+int64(size)
+	r.content = content
+	r.next = r.offset + chunkHead + int64(size)
 	if sum := crc32.Checksum(r.content, castagnoli); sum != binary.LittleEndian.Uint32(head[5:]) {
 		return r.damaged("wrong checksum")
 	}
@@ -172,7 +173,8 @@ func (r *chunkReader) bytes() ([]byte, error) {
 func (r *chunkReader) numbers(into ...*uint64) error {
 	for _, n := range into {
 		var err error
-		if *n, err = r.number(); err != nil {
+		*n, err = r.number()
+		if err != nil {
 			return err
 		}
 	}
@@ -183,7 +185,8 @@ func (r *chunkReader) numbers(into ...*uint64) error {
 func (r *chunkReader) strings(into ...*[]byte) error {
 	for _, b := range into {
 		var err error
-		if *b, err = r.bytes(); err != nil {
+		*b, err = r.bytes()
+		if err != nil {
 			return err
 		}
 	}

@@ -145,7 +145,8 @@ func pourLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to si
 		at.Records++
 		at.Bytes += uint64(r.Size())
 		last = r.Seq
-		if group = append(group, *r); len(group) < linesPerBatch && at.Records < at.Of {
+		group = append(group, *r)
+		if len(group) < linesPerBatch && at.Records < at.Of {
 			return ctx.Err()
 		}
 		if progress != nil {

@@ -94,7 +94,8 @@ func (s *scan) run(ctx context.Context, from io.Reader) error {
 		if err := r.chunk(); err != nil {
 			return err
 		}
-		if ended, err = s.chunk(ctx, r); err != nil {
+		ended, err = s.chunk(ctx, r)
+		if err != nil {
 			return err
 		}
 	}
@@ -136,7 +137,10 @@ func (s *scan) begin(ctx context.Context, r *chunkReader) error {
 		return err
 	}
 	l.Label = string(label)
-	s.open, s.last, s.count, s.digest = l, 0, 0, newDigester()
+	s.open = l
+	s.last = 0
+	s.count = 0
+	s.digest = newDigester()
 	return s.sink.begin(ctx, l)
 }
 

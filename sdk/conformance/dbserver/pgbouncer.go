@@ -15,7 +15,9 @@ import (
 func (s *Server) PgBouncer(t testing.TB, options ...string) *Server {
 	t.Helper()
 	kind := Postgres
-	kind.Name, kind.programs, kind.folders = "PgBouncer", []string{"pgbouncer"}, []string{"/usr/sbin"}
+	kind.Name = "PgBouncer"
+	kind.programs = []string{"pgbouncer"}
+	kind.folders = []string{"/usr/sbin"}
 	kind.files = func(pool *Server) error {
 		config := fmt.Sprintf("[databases]\npostgres = %s\n[pgbouncer]\n", s.DSN) +
 			fmt.Sprintf("unix_socket_dir = %s\nlisten_port = 5432\nauth_type = any\n", pool.dir) +

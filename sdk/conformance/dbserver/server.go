@@ -100,7 +100,8 @@ func (k Kind) find() (map[string]string, error) {
 		path, err := exec.LookPath(name)
 		for _, folder := range k.folders {
 			if matches, _ := filepath.Glob(filepath.Join(folder, name)); err != nil && len(matches) > 0 {
-				path, err = slices.Max(matches), nil
+				path = slices.Max(matches)
+				err = nil
 			}
 		}
 		if err != nil {
@@ -133,7 +134,8 @@ func (s *Server) install(program string, args ...string) error {
 func (s *Server) Run() error {
 	s.output.Reset()
 	s.process = s.confine(s.kind.run(s))
-	s.process.Stdout, s.process.Stderr = &s.output, &s.output
+	s.process.Stdout = &s.output
+	s.process.Stderr = &s.output
 	if err := s.process.Start(); err != nil {
 		s.process = nil
 		return err

@@ -53,7 +53,8 @@ func (c *transformCase) suited() transformtest.Case {
 	case c.Dropped:
 		want.Verdict = transform.Dropped
 	case c.Rejected != "":
-		want.Verdict, want.Reason = transform.Rejected, c.Rejected
+		want.Verdict = transform.Rejected
+		want.Reason = c.Rejected
 	}
 	suited.Want = []transformtest.Want{want}
 	return suited

@@ -104,7 +104,8 @@ func Logs(ctx context.Context, store storage.Reader) ([]storage.LogInfo, error) 
 			if bytes.Compare(info.ID[:], from[:]) < 0 {
 				return nil, fmt.Errorf("listing logs from %v: %v comes out of order", from, info.ID)
 			}
-			all, from = append(all, info), info.ID.Next()
+			all = append(all, info)
+			from = info.ID.Next()
 		}
 		if len(list) < most || from == (storage.LogID{}) {
 			return all, nil
@@ -128,7 +129,8 @@ func Documents(ctx context.Context, store storage.Reader, from, to []byte) ([]st
 			if bytes.Compare(d.Key, from) < 0 || to != nil && bytes.Compare(d.Key, to) >= 0 {
 				return nil, fmt.Errorf("listing documents from %q to %q: %q comes out of order", from, to, d.Key)
 			}
-			all, from = append(all, d), append(slices.Clone(d.Key), 0)
+			all = append(all, d)
+			from = append(slices.Clone(d.Key), 0)
 		}
 		if len(list) < most {
 			return all, nil

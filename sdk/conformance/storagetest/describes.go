@@ -47,7 +47,8 @@ func (k *kit) refusesSettings() {
 		settings, err := conformance.Settings(k.TB, table, text)
 		if err == nil {
 			var store storage.Store
-			if store, _, err = k.Driver.Open(context.Background(), settings, h); err == nil {
+			store, _, err = k.Driver.Open(context.Background(), settings, h)
+			if err == nil {
 				_, _ = store.Close(context.Background())
 				k.Errorf("%s: accepted", name)
 				continue

@@ -72,7 +72,8 @@ func (e *extents) set(t testing.TB, histories, steps int) (begun func()) {
 	}
 	if !e.known {
 		e.known = true
-		e.checks, e.steps = os.Getenv("RAPID_CHECKS") == "", os.Getenv("RAPID_STEPS") == ""
+		e.checks = os.Getenv("RAPID_CHECKS") == ""
+		e.steps = os.Getenv("RAPID_STEPS") == ""
 		flag.Visit(func(f *flag.Flag) {
 			e.checks = e.checks && f.Name != "rapid.checks"
 			e.steps = e.steps && f.Name != "rapid.steps"
@@ -156,7 +157,8 @@ func (h *history) append(t *rapid.T, id storage.LogID, log *Log) storage.Op {
 	seq := log.Last
 	var seqs []uint64
 	for _, step := range rapid.SliceOfN(rapid.SampledFrom([]uint64{1, 1, 1, 1, 1, 2, 5, 70, 1 << 33}), 1, 12).Draw(t, "steps") {
-		if seq += step; seq > storage.MaxSequence {
+		seq += step
+		if seq > storage.MaxSequence {
 			break
 		}
 		seqs = append(seqs, seq)

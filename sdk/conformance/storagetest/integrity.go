@@ -120,7 +120,8 @@ func (s *session) found(budget int64) []storage.Damage {
 		if slice.Bytes < 0 {
 			s.t.Fatalf("check read %d bytes", slice.Bytes)
 		}
-		found, cursor = append(found, slice.Damage...), slice.Cursor
+		found = append(found, slice.Damage...)
+		cursor = slice.Cursor
 		if cursor == nil {
 			return found
 		}
@@ -203,7 +204,9 @@ func (s *session) servesAround(damaged uint64) {
 	ctx := context.Background()
 	whole := s.model.Logs[logA]
 	for _, q := range []storage.Query{{From: 1}, {Reverse: true}, {Seqs: upTo(1, 40)}} {
-		q.Log, q.Fields, q.MaxRecords = logA, storage.AllFields, pageSize
+		q.Log = logA
+		q.Fields = storage.AllFields
+		q.MaxRecords = pageSize
 		records, err := Records(ctx, s.store, q)
 		var damage *storage.DamageError
 		if !errors.As(err, &damage) || !damage.Range.Contains(damaged) || damage.Log != logA {
@@ -224,7 +227,8 @@ func (s *session) servesAround(damaged uint64) {
 		}
 	}
 	for _, q := range []storage.Query{{From: damaged + 1}, {To: damaged - 1}} {
-		q.Log, q.Fields = logA, storage.AllFields
+		q.Log = logA
+		q.Fields = storage.AllFields
 		s.reads(q)
 	}
 }

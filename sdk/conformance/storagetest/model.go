@@ -104,7 +104,8 @@ func (m *Model) document(op *storage.Op) error {
 		return nil
 	}
 	d := op.Document
-	d.Key, d.Value = slices.Clone(d.Key), slices.Clone(d.Value)
+	d.Key = slices.Clone(d.Key)
+	d.Value = slices.Clone(d.Value)
 	m.Documents[key] = d
 	return nil
 }
@@ -126,7 +127,9 @@ func (l *Log) keep(wanted func(seq uint64) bool) {
 
 // cloned is a copy of a record that shares no bytes with it.
 func cloned(r storage.Record) storage.Record {
-	r.Subject, r.Header, r.Payload = slices.Clone(r.Subject), slices.Clone(r.Header), slices.Clone(r.Payload)
+	r.Subject = slices.Clone(r.Subject)
+	r.Header = slices.Clone(r.Header)
+	r.Payload = slices.Clone(r.Payload)
 	return r
 }
 

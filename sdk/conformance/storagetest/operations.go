@@ -97,7 +97,8 @@ func del(key string) storage.Op {
 
 // ifRevision makes an operation on a document conditional.
 func ifRevision(revision uint64, op storage.Op) storage.Op {
-	op.Conditional, op.Expect = true, revision
+	op.Conditional = true
+	op.Expect = revision
 	return op
 }
 

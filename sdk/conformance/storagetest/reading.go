@@ -103,7 +103,8 @@ func (k *kit) readsNothing() {
 	s.must(add(logA, upTo(1, 9)...))
 	s.must(remove(logA, everything))
 	for _, q := range []storage.Query{{}, {From: 5}, {From: 9, To: 5}, {To: 3}, {From: 100}, {Seqs: []uint64{3, 9}}} {
-		q.Log, q.Fields = logA, storage.AllFields
+		q.Log = logA
+		q.Fields = storage.AllFields
 		s.reads(q)
 		q.Reverse = true
 		s.reads(q)

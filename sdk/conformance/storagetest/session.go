@@ -285,7 +285,9 @@ func (s *session) begun(opening storage.Opening) {
 		s.t.Fatalf("opened again: %+v", opening)
 	}
 	s.counted(opening.Previous)
-	s.opening, s.number, s.turns = opening, 0, new(turns)
+	s.opening = opening
+	s.number = 0
+	s.turns = new(turns)
 }
 
 // counted checks a state against the model and the last batch.
@@ -295,7 +297,8 @@ func (s *session) counted(got storage.State) {
 	if s.suite.Layer {
 		want = storage.State{}
 	}
-	want.Epoch, want.Number = s.last.Epoch, s.last.Number
+	want.Epoch = s.last.Epoch
+	want.Number = s.last.Number
 	if got != want {
 		s.t.Fatalf("state %+v, want %+v", got, want)
 	}
@@ -355,7 +358,9 @@ func (s *session) restart() {
 	}
 	s.store = store
 	if s.driver.Describe().Capabilities&storage.Persistent == 0 {
-		s.model, s.last, s.opening.Epoch = NewModel(), storage.State{}, 0
+		s.model = NewModel()
+		s.last = storage.State{}
+		s.opening.Epoch = 0
 	}
 	s.last = s.restarted()
 	s.begun(opening)

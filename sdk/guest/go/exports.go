@@ -62,7 +62,8 @@ func transformBatch(size uint32) uint32 {
 //go:wasmexport trellis_call
 func call(size uint32) uint32 {
 	replied = frame.Reply{}
-	if replied.Failure = frame.ReadQuestion(question[:size], &asked); replied.Failure == nil {
+	replied.Failure = frame.ReadQuestion(question[:size], &asked)
+	if replied.Failure == nil {
 		told = asked.Now
 		replied.Failure = do(&asked, &replied)
 		told = time.Time{}

@@ -52,7 +52,8 @@ func parseRemote(text string) (netip.AddrPort, error) {
 		case digits > 0 && number <= 0xff && (c == '.' && parts < 3 || c == ':' && parts == 3):
 			address = address<<8 | number
 			parts++
-			number, digits = 0, 0
+			number = 0
+			digits = 0
 		default:
 			return netip.ParseAddrPort(text)
 		}

@@ -128,7 +128,8 @@ func AppendQuestion(b []byte, q *Question) []byte {
 func ReadQuestion(b []byte, q *Question) error {
 	*q = Question{row: row{reading: true}}
 	var err error
-	if q.Call, err = q.row.open(b); err != nil {
+	q.Call, err = q.row.open(b)
+	if err != nil {
 		return err
 	}
 	question(&q.row, q)

@@ -59,7 +59,8 @@ func (r *row) begin(b []byte) {
 		if number < last {
 			r.ordered = false
 		}
-		last, at = number, end
+		last = number
+		at = end
 	}
 	if at != len(b) {
 		r.fail("truncated field")
@@ -85,11 +86,14 @@ func (r *row) find(number uint16) (from, to int) {
 	if uint32(number) < r.first {
 		return 0, 0
 	}
-	b, at, first := r.b, r.at, uint32(none)
+	b := r.b
+	at := r.at
+	first := uint32(none)
 	for at < len(b) {
 		n, end := headAt(b, at)
 		if n == uint32(number) {
-			from, to = at+fieldHead, end
+			from = at + fieldHead
+			to = end
 		} else if n > uint32(number) && r.ordered {
 			first = n
 			break
@@ -97,7 +101,8 @@ func (r *row) find(number uint16) (from, to int) {
 		at = end
 	}
 	if r.ordered {
-		r.at, r.first = at, first
+		r.at = at
+		r.first = first
 	}
 	return from, to
 }
@@ -201,7 +206,10 @@ func (r *row) readTexts(number uint32, texts []*string) {
 	if r.together == "" && len(r.b) <= maxTexts {
 		r.together = string(r.b)
 	}
-	b, together, at, first := r.b, r.together, r.at, uint32(none)
+	b := r.b
+	together := r.together
+	at := r.at
+	first := uint32(none)
 	for at < len(b) {
 		n, end := headAt(b, at)
 		if i := uint(n - number); i >= uint(len(texts)) {
@@ -217,7 +225,8 @@ func (r *row) readTexts(number uint32, texts []*string) {
 		at = end
 	}
 	if r.ordered {
-		r.at, r.first = at, first
+		r.at = at
+		r.first = first
 	}
 }
 
@@ -289,7 +298,8 @@ func (r *row) number(number uint16, most uint64) (read uint64, there bool) {
 		r.fail("a number has %d bytes, expected %d", to-from, integerSize)
 		return 0, false
 	}
-	if read = binary.LittleEndian.Uint64(r.b[from:]); read > most {
+	read = binary.LittleEndian.Uint64(r.b[from:])
+	if read > most {
 		r.fail("%d is too large", read)
 		return 0, false
 	}
@@ -333,7 +343,8 @@ func nested[T any](r *row, number uint16, v *T, fields func(*row, *T)) {
 	start := len(r.b)
 	r.put(number, 0)
 	fields(r, v)
-	if r.complete(start); len(r.b) == start+fieldHead {
+	r.complete(start)
+	if len(r.b) == start+fieldHead {
 		r.b = r.b[:start]
 	}
 }

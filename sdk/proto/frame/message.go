@@ -102,10 +102,16 @@ func (i *items) message(m *transform.Message) error {
 
 // parts reads the four parts of a message, whose lengths are given.
 func (i *items) parts(lengths []byte, m *transform.Message) error {
-	subject, reply, header, payload := length(lengths), length(lengths[4:]), length(lengths[8:]), length(lengths[12:])
+	subject := length(lengths)
+	reply := length(lengths[4:])
+	header := length(lengths[8:])
+	payload := length(lengths[12:])
 	if !i.has(subject + reply + header + payload) {
 		return i.cutOff()
 	}
-	m.Subject, m.Reply, m.Header, m.Payload = i.part(subject), i.part(reply), i.part(header), i.part(payload)
+	m.Subject = i.part(subject)
+	m.Reply = i.part(reply)
+	m.Header = i.part(header)
+	m.Payload = i.part(payload)
 	return nil
 }

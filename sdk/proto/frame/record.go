@@ -31,12 +31,18 @@ func (i *items) record(r *storage.Record) error {
 	if head == nil {
 		return i.cutOff()
 	}
-	subject, header, payload := length(head[20:]), length(head[24:]), length(head[28:])
+	subject := length(head[20:])
+	header := length(head[24:])
+	payload := length(head[28:])
 	if !i.has(subject + header + payload) {
 		return i.cutOff()
 	}
-	r.Seq, r.Time, r.Sum = binary.LittleEndian.Uint64(head), int64(binary.LittleEndian.Uint64(head[8:])), binary.LittleEndian.Uint32(head[16:])
-	r.Subject, r.Header, r.Payload = i.part(subject), i.part(header), i.part(payload)
+	r.Seq = binary.LittleEndian.Uint64(head)
+	r.Time = int64(binary.LittleEndian.Uint64(head[8:]))
+	r.Sum = binary.LittleEndian.Uint32(head[16:])
+	r.Subject = i.part(subject)
+	r.Header = i.part(header)
+	r.Payload = i.part(payload)
 	return nil
 }
 

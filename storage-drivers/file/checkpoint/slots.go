@@ -58,7 +58,8 @@ func In(d disk.Disk) *Slots { return &Slots{disk: d, newest: -1} }
 // remainder of a write that was not finished.
 func (s *Slots) Read() (newest *Checkpoint, wrong []error, err error) {
 	missing := 0
-	s.newest, s.sure = -1, false
+	s.newest = -1
+	s.sure = false
 	for i, name := range names {
 		found, err := s.read(name)
 		switch {
@@ -70,7 +71,8 @@ func (s *Slots) Read() (newest *Checkpoint, wrong []error, err error) {
 		case err != nil:
 			return nil, nil, err
 		case newest == nil || found.Serial > newest.Serial:
-			newest, s.newest = found, i
+			newest = found
+			s.newest = i
 		}
 	}
 	switch {
@@ -142,7 +144,8 @@ func (s *Slots) Write(c *Checkpoint) error {
 		if err := s.write(i, c); err != nil {
 			return err
 		}
-		s.newest, s.sure = i, true
+		s.newest = i
+		s.sure = true
 	}
 	return nil
 }

@@ -75,7 +75,8 @@ func (v *viewer) readLogs() error {
 			v.report.Cuts[info.ID] = *info.Cut
 		}
 		log := &storagetest.Log{Label: info.Label, Last: info.Last}
-		if log.Records, err = v.readLog(info.ID); err != nil {
+		log.Records, err = v.readLog(info.ID)
+		if err != nil {
 			return fmt.Errorf("log %v: %w", info.ID, err)
 		}
 		v.found.Logs[info.ID] = log

@@ -113,7 +113,8 @@ func (h *history) opened(o storage.Opening) (*step, error) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.acked, h.seen = min(s.acked, now), s
+	h.seen = s
+	s.acked = min(s.acked, now)
 	for i := len(h.steps) - 1; h.steps[i] != s; i-- {
 		h.steps[i].void = min(h.steps[i].void, now)
 	}
@@ -166,7 +167,8 @@ func (h *history) judge(o storage.Opening, at int) (*step, error) {
 			continue
 		}
 		want := s.model.State()
-		want.Epoch, want.Number = s.epoch, s.number
+		want.Epoch = s.epoch
+		want.Number = s.number
 		if o.Previous != want {
 			return nil, fmt.Errorf("opened with %+v, want %+v", o.Previous, want)
 		}

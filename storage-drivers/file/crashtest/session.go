@@ -59,7 +59,9 @@ func (s *session) take(o storage.Opening) error {
 	if err != nil {
 		return err
 	}
-	s.epoch, s.number, s.model = o.Epoch, 0, at.model
+	s.epoch = o.Epoch
+	s.number = 0
+	s.model = at.model
 	return s.compare()
 }
 
@@ -105,7 +107,8 @@ func (s *session) submit(durability storage.Durability) error {
 		s.drop()
 		return fmt.Errorf("submit: %w", err)
 	}
-	s.number, s.model = b.Number, after
+	s.number = b.Number
+	s.model = after
 	s.flying = append(s.flying, f)
 	return nil
 }
@@ -220,7 +223,8 @@ func scrub(store storage.Store) ([]storage.Damage, error) {
 			return found, fmt.Errorf("check: %w", err)
 		}
 		found = append(found, slice.Damage...)
-		if cursor = slice.Cursor; cursor == nil {
+		cursor = slice.Cursor
+		if cursor == nil {
 			return found, nil
 		}
 	}

@@ -18,7 +18,8 @@ func (s *session) suffer() error {
 	wanted := s.injure()
 	var failure error
 	for tries := 0; failure == nil && tries < 200; tries++ {
-		if failure = s.submit(storage.Durable); failure == nil && s.random.IntN(3) == 0 {
+		failure = s.submit(storage.Durable)
+		if failure == nil && s.random.IntN(3) == 0 {
 			failure = s.land()
 		}
 	}
@@ -91,7 +92,9 @@ func (s *session) misread() error {
 	if err != nil {
 		return fmt.Errorf("while reads fail: %w", err)
 	}
-	s.epoch, s.number, s.model = opening.Epoch, 0, at.model
+	s.epoch = opening.Epoch
+	s.number = 0
+	s.model = at.model
 	if err := s.compare(); err != nil && !errors.Is(err, syscall.EIO) {
 		return fmt.Errorf("while reads fail: %w", err)
 	}

@@ -54,15 +54,20 @@ func (w *workload) op(m *storagetest.Model) storage.Op {
 	case 0:
 		op.Kind = storage.Drop
 	case 1, 2:
-		op.Kind, op.Seq = storage.TruncateBefore, w.within(log)
+		op.Kind = storage.TruncateBefore
+		op.Seq = w.within(log)
 	case 3:
-		op.Kind, op.Seq = storage.TruncateAfter, w.within(log)
+		op.Kind = storage.TruncateAfter
+		op.Seq = w.within(log)
 	case 4, 5, 6, 7:
-		op.Kind, op.Ranges, op.Erase = storage.Remove, w.ranges(log), w.random.IntN(4) == 0
+		op.Kind = storage.Remove
+		op.Ranges = w.ranges(log)
+		op.Erase = w.random.IntN(4) == 0
 	case 8:
 		op.Kind = storage.Accept
 	default:
-		op.Records, op.Compress = w.records(log.Last), id[0]%2 == 1
+		op.Records = w.records(log.Last)
+		op.Compress = id[0]%2 == 1
 	}
 	return op
 }
@@ -80,7 +85,8 @@ func (w *workload) ranges(log *storagetest.Log) []storage.Range {
 	for next := uint64(1); len(ranges) < 1+w.random.IntN(3); {
 		first := max(next, w.within(log))
 		last := first + w.random.Uint64N(4)
-		ranges, next = append(ranges, storage.Range{First: first, Last: last}), last+2
+		ranges = append(ranges, storage.Range{First: first, Last: last})
+		next = last + 2
 	}
 	return ranges
 }
@@ -129,7 +135,8 @@ func (w *workload) documentOp(m *storagetest.Model) storage.Op {
 		op.Kind = storage.Delete
 	} else {
 		w.made++
-		d.Value, d.Revision = w.bytes(), old.Revision+1+w.random.Uint64N(2)
+		d.Value = w.bytes()
+		d.Revision = old.Revision + 1 + w.random.Uint64N(2)
 		d.Sum = storage.DocumentSum(&d)
 	}
 	op.Document = d

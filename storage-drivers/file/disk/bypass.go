@@ -22,7 +22,8 @@ type bypass struct {
 // write writes to a file, past the page cache if that can be done.
 func (b *bypass) write(to *os.File, p []byte, off int64) (int, error) {
 	if !b.tried {
-		b.tried, b.file = true, openDirect(to)
+		b.tried = true
+		b.file = openDirect(to)
 	}
 	if b.file == nil || len(p)%alignment != 0 || off%alignment != 0 {
 		return to.WriteAt(p, off)
@@ -51,7 +52,8 @@ func misalignment(p []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.Slice
 
 func (b *bypass) close() error {
 	file := b.file
-	if *b = (bypass{tried: true}); file == nil {
+	*b = (bypass{tried: true})
+	if file == nil {
 		return nil
 	}
 	return file.Close()

@@ -103,7 +103,8 @@ func (r *Records) Split(bytes int) (fit, rest Records) {
 	fit = Records{Count: n, first: r.first, bytes: r.bytes[:size]}
 	rest = Records{Count: r.Count - n, first: r.seq(n), bytes: r.bytes[size:]}
 	if r.seqs != nil {
-		fit.seqs, rest.seqs = r.seqs[:8*n], r.seqs[8*n:]
+		fit.seqs = r.seqs[:8*n]
+		rest.seqs = r.seqs[8*n:]
 	}
 	return fit, rest
 }

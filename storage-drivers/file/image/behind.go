@@ -50,7 +50,8 @@ func (im *Image) crowd() {
 	var bytes, count int64
 	for s := range im.dirty {
 		if s.Tail() > 0 && !s.Writing() {
-			bytes, count = bytes+int64(s.Tail()), count+1
+			bytes += int64(s.Tail())
+			count++
 		}
 	}
 	for s := range im.dirty {

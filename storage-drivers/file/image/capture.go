@@ -58,8 +58,10 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 		c.docs = append(c.docs, d)
 		return true
 	})
-	c.erasures, im.erasures = im.erasures, nil
-	c.retired, im.retired = im.retired, nil
+	c.erasures = im.erasures
+	im.erasures = nil
+	c.retired = im.retired
+	im.retired = nil
 	return c
 }
 
@@ -254,7 +256,8 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 			l.patches = make(map[uint64][]byte)
 		}
 		seq := d.uvarint()
-		if l.patches[seq] = d.bytes(); d.bad {
+		l.patches[seq] = d.bytes()
+		if d.bad {
 			return nil, errCheckpoint
 		}
 	}
@@ -328,7 +331,8 @@ type decoder struct {
 
 func (d *decoder) take(n uint64) []byte {
 	if d.bad || n > uint64(len(d.b)) {
-		d.bad, d.b = true, nil
+		d.bad = true
+		d.b = nil
 		return nil
 	}
 	b := d.b[:n:n]
@@ -339,7 +343,8 @@ func (d *decoder) take(n uint64) []byte {
 func (d *decoder) uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
-		d.bad, d.b = true, nil
+		d.bad = true
+		d.b = nil
 		return 0
 	}
 	d.b = d.b[n:]

@@ -27,7 +27,8 @@ func (im *Image) Check(ctx context.Context, cursor []byte, budget int64) (storag
 			return slice, nil
 		}
 		if logs[0].ID != id {
-			id, from = logs[0].ID, 0
+			id = logs[0].ID
+			from = 0
 		}
 		for from <= logs[0].Last {
 			if slice.Bytes >= budget && slice.Bytes > 0 {
@@ -46,7 +47,8 @@ func (im *Image) Check(ctx context.Context, cursor []byte, budget int64) (storag
 			}
 			from = next
 		}
-		if id = id.Next(); id == (storage.LogID{}) {
+		id = id.Next()
+		if id == (storage.LogID{}) {
 			return slice, nil
 		}
 		from = 0

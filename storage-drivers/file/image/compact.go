@@ -111,7 +111,8 @@ func (im *Image) prepare(c *compaction) bool {
 		last.Seal()
 		im.grown(last, before)
 	}
-	c.pack, c.erased = im.compresses(c.log) && !c.inline, im.erased
+	c.pack = im.compresses(c.log) && !c.inline
+	c.erased = im.erased
 	for _, s := range c.old {
 		c.records += s.Count()
 	}
@@ -206,13 +207,15 @@ func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 	}
 	im.uncount(l)
 	for _, s := range old {
-		l.records, l.size = l.records-uint64(s.Count()), l.size-s.Bytes()
+		l.records -= uint64(s.Count())
+		l.size -= s.Bytes()
 		if c.pack && s.File != 0 {
 			im.files.Spend(s.File)
 		}
 		im.retire(s)
 	}
-	l.records, l.size = l.records+uint64(fresh.Count()), l.size+fresh.Bytes()
+	l.records += uint64(fresh.Count())
+	l.size += fresh.Bytes()
 	l.segments = slices.Replace(l.segments, at, at+len(old), fresh)
 	im.recount(l)
 	im.sweep(l)

@@ -21,7 +21,8 @@ func (im *Image) erase(p segment.Place) {
 	s := p.Segment
 	im.erased++
 	if s.Packed() {
-		s.Tainted, im.untidy = true, true
+		s.Tainted = true
+		im.untidy = true
 		return
 	}
 	if _, captured := im.captured[s]; captured || !s.Erase(p) {

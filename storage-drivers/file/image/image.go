@@ -105,7 +105,9 @@ func (im *Image) Mark() Mark {
 func (im *Image) Begin(epoch uint64, at journal.Position) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	im.mark.Epoch, im.mark.Position, im.mark.Closed = epoch, at, false
+	im.mark.Epoch = epoch
+	im.mark.Position = at
+	im.mark.Closed = false
 }
 
 // State is what the image holds, in numbers.
@@ -210,7 +212,8 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 		l.placing = false
 	}
 	im.placing = nil
-	im.mark.Applied, im.mark.Position = last, after
+	im.mark.Applied = last
+	im.mark.Position = after
 	if im.lowOnMemory() {
 		im.changed.Broadcast()
 	}
@@ -293,10 +296,14 @@ func (im *Image) applyOp(op *frame.Op) error {
 
 func (im *Image) uncount(l *log) {
 	im.peak = max(im.peak, im.bytes)
-	im.records, im.bytes = im.records-l.records, im.bytes-l.size
+	im.records -= l.records
+	im.bytes -= l.size
 }
 
-func (im *Image) recount(l *log) { im.records, im.bytes = im.records+l.records, im.bytes+l.size }
+func (im *Image) recount(l *log) {
+	im.records += l.records
+	im.bytes += l.size
+}
 
 func (im *Image) insert(l *log) {
 	im.logs[l.id] = l

@@ -31,7 +31,8 @@ func (im *Image) inlines(l *log, needed int64) bool {
 
 // chooseInline picks the segments whose records go into the capture that is being made.
 func (im *Image) chooseInline() map[*segment.Segment]bool {
-	im.inlined, im.inlineStale = 0, false
+	im.inlined = 0
+	im.inlineStale = false
 	chosen := make(map[*segment.Segment]bool)
 	for s := range im.dirty {
 		if s.File != 0 || s.Sealed {
@@ -61,7 +62,8 @@ func appendInline(b []byte, segments []*segment.Segment) ([]byte, []*segment.Seg
 		return true
 	})
 	listed := *s
-	listed.Sealed, listed.Lost = true, true
+	listed.Sealed = true
+	listed.Lost = true
 	return b, slices.Replace(segments, last, last+1, &listed)
 }
 
@@ -81,7 +83,9 @@ func (im *Image) loadInline(l *log, listed *segment.Segment) error {
 		return errCheckpoint
 	}
 	l.segments = append(l.segments, s)
-	l.records, l.size, l.inlined = l.records+uint64(s.Count()), l.size+s.Bytes(), true
+	l.records += uint64(s.Count())
+	l.size += s.Bytes()
+	l.inlined = true
 	im.inlined += s.Needed()
 	im.grown(s, 0)
 	return nil

@@ -146,9 +146,11 @@ func (im *Image) remove(l *log, r storage.Range, erase bool) {
 
 // change does something to a segment of a log and keeps the log's numbers right.
 func (l *log) change(s *segment.Segment, do func()) {
-	l.records, l.size = l.records-uint64(s.Count()), l.size-s.Bytes()
+	l.records -= uint64(s.Count())
+	l.size -= s.Bytes()
 	do()
-	l.records, l.size = l.records+uint64(s.Count()), l.size+s.Bytes()
+	l.records += uint64(s.Count())
+	l.size += s.Bytes()
 }
 
 // sweep lets go of the segments of a log that hold nothing any more, but not of the one that is added to.
@@ -188,7 +190,9 @@ func (im *Image) drop(l *log) {
 	for _, s := range l.segments {
 		im.retire(s)
 	}
-	l.segments, l.records, l.size = nil, 0, 0
+	l.segments = nil
+	l.records = 0
+	l.size = 0
 	delete(im.logs, l.id)
 	im.order.remove(l.id)
 }

@@ -65,7 +65,8 @@ func (im *Image) heavy(frames []byte, batches, least int) (map[storage.LogID]*pl
 	im.mu.RLock()
 	defer im.mu.RUnlock()
 	for id, p := range logs {
-		if p.log = im.logs[id]; p.log == nil || p.bytes < least {
+		p.log = im.logs[id]
+		if p.log == nil || p.bytes < least {
 			delete(logs, id)
 		}
 	}
@@ -129,7 +130,8 @@ func (im *Image) drain(logs map[storage.LogID]*placing) error {
 		again = false
 		for _, p := range logs {
 			s := p.log.open()
-			if p.segment = s; s == nil || s.Tail() == 0 && s.End()%segment.Page == 0 {
+			p.segment = s
+			if s == nil || s.Tail() == 0 && s.End()%segment.Page == 0 {
 				continue
 			}
 			before := s.Tail()

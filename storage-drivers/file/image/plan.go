@@ -79,7 +79,8 @@ func (p *Plan) Empty() bool { return p == nil || len(p.jobs) == 0 }
 // Limit drops the compactions that are not needed to give back so many bytes.
 func (p *Plan) Limit(bytes int64) {
 	for i, c := range p.jobs {
-		if bytes -= c.waste; bytes <= 0 {
+		bytes -= c.waste
+		if bytes <= 0 {
 			p.jobs = p.jobs[:i+1]
 			return
 		}
@@ -118,7 +119,8 @@ func (p *planner) wasteful() bool {
 		for _, s := range l.segments {
 			length := p.files.Size(s.File)
 			used += length
-			if waste += s.Waste(length); s.File != 0 && p.inlines(l, s.Needed()) {
+			waste += s.Waste(length)
+			if s.File != 0 && p.inlines(l, s.Needed()) {
 				waste += segment.Page
 			}
 		}
@@ -180,7 +182,8 @@ func (p *planner) planLog(l *log) {
 		if run != nil && wanted {
 			p.jobs = append(p.jobs, run)
 		}
-		run, wanted = nil, false
+		run = nil
+		wanted = false
 	}
 	for _, s := range l.segments {
 		if !p.movable(l, s) {

@@ -31,7 +31,8 @@ func (rs ranges) add(r storage.Range) ranges {
 	i := rs.at(max(r.First, 1) - 1)
 	j := i
 	for ; j < len(rs) && (r.Last == ^uint64(0) || rs[j].First <= r.Last+1); j++ {
-		r.First, r.Last = min(r.First, rs[j].First), max(r.Last, rs[j].Last)
+		r.First = min(r.First, rs[j].First)
+		r.Last = max(r.Last, rs[j].Last)
 	}
 	return slices.Replace(rs, i, j, r)
 }

@@ -68,7 +68,8 @@ func (im *Image) read(q *storage.Query, f *storage.Frame) error {
 	if err := im.plan(q, f, p); err != nil {
 		return err
 	}
-	f.More, f.Next = p.more, p.next
+	f.More = p.more
+	f.Next = p.next
 	return im.fetch(q, f, p)
 }
 
@@ -89,7 +90,9 @@ func (im *Image) plan(q *storage.Query, f *storage.Frame, p *page) error {
 	if l == nil {
 		return fmt.Errorf("%w: %v", storage.ErrNoLog, q.Log)
 	}
-	p.log, p.records, p.size = l, q.MaxRecords, q.MaxBytes
+	p.log = l
+	p.records = q.MaxRecords
+	p.size = q.MaxBytes
 	if p.records <= 0 {
 		p.records = pageRecords
 	}
@@ -144,7 +147,8 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 	}
 	damaged := len(p.log.damage) > 0 && p.log.damage.contains(place.Seq)
 	if len(p.items) > 0 && (p.records == 0 || size > p.size) || damaged {
-		p.more, p.next = true, index
+		p.more = true
+		p.next = index
 		if damaged && len(p.items) == 0 {
 			known := im.damaged(p.log, place, "known to be damaged")
 			known.Range.Last = p.log.damage[p.log.damage.at(place.Seq)].Last // readers go around all of it at once
@@ -155,7 +159,8 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 	p.records--
 	p.size -= size
 	if patch != nil {
-		it.bytes, it.salt = f.Room(len(patch)), 0 // a copy: the reader may decrypt it in place
+		it.bytes = f.Room(len(patch)) // a copy: the reader may decrypt it in place
+		it.salt = 0
 		copy(it.bytes, patch)
 	} else if bytes, ok := place.Segment.Memory(place); ok {
 		it.bytes = f.Room(len(bytes))
@@ -189,7 +194,8 @@ func (im *Image) use(p *page) error {
 
 // cut ends the page before one of its items.
 func (p *page) cut(i int) {
-	p.more, p.next = true, p.items[i].index
+	p.more = true
+	p.next = p.items[i].index
 	p.items = p.items[:i]
 }
 
@@ -216,7 +222,8 @@ func (im *Image) fetch(q *storage.Query, f *storage.Frame, p *page) error {
 			if i == 0 {
 				return fmt.Errorf("reading %s: %w", im.files.Place(files[0].ID), err)
 			}
-			f.More, f.Next = true, it.index
+			f.More = true
+			f.Next = it.index
 			return nil
 		}
 		clear(room[read:])
@@ -233,7 +240,8 @@ func (im *Image) fetch(q *storage.Query, f *storage.Frame, p *page) error {
 
 // window finds the items that are read at once, from one of them on, and where they lie.
 func (p *page) window(first int) (n int, from, to uint32) {
-	from, to = p.items[first].place.From, p.items[first].place.To
+	from = p.items[first].place.From
+	to = p.items[first].place.To
 	for _, it := range p.items[first:] {
 		place := it.place
 		lo, hi := min(from, place.From), max(to, place.To)
@@ -241,7 +249,8 @@ func (p *page) window(first int) (n int, from, to uint32) {
 		if it.bytes != nil || place.Segment != p.items[first].place.Segment || n > 0 && (apart || hi-lo > windowBytes) {
 			break
 		}
-		from, to = lo, hi
+		from = lo
+		to = hi
 		n++
 	}
 	return n, from, to
@@ -257,7 +266,8 @@ func (im *Image) deliver(q *storage.Query, f *storage.Frame, p *page, i int, byt
 		if damaged, err := im.doubt(p.log, it); !damaged {
 			return err != nil, err
 		}
-		f.More, f.Next = true, it.index
+		f.More = true
+		f.Next = it.index
 		if len(f.Records) == 0 {
 			return true, im.damaged(p.log, it.place, "checksum")
 		}

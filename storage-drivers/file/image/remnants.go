@@ -9,7 +9,8 @@ import "github.com/trellismq/trellis/storage-drivers/file/segment"
 // noteRemnants is called before a log's records from a sequence on are erased.
 func (im *Image) noteRemnants(l *log, from uint64) {
 	if from < l.first() || l.records == 0 {
-		l.remnants, im.remnants = true, true
+		l.remnants = true
+		im.remnants = true
 	}
 }
 
@@ -24,7 +25,8 @@ func (im *Image) clearRemnants() (uncut []*segment.Segment) {
 			continue
 		}
 		if l.remnants && len(l.segments) > 0 && !l.segments[0].Lost {
-			l.segments[0].Tainted, im.untidy = true, true
+			l.segments[0].Tainted = true
+			im.untidy = true
 		}
 		l.remnants = false
 		if s := l.open(); s != nil && (s.Tainted || s.Uncut(im.files)) {

@@ -105,7 +105,8 @@ func (f *file) enter(store Store, epoch, entry uint64) error {
 	if err := f.sync(); err != nil {
 		return err
 	}
-	f.epoch, f.entry = epoch, entry
+	f.epoch = epoch
+	f.entry = entry
 	if err := f.putHead(store); err != nil {
 		return err
 	}
@@ -145,7 +146,8 @@ func openFile(d disk.Disk, dir string, store Store, id uint64, mode disk.Mode) (
 		return nil, err
 	}
 	f := &file{File: opened, id: id}
-	if f.written, err = f.Size(); err == nil {
+	f.written, err = f.Size()
+	if err == nil {
 		err = f.identify(store)
 	}
 	if err != nil {

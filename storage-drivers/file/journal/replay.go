@@ -154,7 +154,9 @@ func (p *replay) next() (*Group, error) {
 	p.group = Group{Number: h.number, First: h.first, Batches: int(h.batches), Frames: p.buf[HeaderSize:][:h.length]}
 	if h.kind == kindTurn {
 		p.close()
-		p.at.File, p.at.Offset, p.at.Entry = h.first, Page, p.at.Number
+		p.at.File = h.first
+		p.at.Offset = Page
+		p.at.Entry = p.at.Number
 		p.group.Batches = 0
 	}
 	p.group.After = p.at
@@ -178,7 +180,8 @@ func (p *replay) enter() (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("journal: %w", err)
 	}
-	p.file, p.size = f, f.durable
+	p.file = f
+	p.size = f.durable
 	return true, nil
 }
 
@@ -202,7 +205,8 @@ func (p *replay) load() (h header, whole bool, err error) {
 	}
 	if rest := padded(int(h.length)) - Page; rest > 0 {
 		p.buffer(int(Page + rest))
-		if n, err = readAt(p.file, p.buf[Page:], p.at.Offset+Page); err != nil || n < int(rest) {
+		n, err = readAt(p.file, p.buf[Page:], p.at.Offset+Page)
+		if err != nil || n < int(rest) {
 			return h, false, err
 		}
 	}
@@ -231,7 +235,8 @@ func readAt(f io.ReaderAt, b []byte, off int64) (int, error) {
 func (p *replay) end() (End, error) {
 	end := End{At: p.at, Files: p.files, Durable: p.durable, Where: fmt.Sprintf("%s at %d", p.disk.Place(fileName(p.dir, p.at.File)), p.at.Offset)}
 	if p.why != "" {
-		end.Why, end.Acknowledged = p.why, true
+		end.Why = p.why
+		end.Acknowledged = true
 		return end, p.elsewhere(&end)
 	}
 	h, _, err := p.load()

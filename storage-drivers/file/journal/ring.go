@@ -117,9 +117,11 @@ func (r *Ring) Begin(epoch, number uint64, replayed []uint64) (Position, error) 
 	if err != nil {
 		return Position{}, err
 	}
-	r.failed, r.begun = nil, f
+	r.failed = nil
+	r.begun = f
 	r.enter(f, Position{Epoch: epoch, Number: number})
-	r.durable, r.unsynced = number-1, false
+	r.durable = number - 1
+	r.unsynced = false
 	return r.at, nil
 }
 
@@ -153,7 +155,8 @@ func (r *Ring) takeFree(epoch, number uint64) (*file, error) {
 		r.free = append(r.free, f)
 	}
 	f := r.free[0]
-	if f.bad = f.enter(r.store, epoch, number); f.bad != nil {
+	f.bad = f.enter(r.store, epoch, number)
+	if f.bad != nil {
 		return nil, r.wrap(f.id, f.bad)
 	}
 	r.free = slices.Delete(r.free, 0, 1)
@@ -161,8 +164,11 @@ func (r *Ring) takeFree(epoch, number uint64) (*file, error) {
 }
 
 func (r *Ring) enter(f *file, at Position) {
-	at.File, at.Offset, at.Entry = f.id, Page, at.Number
-	r.current, r.at = f, at
+	at.File = f.id
+	at.Offset = Page
+	at.Entry = at.Number
+	r.current = f
+	r.at = at
 	r.used = append(r.used, f)
 }
 
@@ -193,7 +199,8 @@ func (r *Ring) hasten(from int64) {
 
 // Commit is Write and Sync, in less time where groups are small.
 func (r *Ring) Commit(group []byte, first uint64, batches int) ([]byte, error) {
-	if r.singles = min(r.singles+1, throughFrom); len(group) > Page {
+	r.singles = min(r.singles+1, throughFrom)
+	if len(group) > Page {
 		r.singles = 0
 	}
 	group, err := r.write(group, first, batches)
@@ -245,7 +252,10 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	if err := r.extend(end); err != nil {
 		return group, r.fail(err)
 	}
-	h.epoch, h.number, h.previous, h.durable = r.at.Epoch, r.at.Number, r.at.Previous, r.durable
+	h.epoch = r.at.Epoch
+	h.number = r.at.Number
+	h.previous = r.at.Previous
+	h.durable = r.durable
 	h.pages = uint32(r.current.durable / Page)
 	sum := h.put(group)
 	group = append(group, zeros[:end-r.at.Offset-int64(len(group))]...)
@@ -253,7 +263,8 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 		return group, r.fail(err)
 	}
 	r.current.written = max(r.current.written, end)
-	r.at.Offset, r.at.Previous = end, sum
+	r.at.Offset = end
+	r.at.Previous = sum
 	r.at.Number++
 	r.unsynced = true
 	return group, nil
@@ -282,7 +293,8 @@ func (r *Ring) settle() error {
 			return err
 		}
 	}
-	r.durable, r.unsynced = r.at.Number-1, false
+	r.durable = r.at.Number - 1
+	r.unsynced = false
 	return nil
 }
 
@@ -403,7 +415,8 @@ func (r *Ring) Close() error {
 	for _, f := range slices.Concat(r.used, r.free) {
 		err = errors.Join(err, f.Close())
 	}
-	r.used, r.free = nil, nil
+	r.used = nil
+	r.free = nil
 	if errors.Is(err, fs.ErrClosed) {
 		return fmt.Errorf("journal: closed twice: %w", err)
 	}

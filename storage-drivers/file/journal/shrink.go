@@ -66,9 +66,11 @@ func (r *Ring) Trim(count int, length int64) {
 			continue
 		}
 		// No replay enters a free file, and enter makes the new length durable before the header says it.
-		if f.bad = f.Truncate(length); f.bad == nil {
+		f.bad = f.Truncate(length)
+		if f.bad == nil {
 			r.bytes.Add(length - f.written)
-			f.written, f.durable = length, min(f.durable, length)
+			f.written = length
+			f.durable = min(f.durable, length)
 		}
 	}
 }

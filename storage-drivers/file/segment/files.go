@@ -125,7 +125,8 @@ func (f *Files) Use(id uint64, mode disk.Mode) (*File, error) {
 	}
 	if file == nil {
 		var err error
-		if file, err = f.openFile(id, mode); err != nil {
+		file, err = f.openFile(id, mode)
+		if err != nil {
 			return nil, err
 		}
 		f.open[id] = file
@@ -208,7 +209,8 @@ func (f *Files) Wrote(file *File, bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	file.dirty = true
-	if f.since += bytes; f.since >= behindSize {
+	f.since += bytes
+	if f.since >= behindSize {
 		f.since = 0
 		select {
 		case f.much <- struct{}{}:

@@ -42,7 +42,8 @@ func (s *Segment) AppendState(b []byte) []byte {
 		b = binary.AppendUvarint(b, uint64(r.entry-entry))
 		b = binary.AppendUvarint(b, r.seq-seq)
 		b = binary.AppendUvarint(b, uint64(r.n))
-		entry, seq = r.entry+r.n, r.seq+uint64(r.n)
+		entry = r.entry + r.n
+		seq = r.seq + uint64(r.n)
 	}
 	b = binary.AppendUvarint(b, uint64(len(s.dead)))
 	for _, word := range s.dead {
@@ -72,7 +73,9 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 		return nil, nil, errState
 	}
 	s := &Segment{Head: head, Capacity: capacity, headed: true}
-	s.Sealed, s.Lost, s.Tainted = b[0]&stateSealed != 0, b[0]&stateLost != 0, b[0]&stateTainted != 0
+	s.Sealed = b[0]&stateSealed != 0
+	s.Lost = b[0]&stateLost != 0
+	s.Tainted = b[0]&stateTainted != 0
 	if b[0]&statePacked != 0 {
 		s.packing = newPacking()
 	}
@@ -82,25 +85,35 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 	if !ok || fields[1] < Page || fields[1] > 1<<32-1 || fields[7] > uint64(len(b)) {
 		return nil, nil, errState
 	}
-	s.File, s.end, s.written = fields[0], uint32(fields[1]), uint32(fields[1])
+	s.File = fields[0]
+	s.end = uint32(fields[1])
+	s.written = uint32(fields[1])
 	s.block = Block{uint32(fields[2]), uint32(fields[3]), uint32(fields[4])}
-	s.bytes, s.count = fields[5], int(fields[6])
-	entry, seq, records := uint64(0), uint64(0), uint64(0)
+	s.bytes = fields[5]
+	s.count = int(fields[6])
+	entry := uint64(0)
+	seq := uint64(0)
+	records := uint64(0)
 	s.runs = make([]run, 0, fields[7])
 	for range fields[7] {
 		var r [3]uint64
-		if b, ok = uvarints(b, r[:]); !ok || r[2] == 0 || r[2] > 1<<32-1 || r[0] > 1<<32-1 {
+		b, ok = uvarints(b, r[:])
+		if !ok || r[2] == 0 || r[2] > 1<<32-1 || r[0] > 1<<32-1 {
 			return nil, nil, errState
 		}
-		entry, seq = entry+r[0], seq+r[1]
+		entry += r[0]
+		seq += r[1]
 		if entry+r[2] > 1<<32-1 || seq+r[2] < seq {
 			return nil, nil, errState
 		}
 		s.runs = append(s.runs, run{seq: seq, entry: uint32(entry), n: uint32(r[2])})
-		entry, seq, records = entry+r[2], seq+r[2], records+r[2]
+		entry += r[2]
+		seq += r[2]
+		records += r[2]
 	}
 	var words [1]uint64
-	if b, ok = uvarints(b, words[:]); !ok || words[0] > uint64(len(b)/8) {
+	b, ok = uvarints(b, words[:])
+	if !ok || words[0] > uint64(len(b)/8) {
 		return nil, nil, errState
 	}
 	s.dead = make([]uint64, words[0])
@@ -110,7 +123,8 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 	if fields[6] > records || fields[6] > 0 && len(s.runs) == 0 {
 		return nil, nil, errState
 	}
-	if b, ok = s.restorePacking(b[8*len(s.dead):]); !ok {
+	b, ok = s.restorePacking(b[8*len(s.dead):])
+	if !ok {
 		return nil, nil, errState
 	}
 	return s, b, nil
@@ -133,7 +147,8 @@ func uvarints(b []byte, fields []uint64) ([]byte, bool) {
 		if n <= 0 {
 			return nil, false
 		}
-		fields[i], b = v, b[n:]
+		fields[i] = v
+		b = b[n:]
 	}
 	return b, true
 }
@@ -254,7 +269,8 @@ func (s *Segment) index(blocks [][]byte) error {
 				return wrong
 			}
 			s.starts = append(s.starts, uint32(end))
-			end, rest = end+length, rest[n:]
+			end += length
+			rest = rest[n:]
 		}
 		if end+uint64(len(block)) > uint64(s.end) {
 			return wrong

@@ -121,7 +121,8 @@ func (p *packing) parse(table []byte) bool {
 	for len(table) > 0 {
 		var lengths [2]uint64
 		var ok bool
-		if table, ok = uvarints(table, lengths[:]); !ok || lengths[0] > pieceSize || lengths[1] > 2*pieceSize {
+		table, ok = uvarints(table, lengths[:])
+		if !ok || lengths[0] > pieceSize || lengths[1] > 2*pieceSize {
 			return false
 		}
 		p.add(uint32(lengths[0]), uint32(lengths[1]))

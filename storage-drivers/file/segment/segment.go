@@ -236,7 +236,11 @@ func (s *Segment) Remove(first, last uint64, removed func(Place)) {
 }
 
 // removeAll removes all records without visiting them.
-func (s *Segment) removeAll() { s.runs, s.count, s.bytes = s.runs[:0], 0, 0 }
+func (s *Segment) removeAll() {
+	s.runs = s.runs[:0]
+	s.count = 0
+	s.bytes = 0
+}
 
 func (s *Segment) kill(entry uint32) {
 	s.bytes -= s.size(entry)
@@ -301,7 +305,8 @@ func (s *Segment) RemoveAfter(seq uint64) {
 			keep = uint32(seq-r.seq) + 1
 		}
 		s.forget(r.entry+keep, r.n-keep)
-		if r.n = keep; keep > 0 {
+		r.n = keep
+		if keep > 0 {
 			break
 		}
 		s.runs = s.runs[:len(s.runs)-1]

@@ -20,7 +20,8 @@ func (f *Files) Take() uint64 {
 	defer f.mu.Unlock()
 	id := f.next
 	if n := len(f.spares); n > 0 {
-		id, f.spares = f.spares[n-1].id, f.spares[:n-1]
+		id = f.spares[n-1].id
+		f.spares = f.spares[:n-1]
 	} else {
 		f.next++
 	}
@@ -98,7 +99,8 @@ func (f *Files) recycle(ids []uint64) {
 // would leave the rest of it unused.
 func (f *Files) release(id uint64) {
 	if file := f.open[id]; file != nil {
-		file.retired, file.dirty = false, false
+		file.retired = false
+		file.dirty = false
 	}
 	size := f.sizes[id]
 	if f.spent[id] || size > f.size+f.size/8+2*Page || int64(len(f.spares)+1)*f.size > f.keep {
@@ -112,7 +114,8 @@ func (f *Files) release(id uint64) {
 func (f *Files) Resize(size, keep int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.size, f.keep = size, keep
+	f.size = size
+	f.keep = keep
 }
 
 // Shrink removes all spares.

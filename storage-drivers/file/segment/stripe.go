@@ -50,11 +50,13 @@ func (s *stripe) add(b []byte) {
 	for len(b) > 0 {
 		room := stripeSize - int(s.offset%stripeSize) - len(s.buf)
 		n := min(len(b), room)
-		s.buf, b = append(s.buf, b[:n]...), b[n:]
+		s.buf = append(s.buf, b[:n]...)
+		b = b[n:]
 		if n < room {
 			return
 		}
-		if s.flush(); s.urgent {
+		s.flush()
+		if s.urgent {
 			s.file.Hasten(s.offset-stripeSize, stripeSize)
 		}
 	}

@@ -122,7 +122,8 @@ func (s *Segment) Begin() Write {
 		w.head = s.page()
 	}
 	s.quick = s.tail.size() >= chunkSize/2
-	s.writing, s.tail = s.tail, nil
+	s.writing = s.tail
+	s.tail = nil
 	return w
 }
 

@@ -136,7 +136,8 @@ func (n *Net) HealAll() {
 }
 
 func (n *Net) healLocked(l *link) {
-	if l.cut = false; l.lost {
+	l.cut = false
+	if l.lost {
 		l.lost = false
 		n.pushLocked(l, nil)
 		n.pushLocked(n.linkLocked(l.to, l.from), nil)
@@ -156,7 +157,8 @@ func (n *Net) Close() {
 func (e *Endpoint) Listen(receive func(from string, frame []byte), down func(server string)) {
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
-	e.receive, e.down = receive, down
+	e.receive = receive
+	e.down = down
 }
 
 // Send implements consensus.Network.
@@ -203,7 +205,8 @@ func (n *Net) pushLocked(l *link, frame []byte) {
 	if delay > 0 {
 		d.due = time.Now().Add(delay)
 	}
-	if l.queue = append(l.queue, d); !l.running {
+	l.queue = append(l.queue, d)
+	if !l.running {
 		l.running = true
 		n.deliveries.Go(func() { n.deliver(l) })
 	}

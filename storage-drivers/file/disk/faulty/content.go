@@ -77,7 +77,8 @@ func (c *content) own(i int) *page {
 func (c *content) put(data []byte, off int64) {
 	for len(data) > 0 {
 		n := copy(c.own(int(off / pageSize)).data[off%pageSize:], data)
-		data, off = data[n:], off+int64(n)
+		data = data[n:]
+		off += int64(n)
 	}
 }
 
@@ -95,7 +96,8 @@ func (c *content) read(data []byte, off int64) int {
 		} else {
 			clear(rest[:n])
 		}
-		rest, off = rest[n:], off+int64(n)
+		rest = rest[n:]
+		off += int64(n)
 	}
 	return len(data)
 }

@@ -125,7 +125,8 @@ func (t *tree) leave(left *tree, id int, s *survivors) {
 	names := s.names(n)
 	for _, name := range slices.Sorted(maps.Keys(names)) { // the same seed leaves the same
 		child := names[name]
-		dir.names[name], dir.safeNames[name] = child, child
+		dir.names[name] = child
+		dir.safeNames[name] = child
 		t.leave(left, child, s)
 	}
 }

@@ -41,7 +41,9 @@ func newDisk(t *tree) *Disk {
 func (d *Disk) Record() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.base, d.history, d.recording = d.tree.after(LoseNothing()), nil, true
+	d.base = d.tree.after(LoseNothing())
+	d.history = nil
+	d.recording = true
 }
 
 // Recorded is how many operations have been noted.
@@ -135,7 +137,8 @@ func (d *Disk) Open(name string, mode disk.Mode) (disk.File, error) {
 	case d.tree.nodes[id].isDir():
 		err = fs.ErrInvalid
 	case err == nil && d.readOnly && mode != disk.ReadOnly:
-		err, d.struck = errReadOnly, true
+		err = errReadOnly
+		d.struck = true
 	}
 	if err != nil {
 		return nil, failed(op, err)
@@ -148,7 +151,8 @@ func (d *Disk) Open(name string, mode disk.Mode) (disk.File, error) {
 // inside does an operation in the directory that its name is in.
 func (d *Disk) inside(op Operation) error {
 	var err error
-	if op.node, err = d.parent(op.Name); err != nil {
+	op.node, err = d.parent(op.Name)
+	if err != nil {
 		return failed(op, err)
 	}
 	_, err = d.do(op)
@@ -361,7 +365,8 @@ func (f *file) do(op Operation) error {
 	defer linger()
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	op.Name, op.node = f.name, f.id
+	op.Name = f.name
+	op.node = f.id
 	if err := f.usable(&op); err != nil {
 		return err
 	}

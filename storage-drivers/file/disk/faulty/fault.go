@@ -36,7 +36,10 @@ func (d *Disk) Heal() (struck bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	struck = d.struck
-	d.faults, d.limit, d.readOnly, d.struck = nil, -1, false, false
+	d.faults = nil
+	d.limit = -1
+	d.readOnly = false
+	d.struck = false
 	return struck
 }
 

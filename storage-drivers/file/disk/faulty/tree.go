@@ -95,7 +95,8 @@ func (t *tree) apply(op *Operation) {
 	case Rename:
 		t.rename(op)
 	case SyncDir:
-		n.safeNames, n.moves = maps.Clone(n.names), nil
+		n.safeNames = maps.Clone(n.names)
+		n.moves = nil
 	}
 }
 
@@ -115,7 +116,8 @@ func (t *tree) rename(op *Operation) {
 // forget is what a failed sync does: some of what was changed is durable, the rest will never be, but is still what is read. The
 // system takes it for clean.
 func (t *tree) forget(n *node) {
-	n.safe, n.unsynced = t.survivors(LoseSome(uint64(t.changes))).content(n), nil
+	n.safe = t.survivors(LoseSome(uint64(t.changes))).content(n)
+	n.unsynced = nil
 }
 
 // sync makes a file durable, by the pages that were changed since the last time.
