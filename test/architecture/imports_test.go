@@ -17,26 +17,37 @@ type importRule struct {
 // nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
 const nodePackage = "internal/node"
 
-// importRules stand from the particular to the general: the first whose folder contains a package is the one for it. A folder always may
-// import itself.
+// importRules go from the particular to the general: a package obeys the first rule whose folder contains it. A folder
+// may always import itself. TestArrows checks the order within folders.
 var importRules = []importRule{
 	{folder: "sdk/plugin", ours: []string{"sdk"}},
 	{folder: "sdk/proto", ours: []string{"sdk"}},
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
-	{folder: "internal/core", ours: []string{"core", "sdk", "internal"}},
-	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
-	{folder: "internal/streaming", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal"}},
-	{folder: "internal/mqtt", ours: []string{"core", "plugins/jetstream/api", "sdk", "internal"}},
-	{folder: "internal/migrate/natsstore", ours: []string{"internal"}},
-	{folder: "internal/migrate/changeover", ours: []string{"core", "plugins/engine", "plugins/jetstream", "sdk", "internal"}},
-	{folder: "internal", standard: true},
-	{folder: "core", ours: []string{"sdk", "internal"}},
+	{folder: "internal/base", standard: true},
+	{folder: "internal/console", standard: true},
+	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
+	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
+	{folder: "internal/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
+	{folder: "internal/streaming", ours: []string{
+		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk",
+		"internal/base", "internal/jsclient", "internal/replication",
+	}},
+	{folder: "internal/mqtt", ours: []string{
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/jsclient",
+	}},
+	{folder: "internal/migrate/natsstore", ours: []string{"internal/base"}},
+	{folder: "internal/migrate/stanstore", standard: true},
+	{folder: "internal/migrate", ours: []string{
+		"core", "plugins/engine", "plugins/jetstream", "sdk", "internal/base", "internal/streaming",
+	}},
+	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
 	{folder: "wasm/fuel", standard: true},
 	{folder: "wasm", ours: []string{"sdk"}},
-	{folder: "storage-drivers", ours: []string{"sdk", "internal"}},
-	{folder: "auth-drivers", ours: []string{"sdk", "internal"}},
+	{folder: "storage-drivers", ours: []string{"sdk", "internal/base"}},
+	{folder: "auth-drivers", ours: []string{"sdk", "internal/base"}},
 	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
 	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
 	{folder: "cmd", ours: []string{""}},
@@ -123,24 +134,13 @@ func TestPluginsDoNotImportEachOther(t *testing.T) {
 
 // A program that passes its own driver list to daemon.Main must not pay for the built-in stores and runtimes.
 func TestDaemonLinksNoStoreOrRuntime(t *testing.T) {
-	imports := make(map[string][]string)
-	for _, p := range packages(t) {
-		imports[p.ImportPath] = p.Imports
-	}
-	linked := []string{module + "/cmd/daemon"}
-	for i := 0; i < len(linked); i++ {
-		for _, imported := range imports[linked[i]] {
-			inner, ours := strings.CutPrefix(imported, module+"/")
-			if !ours || slices.Contains(linked, imported) {
-				continue
-			}
-			linked = append(linked, imported)
-			if within(inner, "storage-drivers") || within(inner, "wasm") || within(inner, "plugins/process") {
-				t.Errorf("%s imports %s", linked[i], inner)
-			}
+	linked := graphOf(packages(t)).linkedBy("cmd/daemon")
+	for _, pkg := range linked {
+		if within(pkg, "storage-drivers") || within(pkg, "wasm") || within(pkg, "plugins/process") {
+			t.Errorf("cmd/daemon depends on %s", pkg)
 		}
 	}
-	if !slices.Contains(linked, module+"/"+nodePackage) {
+	if !slices.Contains(linked, nodePackage) {
 		t.Errorf("the search missed %s", nodePackage)
 	}
 }
@@ -188,6 +188,10 @@ func TestViolation(t *testing.T) {
 		{"server", module + "/internal/node", true},
 		{"storage-drivers/file", module + "/internal/node", false},
 		{"internal/node", module + "/storage-drivers/file", false},
+		{"storage-drivers/file", module + "/internal/base/fsync", true},
+		{"storage-drivers/file", module + "/internal/core/buffer", false},
+		{"core/broker", module + "/internal/mesh/peer", false},
+		{"internal/base/header", module + "/core/subject", false},
 	} {
 		rule, known := ruleFor(test.importing)
 		if !known {
