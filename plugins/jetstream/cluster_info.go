@@ -206,8 +206,8 @@ func (l *localCopy) adviseGroup(event string, status *consensus.Status) {
 
 // noteStatus publishes the advisories that follow from a change of the group's status.
 func (l *localCopy) noteStatus(status *consensus.Status) {
-	if status.Leading && l.leader() != nil && status.Epoch != l.advisedEpoch {
-		l.advisedEpoch = status.Epoch
+	if status.Leading && l.leader() != nil && status.LeaderEpoch != l.advisedEpoch {
+		l.advisedEpoch = status.LeaderEpoch
 		l.adviseGroup("LEADER_ELECTED", status)
 	}
 	var voters []string

@@ -65,20 +65,20 @@ func (g *Group) apply(in *instance, e *raft.Log) error {
 		g.applyMembership(in, e, at.members)
 		return nil
 	}
-	epoch, number, err := entryHeader(e.Data)
+	leaderEpoch, number, err := entryHeader(e.Data)
 	switch {
 	case err != nil:
 		in.disk.writer.fail(fmt.Errorf("entry %d: %w", e.Index, err))
 		return err
-	case epoch == 0:
+	case leaderEpoch == 0:
 		return g.beginEpoch(in, e)
-	case (epoch != at.epoch || number != at.number+1) && !g.node.mistakes.Has(NoEpochCheck):
+	case (leaderEpoch != at.leaderEpoch || number != at.number+1) && !g.node.mistakes.Has(NoEpochCheck):
 		// The library may refuse one proposal and accept the next. This one was decided on a state that never was.
 		g.advance(in, e, nil, func(*position) {})
-		if p != nil && p.epoch == epoch {
+		if p != nil && p.leaderEpoch == leaderEpoch {
 			in.retire("an entry was lost")
 		}
-	case p != nil && p.epoch == epoch:
+	case p != nil && p.leaderEpoch == leaderEpoch:
 		g.applyOwn(in, e, p, number)
 	default:
 		return g.follow(in, e)
@@ -162,7 +162,7 @@ func (g *Group) beginEpoch(in *instance, e *raft.Log) error {
 		return err
 	}
 	g.advance(in, e, nil, func(at *position) {
-		at.epoch = e.Index
+		at.leaderEpoch = e.Index
 		at.number = 0
 	})
 	if !in.leads(e.Term) {
@@ -174,7 +174,7 @@ func (g *Group) beginEpoch(in *instance, e *raft.Log) error {
 	g.mu.Lock()
 	whole := !g.position.incomplete
 	if whole {
-		g.proposer = &proposer{instance: in, term: e.Term, epoch: e.Index}
+		g.proposer = &proposer{instance: in, term: e.Term, leaderEpoch: e.Index}
 	}
 	g.mu.Unlock()
 	if whole {

@@ -45,7 +45,7 @@ func benchCluster(b *testing.B, count int) (*memnet.Net, [3][]*Group) {
 		b.Cleanup(func() { node.Close(); _, _ = st.Close(context.Background()) })
 		for k := range count {
 			session, opening := st.Session()
-			o := GroupOptions{Store: session, Epoch: opening.Epoch, Incarnation: 1, Machine: idleMachine{}}
+			o := GroupOptions{Store: session, StoreEpoch: opening.Epoch, Incarnation: 1, Machine: idleMachine{}}
 			binary.BigEndian.PutUint32(o.ID[:], uint32(k+1))
 			for m := range names {
 				o.Bootstrap = append(o.Bootstrap, Member{names[(k+m)%3], 1})
@@ -67,7 +67,7 @@ func awaitLeaders(b *testing.B, servers [][]*Group) {
 	for k := range servers[0] {
 		if !eventually(time.Minute, func() bool {
 			for _, groups := range servers {
-				if groups[k].leaderEpoch() != nil {
+				if groups[k].currentProposer() != nil {
 					return true
 				}
 			}

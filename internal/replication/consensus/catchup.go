@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -71,12 +72,13 @@ func (in *instance) handleSnapshot(from Member, r request, f *frame) {
 			g.spawn(func() { g.markIncomplete(false) }) // the network's goroutine must not call the store
 		}
 	}
-	answer := &frame{term: term, index: at.index, logTerm: at.term, success: f.term >= term && !at.incomplete && reaches}
+	answer := &frame{term: term, index: at.index, logTerm: at.term}
+	answer.success = f.term >= term && !at.incomplete && reaches
 	in.disk.log.whenDurable(at.index, func() { in.answer(r, answer) }) // the leader takes it for a confirmation
 }
 
 // superviseCatchUp starts a copy if one is needed, and installs its result.
-func (s *supervisor) superviseCatchUp() (restless bool) {
+func (s *supervisor) superviseCatchUp() (needsTick bool) {
 	c := &s.catchUp
 	if c.source != nil {
 		select {
@@ -87,7 +89,7 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 		}
 	}
 	in, at := s.instance.Load(), s.currentPosition()
-	if !at.incomplete || in == nil || in.outOfRoom() || s.leaderEpoch() != nil || time.Now().Before(c.next) {
+	if !at.incomplete || in == nil || in.outOfRoom() || s.currentProposer() != nil || time.Now().Before(c.next) {
 		return at.incomplete
 	}
 	server := s.chooseSource(in)
@@ -121,7 +123,7 @@ func (s *supervisor) superviseCatchUp() (restless bool) {
 // the longest log, and no election can succeed until it is whole.
 func (s *supervisor) chooseSource(in *instance) string {
 	in.mu.Lock()
-	leader := in.claimant
+	leader := in.lastLeader
 	in.mu.Unlock()
 	members := in.disk.log.latest()
 	if leader != "" || !members.hasVoter(in.self) {
@@ -185,7 +187,7 @@ func (s *supervisor) endCatchUp(err error) {
 		if !errors.Is(err, ErrNoPeer) {
 			s.logger.Warn("Failed to catch up; trying again", "source", src.server, "error", err)
 		}
-		c.next = time.Now().Add(backoff(minCatchUpPause, maxCatchUpPause, c.attempts))
+		c.next = time.Now().Add(wait.Delay(minCatchUpPause, maxCatchUpPause, c.attempts))
 		c.attempts++
 		return
 	}

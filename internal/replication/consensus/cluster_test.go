@@ -251,7 +251,7 @@ func (s *testServer) open(id GroupID, founders []Member) *toy {
 	m.log[copy(m.log[:], id[:])] = 1
 	var err error
 	m.group, err = s.node.OpenGroup(ctx, GroupOptions{
-		ID: id, Name: "toy", Store: m.session, Epoch: opening.Epoch, Incarnation: c.incarnations[s.name],
+		ID: id, Name: "toy", Store: m.session, StoreEpoch: opening.Epoch, Incarnation: c.incarnations[s.name],
 		Bootstrap: founders, Lineage: c.lineage, Machine: m, LogBytes: c.logBytes, Quota: m.quota,
 		OnChange: func(status Status) {
 			m.locked(func() { m.published = status })

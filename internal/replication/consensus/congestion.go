@@ -147,7 +147,7 @@ func (in *instance) keepLeader() {
 	leader := in.claimedBy
 	term := in.claimedTerm
 	heard := in.heard
-	claimed := in.claimant != ""
+	claimed := in.lastLeader != ""
 	in.mu.Unlock()
 	if claimed && time.Since(heard) > keepAliveInterval && in.group.node.congested(leader.Server, keepAliveInterval) {
 		in.pass(request{}, in.appendRequest(rpcHeader(leader), &frame{kind: kindAppend, term: term}))

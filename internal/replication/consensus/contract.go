@@ -109,10 +109,10 @@ type GroupOptions struct {
 	ID   GroupID
 	Name string // for log lines and the label of the Raft log
 
-	// Store is a session that only this group writes to, and Epoch is its current epoch. The group reopens the session
+	// Store is a session that only this group writes to, and StoreEpoch is its epoch. The group reopens the session
 	// after a failure. The caller closes it after the group.
-	Store storage.Store
-	Epoch uint64
+	Store      storage.Store
+	StoreEpoch uint64
 	// BatchBytes, if not 0, limits the entries that are written to Store at once. A larger entry is written alone.
 	BatchBytes int
 	// StoreName identifies the store behind the session. Groups with the same name share Options.StoreLogBytes.

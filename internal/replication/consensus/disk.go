@@ -20,7 +20,7 @@ const (
 	foundingIndex = 1
 )
 
-// disk is a replica's Raft state in one epoch of its session. After a failure it is loaded anew.
+// disk is a replica's Raft state in one store epoch. After a failure it is loaded anew.
 type disk struct {
 	writer      *writer
 	log         *raftLog
@@ -30,9 +30,9 @@ type disk struct {
 	created     bool // load found no usable state
 }
 
-func (g *Group) newDisk(epoch uint64) *disk {
+func (g *Group) newDisk(storeEpoch uint64) *disk {
 	prefix := documentPrefix + g.id.String()
-	w := newWriter(g.options.Store, epoch, g.poke)
+	w := newWriter(g.options.Store, storeEpoch, g.poke)
 	d := &disk{
 		writer: w,
 		log: &raftLog{

@@ -14,13 +14,13 @@ import (
 // has applied.
 
 // appliedStep names how far a replica has applied: the entry, and the last step up to it.
-type appliedStep struct{ index, epoch, number uint64 }
+type appliedStep struct{ index, leaderEpoch, number uint64 }
 
-func (p *position) appliedStep() appliedStep { return appliedStep{p.index, p.epoch, p.number} }
+func (p *position) appliedStep() appliedStep { return appliedStep{p.index, p.leaderEpoch, p.number} }
 
 // precedes reports whether a is an earlier step than b.
 func (a appliedStep) precedes(b appliedStep) bool {
-	return a.epoch < b.epoch || a.epoch == b.epoch && a.number < b.number
+	return a.leaderEpoch < b.leaderEpoch || a.leaderEpoch == b.leaderEpoch && a.number < b.number
 }
 
 // contradicts reports whether a and b cannot be states of one history.
@@ -35,7 +35,8 @@ type leaderState struct {
 }
 
 func (s leaderState) encode() []byte {
-	return encoder(nil).byte(format).uint(s.applied.index).uint(s.applied.epoch).uint(s.applied.number).uint(s.last)
+	e := encoder(nil).byte(format).uint(s.applied.index)
+	return e.uint(s.applied.leaderEpoch).uint(s.applied.number).uint(s.last)
 }
 
 func decodeLeaderState(data []byte) (leaderState, error) {

@@ -77,7 +77,7 @@ func TestFollowerThatSkipsTheLeadersStepsDiscardsItsState(t *testing.T) {
 
 func TestHeartbeatsShowALeaderWhoseLogLacksAppliedEntries(t *testing.T) {
 	t.Parallel()
-	in, at := new(instance), position{index: 16, epoch: 3, number: 13}
+	in, at := new(instance), position{index: 16, leaderEpoch: 3, number: 13}
 	beat := &frame{term: 2, body: leaderState{appliedStep{5, 3, 2}, 5}.encode()}
 	if found := in.checkHeartbeatLocked(beat, &at); found != "" {
 		t.Errorf("one heartbeat may have been overtaken by entries, but: %s", found)

@@ -5,6 +5,14 @@
 // an entry. Every replica writes committed steps to its own store, together with its position, so the store is the
 // Raft snapshot. Followers also pass them to Machine.Follow.
 //
+// # Terms
+//
+//   - A leader epoch is the time in which one leader serves. It is named by the index of the entry that begins it, and
+//     its entries are numbered from 1.
+//   - A store epoch is one opening of the replica's storage session; see storage.Opening.
+//   - An instance is one run of the Raft library for a group. The group's supervisor goroutine starts and replaces it.
+//   - An incarnation identifies one copy of a replica's data on a server.
+//
 // # Invariants
 //
 //  1. A step is done when it is durable on a majority and on the leader, and can be read from the leader's store.

@@ -90,7 +90,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 				want.steps = append(want.steps, s.ops)
 			}
 		}
-		data := encodeEntry(group, want.epoch, want.number, steps)
+		data := encodeEntry(group, want.leaderEpoch, want.number, steps)
 		if got, err := decodeEntry(group, data); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("got %+v, %v, want %+v", got, err, want)
 		}
@@ -150,7 +150,7 @@ func TestDocumentsRoundTrip(t *testing.T) {
 		at := position{members: drawMembership(t), confirmed: drawConfirmations(t)}
 		v := vote{votedFor: rapid.String().Draw(t, "candidate")}
 		for _, n := range []*uint64{
-			&at.index, &at.term, &at.epoch, &at.number, &at.erase, &at.wholeAt, &at.members.index,
+			&at.index, &at.term, &at.leaderEpoch, &at.number, &at.erase, &at.wholeAt, &at.members.index,
 			&v.lineage, &v.generation, &v.storeIncarnation, &v.incarnation, &v.term, &v.votedTerm,
 		} {
 			*n = rapid.Uint64().Draw(t, "number")
@@ -183,7 +183,7 @@ func samples() [][]byte {
 			{Term: 5, Data: []byte("x")},
 			{Term: 5, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members.configuration())},
 		}}
-	at := position{index: 9, term: 2, epoch: 4, number: 5, members: members, partial: true}
+	at := position{index: 9, term: 2, leaderEpoch: 4, number: 5, members: members, partial: true}
 	v := vote{lineage: 1, storeIncarnation: 2, incarnation: 3, term: 4, votedTerm: 4, votedFor: "1/a"}
 	return [][]byte{encodeEntry(group, 4, 5, []step{{ops: ops}}), f.encode(), at.encode(), v.encode()}
 }

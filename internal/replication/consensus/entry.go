@@ -5,12 +5,12 @@ import "github.com/trellismq/trellis/sdk/storage"
 // entry is the content of a Raft command. An entry with epoch 0 begins a leader epoch. Any other holds steps, and
 // applies only if it has the current epoch and the next number.
 type entry struct {
-	epoch, number uint64
-	steps         [][]storage.Op
+	leaderEpoch, number uint64
+	steps               [][]storage.Op
 }
 
 // encodeEntry encodes the replicated steps among the given ones.
-func encodeEntry(group GroupID, epoch, number uint64, steps []step) []byte {
+func encodeEntry(group GroupID, leaderEpoch, number uint64, steps []step) []byte {
 	size, count := 32, 0
 	for i := range steps {
 		if len(steps[i].ops) > 0 {
@@ -18,7 +18,7 @@ func encodeEntry(group GroupID, epoch, number uint64, steps []step) []byte {
 			count++
 		}
 	}
-	e := make(encoder, 0, size).byte(format).uint(epoch).uint(number).uint(uint64(count))
+	e := make(encoder, 0, size).byte(format).uint(leaderEpoch).uint(number).uint(uint64(count))
 	for i := range steps {
 		if ops := steps[i].ops; len(ops) > 0 {
 			e = e.uint(uint64(len(ops)))
@@ -83,7 +83,7 @@ func (e encoder) op(group GroupID, op *storage.Op) encoder {
 // decodeEntry decodes an entry. The operations alias data.
 func decodeEntry(group GroupID, data []byte) (entry, error) {
 	d := newDecoder(data)
-	e := entry{epoch: d.uint(), number: d.uint()}
+	e := entry{leaderEpoch: d.uint(), number: d.uint()}
 	e.steps = make([][]storage.Op, d.count(1))
 	for i := range e.steps {
 		e.steps[i] = make([]storage.Op, d.count(3))
@@ -95,11 +95,11 @@ func decodeEntry(group GroupID, data []byte) (entry, error) {
 }
 
 // entryHeader decodes only the epoch and number of an entry.
-func entryHeader(data []byte) (epoch, number uint64, err error) {
+func entryHeader(data []byte) (leaderEpoch, number uint64, err error) {
 	d := newDecoder(data)
-	epoch = d.uint()
+	leaderEpoch = d.uint()
 	number = d.uint()
-	return epoch, number, d.err
+	return leaderEpoch, number, d.err
 }
 
 func (d *decoder) op(group GroupID, op *storage.Op) {

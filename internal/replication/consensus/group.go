@@ -32,13 +32,13 @@ type Group struct {
 	closed   chan struct{}
 	closeErr error
 
-	disk     atomic.Pointer[disk]
-	loading  atomic.Pointer[disk]     // its successor, while that is read
-	instance atomic.Pointer[instance] // nil while the replica is stopped or restarting
-	loaded   atomic.Bool              // OpenGroup has read the state
-	restless atomic.Bool              // the supervisor wants to run at every tick
-	lagging  atomic.Bool              // the supervisor wants to know when the replica becomes current
-	stored   atomic.Uint64            // the last entry whose steps can be read from the store
+	disk      atomic.Pointer[disk]
+	loading   atomic.Pointer[disk]     // its successor, while that is read
+	instance  atomic.Pointer[instance] // nil while the replica is stopped or restarting
+	loaded    atomic.Bool              // OpenGroup has read the state
+	needsTick atomic.Bool              // the supervisor wants to run at every tick
+	lagging   atomic.Bool              // the supervisor wants to know when the replica becomes current
+	stored    atomic.Uint64            // the last entry whose steps can be read from the store
 	// Deferred batches of SubmitLocal: how many there were, and how many are known to be durable.
 	deferred, synced atomic.Uint64
 
@@ -123,7 +123,7 @@ func (n *Node) register(g *Group) error {
 		n.budgets[g.options.StoreName] = g.budget
 	}
 	g.budget.groups.Add(1)
-	g.disk.Store(g.newDisk(g.options.Epoch))
+	g.disk.Store(g.newDisk(g.options.StoreEpoch))
 	n.groups[g.id] = g
 	delete(n.expected, g.id)
 	return nil
@@ -280,7 +280,7 @@ func (g *Group) poke() {
 
 func (g *Group) tick(now uint64) {
 	cmp.Or(g.loading.Load(), g.disk.Load()).writer.tick()
-	if g.restless.Load() || (now+g.hash)%quietTicks == 0 {
+	if g.needsTick.Load() || (now+g.hash)%quietTicks == 0 {
 		g.poke()
 	}
 }

@@ -53,7 +53,7 @@ type instance struct {
 	followers map[Member]*progress // while leading
 	probes    map[string]*probe
 	// What the last leader has said.
-	claimant                  string
+	lastLeader                string
 	claimedBy                 Member
 	claimedTerm               uint64
 	heard                     time.Time
@@ -64,7 +64,7 @@ type instance struct {
 	contradiction string    // why the replica's history cannot be its leader's
 	retired       string    // why the instance should be replaced
 	lost          string    // the server of a leader that is gone
-	urged         bool      // a candidate has a shorter log than this replica
+	campaignNow   bool      // a candidate has a shorter log than this replica
 	election      time.Time // when a vote was last asked for, by either side
 }
 
@@ -177,8 +177,8 @@ func (in *instance) retire(reason string) {
 func (in *instance) forgetLeader(server string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.claimant == server {
-		in.claimant = ""
+	if in.lastLeader == server {
+		in.lastLeader = ""
 		in.lost = server
 		in.group.poke()
 	}
@@ -187,7 +187,7 @@ func (in *instance) forgetLeader(server string) {
 // followsClosely reports whether a follower that has stored so much is current.
 func (in *instance) followsClosely(stored uint64) bool {
 	in.mu.Lock()
-	near := in.claimant != "" && stored >= in.target && stored+16*currentLag >= in.leaderApplied
+	near := in.lastLeader != "" && stored >= in.target && stored+16*currentLag >= in.leaderApplied
 	in.mu.Unlock()
 	leader, _ := in.raft().LeaderWithID()
 	return near && leader != "" && in.raft().State() != raft.Leader

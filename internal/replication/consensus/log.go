@@ -34,7 +34,7 @@ type raftLog struct {
 	start       int64        // the offset at which slots[0] begins
 	cachedFrom  uint64       // commands before this index have no data in memory
 	durable     uint64       //
-	promised    uint64       // like durable, but only by writes of this epoch
+	promised    uint64       // like durable, but only by writes of this store epoch
 	erased      uint64       // the store has been told to erase all entries before this index
 	memberships []membership // an applied one, then all later ones
 	waiters     []durableWaiter

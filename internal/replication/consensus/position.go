@@ -3,9 +3,9 @@ package consensus
 // position says which entries a replica's state includes. It is written in the same batch as each entry's steps, so
 // the store is the Raft snapshot.
 type position struct {
-	index, term   uint64 // of the last applied entry; 0 if the replica has no state
-	epoch, number uint64 // the current leader epoch, and the number of its last entry
-	members       membership
+	index, term         uint64 // of the last applied entry; 0 if the replica has no state
+	leaderEpoch, number uint64 // the current leader epoch, and the number of its last entry
+	members             membership
 
 	confirmed confirmations // as far as this replica knows
 
@@ -24,7 +24,7 @@ func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
 
 func (p *position) encode() []byte {
 	e := make(encoder, 0, 32+48*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
-	e = e.uint(p.epoch).uint(p.number).uint(p.erase).uint(p.wholeAt)
+	e = e.uint(p.leaderEpoch).uint(p.number).uint(p.erase).uint(p.wholeAt)
 	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0).uint(p.members.index).membership(p.members)
 	if len(p.confirmed) > 0 {
 		e = e.confirmations(p.confirmed)
@@ -35,7 +35,7 @@ func (p *position) encode() []byte {
 func decodePosition(data []byte) (position, error) {
 	d := newDecoder(data)
 	p := position{
-		index: d.uint(), term: d.uint(), epoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
+		index: d.uint(), term: d.uint(), leaderEpoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
 	}
 	var hasConfirmed bool
 	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed)

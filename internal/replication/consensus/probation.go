@@ -158,7 +158,7 @@ func (in *instance) abstains() bool {
 }
 
 // superviseProbation asks the witnesses, and ends the probation when it is no longer needed.
-func (s *supervisor) superviseProbation(in *instance) (restless bool) {
+func (s *supervisor) superviseProbation(in *instance) (needsTick bool) {
 	states := in.witnessStates()
 	hasLeader := in.leader() != Member{}
 	if states == nil || s.Current() && s.currentPosition().term == in.raft().CurrentTerm() {

@@ -62,7 +62,7 @@ func (in *instance) record(m Member, term, match uint64, answer *frame) {
 }
 
 func (in *instance) noteRejoin() {
-	if onRejoin := in.group.options.OnRejoin; onRejoin != nil && in.group.leaderEpoch() != nil {
+	if onRejoin := in.group.options.OnRejoin; onRejoin != nil && in.group.currentProposer() != nil {
 		onRejoin()
 	}
 }
@@ -85,7 +85,7 @@ func (in *instance) updateProgress(m Member, term, match uint64, answer *frame) 
 		if answer.success {
 			p.match = max(p.match, match)
 		}
-		if in.group.restless.Load() {
+		if in.group.needsTick.Load() {
 			in.group.poke()
 		}
 	default:

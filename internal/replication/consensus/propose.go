@@ -40,7 +40,7 @@ type proposal struct {
 type proposer struct {
 	instance     *instance
 	term         uint64
-	epoch        uint64
+	leaderEpoch  uint64
 	number       uint64 // of the last entry
 	waiting      []step // begins with a step that needs an entry
 	waitingBytes int
@@ -155,7 +155,7 @@ func (g *Group) proposeLocked(p *proposer, smallWindow int) {
 		p.number++
 		steps := p.take()
 		p.proposed = append(p.proposed, proposal{p.number, steps})
-		p.instance.propose(encodeEntry(g.id, p.epoch, p.number, steps))
+		p.instance.propose(encodeEntry(g.id, p.leaderEpoch, p.number, steps))
 	}
 }
 

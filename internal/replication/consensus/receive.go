@@ -93,8 +93,9 @@ func rpcHeader(sender Member) raft.RPCHeader {
 func (in *instance) handle(from Member, r request, f *frame) {
 	g, header := in.group, rpcHeader(from)
 	asksForVote := f.kind == kindVote || f.kind == kindPreVote
-	if asksForVote && !in.supports(from.Server, entryID{f.logTerm, f.index}) || f.kind == kindTransfer && in.abstains() {
-		in.urgeIfAhead(f)
+	if asksForVote && !in.supports(from.Server, entryID{f.logTerm, f.index}) ||
+		f.kind == kindTransfer && in.abstains() {
+		in.campaignIfAhead(f)
 		g.node.refuse(g.id, r)
 		return
 	}
@@ -163,8 +164,8 @@ func (in *instance) hearLeader(from Member, f *frame) {
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.claimant != from.Server {
-		in.claimant = from.Server
+	if in.lastLeader != from.Server {
+		in.lastLeader = from.Server
 		in.target = f.applied
 		in.group.poke()
 	}
@@ -224,19 +225,19 @@ func (in *instance) handlePreVote(from Member, r request, header raft.RPCHeader,
 		in.nudge(from.Server)
 		in.dismiss(from)
 	}
-	in.urgeIfAhead(f)
+	in.campaignIfAhead(f)
 	in.pass(r, &raft.RequestPreVoteRequest{
 		RPCHeader: header, Term: f.term, LastLogIndex: f.index, LastLogTerm: f.logTerm,
 	})
 }
 
-// urgeIfAhead makes the replica campaign at once if a pre-vote shows that its log is longer than the candidate's.
-func (in *instance) urgeIfAhead(f *frame) {
+// campaignIfAhead makes the replica campaign at once if a pre-vote shows that its log is longer than the candidate's.
+func (in *instance) campaignIfAhead(f *frame) {
 	at := in.group.currentPosition()
 	index, term := in.disk.log.lastEntry(&at)
 	if f.kind == kindPreVote && (entryID{f.logTerm, f.index}).before(entryID{term, index}) {
 		in.mu.Lock()
-		in.urged = true
+		in.campaignNow = true
 		in.mu.Unlock()
 		in.group.poke()
 	}

@@ -21,7 +21,7 @@ type probe struct {
 }
 
 // reconfigure makes at most one change towards the wanted membership, and reports whether more remain.
-func (s *supervisor) reconfigure(in *instance) (restless bool) {
+func (s *supervisor) reconfigure(in *instance) (needsTick bool) {
 	s.mu.Lock()
 	members := s.position.members
 	applied := s.position.index

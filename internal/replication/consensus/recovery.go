@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 const (
@@ -44,7 +46,7 @@ func (s *supervisor) recover() bool {
 		s.cancelCatchUp()
 		s.report()
 		if r.attempts > 0 {
-			r.next = time.Now().Add(backoff(minRecoveryPause, maxRecoveryPause, r.attempts))
+			r.next = time.Now().Add(wait.Delay(minRecoveryPause, maxRecoveryPause, r.attempts))
 		}
 	}
 	if time.Now().Before(r.next) {
@@ -54,7 +56,7 @@ func (s *supervisor) recover() bool {
 	r.attempts++
 	s.setErr(err)
 	if err != nil {
-		r.next = time.Now().Add(backoff(minRecoveryPause, maxRecoveryPause, r.attempts))
+		r.next = time.Now().Add(wait.Delay(minRecoveryPause, maxRecoveryPause, r.attempts))
 		return false
 	}
 	r.stopped = false

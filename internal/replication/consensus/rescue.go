@@ -167,7 +167,7 @@ func (g *Group) describe(d *disk) *frame {
 }
 
 // superviseSurvey starts a survey if one is due.
-func (s *supervisor) superviseSurvey(in *instance) (restless bool) {
+func (s *supervisor) superviseSurvey(in *instance) (needsTick bool) {
 	s.mu.Lock()
 	servers := s.holders
 	s.mu.Unlock()

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // ReplicaState is what [PlanRescue] needs to know of a replica. Servers exchange it as JSON.
@@ -101,9 +103,7 @@ func (g *Group) RescueLeaderless(ctx context.Context, up func(server string) boo
 		return err
 	}
 	for !g.ReplicaState(up).HasLeader {
-		select {
-		case <-time.After(time.Millisecond):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
 	}

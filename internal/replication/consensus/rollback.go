@@ -79,7 +79,7 @@ func (g *Group) recordConfirmationsLocked(p *proposer, committed uint64) {
 				return entryID{}
 			}
 		}
-		if durable < p.epoch { // the entry may be of an earlier term
+		if durable < p.leaderEpoch { // the entry may be of an earlier term
 			return entryID{}
 		}
 		return entryID{p.term, min(durable, committed)}

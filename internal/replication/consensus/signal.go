@@ -1,10 +1,6 @@
 package consensus
 
-import (
-	"context"
-	"sync"
-	"time"
-)
+import "sync"
 
 // signal wakes all goroutines that wait for it. Take the channel before checking the condition, so that no wake-up is
 // lost. The zero value is ready.
@@ -37,20 +33,3 @@ type slowMutex chan struct{}
 
 func (m slowMutex) lock()   { m <- struct{}{} }
 func (m slowMutex) unlock() { <-m }
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// backoff doubles base for each earlier attempt, up to limit.
-func backoff(base, limit time.Duration, attempts int) time.Duration {
-	return min(base<<min(attempts, 16), limit)
-}

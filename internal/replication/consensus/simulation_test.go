@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/simkit"
 	"github.com/trellismq/trellis/test/testsize"
@@ -255,7 +256,7 @@ func (s *simulation) run(names []string) {
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	clients.Go(func() {
-		for sleep(ctx, s.upTo(150*time.Millisecond)) {
+		for wait.Sleep(ctx, s.upTo(150*time.Millisecond)) {
 			for _, server := range s.running() {
 				for range 1 + s.chance.IntN(4)*s.chance.IntN(2) {
 					server.submit(s.chance.IntN(100))

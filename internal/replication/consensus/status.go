@@ -20,17 +20,17 @@ type Status struct {
 	Settled bool
 	Err     error // why the replica has stopped; it keeps trying to resume
 
-	Term       uint64
-	Vote       string // the server that got this replica's vote in Term
-	Epoch      uint64 // the index of the entry with which the latest applied leader began
-	Generation uint64 // rises when the group is restarted from a single replica
-	Commit     uint64
-	Applied    uint64
-	FirstIndex uint64 // of the Raft log
-	LastIndex  uint64
-	LastTerm   uint64 // of the entry at LastIndex; the most recent replica has the highest, then the highest index
-	LogBytes   int64
-	Pending    int // steps that were submitted and are not committed
+	Term        uint64
+	Vote        string // the server that got this replica's vote in Term
+	LeaderEpoch uint64 // the index of the entry with which the latest applied leader began
+	Generation  uint64 // rises when the group is restarted from a single replica
+	Commit      uint64
+	Applied     uint64
+	FirstIndex  uint64 // of the Raft log
+	LastIndex   uint64
+	LastTerm    uint64 // of the entry at LastIndex; the most recent replica has the highest, then the highest index
+	LogBytes    int64
+	Pending     int // steps that were submitted and are not committed
 
 	Members []MemberStatus // the applied membership, this replica included, ordered by server
 }
@@ -77,7 +77,7 @@ func (g *Group) Status() Status {
 	s.CatchingUp = at.incomplete
 	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
 	s.Settled = at.members.consistsOf(wanted, observers...)
-	s.Epoch = at.epoch
+	s.LeaderEpoch = at.leaderEpoch
 	s.Applied = at.index
 	s.Commit = at.index
 	s.FirstIndex, s.LastIndex, s.LogBytes = d.log.extent()
@@ -122,7 +122,8 @@ func (g *Group) Status() Status {
 // differs reports whether a change from s to other is worth a call of OnChange.
 func (s *Status) differs(other *Status) bool {
 	sameMember := func(a, b MemberStatus) bool { return a.Member == b.Member && a.Voter == b.Voter }
-	return s.Self != other.Self || s.Leader != other.Leader || s.Leading != other.Leading || s.Epoch != other.Epoch ||
+	return s.Self != other.Self || s.Leader != other.Leader || s.Leading != other.Leading ||
+		s.LeaderEpoch != other.LeaderEpoch ||
 		s.Current != other.Current || s.CatchingUp != other.CatchingUp || s.Removed != other.Removed ||
 		s.Settled != other.Settled || (s.Err == nil) != (other.Err == nil) ||
 		!slices.EqualFunc(s.Members, other.Members, sameMember)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 const (
@@ -47,7 +49,7 @@ type supervisor struct {
 
 func (s *supervisor) run() {
 	for {
-		s.restless.Store(s.inspect())
+		s.needsTick.Store(s.inspect())
 		s.report()
 		select {
 		case <-s.wake:
@@ -73,7 +75,7 @@ func (g *Group) do(ctx context.Context, command func(*supervisor) error) error {
 }
 
 // inspect takes the actions that are due, and reports whether it wants to run again at the next tick.
-func (s *supervisor) inspect() (restless bool) {
+func (s *supervisor) inspect() (needsTick bool) {
 	if s.ctx.Err() != nil {
 		return false
 	}
@@ -84,7 +86,7 @@ func (s *supervisor) inspect() (restless bool) {
 	s.superviseRollback()
 	s.superviseHistory()
 	s.superviseQuota()
-	restless = s.superviseCatchUp()
+	needsTick = s.superviseCatchUp()
 	in := s.instance.Load()
 	if reason := s.reasonToRestart(in); reason != "" {
 		s.logger.Debug("Starting a Raft instance", "reason", reason)
@@ -98,27 +100,27 @@ func (s *supervisor) inspect() (restless bool) {
 	s.mu.Unlock()
 	if p != nil && !in.leads(p.term) {
 		s.applying.lock()
-		if s.leaderEpoch() == p {
+		if s.currentProposer() == p {
 			s.resignLocked(s.ctx)
 		}
 		s.applying.unlock()
 	}
 	s.maintainLog(in)
-	restless = s.superviseProbation(in) || restless
+	needsTick = s.superviseProbation(in) || needsTick
 	switch {
 	case in.raft().State() == raft.Leader:
 		s.foundLeader()
-		return s.lead(in) || restless
+		return s.lead(in) || needsTick
 	case in.leader() != Member{}:
 		s.foundLeader()
 		in.keepLeader()
-		return restless
+		return needsTick
 	default:
-		return s.seekLeader(in) || restless
+		return s.seekLeader(in) || needsTick
 	}
 }
 
-func (g *Group) leaderEpoch() *proposer {
+func (g *Group) currentProposer() *proposer {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.proposer
@@ -172,7 +174,7 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 
 // halt stops the instance, ends the leader epoch, and waits for the instance's writes.
 func (s *supervisor) halt() {
-	wasLeader := s.leaderEpoch() != nil
+	wasLeader := s.currentProposer() != nil
 	if s.stopInstance() && wasLeader { // the others need not wait for the machine
 		s.announce()
 		s.lostLeader = s.node.server
@@ -208,8 +210,8 @@ func (s *supervisor) foundLeader() {
 }
 
 // lead begins a leader epoch, and then looks after the membership.
-func (s *supervisor) lead(in *instance) (restless bool) {
-	if s.leaderEpoch() != nil {
+func (s *supervisor) lead(in *instance) (needsTick bool) {
+	if s.currentProposer() != nil {
 		return s.reconfigure(in)
 	}
 	if term := in.raft().CurrentTerm(); term != s.beginTerm && in.leads(term) && !s.currentPosition().incomplete {
@@ -221,7 +223,7 @@ func (s *supervisor) lead(in *instance) (restless bool) {
 }
 
 // seekLeader campaigns when it is this replica's turn. One voter goes first, so that votes are rarely split.
-func (s *supervisor) seekLeader(in *instance) (restless bool) {
+func (s *supervisor) seekLeader(in *instance) (needsTick bool) {
 	now, members := time.Now(), in.disk.log.latest()
 	if s.leaderless.IsZero() {
 		s.leaderless = now
@@ -230,28 +232,28 @@ func (s *supervisor) seekLeader(in *instance) (restless bool) {
 		s.announce()
 		s.announced = now
 	}
-	restless = s.superviseSurvey(in)
+	needsTick = s.superviseSurvey(in)
 	s.mu.Lock()
 	eligible := !s.position.incomplete && s.removedAt <= members.index && members.hasVoter(in.self)
 	s.mu.Unlock()
 	if !eligible || in.abstains() || !members.hasQuorum(func(m Member) bool { return s.node.Up(m.Server) }) {
 		s.campaignAt = time.Time{}
 		s.campaigns = 0
-		return restless
+		return needsTick
 	}
 	in.mu.Lock()
-	urged, election := in.urged, in.election
-	in.urged = false
+	campaignNow, election := in.campaignNow, in.election
+	in.campaignNow = false
 	in.mu.Unlock()
 	if s.campaignAt.IsZero() {
 		s.campaignAt = now.Add(time.Duration(s.rank(in, members)) * campaignStagger)
 	}
-	pause := backoff(minElectionPause, maxElectionPause, s.campaigns)
+	pause := wait.Delay(minElectionPause, maxElectionPause, s.campaigns)
 	if now.Sub(election) < pause || !election.IsZero() && (in.votesAsked.Load() > 0 || !in.disk.writer.idle()) {
 		s.campaignAt = now.Add(s.jitter(pause)) // an election is under way
 		return true
 	}
-	if now.Before(s.campaignAt) && !(urged && in.raft().State() == raft.Follower) {
+	if now.Before(s.campaignAt) && !(campaignNow && in.raft().State() == raft.Follower) {
 		return true
 	}
 	if !in.canCampaign() {
@@ -302,7 +304,7 @@ func (s *supervisor) report() {
 		s.leaderLost = time.Now()
 		s.mu.Unlock()
 	}
-	if status.Leader != "" && (status.Leader != s.reported.Leader || status.Epoch != s.reported.Epoch) {
+	if status.Leader != "" && (status.Leader != s.reported.Leader || status.LeaderEpoch != s.reported.LeaderEpoch) {
 		status.LeaderSince = time.Now()
 		s.mu.Lock()
 		s.leaderSince = status.LeaderSince

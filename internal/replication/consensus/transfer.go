@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 //
 // It does not use the library's transfer, which can stay in progress for ever.
 func (g *Group) Transfer(ctx context.Context, server string) error {
-	p := g.leaderEpoch()
+	p := g.currentProposer()
 	if p == nil {
 		return ErrNotLeader
 	}
@@ -55,11 +57,11 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 	}
 	err = g.await(ctx, func() bool {
 		now := g.instance.Load()
-		if now == nil || g.leaderEpoch() != nil {
+		if now == nil || g.currentProposer() != nil {
 			return false
 		}
 		leader := now.leader()
-		return leader.Server != "" && leader != now.self && g.currentPosition().epoch != p.epoch
+		return leader.Server != "" && leader != now.self && g.currentPosition().leaderEpoch != p.leaderEpoch
 	})
 	if err != nil {
 		return fmt.Errorf("waiting for %s to lead: %w", to.Server, err)
@@ -126,7 +128,7 @@ func (g *Group) await(ctx context.Context, condition func() bool) error {
 		if g.ctx.Err() != nil {
 			return ErrClosed
 		}
-		if !sleep(ctx, backoff(transferPoll, 16*transferPoll, attempt/4)) {
+		if !wait.Sleep(ctx, wait.Delay(transferPoll, 16*transferPoll, attempt/4)) {
 			return ctx.Err()
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 const (
@@ -107,7 +109,7 @@ func (in *instance) replicatesTo(m Member, term uint64) bool {
 }
 
 func (in *instance) pause(retry <-chan struct{}, attempt int) {
-	timer := time.NewTimer(backoff(minRetryPause, maxRetryPause, attempt))
+	timer := time.NewTimer(wait.Delay(minRetryPause, maxRetryPause, attempt))
 	defer timer.Stop()
 	select {
 	case <-retry:

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -15,10 +16,10 @@ var errStoreHangs = fmt.Errorf("store has not answered for %v", stallTicks*tickI
 // writer passes all writes of a group to one session, so that they become durable in order. It never blocks the
 // submitter. After its first failure it writes nothing more.
 type writer struct {
-	store  storage.Store
-	epoch  uint64
-	onFail func()
-	failed chan struct{} // closed with the first failure
+	store      storage.Store
+	storeEpoch uint64
+	onFail     func()
+	failed     chan struct{} // closed with the first failure
 
 	mu        sync.Mutex
 	queue     []*write // not reported yet, in order
@@ -40,14 +41,14 @@ type write struct {
 	err      error
 }
 
-func newWriter(store storage.Store, epoch uint64, onFail func()) *writer {
-	return &writer{store: store, epoch: epoch, onFail: onFail, failed: make(chan struct{})}
+func newWriter(store storage.Store, storeEpoch uint64, onFail func()) *writer {
+	return &writer{store: store, storeEpoch: storeEpoch, onFail: onFail, failed: make(chan struct{})}
 }
 
 // enqueue fixes a write's place in the order. It runs no callback, so the caller may hold locks; it must call send
 // after releasing them. done may be nil.
 func (w *writer) enqueue(durability storage.Durability, ops []storage.Op, done func(error)) {
-	x := &write{batch: storage.Batch{Epoch: w.epoch, Durability: durability, Ops: ops}, done: done}
+	x := &write{batch: storage.Batch{Epoch: w.storeEpoch, Durability: durability, Ops: ops}, done: done}
 	w.mu.Lock()
 	w.queue = append(w.queue, x)
 	w.mu.Unlock()
@@ -86,7 +87,7 @@ func (w *writer) sendAndUnlock() {
 		w.mu.Lock()
 		if errors.Is(err, storage.ErrBusy) {
 			w.sent--
-			pause := backoff(time.Millisecond, 32*time.Millisecond, w.busy/4)
+			pause := wait.Delay(time.Millisecond, 32*time.Millisecond, w.busy/4)
 			w.busy++
 			w.mu.Unlock()
 			time.AfterFunc(pause, func() {

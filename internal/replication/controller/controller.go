@@ -36,8 +36,8 @@ type Service interface {
 	// Settings returns the settings with which the copy is created. Their store is that of a new copy.
 	Settings(a *meta.Assignment, replicated bool) (engine.Settings, error)
 	// Sync starts or stops the service to clients, so that it matches the copy's Leads and Readable. It is also called
-	// when the copy's stream has been replaced. It may be called concurrently. Once a plain stream no longer leads, Sync
-	// must wait until all its batches are settled.
+	// when the copy's stream has been replaced. It may be called concurrently. Once a plain stream no longer leads,
+	// Sync must wait until all its batches are settled.
 	Sync()
 	// Maintain runs at the end of each round that leaves the copy as it is assigned. After an error it runs again soon.
 	Maintain(context.Context) error

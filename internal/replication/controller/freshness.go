@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 )
 
@@ -52,12 +53,7 @@ func (c *Copy) lookForLeader() {
 	ctx, f := c.controller.ctx, &c.freshness
 	defer c.Wake()
 	defer f.watching.Store(false)
-	for {
-		select {
-		case <-time.After(staleAfter):
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, staleAfter) {
 		r := c.Replica()
 		if r == nil || r.Group().Current() {
 			return

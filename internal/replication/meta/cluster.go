@@ -88,7 +88,8 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 		log:  cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
 		rescuing: make(chan struct{}, 1), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
-		changed: make(chan struct{}), disconnected: o.Disconnected, level: cmp.Or(o.Level, FormatLevel), random: o.Random,
+		changed: make(chan struct{}), disconnected: o.Disconnected, level: cmp.Or(o.Level, FormatLevel),
+		random: o.Random,
 	}
 	c.state = newState(c.level)
 	if c.random == nil {
@@ -135,7 +136,7 @@ func (c *Cluster) openGroup(ctx context.Context) error {
 	}
 	session, opening := c.store.Session()
 	group, err := c.node.OpenGroup(ctx, consensus.GroupOptions{
-		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, Epoch: opening.Epoch,
+		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, StoreEpoch: opening.Epoch,
 		StoreName:   c.store.Name(),
 		Incarnation: incarnation, Bootstrap: id.Founders, Machine: (*machine)(c), LogBytes: metaLogBytes,
 		OnChange: func(consensus.Status) { signal(c.wake) },

@@ -67,8 +67,10 @@ type state struct {
 func newState(knownLevel int) *state {
 	return &state{
 		knownLevel: knownLevel,
-		servers:    make(map[string]*serverRecord), streams: make(map[ID]*Assignment), stores: make(map[string]Ownership),
-		accounts: make(map[string]map[string]*Assignment), loads: make(map[string]load),
+		servers:    make(map[string]*serverRecord),
+		streams:    make(map[ID]*Assignment),
+		stores:     make(map[string]Ownership),
+		accounts:   make(map[string]map[string]*Assignment), loads: make(map[string]load),
 	}
 }
 

@@ -65,7 +65,8 @@ func (s *step) putAssignment(a *Assignment) {
 	case s.cluster.issued(a.ID):
 		s.ops = append(s.ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(key)}})
 	default:
-		s.put(key, Assignment{Spec: Spec{Account: a.Account, Name: a.Name}, ID: a.ID, Revision: a.Revision, Deleted: true})
+		spec := Spec{Account: a.Account, Name: a.Name}
+		s.put(key, Assignment{Spec: spec, ID: a.ID, Revision: a.Revision, Deleted: true})
 	}
 }
 

@@ -81,7 +81,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	}
 	r.group, err = o.Node.OpenGroup(ctx, consensus.GroupOptions{
 		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
-		Store: r.session.Store, Epoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
+		Store: r.session.Store, StoreEpoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage,
 		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
@@ -94,7 +94,8 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	status := r.group.Status()
 	r.engine, err = o.Engine.Attach(ctx, engine.ReplicaOptions{
 		ID: o.ID, Name: o.Name, Created: o.Created, Settings: o.Settings, Config: o.Config,
-		Founder:  !status.CatchingUp && status.Epoch == 0, // once a leader has begun, an empty stream would be a loss
+		// Once a leader has begun, founding an empty stream would be a loss.
+		Founder:  !status.CatchingUp && status.LeaderEpoch == 0,
 		Frontend: o.Frontend, Replicator: &r.machine, Others: r.machine.others, Whole: r.group.Whole,
 		CheckInterval: o.CheckInterval,
 	})

@@ -17,14 +17,14 @@ type role struct {
 	switching chan struct{}
 	writable  atomic.Bool // the engine leads; changed only with the token
 
-	mu        sync.Mutex
-	epochs    uint64 // counts the leaderships
-	granted   uint64 // the leadership that the group has granted; 0: none
-	announced uint64 // the one that OnLead was called for, until OnResign
-	changed   bool   // OnChange is due
-	rejoined  bool   // a follower has returned, so the replicas should be compared
-	stopped   bool
-	idle      chan struct{} // closed when the goroutine in run ends; nil if there is none
+	mu          sync.Mutex
+	leaderships uint64 // how often this replica has become leader
+	granted     uint64 // the leadership that the group has granted; 0: none
+	announced   uint64 // the one that OnLead was called for, until OnResign
+	changed     bool   // OnChange is due
+	rejoined    bool   // a follower has returned, so the replicas should be compared
+	stopped     bool
+	idle        chan struct{} // closed when the goroutine in run ends; nil if there is none
 }
 
 func (ro *role) init(r *Replica) {
@@ -51,8 +51,8 @@ func (ro *role) noteRejoin() { ro.update(func() { ro.rejoined = true }) }
 
 func (ro *role) lead() {
 	ro.update(func() {
-		ro.epochs++
-		ro.granted = ro.epochs
+		ro.leaderships++
+		ro.granted = ro.leaderships
 	})
 }
 
@@ -60,8 +60,8 @@ func (ro *role) lead() {
 func (ro *role) restart() {
 	ro.update(func() {
 		if ro.granted != 0 {
-			ro.epochs++
-			ro.granted = ro.epochs
+			ro.leaderships++
+			ro.granted = ro.leaderships
 		}
 	})
 }
@@ -84,13 +84,13 @@ func (ro *role) demoteEngine(ctx context.Context) error {
 }
 
 // promoteEngine makes the engine lead, unless the group has withdrawn that leadership.
-func (ro *role) promoteEngine(epoch uint64) bool {
+func (ro *role) promoteEngine(leadership uint64) bool {
 	r := ro.replica
 	ro.switching <- struct{}{}
 	defer func() { <-ro.switching }()
 	err := ro.demoteEngine(context.Background()) // after restart; the group completes or abandons every step
 	ro.mu.Lock()
-	granted := ro.granted == epoch
+	granted := ro.granted == leadership
 	ro.mu.Unlock()
 	if err == nil && granted {
 		r.machine.refusing.Store(false)
@@ -118,14 +118,14 @@ func (ro *role) nextTask() func() {
 	r, o := ro.replica, &ro.replica.options
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
-	switch epoch := ro.granted; {
-	case ro.announced != 0 && ro.announced != epoch:
+	switch leadership := ro.granted; {
+	case ro.announced != 0 && ro.announced != leadership:
 		ro.announced = 0
 		return func() { r.call(o.OnResign) }
-	case ro.announced != epoch:
+	case ro.announced != leadership:
 		return func() {
-			if ro.promoteEngine(epoch) {
-				ro.update(func() { ro.announced = epoch })
+			if ro.promoteEngine(leadership) {
+				ro.update(func() { ro.announced = leadership })
 				r.call(o.OnLead)
 				r.engine.Start()
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // Subjects matches all subjects of the transport.
@@ -208,16 +209,17 @@ func (t *Transport) keepAlive() {
 func (t *Transport) announce() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for delay := firstHelloDelay; ; delay = min(2*delay, helloInterval) {
+	backoff := wait.Backoff{First: firstHelloDelay, Limit: helloInterval}
+	for {
 		select {
 		case <-timer.C:
 		case <-t.discover:
-			delay = firstHelloDelay
+			backoff.Reset()
 		case <-t.ctx.Done():
 			return
 		}
 		t.sayHello(t.prefix + "hello")
-		timer.Reset(delay)
+		timer.Reset(backoff.Next())
 	}
 }
 
