@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
+	"strings"
 
 	"golang.org/x/exp/apidiff"
 )
@@ -52,7 +54,7 @@ func check(w io.Writer, dir, snapshot string) error {
 	for _, target := range targets {
 		before, after := released[target.goos], current[target.goos]
 		for _, change := range apidiff.ModuleChanges(before, after).Changes {
-			if !change.Compatible {
+			if !change.Compatible && !movesInternalType(change.Message) {
 				compatible = false
 				fmt.Fprintf(w, "%s: %s\n", target.goos, change.Message)
 			}
@@ -63,4 +65,15 @@ func check(w io.Writer, dir, snapshot string) error {
 		return errIncompatible
 	}
 	return nil
+}
+
+// internalFolders matches the folders from "internal" down to a package, without the package's own.
+var internalFolders = regexp.MustCompile(`/internal/(\w+/)*`)
+
+// movesInternalType reports whether a change only gives an internal package another path. Other modules cannot name
+// such a package, so they do not notice.
+func movesInternalType(change string) bool {
+	_, types, _ := strings.Cut(internalFolders.ReplaceAllString(change, "/internal/"), ": changed from ")
+	before, after, found := strings.Cut(types, " to ")
+	return found && before == after && internalFolders.MatchString(change)
 }

@@ -61,3 +61,18 @@ func TestOnlyIncompatibleChangesOfPublicPackagesFail(t *testing.T) {
 		})
 	}
 }
+
+func TestInternalTypesMayMove(t *testing.T) {
+	t.Parallel()
+	for change, want := range map[string]bool{
+		"F: changed from func(*m/internal/a.T) to func(*m/internal/layer/a.T)":      true,
+		"F: changed from func(*m/internal/a.T) to func(*m/internal/layer/a.T, int)": false,
+		"F: changed from func(*m/internal/a.T) to func(*m/internal/a.U)":            false,
+		"F: changed from func(*m/core/a.T) to func(*m/core/layer/a.T)":              false,
+		"F: removed": false,
+	} {
+		if got := movesInternalType(change); got != want {
+			t.Errorf("%s: got %v", change, got)
+		}
+	}
+}

@@ -23,7 +23,8 @@ func httpListeners(t *testing.T) map[string]listener {
 	dir := must(os.MkdirTemp("", "admin"))(t) // t.TempDir can be too long for a socket
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	broker := server.Start(t, server.Options{
-		Dir: dir, Config: "admin_socket: admin.sock", Args: append([]string{"--profile", "-1"}, web.AnyPort...),
+		Dir: dir, Config: "admin_socket: admin.sock\nstreaming { cluster_id: routes }",
+		Args: append([]string{"--profile", "-1"}, web.AnyPort...),
 	})
 	const profiling, resolver = "profiling port: ", "resolver: URL(http://"
 	profilerPort := strings.TrimPrefix(broker.WaitFor(profiling).Text, profiling)
