@@ -2,6 +2,14 @@ module github.com/trellismq/trellis
 
 go 1.26.0
 
+// These tests import the stan.go client, whose own tests import nats-server without declaring it. Hiding them from
+// patterns keeps nats-server out of this file when it is tidied. Name them to run them.
+ignore (
+	./test/paths
+	./test/streaming
+	./test/streamingdaemon
+)
+
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0

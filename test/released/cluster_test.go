@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/freeport"
+	"github.com/trellismq/trellis/test/released/archive"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/web"
 )
@@ -120,16 +121,16 @@ func writeClusterFixture(t *testing.T, format, stop string) {
 	shop.replicateAll()
 	bank.replicateAll()
 	recorded := must(json.MarshalIndent(readContents(t, servers[1]), "", " "))(t)
-	check(t, os.WriteFile(filepath.Join(root, contentsFile), recorded, 0o600))
+	check(t, os.WriteFile(filepath.Join(root, archive.ContentsFile), recorded, 0o600))
 	stopCluster(t, root, servers, stop)
-	pack(t, root, clusterFixturePath(format, stop))
+	archive.Pack(t, root, clusterFixturePath(format, stop))
 }
 
 // checkClusterFixture is checkFixture for a cluster. No replica may have to be copied anew.
 func checkClusterFixture(t *testing.T, format, stop string) {
-	root := unpack(t, clusterFixturePath(format, stop))
+	root := archive.Unpack(t, clusterFixturePath(format, stop))
 	var recorded contents
-	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(root, contentsFile)))(t), &recorded))
+	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(root, archive.ContentsFile)))(t), &recorded))
 	servers := startCluster(t, root)
 	shop, bank := connect(t, servers[2], "shop"), connect(t, servers[2], "bank")
 	shop.awaitReplicas()

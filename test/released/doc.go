@@ -1,12 +1,12 @@
 // Package released tests that the program still honours what earlier releases promised: their options, flags,
 // sub-commands, HTTP routes and metrics exist, and the stores that they wrote open with everything in them.
 //
-// testdata/names lists the names of commit d8da6fc. For a new release, add new HTTP routes to routes.txt and run
+// testdata/names lists the names of commit f4a930f. For a new release, add new HTTP routes to routes.txt and run
 //
 //	go test ./test/released -run TestReleasedNames -add-names
 //
 // which adds the names of the program under test to the other lists. It never removes one.
 //
-// testdata/formatN holds the stores of format N; see "Stored formats" in docs/storage.md. The exported Go API is
-// checked by test/apidiff.
+// testdata/formatN holds the stores of format N; see "Stored formats" in docs/storage.md. Those of NATS Streaming are
+// written and opened by test/streamingdaemon. The exported Go API is checked by test/apidiff.
 package released

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/released/archive"
 	"github.com/trellismq/trellis/test/web"
 )
 
@@ -35,12 +36,12 @@ func TestStoresOfEveryFormatOpenWhole(t *testing.T) {
 }
 
 func fixturePath(dir string, kind storeKind, stop string) string {
-	return filepath.Join(dir, kind.name+"-"+stop+fixtureExt)
+	return archive.Path(dir, kind.name, stop)
 }
 
 // checkFixture opens a fixture, compares its contents, writes to it, and compares again after a restart.
 func checkFixture(t *testing.T, kind storeKind, database *databaseServer, format, stop string) {
-	dir := unpack(t, fixturePath(format, kind, stop))
+	dir := archive.Unpack(t, fixturePath(format, kind, stop))
 	if database != nil {
 		database.restore(t, filepath.Base(format)+"_"+stop, dir)
 	}
@@ -48,7 +49,7 @@ func checkFixture(t *testing.T, kind storeKind, database *databaseServer, format
 		trellis(t, dir, "store", "restore", "-c", "server.conf", "--from", backupFile)
 	}
 	var recorded contents
-	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(dir, contentsFile)))(t), &recorded))
+	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(dir, archive.ContentsFile)))(t), &recorded))
 
 	s := startIn(t, dir)
 	recorded.requireIn(t, readContents(t, s))

@@ -43,6 +43,12 @@ var storeKinds = []storeKind{
 	{name: "mariadb", settings: "driver: mysql, dsn_file: dsn", external: &mariadb},
 }
 
+// Files in some fixtures.
+const (
+	dumpFile   = "dump.sql"    // the database of an external store
+	backupFile = "main.backup" // a backup, in place of the store
+)
+
 // The ways of stopping the server that wrote a fixture.
 const (
 	clean  = "clean"

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/test/released/archive"
 	"github.com/trellismq/trellis/test/testsize"
 )
 
@@ -25,15 +26,6 @@ func TestWriteFixtures(t *testing.T) {
 		t.Skip("runs at full size and with -write-format")
 	}
 	check(t, os.MkdirAll(format, 0o755))
-	t.Run("streaming", func(t *testing.T) {
-		t.Parallel()
-		for _, kind := range streamingKinds {
-			for _, stop := range kind.stops() {
-				writeStreamingFixture(t, kind, format, stop)
-				checkStreamingFixture(t, kind, format, stop)
-			}
-		}
-	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
 		for _, stop := range []string{clean, killed} {
@@ -67,7 +59,7 @@ func writeFixture(t *testing.T, kind storeKind, database *databaseServer, format
 	bank := connect(t, s, "bank")
 	writeSecondPhase(connect(t, s, "shop"), bank, kind.sealed)
 	recorded := must(json.MarshalIndent(readContents(t, s), "", " "))(t)
-	check(t, os.WriteFile(filepath.Join(dir, contentsFile), recorded, 0o600))
+	check(t, os.WriteFile(filepath.Join(dir, archive.ContentsFile), recorded, 0o600))
 	due := time.Now().Add(3 * time.Second)
 	writeDueSchedule(bank, due) // its acknowledgement also means that every earlier write is durable
 	if stop == killed {
@@ -87,6 +79,6 @@ func writeFixture(t *testing.T, kind storeKind, database *databaseServer, format
 		check(t, os.RemoveAll(filepath.Join(dir, "main")))
 		check(t, os.RemoveAll(filepath.Join(dir, "state")))
 	}
-	pack(t, dir, fixturePath(format, kind, stop))
+	archive.Pack(t, dir, fixturePath(format, kind, stop))
 	time.Sleep(time.Until(due))
 }

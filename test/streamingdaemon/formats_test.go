@@ -1,7 +1,8 @@
-package released
+package streamingdaemon
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,23 +11,36 @@ import (
 
 	"github.com/nats-io/stan.go"
 
+	"github.com/trellismq/trellis/test/released/archive"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/testsize"
 	"github.com/trellismq/trellis/test/web"
 )
 
 // firstStreamingFormat is the first format that has NATS Streaming fixtures.
 const firstStreamingFormat = 3
 
-// streamingKind is one way to store NATS Streaming data.
-type streamingKind struct {
-	storeKind
-	options string // of the streaming block
+var writeFormat = flag.Int("write-format", 0, "write the fixtures of this new format `number` into test/released")
+
+// formatDir returns the folder of a format's fixtures; see test/released.
+func formatDir(number any) string {
+	return filepath.Join("..", "released", "testdata", fmt.Sprint("format", number))
 }
 
+// streamingKind is one way to store NATS Streaming data.
+type streamingKind struct {
+	name     string
+	settings string   // of the store
+	options  string   // of the streaming block
+	stops    []string // the ways of stopping the server that writes a fixture
+}
+
+const fileSettings = "driver: file, dir: main, journal_size: 1MB, segment_size: 16KB, reserve: 0"
+
 var streamingKinds = []streamingKind{
-	{storeKind: storeKind{name: "streaming-file", settings: fileSettings}},
-	{storeKind: storeKind{name: "streaming-sqlite", settings: "driver: sqlite, file: main.db", cleanOnly: true}},
-	{storeKind{name: "streaming-cluster", settings: fileSettings}, "cluster { node_id: a, bootstrap: true }"},
+	{"streaming-file", fileSettings, "", []string{"clean", "killed"}},
+	{"streaming-sqlite", "driver: sqlite, file: main.db", "", []string{"clean"}},
+	{"streaming-cluster", fileSettings, "cluster { node_id: a, bootstrap: true }", []string{"clean", "killed"}},
 }
 
 // The heartbeats are rare, so that the client which was connected at the stop stays registered.
@@ -47,20 +61,21 @@ type streamingClient struct {
 }
 
 func startStreaming(t *testing.T, dir string) *server.Server {
-	s := startIn(t, dir)
-	s.WaitFor("Streaming Server is ready")
+	s := server.Start(t, server.Options{Dir: dir, Args: []string{"-c", "server.conf", "-m", "-1"}})
+	s.WaitFor(ready)
 	return s
 }
 
 func connectStreaming(t *testing.T, s *server.Server, id string) streamingClient {
-	c := must(stan.Connect("fixture", id, stan.NatsURL(s.URL("")), stan.ConnectWait(server.Patience)))(t)
+	c, err := stan.Connect("fixture", id, stan.NatsURL(s.URL("")), stan.ConnectWait(server.Patience))
+	must(t, err)
 	t.Cleanup(c.NatsConn().Close)
 	return streamingClient{t, c}
 }
 
 func (c streamingClient) publish(channel string, first, last int) {
 	for seq := first; seq <= last; seq++ {
-		check(c.t, c.Publish(channel, fmt.Append(nil, seq)))
+		must(c.t, c.Publish(channel, fmt.Append(nil, seq)))
 	}
 }
 
@@ -69,8 +84,9 @@ func (c streamingClient) subscribe(channel, queue, durable string, window int) (
 	stan.Subscription, func(uint64) *stan.Msg,
 ) {
 	messages := make(chan *stan.Msg, 16)
-	sub := must(c.QueueSubscribe(channel, queue, func(m *stan.Msg) { messages <- m }, stan.DurableName(durable),
-		stan.DeliverAllAvailable(), stan.SetManualAckMode(), stan.AckWait(time.Hour), stan.MaxInflight(window)))(c.t)
+	sub, err := c.QueueSubscribe(channel, queue, func(m *stan.Msg) { messages <- m }, stan.DurableName(durable),
+		stan.DeliverAllAvailable(), stan.SetManualAckMode(), stan.AckWait(time.Hour), stan.MaxInflight(window))
+	must(c.t, err)
 	return sub, func(seq uint64) (m *stan.Msg) {
 		c.t.Helper()
 		select {
@@ -89,7 +105,7 @@ func (c streamingClient) subscribe(channel, queue, durable string, window int) (
 func writeStreamingFixture(t *testing.T, kind streamingKind, format, stop string) {
 	dir := t.TempDir()
 	config := fmt.Appendf(nil, streamingConfig, kind.settings, kind.options)
-	check(t, os.WriteFile(filepath.Join(dir, "server.conf"), config, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "server.conf"), config, 0o600))
 	s := startStreaming(t, dir)
 	c := connectStreaming(t, s, "worker")
 	c.publish("orders", 1, 8)
@@ -99,31 +115,35 @@ func writeStreamingFixture(t *testing.T, kind streamingKind, format, stop string
 	for seq := range uint64(8) {
 		times = append(times, next(seq+1).Timestamp)
 	}
-	check(t, removed.Unsubscribe())
+	must(t, removed.Unsubscribe())
 	for _, queue := range []string{"", "workers"} {
 		sub, next := c.subscribe("orders", queue, "d", 3)
 		first, _, third := next(1), next(2), next(3)
-		check(t, first.Ack())
-		check(t, third.Ack())
+		must(t, first.Ack())
+		must(t, third.Ack())
 		next(4)
 		next(5)
-		check(t, sub.Close())
+		must(t, sub.Close())
 	}
-	check(t, c.Close())
+	must(t, c.Close())
 	connectStreaming(t, s, "connected").subscribe("empty", "", "", 1)
-	check(t, os.WriteFile(filepath.Join(dir, contentsFile), must(json.Marshal(times))(t), 0o600))
-	if stop == killed {
+	contents, err := json.Marshal(times)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(dir, archive.ContentsFile), contents, 0o600))
+	if stop == "killed" {
 		s.Kill()
 	} else if code := s.Stop(); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, s.Stderr())
 	}
-	pack(t, dir, fixturePath(format, kind.storeKind, stop))
+	archive.Pack(t, dir, archive.Path(format, kind.name, stop))
 }
 
 func checkStreamingFixture(t *testing.T, kind streamingKind, format, stop string) {
-	dir := unpack(t, fixturePath(format, kind.storeKind, stop))
+	dir := archive.Unpack(t, archive.Path(format, kind.name, stop))
 	var times []int64
-	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(dir, contentsFile)))(t), &times))
+	contents, err := os.ReadFile(filepath.Join(dir, archive.ContentsFile))
+	must(t, err)
+	must(t, json.Unmarshal(contents, &times))
 	s := startStreaming(t, dir)
 	status := web.Of(s, t).Object("/streaming/serverz")
 	for key, want := range map[string]string{"clients": "1", "channels": "3", "subscriptions": "3", "total_msgs": "10"} {
@@ -141,7 +161,7 @@ func checkStreamingFixture(t *testing.T, kind streamingKind, format, stop string
 		}
 	}
 	c.publish("trimmed", 6, 6)
-	check(t, c.Close())
+	must(t, c.Close())
 	s.Stop()
 	_, next := connectStreaming(t, startStreaming(t, dir), "worker").subscribe("trimmed", "", "", 8)
 	next(5)
@@ -150,15 +170,34 @@ func checkStreamingFixture(t *testing.T, kind streamingKind, format, stop string
 
 func TestStreamingDataOfEveryFormatOpensWhole(t *testing.T) {
 	t.Parallel()
-	formats := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
-	for n := firstStreamingFormat; n <= max(formats, firstStreamingFormat); n++ {
+	formats, err := filepath.Glob(formatDir("*"))
+	must(t, err)
+	for n := firstStreamingFormat; n <= max(len(formats), firstStreamingFormat); n++ {
 		for _, kind := range streamingKinds {
-			for _, stop := range kind.stops() {
+			for _, stop := range kind.stops {
 				t.Run(fmt.Sprint("format", n, "/", kind.name, "/", stop), func(t *testing.T) {
 					t.Parallel()
-					checkStreamingFixture(t, kind, filepath.Join("testdata", fmt.Sprint("format", n)), stop)
+					checkStreamingFixture(t, kind, formatDir(n), stop)
 				})
 			}
+		}
+	}
+}
+
+// TestWriteFixtures is the NATS Streaming part of the test of that name in test/released.
+func TestWriteFixtures(t *testing.T) {
+	t.Parallel()
+	format := t.TempDir()
+	if *writeFormat > 0 {
+		format = formatDir(*writeFormat)
+	} else if !testsize.Full() {
+		t.Skip("runs at full size and with -write-format")
+	}
+	must(t, os.MkdirAll(format, 0o755))
+	for _, kind := range streamingKinds {
+		for _, stop := range kind.stops {
+			writeStreamingFixture(t, kind, format, stop)
+			checkStreamingFixture(t, kind, format, stop)
 		}
 	}
 }
