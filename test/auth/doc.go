@@ -1,3 +1,3 @@
 // Package auth tests authentication, permissions, accounts, subject mappings, operator mode and the account server
-// against the trellis binary, as listed in docs/compatibility/03-auth-accounts-mapping.md.
+// against the trellis binary, as listed in test/checklist/spec/03-auth-accounts-mapping.md.
 package auth

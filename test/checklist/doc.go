@@ -1,4 +1,4 @@
-// Command checklist compares the compatibility checklists (docs/compatibility) with the tests of all modules.
+// Command checklist compares the compatibility checklists (the folder spec) with the tests of all modules.
 //
 // The test of a checklist line is a subtest whose name is the line's ID and a description, such as
 // "spec 05 #99 rollup purges earlier messages" or "spec 10 scenario 5 subject permissions of four users". The command

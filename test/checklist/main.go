@@ -49,7 +49,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 
 // check compares the checklists below root with the tests below root and, unless results is empty, with what these tests came to.
 func check(root, results string) (report, error) {
-	entries, err := readChecklists(filepath.Join(root, "docs", "compatibility"))
+	entries, err := readChecklists(filepath.Join(root, "test", "checklist", "spec"))
 	if err != nil {
 		return report{}, err
 	}

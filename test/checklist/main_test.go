@@ -100,7 +100,7 @@ func TestNameNeedsPlainDescription(t *testing.T) {
 func TestScenarios(t *testing.T) {
 	t.Run("spec 10 #1 every scenario has a test", func(t *testing.T) {
 		root := filepath.Join("..", "..")
-		entries, err := readChecklists(filepath.Join(root, "docs", "compatibility"))
+		entries, err := readChecklists(filepath.Join(root, "test", "checklist", "spec"))
 		if err != nil {
 			t.Fatal(err)
 		}

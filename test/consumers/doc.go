@@ -1,3 +1,3 @@
 // Package consumers tests JetStream consumers with stock clients, across accounts and across restarts, as listed in
-// docs/compatibility/06-jetstream-consumers.md. Most lines of that checklist are tested in plugins/jetstream.
+// test/checklist/spec/06-jetstream-consumers.md. Most lines of that checklist are tested in plugins/jetstream.
 package consumers

@@ -1,3 +1,3 @@
 // Package streams tests JetStream streams through real clients, as listed in
-// docs/compatibility/05-jetstream-streams.md.
+// test/checklist/spec/05-jetstream-streams.md.
 package streams

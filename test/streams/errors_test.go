@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"bufio"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -191,7 +190,7 @@ var publishErrors = []errorOf{
 	{10227, "s.a", "Nats-Stream-Source: x"},
 }
 
-// Every error of the API that one server can answer is provoked; docs/compatibility/error-codes.md says why the others are not.
+// Every error of the API that one server can answer is provoked; docs/compatibility.md says why the others are not.
 func TestErrorCodes(t *testing.T) {
 	t.Parallel()
 	s, c := start(t, errorsConfig)
@@ -304,19 +303,19 @@ func (c *client) answered(subject, reply string) document {
 	return document{c.TB, string(m.Data)}
 }
 
-var unprovoked = regexp.MustCompile(`^\| (\d{5}) \|`)
+// unprovoked finds the first cell of a table row that lists error codes.
+var unprovoked = regexp.MustCompile(`(?m)^\| (\d{5}(?:, \d{5})*) \|`)
 
 // judgeErrors compares the errors that were provoked with those that are documented as out of reach.
 func judgeErrors(t *testing.T, known map[int]string) {
 	t.Helper()
-	file, err := os.Open(filepath.Join("..", "..", "docs", "compatibility", "error-codes.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "compatibility.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
-	for lines := bufio.NewScanner(file); lines.Scan(); {
-		if found := unprovoked.FindStringSubmatch(lines.Text()); found != nil {
-			code, _ := strconv.Atoi(found[1])
+	for _, row := range unprovoked.FindAllStringSubmatch(string(page), -1) {
+		for number := range strings.SplitSeq(row[1], ", ") {
+			code, _ := strconv.Atoi(number)
 			if by := known[code]; by != "" {
 				t.Errorf("%d is documented as out of reach, and provoked by %s", code, by)
 			}
