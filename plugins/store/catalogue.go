@@ -20,34 +20,34 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Catalogue says which log lies in which store. It is a small text file: a line per change,
-// each with its CRC-32C; it is synced before the log that it is about
-// gets its first record, and written anew when it is opened or most of its lines are obsolete. Safe for concurrent use.
+// Catalogue records which store holds each log. It is a small text file with one line per change, each with its
+// CRC-32C. An entry is synced before its log gets the first record. The file is rewritten when it is opened and when
+// most of its lines are obsolete. A Catalogue is safe for concurrent use.
 //
-// Whoever has it open has locked its directory. That keeps a command from the stores of a running server also
-// where a driver does not: one that can be fenced would be taken away from the server.
+// An open catalogue locks its directory. This keeps commands away from the stores of a running server even if the
+// driver has no lock of its own: opening a store that supports fencing would take it away from the server.
 //
-// A line is eight hexadecimal digits of the checksum of the rest, a blank, + or -, the log, a blank, the
-// store's name and, if the log has a label that may be told, a tab and the label in quotes.
-// A + line that repeats what is already known confirms that the log exists; see [logState].
+// A line consists of the checksum of the rest in eight hexadecimal digits, a space, + or -, the log ID, a space and the
+// store's name. If the log has a label that may be disclosed, a tab and the quoted label follow. A + line that repeats
+// an existing entry confirms that the log exists; see [logState].
 type Catalogue struct {
-	path string // empty: it is not kept
+	path string // empty if the catalogue is in memory only
 	lock *flock.Flock
 	// damaged is set if lines were lost, so that a store may hold logs that are not listed.
 	damaged bool
 
-	syncing sync.Mutex // held while the file is synced without mu, or closed; taken before mu
-	synced  uint64     // how many of placed are durable; guarded by syncing
+	syncMu       sync.Mutex // held while the file is synced without mu, or closed; taken before mu
+	syncedWrites uint64     // how many of the writes are durable; guarded by syncMu
 
 	mu        sync.Mutex
-	placed    uint64 // counts the writes of Place
+	writes    uint64 // number of entries that writeEntry has written
 	file      *os.File
-	where     map[storage.LogID]placing
-	forgotten int // logs, since the file was written anew
+	byLog     map[storage.LogID]catalogueEntry
+	forgotten int // logs forgotten since the last rewrite
 }
 
-// placing is where a log lies, and what it is called.
-type placing struct {
+// catalogueEntry is the store, label and state of one log.
+type catalogueEntry struct {
 	store, label string
 	state        logState
 }
@@ -59,16 +59,16 @@ const (
 )
 
 var (
-	// ErrCatalogue: the catalogue is not what was written. What it said is found out from the stores.
+	// ErrCatalogue means that the catalogue file is damaged. Its entries are then rebuilt from the stores.
 	ErrCatalogue = errors.New("the catalogue of logs is damaged")
-	// ErrInUse: another process has the catalogue open.
+	// ErrInUse means that another process has the catalogue open.
 	ErrInUse = errors.New("in use by another process, perhaps a running server")
 )
 
-// OpenCatalogue opens the catalogue in a directory, which is made if it is not there. It fails with ErrInUse if
-// somebody else has it open. A damaged one comes with ErrCatalogue and what could be read of it.
+// OpenCatalogue opens the catalogue in dir, and creates dir if necessary. It fails with ErrInUse if the catalogue is
+// already open. If the file is damaged, it returns both the readable entries and ErrCatalogue.
 func OpenCatalogue(dir string) (*Catalogue, error) {
-	c := &Catalogue{where: make(map[storage.LogID]placing)}
+	c := &Catalogue{byLog: make(map[storage.LogID]catalogueEntry)}
 	if dir == "" {
 		return c, nil
 	}
@@ -91,7 +91,7 @@ func OpenCatalogue(dir string) (*Catalogue, error) {
 	return c, damage
 }
 
-// load reads what the catalogue says, and begins a new file with it.
+// load reads the catalogue file and rewrites it.
 func (c *Catalogue) load() (damage, err error) {
 	text, err := os.ReadFile(c.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -99,8 +99,8 @@ func (c *Catalogue) load() (damage, err error) {
 	}
 	damage = c.parse(text)
 	if damage != nil { // a lost line may have said that a log was dropped
-		for id, p := range c.where {
-			c.where[id] = placing{store: p.store, label: p.label}
+		for id, p := range c.byLog {
+			c.byLog[id] = catalogueEntry{store: p.store, label: p.label}
 		}
 	}
 	if err := c.rewrite(); err != nil {
@@ -112,7 +112,7 @@ func (c *Catalogue) load() (damage, err error) {
 	return damage, nil
 }
 
-// parse reads lines. The last one may be a write that never ended.
+// parse applies all lines. An invalid last line without a newline is a torn write, not damage.
 func (c *Catalogue) parse(text []byte) error {
 	var damage error
 	number := 0
@@ -126,7 +126,7 @@ func (c *Catalogue) parse(text []byte) error {
 	return damage
 }
 
-// apply takes a line over, if it is what was written.
+// apply applies one line, and reports whether it was valid.
 func (c *Catalogue) apply(line string) bool {
 	sum, text, ok := strings.Cut(line, " ")
 	if !ok || sum != checksum(text) || text == "" {
@@ -140,7 +140,7 @@ func (c *Catalogue) apply(line string) bool {
 	if _, err := hex.Decode(id[:], []byte(digits)); err != nil {
 		return false
 	}
-	var p placing
+	var p catalogueEntry
 	var quoted string
 	p.store, quoted, ok = strings.Cut(place, "\t")
 	if ok {
@@ -152,12 +152,12 @@ func (c *Catalogue) apply(line string) bool {
 	}
 	switch text[0] {
 	case '+':
-		if known, ok := c.where[id]; ok && known.store == p.store && known.label == p.label {
+		if known, ok := c.byLog[id]; ok && known.store == p.store && known.label == p.label {
 			p.state = logConfirmed
 		}
-		c.where[id] = p
+		c.byLog[id] = p
 	case '-':
-		delete(c.where, id)
+		delete(c.byLog, id)
 	default:
 		return false
 	}
@@ -168,7 +168,7 @@ func checksum(text string) string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-func line(sign byte, id storage.LogID, p placing) string {
+func formatLine(sign byte, id storage.LogID, p catalogueEntry) string {
 	text := fmt.Sprintf("%c%v %s", sign, id, p.store)
 	if p.label != "" {
 		text += "\t" + strconv.Quote(p.label)
@@ -176,19 +176,19 @@ func line(sign byte, id storage.LogID, p placing) string {
 	return checksum(text) + " " + text + "\n"
 }
 
-// lines are those that say all that is known of a log.
-func (p placing) lines(id storage.LogID) string {
+// lines returns the lines that encode the entry, including its confirmation.
+func (p catalogueEntry) lines(id storage.LogID) string {
 	if p.state == logConfirmed {
-		return strings.Repeat(line('+', id, p), 2)
+		return strings.Repeat(formatLine('+', id, p), 2)
 	}
-	return line('+', id, p)
+	return formatLine('+', id, p)
 }
 
-// rewrite writes what is known into a new file, which takes the place of the old one.
+// rewrite replaces the file with one that holds only the current entries.
 func (c *Catalogue) rewrite() error {
 	var text strings.Builder
 	for _, id := range c.sorted() {
-		text.WriteString(c.where[id].lines(id))
+		text.WriteString(c.byLog[id].lines(id))
 	}
 	fresh := c.path + ".new"
 	file, err := os.OpenFile(fresh, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
@@ -201,34 +201,35 @@ func (c *Catalogue) rewrite() error {
 		return err
 	}
 	if c.file != nil {
-		_ = c.file.Close() // the new file says all that it does; Windows replaces no open file
+		_ = c.file.Close() // the new file has all its entries, and Windows cannot replace an open file
 	}
-	renaming := fsync.Rename(fresh, c.path)
+	renameErr := fsync.Rename(fresh, c.path)
 	file, err = os.OpenFile(c.path, os.O_WRONLY|os.O_APPEND, 0)
 	if err == nil {
-		c.file = file // else the closed one stays, and makes every write fail
+		c.file = file // otherwise the closed file stays, and every write fails
 	}
-	return errors.Join(renaming, err)
+	return errors.Join(renameErr, err)
 }
 
-// rewriteFrom is how many logs are forgotten before the file is written anew, unless it lists more.
-const rewriteFrom = 1000
+// rewriteThreshold is the number of forgotten logs that triggers a rewrite. A catalogue with more entries than this
+// waits until it has forgotten as many logs as it lists.
+const rewriteThreshold = 1000
 
 func (c *Catalogue) sorted() []storage.LogID {
-	ids := make([]storage.LogID, 0, len(c.where))
-	for id := range c.where {
+	ids := make([]storage.LogID, 0, len(c.byLog))
+	for id := range c.byLog {
 		ids = append(ids, id)
 	}
 	slices.SortFunc(ids, func(a, b storage.LogID) int { return bytes.Compare(a[:], b[:]) })
 	return ids
 }
 
-// Place notes, durably, that a log lies in a store, and its label, empty if that is unknown or not to be told. It is called before the log is created.
-// Concurrent calls share a sync.
+// Place durably records a log's store and label. The label is empty if it is unknown or must not be disclosed. Call
+// Place before creating the log. Concurrent calls share a sync.
 func (c *Catalogue) Place(id storage.LogID, store, label string) error {
-	placed, err := c.writePlacing(id, store, label)
+	writes, err := c.writeEntry(id, store, label)
 	if err == nil {
-		err = c.syncPlacings(placed)
+		err = c.syncEntries(writes)
 	}
 	if err != nil {
 		return fmt.Errorf("writing the catalogue of logs: %w", err)
@@ -236,13 +237,13 @@ func (c *Catalogue) Place(id storage.LogID, store, label string) error {
 	return nil
 }
 
-// writePlacing returns how many writes must be durable for the entry to be.
-func (c *Catalogue) writePlacing(id storage.LogID, store, label string) (placed uint64, err error) {
+// writeEntry writes an entry without syncing. It returns the write count to pass to syncEntries.
+func (c *Catalogue) writeEntry(id storage.LogID, store, label string) (writes uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.where[id]
+	p := c.byLog[id]
 	if p.store == store && (p.label == label || label == "") {
-		return c.placed, nil
+		return c.writes, nil
 	}
 	if p.store != store {
 		p.state = logPlaced
@@ -253,52 +254,53 @@ func (c *Catalogue) writePlacing(id storage.LogID, store, label string) (placed 
 		if _, err := c.file.WriteString(p.lines(id)); err != nil {
 			return 0, err
 		}
-		c.placed++
+		c.writes++
 	}
-	c.where[id] = p
-	return c.placed, nil
+	c.byLog[id] = p
+	return c.writes, nil
 }
 
-// syncPlacings does not hold mu during the sync, because a store's commits wait for mu when they create logs.
-func (c *Catalogue) syncPlacings(placed uint64) error {
-	c.syncing.Lock()
-	defer c.syncing.Unlock()
+// syncEntries makes the given number of writes durable. It does not hold mu during the sync, because a store's commits
+// wait for mu when they create logs.
+func (c *Catalogue) syncEntries(writes uint64) error {
+	c.syncMu.Lock()
+	defer c.syncMu.Unlock()
 	c.mu.Lock()
-	file, latest := c.file, c.placed
+	file, latest := c.file, c.writes
 	c.mu.Unlock()
-	if c.synced >= placed || file == nil {
+	if c.syncedWrites >= writes || file == nil {
 		return nil
 	}
 	if err := file.Sync(); err != nil {
 		return err
 	}
-	c.synced = latest
+	c.syncedWrites = latest
 	return nil
 }
 
-// Forget notes that a log is gone. It need not be durable: a log that is not there is found out.
+// Forget removes a log's entry. It does not sync, because a stale entry is detected when the store is opened.
 func (c *Catalogue) Forget(id storage.LogID) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.where[id]
+	p, ok := c.byLog[id]
 	if !ok {
 		return nil
 	}
-	delete(c.where, id)
+	delete(c.byLog, id)
 	if c.file == nil {
 		return nil
 	}
-	_, err := c.file.WriteString(line('-', id, placing{store: p.store}))
+	_, err := c.file.WriteString(formatLine('-', id, catalogueEntry{store: p.store}))
 	c.forgotten++
-	if err == nil && c.forgotten >= max(rewriteFrom, len(c.where)) && c.syncing.TryLock() {
-		defer c.syncing.Unlock()
+	if err == nil && c.forgotten >= max(rewriteThreshold, len(c.byLog)) && c.syncMu.TryLock() {
+		defer c.syncMu.Unlock()
 		c.forgotten = 0
-		_ = c.rewrite() // the old file goes on serving, or the next write reports the error
+		_ = c.rewrite() // on failure the old file stays in use, or the next write reports the error
 	}
 	return err
 }
 
-func (c *Catalogue) write(text string) error {
+func (c *Catalogue) writeSynced(text string) error {
 	if c.file == nil {
 		return nil
 	}
@@ -312,11 +314,11 @@ func (c *Catalogue) write(text string) error {
 	return nil
 }
 
-// Where tells which store a log lies in.
+// Where returns the name of the store that holds a log.
 func (c *Catalogue) Where(id storage.LogID) (store string, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.where[id]
+	p, ok := c.byLog[id]
 	return p.store, ok
 }
 
@@ -324,7 +326,7 @@ func (c *Catalogue) Where(id storage.LogID) (store string, ok bool) {
 func (c *Catalogue) In(store string) []storage.LogID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc(c.sorted(), func(id storage.LogID) bool { return c.where[id].store != store })
+	return slices.DeleteFunc(c.sorted(), func(id storage.LogID) bool { return c.byLog[id].store != store })
 }
 
 // Stores counts the logs of each store.
@@ -332,25 +334,25 @@ func (c *Catalogue) Stores() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	counts := make(map[string]int)
-	for _, p := range c.where {
+	for _, p := range c.byLog {
 		counts[p.store]++
 	}
 	return counts
 }
 
-// Each visits all logs, in the order of their identities, with their stores and labels.
+// Each calls visit with the ID, store and label of every log, in ID order.
 func (c *Catalogue) Each(visit func(id storage.LogID, store, label string)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.sorted() {
-		visit(id, c.where[id].store, c.where[id].label)
+		visit(id, c.byLog[id].store, c.byLog[id].label)
 	}
 }
 
-// Close closes the file and lets others have it.
+// Close closes the file and unlocks the directory.
 func (c *Catalogue) Close() error {
-	c.syncing.Lock()
-	defer c.syncing.Unlock()
+	c.syncMu.Lock()
+	defer c.syncMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.file == nil {

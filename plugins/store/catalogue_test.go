@@ -100,12 +100,12 @@ func TestCatalogueDamage(t *testing.T) {
 }
 
 func FuzzCatalogue(f *testing.F) {
-	f.Add([]byte(line('+', storage.LogID{1}, placing{store: "main", label: "l"}) + line('-', storage.LogID{1}, placing{store: "main"})))
+	f.Add([]byte(formatLine('+', storage.LogID{1}, catalogueEntry{store: "main", label: "l"}) + formatLine('-', storage.LogID{1}, catalogueEntry{store: "main"})))
 	f.Add([]byte("00000000 +"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c := &Catalogue{where: make(map[storage.LogID]placing)}
-		if c.parse(text) == nil && len(text) > 0 && len(c.where) > bytes.Count(text, []byte("\n"))+1 {
-			t.Errorf("%d logs out of %q", len(c.where), text)
+		c := &Catalogue{byLog: make(map[storage.LogID]catalogueEntry)}
+		if c.parse(text) == nil && len(text) > 0 && len(c.byLog) > bytes.Count(text, []byte("\n"))+1 {
+			t.Errorf("%d logs out of %q", len(c.byLog), text)
 		}
 	})
 }
@@ -117,7 +117,7 @@ func TestCatalogueDoesNotGrowWithDeletedLogs(t *testing.T) {
 	if err := c.Place(storage.LogID{1}, "main", "kept"); err != nil {
 		t.Fatal(err)
 	}
-	for range rewriteFrom {
+	for range rewriteThreshold {
 		if err := errors.Join(c.Place(storage.LogID{2}, "main", "deleted"), c.Forget(storage.LogID{2})); err != nil {
 			t.Fatal(err)
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// logState says how sure the catalogue is that a log exists. It lists a log before that is created and until after it
-// is dropped, so a crash leaves entries without logs. Only the absence of a confirmed log is a loss.
+// logState says whether a listed log is known to exist. The catalogue lists a log from before its creation until after
+// its drop, so a crash leaves entries without logs. Only a missing confirmed log counts as data loss.
 type logState uint8
 
 const (
@@ -18,39 +18,39 @@ const (
 	logConfirmed                 // it was durably created, and no Drop has been submitted since
 )
 
-// setState changes the state of those logs that lie in a store and are in one of the given states. A confirmation is
-// withdrawn durably; a new one is durable only if sync is set.
+// setState changes the state of those logs that are listed for store and are in one of the from states. Withdrawing a
+// confirmation is always synced; adding one is synced only if sync is set.
 func (c *Catalogue) setState(store string, ids []storage.LogID, to logState, sync bool, from ...logState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var text strings.Builder
 	for _, id := range ids {
-		p, ok := c.where[id]
+		p, ok := c.byLog[id]
 		if !ok || p.store != store || !slices.Contains(from, p.state) {
 			continue
 		}
 		if p.state == logConfirmed {
-			text.WriteString(line('-', id, placing{store: store}))
+			text.WriteString(formatLine('-', id, catalogueEntry{store: store}))
 			sync = true
 		}
 		if p.state == logConfirmed || to == logConfirmed {
-			text.WriteString(line('+', id, p))
+			text.WriteString(formatLine('+', id, p))
 		}
 		p.state = to
-		c.where[id] = p
+		c.byLog[id] = p
 	}
 	if text.Len() == 0 || c.file == nil {
 		return nil
 	}
 	if sync {
-		return c.write(text.String())
+		return c.writeSynced(text.String())
 	}
 	_, err := c.file.WriteString(text.String())
 	return err
 }
 
-// confirm notes that logs exist in a store.
-func (c *Catalogue) confirm(store string, logs []placed) error {
+// confirm durably records that logs exist in a store.
+func (c *Catalogue) confirm(store string, logs []labeledLog) error {
 	ids := make([]storage.LogID, len(logs))
 	for i := range logs {
 		ids[i] = logs[i].id
@@ -58,14 +58,14 @@ func (c *Catalogue) confirm(store string, logs []placed) error {
 	return c.setState(store, ids, logConfirmed, true, logPlaced, logCreating)
 }
 
-// entries returns what the catalogue says of all logs.
-func (c *Catalogue) entries() map[storage.LogID]placing {
+// entries returns a copy of all entries.
+func (c *Catalogue) entries() map[storage.LogID]catalogueEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Clone(c.where)
+	return maps.Clone(c.byLog)
 }
 
-// logsOf lists the logs of the operations of a kind.
+// logsOf returns the log IDs of the operations of one kind.
 func logsOf(ops []storage.Op, kind storage.OpKind) (ids []storage.LogID) {
 	for i := range ops {
 		if ops[i].Kind == kind {
@@ -87,7 +87,7 @@ func (s *Store) afterLogChanges(ops []storage.Op) {
 	s.setState(logsOf(ops, storage.Create), logConfirmed, logCreating)
 }
 
-// setState goes on after an error: streams must be deletable when the disk of the catalogue is full.
+// setState updates the catalogue and only logs an error: streams must be deletable when the catalogue's disk is full.
 func (s *Store) setState(ids []storage.LogID, to logState, from ...logState) {
 	if err := s.catalogue.setState(s.name, ids, to, false, from...); err != nil {
 		s.log.Error("The catalogue of logs could not be written", "error", err)

@@ -26,8 +26,8 @@ func (s *Store) CopyTo(ctx context.Context, c *Catalogue, to *Store, transfer fu
 	return s.passIncarnation(ctx, to)
 }
 
-// deleteStaleReplicas prepares the way back to a store that this one was copied from. Raft's documents always have
-// revision 1, so a transfer could not tell that those in the target are older.
+// deleteStaleReplicas deletes old copies from the target if this store was earlier copied from it. Raft's documents
+// always have revision 1, so a transfer could not tell that those in the target are older.
 func (s *Store) deleteStaleReplicas(ctx context.Context, c *Catalogue, to *Store) error {
 	if len(c.In(s.name)) == 0 || len(c.In(to.name)) > 0 {
 		return nil
@@ -43,18 +43,18 @@ func (s *Store) deleteStaleReplicas(ctx context.Context, c *Catalogue, to *Store
 	return deleteFrom(ctx, to, s)
 }
 
-// passIncarnation follows a complete copy. It gives the incarnation to a target that holds nothing else, so that the
-// replicas stay members of their groups. In any other target they rejoin as new members.
+// passIncarnation is called after a complete copy. It gives the incarnation to a target that holds nothing else, so
+// that the replicas stay members of their groups. In any other target they rejoin as new members.
 func (s *Store) passIncarnation(ctx context.Context, to *Store) error {
 	stored, ended, err := s.checkIncarnation(ctx, bootID())
 	if err != nil || stored.ID == 0 || ended != "" {
 		return err
 	}
-	copied, err := s.identities(ctx)
+	copied, err := s.allLogs(ctx)
 	if err != nil {
 		return err
 	}
-	held, err := to.identities(ctx)
+	held, err := to.allLogs(ctx)
 	if err != nil || len(held) != len(copied) {
 		return err
 	}
@@ -84,7 +84,7 @@ type withoutDocuments struct {
 	keys [][]byte
 }
 
-// Documents keeps pages full, because a short one ends a listing.
+// Documents implements storage.Reader. It keeps pages full, because a short page ends a listing.
 func (r withoutDocuments) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
 	var kept []storage.Document
 	for len(kept) < n {
@@ -94,7 +94,7 @@ func (r withoutDocuments) Documents(ctx context.Context, from, to []byte, n int)
 			return nil, err
 		}
 		for _, d := range page {
-			from = after(d.Key)
+			from = keyAfter(d.Key)
 			if !slices.ContainsFunc(r.keys, func(key []byte) bool { return bytes.Equal(key, d.Key) }) {
 				kept = append(kept, d)
 			}

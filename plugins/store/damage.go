@@ -9,14 +9,14 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// CheckDocuments reads all documents, tells of those that are damaged, and counts the others.
+// CheckDocuments reads all documents, calls found for each damaged one, and returns the number of intact ones.
 func (s *Store) CheckDocuments(ctx context.Context, found func(storage.Damage)) (whole uint64, err error) {
 	const page = 256
 	var damage *storage.DamageError
 	for next := []byte(nil); ; {
 		list, err := s.inner.Documents(ctx, next, nil, page)
 		for i := range list {
-			next = after(list[i].Key)
+			next = keyAfter(list[i].Key)
 			switch {
 			case bytes.Equal(list[i].Key, envelopeKey):
 			case errors.As(s.openDocument(&list[i]), &damage):
@@ -28,14 +28,14 @@ func (s *Store) CheckDocuments(ctx context.Context, found func(storage.Damage)) 
 		switch {
 		case errors.As(err, &damage) && damage.Key != nil && bytes.Compare(damage.Key, next) >= 0:
 			found(damage.Damage)
-			next = after(damage.Key)
+			next = keyAfter(damage.Key)
 		case err != nil || len(list) < page:
 			return whole, err
 		}
 	}
 }
 
-// StoredKey is the key by which damage names a document: in a sealed store, a hash.
+// StoredKey returns the key as the driver stores it and as damage reports show it. In a sealed store that is a hash.
 func (s *Store) StoredKey(key []byte) []byte {
 	if s.sealer == nil {
 		return key
@@ -43,7 +43,7 @@ func (s *Store) StoredKey(key []byte) []byte {
 	return s.sealer.Key(key)
 }
 
-// Deletion is the operation that removes a document by its stored key.
+// Deletion returns the operation that deletes a document by its stored key.
 func (s *Store) Deletion(stored []byte) storage.Op {
 	if s.sealer != nil {
 		stored = seal.Stored(stored)

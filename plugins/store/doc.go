@@ -1,12 +1,12 @@
-// Package store is the layer above any storage driver.
+// Package store is the layer between storage drivers and their users. A store holds logs, which are sequences of
+// records, and documents, which are key-value pairs. Both are written in batches; see package storage in the SDK.
 //
-// A [Store] keeps what one driver opened: it numbers the batches, makes the
-// checksums and verifies them, seals what is stored if it is told to, and takes the driver up again
-// after it stopped. Everybody who stores something has a [Session] of it, which is a
-// storage.Store of its own: what one submits wrongly never stops another.
+// A [Store] wraps one open driver store. It numbers batches, computes and verifies checksums, optionally encrypts
+// ("seals") the data, and reopens the driver's store after a failure. Each writer has its own [Session], which
+// implements storage.Store. An invalid batch stops only the session that submitted it.
 //
-// A [Snapshot] is all that a store holds at one moment, for a backup while sessions write.
+// A [Snapshot] is a point-in-time view of a store, for a backup while sessions keep writing.
 //
-// [Stores] are all those that the configuration names. The [Catalogue] says which log lies in
-// which of them. The [Implicit] store needs no configuration, and [Plan.Move] moves its contents.
+// [Stores] manages all configured stores. The [Catalogue] records which of them holds each log. The [Implicit] store
+// needs no configuration, and [Plan.Move] moves its contents.
 package store

@@ -41,10 +41,10 @@ func (p *planner) planImplicit(o *config.Options) {
 		}
 	}
 	own := planner{drivers: p.drivers, plan: new(Plan)}
-	own.builtIn(Implicit, fileDriver, implied(o)...)
+	own.builtIn(Implicit, fileDriver, implicitSettings(o)...)
 	if own.report.Clean() { // otherwise the program has no file driver
 		p.plan.implicit = &own.plan.Stores[0]
-		p.plan.implicit.Master = streamsMaster(o)
+		p.plan.implicit.Master = jetStreamMaster(o)
 	}
 }
 
@@ -95,7 +95,7 @@ func removeImplicit(dir string) error {
 	return fsync.Dir(dir)
 }
 
-// keepImplicit extends the plan by the implicit store if that is still needed.
+// keepImplicit adds the implicit store to the plan if it is still needed.
 func (c *change) keepImplicit(catalogue *Catalogue) error {
 	s := c.stores
 	switch open := s.open[Implicit] != nil; {

@@ -34,16 +34,16 @@ func bootID() string {
 	return unknownBoot
 }
 
-// Incarnation returns a random number that changes whenever the store may have lost a write that it had completed: if
-// it is new or volatile, was cut, was restored or repaired, or was not synced when its machine stopped. The first call
+// Incarnation returns a random number that changes whenever the store may have lost a completed write: if it is new or
+// volatile, lost the end of a log, was restored or repaired, or was not synced when its machine stopped. The first call
 // must precede all other writes.
 func (s *Store) Incarnation(ctx context.Context) (uint64, error) {
 	return s.incarnationAt(ctx, bootID())
 }
 
 func (s *Store) incarnationAt(ctx context.Context, boot string) (uint64, error) {
-	s.incarnating.Lock()
-	defer s.incarnating.Unlock()
+	s.incarnationMu.Lock()
+	defer s.incarnationMu.Unlock()
 	if s.incarnation.ID != 0 {
 		return s.incarnation.ID, nil
 	}
@@ -73,7 +73,7 @@ func (s *Store) incarnationAt(ctx context.Context, boot string) (uint64, error) 
 
 // checkIncarnation returns the stored incarnation, if any, and the reason why it has ended, if it has.
 func (s *Store) checkIncarnation(ctx context.Context, boot string) (d incarnationDocument, reason string, err error) {
-	list, err := s.documents(ctx, s.inner, incarnationKey, after(incarnationKey), 1)
+	list, err := s.documents(ctx, s.inner, incarnationKey, keyAfter(incarnationKey), 1)
 	var damage *storage.DamageError
 	switch {
 	case errors.As(err, &damage), err == nil && len(list) > 0 && json.Unmarshal(list[0].Value, &d) != nil:
@@ -104,10 +104,10 @@ func (s *Store) putIncarnation(ctx context.Context, d incarnationDocument) error
 	})
 }
 
-// EndIncarnation makes the next server that opens the store use a new incarnation. Whoever puts older data into a
-// store, or discards some, must call it.
+// EndIncarnation makes the next server that opens the store use a new incarnation. Any code that puts older data into a
+// store, or discards data, must call it.
 func (s *Store) EndIncarnation(ctx context.Context) error {
-	list, err := s.documents(ctx, s.inner, incarnationKey, after(incarnationKey), 1)
+	list, err := s.documents(ctx, s.inner, incarnationKey, keyAfter(incarnationKey), 1)
 	if err == nil && len(list) == 0 {
 		return nil
 	}
@@ -116,8 +116,8 @@ func (s *Store) EndIncarnation(ctx context.Context) error {
 
 // closeIncarnation records that everything is synced, so that the incarnation outlasts a restart of the machine.
 func (s *Store) closeIncarnation(ctx context.Context) {
-	s.incarnating.Lock()
-	defer s.incarnating.Unlock()
+	s.incarnationMu.Lock()
+	defer s.incarnationMu.Unlock()
 	if s.incarnation.OpenSince == "" || s.Status().Counts.Reopened > 0 { // a reopened store may have lost writes
 		return
 	}
@@ -133,8 +133,8 @@ func (s *Store) writeSynced(ctx context.Context, ops ...storage.Op) error {
 	done := make(chan error, 1)
 	batch := &storage.Batch{Epoch: opening.Epoch, Number: 1, Ops: ops}
 	err := session.Submit(batch, func(err error) { done <- err })
-	if _, closing := session.Close(ctx); err != nil || closing != nil {
-		return errors.Join(err, closing)
+	if _, closeErr := session.Close(ctx); err != nil || closeErr != nil {
+		return errors.Join(err, closeErr)
 	}
 	return <-done
 }

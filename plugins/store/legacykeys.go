@@ -10,12 +10,12 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// Format 1 stores may be sealed with another reading of the same configuration: a variable in TOML was parsed and
-// could be cut short, and a key file's byte-order mark was part of the key. Those readings count as previous keys, so
-// such a store opens and is rewrapped with the intended key.
+// Format 1 stores may be sealed with a key that was derived differently from the same configuration: a variable in TOML
+// was parsed and could be truncated, and a key file's byte-order mark was part of the key. Those variants count as
+// previous keys, so such a store opens and is rewrapped with the intended key.
 
-// addParsedKeys adds the parsed reading of every environment variable that the named options of a block take
-// literally.
+// addParsedKeys adds, as previous keys, the parsed value of every environment variable that the named options of a
+// block take literally.
 func addParsedKeys(m *seal.Master, block *option.Settings, names ...string) {
 	if block == nil {
 		return

@@ -49,7 +49,7 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	}
 	if errors.Is(err, ErrNotSealed) || errors.Is(err, ErrSealed) || errors.Is(err, seal.ErrKey) {
 		// It may date from before the storage block, and is then encrypted like the implicit store.
-		planned.Master = streamsMaster(o)
+		planned.Master = jetStreamMaster(o)
 		if o.Storage != nil {
 			if earlier, retry := planned.open(ctx, s.clock, s.log, nil); retry == nil {
 				s.log.Warn("The cluster's metadata keeps the encryption that it had before the storage block",
@@ -62,5 +62,5 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	if err != nil {
 		return nil, nil, err
 	}
-	return own, func(ctx context.Context) { s.shut(ctx, &opened{planned: *planned, store: own}) }, nil
+	return own, func(ctx context.Context) { s.closeStore(ctx, &managedStore{planned: *planned, store: own}) }, nil
 }

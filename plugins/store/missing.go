@@ -43,7 +43,7 @@ func (p *Planned) OpenListed(ctx context.Context, log *slog.Logger, c *Catalogue
 // openListed is OpenListed, and also returns the logs that the store holds.
 func (p *Planned) openListed(
 	ctx context.Context, clk clock.Clock, log *slog.Logger, c *Catalogue, accept bool,
-) (*Store, []placed, error) {
+) (*Store, []labeledLog, error) {
 	listed, opening := c.In(p.Name), ctx
 	if len(listed) > 0 && !accept {
 		opening = storage.RequireExisting(ctx)
@@ -55,7 +55,7 @@ func (p *Planned) openListed(
 	if err != nil {
 		return nil, nil, err
 	}
-	held, err := s.identities(ctx)
+	held, err := s.allLogs(ctx)
 	var lost []storage.LogID
 	if err == nil {
 		lost, err = s.lostLogs(c, held)
@@ -69,15 +69,15 @@ func (p *Planned) openListed(
 		}
 	}
 	if err != nil {
-		_, closing := s.Close(context.WithoutCancel(ctx))
-		return nil, nil, errors.Join(err, closing)
+		_, closeErr := s.Close(context.WithoutCancel(ctx))
+		return nil, nil, errors.Join(err, closeErr)
 	}
 	return s, held, nil
 }
 
-// lostLogs returns the logs that a store should hold and does not: the confirmed ones, or all that are absent if this
-// is evidently not the store that they were placed in.
-func (s *Store) lostLogs(c *Catalogue, held []placed) ([]storage.LogID, error) {
+// lostLogs returns the logs that a store should hold and does not. Normally only confirmed logs count. If the store is
+// evidently not the one they were placed in, all absent logs count.
+func (s *Store) lostLogs(c *Catalogue, held []labeledLog) ([]storage.LogID, error) {
 	entries := c.entries()
 	foreign := len(held) > 0
 	for _, l := range held {
@@ -96,7 +96,7 @@ func (s *Store) lostLogs(c *Catalogue, held []placed) ([]storage.LogID, error) {
 			lost = append(lost, id)
 		}
 	}
-	// At the next attempt the store is no longer fresh.
+	// Confirm them, because at the next attempt the store no longer looks new.
 	return lost, c.setState(s.name, lost, logConfirmed, true, logPlaced)
 }
 
@@ -116,7 +116,7 @@ func (p *Planned) missing(c *Catalogue, lost []storage.LogID) error {
 // pathOptions are the options that hold the path of a store, by driver.
 var pathOptions = map[string]string{fileDriver: "dir", "sqlite": "file"}
 
-// location says where a store was looked for.
+// location describes where the store is, for error messages.
 func (p *Planned) location() string {
 	if path := p.path(); path != "" {
 		return "in " + absolute(path)

@@ -82,7 +82,7 @@ func TestUnconfirmedLogsAreMissingFromAnotherStore(t *testing.T) {
 			if used {
 				newUser(t, openFake(t, s.program["fake"].disk, Options{}), 9).must(create)
 			}
-			text := line('+', storage.LogID{1}, placing{store: "a", label: "l"})
+			text := formatLine('+', storage.LogID{1}, catalogueEntry{store: "a", label: "l"})
 			if err := os.WriteFile(filepath.Join(s.dir, catalogueName), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

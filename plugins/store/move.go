@@ -131,8 +131,8 @@ func (m *mover) open(ctx context.Context) error {
 func (m *mover) close(ctx context.Context) (err error) {
 	for _, s := range []*Store{m.from, m.to} {
 		if s != nil {
-			_, closing := s.Close(context.WithoutCancel(ctx))
-			err = errors.Join(err, closing)
+			_, closeErr := s.Close(context.WithoutCancel(ctx))
+			err = errors.Join(err, closeErr)
 		}
 	}
 	m.from = nil
@@ -197,7 +197,7 @@ func (m *mover) checkSource(ctx context.Context) error {
 	if err := m.from.notEmpty(ctx); err != nil {
 		return err
 	}
-	logs, err := m.from.identities(ctx)
+	logs, err := m.from.allLogs(ctx)
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (m *mover) checkSource(ctx context.Context) error {
 				m.from.name, l.id, where)
 		}
 	}
-	identity, err := m.from.documents(ctx, m.from.inner, clusterIdentityKey, after(clusterIdentityKey), 1)
+	identity, err := m.from.documents(ctx, m.from.inner, clusterIdentityKey, keyAfter(clusterIdentityKey), 1)
 	if len(identity) > 0 {
 		return fmt.Errorf("store %q holds the cluster's metadata, which cannot move: replace the server", m.from.name)
 	}
@@ -226,8 +226,8 @@ func (m *mover) checkTarget(ctx context.Context) error {
 }
 
 // listLogs returns the logs of the source, and the set of those in the target.
-func (m *mover) listLogs(ctx context.Context) (source []placed, target map[storage.LogID]bool, err error) {
-	held, err := m.to.identities(ctx)
+func (m *mover) listLogs(ctx context.Context) (source []labeledLog, target map[storage.LogID]bool, err error) {
+	held, err := m.to.allLogs(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -235,7 +235,7 @@ func (m *mover) listLogs(ctx context.Context) (source []placed, target map[stora
 	for _, l := range held {
 		target[l.id] = true
 	}
-	source, err = m.from.identities(ctx)
+	source, err = m.from.allLogs(ctx)
 	return source, target, err
 }
 
@@ -272,7 +272,7 @@ func (m *mover) switchOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(logs, func(l placed) bool { return !held[l.id] }); i >= 0 {
+	if i := slices.IndexFunc(logs, func(l labeledLog) bool { return !held[l.id] }); i >= 0 {
 		return fmt.Errorf("store %q has lost the copy of log %v: check its volume and settings", m.to.name, logs[i].id)
 	}
 	if err := m.from.passIncarnation(ctx, m.to); err != nil {
@@ -285,7 +285,7 @@ func (m *mover) switchOver(ctx context.Context) error {
 		if m.from.Sealed() != m.to.Sealed() {
 			label = "" // the catalogue has hashes for a sealed store; the server fills them in
 		}
-		written, err = m.catalogue.writePlacing(l.id, m.to.name, label)
+		written, err = m.catalogue.writeEntry(l.id, m.to.name, label)
 		if err != nil {
 			return fmt.Errorf("writing the catalogue of logs: %w", err)
 		}
@@ -295,7 +295,7 @@ func (m *mover) switchOver(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.Join(m.catalogue.confirm(m.to.name, logs), m.catalogue.syncPlacings(written))
+	return errors.Join(m.catalogue.confirm(m.to.name, logs), m.catalogue.syncEntries(written))
 }
 
 func (m *mover) emptySource(ctx context.Context) error {

@@ -15,11 +15,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Drivers knows the storage drivers of the program.
+// Drivers looks up the program's storage drivers.
 type Drivers interface {
-	// Storage finds the driver of a store that is called name. The origin is the same for one
-	// that is found again and lives in the same artefact, and empty for one that is compiled in.
-	// Without a driver the report says why.
+	// Storage returns the driver for the store called name. The origin identifies a plugin's artefact: it is the same
+	// while the artefact is unchanged, and empty for a compiled-in driver. If there is no driver, Storage adds the
+	// reason to report.
 	Storage(at *config.Place, name string, report *option.Report) (driver storage.Driver, origin string)
 }
 
@@ -29,20 +29,20 @@ type Role uint8
 // The roles. In the configuration each is a reserved key of the storage block
 // that names a store.
 const (
-	Default    Role = iota // what has no store of its own, and streams of type file
-	Memory                 // streams of type memory
+	Default    Role = iota // streams with file storage, and anything without a store of its own
+	Memory                 // streams with memory storage
 	Streaming              // channels of NATS Streaming
 	Replicated             // replicated logs
 	roles
 )
 
-// String is the role's key in the configuration.
+// String returns the role's key in the configuration.
 func (r Role) String() string { return [...]string{"default", "memory", "streaming", "replicated"}[r] }
 
 // Roles lists all roles.
 func Roles() []Role { return []Role{Default, Memory, Streaming, Replicated} }
 
-// Plan is what a configuration asks for, found valid and not yet opened. It is immutable.
+// Plan is the validated list of stores that a configuration needs. Nothing in it is open. It is immutable.
 type Plan struct {
 	Stores []Planned
 	// Standby is the shared store of a NATS Streaming fault tolerance group, or nil. It is not among Stores: only the
@@ -50,46 +50,47 @@ type Plan struct {
 	Standby *Planned
 
 	roles [roles]string
-	dir   string // of the catalogue; empty: none is kept
+	dir   string // the catalogue's directory; empty if the catalogue is in memory only
 	limit int64  // max_file in bytes; 0 if it is not set
 
 	clustered       bool // JetStream is replicated between servers
-	namesReplicated bool // the configuration names the store of that role
+	namesReplicated bool // the configuration names a store for the Replicated role
 
-	// implicit is the implicit store of a configuration that defines others. It is nil if one of those, the adopter, has
-	// the store directory as its dir.
+	// implicit is the implicit store of a configuration that defines others. It is nil if one of those, the adopter,
+	// has the store directory as its dir.
 	implicit     *Planned
 	adopter      string
-	commandFlags string // of a store command for this configuration
+	commandFlags string // the flags that give a store command this configuration
 	configFile   string // empty if there is none
 }
 
-// Planned is a store that is to be open.
+// Planned is one store of a [Plan].
 type Planned struct {
 	Name     string
-	Pos      option.Position // zero for one that is there without being written
+	Pos      option.Position // zero for a built-in store, which is not in the configuration
 	Driver   storage.Driver
 	Settings *option.Settings
-	Master   *seal.Master // nil: not sealed
-	Budget   int
-	Scrub    int64         // bytes a second, 0 for none
+	Master   *seal.Master  // nil if the store is not sealed
+	Budget   int           // most bytes of pending batches
+	Scrub    int64         // scrub rate in bytes per second; 0 disables scrubbing
 	shared   bool          // several servers of a cluster can open it, so it is opened only by Acquire
-	origin   string        // of a plugin, empty for a driver that is compiled in
-	written  *option.Value // what it was read from; nil if it is there without being written
+	origin   string        // identifies the plugin; empty for a compiled-in driver
+	written  *option.Value // the store's configuration block; nil for a built-in store
 }
 
-// same tells whether a store that was opened for p is what q asks for.
+// same reports whether a store that was opened for p also satisfies q.
 func (p *Planned) same(q *Planned) bool {
-	return p.origin == q.origin && p.Driver.Describe().Name == q.Driver.Describe().Name && option.Same(p.written, q.written)
+	return p.origin == q.origin && p.Driver.Describe().Name == q.Driver.Describe().Name &&
+		option.Same(p.written, q.written)
 }
 
-// Of is the name of the store that has a role.
+// Of returns the name of the store that has a role.
 func (p *Plan) Of(r Role) string { return p.roles[r] }
 
-// Dir is the directory of the catalogue; empty if none is kept.
+// Dir returns the catalogue's directory, or "" if the catalogue is in memory only.
 func (p *Plan) Dir() string { return p.dir }
 
-// Open opens the store, for a program that does nothing else with it.
+// Open opens the store without a catalogue, for standalone tools.
 func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
 	return p.open(ctx, clock.System(), log, nil)
 }
@@ -97,7 +98,7 @@ func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
 // open opens the store. The catalogue may be nil.
 func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, catalogue *Catalogue) (*Store, error) {
 	s, err := Open(ctx, Options{
-		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: seat{log.With("store", p.Name), c},
+		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},
 		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue,
 	})
 	if err != nil && !p.Pos.IsZero() {
@@ -106,7 +107,7 @@ func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, cat
 	return s, err
 }
 
-// find returns the store of a name, or nil.
+// find returns the store with the given name, or nil.
 func (p *Plan) find(name string) *Planned {
 	if i := slices.IndexFunc(p.Stores, func(s Planned) bool { return s.Name == name }); i >= 0 {
 		return &p.Stores[i]
@@ -114,7 +115,7 @@ func (p *Plan) find(name string) *Planned {
 	return nil
 }
 
-// The names of drivers that serve without being configured.
+// The drivers of the built-in stores.
 const (
 	fileDriver   = "file"
 	memoryDriver = "memory"
@@ -139,7 +140,9 @@ var (
 	scrubOption = option.Size("scrub").Default(1 << 20).
 			Doc("Bytes a second at which everything stored is verified in the background, 0 for none.")
 
-	hostTable = option.NewTable(driverOption, processOption, wasmOption, addressOption, configOption, sealOption, budgetOption, scrubOption)
+	hostTable = option.NewTable(
+		driverOption, processOption, wasmOption, addressOption, configOption, sealOption, budgetOption, scrubOption,
+	)
 )
 
 var (
@@ -163,9 +166,8 @@ var (
 // HostTable describes the settings that every store has, besides those of its driver.
 func HostTable() *option.Table { return hostTable }
 
-// NewPlan finds out which stores a configuration asks for, and checks their settings. Nothing is
-// opened. The error is an *option.InvalidError that tells everything that is wrong. A
-// configuration that needs no storage has a plan without stores.
+// NewPlan determines which stores a configuration needs, and validates their settings. It opens nothing. The error is
+// an *option.InvalidError that lists all problems. If the configuration needs no storage, the plan has no stores.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := planner{drivers: drivers, plan: &Plan{dir: stateDir(o)}}
 	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled {
@@ -174,7 +176,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 		}
 		p.read(o)
 		p.planImplicit(o)
-		p.assign()
+		p.assignRoles()
 	}
 	if o.Streaming != nil && p.report.Clean() {
 		p.streaming(o)
@@ -194,11 +196,12 @@ func stateDir(o *config.Options) string {
 	return o.StoreDir
 }
 
+// planner builds a Plan and collects configuration errors.
 type planner struct {
 	drivers Drivers
 	plan    *Plan
-	named   [roles]*option.Node // the reserved keys that were written
-	stores  []string            // all that were written, well or not
+	named   [roles]*option.Node // the role keys that the configuration sets
+	stores  []string            // the names of all configured stores, including invalid ones
 	report  option.Report
 }
 
@@ -206,17 +209,18 @@ type planner struct {
 func (p *planner) read(o *config.Options) {
 	if o.Storage != nil {
 		for _, entry := range option.NewNode("storage", o.Pos("storage"), o.Storage, &p.report).Fields() {
-			if role := slices.Index([]string{"default", "memory", "streaming", "replicated"}, strings.ToLower(entry.Key)); role >= 0 {
-				p.role(Role(role), entry)
+			roleKeys := []string{"default", "memory", "streaming", "replicated"}
+			if role := slices.Index(roleKeys, strings.ToLower(entry.Key)); role >= 0 {
+				p.readRole(Role(role), entry)
 			} else if !entry.Referenced || entry.Kind() == option.Map {
-				p.store(entry)
+				p.readStore(entry)
 			}
 		}
 	}
 	if (len(p.plan.Stores) == 0 || p.plan.roles[Default] == Implicit) && p.report.Clean() {
-		p.builtIn(Implicit, fileDriver, implied(o)...)
+		p.builtIn(Implicit, fileDriver, implicitSettings(o)...)
 	}
-	if master := streamsMaster(o); master != nil {
+	if master := jetStreamMaster(o); master != nil {
 		for i := range p.plan.Stores {
 			if s := &p.plan.Stores[i]; s.Master == nil {
 				s.Master = master
@@ -225,8 +229,8 @@ func (p *planner) read(o *config.Options) {
 	}
 }
 
-// implied are the settings of the store that serves when none is configured, as the jetstream block says.
-func implied(o *config.Options) []option.Field {
+// implicitSettings derives the settings of the implicit store from the jetstream block.
+func implicitSettings(o *config.Options) []option.Field {
 	text := func(key, value string) option.Field {
 		return option.Field{Key: key, Value: &option.Value{Kind: option.String, Text: value}}
 	}
@@ -237,8 +241,8 @@ func implied(o *config.Options) []option.Field {
 	return fields
 }
 
-// streamsMaster is the key of the jetstream block: it seals the stores that have none of their own. It is nil without one.
-func streamsMaster(o *config.Options) *seal.Master {
+// jetStreamMaster returns the key of the jetstream block, or nil. It seals the stores that have no key of their own.
+func jetStreamMaster(o *config.Options) *seal.Master {
 	j := o.JetStream
 	if j == nil || j.Key == "" {
 		return nil
@@ -254,7 +258,7 @@ func streamsMaster(o *config.Options) *seal.Master {
 	return master
 }
 
-// Directory is where data goes when nobody says where.
+// Directory returns the store directory, or a default in the temporary directory if none is configured.
 func Directory(o *config.Options) string {
 	if dir := stateDir(o); dir != "" {
 		return dir
@@ -262,7 +266,7 @@ func Directory(o *config.Options) string {
 	return os.TempDir() + "/nats/jetstream"
 }
 
-func (p *planner) role(r Role, entry *option.Node) {
+func (p *planner) readRole(r Role, entry *option.Node) {
 	if r == Default && entry.Kind() == option.Map {
 		entry.Errorf("a store cannot be named %q: the key selects the default store, and the name is that of the "+
 			"implicit store in store_dir. Choose another name, such as main", entry.Key)
@@ -276,8 +280,8 @@ func (p *planner) role(r Role, entry *option.Node) {
 	p.plan.roles[r] = entry.Value.Text
 }
 
-// store reads the block of one store.
-func (p *planner) store(entry *option.Node) {
+// readStore reads the block of one store.
+func (p *planner) readStore(entry *option.Node) {
 	if entry.Kind() != option.Map {
 		entry.Errorf("expected store %q to be a block, got %s", entry.Key, entry.TypeName())
 		return
@@ -285,8 +289,8 @@ func (p *planner) store(entry *option.Node) {
 	p.stores = append(p.stores, entry.Key)
 	ours, drivers := Split(entry.Value.Fields)
 	before := len(p.report.Errors)
-	settings := hostTable.Read(p.part(entry, ours))
-	place, written := p.place(entry, settings, drivers)
+	settings := hostTable.Read(p.subset(entry, ours))
+	place, written := p.locateDriver(entry, settings, drivers)
 	if place == nil {
 		return
 	}
@@ -300,14 +304,14 @@ func (p *planner) store(entry *option.Node) {
 		Budget:   int(budgetOption.Get(settings)), Scrub: scrubOption.Get(settings), written: entry.Value,
 	}
 	if block := sealOption.Get(settings); block != nil {
-		planned.Master = p.master(block)
+		planned.Master = p.readSeal(block)
 	}
 	if len(p.report.Errors) == before {
 		p.plan.Stores = append(p.plan.Stores, planned)
 	}
 }
 
-// Split tells the settings that every store has, as [HostTable] describes them, from those of the driver.
+// Split separates the settings that every store has (see [HostTable]) from those of the driver.
 func Split(fields []option.Field) (ours, drivers []option.Field) {
 	for _, f := range fields {
 		if hostTable.Lookup(f.Key) != nil {
@@ -319,19 +323,22 @@ func Split(fields []option.Field) (ours, drivers []option.Field) {
 	return ours, drivers
 }
 
-// part is the node of some of a store's fields.
-func (p *planner) part(entry *option.Node, fields []option.Field) *option.Node {
+// subset returns a node with only the given fields of a store's block.
+func (p *planner) subset(entry *option.Node, fields []option.Field) *option.Node {
 	value := &option.Value{Kind: option.Map, Pos: entry.Pos, Fields: fields}
 	return option.NewNode(entry.Key, entry.Pos, value, &p.report)
 }
 
-// place says where the driver of a store lives, nil after a complaint, and returns its settings:
-// the fields that are not ours, or, where those belong to the runtime of a plugin, the block made
-// for them.
-func (p *planner) place(entry *option.Node, settings *option.Settings, fields []option.Field) (*config.Place, *option.Node) {
+// locateDriver returns where a store's driver is and the driver's settings, or nil after reporting an error. A
+// compiled-in driver's settings are the given fields. For a plugin those fields belong to its runtime, and the driver's
+// settings are in the config block.
+func (p *planner) locateDriver(
+	entry *option.Node, settings *option.Settings, fields []option.Field,
+) (*config.Place, *option.Node) {
 	place := &config.Place{
 		Pos: settings.PosOf("driver"), Driver: driverOption.Get(settings),
-		Process: processOption.Get(settings), WASM: wasmOption.Get(settings), Address: addressOption.Get(settings), Required: true,
+		Process: processOption.Get(settings), WASM: wasmOption.Get(settings), Address: addressOption.Get(settings),
+		Required: true,
 	}
 	switch named := place.Named(); {
 	case named == 0:
@@ -342,16 +349,17 @@ func (p *planner) place(entry *option.Node, settings *option.Settings, fields []
 		return nil, nil
 	case place.Driver != "":
 		if settings.Has("config") {
-			p.report.Errorf(settings.PosOf("config"), "config is for plugin drivers: put these settings in the store's block")
+			p.report.Errorf(settings.PosOf("config"),
+				"config is for plugin drivers: put these settings in the store's block")
 		}
-		return place, p.part(entry, fields)
+		return place, p.subset(entry, fields)
 	}
 	place.Beside = &option.Value{Kind: option.Map, Pos: entry.Pos, Fields: fields}
 	return place, option.NewNode("config", settings.PosOf("config"), configOption.Get(settings), &p.report)
 }
 
-// master reads a seal block.
-func (p *planner) master(settings *option.Settings) *seal.Master {
+// readSeal reads a seal block.
+func (p *planner) readSeal(settings *option.Settings) *seal.Master {
 	cipher, _ := seal.ParseCipher(cipherOption.Get(settings)) // checked when it was read
 	m := &seal.Master{Key: []byte(keyOption.Get(settings)), Cipher: cipher}
 	for _, key := range previousOption.Get(settings) {
@@ -373,7 +381,7 @@ func (p *planner) master(settings *option.Settings) *seal.Master {
 	return m
 }
 
-// builtIn adds a store that serves without being written.
+// builtIn adds a store that is not in the configuration.
 func (p *planner) builtIn(name, driver string, fields ...option.Field) {
 	known, _ := p.drivers.Storage(&config.Place{Driver: driver}, name, &p.report)
 	if known == nil {
@@ -381,13 +389,14 @@ func (p *planner) builtIn(name, driver string, fields ...option.Field) {
 	}
 	value := &option.Value{Kind: option.Map, Fields: fields}
 	p.plan.Stores = append(p.plan.Stores, Planned{
-		Name: name, Driver: known, Settings: known.Describe().Options.Read(option.NewNode(name, option.Position{}, value, &p.report)),
-		Budget: DefaultBudget, Scrub: 1 << 20,
+		Name: name, Driver: known,
+		Settings: known.Describe().Options.Read(option.NewNode(name, option.Position{}, value, &p.report)),
+		Budget:   DefaultBudget, Scrub: 1 << 20,
 	})
 }
 
-// assign finds the store of each role.
-func (p *planner) assign() {
+// assignRoles chooses the store of each role.
+func (p *planner) assignRoles() {
 	for r, entry := range p.named {
 		if entry == nil {
 			continue
@@ -397,9 +406,10 @@ func (p *planner) assign() {
 		case Role(r) == Default && entry.Value.Text == Implicit:
 		case !slices.Contains(p.stores, entry.Value.Text):
 			entry.Errorf("%s: there is no store %q", entry.Key, entry.Value.Text)
-		case chosen == nil: // what is wrong with it has been said
+		case chosen == nil: // its error has already been reported
 		case Role(r) == Replicated && chosen.Driver.Describe().Capabilities&storage.Local == 0:
-			entry.Errorf("%s: the data of store %q is not local to this server, so replicas would share it", entry.Key, entry.Value.Text)
+			entry.Errorf("%s: the data of store %q is not local to this server, so replicas would share it",
+				entry.Key, entry.Value.Text)
 		}
 	}
 	if !p.report.Clean() {

@@ -9,7 +9,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// read reads a page of what the driver holds, and returns of it what is as it was submitted.
+// read reads a page of records from the driver or a snapshot, verifies their checksums and unseals them. The page ends
+// before the first damaged record.
 func (s *Store) read(ctx context.Context, from storage.Reader, q *storage.Query, f *storage.Frame) error {
 	wanted := q.Fields
 	if s.sealer != nil {
@@ -22,7 +23,7 @@ func (s *Store) read(ctx context.Context, from storage.Reader, q *storage.Query,
 		return err
 	}
 	if q.Fields != storage.AllFields {
-		return nil // what the sum is about is not at hand
+		return nil // the checksum covers fields that were not read
 	}
 	var opener *seal.Opener
 	if s.sealer != nil {
@@ -38,17 +39,17 @@ func (s *Store) read(ctx context.Context, from storage.Reader, q *storage.Query,
 				why = err.Error()
 			}
 			r.Sum = storage.RecordSum(r)
-			blank(r, wanted)
+			clearUnwanted(r, wanted)
 		}
 		if why != "" {
-			return s.cut(q, f, i, why)
+			return s.truncateAtDamage(q, f, i, why)
 		}
 	}
 	return nil
 }
 
-// blank takes out the fields that are not wanted.
-func blank(r *storage.Record, wanted storage.Fields) {
+// clearUnwanted clears the fields that the query did not ask for.
+func clearUnwanted(r *storage.Record, wanted storage.Fields) {
 	if wanted&storage.Subject == 0 {
 		r.Subject = nil
 	}
@@ -60,8 +61,9 @@ func blank(r *storage.Record, wanted storage.Fields) {
 	}
 }
 
-// cut ends a page before the record that is damaged.
-func (s *Store) cut(q *storage.Query, f *storage.Frame, at int, why string) error {
+// truncateAtDamage ends a page before the damaged record at index at. If that is the first record, it returns a
+// DamageError.
+func (s *Store) truncateAtDamage(q *storage.Query, f *storage.Frame, at int, why string) error {
 	seq := f.Records[at].Seq
 	s.mu.Lock()
 	s.counts.Damaged++
@@ -69,7 +71,8 @@ func (s *Store) cut(q *storage.Query, f *storage.Frame, at int, why string) erro
 	f.Records = f.Records[:at]
 	if at == 0 {
 		return &storage.DamageError{Damage: storage.Damage{
-			Log: q.Log, Range: storage.Range{First: seq, Last: seq}, Where: "store " + s.name, Why: why, Acknowledged: true,
+			Log: q.Log, Range: storage.Range{First: seq, Last: seq},
+			Where: "store " + s.name, Why: why, Acknowledged: true,
 		}}
 	}
 	f.More = true
@@ -80,12 +83,14 @@ func (s *Store) cut(q *storage.Query, f *storage.Frame, at int, why string) erro
 	return nil
 }
 
-// documents lists documents as they were submitted.
-func (s *Store) documents(ctx context.Context, held storage.Reader, from, to []byte, n int) ([]storage.Document, error) {
+// documents lists documents, verified and unsealed.
+func (s *Store) documents(
+	ctx context.Context, source storage.Reader, from, to []byte, n int,
+) ([]storage.Document, error) {
 	if s.sealer != nil {
-		return s.openedDocuments(ctx, held, from, to, n)
+		return s.sealedDocuments(ctx, source, from, to, n)
 	}
-	list, err := held.Documents(ctx, from, to, n)
+	list, err := source.Documents(ctx, from, to, n)
 	for i := range list {
 		if !list[i].Intact() {
 			return list[:i], s.damagedDocument(&list[i], "wrong checksum")
@@ -98,17 +103,21 @@ func (s *Store) damagedDocument(d *storage.Document, why string) error {
 	s.mu.Lock()
 	s.counts.Damaged++
 	s.mu.Unlock()
-	return &storage.DamageError{Damage: storage.Damage{Key: bytes.Clone(d.Key), Where: "store " + s.name, Why: why, Acknowledged: true}}
+	return &storage.DamageError{Damage: storage.Damage{
+		Key: bytes.Clone(d.Key), Where: "store " + s.name, Why: why, Acknowledged: true,
+	}}
 }
 
-// Logs lists logs as storage.Store says.
+// Logs lists logs, like storage.Store.Logs.
 func (s *Store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
 	return s.logs(ctx, s.inner, from, n)
 }
 
-// logs lists logs with the bytes that were submitted.
-func (s *Store) logs(ctx context.Context, held storage.Reader, from storage.LogID, n int) ([]storage.LogInfo, error) {
-	list, err := held.Logs(ctx, from, n)
+// logs lists logs. Their byte counts exclude the overhead of sealing.
+func (s *Store) logs(
+	ctx context.Context, source storage.Reader, from storage.LogID, n int,
+) ([]storage.LogInfo, error) {
+	list, err := source.Logs(ctx, from, n)
 	if s.sealer != nil {
 		for i := range list {
 			l := &list[i]
@@ -118,7 +127,7 @@ func (s *Store) logs(ctx context.Context, held storage.Reader, from storage.LogI
 	return list, err
 }
 
-// Check verifies a slice as storage.Store says.
+// Check verifies one slice of the store, like storage.Store.Check.
 func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	return s.inner.Check(ctx, cursor, budget)
 }

@@ -9,39 +9,39 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// How long the store waits before it tries again to take up the driver's store.
+// The first and the longest delay between attempts to reopen the driver's store.
 const (
-	firstWait   = 100 * time.Millisecond
-	longestWait = 15 * time.Second
+	firstReopenDelay = 100 * time.Millisecond
+	maxReopenDelay   = 15 * time.Second
 )
 
-// stopLocked notes that the driver has stopped, and wakes the recoverer.
+// stopLocked records that the driver has stopped, and wakes recoveryLoop.
 func (s *Store) stopLocked(cause error) {
 	switch s.phase {
 	case online:
-		s.turnLocked(recovering, cause)
+		s.setPhaseLocked(recovering, cause)
 	case recovering:
-		// The first cause is what happened, the others follow from it; but nothing is done against
-		// whoever has taken the store over.
+		// Keep the first cause, since later errors follow from it. ErrFenced overrides it, so that the store is never
+		// reopened after another writer has taken it over.
 		if s.cause == nil || errors.Is(cause, storage.ErrFenced) {
 			s.cause = cause
 		}
 	default:
 		return
 	}
-	s.wakeRecoverer()
+	s.wakeRecovery()
 }
 
-func (s *Store) wakeRecoverer() {
+func (s *Store) wakeRecovery() {
 	select {
-	case s.recover <- struct{}{}:
+	case s.recoverySignal <- struct{}{}:
 	default:
 	}
 }
 
-// synced tells whether a Sync that began in the epoch of the driver has done what was asked. If not, it is to be
-// done again: the store has stopped meanwhile, and only the new epoch tells what became of batches.
-func (s *Store) synced(epoch uint64, err error) bool {
+// confirmSync takes the result of a driver Sync that began in the given epoch, and reports whether it counts. If not,
+// the caller must sync again: the store stopped meanwhile, and only the new epoch shows which batches survived.
+func (s *Store) confirmSync(epoch uint64, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != epoch {
@@ -51,34 +51,36 @@ func (s *Store) synced(epoch uint64, err error) bool {
 		s.stopLocked(err)
 		return false
 	}
-	s.fruitless = false
+	s.noProgress = false
 	return s.phase == online
 }
 
-// tryLocked has the recoverer try at once, and waits until it has.
-func (s *Store) tryLocked(ctx context.Context) error {
-	wanted := s.attempts + 1
-	if s.trying {
-		wanted++ // the one that is under way may have failed already
+// reopenNowLocked triggers an immediate attempt to reopen, and waits until it has ended.
+func (s *Store) reopenNowLocked(ctx context.Context) error {
+	wanted := s.reopenAttempts + 1
+	if s.reopening {
+		wanted++ // the attempt in progress may have failed already
 	}
-	s.wakeRecoverer()
-	return s.waitLocked(ctx, func() bool { return s.attempts >= wanted && s.phase != recovering || s.phase == closed })
+	s.wakeRecovery()
+	return s.waitLocked(ctx, func() bool {
+		return s.reopenAttempts >= wanted && s.phase != recovering || s.phase == closed
+	})
 }
 
-// keep takes the driver's store up again whenever it has stopped, until the store is closed.
-func (s *Store) keep(ctx context.Context) {
-	defer close(s.ended)
+// recoveryLoop reopens the driver's store whenever it stops, until the store is closed.
+func (s *Store) recoveryLoop(ctx context.Context) {
+	defer close(s.recoveryDone)
 	for {
 		select {
-		case <-s.recover:
+		case <-s.recoverySignal:
 		case <-ctx.Done():
 			return
 		}
-		for wait := firstWait; !s.attempt(ctx); wait = min(2*wait, longestWait) {
+		for wait := firstReopenDelay; !s.tryReopen(ctx); wait = min(2*wait, maxReopenDelay) {
 			again, stop := s.clock.After(wait)
 			select {
 			case <-again:
-			case <-s.recover:
+			case <-s.recoverySignal:
 			case <-ctx.Done():
 			}
 			stop()
@@ -89,38 +91,38 @@ func (s *Store) keep(ctx context.Context) {
 	}
 }
 
-// attempt is takeUp, counted.
-func (s *Store) attempt(ctx context.Context) bool {
+// tryReopen reopens the store and counts the attempt.
+func (s *Store) tryReopen(ctx context.Context) bool {
 	s.mu.Lock()
-	s.trying = true
+	s.reopening = true
 	s.mu.Unlock()
-	over := s.takeUp(ctx)
+	finished := s.reopen(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.trying = false
-	s.attempts++
+	s.reopening = false
+	s.reopenAttempts++
 	s.changed.Broadcast()
-	return over
+	return finished
 }
 
-// takeUp reopens the driver's store and hands it what it has not applied. It returns false
-// if that is to be tried again.
-func (s *Store) takeUp(ctx context.Context) bool {
-	// Whoever is handing a batch over does it before the store is reopened.
-	s.handing.Lock()
+// reopen reopens the driver's store and resubmits the batches that it has not applied. It returns false if the caller
+// should retry.
+func (s *Store) reopen(ctx context.Context) bool {
+	// Wait for any submission to the driver that is in progress.
+	s.submitMu.Lock()
 	s.mu.Lock()
-	s.handing.Unlock()
-	if s.phase == online || s.phase == closed || s.waitLocked(ctx, func() bool { return s.flying == 0 }) != nil {
+	s.submitMu.Unlock()
+	if s.phase == online || s.phase == closed || s.waitLocked(ctx, func() bool { return s.inFlight == 0 }) != nil {
 		s.mu.Unlock()
 		return true
 	}
 	cause, epoch := s.cause, s.epoch
-	refused := s.refusedLocked()
-	hopeless := s.phase == recovering && s.fruitless && len(refused) == 0
+	refused := s.removeRefusedLocked()
+	failedAgain := s.phase == recovering && s.noProgress && len(refused) == 0
 	s.mu.Unlock()
-	s.fail(refused)
+	s.reportFailures(refused)
 	fenced := errors.Is(cause, storage.ErrFenced)
-	if fenced || hopeless {
+	if fenced || failedAgain {
 		s.goOffline(cause)
 		return fenced
 	}
@@ -128,8 +130,8 @@ func (s *Store) takeUp(ctx context.Context) bool {
 	switch {
 	case err != nil:
 	case opening.Previous.Epoch > epoch:
-		// A plugin that was restarted opens the data anew, and cannot know who had it in between. The other
-		// writer's position would pass for proof that our pending batches were applied.
+		// A restarted plugin opens the data from scratch, and cannot detect another writer in between. That
+		// writer's position would be mistaken for proof that our pending batches were applied.
 		err = fmt.Errorf("%w: it was written in epoch %d, after ours", storage.ErrFenced, opening.Previous.Epoch)
 	default:
 		err = opening.Unwritable
@@ -142,93 +144,92 @@ func (s *Store) takeUp(ctx context.Context) bool {
 	return true
 }
 
-// refusedLocked takes out the batch that was refused, and what its session has
-// submitted after it.
-func (s *Store) refusedLocked() []verdict {
-	var out []verdict
-	var stay []*flight
-	for _, f := range s.flights.all() {
+// removeRefusedLocked removes from the queue the batch that the driver refused, and the later batches of its session.
+func (s *Store) removeRefusedLocked() []batchFailure {
+	var failures []batchFailure
+	var remaining []*pendingBatch
+	for _, pb := range s.queue.all() {
 		var refusal *storage.RefusedError
 		switch {
-		case f.session.stopped != nil:
-			out = append(out, verdict{f, f.session.stopped})
-		case errors.As(f.failed, &refusal) && !errors.Is(f.failed, storage.ErrStopped):
-			told := *refusal
-			told.Number = f.number
-			f.session.stopped = stoppedBy(&told)
+		case pb.session.stopped != nil:
+			failures = append(failures, batchFailure{pb, pb.session.stopped})
+		case errors.As(pb.err, &refusal) && !errors.Is(pb.err, storage.ErrStopped):
+			sessionErr := *refusal
+			sessionErr.Number = pb.number
+			pb.session.stopped = stoppedBy(&sessionErr)
 			s.counts.Refused++
-			out = append(out, verdict{f, &told})
+			failures = append(failures, batchFailure{pb, &sessionErr})
 		default:
-			stay = append(stay, f)
+			remaining = append(remaining, pb)
 			continue
 		}
-		s.bytes -= f.size
+		s.pendingBytes -= pb.size
 	}
-	s.flights.replace(stay)
-	return out
+	s.queue.replace(remaining)
+	return failures
 }
 
-// goOffline fails everything that waits: nobody knows when the store is back.
+// goOffline stops all sessions and fails all pending batches, because the store may be down for a long time.
 func (s *Store) goOffline(cause error) {
 	s.mu.Lock()
 	if s.phase != offline || s.cause.Error() != cause.Error() {
 		s.log.Error("Storage cannot be written", "store", s.name, "error", cause)
-		s.turnLocked(offline, cause)
+		s.setPhaseLocked(offline, cause)
 	}
 	for session := range s.sessions {
 		if session.stopped == nil {
 			session.stopped = stoppedBy(cause)
 		}
 	}
-	var out []verdict
-	for _, f := range s.flights.all() {
-		if f.at != (position{}) {
-			f.session.unknown = append(f.session.unknown, f.outcome())
+	var failures []batchFailure
+	for _, pb := range s.queue.all() {
+		if pb.pos != (position{}) {
+			pb.session.unknown = append(pb.session.unknown, pb.ref())
 		}
-		if f.session.stopped == nil { // it was closed, and did not wait
-			f.session.stopped = stoppedBy(cause)
+		if pb.session.stopped == nil { // the session was closed without waiting for its batches
+			pb.session.stopped = stoppedBy(cause)
 		}
-		s.bytes -= f.size
-		out = append(out, verdict{f, f.session.stopped})
+		s.pendingBytes -= pb.size
+		failures = append(failures, batchFailure{pb, pb.session.stopped})
 	}
-	s.flights.replace(nil)
+	s.queue.replace(nil)
 	s.mu.Unlock()
-	s.fail(out)
+	s.reportFailures(failures)
 }
 
-// goOnline goes on in a new epoch: what the driver has applied is done, the rest is
-// handed over again in its old order.
+// goOnline resumes in a new driver epoch. It completes the batches that the driver had applied, and resubmits the rest
+// in their original order.
 func (s *Store) goOnline(ctx context.Context, opening storage.Opening) {
-	s.handing.Lock()
-	defer s.handing.Unlock()
+	s.submitMu.Lock()
+	defer s.submitMu.Unlock()
 	s.mu.Lock()
 	wasOffline := s.phase == offline
-	s.turnLocked(recovering, nil)
-	applied, lost := s.beginLocked(opening)
+	s.setPhaseLocked(recovering, nil)
+	applied, lost := s.beginEpochLocked(opening)
 	s.mu.Unlock()
-	for _, f := range applied {
-		f.done(nil)
-		s.leave(f)
+	for _, pb := range applied {
+		pb.done(nil)
+		s.finishBatch(pb)
 	}
-	s.fail(lost)
-	s.report(opening)
-	s.handRest(ctx, recovering)
+	s.reportFailures(lost)
+	s.logOpening(opening)
+	s.submitQueued(ctx, recovering)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cause != nil || ctx.Err() != nil {
-		s.wakeRecoverer()
+		s.wakeRecovery()
 		return
 	}
-	s.turnLocked(online, nil)
-	s.releaseLocked()
+	s.setPhaseLocked(online, nil)
+	s.startDrainLocked()
 	if wasOffline {
 		s.log.Info("Storage is writable again", "store", s.name)
 	}
 }
 
-// beginLocked begins an epoch of the driver. It returns the batches that are there after all, and those of sessions
-// that have lost deferred batches before them; the others wait to be handed over again.
-func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []verdict) {
+// beginEpochLocked starts a new driver epoch. It returns the pending batches that turn out to be applied, and those
+// that fail because their session has lost earlier deferred batches. The others stay queued for resubmission.
+func (s *Store) beginEpochLocked(opening storage.Opening) (applied []*pendingBatch, lost []batchFailure) {
 	s.counts.Reopened++
 	s.checkRollbackLocked(opening.Previous)
 	opening.Gauge = s.opening.Gauge
@@ -236,45 +237,46 @@ func (s *Store) beginLocked(opening storage.Opening) (applied []*flight, lost []
 	s.opening = opening
 	s.epoch = opening.Epoch
 	s.number = 0
-	var rest, stay []*flight
-	for _, f := range s.flights.all() {
-		if f.at != (position{}) && f.at.within(opening.Previous) {
-			s.doneLocked(f)
-			applied = append(applied, f)
+	var rest, remaining []*pendingBatch
+	for _, pb := range s.queue.all() {
+		if pb.pos != (position{}) && pb.pos.within(opening.Previous) {
+			s.recordAppliedLocked(pb)
+			applied = append(applied, pb)
 		} else {
-			f.at = position{}
-			f.failed = nil
-			f.batch.Lend = nil // the submitter has long returned, and would never run the commit
-			rest = append(rest, f)
+			pb.pos = position{}
+			pb.err = nil
+			pb.batch.Lend = nil // the submitter has long returned, and would never run the commit
+			rest = append(rest, pb)
 		}
 	}
 	for session := range s.sessions {
-		session.learnLocked(opening.Previous)
+		session.reconcileLocked(opening.Previous)
 	}
-	for _, f := range rest {
-		if err := f.session.stopped; err != nil {
-			s.bytes -= f.size
-			lost = append(lost, verdict{f, err})
+	for _, pb := range rest {
+		if err := pb.session.stopped; err != nil {
+			s.pendingBytes -= pb.size
+			lost = append(lost, batchFailure{pb, err})
 		} else {
-			stay = append(stay, f)
+			remaining = append(remaining, pb)
 		}
 	}
-	s.flights.replace(stay)
-	s.fruitless = true
+	s.queue.replace(remaining)
+	s.noProgress = true
 	return applied, lost
 }
 
-// checkRollbackLocked notices that the store holds less than before, as a database does after a failover to a standby
-// that was behind. If even older writes are gone than those of the sessions, none of them can trust what it has read.
-func (s *Store) checkRollbackLocked(held storage.State) {
-	if !s.durable.within(held) && s.description.Capabilities&storage.Persistent != 0 {
+// checkRollbackLocked detects that the store holds less than before, as a database does after a failover to a lagging
+// standby. If writes from before the previous opening are gone too, it stops all sessions, because none can trust what
+// it has read.
+func (s *Store) checkRollbackLocked(state storage.State) {
+	if !s.durable.within(state) && s.description.Capabilities&storage.Persistent != 0 {
 		s.log.Error("Storage has lost acknowledged writes", "store", s.name)
 		if s.catalogue != nil { // the loss is reported, and must not also stop the next start
 			s.setState(s.catalogue.In(s.name), logPlaced, logCreating, logConfirmed)
 		}
 	}
-	s.durable = positionOf(held)
-	if positionOf(s.opening.Previous).within(held) {
+	s.durable = positionOf(state)
+	if positionOf(s.opening.Previous).within(state) {
 		return
 	}
 	for session := range s.sessions {
@@ -284,30 +286,31 @@ func (s *Store) checkRollbackLocked(held storage.State) {
 	}
 }
 
-// handRest hands over what waits, as long as the store is in a phase. It ends early if the driver stops, or before a batch that
-// a snapshot holds back. The caller holds handing, which is free while the driver is busy.
-func (s *Store) handRest(ctx context.Context, during phase) {
+// submitQueued submits waiting batches to the driver while the store is in the given phase. It returns early if the
+// driver stops or a snapshot blocks the next batch. The caller holds submitMu, which is released while the driver is
+// busy.
+func (s *Store) submitQueued(ctx context.Context, during phase) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for f := s.flights.next(); f != nil && s.phase == during && !s.heldLocked(f); f = s.flights.next() {
-		s.launchLocked(f)
+	for pb := s.queue.next(); pb != nil && s.phase == during && !s.blockedLocked(pb); pb = s.queue.next() {
+		s.assignPositionLocked(pb)
 		s.mu.Unlock()
-		err := s.fly(f)
+		err := s.submitToDriver(pb)
 		s.mu.Lock()
-		switch before := s.flying; {
+		switch before := s.inFlight; {
 		case err == nil:
 		case err != storage.ErrBusy:
 			return
 		case before == 0:
-			s.stopLocked(err) // nothing is on its way that could make it less busy
+			s.stopLocked(err) // no batch is in flight, so waiting would not help
 			return
 		default:
 			s.mu.Unlock()
-			s.handing.Unlock()
+			s.submitMu.Unlock()
 			s.mu.Lock()
-			err = s.waitLocked(ctx, func() bool { return s.flying < before })
+			err = s.waitLocked(ctx, func() bool { return s.inFlight < before })
 			s.mu.Unlock()
-			s.handing.Lock()
+			s.submitMu.Lock()
 			s.mu.Lock()
 			if err != nil {
 				return

@@ -8,11 +8,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Scrub is how far the verification of what is stored has come.
+// Scrub is the progress of a store's background verification.
 type Scrub struct {
-	Passes  uint64    // over everything
-	Bytes   uint64    // read, ever
-	Damaged uint64    // found, ever
+	Passes  uint64    // completed passes over the whole store
+	Bytes   uint64    // bytes read in all passes
+	Damaged uint64    // damage reports in all passes
 	Last    time.Time // end of the last pass, zero if there was none
 }
 
@@ -21,38 +21,38 @@ const (
 	scrubPause = 24 * time.Hour // between two passes
 )
 
-// scrubber reads everything in a store again and again, slowly, so that damage is found
-// before somebody needs what is damaged. Its goroutine ends with stop.
+// scrubber repeatedly verifies a whole store at a limited rate, to find damage before the data is needed. Its goroutine
+// runs until stop is called.
 type scrubber struct {
-	store *Store
-	rate  int64 // bytes a second
-	end   context.CancelFunc
-	ended chan struct{}
+	store  *Store
+	rate   int64 // bytes per second
+	cancel context.CancelFunc
+	ended  chan struct{}
 
-	mu   sync.Mutex
-	done Scrub
+	mu    sync.Mutex
+	stats Scrub
 }
 
-// startScrubber begins; there is none at rate 0, or where nothing can decay.
+// startScrubber starts a scrubber. It returns nil if the rate is 0 or the store is not persistent.
 func startScrubber(s *Store, rate int64) *scrubber {
 	if rate <= 0 || s.description.Capabilities&storage.Persistent == 0 {
 		return nil
 	}
-	ctx, end := context.WithCancel(context.Background())
-	scrub := &scrubber{store: s, rate: rate, end: end, ended: make(chan struct{})}
+	ctx, cancel := context.WithCancel(context.Background())
+	scrub := &scrubber{store: s, rate: rate, cancel: cancel, ended: make(chan struct{})}
 	go scrub.run(ctx)
 	return scrub
 }
 
 func (c *scrubber) stop() {
-	c.end()
+	c.cancel()
 	<-c.ended
 }
 
 func (c *scrubber) progress() Scrub {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.done
+	return c.stats
 }
 
 func (c *scrubber) run(ctx context.Context) {
@@ -67,15 +67,16 @@ func (c *scrubber) run(ctx context.Context) {
 			c.store.log.Error("Storage could not be verified", "store", c.store.name, "error", err)
 		}
 		for i := range slice.Damage {
-			c.store.log.Error("Storage is damaged", "store", c.store.name, "error", &storage.DamageError{Damage: slice.Damage[i]})
+			c.store.log.Error("Storage is damaged", "store", c.store.name,
+				"error", &storage.DamageError{Damage: slice.Damage[i]})
 		}
 		cursor = slice.Cursor
 		c.mu.Lock()
-		c.done.Bytes += uint64(slice.Bytes)
-		c.done.Damaged += uint64(len(slice.Damage))
+		c.stats.Bytes += uint64(slice.Bytes)
+		c.stats.Damaged += uint64(len(slice.Damage))
 		if cursor == nil {
-			c.done.Passes++
-			c.done.Last = c.store.clock.Now()
+			c.stats.Passes++
+			c.stats.Last = c.store.clock.Now()
 		}
 		c.mu.Unlock()
 		if cursor == nil && !c.wait(ctx, scrubPause) {

@@ -13,17 +13,18 @@ import (
 // envelopeKey is the document in which a sealed store keeps its secrets.
 var envelopeKey = []byte("trellis.seal")
 
-// Why a store is not opened.
+// Errors of opening a store whose encryption does not match the configuration.
 var (
-	// ErrSealed: the store is sealed and the configuration has no key for it.
+	// ErrSealed means that the store is sealed and the configuration has no key for it.
 	ErrSealed = errors.New("the store is sealed, and no key is configured for it")
-	// ErrNotSealed: a key is configured for a store that has been written without one.
-	ErrNotSealed = errors.New("the store holds unsealed data, and a key is configured: move it to a sealed store with `trellis store migrate`")
+	// ErrNotSealed means that a key is configured for a store that was written without one.
+	ErrNotSealed = errors.New("the store holds unsealed data, and a key is configured: " +
+		"move it to a sealed store with `trellis store migrate`")
 )
 
-// unlock makes the sealer of a store that was just opened.
-func (s *Store) unlock(ctx context.Context, master *seal.Master) error {
-	documents, err := s.inner.Documents(ctx, envelopeKey, after(envelopeKey), 1)
+// initSealer sets up encryption for a store that was just opened, and creates or rewraps its envelope if necessary.
+func (s *Store) initSealer(ctx context.Context, master *seal.Master) error {
+	documents, err := s.inner.Documents(ctx, envelopeKey, keyAfter(envelopeKey), 1)
 	if err != nil {
 		return err
 	}
@@ -33,15 +34,17 @@ func (s *Store) unlock(ctx context.Context, master *seal.Master) error {
 		envelope = documents[0].Value
 		revision = documents[0].Revision + 1
 		if !documents[0].Intact() {
-			return &storage.DamageError{Damage: storage.Damage{Key: envelopeKey, Where: "the store's envelope", Why: "wrong checksum"}}
+			return &storage.DamageError{Damage: storage.Damage{
+				Key: envelopeKey, Where: "the store's envelope", Why: "wrong checksum",
+			}}
 		}
 	}
-	switch held := s.opening.Previous; {
+	switch source := s.opening.Previous; {
 	case master == nil && envelope != nil:
 		return ErrSealed
 	case master == nil:
 		return nil
-	case envelope == nil && (held.Logs > 0 || held.Documents > 0):
+	case envelope == nil && (source.Logs > 0 || source.Documents > 0):
 		return ErrNotSealed
 	}
 	sealer, rewritten, err := master.Open(envelope)
@@ -53,11 +56,11 @@ func (s *Store) unlock(ctx context.Context, master *seal.Master) error {
 	if rewritten == nil {
 		return nil
 	}
-	return s.keepEnvelope(ctx, storage.Document{Key: envelopeKey, Value: rewritten, Revision: revision})
+	return s.writeEnvelope(ctx, storage.Document{Key: envelopeKey, Value: rewritten, Revision: revision})
 }
 
-// keepEnvelope writes the envelope, durably, as the first batch of the epoch.
-func (s *Store) keepEnvelope(ctx context.Context, d storage.Document) error {
+// writeEnvelope durably writes the envelope, as the first batch of the epoch.
+func (s *Store) writeEnvelope(ctx context.Context, d storage.Document) error {
 	d.Sum = storage.DocumentSum(&d)
 	outcome := make(chan error, 1)
 	batch := &storage.Batch{Epoch: s.epoch, Number: 1, Ops: []storage.Op{{Kind: storage.Put, Document: d}}}
@@ -71,7 +74,7 @@ func (s *Store) keepEnvelope(ctx context.Context, d storage.Document) error {
 	return <-outcome
 }
 
-// sealedLimits are what is left of a driver's limits.
+// sealedLimits returns a driver's limits reduced by the overhead of sealing.
 func sealedLimits(l storage.Limits) storage.Limits {
 	lower := func(limit, by, otherwise int) int {
 		if limit == 0 {
@@ -83,7 +86,7 @@ func sealedLimits(l storage.Limits) storage.Limits {
 	if l.Record > 0 {
 		l.Record = lower(l.Record, seal.RecordOverhead, 0)
 	}
-	if l.Batch > 0 { // a record counts for more than it was, the smaller the more
+	if l.Batch > 0 { // sealing enlarges each record, and small ones by the largest factor
 		l.Batch /= 2
 		l.Record = min(l.Record, l.Batch)
 		l.Document = min(l.Document, l.Batch)
@@ -94,12 +97,14 @@ func sealedLimits(l storage.Limits) storage.Limits {
 	return l
 }
 
-// openedDocuments lists documents of a sealed store in the order of their keys. One is found by the hash
-// of its key; a range of them only by opening all.
-func (s *Store) openedDocuments(ctx context.Context, held storage.Reader, from, to []byte, n int) ([]storage.Document, error) {
-	if to != nil && bytes.Equal(to, after(from)) {
+// sealedDocuments lists the documents of a sealed store in key order. A single key is looked up by its hash; a range
+// requires decrypting all documents.
+func (s *Store) sealedDocuments(
+	ctx context.Context, source storage.Reader, from, to []byte, n int,
+) ([]storage.Document, error) {
+	if to != nil && bytes.Equal(to, keyAfter(from)) {
 		key := s.sealer.Key(from)
-		found, err := held.Documents(ctx, key, after(key), 1)
+		found, err := source.Documents(ctx, key, keyAfter(key), 1)
 		if err == nil && len(found) > 0 {
 			err = s.openDocument(&found[0])
 		}
@@ -109,7 +114,7 @@ func (s *Store) openedDocuments(ctx context.Context, held storage.Reader, from, 
 		return found, nil
 	}
 	var all []storage.Document
-	err := storage.EachDocument(ctx, held, func(d *storage.Document) error {
+	err := storage.EachDocument(ctx, source, func(d *storage.Document) error {
 		if bytes.Equal(d.Key, envelopeKey) {
 			return nil
 		}
@@ -126,10 +131,10 @@ func (s *Store) openedDocuments(ctx context.Context, held storage.Reader, from, 
 	return all[:min(n, len(all))], nil
 }
 
-// after is the smallest key above another.
-func after(key []byte) []byte { return append(slices.Clone(key), 0) }
+// keyAfter returns the smallest key that is greater than key.
+func keyAfter(key []byte) []byte { return append(slices.Clone(key), 0) }
 
-// openDocument verifies a document, and opens it if the store is sealed.
+// openDocument verifies a document, and decrypts it if the store is sealed.
 func (s *Store) openDocument(d *storage.Document) error {
 	if !d.Intact() {
 		return s.damagedDocument(d, "wrong checksum")

@@ -8,54 +8,52 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Session is a store as one of its users has it: a storage.Store with epochs and
-// numbers of its own. A batch of one session that is refused stops that session alone;
-// the others do not notice.
+// Session is one writer's handle on a [Store]. It implements storage.Store with its own epochs and batch numbers. A
+// refused batch stops only its own session.
 //
-// It differs from a driver's store in these ways. The sums of records and documents
-// need not be filled in: Submit does it, in the batch itself. Sums are verified before anything is returned, if
-// all fields are read. An outcome that became unknown is mostly
-// found out behind the scenes: a session hears of a failure only if the store could not be taken up again at once.
+// It differs from a driver's store in three ways. Callers need not fill in checksums: Submit computes them, and may
+// write them into the batch. Reads of all fields verify the checksums. And the Store resolves most unknown batch
+// outcomes itself: a session sees a failure only if the driver's store could not be reopened at once.
 //
-// No two sessions of a store have an epoch in common, and those after a restart have higher ones. But who had which
-// session is not kept: what Open tells, the first session's Opening does not. [storage.Opening.Previous] and the state that Close
-// returns tell the position of this session alone, and count nothing, as others write into the store as well. What was
-// applied before a restart is told by the logs and documents themselves.
+// No two sessions of a store share an epoch, and epochs after a restart are higher. Sessions are not persistent, so
+// unlike a driver's Open, a new session reports no previous state. [storage.Opening.Previous] and the state that Close
+// returns hold only this session's position and no counts, because other sessions write to the store too. To learn what
+// was applied before a restart, read the logs and documents.
 type Session struct {
 	store *Store
 
 	// Guarded by store.mu.
 	epoch   uint64
-	number  uint64        // of the last batch taken
-	pending int           // batches taken and not done
-	last    storage.State // epoch and number of the last batch applied, as far as known
-	at      position      // of that batch
-	unknown []outcome     // of failed batches
-	refused *flight       // waits for its turn to be told so; nothing is taken after it
-	stopped error         // why nothing is taken
+	number  uint64        // number of the last accepted batch
+	pending int           // accepted batches that have not completed
+	last    storage.State // session epoch and number of the last batch known to be applied
+	lastPos position      // driver position of that batch
+	unknown []batchRef    // failed batches that the driver may have applied
+	refused *pendingBatch // fails once earlier batches have completed; no batch is accepted after it
+	stopped error         // if set, why no batches are accepted
 	closed  bool
 }
 
 var _ storage.Store = (*Session)(nil)
 
-// position is a batch's place in the order of the driver.
+// position is a batch's epoch and number at the driver.
 type position struct{ epoch, number uint64 }
 
-// positionOf is the position of the last batch that a state holds.
+// positionOf returns the position of the last batch that a state includes.
 func positionOf(s storage.State) position { return position{s.Epoch, s.Number} }
 
-// within tells whether the state holds what was handed over at the position.
+// within reports whether the state includes the batch at this position.
 func (p position) within(s storage.State) bool {
 	return p.epoch < s.Epoch || p.epoch == s.Epoch && p.number <= s.Number
 }
 
-// outcome is a batch of a session, by both of its numbers.
-type outcome struct {
+// batchRef identifies a batch by its number in the session and its position at the driver.
+type batchRef struct {
 	number uint64
-	at     position
+	pos    position
 }
 
-// Session begins a session. Its first batch has number 1 and the epoch of the answer.
+// Session starts a session. Its first batch must have number 1 and the epoch of the returned Opening.
 func (s *Store) Session() (*Session, storage.Opening) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,8 +70,8 @@ func (s *Store) Session() (*Session, storage.Opening) {
 	return session, opening
 }
 
-// sessionEpochs is how many epochs the sessions may use between two openings of the store. The
-// first is that of the driver times this number.
+// sessionEpochs is the number of session epochs that are available between two calls of Open. They start at the
+// driver's epoch times this number.
 const sessionEpochs = 1 << 32
 
 func (s *Store) nextEpochLocked() uint64 {
@@ -81,175 +79,177 @@ func (s *Store) nextEpochLocked() uint64 {
 	return s.sessionEpoch
 }
 
-// stoppedBy is what a session that stopped answers.
+// stoppedBy returns the error of a session that cause has stopped.
 func stoppedBy(cause error) error { return fmt.Errorf("%w: %w", storage.ErrStopped, cause) }
 
 // Submit implements storage.Store.
-func (e *Session) Submit(batch *storage.Batch, done func(error)) error {
-	return e.store.submit(e, batch, done)
+func (sess *Session) Submit(batch *storage.Batch, done func(error)) error {
+	return sess.store.submit(sess, batch, done)
 }
 
-// admitLocked tells why a batch is not taken.
-func (e *Session) admitLocked(batch *storage.Batch) error {
+// admitLocked returns an error if the session cannot accept the batch.
+func (sess *Session) admitLocked(batch *storage.Batch) error {
 	switch {
-	case e.closed:
+	case sess.closed:
 		return storage.ErrClosed
-	case e.stopped != nil:
-		return e.stopped
-	case e.refused != nil:
-		return stoppedBy(e.refused.failed)
-	case batch.Epoch != e.epoch:
-		return fmt.Errorf("%w: batch of epoch %d, the session is at %d", storage.ErrFenced, batch.Epoch, e.epoch)
-	case batch.Number != e.number+1:
-		return fmt.Errorf("%w: number %d after %d", storage.ErrMalformed, batch.Number, e.number)
+	case sess.stopped != nil:
+		return sess.stopped
+	case sess.refused != nil:
+		return stoppedBy(sess.refused.err)
+	case batch.Epoch != sess.epoch:
+		return fmt.Errorf("%w: batch of epoch %d, the session is at %d", storage.ErrFenced, batch.Epoch, sess.epoch)
+	case batch.Number != sess.number+1:
+		return fmt.Errorf("%w: number %d after %d", storage.ErrMalformed, batch.Number, sess.number)
 	}
 	return nil
 }
 
-// refusalLocked is the verdict on a batch that is not handed over, if it is its turn.
-func (e *Session) refusalLocked() []verdict {
-	f := e.refused
-	if f == nil || e.pending > 1 {
+// takeRefusalLocked returns the failure of the session's refused batch, once all earlier batches have completed.
+func (sess *Session) takeRefusalLocked() []batchFailure {
+	pb := sess.refused
+	if pb == nil || sess.pending > 1 {
 		return nil
 	}
-	e.refused = nil
-	if e.stopped != nil {
-		return []verdict{{f, e.stopped}}
+	sess.refused = nil
+	if sess.stopped != nil {
+		return []batchFailure{{pb, sess.stopped}}
 	}
-	e.stopped = stoppedBy(f.failed)
-	e.store.counts.Refused++
-	return []verdict{{f, f.failed}}
+	sess.stopped = stoppedBy(pb.err)
+	sess.store.counts.Refused++
+	return []batchFailure{{pb, pb.err}}
 }
 
-// appliedLocked notes that a batch of the session is in the store.
-func (e *Session) appliedLocked(o outcome) {
-	e.last = storage.State{Epoch: e.epoch, Number: o.number}
-	e.at = o.at
+// appliedLocked records that a batch of the session was applied.
+func (sess *Session) appliedLocked(ref batchRef) {
+	sess.last = storage.State{Epoch: sess.epoch, Number: ref.number}
+	sess.lastPos = ref.pos
 }
 
-// learnLocked settles what is not known of the session's batches, after the store was
-// found to hold a state. Deferred batches may be gone although they were done.
-func (e *Session) learnLocked(held storage.State) {
-	for _, o := range e.unknown {
-		if o.at.within(held) {
-			e.appliedLocked(o)
+// reconcileLocked resolves the session's unknown batch outcomes from the state of the reopened store. It stops the
+// session if a completed batch is gone, which can happen to deferred batches.
+func (sess *Session) reconcileLocked(state storage.State) {
+	for _, ref := range sess.unknown {
+		if ref.pos.within(state) {
+			sess.appliedLocked(ref)
 		}
 	}
-	e.unknown = nil
-	if e.at != (position{}) && !e.at.within(held) {
-		e.last = storage.State{}
-		e.at = position{}
-		if e.stopped == nil {
-			e.stopped = stoppedBy(errRolledBack)
+	sess.unknown = nil
+	if sess.lastPos != (position{}) && !sess.lastPos.within(state) {
+		sess.last = storage.State{}
+		sess.lastPos = position{}
+		if sess.stopped == nil {
+			sess.stopped = stoppedBy(errRolledBack)
 		}
 	}
 }
 
-// Sync implements storage.Store. Batches that were deferred and got lost because the store
-// stopped make it fail.
-func (e *Session) Sync(ctx context.Context) error {
-	return e.sync(ctx, func() error { return e.stopped })
+// Sync implements storage.Store. It fails if deferred batches were lost when the store stopped.
+func (sess *Session) Sync(ctx context.Context) error {
+	return sess.sync(ctx, func() error { return sess.stopped })
 }
 
-// sync syncs unless something stops it, which is asked with mu held.
-func (e *Session) sync(ctx context.Context, stops func() error) error {
+// sync syncs the driver's store, and retries after a recovery. It gives up when stopErr, which is called with Store.mu
+// held, returns an error.
+func (sess *Session) sync(ctx context.Context, stopErr func() error) error {
 	for {
-		epoch, err := e.serving(ctx, stops)
+		epoch, err := sess.awaitOnline(ctx, stopErr)
 		if err != nil {
 			return err
 		}
-		err = e.store.inner.Sync(ctx)
+		err = sess.store.inner.Sync(ctx)
 		if err != nil && ctx.Err() != nil {
 			return err
 		}
-		if e.store.synced(epoch, err) {
+		if sess.store.confirmSync(epoch, err) {
 			return nil
 		}
 	}
 }
 
-// serving waits until the driver takes batches, and returns its epoch; or it tells why the
-// session cannot go on.
-func (e *Session) serving(ctx context.Context, stops func() error) (uint64, error) {
-	s := e.store
+// awaitOnline waits until the driver accepts batches, and returns its epoch. It fails if the session cannot continue.
+func (sess *Session) awaitOnline(ctx context.Context, stopErr func() error) (uint64, error) {
+	s := sess.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.waitLocked(ctx, func() bool { return s.phase != recovering || e.closed || stops() != nil }); err != nil {
+	ready := func() bool { return s.phase != recovering || sess.closed || stopErr() != nil }
+	if err := s.waitLocked(ctx, ready); err != nil {
 		return 0, err
 	}
 	switch {
-	case e.closed || s.phase == closed:
+	case sess.closed || s.phase == closed:
 		return 0, storage.ErrClosed
-	case stops() != nil:
-		return 0, stops()
+	case stopErr() != nil:
+		return 0, stopErr()
 	case s.phase == offline:
 		return 0, stoppedBy(s.cause)
 	}
 	return s.epoch, nil
 }
 
-// Reopen implements storage.Store: it waits until the session's batches are done, and begins
-// another epoch of it. If the store is offline, that is tried at once. The number it tells is 0 if deferred batches were
-// lost: then the logs themselves say how far they go.
-func (e *Session) Reopen(ctx context.Context) (storage.Opening, error) {
-	s := e.store
+// Reopen implements storage.Store. It waits for the session's pending batches and starts a new session epoch. If the
+// store is offline, it first tries to reopen it. Previous.Number is 0 if deferred batches were lost; the caller must
+// then read the logs to find where they end.
+func (sess *Session) Reopen(ctx context.Context) (storage.Opening, error) {
+	s := sess.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.waitLocked(ctx, func() bool { return e.pending == 0 && s.phase != recovering }); err != nil {
+	if err := s.waitLocked(ctx, func() bool { return sess.pending == 0 && s.phase != recovering }); err != nil {
 		return storage.Opening{}, err
 	}
 	if s.phase == offline {
-		if err := s.tryLocked(ctx); err != nil {
+		if err := s.reopenNowLocked(ctx); err != nil {
 			return storage.Opening{}, err
 		}
 	}
 	switch {
-	case e.closed:
+	case sess.closed:
 		return storage.Opening{}, storage.ErrClosed
 	case s.phase != online:
 		return storage.Opening{}, stoppedBy(s.cause)
 	}
-	e.epoch = s.nextEpochLocked()
-	e.number = 0
-	e.stopped = nil
-	return storage.Opening{Epoch: e.epoch, Previous: e.last, Class: s.opening.Class, Damage: s.opening.Damage}, nil
+	sess.epoch = s.nextEpochLocked()
+	sess.number = 0
+	sess.stopped = nil
+	return storage.Opening{
+		Epoch: sess.epoch, Previous: sess.last, Class: s.opening.Class, Damage: s.opening.Damage,
+	}, nil
 }
 
 // Read implements storage.Store.
-func (e *Session) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	return e.store.read(ctx, e.store.inner, q, f)
+func (sess *Session) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+	return sess.store.read(ctx, sess.store.inner, q, f)
 }
 
 // Logs implements storage.Store.
-func (e *Session) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
-	return e.store.Logs(ctx, from, n)
+func (sess *Session) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
+	return sess.store.Logs(ctx, from, n)
 }
 
 // Documents implements storage.Store.
-func (e *Session) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	return e.store.documents(ctx, e.store.inner, from, to, n)
+func (sess *Session) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
+	return sess.store.documents(ctx, sess.store.inner, from, to, n)
 }
 
 // Check implements storage.Store.
-func (e *Session) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
-	return e.store.Check(ctx, cursor, budget)
+func (sess *Session) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
+	return sess.store.Check(ctx, cursor, budget)
 }
 
-// Close implements storage.Store: it waits for the session's batches, and makes them durable. The
-// store stays open; of the state only the session's position is told.
-func (e *Session) Close(ctx context.Context) (storage.State, error) {
-	err := e.sync(ctx, func() error {
+// Close implements storage.Store. It waits for the session's batches and makes them durable. The store stays open. The
+// returned state holds only the session's position.
+func (sess *Session) Close(ctx context.Context) (storage.State, error) {
+	err := sess.sync(ctx, func() error {
 		var refusal *storage.RefusedError
-		if errors.As(e.stopped, &refusal) { // what came before it is there
+		if errors.As(sess.stopped, &refusal) { // the batches before the refused one were applied and need the sync
 			return nil
 		}
-		return e.stopped
+		return sess.stopped
 	})
-	s := e.store
+	s := sess.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	waited := s.waitLocked(ctx, func() bool { return e.pending == 0 })
-	e.closed = true
-	delete(s.sessions, e)
-	return e.last, errors.Join(err, waited)
+	waitErr := s.waitLocked(ctx, func() bool { return sess.pending == 0 })
+	sess.closed = true
+	delete(s.sessions, sess)
+	return sess.last, errors.Join(err, waitErr)
 }

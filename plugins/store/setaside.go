@@ -23,7 +23,7 @@ func (p *Planned) unopenable(err error) bool {
 		p.Driver.Describe().Name == fileDriver && p.path() != ""
 }
 
-// setAsideReplicas makes room for an empty store in the place of a damaged one, if other servers have all its streams.
+// setAsideReplicas moves a damaged store out of the way of an empty one, if other servers have all its streams.
 // Otherwise it returns the damage, with the reason why the store stays.
 func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error {
 	const remedy = "Put a backup of its files in their place. To give the data up, move them away and run " +
@@ -64,7 +64,7 @@ func (c *Catalogue) unreplicated(store string) (labels []string) {
 func (c *Catalogue) sync() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.write("")
+	return c.writeSynced("")
 }
 
 // setAside moves the files of a file store into a new folder within its directory. It deletes nothing.

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// dataIDKey is the document that tells a shared store from another one of the same name. Backups keep it.
+// dataIDKey is the document that distinguishes a shared store from another one of the same name. Backups keep it.
 var dataIDKey = []byte("trellis.id")
 
 // markShared finds the stores that clustered JetStream opens on one server at a time.
@@ -35,7 +35,7 @@ func (p *planner) markShared(o *config.Options) {
 }
 
 // Shared returns the names of the stores that other servers of the cluster can open too. Opening such a store fences
-// whoever had it, so it stays closed until [Stores.Acquire].
+// its previous writer, so it stays closed until [Stores.Acquire].
 func (s *Stores) Shared() (names []string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -69,25 +69,25 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		dataID, err = store.dataID(ctx)
 	}
 	if err != nil {
-		_, closing := store.Close(ctx)
-		return "", errors.Join(err, closing)
+		_, closeErr := store.Close(ctx)
+		return "", errors.Join(err, closeErr)
 	}
-	held := &opened{planned: *planned, store: store, scrub: startScrubber(store, planned.Scrub)}
+	managed := &managedStore{planned: *planned, store: store, scrub: startScrubber(store, planned.Scrub)}
 	s.mu.Lock()
-	s.open[name] = held
+	s.open[name] = managed
 	s.mu.Unlock()
-	s.announce(held)
+	s.logOpened(managed)
 	return dataID, nil
 }
 
 // Release closes a shared store, if it is open. It must not overlap with Prepare, Acquire or Close.
 func (s *Stores) Release(ctx context.Context, name string) {
 	s.mu.Lock()
-	held := s.open[name]
+	managed := s.open[name]
 	delete(s.open, name)
 	s.mu.Unlock()
-	if held != nil {
-		s.retire(ctx, held)
+	if managed != nil {
+		s.closeAndRecord(ctx, managed)
 		s.forgetShared(name)
 		s.log.Info("Storage closed", "store", name)
 	}
@@ -107,7 +107,7 @@ func (s *Stores) forgetShared(name string) {
 }
 
 func (s *Store) dataID(ctx context.Context) (string, error) {
-	list, err := s.documents(ctx, s.inner, dataIDKey, after(dataIDKey), 1)
+	list, err := s.documents(ctx, s.inner, dataIDKey, keyAfter(dataIDKey), 1)
 	if err == nil && len(list) == 0 {
 		list = []storage.Document{{Key: dataIDKey, Value: []byte(rand.Text()), Revision: 1}}
 		err = s.writeSynced(ctx, storage.Op{Kind: storage.Put, Document: list[0]})

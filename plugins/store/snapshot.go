@@ -7,11 +7,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Snapshot is all that a store held at one moment between two batches, for whoever copies it: a
-// storage.Reader whose every log and document is of that moment, while sessions go on writing.
+// Snapshot is a storage.Reader for the contents of a store at one point between two batches. Sessions keep writing
+// while it is read.
 //
-// What would be removed is kept in a temporary file before, so that writers wait for reads of what they remove but never for
-// whoever reads the snapshot. Each log is read once and forwards: what lies before the last query is let go.
+// Records that a batch would remove are first copied to a temporary file. Writers wait for that copy, but never for the
+// snapshot's reader. Each log can be read once, forwards: records before the latest query are no longer preserved.
 type Snapshot struct {
 	store *Store
 	view  *view
@@ -19,8 +19,8 @@ type Snapshot struct {
 
 var _ storage.Reader = (*Snapshot)(nil)
 
-// Snapshot takes one. Batches that are submitted meanwhile wait: until those before them are done and durable, and
-// the logs and documents are listed. Release ends it.
+// Snapshot takes a snapshot. New batches wait until the earlier ones are durable and the logs and documents have been
+// listed. The caller must call Release.
 func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
 	view, err := newView(s.inner)
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
 	if err == nil {
 		s.views = append(s.views, view)
 	}
-	s.releaseLocked()
+	s.startDrainLocked()
 	s.mu.Unlock()
 	if err != nil {
 		view.close()
@@ -44,11 +44,12 @@ func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
 	return &Snapshot{s, view}, nil
 }
 
-// capture fills a view. Nothing is handed to the driver meanwhile but what a store that was taken up again has to repeat.
+// capture syncs the store and fills a view. It starts over if the store is reopened meanwhile. The caller has raised
+// s.barriers, which holds back queued batches.
 func (s *Store) capture(ctx context.Context, v *view) error {
 	for {
 		s.mu.Lock()
-		err := s.waitLocked(ctx, func() bool { return s.flying == 0 && s.phase != recovering })
+		err := s.waitLocked(ctx, func() bool { return s.inFlight == 0 && s.phase != recovering })
 		epoch, phase := s.epoch, s.phase
 		s.mu.Unlock()
 		if err == nil && phase == closed {
@@ -61,90 +62,92 @@ func (s *Store) capture(ctx context.Context, v *view) error {
 			if err = s.inner.Sync(ctx); err != nil && ctx.Err() != nil {
 				return err
 			}
-			if !s.synced(epoch, err) {
+			if !s.confirmSync(epoch, err) {
 				continue
 			}
 		}
 		if err := v.capture(ctx); err != nil {
 			return err
 		}
-		if phase == offline || s.synced(epoch, nil) {
+		if phase == offline || s.confirmSync(epoch, nil) {
 			return nil
 		}
 	}
 }
 
-// Release ends the snapshot.
-func (n *Snapshot) Release() {
-	s := n.store
+// Release frees the snapshot.
+func (snap *Snapshot) Release() {
+	s := snap.store
 	s.mu.Lock()
-	s.views = slices.DeleteFunc(s.views, func(v *view) bool { return v == n.view })
+	s.views = slices.DeleteFunc(s.views, func(v *view) bool { return v == snap.view })
 	s.mu.Unlock()
-	n.view.close()
+	snap.view.close()
 }
 
-// Read implements storage.Reader, for queries of ranges that go forwards.
-func (n *Snapshot) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	return n.store.read(ctx, n.view, q, f)
+// Read implements storage.Reader. It supports only forward range queries.
+func (snap *Snapshot) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+	return snap.store.read(ctx, snap.view, q, f)
 }
 
 // Logs implements storage.Reader.
-func (n *Snapshot) Logs(ctx context.Context, from storage.LogID, most int) ([]storage.LogInfo, error) {
-	return n.store.logs(ctx, n.view, from, most)
+func (snap *Snapshot) Logs(ctx context.Context, from storage.LogID, limit int) ([]storage.LogInfo, error) {
+	return snap.store.logs(ctx, snap.view, from, limit)
 }
 
 // Documents implements storage.Reader.
-func (n *Snapshot) Documents(ctx context.Context, from, to []byte, most int) ([]storage.Document, error) {
-	return n.store.documents(ctx, n.view, from, to, most)
+func (snap *Snapshot) Documents(ctx context.Context, from, to []byte, limit int) ([]storage.Document, error) {
+	return snap.store.documents(ctx, snap.view, from, to, limit)
 }
 
-// heldLocked tells whether a batch has to wait although the driver would take it.
-func (s *Store) heldLocked(f *flight) bool { return s.barriers > 0 || len(s.missingLocked(f)) > 0 }
+// blockedLocked reports whether a snapshot keeps the batch from being submitted to the driver.
+func (s *Store) blockedLocked(pb *pendingBatch) bool {
+	return s.barriers > 0 || len(s.unspilledLocked(pb)) > 0
+}
 
-// missing is a range that a view still needs, and has not kept.
-type missing struct {
+// unspilledRange is a range of records that a view still needs and has not copied to its spill file.
+type unspilledRange struct {
 	view *view
-	log  *frozen
+	log  *viewLog
 	storage.Range
 }
 
-// missingLocked lists what has to be kept before a batch is handed over.
-func (s *Store) missingLocked(f *flight) []missing {
-	var all []missing
+// unspilledLocked returns the ranges that must be spilled before the batch is submitted to the driver.
+func (s *Store) unspilledLocked(pb *pendingBatch) []unspilledRange {
+	var all []unspilledRange
 	for _, v := range s.views {
-		all = append(all, v.missing(f.batch.Ops)...)
+		all = append(all, v.unspilled(pb.batch.Ops)...)
 	}
 	return all
 }
 
-// releaseLocked has somebody hand over what waits, unless somebody does already.
-func (s *Store) releaseLocked() {
-	if s.releasing || s.phase != online || s.barriers > 0 || s.flights.next() == nil {
+// startDrainLocked starts a drain goroutine if batches are waiting and none is running.
+func (s *Store) startDrainLocked() {
+	if s.draining || s.phase != online || s.barriers > 0 || s.queue.next() == nil {
 		return
 	}
-	s.releasing = true
-	s.releasers.Go(s.release)
+	s.draining = true
+	s.drainers.Go(s.drain)
 }
 
-// release keeps what views need, and hands over the batches that remove it.
-func (s *Store) release() {
-	ctx := s.running
+// drain spills the records that views need, and then submits the waiting batches that remove them.
+func (s *Store) drain() {
+	ctx := s.ctx
 	s.mu.Lock()
 	for {
-		f := s.flights.next()
-		if f == nil || s.phase != online || s.barriers > 0 || ctx.Err() != nil {
-			s.releasing = false
+		pb := s.queue.next()
+		if pb == nil || s.phase != online || s.barriers > 0 || ctx.Err() != nil {
+			s.draining = false
 			s.mu.Unlock()
 			return
 		}
-		wanted := s.missingLocked(f)
+		wanted := s.unspilledLocked(pb)
 		s.mu.Unlock()
 		for _, m := range wanted {
-			m.view.keep(ctx, m.log, m.Range)
+			m.view.spillRange(ctx, m.log, m.Range)
 		}
-		s.handing.Lock()
-		s.handRest(ctx, online)
+		s.submitMu.Lock()
+		s.submitQueued(ctx, online)
 		s.mu.Lock()
-		s.handing.Unlock()
+		s.submitMu.Unlock()
 	}
 }

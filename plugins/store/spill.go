@@ -10,22 +10,22 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// spill is a temporary file with what a view has to keep. It is nobody's but this process's, and gone with it.
-// Whatever is read out of it is verified by the sums that are kept with it.
+// spill is a private temporary file for the data that a view must preserve. It does not outlive the process. Records
+// and documents are stored with their checksums, and verified when the Store reads them.
 type spill struct {
-	mu   sync.Mutex // guards what follows while it is written
+	mu   sync.Mutex // guards the fields below during writes
 	file *os.File
 	end  int64
 	buf  []byte
 }
 
-// errSpill: what is read back is not what was written.
+// errSpill means that the spill file cannot be decoded.
 var errSpill = errors.New("the temporary file of a snapshot is damaged")
 
-// place is where something lies in the file.
-type place struct {
-	at   int64
-	size int
+// extent is a byte range of the spill file.
+type extent struct {
+	offset int64
+	size   int
 }
 
 func newSpill() (*spill, error) {
@@ -33,27 +33,27 @@ func newSpill() (*spill, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(file.Name()) // where open files can be; otherwise close does it
+	_ = os.Remove(file.Name()) // fails where open files cannot be removed; close then removes it
 	return &spill{file: file}, nil
 }
 
 func (s *spill) close() {
-	// Nothing in it is wanted any more.
+	// Errors do not matter, because the contents are no longer needed.
 	_ = s.file.Close()
 	_ = os.Remove(s.file.Name())
 }
 
-// write appends the buffer.
-func (s *spill) write() (place, error) {
-	at := place{s.end, len(s.buf)}
+// write appends the buffer to the file.
+func (s *spill) write() (extent, error) {
+	at := extent{s.end, len(s.buf)}
 	if _, err := s.file.WriteAt(s.buf, s.end); err != nil {
-		return place{}, err
+		return extent{}, err
 	}
 	s.end += int64(len(s.buf))
 	return at, nil
 }
 
-// number and bytes add to the buffer.
+// number and bytes append to the buffer.
 func (s *spill) number(n uint64) { s.buf = binary.LittleEndian.AppendUint64(s.buf, n) }
 
 func (s *spill) bytes(b []byte) {
@@ -61,7 +61,7 @@ func (s *spill) bytes(b []byte) {
 	s.buf = append(s.buf, b...)
 }
 
-func (s *spill) records(list []storage.Record) (place, error) {
+func (s *spill) writeRecords(list []storage.Record) (extent, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.buf = s.buf[:0]
@@ -77,7 +77,7 @@ func (s *spill) records(list []storage.Record) (place, error) {
 	return s.write()
 }
 
-func (s *spill) documents(list []storage.Document) (place, error) {
+func (s *spill) writeDocuments(list []storage.Document) (extent, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.buf = s.buf[:0]
@@ -91,21 +91,21 @@ func (s *spill) documents(list []storage.Document) (place, error) {
 	return s.write()
 }
 
-// spilled is what is left to read of a place.
-type spilled struct {
+// spillReader decodes an extent. After an error, its methods return zero values.
+type spillReader struct {
 	rest []byte
 	err  error
 }
 
-func (s *spill) at(p place) *spilled {
+func (s *spill) reader(p extent) *spillReader {
 	b := make([]byte, p.size)
-	if _, err := s.file.ReadAt(b, p.at); err != nil {
-		return &spilled{err: fmt.Errorf("reading a snapshot: %w", err)}
+	if _, err := s.file.ReadAt(b, p.offset); err != nil {
+		return &spillReader{err: fmt.Errorf("reading a snapshot: %w", err)}
 	}
-	return &spilled{rest: b}
+	return &spillReader{rest: b}
 }
 
-func (s *spilled) take(n int) []byte {
+func (s *spillReader) take(n int) []byte {
 	if s.err == nil && n > len(s.rest) {
 		s.err = errSpill
 	}
@@ -117,24 +117,24 @@ func (s *spilled) take(n int) []byte {
 	return b
 }
 
-func (s *spilled) number() uint64 {
+func (s *spillReader) number() uint64 {
 	if b := s.take(8); b != nil {
 		return binary.LittleEndian.Uint64(b)
 	}
 	return 0
 }
 
-func (s *spilled) bytes() []byte {
+func (s *spillReader) bytes() []byte {
 	if b := s.take(4); b != nil {
 		return s.take(int(binary.LittleEndian.Uint32(b)))
 	}
 	return nil
 }
 
-// read fills a page with the records of a range that lie in a place.
-func (s *spill) read(p place, r storage.Range, q *storage.Query, f *storage.Frame) error {
+// read fills a page with the records of an extent that are in range r.
+func (s *spill) read(p extent, r storage.Range, q *storage.Query, f *storage.Frame) error {
 	size := 0
-	for from := s.at(p); len(from.rest) > 0 || from.err != nil; {
+	for from := s.reader(p); len(from.rest) > 0 || from.err != nil; {
 		record := storage.Record{Seq: from.number(), Time: int64(from.number()), Sum: uint32(from.number()),
 			Subject: from.bytes(), Header: from.bytes(), Payload: from.bytes()}
 		if from.err != nil {
@@ -154,11 +154,13 @@ func (s *spill) read(p place, r storage.Range, q *storage.Query, f *storage.Fram
 	return nil
 }
 
-func (s *spill) readDocuments(p place) ([]storage.Document, error) {
+func (s *spill) readDocuments(p extent) ([]storage.Document, error) {
 	var all []storage.Document
-	from := s.at(p)
+	from := s.reader(p)
 	for len(from.rest) > 0 {
-		d := storage.Document{Revision: from.number(), Sum: uint32(from.number()), Key: from.bytes(), Value: from.bytes()}
+		d := storage.Document{
+			Revision: from.number(), Sum: uint32(from.number()), Key: from.bytes(), Value: from.bytes(),
+		}
 		all = append(all, d)
 	}
 	return all, from.err

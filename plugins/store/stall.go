@@ -45,14 +45,15 @@ func (s *Store) pollStall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &s.stall
-	was, pending := w.stalled(), s.flights.len()
+	was, pending := w.stalled(), s.queue.len()
 	w.silence += stallPoll
 	if w.answered || pending == 0 {
 		w.silence = 0
 	}
 	switch {
 	case w.stalled() && !was:
-		s.log.Error("Storage is stalled", "store", s.name, "error", errStalled, "batches", pending, "bytes", s.bytes)
+		s.log.Error("Storage is stalled", "store", s.name, "error", errStalled,
+			"batches", pending, "bytes", s.pendingBytes)
 	case was && !w.stalled():
 		s.log.Info("Storage is no longer stalled", "store", s.name)
 	}

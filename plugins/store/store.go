@@ -15,32 +15,32 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// errRolledBack: a loss that Deferred allows, or that a failover has caused.
+// errRolledBack reports a loss that deferred durability allows, or that a failover has caused.
 var errRolledBack = errors.New("completed batches were lost when the store stopped")
 
-// Options is what a store is opened with.
+// Options configures a Store.
 type Options struct {
-	Name     string // as the configuration names it
+	Name     string // the store's name in the configuration
 	Driver   storage.Driver
 	Settings *option.Settings
 	Host     host.Host
-	// Master seals what is stored; nil leaves it as it is.
+	// Master is the encryption key. If it is nil, the store is not sealed.
 	Master *seal.Master
-	// Budget is how many bytes of batches may be on their way; 0 is DefaultBudget.
+	// Budget limits the bytes of pending batches. 0 means DefaultBudget.
 	Budget int
-	Clock  clock.Clock // default: the machine's
+	Clock  clock.Clock // the default is the system clock
 	Log    *slog.Logger
 
 	catalogue *Catalogue
 }
 
-// DefaultBudget is the number of bytes that may be on their way in one store.
+// DefaultBudget is the default limit on the bytes of a store's pending batches.
 const DefaultBudget = 64 << 20
 
-// batchOverhead is what a batch counts for in the budget besides its bytes.
+// batchOverhead is the number of bytes that each batch is charged to the budget in addition to its size.
 const batchOverhead = 256
 
-// Store keeps one driver's store open. It is safe for concurrent use.
+// Store wraps an open driver store, and reopens it after failures. It is safe for concurrent use.
 type Store struct {
 	name        string
 	description storage.Description
@@ -48,68 +48,67 @@ type Store struct {
 	budget      int
 	clock       clock.Clock
 	log         *slog.Logger
-	inner       storage.Store
-	catalogue   *Catalogue // is told when logs are created and dropped; may be nil
+	inner       storage.Store // the driver's store
+	catalogue   *Catalogue    // updated when logs are created and dropped; may be nil
 
-	running context.Context    // ends with the store
-	recover chan struct{}      // tells the recoverer that the store stopped
-	end     context.CancelFunc // ends the recoverer
-	ended   chan struct{}      // closed by it
+	ctx            context.Context    // canceled by Close
+	recoverySignal chan struct{}      // wakes recoveryLoop
+	cancel         context.CancelFunc // cancels ctx
+	recoveryDone   chan struct{}      // closed when recoveryLoop returns
 
-	incarnating sync.Mutex // guards incarnation, and is taken before handing
-	incarnation incarnationDocument
+	incarnationMu sync.Mutex // guards incarnation, and is taken before submitMu
+	incarnation   incarnationDocument
 
-	// handing is held while a batch gets its number and is handed to the driver. It
-	// is taken before mu.
-	handing sync.Mutex
+	// submitMu is held while a batch gets its position and is submitted to the driver. It is taken before mu.
+	submitMu sync.Mutex
 
-	mu           sync.Mutex
-	changed      sync.Cond // of all that follows
-	phase        phase
-	cause        error     // why it is not online
-	since        time.Time // of the phase
-	opening      storage.Opening
-	epoch        uint64
-	number       uint64 // of the last batch handed over; guarded by handing
-	sessions     map[*Session]struct{}
-	sessionEpoch uint64 // the last one given to a session
-	flights      flights
-	flying       int  // batches that the driver has not answered for
-	bytes        int  // of all flights
-	fruitless    bool // nothing was done since the driver's store was taken up again
-	trying       bool // the recoverer is at it
-	attempts     uint64
-	closing      bool
-	views        []*view // of snapshots
-	barriers     int     // of snapshots that are being taken: nothing is handed over
-	releasing    bool    // somebody hands over what has waited for a snapshot
-	releasers    sync.WaitGroup
-	counts       Counts
-	stall        stallWatch
-	durable      position // of the last durable batch that is done
+	mu             sync.Mutex
+	changed        sync.Cond // signals changes to the fields below
+	phase          phase
+	cause          error           // why the store is not online
+	since          time.Time       // when the phase began
+	opening        storage.Opening // the result of the driver's latest Open or Reopen
+	epoch          uint64          // the driver's epoch
+	number         uint64          // number of the last batch submitted to the driver; guarded by submitMu
+	sessions       map[*Session]struct{}
+	sessionEpoch   uint64 // the last epoch given to a session
+	queue          batchQueue
+	inFlight       int  // batches submitted to the driver whose callback has not run
+	pendingBytes   int  // total size of the queued batches
+	noProgress     bool // no batch or sync has succeeded since the last reopen
+	reopening      bool // an attempt to reopen is in progress
+	reopenAttempts uint64
+	closing        bool
+	views          []*view // one for each open snapshot
+	barriers       int     // snapshots being captured; while there are any, batches stay queued
+	draining       bool    // a drain goroutine is running
+	drainers       sync.WaitGroup
+	counts         Counts
+	stall          stallWatch
+	durable        position // position of the last completed durable batch
 }
 
-// phase is whether a store takes batches.
+// phase is the state of a Store.
 type phase uint8
 
 const (
 	online     phase = iota
-	recovering       // stopped; batches are taken and wait
-	offline          // cannot be written for now; nothing is taken
+	recovering       // the driver has stopped; batches are accepted and queued
+	offline          // reopening has failed; batches are refused
 	closed
 )
 
-// String is the phase as monitoring shows it.
+// String returns the phase's name in monitoring.
 func (p phase) String() string {
 	return [...]string{"online", "recovering", "offline", "closed"}[p]
 }
 
-// Counts is what a store has done since it was opened.
+// Counts holds a store's counters since it was opened.
 type Counts struct {
-	Batches, Records, Bytes uint64 // done; bytes as Batch.Size
-	Refused                 uint64 // batches
-	Reopened                uint64 // times
-	Damaged                 uint64 // reads that met damage
+	Batches, Records, Bytes uint64 // applied; Bytes is measured by Batch.Size
+	Refused                 uint64 // refused batches
+	Reopened                uint64 // times that the driver's store was reopened
+	Damaged                 uint64 // reads that found damage
 }
 
 // Open opens a store with a driver.
@@ -118,11 +117,11 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("store %q: %w", o.Name, err)
 	}
-	running, end := context.WithCancel(context.Background())
+	running, cancel := context.WithCancel(context.Background())
 	s := &Store{
 		name: o.Name, description: o.Driver.Describe(), budget: o.Budget,
 		clock: o.Clock, log: o.Log, inner: inner, catalogue: o.catalogue,
-		running: running, recover: make(chan struct{}, 1), end: end, ended: make(chan struct{}),
+		ctx: running, recoverySignal: make(chan struct{}, 1), cancel: cancel, recoveryDone: make(chan struct{}),
 		opening: opening, epoch: opening.Epoch, sessions: make(map[*Session]struct{}),
 		sessionEpoch: opening.Epoch * sessionEpochs, durable: positionOf(opening.Previous),
 	}
@@ -136,24 +135,24 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.changed.L = &s.mu
-	if err := s.unlock(ctx, o.Master); err != nil {
-		end()
-		_, closing := inner.Close(ctx)
-		return nil, fmt.Errorf("store %q: %w", o.Name, errors.Join(err, closing))
+	if err := s.initSealer(ctx, o.Master); err != nil {
+		cancel()
+		_, closeErr := inner.Close(ctx)
+		return nil, fmt.Errorf("store %q: %w", o.Name, errors.Join(err, closeErr))
 	}
 	s.since = s.clock.Now()
-	s.report(opening)
+	s.logOpening(opening)
 	if opening.Unwritable != nil {
 		s.phase = offline
 		s.cause = opening.Unwritable
-		s.recover <- struct{}{}
+		s.recoverySignal <- struct{}{}
 	}
-	go s.keep(running)
+	go s.recoveryLoop(running)
 	return s, nil
 }
 
-// report logs what an opening found.
-func (s *Store) report(opening storage.Opening) {
+// logOpening logs the problems that the driver found when it opened the store.
+func (s *Store) logOpening(opening storage.Opening) {
 	for i := range opening.Damage {
 		s.log.Error("Storage is damaged", "store", s.name, "error", &storage.DamageError{Damage: opening.Damage[i]},
 			"acknowledged", opening.Damage[i].Acknowledged)
@@ -163,29 +162,28 @@ func (s *Store) report(opening storage.Opening) {
 	}
 }
 
-// Name is the store's name in the configuration.
+// Name returns the store's name in the configuration.
 func (s *Store) Name() string { return s.name }
 
-// Description is what its driver says of itself; the limits are those of the store, which sealing
-// makes a little smaller.
+// Description returns the driver's description. For a sealed store, the limits are reduced by the overhead of sealing.
 func (s *Store) Description() storage.Description { return s.description }
 
-// Sealed tells whether what is stored is sealed.
+// Sealed reports whether the store is encrypted.
 func (s *Store) Sealed() bool { return s.sealer != nil }
 
-// Status is a store as monitoring shows it.
+// Status is a store's state, for monitoring.
 type Status struct {
 	Name, Driver string
 	Class        storage.Class
 	Sealed       bool
 	Phase        string // online, stalled, recovering, offline or closed
-	Cause        error  // why it is not online
+	Cause        error  // why the store is not online
 	Since        time.Time
 	Epoch        uint64
-	Waiting      int // bytes on their way
+	Waiting      int // bytes of pending batches
 	Counts       Counts
-	Damage       []storage.Damage // found when it was opened
-	// Known only to Stores.
+	Damage       []storage.Damage // found when the store was opened
+	// Only [Stores.Statuses] sets these.
 	Roles []Role
 	Logs  int
 	Scrub Scrub
@@ -199,14 +197,14 @@ func (s *Store) Unwritable() bool {
 	return failed || gauge.Crowded()
 }
 
-// Status tells how the store is.
+// Status returns the store's current state.
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status := Status{
 		Name: s.name, Driver: s.description.Name, Class: s.opening.Class, Sealed: s.Sealed(),
 		Phase: s.phase.String(), Cause: s.cause, Since: s.since, Epoch: s.epoch,
-		Waiting: s.bytes, Counts: s.counts, Damage: s.opening.Damage,
+		Waiting: s.pendingBytes, Counts: s.counts, Damage: s.opening.Damage,
 	}
 	if s.phase == online && s.stall.stalled() {
 		status.Phase = "stalled"
@@ -215,8 +213,8 @@ func (s *Store) Status() Status {
 	return status
 }
 
-// Close ends the store when its batches are done. Sessions fail from now on. If the context ends first, batches that
-// wait are failed.
+// Close waits for the pending batches and closes the store. Its sessions accept no more batches. If ctx ends first, the
+// remaining batches fail.
 func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.closeIncarnation(ctx)
 	s.mu.Lock()
@@ -228,27 +226,27 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	for session := range s.sessions {
 		session.closed = true
 	}
-	waited := s.waitLocked(ctx, func() bool { return s.flights.len() == 0 })
-	s.turnLocked(closed, storage.ErrClosed)
+	waitErr := s.waitLocked(ctx, func() bool { return s.queue.len() == 0 })
+	s.setPhaseLocked(closed, storage.ErrClosed)
 	s.mu.Unlock()
-	s.end()
-	<-s.ended
-	s.releasers.Wait()
+	s.cancel()
+	<-s.recoveryDone
+	s.drainers.Wait()
 	state, err := s.inner.Close(ctx)
-	var left []verdict
+	var left []batchFailure
 	s.mu.Lock()
-	for _, f := range s.flights.all() {
-		left = append(left, verdict{f, storage.ErrClosed})
-		s.bytes -= f.size
+	for _, pb := range s.queue.all() {
+		left = append(left, batchFailure{pb, storage.ErrClosed})
+		s.pendingBytes -= pb.size
 	}
-	s.flights.replace(nil)
+	s.queue.replace(nil)
 	s.mu.Unlock()
-	s.fail(left)
-	return state, errors.Join(waited, err)
+	s.reportFailures(left)
+	return state, errors.Join(waitErr, err)
 }
 
-// turnLocked begins another phase. A store that is closed stays so.
-func (s *Store) turnLocked(p phase, cause error) {
+// setPhaseLocked changes the phase, unless the store is closed.
+func (s *Store) setPhaseLocked(p phase, cause error) {
 	if s.phase == closed {
 		return
 	}
@@ -258,7 +256,7 @@ func (s *Store) turnLocked(p phase, cause error) {
 	s.changed.Broadcast()
 }
 
-// waitLocked waits until a condition on what mu guards holds.
+// waitLocked waits until holds returns true or ctx ends. It calls holds with mu held, and releases mu while it waits.
 func (s *Store) waitLocked(ctx context.Context, holds func() bool) error {
 	if holds() {
 		return nil

@@ -18,46 +18,48 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Stores are the stores of a server, as its configuration names them. They are safe for
-// concurrent use; Prepare and what comes of it must be called by one goroutine at a time.
+// Stores manages the configured stores of a server. It is safe for concurrent use, but calls to Prepare and to the
+// Change that it returns must not overlap.
 type Stores struct {
 	drivers Drivers
 	clock   clock.Clock
 	log     *slog.Logger
-	limit   atomic.Int64 // of the plan, for drivers to read at any time
+	limit   atomic.Int64 // the plan's limit, which drivers may read at any time
 
 	mu        sync.RWMutex
-	plan      *Plan // what is open
-	open      map[string]*opened
-	catalogue *Catalogue // nil until something is open
+	plan      *Plan // the committed plan
+	open      map[string]*managedStore
+	catalogue *Catalogue // nil while the plan has no stores
 }
 
-// opened is a store with what goes on beside it.
-type opened struct {
+// managedStore is an open store with its plan and its scrubber.
+type managedStore struct {
 	planned Planned
 	store   *Store
 	scrub   *scrubber
 }
 
-// NewStores makes stores of which none is open until a configuration is prepared and committed.
+// NewStores returns an empty Stores. It opens stores when a configuration is prepared.
 func NewStores(drivers Drivers, c clock.Clock, log *slog.Logger) *Stores {
-	return &Stores{drivers: drivers, clock: c, log: log, plan: new(Plan), open: make(map[string]*opened)}
+	return &Stores{drivers: drivers, clock: c, log: log, plan: new(Plan), open: make(map[string]*managedStore)}
 }
 
-// Why a reload is refused.
+// Errors that refuse a reload.
 var (
 	errStoreChanges = errors.New("config reload not supported for the settings of a store")
 	errDirChanges   = errors.New("config reload not supported for the directory of the catalogue of stores")
 )
 
-// Prepare implements config.Owner: it opens stores that are new. A store whose settings
-// changed is refused; which store has which role, and which stores there are, may change.
+// Prepare implements config.Owner. It opens the new stores. A reload may add and remove stores and reassign roles, but
+// must not change a store's settings.
 func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	plan, err := NewPlan(next, s.drivers)
 	if err != nil {
 		return nil, err
 	}
-	change := &change{stores: s, plan: plan, fresh: make(map[string]*opened), held: make(map[string][]placed)}
+	change := &change{
+		stores: s, plan: plan, opened: make(map[string]*managedStore), logs: make(map[string][]labeledLog),
+	}
 	if s.catalogue != nil && len(plan.Stores) > 0 && plan.dir != s.plan.dir {
 		return nil, errDirChanges
 	}
@@ -71,7 +73,7 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 		err = change.keepImplicit(cmp.Or(change.catalogue, s.catalogue))
 	}
 	if err == nil {
-		err = change.add(ctx)
+		err = change.openNew(ctx)
 	}
 	if err != nil {
 		change.Abort()
@@ -80,13 +82,13 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 	return change, nil
 }
 
-// change is a set of stores that is ready.
+// change is a prepared configuration, whose new stores are open but not yet in use.
 type change struct {
 	stores    *Stores
 	plan      *Plan
-	fresh     map[string]*opened
-	held      map[string][]placed // in the fresh ones
-	catalogue *Catalogue          // nil: the one there is
+	opened    map[string]*managedStore // the stores that this change has opened
+	logs      map[string][]labeledLog  // the logs in those stores
+	catalogue *Catalogue               // set only if this change has opened the catalogue
 	committed atomic.Bool
 }
 
@@ -98,14 +100,14 @@ func (c *change) limit() int64 {
 	return c.plan.limit
 }
 
-// add opens the stores that are new, and finds out what they hold.
-func (c *change) add(ctx context.Context) error {
+// openNew opens the stores that are not open yet, and lists their logs.
+func (c *change) openNew(ctx context.Context) error {
 	ctx = storelimit.With(ctx, c.limit)
 	for _, planned := range c.plan.Stores {
-		held := c.stores.open[planned.Name]
+		managed := c.stores.open[planned.Name]
 		switch {
-		case held == nil && planned.shared:
-		case held == nil:
+		case managed == nil && planned.shared:
+		case managed == nil:
 			catalogue := cmp.Or(c.catalogue, c.stores.catalogue)
 			fresh, logs, err := planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
 			if c.plan.clustered && planned.unopenable(err) {
@@ -114,33 +116,34 @@ func (c *change) add(ctx context.Context) error {
 				}
 				fresh, logs, err = planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
 			}
-			if planned.locked(err) {
-				c.stores.log.Warn("The store is offline until its key is configured; its data is unchanged", "store", planned.Name, "error", err)
+			if planned.lacksKey(err) {
+				c.stores.log.Warn("The store is offline until its key is configured; its data is unchanged",
+					"store", planned.Name, "error", err)
 				continue
 			}
 			if err != nil {
 				return err
 			}
-			c.fresh[planned.Name] = &opened{planned: planned, store: fresh}
+			c.opened[planned.Name] = &managedStore{planned: planned, store: fresh}
 			if err := fresh.Finished(ctx); err != nil {
 				return err
 			}
-			c.held[planned.Name] = logs
-		case !held.planned.same(&planned):
+			c.logs[planned.Name] = logs
+		case !managed.planned.same(&planned):
 			return fmt.Errorf("%v: store %q: %w", planned.Pos, planned.Name, errStoreChanges)
 		}
 	}
 	return nil
 }
 
-// locked reports whether a store that serves without being configured cannot be opened for want of its key. The server
-// does without it then, as if nothing was stored.
-func (p *Planned) locked(err error) bool {
+// lacksKey reports whether err means that the key of a built-in store is missing or wrong. The server then runs without
+// that store.
+func (p *Planned) lacksKey(err error) bool {
 	return p.Pos.IsZero() && (errors.Is(err, ErrSealed) || errors.Is(err, seal.ErrKey))
 }
 
-// openCatalogue opens the catalogue, if it is the first time that something is stored. It comes before the stores: a
-// server that is started twice must not take them away from the first.
+// openCatalogue opens the catalogue when the first store is configured. It runs before any store is opened, so that a
+// server that is started twice cannot take the stores from the first instance.
 func (c *change) openCatalogue() error {
 	if c.stores.catalogue != nil || len(c.plan.Stores) == 0 {
 		return nil
@@ -155,17 +158,17 @@ func (c *change) openCatalogue() error {
 	return nil
 }
 
-// placed is a log as the catalogue knows it.
-type placed struct {
+// labeledLog is a log's ID and label.
+type labeledLog struct {
 	id    storage.LogID
 	label string
 }
 
-// identities lists all logs of a store.
-func (s *Store) identities(ctx context.Context) ([]placed, error) {
-	var all []placed
+// allLogs lists all logs of the store.
+func (s *Store) allLogs(ctx context.Context) ([]labeledLog, error) {
+	var all []labeledLog
 	err := storage.EachLog(ctx, s.inner, func(l *storage.LogInfo) error {
-		all = append(all, placed{l.ID, l.Label})
+		all = append(all, labeledLog{l.ID, l.Label})
 		return nil
 	})
 	if err != nil {
@@ -174,8 +177,8 @@ func (s *Store) identities(ctx context.Context) ([]placed, error) {
 	return all, nil
 }
 
-// learn makes the catalogue say of a store that was opened what it holds.
-func (s *Stores) learn(store *Store, held []placed) error {
+// reconcileCatalogue updates the catalogue to match the logs of a store that was just opened.
+func (s *Stores) reconcileCatalogue(store *Store, held []labeledLog) error {
 	name := store.name
 	known := make(map[storage.LogID]bool)
 	for _, id := range s.catalogue.In(name) {
@@ -183,8 +186,9 @@ func (s *Stores) learn(store *Store, held []placed) error {
 	}
 	for _, l := range held {
 		delete(known, l.id)
-		where, placed := s.catalogue.Where(l.id)
-		if adopted := where == Implicit && name == s.plan.adopter; placed && where != name && !adopted {
+		where, listed := s.catalogue.Where(l.id)
+		adopted := where == Implicit && name == s.plan.adopter
+		if listed && where != name && !adopted {
 			s.log.Warn("A log exists in two stores", "log", l.id, "used", where, "left", name)
 			continue
 		}
@@ -192,7 +196,7 @@ func (s *Stores) learn(store *Store, held []placed) error {
 			return err
 		}
 	}
-	for id := range known { // placed, and never created
+	for id := range known { // listed, but not in the store
 		if err := s.catalogue.Forget(id); err != nil {
 			return err
 		}
@@ -213,16 +217,16 @@ func (c *change) Commit() {
 	if c.catalogue != nil {
 		s.catalogue = c.catalogue
 	}
-	var gone []*opened
-	for name, held := range s.open {
+	var gone []*managedStore
+	for name, managed := range s.open {
 		if c.plan.find(name) == nil {
-			gone = append(gone, held)
+			gone = append(gone, managed)
 			delete(s.open, name)
 		}
 	}
-	for name, held := range c.fresh {
-		held.scrub = startScrubber(held.store, held.planned.Scrub)
-		s.open[name] = held
+	for name, managed := range c.opened {
+		managed.scrub = startScrubber(managed.store, managed.planned.Scrub)
+		s.open[name] = managed
 	}
 	volatile := s.open[c.plan.Of(Default)]
 	if volatile != nil && (volatile.store.persistent() || c.plan.Of(Default) == s.plan.Of(Default)) {
@@ -237,9 +241,9 @@ func (c *change) Commit() {
 		s.catalogue = nil
 	}
 	s.mu.Unlock()
-	for name, held := range c.fresh {
-		s.announce(held)
-		if err := s.learn(held.store, c.held[name]); err != nil {
+	for name, managed := range c.opened {
+		s.logOpened(managed)
+		if err := s.reconcileCatalogue(managed.store, c.logs[name]); err != nil {
 			s.log.Error("The catalogue of logs could not be written", "error", err)
 		}
 	}
@@ -248,20 +252,20 @@ func (c *change) Commit() {
 			s.forgetShared(name)
 		}
 	}
-	c.held = nil // the stores keep c for its limit
+	c.logs = nil // the stores keep c for its limit
 	if volatile != nil {
 		s.log.Warn("The default store is volatile: new streams with file storage are lost at the next restart",
 			"store", volatile.planned.Name)
 	}
-	for _, held := range gone {
-		s.retire(context.Background(), held)
-		if held.planned.shared {
-			s.forgetShared(held.planned.Name)
+	for _, managed := range gone {
+		s.closeAndRecord(context.Background(), managed)
+		if managed.planned.shared {
+			s.forgetShared(managed.planned.Name)
 		}
-		s.log.Info("Storage closed", "store", held.planned.Name)
+		s.log.Info("Storage closed", "store", managed.planned.Name)
 	}
 	if idle != nil {
-		s.shutCatalogue(idle)
+		s.closeCatalogue(idle)
 	}
 	for name, logs := range s.Missing() {
 		log := s.log.With("store", name, "logs", logs)
@@ -274,48 +278,49 @@ func (c *change) Commit() {
 	s.reportImplicit()
 }
 
-// announce tells of a store that was opened.
-func (s *Stores) announce(held *opened) {
-	status := held.store.Status()
-	s.log.Info("Storage opened", "store", status.Name, "driver", status.Driver, "survives", status.Class.String(), "sealed", status.Sealed)
+// logOpened logs that a store was opened.
+func (s *Stores) logOpened(managed *managedStore) {
+	status := managed.store.Status()
+	s.log.Info("Storage opened", "store", status.Name, "driver", status.Driver,
+		"survives", status.Class.String(), "sealed", status.Sealed)
 }
 
 // Abort implements config.Change.
 func (c *change) Abort() {
-	for _, held := range c.fresh {
-		c.stores.shut(context.Background(), held)
+	for _, managed := range c.opened {
+		c.stores.closeStore(context.Background(), managed)
 	}
 	if c.catalogue != nil {
-		_ = c.catalogue.Close() // nothing waits in it
+		_ = c.catalogue.Close() // it has no unsynced writes that matter
 	}
 }
 
-// shut closes a store, and reports whether that went well.
-func (s *Stores) shut(ctx context.Context, held *opened) bool {
-	if held.scrub != nil {
-		held.scrub.stop()
+// closeStore closes a store, and reports whether that succeeded.
+func (s *Stores) closeStore(ctx context.Context, managed *managedStore) bool {
+	if managed.scrub != nil {
+		managed.scrub.stop()
 	}
-	_, err := held.store.Close(ctx)
+	_, err := managed.store.Close(ctx)
 	if err != nil {
-		s.log.Error("Storage was not closed properly", "store", held.planned.Name, "error", err)
+		s.log.Error("Storage was not closed properly", "store", managed.planned.Name, "error", err)
 	}
 	return err == nil
 }
 
-// retire closes a store that was in use, and leaves the catalogue with what it holds from then on.
-func (s *Stores) retire(ctx context.Context, held *opened) {
-	if held.planned.shared {
-		s.shut(ctx, held)
+// closeAndRecord closes a store that was in use, and updates the catalogue with the logs that remain in it.
+func (s *Stores) closeAndRecord(ctx context.Context, managed *managedStore) {
+	if managed.planned.shared {
+		s.closeStore(ctx, managed)
 		return
 	}
-	store, catalogue := held.store, held.store.catalogue
-	var logs []placed
+	store, catalogue := managed.store, managed.store.catalogue
+	var logs []labeledLog
 	err := store.Status().Cause
 	if store.persistent() && err == nil {
-		logs, err = store.identities(ctx)
+		logs, err = store.allLogs(ctx)
 	}
-	if closed := s.shut(ctx, held); store.persistent() && (err != nil || !closed) {
-		return // the next start finds out
+	if closed := s.closeStore(ctx, managed); store.persistent() && (err != nil || !closed) {
+		return // the next start reconciles the catalogue
 	}
 	err = catalogue.confirm(store.name, logs)
 	for id, p := range catalogue.entries() {
@@ -328,17 +333,17 @@ func (s *Stores) retire(ctx context.Context, held *opened) {
 	}
 }
 
-// Store returns the store of a name, or nil.
+// Store returns the open store with the given name, or nil.
 func (s *Stores) Store(name string) *Store {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if held := s.open[name]; held != nil {
-		return held.store
+	if managed := s.open[name]; managed != nil {
+		return managed.store
 	}
 	return nil
 }
 
-// Locked tells whether the server does without a store for want of its key.
+// Locked reports whether the server runs without a store because its key is missing or wrong.
 func (s *Stores) Locked(name string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -346,33 +351,33 @@ func (s *Stores) Locked(name string) bool {
 	return s.open[name] == nil && planned != nil && !planned.shared
 }
 
-// Of returns the store that has a role, or nil if nothing is stored.
+// Of returns the store that has a role, or nil if it is not open.
 func (s *Stores) Of(r Role) *Store {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if held := s.open[s.plan.Of(r)]; held != nil {
-		return held.store
+	if managed := s.open[s.plan.Of(r)]; managed != nil {
+		return managed.store
 	}
 	return nil
 }
 
-// Catalogue says where logs lie; nil if nothing is stored.
+// Catalogue returns the catalogue, or nil if there are no stores.
 func (s *Stores) Catalogue() *Catalogue {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.catalogue
 }
 
-// Statuses tells how the stores are, by name.
+// Statuses returns the status of every open store, sorted by name.
 func (s *Stores) Statuses() []Status {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var all []Status
-	for _, held := range s.open {
-		status := held.store.Status()
+	for _, managed := range s.open {
+		status := managed.store.Status()
 		status.Roles = s.rolesOf(status.Name)
-		if held.scrub != nil {
-			status.Scrub = held.scrub.progress()
+		if managed.scrub != nil {
+			status.Scrub = managed.scrub.progress()
 		}
 		if s.catalogue != nil {
 			status.Logs = len(s.catalogue.In(status.Name))
@@ -383,7 +388,7 @@ func (s *Stores) Statuses() []Status {
 	return all
 }
 
-// rolesOf lists what a store is used for.
+// rolesOf returns the roles of a store.
 func (s *Stores) rolesOf(name string) []Role {
 	var all []Role
 	for _, r := range Roles() {
@@ -394,7 +399,7 @@ func (s *Stores) rolesOf(name string) []Role {
 	return all
 }
 
-// Missing counts the logs that lie in stores which the configuration does not name.
+// Missing returns, by store name, the number of catalogued logs in stores that are not open.
 func (s *Stores) Missing() map[string]int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -412,19 +417,19 @@ func (s *Stores) Missing() map[string]int {
 func (s *Stores) Close(ctx context.Context) {
 	s.mu.Lock()
 	all := s.open
-	s.open = make(map[string]*opened)
+	s.open = make(map[string]*managedStore)
 	catalogue := s.catalogue
 	s.catalogue = nil
 	s.mu.Unlock()
-	for _, held := range all {
-		s.retire(ctx, held)
+	for _, managed := range all {
+		s.closeAndRecord(ctx, managed)
 	}
 	if catalogue != nil {
-		s.shutCatalogue(catalogue)
+		s.closeCatalogue(catalogue)
 	}
 }
 
-func (s *Stores) shutCatalogue(c *Catalogue) {
+func (s *Stores) closeCatalogue(c *Catalogue) {
 	if err := c.Close(); err != nil {
 		s.log.Error("The catalogue of logs was not closed properly", "error", err)
 	}

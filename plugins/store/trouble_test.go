@@ -23,7 +23,7 @@ func (u *user) until(s *Store, holds func() bool) {
 	}
 }
 
-// The last of the batches that failed may do so when the recoverer waits for it already.
+// The last of the batches that failed may do so when recoveryLoop waits for it already.
 func TestRecovererHearsOfTheLastFailure(t *testing.T) {
 	d := newDisk()
 	s := openFake(t, d, Options{})
@@ -34,8 +34,8 @@ func TestRecovererHearsOfTheLastFailure(t *testing.T) {
 	u.must(appends(1, "one"))
 	u.must(appends(2, "two"))
 	d.release(1)
-	for range 100 { // until the recoverer has nothing else to do
-		for len(s.recover) > 0 {
+	for range 100 { // until recoveryLoop has nothing else to do
+		for len(s.recoverySignal) > 0 {
 			runtime.Gosched()
 		}
 		runtime.Gosched()
@@ -60,9 +60,9 @@ func TestFenceIsNotForgotten(t *testing.T) {
 	before := d.reopened
 	u.must(appends(1, "one"))
 	u.must(appends(2, "two"))
-	s.handing.Lock() // the recoverer comes when both have failed
+	s.submitMu.Lock() // recoveryLoop comes when both have failed
 	d.release(2)
-	s.handing.Unlock()
+	s.submitMu.Unlock()
 	if err := u.answered(3); !errors.Is(err, storage.ErrFenced) {
 		t.Errorf("the batch: %v", err)
 	}
@@ -346,16 +346,16 @@ func TestBusyWithoutReason(t *testing.T) {
 
 // A queue hands out what was put in, in its order, whatever is taken out meanwhile.
 func TestFlights(t *testing.T) {
-	var q flights
+	var q batchQueue
 	var next, first uint64
 	for round := range 2000 {
 		for range round % 5 {
 			next++
-			q.push(&flight{number: next})
+			q.push(&pendingBatch{number: next})
 		}
 		for range round % 7 / 2 {
 			if q.len() > 0 {
-				q.pop()
+				q.popFront()
 				first++
 			}
 		}
@@ -364,10 +364,10 @@ func TestFlights(t *testing.T) {
 				t.Fatalf("round %d: number %d at %d, the first is %d", round, f.number, i, first+1)
 			}
 			if i < q.len()/2 {
-				f.at = position{1, f.number}
+				f.pos = position{1, f.number}
 			}
 		}
-		if f := q.next(); q.len() > 0 && (f == nil || f.at != position{} || !slices.Contains(q.all(), f)) {
+		if f := q.next(); q.len() > 0 && (f == nil || f.pos != position{} || !slices.Contains(q.all(), f)) {
 			t.Fatalf("round %d: %s waits next", round, fmt.Sprint(f))
 		}
 	}

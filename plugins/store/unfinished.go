@@ -8,15 +8,16 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ErrUnfinished: a store holds a part of what was to be written into it.
+// ErrUnfinished means that a store holds only part of a restore or an import.
 var ErrUnfinished = errors.New("`trellis store restore` or `import` was interrupted: run it again")
 
 const unfinishedPrefix = "trellis.unfinished/"
 
-// UnfinishedKey is the key of a document that a store has while a log is being restored or imported.
+// UnfinishedKey returns the key of the marker document that exists while a log is being restored or imported.
 func UnfinishedKey(log storage.LogID) []byte { return []byte(unfinishedPrefix + log.String()) }
 
-// Finished fails with ErrUnfinished if the store must be neither served nor copied. Damage is left to those who need the documents.
+// Finished fails with ErrUnfinished if the store must be neither served nor copied. It ignores damaged documents, which
+// are reported to the code that reads them.
 func (s *Store) Finished(ctx context.Context) error {
 	marks, err := s.documents(ctx, s.inner, []byte(unfinishedPrefix), []byte(unfinishedPrefix+"\xff"), 1)
 	var damage *storage.DamageError

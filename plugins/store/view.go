@@ -11,49 +11,50 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// view is what a driver's store held at one moment, as it held it: sealed if it is sealed.
+// view is the contents of a driver's store at one point in time, still sealed if the store is sealed.
 //
-// Records are read from the driver as long as they are there. Before a batch that removes some is handed over, they are kept in
-// the spill, with those that follow, as the next removal will mostly be of these. A page of the driver is right if nothing of its
-// range was kept before it was read: then no removal of it can have been on its way.
+// Records are read from the driver while it has them. Before a batch that removes records is submitted, they are copied
+// to the spill file, together with the records that follow, which are likely to be removed next. A page from the driver
+// is valid if none of its range had been spilled when the read ended, because no removal of it can then have been in
+// flight.
 type view struct {
 	inner storage.Store
 	spill *spill
-	// Filled by capture, and fixed from then on.
+	// Set by capture, and constant afterwards.
 	infos     []storage.LogInfo
-	logs      map[storage.LogID]*frozen
-	documents []documents
+	logs      map[storage.LogID]*viewLog
+	documents []documentPage
 
-	mu     sync.Mutex // guards what follows, and the logs
-	broken error      // why something could not be kept
+	mu  sync.Mutex // guards err and the values of logs
+	err error      // set if spilling has failed
 }
 
-// frozen is a log of a view.
-type frozen struct {
-	id    storage.LogID
-	first uint64
-	last  uint64
-	next  uint64  // what is below has been read
-	kept  []piece // by rising sequence, without overlap
+// viewLog is a log of a view.
+type viewLog struct {
+	id      storage.LogID
+	first   uint64
+	last    uint64
+	next    uint64         // records below this sequence have been read
+	spilled []spilledRange // in ascending order, without overlap
 }
 
-// piece is a range of a log, all of whose records are in the spill.
-type piece struct {
+// spilledRange is a range of a log whose records are all in the spill file.
+type spilledRange struct {
 	storage.Range
-	at place
+	at extent
 }
 
-// documents are some that follow each other, in the spill.
-type documents struct {
-	first []byte // key
-	at    place
+// documentPage is a run of consecutive documents in the spill file.
+type documentPage struct {
+	first []byte // key of the first document
+	at    extent
 }
 
-// keptBytes is how much is kept at a time.
-const keptBytes = 1 << 20
+// spillChunkBytes is how much is spilled at a time.
+const spillChunkBytes = 1 << 20
 
-// errReadBefore is a query for what a view has let go.
-var errReadBefore = fmt.Errorf("%w: a snapshot can be read only once, in order", storage.ErrMalformed)
+// errReadOrder is returned for a query that does not continue forwards.
+var errReadOrder = fmt.Errorf("%w: a snapshot can be read only once, in order", storage.ErrMalformed)
 
 func newView(inner storage.Store) (*view, error) {
 	spill, err := newSpill()
@@ -65,14 +66,14 @@ func newView(inner storage.Store) (*view, error) {
 
 func (v *view) close() { v.spill.close() }
 
-// capture lists the logs and keeps the documents.
+// capture lists the logs and spills all documents.
 func (v *view) capture(ctx context.Context) error {
 	v.infos = nil
 	v.documents = nil
-	v.logs = make(map[storage.LogID]*frozen)
+	v.logs = make(map[storage.LogID]*viewLog)
 	err := storage.EachLog(ctx, v.inner, func(l *storage.LogInfo) error {
 		v.infos = append(v.infos, *l)
-		v.logs[l.ID] = &frozen{id: l.ID, first: l.First, last: l.Last}
+		v.logs[l.ID] = &viewLog{id: l.ID, first: l.First, last: l.Last}
 		return nil
 	})
 	if err != nil {
@@ -84,8 +85,8 @@ func (v *view) capture(ctx context.Context) error {
 		if len(page) == 0 {
 			return nil
 		}
-		at, err := v.spill.documents(page)
-		v.documents = append(v.documents, documents{page[0].Key, at})
+		at, err := v.spill.writeDocuments(page)
+		v.documents = append(v.documents, documentPage{page[0].Key, at})
 		page = nil
 		size = 0
 		return err
@@ -93,7 +94,7 @@ func (v *view) capture(ctx context.Context) error {
 	err = storage.EachDocument(ctx, v.inner, func(d *storage.Document) error {
 		page = append(page, *d)
 		size += len(d.Key) + len(d.Value)
-		if size < keptBytes {
+		if size < spillChunkBytes {
 			return nil
 		}
 		return write()
@@ -107,101 +108,101 @@ func (v *view) capture(ctx context.Context) error {
 	return nil
 }
 
-// missing lists what operations would remove and the view still needs.
-func (v *view) missing(ops []storage.Op) []missing {
+// unspilled returns the ranges that ops would remove and the view still needs.
+func (v *view) unspilled(ops []storage.Op) []unspilledRange {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var all []missing
+	var all []unspilledRange
 	for i := range ops {
 		op := &ops[i]
 		log := v.logs[op.Log]
-		if log == nil || v.broken != nil {
+		if log == nil || v.err != nil {
 			continue
 		}
 		switch op.Kind {
 		case storage.Drop:
-			all = v.lacks(all, log, storage.Range{First: log.first, Last: log.last})
+			all = v.appendUnspilled(all, log, storage.Range{First: log.first, Last: log.last})
 		case storage.TruncateBefore:
 			if op.Seq > 0 {
-				all = v.lacks(all, log, storage.Range{First: log.first, Last: min(op.Seq-1, log.last)})
+				all = v.appendUnspilled(all, log, storage.Range{First: log.first, Last: min(op.Seq-1, log.last)})
 			}
 		case storage.TruncateAfter:
 			if op.Seq < log.last {
-				all = v.lacks(all, log, storage.Range{First: op.Seq + 1, Last: log.last})
+				all = v.appendUnspilled(all, log, storage.Range{First: op.Seq + 1, Last: log.last})
 			}
 		case storage.Remove:
 			for _, r := range op.Ranges {
-				all = v.lacks(all, log, storage.Range{First: r.First, Last: min(r.Last, log.last)})
+				all = v.appendUnspilled(all, log, storage.Range{First: r.First, Last: min(r.Last, log.last)})
 			}
 		}
 	}
 	return all
 }
 
-// lacks adds what of a range has neither been read nor been kept.
-func (v *view) lacks(all []missing, log *frozen, r storage.Range) []missing {
+// appendUnspilled appends the parts of r that have been neither read nor spilled.
+func (v *view) appendUnspilled(all []unspilledRange, log *viewLog, r storage.Range) []unspilledRange {
 	r.First = max(r.First, log.first, log.next)
 	for r.First <= r.Last {
-		p := log.from(r.First)
+		p := log.spilledFrom(r.First)
 		if p == nil || p.First > r.Last {
-			return append(all, missing{v, log, r})
+			return append(all, unspilledRange{v, log, r})
 		}
 		if p.First > r.First {
-			all = append(all, missing{v, log, storage.Range{First: r.First, Last: p.First - 1}})
+			all = append(all, unspilledRange{v, log, storage.Range{First: r.First, Last: p.First - 1}})
 		}
 		r.First = p.Last + 1
 	}
 	return all
 }
 
-// from is the first piece that holds the sequence or lies above it, or nil.
-func (l *frozen) from(seq uint64) *piece {
-	i := sort.Search(len(l.kept), func(i int) bool { return l.kept[i].Last >= seq })
-	if i == len(l.kept) {
+// spilledFrom returns the first spilled range that contains seq or is above it, or nil.
+func (l *viewLog) spilledFrom(seq uint64) *spilledRange {
+	i := sort.Search(len(l.spilled), func(i int) bool { return l.spilled[i].Last >= seq })
+	if i == len(l.spilled) {
 		return nil
 	}
-	return &l.kept[i]
+	return &l.spilled[i]
 }
 
-// keep reads a range, and as much behind it as is read anyway, into the spill. One call is made at a time. What cannot be kept breaks
-// the view, but holds nobody up.
-func (v *view) keep(ctx context.Context, log *frozen, r storage.Range) {
+// spillRange copies a range to the spill file, along with the following records that the same reads return. Calls must
+// not overlap. A failure invalidates the view, and does not block writers.
+func (v *view) spillRange(ctx context.Context, log *viewLog, r storage.Range) {
 	var f storage.Frame
 	for from := r.First; from <= r.Last; {
-		q := storage.Query{Log: log.id, From: from, To: log.last, Fields: storage.AllFields, MaxBytes: keptBytes}
+		q := storage.Query{Log: log.id, From: from, To: log.last, Fields: storage.AllFields, MaxBytes: spillChunkBytes}
 		v.mu.Lock()
-		next := log.from(from)
+		next := log.spilledFrom(from)
 		v.mu.Unlock()
 		switch {
 		case next == nil:
-		case next.First <= from: // read with what lies before it
+		case next.First <= from: // already spilled with earlier records
 			from = next.Last + 1
 			continue
 		default:
 			q.To = next.First - 1
 		}
 		err := v.inner.Read(ctx, &q, &f)
-		p := piece{Range: storage.Range{First: from, Last: q.To}}
+		p := spilledRange{Range: storage.Range{First: from, Last: q.To}}
 		if err == nil {
 			if f.More {
 				p.Last = f.Next - 1
 			}
-			p.at, err = v.spill.records(f.Records)
+			p.at, err = v.spill.writeRecords(f.Records)
 		}
 		v.mu.Lock()
 		if err != nil {
-			v.broken = fmt.Errorf("the snapshot is incomplete: %w", err)
+			v.err = fmt.Errorf("the snapshot is incomplete: %w", err)
 			v.mu.Unlock()
 			return
 		}
-		i := sort.Search(len(log.kept), func(i int) bool { return log.kept[i].First > p.First })
-		log.kept = slices.Insert(log.kept, i, p)
+		i := sort.Search(len(log.spilled), func(i int) bool { return log.spilled[i].First > p.First })
+		log.spilled = slices.Insert(log.spilled, i, p)
 		v.mu.Unlock()
 		from = p.Last + 1
 	}
 }
 
-// Read reads a page.
+// Read implements storage.Reader.
 func (v *view) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	f.Reset()
 	log := v.logs[q.Log]
@@ -212,41 +213,44 @@ func (v *view) Read(ctx context.Context, q *storage.Query, f *storage.Frame) err
 	if q.To > 0 {
 		r.Last = min(r.Last, q.To)
 	}
-	if err := v.enter(log, q, r.First); err != nil {
+	if err := v.beginRead(log, q, r.First); err != nil {
 		return err
 	}
 	for r.First <= r.Last {
-		over, err := v.page(ctx, log, q, &r, f)
-		if over || err != nil {
+		filled, err := v.readPage(ctx, log, q, &r, f)
+		if filled || err != nil {
 			return err
 		}
 	}
-	v.passed(log, r.First)
+	v.markRead(log, r.First)
 	return nil
 }
 
-// enter checks that a query is for what is still there.
-func (v *view) enter(log *frozen, q *storage.Query, first uint64) error {
+// beginRead checks that a query continues forwards, and advances the log's read position.
+func (v *view) beginRead(log *viewLog, q *storage.Query, first uint64) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if q.Reverse || len(q.Seqs) > 0 || first < log.next {
-		return errReadBefore
+		return errReadOrder
 	}
 	log.next = first
-	return v.broken
+	return v.err
 }
 
-// passed notes that what is below has been read.
-func (v *view) passed(log *frozen, next uint64) {
+// markRead records that the sequences below next have been read.
+func (v *view) markRead(log *viewLog, next uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	log.next = max(log.next, next)
 }
 
-// page reads from r.First on, out of one piece or between two, and raises r.First. It tells whether it has filled the page.
-func (v *view) page(ctx context.Context, log *frozen, q *storage.Query, r *storage.Range, f *storage.Frame) (over bool, err error) {
+// readPage reads from r.First, either within one spilled range or from the driver up to the next one, and advances
+// r.First. It reports whether it has put records into f.
+func (v *view) readPage(
+	ctx context.Context, log *viewLog, q *storage.Query, r *storage.Range, f *storage.Frame,
+) (filled bool, err error) {
 	v.mu.Lock()
-	p := log.from(r.First)
+	p := log.spilledFrom(r.First)
 	v.mu.Unlock()
 	end := r.Last
 	if p != nil && p.First <= r.First {
@@ -261,9 +265,9 @@ func (v *view) page(ctx context.Context, log *frozen, q *storage.Query, r *stora
 		live.To = end
 		err = v.inner.Read(ctx, &live, f)
 		v.mu.Lock()
-		p = log.from(r.First)
+		p = log.spilledFrom(r.First)
 		v.mu.Unlock()
-		if p != nil && p.First <= end { // somebody was removing what was being read
+		if p != nil && p.First <= end { // a batch may have removed records during the read
 			if p.First == r.First {
 				f.Reset()
 				return false, nil
@@ -292,18 +296,18 @@ func (v *view) page(ctx context.Context, log *frozen, q *storage.Query, r *stora
 	f.More = r.First <= r.Last
 	f.Next = r.First
 	if !f.More {
-		v.passed(log, r.First)
+		v.markRead(log, r.First)
 	}
 	return true, nil
 }
 
-// Logs lists logs.
+// Logs implements storage.Reader.
 func (v *view) Logs(_ context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
 	i := sort.Search(len(v.infos), func(i int) bool { return bytes.Compare(v.infos[i].ID[:], from[:]) >= 0 })
 	return slices.Clone(v.infos[i : i+min(n, len(v.infos)-i)]), nil
 }
 
-// Documents lists documents.
+// Documents implements storage.Reader.
 func (v *view) Documents(_ context.Context, from, to []byte, n int) ([]storage.Document, error) {
 	i := sort.Search(len(v.documents), func(i int) bool { return bytes.Compare(v.documents[i].first, from) > 0 })
 	var all []storage.Document

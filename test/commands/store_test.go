@@ -360,10 +360,10 @@ func TestStoreRefusals(t *testing.T) {
 	}{
 		{[]string{"restore", "--from", "changed.backup", "--store", "archive"}, fails, "changed.backup: the backup is damaged: wrong checksum"},
 		{[]string{"restore", "--from", "short.backup", "--store", "archive"}, fails, "short.backup: the backup is damaged: it is cut short"},
-		{[]string{"restore", "--from", "orders.jsonl", "--store", "archive"}, fails, "the backup is damaged: it does not begin as one"},
+		{[]string{"restore", "--from", "orders.jsonl", "--store", "archive"}, fails, "the backup is damaged: it has no backup header"},
 		{[]string{"restore", "--from", "gone.backup"}, fails, "gone.backup"},
 		{[]string{"repair", "--from", "gone.backup", "--store", "nowhere"}, fails, `there is no store "nowhere"`},
-		{[]string{"import", "--from", "lines.jsonl", "--store", "archive"}, fails, "lines.jsonl: not a JSON lines export: line 3: record 1 after 2, of 9"},
+		{[]string{"import", "--from", "lines.jsonl", "--store", "archive"}, fails, "lines.jsonl: not a JSON lines export: line 3: sequence 1 must be above 2 and at most 9"},
 		{[]string{"import", "--from", "good.backup", "--store", "archive"}, fails, "good.backup: not a JSON lines export: line 1"},
 		{[]string{"import", "--from", "gone.jsonl"}, fails, "gone.jsonl"},
 		{[]string{"backup", "--out", "good.backup"}, misused, "good.backup exists already"},

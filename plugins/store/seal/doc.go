@@ -1,7 +1,7 @@
-// Package seal encrypts what a store keeps, above any driver: a driver sees of a record its
-// log, sequence, time and size, and of a document its revision and size.
+// Package seal encrypts a store's data above the driver. The driver sees only the log, sequence, time and size of a
+// record, and the revision and size of a document.
 //
-// A store has secrets of its own, random, kept in one document (the envelope) that the configured
-// [Master] key opens. All other keys are derived from these. To rotate the master key is to write the
-// envelope anew; what is stored from then on has a new secret, what was stored stays readable.
+// Each store has its own random secrets. They are kept in one document, the envelope, which is encrypted with the
+// configured [Master] key. All other keys are derived from the secrets. Rotating the master key rewrites the envelope
+// and adds a secret for new data; existing data stays readable.
 package seal

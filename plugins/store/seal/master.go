@@ -13,16 +13,16 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// Cipher is how records and documents are encrypted.
+// Cipher is an encryption algorithm for records and documents.
 type Cipher uint8
 
-// The ciphers. Each is also written into what it sealed, so that a store may hold both.
+// The ciphers. Each sealed value names its cipher, so a store may hold both.
 const (
 	AES    Cipher = 1 // AES-256-GCM
 	ChaCha Cipher = 2 // ChaCha20-Poly1305
 )
 
-// ParseCipher knows the names of the configuration: "aes" and "chachapoly", "chacha".
+// ParseCipher parses a cipher's name in the configuration: "aes", "chachapoly" or "chacha".
 func ParseCipher(name string) (Cipher, error) {
 	switch name {
 	case "aes":
@@ -34,7 +34,7 @@ func ParseCipher(name string) (Cipher, error) {
 	}
 }
 
-// aead makes the cipher for a key of 32 bytes.
+// aead returns the cipher's AEAD for a 32-byte key.
 func (c Cipher) aead(key []byte) (cipher.AEAD, error) {
 	switch c {
 	case AES:
@@ -50,11 +50,11 @@ func (c Cipher) aead(key []byte) (cipher.AEAD, error) {
 	}
 }
 
-// Errors of opening.
+// Errors of decryption.
 var (
-	// ErrKey: none of the configured keys opens the store's envelope.
+	// ErrKey means that none of the configured keys decrypts the store's envelope.
 	ErrKey = errors.New("the store is sealed with another key")
-	// ErrForged: what is stored was not sealed by this store.
+	// ErrForged means that stored data was altered, or was not sealed by this store.
 	ErrForged = errors.New("decryption failed: the sealed data was altered")
 )
 
@@ -62,7 +62,7 @@ var (
 type Master struct {
 	Key      []byte   // any length
 	Previous [][]byte // earlier keys: needed until the store has been opened once with Key
-	Cipher   Cipher   // for what is written from now on
+	Cipher   Cipher   // for new data
 }
 
 const (
@@ -70,7 +70,7 @@ const (
 	envelopeVersion = 1
 )
 
-// envelope is the plain content: a version, then a secret per generation, the oldest first.
+// envelope is the decrypted envelope: a version byte, then one secret per generation, oldest first.
 type envelope []byte
 
 func (e envelope) generations() int { return (len(e) - 1) / secretSize }
@@ -79,18 +79,18 @@ func (e envelope) valid() bool {
 	return len(e) > secretSize && (len(e)-1)%secretSize == 0 && e[0] == envelopeVersion && e.generations() <= 0xffff
 }
 
-// grown is the envelope with another secret.
-func (e envelope) grown() envelope {
+// withNewSecret returns a copy of the envelope with one more generation.
+func (e envelope) withNewSecret() envelope {
 	secret := make([]byte, secretSize)
 	rand.Read(secret) // never fails
 	return append(e[:len(e):len(e)], secret...)
 }
 
-// Open makes the sealer of a store out of its envelope; nil begins a new store. If the
-// envelope has to be stored again, before anything is sealed, it is returned.
+// Open decrypts a store's envelope and returns its Sealer. A nil envelope starts a new store. If Open also returns an
+// envelope, the caller must store it before sealing anything.
 func (m *Master) Open(sealed []byte) (*Sealer, []byte, error) {
 	if sealed == nil {
-		fresh := envelope{envelopeVersion}.grown()
+		fresh := envelope{envelopeVersion}.withNewSecret()
 		rewritten, err := m.wrap(fresh)
 		return newSealer(fresh, m.Cipher), rewritten, err
 	}
@@ -101,7 +101,7 @@ func (m *Master) Open(sealed []byte) (*Sealer, []byte, error) {
 	for _, key := range m.Previous {
 		plain, err = unwrap(key, sealed)
 		if err == nil {
-			grown := plain.grown()
+			grown := plain.withNewSecret()
 			rewritten, err := m.wrap(grown)
 			return newSealer(grown, m.Cipher), rewritten, err
 		}
@@ -109,11 +109,11 @@ func (m *Master) Open(sealed []byte) (*Sealer, []byte, error) {
 	return nil, nil, ErrKey
 }
 
-// wrap encrypts an envelope: cipher, salt, nonce, ciphertext.
+// wrap encrypts an envelope. The result is the cipher byte, salt, nonce and ciphertext.
 func (m *Master) wrap(e envelope) ([]byte, error) {
 	salt := make([]byte, secretSize)
 	rand.Read(salt)
-	aead, err := wrapping(m.Key, salt, m.Cipher)
+	aead, err := envelopeAEAD(m.Key, salt, m.Cipher)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func unwrap(key, sealed []byte) (envelope, error) {
 	if len(sealed) < 1+secretSize {
 		return nil, ErrForged
 	}
-	aead, err := wrapping(key, sealed[1:1+secretSize], Cipher(sealed[0]))
+	aead, err := envelopeAEAD(key, sealed[1:1+secretSize], Cipher(sealed[0]))
 	if err != nil {
 		return nil, err
 	}
@@ -146,8 +146,8 @@ func unwrap(key, sealed []byte) (envelope, error) {
 	return plain, nil
 }
 
-// wrapping is the cipher of an envelope.
-func wrapping(key, salt []byte, c Cipher) (cipher.AEAD, error) {
+// envelopeAEAD returns the AEAD that encrypts an envelope.
+func envelopeAEAD(key, salt []byte, c Cipher) (cipher.AEAD, error) {
 	derived, err := hkdf.Key(sha256.New, key, salt, "trellis store envelope", secretSize)
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func wrapping(key, salt []byte, c Cipher) (cipher.AEAD, error) {
 	return c.aead(derived)
 }
 
-// derive makes a key out of a secret for one purpose.
+// derive derives a key for one purpose from a secret.
 func derive(secret []byte, purpose string, context []byte, number uint64) ([]byte, error) {
 	salt := binary.LittleEndian.AppendUint64(context[:len(context):len(context)], number)
 	return hkdf.Key(sha256.New, secret, salt, purpose, secretSize)

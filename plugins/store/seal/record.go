@@ -8,97 +8,97 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// partsSize is the size of the lengths of subject and header, which stand before them.
-const partsSize = 8
+// lengthsSize is the size of the subject and header lengths at the start of a record's plaintext.
+const lengthsSize = 8
 
 // RecordOverhead is what sealing adds to a record, in bytes, with every cipher.
-const RecordOverhead = headSize + nonceSize + partsSize + tagSize
+const RecordOverhead = headerSize + nonceSize + lengthsSize + tagSize
 
-// boundSize is the size of what a record's ciphertext is bound to besides its content.
-const boundSize = 32
+// aadSize is the size of a record's additional authenticated data: log ID, sequence and time.
+const aadSize = 32
 
-// bind writes that.
-func bind(dst []byte, log storage.LogID, r *storage.Record) {
+// putRecordAAD writes a record's additional authenticated data to dst.
+func putRecordAAD(dst []byte, log storage.LogID, r *storage.Record) {
 	copy(dst, log[:])
 	binary.LittleEndian.PutUint64(dst[16:], r.Seq)
 	binary.LittleEndian.PutUint64(dst[24:], uint64(r.Time))
 }
 
-// records seals the records of one operation. They share one piece of memory, and are encrypted where they lie in it.
-func (s *Sealer) records(log storage.LogID, records []storage.Record) ([]storage.Record, error) {
+// sealRecords encrypts the records of one operation. The results share one buffer, and are encrypted in place there.
+func (s *Sealer) sealRecords(log storage.LogID, records []storage.Record) ([]storage.Record, error) {
 	size := 0
 	for i := range records {
 		size += records[i].Size() + RecordOverhead
 	}
-	room := make([]byte, size+len(records)*nonceSize+boundSize)
-	nonces, bound := room[size:len(room)-boundSize], room[len(room)-boundSize:]
+	buf := make([]byte, size+len(records)*nonceSize+aadSize)
+	nonces, aad := buf[size:len(buf)-aadSize], buf[len(buf)-aadSize:]
 	rand.Read(nonces) // never fails
 	out := make([]storage.Record, len(records))
-	var name keyName
+	var id keyID
 	var aead cipher.AEAD
 	for i := range records {
 		r := &records[i]
-		if next := s.current().of(log, r.Seq); next != name {
+		if next := s.current().forRecord(log, r.Seq); next != id {
 			var err error
 			aead, err = s.aead(next)
 			if err != nil {
 				return nil, err
 			}
-			name = next
+			id = next
 		}
-		sealed := room[: r.Size()+RecordOverhead : r.Size()+RecordOverhead]
-		room = room[len(sealed):]
-		name.write(sealed)
-		nonce := sealed[headSize:][:nonceSize]
+		sealed := buf[: r.Size()+RecordOverhead : r.Size()+RecordOverhead]
+		buf = buf[len(sealed):]
+		id.putHeader(sealed)
+		nonce := sealed[headerSize:][:nonceSize]
 		copy(nonce, nonces[i*nonceSize:])
-		plain := sealed[headSize+nonceSize:][:partsSize]
+		plain := sealed[headerSize+nonceSize:][:lengthsSize]
 		binary.LittleEndian.PutUint32(plain, uint32(len(r.Subject)))
 		binary.LittleEndian.PutUint32(plain[4:], uint32(len(r.Header)))
 		plain = append(append(append(plain, r.Subject...), r.Header...), r.Payload...)
-		bind(bound, log, r)
-		aead.Seal(plain[:0], nonce, plain, bound)
+		putRecordAAD(aad, log, r)
+		aead.Seal(plain[:0], nonce, plain, aad)
 		out[i] = storage.Record{Seq: r.Seq, Time: r.Time, Payload: sealed}
 		out[i].Sum = storage.RecordSum(&out[i])
 	}
 	return out, nil
 }
 
-// Opener opens the records of one log, one after the other. It is not safe for concurrent use.
+// Opener decrypts the records of one log. It is not safe for concurrent use.
 type Opener struct {
 	sealer *Sealer
 	log    storage.LogID
-	name   keyName
-	aead   cipher.AEAD // of that name
-	bound  [boundSize]byte
+	id     keyID
+	aead   cipher.AEAD // cached for id
+	aad    [aadSize]byte
 }
 
-// Opener is for a page of a log.
+// Opener returns an Opener for a page of a log's records.
 func (s *Sealer) Opener(log storage.LogID) *Opener { return &Opener{sealer: s, log: log} }
 
-// Record opens a record in place, in the memory of its payload. Its sum stays that of what is stored.
+// Record decrypts a record in place, in the memory of its payload. Sum remains that of the sealed record.
 func (o *Opener) Record(r *storage.Record) error {
-	name, err := named(r.Payload)
+	id, err := parseHeader(r.Payload)
 	if err != nil {
 		return err
 	}
-	name = name.of(o.log, r.Seq)
-	if name != o.name || o.aead == nil {
-		o.aead, err = o.sealer.aead(name)
+	id = id.forRecord(o.log, r.Seq)
+	if id != o.id || o.aead == nil {
+		o.aead, err = o.sealer.aead(id)
 		if err != nil {
 			return err
 		}
-		o.name = name
+		o.id = id
 	}
-	bind(o.bound[:], o.log, r)
-	plain, err := open(o.aead, r.Payload, o.bound[:])
+	putRecordAAD(o.aad[:], o.log, r)
+	plain, err := open(o.aead, r.Payload, o.aad[:])
 	if err != nil {
 		return err
 	}
-	if len(plain) < partsSize {
+	if len(plain) < lengthsSize {
 		return ErrForged
 	}
 	subject, header := binary.LittleEndian.Uint32(plain), binary.LittleEndian.Uint32(plain[4:])
-	plain = plain[partsSize:]
+	plain = plain[lengthsSize:]
 	if uint64(subject)+uint64(header) > uint64(len(plain)) {
 		return ErrForged
 	}

@@ -12,22 +12,23 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Sealer seals and opens what one store keeps. It is safe for concurrent use.
+// Sealer encrypts and decrypts the data of one store. It is safe for concurrent use.
 //
-// A sealed value is: cipher (1 byte), generation (2 bytes), nonce, ciphertext with its tag. Bound to it are, for
-// a record, log, sequence and time; for a document, its hashed key and revision.
+// A sealed value consists of the cipher (1 byte), generation (2 bytes), nonce, and ciphertext with its tag. The
+// additional authenticated data is the log, sequence and time of a record, or the hashed key and revision of a
+// document.
 type Sealer struct {
 	secrets envelope
 	cipher  Cipher
-	hash    []byte // key of the hashes of document keys
+	hashKey []byte // HMAC key for document keys
 
 	mu    sync.RWMutex
-	aeads map[keyName]cipher.AEAD
+	aeads map[keyID]cipher.AEAD
 }
 
-// keyName names a derived key. Those of records are of one log and sequencesPerKey sequences, those of documents of
-// one key and as many revisions, so that random nonces of 12 bytes do not meet, whatever is written again.
-type keyName struct {
+// keyID identifies a derived key. One key covers sequencesPerKey sequences of one log, or as many revisions of one
+// document. This keeps random 12-byte nonces from colliding, even if data is written again.
+type keyID struct {
 	generation uint16
 	cipher     Cipher
 	document   bool
@@ -37,104 +38,104 @@ type keyName struct {
 
 const (
 	sequencesPerKey = 1 << 22
-	keptKeys        = 1 << 14 // derived keys kept ready
+	maxCachedKeys   = 1 << 14 // most derived keys in the cache
 )
 
-// of is the name for a record.
-func (n keyName) of(log storage.LogID, seq uint64) keyName {
-	n.log = log
-	n.block = seq / sequencesPerKey
-	return n
+// forRecord returns the key ID for a record.
+func (id keyID) forRecord(log storage.LogID, seq uint64) keyID {
+	id.log = log
+	id.block = seq / sequencesPerKey
+	return id
 }
 
-// ofDocument is the name for a document whose key is hashed.
-func (n keyName) ofDocument(d *storage.Document) keyName {
-	n.document = true
-	n.block = d.Revision / sequencesPerKey
-	copy(n.log[:], d.Key)
-	return n
+// forDocument returns the key ID for a document whose key is already hashed.
+func (id keyID) forDocument(d *storage.Document) keyID {
+	id.document = true
+	id.block = d.Revision / sequencesPerKey
+	copy(id.log[:], d.Key)
+	return id
 }
 
-// Sizes of what a sealed value begins and ends with.
+// Sizes in bytes of the fixed parts of a sealed value.
 const (
-	headSize  = 3
-	nonceSize = 12
-	tagSize   = 16
+	headerSize = 3
+	nonceSize  = 12
+	tagSize    = 16
 )
 
-// write writes the head of a sealed value.
-func (n keyName) write(sealed []byte) {
-	sealed[0] = byte(n.cipher)
-	binary.LittleEndian.PutUint16(sealed[1:], n.generation)
+// putHeader writes the cipher and generation at the start of a sealed value.
+func (id keyID) putHeader(sealed []byte) {
+	sealed[0] = byte(id.cipher)
+	binary.LittleEndian.PutUint16(sealed[1:], id.generation)
 }
 
 func newSealer(secrets envelope, c Cipher) *Sealer {
 	hash := hmac.New(sha256.New, secrets[1:1+secretSize])
 	hash.Write([]byte("trellis document keys"))
-	return &Sealer{secrets: secrets, cipher: c, hash: hash.Sum(nil), aeads: make(map[keyName]cipher.AEAD)}
+	return &Sealer{secrets: secrets, cipher: c, hashKey: hash.Sum(nil), aeads: make(map[keyID]cipher.AEAD)}
 }
 
-// aead returns a derived cipher.
-func (s *Sealer) aead(name keyName) (cipher.AEAD, error) {
+// aead returns the AEAD for a derived key, from the cache if possible.
+func (s *Sealer) aead(id keyID) (cipher.AEAD, error) {
 	s.mu.RLock()
-	a := s.aeads[name]
+	a := s.aeads[id]
 	s.mu.RUnlock()
 	if a != nil {
 		return a, nil
 	}
-	if name.generation == 0 || int(name.generation) > s.secrets.generations() {
-		return nil, fmt.Errorf("%w: generation %d", ErrForged, name.generation)
+	if id.generation == 0 || int(id.generation) > s.secrets.generations() {
+		return nil, fmt.Errorf("%w: generation %d", ErrForged, id.generation)
 	}
 	purpose := "trellis records"
-	if name.document {
+	if id.document {
 		purpose = "trellis documents"
 	}
-	secret := s.secrets[1+int(name.generation-1)*secretSize:][:secretSize]
-	key, err := derive(secret, purpose, name.log[:], name.block)
+	secret := s.secrets[1+int(id.generation-1)*secretSize:][:secretSize]
+	key, err := derive(secret, purpose, id.log[:], id.block)
 	if err != nil {
 		return nil, err
 	}
-	a, err = name.cipher.aead(key)
+	a, err = id.cipher.aead(key)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrForged, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.aeads) >= keptKeys {
+	if len(s.aeads) >= maxCachedKeys {
 		clear(s.aeads)
 	}
-	s.aeads[name] = a
+	s.aeads[id] = a
 	return a, nil
 }
 
-// current names the key for what is sealed now.
-func (s *Sealer) current() keyName {
-	return keyName{generation: uint16(s.secrets.generations()), cipher: s.cipher}
+// current returns the generation and cipher for new data.
+func (s *Sealer) current() keyID {
+	return keyID{generation: uint16(s.secrets.generations()), cipher: s.cipher}
 }
 
-// named reads which key a sealed value needs.
-func named(sealed []byte) (keyName, error) {
-	if len(sealed) < headSize {
-		return keyName{}, ErrForged
+// parseHeader reads the cipher and generation of a sealed value.
+func parseHeader(sealed []byte) (keyID, error) {
+	if len(sealed) < headerSize {
+		return keyID{}, ErrForged
 	}
-	return keyName{cipher: Cipher(sealed[0]), generation: binary.LittleEndian.Uint16(sealed[1:])}, nil
+	return keyID{cipher: Cipher(sealed[0]), generation: binary.LittleEndian.Uint16(sealed[1:])}, nil
 }
 
 // open decrypts in place.
-func open(aead cipher.AEAD, sealed, bound []byte) ([]byte, error) {
-	rest := sealed[headSize:]
+func open(aead cipher.AEAD, sealed, aad []byte) ([]byte, error) {
+	rest := sealed[headerSize:]
 	if len(rest) < nonceSize+tagSize {
 		return nil, ErrForged
 	}
 	nonce, text := rest[:nonceSize], rest[nonceSize:]
-	plain, err := aead.Open(text[:0], nonce, text, bound)
+	plain, err := aead.Open(text[:0], nonce, text, aad)
 	if err != nil {
 		return nil, ErrForged
 	}
 	return plain, nil
 }
 
-// Ops returns operations with everything sealed and summed; the given ones are left as they are.
+// Ops returns a copy of ops with records and documents sealed and checksummed. It does not modify ops.
 func (s *Sealer) Ops(ops []storage.Op) ([]storage.Op, error) {
 	sealed := slices.Clone(ops)
 	for i := range sealed {
@@ -144,12 +145,12 @@ func (s *Sealer) Ops(ops []storage.Op) ([]storage.Op, error) {
 		case storage.Create:
 			op.Label = ""
 		case storage.Append, storage.Repair:
-			op.Compress = false // nothing would come of it
-			op.Records, err = s.records(op.Log, op.Records)
+			op.Compress = false // ciphertext does not compress
+			op.Records, err = s.sealRecords(op.Log, op.Records)
 		case storage.Put:
-			op.Document, err = s.document(&op.Document)
+			op.Document, err = s.sealDocument(&op.Document)
 		case storage.Delete:
-			op.Document.Key = s.deleted(op.Document.Key)
+			op.Document.Key = s.deletionKey(op.Document.Key)
 		}
 		if err != nil {
 			return nil, err

@@ -30,7 +30,7 @@ func TestSealsDiffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, b := first[0].Records[0].Payload, second[0].Records[0].Payload
-	if len(a) > 64+RecordOverhead || bytes.Equal(a[headSize:], b[headSize:]) || bytes.Equal(a[headSize+12:], b[headSize+12:]) {
+	if len(a) > 64+RecordOverhead || bytes.Equal(a[headerSize:], b[headerSize:]) || bytes.Equal(a[headerSize+12:], b[headerSize+12:]) {
 		t.Errorf("sealed %d bytes as\n%x and\n%x", 64, a, b)
 	}
 	if op.Records[0].Seq != 1 || len(op.Records[0].Payload) != 64 {

@@ -8,17 +8,19 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Selection says which logs are meant; nil is all.
+// Selection selects logs. A nil Selection selects all.
 type Selection func(*storage.LogInfo) bool
 
 func (s Selection) has(l *storage.LogInfo) bool { return s == nil || s(l) }
 
-// Backup writes logs, and with all logs the documents, so that [Restore] can read them. What is sealed in the store is
-// plain in the backup. progress may be nil.
-func Backup(ctx context.Context, from storage.Reader, selected Selection, to io.Writer, progress func(Progress)) (*Report, error) {
-	b := &backup{from: from, out: chunkWriter{to: to}, tell: progress}
-	if b.tell == nil {
-		b.tell = func(Progress) {}
+// Backup writes the selected logs in the format that [Restore] reads. If selected is nil, it also writes the documents.
+// The backup is not encrypted, even if the store is sealed. progress may be nil.
+func Backup(
+	ctx context.Context, from storage.Reader, selected Selection, to io.Writer, progress func(Progress),
+) (*Report, error) {
+	b := &backup{from: from, out: chunkWriter{to: to}, onProgress: progress}
+	if b.onProgress == nil {
+		b.onProgress = func(Progress) {}
 	}
 	var logs []storage.LogInfo
 	err := storage.EachLog(ctx, from, func(l *storage.LogInfo) error {
@@ -47,47 +49,48 @@ func Backup(ctx context.Context, from storage.Reader, selected Selection, to io.
 	return &b.report, b.end()
 }
 
-// backup is one run.
+// backup is the state of one call of Backup.
 type backup struct {
-	from     storage.Reader
-	out      chunkWriter
-	tell     func(Progress)
-	progress Progress
-	report   Report
+	from       storage.Reader
+	out        chunkWriter
+	onProgress func(Progress)
+	progress   Progress
+	report     Report
 }
 
-// log writes one log, up to what was its last record when the backup began.
+// log writes one log, up to the record that was its last when the backup began.
 func (b *backup) log(ctx context.Context, l *storage.LogInfo) error {
 	b.progress.Log = title(l)
 	b.out.content = append(b.out.content, l.ID[:]...)
 	b.out.bytes([]byte(l.Label))
 	b.out.number(l.First)
 	b.out.number(l.Last)
-	if err := b.out.end(beginLog); err != nil {
+	if err := b.out.flush(beginLog); err != nil {
 		return err
 	}
 	digest, written := newDigester(), uint64(0)
 	if l.Count > 0 {
-		err := storage.EachRecord(ctx, b.from, l.ID, storage.Range{First: l.First, Last: l.Last}, func(records []storage.Record) error {
+		all := storage.Range{First: l.First, Last: l.Last}
+		err := storage.EachRecord(ctx, b.from, l.ID, all, func(records []storage.Record) error {
 			for i := range records {
 				digest.record(&records[i])
 				b.out.record(&records[i])
 				b.progress.Bytes += uint64(records[i].Size())
-				if len(b.out.content) >= chunkAim {
-					if err := b.out.end(someRecords); err != nil {
+				if len(b.out.content) >= chunkTargetSize {
+					if err := b.out.flush(recordsChunk); err != nil {
 						return err
 					}
 				}
 			}
 			written += uint64(len(records))
 			b.progress.Records += uint64(len(records))
-			b.tell(b.progress)
+			b.onProgress(b.progress)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		if err := b.out.end(someRecords); err != nil {
+		if err := b.out.flush(recordsChunk); err != nil {
 			return err
 		}
 	}
@@ -96,7 +99,7 @@ func (b *backup) log(ctx context.Context, l *storage.LogInfo) error {
 	b.report.Records += written
 	b.report.Bytes = b.progress.Bytes
 	b.out.bytes(sum[:])
-	return b.out.end(endLog)
+	return b.out.flush(endLog)
 }
 
 func (b *backup) documents(ctx context.Context) error {
@@ -108,23 +111,23 @@ func (b *backup) documents(ctx context.Context) error {
 		b.out.bytes(d.Key)
 		b.out.bytes(d.Value)
 		b.out.number(d.Revision)
-		if len(b.out.content) < chunkAim {
+		if len(b.out.content) < chunkTargetSize {
 			return nil
 		}
-		return b.out.end(someDocs)
+		return b.out.flush(documentsChunk)
 	})
 	b.report.Digest = digest.sum()
 	if err != nil || len(b.out.content) == 0 {
 		return err
 	}
-	return b.out.end(someDocs)
+	return b.out.flush(documentsChunk)
 }
 
-// end writes what there has been.
+// end writes the final chunk, with the totals.
 func (b *backup) end() error {
 	b.out.bytes(b.report.Digest[:])
 	b.out.number(uint64(len(b.report.Logs)))
 	b.out.number(b.report.Records)
 	b.out.number(b.report.Documents)
-	return b.out.end(endBackup)
+	return b.out.flush(endBackup)
 }

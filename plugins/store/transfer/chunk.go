@@ -11,30 +11,30 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// A backup is a magic line, then chunks: kind (1 byte), size of the content and its CRC-32C (4 bytes each,
-// little-endian), content. For each log there is a chunk that begins it, chunks of records, and one that ends
-// it with its digest; then come chunks of documents; the last chunk tells what there has been. Numbers are
-// unsigned varints, byte strings are preceded by their length.
+// magic is the first line of a backup. Chunks follow, each with its kind (1 byte), the size and the CRC-32C of its
+// content (4 bytes each, little-endian), and the content. Each log has a begin chunk, chunks of records, and an end
+// chunk with its digest. Chunks of documents come next, and the last chunk holds the totals. Numbers are unsigned
+// varints, and byte strings are prefixed with their length.
 const magic = "trellis backup 1\n"
 
-// kind says what is in a chunk.
+// kind is the type of a chunk.
 type kind byte
 
 const (
-	beginLog    kind = 'L' // identity, label, first and last sequence
-	someRecords kind = 'R' // sequence, time, subject, header, payload of each
-	endLog      kind = 'E' // digest
-	someDocs    kind = 'D' // key, value, revision of each
-	endBackup   kind = 'Z' // digest of the documents, logs, records, documents
+	beginLog       kind = 'L' // log ID, label, first and last sequence
+	recordsChunk   kind = 'R' // sequence, time, subject, header, payload of each
+	endLog         kind = 'E' // digest
+	documentsChunk kind = 'D' // key, value, revision of each
+	endBackup      kind = 'Z' // digest of the documents; numbers of logs, records and documents
 )
 
 const (
-	chunkHead    = 9
-	chunkAim     = 1 << 20   // bytes after which a chunk is written
-	largestChunk = 256 << 20 // bytes; a larger one is damage
+	chunkHeaderSize = 9
+	chunkTargetSize = 1 << 20   // bytes after which a chunk is written
+	maxChunkSize    = 256 << 20 // bytes; a larger one is damage
 )
 
-// ErrDamagedBackup: a backup is cut short, or not what was written.
+// ErrDamagedBackup means that a backup is truncated or corrupt.
 var ErrDamagedBackup = errors.New("the backup is damaged")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -42,8 +42,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // chunkWriter writes chunks.
 type chunkWriter struct {
 	to      io.Writer
-	content []byte // of the chunk that is being made
-	head    [chunkHead]byte
+	content []byte // of the current chunk
+	head    [chunkHeaderSize]byte
 }
 
 func (w *chunkWriter) number(n uint64) { w.content = binary.AppendUvarint(w.content, n) }
@@ -53,8 +53,8 @@ func (w *chunkWriter) bytes(b []byte) {
 	w.content = append(w.content, b...)
 }
 
-// end writes the chunk.
-func (w *chunkWriter) end(k kind) error {
+// flush writes the current chunk with the given kind.
+func (w *chunkWriter) flush(k kind) error {
 	w.head[0] = byte(k)
 	binary.LittleEndian.PutUint32(w.head[1:], uint32(len(w.content)))
 	binary.LittleEndian.PutUint32(w.head[5:], crc32.Checksum(w.content, castagnoli))
@@ -74,74 +74,76 @@ func (w *chunkWriter) record(r *storage.Record) {
 	w.bytes(r.Payload)
 }
 
-// chunkReader reads chunks. What is read first stays in content until the next chunk.
+// chunkReader reads chunks and decodes their fields.
 type chunkReader struct {
 	from    *bufio.Reader
 	kind    kind
-	content []byte
-	offset  int64 // of the chunk
-	next    int64
+	content []byte // the undecoded rest of the current chunk
+	offset  int64  // file offset of the current chunk
+	next    int64  // file offset of the next chunk
 }
 
 // newChunkReader reads the magic line.
 func newChunkReader(from io.Reader) (*chunkReader, error) {
 	r := &chunkReader{from: bufio.NewReaderSize(from, 1<<16), next: int64(len(magic))}
 	line := make([]byte, len(magic))
-	if n, err := io.ReadFull(r.from, line); n < len(line) && !cutShort(err) {
+	if n, err := io.ReadFull(r.from, line); n < len(line) && !isTruncated(err) {
 		return nil, err
 	} else if string(line) != magic {
-		return nil, fmt.Errorf("%w: it does not begin as one", ErrDamagedBackup)
+		return nil, fmt.Errorf("%w: it has no backup header", ErrDamagedBackup)
 	}
 	return r, nil
 }
 
-// chunk reads the next chunk into fresh memory.
+// chunk reads the next chunk into a new buffer.
 func (r *chunkReader) chunk() error {
 	r.offset = r.next
-	var head [chunkHead]byte
+	var head [chunkHeaderSize]byte
 	if _, err := io.ReadFull(r.from, head[:]); err != nil {
-		return r.unread(err)
+		return r.readError(err)
 	}
 	r.kind = kind(head[0])
 	size := binary.LittleEndian.Uint32(head[1:])
-	if size > largestChunk {
-		return r.damaged("a chunk of %d bytes", size)
+	if size > maxChunkSize {
+		return r.damaged("a chunk of %d bytes exceeds the limit", size)
 	}
 	content, err := io.ReadAll(io.LimitReader(r.from, int64(size)))
 	if err == nil && len(content) < int(size) {
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
-		return r.unread(err)
+		return r.readError(err)
 	}
 	r.content = content
-	r.next = r.offset + chunkHead + int64(size)
+	r.next = r.offset + chunkHeaderSize + int64(size)
 	if sum := crc32.Checksum(r.content, castagnoli); sum != binary.LittleEndian.Uint32(head[5:]) {
 		return r.damaged("wrong checksum")
 	}
 	return nil
 }
 
-// end fails if there is anything behind the last chunk.
-func (r *chunkReader) end() error {
+// expectEOF fails if any data follows the last chunk.
+func (r *chunkReader) expectEOF() error {
 	r.offset = r.next
 	if _, err := r.from.ReadByte(); err == nil {
-		return r.damaged("it goes on behind its end")
+		return r.damaged("data follows the last chunk")
 	} else if !errors.Is(err, io.EOF) {
 		return err
 	}
 	return nil
 }
 
-// unread says why there is no chunk: the backup ends, or cannot be read.
-func (r *chunkReader) unread(err error) error {
-	if cutShort(err) {
+// readError reports an early end of file as damage, and returns other errors unchanged.
+func (r *chunkReader) readError(err error) error {
+	if isTruncated(err) {
 		return r.damaged("it is cut short")
 	}
 	return err
 }
 
-func cutShort(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+func isTruncated(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
 
 func (r *chunkReader) damaged(why string, args ...any) error {
 	return fmt.Errorf("%w: %s, at byte %d", ErrDamagedBackup, fmt.Sprintf(why, args...), r.offset)
@@ -169,7 +171,7 @@ func (r *chunkReader) bytes() ([]byte, error) {
 	return b, nil
 }
 
-// numbers reads some of them.
+// numbers reads several numbers.
 func (r *chunkReader) numbers(into ...*uint64) error {
 	for _, n := range into {
 		var err error
@@ -181,7 +183,7 @@ func (r *chunkReader) numbers(into ...*uint64) error {
 	return nil
 }
 
-// strings reads some byte strings.
+// strings reads several byte strings.
 func (r *chunkReader) strings(into ...*[]byte) error {
 	for _, b := range into {
 		var err error
@@ -214,7 +216,7 @@ func (r *chunkReader) document() (out storage.Document, err error) {
 func (r *chunkReader) digest() (d Digest, err error) {
 	b, err := r.bytes()
 	if err == nil && copy(d[:], b) != len(d) {
-		err = r.damaged("a digest of %d bytes", len(b))
+		err = r.damaged("a digest has the wrong size of %d bytes", len(b))
 	}
 	return d, err
 }

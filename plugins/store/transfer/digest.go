@@ -10,15 +10,14 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Digest is a SHA-256 over what a log or a set of documents says, the same whichever driver keeps it,
-// sealed or not.
+// Digest is a SHA-256 of the contents of a log or a set of documents. It does not depend on the driver or on sealing.
 type Digest [sha256.Size]byte
 
-// String is the digest in hexadecimal digits.
+// String returns the digest in hexadecimal.
 func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 
-// digester adds up a digest. Everything is preceded by its length, so that nothing can move from one field
-// to the next.
+// digester computes a Digest. It hashes the length of each field, so that moving bytes between fields changes the
+// result.
 type digester struct {
 	hash.Hash
 	fixed [32]byte
@@ -52,7 +51,7 @@ func (d *digester) sum() (out Digest) {
 	return out
 }
 
-// LogDigest is the digest of a log's records, up to a sequence.
+// LogDigest returns the digest of a log's records up to the sequence upTo, or of all records if upTo is 0.
 func LogDigest(ctx context.Context, s storage.Reader, log storage.LogID, upTo uint64) (Digest, error) {
 	d := newDigester()
 	err := storage.EachRecord(ctx, s, log, storage.Range{Last: upTo}, func(records []storage.Record) error {

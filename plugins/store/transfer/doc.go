@@ -1,6 +1,5 @@
-// Package transfer takes logs and documents from one place to another: between two stores, into a
-// backup and out of it, into lines of JSON and out of them.
+// Package transfer copies logs and documents: between two stores, to and from a backup, and to and from JSON lines.
 //
-// It reads and writes through the contract of storage, so that any driver, sealed or not, is a source and a
-// target, and it compares what it wrote by digests of what both sides say.
+// It uses only the storage interfaces, so any driver, sealed or not, can be a source or a target. It verifies what it
+// writes to a store by comparing digests.
 package transfer

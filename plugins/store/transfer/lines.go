@@ -24,7 +24,7 @@ type logLine struct {
 	Last  uint64 `json:"last"`
 }
 
-// recordLine is a line about a record.
+// recordLine is the line of one exported record.
 type recordLine struct {
 	Seq     uint64    `json:"seq"`
 	Time    time.Time `json:"time"`
@@ -33,19 +33,19 @@ type recordLine struct {
 	Payload []byte    `json:"payload"`
 }
 
-// record is the record of a line.
+// record converts the line to a record.
 func (l *recordLine) record() (storage.Record, error) {
 	ns := l.Time.UnixNano()
 	if !time.Unix(0, ns).Equal(l.Time) {
-		return storage.Record{}, fmt.Errorf("a time of %s", l.Time.Format(time.RFC3339Nano))
+		return storage.Record{}, fmt.Errorf("time %s is out of range", l.Time.Format(time.RFC3339Nano))
 	}
 	return storage.Record{Seq: l.Seq, Time: ns, Subject: []byte(l.Subject), Header: l.Header, Payload: l.Payload}, nil
 }
 
-// text is bytes that are mostly UTF-8, and then a string in JSON; others are an object with their base64 form.
+// text is a byte string that is encoded as a JSON string if it is valid UTF-8, and as a rawText otherwise.
 type text []byte
 
-// rawText is what is not UTF-8.
+// rawText is the JSON form of a text that is not valid UTF-8.
 type rawText struct {
 	Base64 []byte `json:"base64"`
 }
@@ -76,10 +76,10 @@ func (t *text) UnmarshalJSON(from []byte) error {
 	return err
 }
 
-// ErrLines: lines are not those of an exported log.
+// ErrLines means that the input is not a valid export of a log.
 var ErrLines = errors.New("not a JSON lines export")
 
-// Export writes a log as lines of JSON. progress may be nil.
+// Export writes a log as JSON lines. progress may be nil.
 func Export(ctx context.Context, from storage.Reader, l *storage.LogInfo, to io.Writer, progress func(Progress)) error {
 	out := bufio.NewWriterSize(to, 1<<16)
 	lines := json.NewEncoder(out)
@@ -109,8 +109,8 @@ func Export(ctx context.Context, from storage.Reader, l *storage.LogInfo, to io.
 	return out.Flush()
 }
 
-// Import writes a log out of lines of JSON, which are read twice: nothing is written if one of them is
-// wrong. The log must not be there. If it is interrupted, the store says so until it was done again.
+// Import creates a log from JSON lines. It reads the input twice, and writes nothing if any line is invalid. The log
+// must not exist. An interrupted import leaves the store marked as unfinished until it is repeated.
 func Import(ctx context.Context, from io.ReadSeeker, to Target, progress func(Progress)) (*Report, error) {
 	report, digest := new(Report), newDigester()
 	head, err := readLines(from, func(r *storage.Record) error {
@@ -125,17 +125,19 @@ func Import(ctx context.Context, from io.ReadSeeker, to Target, progress func(Pr
 	head.Count = report.Records
 	report.Logs = []LogReport{{ID: head.ID, Label: head.Label, Records: head.Count, Digest: digest.sum()}}
 	r := &restore{loader: newLoader(to.Store, to.Opening)}
-	if err := r.loader.vacant(ctx, &report.Logs[0]); err != nil {
+	if err := r.loader.checkAbsent(ctx, &report.Logs[0]); err != nil {
 		return nil, err
 	}
 	if _, err := from.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	return report, r.loader.guarded(ctx, report.Logs, func() error { return pourLines(ctx, from, head, r, progress) })
+	return report, r.loader.writeVerified(ctx, report.Logs, func() error {
+		return importLines(ctx, from, head, r, progress)
+	})
 }
 
-// pourLines hands over the log that lines are known to hold.
-func pourLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to sink, progress func(Progress)) error {
+// importLines writes the log in already validated lines to a sink.
+func importLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to sink, progress func(Progress)) error {
 	if err := to.begin(ctx, head); err != nil {
 		return err
 	}
@@ -165,7 +167,7 @@ func pourLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to si
 // linesPerBatch is how many records are written at a time.
 const linesPerBatch = 500
 
-// readLines reads the lines of a log.
+// readLines parses and validates an exported log, and calls use for each record.
 func readLines(from io.Reader, use func(*storage.Record) error) (*storage.LogInfo, error) {
 	text, err := textfile.NewReader(bufio.NewReaderSize(from, 1<<16))
 	if err != nil {
@@ -180,10 +182,10 @@ func readLines(from io.Reader, use func(*storage.Record) error) (*storage.LogInf
 	l := &storage.LogInfo{Label: string(first.Label), LogState: storage.LogState{First: first.First, Last: first.Last}}
 	id, err := hex.DecodeString(first.Log)
 	if err != nil || copy(l.ID[:], id) != len(id) || len(id) != len(l.ID) {
-		return nil, fmt.Errorf("%w: line 1: %q names no log", ErrLines, first.Log)
+		return nil, fmt.Errorf("%w: line 1: %q is not a log ID", ErrLines, first.Log)
 	}
 	if first.First == 0 || first.First-1 > first.Last || first.Last > storage.MaxSequence {
-		return nil, fmt.Errorf("%w: line 1: sequences from %d to %d", ErrLines, first.First, first.Last)
+		return nil, fmt.Errorf("%w: line 1: invalid sequence range %d to %d", ErrLines, first.First, first.Last)
 	}
 	last := first.First - 1
 	for number := 2; ; number++ {
@@ -194,7 +196,8 @@ func readLines(from io.Reader, use func(*storage.Record) error) (*storage.LogInf
 		case err != nil:
 			return nil, fmt.Errorf("%w: line %d: %w", ErrLines, number, err)
 		case line.Seq <= last || line.Seq > first.Last:
-			return nil, fmt.Errorf("%w: line %d: record %d after %d, of %d", ErrLines, number, line.Seq, last, first.Last)
+			return nil, fmt.Errorf("%w: line %d: sequence %d must be above %d and at most %d",
+				ErrLines, number, line.Seq, last, first.Last)
 		}
 		last = line.Seq
 		r, err := line.record()

@@ -7,20 +7,19 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// loader writes much into a store: batch after batch without waiting for each, none of
-// them durable before flush.
+// loader writes to a store in bulk. It submits batches without waiting for each, and they are durable only after flush.
 type loader struct {
 	store storage.Store
 	epoch uint64
 
-	mu      sync.Mutex
-	number  uint64
-	waiting int // bytes on their way
-	failed  error
-	changed sync.Cond
+	mu           sync.Mutex
+	number       uint64
+	pendingBytes int // size of the batches in flight
+	err          error
+	changed      sync.Cond
 }
 
-// loaderWindow bounds the bytes on their way.
+// loaderWindow limits the bytes in flight.
 const loaderWindow = 8 << 20
 
 func newLoader(s storage.Store, opening storage.Opening) *loader {
@@ -29,36 +28,35 @@ func newLoader(s storage.Store, opening storage.Opening) *loader {
 	return l
 }
 
-// write submits operations as one batch. They belong to the store until flush, or until a later
-// write has waited for them.
+// write submits operations as one batch. The store owns them until the batch completes, which flush waits for.
 func (l *loader) write(ops ...storage.Op) error {
 	batch := &storage.Batch{Epoch: l.epoch, Durability: storage.Deferred, Ops: ops}
 	size := batch.Size()
 	l.mu.Lock()
-	for l.waiting > 0 && l.waiting+size > loaderWindow && l.failed == nil {
+	for l.pendingBytes > 0 && l.pendingBytes+size > loaderWindow && l.err == nil {
 		l.changed.Wait()
 	}
-	if l.failed != nil {
+	if l.err != nil {
 		defer l.mu.Unlock()
-		return l.failed
+		return l.err
 	}
 	l.number++
 	batch.Number = l.number
-	l.waiting += size
+	l.pendingBytes += size
 	l.mu.Unlock()
-	err := l.store.Submit(batch, func(err error) { l.landed(size, err) })
+	err := l.store.Submit(batch, func(err error) { l.onDone(size, err) })
 	if err != nil {
-		l.landed(size, err)
+		l.onDone(size, err)
 	}
 	return err
 }
 
-func (l *loader) landed(size int, err error) {
+func (l *loader) onDone(size int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting -= size
-	if l.failed == nil {
-		l.failed = err
+	l.pendingBytes -= size
+	if l.err == nil {
+		l.err = err
 	}
 	l.changed.Broadcast()
 }
@@ -68,36 +66,38 @@ func (l *loader) flush(ctx context.Context) error {
 	err := l.store.Sync(ctx)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failed != nil {
-		return l.failed
+	if l.err != nil {
+		return l.err
 	}
 	return err
 }
 
-// cloned copies records out of a frame that will be used again.
-func cloned(records []storage.Record) []storage.Record {
+// cloneRecords copies records out of a frame that will be reused.
+func cloneRecords(records []storage.Record) []storage.Record {
 	size := 0
 	for i := range records {
 		size += records[i].Size()
 	}
-	room := make([]byte, 0, size)
+	buf := make([]byte, 0, size)
 	keep := func(b []byte) []byte {
-		begin := len(room)
-		room = append(room, b...)
-		return room[begin:len(room):len(room)]
+		begin := len(buf)
+		buf = append(buf, b...)
+		return buf[begin:len(buf):len(buf)]
 	}
 	out := make([]storage.Record, len(records))
 	for i := range records {
 		r := &records[i]
-		out[i] = storage.Record{Seq: r.Seq, Time: r.Time, Subject: keep(r.Subject), Header: keep(r.Header), Payload: keep(r.Payload)}
+		out[i] = storage.Record{
+			Seq: r.Seq, Time: r.Time, Subject: keep(r.Subject), Header: keep(r.Header), Payload: keep(r.Payload),
+		}
 	}
 	return out
 }
 
-// restart makes a log empty that begins before a sequence, whether or not it was there.
-func (l *loader) restart(log storage.LogID, label string, there bool, first uint64) error {
+// recreate creates an empty log whose first sequence is first. If the log exists, it is dropped first.
+func (l *loader) recreate(log storage.LogID, label string, exists bool, first uint64) error {
 	var ops []storage.Op
-	if there {
+	if exists {
 		ops = append(ops, storage.Op{Kind: storage.Drop, Log: log})
 	}
 	ops = append(ops, storage.Op{Kind: storage.Create, Log: log, Label: label})
@@ -107,7 +107,7 @@ func (l *loader) restart(log storage.LogID, label string, there bool, first uint
 	return l.write(ops...)
 }
 
-// advance makes a sequence the last of a log whose last records are gone.
+// advance sets a log's last sequence to seq without leaving a record, for logs whose last records were deleted.
 func (l *loader) advance(log storage.LogID, seq uint64) error {
 	return l.write(
 		storage.Op{Kind: storage.Append, Log: log, Records: []storage.Record{{Seq: seq}}},

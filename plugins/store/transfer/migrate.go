@@ -7,20 +7,21 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Migrate copies everything from one store to another, which may hold more. The source is only
-// read. What an interrupted migration has copied is not copied again. In the end both
-// sides are read and compared.
+// Migrate copies all logs and documents to another store, which may hold other data. It only reads the source. It skips
+// what an interrupted migration has already copied, and verifies each copy by reading both sides.
 //
-// What the target has of a log or a document already is replaced if it is an older copy. It fails with [ErrExists] if it
-// is not: for a document that has a higher revision there, and for a log that is in use there and no
-// beginning of the original. progress is called now and then; used and progress may be nil.
-func Migrate(ctx context.Context, from storage.Reader, to Target, used func(storage.LogID) bool, progress func(Progress)) (*Report, error) {
-	m := &migration{from: from, loader: newLoader(to.Store, to.Opening), used: used, tell: progress}
+// An older copy of a log or document in the target is replaced. Migrate fails with [ErrExists] if the target has a
+// different document with the same or a higher revision, or a log that is in use and is not a prefix of the original.
+// used reports whether a log of the target is in use. progress is called periodically. Both may be nil.
+func Migrate(
+	ctx context.Context, from storage.Reader, to Target, used func(storage.LogID) bool, progress func(Progress),
+) (*Report, error) {
+	m := &migration{from: from, loader: newLoader(to.Store, to.Opening), used: used, onProgress: progress}
 	if m.used == nil {
 		m.used = func(storage.LogID) bool { return false }
 	}
-	if m.tell == nil {
-		m.tell = func(Progress) {}
+	if m.onProgress == nil {
+		m.onProgress = func(Progress) {}
 	}
 	err := storage.EachLog(ctx, from, func(l *storage.LogInfo) error {
 		m.progress.Of += l.Count
@@ -44,17 +45,17 @@ func Migrate(ctx context.Context, from storage.Reader, to Target, used func(stor
 	return &m.report, nil
 }
 
-// migration is one run.
+// migration is the state of one call of Migrate.
 type migration struct {
-	from     storage.Reader
-	loader   *loader
-	used     func(storage.LogID) bool // whether a log of the target is in use
-	tell     func(Progress)
-	progress Progress
-	report   Report
+	from       storage.Reader
+	loader     *loader
+	used       func(storage.LogID) bool // whether a log of the target is in use
+	onProgress func(Progress)
+	progress   Progress
+	report     Report
 }
 
-// log copies one log and compares it.
+// log copies and verifies one log.
 func (m *migration) log(ctx context.Context, l *storage.LogInfo) error {
 	m.progress.Log = title(l)
 	next, err := m.begin(ctx, l)
@@ -68,8 +69,8 @@ func (m *migration) log(ctx context.Context, l *storage.LogInfo) error {
 		for i := range records {
 			m.progress.Bytes += uint64(records[i].Size())
 		}
-		m.tell(m.progress)
-		return m.loader.write(storage.Op{Kind: storage.Append, Log: l.ID, Records: cloned(records)})
+		m.onProgress(m.progress)
+		return m.loader.write(storage.Op{Kind: storage.Append, Log: l.ID, Records: cloneRecords(records)})
 	})
 	if err == nil && last < l.Last {
 		err = m.loader.advance(l.ID, l.Last)
@@ -83,38 +84,38 @@ func (m *migration) log(ctx context.Context, l *storage.LogInfo) error {
 	return m.compare(ctx, l)
 }
 
-// begin finds out from which sequence a log has to be copied. What the target has of it is
-// kept if it is a beginning of the original, and dropped otherwise, unless it is in use.
+// begin returns the sequence from which a log must be copied. It keeps an existing copy that is a prefix of the
+// original. It drops any other copy, or fails with ErrExists if that is in use.
 func (m *migration) begin(ctx context.Context, l *storage.LogInfo) (uint64, error) {
-	there, err := find(ctx, m.loader.store, l.ID)
+	existing, err := find(ctx, m.loader.store, l.ID)
 	if err != nil {
 		return 0, err
 	}
-	if there != nil && (there.Last <= l.Last && there.Count > 0 || there.Last == l.Last && l.Count == 0) {
-		copied, err := LogDigest(ctx, m.loader.store, l.ID, there.Last)
+	if existing != nil && (existing.Last <= l.Last && existing.Count > 0 || existing.Last == l.Last && l.Count == 0) {
+		copied, err := LogDigest(ctx, m.loader.store, l.ID, existing.Last)
 		if err != nil {
 			return 0, err
 		}
-		original, err := LogDigest(ctx, m.from, l.ID, there.Last)
+		original, err := LogDigest(ctx, m.from, l.ID, existing.Last)
 		if err != nil {
 			return 0, err
 		}
 		if copied == original {
-			m.progress.Records += there.Count
-			m.progress.Bytes += there.Bytes
-			return there.Last + 1, nil
+			m.progress.Records += existing.Count
+			m.progress.Bytes += existing.Bytes
+			return existing.Last + 1, nil
 		}
 	}
-	if there != nil && m.used(l.ID) {
+	if existing != nil && m.used(l.ID) {
 		return 0, ErrExists
 	}
-	if err := m.loader.restart(l.ID, l.Label, there != nil, l.First); err != nil {
+	if err := m.loader.recreate(l.ID, l.Label, existing != nil, l.First); err != nil {
 		return 0, err
 	}
 	return l.First, nil
 }
 
-// compare reads a log on both sides.
+// compare verifies that a log is the same in both stores.
 func (m *migration) compare(ctx context.Context, l *storage.LogInfo) error {
 	original, err := LogDigest(ctx, m.from, l.ID, l.Last)
 	if err != nil {
@@ -124,11 +125,11 @@ func (m *migration) compare(ctx context.Context, l *storage.LogInfo) error {
 	if err != nil {
 		return err
 	}
-	there, err := find(ctx, m.loader.store, l.ID)
+	existing, err := find(ctx, m.loader.store, l.ID)
 	if err != nil {
 		return err
 	}
-	if copied != original || there == nil || there.Last != l.Last || there.Count != l.Count {
+	if copied != original || existing == nil || existing.Last != l.Last || existing.Count != l.Count {
 		return ErrDiffers
 	}
 	m.report.Logs = append(m.report.Logs, LogReport{ID: l.ID, Label: l.Label, Records: l.Count, Digest: original})
@@ -144,7 +145,7 @@ func (m *migration) documents(ctx context.Context) error {
 	err := storage.EachDocument(ctx, m.from, func(d *storage.Document) error {
 		original.document(d)
 		m.report.Documents++
-		return m.loader.put(ctx, d, func(there *storage.Document) bool { return there.Revision < d.Revision })
+		return m.loader.put(ctx, d, func(existing *storage.Document) bool { return existing.Revision < d.Revision })
 	})
 	if err == nil {
 		err = m.loader.flush(ctx)
@@ -154,9 +155,9 @@ func (m *migration) documents(ctx context.Context) error {
 	}
 	copied := newDigester()
 	err = storage.EachDocument(ctx, m.from, func(d *storage.Document) error {
-		there, err := m.loader.document(ctx, d.Key)
-		if err == nil && there != nil {
-			copied.document(there)
+		existing, err := m.loader.document(ctx, d.Key)
+		if err == nil && existing != nil {
+			copied.document(existing)
 		}
 		return err
 	})

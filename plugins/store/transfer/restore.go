@@ -7,60 +7,64 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Restore writes a backup into a store. It reads the backup twice: a damaged one is refused before anything is
-// written. Logs that the store has already are refused with [ErrExists], unless they are to be replaced.
-// If it is interrupted, the store says so until it was done again.
-func Restore(ctx context.Context, from io.ReadSeeker, to Target, replace bool, progress func(Progress)) (*Report, error) {
+// Restore writes a backup into a store. It reads the backup twice, so that a damaged one is refused before anything is
+// written. Unless replace is set, it fails with [ErrExists] if the store already has one of the logs. An interrupted
+// restore leaves the store marked as unfinished until it is repeated.
+func Restore(
+	ctx context.Context, from io.ReadSeeker, to Target, replace bool, progress func(Progress),
+) (*Report, error) {
 	r := &restore{loader: newLoader(to.Store, to.Opening), replace: replace}
-	found, err := r.survey(ctx, from)
+	found, err := r.precheck(ctx, from)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := from.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	writing := &scan{sink: r, tell: progress, of: found.Records}
-	return found, r.loader.guarded(ctx, found.Logs, func() error { return writing.run(ctx, from) })
+	writing := &scan{sink: r, onProgress: progress, total: found.Records}
+	return found, r.loader.writeVerified(ctx, found.Logs, func() error { return writing.run(ctx, from) })
 }
 
-// Inspect reads a backup, and fails with [ErrDamagedBackup] if any of it is not what was written. progress may be nil; it is not
-// told how many records there are.
+// Inspect verifies a backup, and fails with [ErrDamagedBackup] if it is damaged. progress may be nil; its Of field is
+// always 0.
 func Inspect(from io.Reader, progress func(Progress)) (*Report, error) {
-	s := &scan{sink: each{func(storage.LogID, *storage.Record) {}, func(*storage.Document) {}}, tell: progress}
+	s := &scan{
+		sink: funcSink{func(storage.LogID, *storage.Record) {}, func(*storage.Document) {}}, onProgress: progress,
+	}
 	if err := s.run(context.Background(), from); err != nil {
 		return nil, err
 	}
 	return &s.report, nil
 }
 
-// Contents reads a backup and hands over every record and document in it. They may be kept. It fails with
-// [ErrDamagedBackup] where the backup is not what was written.
+// Contents reads a backup and passes every record and document to the callbacks, which may retain them. It fails with
+// [ErrDamagedBackup] when it reaches damage.
 func Contents(from io.Reader, record func(storage.LogID, *storage.Record), document func(*storage.Document)) error {
-	return (&scan{sink: each{record, document}}).run(context.Background(), from)
+	return (&scan{sink: funcSink{record, document}}).run(context.Background(), from)
 }
 
-// each hands records and documents over one by one.
-type each struct {
+// funcSink is a sink that calls a function for each record and document.
+type funcSink struct {
 	useRecord   func(storage.LogID, *storage.Record)
 	useDocument func(*storage.Document)
 }
 
-func (each) begin(context.Context, *storage.LogInfo) error { return nil }
-func (each) end(*storage.LogInfo, uint64) error            { return nil }
+func (funcSink) begin(context.Context, *storage.LogInfo) error { return nil }
+func (funcSink) end(*storage.LogInfo, uint64) error            { return nil }
 
-func (e each) document(_ context.Context, d *storage.Document) error {
+func (e funcSink) document(_ context.Context, d *storage.Document) error {
 	e.useDocument(d)
 	return nil
 }
 
-func (e each) records(log storage.LogID, records []storage.Record) error {
+func (e funcSink) records(log storage.LogID, records []storage.Record) error {
 	for i := range records {
 		e.useRecord(log, &records[i])
 	}
 	return nil
 }
 
-// sink takes what is read from a backup.
+// sink receives the contents of a backup.
 type sink interface {
 	begin(ctx context.Context, l *storage.LogInfo) error
 	records(log storage.LogID, records []storage.Record) error
@@ -68,17 +72,17 @@ type sink interface {
 	document(ctx context.Context, d *storage.Document) error
 }
 
-// scan is one reading of a backup.
+// scan is one pass over a backup.
 type scan struct {
-	sink   sink
-	tell   func(Progress) // may be nil
-	of     uint64         // records, if that is known
-	report Report
-	open   *storage.LogInfo // the log that has begun
-	last   uint64           // its last record so far
-	count  uint64
-	digest *digester // of it
-	docs   *digester
+	sink       sink
+	onProgress func(Progress) // may be nil
+	total      uint64         // total number of records, or 0 if unknown
+	report     Report
+	open       *storage.LogInfo // the current log; nil between logs
+	last       uint64           // the last sequence read in that log
+	count      uint64           // records read in that log
+	digest     *digester        // of that log
+	docs       *digester
 }
 
 func (s *scan) run(ctx context.Context, from io.Reader) error {
@@ -99,28 +103,28 @@ func (s *scan) run(ctx context.Context, from io.Reader) error {
 			return err
 		}
 	}
-	return r.end()
+	return r.expectEOF()
 }
 
-// chunk takes one chunk, and tells whether it was the last.
+// chunk processes one chunk, and reports whether it was the last.
 func (s *scan) chunk(ctx context.Context, r *chunkReader) (bool, error) {
-	inLog := r.kind == someRecords || r.kind == endLog
+	inLog := r.kind == recordsChunk || r.kind == endLog
 	if inLog != (s.open != nil) {
-		return false, r.damaged("a chunk of kind %q out of its place", byte(r.kind))
+		return false, r.damaged("unexpected chunk of kind %q", byte(r.kind))
 	}
 	switch r.kind {
 	case beginLog:
 		return false, s.begin(ctx, r)
-	case someRecords:
+	case recordsChunk:
 		return false, s.records(r)
 	case endLog:
 		return false, s.endLog(r)
-	case someDocs:
+	case documentsChunk:
 		return false, s.documents(ctx, r)
 	case endBackup:
 		return true, s.end(r)
 	}
-	return false, r.damaged("a chunk of kind %q", byte(r.kind))
+	return false, r.damaged("unknown chunk kind %q", byte(r.kind))
 }
 
 func (s *scan) begin(ctx context.Context, r *chunkReader) error {
@@ -152,7 +156,7 @@ func (s *scan) records(r *chunkReader) error {
 			return err
 		}
 		if record.Seq <= s.last || record.Seq > s.open.Last {
-			return r.damaged("record %d after %d", record.Seq, s.last)
+			return r.damaged("record %d is out of order or out of range, after %d", record.Seq, s.last)
 		}
 		s.last = record.Seq
 		s.digest.record(&record)
@@ -163,8 +167,10 @@ func (s *scan) records(r *chunkReader) error {
 	if len(records) == 0 {
 		return nil
 	}
-	if s.tell != nil {
-		s.tell(Progress{Log: title(s.open), Records: s.report.Records + s.count, Of: s.of, Bytes: s.report.Bytes})
+	if s.onProgress != nil {
+		s.onProgress(Progress{
+			Log: title(s.open), Records: s.report.Records + s.count, Of: s.total, Bytes: s.report.Bytes,
+		})
 	}
 	return s.sink.records(s.open.ID, records)
 }
@@ -175,7 +181,7 @@ func (s *scan) endLog(r *chunkReader) error {
 		return err
 	}
 	if got := s.digest.sum(); got != want {
-		return r.damaged("log %s has another digest", title(s.open))
+		return r.damaged("log %s does not match its digest", title(s.open))
 	}
 	s.report.Logs = append(s.report.Logs, LogReport{ID: s.open.ID, Label: s.open.Label, Records: s.count, Digest: want})
 	s.report.Records += s.count
@@ -216,7 +222,7 @@ func (s *scan) end(r *chunkReader) error {
 		return r.damaged("it has %d logs, %d records and %d documents instead of %d, %d and %d",
 			len(s.report.Logs), s.report.Records, s.report.Documents, logs, records, documents)
 	case documents > 0 && want != s.report.Digest:
-		return r.damaged("the documents have another digest")
+		return r.damaged("the documents do not match their digest")
 	}
 	return nil
 }
@@ -228,11 +234,11 @@ type restore struct {
 }
 
 func (r *restore) begin(ctx context.Context, l *storage.LogInfo) error {
-	there, err := find(ctx, r.loader.store, l.ID)
+	existing, err := find(ctx, r.loader.store, l.ID)
 	if err != nil {
 		return err
 	}
-	return r.loader.restart(l.ID, l.Label, there != nil, l.First)
+	return r.loader.recreate(l.ID, l.Label, existing != nil, l.First)
 }
 
 func (r *restore) records(log storage.LogID, records []storage.Record) error {
@@ -252,19 +258,19 @@ func (r *restore) document(ctx context.Context, d *storage.Document) error {
 
 func (r *restore) replaces(*storage.Document) bool { return r.replace }
 
-// survey reads a backup, and finds all that would refuse it half way.
-func (r *restore) survey(ctx context.Context, from io.Reader) (*Report, error) {
+// precheck reads the whole backup, and returns any error that would stop the restore partway.
+func (r *restore) precheck(ctx context.Context, from io.Reader) (*Report, error) {
 	var refused error
-	s := &scan{sink: each{func(storage.LogID, *storage.Record) {}, func(d *storage.Document) {
+	s := &scan{sink: funcSink{func(storage.LogID, *storage.Record) {}, func(d *storage.Document) {
 		if refused == nil {
-			_, refused = r.loader.lacks(ctx, d, r.replaces)
+			_, refused = r.loader.needsPut(ctx, d, r.replaces)
 		}
 	}}}
 	if err := s.run(ctx, from); err != nil {
 		return nil, err
 	}
 	for i := 0; i < len(s.report.Logs) && !r.replace; i++ {
-		if err := r.loader.vacant(ctx, &s.report.Logs[i]); err != nil {
+		if err := r.loader.checkAbsent(ctx, &s.report.Logs[i]); err != nil {
 			return nil, err
 		}
 	}

@@ -12,13 +12,13 @@ import (
 
 // Errors of transfers.
 var (
-	// ErrDiffers: what was written reads differently. It is never expected.
+	// ErrDiffers means that a copy failed verification. It should never occur.
 	ErrDiffers = errors.New("the copy differs from the original")
-	// ErrExists: the target has it already, and would lose what it has.
+	// ErrExists means that the transfer would overwrite data in the target.
 	ErrExists = errors.New("it already exists")
 )
 
-// Target is an open store that is written to. Nobody else may write to what it gets meanwhile.
+// Target is an open store that a transfer writes to. Nothing else may write the same logs or documents meanwhile.
 type Target struct {
 	Store   storage.Store
 	Opening storage.Opening
@@ -36,15 +36,15 @@ func (t Target) Write(ctx context.Context, ops ...storage.Op) error {
 	return l.flush(ctx)
 }
 
-// Progress tells how far a transfer has come.
+// Progress is the progress of a transfer.
 type Progress struct {
-	Log     string // at work: its label or identity; empty for documents
-	Records uint64 // done, in all logs
-	Of      uint64 // records there are
-	Bytes   uint64 // done, as Record.Size
+	Log     string // label or ID of the current log; empty while documents are copied
+	Records uint64 // records transferred, in all logs
+	Of      uint64 // total number of records
+	Bytes   uint64 // bytes transferred, measured by Record.Size
 }
 
-// Report is what a transfer has done.
+// Report summarizes a transfer.
 type Report struct {
 	Logs      []LogReport
 	Records   uint64
@@ -53,7 +53,7 @@ type Report struct {
 	Digest    Digest // of the documents
 }
 
-// LogReport is what a transfer says of one log.
+// LogReport summarizes the transfer of one log.
 type LogReport struct {
 	ID      storage.LogID
 	Label   string
@@ -63,7 +63,7 @@ type LogReport struct {
 
 func (l *LogReport) title() string { return title(&storage.LogInfo{ID: l.ID, Label: l.Label}) }
 
-// title is how a log is called in messages.
+// title returns a log's name for messages: its label, or else its ID.
 func title(l *storage.LogInfo) string {
 	if l.Label != "" {
 		return l.Label
@@ -89,23 +89,26 @@ func (l *loader) document(ctx context.Context, key []byte) (*storage.Document, e
 	return &list[0], nil
 }
 
-// put writes a document. It fails with ErrExists if the target has another that it does not replace.
-func (l *loader) put(ctx context.Context, d *storage.Document, replaces func(there *storage.Document) bool) error {
-	if lacks, err := l.lacks(ctx, d, replaces); !lacks {
+// put writes a document unless the target already has it. It fails with ErrExists if the target has a different one for
+// which replaces returns false.
+func (l *loader) put(ctx context.Context, d *storage.Document, replaces func(existing *storage.Document) bool) error {
+	if needed, err := l.needsPut(ctx, d, replaces); !needed {
 		return err
 	}
 	return l.write(storage.Op{Kind: storage.Put, Document: *d})
 }
 
-// lacks tells whether put would write a document, or why it would fail.
-func (l *loader) lacks(ctx context.Context, d *storage.Document, replaces func(there *storage.Document) bool) (bool, error) {
-	there, err := l.document(ctx, d.Key)
+// needsPut reports whether put would write a document, or returns the error that put would return.
+func (l *loader) needsPut(
+	ctx context.Context, d *storage.Document, replaces func(existing *storage.Document) bool,
+) (bool, error) {
+	existing, err := l.document(ctx, d.Key)
 	switch {
 	case err != nil:
 		return false, err
-	case there != nil && there.Revision == d.Revision && bytes.Equal(there.Value, d.Value):
+	case existing != nil && existing.Revision == d.Revision && bytes.Equal(existing.Value, d.Value):
 		return false, nil
-	case there != nil && !replaces(there):
+	case existing != nil && !replaces(existing):
 		return false, fmt.Errorf("document %q: %w", d.Key, ErrExists)
 	}
 	return true, nil

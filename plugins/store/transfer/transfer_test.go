@@ -293,7 +293,7 @@ func FuzzInspect(f *testing.F) {
 	out.bytes(nil)
 	out.number(1)
 	out.number(0)
-	if err := out.end(beginLog); err != nil {
+	if err := out.flush(beginLog); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(w.Bytes())

@@ -8,10 +8,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// vacant fails with ErrExists if the target has a log, unless that is what an interrupted transfer has left.
-func (l *loader) vacant(ctx context.Context, log *LogReport) error {
-	there, err := find(ctx, l.store, log.ID)
-	if err != nil || there == nil {
+// checkAbsent fails with ErrExists if the target has the log, unless an interrupted transfer left it there.
+func (l *loader) checkAbsent(ctx context.Context, log *LogReport) error {
+	existing, err := find(ctx, l.store, log.ID)
+	if err != nil || existing == nil {
 		return err
 	}
 	mark, err := l.document(ctx, store.UnfinishedKey(log.ID))
@@ -21,9 +21,10 @@ func (l *loader) vacant(ctx context.Context, log *LogReport) error {
 	return fmt.Errorf("log %s: %w", log.title(), ErrExists)
 }
 
-// guarded has logs marked as unfinished from before they are written until they read as they should.
-func (l *loader) guarded(ctx context.Context, logs []LogReport, write func() error) error {
-	if err := l.marks(ctx, storage.Op{Kind: storage.Put, Document: storage.Document{Revision: 1}}, logs); err != nil {
+// writeVerified marks logs as unfinished, calls write, verifies the logs' digests, and removes the marks.
+func (l *loader) writeVerified(ctx context.Context, logs []LogReport, write func() error) error {
+	mark := storage.Op{Kind: storage.Put, Document: storage.Document{Revision: 1}}
+	if err := l.updateMarks(ctx, mark, logs); err != nil {
 		return err
 	}
 	if err := write(); err != nil {
@@ -41,11 +42,11 @@ func (l *loader) guarded(ctx context.Context, logs []LogReport, write func() err
 			return fmt.Errorf("log %s: %w", log.title(), err)
 		}
 	}
-	return l.marks(ctx, storage.Op{Kind: storage.Delete}, logs)
+	return l.updateMarks(ctx, storage.Op{Kind: storage.Delete}, logs)
 }
 
-// marks does the same to the marks of all logs, at once and durably.
-func (l *loader) marks(ctx context.Context, op storage.Op, logs []LogReport) error {
+// updateMarks applies op to the unfinished marks of all logs, atomically and durably.
+func (l *loader) updateMarks(ctx context.Context, op storage.Op, logs []LogReport) error {
 	if len(logs) == 0 {
 		return nil
 	}
