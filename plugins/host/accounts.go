@@ -10,35 +10,47 @@ import (
 
 var _ auth.Accounts = (*Authentication)(nil)
 
-// Resolve asks the first authenticator of the chain that resolves accounts. The other
-// methods of auth.Accounts go to the first one that keeps documents. Without one, the
-// answer is errors.ErrUnsupported.
+// Resolve implements auth.Accounts. It calls the first authenticator in the chain that resolves accounts. The other
+// methods of auth.Accounts call the first one that keeps documents. If there is none, they return
+// errors.ErrUnsupported.
 func (a *Authentication) Resolve(ctx context.Context, account string) (*auth.Account, error) {
-	return asking(a, auth.ResolvesAccounts, func(s auth.Accounts) (*auth.Account, error) { return s.Resolve(ctx, account) })
+	return callAccounts(a, auth.ResolvesAccounts, func(s auth.Accounts) (*auth.Account, error) {
+		return s.Resolve(ctx, account)
+	})
 }
 
-// Document is described at Resolve.
+// Document implements auth.Accounts; see [Authentication.Resolve].
 func (a *Authentication) Document(ctx context.Context, account string) ([]byte, error) {
-	return asking(a, auth.KeepsDocuments, func(s auth.Accounts) ([]byte, error) { return s.Document(ctx, account) })
+	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) ([]byte, error) {
+		return s.Document(ctx, account)
+	})
 }
 
-// Save is described at Resolve.
-func (a *Authentication) Save(ctx context.Context, account string, document []byte, by auth.Origin) (auth.Saved, error) {
-	return asking(a, auth.KeepsDocuments, func(s auth.Accounts) (auth.Saved, error) { return s.Save(ctx, account, document, by) })
+// Save implements auth.Accounts; see [Authentication.Resolve].
+func (a *Authentication) Save(
+	ctx context.Context, account string, document []byte, by auth.Origin,
+) (auth.Saved, error) {
+	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) (auth.Saved, error) {
+		return s.Save(ctx, account, document, by)
+	})
 }
 
-// List is described at Resolve.
+// List implements auth.Accounts; see [Authentication.Resolve].
 func (a *Authentication) List(ctx context.Context) ([]auth.Kept, error) {
-	return asking(a, auth.KeepsDocuments, func(s auth.Accounts) ([]auth.Kept, error) { return s.List(ctx) })
+	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) ([]auth.Kept, error) { return s.List(ctx) })
 }
 
-// Delete is described at Resolve.
+// Delete implements auth.Accounts; see [Authentication.Resolve].
 func (a *Authentication) Delete(ctx context.Context, request []byte) (auth.Deleted, error) {
-	return asking(a, auth.KeepsDocuments, func(s auth.Accounts) (auth.Deleted, error) { return s.Delete(ctx, request) })
+	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) (auth.Deleted, error) {
+		return s.Delete(ctx, request)
+	})
 }
 
-// asking has the first link with a capability answer, and takes its panic for an error.
-func asking[T any](a *Authentication, capability auth.Capability, ask func(auth.Accounts) (T, error)) (answer T, err error) {
+// callAccounts calls the first authenticator that has a capability, and converts a panic to an error.
+func callAccounts[T any](
+	a *Authentication, capability auth.Capability, ask func(auth.Accounts) (T, error),
+) (answer T, err error) {
 	c := a.hold()
 	if c == nil {
 		return answer, ErrNotServing

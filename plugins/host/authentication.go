@@ -14,38 +14,36 @@ import (
 // committed and after Close.
 var ErrNotServing = errors.New("authentication is not running")
 
-// Authentication answers attempts with the chain of the configuration that was
-// committed last. It is safe for concurrent use; Prepare and what comes of it
-// must be called by one goroutine at a time.
+// Authentication authenticates connection attempts with the authenticator chain of the latest committed configuration.
+// It is safe for concurrent use, but calls to Prepare and to the Change that it returns must not overlap.
 type Authentication struct {
 	drivers     *Plugins
 	environment Environment
-	ledgers     ledgers
+	stats       statsTable
 	current     atomic.Pointer[chain]
-	opened      uint64 // generations so far; only Prepare touches it
+	opened      uint64 // number of generations opened; used only by Prepare
 }
 
-// NewAuthentication makes an Authentication that serves nobody until a
-// configuration is prepared and committed.
+// NewAuthentication returns an Authentication that rejects all attempts until a configuration is committed.
 func NewAuthentication(drivers *Plugins, e Environment) *Authentication {
 	e.setDefaults()
 	return &Authentication{drivers: drivers, environment: e}
 }
 
-// Required reports whether clients have to show credentials.
+// Required reports whether clients must present credentials.
 func (a *Authentication) Required() bool {
 	c := a.current.Load()
 	return c == nil || len(c.links) > 0
 }
 
-// NeedsNonce reports whether connections are to be given a nonce to sign.
+// NeedsNonce reports whether connections must be sent a nonce to sign.
 func (a *Authentication) NeedsNonce() bool {
 	c := a.current.Load()
 	return c != nil && c.nonce
 }
 
-// Authenticate asks the authenticators of the chain in order. An error comes
-// with a Reject: a driver failed, and nobody may get in because of that.
+// Authenticate calls the authenticators of the chain in order. If it returns an error, a driver has failed and the
+// verdict is Reject.
 func (a *Authentication) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	c := a.hold()
 	if c == nil {
@@ -55,7 +53,7 @@ func (a *Authentication) Authenticate(ctx context.Context, attempt *auth.Attempt
 	return c.authenticate(ctx, attempt)
 }
 
-// hold returns the current chain, held, or nil.
+// hold returns the current chain, or nil. The caller must release it.
 func (a *Authentication) hold() *chain {
 	for {
 		c := a.current.Load()
@@ -65,11 +63,9 @@ func (a *Authentication) hold() *chain {
 	}
 }
 
-// Prepare opens what the configuration asks for and the current chain does not
-// hold. The current chain goes on serving; there is no Change when it already is
-// what the configuration asks for. An error leaves everything as it was: an
-// *option.InvalidError for a configuration that cannot be, else what kept a driver
-// from opening.
+// Prepare implements config.Owner. It opens the authenticators that the current chain lacks, while that chain keeps
+// serving. It returns a nil Change if the chain would stay the same. On an error nothing changes; the error is an
+// *option.InvalidError for an invalid configuration, or else the error from opening a driver.
 func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (config.Change, error) {
 	plan, err := a.drivers.Plan(new)
 	if err != nil {
@@ -78,12 +74,13 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 	current := a.current.Load()
 	var links []*generation
 	for _, p := range plan.links {
-		g := current.serving(&p)
+		g := current.reusable(&p)
 		if g != nil {
 			g.Hold()
 		} else {
 			a.opened++
-			g, err = openGeneration(current.bequeath(ctx, &p), p, &a.environment, a.opened, a.ledgers.of(p.name))
+			g, err = openGeneration(current.inheritNotes(ctx, &p), p, &a.environment,
+				a.opened, a.stats.of(p.name))
 			if err != nil {
 				newChain(links).release()
 				return nil, err
@@ -101,7 +98,7 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 
 // Close stops serving and waits until every driver is closed, or ctx ends.
 func (a *Authentication) Close(ctx context.Context) error {
-	defer a.environment.courier.close()
+	defer a.environment.requester.close()
 	c := a.current.Swap(nil)
 	if c == nil {
 		return nil
@@ -117,20 +114,19 @@ func (a *Authentication) Close(ctx context.Context) error {
 	return nil
 }
 
-// change is a chain that is ready to serve.
+// change is a prepared chain.
 type change struct {
 	owner *Authentication
 	next  *chain
 }
 
-// Commit makes the prepared chain serve, and has live connections judged again by
-// it.
+// Commit installs the prepared chain, and has existing connections re-authenticated by it.
 func (c *change) Commit() {
 	old := c.owner.current.Swap(c.next)
 	if old == nil {
 		return
 	}
-	c.owner.environment.Recheck(c.next.revoked)
+	c.owner.environment.Recheck(c.next.needsRecheck)
 	old.release()
 }
 

@@ -5,8 +5,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// The drivers that serve the users of the usual authorization and accounts
-// blocks, and of operators.
+// The drivers that serve the standard authorization and accounts blocks, and operator mode.
 const (
 	calloutDriver  = "callout"
 	jwtDriver      = "jwt"
@@ -16,9 +15,8 @@ const (
 	tokenDriver    = "token"
 )
 
-// need is what the usual blocks ask of a driver: to serve their users of one
-// kind, in the form of the driver's settings.
-type need struct {
+// requirement is a driver that the standard blocks need for one kind of user, with those users as its settings.
+type requirement struct {
 	driver   string
 	what     string // "users with an nkey", for messages
 	pos      option.Position
@@ -26,22 +24,21 @@ type need struct {
 	grant    grant
 }
 
-// needs lists what the usual blocks ask for, in the order in which the drivers
-// have to be tried: a JWT decides before an nkey, an nkey before a certificate, a
-// certificate before a name, a name before a token. Who reviews their answers comes last.
-func needs(o *config.Options) []need {
-	var all []need
+// requirements returns the drivers that the standard blocks need, in the order in which they must be tried: JWT, nkey,
+// certificate, user name, token. Auth callout reviews their verdicts, so it comes last.
+func requirements(o *config.Options) []requirement {
+	var all []requirement
 	add := func(driver, what string, pos option.Position, settings *option.Value) {
-		all = append(all, need{driver: driver, what: what, pos: pos, settings: settings})
+		all = append(all, requirement{driver: driver, what: what, pos: pos, settings: settings})
 	}
-	if pos, settings := operator(o); settings != nil {
+	if pos, settings := operatorSettings(o); settings != nil {
 		add(jwtDriver, "users with a JWT", pos, settings)
-		all[0].grant = grant{subject: CalloutSubject} // of services in accounts that documents describe
+		all[0].grant = grant{subject: CalloutSubject} // for callout services that account JWTs configure
 	}
-	t := tree{usersPos(o)}
+	t := settingsBuilder{usersPos(o)}
 	var named, keyed []*option.Value
 	for account, user := range o.AccountUsers() {
-		entry := tree{user.Pos}.user(account, user)
+		entry := settingsBuilder{user.Pos}.user(account, user)
 		if user.NKey != "" {
 			keyed = append(keyed, entry)
 		} else {
@@ -55,38 +52,39 @@ func needs(o *config.Options) []need {
 		users := t.field("users", t.list(named))
 		if mapsCertificates(o) {
 			add(tlsmapDriver, "users selected by certificate", t.pos, t.block(users))
-			users := append([]option.Field{users}, t.field("require_password", t.truth(true)))
+			users := append([]option.Field{users}, t.field("require_password", t.boolean(true)))
 			add(userpassDriver, "users with a password", t.pos, t.block(users...))
 		} else {
 			add(userpassDriver, "users with a password", t.pos, t.block(users))
 		}
 	}
 	if a := o.Authorization; a != nil && named == nil && keyed == nil {
-		t := tree{o.Pos("authorization")}
+		t := settingsBuilder{o.Pos("authorization")}
 		if a.User != "" {
-			single := t.block(t.single(a, t.field("user", t.text(a.User)), t.field("password", t.text(a.Password)))...)
+			user, password := t.field("user", t.text(a.User)), t.field("password", t.text(a.Password))
+			single := t.block(t.singleUser(a, user, password)...)
 			add(userpassDriver, "the user", t.pos, t.block(t.field("users", t.list([]*option.Value{single}))))
 		}
 		if a.Token != "" {
-			add(tokenDriver, "the token", t.pos, t.block(t.single(a, t.field("token", t.text(a.Token)))...))
+			add(tokenDriver, "the token", t.pos, t.block(t.singleUser(a, t.field("token", t.text(a.Token)))...))
 		}
 	}
-	if c := callout(o); c != nil {
+	if c := calloutRequirement(o); c != nil {
 		all = append(all, *c)
 	}
 	return all
 }
 
-// single completes the entry of the single user or token: default permissions
-// are for users of lists only, so that an empty block keeps them away.
-func (t tree) single(a *config.Authorization, credential ...option.Field) []option.Field {
+// singleUser completes the entry of the single user or token. Default permissions apply only to users in lists, so it
+// adds an empty permissions block to suppress them.
+func (t settingsBuilder) singleUser(a *config.Authorization, credential ...option.Field) []option.Field {
 	return append(credential,
 		t.field("account", t.text(config.DefaultAccount)),
 		t.field("permissions", t.block()),
-		t.field("proxy_required", t.truth(a.ProxyRequired)))
+		t.field("proxy_required", t.boolean(a.ProxyRequired)))
 }
 
-// usersPos is where the block with the users is written.
+// usersPos returns the position of the block that defines the users.
 func usersPos(o *config.Options) option.Position {
 	if o.Authorization != nil && len(o.Authorization.Users) > 0 {
 		return o.Pos("authorization")

@@ -13,78 +13,85 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// mostKept is how many answers of one driver are kept.
-const mostKept = 1 << 14
+// maxCachedResults limits the cached results of one driver.
+const maxCachedResults = 1 << 14
 
-// cache knows what one open driver was asked. Attempts that its cache key calls equal share a call while that
-// lasts, and its answer afterwards when the configuration says how long. It is safe for concurrent use.
+// cache deduplicates and caches the calls to one open driver. Attempts with the same cache key share a call in
+// progress, and then its result if the configuration sets a cache duration. It is safe for concurrent use.
 type cache struct {
 	description *auth.Description
-	keep        time.Duration
+	ttl         time.Duration // how long results are cached; 0 disables that
 	now         func() time.Time
-	secret      []byte // without it nobody can try passwords on a cacheKey
+	secret      []byte // HMAC key, so that a cacheKey cannot be used to guess passwords
 
 	mu    sync.Mutex // guards all below
 	calls map[cacheKey]*sharedCall
-	// Answers move from young to old when young is full, or as old as answers get. What was in old is gone then.
-	young, old map[cacheKey]keptAnswer
-	moved      time.Time
+	// When young is full or older than ttl, it replaces old, whose results are dropped.
+	young, old map[cacheKey]cachedResult
+	rotated    time.Time
 }
 
-// cacheKey is the keyed hash of what decides an answer.
+// cacheKey is the keyed hash of the attempt fields that determine the result.
 type cacheKey [sha256.Size]byte
 
-type keptAnswer struct {
+type cachedResult struct {
 	verdict auth.Verdict // accepts or rejects
-	until   time.Time
+	expires time.Time
 }
 
-// sharedCall is a call that ends when nobody waits for it any more.
+// sharedCall is a call that is canceled when its last waiter leaves.
 type sharedCall struct {
 	*call
 	cancel  context.CancelFunc
-	waiting int
+	waiters int
 }
 
-func newCache(d *auth.Description, keep time.Duration, now func() time.Time) *cache {
-	c := &cache{description: d, keep: keep, now: now, secret: make([]byte, sha256.Size), calls: make(map[cacheKey]*sharedCall)}
+func newCache(d *auth.Description, ttl time.Duration, now func() time.Time) *cache {
+	c := &cache{
+		description: d, ttl: ttl, now: now, secret: make([]byte, sha256.Size), calls: make(map[cacheKey]*sharedCall),
+	}
 	_, _ = rand.Read(c.secret) // never fails
 	return c
 }
 
-// ask returns the answer to an attempt: one that is kept, or that of a call, which is made unless an equal one is
-// under way. Whoever is judged again has a call of its own, and so has everybody when the driver has no cache key.
-func (c *cache) ask(ctx context.Context, attempt *auth.Attempt, again bool, ask func(context.Context, *auth.Attempt, func(answer)) *call) answer {
-	if again || len(c.description.CacheKey) == 0 {
-		return ask(ctx, attempt, func(answer) {}).wait(ctx)
+// get returns the result for an attempt: from the cache, from a call in progress with the same key, or from a new call
+// made with start. A re-authentication always makes its own call, and so does every attempt if the driver has no cache
+// key.
+func (c *cache) get(
+	ctx context.Context, attempt *auth.Attempt, recheck bool,
+	start func(context.Context, *auth.Attempt, func(result)) *call,
+) result {
+	if recheck || len(c.description.CacheKey) == 0 {
+		return start(ctx, attempt, func(result) {}).wait(ctx)
 	}
 	key := c.key(attempt)
 	c.mu.Lock()
-	if verdict, ok := c.kept(key); ok {
+	if verdict, ok := c.lookup(key); ok {
 		c.mu.Unlock()
-		return answer{verdict: verdict}
+		return result{verdict: verdict}
 	}
 	shared := c.calls[key]
 	if shared == nil {
 		shared = new(sharedCall)
-		var lasting context.Context
-		lasting, shared.cancel = context.WithCancel(context.WithoutCancel(ctx))
-		shared.call = ask(lasting, attempt, func(given answer) { c.settle(key, shared, given) })
+		var callCtx context.Context
+		callCtx, shared.cancel = context.WithCancel(context.WithoutCancel(ctx))
+		shared.call = start(callCtx, attempt, func(res result) { c.complete(key, shared, res) })
 		c.calls[key] = shared
 	}
-	shared.waiting++
+	shared.waiters++
 	c.mu.Unlock()
 
 	leave := func() { c.leave(key, shared) }
-	stays := context.AfterFunc(ctx, leave)
-	given := shared.wait(ctx)
-	if stays() {
+	stop := context.AfterFunc(ctx, leave)
+	res := shared.wait(ctx)
+	if stop() {
 		leave()
 	}
-	return given
+	return res
 }
 
-// key is that of an attempt. The text that is hashed has everything in quotes, so that no two attempts have the same.
+// key returns an attempt's cache key. Strings are quoted before hashing, so that different attempts never produce the
+// same text.
 func (c *cache) key(attempt *auth.Attempt) cacheKey {
 	a := c.description.Deciding(attempt)
 	hash := hmac.New(sha256.New, c.secret)
@@ -99,60 +106,62 @@ func (c *cache) key(attempt *auth.Attempt) cacheKey {
 	return cacheKey(hash.Sum(nil))
 }
 
-// kept returns the answer that is kept for a key, if any. The caller holds mu.
-func (c *cache) kept(key cacheKey) (auth.Verdict, bool) {
+// lookup returns the unexpired verdict for a key, if any. The caller holds mu.
+func (c *cache) lookup(key cacheKey) (auth.Verdict, bool) {
 	k, ok := c.young[key]
 	if !ok {
 		k, ok = c.old[key]
 	}
-	return k.verdict, ok && c.now().Before(k.until)
+	return k.verdict, ok && c.now().Before(k.expires)
 }
 
-// settle ends the sharing of a call, and keeps its answer. It does not when the call has left the cache: somebody
-// gave up waiting, or what the driver was about to answer is no longer so.
-func (c *cache) settle(key cacheKey, shared *sharedCall, given answer) {
+// complete stops sharing a call and caches its result. It does nothing if the call is no longer shared, because a
+// waiter gave up or the cache was invalidated.
+func (c *cache) complete(key cacheKey, shared *sharedCall, res result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.calls[key] != shared {
 		return
 	}
 	delete(c.calls, key)
-	if c.keep == 0 || given.err != nil || given.verdict.Outcome == auth.NotMine {
+	if c.ttl == 0 || res.err != nil || res.verdict.Outcome == auth.NotMine {
 		return
 	}
 	now := c.now()
-	until := now.Add(c.keep)
-	if id := given.verdict.Identity; id != nil && !id.Expires.IsZero() && id.Expires.Before(until) {
+	until := now.Add(c.ttl)
+	if id := res.verdict.Identity; id != nil && !id.Expires.IsZero() && id.Expires.Before(until) {
 		until = id.Expires
 	}
-	if len(c.young) >= mostKept/2 || now.Sub(c.moved) >= c.keep {
+	if len(c.young) >= maxCachedResults/2 || now.Sub(c.rotated) >= c.ttl {
 		c.old = c.young
-		c.young = make(map[cacheKey]keptAnswer)
-		c.moved = now
+		c.young = make(map[cacheKey]cachedResult)
+		c.rotated = now
 	}
-	c.young[key] = keptAnswer{given.verdict, until}
+	c.young[key] = cachedResult{res.verdict, until}
 }
 
-// leave is called once by everybody who has waited for a call. Who comes after somebody who gave up makes a new one:
-// this one may never end.
+// leave is called once by each waiter of a call. It stops sharing the call, which may hang, so that an attempt that
+// arrives after a waiter gave up starts a new one.
 func (c *cache) leave(key cacheKey, shared *sharedCall) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.calls[key] == shared {
 		delete(c.calls, key)
 	}
-	shared.waiting--
-	if shared.waiting == 0 {
+	shared.waiters--
+	if shared.waiters == 0 {
 		shared.cancel()
 	}
 }
 
-// forget drops the answers about identities that selects is true for. Those that let nobody in go as well, because
-// nobody can tell whom they are about, and calls under way are not shared any more.
-func (c *cache) forget(selects func(*auth.Identity) bool) {
+// invalidate drops the results for the identities that selects matches. It also drops all rejections, which carry no
+// identity, and stops sharing the calls in progress.
+func (c *cache) invalidate(selects func(*auth.Identity) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	affected := func(_ cacheKey, k keptAnswer) bool { return k.verdict.Identity == nil || selects(k.verdict.Identity) }
+	affected := func(_ cacheKey, k cachedResult) bool {
+		return k.verdict.Identity == nil || selects(k.verdict.Identity)
+	}
 	maps.DeleteFunc(c.young, affected)
 	maps.DeleteFunc(c.old, affected)
 	clear(c.calls)

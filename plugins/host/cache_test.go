@@ -241,16 +241,16 @@ func TestEqualAttemptsShareACall(t *testing.T) {
 
 func TestKeptAnswersAreBounded(t *testing.T) {
 	c := newCache(&auth.Description{CacheKey: []auth.AttemptField{auth.ReadsUser}}, time.Hour, time.Now)
-	for i := range 2 * mostKept {
+	for i := range 2 * maxCachedResults {
 		key := cacheKey{byte(i), byte(i >> 8), byte(i >> 16)}
 		shared := new(sharedCall)
 		c.calls[key] = shared
-		c.settle(key, shared, answer{verdict: auth.Verdict{Outcome: auth.Reject}})
-		if _, ok := c.kept(key); !ok {
+		c.complete(key, shared, result{verdict: auth.Verdict{Outcome: auth.Reject}})
+		if _, ok := c.lookup(key); !ok {
 			t.Fatal("the newest answer is not kept")
 		}
 	}
-	if n := len(c.young) + len(c.old); n > mostKept {
+	if n := len(c.young) + len(c.old); n > maxCachedResults {
 		t.Errorf("%d answers are kept", n)
 	}
 }

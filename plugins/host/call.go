@@ -10,69 +10,68 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// errNoAnswer is the answer of a driver whose goroutine ended without one.
-var errNoAnswer = errors.New("exited without a result")
+// errNoResult is the error of a driver whose goroutine exited without returning.
+var errNoResult = errors.New("exited without a result")
 
-// answer is what a driver made of an attempt, found to be one that it may give.
-type answer struct {
+// result is a driver's validated verdict on an attempt, or its error.
+type result struct {
 	verdict auth.Verdict
 	err     error
 }
 
-// call is an attempt that a driver was asked about.
+// call is one call of a driver's Authenticate.
 type call struct {
-	answered chan struct{} // closed when there is an answer
-	answer
+	done chan struct{} // closed when the result is set
+	result
 }
 
-// call asks the driver on a goroutine of its own, and keeps it open until it has returned. settle gets the
-// answer before anybody else.
-func (g *generation) call(ctx context.Context, attempt *auth.Attempt, settle func(answer)) *call {
-	c := &call{answered: make(chan struct{})}
+// startCall calls the driver in a new goroutine, and keeps it open until it returns. onResult gets the result before
+// any waiter does.
+func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onResult func(result)) *call {
+	c := &call{done: make(chan struct{})}
 	g.Hold()
 	go func() {
 		defer g.Release()
-		given := answer{err: errNoAnswer}
+		res := result{err: errNoResult}
 		defer func() {
 			if r := recover(); r != nil {
-				given = answer{err: tenure.Caught(r)}
+				res = result{err: tenure.Caught(r)}
 			}
-			settle(given)
-			c.answer = given
-			close(c.answered)
+			onResult(res)
+			c.result = res
+			close(c.done)
 		}()
 		verdict, err := g.authenticator.Authenticate(ctx, attempt)
 		if err == nil {
-			verdict, err = g.checked(verdict)
+			verdict, err = g.checkVerdict(verdict)
 		} else {
 			verdict = auth.Verdict{Account: verdict.Account}
 		}
-		given = answer{verdict, err}
+		res = result{verdict, err}
 	}()
 	return c
 }
 
-// wait returns the answer, or an error when ctx ends before there is one.
-func (c *call) wait(ctx context.Context) answer {
+// wait returns the result, or an error if ctx ends first.
+func (c *call) wait(ctx context.Context) result {
 	select {
-	case <-c.answered:
-		return c.answer
+	case <-c.done:
+		return c.result
 	case <-ctx.Done():
-		return c.late(ctx)
+		return c.timedOut(ctx)
 	}
 }
 
-// lastWord is how long a driver whose time is over may take to say what it was doing.
-const lastWord = 100 * time.Millisecond
+// timeoutGrace is how long a driver that has timed out may still take to report the attempt's account.
+const timeoutGrace = 100 * time.Millisecond
 
-// late is the answer of a driver whose time is over: none, but whose business that is
-// it may still say.
-func (c *call) late(ctx context.Context) answer {
-	late := answer{err: fmt.Errorf("timed out: %w", context.Cause(ctx))}
+// timedOut returns a timeout error, with the account from the driver's verdict if that arrives within timeoutGrace.
+func (c *call) timedOut(ctx context.Context) result {
+	res := result{err: fmt.Errorf("timed out: %w", context.Cause(ctx))}
 	select {
-	case <-c.answered:
-		late.verdict.Account = c.verdict.Account
-	case <-time.After(lastWord):
+	case <-c.done:
+		res.verdict.Account = c.verdict.Account
+	case <-time.After(timeoutGrace):
 	}
-	return late
+	return res
 }

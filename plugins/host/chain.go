@@ -9,36 +9,38 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// chain is the authenticators of one configuration in the order they are tried.
-// It is immutable and holds its generations until it is not held itself.
+// chain holds the authenticators of one configuration, its links, in the order in which they are tried. It is immutable
+// and reference-counted, and releases its generations when its last reference is released.
 type chain struct {
-	links   []*generation
-	holders atomic.Int64 // the creator counts as one
-	nonce   bool
+	links []*generation
+	refs  atomic.Int64 // the creator counts as one
+	nonce bool
 }
 
 func newChain(links []*generation) *chain {
 	c := &chain{links: links}
-	c.holders.Store(1)
-	c.nonce = slices.ContainsFunc(links, func(g *generation) bool { return g.description.Capabilities&auth.NeedsNonce != 0 })
+	c.refs.Store(1)
+	c.nonce = slices.ContainsFunc(links, func(g *generation) bool {
+		return g.description.Capabilities&auth.NeedsNonce != 0
+	})
 	return c
 }
 
-// hold reports false when nobody holds the chain any more: it is too late then.
+// hold adds a reference. It reports false if the last one has already been released.
 func (c *chain) hold() bool {
 	for {
-		n := c.holders.Load()
+		n := c.refs.Load()
 		if n == 0 {
 			return false
 		}
-		if c.holders.CompareAndSwap(n, n+1) {
+		if c.refs.CompareAndSwap(n, n+1) {
 			return true
 		}
 	}
 }
 
 func (c *chain) release() {
-	if c.holders.Add(-1) > 0 {
+	if c.refs.Add(-1) > 0 {
 		return
 	}
 	for _, g := range c.links {
@@ -46,49 +48,52 @@ func (c *chain) release() {
 	}
 }
 
-// authenticate asks one link after the other until one knows the attempt, and those
-// that review in any case. Links that are not asked about the user are left out. One that fails
-// ends the attempt, unless it has a rescuer: then that alone can accept.
+// authenticate calls the links in order until one recognizes the credentials; after that it calls only the links that
+// review verdicts. It skips links whose user patterns do not match. If a link fails, the attempt is rejected, unless
+// the link has a fallback: then only the fallback can accept.
 func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if len(c.links) == 0 {
 		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{}}, nil
 	}
 	var verdict auth.Verdict
-	var rescuer *generation
-	var failure error // that the rescuer makes up for
+	var fallback *generation
+	var failure error // the error of the link that the fallback replaces
 	for at, g := range c.links {
 		if !g.users.has(attempt.User) || verdict.Outcome != auth.NotMine && !g.reviews() {
 			continue
 		}
-		ask, next := g.ask, c.rescuer(at, attempt.User)
+		ask, next := g.authenticate, c.fallback(at, attempt.User)
 		if next != nil {
-			ask = g.askBriefly
+			ask = g.authenticateInHalfTime
 		}
 		answer, err := ask(ctx, attempt, &verdict)
 		if err != nil {
-			rescuer = next
+			fallback = next
 			failure = fmt.Errorf("authenticator %s: %w", g.name, err)
-			if rescuer == nil {
+			if fallback == nil {
 				return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, failure
 			}
 		} else if answer.Outcome != auth.NotMine {
 			verdict = answer
 		}
 	}
-	if rescuer != nil {
-		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != rescuer.name {
+	if fallback != nil {
+		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != fallback.name {
 			return auth.Verdict{Outcome: auth.Reject}, failure
 		}
-		rescuer.seat.log.Warn("Local user accepted despite a failed plugin", "user", attempt.User, "error", failure)
+		fallback.host.log.Warn("Local user accepted despite a failed plugin",
+			"user", attempt.User, "error", failure)
 	}
 	if verdict.Outcome != auth.NotMine {
 		return verdict, nil
 	}
-	return auth.Verdict{Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no authenticator recognizes the credentials"}, nil
+	return auth.Verdict{
+		Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no authenticator recognizes the credentials",
+	}, nil
 }
 
-// serving returns the link that can go on serving what is planned, or nil.
-func (c *chain) serving(p *planned) *generation {
+// reusable returns the open link that matches p, or nil.
+func (c *chain) reusable(p *planned) *generation {
 	if c == nil {
 		return nil
 	}
@@ -100,8 +105,8 @@ func (c *chain) serving(p *planned) *generation {
 	return nil
 }
 
-// bequeath adds to ctx the notes of the link whose place the planned one takes, if it has the same driver.
-func (c *chain) bequeath(ctx context.Context, p *planned) context.Context {
+// inheritNotes adds to ctx the notes of the link that p replaces, if both have the same driver.
+func (c *chain) inheritNotes(ctx context.Context, p *planned) context.Context {
 	if c == nil {
 		return ctx
 	}
@@ -113,9 +118,8 @@ func (c *chain) bequeath(ctx context.Context, p *planned) context.Context {
 	return ctx
 }
 
-// revoked reports whether an identity that an earlier chain issued has to be
-// judged again by this one.
-func (c *chain) revoked(id *auth.Identity) bool {
+// needsRecheck reports whether an identity from an earlier chain must be re-authenticated by this one.
+func (c *chain) needsRecheck(id *auth.Identity) bool {
 	for _, g := range c.links {
 		if g.name == id.Driver {
 			return g.description.Capabilities&auth.Reevaluates != 0

@@ -12,32 +12,29 @@ import (
 	sdk "github.com/trellismq/trellis/sdk/host"
 )
 
-// Environment is what drivers get from the program around the host. The zero
-// value of every field means its default.
+// Environment provides the server's services to drivers. A zero field selects its default.
 type Environment struct {
-	// Log takes what drivers have to say; default: nobody.
+	// Log receives the drivers' log lines. The default discards them.
 	Log Logger
-	// Clock schedules the drivers' ticks; default: the system clock.
+	// Clock schedules the drivers' ticks. The default is the system clock.
 	Clock clock.Clock
-	// Now is the broker's time; default: that of Clock.
+	// Now returns the broker's time. The default is Clock.Now.
 	Now func() time.Time
-	// Recheck makes the broker judge again the connections whose identity it
-	// answers true for. It must not wait for that. Default: nothing happens.
+	// Recheck makes the broker re-authenticate the connections whose identity selects matches. It must not wait for
+	// that. The default does nothing.
 	Recheck func(selects func(*auth.Identity) bool)
-	// Refresh has the accounts described anew that documents describe: one, or all when
-	// the name is empty. It must not wait for that. Default: nothing happens.
+	// Refresh makes the server resolve an account from its document again, or all such accounts if the name is empty.
+	// It must not wait for that. The default does nothing.
 	Refresh func(account string)
-	// Load sees to it that an account is there in which a driver makes a request; default:
-	// nothing needs to be done.
+	// Load ensures that an account is loaded before a driver makes a request in it. The default does nothing.
 	Load func(ctx context.Context, account string) error
-	// Broker is the one that drivers speak for. It is asked for when they do, which is
-	// after it was made. Without it nobody may be configured to.
+	// Broker returns the broker on whose behalf drivers make requests and sign. It is called only when they do, which
+	// is after the broker was created. If it is nil, no driver may be configured with such a grant.
 	Broker func() *broker.Broker
-	// Server is what the broker does not know of the server: where it listens, its
-	// cluster, tags and version.
+	// Server holds the server details that the broker does not know: listen address, cluster, tags and version.
 	Server sdk.Server
 
-	courier *courier
+	requester *requester
 }
 
 func (e *Environment) setDefaults() {
@@ -56,56 +53,57 @@ func (e *Environment) setDefaults() {
 	if e.Load == nil {
 		e.Load = func(context.Context, string) error { return nil }
 	}
-	e.courier = &courier{broker: e.Broker, load: e.Load}
+	e.requester = &requester{broker: e.Broker, load: e.Load}
 }
 
-// seat is the place of one open driver in the program: its sdk/host.
-type seat struct {
+// driverHost implements sdk/host for one open authenticator.
+type driverHost struct {
 	environment *Environment
 	log         *slog.Logger
-	link        string
+	link        string // the link's name
 	scope       scope
 	grant       grant
-	resolves    bool // accounts, by documents
+	resolves    bool // the driver resolves accounts from documents
 	cache       *cache
 	closed      atomic.Bool
 }
 
-var _ sdk.Host = (*seat)(nil)
+var _ sdk.Host = (*driverHost)(nil)
 
-func newSeat(e *Environment, p *planned) *seat {
-	return &seat{
-		environment: e, log: NewLog(e.Log).With("authenticator", p.name), link: p.name, scope: p.scope, grant: p.grant,
+func newDriverHost(e *Environment, p *planned) *driverHost {
+	return &driverHost{
+		environment: e, log: NewLog(e.Log).With("authenticator", p.name),
+		link: p.name, scope: p.scope, grant: p.grant,
 		resolves: p.description.Capabilities&auth.ResolvesAccounts != 0,
 		cache:    newCache(&p.description, p.cache, e.Now),
 	}
 }
 
-// Log is the program's log, marked with the link's name.
-func (s *seat) Log() *slog.Logger { return s.log }
+// Log returns the server's logger, tagged with the link's name.
+func (h *driverHost) Log() *slog.Logger { return h.log }
 
-// Now is the broker's time.
-func (s *seat) Now() time.Time { return s.environment.Now() }
+// Now returns the broker's time.
+func (h *driverHost) Now() time.Time { return h.environment.Now() }
 
-// Announce has the connections judged again that the change selects among those
-// that the link let in, and answers forgotten that may be others now. What a link that resolves accounts says of whole accounts is
-// asked for anew.
-func (s *seat) Announce(change sdk.Change) error {
+// Announce invalidates the cached results that the change may affect, and re-authenticates the affected connections
+// that this link accepted. If the link resolves accounts and the change is not limited to one key, it also refreshes
+// the accounts.
+func (h *driverHost) Announce(change sdk.Change) error {
 	switch {
-	case s.closed.Load():
+	case h.closed.Load():
 		return sdk.ErrClosed
-	case change.Account != "" && !s.scope.allows(change.Account):
+	case change.Account != "" && !h.scope.allows(change.Account):
 		return sdk.ErrNotGranted
 	}
 	selects := func(id *auth.Identity) bool {
-		return id.Driver == s.link &&
-			(change.Account == "" || bound(id.Account) == change.Account) &&
+		return id.Driver == h.link &&
+			(change.Account == "" || accountOrDefault(id.Account) == change.Account) &&
 			(change.Key == "" || id.Key == change.Key)
 	}
-	s.cache.forget(selects)
-	s.environment.Recheck(selects)
-	if s.resolves && change.Key == "" {
-		s.environment.Refresh(change.Account)
+	h.cache.invalidate(selects)
+	h.environment.Recheck(selects)
+	if h.resolves && change.Key == "" {
+		h.environment.Refresh(change.Account)
 	}
 	return nil
 }

@@ -161,5 +161,5 @@ func says(a *Authentication, attempt *auth.Attempt) string {
 		return verdict.Outcome.String() + ": " + verdict.Reason.String()
 	}
 	id := verdict.Identity
-	return fmt.Sprintf("%s in %s by %s", id.User, bound(id.Account), id.Driver)
+	return fmt.Sprintf("%s in %s by %s", id.User, accountOrDefault(id.Account), id.Driver)
 }

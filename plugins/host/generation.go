@@ -11,90 +11,90 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// generation is one driver opened with one set of settings. It is immutable. It
-// is held by the chains it is part of and by the calls into it, and closed when
-// the last of them lets go.
+// generation is one driver opened with one set of settings. It is immutable. Chains and calls in progress hold
+// references to it, and it is closed when the last one is released.
 type generation struct {
 	planned
 	*tenure.Tenure
 	number        uint64
 	environment   *Environment
-	seat          *seat
-	ledger        *ledger
-	notes         *sync.Map // the driver's own
+	host          *driverHost
+	stats         *linkStats
+	notes         *sync.Map // owned by the driver; passed on to its next generation
 	authenticator auth.Authenticator
-	endTicks      func()
+	stopTicks     func()
 }
 
-// openGeneration opens a driver; the caller holds it.
-func openGeneration(ctx context.Context, p planned, e *Environment, number uint64, l *ledger) (g *generation, err error) {
+// openGeneration opens a driver. The caller owns one reference to the result.
+func openGeneration(
+	ctx context.Context, p planned, e *Environment, number uint64, l *linkStats,
+) (g *generation, err error) {
 	g = &generation{
-		planned: p, number: number, environment: e, seat: newSeat(e, &p), ledger: l, notes: auth.Notes(ctx),
+		planned: p, number: number, environment: e, host: newDriverHost(e, &p), stats: l, notes: auth.Notes(ctx),
 	}
 	defer func() {
 		if r := recover(); r != nil {
 			err = tenure.Caught(r)
 		}
 		if err != nil {
-			g.seat.closed.Store(true)
+			g.host.closed.Store(true)
 			err = fmt.Errorf("authenticator %s: %w", p.name, err)
 			if !p.pos.IsZero() {
 				err = fmt.Errorf("%s: %w", p.pos, err)
 			}
 		}
 	}()
-	g.authenticator, err = p.driver.Open(auth.WithNotes(ctx, g.notes), p.settings, g.seat)
+	g.authenticator, err = p.driver.Open(auth.WithNotes(ctx, g.notes), p.settings, g.host)
 	if err == nil && g.authenticator == nil {
-		err = errors.New("opened nothing")
+		err = errors.New("the driver's Open returned nil")
 	}
 	if err == nil {
-		g.endTicks = g.beginTicks()
-		g.Tenure = tenure.Begin(g.seat.log, g.close)
+		g.stopTicks = g.startTicks()
+		g.Tenure = tenure.Begin(g.host.log, g.close)
 	}
 	return g, err
 }
 
 func (g *generation) close(ctx context.Context) error {
-	defer g.seat.closed.Store(true)
-	g.endTicks()
+	defer g.host.closed.Store(true)
+	g.stopTicks()
 	return g.authenticator.Close(ctx)
 }
 
-// ask hands an attempt to the driver and waits for the answer as long as ctx and
-// the link's timeout allow. The driver may go on after that; its answer is lost,
-// and it stays open until it has returned. An equal attempt may have the answer already.
-func (g *generation) ask(ctx context.Context, attempt *auth.Attempt, before *auth.Verdict) (verdict auth.Verdict, err error) {
+// authenticate gets the driver's verdict on an attempt, possibly from the cache. It waits until ctx ends or the link's
+// timeout expires. The driver may keep running after that: its result is discarded, and it stays open until it returns.
+func (g *generation) authenticate(
+	ctx context.Context, attempt *auth.Attempt, before *auth.Verdict,
+) (verdict auth.Verdict, err error) {
 	began := time.Now()
-	defer func() { g.ledger.note(began, &verdict, err) }()
+	defer func() { g.stats.record(began, &verdict, err) }()
 	if g.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, g.timeout)
 		defer cancel()
 	}
-	given := g.seat.cache.ask(ctx, g.shown(attempt, before), attempt.Before != nil, g.call)
-	return given.verdict, given.err
+	res := g.host.cache.get(ctx, g.visibleAttempt(attempt, before), attempt.Before != nil, g.startCall)
+	return res.verdict, res.err
 }
 
-// shown is what the driver gets to see of an attempt that those before it answered
-// like this.
-func (g *generation) shown(attempt *auth.Attempt, before *auth.Verdict) *auth.Attempt {
-	shown := attempt.Only(g.description.Reads...)
-	shown.Judged = nil
+// visibleAttempt returns the part of an attempt that the driver may see. before is the verdict of the earlier links.
+func (g *generation) visibleAttempt(attempt *auth.Attempt, before *auth.Verdict) *auth.Attempt {
+	visible := attempt.Only(g.description.Reads...)
+	visible.Judged = nil
 	if g.reviews() {
-		shown.Judged = before
+		visible.Judged = before
 	}
-	if shown.Before != nil && shown.Before.Driver != g.name {
-		shown.Before = nil
+	if visible.Before != nil && visible.Before.Driver != g.name {
+		visible.Before = nil
 	}
-	return shown
+	return visible
 }
 
-// reviews reports whether the driver is asked whatever others have answered.
+// reviews reports whether the driver is called even if an earlier link has decided.
 func (g *generation) reviews() bool { return g.description.Capabilities&auth.Reviews != 0 }
 
-// checked is the verdict if the driver may give it, with the identity marked as
-// the generation's.
-func (g *generation) checked(verdict auth.Verdict) (auth.Verdict, error) {
+// checkVerdict validates a driver's verdict, and stamps its identity with the generation's number and name.
+func (g *generation) checkVerdict(verdict auth.Verdict) (auth.Verdict, error) {
 	switch {
 	case verdict.Outcome == auth.NotMine, verdict.Outcome == auth.Reject:
 		verdict.Identity = nil
@@ -106,13 +106,16 @@ func (g *generation) checked(verdict auth.Verdict) (auth.Verdict, error) {
 	}
 	id := *verdict.Identity
 	if !g.scope.allows(id.Account) {
-		return auth.Verdict{}, fmt.Errorf("accepted %q into account %q, which is not among its accounts", id.User, bound(id.Account))
+		return auth.Verdict{}, fmt.Errorf("accepted %q into account %q, which is not among its accounts",
+			id.User, accountOrDefault(id.Account))
 	}
 	if err := id.Permissions.Validate(); err != nil {
 		return auth.Verdict{}, fmt.Errorf("permissions of %q: %w", id.User, err)
 	}
 	if !id.Expires.IsZero() && !id.Expires.After(g.environment.Now()) {
-		return auth.Verdict{Outcome: auth.Reject, Reason: auth.Expired, Detail: fmt.Sprintf("%q expired at %v", id.Key, id.Expires)}, nil
+		return auth.Verdict{
+			Outcome: auth.Reject, Reason: auth.Expired, Detail: fmt.Sprintf("%q expired at %v", id.Key, id.Expires),
+		}, nil
 	}
 	id.Generation = g.number
 	id.Driver = g.name

@@ -7,99 +7,102 @@ import (
 	sdk "github.com/trellismq/trellis/sdk/host"
 )
 
-// grant is what a driver may do in the name of the server. The zero grant is nothing.
+// grant is what a driver may do on behalf of the server. The zero grant allows nothing.
 type grant struct {
-	// subject on which it may make requests; empty: it may neither ask nor sign.
+	// subject is the subject on which the driver may make requests. If it is empty, the driver may neither make
+	// requests nor sign.
 	subject string
-	// account in which it may; empty means all.
+	// account is the account in which the driver may make requests. Empty means all accounts.
 	account string
 }
 
-// CalloutSubject is where a service is asked about connections.
+// CalloutSubject is the subject of auth callout requests.
 const CalloutSubject = "$SYS.REQ.USER.AUTH"
 
 func (g grant) allows(r *sdk.Request) bool {
-	return g.subject != "" && g.subject == r.Subject && (g.account == "" || g.account == bound(r.Account))
+	return g.subject != "" && g.subject == r.Subject && (g.account == "" || g.account == accountOrDefault(r.Account))
 }
 
-// spokesman returns an error when the driver may not speak in the server's name.
-func (s *seat) spokesman() error {
+// checkGrant returns an error if the driver may not act on behalf of the server.
+func (h *driverHost) checkGrant() error {
 	switch {
-	case s.closed.Load():
+	case h.closed.Load():
 		return sdk.ErrClosed
-	case s.grant.subject == "":
+	case h.grant.subject == "":
 		return sdk.ErrNotGranted
 	}
 	return nil
 }
 
-// Server says which server it is.
-func (s *seat) Server() (sdk.Server, error) {
-	if err := s.spokesman(); err != nil {
+// Server returns the server's identity.
+func (h *driverHost) Server() (sdk.Server, error) {
+	if err := h.checkGrant(); err != nil {
 		return sdk.Server{}, err
 	}
-	b := s.environment.Broker()
-	server := s.environment.Server
+	b := h.environment.Broker()
+	server := h.environment.Server
 	server.ID = b.ID()
 	server.Name = b.Name()
 	server.XKey = b.XKey()
 	return server, nil
 }
 
-// Ask publishes a request where the grant allows it.
-func (s *seat) Ask(ctx context.Context, r sdk.Request) ([]byte, error) {
-	if err := s.spokesman(); err != nil {
+// Ask publishes a request, if the grant allows it, and returns the reply.
+func (h *driverHost) Ask(ctx context.Context, r sdk.Request) ([]byte, error) {
+	if err := h.checkGrant(); err != nil {
 		return nil, err
 	}
-	if !s.grant.allows(&r) {
+	if !h.grant.allows(&r) {
 		return nil, sdk.ErrNotGranted
 	}
-	return s.environment.courier.ask(ctx, &r)
+	return h.environment.requester.request(ctx, &r)
 }
 
 // Sign signs with the server's key.
-func (s *seat) Sign(data []byte) ([]byte, error) {
-	if err := s.spokesman(); err != nil {
+func (h *driverHost) Sign(data []byte) ([]byte, error) {
+	if err := h.checkGrant(); err != nil {
 		return nil, err
 	}
-	return s.environment.Broker().Sign(data)
+	return h.environment.Broker().Sign(data)
 }
 
 // Seal encrypts with the server's curve key.
-func (s *seat) Seal(data []byte, recipient string) ([]byte, error) {
-	if err := s.spokesman(); err != nil {
+func (h *driverHost) Seal(data []byte, recipient string) ([]byte, error) {
+	if err := h.checkGrant(); err != nil {
 		return nil, err
 	}
-	return s.environment.Broker().Seal(data, recipient)
+	return h.environment.Broker().Seal(data, recipient)
 }
 
 // Unseal decrypts with the server's curve key.
-func (s *seat) Unseal(data []byte, sender string) ([]byte, error) {
-	if err := s.spokesman(); err != nil {
+func (h *driverHost) Unseal(data []byte, sender string) ([]byte, error) {
+	if err := h.checkGrant(); err != nil {
 		return nil, err
 	}
-	return s.environment.Broker().Unseal(data, sender)
+	return h.environment.Broker().Unseal(data, sender)
 }
 
-// callout returns the settings of the driver that asks a service about connections,
-// and what it is granted; nil when no service is configured.
-func callout(o *config.Options) *need {
+// calloutRequirement returns the settings and the grant of the auth callout driver, or nil if auth callout is not
+// configured.
+func calloutRequirement(o *config.Options) *requirement {
 	if o.Authorization == nil || o.Authorization.Callout == nil {
 		return nil
 	}
 	c := o.Authorization.Callout
-	t := tree{o.Authorization.Written.PosOf("auth_callout")}
+	t := settingsBuilder{o.Authorization.Written.PosOf("auth_callout")}
 	accounts := []string{config.DefaultAccount, systemAccount(o)}
 	for _, a := range o.Accounts {
 		accounts = append(accounts, a.Name)
 	}
-	return &need{
+	return &requirement{
 		driver: calloutDriver, what: "auth callout connections", pos: t.pos,
 		settings: t.block(
-			t.field("issuer", t.text(c.Issuer)), t.field("account", t.text(c.Account)), t.field("xkey", t.text(c.XKey)),
-			t.field("auth_users", texts(t, c.AuthUsers, asText)), t.field("allowed_accounts", texts(t, c.AllowedAccounts, asText)),
+			t.field("issuer", t.text(c.Issuer)), t.field("account", t.text(c.Account)),
+			t.field("xkey", t.text(c.XKey)),
+			t.field("auth_users", texts(t, c.AuthUsers, asText)),
+			t.field("allowed_accounts", texts(t, c.AllowedAccounts, asText)),
 			t.field("accounts", texts(t, accounts, asText)),
 		),
-		grant: grant{subject: CalloutSubject, account: bound(c.Account)},
+		grant: grant{subject: CalloutSubject, account: accountOrDefault(c.Account)},
 	}
 }

@@ -14,18 +14,18 @@ import (
 )
 
 // speaker is the place of a driver with a grant beside a broker.
-func speaker(t *testing.T, g grant) (*seat, *broker.Broker) {
+func speaker(t *testing.T, g grant) (*driverHost, *broker.Broker) {
 	t.Helper()
 	b := brokertest.Start(t, broker.Options{})
 	e := Environment{Broker: func() *broker.Broker { return b }, Server: sdk.Server{Host: "here"}}
 	e.setDefaults()
-	t.Cleanup(e.courier.close)
-	return newSeat(&e, &planned{name: "driver", link: link{grant: g}}), b
+	t.Cleanup(e.requester.close)
+	return newDriverHost(&e, &planned{name: "driver", linkOptions: linkOptions{grant: g}}), b
 }
 
 func TestSpeakingIsGranted(t *testing.T) {
 	ctx := context.Background()
-	everything := func(s *seat) []error {
+	everything := func(s *driverHost) []error {
 		_, server := s.Server()
 		_, ask := s.Ask(ctx, sdk.Request{Subject: "ask"})
 		_, sign := s.Sign(nil)

@@ -12,51 +12,51 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// errInspected is why a driver does not open of which only the manifest was read.
+// errInspected is returned by Open of a driver whose plugin was only inspected.
 var errInspected = errors.New("the plugin was only inspected, not loaded")
 
-// Unchecked lists the plugins whose settings could not be checked, because they say nothing
-// of themselves unless they run.
+// Unchecked lists the plugins whose settings could not be checked, because their manifest is available only by running
+// them.
 func (p *Plugins) Unchecked() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.unchecked.Lines()
 }
 
-// inspect makes a plugin of what an artefact says of itself. Of one that says nothing,
-// everything is allowed, and that is noted.
+// inspect builds a plugin from an artefact's manifest. If there is no manifest, it accepts any settings and records a
+// warning.
 func (p *Plugins) inspect(runtime Runtime, a *artefact.Artefact, pos option.Position) (*artefact.Plugin, error) {
 	m, err := runtime.Inspect(a)
 	if errors.Is(err, artefact.ErrNoManifest) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.unchecked.Warnf(pos, "the settings of %s were not checked: it has no manifest", a.Location)
-		m = unknown()
+		m = permissiveManifest()
 		err = nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return inspected(m), nil
+	return pluginFromManifest(m), nil
 }
 
-// inspected makes a plugin of a manifest, of which nothing can be opened.
-func inspected(m artefact.Manifest) *artefact.Plugin {
-	looked := &artefact.Plugin{Manifest: m, Status: func() artefact.Status { return artefact.Status{} }}
+// pluginFromManifest returns a plugin whose drivers describe themselves but cannot be opened.
+func pluginFromManifest(m artefact.Manifest) *artefact.Plugin {
+	plugin := &artefact.Plugin{Manifest: m, Status: func() artefact.Status { return artefact.Status{} }}
 	if m.Auth != nil {
-		looked.Auth = inspectedAuth{*m.Auth}
+		plugin.Auth = inspectedAuth{*m.Auth}
 	}
 	if m.Transform != nil {
-		looked.Transform = inspectedTransform{*m.Transform}
+		plugin.Transform = inspectedTransform{*m.Transform}
 	}
 	if m.Storage != nil {
-		looked.Storage = inspectedStorage{*m.Storage}
+		plugin.Storage = inspectedStorage{*m.Storage}
 	}
-	return looked
+	return plugin
 }
 
-// unknown is the manifest of a plugin that may be anything.
-func unknown() artefact.Manifest {
+// permissiveManifest returns a manifest that has every kind of driver and accepts any settings.
+func permissiveManifest() artefact.Manifest {
 	anything := option.NewTable().IgnoreUnknown()
 	var every transform.Hooks
 	for _, name := range transform.HookNames() {

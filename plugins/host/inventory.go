@@ -10,74 +10,77 @@ import (
 	"github.com/trellismq/trellis/sdk/artefact"
 )
 
-// InUse lists the plugins of which something is open, by name: of one whose place another is
-// taking both.
+// InUse returns the plugins that have an open driver, sorted by name. While a plugin is being replaced, it lists both
+// the old and the new one.
 func (p *Plugins) InUse() []*Plugin {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.all = slices.DeleteFunc(p.all, func(one *Plugin) bool {
-		return p.loaded[one.Name] != one && one.Status().State == artefact.Idle
+	p.all = slices.DeleteFunc(p.all, func(plugin *Plugin) bool {
+		return p.loaded[plugin.Name] != plugin && plugin.Status().State == artefact.Idle
 	})
-	used := slices.DeleteFunc(slices.Clone(p.all), func(one *Plugin) bool { return one.Status().State == artefact.Idle })
+	used := slices.DeleteFunc(slices.Clone(p.all), func(plugin *Plugin) bool {
+		return plugin.Status().State == artefact.Idle
+	})
 	slices.SortStableFunc(used, func(a, b *Plugin) int { return strings.Compare(a.Name, b.Name) })
 	return used
 }
 
-// Absent lists the optional plugins, by name, in whose place something else is open.
+// Absent returns the sorted names of the optional plugins that are in use but unavailable.
 func (p *Plugins) Absent() []string {
 	var names []string
-	for _, one := range p.InUse() {
-		if state := one.Status().State; one.Optional && state != artefact.Running && state != artefact.Failing {
-			names = append(names, one.Name)
+	for _, plugin := range p.InUse() {
+		if state := plugin.Status().State; plugin.Optional && state != artefact.Running && state != artefact.Failing {
+			names = append(names, plugin.Name)
 		}
 	}
 	return names
 }
 
-// What keeps a plugin from being renewed.
+// Errors of Renew.
 var (
 	ErrNoPlugin   = errors.New("no such plugin")
 	ErrNoExchange = errors.New("the runtime cannot reload the plugin of an open store")
 	ErrAmbiguous  = errors.New("ambiguous plugin name, use CONTRACT/NAME")
 )
 
-// Renew has a plugin's place taken by a fresh one of the same artefact, whatever that is by
-// now. The plugin of a store is exchanged at once. Any other is exchanged when the
-// configuration is prepared and committed the next time, which again reports true for.
+// Renew replaces a plugin with a fresh load of its artefact, which may have changed. A storage plugin is restarted at
+// once. Any other plugin is replaced when the configuration is next prepared and committed; again reports that the
+// caller must do that.
 func (p *Plugins) Renew(ctx context.Context, name string) (again bool, err error) {
-	one, err := p.named(name)
+	plugin, err := p.lookup(name)
 	if err != nil {
 		return false, err
 	}
-	if strings.HasPrefix(one.Name, storageContract+"/") {
-		one = p.reinstate(one)
-		if one.Restart == nil {
-			return false, fmt.Errorf("%s: %w", one.Name, ErrNoExchange)
+	if strings.HasPrefix(plugin.Name, storageContract+"/") {
+		plugin = p.reinstate(plugin)
+		if plugin.Restart == nil {
+			return false, fmt.Errorf("%s: %w", plugin.Name, ErrNoExchange)
 		}
-		return false, one.exchange(ctx)
+		return false, plugin.restart(ctx)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.renewed[one.Name]++
-	p.wanted = one.Name
+	p.renewed[plugin.Name]++
+	p.renewing = plugin.Name
 	return true, nil
 }
 
-// reinstate makes the plugin that has a store open the one of its name again, and returns it: a reload that was refused may have loaded another.
-func (p *Plugins) reinstate(one *Plugin) *Plugin {
+// reinstate registers the plugin that has the store open under its name again, and returns it. A refused reload may
+// have registered another one.
+func (p *Plugins) reinstate(plugin *Plugin) *Plugin {
 	for _, used := range p.InUse() {
-		if used.Name == one.Name {
-			one = used
+		if used.Name == plugin.Name {
+			plugin = used
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.loaded[one.Name] = one
-	return one
+	p.loaded[plugin.Name] = plugin
+	return plugin
 }
 
-// exchange restarts the plugin of a store, and notes what its file is by now.
-func (p *Plugin) exchange(ctx context.Context) (err error) {
+// restart restarts a storage plugin, and records the current digest and version of its file.
+func (p *Plugin) restart(ctx context.Context) (err error) {
 	var sum artefact.Sum
 	if p.Sum != sum { // an address has none
 		sum, err = p.source.Digest()
@@ -86,12 +89,12 @@ func (p *Plugin) exchange(ctx context.Context) (err error) {
 		}
 	}
 	if err = p.Restart(ctx); err == nil {
-		p.exchanged.Store(&edition{sum, p.readVersion(ctx)})
+		p.restarted.Store(&artefactVersion{sum, p.readVersion(ctx)})
 	}
 	return err
 }
 
-// readVersion finds out which version the artefact is by now; empty if it does not tell.
+// readVersion returns the artefact's current version, or "" if it is unknown.
 func (p *Plugin) readVersion(ctx context.Context) string {
 	source := *p.source // runtimes write to it
 	fresh, err := p.loader.Load(ctx, &source)
@@ -102,33 +105,35 @@ func (p *Plugin) readVersion(ctx context.Context) string {
 	return fresh.Manifest.Version
 }
 
-// Version is that of the artefact that serves, which for a store need not be the one that was loaded.
+// Version returns the version of the running artefact. For a restarted storage plugin, it may differ from the one first
+// loaded.
 func (p *Plugin) Version() string {
-	if e := p.exchanged.Load(); e != nil {
+	if e := p.restarted.Load(); e != nil {
 		return e.version
 	}
 	return p.Manifest.Version
 }
 
-// Digest is that of the file that serves, which for a store need not be the one that was loaded; zero for an address.
+// Digest returns the digest of the running file, or zero for an address. For a restarted storage plugin, it may differ
+// from the one first loaded.
 func (p *Plugin) Digest() artefact.Sum {
-	if e := p.exchanged.Load(); e != nil {
+	if e := p.restarted.Load(); e != nil {
 		return e.sum
 	}
 	return p.Sum
 }
 
-// named finds a plugin by its name, with the contract or without.
-func (p *Plugins) named(name string) (*Plugin, error) {
+// lookup finds a plugin by its name, with or without the contract prefix.
+func (p *Plugins) lookup(name string) (*Plugin, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if one := p.loaded[name]; one != nil {
-		return one, nil
+	if plugin := p.loaded[name]; plugin != nil {
+		return plugin, nil
 	}
 	var found []*Plugin
-	for _, one := range p.loaded {
-		if strings.HasSuffix(one.Name, "/"+name) {
-			found = append(found, one)
+	for _, plugin := range p.loaded {
+		if strings.HasSuffix(plugin.Name, "/"+name) {
+			found = append(found, plugin)
 		}
 	}
 	switch {

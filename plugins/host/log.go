@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Logger takes the host's log lines. Implementations are safe for concurrent
-// use; Debugf is called only while Debug answers true.
+// Logger receives the host's log lines. Implementations must be safe for concurrent use. Debugf is called only while
+// Debug returns true.
 type Logger interface {
 	Noticef(format string, args ...any)
 	Warnf(format string, args ...any)
@@ -16,7 +16,7 @@ type Logger interface {
 	Debug() bool
 }
 
-// NewLog is a log for drivers that writes to out; nil is nobody.
+// NewLog returns a logger for drivers that writes to out. If out is nil, it discards everything.
 func NewLog(out Logger) *slog.Logger {
 	if out == nil {
 		return slog.New(slog.DiscardHandler)
@@ -28,8 +28,8 @@ func NewLog(out Logger) *slog.Logger {
 // message, followed by its attributes as key=value.
 type driverLog struct {
 	out    Logger
-	suffix string // the attributes given so far
-	group  string // what keys begin with
+	suffix string // the formatted attributes from WithAttrs
+	group  string // the key prefix from WithGroup
 }
 
 var _ slog.Handler = (*driverLog)(nil)

@@ -27,7 +27,7 @@ func (l *lines) Debug() bool                        { return l.debug }
 func TestDriverLog(t *testing.T) {
 	for _, debug := range []bool{false, true} {
 		out := &lines{debug: debug}
-		log := newSeat(&Environment{Log: out}, &planned{name: "badge"}).Log()
+		log := newDriverHost(&Environment{Log: out}, &planned{name: "badge"}).Log()
 		log.Debug("asked", "times", 3)
 		log.Info("100% open", "file", "badges.txt")
 		log.Warn("slow", slog.Group("took", "ms", 5))

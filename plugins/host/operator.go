@@ -8,11 +8,10 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// operator returns the settings of the driver for JWTs, nil when no operator is
-// configured.
-func operator(o *config.Options) (option.Position, *option.Value) {
+// operatorSettings returns the settings of the JWT driver, or nil if no operator is configured.
+func operatorSettings(o *config.Options) (option.Position, *option.Value) {
 	p := &o.Operator
-	t := tree{o.Pos("operator")}
+	t := settingsBuilder{o.Pos("operator")}
 	if len(p.JWTs) == 0 {
 		t.pos = o.Pos("trusted_keys")
 	}
@@ -33,7 +32,7 @@ func operator(o *config.Options) (option.Position, *option.Value) {
 	return t.pos, t.block(fields...)
 }
 
-func (t tree) resolver(r *config.Resolver, tls *config.TLS) *option.Value {
+func (t settingsBuilder) resolver(r *config.Resolver, tls *config.TLS) *option.Value {
 	fields := []option.Field{t.field("type", t.text(string(r.Type)))}
 	if r.Timeout > 0 {
 		fields = append(fields, t.field("timeout", t.text(r.Timeout.String())))
@@ -44,11 +43,11 @@ func (t tree) resolver(r *config.Resolver, tls *config.TLS) *option.Value {
 		if tls != nil {
 			fields = append(fields, t.field("tls", t.block(
 				t.field("ca_file", t.text(tls.CAFile)), t.field("cert_file", t.text(tls.CertFile)),
-				t.field("key_file", t.text(tls.KeyFile)), t.field("insecure", t.truth(tls.Insecure)))))
+				t.field("key_file", t.text(tls.KeyFile)), t.field("insecure", t.boolean(tls.Insecure)))))
 		}
 	case config.ResolverFull, config.ResolverCache:
 		fields = append(fields, t.field("dir", t.text(r.Dir)), t.field("limit", t.number(r.Limit)),
-			t.field("allow_delete", t.truth(r.AllowDelete)), t.field("hard_delete", t.truth(r.HardDelete)))
+			t.field("allow_delete", t.boolean(r.AllowDelete)), t.field("hard_delete", t.boolean(r.HardDelete)))
 		if r.TTL > 0 {
 			fields = append(fields, t.field("ttl", t.text(r.TTL.String())))
 		}
@@ -56,8 +55,8 @@ func (t tree) resolver(r *config.Resolver, tls *config.TLS) *option.Value {
 	return t.block(fields...)
 }
 
-// textMap is a block of strings.
-func (t tree) textMap(m map[string]string) *option.Value {
+// textMap returns a block of strings.
+func (t settingsBuilder) textMap(m map[string]string) *option.Value {
 	var fields []option.Field
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		fields = append(fields, t.field(key, t.text(m[key])))

@@ -13,31 +13,33 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// optional is a plugin that the configuration can do without ("required: false"). Where it cannot be
-// loaded or opened, something is opened in its place that answers nothing: attempts that reach an
-// authenticator fail, and messages have what on_error says.
+// optional is a plugin configured with "required: false". If it cannot be loaded or opened, a placeholder is opened
+// instead, which fails every call: attempts that reach the authenticator are rejected, and messages are handled as
+// on_error says.
 type optional struct {
 	artefact.Plugin
 	log func(format string, v ...any)
 
-	mu     sync.Mutex // guards all below
-	wanted bool       // by who renews it: what is opened next is not replaced
-	absent int        // how many were opened in its place, and are not closed
-	since  time.Time
-	reason error
+	mu           sync.Mutex // guards all below
+	mustOpen     bool       // set after Renew: the next failure to open is returned, and gets no placeholder
+	placeholders int        // number of open placeholders
+	since        time.Time
+	reason       error
 }
 
-// optional makes an optional plugin of one that was loaded, or, with an error, of what is known of one
-// that was not.
-func (p *Plugins) optional(runtime Runtime, a *artefact.Artefact, loaded *artefact.Plugin, err error, wanted bool) *artefact.Plugin {
+// makeOptional wraps a loaded plugin as an optional one. If loading failed with err, it uses the artefact's manifest
+// instead, as far as that can be read.
+func (p *Plugins) makeOptional(
+	runtime Runtime, a *artefact.Artefact, loaded *artefact.Plugin, err error, mustOpen bool,
+) *artefact.Plugin {
 	if err != nil {
-		m, unreadable := runtime.Inspect(a)
-		if unreadable != nil {
-			m = unknown()
+		m, inspectErr := runtime.Inspect(a)
+		if inspectErr != nil {
+			m = permissiveManifest()
 		}
-		loaded = inspected(m)
+		loaded = pluginFromManifest(m)
 	}
-	o := &optional{Plugin: *loaded, wanted: wanted}
+	o := &optional{Plugin: *loaded, mustOpen: mustOpen}
 	if p.log != nil {
 		o.log = func(format string, v ...any) { p.log.Errorf("%s: "+format, append([]any{a.Name}, v...)...) }
 	}
@@ -52,52 +54,52 @@ func (p *Plugins) optional(runtime Runtime, a *artefact.Artefact, loaded *artefa
 	return &replaced
 }
 
-// status is that of the plugin, or why it is not there.
+// status returns the plugin's status, or the reason why it is unavailable.
 func (o *optional) status() artefact.Status {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.absent > 0 {
+	if o.placeholders > 0 {
 		return artefact.Status{State: artefact.Restarting, Since: o.since, Reason: o.reason}
 	}
 	return o.Plugin.Status()
 }
 
-// miss opens something in the place of a plugin that is not there, unless that is wanted.
-func (o *optional) miss(reason error) (*absence, error) {
+// openPlaceholder returns a placeholder for the unavailable plugin. If mustOpen is set, it returns reason instead.
+func (o *optional) openPlaceholder(reason error) (*placeholder, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.wanted {
-		o.wanted = false
+	if o.mustOpen {
+		o.mustOpen = false
 		return nil, reason
 	}
-	o.absent++
+	o.placeholders++
 	o.since = time.Now()
 	o.reason = reason
 	if o.log != nil {
 		o.log("optional plugin is unavailable: %v", reason)
 	}
-	return &absence{o, fmt.Errorf("the plugin is unavailable: %w", reason)}, nil
+	return &placeholder{o, fmt.Errorf("the plugin is unavailable: %w", reason)}, nil
 }
 
-// absence is what was opened in the place of a plugin.
-type absence struct {
-	of     *optional
+// placeholder stands in for a driver of an unavailable plugin.
+type placeholder struct {
+	plugin *optional
 	reason error
 }
 
-// Close ends the absence, one way or another.
-func (a *absence) Close(context.Context) error {
-	a.of.mu.Lock()
-	defer a.of.mu.Unlock()
-	a.of.absent--
+// Close releases the placeholder.
+func (a *placeholder) Close(context.Context) error {
+	a.plugin.mu.Lock()
+	defer a.plugin.mu.Unlock()
+	a.plugin.placeholders--
 	return nil
 }
 
-// optionalAuth opens authenticators of a plugin, or of none after an error of loading it.
+// optionalAuth is the authenticator driver of an optional plugin. err is the error from loading the plugin, if any.
 type optionalAuth struct {
 	auth.Driver
-	of  *optional
-	err error
+	plugin *optional
+	err    error
 }
 
 func (d optionalAuth) Open(ctx context.Context, settings *option.Settings, h sdk.Host) (auth.Authenticator, error) {
@@ -109,34 +111,36 @@ func (d optionalAuth) Open(ctx context.Context, settings *option.Settings, h sdk
 			return opened, nil
 		}
 	}
-	absent, err := d.of.miss(err)
+	absent, err := d.plugin.openPlaceholder(err)
 	if err != nil {
 		return nil, err
 	}
-	return absentAuthenticator{absence: absent}, nil
+	return placeholderAuthenticator{placeholder: absent}, nil
 }
 
-// absentAuthenticator lets nobody in, and leaves nobody to the authenticators behind it.
-type absentAuthenticator struct {
+// placeholderAuthenticator fails every attempt, and does not pass it on to later authenticators.
+type placeholderAuthenticator struct {
 	auth.NoAccounts
-	*absence
+	*placeholder
 }
 
-// Tick does nothing: that the plugin is not there has been said.
-func (absentAuthenticator) Tick(context.Context) error { return nil }
+// Tick does nothing, because the outage has already been logged.
+func (placeholderAuthenticator) Tick(context.Context) error { return nil }
 
-func (a absentAuthenticator) Authenticate(context.Context, *auth.Attempt) (auth.Verdict, error) {
+func (a placeholderAuthenticator) Authenticate(context.Context, *auth.Attempt) (auth.Verdict, error) {
 	return auth.Verdict{}, a.reason
 }
 
-// optionalTransform opens transformers of a plugin, or of none after an error of loading it.
+// optionalTransform is the transform driver of an optional plugin. err is the error from loading the plugin, if any.
 type optionalTransform struct {
 	transform.Driver
-	of  *optional
-	err error
+	plugin *optional
+	err    error
 }
 
-func (d optionalTransform) Open(ctx context.Context, settings *option.Settings, h sdk.Host) (transform.Transformer, error) {
+func (d optionalTransform) Open(
+	ctx context.Context, settings *option.Settings, h sdk.Host,
+) (transform.Transformer, error) {
 	err := d.err
 	if err == nil {
 		var opened transform.Transformer
@@ -145,19 +149,19 @@ func (d optionalTransform) Open(ctx context.Context, settings *option.Settings, 
 			return opened, nil
 		}
 	}
-	absent, err := d.of.miss(err)
+	absent, err := d.plugin.openPlaceholder(err)
 	if err != nil {
 		return nil, err
 	}
-	return absentTransformer{absent}, nil
+	return placeholderTransformer{absent}, nil
 }
 
-// absentTransformer answers nothing.
-type absentTransformer struct{ *absence }
+// placeholderTransformer fails every batch.
+type placeholderTransformer struct{ *placeholder }
 
-func (t absentTransformer) Transform(context.Context, *transform.Batch, *transform.Answer) error {
+func (t placeholderTransformer) Transform(context.Context, *transform.Batch, *transform.Answer) error {
 	return fmt.Errorf("%w: %w", transform.ErrUnavailable, t.reason)
 }
 
-// Outage returns why the plugin is not there.
-func (t absentTransformer) Outage() error { return t.reason }
+// Outage returns why the plugin is unavailable.
+func (t placeholderTransformer) Outage() error { return t.reason }

@@ -13,47 +13,46 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Plan is what a configuration asks for, found valid but not yet opened. It is
-// immutable.
+// Plan is the validated authenticator chain of a configuration. Nothing in it is open. It is immutable.
 type Plan struct {
 	links []planned
 }
 
 // planned is one link of the chain of authenticators.
 type planned struct {
-	registered
-	name     string // of the link, unique in the chain
-	origin   string // of a plugin, empty for a driver that is compiled in
+	authDriver
+	name     string // the link's name, unique in the chain
+	origin   string // identifies the plugin; empty for a compiled-in driver
 	pos      option.Position
-	raw      *option.Value // what settings were read from
+	raw      *option.Value // the value that settings was parsed from
 	settings *option.Settings
-	link
+	linkOptions
 }
 
-// link is what a place in the chain makes of the driver that takes it.
-type link struct {
-	users   clientele
-	scope   scope
-	grant   grant
-	timeout time.Duration // 0: as long as the attempt may take
-	cache   time.Duration // how long answers are kept; 0: not at all
-	locals  []string      // see localUsers; only of the compiled-in driver that serves them
-	yields  bool          // its failure does not keep local users out
+// linkOptions are the options of a link that the host applies, as opposed to the driver's settings.
+type linkOptions struct {
+	users          userPatterns
+	scope          scope
+	grant          grant
+	timeout        time.Duration // 0 means that only the attempt's deadline applies
+	cache          time.Duration // how long results are cached; 0 disables caching
+	locals         []string      // see localUsers; set only for the compiled-in driver that serves them
+	allowsFallback bool          // if the link fails, a later one may still accept local users
 }
 
-// Plan finds out which drivers the configuration needs, and checks their
-// settings. Nothing is opened. The error is an *option.InvalidError that tells
-// everything that is wrong.
+// Plan determines which authenticators the configuration needs, and validates their settings. It opens nothing. The
+// error is an *option.InvalidError that lists all problems.
 //
-// Without an explicit chain, the users of the authorization and accounts blocks
-// are served by the drivers made for their kind. In an explicit chain they become
-// the settings of the first link of that driver that has no settings of its own, or of a plugin that says
-// in whose place it stands: no plugin gets passwords by calling itself "userpass".
+// Without an explicit chain, the users of the authorization and accounts blocks are served by the standard driver for
+// their kind. In an explicit chain they become the settings of the first link that has no settings of its own and
+// either uses that driver or is a plugin configured to serve in its place. A plugin does not get passwords just by
+// calling itself "userpass".
 func (r *Plugins) Plan(o *config.Options) (*Plan, error) {
-	p := planner{drivers: r, needs: needs(o), plan: new(Plan)}
+	p := planner{drivers: r, requirements: requirements(o), plan: new(Plan)}
 	if len(o.Auth) == 0 {
-		for _, n := range p.needs {
-			p.add(n.driver, &config.Place{Driver: n.driver, Pos: n.pos}, n.settings, link{grant: n.grant})
+		for _, n := range p.requirements {
+			p.add(n.driver, &config.Place{Driver: n.driver, Pos: n.pos},
+				n.settings, linkOptions{grant: n.grant})
 		}
 	} else {
 		p.explicit(o)
@@ -65,64 +64,69 @@ func (r *Plugins) Plan(o *config.Options) (*Plan, error) {
 }
 
 type planner struct {
-	drivers *Plugins
-	needs   []need
-	plan    *Plan
-	report  option.Report
+	drivers      *Plugins
+	requirements []requirement
+	plan         *Plan
+	report       option.Report
 }
 
 func (p *planner) explicit(o *config.Options) {
 	for _, entry := range o.Auth {
 		settings := entry.Config
-		l := link{users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o)}, timeout: entry.Timeout, cache: entry.Cache}
-		l.yields = entry.Driver == "" && entry.Serves == "" && len(entry.Users) == 0
+		l := linkOptions{
+			users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o)},
+			timeout: entry.Timeout, cache: entry.Cache,
+		}
+		l.allowsFallback = entry.Driver == "" && entry.Serves == "" && len(entry.Users) == 0
 		if settings == nil {
 			part := cmp.Or(entry.Driver, entry.Serves)
-			if i := slices.IndexFunc(p.needs, func(n need) bool { return n.driver == part }); i >= 0 {
-				// The operator bound these users to their accounts already.
-				settings = p.needs[i].settings
+			if i := slices.IndexFunc(p.requirements, func(n requirement) bool { return n.driver == part }); i >= 0 {
+				// The configuration already assigns these users to their accounts.
+				settings = p.requirements[i].settings
 				l.scope.except = ""
-				l.grant = p.needs[i].grant
-				p.needs = slices.Delete(p.needs, i, i+1)
+				l.grant = p.requirements[i].grant
+				p.requirements = slices.Delete(p.requirements, i, i+1)
 				if entry.Driver == userpassDriver {
 					l.locals = localUsers(o)
 				}
 			} else {
-				settings = tree{entry.Pos}.block()
+				settings = settingsBuilder{entry.Pos}.block()
 			}
 		}
-		added := p.add(cmp.Or(entry.Serves, called(&entry.Place)), &entry.Place, settings, l)
+		added := p.add(cmp.Or(entry.Serves, defaultName(&entry.Place)), &entry.Place, settings, l)
 		if added != nil && l.cache > 0 && len(added.description.CacheKey) == 0 {
-			p.report.Errorf(entry.Written.PosOf("cache"), "results of the authenticator %q cannot be cached: it declares no cache key", added.name)
+			p.report.Errorf(entry.Written.PosOf("cache"),
+				"results of the authenticator %q cannot be cached: it declares no cache key", added.name)
 		}
 	}
-	for _, n := range p.needs {
-		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which is missing from \"auth\"", n.what, n.driver)
+	for _, n := range p.requirements {
+		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which is missing from \"auth\"",
+			n.what, n.driver)
 	}
 }
 
-// add appends a link of that name and returns it, or reports why it cannot.
-func (p *planner) add(name string, at *config.Place, settings *option.Value, l link) *planned {
-	name = p.plan.free(name)
+// add appends a link and returns it. If the driver is not found, it reports that and returns nil.
+func (p *planner) add(name string, at *config.Place, settings *option.Value, l linkOptions) *planned {
+	name = p.plan.uniqueName(name)
 	known, origin := p.drivers.authenticator(at, name, &p.report)
 	if known.driver == nil {
 		return nil
 	}
 	p.plan.links = append(p.plan.links, planned{
-		registered: known,
-		name:       name,
-		origin:     origin,
-		pos:        at.Pos,
-		raw:        settings,
-		settings:   known.description.Options.Read(option.NewNode("config", at.Pos, settings, &p.report)),
-		link:       l,
+		authDriver:  known,
+		name:        name,
+		origin:      origin,
+		pos:         at.Pos,
+		raw:         settings,
+		settings:    known.description.Options.Read(option.NewNode("config", at.Pos, settings, &p.report)),
+		linkOptions: l,
 	})
 	return &p.plan.links[len(p.plan.links)-1]
 }
 
-// called is what a driver is called that the configuration gives no name: that of the driver,
-// or of the artefact's file.
-func called(at *config.Place) string {
+// defaultName returns the name of a link that has none configured: the driver's name, or the artefact's file name
+// without its extension.
+func defaultName(at *config.Place) string {
 	if at.Driver != "" {
 		return at.Driver
 	}
@@ -131,17 +135,20 @@ func called(at *config.Place) string {
 	return strings.TrimSuffix(base, filepath.Ext(base))
 }
 
-// free is a name, numbered from its second link on.
-func (p *Plan) free(name string) string {
-	free := name
-	for n := 2; slices.ContainsFunc(p.links, func(l planned) bool { return l.name == free }); n++ {
-		free = fmt.Sprintf("%s-%d", name, n)
+// uniqueName returns name, with a numeric suffix if a link already has it.
+func (p *Plan) uniqueName(name string) string {
+	unique := name
+	for n := 2; slices.ContainsFunc(p.links, func(l planned) bool { return l.name == unique }); n++ {
+		unique = fmt.Sprintf("%s-%d", name, n)
 	}
-	return free
+	return unique
 }
 
-// same reports whether a driver that was opened for l can go on serving m.
+// same reports whether a driver that was opened for l can be reused for m.
 func (l *planned) same(m *planned) bool {
-	return l.description.Capabilities&auth.Rereads == 0 && l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name && l.timeout == m.timeout && l.cache == m.cache &&
-		l.yields == m.yields && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) && l.scope.equal(m.scope) && l.grant == m.grant && sameTree(l.raw, m.raw)
+	return l.description.Capabilities&auth.Rereads == 0 &&
+		l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
+		l.timeout == m.timeout && l.cache == m.cache &&
+		l.allowsFallback == m.allowsFallback && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) &&
+		l.scope.equal(m.scope) && l.grant == m.grant && sameSettings(l.raw, m.raw)
 }

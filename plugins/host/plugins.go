@@ -16,70 +16,73 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Plugins finds the drivers that configurations name: those that are compiled in, and those
-// in artefacts, of which it knows all that are in use. It is safe for concurrent use.
+// Plugins finds the drivers that a configuration names, both compiled-in and in artefacts, and tracks the plugins in
+// use. It is safe for concurrent use.
 type Plugins struct {
-	registry *Registry
-	log      Logger
-	cache    string
-	inspects bool // artefacts are not run
+	registry    *Registry
+	log         Logger
+	cache       string
+	inspectOnly bool // artefacts are inspected, never run
 
 	mu        sync.Mutex         // guards all below
-	loaded    map[string]*Plugin // by name, the last one each
-	all       []*Plugin          // also those whose place others have taken, while they are open
-	renewed   map[string]int     // how often, by name
-	wanted    string             // the name of an optional plugin that has to be there the next time
+	loaded    map[string]*Plugin // the latest plugin of each name
+	all       []*Plugin          // includes replaced plugins that are still open
+	renewed   map[string]int     // number of Renew calls, by name
+	renewing  string             // name of the plugin whose next load must succeed even if it is optional
 	unchecked option.Report
 }
 
-// NewPlugins makes Plugins that run artefacts. cache is a folder for what runtimes can make
-// again, empty for none.
+// NewPlugins returns a Plugins that runs artefacts. cache is a directory for files that runtimes can regenerate, or
+// empty for none.
 func NewPlugins(r *Registry, log Logger, cache string) *Plugins {
-	return &Plugins{registry: r, log: log, cache: cache, loaded: make(map[string]*Plugin), renewed: make(map[string]int)}
+	return &Plugins{
+		registry: r, log: log, cache: cache, loaded: make(map[string]*Plugin), renewed: make(map[string]int),
+	}
 }
 
-// Inspect makes Plugins that run nothing of an artefact: enough to check a configuration, but
-// drivers that are not compiled in cannot be opened.
+// Inspect returns a Plugins that never runs an artefact. It can check a configuration, but can open only compiled-in
+// drivers.
 func Inspect(r *Registry) *Plugins {
 	p := NewPlugins(r, nil, "")
-	p.inspects = true
+	p.inspectOnly = true
 	return p
 }
 
 // Plugin is an artefact in use.
 type Plugin struct {
 	*artefact.Plugin
-	// Name is the contract and what the configuration calls the driver: "transform/redact".
+	// Name is the contract and the driver's configured name, such as "transform/redact".
 	Name string
-	// Runtime is its key, Location that of the artefact, as they are configured.
+	// Runtime is the runtime's configuration key, and Location is the artefact's configured path or address.
 	Runtime, Location string
-	// Origin is the same for a driver that is found again, and another one when anything of
-	// the artefact, or of what is configured for its runtime, is different.
+	// Origin identifies the artefact and its runtime settings. It changes when either of them does.
 	Origin string
-	// Optional: the server does without it where it has to.
+	// Optional means that the server runs without the plugin if it is unavailable.
 	Optional bool
 
 	source    *artefact.Artefact
 	loader    Runtime
-	exchanged atomic.Pointer[edition] // that the last restart brought
+	restarted atomic.Pointer[artefactVersion] // set by the latest restart of a storage plugin
 }
 
-// edition is what an artefact is at some time.
-type edition struct {
+// artefactVersion is the digest and version of an artefact.
+type artefactVersion struct {
 	sum     artefact.Sum
 	version string
 }
 
-// The contracts, as names of plugins begin.
+// The contracts, which are the prefixes of plugin names.
 const (
 	authContract      = "auth"
 	transformContract = "transform"
 	storageContract   = "storage"
 )
 
-// Transform finds a transform driver, which the configuration calls name. The origin is that of a
-// plugin, empty for a driver that is compiled in. Without a driver the report says why.
-func (p *Plugins) Transform(at *config.Place, name string, report *option.Report) (driver transform.Driver, origin string) {
+// Transform returns the driver for the transform called name. The origin is the plugin's Origin, or empty for a
+// compiled-in driver. If there is no driver, Transform adds the reason to report.
+func (p *Plugins) Transform(
+	at *config.Place, name string, report *option.Report,
+) (driver transform.Driver, origin string) {
 	if at.Driver != "" {
 		return compiledIn(p.registry.transform, "unknown transform driver", at, report), ""
 	}
@@ -93,8 +96,10 @@ func (p *Plugins) Transform(at *config.Place, name string, report *option.Report
 	return found.Transform, found.Origin
 }
 
-// Storage finds a storage driver, as Transform does.
-func (p *Plugins) Storage(at *config.Place, name string, report *option.Report) (driver storage.Driver, origin string) {
+// Storage is like Transform, for a storage driver.
+func (p *Plugins) Storage(
+	at *config.Place, name string, report *option.Report,
+) (driver storage.Driver, origin string) {
 	if reason, omitted := p.registry.omittedStorage[at.Driver]; omitted && p.registry.storage[at.Driver] == nil {
 		report.Errorf(at.Pos, "store %q: storage driver %q is not available: %s", name, at.Driver, reason)
 		return nil, ""
@@ -112,37 +117,41 @@ func (p *Plugins) Storage(at *config.Place, name string, report *option.Report) 
 	return found.Storage, found.Origin
 }
 
-// authenticator finds an authenticator driver, as Transform does.
-func (p *Plugins) authenticator(at *config.Place, name string, report *option.Report) (driver registered, origin string) {
+// authenticator is like Transform, for an authenticator driver.
+func (p *Plugins) authenticator(
+	at *config.Place, name string, report *option.Report,
+) (driver authDriver, origin string) {
 	if at.Driver != "" {
 		return compiledIn(p.registry.auth, "unknown authenticator driver", at, report), ""
 	}
 	found := p.find(authContract, name, at, report)
 	if found == nil {
-		return registered{}, ""
+		return authDriver{}, ""
 	}
 	if found.Auth == nil {
 		report.Errorf(at.Pos, "%s has no authenticator driver", found.Location)
-		return registered{}, ""
+		return authDriver{}, ""
 	}
-	return registered{found.Auth, found.Auth.Describe()}, found.Origin
+	return authDriver{found.Auth, found.Auth.Describe()}, found.Origin
 }
 
-// compiledIn finds a driver among those that the program has, or complains.
-func compiledIn[D any](known map[string]D, complaint string, at *config.Place, report *option.Report) D {
+// compiledIn returns a compiled-in driver, or reports an error that begins with message.
+func compiledIn[D any](known map[string]D, message string, at *config.Place, report *option.Report) D {
 	driver, ok := known[at.Driver]
 	if !ok {
-		report.Errorf(at.Pos, "%s %q, this program has: %s", complaint, at.Driver, names(known))
+		report.Errorf(at.Pos, "%s %q, this program has: %s", message, at.Driver, names(known))
 	}
 	return driver
 }
 
-// find loads an artefact, unless it is what the plugin of that name is made of already. That one is started again if it was given up.
+// find loads an artefact and returns its plugin. If the plugin of that name is unchanged, find returns the existing
+// one, and restarts it if it has stopped.
 func (p *Plugins) find(contract, name string, at *config.Place, report *option.Report) *Plugin {
 	key, location := at.Artefact()
 	runtime := p.registry.runtimes[key]
 	if runtime == nil {
-		report.Errorf(at.Pos, "%s %s: this program has no runtime %q, it has: %s", contract, location, key, names(p.registry.runtimes))
+		report.Errorf(at.Pos, "%s %s: this program has no runtime %q, it has: %s",
+			contract, location, key, names(p.registry.runtimes))
 		return nil
 	}
 	before := len(report.Errors)
@@ -151,7 +160,10 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 		return nil
 	}
 	fresh := &Plugin{Name: contract + "/" + name, Runtime: key, Location: location, Optional: !at.Required}
-	a := &artefact.Artefact{Name: fresh.Name, Location: location, Settings: settings, Log: NewLog(p.log).With("plugin", fresh.Name), Cache: p.cache}
+	a := &artefact.Artefact{
+		Name: fresh.Name, Location: location, Settings: settings,
+		Log: NewLog(p.log).With("plugin", fresh.Name), Cache: p.cache,
+	}
 	if runtime.Options().Lookup("sha256") != nil {
 		a.Sum = artefact.SumOption.Get(settings)
 	}
@@ -159,27 +171,27 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 	fresh.loader = runtime
 	var err error
 	fresh.Plugin, err = p.load(runtime, a, at.Pos)
-	if wanted := p.wants(fresh.Name); fresh.Optional && (err == nil || !wanted) {
-		fresh.Plugin = p.optional(runtime, a, fresh.Plugin, err, wanted)
+	if mustOpen := p.takeRenewal(fresh.Name); fresh.Optional && (err == nil || !mustOpen) {
+		fresh.Plugin = p.makeOptional(runtime, a, fresh.Plugin, err, mustOpen)
 		err = nil
 	}
 	if err != nil {
 		report.Errorf(at.Pos, "%s: %v", fresh.Name, err)
 		return nil
 	}
-	found := p.enter(fresh, settings)
+	found := p.register(fresh, settings)
 	if found != fresh && found.Restart != nil && found.Status().State == artefact.Stopped {
-		_ = found.Restart(context.Background()) // what keeps it away is in the log, and no fault of the configuration
+		_ = found.Restart(context.Background()) // a failure is logged, and is not a configuration error
 	}
 	return found
 }
 
-// enter makes a plugin the one of its name, or returns the one that is the same.
-func (p *Plugins) enter(fresh *Plugin, settings *option.Settings) *Plugin {
+// register records a plugin under its name and returns it, or returns the existing one if that is the same.
+func (p *Plugins) register(fresh *Plugin, settings *option.Settings) *Plugin {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fresh.Origin = origin(fresh, settings, p.renewed[fresh.Name])
-	if known := p.loaded[fresh.Name]; known != nil && known.is(fresh, settings) {
+	if known := p.loaded[fresh.Name]; known != nil && known.sameAs(fresh, settings) {
 		return known
 	}
 	p.loaded[fresh.Name] = fresh
@@ -187,39 +199,42 @@ func (p *Plugins) enter(fresh *Plugin, settings *option.Settings) *Plugin {
 	return fresh
 }
 
-// is reports whether a plugin that was just loaded is the one that serves. That of a store keeps its origin when it is exchanged.
-func (p *Plugin) is(fresh *Plugin, settings *option.Settings) bool {
-	if p.exchanged.Load() == nil {
+// sameAs reports whether fresh, which was just loaded, is the same as the running plugin p. A storage plugin keeps its
+// origin when it is restarted, so its current digest is compared instead.
+func (p *Plugin) sameAs(fresh *Plugin, settings *option.Settings) bool {
+	if p.restarted.Load() == nil {
 		return p.Origin == fresh.Origin
 	}
-	unexchanged := &Plugin{Plugin: p.Plugin, Runtime: fresh.Runtime, Location: fresh.Location}
-	return p.Digest() == fresh.Sum && p.Origin == origin(unexchanged, settings, 0)
+	original := &Plugin{Plugin: p.Plugin, Runtime: fresh.Runtime, Location: fresh.Location}
+	return p.Digest() == fresh.Sum && p.Origin == origin(original, settings, 0)
 }
 
-// wants reports whether a plugin is one that Renew was called for: then it is known to be missed.
-func (p *Plugins) wants(name string) bool {
+// takeRenewal reports whether Renew was last called for this plugin, and clears that mark. A failure to load the plugin
+// is then reported even if it is optional.
+func (p *Plugins) takeRenewal(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wanted := p.wanted == name
-	if wanted {
-		p.wanted = ""
+	mustOpen := p.renewing == name
+	if mustOpen {
+		p.renewing = ""
 	}
-	return wanted
+	return mustOpen
 }
 
-// load makes a plugin of an artefact, or one that can only be looked at.
+// load loads an artefact, or only inspects it.
 func (p *Plugins) load(runtime Runtime, a *artefact.Artefact, pos option.Position) (*artefact.Plugin, error) {
-	if !p.inspects {
+	if !p.inspectOnly {
 		return runtime.Load(context.Background(), a)
 	}
 	return p.inspect(runtime, a, pos)
 }
 
-// origin tells artefacts apart, and what is configured for their runtimes. Nobody can tell
-// from it what that is: there may be secrets in it.
+// origin returns an identifier for an artefact and its runtime settings. It is a hash, because the settings may contain
+// secrets.
 func origin(p *Plugin, settings *option.Settings, renewed int) string {
 	hash := sha256.New()
 	manifest, _ := json.Marshal(p.Manifest) // it was read from JSON
-	fmt.Fprintf(hash, "%s\n%s\n%s\n%s\n%d\n%s", p.Runtime, p.Location, p.Sum, manifest, renewed, option.WriteJSON(settings.Written()).Text)
+	fmt.Fprintf(hash, "%s\n%s\n%s\n%s\n%d\n%s",
+		p.Runtime, p.Location, p.Sum, manifest, renewed, option.WriteJSON(settings.Written()).Text)
 	return hex.EncodeToString(hash.Sum(nil))
 }

@@ -12,22 +12,21 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Drivers lists the drivers that a program is built with, contract by contract.
+// Drivers lists the compiled-in drivers of a program, by contract.
 type Drivers struct {
 	Auth      []auth.Driver
 	Storage   []storage.Driver
 	Transform []transform.Driver
-	// Runtimes make drivers of artefacts.
+	// Runtimes load drivers from artefacts.
 	Runtimes []Runtime
 	// OmittedStorage maps the names of storage drivers that this build leaves out to the reason, which the
 	// configuration error shows.
 	OmittedStorage map[string]string
 }
 
-// Registry knows the compiled-in drivers by name, and the runtimes of all others. It is immutable and safe for
-// concurrent use.
+// Registry holds the compiled-in drivers and the plugin runtimes, by name. It is immutable and safe for concurrent use.
 type Registry struct {
-	auth      map[string]registered
+	auth      map[string]authDriver
 	storage   map[string]storage.Driver
 	transform map[string]transform.Driver
 	runtimes  map[string]Runtime
@@ -35,17 +34,17 @@ type Registry struct {
 	omittedStorage map[string]string
 }
 
-// registered is a driver with what it said of itself, which never changes.
-type registered struct {
+// authDriver is an authenticator driver with its description, which never changes.
+type authDriver struct {
 	driver      auth.Driver
 	description auth.Description
 }
 
-// NewRegistry makes a registry. Two drivers of one contract must not share a
-// name, nor two runtimes, and each must describe its settings.
+// NewRegistry returns a registry. Names must be unique among the drivers of a contract and among the runtimes, and each
+// driver and runtime must describe its settings.
 func NewRegistry(drivers Drivers) (*Registry, error) {
 	r := &Registry{
-		auth:      make(map[string]registered, len(drivers.Auth)),
+		auth:      make(map[string]authDriver, len(drivers.Auth)),
 		storage:   make(map[string]storage.Driver, len(drivers.Storage)),
 		transform: make(map[string]transform.Driver, len(drivers.Transform)),
 		runtimes:  make(map[string]Runtime, len(drivers.Runtimes)),
@@ -59,7 +58,7 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 	}
 	for _, driver := range drivers.Auth {
 		d := driver.Describe()
-		if err := register(r.auth, "authenticator driver", d.Name, d.Options, registered{driver, d}); err != nil {
+		if err := register(r.auth, "authenticator driver", d.Name, d.Options, authDriver{driver, d}); err != nil {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {
@@ -84,11 +83,11 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 	return r, nil
 }
 
-// register enters a driver under its name.
+// register adds a driver under its name.
 func register[D any](known map[string]D, what, name string, options *option.Table, driver D) error {
 	switch _, taken := known[name]; {
 	case name == "":
-		return fmt.Errorf("some %s has no name (%T)", what, driver)
+		return fmt.Errorf("the %s of type %T has no name", what, driver)
 	case taken:
 		return fmt.Errorf("two %ss are named %q", what, name)
 	case options == nil:
@@ -98,7 +97,7 @@ func register[D any](known map[string]D, what, name string, options *option.Tabl
 	return nil
 }
 
-// Auth describes the authenticator drivers, by name.
+// Auth returns the descriptions of the authenticator drivers, sorted by name.
 func (r *Registry) Auth() []auth.Description {
 	var descriptions []auth.Description
 	for _, name := range slices.Sorted(maps.Keys(r.auth)) {
@@ -107,10 +106,10 @@ func (r *Registry) Auth() []auth.Description {
 	return descriptions
 }
 
-// Storage returns the storage driver of a name, or nil.
+// Storage returns the storage driver with the given name, or nil.
 func (r *Registry) Storage(name string) storage.Driver { return r.storage[name] }
 
-// names lists the names of drivers.
+// names returns the sorted names of drivers, for error messages.
 func names[D any](drivers map[string]D) string {
 	if len(drivers) == 0 {
 		return "none"

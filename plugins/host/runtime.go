@@ -7,25 +7,21 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Runtime makes drivers of artefacts: of programs, of WASM modules, of servers that
-// somebody else runs. What comes out are drivers of the contracts like those that are
-// compiled in, so nothing above them knows where a driver lives. A Runtime is safe for
+// Runtime loads drivers from artefacts: executables, WASM modules or external services. These drivers implement the
+// same contracts as compiled-in ones, so their callers need not know where a driver runs. A Runtime is safe for
 // concurrent use.
 type Runtime interface {
-	// Name is the key under which configurations name an artefact of this runtime:
-	// "process", "wasm", "address".
+	// Name returns the configuration key that selects this runtime: "process", "wasm" or "address".
 	Name() string
 
-	// Options describes what can be written beside that key, such as args, env, limits
-	// and grants. Settings by this table are Artefact.Settings.
+	// Options describes the settings that may accompany that key, such as args, env, limits and grants.
+	// Artefact.Settings is parsed with this table.
 	Options() *option.Table
 
-	// Inspect reads what an artefact says of itself and runs nothing of it. The error is
-	// an artefact.ErrNoManifest when it says nothing, and an artefact.ErrSum for a file
-	// that is not the one meant.
+	// Inspect reads an artefact's manifest without running it. It fails with artefact.ErrNoManifest if there is none,
+	// and with artefact.ErrSum if the file does not have the configured digest.
 	Inspect(a *artefact.Artefact) (artefact.Manifest, error)
 
-	// Load makes a plugin of an artefact. It may run it to ask what it is, and leaves
-	// nothing running.
+	// Load returns the plugin in an artefact. It may run the artefact to get its manifest, but leaves nothing running.
 	Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error)
 }

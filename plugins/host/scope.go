@@ -6,15 +6,15 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// scope says for which accounts a driver may answer: the listed ones; without a
-// list all but one; all when that is empty, too.
+// scope is the set of accounts into which a driver may accept users: those in only or, if only is empty, all accounts
+// but except. The zero scope allows all accounts.
 type scope struct {
 	only   []string
 	except string
 }
 
 func (s scope) allows(account string) bool {
-	account = bound(account)
+	account = accountOrDefault(account)
 	if len(s.only) > 0 {
 		return slices.Contains(s.only, account)
 	}
@@ -25,8 +25,8 @@ func (s scope) equal(other scope) bool {
 	return slices.Equal(s.only, other.only) && s.except == other.except
 }
 
-// bound is the account that an identity's account name means.
-func bound(account string) string {
+// accountOrDefault returns account, or the default account if it is empty.
+func accountOrDefault(account string) string {
 	if account == "" {
 		return config.DefaultAccount
 	}

@@ -8,12 +8,12 @@ import (
 	"github.com/trellismq/trellis/core/tenure"
 )
 
-// longestTick is how long a driver may work by itself at a time, however seldom it does.
-const longestTick = 30 * time.Second
+// maxTickTime limits one call of a driver's Tick, however long its interval is.
+const maxTickTime = 30 * time.Second
 
-// beginTicks has Tick of the driver called at its interval, if it has one. The function that it returns ends that, and
-// returns when no call is under way.
-func (g *generation) beginTicks() (end func()) {
+// startTicks calls the driver's Tick at its interval, if it has one. The returned function stops the calls, and waits
+// for one in progress.
+func (g *generation) startTicks() (end func()) {
 	if g.description.Tick == 0 {
 		return func() {}
 	}
@@ -54,16 +54,16 @@ func sleepUntil(ctx context.Context, c clock.Clock, deadline time.Time) bool {
 	return false
 }
 
-// tick calls Tick once. What goes wrong is logged, unless that is because the driver is about to be closed.
+// tick calls Tick once. It logs a panic, and logs an error unless the driver is being closed.
 func (g *generation) tick(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, min(g.description.Tick, longestTick))
+	limited, cancel := context.WithTimeout(ctx, min(g.description.Tick, maxTickTime))
 	defer cancel()
 	defer func() {
 		if r := recover(); r != nil {
-			g.seat.log.Error("tick failed", "error", tenure.Caught(r))
+			g.host.log.Error("tick failed", "error", tenure.Caught(r))
 		}
 	}()
 	if err := g.authenticator.Tick(limited); err != nil && ctx.Err() == nil {
-		g.seat.log.Error("tick failed", "error", err)
+		g.host.log.Error("tick failed", "error", err)
 	}
 }

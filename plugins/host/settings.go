@@ -10,28 +10,28 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// tree builds settings as if they had been written where the block is that they
-// come from, so that complaints point there.
-type tree struct{ pos option.Position }
+// settingsBuilder builds driver settings. All values get the position of the block that they derive from, so that
+// errors point there.
+type settingsBuilder struct{ pos option.Position }
 
-func (t tree) text(s string) *option.Value {
+func (t settingsBuilder) text(s string) *option.Value {
 	return &option.Value{Kind: option.String, Pos: t.pos, Text: s}
 }
 
-func (t tree) number(n int64) *option.Value {
+func (t settingsBuilder) number(n int64) *option.Value {
 	return &option.Value{Kind: option.Int, Pos: t.pos, Int: n}
 }
 
-func (t tree) truth(b bool) *option.Value {
+func (t settingsBuilder) boolean(b bool) *option.Value {
 	return &option.Value{Kind: option.Bool, Pos: t.pos, Bool: b}
 }
 
-func (t tree) list(items []*option.Value) *option.Value {
+func (t settingsBuilder) list(items []*option.Value) *option.Value {
 	return &option.Value{Kind: option.List, Pos: t.pos, List: items}
 }
 
-// texts is a list of strings.
-func texts[T any](t tree, list []T, text func(T) string) *option.Value {
+// texts returns a list of strings.
+func texts[T any](t settingsBuilder, list []T, text func(T) string) *option.Value {
 	var items []*option.Value
 	for _, v := range list {
 		items = append(items, t.text(text(v)))
@@ -41,17 +41,16 @@ func texts[T any](t tree, list []T, text func(T) string) *option.Value {
 
 func asText[T ~string](v T) string { return string(v) }
 
-func (t tree) block(fields ...option.Field) *option.Value {
+func (t settingsBuilder) block(fields ...option.Field) *option.Value {
 	return &option.Value{Kind: option.Map, Pos: t.pos, Fields: fields}
 }
 
-func (t tree) field(key string, v *option.Value) option.Field {
+func (t settingsBuilder) field(key string, v *option.Value) option.Field {
 	return option.Field{Key: key, Pos: t.pos, Value: v}
 }
 
-// user is the entry of a configured user in the settings of the driver that
-// serves its kind.
-func (t tree) user(account string, u *config.User) *option.Value {
+// user returns a configured user's entry in the settings of its driver.
+func (t settingsBuilder) user(account string, u *config.User) *option.Value {
 	fields := []option.Field{t.field("account", t.text(account))}
 	if u.NKey != "" {
 		fields = append(fields, t.field("nkey", t.text(u.NKey)))
@@ -64,9 +63,8 @@ func (t tree) user(account string, u *config.User) *option.Value {
 	return t.block(append(fields, t.restrictions(&u.Restrictions)...)...)
 }
 
-// restrictions are the fields of a user's entry that narrow its use. What narrows
-// nothing is left out.
-func (t tree) restrictions(r *auth.Restrictions) []option.Field {
+// restrictions returns the fields for a user's restrictions. It omits those that are not set.
+func (t settingsBuilder) restrictions(r *auth.Restrictions) []option.Field {
 	var fields []option.Field
 	if len(r.ConnectionTypes) > 0 {
 		fields = append(fields, t.field("allowed_connection_types", texts(t, r.ConnectionTypes, asText)))
@@ -77,7 +75,8 @@ func (t tree) restrictions(r *auth.Restrictions) []option.Field {
 	if len(r.Times) > 0 {
 		var ranges []*option.Value
 		for _, hours := range r.Times {
-			ranges = append(ranges, t.block(t.field("start", t.text(hours.Start.String())), t.field("end", t.text(hours.End.String()))))
+			ranges = append(ranges, t.block(
+				t.field("start", t.text(hours.Start.String())), t.field("end", t.text(hours.End.String()))))
 		}
 		fields = append(fields, t.field("times", t.list(ranges)))
 	}
@@ -85,12 +84,12 @@ func (t tree) restrictions(r *auth.Restrictions) []option.Field {
 		fields = append(fields, t.field("times_location", t.text(r.Location.String())))
 	}
 	if r.ProxyRequired {
-		fields = append(fields, t.field("proxy_required", t.truth(true)))
+		fields = append(fields, t.field("proxy_required", t.boolean(true)))
 	}
 	return fields
 }
 
-func (t tree) permissions(p *auth.Permissions) *option.Value {
+func (t settingsBuilder) permissions(p *auth.Permissions) *option.Value {
 	fields := []option.Field{
 		t.field("publish", t.subjects(p.Publish)),
 		t.field("subscribe", t.subjects(p.Subscribe)),
@@ -102,20 +101,21 @@ func (t tree) permissions(p *auth.Permissions) *option.Value {
 	return t.block(fields...)
 }
 
-func (t tree) subjects(s auth.Subjects) *option.Value {
+func (t settingsBuilder) subjects(s auth.Subjects) *option.Value {
 	return t.block(t.field("allow", texts(t, s.Allow, asText)), t.field("deny", texts(t, s.Deny, asText)))
 }
 
-// sameTree reports whether two trees say the same, wherever they are written.
-func sameTree(a, b *option.Value) bool {
+// sameSettings reports whether two values are equal, ignoring their positions.
+func sameSettings(a, b *option.Value) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	if a.Kind != b.Kind || a.Text != b.Text || a.Bool != b.Bool || a.Int != b.Int || a.Float != b.Float || !a.Time.Equal(b.Time) {
+	if a.Kind != b.Kind || a.Text != b.Text || a.Bool != b.Bool || a.Int != b.Int || a.Float != b.Float ||
+		!a.Time.Equal(b.Time) {
 		return false
 	}
-	return option.Same(a.Variable, b.Variable) && slices.EqualFunc(a.List, b.List, sameTree) &&
+	return option.Same(a.Variable, b.Variable) && slices.EqualFunc(a.List, b.List, sameSettings) &&
 		slices.EqualFunc(a.Fields, b.Fields, func(f, g option.Field) bool {
-			return strings.EqualFold(f.Key, g.Key) && sameTree(f.Value, g.Value)
+			return strings.EqualFold(f.Key, g.Key) && sameSettings(f.Value, g.Value)
 		})
 }

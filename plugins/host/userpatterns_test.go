@@ -17,7 +17,7 @@ func TestFits(t *testing.T) {
 		{"a*", "ann", true}, {"a*", "ban", false}, {"*n", "ann", true}, {"a*a", "a", false}, {"a*a", "aa", true},
 		{"a*b*c", "a-b-b-c", true}, {"a*b*c", "acb", false}, {"a*b*c", "abc", true}, {"a*bc*c", "abc", false}, {"**", "x", true},
 	} {
-		if got := fits(test.pattern, test.name); got != test.want {
+		if got := matchGlob(test.pattern, test.name); got != test.want {
 			t.Errorf("%q fits %q: %v", test.name, test.pattern, got)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// localUsers are the sorted names of the users whose passwords stand in the authorization and accounts blocks.
-// The no_auth_user is none of them: anybody can be that.
+// localUsers returns the sorted names of the users that have a password in the authorization or accounts block. It
+// omits the no_auth_user, because any client can connect as that user.
 func localUsers(o *config.Options) []string {
 	var names []string
 	add := func(name, password string) {
@@ -29,14 +29,14 @@ func localUsers(o *config.Options) []string {
 }
 
 // isLocal reports whether the link has the password of a user, and needs no plugin to check it.
-func (l *link) isLocal(user string) bool {
+func (l *linkOptions) isLocal(user string) bool {
 	_, found := slices.BinarySearch(l.locals, user)
 	return found && l.users.has(user)
 }
 
-// rescuer returns the later link that may let a user in although the one at a place fails, or nil.
-func (c *chain) rescuer(at int, user string) *generation {
-	if g := c.links[at]; !g.yields || g.reviews() {
+// fallback returns the later link that may accept a user if the link at index at fails, or nil.
+func (c *chain) fallback(at int, user string) *generation {
+	if g := c.links[at]; !g.allowsFallback || g.reviews() {
 		return nil
 	}
 	for _, g := range c.links[at+1:] {
@@ -47,12 +47,15 @@ func (c *chain) rescuer(at int, user string) *generation {
 	return nil
 }
 
-// askBriefly asks with half of the time that is left, so that a driver that hangs leaves some to the next.
-func (g *generation) askBriefly(ctx context.Context, attempt *auth.Attempt, before *auth.Verdict) (auth.Verdict, error) {
+// authenticateInHalfTime allows the driver half of the remaining time, so that one that hangs leaves time for the
+// fallback.
+func (g *generation) authenticateInHalfTime(
+	ctx context.Context, attempt *auth.Attempt, before *auth.Verdict,
+) (auth.Verdict, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
-	return g.ask(ctx, attempt, before)
+	return g.authenticate(ctx, attempt, before)
 }

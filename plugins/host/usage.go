@@ -1,0 +1,75 @@
+package host
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// Usage holds the statistics of one authenticator in the chain since the program started, across all its generations.
+type Usage struct {
+	Name   string
+	Driver string
+	// Asked counts attempts. Failures counts those that ended in an error or a timeout.
+	Asked, Accepted, Rejected, Failures uint64
+	// CallTime is the mean time per attempt, or 0 before the first.
+	CallTime time.Duration
+}
+
+// linkStats holds the counters of one link. time is the total in nanoseconds.
+type linkStats struct{ asked, accepted, rejected, failures, time atomic.Uint64 }
+
+// record counts an attempt that started at began.
+func (l *linkStats) record(began time.Time, verdict *auth.Verdict, err error) {
+	l.asked.Add(1)
+	l.time.Add(uint64(time.Since(began)))
+	switch {
+	case err != nil:
+		l.failures.Add(1)
+	case verdict.Outcome == auth.Accept:
+		l.accepted.Add(1)
+	case verdict.Outcome == auth.Reject:
+		l.rejected.Add(1)
+	}
+}
+
+// statsTable holds the counters of all current and former links, by name.
+type statsTable struct {
+	mu     sync.Mutex
+	byName map[string]*linkStats
+}
+
+func (l *statsTable) of(name string) *linkStats {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byName == nil {
+		l.byName = make(map[string]*linkStats)
+	}
+	if l.byName[name] == nil {
+		l.byName[name] = new(linkStats)
+	}
+	return l.byName[name]
+}
+
+// Usage returns the statistics of each authenticator, in chain order.
+func (a *Authentication) Usage() []Usage {
+	c := a.hold()
+	if c == nil {
+		return nil
+	}
+	defer c.release()
+	var all []Usage
+	for _, g := range c.links {
+		u := Usage{
+			Name: g.name, Driver: g.description.Name, Asked: g.stats.asked.Load(),
+			Accepted: g.stats.accepted.Load(), Rejected: g.stats.rejected.Load(), Failures: g.stats.failures.Load(),
+		}
+		if took := g.stats.time.Load(); u.Asked > 0 {
+			u.CallTime = time.Duration(took / u.Asked)
+		}
+		all = append(all, u)
+	}
+	return all
+}
