@@ -1,11 +1,12 @@
-// Package transforms has messages meet the transforms that a configuration names.
+// Package transforms runs the configured transforms on messages.
 //
-// It owns the way from a configuration to the transform drivers it needs ([NewPlan]),
-// the life of what they open, and the rules for what a transformer may answer: its own
-// description, the subjects it may emit, and the names that are the broker's. A
-// transformer that was opened with certain settings never changes; a reload opens those
-// it needs beside the old ones and puts a row of them in force in the broker at once,
-// and each old one is closed when no message goes through it any more.
+// It resolves a configuration to transform drivers ([NewPlan]), and manages the life cycle of their transformers. It
+// validates each transformer's output against the driver's description, the subjects that it may emit, and the broker's
+// reserved subjects.
 //
-// cmd creates [Transforms] and reloads them; core/broker asks the transformers.
+// A transformer opened with one set of settings is a generation, and is immutable. A reload opens the new generations
+// beside the old ones and replaces the broker's pipeline atomically. Each old generation is closed when no message uses
+// it any more.
+//
+// internal/node creates and reloads [Transforms]; core/broker calls the transformers.
 package transforms

@@ -9,32 +9,31 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Question asks which transforms a message meets.
+// Question describes a message for [Transforms.Explain].
 type Question struct {
 	Subject string
-	// Account that the message is in, the default one when empty.
+	// Account is the message's account. Empty means the default account.
 	Account string
-	// Connection is the type of the connection that it comes by, or goes to; STANDARD when
-	// empty.
+	// Connection is the type of the connection that sends or receives the message. Empty means STANDARD.
 	Connection auth.ConnectionType
 }
 
-// Encounter is a transform that a message meets.
+// Encounter is one transform that applies to a message at one hook.
 type Encounter struct {
 	Usage
 	Hook transform.Hooks
-	// Subject that the message has there, as far as transforms in front of it can be asked
-	// without a message.
+	// Subject is the message's subject at this transform, as far as the earlier transforms can be evaluated without a
+	// message.
 	Subject string
-	// Dependence of the answer.
+	// Dependence says what the transform's result depends on.
 	Dependence transform.Dependence
-	// Answer about the subject, when it depends on nothing else; Becomes are subjects of what
-	// takes the place of the message, one for each alternative.
+	// Answer is the transform's verdict, and Becomes holds the subjects of the messages that replace the original, in
+	// all alternatives. Both are set only if the result does not depend on the message's content.
 	Answer  transform.Verdict
 	Becomes []string
 }
 
-// Explain tells which transforms in force a message meets, in order, place by place.
+// Explain returns the installed transforms that apply to a message, hook by hook and in pipeline order.
 func (t *Transforms) Explain(ctx context.Context, q Question) []Encounter {
 	r := t.holdCurrent()
 	if r == nil {
@@ -47,7 +46,7 @@ func (t *Transforms) Explain(ctx context.Context, q Question) []Encounter {
 	if q.Connection == "" {
 		q.Connection = auth.Standard
 	}
-	var met []Encounter
+	var encounters []Encounter
 	for _, name := range transform.HookNames() {
 		hook, _ := transform.HookNamed(name)
 		subject := q.Subject
@@ -56,21 +55,23 @@ func (t *Transforms) Explain(ctx context.Context, q Question) []Encounter {
 			if s.Hook != hook || !s.Concerns(q.Account, q.Connection, []byte(subject)) {
 				continue
 			}
-			e := Encounter{Hook: hook, Subject: subject, Dependence: s.Dependence, Usage: t.ledgers.usage(r.plan, s.Name)}
-			if s.Dependence != transform.OnMessage {
-				e.ask(ctx, s, passage.Place{Hook: hook, Account: q.Account, Connection: q.Connection})
+			e := Encounter{
+				Hook: hook, Subject: subject, Dependence: s.Dependence, Usage: t.stats.usage(r.plan, s.Name),
 			}
-			met = append(met, e)
+			if s.Dependence != transform.OnMessage {
+				e.evaluate(ctx, s, passage.Place{Hook: hook, Account: q.Account, Connection: q.Connection})
+			}
+			encounters = append(encounters, e)
 			if len(e.Becomes) == 1 {
 				subject = e.Becomes[0]
 			}
 		}
 	}
-	return met
+	return encounters
 }
 
-// holdCurrent returns the row in force, held, or nil.
-func (t *Transforms) holdCurrent() *row {
+// holdCurrent returns the installed pipeline, or nil. The caller must release it.
+func (t *Transforms) holdCurrent() *stageSet {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current != nil {
@@ -79,14 +80,15 @@ func (t *Transforms) holdCurrent() *row {
 	return t.current
 }
 
-// ask notes what a transformer makes of the subject.
-func (e *Encounter) ask(ctx context.Context, s *passage.Stage, at passage.Place) {
+// evaluate records a transformer's result for the subject.
+func (e *Encounter) evaluate(ctx context.Context, s *passage.Stage, at passage.Place) {
 	answer := s.Inquire(ctx, &at, []byte(e.Subject))
 	for i := range answer.Alternatives(0) {
 		r := answer.Result(0, i)
 		e.Answer = max(e.Answer, r.Verdict)
 		for n := range r.Messages {
-			e.Becomes = append(e.Becomes, string(r.Message(n, transform.Message{Subject: []byte(e.Subject)}).Subject))
+			m := r.Message(n, transform.Message{Subject: []byte(e.Subject)})
+			e.Becomes = append(e.Becomes, string(m.Subject))
 		}
 	}
 }

@@ -9,19 +9,18 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// generation is one driver opened with one set of settings. It is immutable. It is held
-// by the rows it is part of and by the calls into it, and closed when the last of them
-// lets go.
+// generation is one driver opened with one set of settings. It is immutable. Pipelines and calls in progress hold
+// references to it, and it is closed when the last one is released.
 type generation struct {
 	planned
 	*tenure.Tenure
-	seat        *seat
+	host        *driverHost
 	transformer transform.Transformer
 }
 
-// open opens a driver; the caller holds it.
+// open opens a driver. The caller owns one reference to the result.
 func (t *Transforms) open(ctx context.Context, p planned) (g *generation, err error) {
-	g = &generation{planned: p, seat: &seat{owner: t, log: t.log.With("transform", p.Name)}}
+	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name)}}
 	defer func() {
 		if r := recover(); r != nil {
 			err = tenure.Caught(r)
@@ -30,12 +29,12 @@ func (t *Transforms) open(ctx context.Context, p planned) (g *generation, err er
 			err = fmt.Errorf("%s: transform %s: %w", p.Pos, p.Name, err)
 		}
 	}()
-	g.transformer, err = p.driver.Open(ctx, p.settings, g.seat)
+	g.transformer, err = p.driver.Open(ctx, p.settings, g.host)
 	if err == nil && g.transformer == nil {
-		err = errors.New("opened nothing")
+		err = errors.New("the driver's Open returned nil")
 	}
 	if err == nil {
-		g.Tenure = tenure.Begin(g.seat.log, g.transformer.Close)
+		g.Tenure = tenure.Begin(g.host.log, g.transformer.Close)
 	}
 	return g, err
 }

@@ -8,26 +8,24 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// mostRetries is how often a transformer is asked again at most about what is left of one
-// batch. It finds two messages among 256 that make it fail; with more of them, it is the
-// transformer that is broken.
-const mostRetries = 32
+// maxRetries limits the repeated calls for one failed batch. It is enough to find two failing messages among 256; with
+// more, the transformer itself is considered broken.
+const maxRetries = 32
 
-// isolation finds the messages in a batch that make a transformer fail, by asking again in
-// halves, so that the others are answered.
+// isolation bisects a failed batch to find the messages that make the transformer fail, so that the others get results.
 type isolation struct {
 	*stage
 	ctx     context.Context
-	batch   *transform.Batch  // as it was shown
-	answer  *transform.Answer // to all of it
-	part    transform.Batch   // that is asked about
-	partial transform.Answer  // to that
+	batch   *transform.Batch  // the original batch
+	answer  *transform.Answer // the results for the original batch
+	part    transform.Batch   // the part being retried
+	partial transform.Answer  // the results for that part
 	retries int
-	lost    error // what the last of the messages that are without an answer failed with
+	err     error // the error of the latest messages that were given up without a retry
 }
 
-// isolate answers what is left of a batch that the transformer failed on, with err, but for
-// the messages that make it fail. One whose calls have effects is not asked again.
+// isolate gets results for the rest of a batch on which the transformer failed with err, except for the messages that
+// cause the failure. A transformer with side effects is not called again.
 func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *transform.Answer, err error) error {
 	answered, n := answer.Answered(), len(batch.Messages)
 	if answered == n {
@@ -36,34 +34,33 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 	i := isolation{stage: s, ctx: ctx, batch: batch, answer: answer}
 	answer.Truncate(answered)
 	if blamesNoMessage(err) || ctx.Err() != nil || s.description.Effects && n-answered > 1 {
-		i.lost = err
+		i.err = err
 		pipeline.FailRest(answer, n, publicReason(err))
 	} else {
 		i.search(answered, n, err)
 	}
-	if i.lost != nil {
-		s.seat.log.Error("messages without a result", "error", i.lost)
+	if i.err != nil {
+		s.host.log.Error("messages without a result", "error", i.err)
 	}
-	return i.lost
+	return i.err
 }
 
-// search asks about the messages from one on to another. All of them are known to fail
-// together, with why.
+// search bisects the messages in [from, to), which are known to fail together with the error why.
 func (i *isolation) search(from, to int, why error) {
 	if to-from == 1 {
-		i.ledger.quarantine(i.seat.log, i.seat.Now(), i.batch, &i.batch.Messages[from], why)
+		i.stats.quarantine(i.host.log, i.host.Now(), i.batch, &i.batch.Messages[from], why)
 		pipeline.FailRest(i.answer, to, publicReason(why))
 		return
 	}
 	middle := from + (to-from)/2
-	i.half(from, middle, why)
-	i.half(middle, to, why)
+	i.retry(from, middle, why)
+	i.retry(middle, to, why)
 }
 
-// half asks about one half of messages that fail together, and searches what fails of it.
-func (i *isolation) half(from, to int, why error) {
-	if i.retries == mostRetries || i.ctx.Err() != nil || blamesNoMessage(why) {
-		i.lost = why
+// retry calls the transformer for one half of a failing range, and searches the part that still fails.
+func (i *isolation) retry(from, to int, why error) {
+	if i.retries == maxRetries || i.ctx.Err() != nil || blamesNoMessage(why) {
+		i.err = why
 		pipeline.FailRest(i.answer, to, publicReason(why))
 		return
 	}
@@ -71,7 +68,7 @@ func (i *isolation) half(from, to int, why error) {
 	i.part = *i.batch
 	i.part.Messages = i.batch.Messages[from:to]
 	i.partial.Reset()
-	err := i.ask(i.ctx, &i.part, &i.partial)
+	err := i.callAndCheck(i.ctx, &i.part, &i.partial)
 	answered := i.partial.Answered()
 	i.answer.Append(&i.partial)
 	if answered < to-from {
@@ -91,7 +88,7 @@ func (s *stage) quarantineSkipped(batch *transform.Batch, answer *transform.Answ
 		if r.Verdict != transform.Unanswered {
 			continue
 		}
-		s.ledger.quarantine(s.seat.log, s.seat.Now(), batch, &batch.Messages[i], err)
+		s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], err)
 		if len(r.Reason()) == 0 {
 			answer.Fail(i, publicReason(err))
 		}

@@ -33,7 +33,7 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 			answer.Read(i, j, &r)
 			if err := s.checkResult(&r); err != nil {
 				answer.Fail(i, publicReason(err))
-				s.ledger.quarantine(s.seat.log, s.seat.Now(), batch, &batch.Messages[i], err)
+				s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], err)
 				first = cmp.Or(first, err)
 				break
 			}

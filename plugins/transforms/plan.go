@@ -10,19 +10,19 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Drivers knows the transform drivers of the program.
+// Drivers looks up the program's transform drivers.
 type Drivers interface {
-	// Transform finds the driver of a transform that is called name. The origin is the same for
-	// one that is found again and lives in the same artefact, and empty for one that is compiled
-	// in. Without a driver the report says why.
+	// Transform returns the driver for the transform called name. The origin identifies a plugin's artefact: it is the
+	// same while the artefact is unchanged, and empty for a compiled-in driver. If there is no driver, Transform adds
+	// the reason to report.
 	Transform(at *config.Place, name string, report *option.Report) (driver transform.Driver, origin string)
 }
 
-// Plan is what a configuration asks for, found valid and not yet opened, in the order
-// in which messages meet it. It is immutable.
+// Plan is the validated list of a configuration's transforms, in pipeline order. Nothing in it is open. It is
+// immutable.
 type Plan struct {
 	stages []planned
-	system string // the account that is shown to those only that name it
+	system string // the system account, which a transform sees only if it names it
 	// maxSubject is max_control_line: a transformer may produce no subject that a client could not publish.
 	maxSubject int
 }
@@ -36,9 +36,8 @@ type planned struct {
 	settings    *option.Settings
 }
 
-// NewPlan finds out which drivers the configuration needs, and checks their settings.
-// Nothing is opened. The error is an *option.InvalidError that tells everything that is
-// wrong.
+// NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error
+// is an *option.InvalidError that lists all problems.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := &Plan{system: cmp.Or(o.System.Account, config.SystemAccount)}
 	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
@@ -59,7 +58,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	return p, nil
 }
 
-// check reads the driver's settings and holds what is asked of it against what it can.
+// check parses the driver's settings, and validates the transform's options against what the driver supports.
 func (p *planned) check(report *option.Report) {
 	settings := p.Config
 	if settings == nil {
@@ -68,7 +67,8 @@ func (p *planned) check(report *option.Report) {
 	p.settings = p.description.Options.Read(option.NewNode("config", settings.Pos, settings, report))
 	for _, name := range p.On {
 		if hook, _ := transform.HookNamed(name); p.description.Hooks&hook == 0 {
-			report.Errorf(p.Written.PosOf("on"), "the driver %q does not support the hook %s, only: %s", p.description.Name, name, p.description.Hooks)
+			report.Errorf(p.Written.PosOf("on"), "the driver %q does not support the hook %s, only: %s",
+				p.description.Name, name, p.description.Hooks)
 		}
 	}
 	if slices.Contains(p.On, transform.OnIngest.String()) && len(p.Kinds) > 0 {
@@ -81,8 +81,9 @@ func (p *planned) check(report *option.Report) {
 	}
 }
 
-// same reports whether a transformer that was opened for p can go on serving q. Where
-// messages meet it is not its business.
+// same reports whether a transformer that was opened for p can be reused for q. Its hooks and filters do not matter for
+// that.
 func (p *planned) same(q *planned) bool {
-	return p.description.Capabilities&transform.Rereads == 0 && p.Name == q.Name && p.Driver == q.Driver && p.origin == q.origin && option.Same(p.Config, q.Config)
+	return p.description.Capabilities&transform.Rereads == 0 &&
+		p.Name == q.Name && p.Driver == q.Driver && p.origin == q.origin && option.Same(p.Config, q.Config)
 }

@@ -12,7 +12,7 @@ import (
 // The last messages are kept, as copies, within both bounds.
 func TestQuarantineIsBounded(t *testing.T) {
 	for size, want := range map[int]int{1: quarantineMessages, quarantineBytes / 3: 2, quarantineBytes + 1: 1} {
-		var l ledger
+		var l stats
 		m := &transform.Message{Payload: make([]byte, size)}
 		for range want + 2 {
 			l.quarantine(slog.New(slog.DiscardHandler), time.Time{}, new(transform.Batch), m, io.EOF)

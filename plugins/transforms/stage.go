@@ -15,25 +15,25 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// stage is a transformer at its place: what it answers is held against its description
-// and against what it may emit there.
+// stage is a transformer at one hook of the pipeline. It validates the transformer's results against its description
+// and the subjects that it may emit.
 type stage struct {
 	*generation
 	config *config.Transform
-	ledger *ledger
+	stats  *stats
 	// maxSubject is the longest subject or reply that the transformer may produce, in bytes.
 	maxSubject int
 	system     string        // the name of the system account
-	timeout    time.Duration // of one call
+	timeout    time.Duration // limit for one call
 }
 
 var _ transform.Transformer = (*stage)(nil)
 
-// defaultTimeout is how long a call may take of a driver that waits.
+// defaultTimeout limits one call to a driver that declares transform.Waits.
 const defaultTimeout = 2 * time.Second
 
-// placed is the generation at the places that p gives it, a stage for each hook.
-func (g *generation) placed(p *planned, plan *Plan) []passage.Stage {
+// stages returns one stage of the generation for each hook that p configures.
+func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	timeout := p.Timeout
 	if timeout == 0 && p.description.Capabilities&transform.Waits != 0 {
 		timeout = defaultTimeout
@@ -45,22 +45,24 @@ func (g *generation) placed(p *planned, plan *Plan) []passage.Stage {
 	var stages []passage.Stage
 	for _, name := range p.On {
 		hook, _ := transform.HookNamed(name)
-		s := &stage{g, p.Transform, g.seat.owner.ledgers.of(p.Name), plan.maxSubject, plan.system, timeout}
+		s := &stage{g, p.Transform, g.host.owner.stats.of(p.Name), plan.maxSubject, plan.system, timeout}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
-			Concerns: concerns(p.Transform, plan.system), Timeout: limit, Failure: failures[p.OnError],
+			Concerns: messageFilter(p.Transform, plan.system), Timeout: limit, Failure: onErrorVerdicts[p.OnError],
 		})
 	}
 	return stages
 }
 
-var failures = map[config.OnError]transform.Verdict{
-	config.PassOnError: transform.Unchanged, config.DropOnError: transform.Dropped, config.RejectOnError: transform.Rejected,
+var onErrorVerdicts = map[config.OnError]transform.Verdict{
+	config.PassOnError:   transform.Unchanged,
+	config.DropOnError:   transform.Dropped,
+	config.RejectOnError: transform.Rejected,
 }
 
-// concerns reports which messages a transform is shown.
-func concerns(t *config.Transform, system string) func(string, auth.ConnectionType, []byte) bool {
+// messageFilter returns the predicate that selects the messages for a transform.
+func messageFilter(t *config.Transform, system string) func(string, auth.ConnectionType, []byte) bool {
 	return func(account string, connection auth.ConnectionType, name []byte) bool {
 		if !coversAccount(t, system, account) || len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)) {
 			return false
@@ -80,24 +82,24 @@ func matchesAny(patterns []string, name []byte) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return subject.Matches(pattern, name) })
 }
 
-// Transform asks the transformer. Messages that make it fail are told from the others,
-// which are answered.
+// Transform calls the transformer. If the call fails, it isolates the messages that cause the failure, so that the
+// others get results.
 func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	s.Hold()
 	defer s.Release()
 	n := len(batch.Messages)
-	began := s.ledger.enter(n)
-	err := s.ask(ctx, batch, answer)
-	s.ledger.leave(began, n)
+	began := s.stats.beginCall(n)
+	err := s.callAndCheck(ctx, batch, answer)
+	s.stats.endCall(began, n)
 	if err == nil {
 		return nil
 	}
-	s.ledger.failures.Add(1)
+	s.stats.failures.Add(1)
 	return s.isolate(ctx, batch, answer, err)
 }
 
-// ask asks the transformer, and voids what it may not answer. A panic is an error.
-func (s *stage) ask(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
+// callAndCheck calls the transformer, and voids its invalid results. A panic becomes an error.
+func (s *stage) callAndCheck(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
 	err = s.call(ctx, batch, answer)
 	fault := s.description.Check(answer, len(batch.Messages))
 	if err == nil && fault != nil {
@@ -121,5 +123,5 @@ func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transf
 	return s.transformer.Transform(ctx, batch, answer)
 }
 
-// Close is the owner's to do.
+// Close does nothing, because the generation closes the transformer.
 func (*stage) Close(context.Context) error { return nil }

@@ -14,44 +14,44 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Transforms is the row of transforms of the configuration that was committed last.
-// Prepare and what comes of it must be called by one goroutine at a time.
+// Transforms manages the transform pipeline of the latest committed configuration. Calls to Prepare and to the Change
+// that it returns must not overlap.
 type Transforms struct {
 	drivers Drivers
 	broker  func() *broker.Broker
 	now     func() time.Time
 	log     *slog.Logger
-	ledgers ledgers
+	stats   statsTable
 
-	mu      sync.Mutex // guards current, and the order in which rows are put in force
-	current *row       // nil before the first, and after Close
+	mu      sync.Mutex // guards current, and orders the installation of pipelines
+	current *stageSet  // nil before the first commit and after Close
 }
 
-// row is transforms as they are put in force together.
-type row struct {
-	generations []*generation // held
+// stageSet is a pipeline: the transforms that are installed together.
+type stageSet struct {
+	generations []*generation // the set holds a reference to each
 	stages      []passage.Stage
 	plan        *Plan
 }
 
-// NewTransforms makes Transforms that transform nothing until a configuration is
-// prepared and committed. broker is asked for when one is committed.
+// NewTransforms returns a Transforms that does nothing until a configuration is committed. It does not call broker
+// before then.
 func NewTransforms(drivers Drivers, broker func() *broker.Broker, now func() time.Time, log *slog.Logger) *Transforms {
 	return &Transforms{drivers: drivers, broker: broker, now: now, log: log}
 }
 
-// Prepare opens what the configuration asks for and is not open. There is no Change when
-// nothing is different. An error leaves everything as it was: an *option.InvalidError
-// for a configuration that cannot be, else what kept a driver from opening.
+// Prepare implements config.Owner. It opens the transformers that are not open yet, and returns a nil Change if the
+// pipeline would stay the same. On an error nothing changes; the error is an *option.InvalidError for an invalid
+// configuration, or else the error from opening a driver.
 func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	plan, err := NewPlan(next, t.drivers)
 	if err != nil {
 		return nil, err
 	}
-	r := &row{plan: plan}
+	r := &stageSet{plan: plan}
 	for i := range plan.stages {
 		p := &plan.stages[i]
-		g := t.serving(p)
+		g := t.reusable(p)
 		if g != nil {
 			g.Hold()
 		} else {
@@ -62,26 +62,28 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 			}
 		}
 		r.generations = append(r.generations, g)
-		r.stages = append(r.stages, g.placed(p, plan)...)
+		r.stages = append(r.stages, g.stages(p, plan)...)
 	}
-	if t.inForce(r) {
+	if t.isInstalled(r) {
 		r.release()
 		return nil, nil
 	}
 	return &change{t, r}, nil
 }
 
-// inForce reports whether r is what messages go through already.
-func (t *Transforms) inForce(r *row) bool {
+// isInstalled reports whether r equals the installed pipeline.
+func (t *Transforms) isInstalled(r *stageSet) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.current != nil && slices.Equal(t.current.generations, r.generations) &&
 		t.current.plan.system == r.plan.system && t.current.plan.maxSubject == r.plan.maxSubject &&
-		slices.EqualFunc(t.current.plan.stages, r.plan.stages, func(p, q planned) bool { return option.Same(p.Transform, q.Transform) })
+		slices.EqualFunc(t.current.plan.stages, r.plan.stages, func(p, q planned) bool {
+			return option.Same(p.Transform, q.Transform)
+		})
 }
 
-// serving returns the generation in force that can go on serving p, or nil.
-func (t *Transforms) serving(p *planned) *generation {
+// reusable returns the installed generation that matches p, or nil.
+func (t *Transforms) reusable(p *planned) *generation {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == nil {
@@ -95,39 +97,39 @@ func (t *Transforms) serving(p *planned) *generation {
 	return nil
 }
 
-func (r *row) hold() {
+func (r *stageSet) hold() {
 	for _, g := range r.generations {
 		g.Hold()
 	}
 }
 
-func (r *row) release() {
+func (r *stageSet) release() {
 	for _, g := range r.generations {
 		g.Release()
 	}
 }
 
-// enforceLocked has the broker send messages through r, which is held for that, and
-// lets go of what was in force.
-func (t *Transforms) enforceLocked(r *row) {
+// installLocked installs r in the broker, which takes over the caller's reference to r and releases the previous
+// pipeline.
+func (t *Transforms) installLocked(r *stageSet) {
 	t.current = r
 	t.broker().SetTransforms(r.stages, r.release)
 }
 
-// renew has everything asked again that was answered about subjects.
-func (t *Transforms) renew() error {
+// invalidate reinstalls the current pipeline, which discards the results that the broker has cached by subject.
+func (t *Transforms) invalidate() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == nil {
 		return host.ErrClosed
 	}
 	t.current.hold()
-	t.enforceLocked(t.current)
+	t.installLocked(t.current)
 	return nil
 }
 
-// Close ends the transforms and waits until every driver is closed, or ctx ends. No
-// connection may be served any more.
+// Close removes the pipeline and waits until every driver is closed, or ctx ends. The broker must have stopped serving
+// connections.
 func (t *Transforms) Close(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -147,18 +149,18 @@ func (t *Transforms) Close(ctx context.Context) error {
 	return nil
 }
 
-// change is a row that is ready.
+// change is a prepared pipeline.
 type change struct {
 	owner *Transforms
-	next  *row
+	next  *stageSet
 }
 
-// Commit puts the row in force.
+// Commit installs the prepared pipeline.
 func (c *change) Commit() {
 	c.owner.mu.Lock()
 	defer c.owner.mu.Unlock()
-	c.owner.enforceLocked(c.next)
+	c.owner.installLocked(c.next)
 }
 
-// Abort closes what was opened for the row.
+// Abort closes the transformers that were opened for the prepared pipeline.
 func (c *change) Abort() { c.next.release() }

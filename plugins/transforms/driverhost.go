@@ -1,0 +1,42 @@
+package transforms
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/host"
+)
+
+// driverHost is the host.Host of a transformer. It provides a logger, the time and Announce. The methods of
+// host.Speaker are not granted.
+type driverHost struct {
+	owner *Transforms
+	log   *slog.Logger
+}
+
+var _ host.Host = (*driverHost)(nil)
+
+// Log implements host.Host.
+func (h *driverHost) Log() *slog.Logger { return h.log }
+
+// Now implements host.Host.
+func (h *driverHost) Now() time.Time { return h.owner.now() }
+
+// Announce invalidates all results that the broker has cached by subject, whatever the change selects.
+func (h *driverHost) Announce(host.Change) error { return h.owner.invalidate() }
+
+// Server implements host.Speaker.
+func (*driverHost) Server() (host.Server, error) { return host.Server{}, host.ErrNotGranted }
+
+// Ask implements host.Speaker.
+func (*driverHost) Ask(context.Context, host.Request) ([]byte, error) { return nil, host.ErrNotGranted }
+
+// Sign implements host.Speaker.
+func (*driverHost) Sign([]byte) ([]byte, error) { return nil, host.ErrNotGranted }
+
+// Seal implements host.Speaker.
+func (*driverHost) Seal([]byte, string) ([]byte, error) { return nil, host.ErrNotGranted }
+
+// Unseal implements host.Speaker.
+func (*driverHost) Unseal([]byte, string) ([]byte, error) { return nil, host.ErrNotGranted }

@@ -1,0 +1,112 @@
+package transforms
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Usage holds the statistics of a transform since the program started, across all its generations.
+type Usage struct {
+	Name   string
+	Driver string
+	// Calls counts the calls of the transformer, and Messages the messages passed to it. Results that the broker has
+	// cached by subject are not counted again.
+	Calls, Messages uint64
+	// Failures counts the calls that left messages without a result.
+	Failures uint64
+	// Quarantined counts the messages that made the transformer fail.
+	Quarantined uint64
+	// CallTime and MessageTime are the mean time per call and per message, or 0 before the first sample.
+	CallTime, MessageTime time.Duration
+}
+
+// stats holds the counters and the quarantined messages of one transform.
+type stats struct {
+	calls, messages, failures, quarantined atomic.Uint64
+
+	// Only a sample of the calls is timed, because timing is expensive compared with the cheapest transforms.
+	// sampledTime is in nanoseconds.
+	sampled, sampledMessages, sampledTime atomic.Uint64
+
+	mu         sync.Mutex
+	lastLogged time.Time     // when a quarantined message was last logged
+	suppressed int           // messages not logged since then
+	kept       []Quarantined // oldest first
+	keptBytes  int
+}
+
+// sampleEvery is the number of calls per timed call.
+const sampleEvery = 16
+
+// beginCall counts a call. It returns the start time if the call is sampled, and the zero Time otherwise.
+func (l *stats) beginCall(messages int) time.Time {
+	l.messages.Add(uint64(messages))
+	if l.calls.Add(1)%sampleEvery == 1 {
+		return time.Now()
+	}
+	return time.Time{}
+}
+
+func (l *stats) endCall(began time.Time, messages int) {
+	if !began.IsZero() {
+		l.sampled.Add(1)
+		l.sampledMessages.Add(uint64(messages))
+		l.sampledTime.Add(uint64(time.Since(began)))
+	}
+}
+
+func (l *stats) usage(p *planned) Usage {
+	u := Usage{
+		Name: p.Name, Driver: p.description.Name, Calls: l.calls.Load(), Messages: l.messages.Load(),
+		Failures: l.failures.Load(), Quarantined: l.quarantined.Load(),
+	}
+	took := l.sampledTime.Load()
+	if n := l.sampled.Load(); n > 0 {
+		u.CallTime = time.Duration(took / n)
+	}
+	if n := l.sampledMessages.Load(); n > 0 {
+		u.MessageTime = time.Duration(took / n)
+	}
+	return u
+}
+
+// statsTable holds the stats of all current and former transforms, by name.
+type statsTable struct {
+	mu     sync.Mutex
+	byName map[string]*stats
+}
+
+func (l *statsTable) of(name string) *stats {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byName == nil {
+		l.byName = make(map[string]*stats)
+	}
+	if l.byName[name] == nil {
+		l.byName[name] = new(stats)
+	}
+	return l.byName[name]
+}
+
+// usage returns the statistics of the named transform in a plan.
+func (l *statsTable) usage(p *Plan, name string) Usage {
+	i := slices.IndexFunc(p.stages, func(s planned) bool { return s.Name == name })
+	return l.of(name).usage(&p.stages[i])
+}
+
+// Usage returns the statistics of each installed transform, in pipeline order.
+func (t *Transforms) Usage() []Usage {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current == nil {
+		return nil
+	}
+	var all []Usage
+	for i := range t.current.plan.stages {
+		p := &t.current.plan.stages[i]
+		all = append(all, t.stats.of(p.Name).usage(p))
+	}
+	return all
+}
