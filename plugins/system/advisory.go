@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// advisoryHead is what events begin with (system account, typed header).
+// advisoryHead holds the fields that every typed event begins with.
 type advisoryHead struct {
 	Type string    `json:"type"`
 	ID   string    `json:"id"`
@@ -22,17 +22,17 @@ func (s *System) head(kind string) advisoryHead {
 	return advisoryHead{Type: kind, ID: nuid.Next(), Time: s.now()}
 }
 
-// advisory is the beginning of those events in which the sender comes next.
+// advisory is the start of the events in which the server follows the header.
 type advisory struct {
 	advisoryHead
-	Server *server `json:"server"`
+	Server *serverInfo `json:"server"`
 }
 
 // The types of advisories.
 const (
-	typeConnect    = "io.nats.server.advisory.v1.client_connect"
-	typeDisconnect = "io.nats.server.advisory.v1.client_disconnect"
-	typePopulation = "io.nats.server.advisory.v1.account_connections"
+	typeConnect      = "io.nats.server.advisory.v1.client_connect"
+	typeDisconnect   = "io.nats.server.advisory.v1.client_disconnect"
+	typeAccountConns = "io.nats.server.advisory.v1.account_connections"
 )
 
 func (s *System) advisory(kind string) advisory { return advisory{advisoryHead: s.head(kind)} }
@@ -82,7 +82,7 @@ func describe(e *broker.Event) client {
 	return about
 }
 
-// protocolOf is what a client speaks.
+// protocolOf returns the client_type of a connection type.
 func protocolOf(t auth.ConnectionType) string {
 	switch t {
 	case auth.WebSocket:
@@ -98,7 +98,7 @@ type connectAdvisory struct {
 	Client client `json:"client"`
 }
 
-// disconnectAdvisory tells of the end of a connection: Sent is what the client sent.
+// disconnectAdvisory reports a closed connection. Sent and Received are from the client's point of view.
 type disconnectAdvisory struct {
 	advisory
 	Client   client  `json:"client"`
@@ -112,20 +112,20 @@ type traffic struct {
 	Bytes    int64 `json:"bytes"`
 }
 
-func (s *System) connected(e *broker.Event) {
+func (s *System) publishConnect(e *broker.Event) {
 	a := connectAdvisory{s.advisory(typeConnect), describe(e)}
-	s.send(s.account, connectSubject(e.Account), func(sv *server) any {
+	s.send(s.account, connectSubject(e.Account), func(sv *serverInfo) any {
 		a.Server = sv
 		return &a
 	})
 	if e.Connection.Kind == broker.KindLeaf {
-		s.send(s.account, leafSubject(e.Account, "CONNECT"), func(sv *server) any {
+		s.send(s.account, leafSubject(e.Account, "CONNECT"), func(sv *serverInfo) any {
 			return map[string]any{"server": sv, "acc": e.Account}
 		})
 	}
 }
 
-func (s *System) ending(e *broker.Event, reason broker.CloseReason) disconnectAdvisory {
+func (s *System) newDisconnectAdvisory(e *broker.Event, reason broker.CloseReason) disconnectAdvisory {
 	a := disconnectAdvisory{
 		advisory: s.advisory(typeDisconnect), Client: describe(e), Reason: string(reason),
 		Sent: traffic(e.Connection.In), Received: traffic(e.Connection.Out),
@@ -138,9 +138,9 @@ func (s *System) ending(e *broker.Event, reason broker.CloseReason) disconnectAd
 	return a
 }
 
-func (s *System) disconnected(e *broker.Event) {
-	a := s.ending(e, e.Connection.Reason)
-	build := func(sv *server) any {
+func (s *System) publishDisconnect(e *broker.Event) {
+	a := s.newDisconnectAdvisory(e, e.Connection.Reason)
+	build := func(sv *serverInfo) any {
 		a.Server = sv
 		return &a
 	}
@@ -150,23 +150,22 @@ func (s *System) disconnected(e *broker.Event) {
 	}
 }
 
-// refused tells the system account, and the account whose business it is, that
-// credentials were not accepted.
-func (s *System) refused(e *broker.Event) {
-	a := s.ending(e, e.Reason)
+// publishAuthError reports rejected credentials to the system account, and to the affected account.
+func (s *System) publishAuthError(e *broker.Event) {
+	a := s.newDisconnectAdvisory(e, e.Reason)
 	a.Client.Account = cmp.Or(e.Connection.Account, account.Default)
 	a.Client.NameTag = a.Client.Account
-	told := a
-	told.Client.Account = e.Account
-	told.Reason = e.Text
-	s.send(s.account, s.serverSubject(authError), func(sv *server) any {
+	forAccount := a
+	forAccount.Client.Account = e.Account
+	forAccount.Reason = e.Text
+	s.send(s.account, s.serverSubject(authError), func(sv *serverInfo) any {
 		a.Server = sv
 		return &a
 	})
 	if s.Broker.Interested(e.Account, accountAuthError) {
-		s.send(e.Account, accountAuthError, func(sv *server) any {
-			told.Server = sv
-			return &told
+		s.send(e.Account, accountAuthError, func(sv *serverInfo) any {
+			forAccount.Server = sv
+			return &forAccount
 		})
 	}
 }
@@ -186,37 +185,38 @@ func leafSubject(accountName, event string) string {
 	return "$SYS.ACCOUNT." + accountName + ".LEAFNODE." + event
 }
 
-// wants reports whether anybody would get an event.
+// wants reports whether an event would have a subscriber.
 func (s *System) wants(kind broker.EventKind, accountName string) bool {
 	switch kind {
 	case broker.Connected:
-		return s.heard(connectSubject(accountName)) || s.heardOfLeafs(accountName, "CONNECT")
+		return s.hasInterest(connectSubject(accountName)) || s.hasLeafInterest(accountName, "CONNECT")
 	case broker.Disconnected:
-		return s.heard(disconnectSubject(accountName)) || s.heardOfLeafs(accountName, "DISCONNECT")
+		return s.hasInterest(disconnectSubject(accountName)) || s.hasLeafInterest(accountName, "DISCONNECT")
 	case broker.Refused:
-		return s.heard(s.serverSubject(authError)) || s.Broker.Interested(accountName, accountAuthError)
+		return s.hasInterest(s.serverSubject(authError)) || s.Broker.Interested(accountName, accountAuthError)
 	case broker.Population:
-		return accountName != account.Default && s.populationHeard(accountName)
+		return accountName != account.Default && s.hasConnsInterest(accountName)
 	}
 	return false
 }
 
-// heardOfLeafs reports whether the account has leaf nodes, and an event of theirs has a subscriber.
-func (s *System) heardOfLeafs(accountName, event string) bool {
-	return s.Broker.Sessions().LeafCount(accountName) > 0 && s.heard(leafSubject(accountName, event))
+// hasLeafInterest reports whether the account has leaf nodes, and the given leaf node event has a subscriber.
+func (s *System) hasLeafInterest(accountName, event string) bool {
+	return s.Broker.Sessions().LeafCount(accountName) > 0 &&
+		s.hasInterest(leafSubject(accountName, event))
 }
 
-// heard reports whether anybody would get a message in the system account.
-func (s *System) heard(subject string) bool { return s.Broker.Interested(s.account, subject) }
+// hasInterest reports whether a subject has a subscriber in the system account.
+func (s *System) hasInterest(subject string) bool { return s.Broker.Interested(s.account, subject) }
 
-// tell publishes an event.
-func (s *System) tell(e *broker.Event) {
+// publishEvent publishes the advisory for a connection event.
+func (s *System) publishEvent(e *broker.Event) {
 	switch e.Kind {
 	case broker.Connected:
-		s.connected(e)
+		s.publishConnect(e)
 	case broker.Disconnected:
-		s.disconnected(e)
+		s.publishDisconnect(e)
 	case broker.Refused:
-		s.refused(e)
+		s.publishAuthError(e)
 	}
 }

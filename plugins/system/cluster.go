@@ -39,7 +39,7 @@ type cluster struct {
 	pending  map[string]chan []byte // by reply subject
 }
 
-// peerReport is what matters of another server's STATSZ or CONNS message.
+// peerReport holds the relevant fields of another server's STATSZ or CONNS message.
 type peerReport struct {
 	Server struct {
 		ID      string `json:"id"`
@@ -80,7 +80,7 @@ func (s *System) joinCluster() error {
 	}
 	for _, subject := range []string{
 		"$SYS.SERVER.*." + statszSubject, "$SYS.SERVER.*." + shutdownEvent, "$SYS.SERVER.*." + lameDuckEvent,
-		populationSubjects("*")[0], remoteSubscribers, c.inbox, c.inbox + ".*",
+		connsSubjects("*")[0], remoteSubscribersSubject, c.inbox, c.inbox + ".*",
 		s.Broker.Sessions().Dispatcher().LatencyReportSubject(),
 	} {
 		if err := c.service.Subscribe(s.account, subject, ""); err != nil {
@@ -103,7 +103,7 @@ func (s *System) Peers() []Peer {
 func (c *cluster) handle(m *broker.Message) {
 	subject, now := string(m.Subject), c.system.Clock.Now()
 	switch {
-	case subject == remoteSubscribers:
+	case subject == remoteSubscribersSubject:
 		c.answerRemoteSubscribers(string(m.Reply), m.Body())
 	case strings.HasPrefix(subject, c.inbox+"."):
 		c.deliverReply(subject, m.Body())
@@ -144,7 +144,7 @@ func (c *cluster) routeChanged(id string, joined bool) {
 		return
 	}
 	c.table.readmit(id)
-	c.system.aside(func() { c.probe(id) })
+	c.system.background(func() { c.probe(id) })
 }
 
 // probe asks a server for its statistics. The reply proves that interest has crossed the route in both directions, so

@@ -7,15 +7,14 @@ import (
 	"github.com/trellismq/trellis/internal/core/session"
 )
 
-// Refusals of commands, word for word what tools know.
+// Errors of commands. Tools depend on their exact text.
 var (
 	errNoConnection = errors.New("no such client or leafnode id")
 	errNoClient     = errors.New("no such client id")
 	errNotInformed  = errors.New("client does not support Lame Duck Mode or is not ready to receive the notification")
 )
 
-// command carries out something about one client. A body that names none gets no
-// answer.
+// command runs a command on the connection that the request names. An empty or malformed request gets no response.
 func (s *System) command(r *request, do func(id uint64) error) {
 	var asked struct {
 		ID uint64 `json:"cid"`
@@ -43,8 +42,8 @@ func (s *System) kick(r *request) {
 	})
 }
 
-// sendAway tells a client to go to another server.
-func (s *System) sendAway(r *request) {
+// lameDuckClient sends a client the lame duck notification, which asks it to move to another server.
+func (s *System) lameDuckClient(r *request) {
 	s.command(r, func(id uint64) error {
 		switch c, found := s.Broker.Client(id); {
 		case !found:
@@ -56,18 +55,17 @@ func (s *System) sendAway(r *request) {
 	})
 }
 
-// reload has the configuration read again. That may take its time, so other requests
-// do not wait for it.
+// reload reloads the configuration. It runs in the background, so that it does not delay other requests.
 func (s *System) reload(r *request) {
 	if r.reply == "" {
 		return
 	}
 	selected, err := s.selected(r)
 	if err != nil {
-		s.conclude(r, nil, err)
+		s.respond(r, nil, err)
 		return
 	}
 	if selected {
-		s.aside(func() { s.conclude(r, nil, s.Reload(s.ctx)) })
+		s.background(func() { s.respond(r, nil, s.Reload(s.ctx)) })
 	}
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 )
 
-// encoding is how the body of an answer is written (system account, compression).
+// encoding is the Content-Encoding of a response.
 type encoding string
 
-// The encodings. Readers learn of all but plain by a header.
+// The encodings. All but plain are named in a header.
 const (
 	plain    encoding = ""
 	identity encoding = "identity"
-	zipped   encoding = "gzip"
+	gzipped  encoding = "gzip"
 	snappy   encoding = "snappy"
 )
 
-// encodingFor chooses an encoding by what a requester accepts.
+// encodingFor chooses an encoding from a request's Accept-Encoding header.
 func encodingFor(accepts string) encoding {
 	accepts = strings.ToLower(accepts)
 	switch {
@@ -31,12 +31,12 @@ func encodingFor(accepts string) encoding {
 	case strings.Contains(accepts, "snappy"), strings.Contains(accepts, "s2"):
 		return snappy
 	case strings.Contains(accepts, "gzip"):
-		return zipped
+		return gzipped
 	}
 	return identity
 }
 
-// encode returns header block and body of a message.
+// encode returns the header block and the body of a message.
 func (e encoding) encode(document []byte) (block, body []byte, err error) {
 	if e == plain {
 		return nil, document, nil
@@ -49,7 +49,7 @@ func (e encoding) encode(document []byte) (block, body []byte, err error) {
 	}
 	var compressed bytes.Buffer
 	var w io.WriteCloser
-	if e == zipped {
+	if e == gzipped {
 		w = gzip.NewWriter(&compressed)
 	} else {
 		w = s2.NewWriter(&compressed, s2.WriterSnappyCompat(), s2.WriterConcurrency(1))

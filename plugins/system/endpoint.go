@@ -5,32 +5,31 @@ import (
 	"errors"
 )
 
-// ErrSilent is returned by an endpoint that has nothing to say: the requester gets no
-// answer.
+// ErrSilent is returned by an endpoint to send no response.
 var ErrSilent = errors.New("no answer")
 
-// Endpoint answers requests about the server, under a name such as VARZ.
+// Endpoint serves one kind of request about the server, such as VARZ.
 type Endpoint struct {
 	name   string
 	answer func(body []byte) (any, error)
-	// slow: others do not wait for the answer.
+	// slow endpoints run in the background.
 	slow bool
 }
 
-// Name is what requests call the endpoint.
+// Name returns the endpoint's name in request subjects.
 func (e Endpoint) Name() string { return e.name }
 
-// Answer answers a request that came by another way than a message.
+// Answer serves a request that did not arrive as a NATS message.
 func (e Endpoint) Answer(body []byte) (any, error) { return e.answer(body) }
 
-// Slowly says that an answer may take its time: other requests are answered meanwhile.
+// Slowly returns a copy of the endpoint that runs in the background, so that it does not delay other requests.
 func (e Endpoint) Slowly() Endpoint {
 	e.slow = true
 	return e
 }
 
-// About makes an endpoint of a function that takes options, the request's body as JSON
-// and zero for an empty one. An error of the function is told to the requester.
+// About returns an Endpoint that decodes the request's JSON body into options and calls answer. An empty body yields
+// zero options. An error from answer is sent to the requester.
 func About[O any](name string, answer func(O) (any, error)) Endpoint {
 	return Endpoint{name: name, answer: func(body []byte) (any, error) {
 		var o O
@@ -41,13 +40,13 @@ func About[O any](name string, answer func(O) (any, error)) Endpoint {
 	}}
 }
 
-// AccountEndpoint answers requests about an account, under a name such as INFO.
+// AccountEndpoint serves one kind of request about an account, such as INFO.
 type AccountEndpoint struct {
 	name   string
 	answer func(account string, body []byte) (any, error)
 }
 
-// AboutAccount is About for endpoints that are told the account.
+// AboutAccount is like [About], but also passes the account's name to answer.
 func AboutAccount[O any](name string, answer func(account string, o O) (any, error)) AccountEndpoint {
 	return AccountEndpoint{name, func(account string, body []byte) (any, error) {
 		var o O
@@ -58,28 +57,28 @@ func AboutAccount[O any](name string, answer func(account string, o O) (any, err
 	}}
 }
 
-// failure is what a requester is told of a request that failed.
-type failure struct {
+// apiError is the error object of a response.
+type apiError struct {
 	Code        int    `json:"code"`
 	Description string `json:"description"`
 }
 
 // Error implements error.
-func (f *failure) Error() string { return f.Description }
+func (f *apiError) Error() string { return f.Description }
 
-// The codes of failures.
+// The codes of apiError.
 const (
-	badRequest = 400
-	failed     = 500
+	badRequest    = 400
+	internalError = 500
 )
 
-// decode reads options. Empty text leaves them as they are.
+// decode parses a JSON body into options. An empty body leaves them unchanged.
 func decode(body []byte, options any) error {
 	if len(body) == 0 {
 		return nil
 	}
 	if err := json.Unmarshal(body, options); err != nil {
-		return &failure{badRequest, err.Error()}
+		return &apiError{badRequest, err.Error()}
 	}
 	return nil
 }

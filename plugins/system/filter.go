@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// filter says which servers a request is for (system account, filters).
+// filter selects the servers that should respond to a request.
 type filter struct {
 	Name    string   `json:"server_name"`
 	Cluster string   `json:"cluster"`
 	Host    string   `json:"host"`
-	Exact   bool     `json:"exact_match"` // else parts of these are enough
-	Tags    []string `json:"tags"`        // all of them
+	Exact   bool     `json:"exact_match"` // otherwise the fields above match substrings
+	Tags    []string `json:"tags"`        // the server must have all of them
 	Domain  string   `json:"domain"`
 }
 

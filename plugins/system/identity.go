@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Identity is what a server says of itself in everything that it sends (system
-// account, server object).
+// Identity describes the server in the "server" object of every message that it sends.
 type Identity struct {
 	Name         string            `json:"name"`
 	Host         string            `json:"host"` // of the client listener, as configured
@@ -21,12 +20,12 @@ type Identity struct {
 	Tags         []string          `json:"tags,omitempty"` // in lower case
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	FeatureFlags map[string]bool   `json:"feature_flags,omitempty"`
-	// JetStream is whether the server serves streams.
-	JetStream bool `json:"-"` // told among what it is able to
+	// JetStream reports whether JetStream is enabled.
+	JetStream bool `json:"-"` // encoded by capabilities
 }
 
-// capabilities are the members that tell what a server is able to, up to the number of the message: JetStream, its binary
-// snapshots, and replication within accounts, a bit each.
+// capabilities returns the JSON members "jetstream" and "flags", followed by the key "seq". The flags have one bit each
+// for JetStream, its binary snapshots, and replication within accounts.
 func (i *Identity) capabilities() string {
 	if i.JetStream {
 		return `,"jetstream":true,"flags":7,"seq":`
@@ -34,35 +33,35 @@ func (i *Identity) capabilities() string {
 	return `,"jetstream":false,"flags":0,"seq":`
 }
 
-// server is the sender of one message.
-type server struct {
-	*introduction
-	seq  uint64 // grows by one with every message
+// serverInfo is the "server" object of one message.
+type serverInfo struct {
+	*encodedIdentity
+	seq  uint64 // increases by one with every message
 	time time.Time
 }
 
-// introduction is an identity, encoded once for all messages.
-type introduction struct {
+// encodedIdentity is an Identity with its JSON encoding, which is reused for all messages.
+type encodedIdentity struct {
 	*Identity
-	members []byte // of the object, as far as they stay the same
+	prefix []byte // the JSON object up to the value of "seq"
 }
 
-func introduce(i *Identity) (*introduction, error) {
+func encodeIdentity(i *Identity) (*encodedIdentity, error) {
 	text, err := json.Marshal(i)
 	if err != nil {
 		return nil, fmt.Errorf("encoding server info: %w", err)
 	}
 	members := append(bytes.TrimSuffix(text, []byte("}")), i.capabilities()...)
-	return &introduction{i, slices.Clip(members)}, nil
+	return &encodedIdentity{i, slices.Clip(members)}, nil
 }
 
 // MarshalJSON implements json.Marshaler.
-func (sv *server) MarshalJSON() ([]byte, error) {
-	text := strconv.AppendUint(sv.members, sv.seq, 10)
+func (sv *serverInfo) MarshalJSON() ([]byte, error) {
+	text := strconv.AppendUint(sv.prefix, sv.seq, 10)
 	text = append(text, `,"time":"`...)
 	text = sv.time.AppendFormat(text, time.RFC3339Nano)
 	return append(text, `"}`...), nil
 }
 
-// now is the moment as documents show it.
+// now returns the current time in UTC.
 func (s *System) now() time.Time { return s.Clock.Now().UTC() }

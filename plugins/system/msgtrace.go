@@ -2,15 +2,14 @@ package system
 
 import "github.com/trellismq/trellis/core/broker"
 
-// publishTrace publishes what became of a traced message (client protocol, message
-// tracing, event).
+// publishTrace publishes the trace event of a traced message.
 func (s *System) publishTrace(t *broker.Trace) {
-	s.dispatch(t.Account, t.Destination, encodingFor(t.Accepts), func(sv *server) any {
-		return joined{tracer{sv}, t}
+	s.sendEncoded(t.Account, t.Destination, encodingFor(t.Accepts), func(sv *serverInfo) any {
+		return mergedJSON{traceHeader{sv}, t}
 	})
 }
 
-// tracer is the server whose part in the way of a message is told.
-type tracer struct {
-	Server *server `json:"server"`
+// traceHeader names the server that reports a trace event.
+type traceHeader struct {
+	Server *serverInfo `json:"server"`
 }

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 )
 
-// certificate is one in an event.
+// certificate is a certificate in an OCSP advisory.
 type certificate struct {
 	Subject     string `json:"subject,omitempty"`
 	Issuer      string `json:"issuer,omitempty"`
@@ -18,7 +18,7 @@ func certificateOf(c *x509.Certificate) certificate {
 	return certificate{Subject: c.Subject.String(), Issuer: c.Issuer.String(), Fingerprint: sum[:], Raw: c.Raw}
 }
 
-// The types and subjects of what is found against peers.
+// The types and subjects of OCSP peer advisories.
 const (
 	typePeerReject  = "io.nats.server.advisory.v1.ocsp_peer_reject"
 	typeLinkInvalid = "io.nats.server.advisory.v1.ocsp_peer_link_invalid"
@@ -30,7 +30,7 @@ type peerRejectAdvisory struct {
 	advisoryHead
 	Kind   string      `json:"kind"`
 	Peer   certificate `json:"peer"`
-	Server *server     `json:"server"`
+	Server *serverInfo `json:"server"`
 	Reason string      `json:"reason"`
 }
 
@@ -38,33 +38,35 @@ type linkInvalidAdvisory struct {
 	advisoryHead
 	Link   certificate `json:"link"`
 	Peer   certificate `json:"peer"`
-	Server *server     `json:"server"`
+	Server *serverInfo `json:"server"`
 	Reason string      `json:"reason"`
 }
 
-// PeerRejected tells that a client was refused because of its certificate.
+// PeerRejected publishes the advisory that a client was rejected because of its certificate.
 func (s *System) PeerRejected(peer *x509.Certificate, reason string) {
 	subject := s.serverSubject(peerReject)
-	if !s.heard(subject) {
+	if !s.hasInterest(subject) {
 		return
 	}
-	s.send(s.account, subject, func(sv *server) any {
+	s.send(s.account, subject, func(sv *serverInfo) any {
 		return &peerRejectAdvisory{
-			advisoryHead: s.head(typePeerReject), Kind: "Client", Peer: certificateOf(peer), Server: sv, Reason: reason,
+			advisoryHead: s.head(typePeerReject), Kind: "Client", Peer: certificateOf(peer),
+			Server: sv, Reason: reason,
 		}
 	})
 }
 
-// LinkInvalid tells what is wrong with a certificate between a client's own, which may
-// be the same, and the authority that it is traced back to.
+// LinkInvalid publishes the advisory that a certificate in a client's chain is invalid. peer is the client's own
+// certificate, and link is the invalid one, which may be the same.
 func (s *System) LinkInvalid(peer, link *x509.Certificate, reason string) {
 	subject := s.serverSubject(linkInvalid)
-	if !s.heard(subject) {
+	if !s.hasInterest(subject) {
 		return
 	}
-	s.send(s.account, subject, func(sv *server) any {
+	s.send(s.account, subject, func(sv *serverInfo) any {
 		return &linkInvalidAdvisory{
-			advisoryHead: s.head(typeLinkInvalid), Link: certificateOf(link), Peer: certificateOf(peer), Server: sv, Reason: reason,
+			advisoryHead: s.head(typeLinkInvalid), Link: certificateOf(link), Peer: certificateOf(peer),
+			Server: sv, Reason: reason,
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/session"
 )
 
-// peerLifetime is how long a report from another server holds. Servers repeat their reports much more often.
+// peerLifetime is how long a report from another server stays valid. Servers repeat their reports much more often.
 const peerLifetime = 150 * time.Second
 
 // Peer is another server that shares the system account.
@@ -35,13 +35,13 @@ type peerTable struct {
 
 type peerEntry struct {
 	Peer
-	heard  time.Time
-	counts map[string]connectionCount // by account; never zero
+	lastSeen time.Time
+	counts   map[string]connectionCount // by account; never zero
 }
 
 type connectionCount struct {
 	n, leafs int64
-	heard    time.Time
+	lastSeen time.Time
 }
 
 func newPeerTable(ownID string, apply func(string, session.RemoteConnections)) *peerTable {
@@ -63,7 +63,7 @@ func (t *peerTable) record(r *peerReport, now time.Time) (discovered bool) {
 	}
 	e.Name = r.Server.Name
 	e.Cluster = r.Server.Cluster
-	e.heard = now
+	e.lastSeen = now
 	if r.Statistics != nil {
 		e.Statistics = r.Statistics
 	}
@@ -98,12 +98,12 @@ func (t *peerTable) expire(now time.Time) {
 	old := func(at time.Time) bool { return now.Sub(at) > peerLifetime }
 	maps.DeleteFunc(t.departed, func(_ string, at time.Time) bool { return old(at) })
 	for id, e := range t.peers {
-		if old(e.heard) {
+		if old(e.lastSeen) {
 			t.removeLocked(id)
 			continue
 		}
 		for account, count := range e.counts {
-			if old(count.heard) { // the report of zero was lost
+			if old(count.lastSeen) { // the report of zero was lost
 				delete(e.counts, account)
 				t.applyLocked(account)
 			}

@@ -46,7 +46,7 @@ func TestRemoteCountsFollowRandomReports(t *testing.T) {
 		}
 		var want session.RemoteConnections
 		for key, count := range latest {
-			if key[1] == account && now.Sub(count.heard) <= peerLifetime {
+			if key[1] == account && now.Sub(count.lastSeen) <= peerLifetime {
 				if want.Total += count.n; key[0] < "C" {
 					want.Senior += count.n
 				}

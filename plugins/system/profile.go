@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// profilezOptions say what is to be measured.
+// profilezOptions is the body of a PROFILEZ request.
 type profilezOptions struct {
 	Name     string        `json:"name"`
-	Debug    int           `json:"debug"`              // format: 0 is that of the tool
-	Duration time.Duration `json:"duration,omitempty"` // of the profile cpu
+	Debug    int           `json:"debug"`              // pprof's debug level; 0 is the binary format
+	Duration time.Duration `json:"duration,omitempty"` // only for the cpu profile
 }
 
-// profilez is a profile of the program, or why there is none.
+// profilez is the data of a PROFILEZ response.
 type profilez struct {
 	Profile []byte `json:"profile"`
 	Error   string `json:"error,omitempty"`
 }
 
-// mostProfiled is the longest time that processor use is measured over.
-const mostProfiled = 15 * time.Second
+// maxCPUProfile is the longest duration of a CPU profile.
+const maxCPUProfile = 15 * time.Second
 
-// answerProfilez answers with a profile. Processor use is measured over a time, in
-// which other requests do not wait.
+// answerProfilez responds with a profile. A CPU profile runs in the background, so that it does not delay other
+// requests.
 func (s *System) answerProfilez(r *request) {
 	var o profilezOptions
 	err := decode(r.body, &o)
@@ -32,11 +32,11 @@ func (s *System) answerProfilez(r *request) {
 		s.serve(r, func() (any, error) { return profile(&o), err })
 		return
 	}
-	// Decided now, while the body is valid.
+	// Apply the filter now, while the body is valid.
 	if selected, err := s.selected(r); err != nil || !selected || r.reply == "" {
 		return
 	}
-	s.aside(func() { s.conclude(r, s.profileCPU(o.Duration), nil) })
+	s.background(func() { s.respond(r, s.profileCPU(o.Duration), nil) })
 }
 
 // profile takes one of the runtime's profiles.
@@ -55,9 +55,9 @@ func profile(o *profilezOptions) *profilez {
 	return &profilez{Profile: text.Bytes()}
 }
 
-// profileCPU measures processor use for a time, or until the system is closed.
+// profileCPU records a CPU profile for d, or until the System is closed.
 func (s *System) profileCPU(d time.Duration) *profilez {
-	if d <= 0 || d > mostProfiled {
+	if d <= 0 || d > maxCPUProfile {
 		return &profilez{Error: fmt.Sprintf("Duration %s should be between 0s and 15s", d)}
 	}
 	var text bytes.Buffer

@@ -9,10 +9,10 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 )
 
-// request is a message that somebody sent to the server.
+// request is a request to the server.
 type request struct {
-	account string // token of the subject where an account stands, or the server
-	reply   string // empty when no answer is awaited
+	account string // the subject token that names the account or the server
+	reply   string // empty if no response is expected
 	header  []byte // valid while the request is handled
 	body    []byte // valid while the request is handled
 	// connection is the ID of the client that sent the request, or 0.
@@ -25,10 +25,10 @@ func (r *request) field(name string) string {
 	return string(bytes.TrimSpace(header.GetFold(r.header, name)))
 }
 
-// handler answers a request, on the goroutine of the service.
+// handler serves a request, on the service's goroutine.
 type handler func(*request)
 
-// Kinds of subjects: what stands behind $SYS.REQ.
+// Kinds of requests, named by the subject token after $SYS.REQ.
 const (
 	kindServer  = "SERVER"
 	kindAccount = "ACCOUNT"
@@ -36,38 +36,39 @@ const (
 	kindDebug   = "DEBUG"
 )
 
-// everyServer stands for all servers in subjects.
+// everyServer is the subject token that addresses all servers.
 const everyServer = "PING"
 
-// handle finds out what a message asks for and has it answered.
+// handle passes a request to the handler for its subject.
 func (s *System) handle(m *broker.Message) {
-	kind, about, name := parse(string(m.Subject))
+	kind, about, name := parseSubject(string(m.Subject))
 	h := s.handlers[kind+" "+name]
 	if h == nil || s.withdrawn() && (about == everyServer || kind == kindAccount) {
 		return
 	}
-	h(&request{account: about, reply: string(m.Reply), header: m.Header(), body: m.Body(), connection: m.Connection})
+	h(&request{
+		account: about, reply: string(m.Reply), header: m.Header(), body: m.Body(), connection: m.Connection,
+	})
 }
 
-// parse takes a subject apart that the service subscribed to:
-// $SYS.REQ.<kind>.<about>.<name> or $SYS.DEBUG.<name>.
-func parse(subject string) (kind, about, name string) {
+// parseSubject splits a request subject, which is $SYS.REQ.<kind>.<about>.<name> or $SYS.DEBUG.<name>.
+func parseSubject(subject string) (kind, about, name string) {
 	tokens := strings.SplitN(subject, ".", 5)
 	if len(tokens) == 3 && tokens[1] == kindDebug {
 		return kindDebug, "", tokens[2]
 	}
-	tokens = append(tokens, "", "", "", "") // of what is not there
+	tokens = append(tokens, "", "", "", "") // missing tokens are empty
 	return tokens[2], tokens[3], tokens[4]
 }
 
-// answerDocument is how most requests are answered.
-type answerDocument struct {
-	Server *server  `json:"server"`
-	Data   any      `json:"data,omitempty"`
-	Error  *failure `json:"error,omitempty"`
+// response is the envelope of most responses.
+type response struct {
+	Server *serverInfo `json:"server"`
+	Data   any         `json:"data,omitempty"`
+	Error  *apiError   `json:"error,omitempty"`
 }
 
-// serve answers a request with what answer returns, unless it is not for this server.
+// serve responds with the result of answer, if the request has a reply subject and selects this server.
 func (s *System) serve(r *request, answer func() (any, error)) {
 	if r.reply == "" {
 		return
@@ -81,7 +82,7 @@ func (s *System) serve(r *request, answer func() (any, error)) {
 	default:
 		data, err = answer()
 	}
-	s.conclude(r, data, err)
+	s.respond(r, data, err)
 }
 
 // selected reports whether a request is for this server.
@@ -93,20 +94,20 @@ func (s *System) selected(r *request) (bool, error) {
 	return f.selects(s.Identity()), nil
 }
 
-// conclude answers with data, or with an error.
-func (s *System) conclude(r *request, data any, err error) {
+// respond sends data, or an error, to the request's reply subject.
+func (s *System) respond(r *request, data any, err error) {
 	if errors.Is(err, ErrSilent) {
 		return
 	}
 	if err == nil {
-		s.dispatch(s.account, r.reply, encodingFor(r.field("Accept-Encoding")), func(sv *server) any {
-			return &answerDocument{Server: sv, Data: data}
+		s.sendEncoded(s.account, r.reply, encodingFor(r.field("Accept-Encoding")), func(sv *serverInfo) any {
+			return &response{Server: sv, Data: data}
 		})
 		return
 	}
-	var f *failure
+	var f *apiError
 	if !errors.As(err, &f) {
-		f = &failure{failed, err.Error()}
+		f = &apiError{internalError, err.Error()}
 	}
-	s.send(s.account, r.reply, func(sv *server) any { return &answerDocument{Server: sv, Error: f} })
+	s.send(s.account, r.reply, func(sv *serverInfo) any { return &response{Server: sv, Error: f} })
 }

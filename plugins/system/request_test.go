@@ -26,7 +26,7 @@ func TestFilter(t *testing.T) {
 }
 
 func TestJoined(t *testing.T) {
-	text, err := json.Marshal(joined{map[string]int{"a": 1}, map[string]string{"b": "}{"}})
+	text, err := json.Marshal(mergedJSON{map[string]int{"a": 1}, map[string]string{"b": "}{"}})
 	if err != nil || string(text) != `{"a":1,"b":"}{"}` {
 		t.Errorf("%s, %v", text, err)
 	}
@@ -40,7 +40,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, subject string) {
-		kind, about, name := parse(subject)
+		kind, about, name := parseSubject(subject)
 		tokens := strings.Split(subject, ".")
 		switch {
 		case len(tokens) == 3 && tokens[1] == kindDebug:

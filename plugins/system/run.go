@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 )
 
-// The interval of the server's figures grows from the first to the last.
+// The interval between STATSZ heartbeats doubles from the first value to the last.
 const (
 	firstInterval = 250 * time.Millisecond
 	lastInterval  = 10 * time.Second
@@ -17,29 +17,31 @@ const announcePause = time.Second
 
 const statszSubject = "STATSZ"
 
-// statszDocument is the server's figures.
+// statszDocument is a STATSZ message.
 type statszDocument struct {
-	Server     *server `json:"server"`
-	Statistics any     `json:"statsz"`
+	Server     *serverInfo `json:"server"`
+	Statistics any         `json:"statsz"`
 }
 
-func (s *System) statsz(sv *server) any {
+func (s *System) statsz(sv *serverInfo) any {
 	return &statszDocument{sv, s.Statistics(1 + len(s.Peers()))}
 }
 
-// broadcast publishes the server's figures.
-func (s *System) broadcast() {
+// publishStatsz publishes a STATSZ heartbeat.
+func (s *System) publishStatsz() {
 	if !s.withdrawn() {
 		s.send(s.account, s.serverSubject(statszSubject), s.statsz)
 	}
 }
 
-// run publishes what happens and what is due, until the system is closed.
+// run publishes events and periodic reports until the System is closed.
 func (s *System) run() {
-	conns := population{system: s, told: make(map[string]time.Time), requested: make(map[string]bool)}
+	conns := connsReporter{
+		system: s, published: make(map[string]time.Time), requested: make(map[string]bool),
+	}
 	interval := firstInterval
 	statsz, releaseStatsz := s.Clock.After(interval)
-	repeat, releaseRepeat := s.Clock.After(repeatAfter)
+	repeat, releaseRepeat := s.Clock.After(connsInterval)
 	var discovered <-chan struct{} // nil without a cluster and during a pause
 	if s.cluster != nil {
 		discovered = s.cluster.discovered
@@ -58,13 +60,13 @@ func (s *System) run() {
 			return
 		case e := <-s.watch.Events():
 			if e.Kind == broker.Population {
-				conns.tell(e.Account, s.Clock.Now())
+				conns.publish(e.Account, s.Clock.Now())
 				conns.requestRemote(e.Account)
 			} else {
-				s.tell(&e)
+				s.publishEvent(&e)
 			}
 		case <-discovered:
-			s.broadcast()
+			s.publishStatsz()
 			conns.exchange(s.Clock.Now())
 			discovered = nil
 			resume, releaseResume = s.Clock.After(announcePause)
@@ -75,21 +77,20 @@ func (s *System) run() {
 			if s.cluster != nil {
 				s.cluster.table.expire(s.Clock.Now())
 			}
-			if s.heard(s.serverSubject(statszSubject)) {
-				s.broadcast()
+			if s.hasInterest(s.serverSubject(statszSubject)) {
+				s.publishStatsz()
 			}
-			missed = s.confess(missed)
+			missed = s.logDropped(missed)
 			interval = min(2*interval, lastInterval)
 			statsz, releaseStatsz = s.Clock.After(interval)
 		case <-repeat:
-			repeat, releaseRepeat = s.Clock.After(conns.repeat(s.Clock.Now()))
+			repeat, releaseRepeat = s.Clock.After(conns.publishDue(s.Clock.Now()))
 		}
 	}
 }
 
-// confess logs that events were dropped since there were so many, and answers how many
-// there are by now.
-func (s *System) confess(before uint64) uint64 {
+// logDropped logs how many events were dropped since the total was before, and returns the new total.
+func (s *System) logDropped(before uint64) uint64 {
 	now := s.watch.Dropped()
 	if now > before {
 		s.Log.Warnf("Dropped %d connection events: the event queue was full", now-before)

@@ -8,16 +8,16 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 )
 
-// send publishes a document in an account. build makes it, given the sender.
-func (s *System) send(account, subject string, build func(*server) any) {
-	s.dispatch(account, subject, plain, build)
+// send publishes in an account the JSON document that build returns for the message's server object.
+func (s *System) send(account, subject string, build func(*serverInfo) any) {
+	s.sendEncoded(account, subject, plain, build)
 }
 
-// dispatch is send with an encoding.
-func (s *System) dispatch(account, subject string, as encoding, build func(*server) any) {
-	s.sending.Lock()
-	defer s.sending.Unlock()
-	document, err := s.write(build)
+// sendEncoded is send with a content encoding.
+func (s *System) sendEncoded(account, subject string, as encoding, build func(*serverInfo) any) {
+	s.sendMu.Lock()
+	defer s.sendMu.Unlock()
+	document, err := s.marshal(build)
 	if err != nil {
 		s.Log.Errorf("Error encoding a message on %q: %v", subject, err)
 		return
@@ -25,17 +25,17 @@ func (s *System) dispatch(account, subject string, as encoding, build func(*serv
 	s.publish(account, subject, as, document)
 }
 
-// write encodes the next document. The lock for sending is held.
-func (s *System) write(build func(*server) any) ([]byte, error) {
-	if i := s.Identity(); s.introduced == nil || s.introduced.Identity != i {
+// marshal builds and encodes a document with the next sequence number. The caller holds sendMu.
+func (s *System) marshal(build func(*serverInfo) any) ([]byte, error) {
+	if i := s.Identity(); s.lastIdentity == nil || s.lastIdentity.Identity != i {
 		var err error
-		s.introduced, err = introduce(i)
+		s.lastIdentity, err = encodeIdentity(i)
 		if err != nil {
 			return nil, err
 		}
 	}
 	s.seq++
-	return json.Marshal(build(&server{s.introduced, s.seq, s.now()}))
+	return json.Marshal(build(&serverInfo{s.lastIdentity, s.seq, s.now()}))
 }
 
 func (s *System) publish(account, subject string, as encoding, document []byte) {
@@ -48,11 +48,11 @@ func (s *System) publish(account, subject string, as encoding, document []byte) 
 	}
 }
 
-// joined is the members of two objects in one.
-type joined struct{ head, tail any }
+// mergedJSON encodes the members of two JSON objects as one object.
+type mergedJSON struct{ head, tail any }
 
 // MarshalJSON implements json.Marshaler.
-func (j joined) MarshalJSON() ([]byte, error) {
+func (j mergedJSON) MarshalJSON() ([]byte, error) {
 	head, err := json.Marshal(j.head)
 	if err != nil {
 		return nil, err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// listen subscribes to everything that is answered.
-func (s *System) listen() error {
+// subscribe registers the handlers and subscribes to their subjects.
+func (s *System) subscribe() error {
 	s.handlers = make(map[string]handler)
 	var subjects []string
 	add := func(kind, name string, h handler, names ...string) {
@@ -23,7 +23,7 @@ func (s *System) listen() error {
 		if e.slow {
 			server(e.name, func(r *request) {
 				r.body = bytes.Clone(r.body)
-				s.aside(func() { answer(r) })
+				s.background(func() { answer(r) })
 			})
 			continue
 		}
@@ -32,7 +32,7 @@ func (s *System) listen() error {
 	add(kindServer, "", s.answerStatsz, all)
 	add(kindServer, "RELOAD", s.reload, own+"RELOAD")
 	add(kindServer, "KICK", s.kick, own+"KICK")
-	add(kindServer, "LDM", s.sendAway, own+"LDM")
+	add(kindServer, "LDM", s.lameDuckClient, own+"LDM")
 	for _, e := range s.Account {
 		add(kindAccount, e.name, func(r *request) {
 			s.serve(r, func() (any, error) { return e.answer(r.account, r.body) })
@@ -41,7 +41,7 @@ func (s *System) listen() error {
 	add(kindAccount, "CONNS", s.answerConns, "$SYS.REQ.ACCOUNT.*.CONNS")
 	add(kindUser, "INFO", s.answerUserInfo)
 	add(kindDebug, "SUBSCRIBERS", s.answerSubscribers)
-	for _, subject := range []string{userInfo, subscribers} { // only the requester's server answers these
+	for _, subject := range []string{userInfoSubject, subscribersSubject} { // only the requester's server answers these
 		if err := s.service.SubscribeLocal(s.account, subject); err != nil {
 			return fmt.Errorf("subscription to %q: %w", subject, err)
 		}
@@ -54,21 +54,20 @@ func (s *System) listen() error {
 	return nil
 }
 
-// answerStatsz answers with the server's figures; without a reply subject they are
-// published.
+// answerStatsz responds with the server's statistics. Without a reply subject, it publishes them as a heartbeat.
 func (s *System) answerStatsz(r *request) {
 	switch selected, err := s.selected(r); {
 	case err != nil && r.reply != "":
-		s.conclude(r, nil, err)
+		s.respond(r, nil, err)
 	case err != nil, !selected:
 	case r.reply == "":
-		s.broadcast()
+		s.publishStatsz()
 	default:
 		s.send(s.account, r.reply, s.statsz)
 	}
 }
 
-// idDocument says which server there is.
+// idDocument is the response to IDZ.
 type idDocument struct {
 	Name string `json:"name"`
 	Host string `json:"host"`
@@ -79,10 +78,10 @@ func (s *System) answerIDZ(r *request) {
 	if r.reply == "" {
 		return
 	}
-	s.send(s.account, r.reply, func(sv *server) any { return &idDocument{sv.Name, sv.Host, sv.ID} })
+	s.send(s.account, r.reply, func(sv *serverInfo) any { return &idDocument{sv.Name, sv.Host, sv.ID} })
 }
 
-// answerConns answers with the account's connections, if it has any here.
+// answerConns responds with the account's connection count, if it has connections on this server.
 func (s *System) answerConns(r *request) {
 	var asked struct {
 		Account string `json:"acc"`
@@ -94,9 +93,9 @@ func (s *System) answerConns(r *request) {
 	if !known || state.Connections == 0 {
 		return
 	}
-	s.send(s.account, r.reply, func(sv *server) any {
-		// Counting while sending is locked keeps this answer from following a newer event.
+	s.send(s.account, r.reply, func(sv *serverInfo) any {
+		// Counting under sendMu keeps a stale count from following a newer event.
 		statistics, _ := s.AccountStatistics(r.account)
-		return s.populationAdvisory(statistics)(sv)
+		return s.connsAdvisory(statistics)(sv)
 	})
 }

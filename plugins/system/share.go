@@ -9,9 +9,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// Share adds to every account what it takes of the system account without being
-// asked, and to the system account what it offers for that (system account, automatic
-// exports and imports).
+// Share adds the automatic imports from the system account to every account, and the matching exports to the system
+// account.
 func Share(d *account.Definitions) {
 	if d.NoSystem {
 		return
@@ -44,20 +43,26 @@ func ShareWith(d *account.Definition, system string) {
 	}
 }
 
-// accountToken is where the subjects of requests about accounts name them.
+// accountToken is the position of the account's name in the subjects of account requests.
 const accountToken = 4
 
-// exports are what the system account offers.
+// exports returns the automatic exports of the system account.
 func exports() []*exchange.Export {
 	return []*exchange.Export{
-		{Kind: exchange.Services, Subject: "$SYS.REQ.ACCOUNT.*.CONNZ", Response: exchange.Several, TokenPosition: accountToken},
-		{Kind: exchange.Services, Subject: "$SYS.REQ.ACCOUNT.*.STATZ", Response: exchange.Several, TokenPosition: accountToken},
-		{Kind: exchange.Services, Subject: subscribers},
-		{Kind: exchange.Services, Subject: userInfo},
+		{
+			Kind: exchange.Services, Subject: "$SYS.REQ.ACCOUNT.*.CONNZ",
+			Response: exchange.Several, TokenPosition: accountToken,
+		},
+		{
+			Kind: exchange.Services, Subject: "$SYS.REQ.ACCOUNT.*.STATZ",
+			Response: exchange.Several, TokenPosition: accountToken,
+		},
+		{Kind: exchange.Services, Subject: subscribersSubject},
+		{Kind: exchange.Services, Subject: userInfoSubject},
 	}
 }
 
-// imports are what an account takes.
+// imports returns the automatic imports of an account.
 func imports(name, system string) []*exchange.Import {
 	service := func(subject, local string, share bool) *exchange.Import {
 		return &exchange.Import{

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// subscribers is the subject on which clients ask for the number of subscriptions to a subject.
-	subscribers = "$SYS.DEBUG.SUBSCRIBERS"
-	// remoteSubscribers is the subject on which their server asks the other servers.
-	remoteSubscribers = "$SYS.REQ.ACCOUNT.NSUBS"
+	// subscribersSubject is the subject on which clients ask for the number of subscriptions to a subject.
+	subscribersSubject = "$SYS.DEBUG.SUBSCRIBERS"
+	// remoteSubscribersSubject is the subject on which their server asks the other servers.
+	remoteSubscribersSubject = "$SYS.REQ.ACCOUNT.NSUBS"
 
 	subscriberCountTimeout = 500 * time.Millisecond
 	maxSubscriberCounts    = 64 // in progress at a time
 )
 
-// subscriberQuery is the body of a request on remoteSubscribers.
+// subscriberQuery is the body of a request on remoteSubscribersSubject.
 type subscriberQuery struct {
 	Account string `json:"acc"`
 	Subject string `json:"subject"`
@@ -53,7 +53,7 @@ func (s *System) answerSubscribers(r *request) {
 	case <-s.ctx.Done():
 		return
 	}
-	s.aside(func() {
+	s.background(func() {
 		respond(local + c.countRemoteSubscribers(q))
 		<-c.counting
 	})
@@ -68,7 +68,7 @@ func (c *cluster) countRemoteSubscribers(q subscriberQuery) (total int) {
 		return 0
 	}
 	body, _ := json.Marshal(q) // strings always encode
-	for _, reply := range c.request(remoteSubscribers, body, expected, subscriberCountTimeout) {
+	for _, reply := range c.request(remoteSubscribersSubject, body, expected, subscriberCountTimeout) {
 		if n, err := strconv.Atoi(string(reply)); err == nil {
 			total += n
 		}

@@ -10,38 +10,36 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 )
 
-// Logger takes lines about what cannot be told otherwise.
+// Logger receives the problems that cannot be reported to a requester.
 type Logger interface {
 	Warnf(format string, args ...any)
 	Errorf(format string, args ...any)
 }
 
-// Options describe a server to its system account. Only WatchRoutes is optional.
+// Options configures a System. Only WatchRoutes is optional.
 type Options struct {
-	// Broker that has a system account, and lets no clients in yet.
+	// Broker must have a system account, and must not accept clients yet.
 	Broker *broker.Broker
 	Clock  clock.Clock
 	Log    Logger
-	// Identity returns what the server says of itself by now: the same value until
-	// that changes.
+	// Identity returns the server's current identity. It must return the same pointer until the identity changes.
 	Identity func() *Identity
-	// Statistics returns the document statsz, given how many servers there are.
+	// Statistics returns the statsz object, given the number of active servers.
 	Statistics func(activeServers int) any
-	// AccountStatistics returns the traffic of an account, as an object of JSON, and
-	// false when there is no such account.
+	// AccountStatistics returns an account's statistics as a value that encodes to a JSON object, or false if there is
+	// no such account.
 	AccountStatistics func(account string) (any, bool)
-	// Server and Account are what is answered about the server and about an account.
+	// Server and Account are the endpoints for requests about the server and about an account.
 	Server  []Endpoint
 	Account []AccountEndpoint
-	// Reload reads the configuration again and returns when that is done.
+	// Reload reloads the configuration, and returns when that is done.
 	Reload func(context.Context) error
 	// WatchRoutes is set in a cluster. It calls changed, in order, when the first route to a server opens or the last
 	// one closes.
 	WatchRoutes func(changed func(serverID string, joined bool)) (cancel func())
 }
 
-// System is the server's part in its system account. All methods are safe for
-// concurrent use.
+// System is the server's client in its system account. All methods are safe for concurrent use.
 type System struct {
 	Options
 	account  string // the system account's name
@@ -53,16 +51,16 @@ type System struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 
-	asides  sync.Mutex // held while running grows, and when that is over
-	running sync.WaitGroup
+	backgroundMu sync.Mutex // orders additions to running with the cancellation of ctx
+	running      sync.WaitGroup
 
-	sending sync.Mutex // messages leave in the order of their numbers
-	seq     uint64     // of the last message; guarded by sending
-	// introduced is the identity that was sent last; guarded by sending.
-	introduced *introduction
+	sendMu sync.Mutex // keeps messages in the order of their sequence numbers
+	seq    uint64     // sequence number of the last message; guarded by sendMu
+	// lastIdentity is the identity in the last message. It is guarded by sendMu.
+	lastIdentity *encodedIdentity
 }
 
-// Start begins to publish and to answer. Close ends that.
+// Start starts publishing events and serving requests, until Close is called.
 func Start(o Options) (*System, error) {
 	s := &System{Options: o, account: o.Broker.SystemAccount()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -75,7 +73,7 @@ func Start(o Options) (*System, error) {
 		err = s.joinCluster()
 	}
 	if err == nil {
-		err = s.listen()
+		err = s.subscribe()
 	}
 	if err != nil {
 		s.closeServices()
@@ -90,29 +88,28 @@ func Start(o Options) (*System, error) {
 	return s, nil
 }
 
-// LameDuck announces that the server is going to leave.
+// LameDuck announces that the server has entered lame duck mode.
 func (s *System) LameDuck() {
 	s.lameDuck.Store(true)
-	s.depart(lameDuckEvent)
+	s.publishDeparture(lameDuckEvent)
 }
 
 // withdrawn reports whether the other servers have stopped counting this one. It then sends them no more reports, and
 // does not answer requests to all servers.
 func (s *System) withdrawn() bool { return s.cluster != nil && s.lameDuck.Load() }
 
-// Close announces that the server leaves, and ends everything. Connections are there
-// still.
+// Close stops the System and publishes the shutdown event. Call it before the client connections are closed.
 func (s *System) Close() {
 	s.Broker.TraceTo(nil)
 	s.watch.Close()
 	if s.cluster != nil {
 		s.cluster.unwatch()
 	}
-	s.asides.Lock()
+	s.backgroundMu.Lock()
 	s.cancel()
-	s.asides.Unlock()
+	s.backgroundMu.Unlock()
 	s.running.Wait()
-	s.depart(shutdownEvent)
+	s.publishDeparture(shutdownEvent)
 	s.closeServices()
 }
 
@@ -123,26 +120,25 @@ func (s *System) closeServices() {
 	}
 }
 
-// aside does something that takes its time, while requests are answered. It is to end
-// when the context does.
-func (s *System) aside(do func()) {
-	s.asides.Lock()
-	defer s.asides.Unlock()
+// background runs a slow task in its own goroutine, unless the System is closed. The task must return when s.ctx ends.
+func (s *System) background(do func()) {
+	s.backgroundMu.Lock()
+	defer s.backgroundMu.Unlock()
 	if s.ctx.Err() == nil {
 		s.running.Go(do)
 	}
 }
 
-func (s *System) depart(how string) {
-	s.send(s.account, s.serverSubject(how), func(sv *server) any { return sv })
+func (s *System) publishDeparture(how string) {
+	s.send(s.account, s.serverSubject(how), func(sv *serverInfo) any { return sv })
 }
 
-// serverSubject is the subject of an event of this server.
+// serverSubject returns the subject of an event of this server.
 func (s *System) serverSubject(name string) string {
 	return "$SYS.SERVER." + s.Broker.ID() + "." + name
 }
 
-// The events of a server that leaves.
+// The events of a server that is shutting down.
 const (
 	lameDuckEvent = "LAMEDUCK"
 	shutdownEvent = "SHUTDOWN"

@@ -8,18 +8,17 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// userInfo is the subject of requests for what a user may do; a wildcard stands for
-// the account.
-const userInfo = "$SYS.REQ.USER.*.INFO"
+// userInfoSubject is the subject of user info requests. The wildcard is the account.
+const userInfoSubject = "$SYS.REQ.USER.*.INFO"
 
-// userDocument is who a client is and what it may do (system account, user info).
+// userDocument is the response to a user info request: the client's identity and permissions.
 type userDocument struct {
 	User        string               `json:"user"`
 	Account     string               `json:"account"`
 	AccountName string               `json:"account_name,omitempty"`
 	UserName    string               `json:"user_name,omitempty"`
 	Permissions *permissionsDocument `json:"permissions,omitempty"`
-	Expires     time.Duration        `json:"expires,omitempty"` // ns, of whole seconds
+	Expires     time.Duration        `json:"expires,omitempty"` // ns, truncated to whole seconds
 }
 
 type permissionsDocument struct {
@@ -49,7 +48,7 @@ func permissionsOf(p *auth.Permissions) *permissionsDocument {
 	return d
 }
 
-// requester is what the broker says of who sent a request through an import.
+// requester is the Nats-Request-Info header, which the broker adds to a request that crosses an import.
 type requester struct {
 	Account string `json:"acc"`
 	Service string `json:"svc"` // the account that forwarded the request, if any
@@ -57,24 +56,24 @@ type requester struct {
 	Server  string `json:"server"`
 }
 
-// requesterOf reads who sent a request.
+// requesterOf parses a request's Nats-Request-Info header.
 func requesterOf(r *request) (*requester, error) {
 	var from requester
 	if err := json.Unmarshal([]byte(r.field("Nats-Request-Info")), &from); err != nil {
-		return nil, &failure{badRequest, err.Error()}
+		return nil, &apiError{badRequest, err.Error()}
 	}
 	return &from, nil
 }
 
-// answerUserInfo answers those who are connected to this server. It describes the requester, whatever account the
-// subject names, and names the user only if the import shares that.
+// answerUserInfo responds only to clients of this server. It describes the requester, whatever account the subject
+// names, and names the user only if the import shares that.
 func (s *System) answerUserInfo(r *request) {
 	if r.reply == "" {
 		return
 	}
 	from, err := requesterOf(r)
 	if err != nil {
-		s.conclude(r, nil, err)
+		s.respond(r, nil, err)
 		return
 	}
 	shared := from.ID != 0
@@ -87,7 +86,8 @@ func (s *System) answerUserInfo(r *request) {
 		return
 	}
 	d := &userDocument{
-		User: grant.User, Account: grant.Account, AccountName: grant.Label, UserName: grant.Name, Permissions: permissionsOf(grant.Permissions),
+		User: grant.User, Account: grant.Account, AccountName: grant.Label, UserName: grant.Name,
+		Permissions: permissionsOf(grant.Permissions),
 	}
 	if !grant.Expires.IsZero() {
 		d.Expires = grant.Expires.Sub(s.Clock.Now()).Truncate(time.Second)
@@ -99,5 +99,5 @@ func (s *System) answerUserInfo(r *request) {
 	if !shared && from.Service != "" { // the response passes through that account
 		d = &userDocument{Account: grant.Account}
 	}
-	s.conclude(r, d, nil)
+	s.respond(r, d, nil)
 }
