@@ -35,7 +35,8 @@ func (g *generation) startTicks() (end func()) {
 	}
 }
 
-// sleepUntil returns true at the deadline, or false when ctx ends.
+// sleepUntil returns true at the deadline, or false when ctx ends. Unlike wait.SleepOn, it is not delayed by a virtual
+// clock that jumps while the timer is being set.
 func sleepUntil(ctx context.Context, c clock.Clock, deadline time.Time) bool {
 	for ctx.Err() == nil {
 		now := c.Now()

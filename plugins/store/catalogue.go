@@ -184,7 +184,8 @@ func (p catalogueEntry) lines(id storage.LogID) string {
 	return formatLine('+', id, p)
 }
 
-// rewrite replaces the file with one that holds only the current entries.
+// rewrite replaces the file with one that holds only the current entries. Unlike fsync.WriteFile, it closes the old
+// file between the write and the rename, so that the old file stays open if the write fails.
 func (c *Catalogue) rewrite() error {
 	var text strings.Builder
 	for _, id := range c.sorted() {

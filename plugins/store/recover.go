@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -76,8 +77,9 @@ func (s *Store) recoveryLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for wait := firstReopenDelay; !s.tryReopen(ctx); wait = min(2*wait, maxReopenDelay) {
-			again, stop := s.clock.After(wait)
+		backoff := wait.Backoff{First: firstReopenDelay, Limit: maxReopenDelay}
+		for !s.tryReopen(ctx) {
+			again, stop := s.clock.After(backoff.Next())
 			select {
 			case <-again:
 			case <-s.recoverySignal:

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -58,7 +59,7 @@ func (c *scrubber) progress() Scrub {
 func (c *scrubber) run(ctx context.Context) {
 	defer close(c.ended)
 	var cursor []byte
-	for c.wait(ctx, time.Duration(scrubSlice*int64(time.Second)/c.rate)) {
+	for wait.SleepOn(ctx, c.store.clock, time.Duration(scrubSlice*int64(time.Second)/c.rate)) {
 		slice, err := c.store.Check(ctx, cursor, scrubSlice)
 		if ctx.Err() != nil {
 			return
@@ -79,20 +80,8 @@ func (c *scrubber) run(ctx context.Context) {
 			c.stats.Last = c.store.clock.Now()
 		}
 		c.mu.Unlock()
-		if cursor == nil && !c.wait(ctx, scrubPause) {
+		if cursor == nil && !wait.SleepOn(ctx, c.store.clock, scrubPause) {
 			return
 		}
-	}
-}
-
-// wait returns false if the scrubber is to end.
-func (c *scrubber) wait(ctx context.Context, d time.Duration) bool {
-	over, stop := c.store.clock.After(d)
-	defer stop()
-	select {
-	case <-over:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

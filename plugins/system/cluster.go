@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // A server that has joined is probed until it answers; the timeout doubles with each attempt.
@@ -151,7 +152,8 @@ func (c *cluster) routeChanged(id string, joined bool) {
 // an announcement will reach the server.
 func (c *cluster) probe(id string) {
 	subject := "$SYS.REQ.SERVER." + id + "." + statszSubject
-	for timeout := firstProbeTimeout; timeout < lastProbeTimeout && c.system.ctx.Err() == nil; timeout *= 2 {
+	timeouts := wait.Backoff{First: firstProbeTimeout, Limit: lastProbeTimeout}
+	for timeout := timeouts.Next(); timeout < lastProbeTimeout && c.system.ctx.Err() == nil; timeout = timeouts.Next() {
 		if replies := c.request(subject, nil, 1, timeout); len(replies) > 0 {
 			c.record(subject, replies[0])
 			c.requestAnnouncement()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"runtime/pprof"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // profilezOptions is the body of a PROFILEZ request.
@@ -64,12 +66,7 @@ func (s *System) profileCPU(d time.Duration) *profilez {
 	if err := pprof.StartCPUProfile(&text); err != nil {
 		return &profilez{Error: err.Error()}
 	}
-	over, release := s.Clock.After(d)
-	select {
-	case <-over:
-	case <-s.ctx.Done():
-	}
-	release()
+	wait.SleepOn(s.ctx, s.Clock, d)
 	pprof.StopCPUProfile()
 	return &profilez{Profile: text.Bytes()}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // The interval between STATSZ heartbeats doubles from the first value to the last.
@@ -39,8 +40,8 @@ func (s *System) run() {
 	conns := connsReporter{
 		system: s, published: make(map[string]time.Time), requested: make(map[string]bool),
 	}
-	interval := firstInterval
-	statsz, releaseStatsz := s.Clock.After(interval)
+	interval := wait.Backoff{First: firstInterval, Limit: lastInterval}
+	statsz, releaseStatsz := s.Clock.After(interval.Next())
 	repeat, releaseRepeat := s.Clock.After(connsInterval)
 	var discovered <-chan struct{} // nil without a cluster and during a pause
 	if s.cluster != nil {
@@ -81,8 +82,7 @@ func (s *System) run() {
 				s.publishStatsz()
 			}
 			missed = s.logDropped(missed)
-			interval = min(2*interval, lastInterval)
-			statsz, releaseStatsz = s.Clock.After(interval)
+			statsz, releaseStatsz = s.Clock.After(interval.Next())
 		case <-repeat:
 			repeat, releaseRepeat = s.Clock.After(conns.publishDue(s.Clock.Now()))
 		}
