@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 )
@@ -169,14 +170,21 @@ func (c *cluster) options(o *config.Options) routing.Options {
 	return options
 }
 
+// retryPolicy joins the retry options of one kind of connection with the server's error reports.
+func retryPolicy(l *config.Limits, retries int, backoff bool) dial.Policy {
+	return dial.Policy{
+		Retries: retries, Backoff: backoff,
+		ErrorReports: int(l.ConnectErrorReports), ReconnectErrorReports: int(l.ReconnectErrorReports),
+	}
+}
+
 // routeOptions returns the router's options that follow from the configuration alone.
 func routeOptions(o *config.Options) routing.Options {
 	c, l := o.Cluster, &o.Limits
 	r := routing.Options{
 		Name: c.Name, Host: cmp.Or(c.Host, "0.0.0.0"), Port: int(max(c.Port, 0)), Advertise: c.Advertise,
 		Routes: c.Routes, Permissions: c.Permissions, NoAdvertise: c.NoAdvertise,
-		ConnectRetries: int(c.ConnectRetries), ConnectBackoff: c.ConnectBackoff,
-		ConnectErrorReports: int(l.ConnectErrorReports), ReconnectErrorReports: int(l.ReconnectErrorReports),
+		Retry:    retryPolicy(l, int(c.ConnectRetries), c.ConnectBackoff),
 		PoolSize: int(cmp.Or(c.PoolSize, defaultPoolSize)), Accounts: c.Accounts,
 		Compression: peerproto.Compression{
 			Mode: cmp.Or(peerproto.Mode(c.Compression.Mode), peerproto.Accept), Thresholds: c.Compression.Thresholds,

@@ -115,8 +115,7 @@ func gatewayOptions(o *config.Options, tlsOf func(*config.TLS) *routing.TLS) gat
 	g, l := o.Gateway, &o.Limits
 	options := gateway.Options{
 		Name: g.Name, Host: cmp.Or(g.Host, "0.0.0.0"), Port: int(max(g.Port, 0)), Advertise: g.Advertise,
-		RejectUnknown: g.RejectUnknown, ConnectRetries: int(g.ConnectRetries), ConnectBackoff: g.ConnectBackoff,
-		ConnectErrorReports: int(l.ConnectErrorReports), ReconnectErrorReports: int(l.ReconnectErrorReports),
+		RejectUnknown: g.RejectUnknown, Retry: retryPolicy(l, int(g.ConnectRetries), g.ConnectBackoff),
 		Headers: !l.NoHeaders, MaxPayload: l.MaxPayload,
 	}
 	if jetStreamEnabled(o) {

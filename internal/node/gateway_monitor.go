@@ -47,7 +47,7 @@ func gatewaySettings(o *config.Options, m *gateway.Manager) monitor.GatewaySetti
 	g, effective := o.Gateway, gatewayOptions(o, routeTLS)
 	s := monitor.GatewaySettings{
 		Name: g.Name, Host: effective.Host, Port: effective.Port, AuthTimeout: effective.AuthTimeout.Seconds(),
-		TLSTimeout: defaultRouteTimeout.Seconds(), Advertise: g.Advertise, ConnectRetries: effective.ConnectRetries,
+		TLSTimeout: defaultRouteTimeout.Seconds(), Advertise: g.Advertise, ConnectRetries: effective.Retry.Retries,
 		RejectUnknown: g.RejectUnknown, WriteDeadline: g.WriteDeadline,
 	}
 	if addr := m.Addr(); addr != nil {

@@ -117,10 +117,9 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	c := o.LeafNodes
 	options := leaf.Options{
 		Isolate: c.IsolateInterest, Gateways: hasGateways(o), Clustered: clustered(o),
-		Reconnect:             positiveOr(c.Reconnect, defaultLeafTimeout),
-		ConnectErrorReports:   int(o.Limits.ConnectErrorReports),
-		ReconnectErrorReports: int(o.Limits.ReconnectErrorReports),
-		Headers:               !o.Limits.NoHeaders, Limits: leafLimits(o), JetStream: leaf.JetStream{Private: replicationSubjects},
+		Reconnect: positiveOr(c.Reconnect, defaultLeafTimeout),
+		Retry:     retryPolicy(&o.Limits, 0, false),
+		Headers:   !o.Limits.NoHeaders, Limits: leafLimits(o), JetStream: leaf.JetStream{Private: replicationSubjects},
 	}
 	if len(c.Remotes) > 0 && !strings.ContainsAny(o.Identity.Name, " \t") && o.Identity.Name != peerproto.NoOrigin {
 		options.StandaloneName = o.Identity.Name

@@ -49,11 +49,6 @@ func New(c Config, o Options) (*Manager, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	if c.Dial == nil {
-		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
-		}
-	}
 	listener, err := c.Network.Listen("gateway", net.JoinHostPort(o.Host, strconv.Itoa(o.Port)))
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for gateways on port %d: %w", o.Port, err)

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 )
@@ -26,8 +26,7 @@ type Config struct {
 	Network              *netio.Network
 	Router               *routing.Router // nil for a cluster of one server; it must not listen yet
 	Log                  peer.Logger
-	// Dial opens a TCP connection to a host and port. Nil selects net.Dialer.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
+	Dial                 dial.Func
 	// LoadAccount defines an account that is fetched on demand. It may be nil.
 	LoadAccount func(ctx context.Context, name string) error
 }
@@ -49,10 +48,7 @@ type Options struct {
 	Credentials *url.Userinfo
 	TLS         *routing.TLS
 
-	ConnectRetries int // after the first round, for clusters that are not configured
-	ConnectBackoff bool
-	// ConnectErrorReports and ReconnectErrorReports log every n-th failed round as an error, besides the first.
-	ConnectErrorReports, ReconnectErrorReports int
+	Retry dial.Policy // only clusters that are not configured are given up
 
 	// JetStream and Domain are as in routing.Options. The API is kept apart from every cluster of nats-servers.
 	JetStream bool

@@ -2,21 +2,17 @@ package gateway
 
 import (
 	"cmp"
-	"context"
 	"crypto/x509"
 	"errors"
 	"math/rand/v2"
 	"net"
 	"slices"
-	"time"
+
+	"github.com/trellismq/trellis/internal/mesh/dial"
 )
 
 const (
-	defaultPort   = "7222"
-	dialTimeout   = time.Second
-	retryDelay    = time.Second
-	maxRetryDelay = 30 * time.Second
-	maxJitter     = 100 * time.Millisecond
+	defaultPort = "7222"
 	// maxAddresses bounds the learned addresses of one cluster.
 	maxAddresses = 1024
 )
@@ -59,7 +55,8 @@ func (r *remote) replaceAddressesLocked(addresses []string) {
 // addAddressesLocked ignores malformed addresses. If there are too many, the oldest go.
 func (r *remote) addAddressesLocked(addresses []string) {
 	for _, address := range addresses[:min(len(addresses), maxAddresses)] {
-		if host, _, err := net.SplitHostPort(address); err == nil && host != "" && !slices.Contains(r.learned, address) {
+		host, _, err := net.SplitHostPort(address)
+		if err == nil && host != "" && !slices.Contains(r.learned, address) {
 			r.learned = append(r.learned, address)
 		}
 	}
@@ -80,49 +77,25 @@ func (r *remote) addressesLocked() []string {
 
 func (r *remote) run() {
 	m := r.manager
-	for failures, reconnecting := 0, false; ; {
-		err := r.round()
-		o, delay := m.options.Load(), time.Duration(0)
-		switch {
-		case m.ctx.Err() != nil:
-			return
-		case err == nil:
-			failures = 0
-			reconnecting = true
-			if r.configured != nil {
-				delay = retryDelay
-			}
-		default:
-			failures++
-			r.report(err, failures, reconnecting)
-			if r.configured == nil && failures > o.ConnectRetries && r.forget() {
-				return
-			}
-			delay = retryDelay
-			if o.ConnectBackoff {
-				delay = min(retryDelay<<min(failures-1, 5), maxRetryDelay)
-			}
-		}
-		if !r.wait(delay) {
-			return
-		}
-	}
+	dial.Loop{
+		Clock:   m.clock,
+		Log:     m.log,
+		Policy:  func() dial.Policy { return m.options.Load().Retry },
+		Attempt: r.attempt,
+		Report:  r.report,
+		GiveUp:  func() bool { return r.configured == nil && r.forget() },
+		Wake:    r.wake,
+	}.Run(m.ctx)
 }
 
-// wait sleeps for the delay, unless the cluster shows signs of life, and then for a random time. It reports false if
-// the manager is closed.
-func (r *remote) wait(delay time.Duration) bool {
-	m := r.manager
-	if delay > 0 {
-		elapsed, release := m.clock.After(delay)
-		select {
-		case <-elapsed:
-		case <-r.wake:
-		case <-m.ctx.Done():
-		}
-		release()
+// attempt makes one round. A learned cluster whose connection is lost is dialled again without a delay.
+func (r *remote) attempt() dial.Result {
+	err := r.round()
+	result := dial.Result{Err: err, Established: err == nil, Jitter: dial.RetryJitter}
+	if err != nil || r.configured != nil {
+		result.Delay = dial.RetryDelay
 	}
-	return m.clock.Sleep(m.ctx, rand.N(maxJitter))
+	return result
 }
 
 // forget removes a learned cluster, unless it has an inbound connection or there is news of it.
@@ -143,15 +116,8 @@ func (r *remote) forget() bool {
 	return true
 }
 
-func (r *remote) report(err error, round int, reconnecting bool) {
-	o, logf := r.manager.options.Load(), r.manager.log.Debugf
-	every, kind := o.ConnectErrorReports, "explicit"
-	if reconnecting {
-		every = o.ReconnectErrorReports
-	}
-	if round == 1 || round%max(every, 1) == 0 {
-		logf = r.manager.log.Errorf
-	}
+func (r *remote) report(logf dial.Logf, round int, err error) {
+	kind := "explicit"
 	if r.configured == nil {
 		kind = "implicit"
 	}
@@ -166,7 +132,8 @@ func (r *remote) round() error {
 	m.mu.Unlock()
 	err := errNoAddress
 	for _, i := range rand.Perm(len(known)) {
-		if err = r.connect(known[i]); errors.As(err, new(x509.HostnameError)) {
+		err = r.connect(known[i])
+		if errors.As(err, new(x509.HostnameError)) {
 			r.verifyIP = !r.verifyIP
 			err = r.connect(known[i])
 		}
@@ -181,7 +148,12 @@ func (r *remote) round() error {
 func (r *remote) connect(address string) error {
 	m := r.manager
 	m.log.Debugf("Connecting to gateway %q at %q", r.name, address)
-	conn, err := r.dial(address)
+	host, port, _ := net.SplitHostPort(address)
+	resolved, err := dial.Resolve(m.ctx, host, port)
+	if err != nil {
+		return err
+	}
+	conn, _, err := dial.First(m.ctx, resolved, m.config.Dial)
 	if err != nil {
 		return err
 	}
@@ -203,28 +175,8 @@ func (r *remote) connect(address string) error {
 	return nil
 }
 
-// dial connects to the first of the host's IP addresses that answers. Their order is random, which spreads the
-// connections over a cluster that has one name.
-func (r *remote) dial(address string) (conn net.Conn, err error) {
-	m := r.manager
-	host, port, _ := net.SplitHostPort(address)
-	ips, err := net.DefaultResolver.LookupHost(m.ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	for _, i := range rand.Perm(len(ips)) {
-		ctx, cancel := context.WithTimeout(m.ctx, dialTimeout)
-		conn, err = m.config.Dial(ctx, net.JoinHostPort(ips[i], port))
-		cancel()
-		if err == nil {
-			break
-		}
-	}
-	return conn, err
-}
-
 // attemptAt chooses the credentials and the certificate name for an address. A learned address takes those of the
-// cluster's configured URLs: it is usually an IP address, which certificates often lack.
+// cluster's configured URLs.
 func (r *remote) attemptAt(address string) *attempt {
 	a := &attempt{remote: r}
 	a.serverName, _, _ = net.SplitHostPort(address)
@@ -235,9 +187,7 @@ func (r *remote) attemptAt(address string) *attempt {
 		if u.User != nil && (a.user == nil || u.Host == address) {
 			a.user = u.User
 		}
-		if !r.verifyIP && net.ParseIP(a.serverName) != nil && net.ParseIP(u.Hostname()) == nil {
-			a.serverName = u.Hostname()
-		}
 	}
+	a.serverName = dial.ServerName(a.serverName, r.configured.URLs, r.verifyIP)
 	return a
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 )
 
@@ -92,43 +93,35 @@ func sameRemote(a, b Remote) bool {
 
 func (d *dialer) run() {
 	m := d.manager
-	for failures, reconnecting := 0, false; ; {
-		u := d.nextURL()
-		l, err := d.open(u)
-		if l == nil || l.state.Load() == nil {
-			d.failingSince.CompareAndSwap(nil, new(m.clock.Now()))
-		}
-		delay := m.options.Load().Reconnect
-		switch {
-		case d.ctx.Err() != nil:
-			return
-		case err != nil:
-			failures++
-			d.report(u, err, failures, reconnecting)
-			delay += rand.N(delay + 1)
-		default:
-			failures = 0
-			reconnecting = true
-			delay += time.Duration(l.pause.Load())
-			d.setFailure(fmt.Sprintf("%s: %s", u.Host, l.ended.Load().reason))
-		}
-		if !m.clock.Sleep(d.ctx, delay) {
-			return
-		}
-	}
+	var u *url.URL // of the current attempt
+	dial.Loop{
+		Clock:  m.clock,
+		Log:    m.log,
+		Policy: func() dial.Policy { return m.options.Load().Retry },
+		Attempt: func() dial.Result {
+			u = d.nextURL()
+			return d.attempt(u)
+		},
+		Report: func(logf dial.Logf, attempt int, err error) {
+			logf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", u.Host, attempt, err)
+		},
+	}.Run(d.ctx)
 }
 
-func (d *dialer) report(u *url.URL, err error, attempt int, reconnecting bool) {
-	o, log := d.manager.options.Load(), d.manager.log
-	logf, every := log.Debugf, o.ConnectErrorReports
-	if reconnecting {
-		every = o.ReconnectErrorReports
+// attempt connects to a URL, and records why that has failed or the connection has ended.
+func (d *dialer) attempt(u *url.URL) dial.Result {
+	m := d.manager
+	l, err := d.open(u)
+	if l == nil || l.state.Load() == nil {
+		d.failingSince.CompareAndSwap(nil, new(m.clock.Now()))
 	}
-	if attempt == 1 || attempt%max(every, 1) == 0 {
-		logf = log.Errorf
+	delay := m.options.Load().Reconnect
+	if err != nil {
+		d.setFailure(fmt.Sprintf("%s: %v", u.Host, err))
+		return dial.Result{Err: err, Delay: delay, Jitter: delay}
 	}
-	logf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", u.Host, attempt, err)
-	d.setFailure(fmt.Sprintf("%s: %v", u.Host, err))
+	d.setFailure(fmt.Sprintf("%s: %s", u.Host, l.ended.Load().reason))
+	return dial.Result{Established: true, Delay: delay + time.Duration(l.pause.Load())}
 }
 
 func (d *dialer) setFailure(text string) {
@@ -151,7 +144,7 @@ func (d *dialer) open(u *url.URL) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := d.dial(n.remote, u.Host)
+	conn, err := d.connect(n.remote, u.Host)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +171,7 @@ func (d *dialer) open(u *url.URL) (*link, error) {
 	return l, nil
 }
 
-func (d *dialer) dial(r *Remote, address string) (net.Conn, error) {
+func (d *dialer) connect(r *Remote, address string) (net.Conn, error) {
 	m := d.manager
 	m.log.Debugf("Trying to connect as leafnode to remote server on %q", address)
 	if r.Proxy != nil {
@@ -186,7 +179,7 @@ func (d *dialer) dial(r *Remote, address string) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, r.DialTimeout)
 	defer cancel()
-	return m.config.Dial(ctx, address)
+	return m.config.Dial.Open(ctx, address)
 }
 
 // nextURL returns the next URL in rotation. Discovered URLs precede configured ones.
@@ -227,27 +220,15 @@ func (d *dialer) learn(info *peerproto.LeafInfo, from *url.URL) {
 	d.learned = learned
 }
 
-// serverName returns the name that the certificate at a URL must have. Learned addresses are IP addresses, which
-// certificates often lack, so for these it alternates with the first host name among the configured URLs.
-func (d *dialer) serverName(u *url.URL) string {
-	if net.ParseIP(u.Hostname()) != nil && d.nameMismatches.Load()%2 == 0 {
-		for _, other := range d.configured {
-			if net.ParseIP(other.Hostname()) == nil {
-				return other.Hostname()
-			}
-		}
-	}
-	return u.Hostname()
-}
-
-// connectTLS runs the client side of a TLS handshake.
+// connectTLS runs the client side of a TLS handshake. For an IP address, each name mismatch switches between a
+// configured host name and the address.
 func (d *dialer) connectTLS(socket *netio.Conn, r *Remote, u *url.URL) (*tls.Conn, error) {
 	config, timeout := &tls.Config{MinVersion: tls.VersionTLS12}, tlsTimeout
 	if t := r.TLS; t != nil {
 		config = t.Config.Clone()
 		timeout = t.Timeout
 	}
-	config.ServerName = d.serverName(u)
+	config.ServerName = dial.ServerName(u.Hostname(), d.configured, d.nameMismatches.Load()%2 == 1)
 	conn, err := socket.ConnectTLS(config, timeout)
 	if errors.As(err, new(x509.HostnameError)) {
 		d.nameMismatches.Add(1)

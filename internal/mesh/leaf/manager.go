@@ -58,11 +58,6 @@ func New(c Config, o Options) (*Manager, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	if c.Dial == nil {
-		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
-		}
-	}
 	d, log := c.Sessions.Dispatcher(), c.Sessions.Log()
 	m := &Manager{
 		config: c, sessions: c.Sessions, log: log, clock: d.Clock(), host: peer.NewHost(d, log),

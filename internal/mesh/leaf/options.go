@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"net"
 	"net/url"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -21,8 +21,7 @@ type Config struct {
 	Version              string // the nats-server version that this server reports
 	APILevel             int
 	Sessions             *session.Manager
-	// Dial opens a TCP connection. Nil selects net.Dialer.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
+	Dial                 dial.Func
 	// LoadAccount makes an account known that a JWT defines. It may block.
 	LoadAccount func(ctx context.Context, name string) error
 	// HasJetStream reports whether an account uses this server's JetStream.
@@ -49,8 +48,7 @@ type Options struct {
 	JetStream      JetStream
 
 	Reconnect time.Duration
-	// ConnectErrorReports and ReconnectErrorReports log every n-th failed dial as an error, besides the first.
-	ConnectErrorReports, ReconnectErrorReports int
+	Retry     dial.Policy // remotes are never given up
 
 	Headers bool
 	Limits  peer.Limits

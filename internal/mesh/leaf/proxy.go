@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/trellismq/trellis/internal/mesh/dial"
 )
 
 // maxProxyResponse is the longest response header of a proxy, in bytes.
@@ -21,12 +23,10 @@ const maxProxyResponse = 16 << 10
 var proxyPorts = map[string]string{"http": "80", "https": "443"}
 
 // tunnel returns a connection to address through the proxy.
-func (p *Proxy) tunnel(
-	ctx context.Context, dial func(context.Context, string) (net.Conn, error), address string, timeout time.Duration,
-) (net.Conn, error) {
+func (p *Proxy) tunnel(ctx context.Context, via dial.Func, address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, timeout))
 	defer cancel()
-	conn, err := dial(ctx, net.JoinHostPort(p.URL.Hostname(), cmp.Or(p.URL.Port(), proxyPorts[p.URL.Scheme])))
+	conn, err := via.Open(ctx, net.JoinHostPort(p.URL.Hostname(), cmp.Or(p.URL.Port(), proxyPorts[p.URL.Scheme])))
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
@@ -37,7 +37,9 @@ func (p *Proxy) tunnel(
 		config.ServerName = p.URL.Hostname()
 		conn = tls.Client(conn, config)
 	}
-	if err = p.connect(conn, address); !keep() {
+	err = p.connect(conn, address)
+	aborted := !keep()
+	if aborted {
 		err = ctx.Err()
 	}
 	if err != nil {

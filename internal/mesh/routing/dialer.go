@@ -4,25 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"net/url"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 )
 
 const (
 	defaultRoutePort = "6222"
-	dialTimeout      = time.Second
-	retryDelay       = time.Second
-	maxRetryDelay    = 30 * time.Second
-	maxJitter        = 100 * time.Millisecond
 	// quickRetries is how many lost races in a row are retried after the jitter alone.
 	quickRetries = 5
 	// maxRefusals is how many failed handshakes in a row end an implicit route.
@@ -49,8 +44,9 @@ type dialer struct {
 	urgent   bool // the next wake is not a lost connection, and needs no delay
 
 	// Owned by run.
-	address string   // last dialled with success
-	self    []string // addresses at which this server answered
+	address  string   // last dialled with success
+	self     []string // addresses at which this server answered
+	refusals int      // consecutive attempts in which a handshake failed
 }
 
 func (r *Router) startDialerLocked(d *dialer) {
@@ -99,61 +95,43 @@ func (r *Router) missingLocked(server *remote) (missing []string) {
 
 func (d *dialer) run() {
 	r := d.router
-	failures := 0
-	refusals := 0
-	reconnecting := false
-	for {
-		complete, raced, err := d.fill()
-		s, delay := r.settings.Load(), rand.N(maxJitter)
-		switch {
-		case d.ctx.Err() != nil:
-			return
-		case err == errSelf:
-			r.log.Debugf("Detected route to self, ignoring %q", redact.URL(d.url.String()))
-			return
-		case err != nil:
-			failures++
-			d.report(err, failures, reconnecting)
-			if !d.explicit && failures > s.ConnectRetries {
-				return
-			}
-			delay = retryDelay
-			if s.ConnectBackoff {
-				delay = min(retryDelay<<min(failures-1, 5), maxRetryDelay)
-			}
-		case complete:
-			failures = 0
-			refusals = 0
-			reconnecting = true
-			if urgent := d.awaitLoss(); d.explicit && !urgent {
-				delay += retryDelay
-			}
-		default:
-			failures = 0
-			refusals++
-			if !d.explicit && refusals > maxRefusals {
-				return
-			}
-			if !raced || refusals > quickRetries {
-				delay += retryDelay
-			}
-		}
-		if !r.clock.Sleep(d.ctx, delay) {
-			return
-		}
-	}
+	dial.Loop{
+		Clock:   r.clock,
+		Log:     r.log,
+		Policy:  func() dial.Policy { return r.settings.Load().Retry },
+		Attempt: d.attempt,
+		Report: func(logf dial.Logf, attempt int, err error) {
+			logf("Error trying to connect to route (attempt %d): %v", attempt, err)
+		},
+		GiveUp: func() bool { return !d.explicit },
+	}.Run(d.ctx)
 }
 
-func (d *dialer) report(err error, attempt int, reconnecting bool) {
-	s, logf := d.router.settings.Load(), d.router.log.Debugf
-	every := s.ConnectErrorReports
-	if reconnecting {
-		every = s.ReconnectErrorReports
+// attempt opens the missing connections. If it gets them all, it returns when one is lost.
+func (d *dialer) attempt() dial.Result {
+	complete, raced, err := d.fill()
+	result := dial.Result{Jitter: dial.RetryJitter}
+	switch {
+	case err == errSelf:
+		d.router.log.Debugf("Detected route to self, ignoring %q", redact.URL(d.url.String()))
+		return dial.Result{Stop: true}
+	case err != nil:
+		return dial.Result{Err: err, Delay: dial.RetryDelay}
+	case complete:
+		d.refusals = 0
+		result.Established = true
+		urgent := d.awaitLoss()
+		if d.explicit && !urgent {
+			result.Delay = dial.RetryDelay
+		}
+	default:
+		d.refusals++
+		result.Stop = !d.explicit && d.refusals > maxRefusals
+		if !raced || d.refusals > quickRetries {
+			result.Delay = dial.RetryDelay
+		}
 	}
-	if attempt == 1 || attempt%max(every, 1) == 0 {
-		logf = d.router.log.Errorf
-	}
-	logf("Error trying to connect to route (attempt %d): %v", attempt, err)
+	return result
 }
 
 // awaitLoss waits until a connection is missing, or the dialer is stopped.
@@ -226,10 +204,11 @@ func (d *dialer) open(account string, connected bool) (*route, error) {
 			return nil, err
 		}
 	}
-	conn, err := d.dial(addresses)
+	conn, address, err := dial.First(d.ctx, addresses, d.connect)
 	if err != nil {
 		return nil, err
 	}
+	d.address = address
 	socket, err := r.config.Network.Adopt(conn)
 	if err != nil {
 		return nil, err
@@ -250,16 +229,12 @@ func (d *dialer) open(account string, connected bool) (*route, error) {
 
 // resolve returns the URL's addresses in random order, without those of this server.
 func (d *dialer) resolve() ([]string, error) {
-	hosts, err := net.DefaultResolver.LookupHost(d.ctx, d.url.Hostname())
+	addresses, err := dial.Resolve(d.ctx, d.url.Hostname(), cmp.Or(d.url.Port(), defaultRoutePort))
 	if err != nil {
 		return nil, err
 	}
-	var addresses []string
-	for _, i := range rand.Perm(len(hosts)) {
-		address := net.JoinHostPort(hosts[i], cmp.Or(d.url.Port(), defaultRoutePort))
-		if !slices.ContainsFunc(d.self, func(self string) bool { return sameMachine(self, address) }) {
-			addresses = append(addresses, address)
-		}
+	for _, self := range d.self {
+		addresses = slices.DeleteFunc(addresses, func(address string) bool { return sameMachine(self, address) })
 	}
 	if len(addresses) == 0 {
 		return nil, errSelf
@@ -274,32 +249,13 @@ func sameMachine(a, b string) bool {
 	return a == b || x.Addr().IsLoopback() && y.Addr().IsLoopback() && x.Addr().Is4() != y.Addr().Is4()
 }
 
-// dial connects to the first address that answers.
-func (d *dialer) dial(addresses []string) (conn net.Conn, err error) {
-	for _, address := range addresses {
-		d.router.log.Debugf("Trying to connect to route on %s (%s)", d.url.Host, address)
-		ctx, cancel := context.WithTimeout(d.ctx, dialTimeout)
-		conn, err = d.router.config.Dial(ctx, address)
-		cancel()
-		if err == nil {
-			d.address = address
-			break
-		}
-	}
-	return conn, err
+func (d *dialer) connect(ctx context.Context, address string) (net.Conn, error) {
+	d.router.log.Debugf("Trying to connect to route on %s (%s)", d.url.Host, address)
+	return d.router.config.Dial.Open(ctx, address)
 }
 
-// serverName returns the name that the server's certificate must have. Gossip gives IP addresses, which certificates
-// often lack, so for these it alternates with the first host name among the configured routes.
+// serverName returns the name that the server's certificate must have. For an IP address, each mismatch switches
+// between a configured host name and the address.
 func (d *dialer) serverName() string {
-	host := d.url.Hostname()
-	if net.ParseIP(host) == nil || d.nameMismatches.Load()%2 == 1 {
-		return host
-	}
-	for _, u := range d.router.settings.Load().Routes {
-		if net.ParseIP(u.Hostname()) == nil {
-			return u.Hostname()
-		}
-	}
-	return host
+	return dial.ServerName(d.url.Hostname(), d.router.settings.Load().Routes, d.nameMismatches.Load()%2 == 1)
 }

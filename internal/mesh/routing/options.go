@@ -1,11 +1,9 @@
 package routing
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -29,8 +28,7 @@ type Config struct {
 	Dispatcher           *delivery.Dispatcher
 	Network              *netio.Network
 	Log                  peer.Logger
-	// Dial opens a TCP connection to an IP address and port. Nil selects net.Dialer.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
+	Dial                 dial.Func
 	// OnTopology is called, one call at a time, when the cluster's name or its URLs change.
 	OnTopology func(Topology)
 }
@@ -72,10 +70,7 @@ type Options struct {
 	// NoAdvertise keeps this server's client addresses from its peers, and theirs from its clients.
 	NoAdvertise bool
 
-	ConnectRetries int // after the first attempt, for routes learned by gossip
-	ConnectBackoff bool
-	// ConnectErrorReports and ReconnectErrorReports log every n-th failed dial as an error, besides the first.
-	ConnectErrorReports, ReconnectErrorReports int
+	Retry dial.Policy // only routes learned by gossip are given up
 
 	PoolSize    int      // 0 or less turns pooling off
 	Accounts    []string // with a dedicated connection

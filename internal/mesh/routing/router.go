@@ -53,11 +53,6 @@ func New(c Config, o Options) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Dial == nil {
-		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
-		}
-	}
 	r := &Router{
 		config: c, log: c.Log, clock: c.Dispatcher.Clock(), host: peer.NewHost(c.Dispatcher, c.Log), name: o.Name,
 		routes: make(map[*route]struct{}), remotes: make(map[string]*remote), dialers: make(map[*dialer]struct{}),

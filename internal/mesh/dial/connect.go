@@ -1,0 +1,64 @@
+package dial
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/url"
+	"time"
+)
+
+// addressTimeout is how long [First] waits for one address.
+const addressTimeout = time.Second
+
+// Func opens a TCP connection to a host and port. It may be nil; see [Func.Open].
+type Func func(ctx context.Context, address string) (net.Conn, error)
+
+// Open calls f, or net.Dialer if f is nil. That turns TCP keep-alives off, since the protocols have pings.
+func (f Func) Open(ctx context.Context, address string) (net.Conn, error) {
+	if f != nil {
+		return f(ctx, address)
+	}
+	return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
+}
+
+// Resolve returns the IP addresses of a host, each with the port. Their order is random, which spreads the connections
+// over a cluster that has one name.
+func Resolve(ctx context.Context, host, port string) ([]string, error) {
+	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	var addresses []string
+	for _, i := range rand.Perm(len(ips)) {
+		addresses = append(addresses, net.JoinHostPort(ips[i], port))
+	}
+	return addresses, nil
+}
+
+// First connects to the first address that answers, or returns the error of the last one. There must be at least one.
+func First(ctx context.Context, addresses []string, connect Func) (conn net.Conn, address string, err error) {
+	for _, address = range addresses {
+		attempt, cancel := context.WithTimeout(ctx, addressTimeout)
+		conn, err = connect.Open(attempt, address)
+		cancel()
+		if err == nil {
+			break
+		}
+	}
+	return conn, address, err
+}
+
+// ServerName returns the name that the certificate of a host must have. Learned hosts are usually IP addresses, which
+// certificates often lack. Unless verifyIP is set, the first host name among the configured URLs stands in for them.
+func ServerName(host string, configured []*url.URL, verifyIP bool) string {
+	if verifyIP || net.ParseIP(host) == nil {
+		return host
+	}
+	for _, u := range configured {
+		if net.ParseIP(u.Hostname()) == nil {
+			return u.Hostname()
+		}
+	}
+	return host
+}
