@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/system"
@@ -74,15 +75,7 @@ func (p pluginControl) reloadPlugin(name string) error {
 
 // retryOptional loads unavailable optional plugins periodically until shutdown.
 func (p pluginControl) retryOptional() {
-	for {
-		due, release := p.clock.After(pluginRetryInterval)
-		select {
-		case <-p.ctx.Done():
-			release()
-			return
-		case <-due:
-			release()
-		}
+	for wait.SleepOn(p.ctx, p.clock, pluginRetryInterval) {
 		for _, name := range p.plugins.Absent() {
 			_ = p.reloadPlugin(name) // the plugin host logs the cause and shows it at /pluginz
 		}

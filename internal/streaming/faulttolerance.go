@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/wire"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -79,7 +80,8 @@ func (m *ftMember) run() {
 // Heartbeats begin before the store is opened: loading it takes time, and a second standby would fence this one.
 func (m *ftMember) awaitStore() (e *engine.Engine, stopHeartbeats func()) {
 	var nextLog time.Time
-	for logInterval := time.Second; ; {
+	logIntervals := wait.Backoff{First: time.Second, Limit: maxFTLogInterval}
+	for {
 		select {
 		case <-m.ctx.Done():
 			return nil, nil
@@ -95,7 +97,7 @@ func (m *ftMember) awaitStore() (e *engine.Engine, stopHeartbeats func()) {
 		stopHeartbeats()
 		if time.Now().After(nextLog) && m.ctx.Err() == nil {
 			m.options.Log.Info(fmt.Sprintf("ft: unable to get store lock at this time, going back to standby: %v", err))
-			nextLog, logInterval = time.Now().Add(logInterval), min(2*logInterval, maxFTLogInterval)
+			nextLog = time.Now().Add(logIntervals.Next())
 		}
 	}
 }
@@ -108,10 +110,7 @@ func (m *ftMember) sendHeartbeats() (stop func()) {
 	m.tasks.Go(func() {
 		for ctx.Err() == nil {
 			_, _ = natsconn.Publish(m.conn, m.subject(), "", heartbeat) // the store's lock covers a lost one
-			select {
-			case <-ctx.Done():
-			case <-time.After(jitter(ftHeartbeatInterval)):
-			}
+			wait.Sleep(ctx, jitter(ftHeartbeatInterval))
 		}
 	})
 	return stop

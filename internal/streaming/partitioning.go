@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/wire"
@@ -136,12 +137,7 @@ func (p *partition) check(ctx context.Context) error {
 // starting, and is about to give up.
 func (p *partition) keepChecking() {
 	var previous *conflictError
-	for {
-		select {
-		case <-p.ctx.Done():
-			return
-		case <-time.After(partitionInterval):
-		}
+	for wait.Sleep(p.ctx, partitionInterval) {
 		conflict, _ := errors.AsType[*conflictError](p.check(p.ctx))
 		if conflict != nil && previous != nil && conflict.server == previous.server {
 			p.fail(fmt.Errorf("partitioning error: %w", conflict))

@@ -3,6 +3,8 @@ package process
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // pace is how patiently plugins are started again, and asked how they are.
@@ -23,9 +25,6 @@ var defaultPace = pace{
 // wait is how long to wait after so many failures in a row, 1 or more: each time twice as long,
 // and by chance up to half less, so that plugins which failed together do not start together.
 func (p *pace) wait(failures int) time.Duration {
-	wait := p.longest
-	if shift := failures - 1; shift < 20 {
-		wait = min(p.first<<shift, p.longest)
-	}
-	return wait - rand.N(wait/2+1)
+	delay := wait.Delay(p.first, p.longest, failures-1)
+	return delay - rand.N(delay/2+1)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // confirmation is how long the server may take to take in what was published.
@@ -44,7 +45,7 @@ func pub(ctx context.Context, cmd *cli.Command) error {
 		if err != nil {
 			return err
 		}
-		if sent > 0 && !sleep(ctx, cmd.Duration("sleep")) {
+		if sent > 0 && !wait.Sleep(ctx, cmd.Duration("sleep")) {
 			return confirmed(out.nc)
 		}
 		if err := out.publish(body, cmd.String("reply")); err != nil {
@@ -58,21 +59,6 @@ func pub(ctx context.Context, cmd *cli.Command) error {
 	}
 	_, err = fmt.Fprintf(cmd.Root().ErrWriter, "Published %s, %d bytes, to %q\n", terminal.Counted(sent, "message"), size, out.subject)
 	return err
-}
-
-// sleep waits; it returns false when ctx ends.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // confirmed waits until the server has taken in what was sent. What it refused, it

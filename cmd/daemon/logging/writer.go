@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // A destination that failed is tried again after retryMin, then after twice that,
@@ -77,8 +79,9 @@ func (w *writer) persist(cause error) {
 	w.failing = true
 	since := w.now()
 	w.queue.setStuck()
-	for delay := retryMin; !w.queue.isClosed(); delay = min(2*delay, retryMax) {
-		w.pause(delay)
+	backoff := wait.Backoff{First: retryMin, Limit: retryMax}
+	for !w.queue.isClosed() {
+		w.pause(backoff.Next())
 		for turn := w.queue.takeTurn(); turn != nil; turn = w.queue.takeTurn() {
 			turn()
 		}

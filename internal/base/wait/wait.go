@@ -12,6 +12,9 @@ type Clock interface {
 
 // Sleep waits for d on the system clock. It reports false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	return until(ctx, timer.C)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
 
@@ -153,21 +154,21 @@ func (l *Listener) Start(accept func(*Conn)) {
 func (l *Listener) acceptLoop(accept func(*Conn)) {
 	n := l.network
 	defer n.active.Done()
-	backoff := minAcceptBackoff
+	backoff := wait.Backoff{First: minAcceptBackoff, Limit: maxAcceptBackoff}
 	for {
 		conn, err := l.listener.Accept()
 		switch {
 		case err == nil:
-			backoff = minAcceptBackoff
+			backoff.Reset()
 			if c, err := n.Adopt(conn); err == nil { // otherwise the peer or the network has closed it
 				accept(c)
 			}
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // most likely out of file descriptors
-			n.log.Errorf("Error accepting a %s connection: %v; trying again in %v", l.kind, err, backoff)
-			n.clock.Sleep(n.ctx, backoff)
-			backoff = min(2*backoff, maxAcceptBackoff)
+			delay := backoff.Next()
+			n.log.Errorf("Error accepting a %s connection: %v; trying again in %v", l.kind, err, delay)
+			n.clock.Sleep(n.ctx, delay)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // Clock reads the time and runs timers. Timer functions share the wheel's goroutine and must not block.
@@ -16,14 +17,7 @@ type Clock struct {
 // New starts a timer wheel on c. Close stops it.
 func New(c clock.Clock) *Clock { return &Clock{Clock: c, Wheel: clock.NewWheel(c)} }
 
-// Sleep waits for d, and reports false if ctx ends first.
+// Sleep is [wait.SleepOn] with this clock.
 func (c *Clock) Sleep(ctx context.Context, d time.Duration) bool {
-	fired, release := c.After(d)
-	defer release()
-	select {
-	case <-fired:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wait.SleepOn(ctx, c.Clock, d)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -58,7 +59,7 @@ func (n *Node) findCluster() (*registry.Channel, error) {
 			o.Log.Warn(fmt.Sprintf("A new cluster needs all of the nodes %q; this one reaches %q", peers, n.transport.Peers()))
 			nextLog = nextLog.Add(waitingLogInterval)
 		}
-		if founding == nil && !sleep(n.ctx, searchInterval) {
+		if founding == nil && !wait.Sleep(n.ctx, searchInterval) {
 			return nil, n.ctx.Err()
 		}
 	}

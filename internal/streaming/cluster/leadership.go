@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // gatherWait is how long a new leader waits for the leadership of all channels. Then it serves, and refuses publishes
@@ -58,7 +60,7 @@ func (n *Node) lead(ctx context.Context) {
 		transfer, cancel := context.WithTimeout(ctx, callTimeout)
 		_ = n.registryReplica().Group().Transfer(transfer, "") // without a successor it tries again itself
 		cancel()
-		sleep(ctx, time.Second)
+		wait.Sleep(ctx, time.Second)
 	}
 	n.options.Log.Info("server lost leadership")
 }

@@ -117,13 +117,3 @@ func (n *Node) transferChannels() {
 		}
 	}
 }
-
-// sleep waits, and reports whether the context is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 )
@@ -106,7 +107,7 @@ func (n *Node) rescueReplica(ctx context.Context, id consensus.GroupID) error {
 	}
 	err := r.Group().RescueLeaderless(ctx, n.transport.Up)
 	for err == nil && r.Group().Status().Leader == n.self.ID && !r.Leading() { // until it has applied its log
-		if !sleep(ctx, searchInterval) {
+		if !wait.Sleep(ctx, searchInterval) {
 			err = ctx.Err()
 		}
 	}
