@@ -127,6 +127,7 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	}
 	options = configuredStreamingOptions(o.Streaming, streamingStoreType(plan))
 	options.Store, options.Log, options.OnStop = plan.Of(store.Streaming), log, s.stopped
+	options.Clock = s.clock
 	options.Network, s.streaming.account, err = s.network(o, log)
 	if err != nil {
 		return options, err

@@ -79,7 +79,7 @@ func (s streamingService) applyUser(name string, u *streamingUser) {
 		return
 	}
 	permissions, _ := account.Compile(a.Permits(u.permissions)) // the configuration has checked them
-	s.streaming.user.SetPermissions(name, permissions)
+	s.streaming.user.SetPermissions(name, permissions, s.clock)
 }
 
 // prepareUser follows the permissions of the streaming user through a reload.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/bridge"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/store"
@@ -22,7 +23,7 @@ const (
 type channelEntry struct {
 	*channel.Channel
 	bridge     *bridge.Log // nil unless the channel is bridged
-	inactivity *time.Timer
+	inactivity clock.Timer
 	deleting   bool
 }
 
@@ -68,15 +69,20 @@ func (s *service) addChannelLocked(name string, log channel.Log) *channelEntry {
 func (s *service) startChannelLocked(entry *channelEntry) {
 	entry.Start()
 	if limit := s.Limits.For(entry.Name()).MaxInactivity; limit > 0 && entry.bridge == nil {
-		entry.inactivity = time.AfterFunc(limit, func() {
-			s.whileServing(func() { s.checkInactivityLocked(entry, limit) })
-		})
+		s.scheduleInactivityCheckLocked(entry, limit)
 	}
 }
 
-func (s *service) checkInactivityLocked(entry *channelEntry, limit time.Duration) {
+func (s *service) scheduleInactivityCheckLocked(entry *channelEntry, delay time.Duration) {
+	s.timers.Arm(&entry.inactivity, delay, func(time.Time) {
+		go s.whileServing(func() { s.checkInactivityLocked(entry) })
+	})
+}
+
+func (s *service) checkInactivityLocked(entry *channelEntry) {
+	limit := s.Limits.For(entry.Name()).MaxInactivity
 	if idle := entry.Idle(); idle < limit && !entry.deleting {
-		entry.inactivity.Reset(limit - idle)
+		s.scheduleInactivityCheckLocked(entry, limit-idle)
 		return
 	}
 	entry.deleting = true
@@ -96,7 +102,7 @@ func (s *service) deleteChannel(entry *channelEntry) {
 	s.whileServing(func() {
 		if err != nil {
 			s.Log.Error(fmt.Sprintf("Cannot delete channel %q: %v", name, err))
-			entry.inactivity.Reset(time.Second)
+			s.scheduleInactivityCheckLocked(entry, time.Second)
 			return
 		}
 		delete(s.channels, name)

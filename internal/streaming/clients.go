@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nuid"
 	"github.com/nats-io/stan.go/pb"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/registry"
@@ -35,7 +36,7 @@ type client struct {
 	registry.Client
 	subscriptions []*channel.Subscription
 
-	heartbeat *time.Timer
+	heartbeat clock.Timer
 	awaiting  bool // the answer to a heartbeat
 	failures  int  // of consecutive heartbeats
 	unhealthy atomic.Bool
@@ -128,7 +129,7 @@ func (s *service) deferLocked(clientID string, m *natsconn.Message) bool {
 
 func (s *service) registerLocked(r *pb.ConnectRequest, replyTo string) {
 	c := s.addClientLocked(registry.Client{ID: r.ClientID, HeartbeatInbox: r.HeartbeatInbox, ConnID: string(r.ConnID)})
-	s.startHeartbeatsLocked(c)
+	s.scheduleHeartbeatLocked(c, s.HeartbeatInterval)
 	response := &pb.ConnectResponse{
 		PubPrefix: s.info.Publish, SubRequests: s.info.Subscribe, UnsubRequests: s.info.Unsubscribe,
 		SubCloseRequests: s.info.SubClose, CloseRequests: s.info.Close, Protocol: protocolVersion,
@@ -170,7 +171,7 @@ func (s *service) addClientLocked(r registry.Client) *client {
 
 // removeClientLocked closes a client and its subscriptions. saved may be nil; it is called when all that is stored.
 func (s *service) removeClientLocked(c *client, saved func(error)) {
-	stopTimer(c.heartbeat)
+	s.timers.Stop(&c.heartbeat)
 	delete(s.clients, c.ID)
 	if s.connIDs[c.ConnID] == c {
 		delete(s.connIDs, c.ConnID)

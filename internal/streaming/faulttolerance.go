@@ -81,36 +81,46 @@ func (m *ftMember) run() {
 func (m *ftMember) awaitStore() (e *engine.Engine, stopHeartbeats func()) {
 	var nextLog time.Time
 	logIntervals := wait.Backoff{First: time.Second, Limit: maxFTLogInterval}
-	for {
-		select {
-		case <-m.ctx.Done():
-			return nil, nil
-		case <-m.heard:
-			continue
-		case <-time.After(jitter(ftSilence)):
-		}
+	for m.awaitSilence() {
 		stopHeartbeats = m.sendHeartbeats()
 		e, err := m.openEngine(m.ctx)
 		if err == nil {
 			return e, stopHeartbeats
 		}
 		stopHeartbeats()
-		if time.Now().After(nextLog) && m.ctx.Err() == nil {
+		if m.options.Clock.Now().After(nextLog) && m.ctx.Err() == nil {
 			m.options.Log.Info(fmt.Sprintf("ft: unable to get store lock at this time, going back to standby: %v", err))
-			nextLog = time.Now().Add(logIntervals.Next())
+			nextLog = m.options.Clock.Now().Add(logIntervals.Next())
+		}
+	}
+	return nil, nil
+}
+
+// awaitSilence returns once no heartbeat was heard for about ftSilence. It reports false at shutdown.
+func (m *ftMember) awaitSilence() bool {
+	for {
+		silent, release := m.options.Clock.After(jitter(ftSilence))
+		select {
+		case <-silent:
+			return true
+		case <-m.heard:
+			release()
+		case <-m.ctx.Done():
+			release()
+			return false
 		}
 	}
 }
 
 // sendHeartbeats sends heartbeats until stop is called.
 func (m *ftMember) sendHeartbeats() (stop func()) {
-	since, _ := time.Now().UTC().MarshalBinary() // it fails only for odd zones
+	since, _ := m.options.Clock.Now().UTC().MarshalBinary() // it fails only for odd zones
 	heartbeat := wire.Control{Type: wire.FTHeartbeat, ServerID: m.id, Data: since}.Encode()
 	ctx, stop := context.WithCancel(m.ctx)
 	m.tasks.Go(func() {
 		for ctx.Err() == nil {
 			_, _ = natsconn.Publish(m.conn, m.subject(), "", heartbeat) // the store's lock covers a lost one
-			wait.Sleep(ctx, jitter(ftHeartbeatInterval))
+			wait.SleepOn(ctx, m.options.Clock, jitter(ftHeartbeatInterval))
 		}
 	})
 	return stop

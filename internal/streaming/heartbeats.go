@@ -9,8 +9,8 @@ import (
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 )
 
-func (s *service) startHeartbeatsLocked(c *client) {
-	c.heartbeat = time.AfterFunc(s.HeartbeatInterval, func() { s.heartbeat(c) })
+func (s *service) scheduleHeartbeatLocked(c *client, delay time.Duration) {
+	s.timers.Arm(&c.heartbeat, delay, func(time.Time) { go s.heartbeat(c) })
 }
 
 // heartbeat checks a client, and closes it after too many failures.
@@ -30,7 +30,8 @@ func (s *service) heartbeat(c *client) {
 		return
 	}
 	c.awaiting = false
-	if c.failures++; err == nil {
+	c.failures++
+	if err == nil {
 		c.failures = 0
 	}
 	c.unhealthy.Store(err != nil)
@@ -39,7 +40,7 @@ func (s *service) heartbeat(c *client) {
 		s.removeClientLocked(c, nil)
 		return
 	}
-	c.heartbeat.Reset(s.HeartbeatInterval)
+	s.scheduleHeartbeatLocked(c, s.HeartbeatInterval)
 }
 
 // checkHeartbeat returns an error unless a client answers in time.
@@ -62,7 +63,7 @@ func (s *service) ping(m *natsconn.Message) {
 	s.mu.Lock()
 	c, serving := s.connIDs[string(r.ConnID)], s.serving
 	if serving && c != nil && c.failures > 0 && !c.awaiting {
-		c.heartbeat.Reset(0)
+		s.scheduleHeartbeatLocked(c, 0)
 	}
 	s.mu.Unlock()
 	var response pb.PingResponse
@@ -71,11 +72,5 @@ func (s *service) ping(m *natsconn.Message) {
 	}
 	if serving {
 		reply(s.requester, string(m.Reply), &response)
-	}
-}
-
-func stopTimer(t *time.Timer) {
-	if t != nil {
-		t.Stop()
 	}
 }

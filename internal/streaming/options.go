@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/cluster"
@@ -70,6 +71,9 @@ type Options struct {
 	Transforms     channel.Transforms
 	BridgeIsClient bool
 
+	// Clock drives ack waits, heartbeats, inactivity limits and retries, and must be the engine's. The time that a
+	// request may take to be answered, bridges and the work of a cluster node use real time.
+	Clock clock.Clock
 	// Log receives complete sentences such as "Streaming Server is ready". The owner adds any prefix. nil discards.
 	Log *slog.Logger
 	// Tracef, if set, gets a line for every publish, delivery and acknowledgement.
@@ -90,6 +94,9 @@ func (o Options) withDefaults() Options {
 	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, DefaultHeartbeatInterval)
 	o.HeartbeatTimeout = cmp.Or(o.HeartbeatTimeout, DefaultHeartbeatTimeout)
 	o.HeartbeatFailCount = cmp.Or(o.HeartbeatFailCount, DefaultHeartbeatFailCount)
+	if o.Clock == nil {
+		o.Clock = clock.System()
+	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}

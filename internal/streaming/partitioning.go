@@ -137,7 +137,7 @@ func (p *partition) check(ctx context.Context) error {
 // starting, and is about to give up.
 func (p *partition) keepChecking() {
 	var previous *conflictError
-	for wait.Sleep(p.ctx, partitionInterval) {
+	for wait.SleepOn(p.ctx, p.options.Clock, partitionInterval) {
 		conflict, _ := errors.AsType[*conflictError](p.check(p.ctx))
 		if conflict != nil && previous != nil && conflict.server == previous.server {
 			p.fail(fmt.Errorf("partitioning error: %w", conflict))

@@ -41,7 +41,8 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{options: o.withDefaults(), id: nuid.Next(), started: time.Now(), state: Standalone}
+	o = o.withDefaults()
+	s := &Server{options: o, id: nuid.Next(), started: o.Clock.Now(), state: Standalone}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(ctx); err != nil {
 		_ = s.Shutdown(context.WithoutCancel(ctx)) // err is the cause
@@ -101,6 +102,7 @@ func storeConfig(name, storeType string) store.Config {
 func (s *Server) storeConfig() store.Config {
 	c := storeConfig(s.options.Store, s.options.StoreType)
 	c.Limits = s.options.Limits
+	c.Clock = s.options.Clock
 	c.OnFailure = func(err error) {
 		if errors.Is(err, storage.ErrFenced) { // the engine recovers from other failures
 			s.fail(fmt.Errorf("lost store lock, aborting: %w", err))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/registry"
@@ -36,6 +37,7 @@ type service struct {
 	ctx       context.Context // ends with stop
 	cancel    context.CancelFunc
 	requester *natsconn.Requester // for heartbeats and pings, which must not wait behind publishes
+	timers    *clock.Wheel        // of clients and channels; their functions must not block
 	tasks     sync.WaitGroup
 	window    window
 	orphans   []*registry.Group // stored for channels that do not exist
@@ -86,6 +88,7 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 	s.intake.publishPrefix = []byte(s.info.Publish + ".")
 	s.shared.Registry, s.shared.Log, s.shared.Traffic, s.shared.Released = b.Registry(), o.Log, traffic, s.window.release
 	s.shared.Tracef = o.Tracef
+	s.shared.Clock = o.Clock
 	streams, err := b.Channels(ctx)
 	if err != nil {
 		return nil, err
@@ -125,6 +128,7 @@ func (s *service) restoreGroup(g *registry.Group) {
 // start begins to serve. The service must be stopped even if it fails.
 func (s *service) start(ctx context.Context) (err error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.timers = clock.NewWheel(s.Clock)
 	s.requester, err = natsconn.NewRequester(s.network(), s.connName("hb"), s.ping)
 	if err != nil {
 		return err
@@ -176,7 +180,7 @@ func (s *service) serve() error {
 		s.startChannelLocked(entry)
 	}
 	for _, c := range s.clients {
-		s.startHeartbeatsLocked(c)
+		s.scheduleHeartbeatLocked(c, s.HeartbeatInterval)
 	}
 	return nil
 }
@@ -198,13 +202,8 @@ func (s *service) stop(ctx context.Context) (err error) {
 	served := s.serving
 	s.serving = false
 	s.flushLocked()
-	for _, c := range s.clients {
-		stopTimer(c.heartbeat)
-	}
-	for _, entry := range s.channels {
-		stopTimer(entry.inactivity)
-	}
 	s.mu.Unlock()
+	s.timers.Close()
 	s.cancel()
 	s.tasks.Wait()
 

@@ -149,7 +149,7 @@ func (f *fixture) openEngine(ctx context.Context) (*engine.Engine, func(context.
 		return nil, nil, err
 	}
 	stores := enginetest.Shelf{"main": {Store: s}}
-	e, err := engine.Open(ctx, engine.Options{Stores: stores})
+	e, err := engine.Open(ctx, engine.Options{Stores: stores, Clock: f.options.Clock})
 	if err != nil {
 		return nil, nil, errors.Join(err, stores.Close())
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/registry"
@@ -34,6 +35,7 @@ type Log interface {
 type Shared struct {
 	Conn     natsconn.Conn
 	Registry *registry.Registry
+	Clock    clock.Clock
 	Log      *slog.Logger
 	Traffic  *Traffic
 	// Tracef, if set, logs deliveries and acknowledgements.
@@ -85,7 +87,7 @@ type Channel struct {
 func New(name string, log Log, l limits.Channel, transforms Transforms, shared *Shared) *Channel {
 	return &Channel{
 		name: name, log: log, limits: l, transforms: transforms, shared: shared, named: make(map[groupKey]*group),
-		wake: make(chan struct{}, 1), done: make(chan struct{}), lastActivity: time.Now(),
+		wake: make(chan struct{}, 1), done: make(chan struct{}), lastActivity: shared.Clock.Now(),
 	}
 }
 
@@ -138,5 +140,5 @@ func (c *Channel) Idle() time.Duration {
 	if c.online > 0 || c.finished < c.begun {
 		return 0
 	}
-	return time.Since(c.lastActivity)
+	return c.shared.Clock.Now().Sub(c.lastActivity)
 }

@@ -49,14 +49,14 @@ type buffers struct {
 
 func (d *deliverer) run(ctx context.Context) {
 	defer close(d.done)
-	timer := time.NewTimer(idleTime)
-	defer timer.Stop()
+	timer, release := d.shared.Clock.After(idleTime)
+	defer func() { release() }()
 	var armed int64 // the time at which the timer fires; 0: it has fired
 	for {
 		idle := false
 		select {
 		case <-d.wake:
-		case <-timer.C:
+		case <-timer:
 			idle, armed = d.next == never, 0
 		case <-ctx.Done():
 			d.mu.Lock()
@@ -71,14 +71,15 @@ func (d *deliverer) run(ctx context.Context) {
 			d.buffers = buffers{}
 		} else if armed == 0 || next < armed {
 			armed = next
-			timer.Reset(time.Duration(next - d.now))
+			release()
+			timer, release = d.shared.Clock.After(time.Duration(next - d.shared.Clock.Now().UnixNano()))
 		}
 	}
 }
 
 // round gives each group its due redeliveries and one page of new messages, and acknowledges the stored publishes.
 func (d *deliverer) round(ctx context.Context) {
-	d.now, d.next = time.Now().UnixNano(), never
+	d.now, d.next = d.shared.Clock.Now().UnixNano(), never
 	d.failing, d.failed = d.failed, false
 	d.mu.Lock()
 	d.batches, d.settled = d.settled, d.batches
@@ -231,7 +232,7 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 	if err != nil && !d.failing && ctx.Err() == nil {
 		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%v)", d.name, from, err))
 	}
-	d.now = time.Now().UnixNano()
+	d.now = d.shared.Clock.Now().UnixNano()
 	if err != nil {
 		d.failing, d.failed = true, true
 		return nil

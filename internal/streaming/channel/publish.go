@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/store"
@@ -59,7 +58,7 @@ func (c *Channel) Settled(b *engine.Batch) {
 	c.warnOfLimits()
 	c.mu.Lock()
 	if c.limits.MaxInactivity > 0 {
-		c.lastActivity = time.Now()
+		c.lastActivity = c.shared.Clock.Now()
 	}
 	queued := !c.stopped && (c.online > 0 || c.acknowledging || len(c.settled) > 0)
 	if queued {

@@ -95,7 +95,7 @@ func (c *Channel) startPosition(ctx context.Context, r *pb.SubscriptionRequest) 
 		if r.StartTimeDelta < 0 {
 			break
 		}
-		found, err := c.log.Seek(ctx, time.Now().Add(-time.Duration(r.StartTimeDelta)))
+		found, err := c.log.Seek(ctx, c.shared.Clock.Now().Add(-time.Duration(r.StartTimeDelta)))
 		if err != nil {
 			return 0, err
 		}
@@ -144,7 +144,7 @@ func (c *Channel) leaveLocked(s *Subscription, unsubscribe bool) bool {
 	s.ready = false
 	g.members = slices.DeleteFunc(g.members, func(m *Subscription) bool { return m == s })
 	c.online--
-	c.lastActivity = time.Now()
+	c.lastActivity = c.shared.Clock.Now()
 	switch {
 	case len(g.members) > 0:
 		g.handOver(s)

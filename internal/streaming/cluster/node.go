@@ -226,7 +226,7 @@ func (n *Node) openRegistry(founding *registry.Channel) error {
 	}
 	n.mu.Lock()
 	n.replica = r
-	n.registry = registry.New(r.Stream())
+	n.registry = n.options.Store.NewRegistry(r.Stream())
 	n.mu.Unlock()
 	r.Start()
 	return nil

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 )
 
@@ -25,17 +25,19 @@ type User struct {
 
 type grant struct {
 	user        string
+	clock       clock.Clock
 	permissions *account.Permissions
 	replies     *account.Replies // nil without allow_responses
 }
 
-// SetPermissions applies a user's permissions, which may be nil, to open connections too.
-func (u *User) SetPermissions(name string, p *account.Permissions) {
+// SetPermissions applies a user's permissions, which may be nil, to open connections too. The permission to
+// respond expires on c.
+func (u *User) SetPermissions(name string, p *account.Permissions, c clock.Clock) {
 	if p == nil {
 		u.grant.Store(nil)
 		return
 	}
-	g := &grant{user: name, permissions: p}
+	g := &grant{user: name, permissions: p, clock: c}
 	if r := p.Responses(); r != nil {
 		g.replies = account.NewReplies(*r)
 	}
@@ -55,7 +57,7 @@ func (u *User) receives(m *Message) bool {
 		return false
 	}
 	if g.replies != nil && len(m.Reply) > 0 && !g.permissions.CanPublish(m.Reply) {
-		g.replies.Track(m.Reply, time.Now())
+		g.replies.Track(m.Reply, g.clock.Now())
 	}
 	return true
 }
@@ -101,7 +103,7 @@ func (c restrictedConn) Send(batch []Outgoing) error {
 	}
 	var denied error
 	err := sendAllowed(c.Conn, batch, func(name []byte) bool {
-		allowed := g.permissions.CanPublish(name) || g.replies != nil && g.replies.Use(name, time.Now())
+		allowed := g.permissions.CanPublish(name) || g.replies != nil && g.replies.Use(name, g.clock.Now())
 		if !allowed && denied == nil {
 			denied = &PublishError{g.user, string(name)}
 		}

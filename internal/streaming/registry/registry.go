@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -23,10 +25,11 @@ func Settings(store string) engine.Settings { return engine.Settings{Store: stor
 // the calls. One that fails is repeated until it succeeds, is superseded, or is abandoned.
 type Registry struct {
 	stream *engine.Stream
+	clock  clock.Clock
 
-	mu      sync.Mutex
-	unsaved map[string]*write // the latest write of each key, until it is committed
-	retry   *time.Timer
+	mu          sync.Mutex
+	unsaved     map[string]*write  // the latest write of each key, until it is committed
+	cancelRetry context.CancelFunc // nil unless a retry is scheduled
 }
 
 type write struct {
@@ -35,8 +38,8 @@ type write struct {
 }
 
 // New returns the registry in a stream whose frontend passes settled batches to their tags.
-func New(stream *engine.Stream) *Registry {
-	return &Registry{stream: stream, unsaved: make(map[string]*write)}
+func New(stream *engine.Stream, c clock.Clock) *Registry {
+	return &Registry{stream: stream, clock: c, unsaved: make(map[string]*write)}
 }
 
 // Stream returns the registry's stream.
@@ -81,10 +84,7 @@ func (r *Registry) Abandon() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(r.unsaved)
-	if r.retry != nil {
-		r.retry.Stop()
-		r.retry = nil
-	}
+	r.cancelRetryLocked()
 }
 
 func (r *Registry) submit(w *write, done func(error)) {
@@ -119,8 +119,10 @@ func (c *completion) Settled(b *engine.Batch) {
 	case r.unsaved[c.write.key] != c.write:
 	case err == nil:
 		delete(r.unsaved, c.write.key)
-	case r.retry == nil:
-		r.retry = time.AfterFunc(retryInterval, r.repeat)
+	case r.cancelRetry == nil:
+		ctx, cancel := context.WithCancel(context.Background())
+		r.cancelRetry = cancel
+		go r.retry(ctx)
 	}
 	r.mu.Unlock()
 	if c.done != nil {
@@ -128,12 +130,23 @@ func (c *completion) Settled(b *engine.Batch) {
 	}
 }
 
-func (r *Registry) repeat() {
+// retry repeats the unsaved writes after retryInterval.
+func (r *Registry) retry(ctx context.Context) {
+	if !wait.SleepOn(ctx, r.clock, retryInterval) {
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.retry = nil
+	r.cancelRetryLocked()
 	for _, w := range r.unsaved {
 		r.appendLocked(w, nil)
+	}
+}
+
+func (r *Registry) cancelRetryLocked() {
+	if r.cancelRetry != nil {
+		r.cancelRetry()
+		r.cancelRetry = nil
 	}
 }
 

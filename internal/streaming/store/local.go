@@ -7,6 +7,7 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -51,20 +52,20 @@ func OpenRegistry(ctx context.Context, e *engine.Engine, name engine.Name, confi
 	}
 	if r := FindRegistry(e, name); r != nil {
 		r.Stream().Adopt(config.Frontend())
-		return r, nil
+		return config.NewRegistry(r.Stream()), nil
 	}
 	s, err := e.Create(ctx, name, registry.Settings(config.Store), nil, config.Frontend())
 	if err != nil {
 		return nil, fmt.Errorf("stan: creating the registry: %w", err)
 	}
-	return registry.New(s), nil
+	return config.NewRegistry(s), nil
 }
 
 // FindRegistry returns a registry that is not replicated for reading, or nil.
 func FindRegistry(e *engine.Engine, name engine.Name) *registry.Registry {
 	for _, s := range e.Streams() {
 		if s.Name() == name {
-			return registry.New(s)
+			return registry.New(s, clock.System())
 		}
 	}
 	return nil

@@ -1,13 +1,16 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -41,11 +44,17 @@ func ChannelName(channel string) engine.Name {
 
 // Config says how channels are stored.
 type Config struct {
-	Store    string // name of the engine's store
-	Overhead int    // bytes that a message counts for beyond its MsgProto
+	Clock    clock.Clock // for the retries of registries; default: the system clock
+	Store    string      // name of the engine's store
+	Overhead int         // bytes that a message counts for beyond its MsgProto
 	Limits   limits.Store
 	// OnFailure, if set, is called when a stream's store cannot be written.
 	OnFailure func(error)
+}
+
+// NewRegistry returns the registry in a stream.
+func (c Config) NewRegistry(s *engine.Stream) *registry.Registry {
+	return registry.New(s, cmp.Or(c.Clock, clock.System()))
 }
 
 // Settings returns the settings of a channel's stream.
