@@ -177,17 +177,7 @@ func (d *directory) roomLocked() bool {
 
 // write puts a JWT in place, whole or not at all.
 func (d *directory) write(next *document) error {
-	temporary, err := os.CreateTemp(d.path, next.key+".*.new")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temporary.Name()) // gone already when all went well
-	_, err = temporary.WriteString(next.text)
-	err = errors.Join(err, temporary.Sync(), temporary.Close())
-	if err == nil {
-		err = fsync.Rename(temporary.Name(), d.file(next.key))
-	}
-	return err
+	return fsync.WriteShared(d.file(next.key), []byte(next.text))
 }
 
 // list purges what is over and returns the rest.

@@ -199,15 +199,5 @@ func writeFile(path, text string) error {
 	if err := fsync.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	temporary, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.new")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temporary.Name()) // gone already when all went well
-	_, err = temporary.WriteString(text)
-	err = errors.Join(err, temporary.Sync(), temporary.Close())
-	if err == nil {
-		err = fsync.Rename(temporary.Name(), path)
-	}
-	return err
+	return fsync.WriteShared(path, []byte(text))
 }

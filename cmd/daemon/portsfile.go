@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/node"
 )
 
@@ -127,24 +128,11 @@ func (f *portsFile) write(o *config.Options) {
 	}
 	text, err := json.Marshal(f.ports(o))
 	if err == nil {
-		err = replaceFile(path, text)
+		err = fsync.WriteFile(path, text, portsFileMode)
 	}
 	if err != nil {
 		f.log.Errorf("Error writing ports file (%s): %v", path, err)
 	}
-}
-
-// replaceFile writes a file atomically.
-func replaceFile(path string, text []byte) error {
-	beside := path + ".new"
-	err := os.WriteFile(beside, text, portsFileMode)
-	if err == nil {
-		err = os.Rename(beside, path)
-	}
-	if err != nil {
-		_ = os.Remove(beside) // it may not even be there
-	}
-	return err
 }
 
 func (f *portsFile) remove(o *config.Options) {

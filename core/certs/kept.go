@@ -2,11 +2,11 @@ package certs
 
 import (
 	"crypto/x509"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -31,23 +31,10 @@ func keep(file string, a *answer) error {
 	return replace(file, a.raw)
 }
 
-// replace writes a file as a whole, so that nobody ever reads half of it.
+// replace writes a file atomically, and creates its directory if need be.
 func replace(file string, contents []byte) error {
-	dir := filepath.Dir(file)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	next, err := os.CreateTemp(dir, ".new-")
-	if err != nil {
-		return err
-	}
-	_, err = next.Write(contents)
-	err = errors.Join(err, next.Close())
-	if err == nil {
-		err = os.Rename(next.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(next.Name()))
-	}
-	return nil
+	return fsync.WriteShared(file, contents)
 }

@@ -7,9 +7,9 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
+
+	"github.com/trellismq/trellis/internal/base/fsync"
 )
 
 // Pair is a certificate with its key, loaded and in files.
@@ -60,18 +60,7 @@ func certificatePEM(chain ...[]byte) []byte {
 // the old or the new contents.
 func write(tb testing.TB, file string, contents []byte) {
 	tb.Helper()
-	next, err := os.CreateTemp(filepath.Dir(file), ".new-")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	_, err = next.Write(contents)
-	if closeErr := next.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = os.Rename(next.Name(), file)
-	}
-	if err != nil {
+	if err := fsync.WriteShared(file, contents); err != nil {
 		tb.Fatal(err)
 	}
 }

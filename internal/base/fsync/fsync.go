@@ -39,11 +39,30 @@ func WriteFile(path string, content []byte, perm fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(content)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
+	return replace(path, file, content)
+}
+
+// WriteShared is [WriteFile] for a file that several goroutines or processes may write at once. Each call has its own
+// temporary file, path+".*.new", which a crash leaves behind. The file's mode is 0600.
+func WriteShared(path string, content []byte) error {
+	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.new")
+	if err != nil {
+		return err
 	}
-	return Rename(file.Name(), path)
+	return replace(path, file, content)
+}
+
+// replace fills and closes a temporary file, and moves it to path. It removes the file if that fails.
+func replace(path string, temporary *os.File, content []byte) error {
+	_, err := temporary.Write(content)
+	err = errors.Join(err, temporary.Sync(), temporary.Close())
+	if err == nil {
+		err = os.Rename(temporary.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temporary.Name()))
+	}
+	return Dir(filepath.Dir(path))
 }
 
 // MkdirAll is os.MkdirAll, followed by a sync of the parent of each directory that it has created.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 )
 
@@ -41,5 +42,38 @@ func TestRenameReplacesTheTarget(t *testing.T) {
 	err := errors.Join(os.WriteFile(from, []byte("new"), 0o600), os.WriteFile(to, nil, 0o600), Rename(from, to))
 	if text, _ := os.ReadFile(to); err != nil || string(text) != "new" {
 		t.Errorf("the target holds %q: %v", text, err)
+	}
+}
+
+func TestFailedWriteLeavesNoTemporaryFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := filepath.Join(dir, "directory")
+	if err := os.Mkdir(path, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if WriteFile(path, nil, 0o600) == nil || WriteShared(path, nil) == nil {
+		t.Error("a file replaced a directory")
+	}
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("the directory holds %v: %v", entries, err)
+	}
+}
+
+func TestOverlappingSharedWritesLeaveOneWholeFile(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "file")
+	contents := []string{"a", "bb", "ccc", "dddd"}
+	var writers sync.WaitGroup
+	for _, content := range contents {
+		writers.Go(func() {
+			if err := WriteShared(path, []byte(content)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	writers.Wait()
+	if text, err := os.ReadFile(path); err != nil || !slices.Contains(contents, string(text)) {
+		t.Errorf("the file holds %q: %v", text, err)
 	}
 }
