@@ -10,12 +10,16 @@ import (
 
 // Framer encodes messages for a [Remote]. A message is encoded once per distinct framer and key, so implementations
 // must be comparable with == and safe for concurrent use.
+//
+// Deprecated: only [Remote] uses it.
 type Framer interface {
 	// AppendFrame appends the encoding of m for the subscription with the given key. It must not keep m.
 	AppendFrame(dst []byte, key []byte, m *Message) []byte
 }
 
 // RemoteOptions describe a [Remote].
+//
+// Deprecated: only [Remote] uses it.
 type RemoteOptions struct {
 	Kind      Kind // router, gateway or leaf
 	Transport Transport
@@ -30,12 +34,16 @@ type RemoteOptions struct {
 
 // Remote is a link to another system over a custom transport and framer. It holds that system's weighted interest and
 // publishes its messages. All methods are safe for concurrent use.
+//
+// Deprecated: connect another system as a client or leaf node, or through a [Service].
 type Remote struct {
 	endpoint
 	gone func(CloseReason)
 }
 
 // NewRemote adds a remote. Close removes it.
+//
+// Deprecated: connect another system as a client or leaf node, or through a [Service].
 func (b *Broker) NewRemote(o RemoteOptions) (*Remote, error) {
 	setDefault(&o.MaxPending, b.options.MaxPending)
 	setDefault(&o.Deadline, b.options.WriteDeadline)
