@@ -183,7 +183,8 @@ func (l *link) checkIdentityLocked(info *peerproto.Info) bool {
 		l.conn.Fail(peer.WrongGateway, fmt.Sprintf("Connection from %q rejected, wanted to connect to %q, this is %q",
 			m.name, l.cluster, info.Gateway))
 	case info.Gateway != l.cluster:
-		l.conn.Fail(peer.WrongGateway, fmt.Sprintf("INFO names gateway %q, but CONNECT named %q", info.Gateway, l.cluster))
+		l.conn.Fail(peer.WrongGateway,
+			fmt.Sprintf("INFO names gateway %q, but CONNECT named %q", info.Gateway, l.cluster))
 	case info.ID == "":
 		l.conn.Fail(peer.ProtocolViolation, "invalid INFO: server_id is missing")
 	case !info.InterestOnly || !info.ReplyPrefixes:
@@ -209,8 +210,8 @@ func (m *Manager) hasServerNamed(name string) bool {
 func (l *link) registerLocked(info *peerproto.Info) {
 	m, o := l.manager, l.manager.options.Load()
 	other := peer.Remote{
-		ID: info.ID, Name: info.Name, Headers: info.Headers && o.Headers, Tracing: info.Proto >= peerproto.VersionTracing,
-		Limits: info.Limits, Extensions: info.Extensions,
+		ID: info.ID, Name: info.Name, Headers: info.Headers && o.Headers,
+		Tracing: info.Proto >= peerproto.VersionTracing, Limits: info.Limits, Extensions: info.Extensions,
 	}
 	if o.JetStream && !info.Trellis {
 		l.policy.Permissions = routing.ForeignPermissions(o.Domain)
@@ -260,7 +261,8 @@ func (l *link) sendConnect(o *Options, acceptor *peerproto.Info) {
 func (l *link) recordAccountLocked(info *peerproto.Info, phase string) {
 	const maxAccounts = 1 << 20
 	if len(info.GatewayAccount) == 0 {
-		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("Account absent from receive-all-subscriptions-%s command", phase))
+		l.conn.Fail(peer.ProtocolViolation,
+			fmt.Sprintf("Account absent from receive-all-subscriptions-%s command", phase))
 	} else if len(l.accounts) < maxAccounts {
 		l.accounts[string(info.GatewayAccount)] = info.GatewayCommand == peerproto.GatewayInterestComplete
 	}

@@ -175,7 +175,8 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		ID: m.config.ServerID, Name: m.config.ServerName, Version: m.config.Version, Proto: peerproto.Version,
 		Host: host, Port: port, Headers: o.Headers, MaxPayload: o.MaxPayload,
 		AuthRequired: o.Authenticate != nil, TLSRequired: o.TLS != nil, TLSVerify: o.TLS != nil,
-		Gateway: m.name, GatewayURL: m.address, GatewayURLs: m.addressesLocked(), ReplyPrefixes: true, InterestOnly: true,
+		Gateway: m.name, GatewayURL: m.address, GatewayURLs: m.addressesLocked(),
+		ReplyPrefixes: true, InterestOnly: true,
 		Trellis: true, Replicates: o.JetStream, Domain: o.Domain, Limits: o.Limits.Announced(),
 		Extensions: peerproto.Extensions{MarkedGets: true},
 	}

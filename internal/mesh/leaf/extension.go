@@ -120,8 +120,9 @@ func (l *link) announceDomains(b *binding, o *Options) {
 		// Without a domain, extension is not expected unless this server is configured for it.
 	case !b.trellis:
 		if !m.foreignLogged.Swap(true) {
-			l.manager.log.Warnf("JetStream not extended, server %q is a nats-server, whose clustering protocol differs. "+
-				"Each side keeps its own streams; give each its own domain", peer.Printable(b.remote.Name))
+			l.manager.log.Warnf("JetStream not extended, server %q is a nats-server, "+
+				"whose clustering protocol differs. Each side keeps its own streams; give each its own domain",
+				peer.Printable(b.remote.Name))
 		}
 	case l.dialer == nil:
 		l.conn.Noticef("JetStream not extended, the leaf node keeps its own streams")

@@ -49,7 +49,9 @@ func isServerReply(name string) bool {
 // deniedAcks returns the entries of a deny list that name acknowledgements. Wider ones, such as ">", do not apply to
 // them, as in nats-server.
 func deniedAcks(deny []string) []string {
-	return slices.DeleteFunc(slices.Clone(deny), func(entry string) bool { return !strings.HasPrefix(entry, ackPrefix) })
+	return slices.DeleteFunc(slices.Clone(deny), func(entry string) bool {
+		return !strings.HasPrefix(entry, ackPrefix)
+	})
 }
 
 // withoutGatewayPrefix returns the reply subject inside "_GR_.cluster.server.reply", or name.

@@ -67,7 +67,8 @@ func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []strin
 	c.target.SetLogged(c.host.log.Trace())
 	c.Establish(r)
 	l.publisher.Init(c.host.dispatcher, delivery.SourceConfig{
-		Kind: delivery.KindLeaf, Own: &c.target, Peer: &c.target, Type: cmp.Or(c.config.Type, auth.Leafnode), Link: &c.input.link,
+		Kind: delivery.KindLeaf, Own: &c.target, Peer: &c.target, Type: cmp.Or(c.config.Type, auth.Leafnode),
+		Link: &c.input.link,
 	}, (*leafSender)(c))
 	l.publisher.Source().Bind(link.Account, nil)
 

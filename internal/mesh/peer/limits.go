@@ -86,7 +86,8 @@ func (c *Conn) withinAllowance(op *peerproto.Op) bool {
 // refuseMessage reports a dropped message to the log and to the peer. On a leaf node connection, -ERR is not fatal.
 func (c *Conn) refuseMessage(description string) {
 	if c.reportsExcess() {
-		c.Errorf("Dropping a message above the maximum payload of %d bytes: %s", c.limits.Load().MaxPayload, description)
+		c.Errorf("Dropping a message above the maximum payload of %d bytes: %s",
+			c.limits.Load().MaxPayload, description)
 		c.Send(peerproto.ErrLine(payloadViolation))
 	}
 }

@@ -92,7 +92,8 @@ func (n *Node) ask(ctx context.Context, id string) (description, error) {
 	n.mu.Unlock()
 	self := n.describe()
 	together := self.Founding != nil && other.Founding != nil && self.Founding.StreamID == other.Founding.StreamID
-	if self.Seed && other.Seed && !together && (self.Nodes < other.Nodes || self.Nodes == other.Nodes && n.self.ID > id) {
+	yields := self.Nodes < other.Nodes || self.Nodes == other.Nodes && n.self.ID > id
+	if self.Seed && other.Seed && !together && yields {
 		return other, &seedError{id}
 	}
 	return other, nil

@@ -41,7 +41,8 @@ func (n *Node) findCluster() (*registry.Channel, error) {
 		listed := len(o.Peers) > 0 && n.imported == nil
 		switch waited := time.Since(began); {
 		case founded >= 0 && n.imported != nil:
-			return nil, fmt.Errorf("stan: imported data cannot join the existing cluster of node %q", others[founded].Node.ID)
+			return nil, fmt.Errorf("stan: imported data cannot join the existing cluster of node %q",
+				others[founded].Node.ID)
 		case founded >= 0 && (listed || n.join(others)):
 			founding = others[founded].Founding
 		case listed && peers[0] == n.self.ID:
@@ -56,7 +57,8 @@ func (n *Node) findCluster() (*registry.Channel, error) {
 			return nil, fmt.Errorf("failed to join Raft group %s", o.ClusterID)
 		}
 		if founding == nil && time.Now().After(nextLog) {
-			o.Log.Warn(fmt.Sprintf("A new cluster needs all of the nodes %q; this one reaches %q", peers, n.transport.Peers()))
+			o.Log.Warn(fmt.Sprintf("A new cluster needs all of the nodes %q; this one reaches %q",
+				peers, n.transport.Peers()))
 			nextLog = nextLog.Add(waitingLogInterval)
 		}
 		if founding == nil && !wait.Sleep(n.ctx, searchInterval) {
@@ -115,7 +117,8 @@ func (n *Node) foundAlone(peers []string) (*registry.Channel, error) {
 	adopt := func(name string, s *engine.Stream) *registry.Channel {
 		id := s.ID()
 		return &registry.Channel{
-			Name: name, StreamID: string(id[:]), Created: uint64(s.Created().UnixNano()), Founders: []registry.Node{n.self},
+			Name: name, StreamID: string(id[:]), Created: uint64(s.Created().UnixNano()),
+			Founders: []registry.Node{n.self},
 		}
 	}
 	records := []registry.Record{&registry.Nodes{IDs: peers}}

@@ -164,7 +164,8 @@ func (n *Node) checkUnclusteredData(ctx context.Context) error {
 	case stored.Info == nil || stored.Info.Source == "":
 		return errors.New("stan: cannot restart server in clustered mode if it was not previously clustered")
 	case stored.Info.ClusterID != n.options.ClusterID:
-		return fmt.Errorf("cluster ID %q does not match recovered value of %q", n.options.ClusterID, stored.Info.ClusterID)
+		return fmt.Errorf("cluster ID %q does not match recovered value of %q",
+			n.options.ClusterID, stored.Info.ClusterID)
 	case !n.options.Bootstrap:
 		return errors.New("stan: imported data can only found a cluster: start this node with bootstrap, " +
 			"and the others with empty stores")
