@@ -26,7 +26,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	withoutStreams, _, _ := strings.Cut(string(page), "### Streams and consumers") // streammetrics_test.go has the rest
-	if listed := metricNames(metricRow, withoutStreams, 1); !slices.Equal(listed, served) {
+	if listed := groupedMetrics(withoutStreams); !slices.Equal(listed, served) {
 		t.Errorf("docs/monitoring.md lists\n%v\nserved are\n%v", listed, served)
 	}
 }
@@ -38,4 +38,21 @@ func metricNames(expression *regexp.Regexp, text string, group int) []string {
 		found[match[group]] = true
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+var (
+	metricGroupRow = regexp.MustCompile("(?m)^\\| `(\\w+_)` \\| (.*) \\|$")
+	metricSuffix   = regexp.MustCompile("`(\\w+)`")
+)
+
+// groupedMetrics returns the sorted names in the table rows that give a prefix and a list of suffixes.
+func groupedMetrics(text string) []string {
+	var names []string
+	for _, row := range metricGroupRow.FindAllStringSubmatch(text, -1) {
+		for _, suffix := range metricNames(metricSuffix, row[2], 1) {
+			names = append(names, row[1]+suffix)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

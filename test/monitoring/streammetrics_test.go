@@ -104,7 +104,8 @@ func TestMetricsShowStreamsAndConsumersUnderTheExportersNames(t *testing.T) {
 	const names = `((?:jetstream|gnatsd_varz_jetstream|gnatsd_jsz)_\w+)`
 	served := metricNames(regexp.MustCompile(`(?m)^# HELP `+names), page, 1)
 	singleServer, _, _ := strings.Cut(string(document), "### Replication") // dashboard_test.go has the rest
-	listed := metricNames(regexp.MustCompile("(?m)^\\| `"+names+"` \\|"), singleServer, 1)
+	_, streams, _ := strings.Cut(singleServer, "### Streams and consumers")
+	listed := groupedMetrics(streams)
 	if !slices.Equal(listed, served) {
 		t.Errorf("docs/monitoring.md lists\n%v\nserved are\n%v", listed, served)
 	}
