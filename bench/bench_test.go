@@ -218,7 +218,8 @@ func TestLatencyKeepsWhatFallsIntoTheWindow(t *testing.T) {
 }
 
 func TestOptions(t *testing.T) {
-	for _, args := range []string{"-rounds 0", "-time 0s", "-warmup -1s", "-gen perl", "-server other", "-store shelf", "-store sqlite -server nats", "-run (", "-unknown", "stray"} {
+	for _, args := range []string{"-rounds 0", "-time 0s", "-warmup -1s", "-gen perl", "-server other", "-store shelf", "-store sqlite -server nats", "-run (", "-unknown", "stray",
+		"-cluster -scale"} {
 		var errs strings.Builder
 		if _, err := parseOptions(strings.Fields(args), &errs); err == nil || errs.Len() == 0 {
 			t.Errorf("%s: error %v, printed %q", args, err, errs.String())

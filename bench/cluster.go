@@ -90,6 +90,6 @@ func measureJoin(ctx context.Context, d *deployment, n int) (_ sample, err error
 	}
 	got := noSample()
 	got.cpu = float64(after-before) / float64(time.Microsecond) / float64(n)
-	got.resident, _, err = d.residentMemory()
+	got.resident, got.private, err = d.residentMemory()
 	return got, err
 }

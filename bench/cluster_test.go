@@ -16,7 +16,7 @@ func TestScenariosWithSeveralServersGiveFigures(t *testing.T) {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
 			got, err := measure(t.Context(), sc, rawSockets{}, nats, t.TempDir(), timing{window: 50 * time.Millisecond})
-			if err != nil || !(got.cpu > 0) || !(got.resident > 0) {
+			if err != nil || !(got.cpu > 0) || !(got.private > 0) || !(got.resident > got.private) {
 				t.Errorf("%v, %v", got, err)
 			}
 		})

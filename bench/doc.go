@@ -17,6 +17,8 @@
 //
 // The scale suite (-scale) has a vocabulary of its own: it fills a [state] on a
 // [site] at two sizes, and each [probe] measures one row of a [scaleTable].
+// The cluster suite (-cluster) runs each [trial] on a new [clusterSite], and
+// compares its figures with their [target]s.
 //
 // bench is a module of its own so that the servers it compares with never
 // become dependencies of the product. It needs Linux: CPU clocks of other

@@ -35,7 +35,9 @@ type options struct {
 	list      bool
 	scale     bool
 	streaming bool
-	size      float64 // of the scale suite, as a fraction of the full size
+	cluster   bool
+	size      float64 // of the scale or cluster suite, as a fraction of the full size
+	tenth     bool    // the cluster suite also runs at a tenth of the size
 }
 
 func main() {
@@ -62,7 +64,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	o := options{run: regexp.MustCompile(""), skip: regexp.MustCompile("^$")}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(errs)
-	flags.IntVar(&o.rounds, "rounds", 7, "measure each server this often, in turn")
+	flags.IntVar(&o.rounds, "rounds", 7, "measure each server this often, in turn; with -cluster the default is 1")
 	flags.DurationVar(&o.timing.window, "time", time.Second, "measure for this long; some scenarios take longer")
 	flags.DurationVar(&o.timing.warmup, "warmup", 500*time.Millisecond, "load each server for this long before measuring")
 	flags.TextVar(o.run, "run", o.run, "run the scenarios whose name matches this regular expression")
@@ -82,12 +84,17 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.futex, "futex", false, "count futex calls per request instead, with perf or strace")
 	flags.BoolVar(&o.scale, "scale", false, "run the scale suite: operations and disk use at sizes N and 10 N")
 	flags.BoolVar(&o.streaming, "streaming", false, "compare with nats-streaming-server, whose binary -nats then names")
-	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale suite by this")
+	flags.BoolVar(&o.cluster, "cluster", false, "run the cluster suite: waiting, bytes written and idle cost")
+	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale or cluster suite by this")
+	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
+	if o.cluster && !isSet(flags, "rounds") {
+		o.rounds = 1
+	}
 	err := o.check()
 	if flags.NArg() > 0 {
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
@@ -96,6 +103,12 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		fmt.Fprintln(errs, "bench:", err)
 	}
 	return o, err
+}
+
+// isSet reports whether the command line has a flag.
+func isSet(flags *flag.FlagSet, name string) (set bool) {
+	flags.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
 
 func (o options) check() error {
@@ -113,6 +126,8 @@ func (o options) check() error {
 	case o.mosquitto != "" && (o.scale || o.futex || o.streaming || o.hasBaseline() || o.storage != "" ||
 		o.server != "both"):
 		return errors.New("-mosquitto cannot be used with -scale, -futex, -streaming, -baseline, -disable, -store or -server")
+	case o.cluster && (o.scale || o.futex || o.streaming || o.mosquitto != ""):
+		return errors.New("-cluster cannot be used with -scale, -futex, -streaming or -mosquitto")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -188,13 +203,16 @@ func (o options) scenarios() []scenario {
 	})
 }
 
-// names returns the names of the scenarios, or of the rows of the scale suite, that were asked for.
+// names returns the names of the scenarios, or of the rows of a suite, that were asked for.
 func (o options) names() (names []string) {
 	if o.streaming {
 		for _, s := range o.streamingScenarios() {
 			names = append(names, s.name)
 		}
 		return names
+	}
+	if o.cluster {
+		return o.clusterRowNames()
 	}
 	if !o.scale {
 		for _, s := range o.scenarios() {
@@ -238,6 +256,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.scale {
 		return benchScale(ctx, o, programs, dir, out, log)
+	}
+	if o.cluster {
+		return benchCluster(ctx, o, programs, dir, out, log)
 	}
 	report := report{out: out, markdown: o.markdown}
 	report.preface(programs, o)

@@ -17,13 +17,14 @@ type sample struct {
 	gap      float64 // longest time without a message, in milliseconds
 	restart  float64 // time from a start to the answer about all messages, in milliseconds
 	resident float64 // memory of the server in bytes: per connection in an idle scenario, else all of it
+	private  float64 // the anonymous part of resident
 	others   float64 // share of the machine that neither server nor generator used, in percent
 }
 
 // noSample stands for a measurement that failed.
 func noSample() sample {
 	nan := math.NaN()
-	return sample{nan, nan, nan, nan, nan, nan, nan, nan}
+	return sample{nan, nan, nan, nan, nan, nan, nan, nan, nan}
 }
 
 // A timing says how long a load runs.
@@ -76,7 +77,7 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 	if sc.instead != nil {
 		return sc.instead.run(ctx, d)
 	}
-	_, before, err := d.residentMemory()
+	residentBefore, privateBefore, err := d.residentMemory()
 	if err != nil {
 		return noSample(), err
 	}
@@ -118,7 +119,7 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 	}
 	l.latency.end()
 	l.gaps.end()
-	all, after, err := d.residentMemory()
+	resident, private, err := d.residentMemory()
 	if err != nil {
 		return noSample(), err
 	}
@@ -131,9 +132,11 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 	got := between(from, to)
 	got.p50, got.p99 = l.latency.quantiles()
 	got.gap = l.gaps.milliseconds()
-	got.resident = all
+	got.resident = resident
+	got.private = private
 	if sc.idle > 0 {
-		got.resident = (after - before) / float64(sc.idle)
+		got.resident = (resident - residentBefore) / float64(sc.idle)
+		got.private = (private - privateBefore) / float64(sc.idle)
 	}
 	return got, nil
 }

@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -134,7 +132,7 @@ func idleStreams(count int, window time.Duration) experiment {
 		after, errAfter := d.cpuTime()
 		got := noSample()
 		got.cpu = float64(after-before) / float64(time.Microsecond) / window.Seconds() / float64(count)
-		got.resident, _, err = d.residentMemory()
+		got.resident, got.private, err = d.residentMemory()
 		return got, errors.Join(errBefore, errPause, errAfter, err)
 	}
 }
@@ -244,7 +242,7 @@ func catchUp(messages, size int) experiment {
 		got.restart = float64(time.Since(start)) / float64(time.Millisecond)
 		after, errAfter := d.cpuTime()
 		got.cpu = float64(after-before+lost) / float64(time.Microsecond) / float64(messages)
-		got.resident, _, err = d.residentMemory()
+		got.resident, got.private, err = d.residentMemory()
 		return got, errors.Join(errAfter, err)
 	}
 }
@@ -253,10 +251,7 @@ func catchUp(messages, size int) experiment {
 func awaitMessages(ctx context.Context, s *server, messages int) error {
 	for {
 		var report struct{ Messages int }
-		response, err := http.Get(fmt.Sprintf("http://%v/jsz", s.addr.monitor))
-		if err == nil {
-			err = errors.Join(json.NewDecoder(response.Body).Decode(&report), response.Body.Close())
-		}
+		err := readMonitor(s, "/jsz", &report)
 		if err == nil && report.Messages >= messages {
 			return nil
 		}

@@ -40,7 +40,7 @@ func measureRestart(ctx context.Context, s *server) (sample, error) {
 	if err := pause(ctx, rest); err != nil {
 		return noSample(), err
 	}
-	got.resident, _, err = residentMemory(s.pid)
+	got.resident, got.private, err = residentMemory(s.pid)
 	return got, err
 }
 

@@ -31,12 +31,19 @@ func spaceStates() []state {
 		all, _, err := residentMemory(s.server.pid)
 		return figure{value: all}, err
 	}}
+	private := probe{name: "private memory", unit: bytesUsed, measure: func(s *site) (figure, error) {
+		if err := pause(s.ctx, min(rest, 2*s.window)); err != nil {
+			return figure{}, err
+		}
+		_, anonymous, err := residentMemory(s.server.pid)
+		return figure{value: anonymous}, err
+	}}
 	peak := probe{name: "peak disk", unit: bytesUsed, measure: func(s *site) (figure, error) {
 		return figure{s.peak, maxPeak}, nil
 	}}
 	disk := probe{name: "disk", unit: bytesUsed, measure: (*site).settledDisk}
 	return []state{
-		{name: "empty server", fill: func(*site) error { return nil }, probes: []probe{memory}},
+		{name: "empty server", fill: func(*site) error { return nil }, probes: []probe{memory, private}},
 		{name: "rolling stream", size: 1 << 18, maxFile: "48MB", fill: fillRolling, probes: []probe{peak, disk}},
 		{name: "purged streams", size: 48 << 10, maxFile: "10MB", fill: fillPurged, probes: []probe{disk}},
 		{name: "hot keys", size: 1_000_000, fill: fillHotKeys, probes: []probe{disk}},

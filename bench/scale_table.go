@@ -18,8 +18,9 @@ const (
 type unit int
 
 const (
-	milliseconds unit = iota // of the server's CPU time
+	milliseconds unit = iota // of the server's CPU time, unless a row says otherwise
 	bytesUsed
+	perSecond
 )
 
 func (u unit) format(v float64) string {
@@ -28,6 +29,8 @@ func (u unit) format(v float64) string {
 		return absent
 	case u == bytesUsed:
 		return formatBytes(v)
+	case u == perSecond:
+		return formatCount(v) + "/s"
 	}
 	if v < 0.1 {
 		return formatDigits(v*1000) + " µs"

@@ -343,27 +343,3 @@ func (s *server) logTail() string {
 	}
 	return string(text[max(0, len(text)-most):])
 }
-
-// freeAddress returns an address that nobody listens on now. The servers get a
-// fixed port instead of choosing one, because reading the choice back would
-// depend on what they log.
-func freeAddress() (netip.AddrPort, error) {
-	free, err := freeAddresses(1)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	return free[0], nil
-}
-
-// freeAddresses returns n different free addresses.
-func freeAddresses(n int) (free []netip.AddrPort, err error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		free = append(free, l.Addr().(*net.TCPAddr).AddrPort())
-	}
-	return free, nil
-}

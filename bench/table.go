@@ -38,6 +38,7 @@ var columns = []column{
 	{"longest gap ms", func(s sample) float64 { return s.gap }, formatDigits},
 	{"restart ms", func(s sample) float64 { return s.restart }, formatDigits},
 	{"resident", func(s sample) float64 { return s.resident }, formatBytes},
+	{"private", func(s sample) float64 { return s.private }, formatBytes},
 }
 
 // absent fills a cell without a figure.
@@ -65,16 +66,22 @@ func (t table) cells() [][]string {
 	return all
 }
 
-// cell returns the servers' medians and, with two servers, the median of the
-// rounds' ratios.
+// cell returns the column's text for a row.
 func (c column) cell(r row) string {
-	var figures []string
 	byServer := make([][]float64, len(r.samples))
 	for i, samples := range r.samples {
 		for _, s := range samples {
 			byServer[i] = append(byServer[i], c.value(s))
 		}
-		figures = append(figures, formatOr(c.format, median(byServer[i])))
+	}
+	return formatRounds(c.format, byServer)
+}
+
+// formatRounds returns the servers' medians and, with two servers, the median of the rounds' ratios.
+func formatRounds(format func(float64) string, byServer [][]float64) string {
+	var figures []string
+	for _, values := range byServer {
+		figures = append(figures, formatOr(format, median(values)))
 	}
 	if !slices.ContainsFunc(figures, func(f string) bool { return f != absent }) {
 		return absent

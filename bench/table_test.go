@@ -71,8 +71,10 @@ func TestRatioIsTakenPerRound(t *testing.T) {
 }
 
 func exampleTable() table {
-	full := sample{rate: 1_234_567, cpu: 0.5678, p50: 12.34, p99: 987.6, gap: nan, restart: nan, resident: 20 << 20, others: 4}
-	half := sample{rate: 2_469_134, cpu: 0.2839, p50: nan, p99: nan, gap: nan, restart: nan, resident: 6900, others: 12}
+	full := sample{rate: 1_234_567, cpu: 0.5678, p50: 12.34, p99: 987.6, gap: nan, restart: nan, resident: 20 << 20,
+		private: 8 << 20, others: 4}
+	half := sample{rate: 2_469_134, cpu: 0.2839, p50: nan, p99: nan, gap: nan, restart: nan, resident: 6900,
+		private: 4 << 20, others: 12}
 	return table{
 		servers: []string{natsName, trellisName},
 		rows: []row{
@@ -87,9 +89,9 @@ func TestWriteText(t *testing.T) {
 	if err := exampleTable().writeText(&text); err != nil {
 		t.Fatal(err)
 	}
-	want := `scenario  per        messages/s            CPU s per million      p50 µs        p99 µs       resident
-first     delivered  1.23M → 2.47M (2.00)  0.568 → 0.284 (0.500)  12.3 → - (-)  988 → - (-)  20.0 MiB → 6.74 KiB (0.000)
-failed    delivered  -                     -                      -             -            -
+	want := `scenario  per        messages/s            CPU s per million      p50 µs        p99 µs       resident                     private
+first     delivered  1.23M → 2.47M (2.00)  0.568 → 0.284 (0.500)  12.3 → - (-)  988 → - (-)  20.0 MiB → 6.74 KiB (0.000)  8.00 MiB → 4.00 MiB (0.500)
+failed    delivered  -                     -                      -             -            -                            -
 Each cell: median of nats-server → median of trellis (median of the rounds' ratios, trellis to nats-server).
 Other processes used 8 % of the machine in the median measurement, 12 % at most.
 `
@@ -107,9 +109,9 @@ func TestWriteMarkdown(t *testing.T) {
 	if err := one.writeMarkdown(&text); err != nil {
 		t.Fatal(err)
 	}
-	want := `| scenario | per | messages/s | CPU s per million | p50 µs | p99 µs | resident |
-|---|---|---|---|---|---|---|
-| first | delivered | 1.23M | 0.568 | 12.3 | 988 | 20.0 MiB |
+	want := `| scenario | per | messages/s | CPU s per million | p50 µs | p99 µs | resident | private |
+|---|---|---|---|---|---|---|---|
+| first | delivered | 1.23M | 0.568 | 12.3 | 988 | 20.0 MiB | 8.00 MiB |
 
 Medians of nats-server.
 Other processes used 4 % of the machine in the median measurement, 4 % at most.

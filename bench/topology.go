@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
 )
 
@@ -17,7 +19,10 @@ type topology []member
 type member func(i int, all []linkAddresses) string
 
 // linkAddresses are the addresses on which one server may listen for other servers.
-type linkAddresses struct{ route, gateway, leaf netip.AddrPort }
+type linkAddresses struct {
+	route, gateway, leaf netip.AddrPort
+	advertised           netip.AddrPort // where other servers reach route: that address, or a proxy's
+}
 
 // cluster is a full mesh of n servers, each of which has a configured route to all others.
 func cluster(n int) topology {
@@ -25,10 +30,11 @@ func cluster(n int) topology {
 		var urls []string
 		for j, other := range all[:n] {
 			if j != i {
-				urls = append(urls, fmt.Sprintf(`"nats://%v"`, other.route))
+				urls = append(urls, fmt.Sprintf(`"nats://%v"`, other.advertised))
 			}
 		}
-		return fmt.Sprintf("cluster { name: bench, listen: %q, routes: [%s] }\n", all[i].route, strings.Join(urls, ", "))
+		return fmt.Sprintf("cluster { name: bench, listen: %q, advertise: %q, routes: [%s] }\n",
+			all[i].route, all[i].advertised, strings.Join(urls, ", "))
 	}}, n)
 }
 
@@ -43,14 +49,28 @@ type deployment struct {
 
 // deploy starts the first n servers of a topology, and waits until messages pass between all of them.
 func deploy(ctx context.Context, t topology, n int, p program, dir string) (*deployment, error) {
+	d, err := newDeployment(t, p, dir)
+	if err != nil {
+		return nil, err
+	}
+	return d, d.start(ctx, n)
+}
+
+// newDeployment chooses the addresses of a topology's links, and starts no server.
+func newDeployment(t topology, p program, dir string) (*deployment, error) {
 	d := &deployment{topology: t, program: p, dir: dir}
 	free, err := freeAddresses(3 * len(t))
 	if err != nil {
 		return nil, err
 	}
 	for three := range slices.Chunk(free, 3) {
-		d.links = append(d.links, linkAddresses{three[0], three[1], three[2]})
+		d.links = append(d.links, linkAddresses{route: three[0], gateway: three[1], leaf: three[2], advertised: three[0]})
 	}
+	return d, nil
+}
+
+// start starts the first n servers, and waits until messages pass between all of them. After an error none runs.
+func (d *deployment) start(ctx context.Context, n int) (err error) {
 	for i := 0; i < n && err == nil; i++ {
 		err = d.startNext(ctx)
 	}
@@ -59,9 +79,9 @@ func deploy(ctx context.Context, t topology, n int, p program, dir string) (*dep
 	}
 	if err != nil {
 		defer d.stop()
-		return nil, fmt.Errorf("%w\n%s", err, d.logTail())
+		return fmt.Errorf("%w\n%s", err, d.logTail())
 	}
-	return d, nil
+	return nil
 }
 
 // startNext starts the next server of the topology. It does not wait for its connections to the others.
@@ -81,6 +101,15 @@ func (d *deployment) stop() {
 	for _, s := range d.servers {
 		s.stop()
 	}
+}
+
+// shutDown stops all servers cleanly and at once, so that none takes over from another. Their stores stay.
+func (d *deployment) shutDown() {
+	var ending sync.WaitGroup
+	for _, s := range d.servers {
+		ending.Go(func() { s.end(syscall.SIGTERM) })
+	}
+	ending.Wait()
 }
 
 // addresses returns the client addresses of the running servers.
