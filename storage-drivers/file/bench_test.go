@@ -104,20 +104,20 @@ func openWarm(b *testing.B) *bench {
 
 // publisher appends batches to its logs in turn. With keep, its only log has no more records than that.
 type publisher struct {
-	store *bench
-	log   storage.LogID
-	logs  int
-	last  uint64
-	keep  uint64
-	free  chan *storage.Batch
-	dones map[*storage.Batch]func(error)
-	back  []*storage.Batch
-	mu    sync.Mutex
-	err   error
+	store     *bench
+	log       storage.LogID
+	logs      int
+	last      uint64
+	keep      uint64
+	free      chan *storage.Batch
+	callbacks map[*storage.Batch]func(error)
+	back      []*storage.Batch
+	mu        sync.Mutex
+	err       error
 }
 
 func newPublisher(s *bench, log, outstanding, records, payload int) *publisher {
-	p := &publisher{store: s, logs: 1, free: make(chan *storage.Batch, outstanding), dones: make(map[*storage.Batch]func(error))}
+	p := &publisher{store: s, logs: 1, free: make(chan *storage.Batch, outstanding), callbacks: make(map[*storage.Batch]func(error))}
 	binary.BigEndian.PutUint64(p.log[:], uint64(log))
 	for range outstanding {
 		list := make([]storage.Record, records)
@@ -125,7 +125,7 @@ func newPublisher(s *bench, log, outstanding, records, payload int) *publisher {
 			list[i] = storage.Record{Subject: []byte("orders.new.customer1"), Payload: make([]byte, payload)}
 		}
 		batch := &storage.Batch{Ops: []storage.Op{{Kind: storage.Append, Log: p.log, Records: list}, {Kind: storage.TruncateBefore, Log: p.log}}}
-		p.dones[batch] = func(err error) {
+		p.callbacks[batch] = func(err error) {
 			p.note(err)
 			p.free <- batch
 		}
@@ -154,7 +154,7 @@ func (p *publisher) publish(n int) {
 	for range n {
 		batch := <-p.free
 		p.fill(batch)
-		if err := p.store.submit(batch, p.dones[batch]); err != nil {
+		if err := p.store.submit(batch, p.callbacks[batch]); err != nil {
 			p.note(err)
 			p.free <- batch
 			return
@@ -416,7 +416,7 @@ func BenchmarkReplay(b *testing.B) {
 		p.create(b)
 		p.publish(records / 500)
 		crashed := s.Store.(*Store)
-		crashed.rest()
+		crashed.stopWorkers()
 		if err := errors.Join(p.err, crashed.release(), crashed.unlock()); err != nil {
 			b.Fatal(err)
 		}

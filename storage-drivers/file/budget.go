@@ -11,53 +11,54 @@ import (
 )
 
 // A store with a size limit keeps all its files below a ceiling: the limit, or the live data if that is more, plus an
-// overhead. The room between the live data and the ceiling is shared out as follows.
+// overhead. The space between the live data and the ceiling is shared out as follows.
 //
 //	1/4   the journal, four files of a twentieth and some slack
 //	1/4   spare files
 //	1/16  batches in flight
-//	5/8   when all but the live data takes more, the keeper reclaims whatever it can
+//	5/8   when all but the live data takes more, the maintainer reclaims whatever it can
 //	7/8   writers wait here; the rest is for the copies that compaction makes
 
 const (
-	// overheadPart is the part of a large limit that the overhead is.
+	// overheadPart is the ratio of a large size limit to its overhead.
 	overheadPart = 8
-	// minFitted is the smallest size that a limit gives to a file or the buffer.
-	minFitted = 16 << 10
+	// minLimitedSize is the smallest size, in bytes, to which a limit lowers a file or the buffer.
+	minLimitedSize = 16 << 10
 )
 
 // limiter is the state of a store's size limit.
 type limiter struct {
 	limit storelimit.Limit
 
-	checkpoint atomic.Int64 // bytes of the last one
-	// pinned is waste that the keeper could not reclaim, such as that of damaged segments. It raises the ceiling, as
-	// writers would wait for ever otherwise.
+	checkpoint atomic.Int64 // size of the last checkpoint in bytes
+	// pinned is the waste, in bytes, that the maintainer could not reclaim, such as that of damaged segments. It raises
+	// the ceiling, because writers would otherwise wait forever.
 	pinned   atomic.Int64
-	progress chan struct{} // from the keeper to a writer that waits: look again
+	progress chan struct{} // the maintainer signals a waiting writer to check the budget again
 }
 
 // sizes are the settings that a limit lowers, in bytes.
 type sizes struct{ journal, segment, reserve, buffer int64 }
 
-// budget is the disk use of a store at one moment, and what follows from it. All are bytes.
+// budget is the disk use of a store at one moment, and the thresholds derived from it. All values are bytes.
 type budget struct {
 	sizes
 	limited  bool
 	overhead int64
-	used     int64 // with records that are still to be written
+	used     int64 // including records that are not in their segments yet
 	room     int64
-	reclaim  int64 // use above which the keeper reclaims
+	reclaim  int64 // use above which the maintainer reclaims space
 	stop     int64 // use above which writers wait
 	ceiling  int64
 }
 
-// excess is how much the keeper has to reclaim.
+// excess returns how many bytes the maintainer has to reclaim.
 func (b *budget) excess() int64 { return b.used - b.reclaim }
 
-// admits reports whether a write that takes so many bytes may proceed, given the use when it began to wait. A store that
+// admits reports whether a write that needs takes bytes may proceed, given the use when it began to wait. A store that
 // was above its ceiling may return to that use, so it accepts writes while it shrinks. Any other store must stay below
-// stop: its earlier use includes copies of compaction, and returning to it would raise the use with every round.
+// stop: its earlier use includes the copies made by compaction, and returning to it would raise the use with every
+// round.
 func (b *budget) admits(takes, before int64) bool {
 	return b.used+takes <= b.stop || before > b.ceiling && b.used+takes <= before
 }
@@ -87,19 +88,19 @@ func (s *Store) budget(im *image.Image) budget {
 	b.reclaim = ceiling - b.room/8*3
 	b.stop = ceiling - b.room/8
 	b.ceiling = ceiling
-	fit := func(size *int64, most int64) { *size = min(*size, max(most/segment.Page*segment.Page, minFitted)) }
+	fit := func(size *int64, most int64) { *size = min(*size, max(most/segment.Page*segment.Page, minLimitedSize)) }
 	fit(&b.journal, b.room/20)
 	fit(&b.reserve, b.room/4)
 	fit(&b.buffer, b.room/16)
-	fit(&b.segment, 1<<(bits.Len64(uint64(overhead))-1)/16) // a power of two, so that spares go on fitting
+	fit(&b.segment, 1<<(bits.Len64(uint64(overhead))-1)/16) // a power of two, so that spare files still fit
 	return b
 }
 
-// resize applies sizes to what is written from now on. The caller has the role.
+// resize applies sizes to future writes. The caller holds the commit lock.
 func (s *Store) resize(im *image.Image, to sizes) {
 	s.mu.Lock()
-	from := s.fitted
-	s.fitted = to
+	from := s.effective
+	s.effective = to
 	s.mu.Unlock()
 	s.ring.Resize(to.journal)
 	s.files.Resize(to.segment, to.reserve)
@@ -108,8 +109,8 @@ func (s *Store) resize(im *image.Image, to sizes) {
 	}
 }
 
-// makeRoom prepares the store for a group of so many bytes, and waits until the budget admits it. The caller has the
-// role.
+// makeRoom prepares the store for a group of the given size, and waits until the budget admits it. The caller holds the
+// commit lock.
 func (s *Store) makeRoom(im *image.Image, bytes int64) error {
 	b := s.budget(im)
 	if b.limited {
@@ -124,7 +125,7 @@ func (s *Store) makeRoom(im *image.Image, bytes int64) error {
 	}
 	takes := 2 * bytes // in the journal and in segments
 	for before := b.used; b.excess() > 0; b = s.budget(im) {
-		if err := s.releasePlaced(); err != nil {
+		if err := s.releaseOutOfLine(); err != nil {
 			return err
 		}
 		s.needCheckpoint()
@@ -133,15 +134,15 @@ func (s *Store) makeRoom(im *image.Image, bytes int64) error {
 		}
 		select {
 		case <-s.limiter.progress:
-		case <-s.keeperEnded:
+		case <-s.maintainerDone:
 			return s.failure()
 		}
 	}
 	return nil
 }
 
-// announce wakes a writer that waits for room.
-func (l *limiter) announce() {
+// notifyProgress wakes a writer that waits for space.
+func (l *limiter) notifyProgress() {
 	select {
 	case l.progress <- struct{}{}:
 	default:

@@ -12,34 +12,34 @@ import (
 )
 
 const (
-	// batchOverhead is what a batch counts for besides its bytes.
+	// batchOverhead is the number of bytes that a batch is charged in addition to its frame.
 	batchOverhead = 256
-	// keepBuffer is how much memory a group keeps for the next one.
+	// keepBuffer is the largest buffer, in bytes, that a group keeps for reuse.
 	keepBuffer = 32 << 20
 )
 
-// group is the batches that are written and synced at once.
+// group is a set of batches that are written and synced together.
 type group struct {
-	id      uint64
-	buf     []byte // room for the header, then frames
-	rest    []byte // the same without the records that were placed
-	placed  int64  // bytes of these
-	large   int    // bytes of batches with large records
-	first   uint64 // number of the first batch
-	epoch   uint64
-	batches int // frames
-	dones   []func(error)
-	refused error // of the last of dones, which has no frame then
-	durable bool  // somebody waits for a sync
-	size    int   // what it counts for
-	keys    []string
-	ended   chan struct{} // closed when it is done, if somebody waits
+	id         uint64
+	buf        []byte // space for the header, then the frames
+	journalBuf []byte // like buf, with locations in place of the out-of-line records
+	outOfLine  int64  // bytes of the out-of-line records
+	large      int    // bytes of batches with large records
+	first      uint64 // number of the first batch
+	epoch      uint64
+	batches    int // number of frames
+	callbacks  []func(error)
+	refused    error // why the last batch was refused; it has a callback but no frame
+	durable    bool  // at least one batch needs a sync
+	size       int   // bytes charged to the buffer
+	keys       []string
+	ended      chan struct{} // closed when the group is done; nil if no goroutine waits
 }
 
 func (g *group) reset(id uint64) {
-	clear(g.dones)
+	clear(g.callbacks)
 	clear(g.keys)
-	*g = group{id: id, buf: g.buf, rest: g.rest, dones: g.dones[:0], keys: g.keys[:0]}
+	*g = group{id: id, buf: g.buf, journalBuf: g.journalBuf, callbacks: g.callbacks[:0], keys: g.keys[:0]}
 	if cap(g.buf) > keepBuffer {
 		g.buf = nil
 	}
@@ -62,38 +62,38 @@ func (s *Store) Submit(batch *storage.Batch, done func(error)) error {
 		return fmt.Errorf("%w: batch of epoch %d, the store is at %d", storage.ErrFenced, batch.Epoch, s.epoch)
 	case batch.Number != s.number+1:
 		return fmt.Errorf("%w: number %d after %d", storage.ErrMalformed, batch.Number, s.number)
-	case s.waiting > 0 && int64(s.waiting+size) > s.fitted.buffer:
+	case s.waiting > 0 && int64(s.waiting+size) > s.effective.buffer:
 		return storage.ErrBusy
 	}
-	s.take(batch, done, size, refusal)
+	s.enqueue(batch, done, size, refusal)
 	switch {
-	case s.role: // whoever has it sees that there is more
+	case s.commitLocked: // the holder of the commit lock will find the batch
 	case batch.Lend != nil:
 		batch.Lend(s.committing)
 	default:
-		s.wake()
+		s.wakeCommitter()
 	}
 	return nil
 }
 
-// commitHere commits what waits, unless somebody else is at it.
+// commitHere commits the open group on the calling goroutine, unless the commit lock is held.
 func (s *Store) commitHere() {
-	if s.seize() {
+	if s.tryLockCommit() {
 		s.commit()
-		s.giveBack()
+		s.unlockCommit()
 	}
 }
 
-// take puts a batch into the open group.
-func (s *Store) take(batch *storage.Batch, done func(error), size int, refusal error) {
+// enqueue adds a batch to the open group. The caller holds mu.
+func (s *Store) enqueue(batch *storage.Batch, done func(error), size int, refusal error) {
 	g := s.open
 	s.number++
 	s.waiting += size
 	s.gauge.allowance.Add(-int64(size))
 	g.size += size
-	g.dones = append(g.dones, done)
+	g.callbacks = append(g.callbacks, done)
 	if refusal == nil {
-		g.keys, refusal = s.front.admit(batch, g.keys)
+		g.keys, refusal = s.validator.admit(batch, g.keys)
 	}
 	if refusal != nil {
 		g.refused = refusal
@@ -109,16 +109,16 @@ func (s *Store) take(batch *storage.Batch, done func(error), size int, refusal e
 		g.buf = g.buf[:journal.HeaderSize]
 	}
 	before := len(g.buf)
-	if needed := before + size; needed > cap(g.buf) { // append would grow it in small steps, and copy it each time
+	if needed := before + size; needed > cap(g.buf) { // append would grow the buffer in small steps, each with a copy
 		g.buf = append(make([]byte, 0, grownBuffer(needed)), g.buf...)
 	}
 	g.buf = frame.Append(g.buf, batch)
-	s.weigh(g, batch, len(g.buf)-before)
+	s.countLarge(g, batch, len(g.buf)-before)
 	g.batches++
 	g.durable = g.durable || batch.Durability == storage.Durable
 }
 
-// grownBuffer returns the capacity for a buffer of so many bytes. One that can be kept does not grow beyond that.
+// grownBuffer returns the capacity for a buffer of needed bytes. A buffer that fits keepBuffer does not outgrow it.
 func grownBuffer(needed int) int {
 	if needed <= keepBuffer {
 		return min(2*needed, keepBuffer)
@@ -126,46 +126,46 @@ func grownBuffer(needed int) int {
 	return needed + needed/4
 }
 
-// wake tells the committer that there is work.
-func (s *Store) wake() {
+// wakeCommitter signals the committer that batches are waiting.
+func (s *Store) wakeCommitter() {
 	select {
-	case s.kick <- struct{}{}:
+	case s.commitWanted <- struct{}{}:
 	default:
 	}
 }
 
-// committer commits what nobody else commits, until the store rests.
+// committer commits the groups that no caller commits, until the workers stop.
 func (s *Store) committer(ctx context.Context) {
-	defer s.running.Done()
+	defer s.workers.Done()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.kick:
+		case <-s.commitWanted:
 		}
-		if !s.seize() {
-			continue // whoever has the role tells when there is more
+		if !s.tryLockCommit() {
+			continue // the holder wakes the committer if batches remain
 		}
 		for more := true; more; more = s.commit() > 0 {
 			s.serveSyncRequest()
 		}
-		s.giveBack()
+		s.unlockCommit()
 	}
 }
 
-// seize takes the role, if nobody has it.
-func (s *Store) seize() bool {
+// tryLockCommit takes the commit lock if it is free.
+func (s *Store) tryLockCommit() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.role {
+	if s.commitLocked {
 		return false
 	}
-	s.role = true
+	s.commitLocked = true
 	return true
 }
 
-// giveBack gives the role back, and leaves what is left to the committer.
-func (s *Store) giveBack() {
+// unlockCommit serves sync requests, releases the commit lock, and leaves the remaining batches to the committer.
+func (s *Store) unlockCommit() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.syncWanted != nil {
@@ -173,17 +173,17 @@ func (s *Store) giveBack() {
 		s.serveSyncRequest()
 		s.mu.Lock()
 	}
-	s.role = false
-	if len(s.open.dones) > 0 {
-		s.wake()
+	s.commitLocked = false
+	if len(s.open.callbacks) > 0 {
+		s.wakeCommitter()
 	}
 }
 
-// commit commits what has been gathered, and returns how many batches that was. The caller has the role.
+// commit commits the open group, and returns its number of batches. The caller holds the commit lock.
 func (s *Store) commit() int {
 	s.mu.Lock()
 	g := s.open
-	n := len(g.dones)
+	n := len(g.callbacks)
 	if n == 0 {
 		s.mu.Unlock()
 		return 0
@@ -196,7 +196,7 @@ func (s *Store) commit() int {
 	next.reset(g.id + 1)
 	s.open = next
 	s.current = g
-	err := s.broken
+	err := s.diskErr
 	s.mu.Unlock()
 	if err == nil && g.batches > 0 {
 		if err = s.persist(g); err != nil {
@@ -208,7 +208,7 @@ func (s *Store) commit() int {
 	return n
 }
 
-// persist makes a group what readers see, and durable if that is asked.
+// persist writes a group, syncs it if required, and makes it visible to readers.
 func (s *Store) persist(g *group) error {
 	im := s.image.Load()
 	if err := s.makeRoom(im, int64(len(g.buf))); err != nil {
@@ -216,28 +216,29 @@ func (s *Store) persist(g *group) error {
 	}
 	file := s.ring.Position().File
 	buf, err := s.write(im, g)
-	if err = errors.Join(err, s.landed()); err != nil {
+	if err = errors.Join(err, s.awaitExtents()); err != nil {
 		return err
 	}
 	last := image.Applied{Epoch: g.epoch, Number: g.first + uint64(g.batches) - 1}
 	if err := im.Apply(journal.Frames(buf), g.batches, last, s.ring.Position()); err != nil {
 		return err
 	}
-	behind := s.behind.Add(g.placed)
-	if s.ring.Position().File != file || im.Erasing() || behind >= s.fitted.journal {
+	outOfLineBytes := s.outOfLineBytes.Add(g.outOfLine)
+	if s.ring.Position().File != file || im.Erasing() || outOfLineBytes >= s.effective.journal {
 		s.needCheckpoint()
 	}
 	im.Throttle()
 	return nil
 }
 
-// write writes a group, and returns it as the journal has it. Records that are placed may still be on their way, unless the group is durable.
+// write writes a group, and returns it in the form that the journal holds. Unless the group is durable, its out-of-line
+// records may still be in flight.
 func (s *Store) write(im *image.Image, g *group) ([]byte, error) {
 	buf := &g.buf
-	if placed, err := s.place(im, g); err != nil {
+	if outOfLine, err := s.writeOutOfLine(im, g); err != nil {
 		return nil, err
-	} else if placed {
-		buf = &g.rest
+	} else if outOfLine {
+		buf = &g.journalBuf
 	}
 	var err error
 	if g.durable && s.always {
@@ -250,26 +251,26 @@ func (s *Store) write(im *image.Image, g *group) ([]byte, error) {
 
 func (s *Store) needCheckpoint() {
 	select {
-	case s.request <- struct{}{}:
+	case s.checkpointWanted <- struct{}{}:
 	default:
 	}
 }
 
-// finish tells everybody what became of a group. Before the first one hears of it, its bytes
-// count no more, and the store has stopped if it failed.
+// finish calls the callbacks of a group. Before the first call, the group's bytes are released from the buffer, and the
+// store has stopped if the group failed.
 func (s *Store) finish(g *group, err error) {
 	s.mu.Lock()
 	s.waiting -= g.size
-	s.front.settle(g.keys)
+	s.validator.release(g.keys)
 	s.mu.Unlock()
-	verdict := err
-	for i, done := range g.dones {
+	result := err
+	for i, done := range g.callbacks {
 		if i == g.batches && err == nil {
-			verdict = g.refused
+			result = g.refused
 		}
-		done(verdict)
-		if verdict != nil {
-			verdict = stoppedBy(verdict)
+		done(result)
+		if result != nil {
+			result = stoppedBy(result)
 		}
 	}
 	s.mu.Lock()
@@ -285,26 +286,26 @@ func (s *Store) finish(g *group, err error) {
 	s.mu.Unlock()
 }
 
-// settle waits until every batch taken before the call is done. It commits itself if nobody does.
-func (s *Store) settle(ctx context.Context) error {
+// drain waits until every batch accepted before the call is done. It commits them itself if the commit lock is free.
+func (s *Store) drain(ctx context.Context) error {
 	s.mu.Lock()
-	goal := s.goal()
+	target := s.lastGroupID()
 	s.mu.Unlock()
 	for {
 		s.mu.Lock()
-		if s.finished >= goal {
+		if s.finished >= target {
 			s.mu.Unlock()
 			return nil
 		}
-		if !s.role {
-			s.role = true
+		if !s.commitLocked {
+			s.commitLocked = true
 			s.mu.Unlock()
 			s.commit()
-			s.giveBack()
+			s.unlockCommit()
 			continue
 		}
 		ended := s.open.wait()
-		if s.current != nil && s.current.id >= goal {
+		if s.current != nil && s.current.id >= target {
 			ended = s.current.wait()
 		}
 		s.mu.Unlock()
@@ -316,15 +317,15 @@ func (s *Store) settle(ctx context.Context) error {
 	}
 }
 
-// goal is the identity of the last group with something in it. It is called with mu locked.
-func (s *Store) goal() uint64 {
-	if len(s.open.dones) > 0 {
+// lastGroupID returns the ID of the last group that has batches. The caller holds mu.
+func (s *Store) lastGroupID() uint64 {
+	if len(s.open.callbacks) > 0 {
 		return s.open.id
 	}
 	return s.open.id - 1
 }
 
-// wait is closed when the group is done. It is called with the store's mu locked.
+// wait returns a channel that is closed when the group is done. The caller holds the store's mu.
 func (g *group) wait() <-chan struct{} {
 	if g.ended == nil {
 		g.ended = make(chan struct{})

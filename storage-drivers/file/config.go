@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// What the options sync and compression can be.
+// The values of the options sync and compression.
 const (
 	syncAlways   = "always"
 	syncInterval = "interval"
@@ -19,8 +19,9 @@ var (
 	dirOption = option.Text("dir").Required().
 			Doc("Directory of the store; created if it is missing.")
 	syncOption = option.Text("sync").Default(syncAlways).
-			Doc("always: what is acknowledged survives a loss of power. interval: it survives the end of the process; the last interval may be lost with the power.").
-			Check(either("sync", syncAlways, syncInterval))
+			Doc("always: what is acknowledged survives a loss of power. " +
+			"interval: it survives the end of the process; the last interval may be lost with the power.").
+		Check(either("sync", syncAlways, syncInterval))
 	intervalOption = option.Duration("sync_interval").Default(time.Second).
 			Doc("Time between syncs; with sync: interval only.").
 			Check(func(n *option.Node, d time.Duration) {
@@ -38,8 +39,9 @@ var (
 			Doc("Most bytes of spare segment files, which are kept for reuse while writing is heavy.").
 			Check(within("reserve", 0, 1<<50))
 	compressionOption = option.Text("compression").Default(compressionNone).
-				Doc("s2: complete segments of all logs are compressed. none: only those of logs that ask for it, as streams with compression do.").
-				Check(either("compression", compressionNone, compressionS2))
+				Doc("s2: complete segments of all logs are compressed. " +
+			"none: only those of logs that ask for it, as streams with compression do.").
+		Check(either("compression", compressionNone, compressionS2))
 	bufferOption = option.Size("buffer").Default(64 << 20).
 			Doc("Bytes of batches in memory that wait for the disk; above it a publisher has to wait.").
 			Check(within("buffer", 64<<10, 4<<30))
@@ -47,7 +49,8 @@ var (
 			Doc("Most idle segment files that stay open.").
 			Check(within("max_open_files", 1, 1<<20))
 
-	table = option.NewTable(dirOption, syncOption, intervalOption, journalOption, segmentOption, reserveOption, compressionOption, bufferOption, openOption)
+	table = option.NewTable(dirOption, syncOption, intervalOption, journalOption, segmentOption, reserveOption,
+		compressionOption, bufferOption, openOption)
 )
 
 func either(name, one, other string) func(*option.Node, string) {
@@ -66,7 +69,7 @@ func within(name string, least, most int64) func(*option.Node, int64) {
 	}
 }
 
-// config is the settings of one store.
+// config holds the settings of one store.
 type config struct {
 	always   bool
 	compress bool
@@ -78,25 +81,25 @@ type config struct {
 	maxOpen  int
 }
 
-// leastFitted is how small a file becomes for the sake of a small file system, in bytes.
-const leastFitted = 64 << 10
+// minScaledSize is the smallest size, in bytes, to which a small file system lowers a default.
+const minScaledSize = 64 << 10
 
-// configure reads settings for a file system of so many bytes, 0 if that is not known. Sizes that are not given are a small part of it
-// at most: else journal and reserve alone would fill it.
+// configure reads the settings for a file system of capacity bytes, 0 if unknown. Default sizes are limited to a
+// fraction of it, because the journal and the spare files alone would otherwise fill it.
 func configure(settings *option.Settings, capacity int64) config {
-	fitted := func(name string, part int64) int64 {
+	scaled := func(name string, part int64) int64 {
 		if capacity == 0 || settings.Has(name) {
 			return settings.Int(name)
 		}
-		return min(settings.Int(name), max(capacity/part/leastFitted, 1)*leastFitted)
+		return min(settings.Int(name), max(capacity/part/minScaledSize, 1)*minScaledSize)
 	}
 	return config{
 		always:   syncOption.Get(settings) == syncAlways,
 		compress: compressionOption.Get(settings) == compressionS2,
 		interval: intervalOption.Get(settings),
-		journal:  fitted("journal_size", 64),
-		segment:  fitted("segment_size", 64),
-		reserve:  fitted("reserve", 16),
+		journal:  scaled("journal_size", 64),
+		segment:  scaled("segment_size", 64),
+		reserve:  scaled("reserve", 16),
 		buffer:   int(bufferOption.Get(settings)),
 		maxOpen:  int(openOption.Get(settings)),
 	}

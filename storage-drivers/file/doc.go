@@ -1,17 +1,18 @@
-// Package file is the storage driver that keeps a store in files of a directory.
+// Package file is the storage driver that keeps a store in the files of a directory.
 //
-// What is submitted goes into groups, and each group with one write and one sync into the journal (package journal); then
-// it is applied to the image in memory (package image), which readers see, and done. Large rows of records
-// go into their segment at once, and the journal tells where they are. Behind that, off
-// the way of who waits, the image writes the records into segments, a file per log and stretch (package segment), and
-// checkpoints (package checkpoint) say how far the segments stand for the journal, whose files are then
-// written again. README.md tells the format byte by byte.
+// Submitted batches are collected into groups. Each group is committed to the write-ahead journal with one write and
+// one sync (package journal), applied to the in-memory image that readers see (package image), and then acknowledged.
+// Large appends are stored out of line: their records go straight to a segment, and the journal holds only their
+// location.
 //
-// The keeper goroutine makes the checkpoints and gives space back: it compacts segments, removes spare files and shrinks
-// the journal. Under a size limit, writers wait for it; see budget.go.
+// In the background, the image writes the other records to segment files, each of which holds a range of one log
+// (package segment). A checkpoint (package checkpoint) records up to which journal position the segments are complete,
+// so that the journal files before it can be reused. README.md specifies the format.
 //
-// After any error of the disk nothing is acknowledged any more, and reads go on from the image. Reopen does
-// what an opening does: it takes the last checkpoint and what the journal holds after it up to
-// the last group that was done, and begins a new epoch with a checkpoint of its own, so that nothing an
-// earlier epoch may have left in the journal is ever looked at again.
+// The maintainer goroutine writes the checkpoints and reclaims space: it compacts segments, removes spare files and
+// shrinks the journal. Under a size limit, writers wait for it; see budget.go.
+//
+// After any disk error the store acknowledges nothing more, and serves reads from the image. Reopen recovers as Open
+// does: it loads the last checkpoint and replays the journal up to the last completed group. It then begins a new epoch
+// with its own checkpoint, so that nothing an earlier epoch left in the journal is read again.
 package file

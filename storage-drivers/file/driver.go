@@ -15,15 +15,15 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-// Driver makes stores in directories.
+// Driver opens stores in directories.
 type Driver struct {
-	// Disk is where the files of a store are. If it is nil, the directory that the settings name.
+	// Disk holds the files of the store. If it is nil, the directory in the settings is used.
 	Disk disk.Disk
-	// Space tells how large Disk is and how much of it is free. If it is nil, that is not known.
+	// Space returns the capacity and the free space of Disk in bytes. If it is nil, both are unknown.
 	Space func() (capacity, free int64)
 }
 
-// limits are what the format and the memory for a batch allow.
+// limits follow from the format and from the memory that a batch may take.
 var limits = storage.Limits{
 	Batch:   256 << 20,
 	Ops:     1 << 20,
@@ -32,7 +32,7 @@ var limits = storage.Limits{
 	Label:   64 << 10,
 }
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options, capabilities and limits.
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "file",
@@ -43,35 +43,37 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// Open opens the store of a directory, or makes one.
-func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
-	place, space := d.Disk, d.Space
+// Open opens the store in a directory, or creates one.
+func (d Driver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
+	medium, space := d.Disk, d.Space
 	if space == nil {
 		space = func() (capacity, free int64) { return 0, 0 }
 	}
-	if place == nil {
-		if dir := dirOption.Get(settings); storage.ExistingRequired(ctx) && vacant(dir) {
+	if medium == nil {
+		if dir := dirOption.Get(settings); storage.ExistingRequired(ctx) && lacksStore(dir) {
 			return nil, storage.Opening{}, fmt.Errorf("%w in %s", storage.ErrNoStore, dir)
 		}
 		directory, err := disk.At(dirOption.Get(settings))
 		if err != nil {
 			return nil, storage.Opening{}, err
 		}
-		place = directory
+		medium = directory
 		space = directory.Space
 	}
-	if err := refuseForeign(place); err != nil {
+	if err := refuseForeign(medium); err != nil {
 		return nil, storage.Opening{}, err
 	}
-	unlock, err := place.Lock(lockName)
+	unlock, err := medium.Lock(lockName)
 	if errors.Is(err, disk.ErrLocked) {
-		return nil, storage.Opening{}, fmt.Errorf("%w: %s", storage.ErrLocked, place.Place(""))
+		return nil, storage.Opening{}, fmt.Errorf("%w: %s", storage.ErrLocked, medium.Place(""))
 	}
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
 	capacity, _ := space()
-	s := newStore(ctx, configure(settings, capacity), place, h.Log())
+	s := newStore(ctx, configure(settings, capacity), medium, h.Log())
 	s.gauge.space = space
 	initial := s.budget(nil)
 	opening, err := s.start(ctx)
@@ -86,8 +88,8 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, h host.Host
 	return s, opening, nil
 }
 
-// vacant reports whether a directory lacks both folders that every store has.
-func vacant(dir string) bool {
+// lacksStore reports whether a directory has neither of the two folders that every store has.
+func lacksStore(dir string) bool {
 	_, journal := os.Stat(filepath.Join(dir, journalDir))
 	_, segments := os.Stat(filepath.Join(dir, segmentsDir))
 	return errors.Is(journal, fs.ErrNotExist) && errors.Is(segments, fs.ErrNotExist)

@@ -42,7 +42,7 @@ func refuseForeign(d disk.Disk) error {
 	return nil
 }
 
-// has tells whether a directory, if it is one, has an entry.
+// has reports whether dir is a directory with an entry of that name and kind.
 func has(d disk.Disk, dir, name string, isDir bool) bool {
 	entries, err := d.List(dir)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// start opens the directory, or makes a store in it.
+// start opens the store in the directory, or creates one.
 func (s *Store) start(ctx context.Context) (storage.Opening, error) {
 	s.slots = checkpoint.In(s.disk)
 	_, _, err := s.slots.Read()
@@ -30,13 +30,13 @@ func (s *Store) start(ctx context.Context) (storage.Opening, error) {
 		return storage.Opening{}, diskError(err)
 	}
 	opening, err := s.begin(found)
-	s.use(found.image, opening.Epoch, err)
+	s.activate(found.image, opening.Epoch, err)
 	opening.Unwritable = err
 	return opening, nil
 }
 
-// create makes the first checkpoint of a store, if the directory is new, or if that was not finished the
-// last time. cause says why there is none.
+// create writes the first checkpoint of a store, if the directory is new or its creation was interrupted. cause says
+// why no checkpoint was found.
 func (s *Store) create(cause error) error {
 	for _, dir := range []string{journalDir, segmentsDir} {
 		if err := s.disk.MakeDir(dir); err != nil {
@@ -68,7 +68,7 @@ func (s *Store) create(cause error) error {
 
 func closedMark(m *image.Mark) { m.Closed = true }
 
-// unused tells whether nothing was ever stored here.
+// unused reports whether nothing was ever stored in the directory.
 func (s *Store) unused() (bool, error) {
 	segments, err := s.disk.List(segmentsDir)
 	if err != nil || len(segments) > 0 {
@@ -91,23 +91,23 @@ func (s *Store) clear(dir string) error {
 	return nil
 }
 
-// recovery is what was found in a directory.
+// recovery is the result of reading a directory.
 type recovery struct {
 	image      *image.Image
 	damage     []storage.Damage
 	unwritable error
-	journal    []uint64 // the files that were replayed
+	journal    []uint64 // IDs of the journal files that were replayed
 }
 
-// tornError: a group is in the journal, but records of it that had been placed are not there, and nothing says that it was durable.
+// tornError reports a journal group whose out-of-line records are missing, and which is not known to have been durable.
 type tornError struct{ group uint64 }
 
 func (e *tornError) Error() string {
 	return fmt.Sprintf("journal group %d is incomplete", e.group)
 }
 
-// recover makes the image from the last checkpoint and the journal after it, up to a group. With fresh, no
-// segment is added to that somebody may be reading.
+// recover builds the image from the last checkpoint and the journal, up to the group numbered limit. With fresh, the
+// loaded segments are sealed, because readers of the previous image may still use them.
 func (s *Store) recover(ctx context.Context, limit uint64, fresh bool) (*recovery, error) {
 	r, err := s.recoverTo(ctx, limit, fresh)
 	var torn *tornError
@@ -119,17 +119,17 @@ func (s *Store) recover(ctx context.Context, limit uint64, fresh bool) (*recover
 	if err != nil {
 		return nil, err
 	}
-	return r, r.forgo(s)
+	return r, r.cutSkipped(s)
 }
 
-// forgo tells the logs what they lose with all groups that were not replayed.
-func (r *recovery) forgo(s *Store) error {
-	var lost losses
-	note := func(g *journal.Group) error {
-		lost.note(g.Frames)
+// cutSkipped marks the logs that lose records with the groups that were not replayed.
+func (r *recovery) cutSkipped(s *Store) error {
+	var lost lostBytes
+	count := func(g *journal.Group) error {
+		lost.add(g.Frames)
 		return nil
 	}
-	end, err := journal.Replay(s.disk, journalDir, s.id, r.image.Mark().Position, math.MaxUint64, note, lost.note)
+	end, err := journal.Replay(s.disk, journalDir, s.id, r.image.Mark().Position, math.MaxUint64, count, lost.add)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (r *recovery) forgo(s *Store) error {
 	return nil
 }
 
-// recoverTo is recover, or fails with a tornError.
+// recoverTo is one attempt of recover. It may fail with a tornError.
 func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recovery, error) {
 	latest, wrong, err := s.slots.Read()
 	if err != nil {
@@ -146,7 +146,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 	}
 	s.id = latest.Store
 	s.serial = latest.Serial
-	sizes := s.fitted
+	sizes := s.effective
 	if s.files == nil {
 		s.files, err = segment.OpenFiles(s.disk, segmentsDir, s.maxOpen, sizes.reserve, sizes.segment)
 		if err != nil {
@@ -163,7 +163,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 	}
 	r := &recovery{image: im}
 	mark := im.Mark()
-	for _, err := range wrong { // as a loss of power while they are written leaves it
+	for _, err := range wrong { // a power loss during a checkpoint also causes this
 		s.log.Warn("One copy of the checkpoint is damaged; using the other", "error", err)
 	}
 	if !mark.Closed {
@@ -171,33 +171,34 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 			return nil, err
 		}
 	}
-	if err := r.compare(s, mark.Epoch); err != nil {
+	if err := r.detectStaleCheckpoint(s, mark.Epoch); err != nil {
 		return nil, err
 	}
 	r.damage = append(r.damage, im.Damage()...)
 	return r, nil
 }
 
-// compare looks in the journal for an epoch later than that of the checkpoint. An epoch is written down in both copies of the
-// checkpoint before it has a group, so neither of those that were found is the last one.
-func (r *recovery) compare(s *Store, epoch uint64) error {
+// detectStaleCheckpoint looks in the journal for a later epoch than the checkpoint's. An epoch is recorded in both
+// copies of the checkpoint before its first group is written, so in that case neither copy is the latest one.
+func (r *recovery) detectStaleCheckpoint(s *Store, epoch uint64) error {
 	last, err := journal.LastEpoch(s.disk, journalDir, s.id)
 	if err != nil || last <= epoch {
 		return err
 	}
 	r.damage = append(r.damage, storage.Damage{
 		Where: s.disk.Place(""), Acknowledged: true,
-		Why: fmt.Sprintf("the checkpoint is an older copy: it is of epoch %d, and the journal of epoch %d", epoch, last),
+		Why: fmt.Sprintf("the checkpoint is an older copy: it is of epoch %d, and the journal of epoch %d",
+			epoch, last),
 	})
-	losses{}.cut(r.image, &journal.End{Acknowledged: true})
+	lostBytes{}.cut(r.image, &journal.End{Acknowledged: true})
 	r.image.Begin(last, r.image.Mark().Position)
 	return nil
 }
 
-// replay applies the journal.
+// replay applies the journal to the image.
 func (r *recovery) replay(ctx context.Context, s *Store, mark image.Mark, limit uint64) error {
-	var lost losses
-	var doubtful []uint64 // groups of which records are not where they had been placed
+	var lost lostBytes
+	var incomplete []uint64 // groups with missing out-of-line records
 	defer r.writeBehind(s.files)()
 	apply := func(g *journal.Group) error {
 		last := image.Applied{Epoch: mark.Epoch, Number: g.First + uint64(g.Batches) - 1}
@@ -205,21 +206,21 @@ func (r *recovery) replay(ctx context.Context, s *Store, mark image.Mark, limit 
 			return fmt.Errorf("journal, group %d: %w", g.Number, err)
 		}
 		if r.image.Doubtful() {
-			doubtful = append(doubtful, g.Number)
+			incomplete = append(incomplete, g.Number)
 		}
 		r.image.Throttle()
 		return ctx.Err()
 	}
-	end, err := journal.Replay(s.disk, journalDir, s.id, mark.Position, limit, apply, lost.note)
+	end, err := journal.Replay(s.disk, journalDir, s.id, mark.Position, limit, apply, lost.add)
 	if err != nil {
 		return err
 	}
-	for _, group := range doubtful {
+	for _, group := range incomplete {
 		if group > end.Durable {
 			return &tornError{group}
 		}
 	}
-	r.journal = append(end.Files, end.At.File) // a replay would go there even if it is empty
+	r.journal = append(end.Files, end.At.File) // a replay enters the last file even if it is empty
 	if end.Why == "" {
 		return nil
 	}
@@ -227,20 +228,22 @@ func (r *recovery) replay(ctx context.Context, s *Store, mark image.Mark, limit 
 		"bytes", end.Bytes, "acknowledged", end.Acknowledged)
 	lost.cut(r.image, &end)
 	if end.Acknowledged {
-		r.damage = append(r.damage, storage.Damage{Where: end.Where, Why: end.Why, Bytes: uint64(end.Bytes), Acknowledged: true})
+		r.damage = append(r.damage, storage.Damage{
+			Where: end.Where, Why: end.Why, Bytes: uint64(end.Bytes), Acknowledged: true,
+		})
 	}
 	return nil
 }
 
-// writeBehind lets the image write what the journal brings, and the files sync it, until rest is called.
-func (r *recovery) writeBehind(files *segment.Files) (rest func()) {
+// writeBehind writes and syncs segments in the background during a replay, until the returned function is called.
+func (r *recovery) writeBehind(files *segment.Files) (stop func()) {
 	var working sync.WaitGroup
 	var written, synced error
-	stop := make(chan struct{})
+	stopped := make(chan struct{})
 	working.Go(func() { r.image.WriteBehind(func(err error) { written = err }) })
-	working.Go(func() { files.SyncBehind(stop, func(err error) { synced = err }) })
+	working.Go(func() { files.SyncBehind(stopped, func(err error) { synced = err }) })
 	return func() {
-		close(stop)
+		close(stopped)
 		r.image.Stop()
 		working.Wait()
 		r.image.Resume()
@@ -248,7 +251,7 @@ func (r *recovery) writeBehind(files *segment.Files) (rest func()) {
 	}
 }
 
-// begin starts a new epoch on what was found. With an error the store can be read only, if it uses the image.
+// begin starts a new epoch on the recovered image. After an error the image can only be read.
 func (s *Store) begin(found *recovery) (storage.Opening, error) {
 	im := found.image
 	mark := im.Mark()
@@ -259,18 +262,18 @@ func (s *Store) begin(found *recovery) (storage.Opening, error) {
 	return opening, diskError(s.beginEpoch(im, mark, found.journal))
 }
 
-// beginEpoch writes down that a new epoch begins at a new place of the journal, in none of the files that are needed
-// until then, such as those that were replayed.
+// beginEpoch writes a checkpoint that begins a new epoch at a new journal position. That position is in none of the
+// files that are needed until then, such as the replayed ones.
 func (s *Store) beginEpoch(im *image.Image, mark image.Mark, replayed []uint64) error {
 	if err := s.slots.Secure(); err != nil {
 		return err
 	}
 	if s.ring == nil {
-		ring, err := journal.Open(s.disk, journalDir, s.id, s.fitted.journal)
+		ring, err := journal.Open(s.disk, journalDir, s.id, s.effective.journal)
 		if err != nil {
 			return err
 		}
-		ring.Elsewhere = s.settlePlaced
+		ring.Elsewhere = s.syncOutOfLine
 		ring.Unhurried = !s.always
 		s.ring = ring
 	}
@@ -279,60 +282,60 @@ func (s *Store) beginEpoch(im *image.Image, mark image.Mark, replayed []uint64) 
 		return err
 	}
 	im.Begin(mark.Epoch+1, at)
-	if err := s.save(im, nil); err != nil {
+	if err := s.writeCheckpoint(im, nil); err != nil {
 		return err
 	}
 	return s.files.Retain(im.Files())
 }
 
-// use makes an image the one that is read, and begins to take batches if there is no error.
-func (s *Store) use(im *image.Image, epoch uint64, err error) {
+// activate makes an image the one that readers see, and starts to accept batches if err is nil.
+func (s *Store) activate(im *image.Image, epoch uint64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.image.Store(im)
-	s.front = newFront(im)
+	s.validator = newValidator(im)
 	s.epoch = epoch
 	s.number = 0
-	s.broken = err
+	s.diskErr = err
 	s.stopped = stoppedBy(err)
 	if err == nil {
 		s.synced = s.finished
-		s.work(im)
+		s.startWorkers(im)
 	}
 }
 
-// errReopening: a running store is being reopened.
+// errReopening is why a running store stops during Reopen.
 var errReopening = errors.New("it is being reopened")
 
 // Reopen implements [storage.Store].
 func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	s.pause(true)
 	defer s.pause(false)
-	if err := s.settle(ctx); err != nil {
+	if err := s.drain(ctx); err != nil {
 		return storage.Opening{}, err
 	}
-	s.rest()
+	s.stopWorkers()
 	if err := s.checkOwner(); err != nil {
 		return storage.Opening{}, err
 	}
 	lost := s.files.Lost()
 	s.mu.Lock()
-	if s.broken == nil {
-		s.broken = lost
+	if s.diskErr == nil {
+		s.diskErr = lost
 	}
 	if s.stopped == nil {
 		s.stopped = stoppedBy(errReopening)
 	}
-	broken := s.broken
+	diskErr := s.diskErr
 	s.mu.Unlock()
 	found := &recovery{image: s.image.Load()}
-	if broken == nil {
+	if diskErr == nil {
 		found.image.Resume()
 	} else {
-		if errors.Is(broken, storage.ErrFull) {
+		if errors.Is(diskErr, storage.ErrFull) {
 			s.files.Shrink()
 		}
-		undo := s.files.Try() // else attempts that fail would eat up what room is made for them
+		undo := s.files.Try() // otherwise failed attempts would use up the space that is freed for them
 		defer undo()
 		var err error
 		limit := found.image.Mark().Position.Number - 1
@@ -345,11 +348,11 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.broken = err
+		s.diskErr = err
 		s.stopped = stoppedBy(err)
 		return storage.Opening{}, err
 	}
-	s.use(found.image, opening.Epoch, nil)
+	s.activate(found.image, opening.Epoch, nil)
 	return opening, nil
 }
 
@@ -360,11 +363,11 @@ func (s *Store) checkOwner() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil && (latest.Store != s.id || latest.Serial > max(s.serial, s.newest)) {
-		s.broken = fmt.Errorf("%w: %s", storage.ErrFenced, s.disk.Place(""))
-		s.stopped = stoppedBy(s.broken)
+		s.diskErr = fmt.Errorf("%w: %s", storage.ErrFenced, s.disk.Place(""))
+		s.stopped = stoppedBy(s.diskErr)
 	}
-	if errors.Is(s.broken, storage.ErrFenced) {
-		return s.broken
+	if errors.Is(s.diskErr, storage.ErrFenced) {
+		return s.diskErr
 	}
 	return nil
 }

@@ -27,8 +27,9 @@ const (
 
 // Store is one open directory.
 //
-// Whoever has the role commits: writes the journal, applies, and calls back. One goroutine at a time has it: a caller of
-// Sync who finds it free, or the committer. Only the holder touches the ring's writing side.
+// The holder of the commit lock writes the journal, applies groups to the image and calls the callbacks. It is the
+// committer goroutine, or a caller that finds the lock free. Only the holder uses the ring's writing methods. The lock
+// is the flag commitLocked, and is never waited for.
 type Store struct {
 	config
 	disk   disk.Disk
@@ -39,61 +40,61 @@ type Store struct {
 	limiter    limiter
 	thresholds tuning.Thresholds
 
-	id      [16]byte
-	slots   *checkpoint.Slots
-	files   *segment.Files
-	ring    *journal.Ring
-	serial  uint64 // of the last checkpoint; of the keeper, or of whoever opens
-	newest  uint64 // the highest serial that this store has tried to write; the same owner
-	image   atomic.Pointer[image.Image]
-	placing *segment.Rows   // placed records on their way; of whoever has the role
-	loose   []*segment.File // with placed records that are not durable; of whoever has the role
-	behind  atomic.Int64    // bytes of the placed records that came after the last checkpoint
+	id             [16]byte
+	slots          *checkpoint.Slots
+	files          *segment.Files
+	ring           *journal.Ring
+	serial         uint64 // of the last checkpoint; owned by the maintainer, or by Open and Reopen
+	newest         uint64 // the highest serial that this store has tried to write; same owner
+	image          atomic.Pointer[image.Image]
+	extents        *segment.Rows   // out-of-line writes in flight; guarded by the commit lock
+	unsyncedFiles  []*segment.File // with unsynced out-of-line records; guarded by the commit lock
+	outOfLineBytes atomic.Int64    // written since the last checkpoint
 
-	committing func() // commitHere, for those who lend their goroutine
+	committing func() // commitHere, for callers that lend their goroutine
 
-	kick    chan struct{} // to the committer: there is work
-	request chan struct{} // to the keeper: make a checkpoint
-	halt    func()        // ends the goroutines; nil if there are none
-	running sync.WaitGroup
+	commitWanted     chan struct{} // wakes the committer
+	checkpointWanted chan struct{} // asks the maintainer for a checkpoint
+	cancelWorkers    func()        // nil if no workers run
+	workers          sync.WaitGroup
 
-	keeperEnded    chan struct{} // closed when the keeper of this epoch has ended
-	rotationWanted atomic.Bool   // whoever has the role is to rotate the journal
-	rotated        atomic.Bool   // that was done, and no checkpoint has followed
+	maintainerDone chan struct{} // closed when the maintainer of this epoch has ended
+	rotationWanted atomic.Bool   // asks the holder of the commit lock to rotate the journal
+	rotated        atomic.Bool   // the journal was rotated, and no checkpoint has followed
 
-	mu       sync.Mutex
-	fitted   sizes // changed only by the holder of the role, who may read it without mu
-	front    *front
-	open     *group // what is being gathered
-	current  *group // what is being committed; of whoever has the role, nil otherwise
-	spare    *group
-	role     bool
-	epoch    uint64
-	number   uint64 // of the last batch taken
-	waiting  int    // bytes of the batches taken and not done
-	finished uint64 // identity of the last group that is done
-	synced   uint64 // identity of the last group that is as durable as the class says
-	stopped  error  // why nothing is taken
-	broken   error  // the disk failed: nothing is written before Reopen
-	paused   bool
-	closing  bool
+	mu           sync.Mutex
+	effective    sizes // changed only under the commit lock, whose holder may read it without mu
+	validator    *validator
+	open         *group // collects the submitted batches
+	current      *group // being committed by the holder of the commit lock, or nil
+	spare        *group
+	commitLocked bool
+	epoch        uint64
+	number       uint64 // of the last accepted batch
+	waiting      int    // bytes of the batches that are accepted and not done
+	finished     uint64 // ID of the last group that is done
+	synced       uint64 // ID of the last group that is as durable as the store's class promises
+	stopped      error  // why batches are refused
+	diskErr      error  // the disk failed; nothing is written before Reopen
+	paused       bool
+	closing      bool
 
-	syncWanted *syncRequest // for the holder of the role; nil if there is none
+	syncWanted *syncRequest // for the holder of the commit lock; nil if there is none
 }
 
 func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Store {
 	s := &Store{
 		config: c, disk: d, log: log,
-		kick: make(chan struct{}, 1), request: make(chan struct{}, 1),
+		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
 		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx),
 		limiter: limiter{limit: storelimit.From(ctx), progress: make(chan struct{}, 1)},
 	}
-	s.fitted = s.budget(nil).sizes
+	s.effective = s.budget(nil).sizes
 	s.committing = s.commitHere
 	return s
 }
 
-// stoppedBy is what Submit answers after a cause.
+// stoppedBy returns the error with which Submit refuses batches after cause.
 func stoppedBy(cause error) error {
 	if cause == nil || errors.Is(cause, storage.ErrStopped) {
 		return cause
@@ -104,26 +105,26 @@ func stoppedBy(cause error) error {
 // fail stops the store after an error of the disk.
 func (s *Store) fail(err error) {
 	s.mu.Lock()
-	if s.broken == nil {
-		s.broken = diskError(err)
+	if s.diskErr == nil {
+		s.diskErr = diskError(err)
 		s.log.Error("Storage stopped after a disk error", "store", s.disk.Place(""), "error", err)
 	}
 	if s.stopped == nil {
-		s.stopped = stoppedBy(s.broken)
+		s.stopped = stoppedBy(s.diskErr)
 	}
 	s.mu.Unlock()
 	s.ring.Fail(err)
 	s.image.Load().Stop()
 }
 
-// failure is the disk error that has stopped the store, or nil.
+// failure returns the disk error that has stopped the store, or nil.
 func (s *Store) failure() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.broken
+	return s.diskErr
 }
 
-// diskError gives an error of the disk its meaning.
+// diskError wraps the error of a full disk in storage.ErrFull.
 func diskError(err error) error {
 	if disk.Full(err) && !errors.Is(err, storage.ErrFull) {
 		return fmt.Errorf("%w: %w", storage.ErrFull, err)
@@ -136,11 +137,12 @@ func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return s.look(func(im *image.Image) error { return im.Read(q, f) })
+	return s.readImage(func(im *image.Image) error { return im.Read(q, f) })
 }
 
-// look reads the image, and once more if another one has taken its place meanwhile: files that were gone or overwritten then are no damage.
-func (s *Store) look(read func(*image.Image) error) error {
+// readImage calls read, and repeats it if the image was replaced meanwhile: files that were removed or overwritten then
+// are not damage.
+func (s *Store) readImage(read func(*image.Image) error) error {
 	for {
 		im := s.image.Load()
 		if err := read(im); s.image.Load() == im {
@@ -161,14 +163,14 @@ func (s *Store) Documents(_ context.Context, from, to []byte, n int) ([]storage.
 
 // Check implements [storage.Store].
 func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (slice storage.CheckSlice, err error) {
-	err = s.look(func(im *image.Image) error {
+	err = s.readImage(func(im *image.Image) error {
 		slice, err = im.Check(ctx, cursor, budget)
 		return err
 	})
 	return slice, err
 }
 
-// class is what a durable batch survives.
+// class returns what a durable batch survives.
 func (s *Store) class() storage.Class {
 	if s.always {
 		return storage.SurvivesPower
@@ -176,23 +178,23 @@ func (s *Store) class() storage.Class {
 	return storage.SurvivesProcess
 }
 
-// Close implements [storage.Store]. It takes as long as the disk takes: a context that ends does not cut it short, as what was
-// taken would be left undone.
+// Close implements [storage.Store]. It ignores the end of ctx and waits for the disk, because accepted batches would
+// otherwise be left undone.
 func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.mu.Lock()
 	s.closing = true
 	s.mu.Unlock()
-	err := s.settle(context.WithoutCancel(ctx))
-	s.rest()
+	err := s.drain(context.WithoutCancel(ctx))
+	s.stopWorkers()
 	s.mu.Lock()
-	broken, loose := s.broken, s.synced < s.finished
+	diskErr, unsynced := s.diskErr, s.synced < s.finished
 	s.mu.Unlock()
 	switch {
 	case err != nil:
-	case broken == nil:
-		err = diskError(s.saveClosed(s.image.Load()))
-	case loose:
-		err = fmt.Errorf("deferred batches may be lost: %w", broken)
+	case diskErr == nil:
+		err = diskError(s.writeFinalCheckpoint(s.image.Load()))
+	case unsynced:
+		err = fmt.Errorf("deferred batches may be lost: %w", diskErr)
 	}
 	state := s.image.Load().State()
 	return state, errors.Join(err, s.release(), s.unlock())

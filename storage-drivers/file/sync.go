@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// syncRequest asks the holder of the role to sync the journal between two groups. Waiting for the role instead could
-// take forever, because the committer keeps it for as long as batches arrive.
+// syncRequest asks the holder of the commit lock to sync the journal between two groups. Waiting for the lock instead
+// could take forever, because the committer keeps it for as long as batches arrive.
 type syncRequest struct {
 	done chan struct{}
 	err  error // valid once done is closed
@@ -16,13 +16,13 @@ type syncRequest struct {
 // Sync implements [storage.Store].
 func (s *Store) Sync(ctx context.Context) error {
 	s.mu.Lock()
-	goal := s.goal()
+	target := s.lastGroupID()
 	s.mu.Unlock()
-	if err := s.settle(ctx); err != nil {
+	if err := s.drain(ctx); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	stopped, synced := s.stopped, s.synced >= goal
+	stopped, synced := s.stopped, s.synced >= target
 	s.mu.Unlock()
 	if stopped != nil || synced {
 		return stopped
@@ -30,7 +30,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	return s.syncNow(ctx)
 }
 
-// syncNow syncs the journal, or has the holder of the role do it.
+// syncNow syncs the journal, or has the holder of the commit lock do it.
 func (s *Store) syncNow(ctx context.Context) error {
 	s.mu.Lock()
 	if s.syncWanted == nil {
@@ -38,8 +38,8 @@ func (s *Store) syncNow(ctx context.Context) error {
 	}
 	request := s.syncWanted
 	s.mu.Unlock()
-	if s.seize() {
-		s.giveBack() // serves the request
+	if s.tryLockCommit() {
+		s.unlockCommit() // serves the request
 	}
 	select {
 	case <-request.done:
@@ -49,18 +49,18 @@ func (s *Store) syncNow(ctx context.Context) error {
 	}
 }
 
-// serveSyncRequest syncs the journal if that was requested. The caller has the role.
+// serveSyncRequest syncs the journal if that was requested. The caller holds the commit lock.
 func (s *Store) serveSyncRequest() {
 	s.mu.Lock()
-	request, broken := s.syncWanted, s.broken
+	request, diskErr := s.syncWanted, s.diskErr
 	s.syncWanted = nil
 	s.mu.Unlock()
 	if request == nil {
 		return
 	}
 	defer close(request.done)
-	if broken != nil {
-		request.err = stoppedBy(broken)
+	if diskErr != nil {
+		request.err = stoppedBy(diskErr)
 		return
 	}
 	if err := s.ring.Sync(); err != nil {
@@ -74,9 +74,9 @@ func (s *Store) serveSyncRequest() {
 	s.mu.Unlock()
 }
 
-// syncing syncs the journal from time to time, until the store rests.
-func (s *Store) syncing(ctx context.Context) {
-	defer s.running.Done()
+// syncPeriodically syncs the journal at each interval, until the workers stop.
+func (s *Store) syncPeriodically(ctx context.Context) {
+	defer s.workers.Done()
 	ticker := time.NewTicker(s.interval)
 	defer ticker.Stop()
 	for {

@@ -1,6 +1,5 @@
-// Package checkpoint keeps what stands for the journal up to a position, twice.
+// Package checkpoint stores the state that replaces the journal up to a position, in two copies.
 //
-// A checkpoint is written into one file and then into the other, each time synced. So whenever
-// the power is lost one of them is whole, and what the older of the two stands for is still in the journal. One that is
-// damaged later is made good from the other.
+// A checkpoint is written and synced to one file, and then to the other. So at any power loss one copy is intact, and
+// the journal still holds everything after the older one. If a copy is damaged later, the other one is used.
 package checkpoint

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-// names are the two files.
+// names are the file names of the two slots.
 var names = [2]string{"checkpoint.1", "checkpoint.2"}
 
 var (
@@ -20,46 +20,46 @@ var (
 	magic      = []byte("TRCHECK1")
 )
 
-// The layout of a file: magic, these, then the content.
+// The layout of a file: the magic, these fields, then the content.
 const (
 	atStore   = 8  // 16 bytes
 	atSerial  = 24 // u64
 	atLength  = 32 // u64
 	atBody    = 40 // u32, CRC-32C of the content
-	atHeadSum = 44 // u32, CRC-32C of what is before
+	atHeadSum = 44 // u32, CRC-32C of the preceding bytes
 	headSize  = 48
 )
 
-// Checkpoint is one as it was found.
+// Checkpoint is the content of a slot.
 type Checkpoint struct {
 	Store   [16]byte
-	Serial  uint64 // rises by one each time
+	Serial  uint64 // increases by one with each checkpoint
 	Content []byte
 }
 
-// ErrNone: there is no file of a checkpoint, as in a new directory.
+// ErrNone means that neither checkpoint file exists, as in a new directory.
 var ErrNone = errors.New("no checkpoint")
 
-// ErrDamaged: there is a file, and none that is whole.
+// ErrDamaged means that a checkpoint file exists, but none is intact.
 var ErrDamaged = errors.New("no checkpoint is intact")
 
-// Slots are the two files of a directory.
+// Slots are the two checkpoint files of a directory.
 type Slots struct {
-	disk   disk.Disk
-	newest int     // the file with the newest checkpoint; there is none if it is -1
-	sure   bool    // it is durable
-	listed [2]bool // that the files exist is durable
+	disk    disk.Disk
+	newest  int     // the slot with the newest checkpoint, or -1
+	durable bool    // the newest checkpoint is known to be durable
+	listed  [2]bool // the slot's directory entry is durable
 }
 
-// In is where the checkpoints of a directory are.
+// In returns the slots of a directory.
 func In(d disk.Disk) *Slots { return &Slots{disk: d, newest: -1} }
 
-// Read reads the newest checkpoint that is whole. With it comes what is wrong with the other one, which may be the
-// remainder of a write that was not finished.
+// Read returns the newest intact checkpoint, and what is wrong with the other slot. That may only be the result of an
+// interrupted write.
 func (s *Slots) Read() (newest *Checkpoint, wrong []error, err error) {
 	missing := 0
 	s.newest = -1
-	s.sure = false
+	s.durable = false
 	for i, name := range names {
 		found, err := s.read(name)
 		switch {
@@ -102,7 +102,8 @@ func parse(file disk.File) (*Checkpoint, error) {
 	if n, err := file.ReadAt(head[:], 0); n < headSize {
 		return nil, short(err)
 	}
-	if !bytes.Equal(head[:len(magic)], magic) || binary.LittleEndian.Uint32(head[atHeadSum:]) != crc32.Checksum(head[:atHeadSum], castagnoli) {
+	if !bytes.Equal(head[:len(magic)], magic) ||
+		binary.LittleEndian.Uint32(head[atHeadSum:]) != crc32.Checksum(head[:atHeadSum], castagnoli) {
 		return nil, fmt.Errorf("%w: checksum of its header", ErrDamaged)
 	}
 	length := binary.LittleEndian.Uint64(head[atLength:])
@@ -122,7 +123,7 @@ func parse(file disk.File) (*Checkpoint, error) {
 	return c, nil
 }
 
-// short is the error for a read that got less than it should.
+// short returns the error for a short read.
 func short(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w: it is cut off", ErrDamaged)
@@ -130,8 +131,8 @@ func short(err error) error {
 	return err
 }
 
-// Write writes a checkpoint into both files, one after the other, and makes it durable. The newest one there is
-// stays whole until the first is written.
+// Write writes a checkpoint durably to both slots, one after the other. The newest existing checkpoint stays intact
+// until the first copy is written.
 func (s *Slots) Write(c *Checkpoint) error {
 	if err := s.Secure(); err != nil {
 		return err
@@ -145,16 +146,16 @@ func (s *Slots) Write(c *Checkpoint) error {
 			return err
 		}
 		s.newest = i
-		s.sure = true
+		s.durable = true
 	}
 	return nil
 }
 
-// Secure makes the newest checkpoint durable, as it was read. If a sync of it had failed, it would be
-// read from memory and yet be lost with the power, and the older one would count again. So nothing that the older one needs
-// may be overwritten before.
+// Secure makes the newest checkpoint that Read found durable. After a failed sync it could be readable from the page
+// cache and still be lost at a power loss, which would make the older one valid again. So nothing that the older one
+// needs may be overwritten before this call.
 func (s *Slots) Secure() error {
-	if s.newest < 0 || s.sure {
+	if s.newest < 0 || s.durable {
 		return nil
 	}
 	c, err := s.read(names[s.newest])
@@ -188,7 +189,7 @@ func (s *Slots) write(i int, c *Checkpoint) error {
 		err = finish(file, headSize+int64(len(c.Content)))
 	}
 	if err = errors.Join(err, file.Close()); err == nil && !s.listed[i] {
-		err = s.disk.SyncDir("") // the file may be new, or made when this had failed
+		err = s.disk.SyncDir("") // the file may be new, or left by an attempt in which this sync failed
 	}
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", s.disk.Place(names[i]), err)
@@ -201,8 +202,8 @@ func (s *Slots) write(i int, c *Checkpoint) error {
 // grows a little can still be written on a full disk.
 const slack = 64 << 10
 
-// finish syncs a file whose checkpoint ends at an offset. What a longer one left behind it is overwritten, since it may
-// hold erased records, and then cut off if it is much.
+// finish syncs a file whose checkpoint ends at the offset end. The remainder of a longer checkpoint is zeroed, since it
+// may hold erased records, and then truncated if it is large.
 func finish(file disk.File, end int64) error {
 	size, err := file.Size()
 	if err != nil {

@@ -13,21 +13,21 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
-// Check says how histories are played and how much is looked at.
+// Check configures how histories are run, and how many crash states are examined.
 type Check struct {
-	Open    Opener // after a loss of power
-	Work    Opener // before it; Open if nil. Tests of the check put mistakes there.
-	Batches int    // of a history, about
-	Faults  bool   // the disk fails and is full now and then
-	Every   int    // one of so many operations is looked at; all if zero
-	Losses  int    // random losses at each of these, besides the simple ones
-	Nested  int    // one of so many disks loses power again, while it recovers and afterwards; none if zero
+	Open    Opener // opens the store after a power loss
+	Work    Opener // opens the store before it; Open if nil. Tests of the check plant mistakes here.
+	Batches int    // approximate number per history
+	Faults  bool   // the disk sometimes fails or is full
+	Every   int    // one in so many operations is examined; all if zero
+	Losses  int    // random losses at each examined operation, in addition to the fixed ones
+	Nested  int    // one in so many disks loses power again, during and after recovery; none if zero
 	States  *States
-	// Pause lets time pass, now and then, for what a store does in the background. It needs a virtual clock; nil for none.
+	// Pause, if set, is sometimes called to let time pass for the store's background work. It needs a virtual clock.
 	Pause func(time.Duration)
 }
 
-// States counts different disks. It is safe for concurrent use.
+// States counts distinct crash states. It is safe for concurrent use.
 type States struct {
 	mu     sync.Mutex
 	seen   map[uint64]struct{}
@@ -45,26 +45,26 @@ func (s *States) add(digest uint64) {
 	s.opened++
 }
 
-// Distinct is how many different disks were opened.
+// Distinct returns how many different disks were opened.
 func (s *States) Distinct() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.seen)
 }
 
-// Opened is how many disks were opened.
+// Opened returns how many disks were opened.
 func (s *States) Opened() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.opened
 }
 
-// Run plays one history on a fresh disk and looks at the disks that a loss of power may leave of it. An
-// error is a fault of the store, with what is needed to look into it.
+// Run runs one history on an empty disk, and examines the disks that a power loss could leave. An error is a bug in the
+// store, and has the details to investigate it.
 func (c *Check) Run(seed uint64) error {
 	d := faulty.New()
 	d.Record()
-	h := newHistory(d, nothing(), 0)
+	h := newHistory(d, emptySteps(), 0)
 	work := c.Work
 	if work == nil {
 		work = c.Open
@@ -74,7 +74,8 @@ func (c *Check) Run(seed uint64) error {
 		err = errors.Join(c.play(s), s.abandon())
 	}
 	if err != nil {
-		return fmt.Errorf("seed %d, after %d operations, while nothing was lost: %w\n%s", seed, d.Recorded(), err, recent(d.History()))
+		return fmt.Errorf("seed %d, after %d operations, while nothing was lost: %w\n%s",
+			seed, d.Recorded(), err, recent(d.History()))
 	}
 	random := rand.New(rand.NewPCG(seed, 3))
 	if err := c.examine(h, random, max(c.Every, 1), c.Nested > 0); err != nil {
@@ -83,20 +84,20 @@ func (c *Check) Run(seed uint64) error {
 	return nil
 }
 
-// play does what makes a history.
+// play runs the steps of a history.
 func (c *Check) play(s *session) error {
 	for range c.Batches {
-		if err := c.turn(s); err != nil {
+		if err := c.playStep(s); err != nil {
 			return err
 		}
 	}
 	if s.random.IntN(3) == 0 {
 		return s.close()
 	}
-	return s.land()
+	return s.await()
 }
 
-func (c *Check) turn(s *session) error {
+func (c *Check) playStep(s *session) error {
 	if c.Pause != nil && s.random.IntN(10) == 0 {
 		// In whole seconds, so that the next batches meet what a timer of the store begins.
 		c.Pause([]time.Duration{1, 10, 11, 12, 30}[s.random.IntN(5)] * time.Second)
@@ -109,13 +110,13 @@ func (c *Check) turn(s *session) error {
 	case n == 2:
 		return s.refuse()
 	case n < 6 && c.Faults:
-		return s.suffer()
+		return s.runFault()
 	case n == 6 && c.Faults:
-		return s.misread()
+		return s.runReadFault()
 	case n < 10:
 		return s.sync()
 	case n < 40:
-		if err := s.land(); err != nil {
+		if err := s.await(); err != nil {
 			return err
 		}
 	}
@@ -126,7 +127,7 @@ func (c *Check) turn(s *session) error {
 	return s.submit(durability)
 }
 
-// examine looks at the disks that a loss of power may leave, at one of every so many operations.
+// examine checks the disks that a power loss could leave, at one in every operations.
 func (c *Check) examine(h *history, random *rand.Rand, every int, nested bool) error {
 	played := h.disk.Playback()
 	found := map[uint64]position{}
@@ -143,34 +144,38 @@ func (c *Check) examine(h *history, random *rand.Rand, every int, nested bool) e
 			losses = append(losses, faulty.LoseSome(random.Uint64()))
 		}
 		for _, loss := range losses {
-			left := &remains{Check: c, history: h, disk: played.Crash(loss), at: played.Done(), seed: random.Uint64()}
-			if err := left.look(found, nested && random.IntN(c.Nested) == 0); err != nil {
-				return fmt.Errorf("power lost after operation %d (%v): %w\n%s", played.Done(), loss, err, recent(h.disk.History()[:played.Done()]))
+			left := &crashState{
+				Check: c, history: h, disk: played.Crash(loss), at: played.Done(), seed: random.Uint64(),
+			}
+			if err := left.verify(found, nested && random.IntN(c.Nested) == 0); err != nil {
+				return fmt.Errorf("power lost after operation %d (%v): %w\n%s",
+					played.Done(), loss, err, recent(h.disk.History()[:played.Done()]))
 			}
 		}
 	}
 	return nil
 }
 
-// remains is a disk after a loss of power.
-type remains struct {
+// crashState is a disk after a power loss.
+type crashState struct {
 	*Check
 	history *history
 	disk    *faulty.Disk
-	at      int // operations of the history
+	at      int // operations of the history before the power loss
 	seed    uint64
 }
 
-// position is where a store was when it was opened.
+// position identifies the last batch that a store had when it was opened.
 type position struct{ epoch, number uint64 }
 
-// look opens the disk and compares. A disk that looks as another one did is not opened again, but where
-// the store was on it must be right here as well.
-func (r *remains) look(found map[uint64]position, deep bool) error {
+// verify opens the disk and compares it with the model. A disk with the same content as an earlier one is not opened
+// again, but the position found on that one must be valid here too.
+func (r *crashState) verify(found map[uint64]position, deep bool) error {
 	digest, possible := r.disk.Digest(), r.history.possible(r.at)
 	if was, ok := found[digest]; ok {
 		if !slices.ContainsFunc(possible, func(s *step) bool { return was == position{s.epoch, s.number} }) {
-			return fmt.Errorf("opened at batch %d of epoch %d, want one from %d of %d", was.number, was.epoch, possible[0].number, possible[0].epoch)
+			return fmt.Errorf("opened at batch %d of epoch %d, want one from %d of %d",
+				was.number, was.epoch, possible[0].number, possible[0].epoch)
 		}
 		return nil
 	}
@@ -187,7 +192,7 @@ func (r *remains) look(found map[uint64]position, deep bool) error {
 	}
 	at := h.last()
 	found[digest] = position{at.epoch, at.number}
-	if err := errors.Join(r.goOn(s, deep), s.abandon()); err != nil {
+	if err := errors.Join(r.resume(s, deep), s.abandon()); err != nil {
 		return fmt.Errorf("opened at batch %d of epoch %d, then: %w", at.number, at.epoch, err)
 	}
 	if !deep {
@@ -201,8 +206,8 @@ func (r *remains) look(found map[uint64]position, deep bool) error {
 	return nil
 }
 
-// goOn works with a store that has recovered: always if power is lost again, else now and then.
-func (r *remains) goOn(s *session, deep bool) error {
+// resume writes to a recovered store: always if power is lost again, otherwise sometimes.
+func (r *crashState) resume(s *session, deep bool) error {
 	if s.random.IntN(4) == 0 {
 		if err := s.scrub(); err != nil {
 			return err
@@ -216,7 +221,7 @@ func (r *remains) goOn(s *session, deep bool) error {
 			return err
 		}
 	}
-	if err := s.land(); err != nil {
+	if err := s.await(); err != nil {
 		return err
 	}
 	if err := s.compare(); err != nil {
@@ -225,7 +230,7 @@ func (r *remains) goOn(s *session, deep bool) error {
 	return s.restart()
 }
 
-// recent shows the last operations.
+// recent formats the last operations.
 func recent(ops []faulty.Operation) string {
 	const shown = 30
 	var b strings.Builder

@@ -11,37 +11,38 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Report is all the damage that a store tells of.
+// Report is all the damage that a store has reported.
 type Report struct {
 	Damage []storage.Damage
 	Cuts   map[storage.LogID]storage.Cut
 }
 
-// Empty tells that nothing was reported.
+// Empty reports whether no damage was reported.
 func (r *Report) Empty() bool { return len(r.Damage) == 0 && len(r.Cuts) == 0 }
 
-// log tells whether something of a log that was there is reported, or of the whole store.
+// log reports whether the damage covers a record of a log, or the whole store.
 func (r *Report) log(id storage.LogID, seq uint64) bool {
 	if cut, ok := r.Cuts[id]; ok && seq > cut.After {
 		return true
 	}
 	return slices.ContainsFunc(r.Damage, func(d storage.Damage) bool {
-		return d.Log == id && (d.Range == storage.Range{} || d.Range.Contains(seq)) || d.Log == storage.LogID{} && d.Key == nil
+		return d.Log == id && (d.Range == storage.Range{} || d.Range.Contains(seq)) ||
+			d.Log == storage.LogID{} && d.Key == nil
 	})
 }
 
-// document is log for a document.
+// document reports whether the damage covers a document, or the whole store.
 func (r *Report) document(key string) bool {
 	return slices.ContainsFunc(r.Damage, func(d storage.Damage) bool {
 		return string(d.Key) == key || d.Log == storage.LogID{} && d.Key == nil
 	})
 }
 
-// Damaged compares a store whose files were damaged with what it held. All it serves must be whole, and all that
-// is missing or not as it was must have been reported, by the opening, the states of logs, reads or Check. It returns
-// what was.
+// Damaged compares a store whose files were damaged with its earlier content. Everything that it serves must be intact.
+// Everything that is missing or changed must have been reported by the opening, a log's state, a read or Check. It
+// returns the reported damage.
 func Damaged(store storage.Store, opening storage.Opening, want *storagetest.Model) (*Report, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	v := &viewer{ctx: ctx, store: store, found: storagetest.NewModel()}
 	v.report = Report{Damage: slices.Clone(opening.Damage), Cuts: map[storage.LogID]storage.Cut{}}
@@ -51,10 +52,10 @@ func Damaged(store storage.Store, opening storage.Opening, want *storagetest.Mod
 	if err := errors.Join(err, checking); err != nil {
 		return &v.report, err
 	}
-	return &v.report, v.report.judge(v.found, want)
+	return &v.report, v.report.verify(v.found, want)
 }
 
-// viewer reads what can be read.
+// viewer reads everything that is readable.
 type viewer struct {
 	ctx    context.Context
 	store  storage.Store
@@ -84,11 +85,12 @@ func (v *viewer) readLogs() error {
 	return nil
 }
 
-// readLog reads a log around its damage.
+// readLog reads a log and skips its damaged records.
 func (v *viewer) readLog(id storage.LogID) ([]storage.Record, error) {
 	var all []storage.Record
 	for from := uint64(1); ; {
-		records, err := storagetest.Records(v.ctx, v.store, storage.Query{Log: id, From: from, Fields: storage.AllFields, MaxRecords: 50})
+		query := storage.Query{Log: id, From: from, Fields: storage.AllFields, MaxRecords: 50}
+		records, err := storagetest.Records(v.ctx, v.store, query)
 		for i := range records {
 			if !records[i].Intact() {
 				return nil, fmt.Errorf("record %d is served, and damaged", records[i].Seq)
@@ -110,7 +112,7 @@ func (v *viewer) readLog(id storage.LogID) ([]storage.Record, error) {
 	}
 }
 
-// readDocuments reads the documents around those that are damaged.
+// readDocuments reads the documents and skips the damaged ones.
 func (v *viewer) readDocuments() error {
 	for from := []byte(nil); ; {
 		documents, err := storagetest.Documents(v.ctx, v.store, from, nil)
@@ -135,11 +137,11 @@ func (v *viewer) readDocuments() error {
 	}
 }
 
-// judge looks for differences that are not reported.
-func (r *Report) judge(found, want *storagetest.Model) error {
+// verify returns the differences that were not reported.
+func (r *Report) verify(found, want *storagetest.Model) error {
 	var errs []error
 	for id, log := range want.Logs {
-		if err := r.judgeLog(id, found.Logs[id], log); err != nil {
+		if err := r.verifyLog(id, found.Logs[id], log); err != nil {
 			errs = append(errs, fmt.Errorf("log %v: %w", id, err))
 		}
 	}
@@ -149,7 +151,8 @@ func (r *Report) judge(found, want *storagetest.Model) error {
 		}
 	}
 	for key, d := range want.Documents {
-		if got, ok := found.Documents[key]; !r.document(key) && (!ok || got.Revision != d.Revision || got.Sum != d.Sum) {
+		got, ok := found.Documents[key]
+		if !r.document(key) && (!ok || got.Revision != d.Revision || got.Sum != d.Sum) {
 			errs = append(errs, fmt.Errorf("document %q at revision %d is missing", key, d.Revision))
 		}
 	}
@@ -161,7 +164,7 @@ func (r *Report) judge(found, want *storagetest.Model) error {
 	return errors.Join(errs...)
 }
 
-func (r *Report) judgeLog(id storage.LogID, found, want *storagetest.Log) error {
+func (r *Report) verifyLog(id storage.LogID, found, want *storagetest.Log) error {
 	if found == nil {
 		if !r.log(id, 0) {
 			return errors.New("is missing")
@@ -169,7 +172,8 @@ func (r *Report) judgeLog(id storage.LogID, found, want *storagetest.Log) error 
 		return nil
 	}
 	if (found.Last != want.Last || found.Label != want.Label) && !r.log(id, want.Last+1) && !r.log(id, want.Last) {
-		return fmt.Errorf("last sequence %d and label %q, want %d and %q", found.Last, found.Label, want.Last, want.Label)
+		return fmt.Errorf("last sequence %d and label %q, want %d and %q",
+			found.Last, found.Label, want.Last, want.Label)
 	}
 	served := map[uint64]storage.Record{}
 	for _, record := range found.Records {

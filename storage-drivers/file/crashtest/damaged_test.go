@@ -31,7 +31,7 @@ func newSpecimen(t *testing.T, open Opener, seed uint64, batches int, killed boo
 	t.Helper()
 	d := faulty.New()
 	d.Record()
-	s, err := begin(newHistory(d, nothing(), 0), newWorkload(seed), open)
+	s, err := begin(newHistory(d, emptySteps(), 0), newWorkload(seed), open)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func newSpecimen(t *testing.T, open Opener, seed uint64, batches int, killed boo
 	work := func(batches int) {
 		for range batches {
 			made.before = s.model
-			if err := errors.Join(s.submit(storage.Durable), s.land()); err != nil {
+			if err := errors.Join(s.submit(storage.Durable), s.await()); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -1,12 +1,12 @@
-// Package crashtest checks that a store on a disk keeps what it has acknowledged.
+// Package crashtest checks that a store keeps what it has acknowledged.
 //
-// A [Check] drives a store through a random history of batches on a disk in memory
-// (package faulty), with stops, faults and reopenings, and notes which batch was acknowledged at which operation of the disk. Then
-// it goes through all operations, makes the disks that a loss of power there may leave, opens
-// each and compares all that it holds with what it must hold. On some it goes on working, and loses power again.
+// A [Check] drives a store through a random history of batches on an in-memory disk (package faulty), with restarts,
+// faults and reopenings. It records at which disk operation each batch was acknowledged. For each operation it then
+// builds disks that a power loss at that point could leave, opens them, and compares their content with a model. On
+// some it continues to write, and loses power again.
 //
-// [Damaged] compares a store whose files were damaged with what it held: what is not as it was
-// must have been reported.
+// [Damaged] compares a store whose files were damaged with its earlier content: every difference must have been
+// reported.
 //
-// Both are for tests of the file driver, and know of it only the contract sdk/storage.
+// Both serve the tests of the file driver, but use only the contract of sdk/storage.
 package crashtest

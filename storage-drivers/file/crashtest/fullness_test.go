@@ -69,7 +69,7 @@ func TestReopenedInVain(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(model.Compare(context.Background(), calm{left}), closed(left)); err != nil {
+			if err := errors.Join(model.Compare(context.Background(), withoutTornCuts{left}), closed(left)); err != nil {
 				t.Fatalf("round %d, after a loss of power when it was reopened %d times: %v", round, try+1, err)
 			}
 		}

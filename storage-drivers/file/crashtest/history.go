@@ -10,34 +10,34 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
-// history is what was submitted to a store, what was acknowledged, and after how many operations of its disk.
+// history records the batches submitted to a store, and after how many disk operations each was acknowledged.
 type history struct {
 	disk *faulty.Disk
 
 	mu     sync.Mutex
-	steps  []*step // in the order of effect
-	seen   *step   // what readers see
+	steps  []*step // in the order in which they take effect
+	seen   *step   // the last step that readers see
 	epochs []epoch
 }
 
-// step is a batch, and what the store holds after it.
+// step is a batch, and the content of the store after it.
 type step struct {
 	epoch, number uint64
 	model         *storagetest.Model
-	submitted     int // operations of the disk before it was
-	acked         int // and before it was known to be durable; never if it was not
-	void          int // and before it was known never to come; never if it was not
+	submitted     int // disk operations before it was submitted
+	acked         int // disk operations before it was known to be durable, or never
+	void          int // disk operations before it was known to be lost, or never
 }
 
-// epoch is one that a store has told.
+// epoch is an epoch that a store has reported, and after how many disk operations.
 type epoch struct {
-	number uint64
-	told   int
+	number     uint64
+	reportedAt int
 }
 
 const never = math.MaxInt
 
-// newHistory begins with the steps that the disk may hold, of which the first is durable.
+// newHistory begins with the steps that the disk may hold. The first of them is durable.
 func newHistory(d *faulty.Disk, possible []*step, last uint64) *history {
 	h := &history{disk: d, epochs: []epoch{{number: last}}}
 	for i, s := range possible {
@@ -50,10 +50,10 @@ func newHistory(d *faulty.Disk, possible []*step, last uint64) *history {
 	return h
 }
 
-// nothing is where a fresh disk begins.
-func nothing() []*step { return []*step{{model: storagetest.NewModel()}} }
+// emptySteps returns the only step that an empty disk holds.
+func emptySteps() []*step { return []*step{{model: storagetest.NewModel()}} }
 
-// add notes a batch that is about to be submitted.
+// add records a batch that is about to be submitted.
 func (h *history) add(b *storage.Batch, after *storagetest.Model) *step {
 	s := &step{epoch: b.Epoch, number: b.Number, model: after, submitted: h.disk.Recorded(), acked: never, void: never}
 	h.mu.Lock()
@@ -62,14 +62,14 @@ func (h *history) add(b *storage.Batch, after *storagetest.Model) *step {
 	return s
 }
 
-// drop takes the last step back: the store did not take it.
+// drop removes the last step, which the store has refused.
 func (h *history) drop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.steps = h.steps[:len(h.steps)-1]
 }
 
-// last is the step submitted last, of those that still can come.
+// last returns the latest step that is not known to be lost.
 func (h *history) last() *step {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,21 +82,21 @@ func (h *history) last() *step {
 	return last
 }
 
-// done notes that readers see a step.
+// done records that readers see a step.
 func (h *history) done(s *step) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.seen = s
 }
 
-// visible is what readers see.
+// visible returns the content that readers see.
 func (h *history) visible() *storagetest.Model {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.seen.model
 }
 
-// ack notes that a step, and with it those before, is durable.
+// ack records that a step and all earlier ones are durable.
 func (h *history) ack(s *step) {
 	now := h.disk.Recorded()
 	h.mu.Lock()
@@ -104,10 +104,10 @@ func (h *history) ack(s *step) {
 	s.acked = min(s.acked, now)
 }
 
-// opened takes what a store tells when it is opened: which step it has come to. What comes after that never will.
+// opened returns the step that a store reports when it is opened, and marks all later ones as lost.
 func (h *history) opened(o storage.Opening) (*step, error) {
 	now := h.disk.Recorded()
-	s, err := h.judge(o, now)
+	s, err := h.verify(o, now)
 	if err != nil {
 		return nil, err
 	}
@@ -122,8 +122,8 @@ func (h *history) opened(o storage.Opening) (*step, error) {
 	return s, nil
 }
 
-// possible lists the steps that a store may have come to when the disk stops after so many operations. What the first
-// one says is durable.
+// possible lists the steps at which a store may recover if the disk stops after the given number of operations. The
+// first of them is durable.
 func (h *history) possible(at int) []*step {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,21 +140,21 @@ func (h *history) possible(at int) []*step {
 	return list
 }
 
-// epoch is the last one told by then.
+// epoch returns the last epoch that was reported within the given number of operations.
 func (h *history) epoch(at int) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	last := uint64(0)
 	for _, e := range h.epochs {
-		if e.told <= at {
+		if e.reportedAt <= at {
 			last = e.number
 		}
 	}
 	return last
 }
 
-// judge compares what a store tells when it is opened, after so many operations, with the steps that are possible.
-func (h *history) judge(o storage.Opening, at int) (*step, error) {
+// verify checks a store's opening, after the given number of operations, against the possible steps.
+func (h *history) verify(o storage.Opening, at int) (*step, error) {
 	if last := h.epoch(at); o.Epoch <= last {
 		return nil, fmt.Errorf("epoch %d after %d", o.Epoch, last)
 	}

@@ -91,7 +91,7 @@ func openDirectory(dir string) (storage.Store, storage.Opening, *storagetest.Mod
 	if err != nil {
 		return nil, opening, nil, err
 	}
-	model, err := storagetest.Contents(context.Background(), calm{store})
+	model, err := storagetest.Contents(context.Background(), withoutTornCuts{store})
 	return store, opening, model, err
 }
 

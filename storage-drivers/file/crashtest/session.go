@@ -11,26 +11,26 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-// patience is how long a store may take for anything.
-const patience = time.Minute
+// timeout is how long a store may take for any call.
+const timeout = time.Minute
 
 // Opener opens a store on a disk.
 type Opener func(d disk.Disk) (storage.Store, storage.Opening, error)
 
-// session is an open store whose history is noted.
+// session is an open store whose history is recorded.
 type session struct {
 	*history
 	*workload
-	open   Opener
-	store  storage.Store
-	epoch  uint64
-	number uint64             // of the last batch submitted
-	model  *storagetest.Model // after it
-	flying []*flight
+	open    Opener
+	store   storage.Store
+	epoch   uint64
+	number  uint64             // of the last batch submitted
+	model   *storagetest.Model // the content after that batch
+	pending []*pendingBatch
 }
 
-// flight is a batch that is on its way.
-type flight struct {
+// pendingBatch is a batch that is submitted and not yet awaited.
+type pendingBatch struct {
 	step *step
 	done chan error
 }
@@ -47,14 +47,14 @@ func (s *session) start() error {
 		return fmt.Errorf("open: %w", err)
 	}
 	s.store = store
-	if err := s.take(opening); err != nil {
+	if err := s.adopt(opening); err != nil {
 		return errors.Join(err, s.abandon())
 	}
 	return nil
 }
 
-// take goes on from where the store is, and checks that it is there.
-func (s *session) take(o storage.Opening) error {
+// adopt continues from the step that an opening reports, and verifies the store's content.
+func (s *session) adopt(o storage.Opening) error {
 	at, err := s.opened(o)
 	if err != nil {
 		return err
@@ -65,17 +65,17 @@ func (s *session) take(o storage.Opening) error {
 	return s.compare()
 }
 
-// compare compares all that readers see with what they should see. Nothing is on its way.
+// compare compares what readers see with the model. No batch may be pending.
 func (s *session) compare() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return s.visible().Compare(ctx, calm{s.store})
+	return s.visible().Compare(ctx, withoutTornCuts{s.store})
 }
 
-// calm is a store that does not tell of remainders of batches that never were: a loss of power leaves such.
-type calm struct{ storage.Store }
+// withoutTornCuts hides the cuts of unacknowledged batches, which any power loss may leave.
+type withoutTornCuts struct{ storage.Store }
 
-func (c calm) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
+func (c withoutTornCuts) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
 	list, err := c.Store.Logs(ctx, from, n)
 	for i := range list {
 		if cut := list[i].Cut; cut != nil && !cut.Acknowledged {
@@ -85,11 +85,11 @@ func (c calm) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.Lo
 	return list, err
 }
 
-// submit hands over a random batch.
+// submit submits a random batch.
 func (s *session) submit(durability storage.Durability) error {
 	ops, after := s.batch(s.model)
 	b := &storage.Batch{Epoch: s.epoch, Number: s.number + 1, Durability: durability, Ops: ops}
-	f := &flight{s.add(b, after), make(chan error, 1)}
+	f := &pendingBatch{s.add(b, after), make(chan error, 1)}
 	err := s.store.Submit(b, func(err error) {
 		if err == nil {
 			s.done(f.step)
@@ -101,7 +101,7 @@ func (s *session) submit(durability storage.Durability) error {
 	})
 	if errors.Is(err, storage.ErrBusy) {
 		s.drop()
-		return s.land()
+		return s.await()
 	}
 	if err != nil {
 		s.drop()
@@ -109,31 +109,31 @@ func (s *session) submit(durability storage.Durability) error {
 	}
 	s.number = b.Number
 	s.model = after
-	s.flying = append(s.flying, f)
+	s.pending = append(s.pending, f)
 	return nil
 }
 
-// land waits for the batches on their way, and returns the first error.
-func (s *session) land() error {
+// await waits for the pending batches, and returns the first error.
+func (s *session) await() error {
 	var first error
-	for _, f := range s.flying {
+	for _, f := range s.pending {
 		select {
 		case err := <-f.done:
 			if err != nil && first == nil {
 				first = fmt.Errorf("batch %d of epoch %d: %w", f.step.number, f.step.epoch, err)
 			}
-		case <-time.After(patience):
-			return fmt.Errorf("batch %d of epoch %d is not done after %v", f.step.number, f.step.epoch, patience)
+		case <-time.After(timeout):
+			return fmt.Errorf("batch %d of epoch %d is not done after %v", f.step.number, f.step.epoch, timeout)
 		}
 	}
-	s.flying = s.flying[:0]
+	s.pending = s.pending[:0]
 	return first
 }
 
-// sync makes all submitted so far durable.
+// sync makes all submitted batches durable.
 func (s *session) sync() error {
 	last := s.last()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := s.store.Sync(ctx); err != nil {
 		return fmt.Errorf("sync: %w", err)
@@ -144,7 +144,7 @@ func (s *session) sync() error {
 
 // refuse submits a batch that cannot be applied, and reopens the store after it.
 func (s *session) refuse() error {
-	if err := s.land(); err != nil {
+	if err := s.await(); err != nil {
 		return err
 	}
 	b := &storage.Batch{Epoch: s.epoch, Number: s.number + 1, Ops: s.refused(s.model)}
@@ -159,16 +159,16 @@ func (s *session) refuse() error {
 }
 
 func (s *session) reopen() error {
-	if err := s.land(); err != nil {
+	if err := s.await(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	opening, err := s.store.Reopen(ctx)
 	if err != nil {
 		return fmt.Errorf("reopen: %w", err)
 	}
-	return s.take(opening)
+	return s.adopt(opening)
 }
 
 // restart closes the store and opens it again.
@@ -179,23 +179,23 @@ func (s *session) restart() error {
 	return s.start()
 }
 
-// close closes the store. All that was taken is durable then.
+// close closes the store, which makes all accepted batches durable.
 func (s *session) close() error {
-	if err := errors.Join(s.land(), s.abandon()); err != nil {
+	if err := errors.Join(s.await(), s.abandon()); err != nil {
 		return err
 	}
 	s.ack(s.last())
 	return nil
 }
 
-// abandon closes the store whatever it holds.
+// abandon closes the store without recording anything as durable.
 func (s *session) abandon() error {
 	if s.store == nil {
 		return nil
 	}
 	store := s.store
 	s.store = nil
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if _, err := store.Close(ctx); err != nil {
 		return fmt.Errorf("close: %w", err)
@@ -203,7 +203,7 @@ func (s *session) abandon() error {
 	return nil
 }
 
-// scrub lets the store verify everything.
+// scrub has the store verify all its data.
 func (s *session) scrub() error {
 	found, err := scrub(s.store)
 	if err == nil && len(found) > 0 {
@@ -214,7 +214,7 @@ func (s *session) scrub() error {
 
 // scrub returns all damage that Check finds.
 func scrub(store storage.Store) ([]storage.Damage, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var found []storage.Damage
 	for cursor := []byte(nil); ; {

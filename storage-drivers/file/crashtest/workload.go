@@ -10,11 +10,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// workload makes batches at random. They are made to fit the model, so that a store has to take each.
+// workload generates random batches. They are valid for the model, so a store must accept each.
 type workload struct {
 	random *rand.Rand
-	logs   int // how many there are at most
-	made   int // records and documents, so that no two are the same
+	logs   int // the most logs
+	made   int // counts records and documents, so that no two are equal
 }
 
 func newWorkload(seed uint64) *workload {
@@ -22,7 +22,7 @@ func newWorkload(seed uint64) *workload {
 	return &workload{random: random, logs: 2 + random.IntN(5)}
 }
 
-// batch makes operations that the model takes, and the model afterwards.
+// batch returns operations that the model accepts, and the resulting model.
 func (w *workload) batch(before *storagetest.Model) ([]storage.Op, *storagetest.Model) {
 	for {
 		after := before.Clone()
@@ -39,7 +39,7 @@ func (w *workload) batch(before *storagetest.Model) ([]storage.Op, *storagetest.
 	}
 }
 
-// op makes an operation that the model will probably take.
+// op returns an operation that the model will probably accept.
 func (w *workload) op(m *storagetest.Model) storage.Op {
 	id := storage.LogID{0: byte(w.random.IntN(w.logs)), 15: 1}
 	log := m.Logs[id]
@@ -72,7 +72,7 @@ func (w *workload) op(m *storagetest.Model) storage.Op {
 	return op
 }
 
-// within is a sequence of the log or just outside.
+// within returns a sequence in the log or just outside it.
 func (w *workload) within(log *storagetest.Log) uint64 {
 	if len(log.Records) == 0 || w.random.IntN(8) == 0 {
 		return log.Last + w.random.Uint64N(3)
@@ -91,7 +91,7 @@ func (w *workload) ranges(log *storagetest.Log) []storage.Range {
 	return ranges
 }
 
-// records makes some that come after a sequence. Most are small; some are larger than a page of the disk.
+// records returns records that follow a sequence. Most are small; some are larger than a disk page.
 func (w *workload) records(last uint64) []storage.Record {
 	var records []storage.Record
 	for range 1 + w.random.IntN(6) {
@@ -114,7 +114,7 @@ func (w *workload) records(last uint64) []storage.Record {
 	return records
 }
 
-// bytes makes a text that was not there before.
+// bytes returns a new, unique text.
 func (w *workload) bytes() []byte {
 	size := w.random.IntN(200)
 	switch w.random.IntN(40) {
@@ -143,7 +143,7 @@ func (w *workload) documentOp(m *storagetest.Model) storage.Op {
 	return op
 }
 
-// refused makes operations of which the last cannot be done.
+// refused returns operations of which the last is invalid.
 func (w *workload) refused(before *storagetest.Model) []storage.Op {
 	ops, _ := w.batch(before)
 	nowhere := storage.LogID{0: 0xff}

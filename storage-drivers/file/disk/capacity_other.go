@@ -2,5 +2,5 @@
 
 package disk
 
-// Space is the size of the directory's file system and what is free of it, in bytes. It is not known here, so it is 0.
+// Space returns the capacity and free space of the directory's file system. Both are unknown here, so it returns 0.
 func (*Directory) Space() (capacity, free int64) { return 0, 0 }

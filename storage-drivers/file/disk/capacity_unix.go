@@ -4,7 +4,7 @@ package disk
 
 import "syscall"
 
-// Space is the size of the directory's file system and what is free of it, in bytes; 0 if that is not known.
+// Space returns the capacity and free space of the directory's file system in bytes, or 0 if they are unknown.
 func (d *Directory) Space() (capacity, free int64) {
 	var fs syscall.Statfs_t
 	if syscall.Statfs(d.root, &fs) != nil {

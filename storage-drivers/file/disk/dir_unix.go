@@ -16,5 +16,5 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Full tells whether an error says that there is no room left.
+// Full reports whether an error means that the disk or the quota is full.
 func Full(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }

@@ -15,10 +15,10 @@ import (
 	"github.com/trellismq/trellis/internal/base/fsync"
 )
 
-// Directory is the disk that is a directory of the operating system.
+// Directory is a [Disk] in a directory of the operating system.
 type Directory struct{ root string }
 
-// At is the directory of that path. It is made when there is none, which needs a parent.
+// At returns the directory at a path, and creates it if it is missing.
 func At(path string) (*Directory, error) {
 	root, err := filepath.Abs(path)
 	if err != nil {
@@ -48,7 +48,7 @@ func (d *Directory) Open(name string, mode Mode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{File: file, fd: file.Fd(), bypass: bypass{tried: mode == ReadOnly}}, nil
+	return &osFile{File: file, fd: file.Fd(), direct: directWriter{tried: mode == ReadOnly}}, nil
 }
 
 // Remove implements [Disk].
@@ -106,8 +106,8 @@ func (d *Directory) Lock(name string) (unlock func() error, err error) {
 // osFile is a file of the operating system.
 type osFile struct {
 	*os.File
-	fd     uintptr // valid until it is closed
-	bypass bypass
+	fd     uintptr // valid until the file is closed
+	direct directWriter
 }
 
 var writeThrough = fastpath.Enabled("journal-write-through")
@@ -117,11 +117,11 @@ func (f *osFile) WriteThrough(p []byte, off int64) (int, error) {
 	if !writeThrough {
 		return f.WriteAt(p, off)
 	}
-	return f.bypass.write(f.File, p, off)
+	return f.direct.write(f.File, p, off)
 }
 
 // Close implements [File].
-func (f *osFile) Close() error { return errors.Join(f.bypass.close(), f.File.Close()) }
+func (f *osFile) Close() error { return errors.Join(f.direct.close(), f.File.Close()) }
 
 // Size implements [File].
 func (f *osFile) Size() (int64, error) {

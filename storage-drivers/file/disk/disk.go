@@ -2,35 +2,32 @@ package disk
 
 import "errors"
 
-// Disk is one directory tree. Names are relative to its root, with slashes. Its methods
-// may be called concurrently.
+// Disk is one directory tree. Names are relative to its root, with slashes. Its methods may be called concurrently.
 //
-// What survives a loss of power: the bytes of a file up to its last Sync, or Truncate followed by Sync; that a file or
-// directory exists, is gone or has another name after SyncDir of the directory it is in. Anything
-// else may be there, be missing, or be there in part.
+// A file's content and length survive a power loss as of its last Sync. The creation, removal or renaming of an entry
+// survives after SyncDir of its directory. Any other change may be kept, lost or kept in part.
 type Disk interface {
-	// Open opens a file for reading and writing. With Create it makes an empty one if there
-	// is none; otherwise that is an fs.ErrNotExist.
+	// Open opens a file for reading and writing. If the file is missing, Create makes an empty one, and the other modes
+	// fail with fs.ErrNotExist.
 	Open(name string, mode Mode) (File, error)
 	// Remove removes a file that is not open, or an empty directory.
 	Remove(name string) error
-	// Rename gives a file that is not open another name; a file of that name is replaced.
+	// Rename renames a file that is not open, and replaces any file with the new name.
 	Rename(from, to string) error
-	// List lists a directory in the order of names.
+	// List lists a directory, sorted by name.
 	List(dir string) ([]Entry, error)
-	// MakeDir makes a directory, if there is none; its parent must exist.
+	// MakeDir creates a directory unless it exists. Its parent must exist.
 	MakeDir(dir string) error
-	// SyncDir makes durable which files are in a directory, and under which names.
+	// SyncDir makes the entries of a directory durable.
 	SyncDir(dir string) error
-	// Lock takes the lock of a name for this process, against all others and against a second
-	// Lock here, until unlock is called. It fails with ErrLocked at once. The
-	// system gives it up when the process ends.
+	// Lock takes an exclusive lock on a name until unlock is called or the process ends. If another process or an
+	// earlier call holds it, Lock fails at once with ErrLocked.
 	Lock(name string) (unlock func() error, err error)
-	// Place says where a file is, for messages.
+	// Place returns the path of a file, for messages.
 	Place(name string) string
 }
 
-// ErrLocked: somebody else holds the lock.
+// ErrLocked means that the lock is already held.
 var ErrLocked = errors.New("locked by another process")
 
 // Mode says how a file is opened.
@@ -40,7 +37,7 @@ type Mode uint8
 const (
 	Existing Mode = iota
 	Create
-	ReadOnly // Existing, never written: it works on a file system that cannot be written
+	ReadOnly // like Existing, but it works on a read-only file system
 )
 
 // Entry is a file or directory in a listing.
@@ -50,21 +47,22 @@ type Entry struct {
 	Dir  bool
 }
 
-// File is an open file. ReadAt and WriteAt may be called concurrently, as io.ReaderAt and
-// io.WriterAt say; a write past the end makes the file longer.
+// File is an open file. ReadAt and WriteAt may be called concurrently, as io.ReaderAt and io.WriterAt specify. A write
+// past the end extends the file.
 type File interface {
 	ReadAt(p []byte, off int64) (int, error)
 	WriteAt(p []byte, off int64) (int, error)
-	// WriteThrough is WriteAt for whole pages that are synced next, and hardly read. It may wait for the disk, so that the
-	// two together take less time; it promises no more than WriteAt. Calls must not overlap with each other or with Close.
+	// WriteThrough is WriteAt for whole pages that are synced next and rarely read. It may wait for the disk to make
+	// the write and the sync faster together, but guarantees no more than WriteAt. Calls must not overlap with each
+	// other or with Close.
 	WriteThrough(p []byte, off int64) (int, error)
 	Size() (int64, error)
 	Truncate(size int64) error
-	// Hasten has the disk begin with n bytes that were written at an offset, so that the next Sync has less to wait for. It
-	// promises nothing; what fails is told by that Sync.
+	// Hasten starts the writeback of n bytes at an offset, so that the next Sync has less to wait for. It guarantees
+	// nothing; that Sync reports any failure.
 	Hasten(off, n int64)
-	// Sync makes durable what was written, and the file's size. After it has failed, nobody knows what is
-	// durable, and a later success says nothing about it.
+	// Sync makes the file's content and length durable. After a failure it is unknown what is durable, even if a later
+	// call succeeds.
 	Sync() error
 	Close() error
 }

@@ -1,6 +1,6 @@
-// Package disk is what the file driver asks of a file system: a directory whose files
-// are read and written at offsets, and the syncs that make both durable.
+// Package disk is the file driver's interface to a file system: a directory whose files are read and written at
+// offsets, and the syncs that make both durable.
 //
-// It exists so that tests can put a disk under the driver that loses power, fails
-// or fills up (package faulty). Everything the driver does to files goes through it.
+// It lets tests run the driver on a disk that loses power, fails or fills up (package faulty). All file access of the
+// driver goes through it.
 package disk

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData leaves out the times of the file, which nobody reads: overwriting a block that is there
-// already then costs no write of metadata.
+// syncData skips the file's timestamps, which the driver does not use. Overwriting an allocated block then causes no
+// metadata write.
 func syncData(f *os.File) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))
@@ -18,7 +18,7 @@ func syncData(f *os.File) error {
 	}
 }
 
-// startWriteback does not wait for what it starts, and so leaves errors of the disk to the next sync.
+// startWriteback does not wait for the writes that it starts, so the next sync reports their errors.
 func startWriteback(fd uintptr, off, n int64) {
 	_ = unix.SyncFileRange(int(fd), off, n, unix.SYNC_FILE_RANGE_WRITE)
 }

@@ -1,8 +1,7 @@
-// Package frame is how batches and records look on disk.
+// Package frame encodes batches and records for the disk.
 //
-// A frame is one batch, as the journal holds it; see [Append] and [Reader]. A record looks
-// the same in a frame and in a segment, apart from the salt that a segment mixes into its
-// checksum, so that taking a record over is a copy.
+// A frame is one batch in the journal; see [Append] and [Reader]. A record has the same encoding in a frame and in a
+// segment, apart from the salt that a segment mixes into its checksum, so moving it to a segment is a plain copy.
 //
 // All numbers are little-endian.
 package frame

@@ -7,25 +7,26 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ErrMalformed: bytes that are no frame.
+// ErrMalformed means that bytes are not a valid frame.
 var ErrMalformed = errors.New("malformed frame")
 
-// A frame is its length (u32, what follows), then operations: kind (u8), flags (u8), and what the kind needs.
+// A frame is its length (u32, without these four bytes), then operations: kind (u8), flags (u8), and the fields of that
+// kind.
 const (
 	lengthSize = 4
 	logSize    = len(storage.LogID{})
 	rangeSize  = 16
 )
 
-// The flags.
+// The flags of an operation.
 const (
-	flagSparse   = 1 << iota // records: the sequences are listed, they are not a row
-	flagErase                // remove
-	flagPlaced               // append: the records are in the file of a segment
-	flagCompress             // append
+	flagSparse    = 1 << iota // append, repair: the sequences are listed, because they have gaps
+	flagErase                 // remove
+	flagOutOfLine             // append: the records are out of line, in a segment file
+	flagCompress              // append
 )
 
-// Op is one operation as a frame holds it. Its slices point into the frame.
+// Op is one decoded operation. Its slices point into the frame.
 type Op struct {
 	Kind     storage.OpKind
 	Log      storage.LogID
@@ -39,20 +40,20 @@ type Op struct {
 	raw      []byte
 }
 
-// Raw is the operation as the frame has it.
+// Raw returns the encoded operation.
 func (op *Op) Raw() []byte { return op.raw }
 
-// Records are those of an operation, one behind the other.
+// Records are the encoded records of an operation.
 type Records struct {
 	Count int
-	Place *Place // nil if the frame has them
+	Place *Place // the location of out-of-line records; nil if they are in the frame
 	first uint64
-	seqs  []byte // u64 each, nil if they are a row
+	seqs  []byte // u64 each; nil if the sequences are consecutive
 	bytes []byte
-	sizes []byte // u32 each, if they lie elsewhere
+	sizes []byte // u32 each, for out-of-line records
 }
 
-// Append appends a batch to a buffer.
+// Append appends the frame of a batch to a buffer.
 func Append(b []byte, batch *storage.Batch) []byte {
 	b, start := Begin(b)
 	for i := range batch.Ops {
@@ -62,10 +63,10 @@ func Append(b []byte, batch *storage.Batch) []byte {
 	return b
 }
 
-// Begin begins a frame at the end of a buffer. Operations are appended to what it returns, and then comes End.
+// Begin starts a frame at the end of a buffer. The caller appends operations to the result, and then calls End.
 func Begin(b []byte) (begun []byte, start int) { return append(b, 0, 0, 0, 0), len(b) }
 
-// End writes down how long a frame became.
+// End fills in the length of the frame that begins at start.
 func End(b []byte, start int) {
 	binary.LittleEndian.PutUint32(b[start:], uint32(len(b)-start-lengthSize))
 }
@@ -111,7 +112,7 @@ func appendOp(b []byte, op *storage.Op) []byte {
 	return b
 }
 
-// sparse tells whether the sequences of records are more than their first and their count tell.
+// sparse reports whether the sequences of records have gaps.
 func sparse(records []storage.Record) bool {
 	n := len(records)
 	return n > 0 && records[n-1].Seq-records[0].Seq != uint64(n-1)
@@ -139,7 +140,7 @@ func appendRecords(b []byte, records []storage.Record, sparse bool) []byte {
 	return b
 }
 
-// Size is an upper bound of what [Append] appends for a batch.
+// Size returns an upper bound of the bytes that [Append] appends for a batch.
 func Size(batch *storage.Batch) int {
 	const perOp = 2 + logSize + 8 + 4 + 4 + 8
 	size := lengthSize + batch.Size() + perOp*len(batch.Ops)

@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Cut takes the first frame off a row of them.
+// Cut splits the first frame from a series of frames.
 func Cut(b []byte) (frame, rest []byte, err error) {
 	if len(b) < lengthSize {
 		return nil, nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(b))
@@ -21,17 +21,17 @@ func Cut(b []byte) (frame, rest []byte, err error) {
 	return b[lengthSize:end:end], b[end:], nil
 }
 
-// Reader reads the operations of a frame that [Cut] cut off.
+// Reader decodes the operations of a frame that [Cut] returned.
 type Reader struct {
 	rest  []byte
-	bad   bool // a part was longer than what is left
-	known bool // its records are whole
+	bad   bool // a field was longer than the remaining bytes
+	known bool // the records need no validation
 }
 
-// Read makes a reader.
+// Read returns a reader for a frame.
 func Read(frame []byte) Reader { return Reader{rest: frame} }
 
-// ReadKnown makes a reader for a frame that [Append] has made in this process: it does not look whether the records are whole.
+// ReadKnown returns a reader for a frame that [Append] built in this process. It does not validate the records.
 func ReadKnown(frame []byte) Reader { return Reader{rest: frame, known: true} }
 
 // Next reads the next operation. It reports false at the end.
@@ -84,15 +84,15 @@ func (r *Reader) logOp(op *Op, flags byte) error {
 	return nil
 }
 
-// records reads records and sees that each is whole, so that nobody has to look again.
+// records decodes records and validates their lengths, so that later code need not.
 func (r *Reader) records(records *Records, flags byte) error {
 	records.Count = int(r.u32())
 	records.first = r.u64()
 	if flags&flagSparse != 0 {
 		records.seqs = r.take(8 * records.Count)
 	}
-	if flags&flagPlaced != 0 {
-		r.placed(records)
+	if flags&flagOutOfLine != 0 {
+		r.outOfLine(records)
 		return nil
 	}
 	records.bytes = r.bytes()
@@ -113,7 +113,7 @@ func (r *Reader) records(records *Records, flags byte) error {
 	return nil
 }
 
-// take takes n bytes, nil if there are fewer.
+// take consumes n bytes, or returns nil if fewer remain.
 func (r *Reader) take(n int) []byte {
 	if r.bad || n < 0 || n > len(r.rest) {
 		r.bad = true
@@ -147,7 +147,7 @@ func (r *Records) seq(i int) uint64 {
 	return r.first + uint64(i)
 }
 
-// All walks over the records that the frame has: sequence and bytes of each.
+// All iterates over the sequence and encoding of each record that is in the frame.
 func (r *Records) All() iter.Seq2[uint64, []byte] {
 	return func(yield func(uint64, []byte) bool) {
 		rest := r.bytes
@@ -161,7 +161,7 @@ func (r *Records) All() iter.Seq2[uint64, []byte] {
 	}
 }
 
-// Ranges walks over the ranges of a removal.
+// Ranges iterates over the ranges of a removal.
 func (op *Op) Ranges() iter.Seq[storage.Range] {
 	return func(yield func(storage.Range) bool) {
 		for b := op.ranges; len(b) > 0; b = b[rangeSize:] {
@@ -172,7 +172,7 @@ func (op *Op) Ranges() iter.Seq[storage.Range] {
 	}
 }
 
-// Bytes is how long the records are.
+// Bytes returns the encoded size of the records.
 func (r *Records) Bytes() int {
 	if r.Place == nil {
 		return len(r.bytes)

@@ -7,11 +7,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// HeaderSize is what a record takes beside its subject, header and payload.
+// HeaderSize is the number of bytes that a record takes in addition to its subject, header and payload.
 const HeaderSize = 24
 
-// The layout of a record's header. The sequence is implied by where the record is; its low bits are
-// there for those who look for records in a file without an index.
+// The layout of a record's header. A record's location implies its sequence; the low bits are stored for finding
+// records in a file without an index.
 const (
 	atSum     = 0  // u32, RecordSum, mixed with the salt of the segment
 	atPayload = 4  // u32, length
@@ -42,7 +42,7 @@ func AppendRecord(b []byte, r *storage.Record) []byte {
 	return append(b, r.Payload...)
 }
 
-// RecordSize is how long the record at the beginning of b is, and whether it fits in.
+// RecordSize returns the size of the record at the start of b, and whether b contains all of it.
 func RecordSize(b []byte) (int, bool) {
 	if len(b) < HeaderSize {
 		return 0, false
@@ -52,14 +52,13 @@ func RecordSize(b []byte) (int, bool) {
 	return int(size), size <= uint64(len(b))
 }
 
-// Salt mixes a salt into the checksum of the record at the beginning of b, or takes
-// it out again.
+// Salt mixes a salt into the checksum of the record at the start of b. A second call removes it.
 func Salt(b []byte, salt uint32) {
 	binary.LittleEndian.PutUint32(b[atSum:], binary.LittleEndian.Uint32(b[atSum:])^salt)
 }
 
-// Parse reads a record that fills b. Its slices point into b. It reports false when the lengths do not fit or the
-// checksum is not the record's, with this sequence and salt.
+// Parse decodes a record that fills b. Its slices point into b. It reports false if the lengths are inconsistent, or
+// the checksum is wrong for this sequence and salt.
 func Parse(b []byte, seq uint64, salt uint32, r *storage.Record) bool {
 	if size, ok := RecordSize(b); !ok || size != len(b) {
 		return false
@@ -77,7 +76,7 @@ func Parse(b []byte, seq uint64, salt uint32, r *storage.Record) bool {
 	return binary.LittleEndian.Uint16(b[atSeq:]) == uint16(seq) && r.Intact()
 }
 
-// part is a part of a record; an empty one is nil.
+// part returns a field of a record, or nil if it is empty.
 func part(b []byte, from, to int) []byte {
 	if from == to {
 		return nil
@@ -85,5 +84,5 @@ func part(b []byte, from, to int) []byte {
 	return b[from:to:to]
 }
 
-// Erase overwrites what a record holds, and leaves its header.
+// Erase zeroes the content of a record, and keeps its header.
 func Erase(b []byte) { clear(b[HeaderSize:]) }

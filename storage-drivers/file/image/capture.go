@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// Capture is the image at a moment between two groups. It is made durable in these steps: Write, the files' Sync, and
-// Bytes in a checkpoint. Then come Erase, and Free.
+// Capture is a snapshot of the image between two groups. The caller makes it durable by calling Write, syncing the
+// segment files, and storing Bytes in a checkpoint. It then calls Erase and Free.
 type Capture struct {
 	Mark     Mark
 	image    *Image
@@ -25,7 +25,7 @@ type Capture struct {
 	retired  []uint64
 }
 
-// Capture takes the image as it is now. With change, the mark of the capture is another one.
+// Capture takes a snapshot of the image. If change is not nil, it may modify the snapshot's mark.
 func (im *Image) Capture(change func(*Mark)) *Capture {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -39,12 +39,12 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 	inline := im.chooseInline()
 	for s := range im.dirty {
 		if inline[s] {
-			continue // it stays dirty, and so in reach of WriteBehind when memory is short
+			continue // it stays dirty, so WriteBehind can still write it when memory is short
 		}
 		delete(im.dirty, s)
 		before := s.Tail()
 		s.Mark()
-		im.held += int64(s.Tail() - before)
+		im.buffered += int64(s.Tail() - before)
 		if s.File == 0 {
 			s.File = im.files.Take()
 		}
@@ -65,7 +65,7 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 	return c
 }
 
-// Write writes what the segments held in memory.
+// Write writes the records that the segments had buffered.
 func (c *Capture) Write() error {
 	c.image.mu.Lock()
 	defer c.image.mu.Unlock()
@@ -74,7 +74,7 @@ func (c *Capture) Write() error {
 			return err
 		}
 		if retired := c.image.captured[s]; retired { // records appended during the write are never written
-			c.image.held -= int64(s.Discard())
+			c.image.buffered -= int64(s.Discard())
 		}
 		delete(c.image.captured, s)
 	}
@@ -82,10 +82,10 @@ func (c *Capture) Write() error {
 	return nil
 }
 
-// Free hands back the files that only earlier captures need.
+// Free recycles the files that only earlier captures need.
 func (c *Capture) Free() { c.image.files.Recycle(c.retired) }
 
-// Bytes is what Load reads.
+// Bytes encodes the capture for Load.
 func (c *Capture) Bytes() []byte {
 	m := &c.Mark
 	size := len(c.logs) + 128
@@ -103,7 +103,7 @@ func (c *Capture) Bytes() []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(c.erasures)))
 	for _, e := range c.erasures {
-		b = binary.LittleEndian.AppendUint64(b, e.life)
+		b = binary.LittleEndian.AppendUint64(b, e.generation)
 		b = binary.AppendUvarint(b, e.file)
 		b = binary.AppendUvarint(b, uint64(e.from))
 		b = binary.AppendUvarint(b, uint64(e.to))
@@ -187,10 +187,10 @@ func (l *log) appendTo(b []byte) []byte {
 	return b
 }
 
-// errCheckpoint: a checkpoint that makes no sense, although its checksum is right.
+// errCheckpoint means that a checkpoint is inconsistent although its checksum is valid.
 var errCheckpoint = errors.New("malformed checkpoint")
 
-// Load makes the image of a checkpoint. What is damaged is noted in the image.
+// Load builds the image of a checkpoint. The image records any damage that is found.
 func Load(settings Settings, files *segment.Files, content []byte) (*Image, error) {
 	im := New(settings, files)
 	d := decoder{b: content}
@@ -198,13 +198,14 @@ func Load(settings Settings, files *segment.Files, content []byte) (*Image, erro
 		Epoch:   d.uvarint(),
 		Applied: Applied{d.uvarint(), d.uvarint()},
 		Position: journal.Position{
-			File: d.uvarint(), Offset: int64(d.uvarint()), Epoch: d.uvarint(), Number: d.uvarint(), Entry: d.uvarint(), Previous: uint32(d.uvarint()),
+			File: d.uvarint(), Offset: int64(d.uvarint()), Epoch: d.uvarint(), Number: d.uvarint(),
+			Entry: d.uvarint(), Previous: uint32(d.uvarint()),
 		},
 		Closed: d.uvarint() == 1,
 	}
 	im.settings.Seal = im.settings.Seal || !im.mark.Closed
 	for range d.uvarint() {
-		e := erasure{life: d.u64(), file: d.uvarint(), from: uint32(d.uvarint()), to: uint32(d.uvarint())}
+		e := erasure{generation: d.u64(), file: d.uvarint(), from: uint32(d.uvarint()), to: uint32(d.uvarint())}
 		if d.bad || e.to < e.from {
 			return nil, errCheckpoint
 		}
@@ -271,7 +272,7 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 		}
 		d.b = rest
 		if open := l.open(); open != nil && open.File == 0 {
-			im.seal(l, open, open.Tail()) // a program that does not know inline segments has added another
+			im.seal(l, open, open.Tail()) // a version without inline segments has appended another segment
 		}
 		if s.Lost && s.File == 0 {
 			if err := im.loadInline(l, s); err != nil {
@@ -281,7 +282,7 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 		}
 		im.files.Known(s.File)
 		s.Sealed = s.Sealed || im.settings.Seal
-		im.untidy = im.untidy || s.Sealed && im.overdue(l, s)
+		im.compactionDue = im.compactionDue || s.Sealed && im.mustRewrite(l, s)
 		l.segments = append(l.segments, s)
 		l.records += uint64(s.Count())
 		l.size += s.Bytes()
@@ -289,11 +290,11 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 			return nil, err
 		}
 	}
-	im.sweep(l) // what is lost is complete, and so may be the empty segment that was added to
+	im.sweep(l) // a lost segment counts as sealed, and may be the empty one that was open
 	return l, nil
 }
 
-// loadSegment reads a segment's index. Where it is lost, its records are damaged.
+// loadSegment reads a segment's index. If the segment is lost, it marks its records as damaged.
 func (im *Image) loadSegment(l *log, s *segment.Segment) error {
 	if s.Lost {
 		return nil
@@ -323,7 +324,7 @@ func (im *Image) loadSegment(l *log, s *segment.Segment) error {
 	return nil
 }
 
-// decoder reads a checkpoint. After a part that is not there, all others are empty.
+// decoder reads a checkpoint. After a missing field, all later ones are empty.
 type decoder struct {
 	b   []byte
 	bad bool

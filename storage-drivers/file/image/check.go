@@ -8,10 +8,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// A cursor of Check is the log and the sequence to go on with.
+// A cursor of Check is the log and the sequence at which to continue.
 const cursorSize = len(storage.LogID{}) + 8
 
-// Check verifies a slice of the records as storage.Store says.
+// Check implements the method of storage.Store.
 func (im *Image) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	var id storage.LogID
 	from := uint64(0)
@@ -55,8 +55,10 @@ func (im *Image) Check(ctx context.Context, cursor []byte, budget int64) (storag
 	}
 }
 
-// checkPage verifies a page, and returns where to go on; 0 at the end of the log.
-func (im *Image) checkPage(id storage.LogID, from uint64, f *storage.Frame, slice *storage.CheckSlice) (next uint64, err error) {
+// checkPage verifies a page, and returns the next sequence to check, or 0 at the end of the log.
+func (im *Image) checkPage(
+	id storage.LogID, from uint64, f *storage.Frame, slice *storage.CheckSlice,
+) (next uint64, err error) {
 	err = im.Read(&storage.Query{Log: id, From: from, Fields: storage.AllFields}, f)
 	var damage *storage.DamageError
 	switch {

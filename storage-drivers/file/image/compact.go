@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// compactChunk is how much of a segment that is being rewritten is in memory.
+// compactChunk is how many bytes of a new segment a compaction buffers.
 const compactChunk = 1 << 20
 
 // compaction copies the live records of adjacent segments of a log into one.
@@ -24,12 +24,12 @@ type compaction struct {
 	old    []*segment.Segment
 	inline bool  // the copy stays in memory
 	needed int64 // bytes to copy
-	waste  int64 // bytes to gain
+	waste  int64 // bytes to reclaim
 
 	// Set by prepare.
-	pack    bool
-	erased  uint64 // as the image had it
-	records int
+	compress bool
+	erased   uint64 // Image.erased when the copy began
+	records  int
 }
 
 func (c *compaction) add(s *segment.Segment, waste int64) {
@@ -38,7 +38,7 @@ func (c *compaction) add(s *segment.Segment, waste int64) {
 	c.waste += waste
 }
 
-// yield is the bytes gained per byte copied.
+// yield returns the bytes reclaimed per byte copied.
 func (c *compaction) yield() float64 { return float64(c.waste) / float64(c.needed+segment.Page) }
 
 // Compact runs one routine compaction, and reports whether it found any. The old files are free after the next capture.
@@ -48,13 +48,13 @@ func (im *Image) Compact(ctx context.Context) (bool, error) {
 	return done || err != nil, err
 }
 
-// Untidy tells, once, that a routine plan has something to do which should not wait until more is written.
+// Untidy reports, once, that a routine plan has work that should not wait for further writes.
 func (im *Image) Untidy() bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	untidy := im.untidy
-	im.untidy = false
-	return untidy
+	compactionDue := im.compactionDue
+	im.compactionDue = false
+	return compactionDue
 }
 
 // Run runs the next compactions: at least one, and more while they fit into budget bytes and interrupt returns false.
@@ -80,14 +80,14 @@ func (p *Plan) Run(ctx context.Context, budget, room int64, interrupt func() boo
 			p.image.files.Spend(fresh.File)
 			p.image.files.Recycle([]uint64{fresh.File})
 		}
-		if !errors.Is(failed, storage.ErrNoLog) { // else it was dropped meanwhile
+		if !errors.Is(failed, storage.ErrNoLog) { // otherwise the log was dropped meanwhile
 			err = cmp.Or(err, failed)
 		}
 	}
 	return replaced, err
 }
 
-// locate finds the old segments in their log, or returns -1 if one of them is gone.
+// locate returns the index of the old segments in their log, or -1 if one of them is gone.
 func (im *Image) locate(c *compaction) int {
 	l := c.log
 	at := slices.Index(l.segments, c.old[0])
@@ -98,12 +98,12 @@ func (im *Image) locate(c *compaction) int {
 	return at
 }
 
-// prepare reports whether a compaction can still be done, and seals its last segment if that is open.
+// prepare reports whether a compaction is still possible, and seals its last segment if that is open.
 func (im *Image) prepare(c *compaction) bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	last := c.old[len(c.old)-1]
-	if im.over() || im.locate(c) < 0 || last.Count() == 0 || !last.Sealed && c.log.placing {
+	if im.stopped() || im.locate(c) < 0 || last.Count() == 0 || !last.Sealed && c.log.reserved {
 		return false
 	}
 	if !last.Sealed {
@@ -111,7 +111,7 @@ func (im *Image) prepare(c *compaction) bool {
 		last.Seal()
 		im.grown(last, before)
 	}
-	c.pack = im.compresses(c.log) && !c.inline
+	c.compress = im.compresses(c.log) && !c.inline
 	c.erased = im.erased
 	for _, s := range c.old {
 		c.records += s.Count()
@@ -119,13 +119,13 @@ func (im *Image) prepare(c *compaction) bool {
 	return true
 }
 
-// rewrite copies the live records into a new segment, which nobody sees yet.
+// rewrite copies the live records into a new segment, which is not visible to readers yet.
 func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, error) {
 	im.mu.RLock()
 	first, last := span(c.old[0]).First, span(c.old[len(c.old)-1]).Last
 	capacity := im.settings.SegmentSize
 	im.mu.RUnlock()
-	head := segment.Head{Store: im.settings.Store, Log: c.log.id, Life: newLife()}
+	head := segment.Head{Store: im.settings.Store, Log: c.log.id, Life: newGeneration()}
 	switch {
 	case c.inline:
 	case c.needed < int64(capacity)/4:
@@ -134,7 +134,7 @@ func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, 
 		head.File = im.files.Take()
 	}
 	fresh := segment.New(head, capacity)
-	if c.pack {
+	if c.compress {
 		fresh = segment.NewPacked(head, capacity)
 	}
 	var f storage.Frame
@@ -152,8 +152,8 @@ func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, 
 			record = frame.AppendRecord(record[:0], &f.Records[i])
 			fresh.Add(f.Records[i].Seq, record)
 		}
-		// No record shares a compressed piece with the index, which is rebuilt from the records if it is damaged.
-		if !c.inline && (fresh.Tail() >= compactChunk || c.pack && !f.More) {
+		// No record shares a compressed block with the index, which is rebuilt from the records if it is damaged.
+		if !c.inline && (fresh.Tail() >= compactChunk || c.compress && !f.More) {
 			if err := im.writeOut(fresh); err != nil {
 				return fresh, err
 			}
@@ -169,7 +169,7 @@ func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, 
 	return fresh, fresh.Cut(im.files)
 }
 
-// writeOut writes what a segment that nobody else sees holds in memory.
+// writeOut writes the buffer of a segment that is not visible to other goroutines.
 func (im *Image) writeOut(s *segment.Segment) error {
 	if s.Packed() {
 		return s.Pack(im.files)
@@ -182,8 +182,8 @@ func (im *Image) writeOut(s *segment.Segment) error {
 	return nil
 }
 
-// replace puts a copy in the place of the old segments, without the records that were removed from them meanwhile. It
-// reports false, and retires the copy, if one of them is gone.
+// replace substitutes a copy for the old segments, without the records that were removed from them meanwhile. If one of
+// the old segments is gone, it retires the copy and reports false.
 func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 	l, old := c.log, c.old
 	im.mu.Lock()
@@ -209,7 +209,7 @@ func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 	for _, s := range old {
 		l.records -= uint64(s.Count())
 		l.size -= s.Bytes()
-		if c.pack && s.File != 0 {
+		if c.compress && s.File != 0 {
 			im.files.Spend(s.File)
 		}
 		im.retire(s)
@@ -222,8 +222,8 @@ func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 	return true
 }
 
-// catchUp removes from a copy what was removed from the old segments while it was made. It reports whether
-// the copy has all their records.
+// catchUp removes from a copy the records that were removed from the old segments during the copying. It reports
+// whether the copy has all their live records.
 func (im *Image) catchUp(c *compaction, fresh *segment.Segment) bool {
 	records := 0
 	for _, s := range c.old {
@@ -244,12 +244,12 @@ func (im *Image) catchUp(c *compaction, fresh *segment.Segment) bool {
 		return true
 	})
 	var erase func(segment.Place)
-	if im.erased != c.erased { // perhaps one of them
+	if im.erased != c.erased { // the erased record may be among them
 		erase = im.erase
 	}
 	for _, seq := range gone {
 		fresh.Remove(seq, seq, erase)
 	}
-	fresh.RemoveAfter(c.old[len(c.old)-1].Last()) // the log may have been truncated, and have these sequences again
+	fresh.RemoveAfter(c.old[len(c.old)-1].Last()) // these sequences may have been reused after a truncation
 	return fresh.Count() == records
 }

@@ -1,10 +1,10 @@
-// Package image is what a store holds, as of the last group of its journal: the logs with the index of their
+// Package image is the in-memory state of a store as of its last journal group: the logs with the indexes of their
 // segments, and the documents.
 //
-// Groups are applied in order, live and when a store is opened alike. What they bring stays in memory until it is
-// written behind, a segment at a time. A [Capture] is the image at a moment between two groups: once all it
-// names has been written and synced, its bytes stand for everything the journal held up to there.
+// Groups are applied in order, by the same code during operation and recovery. Their records stay in memory until they
+// are written to their segments in the background. A [Capture] is a snapshot of the image between two groups. Once all
+// segments that it lists are written and synced, its encoding replaces the journal up to that point.
 //
-// Readers hold the lock while they look up where records are and copy those that are in memory; they read files without
-// it. A file is not used for anything else before they are done.
+// Readers hold the lock while they locate records and copy those that are in memory. They read files without it. A file
+// is not reused until its readers are done.
 package image

@@ -6,10 +6,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// put keeps a copy of a document.
+// put stores a copy of a document.
 func (im *Image) put(d *storage.Document) {
 	if old := im.docs[string(d.Key)]; old != nil {
-		// Readers and captures may have the old value: it is not overwritten.
+		// Readers and captures may refer to the old value, so it is not overwritten.
 		im.keep(&storage.Document{Key: old.Key, Value: bytes.Clone(d.Value), Revision: d.Revision, Sum: d.Sum})
 		return
 	}
@@ -26,7 +26,7 @@ func (im *Image) delete(key string) {
 	im.keys.remove(key)
 }
 
-// Revision is the revision of a document, 0 if there is none.
+// Revision returns the revision of a document, or 0 if it does not exist.
 func (im *Image) Revision(key []byte) uint64 {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
@@ -36,7 +36,7 @@ func (im *Image) Revision(key []byte) uint64 {
 	return 0
 }
 
-// Documents lists documents as storage.Store says.
+// Documents implements the method of storage.Store.
 func (im *Image) Documents(from, to []byte, n int) ([]storage.Document, error) {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
@@ -48,17 +48,20 @@ func (im *Image) Documents(from, to []byte, n int) ([]storage.Document, error) {
 		}
 		if !d.Intact() {
 			damaged = &storage.DamageError{Damage: storage.Damage{
-				Key: bytes.Clone(d.Key), Bytes: uint64(len(d.Value)), Why: "checksum", Where: "document in memory", Acknowledged: true,
+				Key: bytes.Clone(d.Key), Bytes: uint64(len(d.Value)), Why: "checksum",
+				Where: "document in memory", Acknowledged: true,
 			}}
 			return false
 		}
-		list = append(list, storage.Document{Key: bytes.Clone(d.Key), Value: bytes.Clone(d.Value), Revision: d.Revision, Sum: d.Sum})
+		list = append(list, storage.Document{
+			Key: bytes.Clone(d.Key), Value: bytes.Clone(d.Value), Revision: d.Revision, Sum: d.Sum,
+		})
 		return true
 	})
 	return list, damaged
 }
 
-// Logs lists logs as storage.Store says.
+// Logs implements the method of storage.Store.
 func (im *Image) Logs(from storage.LogID, n int) []storage.LogInfo {
 	im.mu.RLock()
 	defer im.mu.RUnlock()

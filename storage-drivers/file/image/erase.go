@@ -9,37 +9,37 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// erasure is a part of a file that must be overwritten, as long as it is in that life.
+// erasure is a byte range of a file that must be zeroed, unless the file has a new generation by then.
 type erasure struct {
-	file, life uint64
-	from, to   uint32
+	file, generation uint64
+	from, to         uint32
 }
 
-// erase overwrites a record that was removed, or sees that it will be: in its file, also if a capture still has to write it there.
-// A compressed segment is written anew without it, and then overwritten as a whole.
+// erase zeroes a removed record in memory, or schedules that for its file. It also schedules it if a capture has yet to
+// write the record. A compressed segment is rewritten without the record, and then zeroed as a whole.
 func (im *Image) erase(p segment.Place) {
 	s := p.Segment
 	im.erased++
 	if s.Packed() {
 		s.Tainted = true
-		im.untidy = true
+		im.compactionDue = true
 		return
 	}
 	if _, captured := im.captured[s]; captured || !s.Erase(p) {
 		from, to := segment.Body(p)
-		im.erasures = append(im.erasures, erasure{file: s.File, life: s.Life, from: from, to: to})
+		im.erasures = append(im.erasures, erasure{file: s.File, generation: s.Life, from: from, to: to})
 	}
 }
 
-// Erasing tells whether something waits for being overwritten.
+// Erasing reports whether an erasure is pending.
 func (im *Image) Erasing() bool {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
 	return len(im.erasures) > 0 || im.inlineStale || im.remnants
 }
 
-// Erase overwrites what was to be overwritten at the time of the capture, and makes that durable. The capture must be durable: it
-// says so too, for the case that this comes to no end.
+// Erase performs the erasures that were pending at the time of the capture, and makes them durable. The capture must be
+// durable. It lists them too, so that they are repeated if this call is interrupted.
 func (c *Capture) Erase() error {
 	if len(c.erasures) == 0 && len(c.uncut) == 0 {
 		return nil
@@ -64,7 +64,7 @@ func (im *Image) overwrite(e erasure) error {
 		return err
 	}
 	defer im.files.Done(file)
-	if life, err := file.Life(); err != nil || life != e.life {
+	if generation, err := file.Life(); err != nil || generation != e.generation {
 		return err
 	}
 	im.files.Wrote(file, int(e.to-e.from))

@@ -14,34 +14,34 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// Settings are how an image keeps its segments.
+// Settings configure how an image stores its segments.
 type Settings struct {
 	Store       [16]byte
 	SegmentSize uint32
-	Compress    bool // all logs, not only those that ask for it
-	Seal        bool // segments that were loaded are not added to, as after a store that was not closed
+	Compress    bool // compress all logs, not only those that ask for it
+	Seal        bool // seal the loaded segments, as after a crash
 	// InlineFrom is the number of logs from which small ones are kept in the checkpoint, without a file; 0 for never.
 	InlineFrom int
 }
 
-// Mark is a moment in the life of a store.
+// Mark is a point in the history of a store.
 type Mark struct {
 	Epoch    uint64           // of the store
 	Applied  Applied          // the last batch
-	Position journal.Position // where the journal goes on
-	Closed   bool             // nothing followed
+	Position journal.Position // where the journal continues
+	Closed   bool             // the store was closed at this point
 }
 
-// Applied names a batch.
+// Applied identifies a batch.
 type Applied struct{ Epoch, Number uint64 }
 
-// Image is what a store holds. It is safe for concurrent use; groups are applied one at a time.
+// Image is the state of a store. It is safe for concurrent use, but groups are applied one at a time.
 type Image struct {
 	settings Settings
 	files    *segment.Files
 
 	mu      sync.RWMutex
-	changed sync.Cond // of held, due and failed; waits with mu locked
+	changed sync.Cond // signals changes of buffered, flushQueue and failed; its lock is mu
 	mark    Mark
 	logs    map[storage.LogID]*log
 	order   sorted[storage.LogID, *log]
@@ -50,32 +50,32 @@ type Image struct {
 	damage  []segmentDamage // found when the image was loaded
 	records uint64
 	bytes   uint64
-	peak    uint64 // the most that bytes was since the last capture
+	peak    uint64 // the highest value of bytes since the last capture
 
-	held     int64                         // bytes of records that are in memory only
-	dirty    map[*segment.Segment]struct{} // with entries that came after the last capture
-	due      []*segment.Segment            // to be written behind
-	captured map[*segment.Segment]bool     // still to be written by a capture; true if retired since
-	leaving  map[*segment.Segment]struct{} // let go of while they are being written
-	detached map[uint64]*segment.Segment   // by file: Place has written to them, and no log has them yet
-	doubtful bool                          // records that were placed are not there
-	erasures []erasure
-	erased   uint64   // records that were to be overwritten, ever
-	untidy   bool     // see Untidy
-	retired  []uint64 // files that are not needed after the next capture is durable
-	placing  []*log   // that Place has reserved room in, until the group is applied
+	buffered       int64                         // bytes of segments that are only in memory
+	dirty          map[*segment.Segment]struct{} // changed since the last capture
+	flushQueue     []*segment.Segment            // to be written by WriteBehind
+	captured       map[*segment.Segment]bool     // still to be written by a capture; true if retired since
+	retiring       map[*segment.Segment]struct{} // retired while they are being written
+	detached       map[uint64]*segment.Segment   // by file ID: begun by Place, and in no log yet
+	missingRecords bool                          // a replay has missed out-of-line records
+	erasures       []erasure
+	erased         uint64   // counts the records that were ever erased
+	compactionDue  bool     // see Untidy
+	retired        []uint64 // files that are free once the next capture is durable
+	reserved       []*log   // logs in which Place has reserved space, until Apply
 
-	inlined     int64 // bytes of records that the last capture has itself
-	inlineStale bool  // one of them was erased since
+	inlined     int64 // bytes of the inline records in the last capture
+	inlineStale bool  // one of those was erased since
 	remnants    bool  // the next capture must call clearRemnants
 
 	observed map[*segment.Segment]observation // by the last periodic Plan
 
-	failed error // a segment could not be written: nothing more is written
+	failed error // a segment could not be written; nothing more is written
 	closed bool
 }
 
-// New makes an empty image.
+// New returns an empty image.
 func New(settings Settings, files *segment.Files) *Image {
 	im := &Image{
 		settings: settings, files: files,
@@ -83,7 +83,7 @@ func New(settings Settings, files *segment.Files) *Image {
 		docs:     make(map[string]*storage.Document),
 		dirty:    make(map[*segment.Segment]struct{}),
 		captured: make(map[*segment.Segment]bool),
-		leaving:  make(map[*segment.Segment]struct{}),
+		retiring: make(map[*segment.Segment]struct{}),
 		detached: make(map[uint64]*segment.Segment),
 	}
 	im.changed.L = &im.mu
@@ -94,7 +94,7 @@ func New(settings Settings, files *segment.Files) *Image {
 	return im
 }
 
-// Mark tells how far the image is.
+// Mark returns the point up to which groups are applied.
 func (im *Image) Mark() Mark {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
@@ -110,7 +110,7 @@ func (im *Image) Begin(epoch uint64, at journal.Position) {
 	im.mark.Closed = false
 }
 
-// State is what the image holds, in numbers.
+// State returns the counters of the image.
 func (im *Image) State() storage.State {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
@@ -120,41 +120,42 @@ func (im *Image) State() storage.State {
 	}
 }
 
-// Unwritten is how many bytes of records are in memory, and not yet in their segments.
+// Unwritten returns how many bytes of records are buffered and not yet in their segment files.
 func (im *Image) Unwritten() int64 {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
-	return im.held
+	return im.buffered
 }
 
-// Retired tells whether files wait for the next capture to be free.
+// Retired reports whether the next capture will free files.
 func (im *Image) Retired() bool {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
 	return len(im.retired) > 0
 }
 
-// Resize changes the size of the segments that are begun from now on.
+// Resize changes the size of future segments.
 func (im *Image) Resize(segmentSize uint32) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	im.settings.SegmentSize = segmentSize
 }
 
-// Shrunk is by how many bytes the records have become less since the last capture. Their room is not free before the next one.
+// Shrunk returns by how many bytes the records have decreased since the last capture. Their space is not free before
+// the next one.
 func (im *Image) Shrunk() int64 {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
 	return int64(max(im.peak, im.bytes) - im.bytes)
 }
 
-// segmentDamage is what is wrong with a segment.
+// segmentDamage is damage found in a segment.
 type segmentDamage struct {
 	storage.Damage
 	segment *segment.Segment
 }
 
-// Damage is what was found wrong when the image was loaded, as far as it still matters after what was applied since.
+// Damage returns the damage that was found when the image was loaded, except in segments that were removed since.
 func (im *Image) Damage() []storage.Damage {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
@@ -167,7 +168,7 @@ func (im *Image) Damage() []storage.Damage {
 	return list
 }
 
-// Cut notes that the end of a log was lost, if there is such a log.
+// Cut records that a log has lost its end. It ignores an unknown log.
 func (im *Image) Cut(id storage.LogID, bytes uint64, acknowledged bool) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -182,7 +183,7 @@ func (im *Image) Cut(id storage.LogID, bytes uint64, acknowledged bool) {
 	l.cut.Acknowledged = l.cut.Acknowledged || acknowledged
 }
 
-// Files are the segment files that the image needs.
+// Files returns the IDs of the segment files that the image needs.
 func (im *Image) Files() map[uint64]bool {
 	im.mu.RLock()
 	defer im.mu.RUnlock()
@@ -197,21 +198,22 @@ func (im *Image) Files() map[uint64]bool {
 	return used
 }
 
-// Apply applies a group: frames of as many batches, the last of them with that number of the epoch.
+// Apply applies the frames of a group, one for each batch. last identifies the last batch, and after is the journal
+// position that follows the group.
 func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.Position) error {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	if err := eachOp(frames, batches, frame.Read, im.applyOp, func() {}); err != nil {
 		return err
 	}
-	for file := range im.detached { // of logs that the group itself has dropped
+	for file := range im.detached { // their logs were dropped by the same group
 		im.retired = append(im.retired, file)
 	}
 	clear(im.detached)
-	for _, l := range im.placing {
-		l.placing = false
+	for _, l := range im.reserved {
+		l.reserved = false
 	}
-	im.placing = nil
+	im.reserved = nil
 	im.mark.Applied = last
 	im.mark.Position = after
 	if im.lowOnMemory() {
@@ -220,8 +222,10 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 	return nil
 }
 
-// eachOp visits the operations of frames, and tells when a frame ends.
-func eachOp(frames []byte, batches int, read func([]byte) frame.Reader, visit func(*frame.Op) error, ended func()) error {
+// eachOp calls visit for each operation of the frames, and ended after each frame.
+func eachOp(
+	frames []byte, batches int, read func([]byte) frame.Reader, visit func(*frame.Op) error, ended func(),
+) error {
 	var op frame.Op
 	for range batches {
 		one, rest, err := frame.Cut(frames)
@@ -247,8 +251,8 @@ func eachOp(frames []byte, batches int, read func([]byte) frame.Reader, visit fu
 	return nil
 }
 
-// applyOp applies one operation. What it fails for was seen to when the batch was submitted, so here it is a journal that
-// does not fit the image.
+// applyOp applies one operation. Batches are validated when they are submitted, so an error here means that the journal
+// does not match the image.
 func (im *Image) applyOp(op *frame.Op) error {
 	switch op.Kind {
 	case storage.Put:
@@ -272,7 +276,7 @@ func (im *Image) applyOp(op *frame.Op) error {
 	case storage.Drop:
 		im.drop(l)
 	case storage.Append:
-		im.untidy = im.untidy || op.Compress && !l.compress
+		im.compactionDue = im.compactionDue || op.Compress && !l.compress
 		l.compress = op.Compress
 		if op.Records.Place != nil {
 			return im.adopt(l, &op.Records)
@@ -310,5 +314,5 @@ func (im *Image) insert(l *log) {
 	im.order.insert(l)
 }
 
-// newLife names a life of a segment's file. It need not be secret, only another one each time.
-func newLife() uint64 { return rand.Uint64() }
+// newGeneration returns the ID for a new use of a segment file. It need not be secret, only different each time.
+func newGeneration() uint64 { return rand.Uint64() }

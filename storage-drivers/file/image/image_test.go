@@ -283,8 +283,8 @@ func TestRemovedWhileItIsWritten(t *testing.T) {
 			if err := errors.Join(next.Write(), next.Erase()); err != nil {
 				t.Fatal(err)
 			}
-			if im.held != 0 {
-				t.Errorf("%d bytes count as in memory when all is written", im.held)
+			if im.buffered != 0 {
+				t.Errorf("%d bytes count as in memory when all is written", im.buffered)
 			}
 			for name := range d.Files() {
 				if c.op.Erase && strings.Contains(string(d.Bytes(name)), string(payload(295, 100))) {

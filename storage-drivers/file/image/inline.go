@@ -22,14 +22,14 @@ const (
 	inlineBudget = 16 << 20
 )
 
-// inlines tells whether records of a log that need so many bytes may be inline.
+// inlines reports whether records of a log that need the given bytes may be inline.
 func (im *Image) inlines(l *log, needed int64) bool {
 	from := im.settings.InlineFrom
 	return from > 0 && len(im.logs) >= from && len(l.patches) == 0 && len(l.damage) == 0 &&
 		needed <= min(maxInline, int64(im.settings.SegmentSize)/4)
 }
 
-// chooseInline picks the segments whose records go into the capture that is being made.
+// chooseInline selects the segments whose records go into the current capture.
 func (im *Image) chooseInline() map[*segment.Segment]bool {
 	im.inlined = 0
 	im.inlineStale = false
@@ -67,9 +67,9 @@ func appendInline(b []byte, segments []*segment.Segment) ([]byte, []*segment.Seg
 	return b, slices.Replace(segments, last, last+1, &listed)
 }
 
-// loadInline makes an open segment in memory of one that the checkpoint lists without a file.
+// loadInline builds an open in-memory segment from one that the checkpoint lists without a file.
 func (im *Image) loadInline(l *log, listed *segment.Segment) error {
-	s := segment.New(segment.Head{Store: im.settings.Store, Log: l.id, Life: newLife()}, im.settings.SegmentSize)
+	s := segment.New(segment.Head{Store: im.settings.Store, Log: l.id, Life: newGeneration()}, im.settings.SegmentSize)
 	whole := listed.Ascend(0, func(p segment.Place) bool {
 		record := l.patches[p.Seq]
 		if size, ok := frame.RecordSize(record); !ok || size != len(record) {

@@ -13,22 +13,21 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// log is one log. Segments are in the order of their sequences; only the last may be empty, or not sealed.
+// log is the state of one log. Its segments are in sequence order; only the last may be empty or open.
 type log struct {
 	id       storage.LogID
 	label    string
 	last     uint64
 	segments []*segment.Segment
-	records  uint64 // that live, in all segments
-	size     uint64 // what they count for
-	compress bool   // its last append asked for that
-	placing  bool   // Place has reserved room in its open segment, which must stay open until that is applied
-	inlined  bool   // the last capture has records of it
-	remnants bool   // its first segment may hold removed records that are to be erased
+	records  uint64 // live records in all segments
+	size     uint64 // their size; see storage.Record.Size
+	compress bool   // the last append asked for compression
+	reserved bool   // Place has reserved space in the open segment, which must stay open until Apply
+	inlined  bool   // the last capture has inline records of the log
+	remnants bool   // the first segment may hold removed records that must be erased
 	cut      *storage.Cut
 	damage   ranges
-	// patches are the records that were put back in the place of damaged ones, as a frame has them,
-	// until their segment is written anew.
+	// patches holds the repaired records by sequence, in their frame encoding, until their segment is rewritten.
 	patches map[uint64][]byte
 }
 
@@ -52,7 +51,7 @@ func (l *log) info() storage.LogInfo {
 	return info
 }
 
-// at is the index of the first segment that could hold a sequence or one above.
+// at returns the index of the first segment that can hold seq or a later sequence.
 func (l *log) at(seq uint64) int {
 	return sort.Search(len(l.segments), func(i int) bool {
 		_, any := l.segments[i].First()
@@ -82,15 +81,15 @@ func (im *Image) append(l *log, records *frame.Records) error {
 	return nil
 }
 
-// seal completes the segment that was added to, of which so much had been waiting for being written.
+// seal seals the open segment of a log. before is the size of its buffer that Image.buffered already counts.
 func (im *Image) seal(l *log, s *segment.Segment, before int) {
 	s.Seal()
 	im.grown(s, before)
 	im.sweep(l)
-	im.untidy = im.untidy || im.compresses(l)
+	im.compactionDue = im.compactionDue || im.compresses(l)
 }
 
-// open is the segment that records are added to, if there is one.
+// open returns the segment that takes new records, or nil.
 func (l *log) open() *segment.Segment {
 	if n := len(l.segments); n > 0 && !l.segments[n-1].Sealed {
 		return l.segments[n-1]
@@ -98,23 +97,23 @@ func (l *log) open() *segment.Segment {
 	return nil
 }
 
-// active is the segment that records are added to.
+// active returns the segment that takes new records, and begins one if there is none.
 func (im *Image) active(l *log) *segment.Segment {
 	if s := l.open(); s != nil {
 		return s
 	}
-	head := segment.Head{Store: im.settings.Store, Log: l.id, Life: newLife()}
+	head := segment.Head{Store: im.settings.Store, Log: l.id, Life: newGeneration()}
 	s := segment.New(head, im.settings.SegmentSize)
 	l.segments = append(l.segments, s)
 	return s
 }
 
-// grown notes that a segment has more to write than before.
+// grown accounts for a segment whose buffer has grown from before bytes, and queues it if that is large enough.
 func (im *Image) grown(s *segment.Segment, before int) {
-	im.held += int64(s.Tail() - before)
+	im.buffered += int64(s.Tail() - before)
 	im.dirty[s] = struct{}{}
 	if n := s.Tail(); n >= flushSize && (before < flushSize || s.Sealed) {
-		im.due = append(im.due, s)
+		im.flushQueue = append(im.flushQueue, s)
 		im.changed.Broadcast()
 	}
 }
@@ -144,7 +143,7 @@ func (im *Image) remove(l *log, r storage.Range, erase bool) {
 	}
 }
 
-// change does something to a segment of a log and keeps the log's numbers right.
+// change calls do, which modifies a segment, and updates the log's counters.
 func (l *log) change(s *segment.Segment, do func()) {
 	l.records -= uint64(s.Count())
 	l.size -= s.Bytes()
@@ -153,7 +152,7 @@ func (l *log) change(s *segment.Segment, do func()) {
 	l.size += s.Bytes()
 }
 
-// sweep lets go of the segments of a log that hold nothing any more, but not of the one that is added to.
+// sweep retires the empty sealed segments of a log.
 func (im *Image) sweep(l *log) {
 	l.segments = slices.DeleteFunc(l.segments, func(s *segment.Segment) bool {
 		if s.Count() > 0 || !s.Sealed {
@@ -164,22 +163,22 @@ func (im *Image) sweep(l *log) {
 	})
 }
 
-// retire lets go of a segment. A capture that is being written has it written nevertheless: what emptied the segment may be lost
-// with the power, and the capture counts without it.
+// retire releases a segment. If a capture in progress includes it, it is still written: the operation that emptied it
+// is not part of that capture, and may be lost at a power loss.
 func (im *Image) retire(s *segment.Segment) {
 	if _, captured := im.captured[s]; captured {
 		im.captured[s] = true
 	} else {
-		im.held -= int64(s.Discard())
+		im.buffered -= int64(s.Discard())
 	}
 	delete(im.dirty, s)
 	if s.Tainted && s.File != 0 {
 		from, to := s.Pieces()
-		im.erasures = append(im.erasures, erasure{file: s.File, life: s.Life, from: from, to: to})
+		im.erasures = append(im.erasures, erasure{file: s.File, generation: s.Life, from: from, to: to})
 	}
 	switch {
 	case s.Writing():
-		im.leaving[s] = struct{}{}
+		im.retiring[s] = struct{}{}
 	case s.File != 0:
 		im.retired = append(im.retired, s.File)
 	}
@@ -231,7 +230,7 @@ func (im *Image) truncateAfter(l *log, seq uint64) {
 	im.sweep(l)
 }
 
-// forget forgets damage and repairs of a range.
+// forget discards the damage and the repairs in a range.
 func (l *log) forget(r storage.Range) {
 	l.damage = l.damage.remove(r)
 	for seq := range l.patches {
@@ -241,10 +240,10 @@ func (l *log) forget(r storage.Range) {
 	}
 }
 
-// repair puts records back in the place of damaged ones.
+// repair replaces damaged records.
 func (im *Image) repair(l *log, records *frame.Records) {
 	for seq, record := range records.All() {
-		if !l.damage.contains(seq) && im.sound(l, seq) {
+		if !l.damage.contains(seq) && im.intact(l, seq) {
 			continue
 		}
 		if l.patches == nil {
@@ -255,9 +254,9 @@ func (im *Image) repair(l *log, records *frame.Records) {
 	}
 }
 
-// sound tells whether a record is as it should be, or not there. It reads a file with mu locked; repairs are rare, and whether
-// damage was noticed before must not matter when one is replayed.
-func (im *Image) sound(l *log, seq uint64) bool {
+// intact reports whether a record is undamaged or absent. It reads a file while mu is held: repairs are rare, and the
+// replay of one must not depend on whether the damage had been noticed.
+func (im *Image) intact(l *log, seq uint64) bool {
 	i := l.at(seq)
 	if i == len(l.segments) || l.patches[seq] != nil {
 		return true

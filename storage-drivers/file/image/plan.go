@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// Effort says how much copying it is worth to give back the space of removed records.
+// Effort says how much copying is justified to reclaim the space of removed records.
 type Effort uint8
 
 // The efforts. Each rewrites what the ones before it do.
@@ -26,24 +26,24 @@ const (
 	Pressed
 )
 
-// Plan is a list of compactions. One goroutine at a time makes and runs plans.
+// Plan is a list of compactions. Only one goroutine at a time builds and runs plans.
 type Plan struct {
 	image *Image
 	jobs  []*compaction
 }
 
-// observation is a segment as the last periodic plan found it.
+// observation is the state of a segment at the last periodic plan.
 type observation struct {
 	end   uint32
 	count int
 	last  uint64
 }
 
-// planner makes one plan, with mu locked.
+// planner builds one plan while mu is held.
 type planner struct {
 	*Image
 	effort   Effort
-	capacity int64 // of a segment
+	capacity int64 // bytes of a full segment
 	thorough bool  // segments that waste less than half are worth copying
 	inlining int64 // bytes that are inline, or will be
 	jobs     []*compaction
@@ -53,7 +53,7 @@ type planner struct {
 func (im *Image) Plan(effort Effort) *Plan {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	if im.over() {
+	if im.stopped() {
 		return &Plan{}
 	}
 	p := planner{Image: im, effort: effort, capacity: int64(im.settings.SegmentSize), inlining: im.inlined}
@@ -73,10 +73,10 @@ func (im *Image) Plan(effort Effort) *Plan {
 	return &Plan{im, p.jobs}
 }
 
-// Empty tells whether nothing is left to do. A nil plan is empty.
+// Empty reports whether no compaction is left. A nil plan is empty.
 func (p *Plan) Empty() bool { return p == nil || len(p.jobs) == 0 }
 
-// Limit drops the compactions that are not needed to give back so many bytes.
+// Limit drops the compactions that are not needed to reclaim the given bytes.
 func (p *Plan) Limit(bytes int64) {
 	for i, c := range p.jobs {
 		bytes -= c.waste
@@ -96,7 +96,7 @@ func (im *Image) RetireEmpty() {
 
 func (im *Image) retireEmpty() {
 	for _, l := range im.logs {
-		if s := l.open(); s != nil && s.Count() == 0 && !l.placing {
+		if s := l.open(); s != nil && s.Count() == 0 && !l.reserved {
 			s.Sealed = true
 			im.sweep(l)
 		}
@@ -112,7 +112,7 @@ func (im *Image) observe() {
 	}
 }
 
-// wasteful tells whether the store as a whole wastes enough for a thorough plan.
+// wasteful reports whether the store as a whole wastes enough for a thorough plan.
 func (p *planner) wasteful() bool {
 	var used, waste int64
 	for _, l := range p.logs {
@@ -128,14 +128,14 @@ func (p *planner) wasteful() bool {
 	return waste > used/10+p.capacity/64
 }
 
-// settled tells whether a segment has stopped changing.
-func (p *planner) settled(s *segment.Segment) bool {
+// stable reports whether a segment has stopped changing.
+func (p *planner) stable(s *segment.Segment) bool {
 	before, ok := p.observed[s]
 	return p.effort >= Idle || ok && before.count == s.Count() && before.last == s.Last()
 }
 
-// waste is what rewriting a segment would give back. An open segment in a recycled file is shorter than the file; the
-// rest is no waste while the segment grows fast enough to use it.
+// waste returns the bytes that rewriting a segment would reclaim. An open segment in a recycled file is shorter than
+// the file; the rest is not waste while the segment grows fast enough to use it.
 func (p *planner) waste(s *segment.Segment) int64 {
 	length, end := p.files.Size(s.File), int64(s.End())
 	if !s.Sealed && p.effort < Idle {
@@ -146,7 +146,7 @@ func (p *planner) waste(s *segment.Segment) int64 {
 	return s.Waste(length)
 }
 
-// movable tells whether a segment may be rewritten. One with damage is left alone: it may help whoever repairs it.
+// movable reports whether a segment may be rewritten. A damaged one is kept, because it may help with a repair.
 func (p *planner) movable(l *log, s *segment.Segment) bool {
 	if s.Count() == 0 || l.damage.touches(span(s)) {
 		return false
@@ -154,14 +154,14 @@ func (p *planner) movable(l *log, s *segment.Segment) bool {
 	if p.effort == Routine {
 		return s.Sealed && s.Tail() == 0
 	}
-	return s.Sealed || !l.placing
+	return s.Sealed || !l.reserved
 }
 
-// wanted tells whether a segment is to be rewritten for its own sake.
+// wanted reports whether a segment should be rewritten regardless of its neighbours.
 func (p *planner) wanted(l *log, s *segment.Segment, waste int64, patched ranges) bool {
 	kept := p.files.Size(s.File) - waste - segment.Page
 	switch {
-	case s.Sealed && (p.overdue(l, s) || patched.touches(span(s))):
+	case s.Sealed && (p.mustRewrite(l, s) || patched.touches(span(s))):
 		return true
 	case waste < segment.Page:
 		return false
@@ -170,14 +170,14 @@ func (p *planner) wanted(l *log, s *segment.Segment, waste int64, patched ranges
 	case waste > kept && (s.Sealed || waste >= min(64<<10, p.capacity/4)):
 		return true
 	}
-	return p.thorough && waste > kept/5 && p.settled(s)
+	return p.thorough && waste > kept/5 && p.stable(s)
 }
 
 // planLog adds the compactions of a log: runs of adjacent segments, each of which becomes one.
 func (p *planner) planLog(l *log) {
 	patched := l.patched()
 	var run *compaction
-	wanted := false // the run
+	wanted := false // whether run should be rewritten
 	finish := func() {
 		if run != nil && wanted {
 			p.jobs = append(p.jobs, run)
@@ -204,8 +204,8 @@ func (p *planner) planLog(l *log) {
 	finish()
 }
 
-// merges tells whether a small run and the small segment after it become one. A run absorbs only segments that are not
-// much smaller, so that a record is copied a logarithmic number of times.
+// merges reports whether a small run absorbs the small segment after it. A run absorbs only segments that are not much
+// smaller, so that a record is copied a logarithmic number of times.
 func (p *planner) merges(run *compaction, s *segment.Segment, wanted bool) bool {
 	needed := s.Needed()
 	return (s.Sealed || wanted) && max(run.needed, needed) < p.capacity/4 &&
@@ -234,12 +234,12 @@ func (p *planner) planInline(l *log) bool {
 
 func (im *Image) compresses(l *log) bool { return im.settings.Compress || l.compress }
 
-// overdue tells whether a sealed segment is to be rewritten whatever it holds.
-func (im *Image) overdue(l *log, s *segment.Segment) bool {
+// mustRewrite reports whether a sealed segment must be rewritten regardless of its waste.
+func (im *Image) mustRewrite(l *log, s *segment.Segment) bool {
 	return s.Tainted || im.compresses(l) && !s.Packed()
 }
 
-// patched is where records were repaired.
+// patched returns the sequences of the repaired records.
 func (l *log) patched() ranges {
 	var set ranges
 	for seq := range l.patches {
@@ -248,7 +248,7 @@ func (l *log) patched() ranges {
 	return set
 }
 
-// span is from the first live record of a segment to the last.
+// span returns the range from the first live record of a segment to its last record.
 func span(s *segment.Segment) storage.Range {
 	first, _ := s.First()
 	return storage.Range{First: first, Last: s.Last()}

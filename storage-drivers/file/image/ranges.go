@@ -7,10 +7,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ranges is a set of sequences: rising ranges that neither overlap nor touch.
+// ranges is a set of sequences, as ascending ranges that neither overlap nor touch.
 type ranges []storage.Range
 
-// at is the index of the first range that ends at or after a sequence.
+// at returns the index of the first range that ends at or after a sequence.
 func (rs ranges) at(seq uint64) int {
 	return sort.Search(len(rs), func(i int) bool { return rs[i].Last >= seq })
 }
@@ -20,7 +20,7 @@ func (rs ranges) contains(seq uint64) bool {
 	return i < len(rs) && rs[i].First <= seq
 }
 
-// touches tells whether a range has a sequence of the set.
+// touches reports whether a range contains a sequence of the set.
 func (rs ranges) touches(r storage.Range) bool {
 	i := rs.at(r.First)
 	return i < len(rs) && rs[i].First <= r.Last
@@ -37,7 +37,7 @@ func (rs ranges) add(r storage.Range) ranges {
 	return slices.Replace(rs, i, j, r)
 }
 
-// remove takes a range out.
+// remove removes a range from the set.
 func (rs ranges) remove(r storage.Range) ranges {
 	i := rs.at(r.First)
 	j := i

@@ -15,38 +15,38 @@ import (
 )
 
 const (
-	// pageBytes and pageRecords end a page where the query says nothing.
+	// pageBytes and pageRecords limit a page if the query sets no limit.
 	pageBytes   = 256 << 10
 	pageRecords = 8 << 10
-	// windowBytes is how much of a file is read at once, unless a record is larger.
+	// windowBytes is the largest single read from a file, unless one record is larger.
 	windowBytes = 1 << 20
-	// gapBytes is how much may be read in vain to read two records at once.
+	// gapBytes is the largest gap between two records that are fetched with one read.
 	gapBytes = 8 << 10
 )
 
-// item is a record that a page will have.
+// item is one record of a page.
 type item struct {
 	place segment.Place
 	salt  uint32
-	bytes []byte // if it is in memory: a copy
-	index uint64 // where the query goes on if the page ends before it
+	bytes []byte // a copy of the record, if it is in memory
+	index uint64 // where the query continues if the page ends before the record
 }
 
-// page is what a read is about to do. Its memory is used again.
+// page is the plan of one read. Pages are pooled.
 type page struct {
 	log     *log
 	items   []item
-	files   []*segment.File // in use
+	files   []*segment.File // held open for the read
 	records int
 	size    int
 	more    bool
 	next    uint64
-	damage  error // the page would begin with it
+	damage  error // set if the first record is damaged
 }
 
 var pages = sync.Pool{New: func() any { return new(page) }}
 
-// Read fills a frame as storage.Store says.
+// Read implements the method of storage.Store.
 func (im *Image) Read(q *storage.Query, f *storage.Frame) error {
 	for {
 		if err := im.read(q, f); !errors.Is(err, errMoved) {
@@ -55,14 +55,14 @@ func (im *Image) Read(q *storage.Query, f *storage.Frame) error {
 	}
 }
 
-// errMoved: a record was overwritten while it was read, and lies in another segment now.
+// errMoved means that a record was overwritten during a read, and is in another segment now.
 var errMoved = errors.New("the record has moved")
 
 func (im *Image) read(q *storage.Query, f *storage.Frame) error {
 	f.Reset()
 	p := pages.Get().(*page)
 	defer func() {
-		im.letGo(p)
+		im.releasePage(p)
 		pages.Put(p)
 	}()
 	if err := im.plan(q, f, p); err != nil {
@@ -73,9 +73,9 @@ func (im *Image) read(q *storage.Query, f *storage.Frame) error {
 	return im.fetch(q, f, p)
 }
 
-func (im *Image) letGo(p *page) {
+func (im *Image) releasePage(p *page) {
 	for _, file := range p.files {
-		_ = im.files.Done(file) // an error of syncing comes again at the next sync of all
+		_ = im.files.Done(file) // the next Sync of all files repeats a sync error
 	}
 	clear(p.items)
 	clear(p.files)
@@ -122,7 +122,7 @@ func (im *Image) plan(q *storage.Query, f *storage.Frame, p *page) error {
 	if len(p.items) == 0 {
 		return p.damage
 	}
-	return im.use(p)
+	return im.openFiles(p)
 }
 
 func (im *Image) planListed(q *storage.Query, f *storage.Frame, p *page) {
@@ -151,7 +151,7 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 		p.next = index
 		if damaged && len(p.items) == 0 {
 			known := im.damaged(p.log, place, "known to be damaged")
-			known.Range.Last = p.log.damage[p.log.damage.at(place.Seq)].Last // readers go around all of it at once
+			known.Range.Last = p.log.damage[p.log.damage.at(place.Seq)].Last // readers skip the whole range at once
 			p.damage = known
 		}
 		return false
@@ -170,8 +170,8 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 	return true
 }
 
-// use opens the files of a page, so that they stay what they are until they have been read.
-func (im *Image) use(p *page) error {
+// openFiles opens the files of a page, so that they are not reused before they have been read.
+func (im *Image) openFiles(p *page) error {
 	for i := range p.items {
 		it := &p.items[i]
 		if it.bytes != nil || len(p.files) > 0 && p.files[len(p.files)-1].ID == it.place.Segment.File {
@@ -238,7 +238,7 @@ func (im *Image) fetch(q *storage.Query, f *storage.Frame, p *page) error {
 	return nil
 }
 
-// window finds the items that are read at once, from one of them on, and where they lie.
+// window returns how many items, from first on, are fetched with one read, and their byte range.
 func (p *page) window(first int) (n int, from, to uint32) {
 	from = p.items[first].place.From
 	to = p.items[first].place.To
@@ -256,14 +256,14 @@ func (p *page) window(first int) (n int, from, to uint32) {
 	return n, from, to
 }
 
-// deliver puts a record into the frame. It reports true if the page ends before it.
+// deliver decodes a record into the frame. It reports true if the page ends before the record.
 func (im *Image) deliver(q *storage.Query, f *storage.Frame, p *page, i int, bytes []byte) (done bool, err error) {
 	it := &p.items[i]
 	f.Records = f.Records[:len(f.Records)+1]
 	r := &f.Records[len(f.Records)-1]
 	if !frame.Parse(bytes, it.place.Seq, it.salt, r) {
 		f.Records = f.Records[:len(f.Records)-1]
-		if damaged, err := im.doubt(p.log, it); !damaged {
+		if damaged, err := im.markDamaged(p.log, it); !damaged {
 			return err != nil, err
 		}
 		f.More = true
@@ -285,8 +285,9 @@ func (im *Image) deliver(q *storage.Query, f *storage.Frame, p *page, i int, byt
 	return false, nil
 }
 
-// doubt notes that a record is damaged, unless it has been removed meanwhile, or written anew: errMoved.
-func (im *Image) doubt(l *log, it *item) (damaged bool, err error) {
+// markDamaged marks a record as damaged, unless it was removed meanwhile. It returns errMoved if the record was
+// rewritten elsewhere.
+func (im *Image) markDamaged(l *log, it *item) (damaged bool, err error) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	seq := it.place.Seq
@@ -307,7 +308,7 @@ func (im *Image) doubt(l *log, it *item) (damaged bool, err error) {
 	return true, nil
 }
 
-// damaged is the error for a record.
+// damaged returns the error for a damaged record.
 func (im *Image) damaged(l *log, place segment.Place, why string) *storage.DamageError {
 	return &storage.DamageError{Damage: storage.Damage{
 		Log: l.id, Range: storage.Range{First: place.Seq, Last: place.Seq},

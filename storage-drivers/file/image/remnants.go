@@ -4,7 +4,7 @@ import "github.com/trellismq/trellis/storage-drivers/file/segment"
 
 // A record that is removed without erasing leaves remnants: in its segment while that has other records, and then in
 // the spare file, whose next segment overwrites only a part of it. An erase that begins below the first record of a log
-// asks for these to go too. The next capture does that.
+// asks for these to be cleared too. The next capture does that.
 
 // noteRemnants is called before a log's records from a sequence on are erased.
 func (im *Image) noteRemnants(l *log, from uint64) {
@@ -14,19 +14,20 @@ func (im *Image) noteRemnants(l *log, from uint64) {
 	}
 }
 
-// clearRemnants gives up all files that are not in use, and has the first segments of the erased logs rewritten. It
-// returns the segments whose files must be cut. A log with a placement under way is left to the next capture.
+// clearRemnants discards all files that are not in use, and schedules the first segments of the erased logs for
+// rewriting. It returns the segments whose files must be truncated. A log with out-of-line writes in flight is left to
+// the next capture.
 func (im *Image) clearRemnants() (uncut []*segment.Segment) {
 	im.remnants = false
 	im.files.DiscardSpares()
 	for _, l := range im.logs {
-		if l.placing {
+		if l.reserved {
 			im.remnants = true
 			continue
 		}
 		if l.remnants && len(l.segments) > 0 && !l.segments[0].Lost {
 			l.segments[0].Tainted = true
-			im.untidy = true
+			im.compactionDue = true
 		}
 		l.remnants = false
 		if s := l.open(); s != nil && (s.Tainted || s.Uncut(im.files)) {
@@ -38,7 +39,7 @@ func (im *Image) clearRemnants() (uncut []*segment.Segment) {
 			}
 		}
 	}
-	for s := range im.leaving {
+	for s := range im.retiring {
 		im.files.Spend(s.File)
 	}
 	for _, file := range im.retired {
@@ -47,8 +48,8 @@ func (im *Image) clearRemnants() (uncut []*segment.Segment) {
 	return uncut
 }
 
-// cutFiles truncates the files that clearRemnants has found. The capture must be durable: a replay from the one before
-// may read placed records from behind the end of a segment.
+// cutFiles truncates the files that clearRemnants has found. The capture must be durable: a replay from the previous
+// one may read out-of-line records beyond the end of a segment.
 func (c *Capture) cutFiles() error {
 	for _, s := range c.uncut {
 		if err := s.Cut(c.image.files); err != nil {

@@ -2,7 +2,7 @@ package image
 
 import "slices"
 
-// sorted is a list of values in the order of their keys, in chunks, so that inserting is cheap. Each value is in it once.
+// sorted is a list of values with unique keys, in key order. It is split into chunks, so that inserting is cheap.
 type sorted[K, V any] struct {
 	key     func(V) K
 	compare func(a, b K) int
@@ -11,7 +11,7 @@ type sorted[K, V any] struct {
 
 const chunkSize = 512
 
-// chunk is the index of the chunk where a key is, or would be.
+// chunk returns the index of the chunk that holds a key, or would hold it.
 func (s *sorted[K, V]) chunk(key K) int {
 	i, found := slices.BinarySearchFunc(s.chunks, key, func(c []V, key K) int { return s.compare(s.key(c[0]), key) })
 	if !found && i > 0 {
@@ -24,7 +24,7 @@ func (s *sorted[K, V]) find(chunk []V, key K) (int, bool) {
 	return slices.BinarySearchFunc(chunk, key, func(v V, key K) int { return s.compare(s.key(v), key) })
 }
 
-// insert puts a value in, in the place of one with the same key.
+// insert adds a value, or replaces the one with the same key.
 func (s *sorted[K, V]) insert(v V) {
 	if len(s.chunks) == 0 {
 		s.chunks = append(s.chunks, []V{v})
@@ -46,7 +46,7 @@ func (s *sorted[K, V]) insert(v V) {
 	}
 }
 
-// remove takes the value of a key out, if there is one.
+// remove removes the value of a key, if there is one.
 func (s *sorted[K, V]) remove(key K) {
 	if len(s.chunks) == 0 {
 		return

@@ -1,11 +1,11 @@
-// Package journal keeps what was done until it is elsewhere: a ring of files that are written in
-// order and used again, so that a sync has blocks to write and no metadata.
+// Package journal is the write-ahead log of a store: a ring of files that are written in order and reused, so that a
+// sync writes only data blocks and no metadata.
 //
-// What is written at once is a group: a header, a row of frames, zeros up to a whole number of pages. No page that
-// holds a group is written again before the file is free. A group tells its epoch, its number and the
-// checksum of the group before it, so that nothing a file held earlier is taken for its successor; and it tells
-// the number of the last group that was durable when it was written, so that damage
-// below is told from an end that never was whole.
+// The unit of writing is a group: a header, frames, and zeros up to a page boundary. A page that holds a group is not
+// written again until its file is free. The groups of an epoch form a chain: each header has the epoch, the group's
+// number and the checksum of the previous header, so that stale content of a file is never taken for a successor. It
+// also has the number of the last group that was durable when it was written, which tells damage apart from a write
+// that a power loss interrupted.
 //
 // Only one goroutine writes at a time: the one that commits. Release and Fail may be called from any.
 package journal

@@ -14,12 +14,12 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-// Store is the identity of a store, in each of its files.
+// Store is the ID of a store. Each of its files records it.
 type Store [16]byte
 
 const suffix = ".journal"
 
-// fillStep is how far a file that is used for the first time is filled with zeros ahead of the groups.
+// fillStep is how many bytes a new file is filled with zeros ahead of its groups.
 const fillStep = 1 << 20
 
 var (
@@ -27,33 +27,33 @@ var (
 	zeros     [fillStep]byte
 )
 
-// The layout of a file's header, which takes the first page: magic, then these.
+// The layout of a file's header, which takes the first page: the magic, then these fields.
 const (
-	atStore   = 8  // 16 bytes
-	atFile    = 24 // u64
-	atRow     = 32 // u64, epoch of the row that entered the file last
-	atEntry   = 40 // u64, number of its first group here; 0 if there was none yet
-	atSize    = 48 // u64, bytes that the file had then
-	atFileSum = 56 // u32, CRC-32C of what is before
-	fileHead  = 60
+	atStore      = 8  // 16 bytes
+	atFile       = 24 // u64
+	atChainEpoch = 32 // u64, epoch of the chain that last entered the file
+	atEntry      = 40 // u64, number of that chain's first group in the file; 0 if there was none yet
+	atSize       = 48 // u64, length of the file at that time
+	atFileSum    = 56 // u32, CRC-32C of the preceding bytes
+	fileHead     = 60
 )
 
 // file is one file of the ring.
 type file struct {
 	disk.File
 	id      uint64
-	epoch   uint64 // as its header says
+	epoch   uint64 // from the header, like entry
 	entry   uint64
-	durable int64 // bytes that the file has for certain
-	written int64 // the file has been written up to here, once at least
-	bad     error // a write or sync failed: it is not used again
+	durable int64 // length that is known to be durable
+	written int64 // length that has been written at least once
+	bad     error // a write or sync failed, so the file is not used again
 }
 
 func fileName(dir string, id uint64) string {
 	return path.Join(dir, fmt.Sprintf("%016x%s", id, suffix))
 }
 
-// fileID reads an identity from a file's name.
+// fileID parses the ID in a file name.
 func fileID(name string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 16 {
@@ -63,7 +63,7 @@ func fileID(name string) (uint64, bool) {
 	return id, err == nil
 }
 
-// createFile makes a file and sees that it is there after a loss of power.
+// createFile creates a file and makes it durable, with its directory entry.
 func createFile(d disk.Disk, dir string, store Store, id uint64, size int64) (*file, error) {
 	opened, err := d.Open(fileName(dir, id), disk.Create)
 	if err != nil {
@@ -89,7 +89,7 @@ func (f *file) setUp(store Store, size int64) error {
 	return f.sync()
 }
 
-// sync makes durable what was written, and that the file is so long.
+// sync makes the file's content and length durable.
 func (f *file) sync() error {
 	if err := f.Sync(); err != nil {
 		return err
@@ -98,9 +98,9 @@ func (f *file) sync() error {
 	return nil
 }
 
-// enter writes down, for the replay, which row goes on in the file, and how long the file is: an older copy is not taken
-// for a file that has no group yet. The header is written even if it is right: a sync of it may have failed, and then it is
-// read from memory and lost with the power.
+// enter records in the header which chain continues in the file, and the file's length, so that a replay does not take
+// an older copy for a file without groups. It writes the header even if that is unchanged: after a failed sync it may
+// be readable from the page cache, and still be lost at a power loss.
 func (f *file) enter(store Store, epoch, entry uint64) error {
 	if err := f.sync(); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (f *file) putHead(store Store) error {
 	copy(page, fileMagic)
 	copy(page[atStore:], store[:])
 	binary.LittleEndian.PutUint64(page[atFile:], f.id)
-	binary.LittleEndian.PutUint64(page[atRow:], f.epoch)
+	binary.LittleEndian.PutUint64(page[atChainEpoch:], f.epoch)
 	binary.LittleEndian.PutUint64(page[atEntry:], f.entry)
 	binary.LittleEndian.PutUint64(page[atSize:], uint64(f.durable))
 	binary.LittleEndian.PutUint32(page[atFileSum:], crc32.Checksum(page[:atFileSum], castagnoli))
@@ -126,7 +126,7 @@ func (f *file) putHead(store Store) error {
 	return err
 }
 
-// fill writes zeros where the file has not been written yet.
+// fill writes zeros to a range that has not been written yet.
 func (f *file) fill(from, to int64) error {
 	for from < to {
 		n := min(to-from, int64(len(zeros)))
@@ -139,7 +139,7 @@ func (f *file) fill(from, to int64) error {
 	return nil
 }
 
-// openFile opens a file and sees that it is the one that it should be.
+// openFile opens a file and verifies its header.
 func openFile(d disk.Disk, dir string, store Store, id uint64, mode disk.Mode) (*file, error) {
 	opened, err := d.Open(fileName(dir, id), mode)
 	if err != nil {
@@ -156,7 +156,7 @@ func openFile(d disk.Disk, dir string, store Store, id uint64, mode disk.Mode) (
 	return f, nil
 }
 
-// errIdentity: a file that is not what its name says.
+// errIdentity means that a file's header does not match its name or its store.
 var errIdentity = errors.New("not this journal's file")
 
 func (f *file) identify(store Store) error {
@@ -174,7 +174,7 @@ func (f *file) identify(store Store) error {
 	case binary.LittleEndian.Uint64(head[atFile:]) != f.id:
 		return fmt.Errorf("%w: it belongs under another file name", errIdentity)
 	}
-	f.epoch = binary.LittleEndian.Uint64(head[atRow:])
+	f.epoch = binary.LittleEndian.Uint64(head[atChainEpoch:])
 	f.entry = binary.LittleEndian.Uint64(head[atEntry:])
 	f.durable = int64(min(binary.LittleEndian.Uint64(head[atSize:]), math.MaxInt64))
 	return nil

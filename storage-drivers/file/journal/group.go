@@ -5,10 +5,10 @@ import (
 	"hash/crc32"
 )
 
-// HeaderSize is the room that a group needs in front of its frames.
+// HeaderSize is the number of bytes that a group needs in front of its frames.
 const HeaderSize = 64
 
-// Page is what groups and file headers are padded to.
+// Page is the size to which groups and file headers are padded.
 const Page = 4096
 
 const groupMagic = 0x50524754 // "TGRP"
@@ -22,18 +22,18 @@ const (
 	atEpoch     = 16 // u64
 	atNumber    = 24 // u64
 	atDurable   = 32 // u64, number of the last group known durable
-	atFirst     = 40 // u64, number of the first batch; of a turn: the next file
+	atFirst     = 40 // u64, number of the first batch; in a file switch, ID of the next file
 	atLength    = 48 // u32, bytes of the body
 	atBatches   = 52 // u32
-	atPrevious  = 56 // u32, header sum of the group before
-	atPages     = 60 // u32, pages that the file had for certain
+	atPrevious  = 56 // u32, checksum of the previous header
+	atPages     = 60 // u32, durable length of the file in pages
 )
 
 // The kinds of groups.
 const (
 	kindFrames = 1 // the body is frames
-	kindTurn   = 2 // the last of its file, without a body: it goes on in another one
-	kindMark   = 3 // no group of the row: it only tells what is durable, and is overwritten by the next group
+	kindSwitch = 2 // the last group of its file; it has no body and names the next file
+	kindMark   = 3 // not part of the chain: it only records what is durable, and the next group overwrites it
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -53,7 +53,7 @@ type header struct {
 	sum      uint32 // of the header itself
 }
 
-// put writes a header and returns its sum.
+// put encodes the header into b and returns its checksum.
 func (h *header) put(b []byte) uint32 {
 	clear(b[:HeaderSize])
 	binary.LittleEndian.PutUint32(b[atBodySum:], h.bodySum)
@@ -72,7 +72,7 @@ func (h *header) put(b []byte) uint32 {
 	return sum
 }
 
-// parseHeader reads a header, if the bytes are one.
+// parseHeader decodes a header, and reports whether it is valid.
 func parseHeader(b []byte) (h header, ok bool) {
 	if len(b) < HeaderSize || binary.LittleEndian.Uint32(b[atMagic:]) != groupMagic {
 		return h, false
@@ -93,12 +93,12 @@ func parseHeader(b []byte) (h header, ok bool) {
 	return h, h.sum == crc32.Checksum(b[atBodySum:HeaderSize], castagnoli)
 }
 
-// follows tells whether a group with this header is the one that a position waits for.
+// follows reports whether a group with this header continues the chain at a position.
 func (h *header) follows(p Position) bool {
 	return h.epoch == p.Epoch && h.number == p.Number && h.previous == p.Previous && h.kind != kindMark
 }
 
-// padded is the size of a group on disk.
+// padded returns the size on disk of a group whose body has length bytes.
 func padded(length int) int64 {
 	return (int64(HeaderSize+length) + Page - 1) / Page * Page
 }

@@ -242,9 +242,9 @@ func FuzzReplay(f *testing.F) {
 	r := ring(f, d)
 	from := begin(f, r, 1, 1)
 	write(f, r, numbered(3)...)
-	whole := d.Bytes(fileName(dir, from.File))[:5*Page]
-	f.Add(whole[Page:], 0, byte(0))
-	f.Add(whole[2*Page:], 48, byte(0xff))
+	intact := d.Bytes(fileName(dir, from.File))[:5*Page]
+	f.Add(intact[Page:], 0, byte(0))
+	f.Add(intact[2*Page:], 48, byte(0xff))
 	f.Add([]byte("no group"), 0, byte(0))
 	f.Fuzz(func(t *testing.T, content []byte, at int, mask byte) {
 		if len(content) > 1<<20 {

@@ -12,31 +12,34 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-// Group is a group as Replay finds it. Frames are valid during the call only.
+// Group is a group that Replay has read. Frames is valid only during the callback.
 type Group struct {
 	Number  uint64
 	First   uint64 // number of the first batch
 	Batches int
 	Frames  []byte
-	After   Position // where the next one goes
+	After   Position // the position of the next group
 }
 
-// End is where a replay ended, and why.
+// End says where a replay ended, and why.
 type End struct {
 	At    Position
-	Where string // the file and offset, for people
-	Why   string // empty: nothing was there
-	Bytes int64  // of groups that were there and are lost
-	// Acknowledged: what is lost had been durable. Otherwise it is the remainder of a
-	// group that never was whole.
+	Where string // the file and offset, for messages
+	Why   string // empty if the journal simply ends there
+	Bytes int64  // in groups that were found but are lost
+	// Acknowledged means that the lost groups had been durable. Otherwise they are the remainder of an interrupted
+	// write.
 	Acknowledged bool
-	Durable      uint64   // number of the last group that is known to have been durable; the limit, if that ended the replay
-	Files        []uint64 // that the replay went through
+	Durable      uint64   // number of the last group known to have been durable; the limit, if that ended the replay
+	Files        []uint64 // IDs of the files that the replay entered
 }
 
-// Replay hands over the groups from a position on, up to the one with the number limit. Those
-// which are lost but can be read, at least in part, go to lost.
-func Replay(d disk.Disk, dir string, store Store, from Position, limit uint64, apply func(*Group) error, lost func(frames []byte)) (End, error) {
+// Replay passes the groups from a position up to the number limit to apply. It passes the frames of groups that are
+// lost, but at least partly readable, to lost.
+func Replay(
+	d disk.Disk, dir string, store Store, from Position, limit uint64,
+	apply func(*Group) error, lost func(frames []byte),
+) (End, error) {
 	p := &replay{disk: d, dir: dir, store: store, at: from, lost: lost}
 	defer p.close()
 	for p.at.Number <= limit {
@@ -57,7 +60,7 @@ func Replay(d disk.Disk, dir string, store Store, from Position, limit uint64, a
 	return End{At: p.at, Files: p.files, Durable: limit}, nil
 }
 
-// Empty tells whether no file holds a group, not even one that is not needed any more.
+// Empty reports whether no file holds a group, not even an obsolete one.
 func Empty(d disk.Disk, dir string) (bool, error) {
 	entries, err := d.List(dir)
 	if err != nil {
@@ -80,18 +83,18 @@ func Empty(d disk.Disk, dir string) (bool, error) {
 	return true, nil
 }
 
-// LastEpoch is the latest epoch that has a group in the files; 0 if there is none. Each epoch begins at the beginning of a file.
+// LastEpoch returns the latest epoch that has a group in the files, or 0. Each epoch begins at the start of a file.
 func LastEpoch(d disk.Disk, dir string, store Store) (uint64, error) {
 	var last uint64
 	err := eachFile(d, dir, store, func(f *file) error {
-		h, _, err := (&replay{file: f, at: Position{Offset: Page}}).load() // Trim may have cut the group's body off
+		h, _, err := (&replay{file: f, at: Position{Offset: Page}}).load() // Trim may have cut off the body
 		last = max(last, h.epoch)
 		return err
 	})
 	return last, err
 }
 
-// eachFile opens the files of a journal for reading, one after the other. Those that are not what they should be are left out.
+// eachFile opens the files of a journal for reading, one at a time. It skips those with an invalid header.
 func eachFile(d disk.Disk, dir string, store Store, visit func(*file) error) error {
 	entries, err := d.List(dir)
 	if err != nil {
@@ -116,7 +119,7 @@ func eachFile(d disk.Disk, dir string, store Store, visit func(*file) error) err
 	return nil
 }
 
-// replay is one walk along the row of groups.
+// replay is one pass along the chain of groups.
 type replay struct {
 	disk  disk.Disk
 	dir   string
@@ -127,23 +130,23 @@ type replay struct {
 	buf   []byte
 	group Group
 	files []uint64
-	size  int64  // that the file must have
-	why   string // the file could not be used
+	size  int64  // the least length that the file must have
+	why   string // why the file cannot be used
 
-	durable uint64 // number of the last group that others say was durable
+	durable uint64 // number of the last group that later ones record as durable
 }
 
 func (p *replay) close() {
 	if p.file != nil {
-		p.file.Close() // it was read only
+		p.file.Close() // it was only read
 		p.file = nil
 	}
 }
 
-// next reads the group at the position, nil if it is not there.
+// next reads the group at the position, or returns nil if there is none.
 func (p *replay) next() (*Group, error) {
-	h, whole, err := p.load()
-	if err != nil || !whole || !h.follows(p.at) {
+	h, intact, err := p.load()
+	if err != nil || !intact || !h.follows(p.at) {
 		return nil, err
 	}
 	p.size = max(p.size, int64(h.pages)*Page)
@@ -152,7 +155,7 @@ func (p *replay) next() (*Group, error) {
 	p.at.Previous = h.sum
 	p.at.Offset += padded(int(h.length))
 	p.group = Group{Number: h.number, First: h.first, Batches: int(h.batches), Frames: p.buf[HeaderSize:][:h.length]}
-	if h.kind == kindTurn {
+	if h.kind == kindSwitch {
 		p.close()
 		p.at.File = h.first
 		p.at.Offset = Page
@@ -163,7 +166,7 @@ func (p *replay) next() (*Group, error) {
 	return &p.group, nil
 }
 
-// enter opens the file of the position. It reports false if the file is of no use.
+// enter opens the file of the position. It reports false if the file is missing or invalid.
 func (p *replay) enter() (bool, error) {
 	if p.file != nil {
 		return true, nil
@@ -185,9 +188,9 @@ func (p *replay) enter() (bool, error) {
 	return true, nil
 }
 
-// load reads what is at the position, and tells whether it is a group that is whole. A header that is
-// right is returned also if the rest is not.
-func (p *replay) load() (h header, whole bool, err error) {
+// load reads the group at the position, and reports whether it is intact. It returns a valid header even if the body is
+// not.
+func (p *replay) load() (h header, intact bool, err error) {
 	if ok, err := p.enter(); !ok {
 		return h, false, err
 	}
@@ -214,7 +217,7 @@ func (p *replay) load() (h header, whole bool, err error) {
 	return h, crc32.Checksum(body, castagnoli) == h.bodySum, nil
 }
 
-// buffer makes the buffer n bytes long and keeps its first page.
+// buffer resizes the buffer to n bytes and keeps its first page.
 func (p *replay) buffer(n int) {
 	if cap(p.buf) < n {
 		p.buf = append(make([]byte, 0, max(n, int(min(1<<20, p.file.written)))), p.buf...)
@@ -222,7 +225,7 @@ func (p *replay) buffer(n int) {
 	p.buf = p.buf[:n]
 }
 
-// readAt reads as much as there is.
+// readAt is ReadAt without io.EOF.
 func readAt(f io.ReaderAt, b []byte, off int64) (int, error) {
 	n, err := f.ReadAt(b, off)
 	if errors.Is(err, io.EOF) {
@@ -231,13 +234,14 @@ func readAt(f io.ReaderAt, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// end finds out why there is no next group.
+// end determines why there is no next group.
 func (p *replay) end() (End, error) {
-	end := End{At: p.at, Files: p.files, Durable: p.durable, Where: fmt.Sprintf("%s at %d", p.disk.Place(fileName(p.dir, p.at.File)), p.at.Offset)}
+	end := End{At: p.at, Files: p.files, Durable: p.durable}
+	end.Where = fmt.Sprintf("%s at %d", p.disk.Place(fileName(p.dir, p.at.File)), p.at.Offset)
 	if p.why != "" {
 		end.Why = p.why
 		end.Acknowledged = true
-		return end, p.elsewhere(&end)
+		return end, p.scanOtherFiles(&end)
 	}
 	h, _, err := p.load()
 	if err != nil {
@@ -249,21 +253,21 @@ func (p *replay) end() (End, error) {
 		end.Bytes = int64(h.length)
 		p.lost(p.buf[min(HeaderSize, len(p.buf)):min(HeaderSize+int(h.length), len(p.buf))])
 	}
-	if err := p.behind(&end); err != nil {
+	if err := p.scanRest(&end); err != nil {
 		return end, err
 	}
 	if p.file.written < p.size {
 		end.Acknowledged = true
 		end.Why = fmt.Sprintf("the file has %d bytes, and had %d", p.file.written, p.size)
 	}
-	return end, p.elsewhere(&end)
+	return end, p.scanOtherFiles(&end)
 }
 
-// behind looks at what follows in the file: groups that were written later tell what had been durable.
-func (p *replay) behind(end *End) error {
+// scanRest examines the rest of the file: groups that were written later record what had been durable.
+func (p *replay) scanRest(end *End) error {
 	step := min(1<<20, p.file.written)
 	chunk := make([]byte, step)
-	from := *p // the walk goes on from places that are not in the row
+	from := *p // a copy, which reads at offsets outside the chain
 	for off := p.at.Offset; off < p.file.written; off += step {
 		n, err := readAt(p.file, chunk, off)
 		if err != nil {
@@ -271,13 +275,13 @@ func (p *replay) behind(end *End) error {
 		}
 		for page := 0; page+HeaderSize <= n; page += Page {
 			h, ok := parseHeader(chunk[page:n])
-			if !ok || !end.concerns(&h) {
+			if !ok || !end.observe(&h) {
 				continue
 			}
 			from.at.Offset = off + int64(page)
-			if _, whole, err := from.load(); err != nil {
+			if _, intact, err := from.load(); err != nil {
 				return err
-			} else if whole && h.kind == kindFrames {
+			} else if intact && h.kind == kindFrames {
 				end.Bytes += int64(h.length)
 				p.lost(from.buf[HeaderSize:][:h.length])
 			}
@@ -286,8 +290,9 @@ func (p *replay) behind(end *End) error {
 	return nil
 }
 
-// concerns notes what the header of a later group tells about the end, if it is one.
-func (e *End) concerns(h *header) bool {
+// observe updates the end with what a header records as durable. It reports whether the header belongs to a later group
+// of the same epoch.
+func (e *End) observe(h *header) bool {
 	if h.epoch != e.At.Epoch {
 		return false
 	}
@@ -295,20 +300,21 @@ func (e *End) concerns(h *header) bool {
 	later := h.number > e.At.Number
 	if later && h.durable >= e.At.Number {
 		e.Acknowledged = true
-		e.Why = fmt.Sprintf("group %d is missing, but had been durable when group %d was written", e.At.Number, h.number)
+		e.Why = fmt.Sprintf("group %d is missing, but had been durable when group %d was written",
+			e.At.Number, h.number)
 	}
 	return later
 }
 
-// elsewhere looks at the first group of the other files.
-func (p *replay) elsewhere(end *End) error {
+// scanOtherFiles examines the first group of each other file.
+func (p *replay) scanOtherFiles(end *End) error {
 	return eachFile(p.disk, p.dir, p.store, func(f *file) error {
 		if f.id == end.At.File {
 			return nil
 		}
 		other := &replay{file: f, at: Position{Offset: Page}}
-		h, whole, err := other.load()
-		if err == nil && whole && end.concerns(&h) && h.kind == kindFrames {
+		h, intact, err := other.load()
+		if err == nil && intact && end.observe(&h) && h.kind == kindFrames {
 			end.Bytes += int64(h.length)
 			p.lost(bytes.Clone(other.buf[HeaderSize:][:h.length]))
 		}

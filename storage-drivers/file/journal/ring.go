@@ -16,15 +16,14 @@ import (
 // MaxFiles is how many files a ring has before its writer waits for one to be released.
 const MaxFiles = 4
 
-// Position is a place between two groups: where the next one goes, and what it must be to
-// be the next.
+// Position is a point between two groups: where the next group goes, and the header fields that make it the successor.
 type Position struct {
 	File     uint64
 	Offset   int64
 	Epoch    uint64
 	Number   uint64
-	Entry    uint64 // number of the row's first group in the file
-	Previous uint32 // header sum of the group before; 0 for the first of an epoch
+	Entry    uint64 // number of the chain's first group in the file
+	Previous uint32 // checksum of the previous header; 0 for the first group of an epoch
 }
 
 // Ring is the files of a journal, open for writing.
@@ -33,36 +32,35 @@ type Ring struct {
 	dir   string
 	store Store
 
-	size    atomic.Int64 // of a file
-	bytes   atomic.Int64 // length of all files
-	written atomic.Int64 // bytes of groups with batches, ever
+	size    atomic.Int64 // bytes at which the ring switches to another file
+	bytes   atomic.Int64 // total length of all files
+	written atomic.Int64 // total bytes of the groups with batches written so far
 
-	// Elsewhere makes durable what the groups tell of and do not have, if it is set. It belongs to each sync, and comes last: what it waits for may be on its
-	// way meanwhile.
+	// Elsewhere, if set, makes durable the data that groups refer to but do not contain. It is the last step of each
+	// sync, so its writes overlap with the journal's.
 	Elsewhere func() error
-	// Unhurried: groups count before they are synced. Then a file grows without a sync, too: that would hold up whoever writes, on some file systems until all that
-	// was written to other files is on the disk.
+	// Unhurried means that groups are acknowledged before they are synced. A file then also grows without a sync, which
+	// would block the writer; on some file systems until all writes to other files are on the disk.
 	Unhurried bool
 
-	// Of whoever writes.
-	current  *file
-	at       Position
-	durable  uint64 // number of the last group that was synced
-	unsynced bool
-	singles  int    // groups of one page that were committed in a row, up to throughFrom
-	marked   uint64 // the number of the next group when Mark wrote something last
+	// Owned by the writing goroutine.
+	current        *file
+	at             Position
+	durable        uint64 // number of the last group that was synced
+	unsynced       bool
+	onePageCommits int    // consecutive commits of one page, up to throughFrom
+	marked         uint64 // at.Number when Mark last wrote a marker
 
 	mu       sync.Mutex
-	released sync.Cond // of what follows
-	used     []*file   // in the order of the row; the last is current
+	released sync.Cond // signals a change of the fields below
+	used     []*file   // in chain order; the last is current
 	free     []*file
-	begun    *file  // the row began here, and nothing has been released since
-	next     uint64 // identity of the next file made
-	failed   error  // waiting for a file is in vain
+	begun    *file  // where the chain began, if nothing has been released since
+	next     uint64 // ID of the next new file
+	failed   error  // set by Fail: no file will be released
 }
 
-// Open opens the files of a journal for writing. Files that are not what they should be are
-// left alone.
+// Open opens the files of a journal for writing. It ignores files with an invalid header.
 func Open(d disk.Disk, dir string, store Store, size int64) (*Ring, error) {
 	r := &Ring{disk: d, dir: dir, store: store, next: 1}
 	r.size.Store(size)
@@ -97,8 +95,9 @@ func (r *Ring) wrap(id uint64, err error) error {
 	return fmt.Errorf("journal file %s: %w", r.disk.Place(fileName(r.dir, id)), err)
 }
 
-// Begin starts a new row of groups at the beginning of a file. What was needed before, and the files that a replay has gone through, stay as they are
-// until the position is written down and Release has been called with it, however often a row begins meanwhile.
+// Begin starts a new chain of groups at the start of a file. The files that were in use, and the replayed ones, stay
+// unchanged until the new position is in a checkpoint and Release is called with it, however often a chain begins
+// meanwhile.
 func (r *Ring) Begin(epoch, number uint64, replayed []uint64) (Position, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,8 +124,8 @@ func (r *Ring) Begin(epoch, number uint64, replayed []uint64) (Position, error) 
 	return r.at, nil
 }
 
-// dropBad forgets files that failed. They stay on disk, as what they hold may still be needed:
-// the next Open finds whether they can be used again.
+// dropBad closes free files that have failed. They stay on disk, because their content may still be needed; the next
+// Open checks whether they are usable.
 func (r *Ring) dropBad() error {
 	var err error
 	r.free = slices.DeleteFunc(r.free, func(f *file) bool {
@@ -139,7 +138,7 @@ func (r *Ring) dropBad() error {
 	return err
 }
 
-// takeFree takes a free file or makes one, for a row that enters it with that group.
+// takeFree takes a free file or creates one, for a chain that enters it with the given group.
 func (r *Ring) takeFree(epoch, number uint64) (*file, error) {
 	if err := r.dropBad(); err != nil {
 		return nil, err
@@ -147,7 +146,7 @@ func (r *Ring) takeFree(epoch, number uint64) (*file, error) {
 	if len(r.free) == 0 {
 		f, err := createFile(r.disk, r.dir, r.store, r.next, r.size.Load())
 		if err != nil {
-			_ = r.disk.Remove(fileName(r.dir, r.next)) // what was written of it; else the next attempt overwrites it
+			_ = r.disk.Remove(fileName(r.dir, r.next)) // if this fails, the next attempt overwrites the partial file
 			return nil, r.wrap(r.next, err)
 		}
 		r.next++
@@ -172,36 +171,37 @@ func (r *Ring) enter(f *file, at Position) {
 	r.used = append(r.used, f)
 }
 
-// Position is where the next group goes.
+// Position returns where the next group goes.
 func (r *Ring) Position() Position { return r.at }
 
-// Write writes a group: HeaderSize bytes of room, then frames, as many as batches says, the first of them with that number.
-// It returns the buffer, which may have grown by the padding.
+// Write writes a group without syncing it. The buffer has HeaderSize bytes of space, and then one frame for each of the
+// batches, which are numbered from first. Write returns the buffer, which may have grown by the padding.
 func (r *Ring) Write(group []byte, first uint64, batches int) ([]byte, error) {
-	r.singles = 0
+	r.onePageCommits = 0
 	group, err := r.write(group, first, batches)
 	if err == nil {
-		r.hasten(r.at.Offset - int64(len(group)))
+		r.startWriteback(r.at.Offset - int64(len(group)))
 	}
 	return group, err
 }
 
-// hastenStep is how many bytes of groups that nobody syncs are given to the disk at a time.
-const hastenStep = 2 << 20
+// writebackStep is how many bytes of unsynced groups are passed to the disk at a time.
+const writebackStep = 2 << 20
 
-// hasten has the disk begin with the steps that were completed from an offset on. All of a file is synced before the next one is written: left
-// until then, that would hold up every publisher for as long as the disk takes for a whole file.
-func (r *Ring) hasten(from int64) {
-	if from, to := from-from%hastenStep, r.at.Offset-r.at.Offset%hastenStep; from < to {
+// startWriteback starts the writeback of the steps that were completed from an offset on. A file is synced completely
+// before the next one is written. Without early writeback, that sync would block every publisher while the disk writes
+// a whole file.
+func (r *Ring) startWriteback(from int64) {
+	if from, to := from-from%writebackStep, r.at.Offset-r.at.Offset%writebackStep; from < to {
 		r.current.Hasten(from, to-from)
 	}
 }
 
-// Commit is Write and Sync, in less time where groups are small.
+// Commit is Write followed by Sync, and faster for small groups.
 func (r *Ring) Commit(group []byte, first uint64, batches int) ([]byte, error) {
-	r.singles = min(r.singles+1, throughFrom)
+	r.onePageCommits = min(r.onePageCommits+1, throughFrom)
 	if len(group) > Page {
-		r.singles = 0
+		r.onePageCommits = 0
 	}
 	group, err := r.write(group, first, batches)
 	if err != nil {
@@ -210,13 +210,13 @@ func (r *Ring) Commit(group []byte, first uint64, batches int) ([]byte, error) {
 	return group, r.Sync()
 }
 
-// throughFrom is how many groups of a single page are committed in a row before they are written through to the disk. Larger ones are faster
-// by way of the page cache, whose memory is in large pieces as long as nothing is written past it.
+// throughFrom is the number of consecutive one-page commits from which they bypass the page cache. Larger groups are
+// faster through the cache, which keeps its memory in large units as long as no write bypasses it.
 const throughFrom = 32
 
-// writePages writes whole pages where the next group goes.
+// writePages writes whole pages at the current position.
 func (r *Ring) writePages(p []byte) (err error) {
-	if r.singles == throughFrom {
+	if r.onePageCommits == throughFrom {
 		_, err = r.current.WriteThrough(p, r.at.Offset)
 	} else {
 		_, err = r.current.WriteAt(p, r.at.Offset)
@@ -227,7 +227,7 @@ func (r *Ring) writePages(p []byte) (err error) {
 func (r *Ring) write(group []byte, first uint64, batches int) ([]byte, error) {
 	length := len(group) - HeaderSize
 	if r.at.Offset > Page && r.at.Offset+padded(length)+Page > r.size.Load() {
-		if err := r.turn(); err != nil {
+		if err := r.switchFile(); err != nil {
 			return group, err
 		}
 	}
@@ -238,12 +238,12 @@ func (r *Ring) write(group []byte, first uint64, batches int) ([]byte, error) {
 	})
 }
 
-// Frames are the frames of a group that Write has written.
+// Frames returns the frames of a group that Write has written.
 func Frames(group []byte) []byte {
 	return group[HeaderSize:][:binary.LittleEndian.Uint32(group[atLength:])]
 }
 
-// put writes a group where the last one ended.
+// put writes a group at the current position.
 func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	end := r.at.Offset + padded(len(group)-HeaderSize)
 	if before := r.current.written; end >= before {
@@ -270,8 +270,9 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	return group, nil
 }
 
-// extend fills the file with zeros behind a group that is going to reach its end. That is durable before the group says
-// so. The group thus begins within the old length, where a replay finds it even if the file is cut back to that.
+// extend fills the file with zeros after a group that would reach its end. The new length is durable before a group
+// records it. The group thus begins within the old length, where a replay finds it even if the file is cut back to
+// that.
 func (r *Ring) extend(end int64) error {
 	to := min(end+fillStep, r.size.Load())
 	if end < r.current.written || to <= end {
@@ -280,11 +281,11 @@ func (r *Ring) extend(end int64) error {
 	if err := r.current.fill(end, to); err != nil || r.Unhurried {
 		return err
 	}
-	return r.settle()
+	return r.syncGroups()
 }
 
-// settle makes all groups durable.
-func (r *Ring) settle() error {
+// syncGroups makes all groups durable.
+func (r *Ring) syncGroups() error {
 	if err := r.current.sync(); err != nil {
 		return err
 	}
@@ -298,26 +299,29 @@ func (r *Ring) settle() error {
 	return nil
 }
 
-// Sync makes durable what was written. After it has failed it must not be called again.
+// Sync makes all written groups durable. It must not be called again after a failure.
 func (r *Ring) Sync() error {
 	if !r.unsynced {
 		return nil
 	}
-	if err := r.settle(); err != nil {
+	if err := r.syncGroups(); err != nil {
 		return r.fail(err)
 	}
 	return nil
 }
 
-// Mark writes down, where the next group goes, that all groups before are durable. Otherwise only that
-// group would tell, and until there is one, the last group could not be told from one that never was whole. The mark itself
-// need not be durable.
+// Mark writes a durability marker at the current position, which records that all earlier groups are durable. Otherwise
+// only the next group would record that, and until then damage to the last group would look like an interrupted write.
+// The marker itself need not be durable.
 func (r *Ring) Mark() error {
 	if r.unsynced || r.marked == r.at.Number || r.at.Offset == Page || r.at.Offset+Page > r.current.written {
 		return nil
 	}
 	page := make([]byte, Page)
-	h := header{kind: kindMark, epoch: r.at.Epoch, number: r.at.Number, durable: r.durable, pages: uint32(r.current.durable / Page)}
+	h := header{
+		kind: kindMark, epoch: r.at.Epoch, number: r.at.Number, durable: r.durable,
+		pages: uint32(r.current.durable / Page),
+	}
 	h.put(page)
 	if err := r.writePages(page); err != nil {
 		return r.fail(err)
@@ -326,42 +330,42 @@ func (r *Ring) Mark() error {
 	return nil
 }
 
-// Unsynced tells whether something was written since the last Sync.
+// Unsynced reports whether a group was written since the last Sync.
 func (r *Ring) Unsynced() bool { return r.unsynced }
 
-// fail notes that the current file cannot be trusted any more.
+// fail marks the current file as unusable.
 func (r *Ring) fail(err error) error {
 	r.current.bad = err
 	return r.wrap(r.current.id, err)
 }
 
-// turn goes on in another file. The row says so where it leaves the old one, and all
-// of the old one is durable before the new one is written.
-func (r *Ring) turn() error {
+// switchFile continues the chain in another file. The last group of the old file names the new one, and the old file is
+// durable before the new one is written.
+func (r *Ring) switchFile() error {
 	f, err := r.await()
 	if err != nil {
 		return err
 	}
-	return r.turnTo(f)
+	return r.switchTo(f)
 }
 
-// turnTo is turn to a file from takeFree.
-func (r *Ring) turnTo(f *file) error {
-	_, err := r.put(make([]byte, HeaderSize, Page), header{kind: kindTurn, first: f.id})
+// switchTo is switchFile with a file from takeFree.
+func (r *Ring) switchTo(f *file) error {
+	_, err := r.put(make([]byte, HeaderSize, Page), header{kind: kindSwitch, first: f.id})
 	if err == nil {
 		err = r.Sync()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil {
-		r.used = append(r.used, f) // the turn may have got far enough for a replay to go there
+		r.used = append(r.used, f) // enough of the group may be on disk for a replay to enter the file
 		return err
 	}
 	r.enter(f, r.at)
 	return nil
 }
 
-// await waits for a file that can be written.
+// await waits for a free file.
 func (r *Ring) await() (*file, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -371,10 +375,10 @@ func (r *Ring) await() (*file, error) {
 	if r.failed != nil {
 		return nil, r.failed
 	}
-	return r.takeFree(r.at.Epoch, r.at.Number+1) // the turn itself is a group of the old file
+	return r.takeFree(r.at.Epoch, r.at.Number+1) // the file switch itself is a group of the old file
 }
 
-// Release says that nothing before a position is needed any more. Files that had failed are removed then: most often the disk was full.
+// Release frees the files before a position. It removes those that had failed, most often because the disk was full.
 func (r *Ring) Release(p Position) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -392,7 +396,7 @@ func (r *Ring) Release(p Position) {
 	}
 }
 
-// Fail wakes a writer that waits for a file: there will be none.
+// Fail makes a writer that waits for a file return err.
 func (r *Ring) Fail(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -400,7 +404,7 @@ func (r *Ring) Fail(err error) {
 	r.released.Broadcast()
 }
 
-// Turned counts the files that hold something needed.
+// Turned returns the number of files that a replay may need.
 func (r *Ring) Turned() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

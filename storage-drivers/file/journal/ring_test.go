@@ -31,7 +31,7 @@ func (w *watched) Hasten(off, n int64) { w.hastened = append(w.hastened, [2]int6
 func watch(t *testing.T) (*Ring, *watched) {
 	t.Helper()
 	r := ring(t, faulty.New())
-	r.Resize(8 * hastenStep)
+	r.Resize(8 * writebackStep)
 	begin(t, r, 1, 1)
 	w := &watched{File: r.current.File}
 	r.current.File = w
@@ -69,12 +69,12 @@ func TestRunsOfSmallCommitsAreWrittenThrough(t *testing.T) {
 
 func TestUnsyncedGroupsAreHastenedInWholeSteps(t *testing.T) {
 	r, w := watch(t)
-	for _, size := range []int{hastenStep - 2*Page, 100, 100, 2 * hastenStep} {
+	for _, size := range []int{writebackStep - 2*Page, 100, 100, 2 * writebackStep} {
 		if _, err := r.Write(make([]byte, size), 1, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if want := [][2]int64{{0, hastenStep}, {hastenStep, 2 * hastenStep}}; !slices.Equal(w.hastened, want) {
+	if want := [][2]int64{{0, writebackStep}, {writebackStep, 2 * writebackStep}}; !slices.Equal(w.hastened, want) {
 		t.Errorf("hastened %v, want %v", w.hastened, want)
 	}
 }

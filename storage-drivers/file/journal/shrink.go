@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Resize changes the size at which the ring goes on in another file. It may be called from any goroutine.
+// Resize changes the size at which the ring switches to another file. It may be called from any goroutine.
 func (r *Ring) Resize(size int64) { r.size.Store(size) }
 
-// Usage returns the length of all files together, and how many bytes of batches were ever written. It may be called
-// from any goroutine.
+// Usage returns the total length of the files, and how many bytes of batches were written so far. It may be called from
+// any goroutine.
 func (r *Ring) Usage() (bytes, written int64) { return r.bytes.Load(), r.written.Load() }
 
-// Length is the length of the file that is being written.
+// Length returns the length of the current file.
 func (r *Ring) Length() int64 { return r.current.written }
 
-// Rotate goes on in another file although the current one has room, so that a checkpoint can release that. It never
-// waits for a file. It reports false if there is none to be had, as on a full disk; the ring can still be written then.
+// Rotate switches to another file although the current one has space, so that a checkpoint can release it. It never
+// waits for a file. It reports false if none is available, as on a full disk; the ring remains writable then.
 //
 // The new file begins with a group without batches, so that [LastEpoch] and [Empty] do not depend on the old one.
 func (r *Ring) Rotate() (bool, error) {
@@ -24,8 +24,8 @@ func (r *Ring) Rotate() (bool, error) {
 	if f == nil {
 		return false, nil
 	}
-	r.singles = 0
-	if err := r.turnTo(f); err != nil {
+	r.onePageCommits = 0
+	if err := r.switchTo(f); err != nil {
 		return false, err
 	}
 	if _, err := r.put(make([]byte, HeaderSize, Page), header{kind: kindFrames}); err != nil {
@@ -34,7 +34,7 @@ func (r *Ring) Rotate() (bool, error) {
 	return true, r.Sync()
 }
 
-// tryFree is await without waiting. Nothing refers to a file that could not be prepared, so that is no failure.
+// tryFree is await without waiting. Nothing refers to a file that could not be prepared, so that is not a failure.
 func (r *Ring) tryFree() *file {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,7 +65,7 @@ func (r *Ring) Trim(count int, length int64) {
 		if f.written <= length || f.bad != nil {
 			continue
 		}
-		// No replay enters a free file, and enter makes the new length durable before the header says it.
+		// No replay enters a free file, and enter makes the new length durable before the header records it.
 		f.bad = f.Truncate(length)
 		if f.bad == nil {
 			r.bytes.Add(length - f.written)
@@ -75,7 +75,7 @@ func (r *Ring) Trim(count int, length int64) {
 	}
 }
 
-// remove takes a file that no replay needs off the disk. If that fails, the next Open finds it.
+// remove deletes a file that no replay needs. If that fails, the next Open finds it.
 func (r *Ring) remove(f *file) {
 	r.bytes.Add(-f.written)
 	if f.Close() == nil {

@@ -6,26 +6,26 @@ import (
 )
 
 const (
-	// chunkSize is how much memory a segment that fills quickly takes at a time.
+	// chunkSize is the unit in which a fast-growing segment allocates memory.
 	chunkSize = 128 << 10
-	// chunkRoom is how much of it entries take: the rest is for the padding of what is written.
+	// chunkRoom is the part of a chunk that holds entries. The rest is for padding a write.
 	chunkRoom = chunkSize - Page
 )
 
-// chunk is memory with entries that lie one after the other in a segment. None begins in one chunk and ends in another.
+// chunk buffers contiguous entries of a segment. No entry spans two chunks.
 type chunk struct {
-	from  uint32 // where it begins in the segment
+	from  uint32 // offset in the segment
 	bytes []byte
 }
 
-// chunks are a part of a segment without a gap.
+// chunks buffer a contiguous part of a segment.
 type chunks []chunk
 
-// pool has memory of chunkSize that no segment needs.
+// pool holds unused buffers of chunkSize.
 var pool = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-// memory is for at least n bytes.
-func memory(n int) []byte {
+// allocate returns an empty buffer for at least n bytes.
+func allocate(n int) []byte {
 	switch {
 	case n > chunkRoom:
 		return make([]byte, 0, n+Page)
@@ -36,23 +36,23 @@ func memory(n int) []byte {
 	}
 }
 
-// free takes memory back that nobody reads any more.
+// free recycles a buffer that has no readers left.
 func free(b []byte) {
 	if cap(b) == chunkSize {
 		pool.Put((*[chunkSize]byte)(b[:chunkSize]))
 	}
 }
 
-// extend makes room for n bytes at the end, which is at an offset of the segment. The first chunk becomes larger as it fills
-// up, unless much is expected.
-func (c *chunks) extend(at uint32, n int, much bool) []byte {
+// extend appends space for n bytes, which begin at the segment offset at. The first chunk grows gradually, unless fast
+// is set.
+func (c *chunks) extend(at uint32, n int, fast bool) []byte {
 	last := len(*c) - 1
 	if last < 0 || len((*c)[last].bytes)+n > chunkRoom {
 		size := n
-		if much || last >= 0 {
+		if fast || last >= 0 {
 			size = max(n, chunkRoom)
 		}
-		*c = append(*c, chunk{from: at, bytes: memory(size)})
+		*c = append(*c, chunk{from: at, bytes: allocate(size)})
 		last++
 	}
 	return (*c)[last].extend(n)
@@ -61,7 +61,7 @@ func (c *chunks) extend(at uint32, n int, much bool) []byte {
 func (c *chunk) extend(n int) []byte {
 	start := len(c.bytes)
 	if start+n > cap(c.bytes) {
-		larger := append(memory(max(start+n, min(2*start, chunkRoom))), c.bytes...)
+		larger := append(allocate(max(start+n, min(2*start, chunkRoom))), c.bytes...)
 		free(c.bytes)
 		c.bytes = larger
 	}
@@ -69,13 +69,13 @@ func (c *chunk) extend(n int) []byte {
 	return c.bytes[start:]
 }
 
-// shorten gives back n bytes at the end.
+// shorten removes the last n bytes.
 func (c chunks) shorten(n int) {
 	last := &c[len(c)-1]
 	last.bytes = last.bytes[:len(last.bytes)-n]
 }
 
-// size is how many bytes there are.
+// size returns the number of buffered bytes.
 func (c chunks) size() int {
 	if len(c) == 0 {
 		return 0
@@ -84,10 +84,10 @@ func (c chunks) size() int {
 	return int(last.from-c[0].from) + len(last.bytes)
 }
 
-// has tells whether a place lies here, if it does not lie behind.
+// has reports whether the chunks hold a record. The record must not lie after them.
 func (c chunks) has(p Place) bool { return len(c) > 0 && p.From >= c[0].from }
 
-// at is the bytes of a place that lies here.
+// at returns the bytes of a record that the chunks hold.
 func (c chunks) at(p Place) []byte {
 	in := c[sort.Search(len(c), func(i int) bool { return c[i].from > p.From })-1]
 	return in.bytes[p.From-in.from : p.To-in.from : p.To-in.from]

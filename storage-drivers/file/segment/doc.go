@@ -1,10 +1,9 @@
-// Package segment keeps the records of a log in files.
+// Package segment stores the records of a log in files.
 //
-// A [Segment] is one life of a file: a row of records by rising sequence, with what is needed to
-// find each of them in memory. Its end is in memory until it is written behind. Index blocks in
-// between tell the lengths of the records before them, so that opening a store reads no records.
+// A [Segment] is one generation of a file: records in ascending sequence, with an in-memory index. Its tail is buffered
+// in memory until it is written in the background. Index blocks between the records list the lengths of the entries
+// before them, so that opening a store reads no records.
 //
-// [Files] is the directory of the files: those that are open, and those that nobody needs and the next
-// segment overwrites. A life has a number that nothing else has, which salts each checksum, so that what a
-// file held earlier is never taken for what it should hold.
+// [Files] manages the directory: the open files, and the spare ones that later segments overwrite. Each generation of a
+// file has a random ID, [Head.Life], which salts every checksum, so that stale content is never taken for a record.
 package segment

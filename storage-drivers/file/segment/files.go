@@ -18,36 +18,36 @@ import (
 
 const suffix = ".segment"
 
-// Files is the directory of the segment files. It is safe for concurrent use.
+// Files manages the directory of segment files. It is safe for concurrent use.
 type Files struct {
 	disk disk.Disk
 	dir  string
-	max  int // files open, beyond those in use
+	max  int // the most idle files that stay open
 
-	mu      sync.Mutex
-	keep    int64 // bytes of spares
-	size    int64 // of a file that was used in full, for counting the above
-	open    map[uint64]*File
-	idle    list.List        // of *File: open and in use by nobody, those used last in front
-	spares  []spare          // the newest last
-	spent   map[uint64]bool  // to be removed rather than overwritten, when they are handed back
-	removed map[uint64]bool  // closed, and still to be unlinked
-	sizes   map[uint64]int64 // length of each file
-	bytes   int64            // their sum
-	next    uint64
-	trial   []uint64      // taken since Try; nil unless that is going on
-	fresh   bool          // files were made since the directory was synced
-	lost    error         // of a sync: nobody knows what is durable since
-	much    chan struct{} // told that much was written
-	since   int           // bytes written since then
+	mu            sync.Mutex
+	keep          int64 // the most bytes of spare files
+	size          int64 // bytes of a full segment, which is what a spare counts for
+	open          map[uint64]*File
+	idle          list.List        // of *File: open and unused, most recently used first
+	spares        []spare          // the newest last
+	discard       map[uint64]bool  // to be removed instead of reused when they are recycled
+	removed       map[uint64]bool  // closed, and still to be unlinked
+	sizes         map[uint64]int64 // length of each file
+	bytes         int64            // their sum
+	next          uint64
+	trial         []uint64      // taken since Try; nil outside of Try
+	dirDirty      bool          // files were created since the directory was synced
+	syncErr       error         // a sync failed, so it is unknown what is durable
+	syncWanted    chan struct{} // wakes SyncBehind
+	unsyncedBytes int           // bytes written since SyncBehind was last woken
 
 	syncing   sync.Mutex // held by Sync
 	listing   sync.Mutex // held while the directory is synced
 	unlinking sync.Mutex // held by unlink and Retain; taken before mu
 }
 
-// behindSize is how many bytes are written before SyncBehind has them synced.
-const behindSize = 16 << 20
+// syncBehindBytes is how many bytes are written before SyncBehind syncs them.
+const syncBehindBytes = 16 << 20
 
 // File is an open file.
 type File struct {
@@ -58,16 +58,16 @@ type File struct {
 	users    int
 	readOnly bool
 	dirty    bool // written since the last sync
-	retired  bool // free once nobody uses it
+	retired  bool // to be released when its last user is done
 	element  *list.Element
 
 	syncing sync.Mutex // guards failed
 	failed  error
 }
 
-// settle makes durable what was written. The system tells only once of what it could not write, and more than one may have
-// to know: the error stays until Lost is called.
-func (file *File) settle() error {
+// syncOnce makes the file durable. The kernel reports a write error only once, but several callers may need it, so the
+// error is kept until Lost is called.
+func (file *File) syncOnce() error {
 	file.syncing.Lock()
 	defer file.syncing.Unlock()
 	if file.failed == nil {
@@ -79,8 +79,8 @@ func (file *File) settle() error {
 // OpenFiles reads the directory. Every file counts as in use until Retain.
 func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, error) {
 	f := &Files{
-		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1, much: make(chan struct{}, 1),
-		open: make(map[uint64]*File), spent: make(map[uint64]bool), removed: make(map[uint64]bool),
+		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1, syncWanted: make(chan struct{}, 1),
+		open: make(map[uint64]*File), discard: make(map[uint64]bool), removed: make(map[uint64]bool),
 		sizes: make(map[uint64]int64),
 	}
 	entries, err := d.List(dir)
@@ -108,11 +108,10 @@ func fileID(name string) (uint64, bool) {
 	return id, err == nil
 }
 
-// Place says where a file is, for messages.
+// Place returns the path of a file, for messages.
 func (f *Files) Place(id uint64) string { return f.disk.Place(f.name(id)) }
 
-// Use opens a file, if it is not open, for the time until Done. A file that is only to be read
-// needs no disk that can be written.
+// Use opens a file if necessary, and keeps it open until Done. With ReadOnly it works on a read-only disk.
 func (f *Files) Use(id uint64, mode disk.Mode) (*File, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -149,7 +148,7 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 	}
 	opened, err := f.disk.Open(f.name(id), mode)
 	if err == nil {
-		f.fresh = f.fresh || mode == disk.Create
+		f.dirDirty = f.dirDirty || mode == disk.Create
 		return &File{File: opened, ID: id, files: f}, nil
 	}
 	if wanted == disk.ReadOnly && !errors.Is(err, fs.ErrNotExist) {
@@ -160,10 +159,10 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 	return nil, err
 }
 
-// Done ends a Use. The error is one of syncing another file, which had to be closed; the next Sync fails for it too.
+// Done ends a Use. An error comes from syncing another file that had to be closed; the next Sync fails with it too.
 func (f *Files) Done(file *File) error { return f.done(file, f.idle.PushFront) }
 
-// done is Done; enqueue gives the file its place among the idle ones.
+// done implements Done. enqueue inserts the file into the idle list.
 func (f *Files) done(file *File, enqueue func(any) *list.Element) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -182,15 +181,15 @@ func (f *Files) done(file *File, enqueue func(any) *list.Element) error {
 	return err
 }
 
-// close closes a file that nobody uses. What was written to it is synced first: an error of
-// the disk could get lost with the file's last descriptor.
+// close closes an unused file. It syncs a dirty file first, because a write error could be lost with the file's last
+// descriptor.
 func (f *Files) close(file *File) error {
 	delete(f.open, file.ID)
 	f.idle.Remove(file.element)
 	var err error
 	if file.dirty {
-		if err = f.settle(file); err != nil {
-			f.lost = err
+		if err = f.syncFile(file); err != nil {
+			f.syncErr = err
 		}
 	}
 	return errors.Join(err, file.Close())
@@ -204,29 +203,29 @@ func (f *Files) evictionWouldSync() bool {
 	return f.idle.Len() >= max(f.max, manyFiles) && f.idle.Back().Value.(*File).dirty
 }
 
-// Wrote notes that so many bytes were written to a file, which must be synced.
+// Wrote records that bytes were written to a file, which must therefore be synced.
 func (f *Files) Wrote(file *File, bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	file.dirty = true
-	f.since += bytes
-	if f.since >= behindSize {
-		f.since = 0
+	f.unsyncedBytes += bytes
+	if f.unsyncedBytes >= syncBehindBytes {
+		f.unsyncedBytes = 0
 		select {
-		case f.much <- struct{}{}:
-		default: // what was told is still to begin, and covers this
+		case f.syncWanted <- struct{}{}:
+		default: // a sync is already requested, and covers these bytes
 		}
 	}
 }
 
-// SyncBehind syncs what was written whenever it has become much, until stop is closed or an error, which failed is told. So
-// little is left for a Sync that somebody waits for, and the disk is never busy with it for long.
+// SyncBehind syncs the files whenever enough has been written, until stop is closed or a sync fails. It passes the
+// error to failed. This leaves little for a Sync that a caller waits for, and never keeps the disk busy for long.
 func (f *Files) SyncBehind(stop <-chan struct{}, failed func(error)) {
 	for {
 		select {
 		case <-stop:
 			return
-		case <-f.much:
+		case <-f.syncWanted:
 			if err := f.Sync(); err != nil {
 				failed(err)
 				return
@@ -235,61 +234,61 @@ func (f *Files) SyncBehind(stop <-chan struct{}, failed func(error)) {
 	}
 }
 
-// Lost tells, once, why something that was written may not be durable.
+// Lost returns, once, the sync errors because of which written data may not be durable.
 func (f *Files) Lost() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	lost := f.lost
-	f.lost = nil
+	syncErr := f.syncErr
+	f.syncErr = nil
 	for _, file := range f.open {
 		file.syncing.Lock()
-		lost = errors.Join(lost, file.failed)
+		syncErr = errors.Join(syncErr, file.failed)
 		file.failed = nil
 		file.syncing.Unlock()
 	}
-	return lost
+	return syncErr
 }
 
-// Settle makes durable what was written to files that are in use, and that they exist, and ends their use.
+// Settle makes files that are in use durable, with their directory entries, and ends their use.
 func (f *Files) Settle(files []*File) error {
 	err := f.syncEach(files)
 	if err == nil {
 		err = f.syncDir()
 	}
 	for _, file := range files {
-		err = errors.Join(err, f.done(file, f.idle.PushBack)) // closing it needs no sync, so it goes first
+		err = errors.Join(err, f.done(file, f.idle.PushBack)) // closing it needs no sync, so it is evicted first
 	}
 	return err
 }
 
-// syncDir makes durable that the files exist, if any was made.
+// syncDir syncs the directory if a file was created.
 func (f *Files) syncDir() error {
 	f.listing.Lock()
 	defer f.listing.Unlock()
 	f.mu.Lock()
-	fresh := f.fresh
-	f.fresh = false
+	dirDirty := f.dirDirty
+	f.dirDirty = false
 	f.mu.Unlock()
-	if !fresh {
+	if !dirDirty {
 		return nil
 	}
 	err := f.disk.SyncDir(f.dir)
-	if err != nil { // the next one has to see to it
+	if err != nil { // the next call must try again
 		f.mu.Lock()
-		f.fresh = true
+		f.dirDirty = true
 		f.mu.Unlock()
 		return fmt.Errorf("syncing %s: %w", f.disk.Place(f.dir), err)
 	}
 	return nil
 }
 
-// Sync makes durable what was written to the files, and that they exist. After an error nobody knows what is durable, and it fails
-// until Lost was called.
+// Sync makes all written files durable, with their directory entries. After an error it is unknown what is durable, and
+// Sync fails until Lost is called.
 func (f *Files) Sync() error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
 	f.mu.Lock()
-	if err := f.lost; err != nil {
+	if err := f.syncErr; err != nil {
 		f.mu.Unlock()
 		return err
 	}
@@ -313,12 +312,12 @@ func (f *Files) Sync() error {
 	if err != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.lost = err
+		f.syncErr = err
 	}
 	return err
 }
 
-// syncers is how many files are synced at once, when there are many.
+// syncers is the most files that are synced concurrently.
 const syncers = 4
 
 // manyFiles is the number of files that is worth one more syncer.
@@ -337,7 +336,7 @@ func (f *Files) syncEach(dirty []*File) error {
 	for w := range errs {
 		running.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(dirty)) && errs[w] == nil; i = next.Add(1) - 1 {
-				errs[w] = f.settle(dirty[i])
+				errs[w] = f.syncFile(dirty[i])
 			}
 		})
 	}
@@ -345,14 +344,14 @@ func (f *Files) syncEach(dirty []*File) error {
 	return errors.Join(errs...)
 }
 
-func (f *Files) settle(file *File) error {
-	if err := file.settle(); err != nil {
+func (f *Files) syncFile(file *File) error {
+	if err := file.syncOnce(); err != nil {
 		return fmt.Errorf("syncing %s: %w", f.Place(file.ID), err)
 	}
 	return nil
 }
 
-// Close closes all files. Nobody may use one.
+// Close closes all files. None may be in use.
 func (f *Files) Close() error {
 	f.unlink()
 	f.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Page is what the header and what is synced are padded to.
+// Page is the size to which the file header and synced data are padded.
 const Page = 4096
 
 var (
@@ -19,17 +19,17 @@ var (
 	zeros      [Page]byte
 )
 
-// The layout of a file's header, which takes the first page: magic, then these.
+// The layout of a file's header, which takes the first page: the magic, then these fields.
 const (
-	atStore   = 8  // 16 bytes
-	atLog     = 24 // 16 bytes
-	atFile    = 40 // u64
-	atLife    = 48 // u64
-	atHeadSum = 56 // u32, CRC-32C of what is before
-	headSize  = 60
+	atStore      = 8  // 16 bytes
+	atLog        = 24 // 16 bytes
+	atFile       = 40 // u64
+	atGeneration = 48 // u64, the generation
+	atHeadSum    = 56 // u32, CRC-32C of the preceding bytes
+	headSize     = 60
 )
 
-// Head is the header of a file.
+// Head is the header of a file. Life is the file's generation: a random ID that changes whenever the file is reused.
 type Head struct {
 	Store [16]byte
 	Log   storage.LogID
@@ -37,7 +37,7 @@ type Head struct {
 	Life  uint64
 }
 
-// Salt is mixed into the checksums of this life of the file.
+// Salt returns the value that is mixed into the checksums of this generation of the file.
 func (h *Head) Salt() uint32 { return uint32(h.Life) ^ uint32(h.Life>>32) }
 
 func (h *Head) page() []byte {
@@ -46,12 +46,12 @@ func (h *Head) page() []byte {
 	copy(page[atStore:], h.Store[:])
 	copy(page[atLog:], h.Log[:])
 	binary.LittleEndian.PutUint64(page[atFile:], h.File)
-	binary.LittleEndian.PutUint64(page[atLife:], h.Life)
+	binary.LittleEndian.PutUint64(page[atGeneration:], h.Life)
 	binary.LittleEndian.PutUint32(page[atHeadSum:], crc32.Checksum(page[:atHeadSum], castagnoli))
 	return page
 }
 
-// ErrDamaged: a file that is not what it should be.
+// ErrDamaged means that a segment file is missing or invalid.
 var ErrDamaged = errors.New("damaged segment file")
 
 // parseHead reads the header of a file.
@@ -67,12 +67,12 @@ func parseHead(b []byte) (h Head, err error) {
 	copy(h.Store[:], b[atStore:])
 	copy(h.Log[:], b[atLog:])
 	h.File = binary.LittleEndian.Uint64(b[atFile:])
-	h.Life = binary.LittleEndian.Uint64(b[atLife:])
+	h.Life = binary.LittleEndian.Uint64(b[atGeneration:])
 	return h, nil
 }
 
-// mistaken tells what is wrong with a header where another is expected.
-func (h *Head) mistaken(want *Head) error {
+// mismatch returns how a header differs from the expected one, or nil.
+func (h *Head) mismatch(want *Head) error {
 	switch {
 	case h.Store != want.Store:
 		return fmt.Errorf("%w: it belongs to another store", ErrDamaged)

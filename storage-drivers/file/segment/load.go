@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-// AppendState appends what a checkpoint must know of a segment, to be read by [Restore]. The index blocks in the file tell
-// the rest; what is not marked yet is not part of it.
+// AppendState appends the segment's entry in a checkpoint, which [Restore] reads. The index blocks in the file hold the
+// rest; entries that no index block covers yet are not included.
 func (s *Segment) AppendState(b []byte) []byte {
 	flags := byte(0)
 	if s.Sealed {
@@ -26,15 +26,17 @@ func (s *Segment) AppendState(b []byte) []byte {
 		flags |= stateLost
 	}
 	if s.Packed() {
-		flags |= statePacked
+		flags |= stateCompressed
 	}
 	if s.Tainted {
 		flags |= stateTainted
 	}
 	b = append(b, flags)
 	b = binary.LittleEndian.AppendUint64(b, s.Life)
-	for _, n := range []uint64{s.File, uint64(s.end), uint64(s.block.Offset), uint64(s.block.Length), uint64(s.block.Sum),
-		s.bytes, uint64(s.count), uint64(len(s.runs))} {
+	for _, n := range []uint64{
+		s.File, uint64(s.end), uint64(s.block.Offset), uint64(s.block.Length), uint64(s.block.Sum),
+		s.bytes, uint64(s.count), uint64(len(s.runs)),
+	} {
 		b = binary.AppendUvarint(b, n)
 	}
 	entry, seq := uint32(0), uint64(0)
@@ -49,7 +51,7 @@ func (s *Segment) AppendState(b []byte) []byte {
 	for _, word := range s.dead {
 		b = binary.LittleEndian.AppendUint64(b, word)
 	}
-	if p := s.packing; p != nil {
+	if p := s.compression; p != nil {
 		for _, n := range []uint32{p.table.Offset, p.table.Length, p.table.Sum} {
 			b = binary.AppendUvarint(b, uint64(n))
 		}
@@ -60,24 +62,24 @@ func (s *Segment) AppendState(b []byte) []byte {
 const (
 	stateSealed = 1 << iota
 	stateLost
-	statePacked
+	stateCompressed
 	stateTainted
 )
 
-// errState: what a checkpoint tells of a segment makes no sense.
+// errState means that a segment's entry in a checkpoint is inconsistent.
 var errState = errors.New("malformed state of a segment")
 
-// Restore reads what AppendState wrote, and returns what follows. The head lacks file and life.
+// Restore reads what AppendState wrote, and returns the remaining bytes. It fills in the head's File and Life.
 func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 	if len(b) < 9 {
 		return nil, nil, errState
 	}
-	s := &Segment{Head: head, Capacity: capacity, headed: true}
+	s := &Segment{Head: head, Capacity: capacity, hasHeader: true}
 	s.Sealed = b[0]&stateSealed != 0
 	s.Lost = b[0]&stateLost != 0
 	s.Tainted = b[0]&stateTainted != 0
-	if b[0]&statePacked != 0 {
-		s.packing = newPacking()
+	if b[0]&stateCompressed != 0 {
+		s.compression = newCompression()
 	}
 	s.Life = binary.LittleEndian.Uint64(b[1:])
 	var fields [8]uint64
@@ -123,21 +125,21 @@ func Restore(head Head, capacity uint32, b []byte) (*Segment, []byte, error) {
 	if fields[6] > records || fields[6] > 0 && len(s.runs) == 0 {
 		return nil, nil, errState
 	}
-	b, ok = s.restorePacking(b[8*len(s.dead):])
+	b, ok = s.restoreCompression(b[8*len(s.dead):])
 	if !ok {
 		return nil, nil, errState
 	}
 	return s, b, nil
 }
 
-// restorePacking reads where the table of a segment is, if it is compressed.
-func (s *Segment) restorePacking(b []byte) ([]byte, bool) {
+// restoreCompression reads the location of the block table, if the segment is compressed.
+func (s *Segment) restoreCompression(b []byte) ([]byte, bool) {
 	if !s.Packed() {
 		return b, true
 	}
 	var table [3]uint64
 	b, ok := uvarints(b, table[:])
-	s.packing.table = Block{uint32(table[0]), uint32(table[1]), uint32(table[2])}
+	s.compression.table = Block{uint32(table[0]), uint32(table[1]), uint32(table[2])}
 	return b, ok && s.Sealed && table[0] >= Page && table[1] <= uint64(s.end)/64
 }
 
@@ -153,9 +155,8 @@ func uvarints(b []byte, fields []uint64) ([]byte, bool) {
 	return b, true
 }
 
-// Load reads the index of a restored segment from its file. With an error that is an
-// [ErrDamaged] the index could be made anew from the records, or the segment is lost: see
-// there. Any other error is of the disk.
+// Load reads the index of a restored segment from its file. After an [ErrDamaged], either the index was rebuilt from
+// the records, or Lost is set. Any other error comes from the disk.
 func (s *Segment) Load(files *Files) error {
 	file, err := files.Use(s.File, disk.ReadOnly)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -173,7 +174,7 @@ func (s *Segment) Load(files *Files) error {
 	return errors.Join(err, files.Done(file))
 }
 
-// Life reads which life a file is in; 0 if its header is damaged.
+// Life reads the generation of a file, or returns 0 if its header is damaged.
 func (f *File) Life() (uint64, error) {
 	head, err := f.head()
 	if errors.Is(err, ErrDamaged) {
@@ -191,17 +192,17 @@ func (f *File) head() (Head, error) {
 	return parseHead(page[:n])
 }
 
-// load reads the index. It notes in known where there are index blocks, and how long.
+// load reads the index. It records the offset and length of each index block in known.
 func (s *Segment) load(file *File, known map[uint32]uint32) error {
 	head, headErr := file.head()
 	if headErr == nil {
-		if err := head.mistaken(&s.Head); err != nil {
+		if err := head.mismatch(&s.Head); err != nil {
 			s.Lost = true
 			return err
 		}
 	}
 	if s.Packed() {
-		err := s.loadPacking(file)
+		err := s.loadCompression(file)
 		if err != nil && (s.Lost || !errors.Is(err, ErrDamaged)) {
 			return err
 		}
@@ -214,7 +215,7 @@ func (s *Segment) load(file *File, known map[uint32]uint32) error {
 	return s.index(blocks)
 }
 
-// chain reads the index blocks, the first one first.
+// chain reads the index blocks, and returns them in file order.
 func (s *Segment) chain(file *File, known map[uint32]uint32) ([][]byte, error) {
 	var blocks [][]byte
 	below := uint64(s.end)
@@ -246,7 +247,7 @@ func (s *Segment) chain(file *File, known map[uint32]uint32) ([][]byte, error) {
 	return blocks, nil
 }
 
-// index takes over the entries that blocks tell of, the blocks themselves, and the padding behind each.
+// index builds the entry offsets from index blocks: the entries that each lists, the block itself, and its padding.
 func (s *Segment) index(blocks [][]byte) error {
 	wrong := fmt.Errorf("%w: its index blocks contradict each other", ErrDamaged)
 	end := uint64(Page)
@@ -257,7 +258,8 @@ func (s *Segment) index(blocks [][]byte) error {
 		if start > end {
 			s.starts = append(s.starts, uint32(end))
 		}
-		if start < end || binary.LittleEndian.Uint32(block[atEntry:]) != uint32(len(s.starts)) || uint64(count) > uint64(len(block)) {
+		if start < end || binary.LittleEndian.Uint32(block[atEntry:]) != uint32(len(s.starts)) ||
+			uint64(count) > uint64(len(block)) {
 			return wrong
 		}
 		s.starts = slices.Grow(s.starts, int(count)+2)
@@ -281,12 +283,12 @@ func (s *Segment) index(blocks [][]byte) error {
 	if end < uint64(s.end) {
 		s.starts = append(s.starts, uint32(end))
 	}
-	return s.settle()
+	return s.validateRuns()
 }
 
-// settle checks that the runs are about entries that there are.
-func (s *Segment) settle() error {
-	s.marked = len(s.starts)
+// validateRuns checks that the runs refer to existing entries.
+func (s *Segment) validateRuns() error {
+	s.indexed = len(s.starts)
 	if n := len(s.runs); n > 0 && uint64(s.runs[n-1].entry)+uint64(s.runs[n-1].n) > uint64(len(s.starts)) {
 		return fmt.Errorf("%w: its index has only %d entries", ErrDamaged, len(s.starts))
 	}
@@ -300,7 +302,7 @@ func (s *Segment) settle() error {
 	return nil
 }
 
-// rebuild makes the index from the records in the file. If that fails too, the segment is lost.
+// rebuild builds the index from the records in the file. If that fails too, the segment is lost.
 func (s *Segment) rebuild(file *File, known map[uint32]uint32) string {
 	content := make([]byte, s.end)
 	if n, err := readAt(s.Content(file), content, 0); err != nil || n < len(content) {
@@ -332,14 +334,14 @@ func (s *Segment) rebuild(file *File, known map[uint32]uint32) string {
 		s.starts = append(s.starts, at)
 		at += length
 	}
-	if err := s.settle(); err != nil {
+	if err := s.validateRuns(); err != nil {
 		s.Lost = true
 		return "its records do not match the checkpoint"
 	}
 	return "index rebuilt from the records"
 }
 
-// measure finds the length of the entry that begins at an offset, 0 if it is none.
+// measure returns the length of the entry that begins at an offset, or 0 if there is none.
 func (s *Segment) measure(b []byte, at uint32) uint32 {
 	if len(b) >= blockHead && binary.LittleEndian.Uint32(b[atMagic:]) == blockMagic {
 		length := binary.LittleEndian.Uint32(b[atLength:])
@@ -366,7 +368,7 @@ func allZero(b []byte) bool {
 	return true
 }
 
-// readAt reads as much as there is.
+// readAt is ReadAt without io.EOF.
 func readAt(f io.ReaderAt, b []byte, off int64) (int, error) {
 	n, err := f.ReadAt(b, off)
 	if errors.Is(err, io.EOF) {

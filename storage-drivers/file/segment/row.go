@@ -8,27 +8,29 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-// Row is records on their way into the file of a segment without waiting in memory for being written behind. They are part of the
-// segment once it adopts them. A row begins and ends with a page, and nothing else may be added to the segment before it is closed.
+// Row is an extent of out-of-line records: they are written straight to a segment's file, without being buffered. They
+// become part of the segment when it adopts them. An extent begins and ends at a page boundary, and nothing else may be
+// added to the segment before it is closed.
 type Row struct {
 	segment *Segment
 	head    []byte // the header of the file, if it has none yet
 	offset  int64
-	parts   [][]byte // records as the file has them
-	size    int      // of all of them
+	parts   [][]byte // the records in their segment encoding
+	size    int      // total bytes of parts
 }
 
-// Row begins a row at the end of the segment. Nothing may wait there, and the file must be known.
+// Row begins an extent at the end of the segment. The buffer must be empty, and the file must be assigned.
 func (s *Segment) Row() *Row {
 	r := &Row{segment: s, offset: int64(s.end)}
-	if !s.headed {
+	if !s.hasHeader {
 		r.head = s.page()
-		s.headed = true
+		s.hasHeader = true
 	}
 	return r
 }
 
-// Add makes room for records that lie one behind the other, as a frame has them. They are salted where they are, and read until Write has returned.
+// Add allocates space for contiguous records in their frame encoding. It salts them in place, and refers to them until
+// Write has returned.
 func (r *Row) Add(records []byte) (offset uint32) {
 	s := r.segment
 	offset = s.end
@@ -44,7 +46,7 @@ func (r *Row) Add(records []byte) (offset uint32) {
 	return offset
 }
 
-// Close ends the row with its page.
+// Close pads the extent to a page boundary.
 func (r *Row) Close() {
 	s := r.segment
 	if pad := -s.end % Page; pad > 0 {
@@ -53,7 +55,8 @@ func (r *Row) Close() {
 	}
 }
 
-// Write writes the row, which is urgent if it is synced next. Nothing of the segment is touched. The file is in use then, even after an error, unless it is nil.
+// Write writes the extent; urgent means that it is synced next. It does not modify the segment. A returned file is in
+// use, even after an error.
 func (r *Row) Write(files *Files, urgent bool) (*File, error) {
 	mode := disk.Existing
 	if r.head != nil {
@@ -69,21 +72,22 @@ func (r *Row) Write(files *Files, urgent bool) (*File, error) {
 	if err == nil {
 		err = writePages(file, r.offset, r.parts, urgent)
 	}
-	files.Wrote(file, 0) // whoever placed it sees to it
+	files.Wrote(file, 0) // the caller syncs the file, so SyncBehind need not
 	if err != nil {
 		return file, fmt.Errorf("writing %s: %w", files.Place(file.ID), err)
 	}
 	return file, nil
 }
 
-// Adopt makes records that a row has brought part of the segment, the first at an offset. It reports false if there is no such room.
+// Adopt adds the records that an extent has written at an offset to the segment. It reports false if no such space was
+// allocated.
 func (s *Segment) Adopt(offset uint32, records *frame.Records) bool {
 	entry, ok := s.entryAt(offset)
 	if !ok || int(entry)+records.Count > len(s.starts) {
 		return false
 	}
 	for seq, n := range records.Rows() {
-		s.follow(seq, entry, uint32(n))
+		s.addRun(seq, entry, uint32(n))
 		entry += uint32(n)
 	}
 	s.count += records.Count
@@ -91,7 +95,7 @@ func (s *Segment) Adopt(offset uint32, records *frame.Records) bool {
 	return true
 }
 
-// entryAt finds the entry that begins at an offset. Most often it is the one behind the last record.
+// entryAt finds the entry that begins at an offset. Usually it is the one after the last record.
 func (s *Segment) entryAt(offset uint32) (entry uint32, ok bool) {
 	if n := len(s.runs); n > 0 {
 		entry = s.runs[n-1].entry + s.runs[n-1].n

@@ -6,32 +6,32 @@ import (
 )
 
 const (
-	// rowsAtOnce is how many rows are written at the same time.
-	rowsAtOnce = 4
-	// rowBehind is how many bytes a row has that is written while its caller goes on.
-	rowBehind = 128 << 10
+	// concurrentExtents is the most extents that are written at the same time.
+	concurrentExtents = 4
+	// asyncExtentBytes is the size from which an extent is written by its own goroutine.
+	asyncExtentBytes = 128 << 10
 )
 
-// Rows writes rows, several at a time. One goroutine uses it.
+// Rows writes extents concurrently. Only one goroutine may call its methods.
 type Rows struct {
 	files   *Files
 	durable bool
 	slots   chan struct{}
 	running sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
-	written []*File    // in use
+	mu      sync.Mutex // guards the fields below
+	written []*File    // still in use
 	err     error
 }
 
-// Rows makes a writer of rows, which makes each durable if that is asked.
+// Rows returns a writer of extents. With durable, it syncs each of them.
 func (f *Files) Rows(durable bool) *Rows {
-	return &Rows{files: f, durable: durable, slots: make(chan struct{}, rowsAtOnce)}
+	return &Rows{files: f, durable: durable, slots: make(chan struct{}, concurrentExtents)}
 }
 
-// Begin begins to write a row that is closed.
+// Begin starts to write a closed extent.
 func (w *Rows) Begin(r *Row) {
-	if r.size < rowBehind {
+	if r.size < asyncExtentBytes {
 		w.write(r)
 		return
 	}
@@ -45,7 +45,7 @@ func (w *Rows) Begin(r *Row) {
 func (w *Rows) write(r *Row) {
 	file, err := r.Write(w.files, w.durable)
 	if err == nil && w.durable {
-		err = w.files.settle(file)
+		err = w.files.syncFile(file)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,7 +55,8 @@ func (w *Rows) write(r *Row) {
 	w.err = errors.Join(w.err, err)
 }
 
-// End waits until all rows are written. Their files are still in use, for Settle, unless everything is durable.
+// End waits until all extents are written. Unless they are durable, it returns their files, which stay in use until
+// Settle.
 func (w *Rows) End() ([]*File, error) {
 	w.running.Wait()
 	if w.err != nil || !w.durable {

@@ -7,71 +7,69 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-// Segment is a row of records of one log. It is not safe for concurrent use.
+// Segment is a range of records of one log. It is not safe for concurrent use.
 //
-// Its bytes are a row of entries: records, index blocks and padding. Which entries
-// are records, and their sequences, is told by the runs; a record that was removed at
-// one of the ends is in no run any more, one in between is marked dead.
+// Its bytes are a series of entries: records, index blocks and padding. The runs say which entries are records, and
+// give their sequences. A record that is removed at either end leaves its run; one in between is marked dead.
 type Segment struct {
 	Head
-	Sealed  bool // nothing is added any more
-	Lost    bool // the file cannot be used: what it held is known, but gone
+	Sealed  bool // it takes no more records
+	Lost    bool // the file is unusable: the sequences are known, but the records are gone
 	Tainted bool // it holds a record that cannot be overwritten in place, so it is rewritten and then overwritten
 
-	packing *packing // nil unless it is compressed
+	compression *compression // nil unless the segment is compressed
 
-	starts []uint32 // where each entry begins
-	end    uint32   // of the last entry
+	starts []uint32 // offset of each entry
+	end    uint32   // offset after the last entry
 	runs   []run
-	dead   []uint64 // a bit per entry; shorter if the rest is 0
-	count  int      // records that live
-	bytes  uint64   // of these, see storage.Record.Size
+	dead   []uint64 // a bit per entry; trailing zero words are omitted
+	count  int      // live records
+	bytes  uint64   // their size; see storage.Record.Size
 
-	block  Block // the last index block
-	marked int   // entries that index blocks know of, and these themselves
+	block   Block // the last index block
+	indexed int   // entries that the index blocks cover, including the blocks themselves
 
-	written  uint32 // in the file up to here
-	headed   bool   // the file has this segment's header
-	quick    bool   // much was waiting when the last write began
-	writing  chunks // being written, from written on
-	tail     chunks // what follows in memory
-	Capacity uint32 // where it is full
+	written   uint32 // offset up to which the file is written
+	hasHeader bool   // the file has this segment's header
+	growsFast bool   // the buffer was large when the last write began
+	writing   chunks // being written, from the offset written on
+	tail      chunks // the buffer: entries after those being written
+	Capacity  uint32 // size in bytes at which the segment is full
 }
 
-// run is a row of records without a gap: neither between their sequences nor between their entries.
+// run is a series of records with consecutive sequences in consecutive entries.
 type run struct {
 	seq   uint64
 	entry uint32
 	n     uint32
 }
 
-// Block is a place in the file.
+// Block is a byte range of the file, with its checksum.
 type Block struct{ Offset, Length, Sum uint32 }
 
-// New makes an empty segment. Its file need not be known yet.
+// New returns an empty segment. Its file may be assigned later.
 func New(head Head, capacity uint32) *Segment {
 	return &Segment{Head: head, Capacity: capacity, end: Page, written: Page}
 }
 
-// Count is the number of records that live.
+// Count returns the number of live records.
 func (s *Segment) Count() int { return s.count }
 
-// Bytes is how much the records that live count for.
+// Bytes returns the size of the live records; see storage.Record.Size.
 func (s *Segment) Bytes() uint64 { return s.bytes }
 
-// End is where the next entry goes.
+// End returns the offset of the next entry.
 func (s *Segment) End() uint32 { return s.end }
 
-// Full tells whether there is no room for a record of that size any more. A record that is
-// larger than a segment has one for itself.
+// Full reports whether a record of that size no longer fits. A record that is larger than a segment gets its own.
 func (s *Segment) Full(size int) bool {
 	return s.end > Page && uint64(s.end)+uint64(size) > uint64(s.Capacity)
 }
 
-// Room is how many bytes fit until it is full.
+// Room returns how many more bytes fit.
 func (s *Segment) Room() int { return max(0, int(s.Capacity)-int(s.end)) }
 
-// First is the sequence of the first record that lives.
+// First returns the sequence of the first live record.
 func (s *Segment) First() (uint64, bool) {
 	if len(s.runs) == 0 {
 		return 0, false
@@ -79,7 +77,7 @@ func (s *Segment) First() (uint64, bool) {
 	return s.runs[0].seq, true
 }
 
-// Last is the sequence of the last record, alive or dead.
+// Last returns the sequence of the last record, live or dead.
 func (s *Segment) Last() uint64 {
 	if len(s.runs) == 0 {
 		return 0
@@ -88,26 +86,27 @@ func (s *Segment) Last() uint64 {
 	return r.seq + uint64(r.n) - 1
 }
 
-// Add takes over a record as a frame has it. Sequences rise.
+// Add appends a record in its frame encoding. Sequences must ascend.
 func (s *Segment) Add(seq uint64, record []byte) {
-	b := s.tail.extend(s.end, len(record), s.quick)
+	b := s.tail.extend(s.end, len(record), s.growsFast)
 	copy(b, record)
 	frame.Salt(b, s.Salt())
-	s.follow(seq, s.push(len(record)), 1)
+	s.addRun(seq, s.push(len(record)), 1)
 	s.count++
 	s.bytes += uint64(len(record) - frame.HeaderSize)
 }
 
-// follow notes in which entries the next n records are.
-func (s *Segment) follow(seq uint64, entry, n uint32) {
-	if last := len(s.runs) - 1; last >= 0 && s.runs[last].entry+s.runs[last].n == entry && s.runs[last].seq+uint64(s.runs[last].n) == seq {
+// addRun records that n records from seq on are in the entries from entry on.
+func (s *Segment) addRun(seq uint64, entry, n uint32) {
+	last := len(s.runs) - 1
+	if last >= 0 && s.runs[last].entry+s.runs[last].n == entry && s.runs[last].seq+uint64(s.runs[last].n) == seq {
 		s.runs[last].n += n
 	} else {
 		s.runs = append(s.runs, run{seq: seq, entry: entry, n: n})
 	}
 }
 
-// push notes an entry at the end.
+// push appends an entry of size bytes to the index.
 func (s *Segment) push(size int) (entry uint32) {
 	entry = uint32(len(s.starts))
 	s.starts = append(s.starts, s.end)
@@ -115,7 +114,7 @@ func (s *Segment) push(size int) (entry uint32) {
 	return entry
 }
 
-// span is where an entry lies.
+// span returns the byte range of an entry.
 func (s *Segment) span(entry uint32) (from, to uint32) {
 	if int(entry)+1 < len(s.starts) {
 		return s.starts[entry], s.starts[entry+1]
@@ -123,7 +122,7 @@ func (s *Segment) span(entry uint32) (from, to uint32) {
 	return s.starts[entry], s.end
 }
 
-// size is what a record counts for. Of a lost segment only the mean is known.
+// size returns the size of a record without its header. For a lost segment only the mean is known.
 func (s *Segment) size(entry uint32) uint64 {
 	if s.Lost {
 		return s.bytes / uint64(s.count)
@@ -137,12 +136,12 @@ func (s *Segment) isDead(entry uint32) bool {
 	return word < len(s.dead) && s.dead[word]&(1<<(entry%64)) != 0
 }
 
-// runAt is the index of the first run that ends at or after a sequence.
+// runAt returns the index of the first run that ends at or after a sequence.
 func (s *Segment) runAt(seq uint64) int {
 	return sort.Search(len(s.runs), func(i int) bool { return s.runs[i].seq+uint64(s.runs[i].n) > seq })
 }
 
-// find is the entry of a record that lives.
+// find returns the entry of a live record.
 func (s *Segment) find(seq uint64) (entry uint32, ok bool) {
 	i := s.runAt(seq)
 	if i == len(s.runs) || s.runs[i].seq > seq {
@@ -152,14 +151,14 @@ func (s *Segment) find(seq uint64) (entry uint32, ok bool) {
 	return entry, !s.isDead(entry)
 }
 
-// Place is where a record lies.
+// Place is the location of a record.
 type Place struct {
 	Segment  *Segment
 	Seq      uint64
 	From, To uint32
 }
 
-// Find finds a record that lives.
+// Find locates a live record.
 func (s *Segment) Find(seq uint64) (Place, bool) {
 	entry, ok := s.find(seq)
 	if !ok {
@@ -176,7 +175,7 @@ func (s *Segment) place(seq uint64, entry uint32) Place {
 	return Place{s, seq, from, to}
 }
 
-// Ascend visits the records that live from a sequence on, until visit reports false; so does Ascend then.
+// Ascend visits the live records from a sequence upwards. It stops and returns false when visit does.
 func (s *Segment) Ascend(from uint64, visit func(Place) bool) bool {
 	for _, r := range s.runs[s.runAt(from):] {
 		k := uint32(0)
@@ -192,7 +191,7 @@ func (s *Segment) Ascend(from uint64, visit func(Place) bool) bool {
 	return true
 }
 
-// Descend visits the records that live from a sequence down, until visit reports false; so does Descend then.
+// Descend visits the live records from a sequence downwards. It stops and returns false when visit does.
 func (s *Segment) Descend(from uint64, visit func(Place) bool) bool {
 	i := s.runAt(from)
 	if i == len(s.runs) || s.runs[i].seq > from {
@@ -209,7 +208,7 @@ func (s *Segment) Descend(from uint64, visit func(Place) bool) bool {
 	return true
 }
 
-// Remove removes the records of a range that live, and tells removed, if it is not nil, where each was.
+// Remove removes the live records in a range. If removed is not nil, it is called with the location of each.
 func (s *Segment) Remove(first, last uint64, removed func(Place)) {
 	if removed == nil && len(s.runs) > 0 && first <= s.runs[0].seq && last >= s.Last() {
 		s.removeAll()
@@ -251,7 +250,7 @@ func (s *Segment) kill(entry uint32) {
 	s.dead[entry/64] |= 1 << (entry % 64)
 }
 
-// trim takes dead records at the beginning out of the runs.
+// trim removes leading dead records from the runs.
 func (s *Segment) trim() {
 	if s.count == 0 {
 		s.runs = s.runs[:0]
@@ -282,18 +281,18 @@ func (s *Segment) RemoveBefore(seq uint64) {
 	}
 	i := s.runAt(seq)
 	for k := range i {
-		s.forget(s.runs[k].entry, s.runs[k].n)
+		s.uncount(s.runs[k].entry, s.runs[k].n)
 	}
 	s.runs = slices.Delete(s.runs, 0, i)
 	if len(s.runs) > 0 && s.runs[0].seq < seq {
 		n := uint32(seq - s.runs[0].seq)
-		s.forget(s.runs[0].entry, n)
+		s.uncount(s.runs[0].entry, n)
 		s.runs[0].cutFirst(n)
 	}
 	s.trim()
 }
 
-// RemoveAfter removes all records above a sequence. What follows may use these again.
+// RemoveAfter removes all records above a sequence. Later records may reuse their sequences.
 func (s *Segment) RemoveAfter(seq uint64) {
 	for len(s.runs) > 0 {
 		r := &s.runs[len(s.runs)-1]
@@ -304,7 +303,7 @@ func (s *Segment) RemoveAfter(seq uint64) {
 		if r.seq <= seq {
 			keep = uint32(seq-r.seq) + 1
 		}
-		s.forget(r.entry+keep, r.n-keep)
+		s.uncount(r.entry+keep, r.n-keep)
 		r.n = keep
 		if keep > 0 {
 			break
@@ -314,8 +313,8 @@ func (s *Segment) RemoveAfter(seq uint64) {
 	s.trim()
 }
 
-// forget counts n entries, those that live, as gone.
-func (s *Segment) forget(entry, n uint32) {
+// uncount subtracts the live records among n entries from the counters.
+func (s *Segment) uncount(entry, n uint32) {
 	for e := entry; e < entry+n; e++ {
 		if !s.isDead(e) {
 			s.bytes -= s.size(e)

@@ -315,7 +315,7 @@ func TestSyncBehindFails(t *testing.T) {
 	if _, err := file.WriteAt([]byte("x"), 0); err != nil {
 		t.Fatal(err)
 	}
-	f.Wrote(file, behindSize)
+	f.Wrote(file, syncBehindBytes)
 	if err := f.Done(file); err != nil {
 		t.Fatal(err)
 	}

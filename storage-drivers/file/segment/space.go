@@ -8,13 +8,13 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-// Needed is the most that the live records take in a file of their own, without the file's header and padding.
+// Needed returns the most bytes that the live records take in a file of their own, without header and padding.
 func (s *Segment) Needed() int64 {
 	live := int64(s.live())
 	return live + 2*int64(s.count) + live>>13 + blockHead // an index entry has two bytes below 16 KiB
 }
 
-// Waste is how many bytes shorter a file of the given length would be if it held only the live records.
+// Waste returns how many bytes shorter a file of the given length would be if it held only the live records.
 func (s *Segment) Waste(length int64) int64 {
 	needed := s.Needed()
 	if s.Packed() {
@@ -24,12 +24,12 @@ func (s *Segment) Waste(length int64) int64 {
 	return max(length-Page-(needed+Page-1)/Page*Page, 0)
 }
 
-// Uncut reports whether the file goes on behind the segment's last page, with what an earlier segment has left.
+// Uncut reports whether the file extends beyond the segment's last page, with data of an earlier generation.
 func (s *Segment) Uncut(files *Files) bool { return !s.Packed() && files.Size(s.File) > s.pagesEnd() }
 
 func (s *Segment) pagesEnd() int64 { return (int64(s.end) + Page - 1) / Page * Page }
 
-// Cut truncates the file of a sealed, written segment behind its last page. It may have held a longer one before.
+// Cut truncates the file of a sealed, written segment after its last page. A reused file may be longer.
 func (s *Segment) Cut(files *Files) error {
 	if !s.Uncut(files) {
 		return nil
@@ -46,15 +46,15 @@ func (s *Segment) Cut(files *Files) error {
 	return nil
 }
 
-// Sparse tells whether more of a sealed segment is wasted than lives.
+// Sparse reports whether a sealed segment has more waste than live records.
 func (s *Segment) Sparse() bool {
 	live := s.live()
 	waste := uint64(s.end-Page) - live
 	return s.Sealed && !s.Lost && waste > live && waste > Page
 }
 
-// Small tells whether the records of a sealed segment that live take less than a quarter of one.
+// Small reports whether the live records of a sealed segment take less than a quarter of its capacity.
 func (s *Segment) Small() bool { return s.Sealed && s.live() < uint64(s.Capacity)/4 }
 
-// live is what the records that live take.
+// live returns the encoded size of the live records.
 func (s *Segment) live() uint64 { return s.bytes + uint64(s.count)*frame.HeaderSize }

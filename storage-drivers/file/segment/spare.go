@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// The life of a file: Take gives it to a segment, Recycle hands it back, and then it is a spare that Take gives out
-// again, or it is removed. Files also counts their sizes.
+// The life cycle of a file: Take assigns it to a segment, and Recycle returns it. It then becomes a spare that Take
+// assigns again, or is removed. Files also tracks the lengths of the files.
 
-// spare is a file that waits to be overwritten.
+// spare is a free file that waits for reuse.
 type spare struct {
 	id  uint64
-	age int // calls of Expire since it became one
+	age int // calls of Expire since the file became a spare
 }
 
-// Take picks a file for a new segment: a spare, else a new one. Nothing is done on disk.
+// Take assigns a file to a new segment: a spare if there is one, otherwise a new ID. It does not access the disk.
 func (f *Files) Take() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,7 +39,7 @@ func (f *Files) TakeNew() uint64 {
 	return f.next - 1
 }
 
-// Try begins something that may be given up. undo removes the files that are taken from now on, unless Confirm was
+// Try begins an attempt that may be abandoned. undo removes the files that are taken from now on, unless Confirm was
 // called first.
 func (f *Files) Try() (undo func()) {
 	f.mu.Lock()
@@ -56,28 +56,28 @@ func (f *Files) Try() (undo func()) {
 	}
 }
 
-// Confirm says that a checkpoint may name any file that was taken.
+// Confirm declares that a checkpoint may refer to any file that was taken.
 func (f *Files) Confirm() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.trial = nil
 }
 
-// Known says that a file belongs to a segment, even if it is not there.
+// Known reserves the ID of a file that a segment refers to, even if the file is missing.
 func (f *Files) Known(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.next = max(f.next, id+1)
 }
 
-// Spend has a file removed when it is handed back, whatever room there is for spares.
+// Spend marks a file to be removed when it is recycled, instead of becoming a spare.
 func (f *Files) Spend(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.spent[id] = true
+	f.discard[id] = true
 }
 
-// Recycle hands files back. Once nobody reads them they become spares, or are removed if there are enough.
+// Recycle frees files. Once they have no readers they become spares, or are removed if there are enough spares.
 func (f *Files) Recycle(ids []uint64) {
 	defer f.unlink()
 	f.mu.Lock()
@@ -103,7 +103,7 @@ func (f *Files) release(id uint64) {
 		file.dirty = false
 	}
 	size := f.sizes[id]
-	if f.spent[id] || size > f.size+f.size/8+2*Page || int64(len(f.spares)+1)*f.size > f.keep {
+	if f.discard[id] || size > f.size+f.size/8+2*Page || int64(len(f.spares)+1)*f.size > f.keep {
 		f.remove(id)
 		return
 	}
@@ -121,7 +121,7 @@ func (f *Files) Resize(size, keep int64) {
 // Shrink removes all spares.
 func (f *Files) Shrink() { f.Expire(0) }
 
-// DiscardSpares makes sure that no file which has been handed back is used again. The next Recycle unlinks them.
+// DiscardSpares ensures that no file that has been recycled is reused. The next Recycle unlinks them.
 func (f *Files) DiscardSpares() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -131,7 +131,7 @@ func (f *Files) DiscardSpares() {
 	f.spares = f.spares[:0]
 	for id, file := range f.open {
 		if file.retired {
-			f.spent[id] = true
+			f.discard[id] = true
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (f *Files) Expire(maxAge int) {
 
 // remove closes a file and leaves it to unlink. One that is in use stays, and is found again by Retain.
 func (f *Files) remove(id uint64) {
-	delete(f.spent, id)
+	delete(f.discard, id)
 	if file := f.open[id]; file != nil {
 		file.dirty = false
 		if file.users > 0 || f.close(file) != nil {
@@ -165,7 +165,7 @@ func (f *Files) remove(id uint64) {
 	f.removed[id] = true
 }
 
-// unlink takes removed files off the disk. It runs without mu, since unlinking a large file is slow.
+// unlink deletes the removed files from the disk. It releases mu for that, since unlinking a large file is slow.
 func (f *Files) unlink() {
 	f.unlinking.Lock()
 	defer f.unlinking.Unlock()
@@ -181,7 +181,7 @@ func (f *Files) unlink() {
 	}
 }
 
-// Retain says which files are in use; all others of the directory are handed back. Nothing may be written meanwhile.
+// Retain declares which files are in use, and recycles all others in the directory. Nothing may be written meanwhile.
 func (f *Files) Retain(used map[uint64]bool) error {
 	defer f.unlink()
 	f.unlinking.Lock() // a file that is being unlinked must not become a spare
@@ -206,12 +206,12 @@ func (f *Files) Retain(used map[uint64]bool) error {
 			ids = append(ids, id)
 		}
 	}
-	f.spares = f.spares[:0] // a file must not be among them twice
+	f.spares = f.spares[:0] // no file may be listed twice
 	f.recycle(ids)
 	return nil
 }
 
-// Size is the length of one file in bytes, 0 if it has not been written.
+// Size returns the length of a file in bytes, or 0 if it has not been written.
 func (f *Files) Size(id uint64) int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,44 +7,44 @@ import (
 )
 
 const (
-	// stripeSize is how much is gathered for one write. Such writes end at multiples of it, so that the system can keep each in one piece of
-	// memory, which a disk takes faster than many small ones.
+	// stripeSize is how many bytes are gathered for one write. Such writes end at multiples of it, so that the kernel
+	// can keep each in contiguous memory, which a disk takes faster than many small pages.
 	stripeSize = 512 << 10
-	// straightSize is from how many bytes a write of their own costs less than gathering them.
-	straightSize = 32 << 10
+	// uncopiedSize is the size from which a separate write costs less than copying the data into a stripe.
+	uncopiedSize = 32 << 10
 )
 
 var stripes = sync.Pool{New: func() any { return new([stripeSize]byte) }}
 
-// stripe gathers what is written next.
+// stripe gathers the data of the next write.
 type stripe struct {
 	file   disk.File
 	urgent bool
-	offset int64 // of buf, the beginning of a page
+	offset int64 // file offset of buf, at a page boundary
 	buf    []byte
 	err    error
 }
 
-// writePages writes parts one behind the other from the beginning of a page on, and zeros up to the end of one. Only whole pages are written, so that one that is
-// not in the page cache need not be read first. Of what is urgent the disk takes each stripe while the next one is written; for the rest it
-// is the processor's time that counts, and large parts are not copied.
+// writePages writes parts contiguously from a page boundary, and pads them to one. It writes only whole pages, so that
+// a page that is not cached need not be read first. If urgent, the writeback of each stripe overlaps with writing the
+// next. Otherwise CPU time matters most, and large parts are not copied.
 func writePages(file disk.File, offset int64, parts [][]byte, urgent bool) error {
 	memory := stripes.Get().(*[stripeSize]byte)
 	defer stripes.Put(memory)
 	s := stripe{file: file, urgent: urgent, offset: offset, buf: memory[:0]}
 	for _, part := range parts {
-		if !urgent && len(part) >= straightSize {
-			part = s.straight(part)
+		if !urgent && len(part) >= uncopiedSize {
+			part = s.writeUncopied(part)
 		}
 		s.add(part)
 	}
-	s.add(zeros[:s.lacking()])
+	s.add(zeros[:s.padding()])
 	s.flush()
 	return s.err
 }
 
-// lacking is how many bytes would complete the last page.
-func (s *stripe) lacking() int { return -len(s.buf) & (Page - 1) }
+// padding returns how many bytes would complete the last page.
+func (s *stripe) padding() int { return -len(s.buf) & (Page - 1) }
 
 func (s *stripe) add(b []byte) {
 	for len(b) > 0 {
@@ -62,9 +62,9 @@ func (s *stripe) add(b []byte) {
 	}
 }
 
-// straight writes the whole pages of b from where they are, and returns what is behind them.
-func (s *stripe) straight(b []byte) []byte {
-	from := s.lacking()
+// writeUncopied writes the whole pages of b without copying them, and returns the rest.
+func (s *stripe) writeUncopied(b []byte) []byte {
+	from := s.padding()
 	to := from + (len(b)-from)/Page*Page
 	s.add(b[:from])
 	s.flush()

@@ -9,44 +9,44 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-// The layout of an index block; after it come the lengths, as varints.
+// The layout of an index block. The lengths of the entries follow, as varints.
 const (
 	blockMagic   = 0x58444954 // "TIDX"
 	atMagic      = 0          // u32
 	atSum        = 4          // u32, CRC-32C of the rest, mixed with the salt
 	atLength     = 8          // u32, of the block
-	atPrevOffset = 12         // u32, the block before
+	atPrevOffset = 12         // u32, of the previous block
 	atPrevLength = 16         // u32
 	atPrevSum    = 20         // u32
-	atEntry      = 24         // u32, the first entry it tells of
-	atStart      = 28         // u32, where that begins
+	atEntry      = 24         // u32, the first entry that the block lists
+	atStart      = 28         // u32, offset of that entry
 	atCount      = 32         // u32
 	blockHead    = 36
 )
 
-// Mark appends an index block for the entries that have none yet, and padding, so that what is
-// in the file now shares no page with what follows. Nothing is appended if there is nothing to tell.
+// Mark appends an index block for the entries that have none yet, and padding, so that later entries share no page with
+// them. It does nothing if all entries are indexed.
 func (s *Segment) Mark() {
-	if s.marked == len(s.starts) {
+	if s.indexed == len(s.starts) {
 		return
 	}
-	s.appendBlock(s.marked, s.block)
+	s.appendBlock(s.indexed, s.block)
 	if pad := -s.end % Page; pad > 0 {
-		clear(s.tail.extend(s.end, int(pad), s.quick))
+		clear(s.tail.extend(s.end, int(pad), s.growsFast))
 		s.push(int(pad))
 	}
-	s.marked = len(s.starts)
+	s.indexed = len(s.starts)
 }
 
-// Seal ends the segment with an index block that tells of all entries.
+// Seal ends the segment with an index block that lists all entries.
 func (s *Segment) Seal() {
 	s.appendBlock(0, Block{})
-	s.marked = len(s.starts)
+	s.indexed = len(s.starts)
 	s.Sealed = true
 }
 
 func (s *Segment) appendBlock(first int, previous Block) {
-	room := s.tail.extend(s.end, blockHead+(len(s.starts)-first)*binary.MaxVarintLen32, s.quick)
+	room := s.tail.extend(s.end, blockHead+(len(s.starts)-first)*binary.MaxVarintLen32, s.growsFast)
 	block := room[:blockHead]
 	binary.LittleEndian.PutUint32(block[atMagic:], blockMagic)
 	binary.LittleEndian.PutUint32(block[atPrevOffset:], previous.Offset)
@@ -71,11 +71,10 @@ func (s *Segment) appendBlock(first int, previous Block) {
 	s.push(len(block))
 }
 
-// Tail is how many bytes wait for being written.
+// Tail returns how many bytes are buffered or being written.
 func (s *Segment) Tail() int { return s.writing.size() + s.tail.size() }
 
-// Discard forgets what waits for being written, and returns how much that was: nobody reads the segment
-// any more.
+// Discard drops the buffer of a segment that has no readers left, and returns its size.
 func (s *Segment) Discard() int {
 	n := s.tail.size()
 	s.tail.free()
@@ -83,8 +82,7 @@ func (s *Segment) Discard() int {
 	return n
 }
 
-// Erase overwrites a record that waits for being written. It reports false if the record is on its way, or
-// in the file.
+// Erase zeroes a buffered record. It reports false if the record is being written or is in the file.
 func (s *Segment) Erase(p Place) bool {
 	if !s.tail.has(p) {
 		return false
@@ -93,10 +91,10 @@ func (s *Segment) Erase(p Place) bool {
 	return true
 }
 
-// Writing tells whether a write is going on, or has failed.
+// Writing reports whether a write is in progress or has failed.
 func (s *Segment) Writing() bool { return s.writing != nil }
 
-// Memory is the bytes of a place, if they are in memory; false if it is in the file. They are valid until the segment is changed.
+// Memory returns the bytes of a record if they are in memory. They are valid until the segment is changed.
 func (s *Segment) Memory(p Place) ([]byte, bool) {
 	switch {
 	case s.tail.has(p):
@@ -107,7 +105,7 @@ func (s *Segment) Memory(p Place) ([]byte, bool) {
 	return nil, false
 }
 
-// Write is a part of a segment on its way to the file.
+// Write is a write of buffered entries to a segment's file.
 type Write struct {
 	segment *Segment
 	head    []byte
@@ -115,19 +113,19 @@ type Write struct {
 	file    uint64
 }
 
-// Begin takes what waits and gives it to a write. The file must be known. While a write goes on no other begins.
+// Begin moves the buffer into a write. The file must be assigned. Only one write may be in progress.
 func (s *Segment) Begin() Write {
 	w := Write{segment: s, chunks: s.tail, file: s.File}
-	if !s.headed {
+	if !s.hasHeader {
 		w.head = s.page()
 	}
-	s.quick = s.tail.size() >= chunkSize/2
+	s.growsFast = s.tail.size() >= chunkSize/2
 	s.writing = s.tail
 	s.tail = nil
 	return w
 }
 
-// Run does the write. Nothing of the segment is touched.
+// Run performs the write. It does not access the segment.
 func (w *Write) Run(files *Files) error {
 	mode := disk.Existing
 	if w.head != nil {
@@ -156,21 +154,22 @@ func (w *Write) Run(files *Files) error {
 	return nil
 }
 
-// write writes whole pages: one that is not in the page cache need not be read first. What follows overwrites the padding.
+// write writes whole pages, so that a page that is not cached need not be read first. The next write overwrites the
+// padding.
 func (c *chunk) write(file *File) error {
 	pad := -(c.from + uint32(len(c.bytes))) % Page
 	_, err := file.WriteAt(append(c.bytes, zeros[:pad]...), int64(c.from))
 	return err
 }
 
-// End notes that a write is done.
+// End completes a write.
 func (w *Write) End() {
 	s := w.segment
 	s.written += uint32(s.writing.size())
-	s.headed = true
+	s.hasHeader = true
 	s.writing.free()
 	s.writing = nil
 }
 
-// Body is where a record lies without its header.
+// Body returns the byte range of a record without its header.
 func Body(p Place) (from, to uint32) { return p.From + frame.HeaderSize, p.To }

@@ -5,22 +5,22 @@ import (
 	"sync/atomic"
 )
 
-// The sizes that disks and caches work with. A write is torn at one of them.
+// The units of disks and caches. A write is torn at a multiple of one of them.
 const (
 	sectorSize = 512
 	pageSize   = 4096
 )
 
-// page is a piece of a file. It may be part of several contents, and then is never changed.
+// page is a page of a file. While several contents share it, it is immutable.
 type page struct {
-	owner *content      // the only one that has it, nil if it is shared
-	sum   atomic.Uint64 // of shared pages, 0 if not known yet
+	owner *content      // the only content that has the page; nil if it is shared
+	sum   atomic.Uint64 // cached digest of a shared page; 0 if unknown
 	data  [pageSize]byte
 }
 
 var digestSeed = maphash.MakeSeed()
 
-// digest is a checksum of the page; two pages of the same bytes have the same.
+// digest returns a checksum of the page's bytes.
 func (p *page) digest() uint64 {
 	if sum := p.sum.Load(); sum != 0 {
 		return sum
@@ -32,13 +32,13 @@ func (p *page) digest() uint64 {
 	return sum
 }
 
-// content is what a file holds. Copies share pages until one of them is written.
+// content is the data of a file. Copies share pages until one of them is written.
 type content struct {
 	size  int64
-	pages []*page // nil is a hole: zeros that take no room
+	pages []*page // nil is a hole: zeros that take no space
 }
 
-// share makes a copy.
+// share returns a copy-on-write copy.
 func (c *content) share() *content {
 	copied := &content{size: c.size, pages: make([]*page, len(c.pages))}
 	for i := range c.pages {
@@ -47,7 +47,7 @@ func (c *content) share() *content {
 	return copied
 }
 
-// sharePage gives a page to another content.
+// sharePage marks a page as shared and returns it.
 func (c *content) sharePage(i int) *page {
 	if i >= len(c.pages) {
 		return nil
@@ -73,7 +73,7 @@ func (c *content) own(i int) *page {
 	return c.pages[i]
 }
 
-// put writes bytes without changing the size. Those beyond it are not seen unless the size follows.
+// put writes bytes without changing the size. Bytes beyond the size are invisible until it grows.
 func (c *content) put(data []byte, off int64) {
 	for len(data) > 0 {
 		n := copy(c.own(int(off / pageSize)).data[off%pageSize:], data)
@@ -102,7 +102,7 @@ func (c *content) read(data []byte, off int64) int {
 	return len(data)
 }
 
-// resize sets the size. Nothing is left of what lay beyond it.
+// resize sets the size, and discards the data beyond it.
 func (c *content) resize(size int64) {
 	c.size = size
 	whole := int((size + pageSize - 1) / pageSize)
@@ -115,8 +115,8 @@ func (c *content) resize(size int64) {
 	}
 }
 
-// room is the number of pages that take room, within a range of bytes.
-func (c *content) room(from, to int64) int {
+// allocated returns the number of allocated pages in a byte range.
+func (c *content) allocated(from, to int64) int {
 	n := 0
 	for i := from / pageSize; i <= (to-1)/pageSize && i < int64(len(c.pages)); i++ {
 		if c.pages[i] != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Loss is what a loss of power takes away of that which was not synced.
+// Loss says which unsynced changes a power loss discards.
 type Loss struct {
 	kind lossKind
 	seed uint64
@@ -22,27 +22,27 @@ const (
 	loseSome
 )
 
-// LoseNothing leaves what the running system saw, as when only the process was killed.
+// LoseNothing keeps everything, as when only the process is killed.
 func LoseNothing() Loss { return Loss{} }
 
-// LoseUnsynced leaves nothing that was not synced.
+// LoseUnsynced discards everything that was not synced.
 func LoseUnsynced() Loss { return Loss{kind: loseUnsynced} }
 
-// TearLast leaves everything but some sectors of the last write.
+// TearLast keeps everything but some sectors of the last write.
 func TearLast(seed uint64) Loss { return Loss{tearLast, seed} }
 
-// LoseSome leaves a random part: of each write some sectors or pages, of the sizes that a file has had any,
-// of the changes of directories some.
+// LoseSome keeps a random part: some sectors or pages of each write, any of the sizes that a file has had, and some of
+// the directory changes.
 func LoseSome(seed uint64) Loss { return Loss{loseSome, seed} }
 
-// Playback goes through what was done to a disk since [Disk.Record].
+// Playback replays the operations of a disk since [Disk.Record].
 type Playback struct {
 	tree *tree
 	rest []Operation
 	done int
 }
 
-// Next goes one operation further. It is false at the end.
+// Next applies the next operation. It returns false at the end.
 func (p *Playback) Next() bool {
 	if len(p.rest) == 0 {
 		return false
@@ -53,21 +53,21 @@ func (p *Playback) Next() bool {
 	return true
 }
 
-// Done is how many operations have been gone through.
+// Done returns how many operations have been applied.
 func (p *Playback) Done() int { return p.done }
 
-// Crash makes the disk as it may be if power was lost here.
+// Crash returns a disk that a power loss at this point could leave.
 func (p *Playback) Crash(loss Loss) *Disk {
 	return newDisk(p.tree.after(loss))
 }
 
-// survivors decides what is left.
+// survivors decides which unsynced changes survive.
 type survivors struct {
 	random *rand.Rand
 	kind   lossKind
 	last   int // tearLast: the number of the change that is torn
 
-	// loseSome: the shares that survive, and the bytes that do so together.
+	// loseSome: the fractions that survive, and the size of the units that survive or are lost as a whole.
 	moves, pieces, sizes float64
 	piece                int64
 }
@@ -90,7 +90,7 @@ func (t *tree) survivors(loss Loss) *survivors {
 	return s
 }
 
-// unsyncedWrites is the changes of a file; none of a directory or of what is lost.
+// unsyncedWrites returns the unsynced changes of a file; none for a directory or a lost node.
 func (n *node) unsyncedWrites() []change {
 	if n == nil {
 		return nil
@@ -98,48 +98,48 @@ func (n *node) unsyncedWrites() []change {
 	return n.unsynced
 }
 
-// chance is true for a share of the calls.
+// chance returns true with the probability share.
 func (s *survivors) chance(share float64) bool { return s.random.Float64() < share }
 
-// after is the tree that is left.
+// after returns the tree that a power loss leaves.
 func (t *tree) after(loss Loss) *tree {
 	s := t.survivors(loss)
 	left := &tree{nodes: make([]*node, len(t.nodes))}
-	t.leave(left, 0, s)
+	t.copySurviving(left, 0, s)
 	return left
 }
 
-// leave puts what is left of a file or directory, and of all that is in it, into another tree.
-func (t *tree) leave(left *tree, id int, s *survivors) {
+// copySurviving copies what survives of a file, or of a directory and its content, into another tree.
+func (t *tree) copySurviving(left *tree, id int, s *survivors) {
 	if left.nodes[id] != nil {
-		return // under two names
+		return // the node has two names
 	}
 	n := t.nodes[id]
 	if !n.isDir() {
 		c := s.content(n)
-		left.nodes[id] = &node{now: c, safe: c.share()}
+		left.nodes[id] = &node{now: c, durable: c.share()}
 		return
 	}
 	dir := newDirectory()
 	left.nodes[id] = dir
 	names := s.names(n)
-	for _, name := range slices.Sorted(maps.Keys(names)) { // the same seed leaves the same
+	for _, name := range slices.Sorted(maps.Keys(names)) { // sorted, so that a seed has one result
 		child := names[name]
 		dir.names[name] = child
-		dir.safeNames[name] = child
-		t.leave(left, child, s)
+		dir.durableNames[name] = child
+		t.copySurviving(left, child, s)
 	}
 }
 
-// names is what is left of a directory.
+// names returns the surviving entries of a directory.
 func (s *survivors) names(n *node) map[string]int {
 	if s.kind == loseUnsynced {
-		return n.safeNames
+		return n.durableNames
 	}
 	if s.kind != loseSome || len(n.moves) == 0 {
 		return n.names
 	}
-	names := maps.Clone(n.safeNames)
+	names := maps.Clone(n.durableNames)
 	for _, m := range n.moves {
 		if s.chance(s.moves) {
 			m.do(names)
@@ -148,15 +148,15 @@ func (s *survivors) names(n *node) map[string]int {
 	return names
 }
 
-// content is what is left of a file.
+// content returns the surviving data of a file.
 func (s *survivors) content(n *node) *content {
 	if s.kind == loseNothing {
 		return n.now.share()
 	}
 	if s.kind == loseUnsynced || len(n.unsynced) == 0 {
-		return n.safe.share()
+		return n.durable.share()
 	}
-	c := n.safe.share()
+	c := n.durable.share()
 	size := c.size
 	for i := range n.unsynced {
 		switch w := &n.unsynced[i]; {

@@ -2,8 +2,8 @@ package faulty
 
 import "io/fs"
 
-// What follows damages a disk: nobody may have it open, and nothing of it is an operation. A name
-// that is not there is an error.
+// The methods in this file damage a disk that no store has open. They are not recorded as operations. An unknown file
+// name is an error.
 
 // Flip inverts the bits of a mask in one byte.
 func (d *Disk) Flip(name string, off int64, mask byte) error {
@@ -12,7 +12,7 @@ func (d *Disk) Flip(name string, off int64, mask byte) error {
 	})
 }
 
-// Cut gives a file another length. A longer one ends with zeros.
+// Cut sets the length of a file. A longer file ends with zeros.
 func (d *Disk) Cut(name string, size int64) error {
 	return d.damage(name, func(n *node) { n.now.resize(size) })
 }
@@ -30,7 +30,7 @@ func (d *Disk) Delete(name string) error {
 	return nil
 }
 
-// Swap exchanges what two files hold.
+// Swap exchanges the contents of two files.
 func (d *Disk) Swap(one, other string) error {
 	copied := d.Crash(LoseNothing())
 	if err := d.Replace(one, copied, other); err != nil {
@@ -39,7 +39,7 @@ func (d *Disk) Swap(one, other string) error {
 	return d.Replace(other, copied, one)
 }
 
-// Replace makes a file what one is on another disk, perhaps an older copy of this one.
+// Replace copies a file's content from another disk, such as an older copy of this one.
 func (d *Disk) Replace(name string, from *Disk, source string) error {
 	from.mu.Lock()
 	id, ok := from.tree.find(source)
@@ -52,7 +52,7 @@ func (d *Disk) Replace(name string, from *Disk, source string) error {
 	return d.damage(name, func(n *node) { n.now = c })
 }
 
-// damage changes a file behind everybody's back.
+// damage changes a file durably, without an operation.
 func (d *Disk) damage(name string, change func(n *node)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,11 +62,11 @@ func (d *Disk) damage(name string, change func(n *node)) error {
 	}
 	n := d.tree.nodes[id]
 	change(n)
-	n.safe = n.now.share()
+	n.durable = n.now.share()
 	return nil
 }
 
-// Files is the sizes of all files.
+// Files returns the sizes of all files.
 func (d *Disk) Files() map[string]int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -79,7 +79,7 @@ func (d *Disk) Files() map[string]int64 {
 	return sizes
 }
 
-// Bytes is what a file holds, nil if there is none.
+// Bytes returns the content of a file, or nil if it does not exist.
 func (d *Disk) Bytes(name string) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -20,24 +20,24 @@ type Disk struct {
 	tree      *tree
 	locks     map[string]bool
 	recording bool
-	base      *tree       // when recording began
-	history   []Operation // since then
+	base      *tree       // the state when recording began
+	history   []Operation // the operations since then
 	faults    []*Fault
-	limit     int // pages; negative: none
+	limit     int // in pages; negative for none
 	readOnly  bool
-	struck    bool // an operation failed since the last Heal
+	triggered bool // a fault has failed an operation since the last Heal
 }
 
 var _ disk.Disk = (*Disk)(nil)
 
-// New is an empty disk.
+// New returns an empty disk.
 func New() *Disk { return newDisk(newTree()) }
 
 func newDisk(t *tree) *Disk {
 	return &Disk{tree: t, locks: map[string]bool{}, limit: -1}
 }
 
-// Record begins to note operations. What is there counts as durable in the [Playback].
+// Record begins to log operations. The current content counts as durable in the [Playback].
 func (d *Disk) Record() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -46,50 +46,50 @@ func (d *Disk) Record() {
 	d.recording = true
 }
 
-// Recorded is how many operations have been noted.
+// Recorded returns the number of logged operations.
 func (d *Disk) Recorded() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.history)
 }
 
-// History is what has been noted.
+// History returns the logged operations.
 func (d *Disk) History() []Operation {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Clone(d.history)
 }
 
-// Playback begins where recording began, and goes as far as it has come. Several may be under way at once.
+// Playback returns a replay of the operations logged so far. Several may be in use at once.
 func (d *Disk) Playback() *Playback {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &Playback{tree: d.base.after(LoseNothing()), rest: slices.Clip(d.history)}
 }
 
-// Crash makes the disk as it may be if power was lost now. This one goes on.
+// Crash returns a disk that a power loss now could leave. The receiver is unchanged.
 func (d *Disk) Crash(loss Loss) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return newDisk(d.tree.after(loss))
 }
 
-// Digest is a checksum of all that is on the disk. It is the same for disks that look the same, within one process.
+// Digest returns a checksum of the disk's content. Within one process, equal disks have equal digests.
 func (d *Disk) Digest() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.tree.digest()
 }
 
-// do checks an operation against faults and limits, and does it, as far as it gets: the error comes with the bytes written.
-// The lock is held.
+// do checks an operation against the faults and limits, and applies as much of it as they allow. It returns the bytes
+// written, also with an error. The caller holds mu.
 func (d *Disk) do(op Operation) (int, error) {
 	err := d.fault(&op)
 	switch {
 	case err == nil:
 	case op.Kind == Sync:
 		op.lost = true
-	case op.Kind == Write && len(op.data) > 0: // as much of it as the fault has left
+	case op.Kind == Write && len(op.data) > 0: // a partial write
 	default:
 		return 0, failed(op, err)
 	}
@@ -107,7 +107,7 @@ func failed(op Operation, err error) error {
 	return &fs.PathError{Op: op.Kind.String(), Path: place(op.Name), Err: err}
 }
 
-// parent finds the directory that a name is in.
+// parent finds the directory that contains a name.
 func (d *Disk) parent(name string) (int, error) {
 	id, ok := d.tree.find(path.Dir(path.Clean(name)))
 	if !ok || !d.tree.nodes[id].isDir() {
@@ -118,8 +118,8 @@ func (d *Disk) parent(name string) (int, error) {
 
 // Open implements [disk.Disk].
 func (d *Disk) Open(name string, mode disk.Mode) (disk.File, error) {
-	linger()
-	defer linger()
+	yield()
+	defer yield()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	id, ok := d.tree.find(name)
@@ -138,7 +138,7 @@ func (d *Disk) Open(name string, mode disk.Mode) (disk.File, error) {
 		err = fs.ErrInvalid
 	case err == nil && d.readOnly && mode != disk.ReadOnly:
 		err = errReadOnly
-		d.struck = true
+		d.triggered = true
 	}
 	if err != nil {
 		return nil, failed(op, err)
@@ -148,7 +148,7 @@ func (d *Disk) Open(name string, mode disk.Mode) (disk.File, error) {
 	return &file{disk: d, id: id, node: n, name: name, readOnly: mode == disk.ReadOnly}, nil
 }
 
-// inside does an operation in the directory that its name is in.
+// inside applies an operation to the directory that contains its name.
 func (d *Disk) inside(op Operation) error {
 	var err error
 	op.node, err = d.parent(op.Name)
@@ -174,7 +174,7 @@ func (d *Disk) Remove(name string) error {
 	return d.inside(op)
 }
 
-// movable finds something that is not open.
+// movable finds a file or directory that is not open.
 func (d *Disk) movable(name string) (int, error) {
 	id, ok := d.tree.find(name)
 	switch {
@@ -278,8 +278,8 @@ func (d *Disk) Place(name string) string { return place(name) }
 
 func place(name string) string { return "memory:" + name }
 
-// linger lets other goroutines get on, at random: on a real disk an operation takes time, and much can happen meanwhile.
-func linger() {
+// yield lets other goroutines run, at random: on a real disk an operation takes time, and much can happen meanwhile.
+func yield() {
 	if rand.IntN(2) == 0 {
 		return
 	}
@@ -298,7 +298,7 @@ type file struct {
 	closed   bool // guarded by disk.mu
 }
 
-// usable tells why nothing can be done with the file.
+// usable returns why an operation is not allowed on the file, or nil.
 func (f *file) usable(op *Operation) error {
 	switch {
 	case f.closed:
@@ -310,8 +310,8 @@ func (f *file) usable(op *Operation) error {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	linger()
-	defer linger()
+	yield()
+	defer yield()
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	op := Operation{Kind: Read, Name: f.name, Offset: off, Size: int64(len(p))}
@@ -329,8 +329,8 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	linger()
-	defer linger()
+	yield()
+	defer yield()
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	op := Operation{Kind: Write, Name: f.name, Offset: off, Size: int64(len(p)), node: f.id, data: slices.Clone(p)}
@@ -353,7 +353,7 @@ func (f *file) Truncate(size int64) error {
 // WriteThrough implements [disk.File]. Until it is synced, it may be lost like any write.
 func (f *file) WriteThrough(p []byte, off int64) (int, error) { return f.WriteAt(p, off) }
 
-// Hasten implements [disk.File]. Any part of what is not synced may be on this disk anyway.
+// Hasten implements [disk.File]. It does nothing, since any unsynced data may survive on this disk anyway.
 func (*file) Hasten(_, _ int64) {}
 
 func (f *file) Sync() error {
@@ -361,8 +361,8 @@ func (f *file) Sync() error {
 }
 
 func (f *file) do(op Operation) error {
-	linger()
-	defer linger()
+	yield()
+	defer yield()
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	op.Name = f.name

@@ -10,15 +10,15 @@ const (
 	errFull     = syscall.ENOSPC
 )
 
-// Fault makes operations fail. A Sync that fails loses a part of what it should have made durable, and does not try
-// again: the next one succeeds without it.
+// Fault makes operations fail. A failed Sync loses a part of the data that it should have made durable, and does not
+// retry it: the next Sync succeeds without that data.
 type Fault struct {
 	Kind  Kind
-	Name  func(name string) bool // which files; nil is all
-	Skip  int                    // that many succeed first
-	Times int                    // then that many fail; 0 is all
+	Name  func(name string) bool // selects the files; nil for all
+	Skip  int                    // how many operations succeed first
+	Times int                    // how many then fail; 0 for all
 	Err   error                  // syscall.EIO unless set
-	Keep  int                    // bytes that a Write writes nevertheless
+	Keep  int                    // bytes that a failing Write still writes
 }
 
 // Inject adds a fault. It stays until Heal.
@@ -31,19 +31,20 @@ func (d *Disk) Inject(f Fault) {
 	d.faults = append(d.faults, &f)
 }
 
-// Heal removes all faults, the limit, and lets the disk be written. It tells whether one of these has made an operation fail.
-func (d *Disk) Heal() (struck bool) {
+// Heal removes all faults and the limit, and makes the disk writable. It reports whether any of them has failed an
+// operation.
+func (d *Disk) Heal() (triggered bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	struck = d.struck
+	triggered = d.triggered
 	d.faults = nil
 	d.limit = -1
 	d.readOnly = false
-	d.struck = false
-	return struck
+	d.triggered = false
+	return triggered
 }
 
-// SetReadOnly makes everything that would change the disk fail with syscall.EROFS.
+// SetReadOnly makes every modifying operation fail with syscall.EROFS.
 func (d *Disk) SetReadOnly() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,17 +59,17 @@ func (d *Disk) Limit(bytes int64) {
 	d.limit = int(bytes / pageSize)
 }
 
-// Used is how many bytes the files take on the disk.
+// Used returns how many bytes are allocated to files.
 func (d *Disk) Used() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return int64(d.tree.room()) * pageSize
+	return int64(d.tree.allocated()) * pageSize
 }
 
-// fault tells why an operation fails, and leaves in op what of a write is done nevertheless. The lock is held.
+// fault returns why an operation fails, and shortens a write to the part that still happens. The caller holds mu.
 func (d *Disk) fault(op *Operation) error {
 	err := d.faultOf(op)
-	d.struck = d.struck || err != nil
+	d.triggered = d.triggered || err != nil
 	return err
 }
 
@@ -99,17 +100,17 @@ func (d *Disk) faultOf(op *Operation) error {
 	return nil
 }
 
-// full tells whether an operation needs more room than there is.
+// full returns an error if an operation needs more space than is free.
 func (d *Disk) full(op *Operation) error {
 	switch op.Kind {
 	case Create, MakeDir:
-		if d.tree.room() >= d.limit {
+		if d.tree.allocated() >= d.limit {
 			return errFull
 		}
 	case Write:
-		free, c := d.limit-d.tree.room(), d.tree.nodes[op.node].now
+		free, c := d.limit-d.tree.allocated(), d.tree.nodes[op.node].now
 		for from := op.Offset; from < op.Offset+op.Size; from = from/pageSize*pageSize + pageSize {
-			if c.room(from, from+1) > 0 {
+			if c.allocated(from, from+1) > 0 {
 				continue
 			}
 			if free <= 0 {

@@ -2,7 +2,7 @@ package faulty
 
 import "fmt"
 
-// Operation is something done to the disk.
+// Operation is one call to the disk.
 type Operation struct {
 	Kind   Kind
 	Name   string // of the file or directory
@@ -20,7 +20,7 @@ type Kind uint8
 
 // The kinds. Those from Write on change the disk and are recorded.
 const (
-	Open Kind = iota // a file that is there
+	Open Kind = iota // of an existing file
 	List
 	Read
 	Write
@@ -33,7 +33,9 @@ const (
 	SyncDir
 )
 
-var kindNames = [...]string{"open", "list", "read", "write", "truncate", "sync", "create", "remove", "rename", "mkdir", "sync directory"}
+var kindNames = [...]string{
+	"open", "list", "read", "write", "truncate", "sync", "create", "remove", "rename", "mkdir", "sync directory",
+}
 
 func (k Kind) String() string { return kindNames[k] }
 

@@ -7,38 +7,38 @@ import (
 	"slices"
 )
 
-// tree is what is on a disk: as the running system sees it, and as far as it is durable.
+// tree is the state of a disk: what the running system sees, and what is durable.
 type tree struct {
-	nodes   []*node // node 0 is the root; what a loss of power took away is nil
-	changes int     // ever
+	nodes   []*node // node 0 is the root; a node lost at a power loss is nil
+	changes int     // counts all operations applied
 }
 
 // node is a file or a directory.
 type node struct {
 	open int // handles
 
-	// A file: what is read, what is durable, and what has been changed since then. Nil in a directory.
-	now, safe *content
-	unsynced  []change
+	// For a file: the visible content, the durable content, and the changes in between. Nil for a directory.
+	now, durable *content
+	unsynced     []change
 
-	// A directory, likewise.
-	names, safeNames map[string]int
-	moves            []move
+	// The same for a directory.
+	names, durableNames map[string]int
+	moves               []move
 }
 
 // change is a write to a file or, without data, a new size.
 type change struct {
-	number int // of the operation, in the order of the whole disk
+	number int // of the operation, counted over the whole disk
 	off    int64
 	data   []byte
-	size   int64 // of the file, afterwards
+	size   int64 // of the file after the change
 }
 
-// move is a change of a directory: a name that appears, one that goes, or both at once.
+// move is a change of a directory: it adds a name, removes one, or does both atomically.
 type move struct {
-	gone  string
-	comes string
-	node  int
+	removed string
+	added   string
+	node    int
 }
 
 func newTree() *tree {
@@ -46,7 +46,7 @@ func newTree() *tree {
 }
 
 func newDirectory() *node {
-	return &node{names: map[string]int{}, safeNames: map[string]int{}}
+	return &node{names: map[string]int{}, durableNames: map[string]int{}}
 }
 
 func (n *node) isDir() bool { return n.now == nil }
@@ -80,63 +80,63 @@ func (t *tree) apply(op *Operation) {
 		n.unsynced = append(n.unsynced, change{number: t.changes, size: op.Size})
 	case Sync:
 		if op.lost {
-			t.forget(n)
+			t.failSync(n)
 			return
 		}
 		n.sync()
 	case Create:
-		t.nodes = append(t.nodes, &node{now: &content{}, safe: &content{}})
-		n.move(move{comes: base, node: len(t.nodes) - 1})
+		t.nodes = append(t.nodes, &node{now: &content{}, durable: &content{}})
+		n.move(move{added: base, node: len(t.nodes) - 1})
 	case MakeDir:
 		t.nodes = append(t.nodes, newDirectory())
-		n.move(move{comes: base, node: len(t.nodes) - 1})
+		n.move(move{added: base, node: len(t.nodes) - 1})
 	case Remove:
-		n.move(move{gone: base})
+		n.move(move{removed: base})
 	case Rename:
 		t.rename(op)
 	case SyncDir:
-		n.safeNames = maps.Clone(n.names)
+		n.durableNames = maps.Clone(n.names)
 		n.moves = nil
 	}
 }
 
-// rename is one step within a directory. Between two, each of which is synced for itself, it is two.
+// rename is one atomic change within a directory. Between two directories, which are synced separately, it is two.
 func (t *tree) rename(op *Operation) {
 	from, into := t.nodes[op.node], t.nodes[op.into]
-	gone, comes := path.Base(op.Name), path.Base(op.To)
-	id := from.names[gone]
+	removed, added := path.Base(op.Name), path.Base(op.To)
+	id := from.names[removed]
 	if from == into {
-		from.move(move{gone, comes, id})
+		from.move(move{removed, added, id})
 		return
 	}
-	into.move(move{comes: comes, node: id})
-	from.move(move{gone: gone})
+	into.move(move{added: added, node: id})
+	from.move(move{removed: removed})
 }
 
-// forget is what a failed sync does: some of what was changed is durable, the rest will never be, but is still what is read. The
-// system takes it for clean.
-func (t *tree) forget(n *node) {
-	n.safe = t.survivors(LoseSome(uint64(t.changes))).content(n)
+// failSync models a failed sync: some changes become durable, and the rest never will, although they stay readable. The
+// kernel considers those pages clean.
+func (t *tree) failSync(n *node) {
+	n.durable = t.survivors(LoseSome(uint64(t.changes))).content(n)
 	n.unsynced = nil
 }
 
-// sync makes a file durable, by the pages that were changed since the last time.
+// sync makes the pages of a file that changed since the last sync durable.
 func (n *node) sync() {
 	for i := range n.unsynced {
 		c := &n.unsynced[i]
 		if c.data == nil {
-			n.safe.resize(min(n.safe.size, c.size))
+			n.durable.resize(min(n.durable.size, c.size))
 			continue
 		}
 		for at := c.off / pageSize; at <= (c.off+int64(len(c.data))-1)/pageSize; at++ {
-			for int(at) >= len(n.safe.pages) {
-				n.safe.pages = append(n.safe.pages, nil)
+			for int(at) >= len(n.durable.pages) {
+				n.durable.pages = append(n.durable.pages, nil)
 			}
-			n.safe.pages[at] = n.now.sharePage(int(at))
+			n.durable.pages[at] = n.now.sharePage(int(at))
 		}
-		n.safe.size = max(n.safe.size, c.off+int64(len(c.data)))
+		n.durable.size = max(n.durable.size, c.off+int64(len(c.data)))
 	}
-	n.safe.resize(n.now.size)
+	n.durable.resize(n.now.size)
 	n.unsynced = nil
 }
 
@@ -146,15 +146,15 @@ func (n *node) move(m move) {
 }
 
 func (m move) do(names map[string]int) {
-	if m.gone != "" {
-		delete(names, m.gone)
+	if m.removed != "" {
+		delete(names, m.removed)
 	}
-	if m.comes != "" {
-		names[m.comes] = m.node
+	if m.added != "" {
+		names[m.added] = m.node
 	}
 }
 
-// files calls visit for everything that is there, a directory before what is in it, in the order of names.
+// files calls visit for every node in name order, for a directory before its content.
 func (t *tree) files(visit func(name string, n *node)) {
 	t.filesOf("", 0, visit)
 }
@@ -170,7 +170,7 @@ func (t *tree) filesOf(dir string, id int, visit func(name string, n *node)) {
 	}
 }
 
-// digest is a checksum of names, sizes and contents.
+// digest returns a checksum of names, sizes and contents.
 func (t *tree) digest() uint64 {
 	var h maphash.Hash
 	h.SetSeed(digestSeed)
@@ -192,12 +192,12 @@ func (t *tree) digest() uint64 {
 	return h.Sum64()
 }
 
-// room is the number of pages that all files take.
-func (t *tree) room() int {
+// allocated returns the number of pages that all files take.
+func (t *tree) allocated() int {
 	pages := 0
 	t.files(func(_ string, n *node) {
 		if !n.isDir() {
-			pages += n.now.room(0, n.now.size)
+			pages += n.now.allocated(0, n.now.size)
 		}
 	})
 	return pages

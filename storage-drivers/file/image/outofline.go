@@ -12,29 +12,32 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
-// Placed is what Place has found worth it.
+// Placed describes the out-of-line writes that Place has started.
 type Placed struct {
 	Bytes int           // of records
-	Rows  *segment.Rows // on their way; nil if there are none
+	Rows  *segment.Rows // the writes in flight; nil if there are none
 }
 
-// placing is a log to which a group appends so much that it is worth being placed.
-type placing struct {
+// largeAppend is a log to which a group appends enough to store the records out of line.
+type largeAppend struct {
 	log     *log
 	bytes   int
-	segment *segment.Segment // where it goes on; nil if a new one has to be begun
-	row     *segment.Row     // the open one
+	segment *segment.Segment // takes the next records; nil if a new one must be begun
+	extent  *segment.Row     // the open extent
 }
 
-// Place begins to write records where they will stay, in the segments of their logs: those of logs to which a group appends that many bytes at least. To a
-// buffer it appends the frames as the journal needs them then, which say where these records are. Nobody sees them until that is applied, which must wait for
-// the rows; the next group must come after. The frames must stay until then, and are of no use any more. Without any such log nothing is done.
+// Place starts to write records out of line, directly to their segments, for each log to which a group appends at least
+// least bytes. It appends the frames for the journal, which hold the locations of those records, to a buffer. Without
+// such a log it does nothing.
+//
+// Readers see the records when the journal frames are applied. That must wait for the writes, and precede the next
+// group. The caller must keep the original frames until then, and cannot use them afterwards.
 func (im *Image) Place(frames []byte, batches, least int, journal []byte, durable bool) ([]byte, Placed, error) {
-	logs, err := im.heavy(frames, batches, least)
+	logs, err := im.findLargeAppends(frames, batches, least)
 	if err != nil || len(logs) == 0 {
 		return journal, Placed{}, err
 	}
-	journal, rows, err := im.reserve(frames, batches, logs, journal)
+	journal, extents, err := im.reserve(frames, batches, logs, journal)
 	if err != nil {
 		return journal, Placed{}, err
 	}
@@ -42,20 +45,20 @@ func (im *Image) Place(frames []byte, batches, least int, journal []byte, durabl
 	for _, p := range logs {
 		placed.Bytes += p.bytes
 	}
-	for _, row := range rows {
-		placed.Rows.Begin(row)
+	for _, extent := range extents {
+		placed.Rows.Begin(extent)
 	}
 	return journal, placed, nil
 }
 
-// heavy finds the logs to which frames append that many bytes.
-func (im *Image) heavy(frames []byte, batches, least int) (map[storage.LogID]*placing, error) {
-	logs := make(map[storage.LogID]*placing)
+// findLargeAppends finds the logs to which frames append at least least bytes.
+func (im *Image) findLargeAppends(frames []byte, batches, least int) (map[storage.LogID]*largeAppend, error) {
+	logs := make(map[storage.LogID]*largeAppend)
 	err := eachOp(frames, batches, frame.ReadKnown, func(op *frame.Op) error {
 		if op.Kind == storage.Append {
 			p := logs[op.Log]
 			if p == nil {
-				p = &placing{}
+				p = &largeAppend{}
 				logs[op.Log] = p
 			}
 			p.bytes += op.Records.Bytes()
@@ -73,18 +76,20 @@ func (im *Image) heavy(frames []byte, batches, least int) (map[storage.LogID]*pl
 	return logs, err
 }
 
-// reserve makes room for the records of logs, and writes down where.
-func (im *Image) reserve(frames []byte, batches int, logs map[storage.LogID]*placing, journal []byte) ([]byte, []*segment.Row, error) {
+// reserve allocates segment space for the records of logs, and appends frames with their locations to journal.
+func (im *Image) reserve(
+	frames []byte, batches int, logs map[storage.LogID]*largeAppend, journal []byte,
+) ([]byte, []*segment.Row, error) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	if err := im.drain(logs); err != nil {
+	if err := im.flushAligned(logs); err != nil {
 		return journal, nil, err
 	}
 	for _, p := range logs {
-		p.log.placing = true
-		im.placing = append(im.placing, p.log)
+		p.log.reserved = true
+		im.reserved = append(im.reserved, p.log)
 	}
-	var rows []*segment.Row
+	var extents []*segment.Row
 	journal, start := frame.Begin(journal)
 	err := eachOp(frames, batches, frame.ReadKnown, func(op *frame.Op) error {
 		p := logs[op.Log]
@@ -97,13 +102,13 @@ func (im *Image) reserve(frames []byte, batches int, logs map[storage.LogID]*pla
 				p.close()
 				p.segment = im.detach(op.Log)
 			}
-			if p.row == nil {
-				p.row = p.segment.Row()
-				rows = append(rows, p.row)
+			if p.extent == nil {
+				p.extent = p.segment.Row()
+				extents = append(extents, p.extent)
 			}
 			var records frame.Records
 			records, rest = rest.Split(p.segment.Room())
-			at := frame.Place{File: p.segment.File, Life: p.segment.Life, Offset: p.row.Add(records.Content())}
+			at := frame.Place{File: p.segment.File, Life: p.segment.Life, Offset: p.extent.Add(records.Content())}
 			journal = frame.AppendPlaced(journal, op, &records, at)
 		}
 		return nil
@@ -114,18 +119,19 @@ func (im *Image) reserve(frames []byte, batches int, logs map[storage.LogID]*pla
 	for _, p := range logs {
 		p.close()
 	}
-	return journal[:start], rows, err
+	return journal[:start], extents, err
 }
 
-func (p *placing) close() {
-	if p.row != nil {
-		p.row.Close()
-		p.row = nil
+func (p *largeAppend) close() {
+	if p.extent != nil {
+		p.extent.Close()
+		p.extent = nil
 	}
 }
 
-// drain sees that nothing waits for being written at the ends of logs, and that these are the ends of pages. It is called with mu locked, and lets go of it while it writes.
-func (im *Image) drain(logs map[storage.LogID]*placing) error {
+// flushAligned writes the buffers of the logs' open segments, so that each ends at a page boundary. The caller holds
+// mu, which is released during the writes.
+func (im *Image) flushAligned(logs map[storage.LogID]*largeAppend) error {
 	for again := true; again; {
 		again = false
 		for _, p := range logs {
@@ -136,32 +142,32 @@ func (im *Image) drain(logs map[storage.LogID]*placing) error {
 			}
 			before := s.Tail()
 			s.Mark()
-			im.held += int64(s.Tail() - before)
+			im.buffered += int64(s.Tail() - before)
 			if err := im.flush(s); err != nil {
 				return err
 			}
-			again = true // a capture may have added something to another one meanwhile
+			again = true // a capture may have added to another segment meanwhile
 		}
 	}
 	return nil
 }
 
-// detach begins a segment that is not part of its log before something in it is adopted.
+// detach begins a segment that joins its log only when its first records are adopted.
 func (im *Image) detach(id storage.LogID) *segment.Segment {
-	head := segment.Head{Store: im.settings.Store, Log: id, File: im.files.Take(), Life: newLife()}
+	head := segment.Head{Store: im.settings.Store, Log: id, File: im.files.Take(), Life: newGeneration()}
 	s := segment.New(head, im.settings.SegmentSize)
 	im.detached[s.File] = s
 	return s
 }
 
-// adopt adds records that were placed to their log.
+// adopt adds out-of-line records to their log.
 func (im *Image) adopt(l *log, records *frame.Records) error {
 	at := records.Place
 	s := l.open()
 	if s == nil || s.File != at.File || s.Life != at.Life {
 		next := im.detached[at.File]
 		if next == nil || next.Life != at.Life {
-			return im.bringBack(l, records)
+			return im.replayOutOfLine(l, records)
 		}
 		delete(im.detached, at.File)
 		if s != nil {
@@ -171,7 +177,8 @@ func (im *Image) adopt(l *log, records *frame.Records) error {
 		s = next
 	}
 	if !s.Adopt(at.Offset, records) {
-		return fmt.Errorf("%w: no records of log %v at %d of %s", frame.ErrMalformed, l.id, at.Offset, im.files.Place(at.File))
+		return fmt.Errorf("%w: no records of log %v at %d of %s",
+			frame.ErrMalformed, l.id, at.Offset, im.files.Place(at.File))
 	}
 	l.last = records.Last()
 	l.records += uint64(records.Count)
@@ -180,10 +187,10 @@ func (im *Image) adopt(l *log, records *frame.Records) error {
 	return nil
 }
 
-// bringBack appends placed records to a log as if the frame had them. That is what a replay does: the segments that it begins with are older, and
-// may lose power before they are written down again.
-func (im *Image) bringBack(l *log, records *frame.Records) error {
-	content, err := im.readPlaced(records)
+// replayOutOfLine reads out-of-line records and appends them to a log as if they were in the frame. A replay does this
+// because the segments that it starts from are older, and power may be lost again before a new checkpoint lists them.
+func (im *Image) replayOutOfLine(l *log, records *frame.Records) error {
+	content, err := im.readOutOfLine(records)
 	if err != nil {
 		return err
 	}
@@ -205,17 +212,18 @@ func (im *Image) bringBack(l *log, records *frame.Records) error {
 		return err
 	}
 	for _, r := range lost {
-		im.doubtful = true
+		im.missingRecords = true
 		l.damage = l.damage.add(r)
 		im.damage = append(im.damage, segmentDamage{storage.Damage{
-			Log: l.id, Range: r, Where: fmt.Sprintf("%s from %d on", im.files.Place(at.File), at.Offset), Why: "checksum", Acknowledged: true,
+			Log: l.id, Range: r, Where: fmt.Sprintf("%s from %d on", im.files.Place(at.File), at.Offset),
+			Why: "checksum", Acknowledged: true,
 		}, l.open()})
 	}
 	return nil
 }
 
-// readPlaced reads the bytes of placed records. What is not there is zero.
-func (im *Image) readPlaced(records *frame.Records) ([]byte, error) {
+// readOutOfLine reads the bytes of out-of-line records. Missing bytes are zero.
+func (im *Image) readOutOfLine(records *frame.Records) ([]byte, error) {
 	content := make([]byte, records.Bytes())
 	at := records.Place
 	file, err := im.files.Use(at.File, disk.ReadOnly)
@@ -236,11 +244,11 @@ func (im *Image) readPlaced(records *frame.Records) ([]byte, error) {
 	return content, nil
 }
 
-// Doubtful tells, once, whether records that were applied are not where they should be.
+// Doubtful reports, once, whether out-of-line records of an applied group were missing or damaged.
 func (im *Image) Doubtful() bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	doubtful := im.doubtful
-	im.doubtful = false
-	return doubtful
+	missingRecords := im.missingRecords
+	im.missingRecords = false
+	return missingRecords
 }

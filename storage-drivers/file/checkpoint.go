@@ -7,9 +7,9 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/image"
 )
 
-// save makes a checkpoint. One is made at a time.
-func (s *Store) save(im *image.Image, change func(*image.Mark)) error {
-	behind := s.behind.Load()
+// writeCheckpoint writes a checkpoint of an image. Calls must not overlap.
+func (s *Store) writeCheckpoint(im *image.Image, change func(*image.Mark)) error {
+	outOfLineBytes := s.outOfLineBytes.Load()
 	capture := im.Capture(change)
 	if err := capture.Write(); err != nil {
 		return err
@@ -23,10 +23,10 @@ func (s *Store) save(im *image.Image, change func(*image.Mark)) error {
 	if err := s.slots.Write(next); err != nil {
 		return err
 	}
-	s.image.Store(im) // if it is a recovered one: files of the one before may go from here on
+	s.image.Store(im) // if the image is a recovered one, files of the previous image may be freed from here on
 	s.serial++
 	s.limiter.checkpoint.Store(int64(len(next.Content)))
-	s.behind.Add(-behind)
+	s.outOfLineBytes.Add(-outOfLineBytes)
 	s.ring.Release(capture.Mark.Position)
 	if err := capture.Erase(); err != nil {
 		return err
@@ -35,15 +35,16 @@ func (s *Store) save(im *image.Image, change func(*image.Mark)) error {
 	return nil
 }
 
-// saveClosed makes the last checkpoint, and gives back the space that takes no copying. The goroutines have ended.
-func (s *Store) saveClosed(im *image.Image) error {
+// writeFinalCheckpoint writes the last checkpoint, and reclaims the space that needs no copying. The workers have
+// stopped.
+func (s *Store) writeFinalCheckpoint(im *image.Image) error {
 	im.RetireEmpty()
 	var rotation error // the checkpoint does not depend on the journal
 	if s.journalIsLong() {
 		s.ring.Trim(1, s.thresholds.RestingJournal)
 		_, rotation = s.rotate(im)
 	}
-	if err := errors.Join(rotation, s.save(im, closedMark)); err != nil {
+	if err := errors.Join(rotation, s.writeCheckpoint(im, closedMark)); err != nil {
 		return err
 	}
 	s.ring.Trim(1, s.thresholds.RestingJournal)

@@ -7,19 +7,20 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Place is where records are that a frame does not have itself: one behind the other in the file of a segment.
+// Place is the location of out-of-line records, which are contiguous in a segment file.
 type Place struct {
 	File   uint64
-	Life   uint64 // that the file was in when they were written
-	Offset uint32 // of the first
+	Life   uint64 // the file's generation when they were written
+	Offset uint32 // of the first record
 }
 
-// sizeSize is what a frame has for each record that lies elsewhere, beside its sequence.
-const sizeSize = 4
+// sizeFieldSize is the number of bytes in which a frame stores the size of an out-of-line record.
+const sizeFieldSize = 4
 
-// AppendPlaced appends an operation to a frame that was begun: records of an append in another frame, which lie at a place.
+// AppendPlaced appends an out-of-line append operation to an open frame. The records come from the operation of, and
+// are stored at the given location.
 func AppendPlaced(b []byte, of *Op, records *Records, at Place) []byte {
-	flags := byte(flagPlaced)
+	flags := byte(flagOutOfLine)
 	if of.Compress {
 		flags |= flagCompress
 	}
@@ -40,30 +41,29 @@ func AppendPlaced(b []byte, of *Op, records *Records, at Place) []byte {
 	return b
 }
 
-// placed reads what AppendPlaced wrote behind the sequences.
-func (r *Reader) placed(records *Records) {
+// outOfLine reads the fields that AppendPlaced wrote after the sequences.
+func (r *Reader) outOfLine(records *Records) {
 	records.Place = &Place{File: r.u64(), Life: r.u64(), Offset: r.u32()}
-	records.sizes = r.take(sizeSize * records.Count)
-	for b := records.sizes; len(b) > 0; b = b[sizeSize:] {
+	records.sizes = r.take(sizeFieldSize * records.Count)
+	for b := records.sizes; len(b) > 0; b = b[sizeFieldSize:] {
 		if binary.LittleEndian.Uint32(b) < HeaderSize {
 			r.bad = true
 		}
 	}
 }
 
-// Sizes walks over records that lie elsewhere: sequence and size of each.
+// Sizes iterates over the sequence and size of each out-of-line record.
 func (r *Records) Sizes() iter.Seq2[uint64, int] {
 	return func(yield func(uint64, int) bool) {
-		for i := range len(r.sizes) / sizeSize {
-			if !yield(r.seq(i), int(binary.LittleEndian.Uint32(r.sizes[sizeSize*i:]))) {
+		for i := range len(r.sizes) / sizeFieldSize {
+			if !yield(r.seq(i), int(binary.LittleEndian.Uint32(r.sizes[sizeFieldSize*i:]))) {
 				return
 			}
 		}
 	}
 }
 
-// Rows walks over the rows of records without a gap between their sequences: the first sequence and how many there are. Two rows may follow each other
-// without a gap.
+// Rows iterates over runs of consecutive sequences, as the first sequence and the count. Two runs may be adjacent.
 func (r *Records) Rows() iter.Seq2[uint64, int] {
 	return func(yield func(uint64, int) bool) {
 		if r.seqs == nil {
@@ -78,13 +78,14 @@ func (r *Records) Rows() iter.Seq2[uint64, int] {
 	}
 }
 
-// Last is the sequence of the last record.
+// Last returns the sequence of the last record.
 func (r *Records) Last() uint64 { return r.seq(r.Count - 1) }
 
-// Content is the records that the frame has, one behind the other.
+// Content returns the encoded records that are in the frame.
 func (r *Records) Content() []byte { return r.bytes }
 
-// Split splits records that the frame has into those which take so many bytes at most, one of them at least, and the rest.
+// Split splits records that are in the frame into a prefix of at most the given size, but at least one record, and the
+// rest.
 func (r *Records) Split(bytes int) (fit, rest Records) {
 	if len(r.bytes) <= bytes {
 		return *r, Records{}
@@ -109,12 +110,12 @@ func (r *Records) Split(bytes int) (fit, rest Records) {
 	return fit, rest
 }
 
-// With are the same records, with these bytes as if the frame had them.
+// With returns the same records with the given bytes as their content, as if they were in the frame.
 func (r *Records) With(bytes []byte) *Records {
 	return &Records{Count: r.Count, first: r.first, seqs: r.seqs, bytes: bytes}
 }
 
-// Damage makes what is in the place of a record, and cannot be read any more, one of that size that nobody takes for it.
+// Damage overwrites an unreadable record with one of the same size whose checksum is invalid.
 func Damage(b []byte, seq uint64) {
 	clear(b)
 	binary.LittleEndian.PutUint32(b[atPayload:], uint32(len(b)-HeaderSize))

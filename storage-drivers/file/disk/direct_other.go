@@ -4,5 +4,5 @@ package disk
 
 import "os"
 
-// openDirect returns nil: only on Linux files are written past the page cache.
+// openDirect returns nil: direct writes are used only on Linux.
 func openDirect(*os.File) *os.File { return nil }

@@ -3,33 +3,34 @@ package image
 import "github.com/trellismq/trellis/storage-drivers/file/segment"
 
 const (
-	// flushSize is how much of a segment waits before it is written.
+	// flushSize is how many bytes a segment buffers before it is written.
 	flushSize = 64 << 10
-	// maxHeld is how much waits in all segments before whoever applies groups has to wait; from half of it on also
-	// segments are written that have less than flushSize.
-	maxHeld = 64 << 20
+	// maxBuffered is how many bytes all segments buffer before Throttle blocks. From half of it on, segments with less
+	// than flushSize are written too.
+	maxBuffered = 64 << 20
 )
 
-// WriteBehind writes segments as they fill up, until Stop or an error, which failed is told.
+// WriteBehind writes segments as their buffers fill, until Stop is called or a write fails. It passes the error to
+// failed.
 func (im *Image) WriteBehind(failed func(error)) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	for {
-		for len(im.due) == 0 && !im.lowOnMemory() && !im.over() {
+		for len(im.flushQueue) == 0 && !im.lowOnMemory() && !im.stopped() {
 			im.changed.Wait()
 		}
-		if im.over() {
+		if im.stopped() {
 			return
 		}
-		if len(im.due) == 0 {
-			im.crowd()
-			if len(im.due) == 0 {
-				im.changed.Wait() // all that is held is being written
+		if len(im.flushQueue) == 0 {
+			im.queueLargest()
+			if len(im.flushQueue) == 0 {
+				im.changed.Wait() // all buffered records are being written
 				continue
 			}
 		}
-		s := im.due[0]
-		im.due = im.due[1:]
+		s := im.flushQueue[0]
+		im.flushQueue = im.flushQueue[1:]
 		if err := im.flush(s); err != nil {
 			im.mu.Unlock()
 			failed(err)
@@ -39,14 +40,14 @@ func (im *Image) WriteBehind(failed func(error)) {
 	}
 }
 
-func (im *Image) over() bool { return im.closed || im.failed != nil }
+func (im *Image) stopped() bool { return im.closed || im.failed != nil }
 
 // lowOnMemory reports whether small segments have to be written to free memory. A capture that is being written
 // frees memory by itself. Code that can make this true must broadcast changed.
-func (im *Image) lowOnMemory() bool { return im.held > maxHeld/2 && len(im.captured) == 0 }
+func (im *Image) lowOnMemory() bool { return im.buffered > maxBuffered/2 && len(im.captured) == 0 }
 
-// crowd makes segments due although they are small: those with more than the mean.
-func (im *Image) crowd() {
+// queueLargest queues the segments that buffer at least the mean, even if that is less than flushSize.
+func (im *Image) queueLargest() {
 	var bytes, count int64
 	for s := range im.dirty {
 		if s.Tail() > 0 && !s.Writing() {
@@ -56,13 +57,12 @@ func (im *Image) crowd() {
 	}
 	for s := range im.dirty {
 		if n := int64(s.Tail()); n > 0 && n*count >= bytes && !s.Writing() {
-			im.due = append(im.due, s)
+			im.flushQueue = append(im.flushQueue, s)
 		}
 	}
 }
 
-// flush writes what a segment holds in memory. It is called with mu locked, and lets go of it
-// while it writes.
+// flush writes the buffer of a segment. The caller holds mu, which is released during the write.
 func (im *Image) flush(s *segment.Segment) error {
 	for s.Writing() && im.failed == nil {
 		im.changed.Wait()
@@ -87,28 +87,28 @@ func (im *Image) flush(s *segment.Segment) error {
 		return err
 	}
 	write.End()
-	im.held -= int64(written)
+	im.buffered -= int64(written)
 	if s.Tail() >= flushSize {
-		im.due = append(im.due, s)
+		im.flushQueue = append(im.flushQueue, s)
 	}
-	if _, leaving := im.leaving[s]; leaving {
-		delete(im.leaving, s)
+	if _, retiring := im.retiring[s]; retiring {
+		delete(im.retiring, s)
 		im.retired = append(im.retired, s.File)
 	}
 	im.changed.Broadcast()
 	return nil
 }
 
-// Throttle waits while too much is in memory only.
+// Throttle waits while too many bytes are buffered.
 func (im *Image) Throttle() {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	for im.held > maxHeld && !im.over() {
+	for im.buffered > maxBuffered && !im.stopped() {
 		im.changed.Wait()
 	}
 }
 
-// Stop ends WriteBehind and wakes whoever waits.
+// Stop ends WriteBehind and wakes all waiting goroutines.
 func (im *Image) Stop() {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -116,7 +116,7 @@ func (im *Image) Stop() {
 	im.changed.Broadcast()
 }
 
-// Resume lets the image be written again after Stop.
+// Resume allows the image to be written again after Stop.
 func (im *Image) Resume() {
 	im.mu.Lock()
 	defer im.mu.Unlock()

@@ -9,13 +9,13 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
 )
 
-// losses is what is known of groups that are lost: how many bytes of records there were for which logs.
-type losses map[storage.LogID]uint64
+// lostBytes counts the bytes of records that lost groups had appended to each log.
+type lostBytes map[storage.LogID]uint64
 
-// note takes a look at frames that may be whole, or not.
-func (l *losses) note(frames []byte) {
+// add counts the appends in frames, which may be incomplete.
+func (l *lostBytes) add(frames []byte) {
 	if *l == nil {
-		*l = make(losses)
+		*l = make(lostBytes)
 	}
 	for len(frames) > 0 {
 		one, rest, err := frame.Cut(frames)
@@ -36,9 +36,9 @@ func (l *losses) note(frames []byte) {
 	}
 }
 
-// cut tells the logs of an image that their end is lost. If something acknowledged is lost and nobody knows what, it may
-// be the end of any.
-func (l losses) cut(im *image.Image, end *journal.End) {
+// cut marks the logs of an image as having lost their end. If acknowledged data is lost, it may have belonged to any
+// log, so all are marked.
+func (l lostBytes) cut(im *image.Image, end *journal.End) {
 	if end.Acknowledged {
 		for _, info := range im.Logs(storage.LogID{}, math.MaxInt) {
 			im.Cut(info.ID, l[info.ID], true)

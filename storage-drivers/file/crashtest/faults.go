@@ -9,33 +9,34 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
-// suffer makes the disk fail until the store stops, checks that it can still be read, mends the disk and
+// runFault makes the disk fail until the store stops, checks that the store can still be read, heals the disk and
 // reopens the store.
-func (s *session) suffer() error {
-	if err := s.land(); err != nil {
+func (s *session) runFault() error {
+	if err := s.await(); err != nil {
 		return err
 	}
-	wanted := s.injure()
+	wanted := s.injectFault()
 	var failure error
 	for tries := 0; failure == nil && tries < 200; tries++ {
 		failure = s.submit(storage.Durable)
 		if failure == nil && s.random.IntN(3) == 0 {
-			failure = s.land()
+			failure = s.await()
 		}
 	}
-	landed := s.land()
-	struck := s.disk.Heal()
-	failure = errors.Join(failure, landed)
+	awaited := s.await()
+	triggered := s.disk.Heal()
+	failure = errors.Join(failure, awaited)
 	switch {
-	case failure == nil && struck: // by something in the background, which may still be about to stop the store, or can do without
+	case failure == nil && triggered: // background work hit the fault, and may or may not stop the store
 		return s.reopen()
-	case failure == nil: // the fault is somewhere the store did not come to
+	case failure == nil: // the store did not reach the fault
 		return nil
 	}
 	if !errors.Is(failure, wanted) && !errors.Is(failure, storage.ErrStopped) {
 		return fmt.Errorf("the disk failed with %v, the store with: %w", wanted, failure)
 	}
-	if err := s.store.Submit(&storage.Batch{Epoch: s.epoch, Number: s.number + 1}, func(error) {}); !errors.Is(err, storage.ErrStopped) {
+	next := &storage.Batch{Epoch: s.epoch, Number: s.number + 1}
+	if err := s.store.Submit(next, func(error) {}); !errors.Is(err, storage.ErrStopped) {
 		return fmt.Errorf("submit after %v: %w", failure, err)
 	}
 	if err := s.compare(); err != nil {
@@ -44,8 +45,8 @@ func (s *session) suffer() error {
 	return s.reopen()
 }
 
-// injure makes the disk fail, and returns what the store should say.
-func (s *session) injure() error {
+// injectFault makes the disk fail, and returns the error that the store should report.
+func (s *session) injectFault() error {
 	skip := s.random.IntN(6)
 	switch s.random.IntN(7) {
 	case 0:
@@ -68,9 +69,9 @@ func (s *session) injure() error {
 	return syscall.EIO
 }
 
-// misread makes reads of the disk fail while the store is read, and while it is opened: then there is an error, or
-// all is right.
-func (s *session) misread() error {
+// runReadFault makes disk reads fail while the store is opened and read. Each call must either fail or return correct
+// data.
+func (s *session) runReadFault() error {
 	if err := s.close(); err != nil {
 		return err
 	}
