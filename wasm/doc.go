@@ -12,4 +12,18 @@
 // ran out of fuel or answered nonsense is thrown away.
 //
 // cmd hands the Runtime to plugins/host, which asks for it by an interface of its own.
+//
+// # Design
+//
+//   - In a frame, each item carries its own lengths; an offset table would force a writer to know its output size in
+//     advance. Other calls use numbered fields, which C reads in ten lines and old guests can skip. Reserved bytes must
+//     be zero, or plugins would leave garbage in them.
+//   - Go guests need a clock and randomness to start, so without a grant they get the time of the call and a fixed
+//     seed.
+//   - File paths are checked against an os.Root, because wazero's file systems follow links out of a folder.
+//   - A budget is also the longest GC pause, hence about a millisecond per call. Guests with imports get theirs in
+//     slices, and yield in between. Slices make tight loops up to 50 % slower, so pure guests use them only for large
+//     messages. A stateful guest has one kind of instance, and so uses them for all.
+//   - After a trap, the batch is retried message by message, so a bad message costs two instances instead of one per
+//     bisection step.
 package wasm

@@ -10,4 +10,9 @@
 //
 // The host opens it for auth_callout in the configuration, and grants it to make its
 // requests there.
+//
+// The driver runs last, because whether to ask the service depends on the earlier verdicts, and it must be able to
+// overrule an accept. It signs and encrypts through sdk/host and never holds the server's keys, so it also works out of
+// process. Each request has a random reply subject, so a late response is dropped. After a timeout the driver has 100
+// ms to name the account that gets the error event.
 package callout

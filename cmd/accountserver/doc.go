@@ -10,4 +10,6 @@
 //
 // The store is not that of auth-drivers/jwt, which belongs to one broker alone: it
 // forgets what was not used, is not watched, and knows one layout of files.
+//
+// An activation token needs a known issuer, or anyone with a key pair could fill the disk.
 package accountserver

@@ -12,4 +12,7 @@
 // interrupted. Each family of commands
 // is a package below it, whose Command function returns its part of the tree; the
 // library is github.com/urfave/cli.
+//
+// With that library, flags take one dash or two, like those of the tools that the commands replace; cobra reads -sort
+// as four flags.
 package commands

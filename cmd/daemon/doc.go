@@ -6,4 +6,16 @@
 // The package owns the command line and its help, signals, the service manager, the pid file, the ports file, the
 // profiler and the pacing of the garbage collector. Package logging writes its log. To run a server inside another
 // program, use package server.
+//
+// # Signals and service managers
+//
+//   - Stop signals do not queue. Other signals run one at a time, duplicates merge, and SIGINT interrupts a stuck
+//     reload.
+//   - A reload writes its log lines first, so they appear in the old file when log_file changes.
+//   - --signal refuses pids below 1, because kill treats them as groups.
+//   - Lame duck mode always waits its grace period if there were clients, since load balancers are timed to it. It
+//     ignores SIGTERM, which keeps nats-server's usual systemd unit working.
+//   - TRELLIS_CONFIG names the default configuration file, so that the container image needs no shell.
+//   - Windows service controls become signals, so reload and lame duck mode have one implementation. That handler has
+//     run only under Wine; CI just compiles it.
 package daemon

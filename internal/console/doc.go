@@ -5,4 +5,10 @@
 // and package.json and tsconfig.json serve only the type check.
 //
 // web/lib/uplot holds unchanged files of the uPlot version that package.json names.
+//
+// Charts use uPlot, because axis ticks, gaps, a cursor and high-density screens would be more code in SVG.
+//
+// With 10,000 connections, streams and consumers, a page costs the server 1 to 8 ms of CPU, /varz 4 ms, /healthz 29 ms,
+// and a new snapshot of the streams 130 ms. These times were read from /proc/PID/task/*/schedstat on two AMD EPYC
+// cores, with the servers of the browser test.
 package console

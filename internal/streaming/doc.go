@@ -12,4 +12,9 @@
 // # Locks
 //
 // The lock order is Server.mu, service.mu, the lock of a channel, the registry's lock.
+//
+// # Design
+//
+// Subscriptions are not consumers of the engine. They are saved whole to the registry, so the consumer format needs no
+// queue members.
 package streaming

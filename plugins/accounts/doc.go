@@ -10,4 +10,10 @@
 // that are missing here.
 //
 // The package knows nothing of the form of documents: that is the authenticator's.
+//
+// Drivers describe accounts as values, not JWTs, so accounts can come from any directory. They are compared by content,
+// because an external driver returns a new value each time. A deleted account stays as an empty object, so logins in
+// progress need no special case. Imports are resolved again only for a changed account and its importers; resolving all
+// would be quadratic. Concurrent logins share one lookup. Lookups have their own queue, because a server that waits for
+// an account must still answer those of others.
 package accounts

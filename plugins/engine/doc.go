@@ -32,4 +32,23 @@
 //
 // The lock order is Engine.mu, Consumer.fetchMu, Stream.mu, the commit queue's lock. A method whose name ends in
 // Locked requires Stream.mu. Some methods of a [Frontend] are called with Stream.mu held.
+//
+// # Design
+//
+//   - Key-value reads are cached here, by sequence, which serves every driver and needs no invalidation. The cache
+//     holds 4 MiB per stream and 32 MiB in all, for ten seconds, unencrypted; a secure delete clears it.
+//   - An idle stream commits inline. In exchange, a consumer's first request after 256 publishes without one may wait
+//     for the commit in progress.
+//   - A source's position is stored in the batch that holds the copies. Headers alone would not do, since a drained
+//     work queue has no copies left. One number suffices because nothing is stored after a refused copy.
+//   - A move copies while the stream serves, then locks it briefly for the remainder. The catalogue entry is the commit
+//     point, and the next start removes the leftovers of an interrupted move.
+//   - Unconfirmed acks join the next batch, or are written after 100 ms. When the consumer log is four times the size
+//     of all snapshots, the oldest few are rewritten. An internal log above 4 KB is shortened within 15 seconds once it
+//     is mostly obsolete.
+//   - New and removed messages are matched against all filters at once, and then visit only the consumers that are
+//     waiting or hold affected state. Pending counts are computed on demand, and dropped when nobody reads them.
+//   - Removed messages are copied for consumers that are caught up. Delaying the removal would make a stream's state
+//     depend on its readers.
+//   - Deliveries can be undone: the unsent messages of a page get their sequence numbers back, so clients see no gaps.
 package engine

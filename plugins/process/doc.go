@@ -9,4 +9,18 @@
 // A process has an empty environment but for what the configuration gives it, is the leader of
 // a group of its own, and does not outlive the broker, however that ends. What it prints is in
 // the broker's log.
+//
+// # Design
+//
+//   - The Open call lasts as long as the driver. When a broker dies the call breaks, and a shared plugin closes that
+//     broker's driver without any timer.
+//   - The broker makes both TLS certificates. go-plugin has the plugin make one on P-521, which Python's gRPC rejects.
+//   - The kernel ends the plugins of a killed broker: by the parent-death signal on Linux, and a job object on Windows.
+//     That signal follows the parent thread, so one long-lived thread starts all plugins. Elsewhere a plugin watches
+//     its standard input.
+//   - Logs go to standard error, because a pipe keeps the last line before a crash.
+//   - Authentication uses protobuf messages, because authenticators should be easy to write and run once per
+//     connection. Transforms and stores use frames, which they share with WASM.
+//   - A restarted store is readable at once, and writable after Reopen, so that the store layer can resend what was in
+//     flight.
 package process

@@ -10,4 +10,9 @@
 // Each monitoring document comes from an [Endpoint], which internal/node builds from plugins/monitor. internal/node
 // calls [Start] after creating the broker and before accepting clients, and closes the System before shutting the
 // broker down. [Share] adds the automatic exports and imports between the system account and the other accounts.
+//
+// Events wait in a bounded queue, whose overflow is dropped, counted and logged; otherwise a subscriber could stall the
+// server. They are numbered and sent under one lock, because readers expect rising sequence numbers. When an account is
+// over its connection limit, the servers rank by ID, so that together they close only the excess. An automatic import
+// that conflicts with the configuration is silently skipped.
 package system

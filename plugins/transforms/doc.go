@@ -9,4 +9,7 @@
 // it any more.
 //
 // internal/node creates and reloads [Transforms]; core/broker calls the transformers.
+//
+// A transformer marks a change by a call such as WithPayload, not by a non-nil slice, because a redaction to nothing
+// must not pass the original on.
 package transforms

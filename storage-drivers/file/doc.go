@@ -15,4 +15,28 @@
 // After any disk error the store acknowledges nothing more, and serves reads from the image. Reopen recovers as Open
 // does: it loads the last checkpoint and replays the journal up to the last completed group. It then begins a new epoch
 // with its own checkpoint, so that nothing an earlier epoch left in the journal is read again.
+//
+// # Reclaiming space
+//
+// The store looks for space to reclaim every 20 seconds, and after 10 seconds without a write. It rewrites a segment
+// that is more than half removed records. If the store as a whole wastes more than a tenth, it also rewrites segments
+// that waste a sixth and have stopped changing. A spare file that is not reused within 10 seconds is deleted, and the
+// journal shrinks to what the last 20 seconds needed.
+//
+// # Design
+//
+//   - Recycled files sync 1.3 to 1.9 times as fast as growing ones, as no blocks are allocated. fallocate does not
+//     help.
+//   - There is no timed wait for a group to fill: a 20 µs sleep takes over a millisecond on an idle process. Letting
+//     woken publishers run before the next group closes nearly doubles their rate. One sync is in flight, because
+//     parallel ones shrink the groups and double the CPU.
+//   - Runs of one-page groups use O_DIRECT on ext4 and XFS, followed by fdatasync. Larger groups are slower that way.
+//   - Recovery rewrites the records that were stored out of line like any journalled record, so that a second power
+//     loss finds one consistent state. It never scans for the end of a segment: a checkpoint gives the valid length.
+//   - There is no mmap, because an I/O error would become a signal. Open files are never renamed or deleted, because of
+//     Windows. Checksums are CRC-32C, which the standard library computes in hardware.
+//   - Segments are compressed in blocks of 32 KiB. So a read unpacks a whole block, a flipped bit damages a whole
+//     block, and erasing a record rewrites its segment.
+//   - Crash tests must span several checkpoints, or they miss a lost sync before the journal is trimmed.
+//     CRASHTEST_STATES sets the length of TestPowerLoss.
 package file

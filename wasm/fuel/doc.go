@@ -66,6 +66,10 @@
 // references, extended constant expressions. What the decoder does not know it
 // could not meter.
 //
+// Indices are validated first, since a reference to the future counter would otherwise become valid. Overlong SIMD
+// opcodes are refused, because wazero decodes them differently. The tests run the WebAssembly 1.0 and 2.0 specification
+// suites on metered modules.
+//
 // The package imports the standard library only and knows no runtime. Its caller
 // is the WASM runtime (the package above).
 package fuel

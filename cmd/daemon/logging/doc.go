@@ -13,4 +13,9 @@
 // destinations and the limit on repeated lines (configuration, logging).
 // cmd/daemon opens the log and gives it to the broker, to the drivers' host and to
 // the reload, whose owner of the logging options it is.
+//
+// Changes of the destination travel through the queue, so a reload or SIGUSR1 loses nothing. A deleted file is
+// recreated, and a renamed one is used until SIGUSR1; the link count tells them apart. The syslog client is our own:
+// the standard one is frozen, has no timeouts or Windows support, and loses a line when a TCP peer closes. log/slog
+// formats only JSON lines, as it would allocate for each text line.
 package logging

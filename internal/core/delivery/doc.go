@@ -15,4 +15,26 @@
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,
 // Dispatcher.mu, an interest list's lock, LocalInterest.mu, an outbox's lock, the timer wheel's lock.
+//
+// # Design
+//
+//   - Output is staged by copying, at most 64 KiB per target and 1 MiB per batch: an unbounded fan-out overflows the
+//     CPU cache, and vectored writes from the read buffer gain nothing at 16 or 100 KiB. A message is framed once per
+//     distinct sid, so subscribers share the bytes.
+//   - Caches are private, over a locked trie. A shared cache costs 224 ns per lookup once it overflows, against 13 ns,
+//     and a copy-on-write trie 1 ms per update on wide levels. Each bucket of subjects has its own generation, or every
+//     SUB would invalidate every cache.
+//   - The caches share the cache_memory budget. A source keeps 64 subjects, and more only for subjects that it has used
+//     before, so one-off reply subjects do not fill it.
+//   - Stream imports are shadow subscriptions in the exporter's account, as in nats-server. They are then ordinary
+//     interest, and queue groups span accounts without extra code. Service imports and gateway reply prefixes are
+//     resolved in the match entry, which saves a lookup per message.
+//   - A hub keeps one interest table per account for all its leaf connections, so an idle connection costs little. It
+//     ignores gateway prefixes in their replies, which could otherwise divert a subject.
+//   - The stored subject of a delivery is checked where it enters from a leaf node, because servers behind routes and
+//     gateways do not know the leaf node's user.
+//   - Deliver transforms work on the read buffer, and block the publishing goroutine if they wait. That needs no copy,
+//     and works for internal services, which cannot be paused.
+//   - A connection holds one pipeline version per read. Counting per message would cost two atomic operations, and no
+//     message may see parts of two versions.
 package delivery

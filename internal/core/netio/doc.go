@@ -11,4 +11,37 @@
 //
 // A TCP connection that the server ends has a lingering close: the peer gets FIN at once, and its further input is
 // discarded for up to one second, so that a reset does not overtake the last error.
+//
+// # Design
+//
+//   - On Linux, sockets use raw non-blocking system calls. Ordinary calls wake Go's monitor thread, which doubles the
+//     CPU per request. Raw calls bypass the runtime's descriptor lock, so closing waits for a write in progress. The
+//     race detector cannot see them, so tests also run with the tag "ordinary".
+//   - Read buffers have 128 KiB and are pooled, so an idle connection holds none. With 4 KiB, small messages cost 1.6
+//     times as much.
+//   - After a short read the reader waits instead of reading again, so trickling input arrives in larger pieces. If a
+//     peer's last bytes and its close arrive together, no further event follows; one ppoll detects that case.
+//   - A read after a full read is announced to the scheduler. Without the monitor thread, two flooding goroutines
+//     starve other connections for seconds.
+//   - The poller's leader hands over before it waits and after a full batch, so there is no loop count to tune.
+//   - Busy connections leave the runtime's poller, by a duplicated descriptor. Otherwise each message wakes an idle
+//     thread that finds nothing to do.
+//   - The PROXY header parser is our own. pires/go-proxyproto blocks on a buffered stream, and accepts headers that
+//     nats-server refuses.
+//
+// These were no faster, or slower: spinning, blocking epoll waits, two pollers, yielding before every flush, fixed
+// socket buffer sizes, GC tuning and profile-guided builds.
+//
+// # TLS
+//
+// crypto/tls runs over a connection that never blocks, so output queues and their limits know nothing of TLS.
+//
+//   - A tls.Conn is unusable after a failed write, so it writes into a buffer. Plain text stays in the output queue
+//     until its ciphertext has left, which keeps slow-consumer accounting identical to plain TCP. A lagging subscriber
+//     holds up to 112 KiB twice.
+//   - An empty socket returns a temporary error, which tls.Conn survives, so no goroutine blocks in a read. It gets
+//     whole records only, because its read-ahead buffer grows and never shrinks.
+//   - A staged batch is encrypted as a whole, because a record costs 0.2 µs however small it is.
+//   - Handshakes run on their own goroutines, because they grow the stack. None starts before the first byte arrives,
+//     and at most one per CPU computes at a time.
 package netio

@@ -5,4 +5,8 @@
 // chain: each stage sees its messages in order, and its output goes on to the later stages only.
 //
 // Package delivery decides which messages reach which chain. plugins/transforms validates what transforms return.
+//
+// Only drivers that declare Waits get a goroutine and a deadline. Others are plain function calls, so a compiled-in
+// driver that blocks without declaring it cannot be interrupted. A rejection waits for earlier messages, which keeps
+// +OK and -ERR in order.
 package pipeline

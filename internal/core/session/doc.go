@@ -11,4 +11,9 @@
 //
 // The goroutine that serves a connection owns it, and calls its codec. [Conn.Offload] lends that role to another
 // goroutine. Methods that any goroutine may call say so. Conn.mu is taken before the locks of package delivery.
+//
+// # Reloads
+//
+// A connection's permissions are one immutable value that a reload swaps, so publishing needs no lock. A concurrent
+// subscription is checked again when it is inserted.
 package session

@@ -6,4 +6,9 @@
 // protocol.
 //
 // Frame headers and masking come from github.com/gobwas/ws.
+//
+// gobwas/ws leaves reading to the caller; coder/websocket and gorilla/websocket own the connection, with a blocking
+// read and buffers for each. The rules for headers are ours, because clients see nats-server's error texts. A frame's
+// length reserves no memory: plain payload is passed on as it arrives, and a compressed frame is checked against the
+// limit at its header.
 package websocket

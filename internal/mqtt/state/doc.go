@@ -6,6 +6,24 @@
 // Permissions belong to the connection, never to the stored session, which another user may resume. A message with QoS
 // above 0 is checked when it enters the client's window.
 //
+// # Additions to the formats of nats-server
+//
+// Session records have the further keys opts, shares, expiry, resumed, disc, will, last_pi and unacked. The record of a
+// session that ends with its connection is written again only when its consumers change, so it may lack QoS 0 filters,
+// and subscribing to those needs no write.
+//
+// A page is a set of filters with one record and one consumer. The session's record lists it like a filter on
+// $MQTT.page.ID. Filters that overlap go to different pages. On a server with routes, gateways or leaf nodes, QoS 0
+// filters also go to pages once the record is large.
+//
+// Releasing a QoS 2 message writes to two streams, which cannot commit together. A message ID covers a crash between
+// them only for the duplicate window, so for a persistent session $MQTT_msgs also commits a receipt: an empty message
+// below $MQTT.receipt., named in the header Nmqtt-Receipt. It makes the stream drop a second copy, and is deleted after
+// the message has left $MQTT_qos2in. The consumer $MQTT_receipts, which is never read, keeps it until then. A header
+// requests it, rather than an atomic batch, because streams of other domains and of nats-server see the same publish
+// and must store it as usual. The domain is added to the Nats-Msg-Id of nats-server's QoS 2 messages, which would
+// otherwise collide.
+//
 // # Use by a connection
 //
 // After authentication, the codec calls [Manager.Connect], sends CONNACK, restores the core subscriptions of

@@ -49,4 +49,31 @@
 //
 // A replica has a log, whose ID is the group's followed by the byte 5, and two documents: g/ID/vote and g/ID/position.
 // Frames, entries and documents begin with a format number, and use none of the library's encodings.
+//
+// # Workarounds for the library
+//
+// These rely on behaviour that hashicorp/raft does not promise. library_test.go pins it, and [CheckLibrary] refuses any
+// other version.
+//
+//  1. Its timeouts cannot be cut short, so a failover replaces the instance and lowers the new one's heartbeat timeout
+//     to make it campaign (instance.go).
+//  2. Its leadership transfer can stay in progress for ever, so Group.Transfer sends TimeoutNow itself.
+//  3. It votes only for voters of its own membership, which can block a live majority when that is stale. The header of
+//     a vote request evades the check (receive.go).
+//  4. It panics on a read error, so GetLog answers from memory, without the data of commands that are not cached
+//     (log.go).
+//  5. It panics on a write error, so the stores report none, and a replica whose write failed falls silent (vote.go).
+//  6. It writes term, vote term and candidate separately, so voteStore stages them into one document.
+//  7. It counts the leader's copy of an entry before that is durable, and lets a follower commit beyond the request, so
+//     commitFor caps the commit index.
+//  8. It rejects an append that starts before the log, and the leader would back up for ever, so appendRequest drops
+//     those entries.
+//  9. It sends empty appends all the time, so the pipeline parks them to keep an idle group quiet.
+//  10. It backs off for up to ten seconds, so the transport repeats failed calls itself.
+//  11. Its heartbeat fast path races with its main loop, so SetHeartbeatHandler ignores it.
+//  12. It limits an append only by its number of entries, so appendFrame shortens the request in place.
+//  13. Its snapshots are off, since the store is the snapshot. InstallSnapshot starts a catch-up, and changes the
+//     metadata to say where the library continues (transport.go).
+//  14. A congested link would end its lease, so heartbeats are answered and repeated locally meanwhile (congestion.go).
+//  15. It may refuse one proposal and accept the next, so entries are numbered (invariant 2).
 package consensus

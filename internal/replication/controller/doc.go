@@ -18,4 +18,10 @@
 //
 // Lock order: Feed.mu or Controller.shared, then Controller.mu, then Copy.mu. A Service is called with none of them,
 // except that Controller.shared is held for a stream in a shared store.
+//
+// # Design
+//
+// A server does not ask the other holders before it founds a group, because that would block a scale-up while one is
+// down. Whether a replica founds, offers its data or joins empty decides what survives a restore, which is why [Next]
+// has more actions than "open" and "delete".
 package controller

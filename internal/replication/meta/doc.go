@@ -23,5 +23,8 @@
 //	meta/store/<name>      the owner of a shared store
 //	meta-identity          not replicated: the cluster ID of this server, or its promise during a bootstrap
 //
+// Stream IDs are numbered, so an ID without an assignment shows a deletion, however old. A tombstone for each stream
+// would grow without a limit; only adopted streams, whose IDs are random, leave one.
+//
 // Lock order: Cluster.deciding or bootstrap.mu, then Cluster.mu. Callbacks run without any of them.
 package meta

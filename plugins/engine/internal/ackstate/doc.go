@@ -8,4 +8,8 @@
 // A delivered message is unacknowledged until it is acknowledged, terminated or removed from the stream. It is pending
 // while it can still be redelivered. A message that has used up its deliveries is exhausted: no longer pending, but
 // still unacknowledged, so a late acknowledgement is accepted.
+//
+// Expiry is a change too, so the redelivery order survives a restart without special rules. Messages with equal ack
+// waits form a FIFO queue, so a consumer needs one timer, and only delayed NAKs need a heap. Pending sequences are a
+// sorted list: acks arrive nearly in order, which makes it several times as fast as a map.
 package ackstate

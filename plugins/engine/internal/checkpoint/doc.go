@@ -6,6 +6,7 @@
 // most of the log is obsolete, its oldest live parts are rewritten at the end and the start is truncated.
 //
 // The messages are authoritative. A log that does not match them is dropped, and the index is rebuilt from them.
+// Small and volatile streams have no such log.
 //
 // # Format
 //

@@ -16,4 +16,17 @@
 // A filtered query can either scan the rows, which is fast when matches are frequent, or ask each matching subject,
 // which is fast when there are few. It scans until that has cost as much as asking would, and then switches, so it
 // takes at most about twice as long as the better of the two.
+//
+// # Design
+//
+//   - A row takes 8 bytes. A bitmap per subject takes eight times the memory.
+//   - A run list samples every 80th message, so a lookup takes at most 80 steps per subject. Keys have at most 64
+//     revisions and need none.
+//   - In the term index, a unique token costs about 8 bytes per subject, and one that most subjects share costs a bit.
+//     Only 16 tokens are indexed, and streams with up to 256 subjects have no term index. It is maintained eagerly, or
+//     the first watcher of a large bucket would pay for all keys.
+//   - Filters are lazy and shared. One that matches all keys, or only sees new messages, never lists its subjects.
+//   - Message counts are not kept per token, which would slow every publish. So the first pending count of a filter
+//     that matches many subjects, but not all, visits each of them.
+//   - Tests count the entries visited at two sizes, so they check these costs without timing.
 package index

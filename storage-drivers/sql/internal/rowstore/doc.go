@@ -14,4 +14,37 @@
 //
 // No statement grows with the size of a log. Pages are limited by bytes (read.go), and large removals are hidden at once
 // and deleted in the background (removals.go, background.go).
+//
+// # Columns
+//
+//   - store.epoch rises each time the store is opened. holder names the process that opened it last, with a random
+//     token. batch_epoch and batch name the last batch applied.
+//   - logs.no is the value of log in records and removals. It changes when a large log is emptied. An empty log has
+//     first = last + 1. count and bytes cover the log's rows in records.
+//   - records has the primary key (log, seq). sum is the CRC-32C that sdk/storage defines. size is a column, so that a
+//     removal counts freed bytes without reading values that may be damaged.
+//   - removals.ranges has two base-128 varints per range: its distance from the end of the range before, and its length
+//     minus one. sum is the CRC-32C of log (8 bytes, little-endian) and ranges.
+//
+// # Statements
+//
+// One statement inserts up to 50 records, or 1,000 as arrays on PostgreSQL, which is about twice as fast. If a batch is
+// refused, the transaction is rolled back and the batches before it are applied again. Savepoints would cost two
+// statements per batch, and refusals are rare.
+//
+// A page has at most 512 records and 1 MiB, or one larger record. Its first statement returns the size of each row and
+// the contents of small rows, and a second one the larger rows that fit. Records are always read whole, because the
+// checksum covers all fields.
+//
+// One transaction deletes about 4,000 rows or 8 MB, plus twice what it inserts. The rest goes to removals, and is
+// deleted in transactions of about 25 ms.
+//
+// # Design
+//
+//   - A row fences writers, because a session lock ends with its connection while a transaction may still commit, and
+//     distributed PostgreSQL clones lack such locks. The fencing statement also notices a database that has lost
+//     transactions.
+//   - SQLite keeps rows in arrival order with an index, because searching a clustered table reads whole rows.
+//   - Migrations are our own short list. pressly/goose has fixed table names, while stores share a database by prefix,
+//     and it locks only on PostgreSQL.
 package rowstore
