@@ -2,133 +2,128 @@ package auth
 
 import "time"
 
-// Account is what an account document says, whatever form the document has. Once
-// given away it does not change.
+// Account is the content of an account document, such as an account JWT, independent of its format. A driver must not
+// modify an Account after returning it.
 type Account struct {
-	Name  string // as identities name it
-	Label string // what people call it
+	Name  string // the name that Identity.Account refers to
+	Label string // display name
 	Tags  []string
-	// Expires is when the document no longer holds; zero means never.
+	// Expires is when the document expires; zero means never.
 	Expires time.Time
 
 	Limits AccountLimits
-	// DefaultPermissions hold for users without permissions of their own; nil permits
-	// everything.
+	// DefaultPermissions apply to users without permissions of their own; nil permits everything.
 	DefaultPermissions *Permissions
-	// Reserved are literal subjects that nobody in the account may publish to, whatever
-	// the permissions say.
+	// Reserved lists literal subjects that no user of the account may publish to, regardless of permissions.
 	Reserved []string
 	Exports  []Export
 	Imports  []Import
 	Mappings []Mapping
-	// Trace is nil when messages with a header traceparent are not traced.
+	// Trace configures tracing of messages with a traceparent header; nil disables it.
 	Trace *Trace
-	// Streams are the limits of the account's streams; without any it has none.
+	// Streams are the account's JetStream limits. If it is empty, the account cannot have streams.
 	Streams []StreamLimits
 }
 
-// StreamLimits bound what streams take. A negative value is no limit.
+// StreamLimits are an account's JetStream limits for one tier. A negative value means unlimited.
 type StreamLimits struct {
-	// Tier is "R" and the number of replicas of the streams that they are for; empty: all.
+	// Tier selects the streams by replica count, such as "R3". Empty means all streams.
 	Tier             string
 	MaxMemory        int64 // bytes of all streams in memory
-	MaxStorage       int64 // bytes of all others
+	MaxStorage       int64 // bytes of all other streams
 	MaxStreams       int64
-	MaxConsumers     int64 // of one stream
-	MaxAckPending    int64 // messages that a consumer has not acknowledged
+	MaxConsumers     int64 // per stream
+	MaxAckPending    int64 // unacknowledged messages per consumer
 	MaxStreamMemory  int64 // bytes of one stream in memory
-	MaxStreamStorage int64 // bytes of another one
-	BytesRequired    bool  // streams must say how many bytes they may have
+	MaxStreamStorage int64 // bytes of any other single stream
+	BytesRequired    bool  // every stream must set max_bytes
 }
 
-// Trace says where messages with a header traceparent are traced to (client protocol,
-// message tracing).
+// Trace configures message tracing for messages with a traceparent header.
 type Trace struct {
-	// Destination is a literal subject; with any other nothing is traced.
+	// Destination is the literal subject that receives trace events. Any other value disables tracing.
 	Destination string
-	// Sampling in percent; any value but 1 to 100 means all.
+	// Sampling is the percentage of messages to trace. A value outside 1 to 100 means all.
 	Sampling int
 }
 
-// AccountLimits bound what is done in an account. A negative value is no limit; 0
-// lets nothing through.
+// AccountLimits are an account's limits. A negative value means unlimited, and 0 allows none.
 type AccountLimits struct {
-	MaxConnections   int64 // connections at a time, leaf nodes included
+	MaxConnections   int64 // concurrent connections, including leaf nodes
 	MaxSubscriptions int64 // per connection
 	MaxPayload       int64 // bytes of header and body of one message
-	MaxLeafnodes     int64 // leaf node connections at a time
+	MaxLeafnodes     int64 // concurrent leaf node connections
 }
 
-// Unlimited returns limits that limit nothing.
+// Unlimited returns AccountLimits with every limit disabled.
 func Unlimited() AccountLimits {
 	return AccountLimits{MaxConnections: -1, MaxSubscriptions: -1, MaxPayload: -1, MaxLeafnodes: -1}
 }
 
-// Export offers subjects of an account to others (accounts, exports and imports).
+// Export makes subjects of an account available to other accounts.
 type Export struct {
-	Service bool // else a stream
+	Service bool // a service export; otherwise a stream export
 	Subject string
-	// TokenPosition is the token of Subject, from 1, that must be the importing
-	// account's name; 0 is none.
+	// TokenPosition is the position, from 1, of the token of Subject that must equal the importing account's name. 0
+	// means none.
 	TokenPosition int
-	// Private admits only importers that show an [Activation] which one of Signers
-	// signed and Revoked does not name: the latest revoked time of issue by account,
-	// "*" for all.
+	// Private restricts the export to importers with an [Activation] that one of Signers signed and that is not
+	// revoked. Revoked maps an account, or "*" for all accounts, to the latest issue time that is revoked.
 	Private bool
 	Signers []string
 	Revoked map[string]time.Time
 
-	// The rest belongs to services.
+	// The remaining fields apply only to services.
 	Response   Response
 	Threshold  time.Duration // 0 means the default
 	Latency    *Latency
 	AllowTrace bool
 }
 
-// Response says how a service answers.
+// Response is the response type of a service export.
 type Response uint8
 
-// The ways a service answers.
+// The response types.
 const (
-	SingleResponse  Response = iota // with one message
-	StreamResponse                  // with any number of messages, up to an empty one
-	ChunkedResponse                 // with a message in pieces, up to an empty one
+	SingleResponse  Response = iota // one message
+	StreamResponse                  // any number of messages, ended by an empty one
+	ChunkedResponse                 // one message in chunks, ended by an empty one
 )
 
-// Latency says where the response times of a service are published.
+// Latency configures latency tracking for a service: measurements are published to Subject.
 type Latency struct {
 	Subject string
-	// Sampling in percent, 1 to 100; 0 when the headers of a request decide.
+	// Sampling is the percentage of requests to measure, 1 to 100. With 0, the headers of each request decide.
 	Sampling int
 }
 
-// Import takes what another account offers.
+// Import imports a stream or service that another account exports.
 type Import struct {
 	Service bool
-	Account string // that exports
-	Subject string // as the exporter knows it
+	Account string // the exporting account
+	Subject string // the subject in the exporting account
 	// To is the local subject, in which "*", in order, or $n stands for the n-th
 	// wildcard of Subject; empty means Subject.
 	To string
-	// Prefix is put before Subject instead, for streams only.
+	// Prefix is an alternative to To, for streams only: the local subject is Subject with this prefix.
 	Prefix string
-	// Share tells a service about the requesting client.
+	// Share sends details of the requesting client to the service.
 	Share bool
-	// AllowTrace belongs to streams.
+	// AllowTrace applies only to streams.
 	AllowTrace bool
-	// Activation is what the exporter gave to the importer; nil when it gave nothing.
+	// Activation is the activation token that the exporter issued, or nil.
 	Activation *Activation
 }
 
 // Activation lets one account import a private export.
 type Activation struct {
-	Signer  string // key that signed it
-	Subject string // that may be imported, with all that it covers
+	Signer  string // public key of the signer
+	Subject string // the subject that may be imported, including all subjects that it matches
 	Issued  time.Time
 	Expires time.Time // zero means never
 }
 
-// Mapping rewrites the subjects that clients of the account publish on.
+// Mapping rewrites the subjects that the account's clients publish to.
 type Mapping struct {
 	Source       string
 	Destinations []Destination

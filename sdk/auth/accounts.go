@@ -5,88 +5,84 @@ import (
 	"errors"
 )
 
-// Accounts is the half of an [Authenticator] that knows accounts by documents. The
-// host calls Resolve only of drivers that state [ResolvesAccounts], and the other
-// methods only of those that state [KeepsDocuments]; drivers without either embed
-// [NoAccounts]. All methods are called concurrently, never from a goroutine that
-// serves a connection's traffic, and must return when ctx ends. What an
-// authenticator's settings leave no room for is answered with
-// [errors.ErrUnsupported].
+// Accounts is the part of an [Authenticator] that defines accounts by documents, such as account JWTs. The host calls
+// Resolve only if the driver declares [ResolvesAccounts], and the other methods only if it declares [KeepsDocuments]. A
+// driver with neither capability embeds [NoAccounts].
+//
+// All methods are called concurrently, never from a goroutine that serves a connection's traffic, and must return when
+// ctx ends. A method that the authenticator's settings do not allow returns [errors.ErrUnsupported].
 type Accounts interface {
-	// Resolve returns what the account's document says, found genuine and in force at
-	// present. The errors are ErrUnknownAccount, ErrAccountExpired, a *DocumentError
-	// and whatever kept the document from being fetched.
+	// Resolve returns the account, after verifying that its document is authentic and currently valid. It fails with
+	// ErrUnknownAccount, ErrAccountExpired, a *DocumentError, or the error from fetching the document.
 	Resolve(ctx context.Context, account string) (*Account, error)
-	// Document returns the document as it is kept, whether it is in force or not.
+	// Document returns the stored document, whether or not it is currently valid.
 	Document(ctx context.Context, account string) ([]byte, error)
-	// Save takes a document over, which has to be of account unless that is empty. The
-	// error is a *DocumentError when the document is at fault.
+	// Save stores a document. Unless account is empty, the document must be for that account. The error is a
+	// *DocumentError if the document is at fault.
 	Save(ctx context.Context, account string, document []byte, by Origin) (Saved, error)
-	// List returns what is kept, ordered by account.
+	// List returns the stored documents, ordered by account.
 	List(ctx context.Context) ([]Kept, error)
-	// Delete carries out a signed request to forget accounts. Those of them that were
-	// forgotten are returned, also beside an error.
+	// Delete executes a signed request to delete accounts. It returns the accounts that it deleted, even with an error.
 	Delete(ctx context.Context, request []byte) (Deleted, error)
 }
 
-// Origin says who brings a document.
+// Origin is the source of a document that is saved.
 type Origin uint8
 
 // The origins.
 const (
-	// Pushed by an administrator: it replaces what is kept, whatever its age.
+	// Pushed means that an administrator sent the document. It replaces the stored one, even if that is newer.
 	Pushed Origin = iota
-	// Copied from another server: it is taken when it is newer than what is kept.
+	// Copied means that the document comes from another server. It is saved only if it is newer than the stored one.
 	Copied
 )
 
-// Saved says what became of a document.
+// Saved is the result of [Accounts.Save].
 type Saved struct {
-	Account string // that the document is of; empty when nobody can say
-	// Skipped is set when the driver keeps documents only of accounts that are in use,
-	// and this one is not.
+	Account string // the document's account; empty if it cannot be determined
+	// Skipped is set if the driver stores documents only for accounts that are in use, and this account is not.
 	Skipped bool
-	// Changed is set when what the account is may have changed.
+	// Changed is set if the account's definition may have changed.
 	Changed bool
 }
 
-// Kept is one document of a list.
+// Kept describes one stored document in the result of [Accounts.List].
 type Kept struct {
 	Account string
 	Sum     [32]byte // SHA-256 of the document
 }
 
-// Deleted says what became of a request to delete.
+// Deleted is the result of [Accounts.Delete].
 type Deleted struct {
-	By       string   // the key that signed the request; empty when it is no request
-	Accounts []string // that were forgotten
-	Failed   int      // accounts that could not be
+	By       string   // the key that signed the request; empty if the request is malformed
+	Accounts []string // the accounts that were deleted
+	Failed   int      // number of accounts that could not be deleted
 }
 
-// What is wrong with an account.
+// Errors of account resolution.
 var (
-	// ErrUnknownAccount: there is no document of the account.
+	// ErrUnknownAccount means that there is no document for the account.
 	ErrUnknownAccount = errors.New("account jwt not found")
-	// ErrAccountExpired: there is one, but its time is over.
+	// ErrAccountExpired means that the account's document has expired.
 	ErrAccountExpired = errors.New("account expired")
 )
 
 // DocumentError says that a document cannot be used.
 type DocumentError struct {
-	// Account that the document claims to be of; empty when it says none.
+	// Account is the account that the document names, or empty if it names none.
 	Account string
-	// Invalid is set when the document can be read and breaks a rule.
+	// Invalid is set if the document can be parsed but fails validation.
 	Invalid bool
 	Err     error
 }
 
-// Error is the reason alone: what was being done is the caller's to say.
+// Error returns only the cause. The caller adds the context.
 func (e *DocumentError) Error() string { return e.Err.Error() }
 
-// Unwrap returns the reason.
+// Unwrap returns the cause.
 func (e *DocumentError) Unwrap() error { return e.Err }
 
-// NoAccounts is the Accounts of a driver that knows none, to be embedded.
+// NoAccounts implements Accounts for a driver that defines no accounts. Embed it in the authenticator.
 type NoAccounts struct{}
 
 var _ Accounts = NoAccounts{}

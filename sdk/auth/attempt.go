@@ -21,12 +21,11 @@ const (
 	UnknownCType ConnectionType = ""
 )
 
-// Attempt is everything one connection showed of itself when it asked to be
-// let in. A driver is given the fields that its Description says it reads and
-// blanks in place of the others; it must not change what it is given. Password,
-// Token, Signature and JWT are secrets: they belong in no log, error or verdict.
+// Attempt holds the credentials and connection details of one authentication attempt. Of the fields that an
+// [AttemptField] names, a driver receives only those in [Description.Reads]; the others are zero. A driver must not
+// modify an Attempt. Password, Token, Signature and JWT are secrets, and must not appear in logs, errors or verdicts.
 type Attempt struct {
-	// ID is the connection's number in this broker, Type how it came in.
+	// ID is the connection's ID in this broker, and Type is its connection type.
 	ID     uint64
 	Type   ConnectionType
 	Remote netip.AddrPort // invalid for in-process connections
@@ -39,7 +38,7 @@ type Attempt struct {
 	JWT       string
 	Nonce     []byte // as sent in this connection's INFO, nil when none was sent
 
-	// Name, Lang and Version are what the client library says of itself. For an MQTT client, Name is its client ID.
+	// Name, Lang and Version are reported by the client library. For an MQTT client, Name is its client ID.
 	Name    string
 	Lang    string
 	Version string
@@ -53,24 +52,23 @@ type Attempt struct {
 	// connection, empty when none does.
 	Proxy string
 
-	// Before is who the connection is when it is judged again, after a reload or an
-	// announcement: the identity that its driver gave for the same credentials. It is
-	// nil when a connection logs in, and for every other driver.
+	// Before is set when a live connection is authenticated again, after a reload or host.Host.Announce. It is the
+	// identity that this driver returned for the same credentials. It is nil for a new connection, and for every driver
+	// except the one that issued the identity.
 	Before *Identity
 
-	// Judged is what the drivers before this one made of the attempt, NotMine when none
-	// knew it. It is nil except for a driver that states Reviews.
+	// Judged is the verdict of the earlier drivers in the chain, with the outcome NotMine if none of them recognized
+	// the credentials. It is nil unless the driver declares Reviews.
 	Judged *Verdict
-	// Default is true when the broker presents the configured no_auth_user on
-	// behalf of a client that showed nothing. User or NKey then names that user;
-	// no password and no signature are expected.
+	// Default is true if the client sent no credentials and the broker presents the configured no_auth_user for it.
+	// User or NKey then names that user, and no password or signature is expected.
 	Default bool
 }
 
 // TLSState is what the TLS handshake established.
 type TLSState struct {
-	// PeerCertificates is the verified chain, leaf first; empty when the client
-	// showed none or the listener does not verify.
+	// PeerCertificates is the verified chain, leaf first. It is empty if the client presented no certificate or the
+	// listener does not verify certificates.
 	PeerCertificates []*x509.Certificate
 	// MapUser is true on a listener with verify_and_map: the certificate, not
 	// CONNECT, names the user.

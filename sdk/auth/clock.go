@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// TimeOfDay is a time on the clock, counted from midnight: 0 to 23h59m59s.
+// TimeOfDay is a wall-clock time, counted from midnight: 0 to 23h59m59s.
 type TimeOfDay time.Duration
 
-// ParseTimeOfDay reads the form HH:MM:SS.
+// ParseTimeOfDay parses the form HH:MM:SS.
 func ParseTimeOfDay(text string) (TimeOfDay, error) {
 	t, err := time.Parse(time.TimeOnly, text)
 	if err != nil || len(text) != len(time.TimeOnly) {
@@ -23,21 +23,20 @@ func (t TimeOfDay) String() string {
 	return time.Time{}.Add(time.Duration(t)).Format(time.TimeOnly)
 }
 
-// on is the moment at which the clock shows t on the day of now, moved by days.
+// on returns the instant of t on the date of now plus days.
 func (t TimeOfDay) on(now time.Time, days int) time.Time {
 	y, m, d := now.Date()
 	s := int(time.Duration(t) / time.Second)
 	return time.Date(y, m, d+days, 0, 0, s, 0, now.Location())
 }
 
-// TimeRange is a stretch of every day, both ends excluded. A range whose Start
-// is later than its End spans midnight; one whose ends are equal is empty.
+// TimeRange is a daily time window that excludes both ends. A range whose Start is later than its End spans midnight. A
+// range whose ends are equal is empty.
 type TimeRange struct {
 	Start, End TimeOfDay
 }
 
-// ends reports whether now lies in the range, and if so when that stay ends. The
-// zone of now decides what the clock shows.
+// ends reports whether now is in the range and, if so, when the current window ends. It uses the time zone of now.
 func (r TimeRange) ends(now time.Time) (time.Time, bool) {
 	if r.Start == r.End {
 		return time.Time{}, false

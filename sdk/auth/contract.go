@@ -8,24 +8,21 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Driver makes authenticators. One Driver value serves the whole process and is
-// safe for concurrent use.
+// Driver opens authenticators. One Driver value serves the whole process and is safe for concurrent use.
 //
-// Life cycle: Describe may be called at any time, also without Open, and always
-// answers the same. Open is called once per generation: at start and for each
-// reload that changes the driver's settings. The new Authenticator is opened
-// while the old one still serves; the old one is closed when the last call into
-// it has returned. An Open that fails leaves nothing behind.
+// Life cycle: Describe may be called at any time, even without Open, and always returns the same description. Open is
+// called once per generation: at start, and on each reload that changes the driver's settings. The new Authenticator is
+// opened while the old one is still in use, and the old one is closed when its last call has returned. A failed Open
+// leaves nothing behind.
 type Driver interface {
 	Describe() Description
 	Open(ctx context.Context, settings *option.Settings, h host.Host) (Authenticator, error)
 }
 
-// Authenticator answers attempts. Authenticate is called concurrently from
-// many goroutines, never from one that serves a connection's traffic, and must
-// return when ctx ends. Close is called once, after every Authenticate has
-// returned. What it knows of accounts it tells by [Accounts], and what it
-// does by itself is a [Ticker].
+// Authenticator verifies the credentials of connections. Authenticate is called concurrently from many goroutines,
+// never from one that serves a connection's traffic, and must return when ctx ends. Close is called once, after every
+// Authenticate call has returned. [Accounts] reports the accounts that the driver defines, and [Ticker] runs its
+// periodic work.
 type Authenticator interface {
 	Authenticate(ctx context.Context, attempt *Attempt) (Verdict, error)
 	Accounts
@@ -33,47 +30,46 @@ type Authenticator interface {
 	Close(ctx context.Context) error
 }
 
-// Description is what a driver says of itself.
+// Description describes a driver.
 type Description struct {
-	Name    string // as the configuration names it: lower case
+	Name    string // the name in the configuration, in lower case
 	Summary string // one line for listings
-	// Reads lists the fields of an attempt that the driver looks at; the others
-	// it lists are blank in what it is given.
+	// Reads lists the fields of an attempt that the driver uses. The host clears the other fields that an AttemptField
+	// names.
 	Reads []AttemptField
-	// CacheKey lists the fields that decide the answers. Attempts that are the same in them, and in Type, Proxy and
-	// Default, get the same answer at the same time: those that wait for one share a call, and where the
-	// configuration says so, answers are kept for a while. Of Remote only the address counts. Empty: every attempt is
-	// asked about. A driver that reads signatures, reviews or keeps documents has none (see Validate).
+	// CacheKey lists the fields that determine the verdict. At any one time, attempts that are equal in these fields,
+	// and in Type, Proxy and Default, must get the same verdict. The host makes one call for such attempts if they are
+	// concurrent, and caches the verdict if the configuration enables that. Of Remote, only the IP address counts. If
+	// CacheKey is empty, the driver is called for every attempt. It must be empty if the driver reads signatures or
+	// declares Reviews or KeepsDocuments; see Validate.
 	CacheKey []AttemptField
-	// Tick is the interval at which Tick is called, at least a second; 0: never.
+	// Tick is the interval between calls of [Ticker.Tick], at least one second. 0 means never.
 	Tick time.Duration
 	// Options describes the driver's settings.
 	Options      *option.Table
 	Capabilities Capability
 }
 
-// Capability is a bit of what only some drivers can do. The host asks for
-// nothing that the bit does not promise, and never asserts a type.
+// Capability is a bit set of optional driver features. The host uses only the features that a driver declares, and
+// never detects one by type assertion.
 type Capability uint32
 
 // The capabilities.
 const (
-	// NeedsNonce: INFO carries a nonce while an authenticator of this driver is
-	// open.
+	// NeedsNonce makes INFO carry a nonce while an authenticator of this driver is open.
 	NeedsNonce Capability = 1 << iota
-	// Reevaluates: on reload, live identities of this driver are judged again
-	// from the credentials they showed.
+	// Reevaluates makes a reload authenticate this driver's live connections again, with their original credentials.
 	Reevaluates
-	// Rereads: the settings name things outside of the configuration that may have
-	// changed, such as files. Every reload opens the driver anew.
+	// Rereads makes every reload open the driver again, because its settings refer to external state that may have
+	// changed, such as files.
 	Rereads
-	// ResolvesAccounts: the driver's identities are bound to accounts of its own, which
-	// Resolve describes.
+	// ResolvesAccounts means that the driver's identities are bound to accounts that it defines itself, and that
+	// Resolve returns.
 	ResolvesAccounts
-	// KeepsDocuments: Document, Save, List and Delete have an effect.
+	// KeepsDocuments means that the driver stores account documents, and implements Document, Save, List and Delete.
 	KeepsDocuments
-	// Reviews: the driver is asked about every attempt, also when one before it has
-	// accepted or rejected it, and is told that in Attempt.Judged. With NotMine it
-	// leaves that answer as it is; any other takes its place.
+	// Reviews makes the host call the driver for every attempt, even one that an earlier driver has accepted or
+	// rejected. Attempt.Judged holds the earlier verdict. Returning NotMine keeps that verdict, and any other outcome
+	// replaces it.
 	Reviews
 )

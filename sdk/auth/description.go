@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Validate returns an error when the driver describes what cannot be: ticks too close together, a cache key with
-// fields that it does not read, or one although equal attempts may get different answers.
+// Validate returns an error if the tick interval is too short, if the cache key has a field that the driver does not
+// read, or if there is a cache key although equal attempts may get different verdicts.
 func (d *Description) Validate() error {
 	if d.Tick != 0 && d.Tick < time.Second {
 		return fmt.Errorf("tick interval %v is below the minimum of one second", d.Tick)
@@ -33,8 +33,7 @@ func (d *Description) Validate() error {
 	return nil
 }
 
-// Deciding returns a copy of an attempt in which everything is blank that does not decide the answer, by the
-// driver's CacheKey.
+// Deciding returns a copy of attempt with only the fields that determine the verdict, according to CacheKey.
 func (d *Description) Deciding(attempt *Attempt) *Attempt {
 	a := attempt.Only(d.CacheKey...)
 	a.ID = 0

@@ -1,9 +1,7 @@
-// Package auth is the contract between the broker and whatever decides who a
-// connection is.
+// Package auth is the contract between the broker and the drivers that authenticate its connections.
 //
-// A [Driver] describes itself and opens an [Authenticator] from its settings.
-// The host calls the authenticators of a chain in the configured order with an
-// [Attempt]; each answers with a [Verdict]. The package holds plain values and
-// two small interfaces, imports the standard library only, and is all that an
-// author of an authenticator needs beside sdk/option and sdk/host.
+// A [Driver] describes itself and opens an [Authenticator] from its settings. The host passes an [Attempt] to a chain
+// of authenticators, in the configured order, and each returns a [Verdict]. The package consists of plain values and
+// small interfaces. An authenticator needs only this package, sdk/option and sdk/host, which import nothing else
+// outside the standard library.
 package auth

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// AttemptField names a group of an Attempt's fields that a driver declares to
-// read. Fields that no AttemptField names are given to every driver.
+// AttemptField names a group of Attempt fields, for [Description.Reads] and [Description.CacheKey]. Every driver
+// receives the fields that no AttemptField names.
 type AttemptField uint8
 
 // The fields a driver can declare.
@@ -16,17 +16,17 @@ const (
 	ReadsPassword
 	ReadsToken
 	ReadsNKey
-	ReadsSignature // with it comes the Nonce
+	ReadsSignature // includes Nonce
 	ReadsJWT
 	ReadsTLS
 	ReadsRemote
-	// ReadsClient stands for Name, Lang, Version and Protocol. Every driver is given them: it
-	// means something in a CacheKey only.
+	// ReadsClient stands for Name, Lang, Version and Protocol. Every driver receives these, so it matters only in a
+	// CacheKey.
 	ReadsClient
 )
 
-// Only returns a copy of a in which every field that could be declared and is
-// not among fields is blank. The host gives a driver nothing else.
+// Only returns a copy of a with every declarable field cleared that is not in fields. The host passes such a copy to
+// each driver.
 func (a *Attempt) Only(fields ...AttemptField) *Attempt {
 	given := *a
 	for field, blank := range blanks {
@@ -51,7 +51,7 @@ var blanks = map[AttemptField]func(*Attempt){
 	ReadsRemote: func(a *Attempt) { a.Remote = netip.AddrPort{} },
 }
 
-// Format prints whose attempt it is and never a secret, whatever the verb.
+// Format prints the connection and the user, for every verb. It never prints a secret.
 func (a *Attempt) Format(f fmt.State, _ rune) {
 	fmt.Fprintf(f, "attempt of connection %d (%s) from %s", a.ID, a.Type, a.Remote)
 	switch {

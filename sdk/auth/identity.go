@@ -2,47 +2,44 @@ package auth
 
 import "time"
 
-// Identity is who a connection turned out to be.
+// Identity is the authenticated user of a connection.
 type Identity struct {
 	// User is the name shown in logs and monitoring.
 	User string
-	// Name is what people call the user, by the user's document; empty when it says
-	// nothing of that.
+	// Name is the display name from the user's document, such as a user JWT. It is empty if there is none.
 	Name string
-	// Renamed is set when User is the name whatever the client called itself.
+	// Renamed is set if User overrides the name that the client sent.
 	Renamed bool
-	// Account the connection is bound to; empty means the default account.
+	// Account is the account that the connection is bound to; empty means the default account.
 	Account string
-	// Permissions is nil for "the account's default permissions, or none".
+	// Permissions are the user's permissions. If nil, the account's default permissions apply, if it has any.
 	Permissions *Permissions
 	Limits      Limits
 	// Expires is when the connection is to be closed; zero means never.
 	Expires time.Time
 	Tags    []string
-	// Issuer is the key that signed the credentials, empty for others than documents.
+	// Issuer is the key that signed the user's document. It is empty for other kinds of credentials.
 	Issuer string
-	// Bearer is set when whoever has the document that it showed is let in.
+	// Bearer is set if the document is a bearer token: presenting it is enough to authenticate.
 	Bearer bool
-	// Delegated is set when a service said who the connection is: a document that it
-	// showed is not the user's, and is shown to nobody.
+	// Delegated is set if a service, such as an auth callout, supplied the identity. A document that the client
+	// presented then does not describe this user, and is never disclosed.
 	Delegated bool
 	// Key identifies the credential (user name, public key, ...) stably across
 	// reloads, for revocation and re-check. Never a secret.
 	Key string
-	// Proof names the configured secret that the credentials turned out to be right
-	// for, so that a check that takes long need not be made again while the secret
-	// stays the same (see Attempt.Before). Never a secret; empty when there is nothing
-	// to spare.
+	// Proof identifies the configured secret that the credentials matched. A driver can use it to skip a slow check,
+	// such as bcrypt, while the secret is unchanged; see Attempt.Before. It is never a secret itself, and is empty if
+	// there is no check to skip.
 	Proof string
-	// Generation is filled in by the host: which generation of which driver
-	// issued the identity.
+	// Generation and Driver identify the authenticator that issued the identity. The host sets them.
 	Generation uint64
 	Driver     string
 }
 
-// Limits of one identity. Zero means "no limit of its own", a negative value that
-// nothing is let through; the account's and the server's limits apply as well, and
-// the smallest wins. An identity with an Issuer is not let in if it may have no subscription.
+// Limits are the limits of one identity. Zero sets no limit, and a negative value allows none. The account's and the
+// server's limits also apply, and the smallest wins. An identity with an Issuer is rejected if it is allowed no
+// subscriptions.
 type Limits struct {
 	MaxPayload       int64 // bytes of header and body
 	MaxSubscriptions int64

@@ -6,14 +6,13 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// The permission to answer that "allow_responses: true" gives.
+// The response permission that "allow_responses: true" grants.
 const (
 	DefaultMaxResponses    = 1
 	DefaultResponseExpires = 2 * time.Minute
 )
 
-// PermissionsOption is an option that holds a block of permissions in the
-// grammar of the NATS configuration language.
+// PermissionsOption returns an option that holds a permissions block in the NATS configuration language.
 func PermissionsOption(name string) *option.Of[*Permissions] {
 	return option.Custom(name, option.TypeBlock, func(n *option.Node) *Permissions {
 		if n.Kind() != option.Map {
@@ -27,7 +26,7 @@ func PermissionsOption(name string) *option.Of[*Permissions] {
 			Responses: responsesOption.Get(s),
 		}
 		if p.Responses != nil && p.Publish.Allow == nil {
-			// Being allowed to answer takes the place of being allowed anything.
+			// With allow_responses, publishing is no longer allowed by default.
 			p.Publish.Allow = []string{}
 		}
 		return p
@@ -46,8 +45,8 @@ var (
 				Unknown(`Unknown field "{key}" parsing permissions`)
 )
 
-// subjectsOption is one side of permissions. A plain list allows; an empty list
-// is as good as none, because only allow_responses can forbid everything.
+// subjectsOption returns the option for publish or subscribe permissions. A plain list is an allow list. An empty list
+// is treated as absent, because only allow_responses can deny everything.
 func subjectsOption(name string, valid func(entry string) error) *option.Of[Subjects] {
 	list := func(n *option.Node) (subjects []string) {
 		if k := n.Kind(); k != option.String && k != option.List {

@@ -11,8 +11,7 @@ import (
 type Permissions struct {
 	Publish   Subjects
 	Subscribe Subjects // entries may be "subject queue"
-	// Responses, when set, lets the connection publish to reply subjects it
-	// was sent.
+	// Responses, if set, lets the connection publish to the reply subjects of messages that it has received.
 	Responses *Responses
 }
 
@@ -23,17 +22,16 @@ type Subjects struct {
 	Deny  []string
 }
 
-// Responses is the dynamic permission to answer.
+// Responses is the dynamic permission to reply to requests (allow_responses).
 type Responses struct {
 	Max     int           // messages per reply subject; negative: no limit
 	Expires time.Duration // since the request was delivered; negative: never
 }
 
-// SubjectError says that an entry of a permission is no subject, or that what
-// follows the subject is no queue group.
+// SubjectError reports an invalid subject or queue group in a permission entry.
 type SubjectError struct {
-	Subject string // the entry, or its part that is wrong
-	Queue   bool   // the part is the queue group
+	Subject string // the entry, or its invalid part
+	Queue   bool   // the invalid part is the queue group
 }
 
 // Error names the entry.
@@ -84,8 +82,8 @@ func ValidateSubscribe(entry string) error {
 	return nil
 }
 
-// validSubject holds the client protocol's grammar of subjects with wildcards:
-// tokens separated by dots, none empty or with white space, '>' only as the last.
+// validSubject reports whether subject is valid in the client protocol, wildcards allowed: tokens are separated by
+// dots, none is empty or contains white space, and '>' can only be the last.
 func validSubject(subject string) bool {
 	if strings.ContainsAny(subject, " \t\n\r\f") {
 		return false

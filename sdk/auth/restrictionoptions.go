@@ -8,29 +8,28 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// SourcesOption is the option that holds the networks a credential may be used
-// from: one or a list.
+// SourcesOption returns the option for the source networks that a credential may be used from: one or a list.
 func SourcesOption() *option.Of[[]netip.Prefix] {
 	return option.Custom("source_networks", option.TypeTextOrList, readNetworks).Alias("src").
 		Doc("Allowed source networks in CIDR notation; default: all.")
 }
 
-// TimesOption is the option that holds the times of day at which a credential
-// may be used.
+// TimesOption returns the option for the times of day at which a credential may be used.
 func TimesOption() *option.Of[[]TimeRange] {
 	return option.Custom("times", option.TypeBlocks, readTimes).Fields(timeRangeTable).
 		Doc("Allowed times of day; default: always. The connection is closed when a range ends.")
 }
 
-// LocationOption is the option that holds the time zone of [TimesOption].
+// LocationOption returns the option for the time zone of [TimesOption].
 func LocationOption() *option.Of[*time.Location] {
 	return option.Custom("times_location", option.TypeText, readLocation).
 		Doc("IANA time zone of times; default: local time.")
 }
 
 var (
-	startOption    = option.Custom("start", option.TypeText, readTimeOfDay).Required().Doc("Start time, HH:MM:SS.")
-	endOption      = option.Custom("end", option.TypeText, readTimeOfDay).Required().Doc("End time, HH:MM:SS. If earlier than start, the range spans midnight.")
+	startOption = option.Custom("start", option.TypeText, readTimeOfDay).Required().Doc("Start time, HH:MM:SS.")
+	endOption   = option.Custom("end", option.TypeText, readTimeOfDay).Required().
+			Doc("End time, HH:MM:SS. If earlier than start, the range spans midnight.")
 	timeRangeTable = option.NewTable(startOption, endOption)
 )
 
@@ -67,8 +66,7 @@ func readLocation(n *option.Node) *time.Location {
 	return location
 }
 
-// ConnectionTypesOption is an option that holds connection types: one or a list,
-// in any letter case.
+// ConnectionTypesOption returns an option that holds one connection type or a list of them, in any letter case.
 func ConnectionTypesOption(name string) *option.Of[[]ConnectionType] {
 	return option.Custom(name, option.TypeTextOrList, func(n *option.Node) []ConnectionType {
 		var types []ConnectionType
@@ -100,7 +98,7 @@ func readNetworks(n *option.Node) []netip.Prefix {
 	return networks
 }
 
-// oneOrMany are the elements of a list, or the node itself when it is none.
+// oneOrMany returns the elements of a list, or the node itself if it is not a list.
 func oneOrMany(n *option.Node) []*option.Node {
 	if n.Kind() == option.List {
 		return n.Items()
@@ -108,7 +106,7 @@ func oneOrMany(n *option.Node) []*option.Node {
 	return []*option.Node{n}
 }
 
-// eachText hands over the strings of a node that holds one or a list.
+// eachText calls use for each string of a node that holds one string or a list of them.
 func eachText(n *option.Node, use func(node *option.Node, text string)) {
 	for _, node := range oneOrMany(n) {
 		if node.Kind() != option.String {

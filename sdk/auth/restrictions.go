@@ -6,27 +6,25 @@ import (
 	"time"
 )
 
-// Restrictions narrow how, from where and when one credential may be used,
-// whoever shows it. The zero value allows everything. Restrictions are plain
-// data: a driver that looks up its users elsewhere fills them in and calls
-// [Restrictions.Check], so that the rules are the same for every driver.
+// Restrictions limit how, from where and when a credential may be used. The zero value allows everything. Restrictions
+// are plain data: a driver that looks up its users in an external system fills them in and calls [Restrictions.Check],
+// so that the rules are the same for every driver.
 type Restrictions struct {
-	// ConnectionTypes lists the ways in that are allowed; empty allows all.
+	// ConnectionTypes lists the connection types that are allowed; empty allows all.
 	ConnectionTypes []ConnectionType
 	// Sources lists the networks that are allowed; empty allows all. A
 	// connection without a remote address (in-process) is in no network.
 	Sources []netip.Prefix
 	// Times lists the times of day that are allowed; empty allows all.
 	Times []TimeRange
-	// Location is where Times is read off the clock; nil means the machine's.
+	// Location is the time zone of Times; nil means local time.
 	Location *time.Location
 	// ProxyRequired allows only connections that a trusted proxy vouches for.
 	ProxyRequired bool
 }
 
-// Check reports whether attempt, made at now, is within r. If it is, expires is
-// when the connection must end because the last matching range of Times ends;
-// zero means never. If it is not, reason says which rule it broke.
+// Check reports whether r allows attempt at the time now. If so, expires is when the connection must be closed because
+// the last matching range of Times ends; zero means never. If not, reason names the violated rule.
 func (r *Restrictions) Check(attempt *Attempt, now time.Time) (expires time.Time, reason Reason, ok bool) {
 	switch {
 	case !r.AllowsType(attempt.Type):
@@ -54,8 +52,7 @@ func (r *Restrictions) Check(attempt *Attempt, now time.Time) (expires time.Time
 	return expires, 0, true
 }
 
-// AllowsType reports whether a connection that came in as t may use the
-// credential.
+// AllowsType reports whether a connection of type t may use the credential.
 func (r *Restrictions) AllowsType(t ConnectionType) bool {
 	return len(r.ConnectionTypes) == 0 || slices.Contains(r.ConnectionTypes, t)
 }

@@ -7,18 +7,16 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Terms are what settings say of a credential beside the credential itself:
-// what it gives, and where it may be used. Drivers that list their users in
-// their settings share them.
+// Terms are the settings of a user other than the credential: the account and permissions that it grants, and the
+// restrictions on its use. Drivers that list their users in their settings share this type.
 type Terms struct {
 	Account      string
 	Permissions  *Permissions
 	Restrictions Restrictions
 }
 
-// Admit is the verdict on an attempt whose credential is right: it accepts id,
-// with the account and permissions of the terms, if the restrictions allow the
-// attempt at now, and rejects it otherwise.
+// Admit returns the verdict for an attempt whose credential is correct. If the restrictions allow the attempt at the
+// time now, it accepts id with the account and permissions of t. Otherwise it rejects the attempt.
 func (t *Terms) Admit(attempt *Attempt, now time.Time, id Identity) Verdict {
 	expires, reason, ok := t.Restrictions.Check(attempt, now)
 	if !ok {
@@ -30,7 +28,7 @@ func (t *Terms) Admit(attempt *Attempt, now time.Time, id Identity) Verdict {
 	return Verdict{Outcome: Accept, Identity: &id}
 }
 
-// The rows of terms. They are handles as well: one set serves every table.
+// The options of Terms. They are also the handles that read the values, so all tables share them.
 var (
 	accountOption = option.Text("account").
 			Doc("Account of the user; default: the global account.")
@@ -45,12 +43,14 @@ var (
 			Doc("Accept only connections through a trusted proxy.")
 )
 
-// TermsRows are the rows that a table of users adds to those of its own.
+// TermsRows returns the options of [Terms], for a driver to add to the table that describes a user.
 func TermsRows() []option.Row {
-	return []option.Row{accountOption, permissionsOption, typesOption, sourcesOption, timesOption, locationOption, proxyOption}
+	return []option.Row{
+		accountOption, permissionsOption, typesOption, sourcesOption, timesOption, locationOption, proxyOption,
+	}
 }
 
-// TermsOf reads the terms from settings whose table holds TermsRows.
+// TermsOf reads the Terms from settings whose table includes TermsRows.
 func TermsOf(s *option.Settings) Terms {
 	return Terms{
 		Account:     accountOption.Get(s),

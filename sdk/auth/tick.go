@@ -5,16 +5,16 @@ import (
 	"errors"
 )
 
-// Ticker is the part of an [Authenticator] that works without being asked. In every runtime the host calls it at the
-// interval that the driver's Description states, and never when that states none; drivers without one embed [NoTick].
+// Ticker is the part of an [Authenticator] that does periodic work. In every runtime, the host calls it at the interval
+// in [Description.Tick], and never if that is 0. A driver without periodic work embeds [NoTick].
 type Ticker interface {
-	// Tick is called for the first time when one interval has passed since Open, never twice at a time, but while
-	// attempts are answered, and not any more when Close is called. It must return when ctx ends: before the next one
-	// is due, and after half a minute at the latest. An error goes to the log and changes nothing.
+	// Tick is first called one interval after Open. Calls do not overlap each other or Close, but may be concurrent
+	// with Authenticate. Tick must return when ctx ends, which is before the next tick is due and after at most 30
+	// seconds. An error is logged and has no other effect.
 	Tick(ctx context.Context) error
 }
 
-// NoTick is the Ticker of a driver that only answers, to be embedded.
+// NoTick implements Ticker for a driver without periodic work. Embed it in the authenticator.
 type NoTick struct{}
 
 var _ Ticker = NoTick{}

@@ -1,19 +1,18 @@
 package auth
 
-// Outcome is the kind of answer an authenticator gives.
+// Outcome is the decision in a [Verdict].
 type Outcome uint8
 
-// The outcomes. NotMine passes the attempt on to the next driver of the chain;
-// Reject ends it. An error returned instead of a Verdict ends it too, as a
-// refusal: an error never means NotMine. Only users whose passwords the broker
-// has itself may get past a plugin that fails.
+// The outcomes. NotMine passes the attempt to the next driver in the chain, and Reject ends the chain. An error from
+// Authenticate also ends the chain and refuses the connection: it never means NotMine. The exception is that users
+// whose passwords the broker holds itself may still be accepted when a plugin fails.
 const (
 	NotMine Outcome = iota
 	Accept
 	Reject
 )
 
-// Verdict is an authenticator's answer.
+// Verdict is the result of [Authenticator.Authenticate].
 type Verdict struct {
 	Outcome Outcome
 	// Identity is set exactly when Outcome is Accept.
@@ -22,20 +21,18 @@ type Verdict struct {
 	// to the client.
 	Reason Reason
 	Detail string
-	// Account is set together with Reject when the refusal is the business of that
-	// account: it is told of it, with Detail for a reason. Beside an error it is the only
-	// member that counts, and the account is told without a reason.
+	// Account, with Reject, names an account that is notified of the rejection, with Detail as the reason. If
+	// Authenticate returns an error, Account is the only field used, and the notification has no reason.
 	Account string
-	// Missing is the account whose document decides and is not there. Set together
-	// with Reject by a driver that keeps documents, for a host that may get it from
-	// another server: it then saves the document and asks once more.
+	// Missing, with Reject, names an account whose document is needed but not stored. A driver that declares
+	// KeepsDocuments sets it. If the host can fetch the document from another server, it saves it and retries once.
 	Missing string
-	// Notice is what a client that is rejected when it connects is told, behind the usual
-	// error. Anybody can read it who can reach the server.
+	// Notice is text that a client receives after the usual error if it is rejected on connecting. Any client that can
+	// reach the server can read it.
 	Notice string
 }
 
-// Reason classifies a refusal; it becomes the close reason in monitoring.
+// Reason classifies a rejection. It becomes the close reason in monitoring.
 type Reason uint8
 
 // The reasons. All of them look the same to the client.
@@ -49,14 +46,13 @@ const (
 	Expired
 	Revoked
 	UnknownCredentials
-	// AccountExpired: the account's time is over, or it was deleted.
+	// AccountExpired means that the account has expired or was deleted.
 	AccountExpired
-	// TermsChanged: what the credentials were accepted for is something else now; the
-	// connection is to log in again.
+	// TermsChanged means that the credentials now grant something different, so the client must reconnect.
 	TermsChanged
 )
 
-// String says in words why, for logs.
+// String returns a description of the reason, for logs.
 func (r Reason) String() string {
 	if int(r) < len(reasons) {
 		return reasons[r]

@@ -1,10 +1,8 @@
-// Package host is what a driver may ask of the broker that runs it.
+// Package host defines the services that the broker offers to a driver.
 //
-// The broker hands a [Host] to a driver when it opens it; the driver may keep it
-// until it is closed. A method exists here only if every runtime serves it, so a
-// driver never has to ask whether a call works. What a driver may do with a
-// method is limited by what the configuration grants it; a call beyond that
-// fails with [ErrNotGranted] and has no effect.
+// The broker passes a [Host] to a driver's Open, and the driver may use it until it is closed. Every runtime implements
+// every method, so a driver never has to test for support. The configuration decides which calls a driver is granted.
+// Any other call fails with [ErrNotGranted] and has no effect.
 //
-// The package imports the standard library only.
+// The package imports only the standard library.
 package host

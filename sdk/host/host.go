@@ -10,38 +10,35 @@ import (
 // driver. Trying again does not help.
 var ErrNotGranted = errors.New("not granted")
 
-// ErrClosed is returned by a call that affects the broker when the driver that
-// makes it has been closed already.
+// ErrClosed is returned when a driver that is already closed makes a call that affects the broker.
 var ErrClosed = errors.New("driver is closed")
 
 // ErrNoAccount is returned by a call that names an account which does not exist.
 var ErrNoAccount = errors.New("account missing")
 
-// Host is the broker as one open driver sees it. It is safe for concurrent use
-// and no method but Ask blocks on other connections.
+// Host is one open driver's interface to the broker. It is safe for concurrent use. Only Ask blocks on other
+// connections.
 type Host interface {
-	// Log is the broker's log, every entry marked with the driver's name. It
-	// must never be given a secret.
+	// Log returns the broker's logger, which adds the driver's name to every entry. Never log a secret.
 	Log() *slog.Logger
 
-	// Now is the broker's time. A driver whose answers depend on the time asks
-	// here, so that tests can choose it.
+	// Now returns the broker's time. A driver whose results depend on the time must use it, so that tests can control
+	// the clock.
 	Now() time.Time
 
-	// Announce says that what the driver answered earlier no longer holds for
-	// the identities that change selects: the broker judges their connections
-	// again and closes those that would not be let in any more. It returns
-	// before that has happened. A driver can announce only for identities that
-	// it issued itself. When the driver resolves accounts and change names no key, the
-	// broker asks it again what the account is, or every account in use, and makes that
-	// effective. The errors are ErrNotGranted and ErrClosed.
+	// Announce invalidates the driver's earlier verdicts for the identities that change selects. The broker
+	// authenticates their connections again, asynchronously, and closes those that are no longer accepted. A driver can
+	// announce changes only for identities that it issued.
+	//
+	// If the driver resolves accounts and change has no Key, the broker also resolves the account again, or every
+	// account in use if change names none, and applies the result. The errors are ErrNotGranted and ErrClosed.
 	Announce(change Change) error
 
 	Speaker
 }
 
-// Change selects identities that a driver issued. A zero member selects
-// any value, so the zero Change selects every identity of the driver.
+// Change selects identities that a driver issued. An empty field matches any value, so the zero Change selects all of
+// the driver's identities.
 type Change struct {
 	Account string // the account the identity is bound to
 	Key     string // the identity's Key

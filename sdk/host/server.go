@@ -2,18 +2,18 @@ package host
 
 import "context"
 
-// Server is what can be said of the server that runs a driver.
+// Server describes the server that runs a driver.
 type Server struct {
 	ID      string // public nkey, N..., new at every start
 	Name    string
-	Version string // of the nats-server that it behaves as
-	Host    string // it listens on, as configured
-	Cluster string // empty when it is in none
+	Version string // the nats-server version that it is compatible with
+	Host    string // the configured listen host
+	Cluster string // the cluster name; empty if not clustered
 	Tags    []string
 	XKey    string // public curve key, X..., new at every start
 }
 
-// Request is a message that somebody in an account is to answer.
+// Request is a NATS request that [Speaker.Ask] publishes in an account.
 type Request struct {
 	Account string // empty means the default account
 	Subject string
@@ -21,26 +21,24 @@ type Request struct {
 	Body    []byte
 }
 
-// Speaker is the part of [Host] that speaks in the name of the server. It is granted to
-// drivers that the configuration tells to ask a service, for the account and the
-// subject of that service; every other gets ErrNotGranted. The keys stay with the
-// broker. All methods return ErrClosed once the driver is closed.
+// Speaker is the part of [Host] that acts with the server's identity: it sends requests, signs and encrypts. It is
+// granted only to a driver that is configured to call a service, such as an auth callout, and only for that service's
+// account and subject. All other use fails with ErrNotGranted. The private keys never leave the broker. All methods
+// return ErrClosed once the driver is closed.
 type Speaker interface {
-	// Server says which server it is.
+	// Server returns the server's identity.
 	Server() (Server, error)
 
-	// Ask publishes a request and waits for the first answer, as long as ctx allows:
-	// that nobody listens is no answer. It returns the answer's body. A request in an
-	// account that does not exist fails with ErrNoAccount.
+	// Ask publishes a request and returns the body of the first reply. It waits until ctx ends, even if there are no
+	// responders. It fails with ErrNoAccount if the account does not exist.
 	Ask(ctx context.Context, r Request) ([]byte, error)
 
-	// Sign returns the signature of data by the server's key, that of Server.ID.
+	// Sign signs data with the server's nkey, whose public key is Server.ID.
 	Sign(data []byte) ([]byte, error)
 
-	// Seal encrypts data so that the holder of a curve key can read it and knows that
-	// it comes from Server.XKey.
+	// Seal encrypts data for the recipient's public curve key, with Server.XKey as the authenticated sender.
 	Seal(data []byte, recipient string) ([]byte, error)
 
-	// Unseal decrypts what the holder of a curve key sealed for Server.XKey.
+	// Unseal decrypts data that the owner of the public curve key sender sealed for Server.XKey.
 	Unseal(data []byte, sender string) ([]byte, error)
 }

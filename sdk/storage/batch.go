@@ -1,29 +1,27 @@
 package storage
 
-// Batch is a change of a store: all its operations take effect, in order, or
-// none does.
+// Batch is an atomic change to a store: either all its operations take effect, in order, or none does.
 type Batch struct {
-	Epoch      uint64 // of the store's last opening
-	Number     uint64 // 1 for the first batch of an epoch, then one more each
+	Epoch      uint64 // from the store's latest Open or Reopen
+	Number     uint64 // 1 for the first batch of an epoch, then consecutive
 	Durability Durability
 	Ops        []Op
-	// Lend, if not nil, offers the submitter's goroutine. A store may call it during Submit, once, with a function that commits what waits, and need
-	// not wake anybody else then: the submitter calls that function next, without any lock, and it takes as long as the disk. In another
-	// process nobody sees the offer.
+	// Lend, if not nil, lets the store commit on the submitter's goroutine instead of waking one of its own. The store
+	// may call it once, during Submit, with a function that commits the queued batches. The submitter calls that
+	// function next, with no lock held, and it blocks on the disk. Lend does not reach a store in another process.
 	Lend func(commit func()) `json:"-"`
 }
 
-// Durability says what the submitter waits for.
+// Durability says when a batch is done, that is, when its callback is called.
 type Durability uint8
 
-// The durabilities.
+// The durability levels of a batch.
 const (
-	Durable  Durability = iota // done when it survives what the store's class says
+	Durable  Durability = iota // done when it is as durable as the store's Class promises
 	Deferred                   // done when readers can see it; durable with the next Sync or durable batch
 )
 
-// Size is the number of bytes that the batch's records, documents and labels
-// count for.
+// Size returns the size in bytes of the batch's records, documents and labels.
 func (b *Batch) Size() int {
 	size := 0
 	for i := range b.Ops {
@@ -36,21 +34,23 @@ func (b *Batch) Size() int {
 	return size
 }
 
-// Op is one operation. Which members count depends on the kind.
+// Op is one operation of a batch. Kind decides which of the other fields apply.
 type Op struct {
 	Kind OpKind
-	Log  LogID // for all but documents
+	Log  LogID // all kinds except Put and Delete
 
-	Label    string   // Create
-	Records  []Record // Append, Repair: by rising sequence
-	Compress bool     // Append: the log is worth compressing, until an Append says otherwise. A hint, which readers never notice
-	Ranges   []Range  // Remove: rising, without overlap
-	Erase    bool     // Remove: overwrite what is removed, and if possible what is left of records removed earlier
+	Label   string   // Create
+	Records []Record // Append, Repair: in ascending order of sequence
+	// Compress, on Append, hints that the log is worth compressing, until a later Append clears it. Readers see no
+	// difference.
+	Compress bool
+	Ranges   []Range  // Remove: ascending, without overlap
+	Erase    bool     // Remove: overwrite the removed records and, if possible, remains of earlier ones
 	Seq      uint64   // TruncateBefore, TruncateAfter
-	Document Document // Put; Delete: its key
+	Document Document // Put; Delete uses only its key
 
-	// Conditional: Put and Delete are refused with ErrRevision unless the document's
-	// revision is Expect; 0 means that there is none.
+	// Conditional makes Put and Delete fail with ErrRevision unless the document's current revision is Expect. An
+	// Expect of 0 means that the document must not exist.
 	Conditional bool
 	Expect      uint64
 }
@@ -58,39 +58,41 @@ type Op struct {
 // OpKind is the kind of an operation.
 type OpKind uint8
 
-// The kinds of operations, with what refuses the batch.
+// The kinds of operation. Each comment ends with the errors that make the store refuse the batch.
 const (
-	// Create makes an empty log with a label. ErrLogExists.
+	// Create creates an empty log with a label. Errors: ErrLogExists.
 	Create OpKind = 1 + iota
-	// Drop removes a log and all it holds; its identity may be created again. ErrNoLog.
+	// Drop deletes a log and its records. Its ID may be used again. Errors: ErrNoLog.
 	Drop
-	// Append adds records at the end. Their sequences rise, and the first is above the
-	// log's last; gaps are as if removed. ErrNoLog, ErrSequence.
+	// Append adds records at the end of a log. Their sequences must ascend and start above the log's last sequence.
+	// Skipped sequences count as removed. Errors: ErrNoLog, ErrSequence.
 	Append
-	// Remove takes records out, wherever they are; sequences that are not there do not
-	// matter. A damaged record that is removed is no damage any more. ErrNoLog.
+	// Remove removes records from anywhere in a log, and ignores sequences that are absent. Removing a damaged record
+	// clears its damage. Errors: ErrNoLog.
 	Remove
-	// TruncateBefore removes all records below Seq. If the log's last is
-	// lower than Seq-1, it becomes Seq-1. ErrNoLog.
+	// TruncateBefore removes all records below Seq. If the log's last sequence is lower than Seq-1, it becomes Seq-1.
+	// Errors: ErrNoLog.
 	TruncateBefore
-	// TruncateAfter removes all records above Seq, and Seq becomes the last of the log if
-	// it was higher. ErrNoLog.
+	// TruncateAfter removes all records above Seq. If the log's last sequence is higher than Seq, it becomes Seq.
+	// Errors: ErrNoLog.
 	TruncateAfter
-	// Put writes a document. ErrRevision.
+	// Put writes a document. Errors: ErrRevision.
 	Put
-	// Delete removes a document, if it is there. ErrRevision.
+	// Delete removes a document, if it exists. Errors: ErrRevision.
 	Delete
-	// Repair puts records back in the place of damaged ones. A record that
-	// is not damaged is left as it is. ErrNoLog, ErrSequence if one was never there.
+	// Repair replaces damaged records with good copies, and leaves undamaged records unchanged. Errors: ErrNoLog, and
+	// ErrSequence for a record that the log never had.
 	Repair
-	// Accept clears the log's Cut: whoever owns the log knows of it. ErrNoLog.
+	// Accept clears [LogState.Cut], to confirm that the log's owner knows of the loss. Errors: ErrNoLog.
 	Accept
 )
 
-var opNames = [...]string{"unknown operation", "create", "drop", "append", "remove", "truncate before", "truncate after",
-	"put", "delete", "repair", "accept"}
+var opNames = [...]string{
+	"unknown operation", "create", "drop", "append", "remove", "truncate before", "truncate after",
+	"put", "delete", "repair", "accept",
+}
 
-// String is the kind in words, for messages.
+// String returns the name of the kind, for error messages.
 func (k OpKind) String() string {
 	if int(k) >= len(opNames) {
 		k = 0

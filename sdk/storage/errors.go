@@ -5,26 +5,26 @@ import (
 	"fmt"
 )
 
-// What a store answers. They come wrapped, with what was being done.
+// Errors of a store. They are returned wrapped, with the operation as context.
 var (
-	// ErrBusy: more bytes are waiting than the store takes. Try again when an earlier batch is done.
+	// ErrBusy means that the queued batches exhaust the store's byte budget. Retry when an earlier batch is done.
 	ErrBusy = errors.New("store is busy")
-	// ErrStopped: an earlier batch failed or was refused. Reopen.
+	// ErrStopped means that an earlier batch failed or was refused. Call Reopen.
 	ErrStopped = errors.New("store has stopped")
-	// ErrFenced: somebody else has opened the store since. This store is over: close it.
+	// ErrFenced means that another store has since opened the same data. This one cannot be resumed: close it.
 	ErrFenced = errors.New("store was taken over by another server")
-	// ErrLocked: somebody else has the store open and cannot be fenced.
+	// ErrLocked means that another store has the data open and cannot be fenced.
 	ErrLocked = errors.New("store is open elsewhere")
-	// ErrClosed: the store was closed.
+	// ErrClosed means that the store was closed.
 	ErrClosed = errors.New("store is closed")
-	// ErrNoLog: there is no such log.
+	// ErrNoLog means that the log does not exist.
 	ErrNoLog = errors.New("no such log")
-	// ErrFull: there is no room. The store stopped, and goes on after Reopen once there is.
+	// ErrFull means that the store ran out of space and stopped. Reopen resumes it once there is space.
 	ErrFull = errors.New("no space left for the store")
 )
 
-// Why a batch is refused, beside ErrNoLog; always inside a [*RefusedError]. To submit the same again
-// does not help.
+// Reasons for refusing a batch, in addition to ErrNoLog. They are always wrapped in a [*RefusedError]. Submitting the
+// same batch again does not help.
 var (
 	ErrLogExists = errors.New("log exists already")
 	ErrSequence  = errors.New("sequence out of order")
@@ -52,19 +52,19 @@ func (e *RefusedError) Error() string {
 
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// Damage is something stored that is not what was written.
+// Damage describes stored data that differs from what was written.
 type Damage struct {
-	Log   LogID  // the log, zero for documents and for the store itself
-	Range Range  // its records, zero if unknown
-	Key   []byte // the document's key, nil if it is not about one
-	Where string // file and offset, or table and key: where a person can look
-	Bytes uint64 // how many are concerned; 0 if unknown
+	Log   LogID  // the damaged log; zero for a document or the store itself
+	Range Range  // the damaged records; zero if unknown
+	Key   []byte // the damaged document's key; nil for other damage
+	Where string // the location for an operator: file and offset, or table and key
+	Bytes uint64 // size of the damage; 0 if unknown
 	Why   string // what was found
-	// Acknowledged: what was done may be concerned.
+	// Acknowledged means that the damage may affect batches that were reported done.
 	Acknowledged bool
 }
 
-// DamageError is returned by reads that would have to serve damaged bytes.
+// DamageError is returned by a read that would otherwise have to return damaged bytes.
 type DamageError struct{ Damage }
 
 func (e *DamageError) Error() string {
@@ -72,15 +72,16 @@ func (e *DamageError) Error() string {
 	case e.Key != nil:
 		return fmt.Sprintf("document %q is damaged: %s (%s)", e.Key, e.Why, e.Where)
 	case e.Range != Range{}:
-		return fmt.Sprintf("log %v is damaged from %d to %d: %s (%s)", e.Log, e.Range.First, e.Range.Last, e.Why, e.Where)
+		return fmt.Sprintf("log %v is damaged from %d to %d: %s (%s)",
+			e.Log, e.Range.First, e.Range.Last, e.Why, e.Where)
 	default:
 		return fmt.Sprintf("store is damaged: %s (%s)", e.Why, e.Where)
 	}
 }
 
-// CheckSlice is what Check found in one slice.
+// CheckSlice is the result of one call of [Store.Check].
 type CheckSlice struct {
 	Cursor []byte // for the next slice; nil at the end
-	Bytes  int64  // read
+	Bytes  int64  // bytes read
 	Damage []Damage
 }

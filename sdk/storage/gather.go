@@ -2,12 +2,13 @@ package storage
 
 import "runtime"
 
-// yields is how often [Gather] lets others run.
+// yields is the maximum number of times that [Gather] yields the processor.
 const yields = 10
 
-// Gather lets those whom a store has woken submit again before it goes on, so that they share the next group: without it
-// the first few would be committed alone. last is how many batches the group before had, and waiting tells how many there are now. It never
-// waits by time: the shortest sleep is longer than many syncs.
+// Gather improves group commit. A store calls it between two commits, so that the submitters it has just woken can
+// submit again and share the next commit; otherwise the first few would be committed alone. last is the number of
+// batches in the previous commit, and waiting returns the number that are queued now. Gather yields the processor but
+// never sleeps, because the shortest sleep takes longer than many syncs.
 func Gather(last int, waiting func() int) {
 	if last <= 1 {
 		return

@@ -2,14 +2,13 @@ package storage
 
 import "encoding/hex"
 
-// LogID names a log within a store. It is opaque to the driver.
+// LogID identifies a log within a store. It is opaque to the driver.
 type LogID [16]byte
 
-// String is the identity in hexadecimal digits.
+// String returns the ID in hexadecimal digits.
 func (id LogID) String() string { return hex.EncodeToString(id[:]) }
 
-// Next is the smallest identity above id, to go on listing with; zero after
-// the largest.
+// Next returns the smallest ID above id, to continue a listing. After the largest ID it returns zero.
 func (id LogID) Next() LogID {
 	for i := len(id) - 1; i >= 0; i-- {
 		id[i]++
@@ -23,31 +22,31 @@ func (id LogID) Next() LogID {
 // LogInfo is a log as [Store.Logs] lists it.
 type LogInfo struct {
 	ID    LogID
-	Label string // for those who look into the store; not unique
+	Label string // for operators who inspect the store; not unique
 	LogState
 }
 
-// LogState is what a log holds. The sequences between First and Last need not all be there.
+// LogState summarizes a log. Sequences between First and Last may be absent.
 type LogState struct {
-	First  uint64 // of the first record; Last+1 if there is none
+	First  uint64 // sequence of the first record; Last+1 if there is none
 	Last   uint64 // the highest sequence ever used, 0 if none
 	Count  uint64 // records, damaged ones included
 	Bytes  uint64 // of all records, see Record.Size; damaged ones as far as known
-	Cut    *Cut   // a lost end that nobody has accepted yet
+	Cut    *Cut   // a lost tail, until an Accept operation clears it
 	Damage []Range
 }
 
-// Cut tells of the end of a log that was found lost when the store was opened.
+// Cut describes the tail of a log that was found to be lost when the store was opened.
 type Cut struct {
-	After uint64 // the sequence before the loss
+	After uint64 // the last sequence before the loss
 	Bytes uint64 // lost in the files of the store; 0 if unknown
-	// Acknowledged: records that were done may be among what was lost. Otherwise it
-	// is the ordinary remainder of a batch that never was.
+	// Acknowledged means that the loss may include records that were reported done. Otherwise the tail is only the
+	// remains of an incomplete batch, which is normal after a crash.
 	Acknowledged bool
 }
 
 // Range is a range of sequences, both ends included.
 type Range struct{ First, Last uint64 }
 
-// Contains tells whether the range has the sequence.
+// Contains reports whether seq is in the range.
 func (r Range) Contains(seq uint64) bool { return r.First <= seq && seq <= r.Last }

@@ -1,22 +1,20 @@
 package storage
 
-// Query asks for a page of a log: a range of sequences, or, if Seqs is not
-// empty, those listed.
+// Query selects a page of a log: a range of sequences or, if Seqs is not empty, the listed sequences.
 type Query struct {
 	Log      LogID
-	From, To uint64 // both included; To 0: to the end
+	From, To uint64 // both inclusive; a To of 0 means the end of the log
 	Reverse  bool   // from To down to From
 	Seqs     []uint64
 	Fields   Fields
-	// The page ends at these limits, but has at least one record; 0 is the driver's choice.
+	// MaxRecords and MaxBytes limit the page, which still has at least one record. 0 lets the driver choose.
 	MaxRecords, MaxBytes int
-	// Subjects, if not empty, says that only records that match one of these (wildcards
-	// as in subscriptions) are wanted. A driver without Filters ignores it, and
-	// no driver promises to leave out everything else.
+	// Subjects, if not empty, asks only for records that match one of these subjects, which may contain NATS wildcards.
+	// It is a hint: a driver without Filters ignores it, and any driver may return other records too.
 	Subjects []string
 }
 
-// Fields selects what of a record is wanted besides sequence, time and sum.
+// Fields selects the record fields to read in addition to sequence, time and checksum.
 type Fields uint8
 
 // The fields.
@@ -27,21 +25,20 @@ const (
 	AllFields = Subject | Header | Payload
 )
 
-// Frame is a page of records, and the memory they lie in. It belongs to the
-// reader, who uses it for one Read after the other; each one overwrites the last.
-// The zero Frame is ready.
+// Frame holds a page of records and the buffer that backs them. The reader owns it and reuses it; each Read overwrites
+// the previous page. The zero Frame is ready to use.
 type Frame struct {
-	// Records in the order of the query. Their slices are valid until the next Read with this frame.
+	// Records are in the order of the query. Their slices are valid until the next Read with this frame.
 	Records []Record
-	// More: the page ended before the query did. Next is where to go on: Query.From, or
-	// Query.To of a reversed one, or an index into Query.Seqs.
+	// More means that the page ended before the query did. Next is then where to continue: the next Query.From, the
+	// next Query.To of a reverse query, or an index into Query.Seqs.
 	More bool
 	Next uint64
 
-	space []byte // room not handed out yet; what was handed out lies before it
+	space []byte // the buffer; Room has allocated its length, and the remaining capacity is free
 }
 
-// Reset makes the frame ready for the next page. It keeps its memory.
+// Reset empties the frame for the next page. It keeps the buffer.
 func (f *Frame) Reset() {
 	f.Records = f.Records[:0]
 	f.More = false
@@ -49,12 +46,12 @@ func (f *Frame) Reset() {
 	f.space = f.space[:0]
 }
 
-// Room hands out n bytes of the frame's memory, with whatever they held. They are valid until
-// Reset. Drivers read into them.
+// Room allocates n bytes from the frame's buffer, for a driver to read into. They are not zeroed, and are valid until
+// Reset.
 func (f *Frame) Room(n int) []byte {
 	used := len(f.space)
 	if cap(f.space)-used < n {
-		// Records may point into the old room: it is left to them.
+		// Records may point into the old buffer, so it cannot be reused.
 		f.space = make([]byte, 0, max(n, 2*cap(f.space), 4096))
 		used = 0
 	}
@@ -62,23 +59,23 @@ func (f *Frame) Room(n int) []byte {
 	return f.space[used : used+n : used+n]
 }
 
-// Add copies a record into the frame, without the fields that are not wanted.
+// Add copies a record into the frame, with only the selected fields.
 func (f *Frame) Add(r *Record, fields Fields) {
 	copied := Record{Seq: r.Seq, Time: r.Time, Sum: r.Sum}
 	if fields&Subject != 0 {
-		copied.Subject = f.keep(r.Subject)
+		copied.Subject = f.copyBytes(r.Subject)
 	}
 	if fields&Header != 0 {
-		copied.Header = f.keep(r.Header)
+		copied.Header = f.copyBytes(r.Header)
 	}
 	if fields&Payload != 0 {
-		copied.Payload = f.keep(r.Payload)
+		copied.Payload = f.copyBytes(r.Payload)
 	}
 	f.Records = append(f.Records, copied)
 }
 
-// keep copies bytes into the frame; nothing stays nil.
-func (f *Frame) keep(b []byte) []byte {
+// copyBytes copies b into the frame's buffer. It returns nil if b is empty.
+func (f *Frame) copyBytes(b []byte) []byte {
 	if len(b) == 0 {
 		return nil
 	}

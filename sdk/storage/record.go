@@ -1,27 +1,25 @@
 package storage
 
-// Record is one record of a log. Its slices belong to whoever made it: the
-// submitter until the batch is done, or the frame it was read into.
+// Record is one entry of a log. Its slices point into the submitter's memory, which must stay valid until the batch is
+// done, or into the frame that it was read into.
 type Record struct {
 	Seq     uint64 // from 1
-	Time    int64  // nanoseconds since 1970, as the submitter says
+	Time    int64  // Unix time in nanoseconds, set by the submitter
 	Subject []byte
 	Header  []byte
 	Payload []byte
-	Sum     uint32 // what RecordSum says of the other fields
+	Sum     uint32 // RecordSum of the other fields
 }
 
-// Size is the number of bytes a record counts for, on every driver.
+// Size returns the record's size in bytes for limits and totals. It is the same on every driver.
 func (r *Record) Size() int { return len(r.Subject) + len(r.Header) + len(r.Payload) }
 
-// Intact tells whether the sum is right. The record must have been read with
-// all its fields.
+// Intact reports whether the checksum is correct. The record must have been read with all its fields.
 func (r *Record) Intact() bool { return r.Sum == RecordSum(r) }
 
-// RecordSum is the checksum that a record carries through every layer: CRC-32C of
-// sequence, time, length of the subject and length of the header (eight, eight, four and
-// four bytes, little-endian), then subject, header and payload. It is made where a batch is submitted and
-// verified where the record is read, and a driver keeps it as the record's one checksum.
+// RecordSum returns a record's end-to-end checksum: the CRC-32C of sequence, time, subject length and header length
+// (eight, eight, four and four bytes, little-endian), followed by subject, header and payload. The submitter computes
+// it, the reader verifies it, and a driver stores it as the record's only checksum.
 func RecordSum(r *Record) uint32 {
 	sum := sumWord(0, r.Seq)
 	sum = sumWord(sum, uint64(r.Time))

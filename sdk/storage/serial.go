@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// Applier is what a driver has to write when it wants to be simple: everything
-// that a [Store] has but the order, the budget and the callbacks, which [Serial]
-// adds. Apply, Sync, Reopen and Close are called one at a time, the others concurrently with everything.
+// Applier is the simple, synchronous way to write a store. It is a [Store] without the ordering, the byte budget and
+// the callbacks, which [Serial] adds. Apply, Sync, Reopen and Close are called one at a time. The other methods may be
+// called concurrently with any method.
 type Applier interface {
-	// Apply applies batches in order, each one atomically and as durable as it asks, and returns how
-	// many it has applied. An error is about the one after these: a *RefusedError, or why
-	// the store failed. Epochs, numbers and Refusal(limits) have been checked.
+	// Apply applies batches in order, each atomically and with the durability that it requests, and returns how many it
+	// applied. An error refers to the first batch that was not applied, and is a *RefusedError or the cause of the
+	// store's failure. Serial has already checked epochs, numbers and [Batch.Refusal].
 	Apply(ctx context.Context, batches []*Batch) (int, error)
-	// Sync makes durable what Apply has applied.
+	// Sync makes all applied batches durable.
 	Sync(ctx context.Context) error
 	Read(ctx context.Context, q *Query, f *Frame) error
 	Logs(ctx context.Context, from LogID, n int) ([]LogInfo, error)
@@ -25,48 +25,49 @@ type Applier interface {
 	Close(ctx context.Context) (State, error)
 }
 
-// Serial makes a [Store] out of an [Applier]. Batches that wait are handed over together, so
-// that an applier can put them into one transaction; whoever was woken by the ones before is let in first, see [Gather].
+// Serial implements [Store] on top of an [Applier]. It passes all queued batches to one Apply call, so that the applier
+// can commit them in one transaction. Between two calls it lets the submitters that it has just woken queue their next
+// batches; see [Gather].
 type Serial struct {
 	Applier
-	limits Limits
-	budget int
-	end    context.CancelFunc // of the context that Apply gets
-	ended  chan struct{}      // closed by run
+	limits      Limits
+	budget      int
+	cancelApply context.CancelFunc // cancels the context of Apply
+	ended       chan struct{}      // closed when run returns
 
-	work sync.Mutex // held during Apply, Sync, Reopen and Close of the applier; taken before mu
+	work sync.Mutex // held during the applier's Apply, Sync, Reopen and Close; locked before mu
 
-	mu      sync.Mutex
-	changed sync.Cond // of what follows
-	waiting []submitted
-	spare   []submitted // memory of the queue before
-	bytes   int         // of all batches not done
-	epoch   uint64
-	number  uint64 // of the last batch taken
-	taken   uint64 // batches, ever
-	done    uint64 // batches, ever
-	stopped error  // why nothing is taken
-	paused  bool   // nothing is taken while Reopen waits and works
-	closing bool
+	mu       sync.Mutex
+	changed  sync.Cond // signals changes of the fields below
+	waiting  []submitted
+	spare    []submitted // the previous queue's memory, for reuse
+	bytes    int         // total size of the batches that are not done
+	epoch    uint64
+	number   uint64 // number of the last queued batch
+	accepted uint64 // total batches queued
+	done     uint64 // total batches done
+	stopped  error  // if not nil, the error that Submit returns
+	paused   bool   // Submit fails while Reopen runs
+	closing  bool
 }
 
-// submitted is a batch on its way.
+// submitted is a queued batch.
 type submitted struct {
 	batch *Batch
 	size  int
 	done  func(error)
 }
 
-// batchOverhead is what a batch counts for besides its bytes.
+// batchOverhead is the number of bytes that each batch adds to the budget beyond its Size.
 const batchOverhead = 256
 
-// NewSerial starts a store whose applier has just been opened. It takes batches up to a
-// budget of bytes in flight, and a single one of any size when it is idle.
+// NewSerial starts a store on an applier that has just been opened. budget limits the bytes in flight, but an idle
+// store accepts one batch of any size.
 func NewSerial(a Applier, opening Opening, limits Limits, budget int) *Serial {
-	ctx, end := context.WithCancel(context.Background())
+	ctx, cancelApply := context.WithCancel(context.Background())
 	s := &Serial{
 		Applier: a, limits: limits, budget: budget,
-		end: end, ended: make(chan struct{}),
+		cancelApply: cancelApply, ended: make(chan struct{}),
 		epoch: opening.Epoch, stopped: stoppedBy(opening.Unwritable),
 	}
 	s.changed.L = &s.mu
@@ -74,7 +75,7 @@ func NewSerial(a Applier, opening Opening, limits Limits, budget int) *Serial {
 	return s
 }
 
-// stoppedBy is what Submit answers after a cause.
+// stoppedBy wraps cause in ErrStopped, for later calls of Submit. It returns nil if cause is nil.
 func stoppedBy(cause error) error {
 	if cause == nil || errors.Is(cause, ErrStopped) {
 		return cause
@@ -102,14 +103,14 @@ func (s *Serial) Submit(batch *Batch, done func(error)) error {
 		return ErrBusy
 	}
 	s.number++
-	s.taken++
+	s.accepted++
 	s.bytes += size
 	s.waiting = append(s.waiting, submitted{batch, size, done})
 	s.changed.Broadcast()
 	return nil
 }
 
-// run hands batches to the applier until the store is closed.
+// run passes queued batches to the applier until the store is closed.
 func (s *Serial) run(ctx context.Context) {
 	defer close(s.ended)
 	var batches []*Batch
@@ -134,46 +135,46 @@ func (s *Serial) run(ctx context.Context) {
 	}
 }
 
-// queued is how many batches wait.
+// queued returns the number of batches in the queue.
 func (s *Serial) queued() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.waiting)
 }
 
-// verdict is how far a group came.
-type verdict struct {
+// groupResult is the result of applying a group of batches.
+type groupResult struct {
 	applied int
-	err     error // of the batch after those applied
+	err     error // the error of the first batch that was not applied
 }
 
-// apply hands over as many batches as are in order.
-func (s *Serial) apply(ctx context.Context, batches []*Batch, stopped error) verdict {
+// apply passes batches to the applier, up to the first one that is malformed or exceeds the limits.
+func (s *Serial) apply(ctx context.Context, batches []*Batch, stopped error) groupResult {
 	if stopped != nil {
-		return verdict{0, stopped}
+		return groupResult{0, stopped}
 	}
-	fit := len(batches)
+	valid := len(batches)
 	var refusal error
 	for i, b := range batches {
 		refusal = b.Refusal(s.limits)
 		if refusal != nil {
-			fit = i
+			valid = i
 			break
 		}
 	}
 	s.work.Lock()
 	defer s.work.Unlock()
-	if fit > 0 {
-		if n, err := s.Applier.Apply(ctx, batches[:fit]); err != nil {
-			return verdict{n, err}
+	if valid > 0 {
+		if n, err := s.Applier.Apply(ctx, batches[:valid]); err != nil {
+			return groupResult{n, err}
 		}
 	}
-	return verdict{fit, refusal}
+	return groupResult{valid, refusal}
 }
 
-// finish tells a group what became of it. Before the first one hears of it, its bytes count no
-// more, and the store has stopped if one failed.
-func (s *Serial) finish(group []submitted, v verdict) {
+// finish calls the callbacks of a group. Before the first callback it releases the group's bytes from the budget and,
+// if a batch failed, stops the store.
+func (s *Serial) finish(group []submitted, v groupResult) {
 	stopped := stoppedBy(v.err)
 	s.mu.Lock()
 	if s.stopped == nil {
@@ -201,8 +202,8 @@ func (s *Serial) finish(group []submitted, v verdict) {
 	s.mu.Unlock()
 }
 
-// settle waits until everything taken before the call is done.
-func (s *Serial) settle(ctx context.Context) error {
+// waitDone waits until every batch queued before the call is done.
+func (s *Serial) waitDone(ctx context.Context) error {
 	wake := context.AfterFunc(ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -211,7 +212,7 @@ func (s *Serial) settle(ctx context.Context) error {
 	defer wake()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for goal := s.taken; s.done < goal && ctx.Err() == nil; {
+	for goal := s.accepted; s.done < goal && ctx.Err() == nil; {
 		s.changed.Wait()
 	}
 	if err := ctx.Err(); err != nil {
@@ -222,7 +223,7 @@ func (s *Serial) settle(ctx context.Context) error {
 
 // Sync implements [Store].
 func (s *Serial) Sync(ctx context.Context) error {
-	if err := s.settle(ctx); err != nil {
+	if err := s.waitDone(ctx); err != nil {
 		return err
 	}
 	s.work.Lock()
@@ -242,11 +243,11 @@ func (s *Serial) Sync(ctx context.Context) error {
 	return err
 }
 
-// Reopen implements [Store]. Only one is called at a time.
+// Reopen implements [Store]. Calls must not overlap.
 func (s *Serial) Reopen(ctx context.Context) (Opening, error) {
 	s.pause(true)
 	defer s.pause(false)
-	if err := s.settle(ctx); err != nil {
+	if err := s.waitDone(ctx); err != nil {
 		return Opening{}, err
 	}
 	s.work.Lock()
@@ -270,16 +271,16 @@ func (s *Serial) pause(paused bool) {
 	s.paused = paused
 }
 
-// Close implements [Store]. A context that ends cuts the applier off.
+// Close implements [Store]. If ctx ends first, it cancels the context of Apply.
 func (s *Serial) Close(ctx context.Context) (State, error) {
 	s.mu.Lock()
 	s.closing = true
 	s.changed.Broadcast()
 	s.mu.Unlock()
-	cut := context.AfterFunc(ctx, s.end)
+	stopCancel := context.AfterFunc(ctx, s.cancelApply)
 	<-s.ended
-	cut()
-	s.end()
+	stopCancel()
+	s.cancelApply()
 	s.work.Lock()
 	defer s.work.Unlock()
 	return s.Applier.Close(ctx)

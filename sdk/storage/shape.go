@@ -2,18 +2,19 @@ package storage
 
 import "fmt"
 
-// Refusal tells why a batch is refused whatever the store holds: a limit it is
-// beyond, or operations that make no sense. It is nil if only the store can tell. The
-// sums are not looked at.
+// Refusal returns the error for a batch that every store must refuse, whatever it contains: one that exceeds a limit or
+// has a malformed operation. Otherwise it returns nil. It does not verify checksums.
 func (b *Batch) Refusal(limits Limits) error {
 	if len(b.Ops) == 0 {
 		return &RefusedError{Number: b.Number, Op: -1, Err: fmt.Errorf("%w: it has no operations", ErrMalformed)}
 	}
-	if beyond(len(b.Ops), limits.Ops) {
-		return &RefusedError{Number: b.Number, Op: -1, Err: fmt.Errorf("%w: %d operations, at most %d", ErrTooLarge, len(b.Ops), limits.Ops)}
+	if exceeds(len(b.Ops), limits.Ops) {
+		err := fmt.Errorf("%w: %d operations, at most %d", ErrTooLarge, len(b.Ops), limits.Ops)
+		return &RefusedError{Number: b.Number, Op: -1, Err: err}
 	}
-	if size := b.Size(); beyond(size, limits.Batch) {
-		return &RefusedError{Number: b.Number, Op: -1, Err: fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, size, limits.Batch)}
+	if size := b.Size(); exceeds(size, limits.Batch) {
+		err := fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, size, limits.Batch)
+		return &RefusedError{Number: b.Number, Op: -1, Err: err}
 	}
 	for i := range b.Ops {
 		if err := b.Ops[i].refusal(&limits); err != nil {
@@ -23,19 +24,19 @@ func (b *Batch) Refusal(limits Limits) error {
 	return nil
 }
 
-// Refuse is the error for a batch whose operation of that index is refused.
+// Refuse returns the error that refuses the batch because of the operation at index.
 func (b *Batch) Refuse(index int, why error) *RefusedError {
 	op := &b.Ops[index]
 	return &RefusedError{Number: b.Number, Op: index, Kind: op.Kind, Log: op.Log, Err: why}
 }
 
-func beyond(n, limit int) bool { return limit > 0 && n > limit }
+func exceeds(n, limit int) bool { return limit > 0 && n > limit }
 
-// refusal tells why an operation is refused by its own shape.
+// refusal returns an error if the operation is malformed or exceeds a limit.
 func (op *Op) refusal(limits *Limits) error {
 	switch op.Kind {
 	case Create:
-		if beyond(len(op.Label), limits.Label) {
+		if exceeds(len(op.Label), limits.Label) {
 			return fmt.Errorf("%w: label of %d bytes, at most %d", ErrTooLarge, len(op.Label), limits.Label)
 		}
 	case Append, Repair:
@@ -71,11 +72,11 @@ func recordsRefusal(records []Record, limits *Limits) error {
 		switch {
 		case r.Seq > MaxSequence:
 			return fmt.Errorf("%w: %d exceeds the maximum sequence", ErrSequence, r.Seq)
-		case beyond(r.Size(), limits.Record):
+		case exceeds(r.Size(), limits.Record):
 			return fmt.Errorf("%w: record of %d bytes, at most %d", ErrTooLarge, r.Size(), limits.Record)
-		case beyond(len(r.Subject), limits.Subject):
+		case exceeds(len(r.Subject), limits.Subject):
 			return fmt.Errorf("%w: subject of %d bytes, at most %d", ErrTooLarge, len(r.Subject), limits.Subject)
-		case beyond(len(r.Header), limits.Header):
+		case exceeds(len(r.Header), limits.Header):
 			return fmt.Errorf("%w: header of %d bytes, at most %d", ErrTooLarge, len(r.Header), limits.Header)
 		}
 	}

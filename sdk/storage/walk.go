@@ -5,7 +5,7 @@ import (
 	"context"
 )
 
-// Reader is the part of a [Store] that reads.
+// Reader is the read-only part of a [Store].
 type Reader interface {
 	Read(ctx context.Context, q *Query, f *Frame) error
 	Logs(ctx context.Context, from LogID, n int) ([]LogInfo, error)
@@ -15,11 +15,11 @@ type Reader interface {
 // listPage is how many logs or documents are listed at a time.
 const listPage = 256
 
-// pageBytes is how much of a log is read at a time when all of it is read.
+// pageBytes is the page size of EachRecord.
 const pageBytes = 1 << 20
 
-// EachRecord reads a range of a log, to its end if r.Last is 0, and hands it over page by
-// page. The records are the caller's until page returns. An error of page ends it.
+// EachRecord reads a range of a log, to its end if r.Last is 0, and calls page for each page of records. The records
+// are valid until page returns. It stops at the first error.
 func EachRecord(ctx context.Context, s Reader, log LogID, r Range, page func([]Record) error) error {
 	var f Frame
 	q := Query{Log: log, From: r.First, To: r.Last, Fields: AllFields, MaxBytes: pageBytes}
@@ -39,7 +39,7 @@ func EachRecord(ctx context.Context, s Reader, log LogID, r Range, page func([]R
 	}
 }
 
-// EachDocument hands over all documents, in the order of their keys.
+// EachDocument calls use for each document, in order of key.
 func EachDocument(ctx context.Context, s Reader, use func(*Document) error) error {
 	for next := []byte(nil); ; {
 		list, err := s.Documents(ctx, next, nil, listPage)
@@ -58,7 +58,7 @@ func EachDocument(ctx context.Context, s Reader, use func(*Document) error) erro
 	}
 }
 
-// EachLog hands over all logs, in the order of their identities.
+// EachLog calls use for each log, in order of ID.
 func EachLog(ctx context.Context, s Reader, use func(*LogInfo) error) error {
 	for next := (LogID{}); ; {
 		list, err := s.Logs(ctx, next, listPage)

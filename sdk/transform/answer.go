@@ -1,15 +1,15 @@
 package transform
 
-// Verdict is the kind of answer about a message.
+// Verdict is a transformer's decision about one message.
 type Verdict uint8
 
 // The verdicts.
 const (
 	Unanswered Verdict = iota
-	Unchanged          // it goes on as it is
-	Replaced           // others go on instead, in order
-	Dropped            // it goes nowhere, and nobody is told
-	Rejected           // it goes nowhere, and who published it is told why
+	Unchanged          // the message continues as it is
+	Replaced           // other messages continue in its place, in order
+	Dropped            // the message is discarded silently
+	Rejected           // the message is discarded, and its publisher receives the reason
 )
 
 // String names the verdict.
@@ -29,46 +29,46 @@ func (v Verdict) String() string {
 	return "unknown verdict"
 }
 
-// Whole is the sum of the shares of all alternatives of an answer.
+// Whole is 100 % in the unit of [Answer.Share]. The shares of a message's alternatives add up to it.
 const Whole = 10_000
 
-// Answer is what a transformer makes of a batch. The transformer calls one of Keep,
-// Replace, Drop and Reject for each message, in order. The zero Answer is ready;
-// whoever asks calls Reset before each batch, and reads it afterwards.
+// Answer collects a transformer's results for a batch. The transformer calls one of Keep, Replace, Drop and Reject for
+// each message, in order. The zero Answer is ready to use. The caller of Transform calls Reset before each batch, and
+// reads the results afterwards.
 //
-// All methods copy what they are given. An Answer keeps its memory from batch to
-// batch, so that it stops allocating once it has seen the largest.
+// All methods copy their arguments. An Answer reuses its memory, so it stops allocating once it has held the largest
+// batch.
 type Answer struct {
-	messages []span    // of entries, by message
-	entries  []entry   // alternatives
-	changes  []changed // what takes the place of messages
+	messages []span        // for each message, its range of entries
+	entries  []entry       // one for each alternative
+	changes  []replacement // the replacement messages
 	bytes    []byte
 	scratch  []byte
 
-	share int // of the message being answered, by what was answered
-	next  int // share that the next verdict has; 0: all that is left
+	share int // sum of the shares so far of the current message
+	next  int // share of the next verdict; 0 means the remainder
 	once  bool
 }
 
-// span is a row of elements of a table.
+// span is a half-open range of indexes into one of Answer's slices.
 type span struct{ from, to int }
 
-// entry is an alternative.
+// entry is one alternative result for a message.
 type entry struct {
 	verdict Verdict
 	once    bool
 	share   int
 	changes span
-	reason  span // of bytes
+	reason  span // in Answer.bytes
 }
 
-// changed is a message of a Replaced.
-type changed struct {
+// replacement is one of the messages of a Replaced verdict.
+type replacement struct {
 	parts                           Parts
-	subject, reply, header, payload span // of bytes
+	subject, reply, header, payload span // in Answer.bytes
 }
 
-// Reset forgets everything.
+// Reset discards all results and keeps the memory.
 func (a *Answer) Reset() {
 	a.messages = a.messages[:0]
 	a.entries = a.entries[:0]
@@ -80,21 +80,20 @@ func (a *Answer) Reset() {
 	a.once = false
 }
 
-// Keep answers that the message goes on as it is.
+// Keep passes the current message on unchanged.
 func (a *Answer) Keep() { a.add(Unchanged, span{}, span{}) }
 
-// Drop answers that the message goes nowhere.
+// Drop discards the current message silently.
 func (a *Answer) Drop() { a.add(Dropped, span{}, span{}) }
 
-// Reject answers that the message goes nowhere; its publisher is told why.
+// Reject discards the current message, and its publisher receives the reason.
 func (a *Answer) Reject(reason string) {
 	from := len(a.bytes)
 	a.bytes = append(a.bytes, reason...)
 	a.add(Rejected, span{}, span{from, len(a.bytes)})
 }
 
-// Replace answers with what the message becomes: one message or several. With no
-// change at all it is Drop.
+// Replace replaces the current message with one message for each change. Without changes it is the same as Drop.
 func (a *Answer) Replace(changes ...Change) {
 	if len(changes) == 0 {
 		a.Drop()
@@ -107,8 +106,8 @@ func (a *Answer) Replace(changes ...Change) {
 	a.add(Replaced, span{from, len(a.changes)}, span{})
 }
 
-// Alter answers that the message goes on with some parts as they are in m. It is Replace
-// with one change, [ChangeOf], without copies of that.
+// Alter replaces the given parts of the current message with those of m. It is Replace([ChangeOf](parts, m)) without
+// copying the Change.
 func (a *Answer) Alter(parts Parts, m *Message) {
 	from := len(a.changes)
 	a.change(parts&writable, m)
@@ -118,26 +117,26 @@ func (a *Answer) Alter(parts Parts, m *Message) {
 func (a *Answer) change(parts Parts, m *Message) {
 	a.changes = extend(a.changes)
 	c := &a.changes[len(a.changes)-1]
-	*c = changed{}
+	*c = replacement{}
 	c.parts = parts
 	if parts&Subject != 0 {
-		c.subject = a.keep(m.Subject)
+		c.subject = a.copyBytes(m.Subject)
 	}
 	if parts&Reply != 0 {
-		c.reply = a.keep(m.Reply)
+		c.reply = a.copyBytes(m.Reply)
 	}
 	if parts&Header != 0 {
-		c.header = a.keep(m.Header)
+		c.header = a.copyBytes(m.Header)
 	}
 	if parts&Payload != 0 {
-		c.payload = a.keep(m.Payload)
+		c.payload = a.copyBytes(m.Payload)
 	}
 }
 
-// Skip leaves the message without an answer; those behind it can have one.
+// Skip leaves the current message without a result, so that later messages can have one.
 func (a *Answer) Skip() { a.add(Unanswered, span{}, span{}) }
 
-// Append adds the answers that b gives, behind those that a gives already.
+// Append adds the results of b after those of a.
 func (a *Answer) Append(b *Answer) {
 	answered := b.Answered()
 	if answered == 0 {
@@ -165,8 +164,8 @@ func (a *Answer) Append(b *Answer) {
 	a.bytes = append(a.bytes, b.bytes...)
 }
 
-// extend returns s with one more element, whatever that is. Tables are filled in place:
-// a copy of what was just written would wait for it.
+// extend returns s with one more element, which is not zeroed. Callers fill it in place, because copying a struct that
+// was just written would stall the CPU.
 func extend[T any](s []T) []T {
 	if len(s) < cap(s) {
 		return s[:len(s)+1]
@@ -174,25 +173,24 @@ func extend[T any](s []T) []T {
 	return append(s, *new(T))
 }
 
-func (a *Answer) keep(b []byte) span {
+func (a *Answer) copyBytes(b []byte) span {
 	from := len(a.bytes)
 	a.bytes = append(a.bytes, b...)
 	return span{from, len(a.bytes)}
 }
 
-// Share says that the next verdict is an alternative: that share of the messages
-// on the subject, in parts of [Whole], draws it. A message is answered when the
-// shares of its alternatives add up to Whole. Only drivers whose answers depend on
-// [OnSubjectAndRandom] may have more than one.
+// Share makes the next verdict one of several weighted alternatives. It applies to a random share/[Whole] of the
+// messages on the subject. The result for a message is complete when the shares of its alternatives add up to Whole.
+// Only a driver that declares [OnSubjectAndRandom] may return more than one alternative.
 func (a *Answer) Share(share int) { a.next = share }
 
-// Once says that the next verdict holds for one message only. A message that draws
-// it later has the transformer asked again; the answer then must have the same
-// alternatives in the same order, and what stands in this one's place is taken.
+// Once makes the next verdict apply to one message only. When a later message selects this alternative, the host calls
+// the transformer again. The new result must have the same alternatives in the same order, and the host uses the one at
+// the same position.
 func (a *Answer) Once() { a.once = true }
 
-// Scratch returns an empty slice with room for n bytes, in which a transformer can
-// build what it answers with. It is valid until the message is answered.
+// Scratch returns an empty slice with capacity n, in which a transformer can build a replacement. It is valid until the
+// current message has its verdict.
 func (a *Answer) Scratch(n int) []byte {
 	at := len(a.scratch)
 	if cap(a.scratch)-at < n {
@@ -205,7 +203,7 @@ func (a *Answer) Scratch(n int) []byte {
 
 const minScratch = 256
 
-// add completes an alternative, and perhaps the message.
+// add records one alternative. The message is complete when its shares reach Whole.
 func (a *Answer) add(verdict Verdict, changes, reason span) {
 	share := a.next
 	if share == 0 {

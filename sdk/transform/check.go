@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Validate returns an error when the description promises what cannot be.
+// Validate returns an error if the description is incomplete or inconsistent.
 func (d *Description) Validate() error {
 	switch {
 	case d.Name == "":
@@ -23,7 +23,7 @@ func (d *Description) Validate() error {
 		return fmt.Errorf("%s, state %d: unknown", d.Dependence, d.State)
 	case d.Dependence == OnMessage:
 		return nil
-	case d.Reads&^unvarying != 0 || d.Writes&^Subject != 0:
+	case d.Reads&^cacheable != 0 || d.Writes&^Subject != 0:
 		return fmt.Errorf("depends on the %s, but reads %s and writes %s", d.Dependence, d.Reads, d.Writes)
 	case d.Effects || d.State != Stateless:
 		return fmt.Errorf("depends on the %s, but has state or effects", d.Dependence)
@@ -31,10 +31,10 @@ func (d *Description) Validate() error {
 	return nil
 }
 
-// Most is how many messages may take the place of one.
+// Most returns the maximum number of messages that may replace one message.
 func (d *Description) Most() int { return max(d.Expansion, 1) }
 
-// What can be wrong with an answer.
+// Errors that [Description.Check] finds in an answer.
 var (
 	ErrUnanswered  = errors.New("left messages without a result")
 	ErrTooMany     = errors.New("returned more results than messages")
@@ -44,27 +44,27 @@ var (
 	ErrUndeclared  = errors.New("changed a part that it does not declare in writes")
 )
 
-// Check holds what a driver with this description answered about n messages against
-// it. Answers that go beyond it are voided; the error is the first that was found.
+// Check verifies a driver's answer for n messages against the description. It voids each result that violates the
+// description (see [Answer.Void]), and returns the first error.
 func (d *Description) Check(answer *Answer, n int) error {
-	var fault error
+	var first error
 	if answer.Answered() > n {
-		answer.Reset() // nobody knows which answer is about which message
+		answer.Reset() // the results cannot be matched to messages
 		return ErrTooMany
 	}
 	for i := range answer.Answered() {
 		if err := d.check(answer, i); err != nil {
 			answer.Void(i)
-			fault = cmp.Or(fault, err)
+			first = cmp.Or(first, err)
 		}
 	}
 	if answer.Answered() < n {
-		fault = cmp.Or(fault, ErrUnanswered)
+		first = cmp.Or(first, ErrUnanswered)
 	}
-	return fault
+	return first
 }
 
-// check holds the answer about one message against the description.
+// check verifies the result for one message against the description.
 func (d *Description) check(answer *Answer, message int) error {
 	shares := 0
 	alternatives := answer.entries[answer.messages[message].from:answer.messages[message].to]

@@ -8,96 +8,88 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Driver makes transformers. One Driver value serves the whole process and is safe
-// for concurrent use.
+// Driver opens transformers. One Driver value serves the whole process and is safe for concurrent use.
 //
-// Life cycle: Describe may be called at any time, also without Open, and always
-// answers the same. Open is called once per generation: at start and for each
-// reload that changes the driver's settings. The new Transformer is opened while
-// the old one still serves; the old one is closed when the last call into it has
-// returned and every batch that it has begun is answered. An Open that fails
-// leaves nothing behind.
+// Life cycle: Describe may be called at any time, even without Open, and always returns the same description. Open is
+// called once per generation: at start, and on each reload that changes the driver's settings. The new Transformer is
+// opened while the old one is still in use. The old one is closed when its last call has returned and every batch that
+// it has begun is complete. A failed Open leaves nothing behind.
 type Driver interface {
 	Describe() Description
 	Open(ctx context.Context, settings *option.Settings, h host.Host) (Transformer, error)
 }
 
-// Transformer answers batches. Transform is called concurrently, from the
-// goroutines that serve connections unless the driver states [Waits]; one source
-// has at most one batch under way. It must not change the batch, keeps nothing of
-// batch and answer, and returns when ctx ends.
+// Transformer transforms batches of messages. Transform is called concurrently, on the goroutines that serve
+// connections unless the driver declares [Waits]. Each message source has at most one batch in flight. Transform must
+// not modify the batch, must not retain the batch or the answer, and must return when ctx ends.
 //
-// An error concerns the messages that are not answered yet. The host may show them
-// again in smaller batches, to find the one that is to blame, unless the driver has
-// Effects. What the operator has chosen (pass, drop or reject) becomes of those that stay
-// without an answer. Messages that are not answered without an error are treated the same.
-// An error that is [ErrUnavailable] says that no message is to blame. Close is called once,
-// after every Transform has returned.
+// An error applies to the messages that have no result yet. Unless the driver declares Effects, the host may retry them
+// in smaller batches to find the message that causes it. Messages that still have no result are passed, dropped or
+// rejected, as the operator has configured. The same applies if Transform returns nil but leaves messages without a
+// result. An error that wraps [ErrUnavailable] means that no message caused the failure.
+//
+// Close is called once, after every Transform call has returned.
 type Transformer interface {
 	Transform(ctx context.Context, batch *Batch, answer *Answer) error
 	Close(ctx context.Context) error
 }
 
-// ErrUnavailable is in errors of a transformer that cannot be asked at present, whatever
-// the messages are: its process has ended, for example. Nothing was done with them.
+// ErrUnavailable means that the transformer cannot process any message at present, for example because its process has
+// exited. The messages were not processed.
 var ErrUnavailable = errors.New("transformer is unavailable")
 
-// Description is what a driver says of itself. The host holds every answer against
-// it, and takes one that goes beyond it for an error.
+// Description describes a driver. The host checks every answer against it, and treats a violation as an error.
 type Description struct {
-	Name    string // as the configuration names it: lower case
+	Name    string // the name in the configuration, in lower case
 	Summary string // one line for listings
-	// Hooks are the places on the way of a message where the driver can serve.
+	// Hooks are the points on the message path where the driver can run.
 	Hooks Hooks
-	// Reads are the parts of a message that the driver looks at; the others are blank
-	// in what it is given. Writes are those that it may change: of Subject, Reply,
-	// Header and Payload.
+	// Reads are the message parts that the driver uses; the host clears the others. Writes are the parts that it may
+	// change, out of Subject, Reply, Header and Payload.
 	Reads, Writes Parts
-	// Dependence is what an answer depends on, at most.
+	// Dependence declares the inputs that a result may depend on.
 	Dependence Dependence
-	// State is what a transformer remembers from one batch to the next.
+	// State declares whether a transformer keeps state between batches.
 	State State
-	// Effects says that a call changes something outside of its answer, so that a batch
-	// must never be offered again after a call whose outcome is unknown.
+	// Effects declares that a call has side effects, so a batch must never be retried after a call whose outcome is
+	// unknown.
 	Effects bool
-	// Expansion is how many messages may take the place of one, at most
-	// [MostExpansion]; 0 means 1.
+	// Expansion is the maximum number of messages that may replace one message, up to [MostExpansion]. 0 means 1.
 	Expansion int
 	// Options describes the driver's settings.
 	Options      *option.Table
 	Capabilities Capability
 }
 
-// MostExpansion bounds Description.Expansion.
+// MostExpansion is the maximum of Description.Expansion.
 const MostExpansion = 256
 
-// Capability is a bit of what only some drivers can do. The host asks for nothing
-// that the bit does not promise, and never asserts a type.
+// Capability is a bit set of optional driver features. The host uses only the features that a driver declares, and
+// never detects one by type assertion.
 type Capability uint32
 
 // The capabilities.
 const (
-	// Waits: a call may wait for something outside of the process. It is made on no
-	// goroutine that serves a connection, and has a deadline.
+	// Waits means that a call may block on something outside the process. The host then gives each call a deadline, and
+	// never makes it on a goroutine that serves a connection.
 	Waits Capability = 1 << iota
-	// Rereads: the settings name things outside of the configuration that may have
-	// changed, such as files. Every reload opens the driver anew.
+	// Rereads makes every reload open the driver again, because its settings refer to external state that may have
+	// changed, such as files.
 	Rereads
 )
 
-// Dependence is what an answer depends on, beside the account, the type of the
-// connection and the subscriber.
+// Dependence says which inputs a result depends on, in addition to the account, the connection type and the subscriber.
 type Dependence uint8
 
 // The kinds of dependence.
 const (
-	// OnMessage: on anything in the message. The transformer sees every message.
+	// OnMessage means that the result may depend on any part of the message. The transformer sees every message.
 	OnMessage Dependence = iota
-	// OnSubject: on the subject alone. The host asks once, with a message that has
-	// nothing but a subject, and remembers the answer.
+	// OnSubject means that the result depends only on the subject. The host calls the transformer once, with a message
+	// that has only a subject, and caches the result.
 	OnSubject
-	// OnSubjectAndRandom: the subject decides among which alternatives each message
-	// draws, and the host remembers those; see [Answer.Share].
+	// OnSubjectAndRandom means that the subject determines a set of weighted alternatives. The host caches them and
+	// picks one at random for each message; see [Answer.Share].
 	OnSubjectAndRandom
 )
 
@@ -114,14 +106,14 @@ func (d Dependence) String() string {
 	return "unknown dependence"
 }
 
-// State is what a transformer remembers from one batch to the next.
+// State says whether a transformer keeps state between batches.
 type State uint8
 
 // The kinds of state.
 const (
-	// Stateless: nothing that an answer could show. Any instance may answer any batch.
+	// Stateless means that earlier batches do not affect results. Any instance may process any batch.
 	Stateless State = iota
-	// Stateful: something. A runtime that has several instances of a transformer keeps
-	// those of one account away from other accounts.
+	// Stateful means that they may. A runtime with several instances of a transformer does not share an instance
+	// between accounts.
 	Stateful
 )

@@ -1,15 +1,12 @@
-// Package transform is the contract between the broker and whatever rewrites
-// messages on their way.
+// Package transform is the contract between the broker and the drivers that rewrite messages in transit.
 //
-// A [Driver] describes itself and opens a [Transformer] from its settings. The
-// host shows the transformer a [Batch] of messages of one source, in order, and
-// the transformer answers in an [Answer], in the same order: unchanged, replaced
-// by one message or several, dropped, or rejected with a reason. What an answer
-// depends on is part of the description: where that is the subject alone, the
-// host remembers the answer and asks once per subject instead of once per message.
+// A [Driver] describes itself and opens a [Transformer] from its settings. The host passes the transformer a [Batch] of
+// messages from one source, in order. The transformer records a result for each message in an [Answer], in the same
+// order: unchanged, replaced by one or more messages, dropped, or rejected with a reason. The driver's description
+// declares what results depend on. If that is only the subject, the host caches the result, and calls the transformer
+// once per subject instead of once per message.
 //
-// Batch and Answer belong to the caller, who uses them again, so that a call costs
-// no memory. Both are flat: an answer is a table and one row of bytes that holds
-// copies of everything it was given, and nothing in it points into the memory of
-// the transformer. The contract is the same when the two share no memory.
+// The caller owns the Batch and the Answer and reuses them, so a call allocates nothing. Both are flat: an Answer is a
+// table of results and one buffer with copies of all their bytes, and never points into the transformer's memory. The
+// contract is therefore the same when host and transformer share no memory.
 package transform

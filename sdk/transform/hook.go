@@ -2,24 +2,23 @@ package transform
 
 import "strings"
 
-// Hooks is a set of places on the way of a message.
+// Hooks is a set of points on the message path where a transformer can run.
 type Hooks uint8
 
-// The places.
+// The hooks.
 const (
-	// OnPublish: what a connection publishes, after the mappings of its account and the
-	// check of its permissions, before anybody gets it.
+	// OnPublish runs on messages that a connection publishes, after account mappings and the permission check, and
+	// before any delivery.
 	OnPublish Hooks = 1 << iota
-	// OnImport and OnExport: what goes from one account to another because one imports
-	// what the other exports: messages of a stream, and requests to a service, which go the
-	// other way. OnImport is on the side of the account that imports, with the subject that
-	// it has there, OnExport on the side of the one that exports.
+	// OnImport and OnExport run on messages that cross accounts: stream messages, which go from exporter to importer,
+	// and service requests, which go the other way. OnImport runs in the importing account, with that account's
+	// subject. OnExport runs in the exporting account.
 	OnImport
 	OnExport
-	// OnDeliver: what is about to be sent to subscribers, in their account. It is asked
-	// once for all of them, unless it reads who they are.
+	// OnDeliver runs before a message is sent to subscribers, in their account. The transformer is called once for all
+	// subscribers, unless it reads who they are.
 	OnDeliver
-	// OnIngest: what is about to be stored in a stream.
+	// OnIngest runs before a message is stored in a stream.
 	OnIngest
 
 	allHooks = OnPublish | OnImport | OnExport | OnDeliver | OnIngest
@@ -27,7 +26,7 @@ const (
 
 var hookNames = []string{"publish", "import", "export", "deliver", "ingest"}
 
-// HookNamed returns the hook that configurations call name.
+// HookNamed returns the hook with the given configuration name, in any letter case.
 func HookNamed(name string) (hook Hooks, ok bool) {
 	for i, known := range hookNames {
 		if strings.EqualFold(known, name) {
@@ -37,10 +36,10 @@ func HookNamed(name string) (hook Hooks, ok bool) {
 	return 0, false
 }
 
-// HookNames lists what configurations call the hooks.
+// HookNames returns the configuration names of all hooks.
 func HookNames() []string { return append([]string(nil), hookNames...) }
 
-// String lists the hooks as configurations call them.
+// String returns the configuration names of the hooks, joined by "+".
 func (h Hooks) String() string { return bitNames(uint8(h), hookNames) }
 
 // bitNames joins the names of the bits that are set.

@@ -16,8 +16,8 @@ const (
 	Subscriber
 
 	writable  = Subject | Reply | Header | Payload
-	unvarying = Subject | Account | Connection | Subscriber // the same for every message on a subject
-	allParts  = writable | unvarying
+	cacheable = Subject | Account | Connection | Subscriber // all that a result cached by subject may read
+	allParts  = writable | cacheable
 )
 
 var partNames = []string{"subject", "reply", "header", "payload", "account", "connection", "subscriber"}
@@ -25,17 +25,17 @@ var partNames = []string{"subject", "reply", "header", "payload", "account", "co
 // String lists the parts.
 func (p Parts) String() string { return bitNames(uint8(p), partNames) }
 
-// Batch is consecutive messages of one source, of one account, in the order in which
-// they came. It is never empty. Its bytes are valid until the call returns.
+// Batch holds consecutive messages from one source and one account, in order of arrival. It is never empty. Its bytes
+// are valid until Transform returns.
 type Batch struct {
-	// Hook is the place where the messages are.
+	// Hook is the hook at which the transformer is called.
 	Hook Hooks
-	// Account the messages are in, and the type of the connection they came by; on
-	// deliver, of those that they are sent to.
+	// Account is the messages' account, and Connection is the type of the publisher's connection. With OnDeliver, both
+	// describe the subscribers.
 	Account    string
 	Connection auth.ConnectionType
-	// Subscriber is the name of the user that the messages are sent to, on deliver. A
-	// driver that reads it is asked once for each user instead of once for all.
+	// Subscriber is the name of the receiving user, with OnDeliver. A driver that reads it is called once for each user
+	// instead of once for all.
 	Subscriber string
 	Messages   []Message
 }
@@ -43,14 +43,14 @@ type Batch struct {
 // Message is one message. Parts that the driver does not read are nil.
 type Message struct {
 	Subject []byte
-	Reply   []byte // where answers go, nil for nowhere
-	// Header is the block of headers with the line that begins it and the empty line
-	// that ends it, nil when there is none.
+	Reply   []byte // the reply subject, or nil
+	// Header is the raw header block, including the version line and the final empty line. It is nil if the message has
+	// no headers.
 	Header  []byte
-	Payload []byte // what follows the header
+	Payload []byte // the body, without the header block
 }
 
-// Only returns m with every part blank that is not among parts.
+// Only returns m with all parts cleared except the given ones.
 func (m Message) Only(parts Parts) Message {
 	if parts&Subject == 0 {
 		m.Subject = nil
@@ -67,15 +67,14 @@ func (m Message) Only(parts Parts) Message {
 	return m
 }
 
-// Change is what a message has instead of the parts of the one that it takes the
-// place of. The zero Change changes nothing.
+// Change describes a replacement message by the parts in which it differs from the original. The zero Change changes
+// nothing.
 type Change struct {
 	parts   Parts
 	message Message
 }
 
-// ChangeOf returns a change of the named parts to what they are in m. Parts that cannot
-// be changed do not count.
+// ChangeOf returns a Change that sets the given parts to their values in m. It ignores parts that are not writable.
 func ChangeOf(parts Parts, m *Message) Change { return Change{parts & writable, *m} }
 
 // WithSubject returns c with another subject.
@@ -85,14 +84,14 @@ func (c Change) WithSubject(subject []byte) Change {
 	return c
 }
 
-// WithReply returns c with another reply subject; an empty one takes it away.
+// WithReply returns c with another reply subject; an empty one removes it.
 func (c Change) WithReply(reply []byte) Change {
 	c.parts |= Reply
 	c.message.Reply = reply
 	return c
 }
 
-// WithHeader returns c with another block of headers; an empty one takes them away.
+// WithHeader returns c with another header block; an empty one removes all headers.
 func (c Change) WithHeader(header []byte) Change {
 	c.parts |= Header
 	c.message.Header = header

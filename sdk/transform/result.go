@@ -1,30 +1,29 @@
 package transform
 
-// Result is an alternative of the answer about one message, as whoever asked reads
-// it. It is valid until the Answer is used again.
+// Result is one alternative of the result for a message, as the caller of Transform reads it from an [Answer]. It is
+// valid until the Answer is reused.
 type Result struct {
 	Verdict Verdict
-	// Share of the messages that draw this alternative, in parts of [Whole].
+	// Share is the fraction of messages that this alternative applies to, in parts of [Whole].
 	Share int
-	// Once: it holds for this message only.
+	// Once means that the alternative applies to this message only; see [Answer.Once].
 	Once bool
-	// Messages is how many take the place of the message that was answered.
+	// Messages is the number of replacement messages.
 	Messages int
 
 	answer *Answer
 	entry  *entry
 }
 
-// Answered is how many messages of the batch were answered, the first ones.
+// Answered returns how many messages, from the start of the batch, have a complete result.
 func (a *Answer) Answered() int {
 	if a.share != 0 {
-		return len(a.messages) - 1 // its alternatives are not complete
+		return len(a.messages) - 1 // the last message's alternatives are incomplete
 	}
 	return len(a.messages)
 }
 
-// Alternatives is how many there are for a message, 1 for most. A message that was
-// not answered has none.
+// Alternatives returns the number of alternatives for a message: usually 1, and 0 if the message has no result.
 func (a *Answer) Alternatives(message int) int {
 	if message >= a.Answered() {
 		return 0
@@ -32,14 +31,13 @@ func (a *Answer) Alternatives(message int) int {
 	return a.messages[message].to - a.messages[message].from
 }
 
-// Result returns an alternative of the answer about a message. One that was not
-// answered has the zero Result.
+// Result returns one alternative for a message, or the zero Result if the message has no result.
 func (a *Answer) Result(message, alternative int) (r Result) {
 	a.Read(message, alternative, &r)
 	return r
 }
 
-// Read makes r what Result returns, without a copy of that.
+// Read is like Result, but fills in r to avoid a copy.
 func (a *Answer) Read(message, alternative int, r *Result) {
 	if message >= a.Answered() {
 		*r = Result{}
@@ -54,7 +52,7 @@ func (a *Answer) Read(message, alternative int, r *Result) {
 	r.entry = e
 }
 
-// Void takes the answer about a message back: its only result is Unanswered.
+// Void discards the result for a message, leaving one alternative with the verdict Unanswered.
 func (a *Answer) Void(message int) {
 	if message < a.Answered() {
 		first := a.messages[message].from
@@ -63,17 +61,16 @@ func (a *Answer) Void(message int) {
 	}
 }
 
-// Fail is Void with a reason, which the publisher is given if the failure makes the host reject the message. It is for
-// the host; a transformer returns an error instead.
+// Fail is like Void, and records a reason that the publisher receives if the host rejects the message because of the
+// failure. It is for the host; a transformer returns an error instead.
 func (a *Answer) Fail(message int, reason string) {
 	if message < a.Answered() {
 		a.Void(message)
-		a.entries[a.messages[message].from].reason = a.keep([]byte(reason))
+		a.entries[a.messages[message].from].reason = a.copyBytes([]byte(reason))
 	}
 }
 
-// Truncate takes the answers about message n and all behind it back, as if they had not
-// been given.
+// Truncate discards the results for message n and all later messages.
 func (a *Answer) Truncate(n int) {
 	a.messages = a.messages[:min(n, len(a.messages))]
 	a.share = 0
@@ -81,43 +78,42 @@ func (a *Answer) Truncate(n int) {
 	a.once = false
 }
 
-// Reason is why the message was rejected, or why its answer was voided by [Answer.Fail]. It is empty otherwise.
+// Reason returns the reason given to [Answer.Reject] or [Answer.Fail]. It is empty otherwise.
 func (r Result) Reason() []byte {
 	if r.entry == nil {
 		return nil
 	}
-	return r.answer.cut(r.entry.reason)
+	return r.answer.bytesAt(r.entry.reason)
 }
 
-// Changes are the parts in which message n of those that take the place of another
-// differs from it.
+// Changes returns the parts in which replacement n differs from the original message.
 func (r Result) Changes(n int) Parts { return r.answer.changeOf(r.entry, n).parts }
 
-// Message is message n of those that take the place of original.
+// Message returns replacement n of original.
 func (r Result) Message(n int, original Message) Message {
 	r.Alter(n, &original)
 	return original
 }
 
-// Alter makes m, which was answered, message n of those that take its place, and returns
-// the parts that have changed. It is what Changes and Message do, without copies of m.
+// Alter turns m, the original message, into replacement n, and returns the changed parts. It combines Changes and
+// Message without copying m.
 func (r *Result) Alter(n int, m *Message) Parts {
 	c := r.answer.changeOf(r.entry, n)
 	if c.parts&Subject != 0 {
-		m.Subject = r.answer.cut(c.subject)
+		m.Subject = r.answer.bytesAt(c.subject)
 	}
 	if c.parts&Reply != 0 {
-		m.Reply = r.answer.cut(c.reply)
+		m.Reply = r.answer.bytesAt(c.reply)
 	}
 	if c.parts&Header != 0 {
-		m.Header = r.answer.cut(c.header)
+		m.Header = r.answer.bytesAt(c.header)
 	}
 	if c.parts&Payload != 0 {
-		m.Payload = r.answer.cut(c.payload)
+		m.Payload = r.answer.bytesAt(c.payload)
 	}
 	return c.parts
 }
 
-func (a *Answer) changeOf(e *entry, n int) *changed { return &a.changes[e.changes.from+n] }
+func (a *Answer) changeOf(e *entry, n int) *replacement { return &a.changes[e.changes.from+n] }
 
-func (a *Answer) cut(s span) []byte { return a.bytes[s.from:s.to:s.to] }
+func (a *Answer) bytesAt(s span) []byte { return a.bytes[s.from:s.to:s.to] }
