@@ -1,3 +1,3 @@
-// Package sdk holds the sources of the packages and kits below it. "trellis plugin new"
-// begins projects with them that need nothing from a network.
+// Package sdk embeds the sources of the SDK's packages and guest kits. "trellis plugin new" copies them into a new
+// project, so that it builds without network access.
 package sdk

@@ -12,31 +12,31 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Artefact is a plugin as the configuration names it.
+// Artefact is a plugin as it is configured.
 type Artefact struct {
-	// Name is what logs and listings call the plugin, such as "transform redact".
+	// Name is the plugin's name in logs and listings, such as "transform redact".
 	Name string
 	// Location is the path of a program or a module, or an address.
 	Location string
-	// Sum is the digest that the file must have, by SumOption; the zero Sum is any.
+	// Sum is the digest that the file must have, from SumOption. The zero Sum accepts any file.
 	Sum Sum
-	// Settings are those of the runtime, by its own table: what is written beside the
-	// location. They are not the driver's.
+	// Settings are the runtime's settings, which are written next to the location and validated by the runtime's table.
+	// They are not the driver's settings.
 	Settings *option.Settings
-	// Log takes what the runtime has to say, and what the plugin prints.
+	// Log receives the runtime's log entries and the plugin's output.
 	Log *slog.Logger
-	// Cache is a folder for what can be made again, such as compiled code. It is shared by
-	// all plugins, and empty when there is none.
+	// Cache is a directory for data that can be regenerated, such as compiled code. All plugins share it. It is empty
+	// if there is none.
 	Cache string
 }
 
 // Sum is the SHA-256 of a file.
 type Sum [sha256.Size]byte
 
-// ErrSum is returned for a file that is not what the configuration pins.
+// ErrSum means that a file does not have the digest that the configuration pins.
 var ErrSum = errors.New("checksum mismatch")
 
-// ParseSum reads 64 hexadecimal digits.
+// ParseSum parses 64 hexadecimal digits.
 func ParseSum(text string) (Sum, error) {
 	bytes, err := hex.DecodeString(text)
 	if err != nil || len(bytes) != sha256.Size {
@@ -45,10 +45,10 @@ func ParseSum(text string) (Sum, error) {
 	return Sum(bytes), nil
 }
 
-// String is the form that ParseSum reads.
+// String returns the digest in hexadecimal digits.
 func (s Sum) String() string { return hex.EncodeToString(s[:]) }
 
-// SumOption pins an artefact's file. It is a row in the tables of runtimes that read one.
+// SumOption pins the digest of an artefact's file. Runtimes that read a file add it to their tables.
 var SumOption = option.Custom("sha256", option.TypeText, func(n *option.Node) Sum {
 	if n.Kind() != option.String {
 		n.Errorf("expected sha256 to be a string, got %s", n.TypeName())
@@ -61,8 +61,8 @@ var SumOption = option.Custom("sha256", option.TypeText, func(n *option.Node) Su
 	return sum
 }).Doc("Required SHA-256 digest of the file, as printed by sha256sum.")
 
-// Read returns what the artefact's file holds, and its digest. The error is an ErrSum when
-// that is not the pinned one.
+// Read returns the content and the digest of the artefact's file. The error wraps ErrSum if the digest is not the
+// pinned one.
 func (a *Artefact) Read() ([]byte, Sum, error) {
 	content, err := os.ReadFile(a.Location)
 	if err != nil {
@@ -72,7 +72,7 @@ func (a *Artefact) Read() ([]byte, Sum, error) {
 	return content, sum, a.check(sum)
 }
 
-// Digest is Read for a file that may be large, of which only the digest matters.
+// Digest is like Read, but returns only the digest and does not hold the file in memory.
 func (a *Artefact) Digest() (Sum, error) {
 	file, err := os.Open(a.Location)
 	if err != nil {

@@ -1,11 +1,8 @@
-// Package artefact is what the broker and the runtimes that drivers live in say to
-// each other.
+// Package artefact defines the types that the broker exchanges with its plugin runtimes.
 //
-// An [Artefact] is a plugin as a configuration names it: the path of a program or of
-// a WASM module, or the address of a server. A runtime makes a [Plugin] of it, whose
-// drivers are drivers of the contracts like any that is compiled in. What a plugin
-// says of itself, so that its settings can be checked without running it, is its
-// [Manifest].
+// An [Artefact] is a plugin as it is configured: the path of a program or a WASM module, or the address of a server. A
+// runtime loads it as a [Plugin], whose drivers implement the same contracts as compiled-in drivers. A [Manifest]
+// describes a plugin, so that its settings can be validated without running it.
 //
-// The package holds values only. Runtimes import it, authors of plugins need not.
+// The package holds only values. Runtimes import it; plugin authors do not need to.
 package artefact

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// LogLine takes a line of JSON that a plugin has printed apart, as log/slog and hclog write it. It is not ok for any other line.
+// LogLine parses a JSON log line from a plugin, in the format of log/slog or hclog. ok is false for any other line.
 func LogLine(line string) (message string, level slog.Level, attributes []any, ok bool) {
 	var entry map[string]any
 	if json.Unmarshal([]byte(line), &entry) != nil {

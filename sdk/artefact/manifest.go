@@ -14,28 +14,26 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Manifest is what a plugin says of itself. It lies in the artefact or beside it, so that
-// settings can be checked without running anything, and a running plugin answers with it.
-// It is written as JSON (docs/plugins/manifest.md).
+// Manifest describes a plugin and its drivers. It is stored in the artefact or next to it, so that settings can be
+// validated without running the plugin, and a running plugin returns it on request. Its format is JSON
+// (docs/plugins/manifest.md).
 type Manifest struct {
-	// Version of the plugin, in whatever form its author likes.
+	// Version is the plugin's version, in any format.
 	Version string
 
-	// What the drivers describe, nil for a contract that the plugin does not serve.
+	// The drivers' descriptions, nil for a contract that the plugin does not serve.
 	Auth      *auth.Description
 	Transform *transform.Description
 	Storage   *storage.Description
 }
 
-// ErrNoManifest is returned for an artefact that says nothing of itself unless it runs.
+// ErrNoManifest means that an artefact has no stored manifest, so it must be run to get one.
 var ErrNoManifest = errors.New("no manifest")
 
-// ManifestFile is the file in which the manifest of the artefact at path lies, when it is
-// not part of it.
+// ManifestFile returns the path of the separate manifest file for the artefact at path.
 func ManifestFile(path string) string { return path + ".manifest.json" }
 
-// ReadManifest reads the manifest that lies beside the artefact at path. The error is
-// ErrNoManifest when there is none.
+// ReadManifest reads the separate manifest file for the artefact at path. It returns ErrNoManifest if there is none.
 func ReadManifest(path string) (Manifest, error) {
 	text, err := textfile.Read(ManifestFile(path))
 	if errors.Is(err, os.ErrNotExist) {
@@ -51,7 +49,7 @@ func ReadManifest(path string) (Manifest, error) {
 	return m, nil
 }
 
-// manifestJSON is a manifest as it is written.
+// manifestJSON is the JSON form of a Manifest.
 type manifestJSON struct {
 	Version   string         `json:"version,omitempty"`
 	Auth      *authJSON      `json:"auth,omitempty"`
@@ -59,7 +57,7 @@ type manifestJSON struct {
 	Storage   *storageJSON   `json:"storage,omitempty"`
 }
 
-// driverJSON is what drivers of every contract say.
+// driverJSON holds the fields that the drivers of all contracts have.
 type driverJSON struct {
 	Name         string        `json:"name"`
 	Summary      string        `json:"summary,omitempty"`
@@ -71,7 +69,7 @@ type authJSON struct {
 	driverJSON
 	Reads    []string `json:"reads,omitempty"`
 	CacheKey []string `json:"cache_key,omitempty"`
-	Tick     string   `json:"tick,omitempty"` // as Go writes durations
+	Tick     string   `json:"tick,omitempty"` // in the format of time.ParseDuration
 }
 
 type transformJSON struct {
@@ -90,7 +88,7 @@ type storageJSON struct {
 	Limits limitsJSON `json:"limits,omitzero"`
 }
 
-// limitsJSON is storage.Limits with names.
+// limitsJSON is storage.Limits with JSON tags.
 type limitsJSON struct {
 	Batch    int `json:"batch,omitempty"`
 	Ops      int `json:"ops,omitempty"`
@@ -107,9 +105,9 @@ func (m Manifest) MarshalJSON() ([]byte, error) {
 	out := manifestJSON{Version: m.Version}
 	if d := m.Auth; d != nil {
 		out.Auth = &authJSON{
-			driverJSON: driverJSON{d.Name, d.Summary, authCapabilities.words(d.Capabilities), d.Options},
-			Reads:      attemptFields.each(d.Reads),
-			CacheKey:   attemptFields.each(d.CacheKey),
+			driverJSON: driverJSON{d.Name, d.Summary, authCapabilities.flagNames(d.Capabilities), d.Options},
+			Reads:      attemptFields.listNames(d.Reads),
+			CacheKey:   attemptFields.listNames(d.CacheKey),
 		}
 	}
 	if d := m.Auth; d != nil && d.Tick != 0 {
@@ -117,23 +115,24 @@ func (m Manifest) MarshalJSON() ([]byte, error) {
 	}
 	if d := m.Transform; d != nil {
 		out.Transform = &transformJSON{
-			driverJSON: driverJSON{d.Name, d.Summary, transformCapabilities.words(d.Capabilities), d.Options},
-			Hooks:      hooks.words(d.Hooks), Reads: parts.words(d.Reads), Writes: parts.words(d.Writes),
-			Dependence: d.Dependence.String(), Stateful: d.State == transform.Stateful, Effects: d.Effects, Expansion: d.Expansion,
+			driverJSON: driverJSON{d.Name, d.Summary, transformCapabilities.flagNames(d.Capabilities), d.Options},
+			Hooks:      hooks.flagNames(d.Hooks), Reads: parts.flagNames(d.Reads), Writes: parts.flagNames(d.Writes),
+			Dependence: d.Dependence.String(), Stateful: d.State == transform.Stateful,
+			Effects: d.Effects, Expansion: d.Expansion,
 		}
 	}
 	if d := m.Storage; d != nil {
 		out.Storage = &storageJSON{
-			driverJSON: driverJSON{d.Name, d.Summary, storageCapabilities.words(d.Capabilities), d.Options},
+			driverJSON: driverJSON{d.Name, d.Summary, storageCapabilities.flagNames(d.Capabilities), d.Options},
 			Limits:     limitsJSON(d.Limits),
 		}
 	}
 	return json.Marshal(out)
 }
 
-// UnmarshalJSON implements json.Unmarshaler. Members and capabilities that are not known
-// are left out: they come from a later version, and whatever they stand for is not asked for.
-// Other words that are not known are an error, because the driver counts on them.
+// UnmarshalJSON implements json.Unmarshaler. It ignores unknown fields and capabilities: they come from a later
+// version, and this host does not use those features. Any other unknown name, such as a hook, is an error, because the
+// driver depends on it.
 func (m *Manifest) UnmarshalJSON(text []byte) error {
 	var in manifestJSON
 	if err := json.Unmarshal(text, &in); err != nil {
@@ -144,8 +143,9 @@ func (m *Manifest) UnmarshalJSON(text []byte) error {
 	if d := in.Auth; d != nil {
 		read.Auth = &auth.Description{
 			Name: d.Name, Summary: d.Summary, Options: d.table(),
-			Capabilities: authCapabilities.known(d.Capabilities), Reads: attemptFields.list(d.Reads, &err),
-			CacheKey: attemptFields.list(d.CacheKey, &err),
+			Capabilities: authCapabilities.parseKnownFlags(d.Capabilities),
+			Reads:        attemptFields.parseList(d.Reads, &err),
+			CacheKey:     attemptFields.parseList(d.CacheKey, &err),
 		}
 		if d.Tick != "" && err == nil {
 			read.Auth.Tick, err = time.ParseDuration(d.Tick)
@@ -153,9 +153,11 @@ func (m *Manifest) UnmarshalJSON(text []byte) error {
 	}
 	if d := in.Transform; d != nil {
 		read.Transform = &transform.Description{
-			Name: d.Name, Summary: d.Summary, Options: d.table(), Capabilities: transformCapabilities.known(d.Capabilities),
-			Hooks: hooks.all(d.Hooks, &err), Reads: parts.all(d.Reads, &err), Writes: parts.all(d.Writes, &err),
-			Dependence: dependences.one(d.Dependence, &err), Effects: d.Effects, Expansion: d.Expansion,
+			Name: d.Name, Summary: d.Summary, Options: d.table(),
+			Capabilities: transformCapabilities.parseKnownFlags(d.Capabilities),
+			Hooks:        hooks.parseFlags(d.Hooks, &err), Reads: parts.parseFlags(d.Reads, &err),
+			Writes:     parts.parseFlags(d.Writes, &err),
+			Dependence: dependences.parseOne(d.Dependence, &err), Effects: d.Effects, Expansion: d.Expansion,
 		}
 		if d.Stateful {
 			read.Transform.State = transform.Stateful
@@ -164,7 +166,7 @@ func (m *Manifest) UnmarshalJSON(text []byte) error {
 	if d := in.Storage; d != nil {
 		read.Storage = &storage.Description{
 			Name: d.Name, Summary: d.Summary, Options: d.table(),
-			Capabilities: storageCapabilities.known(d.Capabilities), Limits: storage.Limits(d.Limits),
+			Capabilities: storageCapabilities.parseKnownFlags(d.Capabilities), Limits: storage.Limits(d.Limits),
 		}
 	}
 	if err == nil {
@@ -177,7 +179,7 @@ func (m *Manifest) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// table is what the driver says of its settings; one that says nothing has none.
+// table returns the driver's options, or an empty table if it declares none.
 func (d *driverJSON) table() *option.Table {
 	if d.Options == nil {
 		return option.NewTable()
@@ -185,7 +187,7 @@ func (d *driverJSON) table() *option.Table {
 	return d.Options
 }
 
-// Validate returns an error when the manifest describes what cannot be.
+// Validate returns an error if the manifest is incomplete or inconsistent.
 func (m *Manifest) Validate() error {
 	switch {
 	case m.Auth == nil && m.Transform == nil && m.Storage == nil:

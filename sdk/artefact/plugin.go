@@ -9,68 +9,67 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Plugin is an artefact that can be used. It holds nothing that would have to be given
-// back: what a driver needs to serve (a process, instances of a module) it takes in Open,
-// and gives back in the Close of what it has opened. So a plugin that nobody opens costs
-// nothing, and every generation has a process, or instances, of its own.
+// Plugin is a loaded artefact. It holds no resources: a driver acquires its process or module instances in Open, and
+// releases them when the opened value is closed. An unopened plugin therefore costs nothing, and each generation has
+// its own process or instances.
 type Plugin struct {
 	Manifest Manifest
 	// Sum is the digest of the file; zero for an address.
 	Sum Sum
-	// Grants lists what the plugin may do beside answering.
+	// Grants lists the plugin's permissions beyond answering calls.
 	Grants []Grant
 
-	// The drivers, nil for a contract that the plugin does not serve. What they describe is
-	// what the manifest says.
+	// The drivers, nil for a contract that the plugin does not serve. Their Describe methods return the descriptions in
+	// the manifest.
 	Auth      auth.Driver
 	Transform transform.Driver
 	Storage   storage.Driver
 
-	// Status tells how the plugin is. It is called at any time, and does not wait.
+	// Status returns the plugin's current status. It may be called at any time, and does not block.
 	Status func() Status
-	// Restart exchanges what is open for the same of the artefact as it is now, and returns when
-	// that serves. It is for stores, of which no two can be open; nil when the runtime cannot.
+	// Restart replaces the open drivers with ones from the current artefact, and returns when they are serving. It is
+	// for stores, because two generations of a store cannot be open at once. It is nil if the runtime does not support
+	// it.
 	Restart func(context.Context) error
 }
 
-// Grant is something that a plugin may do.
+// Grant is one permission of a plugin.
 type Grant struct {
 	Name string // such as "env HOME" or "clock"
-	// Enforced: the runtime keeps the plugin from doing what it is not granted. Otherwise
-	// the grant only says what was meant.
+	// Enforced means that the runtime prevents what is not granted. Otherwise the grant only documents the intent.
 	Enforced bool
 }
 
-// Status is how a plugin is at a moment: all that was opened of it taken together.
+// Status is the current status of a plugin, across all its open drivers.
 type Status struct {
 	State State
-	// Since when it is in that state.
+	// Since is when the plugin entered State.
 	Since time.Time
-	// Reason why it is not running; nil when it is.
+	// Reason is why the plugin is not running, or nil.
 	Reason error
-	// Instances are processes, or instances of a module, that live.
+	// Instances is the number of live processes or module instances.
 	Instances int
-	// Restarts counts those that took the place of one that failed.
+	// Restarts is the number of instances that replaced a failed one.
 	Restarts uint64
-	// PID of the process; 0 when there is none, or several.
+	// PID is the process ID, or 0 unless there is exactly one process.
 	PID int
-	// Memory that is held, in bytes, where the runtime knows.
+	// Memory is the plugin's memory in bytes, if the runtime knows it.
 	Memory uint64
-	// Figures are what the plugin counts by names of its own; nil when it counts nothing.
+	// Figures are the plugin's own counters by name; nil if it has none.
 	Figures map[string]uint64
 }
 
-// State is what a plugin is doing.
+// State is the life-cycle state of a plugin.
 type State uint8
 
 // The states.
 const (
-	Idle       State = iota // nothing is open
-	Starting                // for the first time
-	Running                 // it answers
-	Restarting              // it failed, and is about to be started again
-	Stopped                 // it failed too often, and is not started again by itself
-	Failing                 // it is there and is asked, but its last call ended an instance
+	Idle       State = iota // no driver is open
+	Starting                // starting for the first time
+	Running                 // serving calls
+	Restarting              // failed, and about to be restarted
+	Stopped                 // failed too often, and is not restarted automatically
+	Failing                 // still receives calls, but the last one terminated an instance
 )
 
 // String names the state as monitoring shows it.

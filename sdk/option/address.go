@@ -17,8 +17,7 @@ func (a Address) String() string {
 	return net.JoinHostPort(a.Host, strconv.FormatInt(a.Port, 10))
 }
 
-// Listen makes an option that holds a listen address: "host:port", ":port",
-// "[v6]:port", or an integer port.
+// Listen returns an option that holds a listen address: "host:port", ":port", "[v6]:port", or an integer port.
 func Listen(name string) *Of[Address] {
 	return newOf(name, TypeAddress, String, func(o *Option, n *Node) Address {
 		switch n.Kind() {

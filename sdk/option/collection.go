@@ -1,6 +1,6 @@
 package option
 
-// Texts makes an option that holds a list of strings.
+// Texts returns an option that holds a list of strings.
 func Texts(name string) *Of[[]string] {
 	return newOf(name, TypeTexts, List, func(o *Option, n *Node) []string {
 		if n.Kind() != List {
@@ -11,7 +11,7 @@ func Texts(name string) *Of[[]string] {
 	})
 }
 
-// TextOrList makes an option that holds a string or a list of strings.
+// TextOrList returns an option that holds a string or a list of strings.
 func TextOrList(name string) *Of[[]string] {
 	return newOf(name, TypeTextOrList, String, func(o *Option, n *Node) []string {
 		switch n.Kind() {
@@ -38,7 +38,7 @@ func (o *Option) texts(n *Node) []string {
 	return texts
 }
 
-// TextMap makes an option that holds a map of strings. Keys keep their case.
+// TextMap returns an option that holds a map of strings. Keys keep their case.
 func TextMap(name string) *Of[map[string]string] {
 	return newOf(name, TypeTextMap, Map, func(o *Option, n *Node) map[string]string {
 		if n.Kind() != Map {
@@ -57,7 +57,7 @@ func TextMap(name string) *Of[map[string]string] {
 	})
 }
 
-// Block makes an option that holds a nested block.
+// Block returns an option that holds a nested block.
 func Block(name string, table *Table) *Of[*Settings] {
 	of := newOf(name, TypeBlock, Map, func(o *Option, n *Node) *Settings {
 		if n.Kind() != Map {
@@ -70,7 +70,7 @@ func Block(name string, table *Table) *Of[*Settings] {
 	return of
 }
 
-// Blocks makes an option that holds a list of blocks.
+// Blocks returns an option that holds a list of blocks.
 func Blocks(name string, table *Table) *Of[[]*Settings] {
 	of := newOf(name, TypeBlocks, List, func(o *Option, n *Node) []*Settings {
 		if n.Kind() != List {
@@ -91,7 +91,7 @@ func Blocks(name string, table *Table) *Of[[]*Settings] {
 	return of
 }
 
-// Raw makes an option that is kept as written, for whoever knows what it means.
+// Raw returns an option whose value is kept as written, for the caller to interpret.
 func Raw(name string, typ Type, kind Kind) *Of[*Value] {
 	of := newOf(name, typ, kind, func(o *Option, n *Node) *Value {
 		if n.Kind() != kind {

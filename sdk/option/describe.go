@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// described is an option as it is written in a manifest.
-type described struct {
+// manifestOption is the JSON form of an option in a manifest.
+type manifestOption struct {
 	Name       string          `json:"name"`
 	Aliases    []string        `json:"aliases,omitempty"`
 	Type       Type            `json:"type"`
@@ -21,13 +21,12 @@ type described struct {
 	Fields     *Table          `json:"fields,omitempty"`
 }
 
-// MarshalJSON writes the table as a list of options. Rules that only the program knows are
-// not part of it: whoever reads the list can refuse unknown fields and wrong types, and
-// leaves the rest to the program.
+// MarshalJSON encodes the table as a list of options. Rules that are Go functions are left out: a reader of the list
+// can reject unknown fields and wrong types, and leaves the other checks to the plugin.
 func (t *Table) MarshalJSON() ([]byte, error) {
-	list := make([]described, len(t.options))
+	list := make([]manifestOption, len(t.options))
 	for i, o := range t.options {
-		list[i] = described{
+		list[i] = manifestOption{
 			Name: o.Name, Aliases: o.Aliases, Type: o.Type, Custom: o.custom, Default: writtenDefault(o.Default),
 			Unit: o.Unit, Secret: o.Secret, Required: o.Required, Doc: o.Doc, Deprecated: o.Deprecated, Fields: o.Table,
 		}
@@ -35,7 +34,7 @@ func (t *Table) MarshalJSON() ([]byte, error) {
 	return json.Marshal(list)
 }
 
-// writtenDefault is a default as it would be written, nil when there is no way to.
+// writtenDefault returns a default value as JSON, or nil if its type has no JSON form.
 func writtenDefault(value any) json.RawMessage {
 	switch v := value.(type) {
 	case time.Duration:
@@ -46,14 +45,14 @@ func writtenDefault(value any) json.RawMessage {
 	default:
 		return nil
 	}
-	text, _ := json.Marshal(value) // each of these can be written
+	text, _ := json.Marshal(value) // cannot fail for these types
 	return text
 }
 
-// UnmarshalJSON reads what MarshalJSON writes. Settings that are read by such a table have
-// the same Go types, except that options of a shape of their own are kept as written.
+// UnmarshalJSON decodes the output of MarshalJSON. The decoded table yields the same Go types as the original, except
+// that [Custom] options yield their [*Value] as written.
 func (t *Table) UnmarshalJSON(text []byte) error {
-	var list []described
+	var list []manifestOption
 	if err := json.Unmarshal(text, &list); err != nil {
 		return err
 	}
@@ -76,9 +75,9 @@ func (t *Table) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// option is the option that is described.
-func (d *described) option() (*Option, error) {
-	o := d.shape().option()
+// option builds the Option that d describes.
+func (d *manifestOption) option() (*Option, error) {
+	o := d.baseOption().option()
 	if len(d.Default) > 0 && !d.Custom {
 		v, err := ParseJSON("", d.Default)
 		if err != nil {
@@ -100,8 +99,8 @@ func (d *described) option() (*Option, error) {
 	return o, nil
 }
 
-// shape makes an option that reads values of the type.
-func (d *described) shape() Row {
+// baseOption returns an option that parses values of d's type.
+func (d *manifestOption) baseOption() Row {
 	if !d.Custom {
 		fields := d.Fields
 		if fields == nil {
@@ -115,7 +114,7 @@ func (d *described) shape() Row {
 		case TypeNumber:
 			return Number(d.Name)
 		case TypeDuration:
-			return DurationOrSeconds(d.Name) // the option may be either
+			return DurationOrSeconds(d.Name) // Duration and DurationOrSeconds share this type
 		case TypeSeconds:
 			return Seconds(d.Name)
 		case TypeSize:

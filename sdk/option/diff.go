@@ -8,13 +8,13 @@ import (
 
 // Difference is one option whose value differs between two configurations.
 type Difference struct {
-	// Path is the option's name with those of the blocks around it: "cluster.name".
+	// Path is the option's name, qualified by its enclosing blocks: "cluster.name".
 	Path     string
 	Option   *Option
 	Old, New any
-	// prefix is put before the text of a refusal inside a block.
+	// prefix is the Reload.Prefix of the enclosing block.
 	prefix string
-	always bool // a block around the option is exempt from a refusal
+	always bool // an enclosing block has Reload.Always
 }
 
 // Refusal returns the reason why a reload cannot apply the difference, or "".
@@ -22,7 +22,7 @@ type Difference struct {
 func (d Difference) Refusal() string {
 	name := d.Option.Reload.Refused
 	if name == "" {
-		// Only a block that came or went is compared as a whole.
+		// A block is compared as a whole only if it was added or removed.
 		name = d.Option.Reload.Presence
 	}
 	if name == "" {
@@ -35,7 +35,7 @@ func (d Difference) Refusal() string {
 		name, d.Option.Show(d.Old), d.Option.Show(d.New))
 }
 
-// Lines returns the log lines that tell of the applied difference, if any.
+// Lines returns the lines to log after the difference has been applied, if any.
 func (d Difference) Lines() []string {
 	switch line := d.Option.Reload.Line; {
 	case d.Option.lines != nil:
@@ -49,8 +49,7 @@ func (d Difference) Lines() []string {
 	}
 }
 
-// Diff compares two structs option by option, in the order of the rows. Where a
-// value was written does not matter, only what it says.
+// Diff compares two structs option by option, in the order of the rows. It ignores source positions.
 func (s *Schema[P]) Diff(old, new P) []Difference {
 	var diffs []Difference
 	for _, f := range s.fields {
@@ -70,9 +69,8 @@ func (s *Schema[P]) Diff(old, new P) []Difference {
 	return diffs
 }
 
-// nested returns the differences inside a block. It is nil when the block is to
-// be compared as a whole: it is no block, it came or went, or it is refused and
-// holds a change that is not exempt.
+// nested returns the differences inside a block. It returns nil if the option must be compared as a whole: it is not a
+// block, the block was added or removed, or the block cannot be reloaded and has a change that is not exempt.
 func (b Binding[P]) nested(old, new P) []Difference {
 	if b.diff == nil {
 		return nil
@@ -93,7 +91,7 @@ func (b Binding[P]) nested(old, new P) []Difference {
 	return diffs
 }
 
-// diffBlocks is nil when one of the blocks is absent.
+// diffBlocks is like Diff, but returns nil if either block is absent.
 func (s *Schema[P]) diffBlocks(old, new P) []Difference {
 	if isZero(old) || isZero(new) {
 		return nil

@@ -1,18 +1,12 @@
-// Package option describes options: what a configuration field is called, what
-// it may hold, what it means, and what happens to it on reload.
+// Package option describes configuration options: their names, types, documentation and reload behaviour.
 //
-// The same description serves the broker's own configuration (core/config) and
-// the settings of every driver, wherever that driver runs, so that checking,
-// defaults, command-line flags, generated reference pages and completion come
-// from one table.
+// The same description serves the broker's own configuration (core/config) and the settings of every driver, in any
+// runtime. Validation, defaults, command-line flags, generated reference pages and completion all come from one table.
 //
-// The package owns two things: the positioned configuration tree ([Value],
-// [Field], [Position]) that every configuration syntax is parsed into, and the
-// table ([Table] of [Option] rows) that checks such a tree. A driver reads the
-// result as [Settings], by name or through the typed rows ([Of]) it kept; the
-// broker binds rows to the members of its own structs with a [Schema]. Everything
-// wrong goes to a [Report], with positions, all at once.
+// The package has two parts. Every configuration syntax is parsed into a tree with source positions ([Value], [Field],
+// [Position]). A [Table], with one [Option] per row, validates such a tree. A driver reads the result as [Settings], by
+// name or through typed handles ([Of]). The broker binds options to the fields of its own structs with a [Schema]. All
+// errors and warnings are collected in a [Report], with their positions.
 //
-// The package knows no syntax and no option of its own, and imports the standard
-// library only.
+// The package defines no configuration syntax and no options, and imports only the standard library.
 package option

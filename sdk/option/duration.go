@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Duration makes an option that holds a duration string such as "1m30s".
+// Duration returns an option that holds a duration string such as "1m30s".
 func Duration(name string) *Of[time.Duration] {
 	return newOf(name, TypeDuration, String, func(o *Option, n *Node) time.Duration {
 		if n.Kind() != String {
@@ -17,8 +17,8 @@ func Duration(name string) *Of[time.Duration] {
 	})
 }
 
-// DurationOrSeconds makes an option that holds a duration string, or an integer
-// that counts seconds, which is warned about.
+// DurationOrSeconds returns an option that holds a duration string. It also accepts an integer number of seconds, with
+// a warning.
 func DurationOrSeconds(name string) *Of[time.Duration] {
 	return newOf(name, TypeDuration, String, func(o *Option, n *Node) time.Duration {
 		switch n.Kind() {
@@ -33,7 +33,7 @@ func DurationOrSeconds(name string) *Of[time.Duration] {
 	})
 }
 
-// Seconds makes an option that holds a number of seconds, with or without a
+// Seconds returns an option that holds a number of seconds, with or without a
 // fraction, or a duration string.
 func Seconds(name string) *Of[time.Duration] {
 	return newOf(name, TypeSeconds, String, func(o *Option, n *Node) time.Duration {
@@ -47,7 +47,7 @@ func Seconds(name string) *Of[time.Duration] {
 	})
 }
 
-// ErrNotSeconds says that a value has none of the types that can tell seconds.
+// ErrNotSeconds means that a value is neither a number nor a duration string.
 var ErrNotSeconds = errors.New("neither a number nor a duration")
 
 // Seconds reads the node's value as an option made by [Seconds] does.

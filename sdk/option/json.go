@@ -8,22 +8,22 @@ import (
 	"strconv"
 )
 
-// JSON is a configuration tree on its way to a driver that lives elsewhere.
+// JSON is a configuration tree encoded for a driver in a plugin.
 type JSON struct {
-	// Text has every field and every element on a line of its own, so that complaints
-	// about a line can be told where it was written.
+	// Text has each field and list element on its own line, so that Locate can map the line of an error back to the
+	// configuration file.
 	Text  []byte
 	lines []Position
 }
 
-// WriteJSON writes a tree. A timestamp becomes a string.
+// WriteJSON encodes a tree. A timestamp becomes a string.
 func WriteJSON(v *Value) JSON {
 	w := jsonWriter{lines: []Position{v.Pos}}
 	w.value(v)
 	return JSON{Text: w.text, lines: w.lines}
 }
 
-// Locate returns where what stands at pos in the text was written.
+// Locate maps a position in Text to the position in the original configuration.
 func (j JSON) Locate(pos Position) Position {
 	if pos.Line < 1 || pos.Line > len(j.lines) {
 		return j.lines[0]
@@ -33,7 +33,7 @@ func (j JSON) Locate(pos Position) Position {
 
 type jsonWriter struct {
 	text  []byte
-	lines []Position // where each line was written
+	lines []Position // the source position of each line
 }
 
 func (w *jsonWriter) value(v *Value) {
@@ -69,7 +69,7 @@ func (w *jsonWriter) value(v *Value) {
 	}
 }
 
-// line begins the line of a member.
+// line starts a new line for a field or list element.
 func (w *jsonWriter) line(index int, pos Position) {
 	if index > 0 {
 		w.text = append(w.text, ',')
@@ -82,11 +82,11 @@ func (w *jsonWriter) line(index int, pos Position) {
 }
 
 func (w *jsonWriter) string(s string) {
-	quoted, _ := json.Marshal(s) // a string always can be written
+	quoted, _ := json.Marshal(s) // cannot fail for a string
 	w.text = append(w.text, quoted...)
 }
 
-// float keeps a number from becoming an integer on the other side.
+// float writes f so that it is not decoded as an integer.
 func (w *jsonWriter) float(f float64) {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		w.string(strconv.FormatFloat(f, 'g', -1, 64))
@@ -99,8 +99,7 @@ func (w *jsonWriter) float(f float64) {
 	}
 }
 
-// ParseJSON reads a tree from JSON text, in which file is for positions only. Lines and
-// columns are counted from 1.
+// ParseJSON parses JSON text into a tree. file is used only in positions. Lines and columns count from 1.
 func ParseJSON(file string, text []byte) (*Value, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
@@ -115,15 +114,15 @@ func ParseJSON(file string, text []byte) (*Value, error) {
 	return v, nil
 }
 
-// jsonReader goes by tokens, because maps would lose the order.
+// jsonReader decodes token by token, because a map would lose the order of the fields.
 type jsonReader struct {
 	decoder *json.Decoder
 	text    []byte
-	offset  int      // as far as pos has counted
-	pos     Position // of offset
+	offset  int // the byte offset that pos corresponds to
+	pos     Position
 }
 
-// at is the position behind the last token.
+// at returns the position after the last token.
 func (r *jsonReader) at() Position {
 	for end := int(r.decoder.InputOffset()); r.offset < end; r.offset++ {
 		r.pos.Column++

@@ -7,8 +7,7 @@ import (
 	"unicode"
 )
 
-// Node is a value in its place: the key it was written under, where that key
-// stands, and the report that complaints about it go to.
+// Node is a value with its context: its key, the key's position, and the report that receives its errors and warnings.
 type Node struct {
 	// Key is the field's name as written; for a list element the list's key.
 	Key string
@@ -22,12 +21,12 @@ type Node struct {
 	report *Report
 }
 
-// NewNode makes the node that reading starts from.
+// NewNode returns the root node for reading v.
 func NewNode(key string, pos Position, v *Value, r *Report) *Node {
 	return &Node{Key: key, Pos: pos, Value: v, report: r}
 }
 
-// Report returns where complaints about the node go.
+// Report returns the report that receives the node's errors and warnings.
 func (n *Node) Report() *Report { return n.report }
 
 // Errorf reports an error at the node's position.
@@ -83,9 +82,8 @@ func (n *Node) child(key string, pos Position, v *Value) *Node {
 	return &Node{Key: key, Pos: pos, Value: v, report: n.report}
 }
 
-// failed counts the errors reported so far; comparing two counts tells whether
-// a step went wrong.
-func (n *Node) failed() int { return len(n.report.Errors) }
+// errorCount returns the number of errors reported so far. Callers compare two counts to learn whether a step failed.
+func (n *Node) errorCount() int { return len(n.report.Errors) }
 
 // expand fills the placeholders {key}, {type} and {value} of an error text.
 // Types are named as nats-server names them, because operators search for the
@@ -109,8 +107,7 @@ func visible(text string) string {
 	return b.String()
 }
 
-// TypeName returns the type of the node's value in the words of nats-server's
-// messages.
+// TypeName returns the type of the node's value, as nats-server's error messages name it.
 func (n *Node) TypeName() string {
 	switch n.Kind() {
 	case String:
@@ -131,8 +128,7 @@ func (n *Node) TypeName() string {
 	return "<nil>"
 }
 
-// String renders the node's value for a message. What could be a secret is not
-// known here, so maps are shown by their keys only.
+// String renders the node's value for a message. It shows only the keys of a map, because the values may be secrets.
 func (n *Node) String() string {
 	if n.Value == nil {
 		return "<nil>"
@@ -164,7 +160,7 @@ func (n *Node) String() string {
 	return "<invalid>"
 }
 
-// kindName names a kind for people.
+// kindName returns the name of a kind for error messages.
 func kindName(k Kind) string {
 	switch k {
 	case String:

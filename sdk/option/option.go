@@ -2,7 +2,7 @@ package option
 
 import "reflect"
 
-// Type names what an option holds, in the words of the reference page.
+// Type is an option's type, as the reference page names it.
 type Type string
 
 // The types options can have. An option made by [Custom] names its own.
@@ -31,9 +31,9 @@ type Option struct {
 	Type    Type
 	// Default is the value when nothing is written, nil when there is none.
 	Default any
-	// ZeroIsDefault: writing 0 or "" means the default, too.
+	// ZeroIsDefault makes a value of 0 or "" select the default.
 	ZeroIsDefault bool
-	// Unit of a number ("bytes", "messages"), empty when there is none.
+	// Unit is the unit of a number ("bytes", "messages"), or empty.
 	Unit string
 	// Secret values are never printed.
 	Secret bool
@@ -44,16 +44,15 @@ type Option struct {
 	Deprecated string
 	Reload     Reload
 	Flag       Flag
-	// Feature names the part of the broker the option belongs to, empty for what
-	// is always there.
+	// Feature names the optional broker feature that the option belongs to, or is empty.
 	Feature string
 	// Table describes the fields of a block or of each block of a list.
 	Table *Table
 
-	// custom: the type is only a name, and does not say what can be written.
+	// custom means that Type is only a label, and does not determine which values are valid.
 	custom bool
-	// wrong is the text for a value of the wrong type, empty for the usual one.
-	wrong string
+	// wrongTypeText, if not empty, replaces the standard error for a value of the wrong type.
+	wrongTypeText string
 	// kind is the kind of value that a flag's text becomes.
 	kind  Kind
 	read  func(n *Node) any
@@ -61,30 +60,28 @@ type Option struct {
 	show  func(value any) string
 }
 
-// Reload says what happens to an option when the configuration is read again.
-// The zero Reload means: applied, without a log line.
+// Reload describes how a configuration reload treats a changed option. With the zero Reload, the change is applied
+// without a log line.
 type Reload struct {
-	// Refused, when not empty, is the name under which a change is refused.
+	// Refused, if not empty, makes a reload fail if the option has changed. It is the option's name in that error.
 	Refused string
 	// Line is the log line printed after a change, with at most one %v for the
 	// new value.
 	Line string
-	// Prefix, on a block, is put before the names under which options of the
-	// block are refused.
+	// Prefix, on a block, precedes the names of the block's options in reload errors.
 	Prefix string
-	// Presence, on a block, is the name under which its appearance or
-	// disappearance is refused.
+	// Presence, on a block, makes a reload fail if the block was added or removed. It is the block's name in that
+	// error.
 	Presence string
-	// Always marks an option that can change even in a block that is refused.
+	// Always marks an option that can be reloaded even inside a block with Refused.
 	Always bool
-	// Flat, on a block, says that there is no difference between an absent block
-	// and one in which nothing is written.
+	// Flat, on a block, makes an absent block equal to an empty one.
 	Flat bool
 }
 
 // Flag is the command-line form of an option. The zero Flag means none.
 type Flag struct {
-	// Names without dashes, the one for people first.
+	// Names are the flag's names without dashes, the preferred one first.
 	Names []string
 	// Value is the placeholder in the usage text; empty for boolean flags.
 	Value string
@@ -92,7 +89,7 @@ type Flag struct {
 	Group string
 }
 
-// Row is what a [Table] is made of: an [Option], or the [Of] that made one.
+// Row is one row of a [Table]: an [*Option] or an [*Of].
 type Row interface{ option() *Option }
 
 func (o *Option) option() *Option { return o }
@@ -113,22 +110,21 @@ func (o *Option) Read(n *Node) (value any, ok bool) {
 	return value, ok
 }
 
-// check is Read for a value as it stands, zero or not.
+// check is Read without the deprecation warning and without replacing zero by the default.
 func (o *Option) check(n *Node) (value any, ok bool) {
-	before := n.failed()
+	before := n.errorCount()
 	value = o.read(n)
-	return value, n.failed() == before
+	return value, n.errorCount() == before
 }
 
-// FlagKind returns the kind of value that the text of the option's flag is:
-// Bool, Int or String.
+// FlagKind returns the kind of value that the option's flag is parsed as: Bool, Int or String.
 func (o *Option) FlagKind() Kind { return o.kind }
 
-// wrongType reports that the node's value cannot be this option's.
+// wrongType reports an error because the node's value has the wrong type.
 func (o *Option) wrongType(n *Node, expected string) {
 	switch {
-	case o.wrong != "":
-		n.Errorf("%s", n.expand(o.wrong))
+	case o.wrongTypeText != "":
+		n.Errorf("%s", n.expand(o.wrongTypeText))
 	case o.Secret:
 		n.Errorf("wrong type for %q: expected %s, got %s", n.Key, expected, kindName(n.Kind()))
 	default:
@@ -145,10 +141,9 @@ func isZero(value any) bool {
 	return !v.IsValid() || v.IsZero()
 }
 
-// Of is an [Option] that yields values of type V. Its methods fill in the
-// description and return the receiver, so that a row reads like a line of a
-// table. It is also a typed handle: [Of.Get] reads the option from [Settings]
-// without naming it again.
+// Of is an [Option] with values of type V. Its builder methods fill in the description and return the receiver, so that
+// calls can be chained. It is also a typed handle: [Of.Get] reads the option from [Settings] without repeating its
+// name.
 type Of[V any] struct {
 	desc   *Option
 	normal func(v V) V
@@ -157,20 +152,20 @@ type Of[V any] struct {
 	nested func(old, new V) []Difference
 }
 
-// newOf makes an option whose values parse reads. parse reports errors on the
-// node; its result is ignored then.
+// newOf returns an option whose values are parsed by parse. If parse reports an error on the node, its result is
+// ignored.
 func newOf[V any](name string, typ Type, kind Kind, parse func(o *Option, n *Node) V) *Of[V] {
 	of := &Of[V]{desc: &Option{Name: name, Type: typ, kind: kind}}
 	of.desc.read = func(n *Node) any {
-		before := n.failed()
+		before := n.errorCount()
 		n = of.desc.resolved(n)
 		v := parse(of.desc, n)
 		of.desc.blameVariable(n, before)
-		if of.normal != nil && n.failed() == before {
+		if of.normal != nil && n.errorCount() == before {
 			v = of.normal(v)
 		}
 		for _, check := range of.checks {
-			if n.failed() == before {
+			if n.errorCount() == before {
 				check(n, v)
 			}
 		}
@@ -179,8 +174,8 @@ func newOf[V any](name string, typ Type, kind Kind, parse func(o *Option, n *Nod
 	return of
 }
 
-// Custom makes an option of a shape of its own. typ names the shape on the
-// reference page; parse reads a node and reports what is wrong with it.
+// Custom returns an option with its own parser. typ names the type on the reference page. parse reads a node and
+// reports any errors on it.
 func Custom[V any](name string, typ Type, parse func(n *Node) V) *Of[V] {
 	of := newOf(name, typ, String, func(_ *Option, n *Node) V { return parse(n) })
 	of.desc.custom = true
@@ -226,8 +221,7 @@ func (o *Of[V]) Secret() *Of[V] {
 	return o
 }
 
-// ShowAs makes the text that stands for a value wherever values are printed, for
-// values of which only a part is secret.
+// ShowAs sets the function that formats the value wherever it is printed. Use it if only part of a value is secret.
 func (o *Of[V]) ShowAs(text func(v V) string) *Of[V] {
 	o.desc.show = func(value any) string {
 		v, _ := value.(V)
@@ -248,33 +242,31 @@ func (o *Of[V]) Deprecated(reason string) *Of[V] {
 	return o
 }
 
-// Refused marks an option that cannot change by reload; name is printed in the
-// refusal.
+// Refused marks an option that a reload cannot change. name is printed in the reload error.
 func (o *Of[V]) Refused(name string) *Of[V] {
 	o.desc.Reload.Refused = name
 	return o
 }
 
-// RefusedWithin sets the prefix for refusals of the block's options.
+// RefusedWithin sets the prefix of the block's options in reload errors.
 func (o *Of[V]) RefusedWithin(prefix string) *Of[V] {
 	o.desc.Reload.Prefix = prefix
 	return o
 }
 
-// Permanent marks a block that cannot appear or disappear by reload; name is
-// printed in the refusal.
+// Permanent marks a block that a reload cannot add or remove. name is printed in the reload error.
 func (o *Of[V]) Permanent(name string) *Of[V] {
 	o.desc.Reload.Presence = name
 	return o
 }
 
-// Flat marks a block whose absence says the same as an empty one.
+// Flat makes an absent block equal to an empty one on reload.
 func (o *Of[V]) Flat() *Of[V] {
 	o.desc.Reload.Flat = true
 	return o
 }
 
-// AlwaysReloads marks an option that can change even in a block that is refused.
+// AlwaysReloads marks an option that can be reloaded even inside a block marked with [Of.Refused].
 func (o *Of[V]) AlwaysReloads() *Of[V] {
 	o.desc.Reload.Always = true
 	return o
@@ -287,12 +279,12 @@ func (o *Of[V]) Reloaded(line string) *Of[V] {
 	return o
 }
 
-// ReloadedAs makes the log line printed when a reload changed the option.
+// ReloadedAs sets a function that returns the log line for a reload that changed the option.
 func (o *Of[V]) ReloadedAs(line func(v V) string) *Of[V] {
 	return o.ReloadedBy(func(_, v V) []string { return []string{line(v)} })
 }
 
-// ReloadedBy makes the log lines printed when a reload changed the option.
+// ReloadedBy sets a function that returns the log lines for a reload that changed the option.
 func (o *Of[V]) ReloadedBy(lines func(old, new V) []string) *Of[V] {
 	o.desc.lines = func(old, new any) []string { return lines(old.(V), new.(V)) }
 	return o
@@ -314,26 +306,23 @@ func (o *Of[V]) Feature(name string) *Of[V] {
 // Otherwise sets the text reported for a value of the wrong type. It may hold
 // {key}, {type} and {value}.
 func (o *Of[V]) Otherwise(text string) *Of[V] {
-	o.desc.wrong = text
+	o.desc.wrongTypeText = text
 	return o
 }
 
-// Normal sets the function that brings a value into its normal form, before any
-// rule of [Of.Check] sees it.
+// Normal sets a function that normalizes a value before the rules of [Of.Check] run.
 func (o *Of[V]) Normal(form func(v V) V) *Of[V] {
 	o.normal = form
 	return o
 }
 
-// Check adds a rule for values that have the right type. It reports on the node
-// what is wrong.
+// Check adds a validation rule, which runs on values of the right type and reports errors on the node.
 func (o *Of[V]) Check(rule func(n *Node, v V)) *Of[V] {
 	o.checks = append(o.checks, rule)
 	return o
 }
 
-// Fields describes the fields of an option of [Custom] shape that is a block, or
-// holds blocks.
+// Fields describes the fields of a [Custom] option that is a block or contains blocks.
 func (o *Of[V]) Fields(t *Table) *Of[V] {
 	o.desc.Table = t
 	return o

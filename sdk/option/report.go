@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Complaint is one thing said about a configuration. A complaint without
-// position is about the configuration as a whole.
+// Complaint is one error or warning about a configuration. Without a position, it applies to the whole configuration.
 type Complaint struct {
 	Pos  Position
 	Text string
@@ -22,9 +21,8 @@ func (c Complaint) String() string {
 	return c.Pos.String() + ": " + c.Text
 }
 
-// Report collects what is wrong with a configuration, so that everything can be
-// told at once. The zero Report is empty and ready to use. It is not safe for
-// concurrent use.
+// Report collects a configuration's errors and warnings, so that all can be shown at once. The zero Report is empty and
+// ready to use. It is not safe for concurrent use.
 type Report struct {
 	Warnings []Complaint
 	Errors   []Complaint
@@ -43,8 +41,8 @@ func (r *Report) Warnf(pos Position, format string, args ...any) {
 // Clean reports whether there is neither an error nor a warning.
 func (r *Report) Clean() bool { return len(r.Errors) == 0 && len(r.Warnings) == 0 }
 
-// Err returns the report as an error when it holds errors, else nil. Warnings
-// alone are no error; a caller that is strict asks Clean.
+// Err returns the report as an error if it has errors, and otherwise nil. It ignores warnings; a strict caller uses
+// Clean.
 func (r *Report) Err() error {
 	if len(r.Errors) == 0 {
 		return nil

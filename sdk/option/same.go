@@ -8,13 +8,13 @@ var (
 	variableType = reflect.TypeFor[*Variable]()
 )
 
-// Same reports whether two values say the same, wherever they were written.
+// Same reports whether two configuration values are equal, ignoring source positions.
 func Same[T any](a, b T) bool {
 	return sameValue(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem())
 }
 
-// sameValue is reflect.DeepEqual but for what configurations need: positions and
-// kept settings do not count, and a type with an Equal method decides itself.
+// sameValue is like reflect.DeepEqual, but ignores Position and *Settings values, and uses a type's Equal method if it
+// has one.
 func sameValue(a, b reflect.Value) bool {
 	if a.IsValid() != b.IsValid() {
 		return false
@@ -76,7 +76,7 @@ func sameValue(a, b reflect.Value) bool {
 	return a.Equal(b)
 }
 
-// equalMethod asks the values themselves when their type has Equal(T) bool.
+// equalMethod calls a.Equal(b). ok is false if the type has no method Equal(T) bool.
 func equalMethod(a, b reflect.Value) (equal, ok bool) {
 	if !a.CanInterface() || !b.CanInterface() {
 		return false, false

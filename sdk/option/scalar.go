@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Text makes an option that holds a string.
+// Text returns an option that holds a string.
 func Text(name string) *Of[string] {
 	return newOf(name, TypeText, String, func(o *Option, n *Node) string {
 		if n.Kind() != String {
@@ -17,7 +17,7 @@ func Text(name string) *Of[string] {
 	})
 }
 
-// Switch makes an option that holds a boolean.
+// Switch returns an option that holds a boolean.
 func Switch(name string) *Of[bool] {
 	return newOf(name, TypeSwitch, Bool, func(o *Option, n *Node) bool {
 		if n.Kind() != Bool {
@@ -28,12 +28,12 @@ func Switch(name string) *Of[bool] {
 	})
 }
 
-// Number makes an option that holds a 64-bit integer. It may be a string of
+// Number returns an option that holds a 64-bit integer. It may be a string of
 // digits and a suffix, as TOML has no other way to write one.
 func Number(name string) *Of[int64] {
 	return newOf(name, TypeNumber, Int, func(o *Option, n *Node) int64 {
 		if n.Kind() == String {
-			if number, ok := suffixed(n.Value.Text); ok {
+			if number, ok := parseSuffixed(n.Value.Text); ok {
 				return number
 			}
 		}
@@ -45,14 +45,14 @@ func Number(name string) *Of[int64] {
 	})
 }
 
-// Size makes an option that holds a number of bytes: an integer, or a string of
+// Size returns an option that holds a number of bytes: an integer, or a string of
 // digits followed by K, M, G or T, optionally with B, in powers of 1024.
 func Size(name string) *Of[int64] {
 	return newOf(name, TypeSize, String, func(o *Option, n *Node) int64 {
 		size, err := n.Size()
 		switch {
-		case err != nil && o.wrong != "":
-			n.Errorf("%s", n.expand(o.wrong))
+		case err != nil && o.wrongTypeText != "":
+			n.Errorf("%s", n.expand(o.wrongTypeText))
 		case err != nil:
 			n.Errorf("%s %v", n.Key, err)
 		}
@@ -60,7 +60,7 @@ func Size(name string) *Of[int64] {
 	}).Unit("bytes")
 }
 
-// The mistakes a size can hold.
+// Errors from parsing a size.
 var (
 	errSizeType   = errors.New("must be int64 or string")
 	errSizeSuffix = errors.New("sizes defined as strings must end in K, M, G, T")

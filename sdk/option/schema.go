@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Schema binds a table to a Go struct: each row says in which member of the struct
-// its value goes. A Schema is immutable and safe for concurrent use once built.
+// Schema binds a table to a Go struct: each row names the struct field that receives its value. A Schema is immutable
+// and safe for concurrent use once built.
 //
-// P is the pointer to the struct, here and below. The compiler makes one piece of
-// code for all pointers, but one for every struct.
+// Throughout this file, P is a pointer to the struct. The compiler shares one instantiation among all pointer types,
+// but would generate one for each struct type.
 type Schema[P any] struct {
 	table  *Table
 	fields []Binding[P]
@@ -17,7 +17,7 @@ type Schema[P any] struct {
 	checks []func(p P, n *Node)
 }
 
-// Binding is one row of a [Schema]: an option and its place in the struct.
+// Binding is one row of a [Schema]: an option and its struct field.
 type Binding[P any] struct {
 	desc  *Option
 	store func(p P, value any)
@@ -27,7 +27,7 @@ type Binding[P any] struct {
 	diff func(old, new P) []Difference
 }
 
-// Into binds an option to the member that at points to.
+// Into binds an option to the struct field that at returns.
 func Into[P, V any](o *Of[V], at func(P) *V) Binding[P] {
 	b := Binding[P]{
 		desc:  o.desc,
@@ -40,8 +40,8 @@ func Into[P, V any](o *Of[V], at func(P) *V) Binding[P] {
 	return b
 }
 
-// Through binds an option that has no member of its own: store spreads its value
-// over others, which earlier rows may have filled and later rows may overrule.
+// Through binds an option that has no struct field of its own. store writes its value to other fields, which earlier
+// rows may have set and later rows may overwrite.
 func Through[P, V any](o *Of[V], store func(P, V)) Binding[P] {
 	return Binding[P]{desc: o.desc, store: func(p P, value any) {
 		if v, ok := value.(V); ok {
@@ -50,8 +50,8 @@ func Through[P, V any](o *Of[V], store func(P, V)) Binding[P] {
 	}}
 }
 
-// Refuse adds a member that several options fill to those that cannot change by
-// reload; name is printed in the refusal.
+// Refuse marks a struct field that several options set as one that a reload cannot change. name is printed in the
+// reload error.
 func Refuse[P, V any](name string, at func(P) *V) Binding[P] {
 	return Binding[P]{
 		desc: &Option{Name: name, Reload: Reload{Refused: name}},
@@ -59,8 +59,7 @@ func Refuse[P, V any](name string, at func(P) *V) Binding[P] {
 	}
 }
 
-// Within binds the rows of a struct that is a member of another, so that several
-// blocks can share rows; at points to it.
+// Within binds rows to a nested struct, which at returns, so that several blocks can share rows.
 func Within[P, M any](at func(P) M, rows ...Binding[M]) []Binding[P] {
 	bound := make([]Binding[P], len(rows))
 	for i, row := range rows {
@@ -78,7 +77,7 @@ func Within[P, M any](at func(P) M, rows ...Binding[M]) []Binding[P] {
 	return bound
 }
 
-// NewSchema makes a schema of groups of rows. Values are stored in the order of
+// NewSchema returns a schema of groups of rows. Values are stored in the order of
 // the rows, whatever order the configuration has. Like [NewTable] it panics when
 // two rows share a name.
 func NewSchema[P any](groups ...[]Binding[P]) *Schema[P] {
@@ -92,15 +91,14 @@ func NewSchema[P any](groups ...[]Binding[P]) *Schema[P] {
 	return &Schema[P]{table: NewTable(rows...), fields: fields}
 }
 
-// Keep names the member that keeps the settings the struct was filled from: they
-// know what was written, and where.
+// Keep names the struct field that receives the block's [Settings], which record what was written and where.
 func (s *Schema[P]) Keep(at func(P) **Settings) *Schema[P] {
 	s.keep = at
 	return s
 }
 
-// Check adds a rule about a block as a whole. It runs when the struct has been
-// filled and reports on the block's node what is wrong.
+// Check adds a validation rule for the whole block. It runs after the struct is filled, and reports errors on the
+// block's node.
 func (s *Schema[P]) Check(rule func(p P, n *Node)) *Schema[P] {
 	s.checks = append(s.checks, rule)
 	return s
@@ -138,13 +136,13 @@ func (s *Schema[P]) New() P {
 	return p
 }
 
-// Read checks a block and returns it as a struct. Everything wrong goes to the node's
-// report; options with errors keep their defaults.
+// Read validates a block and returns it as a struct. Errors go to the node's report, and options with errors keep their
+// defaults.
 func (s *Schema[P]) Read(n *Node) P {
 	settings := s.table.Read(n)
 	p := s.New()
 	for _, f := range s.fields {
-		if e := settings.entries[f.desc.Name]; e.set && !e.bad && f.store != nil {
+		if e := settings.entries[f.desc.Name]; e.set && !e.invalid && f.store != nil {
 			f.store(p, e.value)
 		}
 	}
@@ -157,9 +155,8 @@ func (s *Schema[P]) Read(n *Node) P {
 	return p
 }
 
-// Set stores a value that does not come from the file, such as a flag's, in the
-// member that belongs to o. A zero value for an option whose zero means its
-// default sets nothing. The error holds what the option's rules complain about.
+// Set validates a value from outside the file, such as a flag, and stores it in the field bound to o. It ignores a zero
+// value if o has ZeroIsDefault. It returns the validation errors.
 func (s *Schema[P]) Set(p P, o *Option, v *Value) error {
 	report := new(Report)
 	value, ok := o.check(NewNode(o.Name, Position{}, v, report))
@@ -177,7 +174,7 @@ func (s *Schema[P]) Set(p P, o *Option, v *Value) error {
 	return nil
 }
 
-// Struct makes an option that holds a block read into a struct; nil when absent.
+// Struct returns an option that holds a block read into a struct; nil when absent.
 func Struct[P any](name string, schema *Schema[P]) *Of[P] {
 	return newStruct(name, TypeBlock, schema, func(o *Option, n *Node) (none P) {
 		o.wrongType(n, "a block")
@@ -185,8 +182,8 @@ func Struct[P any](name string, schema *Schema[P]) *Of[P] {
 	})
 }
 
-// StructOr makes an option that holds a block read into a struct, or a value of
-// another shape, which parse reads. typ names both on the reference page.
+// StructOr returns an option that holds either a block, which is read into a struct, or another kind of value, which
+// parse reads. typ names both forms on the reference page.
 func StructOr[P any](name string, typ Type, schema *Schema[P], parse func(n *Node) P) *Of[P] {
 	return newStruct(name, typ, schema, func(_ *Option, n *Node) P { return parse(n) })
 }
@@ -215,7 +212,7 @@ func newStruct[P any](name string, typ Type, schema *Schema[P], other func(o *Op
 	return of
 }
 
-// orEmpty returns the struct, or one that holds the defaults for one that is absent.
+// orEmpty returns p, or a struct with the defaults if p is nil.
 func (s *Schema[P]) orEmpty(p P) P {
 	if isZero(p) {
 		return s.New()
@@ -223,8 +220,7 @@ func (s *Schema[P]) orEmpty(p P) P {
 	return p
 }
 
-// List reads the elements of a list of blocks; notBlock reports an element that
-// is none.
+// List reads a list of blocks. It calls notBlock to report each element that is not a block.
 func (s *Schema[P]) List(n *Node, notBlock func(item *Node)) []P {
 	list := make([]P, 0, len(n.Items()))
 	for _, item := range n.Items() {
@@ -237,7 +233,7 @@ func (s *Schema[P]) List(n *Node, notBlock func(item *Node)) []P {
 	return list
 }
 
-// Each calls visit with every row that has a member in the struct, and its value there.
+// Each calls visit with each option that is bound to a struct field, and that field's value.
 func (s *Schema[P]) Each(p P, visit func(o *Option, value any)) {
 	for _, f := range s.fields {
 		if f.load != nil && f.store != nil {
@@ -246,7 +242,7 @@ func (s *Schema[P]) Each(p P, visit func(o *Option, value any)) {
 	}
 }
 
-// Show renders what differs from the defaults, secrets blanked.
+// Show renders the options whose values are not zero, with secrets redacted.
 func (s *Schema[P]) Show(p P) string {
 	shown := newSettings(s.table, Position{})
 	s.Each(p, func(o *Option, value any) { shown.entries[o.Name] = entry{value: value} })

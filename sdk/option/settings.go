@@ -6,16 +6,15 @@ import (
 	"time"
 )
 
-// Settings is a block that has been checked against its [Table]: typed values
-// with defaults filled in. It is immutable and safe for concurrent use.
+// Settings is a block that has been validated against its [Table]: typed values with defaults filled in. It is
+// immutable and safe for concurrent use.
 //
-// The getters take the option's name. Asking for an option that the table does
-// not hold, or for another type than it has, is a mistake in the program and
-// panics.
+// The getters take the option's name. They panic if the table has no such option or if it has another type, because
+// that is a programming error.
 type Settings struct {
 	table   *Table
 	pos     Position
-	written *Value // nil when nothing was
+	written *Value // nil if the block is absent
 	entries map[string]entry
 }
 
@@ -23,8 +22,8 @@ type entry struct {
 	value any
 	pos   Position
 	set   bool
-	// bad: an error was reported, value is the default.
-	bad bool
+	// invalid means that an error was reported, and value is the default.
+	invalid bool
 }
 
 func newSettings(t *Table, pos Position) *Settings {
@@ -41,8 +40,8 @@ func (s *Settings) Table() *Table { return s.table }
 // Pos returns where the block was written.
 func (s *Settings) Pos() Position { return s.pos }
 
-// Written returns the block as it was written, an empty one when it was not: for whoever
-// hands it on to a driver that lives elsewhere. It holds secrets.
+// Written returns the block as it was written, or an empty block if it is absent, for forwarding to a driver in a
+// plugin. It includes secrets.
 func (s *Settings) Written() *Value {
 	if s.written == nil {
 		return &Value{Kind: Map, Pos: s.pos}
@@ -114,7 +113,7 @@ func get[V any](s *Settings, name string) V {
 	return v
 }
 
-// Format prints the settings with secrets blanked, whatever the verb.
+// Format prints the settings with secrets redacted, for every verb.
 func (s *Settings) Format(f fmt.State, _ rune) {
 	fmt.Fprint(f, s.text())
 }

@@ -28,9 +28,9 @@ var multipliers = func() map[string]int64 {
 	return table
 }()
 
-// suffixed reads an integer that must have a suffix, as it is written in a syntax
-// whose own integers have none.
-func suffixed(text string) (int64, bool) {
+// parseSuffixed parses an integer with a mandatory suffix, written as a string in a syntax whose integers have no
+// suffixes.
+func parseSuffixed(text string) (int64, bool) {
 	digits := strings.TrimRight(text, "kmgtpeibKMGTPEIB")
 	factor, ok := Multiplier(text[len(digits):])
 	if !ok {

@@ -26,7 +26,7 @@ func TestSuffixed(t *testing.T) {
 		{"1.5k", 0, false},
 		{"99999999999999999999k", 0, false},
 	} {
-		if got, ok := suffixed(test.text); got != test.want || ok != test.ok {
+		if got, ok := parseSuffixed(test.text); got != test.want || ok != test.ok {
 			t.Errorf("%q: got %d %v, want %d %v", test.text, got, ok, test.want, test.ok)
 		}
 	}

@@ -11,15 +11,15 @@ type Table struct {
 	rules   []func(n *Node, s *Settings)
 }
 
-// unknownRule says what becomes of a field that is no option.
+// unknownRule says how a table treats an unknown field.
 type unknownRule struct {
 	text   string
 	strict bool // also reported when the field was used as a variable
 	ignore bool
 }
 
-// NewTable makes a table of rows. It panics when two rows share a name: that is
-// a mistake in the program, found by its first test.
+// NewTable returns a table of rows. It panics if two rows share a name, which is a programming error that any test
+// finds.
 func NewTable(rows ...Row) *Table {
 	t := &Table{
 		byName:  make(map[string]*Option, len(rows)),
@@ -38,8 +38,7 @@ func NewTable(rows ...Row) *Table {
 	return t
 }
 
-// Unknown sets the text reported for a field that is no option; it may hold
-// {key}.
+// Unknown sets the error text for an unknown field. It may contain {key}.
 func (t *Table) Unknown(text string) *Table {
 	t.unknown.text = text
 	return t
@@ -51,7 +50,7 @@ func (t *Table) Strict() *Table {
 	return t
 }
 
-// IgnoreUnknown lets unknown fields pass.
+// IgnoreUnknown makes the table ignore unknown fields.
 func (t *Table) IgnoreUnknown() *Table {
 	t.unknown.ignore = true
 	return t
@@ -71,9 +70,8 @@ func (t *Table) Options() []*Option { return t.options }
 // Lookup returns the option that is called name, in any letter case, or nil.
 func (t *Table) Lookup(name string) *Option { return t.byName[strings.ToLower(name)] }
 
-// Read checks a block against the table and returns its settings, with defaults
-// filled in. Everything wrong with it goes to the node's report; options with
-// errors keep their defaults. A node without value is an empty block.
+// Read validates a block against the table and returns its settings, with defaults filled in. Errors go to the node's
+// report, and options with errors keep their defaults. A node without a value is an empty block.
 func (t *Table) Read(n *Node) *Settings {
 	s := newSettings(t, n.Pos)
 	if k := n.Kind(); k != Map && k != Invalid {
@@ -91,12 +89,11 @@ func (t *Table) Read(n *Node) *Settings {
 			field.Errorf("%s", field.expand(t.unknown.text))
 			continue
 		}
-		// Noted even when the value is wrong, so that "required" is not reported
-		// on top of it.
-		e := entry{value: o.Default, pos: field.Pos, set: true, bad: true}
+		// Record the option even if its value is invalid, so that it is not also reported as missing.
+		e := entry{value: o.Default, pos: field.Pos, set: true, invalid: true}
 		if v, ok := o.Read(field); ok {
 			e.value = v
-			e.bad = false
+			e.invalid = false
 		}
 		s.entries[o.Name] = e
 	}

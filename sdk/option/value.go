@@ -5,17 +5,15 @@ import (
 	"time"
 )
 
-// Position says where in a configuration file something was written.
-// Line counts from 1. Column counts bytes from 0 on line 1 and from 1 on later
-// lines, as users of nats-server know it. The zero Position means
-// "not from a file" (a flag, the environment, a program).
+// Position is a location in a configuration file. Line counts from 1. Column counts bytes, from 0 on line 1 and from 1
+// on later lines, as in nats-server. The zero Position means "not from a file" (a flag, the environment, a program).
 type Position struct {
 	File   string
 	Line   int
 	Column int
 }
 
-// IsZero reports whether p points nowhere.
+// IsZero reports whether p is not a position in a file.
 func (p Position) IsZero() bool { return p.File == "" && p.Line == 0 }
 
 // String renders p as file:line:column.

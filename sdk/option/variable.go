@@ -9,7 +9,7 @@ type Variable struct {
 	// Literal makes string options take Text, whatever the variable's content parses as.
 	Literal bool
 	Text    string
-	// Parsed is the content read as a value of the NATS configuration language. If it is none, Parsed is nil and
+	// Parsed is the content parsed as a value of the NATS configuration language. If parsing fails, Parsed is nil and
 	// SyntaxError says why.
 	Parsed      *Value
 	SyntaxError string
@@ -120,7 +120,7 @@ func (o *Option) resolved(n *Node) *Node {
 // secrets.
 func (o *Option) blameVariable(n *Node, before int) {
 	variable := n.Value.literal()
-	if variable == nil || variable.Parsed != nil || n.failed() == before || o.Type == TypeText {
+	if variable == nil || variable.Parsed != nil || n.errorCount() == before || o.Type == TypeText {
 		return
 	}
 	n.report.Errors = n.report.Errors[:before]

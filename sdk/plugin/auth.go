@@ -10,31 +10,31 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// authenticatorServer answers calls into authenticators.
+// authenticatorServer implements the Authenticator gRPC service.
 type authenticatorServer struct {
 	pluginpb.UnimplementedAuthenticatorServer
 	server *server
 }
 
-// called returns the authenticator that a call goes into, and the seat it has.
-func (a authenticatorServer) called(ctx context.Context) (auth.Authenticator, *seat, error) {
-	i, err := a.server.called(ctx)
+// lookup returns the authenticator that a call addresses, and its host.
+func (a authenticatorServer) lookup(ctx context.Context) (auth.Authenticator, *remoteHost, error) {
+	i, err := a.server.lookup(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	if i.authenticator == nil {
 		return nil, nil, status.Error(codes.FailedPrecondition, "the open driver is not an authenticator")
 	}
-	return i.authenticator, i.seat, nil
+	return i.authenticator, i.host, nil
 }
 
 // Authenticate implements pluginpb.AuthenticatorServer.
 func (a authenticatorServer) Authenticate(ctx context.Context, m *pluginpb.Attempt) (*pluginpb.Verdict, error) {
-	authenticator, seat, err := a.called(ctx)
+	authenticator, host, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
-	seat.clock.set(m.GetNow())
+	host.clock.set(m.GetNow())
 	attempt, err := proto.DecodeAttempt(m)
 	if err != nil {
 		return nil, err
@@ -44,8 +44,10 @@ func (a authenticatorServer) Authenticate(ctx context.Context, m *pluginpb.Attem
 }
 
 // Resolve implements pluginpb.AuthenticatorServer.
-func (a authenticatorServer) Resolve(ctx context.Context, m *pluginpb.ResolveRequest) (*pluginpb.ResolveResponse, error) {
-	authenticator, _, err := a.called(ctx)
+func (a authenticatorServer) Resolve(
+	ctx context.Context, m *pluginpb.ResolveRequest,
+) (*pluginpb.ResolveResponse, error) {
+	authenticator, _, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +56,10 @@ func (a authenticatorServer) Resolve(ctx context.Context, m *pluginpb.ResolveReq
 }
 
 // Document implements pluginpb.AuthenticatorServer.
-func (a authenticatorServer) Document(ctx context.Context, m *pluginpb.DocumentRequest) (*pluginpb.DocumentResponse, error) {
-	authenticator, _, err := a.called(ctx)
+func (a authenticatorServer) Document(
+	ctx context.Context, m *pluginpb.DocumentRequest,
+) (*pluginpb.DocumentResponse, error) {
+	authenticator, _, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +69,7 @@ func (a authenticatorServer) Document(ctx context.Context, m *pluginpb.DocumentR
 
 // Save implements pluginpb.AuthenticatorServer.
 func (a authenticatorServer) Save(ctx context.Context, m *pluginpb.SaveRequest) (*pluginpb.SaveResponse, error) {
-	authenticator, _, err := a.called(ctx)
+	authenticator, _, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,12 +78,14 @@ func (a authenticatorServer) Save(ctx context.Context, m *pluginpb.SaveRequest) 
 		by = auth.Copied
 	}
 	saved, err := authenticator.Save(ctx, m.GetAccount(), m.GetDocument(), by)
-	return &pluginpb.SaveResponse{Account: saved.Account, Skipped: saved.Skipped, Changed: saved.Changed, Failure: proto.EncodeFailure(err)}, nil
+	return &pluginpb.SaveResponse{
+		Account: saved.Account, Skipped: saved.Skipped, Changed: saved.Changed, Failure: proto.EncodeFailure(err),
+	}, nil
 }
 
 // List implements pluginpb.AuthenticatorServer.
 func (a authenticatorServer) List(ctx context.Context, _ *pluginpb.ListRequest) (*pluginpb.ListResponse, error) {
-	authenticator, _, err := a.called(ctx)
+	authenticator, _, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -93,17 +99,17 @@ func (a authenticatorServer) List(ctx context.Context, _ *pluginpb.ListRequest) 
 
 // Tick implements pluginpb.AuthenticatorServer.
 func (a authenticatorServer) Tick(ctx context.Context, m *pluginpb.TickRequest) (*pluginpb.TickResponse, error) {
-	authenticator, seat, err := a.called(ctx)
+	authenticator, host, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
-	seat.clock.set(m.GetNow())
+	host.clock.set(m.GetNow())
 	return &pluginpb.TickResponse{Failure: proto.EncodeFailure(authenticator.Tick(ctx))}, nil
 }
 
 // Delete implements pluginpb.AuthenticatorServer.
 func (a authenticatorServer) Delete(ctx context.Context, m *pluginpb.DeleteRequest) (*pluginpb.DeleteResponse, error) {
-	authenticator, _, err := a.called(ctx)
+	authenticator, _, err := a.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -8,11 +8,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// clock is the broker's time: what it said last, and what has passed since.
+// clock estimates the broker's time: the last time that the broker sent, plus the time elapsed since.
 type clock struct {
-	mu   sync.Mutex // guards all below
-	said time.Time
-	at   time.Time // by the clock of this process
+	mu         sync.Mutex // guards all below
+	brokerTime time.Time
+	at         time.Time // local time at which brokerTime arrived
 }
 
 func (c *clock) set(now *timestamppb.Timestamp) {
@@ -21,15 +21,15 @@ func (c *clock) set(now *timestamppb.Timestamp) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.said = proto.DecodeTime(now)
+	c.brokerTime = proto.DecodeTime(now)
 	c.at = time.Now()
 }
 
 func (c *clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.said.IsZero() {
+	if c.brokerTime.IsZero() {
 		return time.Now()
 	}
-	return c.said.Add(time.Since(c.at))
+	return c.brokerTime.Add(time.Since(c.at))
 }

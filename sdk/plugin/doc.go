@@ -1,9 +1,7 @@
-// Package plugin turns drivers into a program that a broker runs as a process of its own,
-// or reaches by address.
+// Package plugin turns drivers into a program that a broker starts as a child process or connects to by address.
 //
 //	func main() { plugin.Serve(plugin.Drivers{Auth: badge.Driver{}}) }
 //
-// is a whole plugin: the same driver that could be compiled into a broker. [Serve] says
-// what the program does when a person starts it. docs/plugins/processes.md is for authors,
-// and for those who write a plugin in another language.
+// is a complete plugin, and the same driver could be compiled into a broker. [Serve] lists the program's commands.
+// docs/plugins/processes.md is the guide for plugin authors, in Go and in other languages.
 package plugin

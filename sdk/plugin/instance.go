@@ -17,49 +17,55 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// instance is a driver that is open, for one broker. One of the members for the contracts
-// is set.
+// instance is a driver that one broker has opened. Exactly one of authenticator, transformer and store is set.
 type instance struct {
 	id            uint64
-	seat          *seat
+	host          *remoteHost
 	authenticator auth.Authenticator
 	transformer   transform.Transformer
 	store         storage.Store
 }
 
-func newInstance(stream grpc.BidiStreamingServer[pluginpb.FromBroker, pluginpb.ToBroker], log *slog.Logger, now *timestamppb.Timestamp) *instance {
-	i := &instance{seat: &seat{stream: stream, log: log, asked: make(map[uint64]chan *pluginpb.Answer), gone: make(chan struct{})}}
-	i.seat.clock.set(now)
+func newInstance(
+	stream grpc.BidiStreamingServer[pluginpb.FromBroker, pluginpb.ToBroker],
+	log *slog.Logger, now *timestamppb.Timestamp,
+) *instance {
+	i := &instance{host: &remoteHost{
+		stream: stream, log: log, pending: make(map[uint64]chan *pluginpb.Answer), gone: make(chan struct{}),
+	}}
+	i.host.clock.set(now)
 	return i
 }
 
-// errNotServed is the error for a contract of which the plugin has no driver.
+// errNotServed means that the plugin has no driver for the requested contract.
 var errNotServed = errors.New("the plugin does not serve this contract")
 
-// errSettings goes with complaints.
+// errSettings means that the settings are invalid. Opened.Complaints has the details.
 var errSettings = errors.New("invalid settings")
 
-// open opens the driver. What it returns beside an error may hold complaints.
-func (i *instance) open(ctx context.Context, d Drivers, request *pluginpb.OpenRequest) (opened *pluginpb.Opened, err error) {
+// open opens the driver. With an error, opened may list the problems in the settings.
+func (i *instance) open(
+	ctx context.Context, d Drivers, request *pluginpb.OpenRequest,
+) (opened *pluginpb.Opened, err error) {
 	opened = new(pluginpb.Opened)
-	defer recovered(&err)
+	defer recoverPanic(&err)
 	var settings *option.Settings
 	switch {
 	case request.GetContract() == proto.Auth && d.Auth != nil:
-		settings, err = read(d.Auth.Describe().Options, request, opened)
+		settings, err = readSettings(d.Auth.Describe().Options, request, opened)
 		if err == nil {
-			i.authenticator, err = d.Auth.Open(ctx, settings, i.seat)
+			i.authenticator, err = d.Auth.Open(ctx, settings, i.host)
 		}
 	case request.GetContract() == proto.Transform && d.Transform != nil:
-		settings, err = read(d.Transform.Describe().Options, request, opened)
+		settings, err = readSettings(d.Transform.Describe().Options, request, opened)
 		if err == nil {
-			i.transformer, err = d.Transform.Open(ctx, settings, i.seat)
+			i.transformer, err = d.Transform.Open(ctx, settings, i.host)
 		}
 	case request.GetContract() == proto.Storage && d.Storage != nil:
-		settings, err = read(d.Storage.Describe().Options, request, opened)
+		settings, err = readSettings(d.Storage.Describe().Options, request, opened)
 		if err == nil {
 			var found storage.Opening
-			i.store, found, err = d.Storage.Open(ctx, settings, i.seat)
+			i.store, found, err = d.Storage.Open(ctx, settings, i.host)
 			opened.Opening = frame.AppendReply(nil, frame.Open, &frame.Reply{Opening: found, Failure: err})
 		}
 	default:
@@ -68,8 +74,10 @@ func (i *instance) open(ctx context.Context, d Drivers, request *pluginpb.OpenRe
 	return opened, err
 }
 
-// read reads the settings by the driver's own table.
-func read(table *option.Table, request *pluginpb.OpenRequest, opened *pluginpb.Opened) (*option.Settings, error) {
+// readSettings checks the request's settings against the driver's table, and adds any errors to opened.
+func readSettings(
+	table *option.Table, request *pluginpb.OpenRequest, opened *pluginpb.Opened,
+) (*option.Settings, error) {
 	value, err := option.ParseJSON("settings", []byte(request.GetSettings()))
 	if err != nil {
 		return nil, err
@@ -85,12 +93,12 @@ func read(table *option.Table, request *pluginpb.OpenRequest, opened *pluginpb.O
 	return settings, nil
 }
 
-// close closes what is open.
+// close closes the open driver.
 func (i *instance) close(ctx context.Context) (closed *pluginpb.Closed) {
 	closed = new(pluginpb.Closed)
 	var err error
 	defer func() { closed.Failure = proto.EncodeFailure(err) }()
-	defer recovered(&err)
+	defer recoverPanic(&err)
 	switch {
 	case i.authenticator != nil:
 		err = i.authenticator.Close(ctx)

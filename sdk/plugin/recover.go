@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// panicError is what a driver panicked with. The broker is told; the process goes on.
+// panicError is a driver's recovered panic. It is returned to the broker, and the process keeps running.
 type panicError struct {
 	value any
 	stack []byte
@@ -16,19 +16,23 @@ type panicError struct {
 
 func (e *panicError) Error() string { return fmt.Sprintf("panic: %v\n%s", e.value, e.stack) }
 
-// recovered sets err when a driver has panicked; it is deferred.
-func recovered(err *error) {
+// recoverPanic turns a panic into an error in *err. It must be deferred.
+func recoverPanic(err *error) {
 	if r := recover(); r != nil {
 		*err = &panicError{r, debug.Stack()}
 	}
 }
 
-func recoverCall(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
-	defer recovered(&err)
+func recoverCall(
+	ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (answer any, err error) {
+	defer recoverPanic(&err)
 	return handler(ctx, request)
 }
 
-func recoverStream(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	defer recovered(&err)
+func recoverStream(
+	service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) (err error) {
+	defer recoverPanic(&err)
 	return handler(service, stream)
 }

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Drivers are what a plugin serves: one driver of one contract, or one of each of several.
+// Drivers are the drivers that a plugin serves: at most one for each contract.
 type Drivers struct {
-	// Version of the plugin, for listings.
+	// Version is the plugin's version, for listings.
 	Version string
 
 	Auth      auth.Driver
@@ -30,7 +30,7 @@ type Drivers struct {
 	Storage   storage.Driver
 }
 
-// Manifest is what the drivers say of themselves.
+// Manifest returns the plugin's manifest, built from the drivers' descriptions.
 func (d Drivers) Manifest() artefact.Manifest {
 	m := artefact.Manifest{Version: d.Version}
 	if d.Auth != nil {
@@ -48,15 +48,14 @@ func (d Drivers) Manifest() artefact.Manifest {
 	return m
 }
 
-// Serve is the whole of a plugin's main function; it ends the process. Started by a broker, the
-// program serves it until the broker closes it or ends, however that happens. A person can
-// start it as well:
+// Serve is the body of a plugin's main function. It does not return. If a broker started the program, it serves that
+// broker until the broker closes the plugin or exits for any reason. The program can also be run by hand:
 //
-//	PROGRAM manifest              prints the manifest, to be kept in PROGRAM.manifest.json
-//	PROGRAM listen -address ...   serves brokers that reach it by address; -help tells more
+//	PROGRAM manifest              prints the manifest, to be saved as PROGRAM.manifest.json
+//	PROGRAM listen -address ...   serves brokers that connect by address; see -help
 func Serve(d Drivers) { os.Exit(Run(d, os.Args[1:], os.Stdout, os.Stderr)) }
 
-// Run is Serve in a program that does other things too. It returns the exit code.
+// Run is like Serve, for a program that has other commands too. It returns the exit code.
 func Run(d Drivers, args []string, stdout, stderr io.Writer) int {
 	manifest := d.Manifest()
 	err := manifest.Validate()
@@ -86,11 +85,10 @@ func Run(d Drivers, args []string, stdout, stderr io.Writer) int {
 
 // serveBroker serves the broker that has started the process.
 func serveBroker(d Drivers) {
-	// The log goes where the process was told to write. What else is printed, go-plugin
-	// takes from now on.
+	// Log to the original stderr. From here on, go-plugin captures all other output.
 	stderr := os.Stderr
 	served := newServer(d, newLog(stderr))
-	go endWithBroker(served)
+	go exitWithBroker(served)
 	goplugin.Serve(&goplugin.ServeConfig{
 		HandshakeConfig:  proto.Handshake,
 		VersionedPlugins: map[int]goplugin.PluginSet{proto.Version: {"trellis": &services{server: served}}},
@@ -100,20 +98,20 @@ func serveBroker(d Drivers) {
 	})
 }
 
-// endWithBroker ends the process when the broker is gone: it holds the other end of the
-// standard input, and never writes to it.
-func endWithBroker(s *server) {
-	_, _ = io.Copy(io.Discard, os.Stdin) // whatever ends it
+// exitWithBroker exits the process when the broker has exited. The broker holds the other end of stdin and never writes
+// to it, so the read ends only then.
+func exitWithBroker(s *server) {
+	_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the broker is gone
 	s.drain()
 	os.Exit(0)
 }
 
-// newLog is the log of drivers: a line of JSON for each entry, which the broker understands.
+// newLog returns the drivers' logger. It writes one line of JSON per entry, which the broker parses.
 func newLog(out io.Writer) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// services registers the services of a plugin, in the form that go-plugin wants.
+// services adapts the plugin's gRPC services to go-plugin.
 type services struct {
 	goplugin.NetRPCUnsupportedPlugin
 	server *server
@@ -125,7 +123,7 @@ func (s *services) GRPCServer(_ *goplugin.GRPCBroker, g *grpc.Server) error {
 	return nil
 }
 
-// GRPCClient implements goplugin.GRPCPlugin: the broker has a client of its own.
+// GRPCClient implements goplugin.GRPCPlugin. It returns the bare connection, because the broker has its own client.
 func (*services) GRPCClient(_ context.Context, _ *goplugin.GRPCBroker, conn *grpc.ClientConn) (any, error) {
 	return conn, nil
 }

@@ -18,10 +18,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// closeTimeout is how long drivers may take to close when the broker did not say.
+// closeTimeout is the time limit for closing a driver if the broker sent none.
 const closeTimeout = 10 * time.Second
 
-// server serves what the drivers open.
+// server implements the Plugin gRPC service, and tracks the open instances.
 type server struct {
 	pluginpb.UnimplementedPluginServer
 	drivers Drivers
@@ -29,8 +29,8 @@ type server struct {
 
 	mu        sync.Mutex // guards all below
 	instances map[uint64]*instance
-	last      uint64
-	open      sync.WaitGroup // of instances; added to under mu
+	lastID    uint64
+	open      sync.WaitGroup // counts instances; Add is called under mu
 }
 
 func newServer(d Drivers, log *slog.Logger) *server {
@@ -50,7 +50,7 @@ func (s *server) register(g *grpc.Server) {
 	}
 }
 
-// drain waits until everything is closed that was open.
+// drain waits until all instances are closed.
 func (s *server) drain() { s.open.Wait() }
 
 // Describe implements pluginpb.PluginServer.
@@ -62,8 +62,7 @@ func (s *server) Describe(context.Context, *pluginpb.DescribeRequest) (*pluginpb
 	return &pluginpb.DescribeResponse{Manifest: string(text)}, nil
 }
 
-// Open implements pluginpb.PluginServer: it opens a driver, and closes it when the broker
-// says so or is gone.
+// Open implements pluginpb.PluginServer. It opens a driver, and closes it when the broker requests that or disconnects.
 func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, pluginpb.ToBroker]) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -74,31 +73,31 @@ func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, plugi
 		return status.Error(codes.InvalidArgument, "the first message must be an open request")
 	}
 	i := newInstance(stream, s.log, request.GetNow())
-	listening := make(chan struct{})
+	receiverDone := make(chan struct{})
 	go func() {
-		defer close(listening)
-		i.seat.listen()
+		defer close(receiverDone)
+		i.host.receive()
 	}()
-	opened := s.start(stream.Context(), i, request)
-	err = i.seat.send(&pluginpb.ToBroker{Message: &pluginpb.ToBroker_Opened{Opened: opened}})
+	opened := s.openInstance(stream.Context(), i, request)
+	err = i.host.send(&pluginpb.ToBroker{Message: &pluginpb.ToBroker_Opened{Opened: opened}})
 	if opened.GetFailure() != nil {
 		s.open.Done()
 		return err
 	}
-	<-listening // it ends at once when nothing could be sent
-	closing := i.seat.closing
-	closed := s.end(i, closing.GetTimeout())
+	<-receiverDone // returns at once if the send failed
+	closing := i.host.closing
+	closed := s.closeInstance(i, closing.GetTimeout())
 	if closing == nil {
-		return nil // nobody is there to be told
+		return nil // the broker has disconnected
 	}
-	return i.seat.send(&pluginpb.ToBroker{Message: &pluginpb.ToBroker_Closed{Closed: closed}})
+	return i.host.send(&pluginpb.ToBroker{Message: &pluginpb.ToBroker_Closed{Closed: closed}})
 }
 
-// start opens the driver of an instance.
-func (s *server) start(ctx context.Context, i *instance, request *pluginpb.OpenRequest) *pluginpb.Opened {
+// openInstance opens the driver of i and registers the instance.
+func (s *server) openInstance(ctx context.Context, i *instance, request *pluginpb.OpenRequest) *pluginpb.Opened {
 	s.mu.Lock()
-	s.last++
-	i.id = s.last
+	s.lastID++
+	i.id = s.lastID
 	s.open.Add(1)
 	s.mu.Unlock()
 	opened, err := i.open(ctx, s.drivers, request)
@@ -113,8 +112,8 @@ func (s *server) start(ctx context.Context, i *instance, request *pluginpb.OpenR
 	return opened
 }
 
-// end closes an instance.
-func (s *server) end(i *instance, timeout *durationpb.Duration) *pluginpb.Closed {
+// closeInstance unregisters i and closes its driver.
+func (s *server) closeInstance(i *instance, timeout *durationpb.Duration) *pluginpb.Closed {
 	defer s.open.Done()
 	s.mu.Lock()
 	delete(s.instances, i.id)
@@ -128,8 +127,8 @@ func (s *server) end(i *instance, timeout *durationpb.Duration) *pluginpb.Closed
 	return i.close(ctx)
 }
 
-// called returns the instance that a call goes into.
-func (s *server) called(ctx context.Context) (*instance, error) {
+// lookup returns the instance that the call's metadata names.
+func (s *server) lookup(ctx context.Context) (*instance, error) {
 	values := metadata.ValueFromIncomingContext(ctx, proto.InstanceHeader)
 	if len(values) != 1 {
 		return nil, status.Errorf(codes.InvalidArgument, "the header %s is missing", proto.InstanceHeader)

@@ -14,14 +14,14 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// storeServer answers calls into stores.
+// storeServer implements the Store gRPC service.
 type storeServer struct {
 	pluginpb.UnimplementedStoreServer
 	server *server
 }
 
-func (s storeServer) called(ctx context.Context) (storage.Store, error) {
-	i, err := s.server.called(ctx)
+func (s storeServer) lookup(ctx context.Context) (storage.Store, error) {
+	i, err := s.server.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -33,67 +33,66 @@ func (s storeServer) called(ctx context.Context) (storage.Store, error) {
 
 // Submit implements pluginpb.StoreServer. There is one call for each epoch.
 func (s storeServer) Submit(stream grpc.BidiStreamingServer[pluginpb.Frame, pluginpb.Frame]) error {
-	store, err := s.called(stream.Context())
+	store, err := s.lookup(stream.Context())
 	if err != nil {
 		return err
 	}
 	a := &acknowledger{}
 	a.changed.L = &a.mu
-	told := make(chan struct{})
+	senderDone := make(chan struct{})
 	go func() {
-		defer close(told)
-		a.tell(stream)
+		defer close(senderDone)
+		a.sendAcks(stream)
 	}()
 	for err == nil {
 		var m *pluginpb.Frame
 		m, err = stream.Recv()
 		if err == nil {
-			a.submit(store, m.GetFrame())
+			a.submitFrame(store, m.GetFrame())
 		}
 	}
 	a.finish()
-	<-told
+	<-senderDone
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
 	return err
 }
 
-// acknowledger hands batches to a store and tells the broker which are done.
+// acknowledger submits batches to a store and acknowledges them to the broker when they are done.
 type acknowledger struct {
-	mu      sync.Mutex // guards all below
-	changed sync.Cond  // of what follows
-	taken   uint64     // number of the last batch that the store has taken
-	done    uint64     // number of the last batch that is done
-	failed  error      // why the one after it is not
-	over    bool       // no more batches come
+	mu       sync.Mutex // guards all below
+	changed  sync.Cond  // signals changes of the fields below
+	queued   uint64     // number of the last batch that the store has queued
+	done     uint64     // number of the last batch that is done
+	failed   error      // the error of the batch after done
+	finished bool       // no more batches will arrive
 }
 
-// submit hands the batches of a frame over. Those behind one that failed are dropped: the
-// broker knows by itself what becomes of them.
-func (a *acknowledger) submit(store storage.Store, text []byte) {
+// submitFrame submits the batches of a frame. It drops those after a failed one; the broker infers their outcome.
+func (a *acknowledger) submitFrame(store storage.Store, text []byte) {
 	var q frame.Question
 	err := frame.ReadQuestion(text, &q)
 	for i := 0; i < len(q.Batches) && err == nil; i++ {
-		err = a.hand(store, &q.Batches[i])
+		err = a.submitBatch(store, &q.Batches[i])
 	}
 	if err != nil {
-		a.settle()
-		a.note(0, err)
+		a.waitDone()
+		a.record(0, err)
 	}
 }
 
-// settle waits until all that the store has taken is done, or one has failed.
-func (a *acknowledger) settle() {
+// waitDone waits until all queued batches are done, or one has failed.
+func (a *acknowledger) waitDone() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for a.done < a.taken && a.failed == nil {
+	for a.done < a.queued && a.failed == nil {
 		a.changed.Wait()
 	}
 }
 
-// hand hands a batch over, when the store has room for it.
-func (a *acknowledger) hand(store storage.Store, batch *storage.Batch) error {
+// submitBatch submits one batch. While the store is busy, it waits for an earlier batch and retries.
+func (a *acknowledger) submitBatch(store storage.Store, batch *storage.Batch) error {
 	for {
 		a.mu.Lock()
 		before, failed := a.done, a.failed
@@ -101,11 +100,11 @@ func (a *acknowledger) hand(store storage.Store, batch *storage.Batch) error {
 		if failed != nil {
 			return failed
 		}
-		err := store.Submit(batch, func(err error) { a.note(batch.Number, err) })
+		err := store.Submit(batch, func(err error) { a.record(batch.Number, err) })
 		if !errors.Is(err, storage.ErrBusy) {
 			if err == nil {
 				a.mu.Lock()
-				a.taken = batch.Number
+				a.queued = batch.Number
 				a.mu.Unlock()
 			}
 			return err
@@ -118,8 +117,8 @@ func (a *acknowledger) hand(store storage.Store, batch *storage.Batch) error {
 	}
 }
 
-// note notes that a batch is done, or failed. Only the first failure counts.
-func (a *acknowledger) note(number uint64, err error) {
+// record records that a batch is done or has failed. It ignores everything after the first failure.
+func (a *acknowledger) record(number uint64, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -132,32 +131,32 @@ func (a *acknowledger) note(number uint64, err error) {
 	a.changed.Broadcast()
 }
 
-// finish says that no more batches come, once everything taken is done.
+// finish waits for the queued batches, and then lets sendAcks return.
 func (a *acknowledger) finish() {
-	a.settle()
+	a.waitDone()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.over = true
+	a.finished = true
 	a.changed.Broadcast()
 }
 
-// tell tells the broker how far the store is, whenever that has changed, until it is over or
-// has failed.
-func (a *acknowledger) tell(stream grpc.BidiStreamingServer[pluginpb.Frame, pluginpb.Frame]) {
-	var told uint64
+// sendAcks sends the number of the last done batch to the broker whenever it changes. It returns after a failure or
+// after finish.
+func (a *acknowledger) sendAcks(stream grpc.BidiStreamingServer[pluginpb.Frame, pluginpb.Frame]) {
+	var acked uint64
 	var text []byte
 	for {
 		a.mu.Lock()
-		for a.done == told && a.failed == nil && !a.over {
+		for a.done == acked && a.failed == nil && !a.finished {
 			a.changed.Wait()
 		}
 		reply := frame.Reply{Applied: int(a.done), Failure: a.failed}
-		fresh := a.done != told || a.failed != nil
+		fresh := a.done != acked || a.failed != nil
 		a.mu.Unlock()
 		if !fresh {
 			return
 		}
-		told = uint64(reply.Applied)
+		acked = uint64(reply.Applied)
 		text = frame.AppendReply(text[:0], frame.Apply, &reply)
 		if stream.Send(&pluginpb.Frame{Frame: text}) != nil || reply.Failure != nil {
 			return
@@ -165,12 +164,12 @@ func (a *acknowledger) tell(stream grpc.BidiStreamingServer[pluginpb.Frame, plug
 	}
 }
 
-// pages is memory for what is read.
+// pages pools the frames for reads.
 var pages = sync.Pool{New: func() any { return new(storage.Frame) }}
 
 // Ask implements pluginpb.StoreServer.
 func (s storeServer) Ask(ctx context.Context, m *pluginpb.Frame) (*pluginpb.Frame, error) {
-	store, err := s.called(ctx)
+	store, err := s.lookup(ctx)
 	if err != nil {
 		return nil, err
 	}

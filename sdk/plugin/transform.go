@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// maxBatches is how many batches of one lane a transformer works on at a time.
+// maxBatches is the maximum number of batches of one lane that are transformed concurrently.
 const maxBatches = 64
 
-// transformerServer answers calls into transformers.
+// transformerServer implements the Transformer gRPC service.
 type transformerServer struct {
 	pluginpb.UnimplementedTransformerServer
 	server *server
@@ -26,66 +26,67 @@ type transformerServer struct {
 
 // Transform implements pluginpb.TransformerServer.
 func (t transformerServer) Transform(stream grpc.BidiStreamingServer[pluginpb.Frame, pluginpb.Frame]) error {
-	i, err := t.server.called(stream.Context())
+	i, err := t.server.lookup(stream.Context())
 	if err != nil {
 		return err
 	}
 	if i.transformer == nil {
 		return status.Error(codes.FailedPrecondition, "the open driver is not a transformer")
 	}
-	l := &lane{transformer: i.transformer, stream: stream, places: make(chan struct{}, maxBatches)}
+	l := &lane{transformer: i.transformer, stream: stream, slots: make(chan struct{}, maxBatches)}
 	defer l.working.Wait()
 	for {
-		asked, err := stream.Recv()
+		request, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		l.places <- struct{}{}
+		l.slots <- struct{}{}
 		l.working.Add(1)
-		go l.answer(asked)
+		go l.handle(request)
 	}
 }
 
-// lane is one row of batches on their way.
+// lane is one Transform stream and its batches in flight.
 type lane struct {
 	transformer transform.Transformer
 	stream      grpc.BidiStreamingServer[pluginpb.Frame, pluginpb.Frame]
-	sending     sync.Mutex    // held while something is sent
-	places      chan struct{} // one for each batch that is worked on
+	sending     sync.Mutex    // serializes stream.Send
+	slots       chan struct{} // semaphore: one element for each batch in flight
 	working     sync.WaitGroup
 }
 
-// work is the memory of one batch. It is used again.
-type work struct {
+// batchBuffers is the reusable memory for one batch.
+type batchBuffers struct {
 	batch  transform.Batch
 	answer transform.Answer
 	frame  []byte
 }
 
-var works = sync.Pool{New: func() any { return new(work) }}
+var bufferPool = sync.Pool{New: func() any { return new(batchBuffers) }}
 
-// answer transforms a batch.
-func (l *lane) answer(asked *pluginpb.Frame) {
+// handle transforms one batch and sends the answer.
+func (l *lane) handle(request *pluginpb.Frame) {
 	defer l.working.Done()
-	defer func() { <-l.places }()
-	w := works.Get().(*work)
-	defer works.Put(w)
+	defer func() { <-l.slots }()
+	w := bufferPool.Get().(*batchBuffers)
+	defer bufferPool.Put(w)
 	w.answer.Reset()
-	err := frame.ReadBatch(asked.GetFrame(), &w.batch)
+	err := frame.ReadBatch(request.GetFrame(), &w.batch)
 	if err == nil {
-		err = l.transform(w, time.Duration(asked.GetTimeout()))
+		err = l.transform(w, time.Duration(request.GetTimeout()))
 	}
 	w.frame = frame.AppendAnswer(w.frame[:0], &w.answer, err)
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	_ = l.stream.Send(&pluginpb.Frame{Id: asked.GetId(), Frame: w.frame}) // to a broker that is gone at worst
+	// Send fails only if the broker has disconnected.
+	_ = l.stream.Send(&pluginpb.Frame{Id: request.GetId(), Frame: w.frame})
 }
 
-func (l *lane) transform(w *work, timeout time.Duration) (err error) {
-	defer recovered(&err)
+func (l *lane) transform(w *batchBuffers, timeout time.Duration) (err error) {
+	defer recoverPanic(&err)
 	ctx := l.stream.Context()
 	if timeout > 0 {
 		var cancel context.CancelFunc

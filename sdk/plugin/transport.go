@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// maxCalls is how many calls a broker makes at a time. Those beyond them wait on its side.
+// maxCalls limits a broker's concurrent calls. Further calls wait in the broker.
 const maxCalls = 1024
 
-// newGRPCServer makes the server of a plugin.
+// newGRPCServer returns the plugin's gRPC server.
 func newGRPCServer(options []grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append(append(options, proto.ServerOptions()...),
 		grpc.MaxRecvMsgSize(proto.MaxMessage), grpc.MaxSendMsgSize(proto.MaxMessage),
@@ -33,8 +33,8 @@ func newGRPCServer(options []grpc.ServerOption) *grpc.Server {
 
 var errNoAuthority = errors.New("no CA certificate found")
 
-// brokerTLS is the way to the certificates that the broker has given to the process; nil
-// when it gave none.
+// brokerTLS returns a TLS provider for the certificates that the broker passed in the environment, or nil if it passed
+// none.
 func brokerTLS() func() (*tls.Config, error) {
 	certificate, key := os.Getenv(proto.CertificateVariable), os.Getenv(proto.KeyVariable)
 	if certificate == "" {
@@ -45,7 +45,7 @@ func brokerTLS() func() (*tls.Config, error) {
 	}
 }
 
-// mutualTLS admits clients whose certificate one of the authorities has signed.
+// mutualTLS returns a server configuration that requires a client certificate signed by one of the authorities.
 func mutualTLS(certificate, key, authorities []byte) (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
@@ -61,7 +61,7 @@ func mutualTLS(certificate, key, authorities []byte) (*tls.Config, error) {
 	}, nil
 }
 
-// listen serves brokers that reach the plugin by address, until a signal comes.
+// listen serves brokers that connect by address, until SIGINT or SIGTERM.
 func listen(d Drivers, args []string, stderr io.Writer) error {
 	flags := flag.NewFlagSet("listen", flag.ContinueOnError)
 	flags.SetOutput(stderr)
@@ -99,7 +99,7 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	signal.Notify(stop, os.Interrupt, syscall.SIGTERM)
 	go func() {
 		<-stop
-		g.Stop() // which closes what is open
+		g.Stop() // ends the Open streams, which closes the drivers
 	}()
 	fmt.Fprintf(stderr, "listening on %s\n", listener.Addr())
 	err = g.Serve(listener)

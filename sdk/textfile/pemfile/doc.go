@@ -1,3 +1,3 @@
-// Package pemfile loads certificates and keys from PEM files in any encoding that package textfile reads. It is apart
-// from textfile so that WebAssembly guests do not link crypto/tls.
+// Package pemfile loads certificates and keys from PEM files in any encoding that package textfile reads. It is
+// separate from textfile so that WebAssembly guests do not link crypto/tls.
 package pemfile
