@@ -1,10 +1,10 @@
-// Package guest holds the kits for WASM guests: what their authors put beside a source
-// of their own. The kit for Go is the package below.
+// Package guest embeds the kits that authors of WASM guests compile with their own source. The kit for Go is the
+// package sdk/guest/go.
 package guest
 
 import "embed"
 
-// Kits are the kits for C, Rust and AssemblyScript, each in a folder of that name.
+// Kits holds the kits for C, Rust and AssemblyScript, each in a directory of that name.
 //
 //go:embed c rust/Cargo.toml rust/src assemblyscript/package.json assemblyscript/assembly
 var Kits embed.FS

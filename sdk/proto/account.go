@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// EncodeAccount encodes what an account is; nil is absent.
+// EncodeAccount encodes an account. It returns nil for nil.
 func EncodeAccount(a *auth.Account) *pluginpb.Account {
 	if a == nil {
 		return nil
@@ -28,7 +28,9 @@ func EncodeAccount(a *auth.Account) *pluginpb.Account {
 	for _, mapping := range a.Mappings {
 		to := &pluginpb.Mapping{Source: mapping.Source}
 		for _, d := range mapping.Destinations {
-			to.Destinations = append(to.Destinations, &pluginpb.Destination{Subject: d.Subject, Weight: int32(d.Weight), Cluster: d.Cluster})
+			to.Destinations = append(to.Destinations, &pluginpb.Destination{
+				Subject: d.Subject, Weight: int32(d.Weight), Cluster: d.Cluster,
+			})
 		}
 		m.Mappings = append(m.Mappings, to)
 	}
@@ -37,8 +39,10 @@ func EncodeAccount(a *auth.Account) *pluginpb.Account {
 	}
 	for _, l := range a.Streams {
 		m.Streams = append(m.Streams, &pluginpb.StreamLimits{
-			Tier: l.Tier, MaxMemory: l.MaxMemory, MaxStorage: l.MaxStorage, MaxStreams: l.MaxStreams, MaxConsumers: l.MaxConsumers,
-			MaxAckPending: l.MaxAckPending, MaxStreamMemory: l.MaxStreamMemory, MaxStreamStorage: l.MaxStreamStorage, BytesRequired: l.BytesRequired,
+			Tier: l.Tier, MaxMemory: l.MaxMemory, MaxStorage: l.MaxStorage, MaxStreams: l.MaxStreams,
+			MaxConsumers:  l.MaxConsumers,
+			MaxAckPending: l.MaxAckPending, MaxStreamMemory: l.MaxStreamMemory,
+			MaxStreamStorage: l.MaxStreamStorage, BytesRequired: l.BytesRequired,
 		})
 	}
 	return m
@@ -66,7 +70,9 @@ func DecodeAccount(m *pluginpb.Account) *auth.Account {
 	for _, from := range m.GetMappings() {
 		mapping := auth.Mapping{Source: from.GetSource()}
 		for _, d := range from.GetDestinations() {
-			mapping.Destinations = append(mapping.Destinations, auth.Destination{Subject: d.GetSubject(), Weight: int(d.GetWeight()), Cluster: d.GetCluster()})
+			mapping.Destinations = append(mapping.Destinations, auth.Destination{
+				Subject: d.GetSubject(), Weight: int(d.GetWeight()), Cluster: d.GetCluster(),
+			})
 		}
 		a.Mappings = append(a.Mappings, mapping)
 	}
@@ -75,8 +81,10 @@ func DecodeAccount(m *pluginpb.Account) *auth.Account {
 	}
 	for _, l := range m.GetStreams() {
 		a.Streams = append(a.Streams, auth.StreamLimits{
-			Tier: l.GetTier(), MaxMemory: l.GetMaxMemory(), MaxStorage: l.GetMaxStorage(), MaxStreams: l.GetMaxStreams(), MaxConsumers: l.GetMaxConsumers(),
-			MaxAckPending: l.GetMaxAckPending(), MaxStreamMemory: l.GetMaxStreamMemory(), MaxStreamStorage: l.GetMaxStreamStorage(), BytesRequired: l.GetBytesRequired(),
+			Tier: l.GetTier(), MaxMemory: l.GetMaxMemory(), MaxStorage: l.GetMaxStorage(),
+			MaxStreams: l.GetMaxStreams(), MaxConsumers: l.GetMaxConsumers(),
+			MaxAckPending: l.GetMaxAckPending(), MaxStreamMemory: l.GetMaxStreamMemory(),
+			MaxStreamStorage: l.GetMaxStreamStorage(), BytesRequired: l.GetBytesRequired(),
 		})
 	}
 	return a
@@ -84,8 +92,10 @@ func DecodeAccount(m *pluginpb.Account) *auth.Account {
 
 func encodeExport(e *auth.Export) *pluginpb.Export {
 	m := &pluginpb.Export{
-		Service: e.Service, Subject: e.Subject, TokenPosition: int32(e.TokenPosition), Private: e.Private, Signers: e.Signers,
-		Response: pluginpb.Export_Response(e.Response), Threshold: encodeDuration(e.Threshold), AllowTrace: e.AllowTrace,
+		Service: e.Service, Subject: e.Subject, TokenPosition: int32(e.TokenPosition),
+		Private: e.Private, Signers: e.Signers,
+		Response: pluginpb.Export_Response(e.Response), Threshold: encodeDuration(e.Threshold),
+		AllowTrace: e.AllowTrace,
 	}
 	if len(e.Revoked) > 0 {
 		m.Revoked = make(map[string]*timestamppb.Timestamp, len(e.Revoked))
@@ -101,8 +111,10 @@ func encodeExport(e *auth.Export) *pluginpb.Export {
 
 func decodeExport(m *pluginpb.Export) auth.Export {
 	e := auth.Export{
-		Service: m.GetService(), Subject: m.GetSubject(), TokenPosition: int(m.GetTokenPosition()), Private: m.GetPrivate(), Signers: m.GetSigners(),
-		Response: auth.Response(m.GetResponse()), Threshold: m.GetThreshold().AsDuration(), AllowTrace: m.GetAllowTrace(),
+		Service: m.GetService(), Subject: m.GetSubject(), TokenPosition: int(m.GetTokenPosition()),
+		Private: m.GetPrivate(), Signers: m.GetSigners(),
+		Response: auth.Response(m.GetResponse()), Threshold: m.GetThreshold().AsDuration(),
+		AllowTrace: m.GetAllowTrace(),
 	}
 	if len(m.GetRevoked()) > 0 {
 		e.Revoked = make(map[string]time.Time, len(m.GetRevoked()))
@@ -118,10 +130,13 @@ func decodeExport(m *pluginpb.Export) auth.Export {
 
 func encodeImport(i *auth.Import) *pluginpb.Import {
 	m := &pluginpb.Import{
-		Service: i.Service, Account: i.Account, Subject: i.Subject, To: i.To, Prefix: i.Prefix, Share: i.Share, AllowTrace: i.AllowTrace,
+		Service: i.Service, Account: i.Account, Subject: i.Subject, To: i.To, Prefix: i.Prefix,
+		Share: i.Share, AllowTrace: i.AllowTrace,
 	}
 	if a := i.Activation; a != nil {
-		m.Activation = &pluginpb.Activation{Signer: a.Signer, Subject: a.Subject, Issued: EncodeTime(a.Issued), Expires: EncodeTime(a.Expires)}
+		m.Activation = &pluginpb.Activation{
+			Signer: a.Signer, Subject: a.Subject, Issued: EncodeTime(a.Issued), Expires: EncodeTime(a.Expires),
+		}
 	}
 	return m
 }
@@ -132,7 +147,10 @@ func decodeImport(m *pluginpb.Import) auth.Import {
 		Share: m.GetShare(), AllowTrace: m.GetAllowTrace(),
 	}
 	if a := m.GetActivation(); a != nil {
-		i.Activation = &auth.Activation{Signer: a.GetSigner(), Subject: a.GetSubject(), Issued: DecodeTime(a.GetIssued()), Expires: DecodeTime(a.GetExpires())}
+		i.Activation = &auth.Activation{
+			Signer: a.GetSigner(), Subject: a.GetSubject(),
+			Issued: DecodeTime(a.GetIssued()), Expires: DecodeTime(a.GetExpires()),
+		}
 	}
 	return i
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
-// EncodeAttempt encodes an attempt, all but the broker's time.
+// EncodeAttempt encodes an attempt. The caller sets Now, the broker's time.
 func EncodeAttempt(a *auth.Attempt) *pluginpb.Attempt {
 	m := &pluginpb.Attempt{
 		Id: a.ID, Type: string(a.Type),
-		User: a.User, Password: a.Password, Token: a.Token, Nkey: a.NKey, Signature: a.Signature, Jwt: a.JWT, Nonce: a.Nonce,
+		User: a.User, Password: a.Password, Token: a.Token, Nkey: a.NKey,
+		Signature: a.Signature, Jwt: a.JWT, Nonce: a.Nonce,
 		Name: a.Name, Lang: a.Lang, Version: a.Version, Protocol: int32(a.Protocol),
 		Proxy: a.Proxy, Default: a.Default, Before: encodeIdentity(a.Before),
 	}
@@ -36,7 +37,8 @@ func EncodeAttempt(a *auth.Attempt) *pluginpb.Attempt {
 func DecodeAttempt(m *pluginpb.Attempt) (*auth.Attempt, error) {
 	a := &auth.Attempt{
 		ID: m.GetId(), Type: auth.ConnectionType(m.GetType()),
-		User: m.GetUser(), Password: m.GetPassword(), Token: m.GetToken(), NKey: m.GetNkey(), Signature: m.GetSignature(), JWT: m.GetJwt(), Nonce: m.GetNonce(),
+		User: m.GetUser(), Password: m.GetPassword(), Token: m.GetToken(), NKey: m.GetNkey(),
+		Signature: m.GetSignature(), JWT: m.GetJwt(), Nonce: m.GetNonce(),
 		Name: m.GetName(), Lang: m.GetLang(), Version: m.GetVersion(), Protocol: int(m.GetProtocol()),
 		Proxy: m.GetProxy(), Default: m.GetDefault(), Before: decodeIdentity(m.GetBefore()),
 	}

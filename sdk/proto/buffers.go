@@ -7,25 +7,25 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// largestBuffer is the size, as a power of two, up to which buffers are kept.
+// largestBuffer is the base-2 logarithm of the largest buffer size that is pooled.
 const largestBuffer = 21
 
-// buffers are memory for what is sent and received. They come as they were left: gRPC's own clears a whole MiB for
-// each message of more than 32 KiB.
-type buffers struct {
-	kept [largestBuffer + 1]sync.Pool // of *[]byte whose capacity is a power of two
+// bufferPool pools the buffers for gRPC messages without zeroing them. gRPC's own pool zeroes a whole MiB for each
+// message above 32 KiB.
+type bufferPool struct {
+	pools [largestBuffer + 1]sync.Pool // pool i holds *[]byte of capacity 1<<i
 }
 
-var _ mem.BufferPool = new(buffers)
+var _ mem.BufferPool = new(bufferPool)
 
 // Get implements mem.BufferPool.
-func (b *buffers) Get(length int) *[]byte {
+func (b *bufferPool) Get(length int) *[]byte {
 	power := bits.Len(uint(max(length, 1) - 1))
 	if power > largestBuffer {
 		buffer := make([]byte, length)
 		return &buffer
 	}
-	buffer, found := b.kept[power].Get().(*[]byte)
+	buffer, found := b.pools[power].Get().(*[]byte)
 	if !found {
 		buffer = new([]byte)
 		*buffer = make([]byte, 1<<power)
@@ -35,9 +35,9 @@ func (b *buffers) Get(length int) *[]byte {
 }
 
 // Put implements mem.BufferPool.
-func (b *buffers) Put(buffer *[]byte) {
+func (b *bufferPool) Put(buffer *[]byte) {
 	size := cap(*buffer)
 	if power := bits.Len(uint(size)) - 1; power >= 0 && power <= largestBuffer && size == 1<<power {
-		b.kept[power].Put(buffer)
+		b.pools[power].Put(buffer)
 	}
 }

@@ -10,20 +10,22 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// memory is shared by all connections of the process.
-var memory = new(buffers)
+// sharedPool serves all connections of the process.
+var sharedPool = new(bufferPool)
 
-// DialOptions are what the broker tells gRPC of how messages are read and written.
+// DialOptions returns the gRPC codec and buffer pool options for the broker.
 func DialOptions() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec{})), experimental.WithBufferPool(memory)}
+	return []grpc.DialOption{
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec{})), experimental.WithBufferPool(sharedPool),
+	}
 }
 
-// ServerOptions are what a plugin tells it.
+// ServerOptions returns the gRPC codec and buffer pool options for a plugin.
 func ServerOptions() []grpc.ServerOption {
-	return []grpc.ServerOption{grpc.ForceServerCodecV2(codec{}), experimental.BufferPool(memory)}
+	return []grpc.ServerOption{grpc.ForceServerCodecV2(codec{}), experimental.BufferPool(sharedPool)}
 }
 
-// codec writes messages as gRPC does by itself, but into [buffers].
+// codec is gRPC's standard protobuf codec, with buffers from a [bufferPool].
 type codec struct{}
 
 var _ encoding.CodecV2 = codec{}
@@ -37,23 +39,23 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 	if !ok {
 		return nil, fmt.Errorf("%T is not a protobuf message", v)
 	}
-	buffer := memory.Get(proto.Size(m))
+	buffer := sharedPool.Get(proto.Size(m))
 	text, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend((*buffer)[:0], m)
 	if err != nil {
-		memory.Put(buffer)
+		sharedPool.Put(buffer)
 		return nil, err
 	}
 	*buffer = text
-	return mem.BufferSlice{mem.NewBuffer(buffer, memory)}, nil
+	return mem.BufferSlice{mem.NewBuffer(buffer, sharedPool)}, nil
 }
 
-// Unmarshal implements encoding.CodecV2. The message has copies of what it holds.
+// Unmarshal implements encoding.CodecV2. The message does not point into data.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(proto.Message)
 	if !ok {
 		return fmt.Errorf("%T is not a protobuf message", v)
 	}
-	buffer := data.MaterializeToBuffer(memory)
+	buffer := data.MaterializeToBuffer(sharedPool)
 	defer buffer.Free()
 	return proto.Unmarshal(buffer.ReadOnlyData(), m)
 }

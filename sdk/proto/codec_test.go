@@ -35,7 +35,7 @@ func TestCodec(t *testing.T) {
 }
 
 func TestBuffers(t *testing.T) {
-	var b buffers
+	var b bufferPool
 	for _, length := range []int{0, 1, 2, 3, 1024, 1025, 1 << largestBuffer, 1<<largestBuffer + 1} {
 		buffer := b.Get(length)
 		if len(*buffer) != length {

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
-// sentinels are the errors that mean something to whoever gets them.
+// sentinels are the errors that the receiver can match with errors.Is.
 var sentinels = map[pluginpb.Failure_Kind]error{
 	pluginpb.Failure_UNSUPPORTED:     errors.ErrUnsupported,
 	pluginpb.Failure_UNKNOWN_ACCOUNT: auth.ErrUnknownAccount,
@@ -19,7 +19,7 @@ var sentinels = map[pluginpb.Failure_Kind]error{
 	pluginpb.Failure_NO_ACCOUNT:      host.ErrNoAccount,
 }
 
-// EncodeFailure encodes an error with what it means; nil is absent.
+// EncodeFailure encodes an error's text and kind. It returns nil for nil.
 func EncodeFailure(err error) *pluginpb.Failure {
 	if err == nil {
 		return nil
@@ -40,25 +40,25 @@ func EncodeFailure(err error) *pluginpb.Failure {
 	return m
 }
 
-// DecodeFailure is the reverse of EncodeFailure: the error has the same text, and is what
-// the original was.
+// DecodeFailure is the reverse of EncodeFailure. The error has the original's text, and matches the same sentinel or
+// *auth.DocumentError.
 func DecodeFailure(m *pluginpb.Failure) error {
 	if m == nil {
 		return nil
 	}
-	told := &toldError{m.GetText(), sentinels[m.GetKind()]}
+	remote := &remoteError{m.GetText(), sentinels[m.GetKind()]}
 	if m.GetKind() == pluginpb.Failure_DOCUMENT {
-		return &auth.DocumentError{Account: m.GetAccount(), Invalid: m.GetInvalid(), Err: told}
+		return &auth.DocumentError{Account: m.GetAccount(), Invalid: m.GetInvalid(), Err: remote}
 	}
-	return told
+	return remote
 }
 
-// toldError is an error of the other side.
-type toldError struct {
-	text string
-	is   error // nil for an error that means nothing in particular
+// remoteError is an error received from the other process.
+type remoteError struct {
+	text     string
+	sentinel error // the sentinel that it wraps, or nil
 }
 
-func (e *toldError) Error() string { return e.text }
+func (e *remoteError) Error() string { return e.text }
 
-func (e *toldError) Unwrap() error { return e.is }
+func (e *remoteError) Unwrap() error { return e.sentinel }

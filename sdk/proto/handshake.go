@@ -2,27 +2,26 @@ package proto
 
 import goplugin "github.com/hashicorp/go-plugin"
 
-// Version is that of the services of plugin.proto. Broker and plugin must have the same. What a version
-// promises is told in docs/plugins/processes.md, and held to by test/corpus.
+// Version is the version of the services in plugin.proto. It must be the same in broker and plugin.
+// docs/plugins/processes.md states the compatibility guarantees, and test/corpus enforces them.
 const Version = 1
 
-// Handshake is how a program knows that a broker has started it, and not a person.
+// Handshake lets a plugin program detect that a broker started it, rather than a user.
 var Handshake = goplugin.HandshakeConfig{
 	ProtocolVersion:  Version,
 	MagicCookieKey:   "TRELLIS_PLUGIN",
 	MagicCookieValue: "6b1f0c5d-process-driver",
 }
 
-// The variables of the environment in which a plugin that a broker starts finds the
-// certificate and the key that it is to serve with, as PEM. The broker's own certificate, of
-// the only client that it may admit, is in PLUGIN_CLIENT_CERT.
+// The environment variables that a broker sets for a plugin that it starts, all in PEM: the plugin's server
+// certificate, its key, and the broker's certificate, which is the only client certificate that the plugin may accept.
 const (
 	CertificateVariable = "TRELLIS_PLUGIN_CERT"
 	KeyVariable         = "TRELLIS_PLUGIN_KEY"
 	ClientVariable      = "PLUGIN_CLIENT_CERT"
 )
 
-// InstanceHeader is the header of calls that says into which open driver they go.
+// InstanceHeader is the gRPC metadata key that names the open driver that a call addresses.
 const InstanceHeader = "trellis-instance"
 
 // The contracts, as an OpenRequest names them.
@@ -32,11 +31,10 @@ const (
 	Storage   = "storage"
 )
 
-// What both sides tell gRPC.
+// The gRPC settings of both sides.
 const (
-	// MaxMessage is the largest message in bytes: the largest batch of messages or records,
-	// with room for what is around it.
+	// MaxMessage is the maximum gRPC message size in bytes: the largest batch of messages or records, plus overhead.
 	MaxMessage = 128 << 20
-	// Window is how many bytes may be on their way before the receiver has taken them.
+	// Window is the flow-control window in bytes.
 	Window = 4 << 20
 )

@@ -10,9 +10,11 @@ func encodeIdentity(id *auth.Identity) *pluginpb.Identity {
 		return nil
 	}
 	return &pluginpb.Identity{
-		User: id.User, Name: id.Name, Renamed: id.Renamed, Account: id.Account, Permissions: encodePermissions(id.Permissions),
-		MaxPayload: id.Limits.MaxPayload, MaxSubscriptions: id.Limits.MaxSubscriptions, Expires: EncodeTime(id.Expires),
-		Tags: id.Tags, Issuer: id.Issuer, Bearer: id.Bearer, Delegated: id.Delegated, Key: id.Key, Proof: id.Proof,
+		User: id.User, Name: id.Name, Renamed: id.Renamed, Account: id.Account,
+		Permissions: encodePermissions(id.Permissions),
+		MaxPayload:  id.Limits.MaxPayload, MaxSubscriptions: id.Limits.MaxSubscriptions,
+		Expires: EncodeTime(id.Expires),
+		Tags:    id.Tags, Issuer: id.Issuer, Bearer: id.Bearer, Delegated: id.Delegated, Key: id.Key, Proof: id.Proof,
 		Generation: id.Generation, Driver: id.Driver,
 	}
 }
@@ -22,9 +24,11 @@ func decodeIdentity(m *pluginpb.Identity) *auth.Identity {
 		return nil
 	}
 	return &auth.Identity{
-		User: m.GetUser(), Name: m.GetName(), Renamed: m.GetRenamed(), Account: m.GetAccount(), Permissions: decodePermissions(m.GetPermissions()),
-		Limits:  auth.Limits{MaxPayload: m.GetMaxPayload(), MaxSubscriptions: m.GetMaxSubscriptions()},
-		Expires: DecodeTime(m.GetExpires()), Tags: m.GetTags(), Issuer: m.GetIssuer(), Bearer: m.GetBearer(), Delegated: m.GetDelegated(),
+		User: m.GetUser(), Name: m.GetName(), Renamed: m.GetRenamed(), Account: m.GetAccount(),
+		Permissions: decodePermissions(m.GetPermissions()),
+		Limits:      auth.Limits{MaxPayload: m.GetMaxPayload(), MaxSubscriptions: m.GetMaxSubscriptions()},
+		Expires:     DecodeTime(m.GetExpires()), Tags: m.GetTags(), Issuer: m.GetIssuer(),
+		Bearer: m.GetBearer(), Delegated: m.GetDelegated(),
 		Key: m.GetKey(), Proof: m.GetProof(), Generation: m.GetGeneration(), Driver: m.GetDriver(),
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// EncodeTime encodes a time; the zero time is absent.
+// EncodeTime encodes a time. It returns nil for the zero time.
 func EncodeTime(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
@@ -23,7 +23,7 @@ func DecodeTime(t *timestamppb.Timestamp) time.Time {
 	return t.AsTime()
 }
 
-// encodeDuration encodes a duration; 0 is absent.
+// encodeDuration encodes a duration. It returns nil for 0.
 func encodeDuration(d time.Duration) *durationpb.Duration {
 	if d == 0 {
 		return nil

@@ -8,23 +8,24 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
-// outcomes have another order than those of the contract: an answer that says nothing is an
-// error, and not NotMine.
+// outcomes maps outcomes to their wire values. The numbers differ so that an unset outcome is an error, and not
+// NotMine.
 var outcomes = map[auth.Outcome]pluginpb.Verdict_Outcome{
 	auth.NotMine: pluginpb.Verdict_NOT_MINE, auth.Accept: pluginpb.Verdict_ACCEPT, auth.Reject: pluginpb.Verdict_REJECT,
 }
 
-// errNoOutcome is the error of an answer that says nothing.
+// errNoOutcome is the error for a verdict whose outcome is unset.
 var errNoOutcome = errors.New("verdict has no outcome")
 
-// EncodeVerdict encodes an answer, or an error and whose business that is.
+// EncodeVerdict encodes a verdict. If err is not nil, it encodes only the error and v.Account.
 func EncodeVerdict(v *auth.Verdict, err error) *pluginpb.Verdict {
 	if err != nil {
 		return &pluginpb.Verdict{Failure: EncodeFailure(err), Account: v.Account}
 	}
 	return &pluginpb.Verdict{
 		Outcome: outcomes[v.Outcome], Identity: encodeIdentity(v.Identity),
-		Reason: pluginpb.Verdict_Reason(v.Reason), Detail: v.Detail, Account: v.Account, Missing: v.Missing, Notice: v.Notice,
+		Reason: pluginpb.Verdict_Reason(v.Reason), Detail: v.Detail, Account: v.Account,
+		Missing: v.Missing, Notice: v.Notice,
 	}
 }
 

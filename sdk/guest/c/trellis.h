@@ -1,6 +1,6 @@
 /*
  * Trellis guest kit for C: drivers of the broker as WebAssembly modules. A guest is one file that
- * includes this header, says what it is, and defines the functions of the contracts it serves:
+ * includes this header, declares its manifest, and defines the functions of the contracts it serves:
  *
  *   #include "trellis.h"
  *
@@ -17,20 +17,20 @@
  *
  *   clang --target=wasm32 -mbulk-memory -O2 -nostdlib -Wl,--no-entry -Wl,--strip-debug -o tagged.wasm tagged.c
  *
- * What crosses the border is described byte by byte in docs/plugins/abi.md.
+ * docs/plugins/abi.md specifies the binary interface between broker and guest.
  */
 #ifndef TRELLIS_H
 #define TRELLIS_H
 
 #include <stdint.h>
 
-/* A piece of memory. What a guest is shown is there until its function returns. */
+/* A range of memory. One that is passed to a guest's function is valid until the function returns. */
 typedef struct {
     const uint8_t *at;
     uint32_t size;
 } trellis_bytes;
 
-/* A message. Parts that are not there, or that the manifest does not say are read, are empty. */
+/* A message. Parts that are absent, or that the manifest does not list in "reads", are empty. */
 typedef struct {
     trellis_bytes subject, reply, header, payload;
 } trellis_message_t;
@@ -39,39 +39,39 @@ typedef struct {
 
 #define TRELLIS_OPTIONAL __attribute__((weak))
 
-/* Takes the settings, a JSON object, once, before anything else. It may trellis_refuse them. */
+/* Receives the settings, a JSON object, once and before any other call. Call trellis_refuse to refuse them. */
 TRELLIS_OPTIONAL void trellis_open(trellis_bytes settings);
 
-/* Answers about a message: by trellis_keep, trellis_drop or trellis_reject once, or by
-   trellis_replace for each message that takes its place. */
+/* Records the result for a message. Call trellis_keep, trellis_drop or trellis_reject once, or
+   trellis_replace once for each replacement message. */
 TRELLIS_OPTIONAL void trellis_message(const trellis_message_t *m);
 
-/* Answers about somebody who wants to be let in, whose fields are TRELLIS_ATTEMPT_..., at a time in
-   nanoseconds since 1970: by trellis_accept or trellis_reject_attempt. Without either, the next
-   authenticator is asked. */
+/* Authenticates a connection. The fields of attempt are TRELLIS_ATTEMPT_..., and now is in Unix
+   nanoseconds. Call trellis_accept or trellis_reject_attempt, or neither to pass the attempt to
+   the next authenticator. */
 TRELLIS_OPTIONAL void trellis_authenticate(trellis_bytes attempt, int64_t now);
 
-/* Answers any other call (docs/plugins/abi.md): the question's fields are given, those of the reply
-   are written by trellis_text and its like. */
+/* Handles any other call (docs/plugins/abi.md). question holds the request's fields. Write the
+   response's fields with trellis_text, trellis_number and trellis_begin. */
 TRELLIS_OPTIONAL void trellis_answer(uint32_t call, trellis_bytes question);
 
-/* Puts what the guest says of itself, a JSON object, into the module, where it can be read
-   without running it (docs/plugins/manifest.md). */
+/* Embeds the guest's manifest, a JSON object, in the module, where the broker can read it
+   without running the guest (docs/plugins/manifest.md). */
 #define TRELLIS_MANIFEST(...) TRELLIS_SECTION(#__VA_ARGS__)
 #define TRELLIS_SECTION(text) \
     __asm__(".section .custom_section.trellis.manifest,\"\",@\n.ascii " #text "\n.text\n");
 
 /* --- Memory ------------------------------------------------------------------------------- */
 
-/* The compiler must not make a call to a C library of what is written here. */
+/* Keeps the compiler from replacing a function's code with a call to the C library. */
 #define TRELLIS_PLAIN __attribute__((no_builtin)) static inline
 
-/* Copies bytes to where others are. Some of them may be copied twice, which spares a loop. */
+/* Copies bytes between ranges that do not overlap. It may copy some bytes twice, to avoid a loop. */
 static inline void trellis_copy(uint8_t *to, const uint8_t *from, uint32_t size) {
     if (size >= 8) {
         for (uint32_t i = 0; i < size - 8; i += 8) {
             __builtin_memcpy(to + i, from + i, 8);
-            __asm__("" : "+r"(i)); /* or the compiler would make a call of the loop */
+            __asm__("" : "+r"(i)); /* keeps the compiler from turning the loop into a call */
         }
         __builtin_memcpy(to + size - 8, from + size - 8, 8);
     } else if (size >= 4) {
@@ -91,7 +91,7 @@ TRELLIS_PLAIN uint32_t trellis_length(const char *text) {
     return n;
 }
 
-/* Numbers are little-endian and lie anywhere. */
+/* Integers are little-endian and unaligned. */
 static inline uint32_t trellis_load(const uint8_t *at) {
     uint32_t value;
     __builtin_memcpy(&value, at, 4);
@@ -108,8 +108,8 @@ static inline void trellis_store(uint8_t *at, uint32_t value) { __builtin_memcpy
 
 static inline void trellis_store64(uint8_t *at, uint64_t value) { __builtin_memcpy(at, &value, 8); }
 
-/* Memory that grows, and may move when it does. It gets whole pages of its own, so that it is in
-   nobody's way. */
+/* A growable buffer, which may move when it grows. It uses whole pages of its own, so it does not
+   conflict with any allocator. */
 typedef struct {
     uint8_t *at;
     uint32_t size; /* in bytes */
@@ -118,13 +118,13 @@ typedef struct {
 
 enum { TRELLIS_PAGE = 65536 };
 
-/* Moves a region to where it has room for more bytes than it has. Without memory left, the call
+/* Moves a region to new pages with room for the additional bytes. If memory is exhausted, the call
    traps. */
 __attribute__((noinline, unused)) static void trellis_grow(trellis_region *r, uint32_t more) {
     uint64_t want = (uint64_t)r->used + more;
     uint32_t pages = (2 * want + TRELLIS_PAGE - 1) / TRELLIS_PAGE;
     uint32_t got = __builtin_wasm_memory_grow(0, pages);
-    if (got == (uint32_t)-1) /* then perhaps for what is needed */
+    if (got == (uint32_t)-1) /* retry with only what is needed */
         got = __builtin_wasm_memory_grow(0, pages = (want + TRELLIS_PAGE - 1) / TRELLIS_PAGE);
     if (got == (uint32_t)-1)
         __builtin_trap();
@@ -134,7 +134,7 @@ __attribute__((noinline, unused)) static void trellis_grow(trellis_region *r, ui
     r->size = pages * TRELLIS_PAGE;
 }
 
-/* Takes more bytes into use, and returns where they are. */
+/* Extends the used part of a region by more bytes, and returns their address. */
 static inline uint8_t *trellis_take(trellis_region *r, uint32_t more) {
     if (more > r->size - r->used)
         trellis_grow(r, more);
@@ -145,17 +145,17 @@ static inline uint8_t *trellis_take(trellis_region *r, uint32_t more) {
 
 static struct {
     trellis_region question, answer;
-    uint32_t count;    /* of the answer's items */
-    uint32_t item;     /* where the last one begins */
-    uint32_t length;   /* and where the length of its part is that trellis_put adds to */
-    uint32_t replaced; /* it takes the place of the message that is being answered */
+    uint32_t count;    /* number of items in the answer */
+    uint32_t item;     /* offset of the last item */
+    uint32_t length;   /* offset of the length of the part that trellis_put appends to */
+    uint32_t replaced; /* the last item is a replacement for the current message */
 } trellis_state;
 
 /* --- Answers about messages ------------------------------------------------------------------ */
 
 enum { TRELLIS_HEADER = 16, TRELLIS_ITEM = 24, TRELLIS_MORE = 2 };
 
-/* The parts of a message that an answer can have others for. */
+/* The message parts that a replacement can change. */
 enum { TRELLIS_SUBJECT = 0, TRELLIS_REPLY = 1, TRELLIS_HEADERS = 2, TRELLIS_PAYLOAD = 3 };
 
 static inline void trellis_item(uint32_t verdict) {
@@ -168,27 +168,27 @@ static inline void trellis_item(uint32_t verdict) {
     trellis_state.count++;
 }
 
-/* Adds bytes to the part that was named last. */
+/* Appends bytes to the part that was selected last. */
 static inline void trellis_put(const void *from, uint32_t size) {
     trellis_copy(trellis_take(&trellis_state.answer, size), from, size);
     uint8_t *length = trellis_state.answer.at + trellis_state.length;
     trellis_store(length, trellis_load(length) + size);
 }
 
-/* The message goes on as it is. */
+/* Passes the message on unchanged. */
 static inline void trellis_keep(void) { trellis_item(1); }
 
-/* The message goes nowhere, and nobody is told. */
+/* Discards the message silently. */
 static inline void trellis_drop(void) { trellis_item(3); }
 
-/* The message goes nowhere, and its publisher is told why. */
+/* Discards the message, and its publisher receives the reason. */
 static inline void trellis_reject(const char *reason) {
     trellis_item(4);
     trellis_put(reason, trellis_length(reason));
 }
 
-/* Another message takes the place of this one. What trellis_part names is new, and empty until
-   trellis_put adds to it; all else is as it was. Called again, it adds one more message. */
+/* Adds a replacement for the message; call it again to add another. A part that trellis_part selects
+   is empty until trellis_put appends to it. The other parts stay unchanged. */
 static inline void trellis_replace(void) {
     if (trellis_state.replaced)
         trellis_state.answer.at[trellis_state.item + 2] = TRELLIS_MORE;
@@ -196,16 +196,16 @@ static inline void trellis_replace(void) {
     trellis_state.replaced = 1;
 }
 
-/* Names the part that trellis_put adds to. Parts are given in their order, each at most once. */
+/* Selects the part that trellis_put appends to. Select parts in ascending order, each at most once. */
 static inline void trellis_part(uint32_t part) {
     trellis_state.answer.at[trellis_state.item + 1] |= 1 << part;
     trellis_state.length = trellis_state.item + 8 + 4 * part;
 }
 
-/* --- Fields: numbered values, of which all else is made ------------------------------------------ */
+/* --- Fields: numbered values that encode everything except messages ----------------------------- */
 
-/* Returns the next field of a number and steps behind it, or nothing. All of them are had by
-   calling it until at is 0. */
+/* Returns the next field with the given number and advances fields past it. To read a repeated
+   field, call it until the result's at is 0. */
 static inline trellis_bytes trellis_next_field(trellis_bytes *fields, uint32_t number) {
     while (fields->size >= 8) {
         uint32_t size = trellis_load(fields->at + 4), found = trellis_load(fields->at);
@@ -218,19 +218,19 @@ static inline trellis_bytes trellis_next_field(trellis_bytes *fields, uint32_t n
     return (trellis_bytes){0, 0};
 }
 
-/* Returns a field, or nothing when it is not there. */
+/* Returns a field, or {0, 0} if it is absent. */
 static inline trellis_bytes trellis_field(trellis_bytes fields, uint32_t number) {
     return trellis_next_field(&fields, number);
 }
 
-/* Returns a field that is a number, 0 when it is not there. */
+/* Returns an integer field, or 0 if it is absent. */
 static inline uint64_t trellis_number_field(trellis_bytes fields, uint32_t number) {
     trellis_bytes value = trellis_field(fields, number);
     return value.size == 8 ? trellis_load64(value.at) : 0;
 }
 
-/* Begins a field of the answer, whose value is all that is written until trellis_end gets what
-   this returns. */
+/* Begins a field of the response. Its value is everything written until the returned offset is
+   passed to trellis_end. */
 static inline uint32_t trellis_begin(uint32_t number) {
     trellis_store64(trellis_take(&trellis_state.answer, 8), number);
     return trellis_state.answer.used;
@@ -240,7 +240,7 @@ static inline void trellis_end(uint32_t begun) {
     trellis_store(trellis_state.answer.at + begun - 4, trellis_state.answer.used - begun);
 }
 
-/* Adds bytes as they are. */
+/* Appends raw bytes to the response. */
 static inline void trellis_raw(const void *from, uint32_t size) {
     trellis_copy(trellis_take(&trellis_state.answer, size), from, size);
 }
@@ -257,35 +257,35 @@ static inline void trellis_number(uint32_t number, uint64_t value) {
     trellis_end(field);
 }
 
-/* The bytes of a string that ends with a zero. */
+/* Returns the bytes of a NUL-terminated string. */
 static inline trellis_bytes trellis_string(const char *text) {
     return (trellis_bytes){(const uint8_t *)text, trellis_length(text)};
 }
 
 enum { TRELLIS_FAILURE = 1, TRELLIS_VERDICT = 3 };
 
-/* Says why there is no answer: settings that are refused, or a call that failed. */
+/* Fails the current call with a reason, for example to refuse the settings. */
 static inline void trellis_refuse(const char *reason) {
     uint32_t failure = trellis_begin(TRELLIS_FAILURE);
     trellis_text(1, trellis_string(reason));
     trellis_end(failure);
 }
 
-/* --- Answers about attempts to be let in ------------------------------------------------------- */
+/* --- Authentication verdicts ------------------------------------------------------------------- */
 
-/* Fields of an attempt. Which of them there are is for the manifest to say. */
+/* Fields of an attempt. "reads" in the manifest decides which are present. */
 enum {
     TRELLIS_ATTEMPT_ID = 1, TRELLIS_ATTEMPT_TYPE, TRELLIS_ATTEMPT_REMOTE, TRELLIS_ATTEMPT_USER, TRELLIS_ATTEMPT_PASSWORD,
     TRELLIS_ATTEMPT_TOKEN, TRELLIS_ATTEMPT_NKEY, TRELLIS_ATTEMPT_SIGNATURE, TRELLIS_ATTEMPT_JWT, TRELLIS_ATTEMPT_NONCE,
     TRELLIS_ATTEMPT_NAME
 };
 
-/* What trellis_accept says of who came. Empty members are left out; expires is in nanoseconds since
-   1970, and 0 is never. */
+/* The identity for trellis_accept. Empty members count as unset. expires is in Unix nanoseconds,
+   and 0 means never. */
 typedef struct {
     trellis_bytes user, account, key;
     uint64_t expires;
-    /* Lists of subjects with commas between them; nothing is everything. */
+    /* Comma-separated lists of allowed subjects. An empty list allows all. */
     trellis_bytes publish, subscribe;
 } trellis_identity;
 
@@ -301,7 +301,7 @@ static inline void trellis_subjects(uint32_t number, trellis_bytes list) {
     trellis_end(subjects);
 }
 
-/* Lets somebody in. */
+/* Accepts the connection with an identity. */
 static inline void trellis_accept(const trellis_identity *id) {
     uint32_t verdict = trellis_begin(TRELLIS_VERDICT);
     trellis_number(1, 1);
@@ -321,7 +321,7 @@ static inline void trellis_accept(const trellis_identity *id) {
     trellis_end(verdict);
 }
 
-/* Why somebody is not let in, for logs: the client is not told. */
+/* Reasons for a rejection. They are for logs, and are not sent to the client. */
 enum { TRELLIS_BAD_CREDENTIALS = 0, TRELLIS_EXPIRED = 6, TRELLIS_REVOKED = 7 };
 
 static inline void trellis_reject_attempt(uint32_t reason, const char *detail) {
@@ -332,7 +332,7 @@ static inline void trellis_reject_attempt(uint32_t reason, const char *detail) {
     trellis_end(verdict);
 }
 
-/* --- Calls of the broker ----------------------------------------------------------------------- */
+/* --- Exports that the broker calls ------------------------------------------------------------- */
 
 #define TRELLIS_EXPORT(name) __attribute__((export_name(name), used))
 
@@ -361,7 +361,7 @@ TRELLIS_EXPORT("trellis_buffer") uint32_t trellis_buffer(uint32_t size) {
     return (uint32_t)trellis_take(&trellis_state.question, size);
 }
 
-/* Reads the parts of the item at a place, and returns where the next one is. */
+/* Decodes the message at an address, and returns the address of the next one. */
 static inline const uint8_t *trellis_parts(const uint8_t *at, trellis_message_t *m) {
     const uint8_t *part = at + 16;
     m->subject = (trellis_bytes){part, trellis_load(at)};
@@ -404,24 +404,24 @@ TRELLIS_EXPORT("trellis_call") uint32_t trellis_call(uint32_t size) {
     return trellis_end_answer(TRELLIS_FIELDS, call);
 }
 
-/* --- JSON: a walk over text, without a copy and without memory ------------------------------------
+/* --- JSON: a scanner that neither copies nor allocates ------------------------------------------
 
-   It trusts that the text is JSON, as settings are. Of other text it makes something, but never
-   leaves it. */
+   It assumes valid JSON, which settings are. For other input the results are unspecified, but it
+   never reads out of bounds. */
 
-/* A place in a text, and where that ends. */
+/* The current position in a text, and the end of the text. */
 typedef struct {
     const uint8_t *at, *end;
 } trellis_json;
 
-/* Returns the next byte that is no white space, 0 at the end. */
+/* Skips white space and returns the next byte, or 0 at the end. */
 static inline uint8_t trellis_json_peek(trellis_json *j) {
     while (j->at < j->end && (*j->at == ' ' || *j->at == '\n' || *j->at == '\r' || *j->at == '\t'))
         j->at++;
     return j->at < j->end ? *j->at : 0;
 }
 
-/* Steps over the next value and returns it as it is written. */
+/* Consumes the next value and returns its raw text. */
 static inline trellis_bytes trellis_json_value(trellis_json *j) {
     uint8_t c = trellis_json_peek(j);
     const uint8_t *from = j->at;
@@ -436,7 +436,7 @@ static inline trellis_bytes trellis_json_value(trellis_json *j) {
             break;
         }
         if (depth == 0 && j->at > from && (c == ',' || c == '}' || c == ']' || c == ':' || c <= ' '))
-            break; /* behind a number or a word */
+            break; /* end of a number or a literal */
         j->at++;
         if (c == '"')
             quoted = 1;
@@ -448,9 +448,9 @@ static inline trellis_bytes trellis_json_value(trellis_json *j) {
     return (trellis_bytes){from, j->at - from};
 }
 
-/* Steps over the next member of an object or element of a list: to its value, whose key is
-   returned by the way, or over what ends the row, and then it returns 0. Before the first one, j is
-   at the bracket that begins the row. */
+/* Advances to the value of the next object member or array element, and returns 1. For an object, it
+   stores the member's key in *key; for an array, pass NULL. At the end it consumes the closing bracket
+   and returns 0. Before the first call, j must be at the opening bracket. */
 static inline int trellis_json_next(trellis_json *j, trellis_bytes *key) {
     uint8_t c = trellis_json_peek(j);
     int first = c == '{' || c == '[';
@@ -473,14 +473,14 @@ static inline int trellis_json_next(trellis_json *j, trellis_bytes *key) {
     return 1;
 }
 
-/* Returns a value without its quotes, if it has some. Escapes in it stay as they are written. */
+/* Returns a value without its quotes, if it has any. Escapes are not decoded. */
 static inline trellis_bytes trellis_json_text(trellis_bytes value) {
     if (value.size >= 2 && value.at[0] == '"')
         return (trellis_bytes){value.at + 1, value.size - 2};
     return value;
 }
 
-/* Reports whether bytes are those of a string that ends with a zero. */
+/* Reports whether b equals a NUL-terminated string. */
 static inline int trellis_is(trellis_bytes b, const char *text) {
     uint32_t i = 0;
     while (i < b.size && text[i] && b.at[i] == (uint8_t)text[i])
@@ -488,8 +488,8 @@ static inline int trellis_is(trellis_bytes b, const char *text) {
     return i == b.size && !text[i];
 }
 
-/* Returns a setting of that name: the text of a string, all else as it is written, nothing when
-   it is not there. */
+/* Returns the named setting: a string without its quotes, any other value as raw text, or {0, 0} if
+   it is absent. */
 static inline trellis_bytes trellis_setting(trellis_bytes settings, const char *name) {
     trellis_json j = {settings.at, settings.at + settings.size};
     for (trellis_bytes key; trellis_json_next(&j, &key);) {

@@ -10,8 +10,8 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
-// authenticate has the authenticator answer a call of its contract.
-func authenticate(q *frame.Question, r *frame.Reply) (err error) {
+// callAuthenticator dispatches a call to the open authenticator.
+func callAuthenticator(q *frame.Question, r *frame.Reply) (err error) {
 	ctx := context.Background()
 	switch q.Call {
 	case frame.Authenticate:

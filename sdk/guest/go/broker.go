@@ -13,94 +13,95 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
-// broker is the host of a driver in a guest.
+// broker implements host.Host for a driver in a guest.
 type broker struct{}
 
 var _ host.Host = (*broker)(nil)
 
-// Log writes what the broker puts into its log. The time is added there.
+// Log returns a logger that writes to the broker's log. The broker adds the timestamp.
 func (*broker) Log() *slog.Logger {
-	return slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
+	dropTime := func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) == 0 && a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
 		return a
-	}}))
+	}
+	return slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: dropTime}))
 }
 
-// told is the time that came with the call, until the driver wants to know it: from then on the broker is asked.
-var told time.Time
+// callTime is the time that the broker sent with the current call. The first Now of the call uses and clears it.
+var callTime time.Time
 
-// Now is the broker's time. The first time that it is wanted in a call it costs next to nothing.
+// Now returns the broker's time. The first use in a call is almost free; later ones call the broker.
 func (*broker) Now() time.Time {
-	if now := told; !now.IsZero() {
-		told = time.Time{}
+	if now := callTime; !now.IsZero() {
+		callTime = time.Time{}
 		return now
 	}
-	return askTime()
+	return hostTime()
 }
 
-// askTime asks the broker once. time.Now of a guest asks twice, because it also reads a clock that only goes forward.
-func askTime() time.Time {
+// hostTime reads the clock with one host call. time.Now makes two, because it also reads the monotonic clock.
+func hostTime() time.Time {
 	var now int64
-	clock(timeOfDay, 1, unsafe.Pointer(&now))
+	clock(clockRealtime, 1, unsafe.Pointer(&now))
 	return time.Unix(0, now)
 }
 
-// timeOfDay is the clock that tells nanoseconds since 1970.
-const timeOfDay = 0
+// clockRealtime is the ID of the WASI clock that returns Unix nanoseconds.
+const clockRealtime = 0
 
-// clock reads a clock of WASI. It always succeeds here.
+// clock reads a WASI clock. It cannot fail in this host.
 //
 //go:wasmimport wasi_snapshot_preview1 clock_time_get
 //go:noescape
 func clock(which uint32, precision uint64, now unsafe.Pointer) uint32
 
-// appeal asks the broker; question and size are those of a frame, and the result is the length of the answer.
+// hostCall sends a request frame to the broker, and returns the size of the response, which fetch then copies.
 //
 //go:wasmimport trellis host
-func appeal(question unsafe.Pointer, size uint32) uint32
+func hostCall(encoded unsafe.Pointer, size uint32) uint32
 
 //go:wasmimport trellis host_fetch
 func fetch(into unsafe.Pointer)
 
-func ask(a frame.Appeal) (frame.Ruling, error) {
-	question := frame.AppendAppeal(nil, &a)
-	answer := make([]byte, appeal(unsafe.Pointer(unsafe.SliceData(question)), uint32(len(question))))
-	fetch(unsafe.Pointer(unsafe.SliceData(answer)))
+func callBroker(a frame.Appeal) (frame.Ruling, error) {
+	encoded := frame.AppendAppeal(nil, &a)
+	result := make([]byte, hostCall(unsafe.Pointer(unsafe.SliceData(encoded)), uint32(len(encoded))))
+	fetch(unsafe.Pointer(unsafe.SliceData(result)))
 	var r frame.Ruling
-	if err := frame.ReadRuling(answer, &r); err != nil {
+	if err := frame.ReadRuling(result, &r); err != nil {
 		return r, err
 	}
 	return r, r.Failure
 }
 
 func (*broker) Announce(change host.Change) error {
-	_, err := ask(frame.Appeal{Call: frame.Announce, Change: change})
+	_, err := callBroker(frame.Appeal{Call: frame.Announce, Change: change})
 	return err
 }
 
 func (*broker) Server() (host.Server, error) {
-	r, err := ask(frame.Appeal{Call: frame.Server})
+	r, err := callBroker(frame.Appeal{Call: frame.Server})
 	return r.Server, err
 }
 
 func (*broker) Ask(_ context.Context, request host.Request) ([]byte, error) {
-	r, err := ask(frame.Appeal{Call: frame.Ask, Request: request})
+	r, err := callBroker(frame.Appeal{Call: frame.Ask, Request: request})
 	return r.Data, err
 }
 
 func (*broker) Sign(data []byte) ([]byte, error) {
-	r, err := ask(frame.Appeal{Call: frame.Sign, Data: data})
+	r, err := callBroker(frame.Appeal{Call: frame.Sign, Data: data})
 	return r.Data, err
 }
 
 func (*broker) Seal(data []byte, recipient string) ([]byte, error) {
-	r, err := ask(frame.Appeal{Call: frame.Seal, Data: data, Key: recipient})
+	r, err := callBroker(frame.Appeal{Call: frame.Seal, Data: data, Key: recipient})
 	return r.Data, err
 }
 
 func (*broker) Unseal(data []byte, sender string) ([]byte, error) {
-	r, err := ask(frame.Appeal{Call: frame.Unseal, Data: data, Key: sender})
+	r, err := callBroker(frame.Appeal{Call: frame.Unseal, Data: data, Key: sender})
 	return r.Data, err
 }

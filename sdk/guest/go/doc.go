@@ -1,5 +1,5 @@
-// Package guest makes a WASM guest of a driver: of the same source that is compiled
-// into a broker or served by a process.
+// Package guest turns a driver into a WASM guest. The driver's source is the same as when it is compiled into a broker
+// or served by a process.
 //
 //	package main
 //
@@ -7,15 +7,13 @@
 //
 //	func main() {}
 //
-// It is built by Go itself:
+// Build it with the standard Go toolchain:
 //
 //	GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -o tenant.wasm .
 //
-// Inside the sandbox there are no files, no network and no environment. The time is
-// that of the call and randomness is always the same, unless the configuration grants
-// more; what is printed goes to the broker's log. A guest runs on one thread: a call is
-// over when the driver returns, and what it has left running goes on in the next one.
+// The sandbox has no files, network or environment. Unless the configuration grants more, the clock returns the time of
+// the call and random numbers are deterministic. Output goes to the broker's log. A guest runs on one thread: a call
+// ends when the driver returns, and goroutines that are still running resume during the next call.
 //
-// Outside of WASM, Serve does nothing, so that a guest's package can be vetted and tested
-// like any other.
+// On other platforms Serve has no effect, so a guest's package can be vetted and tested like any other.
 package guest

@@ -18,12 +18,12 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// What lives from one call to the next. A guest has one thread, and one call at a time.
+// State that persists between calls. A guest has one thread and handles one call at a time.
 var (
-	question []byte // where the broker writes
-	answer   []byte // where it reads
-	asked    frame.Question
-	replied  frame.Reply
+	requestBuffer  []byte // the broker writes each request here
+	responseBuffer []byte // the broker reads each response here
+	request        frame.Question
+	response       frame.Reply
 
 	authenticator auth.Authenticator
 	store         storage.Store
@@ -37,10 +37,10 @@ func marker() {}
 
 //go:wasmexport trellis_buffer
 func buffer(size uint32) uint32 {
-	if uint32(len(question)) < size {
-		question = make([]byte, size)
+	if uint32(len(requestBuffer)) < size {
+		requestBuffer = make([]byte, size)
 	}
-	return address(question)
+	return address(requestBuffer)
 }
 
 func address(b []byte) uint32 { return uint32(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) }
@@ -48,33 +48,33 @@ func address(b []byte) uint32 { return uint32(uintptr(unsafe.Pointer(unsafe.Slic
 //go:wasmexport trellis_transform
 func transformBatch(size uint32) uint32 {
 	results.Reset()
-	err := frame.ReadBatch(question[:size], &batch)
+	err := frame.ReadBatch(requestBuffer[:size], &batch)
 	if err == nil && transformer == nil {
 		err = errNotOpen
 	}
 	if err == nil {
 		err = transformer.Transform(context.Background(), &batch, &results)
 	}
-	answer = frame.AppendAnswer(answer[:0], &results, err)
-	return address(answer)
+	responseBuffer = frame.AppendAnswer(responseBuffer[:0], &results, err)
+	return address(responseBuffer)
 }
 
 //go:wasmexport trellis_call
 func call(size uint32) uint32 {
-	replied = frame.Reply{}
-	replied.Failure = frame.ReadQuestion(question[:size], &asked)
-	if replied.Failure == nil {
-		told = asked.Now
-		replied.Failure = do(&asked, &replied)
-		told = time.Time{}
+	response = frame.Reply{}
+	response.Failure = frame.ReadQuestion(requestBuffer[:size], &request)
+	if response.Failure == nil {
+		callTime = request.Now
+		response.Failure = dispatch(&request, &response)
+		callTime = time.Time{}
 	}
-	answer = frame.AppendReply(answer[:0], asked.Call, &replied)
-	return address(answer)
+	responseBuffer = frame.AppendReply(responseBuffer[:0], request.Call, &response)
+	return address(responseBuffer)
 }
 
 var errNotOpen = errors.New("the driver is not open")
 
-func do(q *frame.Question, r *frame.Reply) error {
+func dispatch(q *frame.Question, r *frame.Reply) error {
 	switch q.Call {
 	case frame.Describe:
 		return describe(r)
@@ -83,9 +83,9 @@ func do(q *frame.Question, r *frame.Reply) error {
 	}
 	switch {
 	case authenticator != nil:
-		return authenticate(q, r)
+		return callAuthenticator(q, r)
 	case store != nil:
-		return keep(q, r)
+		return callStore(q, r)
 	}
 	return fmt.Errorf("%s: %w", q.Call, errNotOpen)
 }
@@ -108,8 +108,8 @@ func describe(r *frame.Reply) (err error) {
 	return err
 }
 
-// read checks settings against the driver's own description.
-func read(text []byte, table *option.Table) (*option.Settings, error) {
+// readSettings validates JSON settings against the driver's table.
+func readSettings(text []byte, table *option.Table) (*option.Settings, error) {
 	tree, err := option.ParseJSON("config", text)
 	if err != nil {
 		return nil, err
@@ -122,21 +122,21 @@ func read(text []byte, table *option.Table) (*option.Settings, error) {
 func open(q *frame.Question, r *frame.Reply) error {
 	switch {
 	case q.Contract == frame.Transform && served.Transform != nil:
-		settings, err := read(q.Settings, served.Transform.Describe().Options)
+		settings, err := readSettings(q.Settings, served.Transform.Describe().Options)
 		if err != nil {
 			return err
 		}
 		transformer, err = served.Transform.Open(context.Background(), settings, new(broker))
 		return err
 	case q.Contract == frame.Auth && served.Auth != nil:
-		settings, err := read(q.Settings, served.Auth.Describe().Options)
+		settings, err := readSettings(q.Settings, served.Auth.Describe().Options)
 		if err != nil {
 			return err
 		}
 		authenticator, err = served.Auth.Open(context.Background(), settings, new(broker))
 		return err
 	case q.Contract == frame.Storage && served.Storage != nil:
-		settings, err := read(q.Settings, served.Storage.Describe().Options)
+		settings, err := readSettings(q.Settings, served.Storage.Describe().Options)
 		if err != nil {
 			return err
 		}

@@ -6,9 +6,9 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Drivers are those that a guest serves, at most one of each contract.
+// Drivers are the drivers that a guest serves: at most one for each contract.
 type Drivers struct {
-	// Version of the plugin, in whatever form its author likes.
+	// Version is the plugin's version, in any format.
 	Version string
 
 	Auth      auth.Driver
@@ -16,13 +16,13 @@ type Drivers struct {
 	Transform transform.Driver
 }
 
-// served is what the guest was made to serve.
+// served holds the drivers that were passed to Serve.
 //
-//lint:ignore U1000 what modules export reads it, and that is built for them only
+//lint:ignore U1000 only the module's exports read it, and they are built only for wasip1
 var served Drivers
 
-// Serve says what the guest serves. It is called once, by the initialiser of a package-level variable: nothing else of a guest runs before the
-// broker calls it. It returns true.
+// Serve registers the guest's drivers, and returns true. Call it once, in the initialiser of a package-level variable,
+// because main does not run in a guest.
 func Serve(d Drivers) bool {
 	served = d
 	return true

@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// keep has the store answer a call of its contract.
-func keep(q *frame.Question, r *frame.Reply) (err error) {
+// callStore dispatches a call to the open store.
+func callStore(q *frame.Question, r *frame.Reply) (err error) {
 	ctx := context.Background()
 	switch q.Call {
 	case frame.Apply:
@@ -43,7 +43,7 @@ func keep(q *frame.Question, r *frame.Reply) (err error) {
 	return err
 }
 
-// apply submits batches and waits until they are done. The broker sees to it that one that may not follow is not among them.
+// apply submits batches and waits until they are done. The broker has already checked their epochs and numbers.
 func apply(batches []storage.Batch) (applied int, err error) {
 	finished := make(chan error, len(batches))
 	submitted := 0

@@ -8,11 +8,11 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-func account(r *row, a *auth.Account) {
+func account(r *fieldCodec, a *auth.Account) {
 	r.text(1, &a.Name)
 	r.text(2, &a.Label)
 	r.texts(3, &a.Tags)
-	r.moment(4, &a.Expires)
+	r.timestamp(4, &a.Expires)
 	integer(r, 5, &a.Limits.MaxConnections)
 	integer(r, 6, &a.Limits.MaxSubscriptions)
 	integer(r, 7, &a.Limits.MaxPayload)
@@ -26,7 +26,7 @@ func account(r *row, a *auth.Account) {
 	list(r, 15, &a.Streams, streamLimits)
 }
 
-func streamLimits(r *row, l *auth.StreamLimits) {
+func streamLimits(r *fieldCodec, l *auth.StreamLimits) {
 	r.text(1, &l.Tier)
 	integer(r, 2, &l.MaxMemory)
 	integer(r, 3, &l.MaxStorage)
@@ -38,12 +38,12 @@ func streamLimits(r *row, l *auth.StreamLimits) {
 	r.flag(9, &l.BytesRequired)
 }
 
-func trace(r *row, t *auth.Trace) {
+func trace(r *fieldCodec, t *auth.Trace) {
 	r.text(1, &t.Destination)
 	integer(r, 2, &t.Sampling)
 }
 
-func export(r *row, e *auth.Export) {
+func export(r *fieldCodec, e *auth.Export) {
 	r.flag(1, &e.Service)
 	r.text(2, &e.Subject)
 	integer(r, 3, &e.TokenPosition)
@@ -56,7 +56,7 @@ func export(r *row, e *auth.Export) {
 	r.flag(10, &e.AllowTrace)
 }
 
-func latency(r *row, l *auth.Latency) {
+func latency(r *fieldCodec, l *auth.Latency) {
 	r.text(1, &l.Subject)
 	integer(r, 2, &l.Sampling)
 }
@@ -67,15 +67,15 @@ type revocation struct {
 	at      time.Time
 }
 
-// revocations are written by account, in order.
-func revocations(r *row, number uint16, v *map[string]time.Time) {
+// revocations encodes or decodes Export.Revoked, sorted by account.
+func revocations(r *fieldCodec, number uint16, v *map[string]time.Time) {
 	var entries []revocation
 	for _, name := range slices.Sorted(maps.Keys(*v)) {
 		entries = append(entries, revocation{name, (*v)[name]})
 	}
-	list(r, number, &entries, func(r *row, e *revocation) {
+	list(r, number, &entries, func(r *fieldCodec, e *revocation) {
 		r.text(1, &e.account)
-		r.moment(2, &e.at)
+		r.timestamp(2, &e.at)
 	})
 	if !r.reading {
 		return
@@ -89,7 +89,7 @@ func revocations(r *row, number uint16, v *map[string]time.Time) {
 	}
 }
 
-func imported(r *row, i *auth.Import) {
+func imported(r *fieldCodec, i *auth.Import) {
 	r.flag(1, &i.Service)
 	r.text(2, &i.Account)
 	r.text(3, &i.Subject)
@@ -100,37 +100,37 @@ func imported(r *row, i *auth.Import) {
 	optional(r, 8, &i.Activation, activation)
 }
 
-func activation(r *row, a *auth.Activation) {
+func activation(r *fieldCodec, a *auth.Activation) {
 	r.text(1, &a.Signer)
 	r.text(2, &a.Subject)
-	r.moment(3, &a.Issued)
-	r.moment(4, &a.Expires)
+	r.timestamp(3, &a.Issued)
+	r.timestamp(4, &a.Expires)
 }
 
-func mapping(r *row, m *auth.Mapping) {
+func mapping(r *fieldCodec, m *auth.Mapping) {
 	r.text(1, &m.Source)
 	list(r, 2, &m.Destinations, destination)
 }
 
-func destination(r *row, d *auth.Destination) {
+func destination(r *fieldCodec, d *auth.Destination) {
 	r.text(1, &d.Subject)
 	integer(r, 2, &d.Weight)
 	r.text(3, &d.Cluster)
 }
 
-func saved(r *row, s *auth.Saved) {
+func saved(r *fieldCodec, s *auth.Saved) {
 	r.text(1, &s.Account)
 	r.flag(2, &s.Skipped)
 	r.flag(3, &s.Changed)
 }
 
-func kept(r *row, k *auth.Kept) {
+func kept(r *fieldCodec, k *auth.Kept) {
 	r.text(1, &k.Account)
 	fixed(r, 2, k.Sum[:])
 }
 
-// fixed is a value that always has the same length.
-func fixed(r *row, number uint16, v []byte) {
+// fixed encodes or decodes a byte field of fixed length.
+func fixed(r *fieldCodec, number uint16, v []byte) {
 	written := v
 	r.bytes(number, &written)
 	if !r.reading {
@@ -144,7 +144,7 @@ func fixed(r *row, number uint16, v []byte) {
 	copy(v, written)
 }
 
-func deleted(r *row, d *auth.Deleted) {
+func deleted(r *fieldCodec, d *auth.Deleted) {
 	r.text(1, &d.By)
 	r.texts(2, &d.Accounts)
 	integer(r, 3, &d.Failed)

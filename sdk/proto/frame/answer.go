@@ -7,23 +7,24 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// answerHead is the size of the head of an answer: verdict, parts, flags, a byte that is zero, the share, and the lengths of four parts.
+// answerHead is the size of an answer item's head: verdict, parts, flags, a zero byte, the share, and the lengths of
+// the four parts.
 const answerHead = 4 + 4 + messageHead
 
-// What the flags of an answer say.
+// The flags of an answer item.
 const (
-	flagOnce byte = 1 << iota // it holds for this message only
-	flagMore                  // the next item is another message that takes the place of the same one
+	flagOnce byte = 1 << iota // the result applies to this message only
+	flagMore                  // the next item is another replacement for the same message
 )
 
-// failed is the verdict of an item that says why nothing behind it is answered.
-const failed = 0xff
+// verdictFailed marks an item that carries an error. The remaining messages have no results.
+const verdictFailed = 0xff
 
-// maxReason is how much of an error's text is written.
+// maxReason is the length in bytes at which an error's text is truncated.
 const maxReason = 4096
 
-// AppendAnswer appends a frame of answers: those that there are, and, if failure is not
-// nil, why there are no more.
+// AppendAnswer appends a frame with the results in a. If failure is not nil, a final item reports it as the reason why
+// the remaining messages have no results.
 func AppendAnswer(b []byte, a *transform.Answer, failure error) []byte {
 	start, count := len(b), 0
 	b = begin(b, Answers, 0)
@@ -37,13 +38,14 @@ func AppendAnswer(b []byte, a *transform.Answer, failure error) []byte {
 	}
 	if failure != nil {
 		reason := failure.Error()
-		b = appendItem(b, failed, 0, 0, 0, &transform.Message{Subject: []byte(reason[:min(len(reason), maxReason)])})
+		reason = reason[:min(len(reason), maxReason)]
+		b = appendItem(b, verdictFailed, 0, 0, 0, &transform.Message{Subject: []byte(reason)})
 		count++
 	}
 	return end(b, start, count)
 }
 
-// appendResult appends an alternative.
+// appendResult appends the items of one alternative.
 func appendResult(b []byte, r *transform.Result) []byte {
 	var flags byte
 	if r.Once {
@@ -64,9 +66,12 @@ func appendResult(b []byte, r *transform.Result) []byte {
 	return b
 }
 
-// appendItem appends an item with the parts of m. Those of most messages are the subject alone.
-func appendItem(b []byte, verdict transform.Verdict, parts transform.Parts, flags byte, share int, m *transform.Message) []byte {
-	b = binary.LittleEndian.AppendUint64(b, uint64(verdict)|uint64(parts)<<8|uint64(flags)<<16|uint64(uint32(share))<<32)
+// appendItem appends an item with the parts of m. Most items have only a subject.
+func appendItem(
+	b []byte, verdict transform.Verdict, parts transform.Parts, flags byte, share int, m *transform.Message,
+) []byte {
+	head := uint64(verdict) | uint64(parts)<<8 | uint64(flags)<<16 | uint64(uint32(share))<<32
+	b = binary.LittleEndian.AppendUint64(b, head)
 	b = appendLengths(b, len(m.Subject), len(m.Reply), len(m.Header), len(m.Payload))
 	b = append(b, m.Subject...)
 	if len(m.Reply)+len(m.Header)+len(m.Payload) == 0 {
@@ -75,18 +80,17 @@ func appendItem(b []byte, verdict transform.Verdict, parts transform.Parts, flag
 	return append(append(append(b, m.Reply...), m.Header...), m.Payload...)
 }
 
-// FailureError is what a plugin said instead of an answer.
+// FailureError is an error that a plugin reported in a frame of answers.
 type FailureError struct{ Reason string }
 
 func (e *FailureError) Error() string { return e.Reason }
 
-// AnswerReader reads frames of answers. It keeps memory from one to the next; the zero
-// AnswerReader is ready.
+// AnswerReader decodes frames of answers, and reuses its memory between frames. The zero AnswerReader is ready to use.
 type AnswerReader struct{ changes []transform.Change }
 
-// Read adds the answers of a frame to a. An *[Error] means that the frame is malformed, a
-// *[FailureError] is what the plugin said; what stands before either is answered. Whether
-// a driver may answer so is for [transform.Description.Check].
+// Read adds the results in a frame to a. It returns an *[Error] if the frame is malformed, and a *[FailureError] if the
+// plugin reported an error. In both cases a keeps the results before the error. Read does not check the results against
+// the driver's description; [transform.Description.Check] does.
 func (r *AnswerReader) Read(b []byte, a *transform.Answer) error {
 	h, rest, err := open(b, Answers)
 	if err != nil {
@@ -108,7 +112,7 @@ func (r *AnswerReader) Read(b []byte, a *transform.Answer) error {
 func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 	head := rest.head(answerHead)
 	if head == nil {
-		return rest.cutOff()
+		return rest.truncated()
 	}
 	var m transform.Message
 	if err := rest.parts(head[8:], &m); err != nil {
@@ -118,7 +122,7 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 	if flags&^(flagOnce|flagMore) != 0 || head[3] != 0 {
 		return &Error{rest.at, "unknown flags"}
 	}
-	if verdict == failed {
+	if verdict == verdictFailed {
 		return &FailureError{string(m.Subject)}
 	}
 	if verdict != transform.Replaced && (len(r.changes) > 0 || flags&flagMore != 0) {
@@ -164,5 +168,5 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 	return nil
 }
 
-// changeable are the parts of a message that an answer can have others for.
+// changeable are the message parts that a result can replace.
 const changeable = transform.Subject | transform.Reply | transform.Header | transform.Payload

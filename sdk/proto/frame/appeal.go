@@ -7,8 +7,8 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 )
 
-// Calls of a guest to the broker, those of host.Host, with the members of [Appeal] and
-// [Ruling] that each uses.
+// Calls from a guest to the broker, one for each such method of host.Host. The comments list the [Appeal] fields and,
+// after the arrow, the [Ruling] fields that each call uses.
 const (
 	Announce Call = 64 + iota // Change ->
 	Server                    // -> Server
@@ -18,7 +18,7 @@ const (
 	Unseal                    // Data, Key -> Data
 )
 
-// Appeal is what a guest asks of the broker.
+// Appeal is a request from a guest to the broker.
 type Appeal struct {
 	Call    Call
 	Change  host.Change
@@ -27,23 +27,23 @@ type Appeal struct {
 	Key     string
 }
 
-// Ruling is what the broker answers.
+// Ruling is the broker's response to an [Appeal].
 type Ruling struct {
 	Failure error
 	Server  host.Server
 	Data    []byte
 }
 
-// AppendAppeal appends a frame that asks the broker.
+// AppendAppeal appends a frame with a request to the broker.
 func AppendAppeal(b []byte, a *Appeal) []byte {
 	r, start := beginFields(b, a.Call), len(b)
 	appeal(&r, a)
 	return r.finish(start)
 }
 
-// ReadAppeal reads what the broker is asked. Byte slices point into the frame.
+// ReadAppeal decodes a request to the broker. Byte slices point into the frame.
 func ReadAppeal(b []byte, a *Appeal) error {
-	r := row{reading: true}
+	r := fieldCodec{reading: true}
 	call, err := r.open(b)
 	if err != nil {
 		return err
@@ -53,16 +53,16 @@ func ReadAppeal(b []byte, a *Appeal) error {
 	return r.err
 }
 
-// AppendRuling appends a frame with the broker's answer.
+// AppendRuling appends a frame with the broker's response.
 func AppendRuling(b []byte, call Call, a *Ruling) []byte {
 	r, start := beginFields(b, call), len(b)
 	ruling(&r, a)
 	return r.finish(start)
 }
 
-// ReadRuling reads the broker's answer. Byte slices point into the frame.
+// ReadRuling decodes the broker's response. Byte slices point into the frame.
 func ReadRuling(b []byte, a *Ruling) error {
-	r := row{reading: true}
+	r := fieldCodec{reading: true}
 	if _, err := r.open(b); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func ReadRuling(b []byte, a *Ruling) error {
 	return r.err
 }
 
-func appeal(r *row, a *Appeal) {
+func appeal(r *fieldCodec, a *Appeal) {
 	r.text(1, &a.Change.Account)
 	r.text(2, &a.Change.Key)
 	r.text(3, &a.Request.Account)
@@ -81,7 +81,7 @@ func appeal(r *row, a *Appeal) {
 	r.text(8, &a.Key)
 }
 
-func ruling(r *row, a *Ruling) {
+func ruling(r *fieldCodec, a *Ruling) {
 	failure(r, 1, &a.Failure)
 	r.bytes(2, &a.Data)
 	r.text(3, &a.Server.ID)
@@ -93,14 +93,14 @@ func ruling(r *row, a *Ruling) {
 	r.text(9, &a.Server.XKey)
 }
 
-// header is a list of names and values, ordered by name.
-func header(r *row, number uint16, v *map[string]string) {
+// header encodes or decodes message headers as a list of names and values, sorted by name.
+func header(r *fieldCodec, number uint16, v *map[string]string) {
 	type entry struct{ name, value string }
 	var entries []entry
 	for _, name := range slices.Sorted(maps.Keys(*v)) {
 		entries = append(entries, entry{name, (*v)[name]})
 	}
-	list(r, number, &entries, func(r *row, e *entry) {
+	list(r, number, &entries, func(r *fieldCodec, e *entry) {
 		r.text(1, &e.name)
 		r.text(2, &e.value)
 	})

@@ -7,9 +7,9 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-func attempt(r *row, a *auth.Attempt) {
+func attempt(r *fieldCodec, a *auth.Attempt) {
 	integer(r, 1, &a.ID)
-	var remote string // as people write it: address and port
+	var remote string // address:port
 	if !r.reading && a.Remote.IsValid() {
 		remote = a.Remote.String()
 	}
@@ -27,7 +27,7 @@ func attempt(r *row, a *auth.Attempt) {
 	r.flag(19, &a.Default)
 }
 
-func readRemote(r *row, text string) netip.AddrPort {
+func readRemote(r *fieldCodec, text string) netip.AddrPort {
 	if text == "" {
 		return netip.AddrPort{}
 	}
@@ -38,10 +38,10 @@ func readRemote(r *row, text string) netip.AddrPort {
 	return read
 }
 
-// parseRemote is netip.ParseAddrPort, in one function for IPv4: a guest in Go pays for each that
-// it enters (docs/rationale.md, "WASM guests").
+// parseRemote is netip.ParseAddrPort with a fast path for IPv4 that makes no calls, because function calls are
+// expensive in a Go guest (docs/rationale.md, "WASM guests").
 func parseRemote(text string) (netip.AddrPort, error) {
-	var address, number uint32 // the parts so far, and the one that is read
+	var address, number uint32 // the completed octets, and the current number
 	parts, digits := 0, 0
 	for i := range len(text) {
 		c := uint32(text[i])
@@ -65,15 +65,15 @@ func parseRemote(text string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(number)), nil
 }
 
-func tlsState(r *row, s *auth.TLSState) {
+func tlsState(r *fieldCodec, s *auth.TLSState) {
 	certificates(r, 1, &s.PeerCertificates)
 	r.flag(2, &s.MapUser)
 	integer(r, 3, &s.Version)
 	integer(r, 4, &s.Cipher)
 }
 
-// certificates are written in DER.
-func certificates(r *row, number uint16, v *[]*x509.Certificate) {
+// certificates encodes or decodes certificates in DER.
+func certificates(r *fieldCodec, number uint16, v *[]*x509.Certificate) {
 	if !r.reading {
 		for _, c := range *v {
 			r.put(number, len(c.Raw))

@@ -8,12 +8,12 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Call says what a plugin is asked to do. Transforming messages is not among them: what a
-// plugin gets for that is a frame of [Messages].
+// Call identifies the operation that a frame requests. Transforming messages is not a Call: for that, a plugin receives
+// a frame of [Messages].
 type Call uint16
 
-// The calls, with the members of [Question] and [Reply] that each uses beside Now and
-// Failure.
+// Calls of all drivers. The comments list the [Question] fields and, after the arrow, the [Reply] fields that each call
+// uses in addition to Now and Failure.
 const (
 	Describe Call = 1 + iota // -> Manifest
 	Open                     // Contract, Settings -> Opening of a store
@@ -31,7 +31,7 @@ const (
 	Tick                          //
 )
 
-// Calls of stores, as those of storage.Applier.
+// Calls of stores, which correspond to the methods of storage.Applier.
 const (
 	Apply     Call = 32 + iota // Batches -> Applied
 	Sync                       //
@@ -52,12 +52,13 @@ func (c Call) String() string {
 
 var callNames = map[Call]string{
 	Describe: "describe", Open: "open", Close: "close",
-	Authenticate: "authenticate", Resolve: "resolve", Document: "document", Save: "save", List: "list", Delete: "delete", Tick: "tick",
+	Authenticate: "authenticate", Resolve: "resolve", Document: "document", Save: "save",
+	List: "list", Delete: "delete", Tick: "tick",
 	Apply: "apply", Sync: "sync", Read: "read", Logs: "logs", Documents: "documents", Check: "check", Reopen: "reopen",
 	Announce: "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
 }
 
-// Contract is one of those that a plugin can serve.
+// Contract identifies a kind of driver that a plugin can serve.
 type Contract uint8
 
 // The contracts.
@@ -67,7 +68,7 @@ const (
 	Storage
 )
 
-// Question is what a plugin is told with a [Call]: the members that belong to it.
+// Question is a request from the broker to a plugin. Call decides which of the other fields apply.
 type Question struct {
 	Call Call
 	Now  time.Time // the broker's time
@@ -77,24 +78,24 @@ type Question struct {
 
 	Attempt  *auth.Attempt
 	Account  string
-	Document []byte // also a request to delete some
+	Document []byte // for Delete, the signed request
 	Origin   auth.Origin
 
 	Batches  []storage.Batch
 	Query    *storage.Query
 	Log      storage.LogID
-	Count    int64 // how many at most, or bytes
+	Count    int64 // the maximum number of results; for Check, the budget in bytes
 	From, To []byte
-	Bounded  bool // To is a bound
+	Bounded  bool // To is set, even if it is empty
 	Cursor   []byte
 
-	row row // while it is written or read: in here it needs no memory of its own
+	codec fieldCodec // stored here so that encoding and decoding do not allocate it
 }
 
-// Reply is what a plugin answers.
+// Reply is a plugin's response to a [Question].
 type Reply struct {
-	// Failure is why there is no answer. Errors that the contracts name are found in it by
-	// errors.Is and errors.As, as in the original.
+	// Failure is the call's error. As in the original, errors.Is and errors.As find the errors that the contracts
+	// define.
 	Failure error
 
 	Manifest []byte // JSON
@@ -114,52 +115,52 @@ type Reply struct {
 	Documents []storage.Document
 	Slice     storage.CheckSlice
 
-	row row // as that of a question
+	codec fieldCodec // see Question.codec
 }
 
-// AppendQuestion appends a frame that asks a plugin. It has the members that belong to the call.
+// AppendQuestion appends a frame with a request to a plugin. It encodes only the fields of q.Call.
 func AppendQuestion(b []byte, q *Question) []byte {
-	q.row = beginFields(b, q.Call)
-	question(&q.row, q)
-	return q.row.finish(len(b))
+	q.codec = beginFields(b, q.Call)
+	question(&q.codec, q)
+	return q.codec.finish(len(b))
 }
 
-// ReadQuestion reads what a plugin is asked. Byte slices point into the frame.
+// ReadQuestion decodes a request to a plugin. Byte slices point into the frame.
 func ReadQuestion(b []byte, q *Question) error {
-	*q = Question{row: row{reading: true}}
+	*q = Question{codec: fieldCodec{reading: true}}
 	var err error
-	q.Call, err = q.row.open(b)
+	q.Call, err = q.codec.open(b)
 	if err != nil {
 		return err
 	}
-	question(&q.row, q)
-	return q.row.close()
+	question(&q.codec, q)
+	return q.codec.close()
 }
 
-// AppendReply appends a frame with the answer to a call: the members that belong to it.
+// AppendReply appends a frame with the response to a call. It encodes only the fields of that call.
 func AppendReply(b []byte, call Call, a *Reply) []byte {
-	a.row = beginFields(b, call)
-	reply(&a.row, call, a)
-	return a.row.finish(len(b))
+	a.codec = beginFields(b, call)
+	reply(&a.codec, call, a)
+	return a.codec.finish(len(b))
 }
 
-// ReadReply reads the answer to a call, and leaves members alone that do not belong to it. Byte slices point into the frame, except those of
-// Page. The error says why the frame is none; what the plugin says is in Failure.
+// ReadReply decodes the response to a call, and leaves the fields of other calls unchanged. Byte slices point into the
+// frame, except those of Page. It returns an error if the frame is malformed; the plugin's own error is in Failure.
 func ReadReply(b []byte, call Call, a *Reply) error {
-	a.row = row{reading: true}
-	answered, err := a.row.open(b)
+	a.codec = fieldCodec{reading: true}
+	answered, err := a.codec.open(b)
 	if err != nil {
 		return err
 	}
 	if answered != call {
 		return &Error{6, fmt.Sprintf("got a response to %s, expected %s", answered, call)}
 	}
-	reply(&a.row, call, a)
-	return a.row.close()
+	reply(&a.codec, call, a)
+	return a.codec.close()
 }
 
-func question(r *row, q *Question) {
-	r.moment(1, &q.Now)
+func question(r *fieldCodec, q *Question) {
+	r.timestamp(1, &q.Now)
 	switch q.Call {
 	case Open:
 		integer(r, 2, &q.Contract)
@@ -179,7 +180,7 @@ func question(r *row, q *Question) {
 	case Read:
 		optional(r, 9, &q.Query, query)
 	}
-	if !r.reading || q.Call == Logs { // version 1 has it in every question, of 16 zeros in all others
+	if !r.reading || q.Call == Logs { // version 1 writes it in every request, as 16 zeros except for Logs
 		logID(r, 10, &q.Log)
 	}
 	switch q.Call {
@@ -196,7 +197,7 @@ func question(r *row, q *Question) {
 	}
 }
 
-func reply(r *row, call Call, a *Reply) {
+func reply(r *fieldCodec, call Call, a *Reply) {
 	failure(r, 1, &a.Failure)
 	switch call {
 	case Describe:

@@ -1,15 +1,11 @@
-// Package frame is the binary form in which messages, attempts and records cross the
-// border between the broker and a plugin, whether that is a WASM guest or a process.
+// Package frame is the binary encoding of the messages, authentication attempts and records that pass between the
+// broker and a plugin, whether a WASM guest or a process.
 //
-// A frame is a header of 16 bytes and a row of items. An item is a head of fixed
-// size, in which the lengths of its parts stand, and after it those parts. All
-// numbers are little-endian and nothing is aligned. So whoever writes a frame only
-// ever appends, and whoever reads one goes from item to item. There are four kinds
-// of items: [Messages], [Answers] and [Records], of which there are many and which
-// cost no allocation each, and [Fields], numbered values of which everything else is
-// made. docs/plugins/abi.md shows every byte.
+// A frame is a 16-byte header followed by items. An item is a fixed-size head with the lengths of its parts, followed
+// by those parts. All integers are little-endian and unaligned, so an encoder only appends and a decoder reads item by
+// item. There are four kinds of item. [Messages], [Answers] and [Records] are high-volume and need no allocation per
+// item. [Fields] are numbered values that encode everything else. docs/plugins/abi.md specifies every byte.
 //
-// The functions that read never trust what they read: whatever the bytes are, the
-// result is a value or an [Error]. What they return points into the frame, except
-// where it says otherwise.
+// The decoders do not trust their input: for any bytes, they return a value or an [Error]. The values point into the
+// frame unless documented otherwise.
 package frame

@@ -10,27 +10,29 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// known are the errors that the contracts name. The number of one is its place here, from 1, so that new ones go to the end.
-var known = []error{
+// sentinels are the errors that the contracts define. An error's wire code is its index plus 1, so add new ones at the
+// end.
+var sentinels = []error{
 	errors.ErrUnsupported, context.Canceled, context.DeadlineExceeded,
 	host.ErrNotGranted, host.ErrClosed, host.ErrNoAccount,
 	auth.ErrUnknownAccount, auth.ErrAccountExpired,
-	storage.ErrBusy, storage.ErrStopped, storage.ErrFenced, storage.ErrLocked, storage.ErrClosed, storage.ErrNoLog, storage.ErrFull,
+	storage.ErrBusy, storage.ErrStopped, storage.ErrFenced, storage.ErrLocked, storage.ErrClosed,
+	storage.ErrNoLog, storage.ErrFull,
 	storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed,
 }
 
-// told is an error as it crosses the border.
-type told struct {
+// wireError is an error in the form in which it is encoded.
+type wireError struct {
 	text     string
-	kinds    []uint64 // numbers of known errors
+	kinds    []uint64 // wire codes of the sentinels that it wraps
 	document *auth.DocumentError
 	refused  *storage.RefusedError
 	damage   *storage.DamageError
 }
 
-func toldOf(err error) *told {
-	t := &told{text: err.Error()}
-	for i, k := range known {
+func toWireError(err error) *wireError {
+	t := &wireError{text: err.Error()}
+	for i, k := range sentinels {
 		if errors.Is(err, k) {
 			t.kinds = append(t.kinds, uint64(i)+1)
 		}
@@ -41,11 +43,11 @@ func toldOf(err error) *told {
 	return t
 }
 
-// Error is the text of the original.
-func (t *told) Error() string { return t.text }
+// Error returns the original error's text.
+func (t *wireError) Error() string { return t.text }
 
-// Unwrap returns what the original is besides its text.
-func (t *told) Unwrap() []error {
+// Unwrap returns the typed errors and sentinels that the original wrapped.
+func (t *wireError) Unwrap() []error {
 	var all []error
 	if t.document != nil {
 		all = append(all, t.document)
@@ -57,53 +59,54 @@ func (t *told) Unwrap() []error {
 		all = append(all, t.damage)
 	}
 	for _, k := range t.kinds {
-		if k > 0 && k <= uint64(len(known)) {
-			all = append(all, known[k-1])
+		if k > 0 && k <= uint64(len(sentinels)) {
+			all = append(all, sentinels[k-1])
 		}
 	}
 	return all
 }
 
-// failure is an error, nil when it is not there.
-func failure(r *row, number uint16, v *error) {
+// failure encodes or decodes an error. An absent field is nil.
+func failure(r *fieldCodec, number uint16, v *error) {
 	if *v != nil || uint32(number) >= r.first {
 		moveFailure(r, number, v)
 	}
 }
 
-func moveFailure(r *row, number uint16, v *error) {
+func moveFailure(r *fieldCodec, number uint16, v *error) {
 	if !r.reading {
 		if *v != nil {
-			t := toldOf(*v)
-			optional(r, number, &t, toldFields)
+			t := toWireError(*v)
+			optional(r, number, &t, wireErrorFields)
 		}
 		return
 	}
 	*v = nil
-	var t *told
-	optional(r, number, &t, toldFields)
+	var t *wireError
+	optional(r, number, &t, wireErrorFields)
 	if t != nil {
 		*v = t
 	}
 }
 
-func toldFields(r *row, t *told) {
+func wireErrorFields(r *fieldCodec, t *wireError) {
 	r.text(1, &t.text)
 	numbers(r, 2, &t.kinds)
 	optional(r, 3, &t.document, documentError)
 	optional(r, 4, &t.refused, refusedError)
-	optional(r, 5, &t.damage, func(r *row, d *storage.DamageError) { damage(r, &d.Damage) })
+	optional(r, 5, &t.damage, func(r *fieldCodec, d *storage.DamageError) { damage(r, &d.Damage) })
 }
 
-// What is inside of an error is found beside it as well: there its text is enough.
+// The typed errors encode their cause only as text and sentinels. A typed error inside the cause is also in the
+// enclosing wireError.
 
-func documentError(r *row, d *auth.DocumentError) {
+func documentError(r *fieldCodec, d *auth.DocumentError) {
 	r.text(1, &d.Account)
 	r.flag(2, &d.Invalid)
 	reason(r, 3, &d.Err)
 }
 
-func refusedError(r *row, e *storage.RefusedError) {
+func refusedError(r *fieldCodec, e *storage.RefusedError) {
 	integer(r, 1, &e.Number)
 	operationOf(r, 2, &e.Op)
 	integer(r, 3, &e.Kind)
@@ -111,23 +114,23 @@ func refusedError(r *row, e *storage.RefusedError) {
 	reason(r, 5, &e.Err)
 }
 
-// operationOf is the index of an operation plus 1, so that 0 is the batch as a whole.
-func operationOf(r *row, number uint16, v *int) {
+// operationOf encodes or decodes an operation's index plus 1, so that 0 means the whole batch.
+func operationOf(r *fieldCodec, number uint16, v *int) {
 	written := *v + 1
 	integer(r, number, &written)
 	*v = written - 1
 }
 
-func reason(r *row, number uint16, v *error) {
-	var said string
+func reason(r *fieldCodec, number uint16, v *error) {
+	var text string
 	var kinds []uint64
 	if !r.reading && *v != nil {
-		said = (*v).Error()
-		kinds = toldOf(*v).kinds
+		text = (*v).Error()
+		kinds = toWireError(*v).kinds
 	}
-	r.text(number, &said)
+	r.text(number, &text)
 	numbers(r, number+1, &kinds)
 	if r.reading {
-		*v = &told{text: said, kinds: slices.Clone(kinds)}
+		*v = &wireError{text: text, kinds: slices.Clone(kinds)}
 	}
 }

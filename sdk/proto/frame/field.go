@@ -7,46 +7,48 @@ import (
 	"time"
 )
 
-// fieldHead is the size of the head of a field: its number and the length of its value.
+// fieldHead is the size of a field's head: its number and the length of its value.
 const fieldHead = 4 + 4
 
-// integerSize is the length of every number.
+// integerSize is the encoded size of every integer.
 const integerSize = 8
 
-// A row writes or reads the fields of a value and of those within it, so that one list of them serves both directions: each method is told the
-// number of a field and where its value is or belongs. What is zero is not written. A value is asked for its fields in the order of their numbers,
-// and those that nobody asks for are skipped. After the first error nothing more is read.
-type row struct {
+// fieldCodec encodes or decodes the fields of a value, including nested values. Each method takes a field number and a
+// pointer to the Go value, so one function that lists a type's fields serves both directions. Zero values are not
+// encoded. Callers must visit fields in ascending order of number. Decoding skips the fields that are not visited, and
+// stops at the first error.
+type fieldCodec struct {
 	reading bool
 	err     error
-	place
+	cursor
 }
 
-// place is where a row is within one value.
-type place struct {
-	b  []byte // all that is written, or the fields to be read
-	at int    // where the first of them is that was not passed, when they are in order
-	// first is the number of that field; 0 when any may be there, none when there are no more, or while writing.
-	first    uint32
-	ordered  bool   // the fields to be read are in the order of their numbers, as most are
-	together string // all of b, once a text was read
+// cursor is the position of a fieldCodec within one value.
+type cursor struct {
+	b  []byte // the output so far, or the fields to decode
+	at int    // if ordered, the offset of the first field that has not been passed
+	// first is the number of the field at offset at. It is 0 if any field may be present, and noField if none is left
+	// or while encoding.
+	first   uint32
+	ordered bool   // the input fields are in ascending order of number, as is usual
+	shared  string // b as one string, once a string field has been decoded
 }
 
-// maxTexts is up to how many bytes the texts of a value share memory.
-const maxTexts = 1024
+// maxSharedText is the largest value, in bytes, whose string fields share one allocation.
+const maxSharedText = 1024
 
-// none is a number that no field has.
-const none = math.MaxUint32
+// noField is a number that no field has.
+const noField = math.MaxUint32
 
-// headAt returns the head of the field at an offset of b: its number, and where its value ends.
+// headAt decodes the field head at an offset of b, and returns the field's number and the end of its value.
 func headAt(b []byte, at int) (number uint32, end int) {
 	head := binary.LittleEndian.Uint64(b[at:])
 	return uint32(head), at + fieldHead + int(head>>32)
 }
 
-// begin goes to the first of the fields that b holds, which have to be well-formed.
-func (r *row) begin(b []byte) {
-	r.place = place{b: b, first: none, ordered: true}
+// begin checks that b holds well-formed fields, and moves to the first one.
+func (r *fieldCodec) begin(b []byte) {
+	r.cursor = cursor{b: b, first: noField, ordered: true}
 	last, at := uint32(0), 0
 	for len(b)-at >= fieldHead {
 		number, end := headAt(b, at)
@@ -69,26 +71,26 @@ func (r *row) begin(b []byte) {
 	}
 }
 
-func (r *row) fail(format string, args ...any) {
+func (r *fieldCodec) fail(format string, args ...any) {
 	r.stop(&Error{HeaderSize, fmt.Sprintf(format, args...)})
 }
 
-// stop has nothing more be read, because of err.
-func (r *row) stop(err error) {
+// stop records err, unless there is an earlier error, and ends decoding.
+func (r *fieldCodec) stop(err error) {
 	if r.err == nil {
 		r.err = err
 	}
-	r.first = none
+	r.first = noField
 }
 
-// find returns where the value of a field is, and 0, 0 when it is not there.
-func (r *row) find(number uint16) (from, to int) {
+// find returns the offsets of a field's value, or 0, 0 if the field is absent.
+func (r *fieldCodec) find(number uint16) (from, to int) {
 	if uint32(number) < r.first {
 		return 0, 0
 	}
 	b := r.b
 	at := r.at
-	first := uint32(none)
+	first := uint32(noField)
 	for at < len(b) {
 		n, end := headAt(b, at)
 		if n == uint32(number) {
@@ -107,8 +109,8 @@ func (r *row) find(number uint16) (from, to int) {
 	return from, to
 }
 
-// each hands over every value of a field.
-func (r *row) each(number uint16, use func(value []byte)) {
+// each calls use for each value of a repeated field.
+func (r *fieldCodec) each(number uint16, use func(value []byte)) {
 	if uint32(number) < r.first {
 		return
 	}
@@ -123,45 +125,45 @@ func (r *row) each(number uint16, use func(value []byte)) {
 	}
 }
 
-// put writes the head of a field, whose value is to follow.
-func (r *row) put(number uint16, size int) {
+// put appends a field's head. The caller appends the value.
+func (r *fieldCodec) put(number uint16, size int) {
 	r.b = binary.LittleEndian.AppendUint64(r.b, uint64(number)|uint64(size)<<32)
 }
 
-// complete writes how long the value of a field is that ends here. Its head, with some other length, was put at start.
-func (r *row) complete(start int) {
+// complete patches the length in the field head at start, for a value that ends at the end of the output.
+func (r *fieldCodec) complete(start int) {
 	binary.LittleEndian.PutUint32(r.b[start+4:], uint32(len(r.b)-start-fieldHead))
 }
 
-// enter goes into the value of a field, which has fields of its own, until leave. It reports false when it is not there.
-func (r *row) enter(number uint16) (outer place, there bool) {
+// enter moves into a nested value, until leave is called. It reports false if the field is absent.
+func (r *fieldCodec) enter(number uint16) (outer cursor, found bool) {
 	from, to := r.find(number)
 	if to == 0 {
-		return place{}, false
+		return cursor{}, false
 	}
-	outer = r.place
+	outer = r.cursor
 	r.begin(r.b[from:to:to])
 	return outer, true
 }
 
-// leave goes back to where enter was called.
-func (r *row) leave(outer place) {
+// leave returns to the cursor that enter returned.
+func (r *fieldCodec) leave(outer cursor) {
 	if r.err == nil {
-		r.place = outer
+		r.cursor = outer
 	}
 }
 
-// Most members of most values are zero, and most fields are not there. So each kind of field has a short function that finds out whether there is
-// anything to do, and that the compiler puts in place of its calls: in a WASM guest in Go, a call costs more than such a field needs.
+// Most Go values are zero and most fields are absent. Each field type therefore has a short function that tests for
+// this and is inlined, and a move function that does the work. In a Go WASM guest, a call costs more than the test.
 
-// bytes is a field that points into the frame. An empty one is nil.
-func (r *row) bytes(number uint16, v *[]byte) {
+// bytes encodes or decodes a byte field. The decoded slice points into the frame, and is nil if empty.
+func (r *fieldCodec) bytes(number uint16, v *[]byte) {
 	if *v != nil || uint32(number) >= r.first {
 		r.moveBytes(number, v)
 	}
 }
 
-func (r *row) moveBytes(number uint16, v *[]byte) {
+func (r *fieldCodec) moveBytes(number uint16, v *[]byte) {
 	if r.reading {
 		*v = nil
 		if from, to := r.find(number); from < to {
@@ -173,14 +175,15 @@ func (r *row) moveBytes(number uint16, v *[]byte) {
 	}
 }
 
-func (r *row) text(number uint16, v *string) {
+func (r *fieldCodec) text(number uint16, v *string) {
 	if *v != "" || uint32(number) >= r.first {
 		r.textsFrom(number, v)
 	}
 }
 
-// textsFrom is texts whose fields have numbers in a row, the first of them number. All of them cost little more than one.
-func (r *row) textsFrom(number uint16, texts ...*string) {
+// textsFrom encodes or decodes string fields with consecutive numbers, starting at number. It costs little more than a
+// single field.
+func (r *fieldCodec) textsFrom(number uint16, texts ...*string) {
 	if r.reading {
 		r.readTexts(uint32(number), texts)
 		return
@@ -193,8 +196,8 @@ func (r *row) textsFrom(number uint16, texts ...*string) {
 	}
 }
 
-// readTexts goes through the fields once. The texts of a short value are one string, so that they need memory only once.
-func (r *row) readTexts(number uint32, texts []*string) {
+// readTexts decodes consecutive string fields in one pass. The strings of a small value share one allocation.
+func (r *fieldCodec) readTexts(number uint32, texts []*string) {
 	for _, v := range texts {
 		if *v != "" {
 			*v = ""
@@ -203,13 +206,13 @@ func (r *row) readTexts(number uint32, texts []*string) {
 	if number+uint32(len(texts)) <= r.first {
 		return
 	}
-	if r.together == "" && len(r.b) <= maxTexts {
-		r.together = string(r.b)
+	if r.shared == "" && len(r.b) <= maxSharedText {
+		r.shared = string(r.b)
 	}
 	b := r.b
-	together := r.together
+	shared := r.shared
 	at := r.at
-	first := uint32(none)
+	first := uint32(noField)
 	for at < len(b) {
 		n, end := headAt(b, at)
 		if i := uint(n - number); i >= uint(len(texts)) {
@@ -217,8 +220,8 @@ func (r *row) readTexts(number uint32, texts []*string) {
 				first = n
 				break
 			}
-		} else if together != "" {
-			*texts[i] = together[at+fieldHead : end]
+		} else if shared != "" {
+			*texts[i] = shared[at+fieldHead : end]
 		} else {
 			*texts[i] = string(b[at+fieldHead : end])
 		}
@@ -230,13 +233,13 @@ func (r *row) readTexts(number uint32, texts []*string) {
 	}
 }
 
-func (r *row) texts(number uint16, v *[]string) {
+func (r *fieldCodec) texts(number uint16, v *[]string) {
 	if *v != nil || uint32(number) >= r.first {
 		r.moveTexts(number, v)
 	}
 }
 
-func (r *row) moveTexts(number uint16, v *[]string) {
+func (r *fieldCodec) moveTexts(number uint16, v *[]string) {
 	if r.reading {
 		*v = nil
 		r.each(number, func(value []byte) { *v = append(*v, string(value)) })
@@ -248,13 +251,13 @@ func (r *row) moveTexts(number uint16, v *[]string) {
 	}
 }
 
-func (r *row) flag(number uint16, v *bool) {
+func (r *fieldCodec) flag(number uint16, v *bool) {
 	if *v || uint32(number) >= r.first {
 		r.moveFlag(number, v)
 	}
 }
 
-func (r *row) moveFlag(number uint16, v *bool) {
+func (r *fieldCodec) moveFlag(number uint16, v *bool) {
 	if r.reading {
 		read, _ := r.number(number, math.MaxUint8)
 		*v = read != 0
@@ -263,18 +266,18 @@ func (r *row) moveFlag(number uint16, v *bool) {
 	r.putNumber(number, 1)
 }
 
-// integral is any kind of integer. Those with a sign have 64 bits.
+// integral is the set of integer types that fields can have. The signed ones have 64 bits.
 type integral interface {
 	~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-func integer[T integral](r *row, number uint16, v *T) {
+func integer[T integral](r *fieldCodec, number uint16, v *T) {
 	if *v != 0 || uint32(number) >= r.first {
 		moveInteger(r, number, v)
 	}
 }
 
-func moveInteger[T integral](r *row, number uint16, v *T) {
+func moveInteger[T integral](r *fieldCodec, number uint16, v *T) {
 	if r.reading {
 		read, _ := r.number(number, uint64(T(0)-1))
 		*v = T(read)
@@ -283,13 +286,13 @@ func moveInteger[T integral](r *row, number uint16, v *T) {
 	r.putNumber(number, uint64(*v))
 }
 
-func (r *row) putNumber(number uint16, v uint64) {
+func (r *fieldCodec) putNumber(number uint16, v uint64) {
 	r.put(number, integerSize)
 	r.b = binary.LittleEndian.AppendUint64(r.b, v)
 }
 
-// number reads a number, and reports whether it is there.
-func (r *row) number(number uint16, most uint64) (read uint64, there bool) {
+// number decodes an integer field of at most limit, and reports whether it is present.
+func (r *fieldCodec) number(number uint16, limit uint64) (read uint64, found bool) {
 	from, to := r.find(number)
 	if to == 0 {
 		return 0, false
@@ -299,21 +302,22 @@ func (r *row) number(number uint16, most uint64) (read uint64, there bool) {
 		return 0, false
 	}
 	read = binary.LittleEndian.Uint64(r.b[from:])
-	if read > most {
+	if read > limit {
 		r.fail("%d is too large", read)
 		return 0, false
 	}
 	return read, true
 }
 
-// The first and the last moment that can be written, in the years 1677 and 2262.
+// The earliest and the latest time that can be encoded, in the years 1677 and 2262.
 var earliest, latest = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 
-// moment is a time in nanoseconds since 1970, or the nearest that can be written. The zero time is not written.
-func (r *row) moment(number uint16, v *time.Time) {
+// timestamp encodes or decodes a time as Unix nanoseconds, clamped to the range that fits. The zero time is not
+// encoded.
+func (r *fieldCodec) timestamp(number uint16, v *time.Time) {
 	if r.reading {
 		*v = time.Time{}
-		if read, there := r.number(number, math.MaxUint64); there {
+		if read, found := r.number(number, math.MaxUint64); found {
 			*v = time.Unix(0, int64(read)).UTC()
 		}
 	} else if !v.IsZero() {
@@ -327,13 +331,13 @@ func (r *row) moment(number uint16, v *time.Time) {
 	}
 }
 
-// nested is a value with fields of its own. One that has none set is not written.
-func nested[T any](r *row, number uint16, v *T, fields func(*row, *T)) {
+// nested encodes or decodes a value with fields of its own. It is omitted if all of them are zero.
+func nested[T any](r *fieldCodec, number uint16, v *T, fields func(*fieldCodec, *T)) {
 	if r.reading {
-		outer, there := r.enter(number)
-		if !there {
-			var nothing T
-			*v = nothing
+		outer, found := r.enter(number)
+		if !found {
+			var zero T
+			*v = zero
 			return
 		}
 		fields(r, v)
@@ -349,14 +353,14 @@ func nested[T any](r *row, number uint16, v *T, fields func(*row, *T)) {
 	}
 }
 
-// optional is a nested value that may be nil.
-func optional[T any](r *row, number uint16, v **T, fields func(*row, *T)) {
+// optional encodes or decodes a nested value that may be nil.
+func optional[T any](r *fieldCodec, number uint16, v **T, fields func(*fieldCodec, *T)) {
 	if *v != nil || uint32(number) >= r.first {
 		moveOptional(r, number, v, fields)
 	}
 }
 
-func moveOptional[T any](r *row, number uint16, v **T, fields func(*row, *T)) {
+func moveOptional[T any](r *fieldCodec, number uint16, v **T, fields func(*fieldCodec, *T)) {
 	if !r.reading {
 		start := len(r.b)
 		r.put(number, 0)
@@ -365,21 +369,21 @@ func moveOptional[T any](r *row, number uint16, v **T, fields func(*row, *T)) {
 		return
 	}
 	*v = nil
-	if outer, there := r.enter(number); there {
+	if outer, found := r.enter(number); found {
 		*v = new(T)
 		fields(r, *v)
 		r.leave(outer)
 	}
 }
 
-// list is any number of nested values, in order.
-func list[T any](r *row, number uint16, v *[]T, fields func(*row, *T)) {
+// list encodes or decodes a repeated nested value, in order.
+func list[T any](r *fieldCodec, number uint16, v *[]T, fields func(*fieldCodec, *T)) {
 	if *v != nil || uint32(number) >= r.first {
 		moveList(r, number, v, fields)
 	}
 }
 
-func moveList[T any](r *row, number uint16, v *[]T, fields func(*row, *T)) {
+func moveList[T any](r *fieldCodec, number uint16, v *[]T, fields func(*fieldCodec, *T)) {
 	if !r.reading {
 		for i := range *v {
 			start := len(r.b)
@@ -391,7 +395,7 @@ func moveList[T any](r *row, number uint16, v *[]T, fields func(*row, *T)) {
 	}
 	*v = nil
 	r.each(number, func(value []byte) {
-		outer := r.place
+		outer := r.cursor
 		r.begin(value)
 		var item T
 		*v = append(*v, item)
@@ -400,23 +404,23 @@ func moveList[T any](r *row, number uint16, v *[]T, fields func(*row, *T)) {
 	})
 }
 
-// beginFields makes a row that appends a frame of fields.
-func beginFields(b []byte, call Call) row {
-	return row{place: place{b: begin(b, Fields, uint16(call)), first: none}}
+// beginFields returns a codec that appends a frame of fields to b.
+func beginFields(b []byte, call Call) fieldCodec {
+	return fieldCodec{cursor: cursor{b: begin(b, Fields, uint16(call)), first: noField}}
 }
 
-// finish returns all that is written, with the frame complete that begins at start, and leaves the row empty.
-func (r *row) finish(start int) []byte {
+// finish completes the frame that begins at start, resets the codec, and returns the output.
+func (r *fieldCodec) finish(start int) []byte {
 	b, count := r.b, 0
 	for at := start + HeaderSize; at < len(b); count++ {
 		_, at = headAt(b, at)
 	}
-	*r = row{}
+	*r = fieldCodec{}
 	return end(b, start, count)
 }
 
-// open goes to the first field of a frame.
-func (r *row) open(b []byte) (Call, error) {
+// open checks the header of a frame of fields, and moves to the first field.
+func (r *fieldCodec) open(b []byte) (Call, error) {
 	h, rest, err := open(b, Fields)
 	if err != nil {
 		return 0, err
@@ -425,9 +429,9 @@ func (r *row) open(b []byte) (Call, error) {
 	return Call(h.Call), r.err
 }
 
-// close leaves the row empty, and returns what was wrong with the fields.
-func (r *row) close() error {
+// close resets the codec, and returns the first decoding error.
+func (r *fieldCodec) close() error {
 	err := r.err
-	*r = row{}
+	*r = fieldCodec{}
 	return err
 }

@@ -6,25 +6,25 @@ import (
 	"math"
 )
 
-// Version is the number of this format. A frame of another version is refused. What it promises is told in
-// docs/plugins/abi.md, and held to by test/corpus.
+// Version is the version of the frame format. A frame of another version is refused. docs/plugins/abi.md states the
+// compatibility guarantees, and test/corpus enforces them.
 const Version = 1
 
-// HeaderSize is how long a header is.
+// HeaderSize is the size of a frame's header in bytes.
 const HeaderSize = 16
 
-// MaxSize is how long a frame can be.
+// MaxSize is the maximum size of a frame in bytes.
 const MaxSize = math.MaxUint32
 
-// Kind says what the items of a frame are.
+// Kind is the type of a frame's items.
 type Kind uint8
 
 // The kinds.
 const (
-	Messages Kind = 1 + iota // what a transformer is shown
-	Answers                  // what it makes of them
-	Records                  // of a log
-	Fields                   // of any other value
+	Messages Kind = 1 + iota // a transformer's input
+	Answers                  // a transformer's results
+	Records                  // records of a log
+	Fields                   // fields of any other value
 )
 
 // String names the kind.
@@ -42,20 +42,19 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// Header is how a frame begins.
+// Header is the header of a frame.
 type Header struct {
 	Size uint32 // of the frame in bytes, the header included
 	Kind Kind
-	// Call says what is asked for, or about: a hook of a transform, or one of the calls
-	// of this package.
+	// Call is the transform hook in a frame of messages, and the [Call] in a frame of fields.
 	Call uint16
 	// Count is the number of items.
 	Count uint32
 }
 
-// Error says why bytes are no frame, or not the one that was expected.
+// Error reports a malformed frame, or a frame of an unexpected kind.
 type Error struct {
-	// Offset is where in the frame it was found.
+	// Offset is the position of the error in the frame, in bytes.
 	Offset int
 	Reason string
 }
@@ -64,7 +63,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("malformed frame: %s (offset %d)", e.Reason, e.Offset)
 }
 
-// ReadHeader reads the header of the frame that b begins with. The frame may be longer than b.
+// ReadHeader decodes the frame header at the start of b. The rest of the frame need not be in b.
 func ReadHeader(b []byte) (Header, error) {
 	if len(b) < HeaderSize {
 		return Header{}, &Error{len(b), "truncated header"}
@@ -96,13 +95,13 @@ func end(b []byte, start, count int) []byte {
 	return b
 }
 
-// items is the rest of a frame, from the next item on.
+// items is a cursor over the items of a frame.
 type items struct {
 	frame []byte
 	at    int
 }
 
-// open checks the header of a frame, which b is to hold as a whole.
+// open checks the header of a frame, and that b holds the whole frame.
 func open(b []byte, kind Kind) (Header, items, error) {
 	h, err := ReadHeader(b)
 	switch {
@@ -116,7 +115,7 @@ func open(b []byte, kind Kind) (Header, items, error) {
 	return h, items{b[:h.Size:h.Size], HeaderSize}, nil
 }
 
-// head returns the head of the next item, or nil when the frame ends before it does.
+// head returns the head of the next item, or nil if it is truncated.
 func (i *items) head(size int) []byte {
 	if len(i.frame)-i.at < size {
 		return nil
@@ -126,10 +125,10 @@ func (i *items) head(size int) []byte {
 	return head
 }
 
-// has reports whether there are so many bytes more.
+// has reports whether that many bytes remain.
 func (i *items) has(bytes uint64) bool { return bytes <= uint64(len(i.frame)-i.at) }
 
-// part returns the next bytes, which are there; nil for none.
+// part returns the next bytes, or nil for 0 bytes. The caller has checked that they remain.
 func (i *items) part(bytes uint64) []byte {
 	if bytes == 0 {
 		return nil
@@ -142,10 +141,10 @@ func (i *items) part(bytes uint64) []byte {
 // length reads the length of a part.
 func length(b []byte) uint64 { return uint64(binary.LittleEndian.Uint32(b)) }
 
-// cutOff is the error for an item that goes on behind the end of its frame.
-func (i *items) cutOff() error { return &Error{i.at, "truncated item"} }
+// truncated returns the error for an item that extends past the end of the frame.
+func (i *items) truncated() error { return &Error{i.at, "truncated item"} }
 
-// finish reports what stands behind the last item.
+// finish returns an error if bytes remain after the last item.
 func (i *items) finish() error {
 	if i.at != len(i.frame) {
 		return &Error{i.at, fmt.Sprintf("%d bytes after the last item", len(i.frame)-i.at)}
@@ -153,7 +152,8 @@ func (i *items) finish() error {
 	return nil
 }
 
-// most bounds how many items there can be, so that nobody reserves memory for a count that is a lie.
-func (i *items) most(count uint32, head int) int {
+// maxCount limits count to the number of items that fit in the rest of the frame, so that a false count cannot cause a
+// large allocation.
+func (i *items) maxCount(count uint32, head int) int {
 	return min(int(min(count, math.MaxInt32)), (len(i.frame)-i.at)/head)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// messageHead is the size of the head of a message: the lengths of its four parts.
+// messageHead is the size of a message's head: the lengths of its four parts.
 const messageHead = 4 * 4
 
-// BatchSize is the length of the frame that [AppendBatch] makes.
+// BatchSize returns the size in bytes of the frame that [AppendBatch] appends.
 func BatchSize(b *transform.Batch) int {
 	size := HeaderSize + messageHead + len(b.Account) + len(b.Connection) + len(b.Subscriber)
 	for i := range b.Messages {
@@ -19,13 +19,13 @@ func BatchSize(b *transform.Batch) int {
 	return size
 }
 
-// MessageSize is what a message adds to the length of a frame.
+// MessageSize returns the number of bytes that a message adds to a frame.
 func MessageSize(m *transform.Message) int {
 	return messageHead + len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
 }
 
-// AppendBatch appends a frame of messages. Its first item is the batch itself: account,
-// type of connection and subscriber stand where messages have subject, reply and header.
+// AppendBatch appends a frame of messages. The first item describes the batch: it has the account, the connection type
+// and the subscriber in place of subject, reply and header.
 func AppendBatch(b []byte, batch *transform.Batch) []byte {
 	start := len(b)
 	b = begin(b, Messages, uint16(batch.Hook))
@@ -55,7 +55,7 @@ func appendLengths(b []byte, first, second, third, fourth int) []byte {
 	return binary.LittleEndian.AppendUint64(b, uint64(uint32(third))|uint64(fourth)<<32)
 }
 
-// ReadBatch reads a frame of messages into batch, which keeps its memory. Messages point into the frame.
+// ReadBatch decodes a frame of messages into batch, and reuses its memory. The messages point into the frame.
 func ReadBatch(b []byte, batch *transform.Batch) error {
 	h, rest, err := open(b, Messages)
 	if err != nil {
@@ -79,7 +79,7 @@ func ReadBatch(b []byte, batch *transform.Batch) error {
 		batch.Subscriber = string(own.Header)
 	}
 	batch.Messages = batch.Messages[:0]
-	if n := rest.most(h.Count-1, messageHead); cap(batch.Messages) < n {
+	if n := rest.maxCount(h.Count-1, messageHead); cap(batch.Messages) < n {
 		batch.Messages = make([]transform.Message, 0, n)
 	}
 	for range h.Count - 1 {
@@ -95,7 +95,7 @@ func ReadBatch(b []byte, batch *transform.Batch) error {
 func (i *items) message(m *transform.Message) error {
 	head := i.head(messageHead)
 	if head == nil {
-		return i.cutOff()
+		return i.truncated()
 	}
 	return i.parts(head, m)
 }
@@ -107,7 +107,7 @@ func (i *items) parts(lengths []byte, m *transform.Message) error {
 	header := length(lengths[8:])
 	payload := length(lengths[12:])
 	if !i.has(subject + reply + header + payload) {
-		return i.cutOff()
+		return i.truncated()
 	}
 	m.Subject = i.part(subject)
 	m.Reply = i.part(reply)

@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// recordHead is the size of the head of a record: sequence, time, checksum, and the lengths of subject, header and payload.
+// recordHead is the size of a record's head: sequence, time, checksum, and the lengths of subject, header and payload.
 const recordHead = 8 + 8 + 4 + 3*4
 
 func appendRecords(b []byte, list []storage.Record) []byte {
@@ -29,13 +29,13 @@ func appendRecords(b []byte, list []storage.Record) []byte {
 func (i *items) record(r *storage.Record) error {
 	head := i.head(recordHead)
 	if head == nil {
-		return i.cutOff()
+		return i.truncated()
 	}
 	subject := length(head[20:])
 	header := length(head[24:])
 	payload := length(head[28:])
 	if !i.has(subject + header + payload) {
-		return i.cutOff()
+		return i.truncated()
 	}
 	r.Seq = binary.LittleEndian.Uint64(head)
 	r.Time = int64(binary.LittleEndian.Uint64(head[8:]))
@@ -52,20 +52,20 @@ func readRecords(b []byte) ([]storage.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := make([]storage.Record, rest.most(h.Count, recordHead))
+	list := make([]storage.Record, rest.maxCount(h.Count, recordHead))
 	for i := range list {
 		if err := rest.record(&list[i]); err != nil {
 			return nil, err
 		}
 	}
 	if uint64(h.Count) > uint64(len(list)) {
-		return nil, rest.cutOff()
+		return nil, rest.truncated()
 	}
 	return list, rest.finish()
 }
 
-// records are a field that holds a frame of them.
-func records(r *row, number uint16, v *[]storage.Record) {
+// records encodes or decodes a field that holds a frame of records.
+func records(r *fieldCodec, number uint16, v *[]storage.Record) {
 	if !r.reading {
 		if len(*v) > 0 {
 			start := len(r.b)
@@ -85,8 +85,8 @@ func records(r *row, number uint16, v *[]storage.Record) {
 	}
 }
 
-// page is what a store read. Its records are copied into the page.
-func page(r *row, number uint16, p *storage.Frame) {
+// page encodes or decodes the result of a store's Read. Decoding copies the records into p.
+func page(r *fieldCodec, number uint16, p *storage.Frame) {
 	if !r.reading {
 		if len(p.Records) > 0 || p.More {
 			start := len(r.b)
@@ -97,19 +97,19 @@ func page(r *row, number uint16, p *storage.Frame) {
 		return
 	}
 	p.Reset()
-	if outer, there := r.enter(number); there {
+	if outer, found := r.enter(number); found {
 		pageFields(r, p)
 		r.leave(outer)
 	}
 }
 
-func pageFields(r *row, p *storage.Frame) {
+func pageFields(r *fieldCodec, p *storage.Frame) {
 	r.flag(1, &p.More)
 	integer(r, 2, &p.Next)
 	pageRecords(r, 3, p)
 }
 
-func pageRecords(r *row, number uint16, p *storage.Frame) {
+func pageRecords(r *fieldCodec, number uint16, p *storage.Frame) {
 	if !r.reading {
 		records(r, number, &p.Records)
 		return

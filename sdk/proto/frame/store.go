@@ -2,16 +2,16 @@ package frame
 
 import "github.com/trellismq/trellis/sdk/storage"
 
-func logID(r *row, number uint16, v *storage.LogID) { fixed(r, number, v[:]) }
+func logID(r *fieldCodec, number uint16, v *storage.LogID) { fixed(r, number, v[:]) }
 
-func batch(r *row, b *storage.Batch) {
+func batch(r *fieldCodec, b *storage.Batch) {
 	integer(r, 1, &b.Epoch)
 	integer(r, 2, &b.Number)
 	integer(r, 3, &b.Durability)
 	list(r, 4, &b.Ops, operation)
 }
 
-func operation(r *row, o *storage.Op) {
+func operation(r *fieldCodec, o *storage.Op) {
 	integer(r, 1, &o.Kind)
 	logID(r, 2, &o.Log)
 	r.text(3, &o.Label)
@@ -25,19 +25,19 @@ func operation(r *row, o *storage.Op) {
 	r.flag(11, &o.Compress)
 }
 
-func sequences(r *row, v *storage.Range) {
+func sequences(r *fieldCodec, v *storage.Range) {
 	integer(r, 1, &v.First)
 	integer(r, 2, &v.Last)
 }
 
-func document(r *row, d *storage.Document) {
+func document(r *fieldCodec, d *storage.Document) {
 	r.bytes(1, &d.Key)
 	r.bytes(2, &d.Value)
 	integer(r, 3, &d.Revision)
 	integer(r, 4, &d.Sum)
 }
 
-func query(r *row, q *storage.Query) {
+func query(r *fieldCodec, q *storage.Query) {
 	logID(r, 1, &q.Log)
 	integer(r, 2, &q.From)
 	integer(r, 3, &q.To)
@@ -49,12 +49,12 @@ func query(r *row, q *storage.Query) {
 	r.texts(9, &q.Subjects)
 }
 
-// numbers are a list of numbers, any of which may be zero.
-func numbers(r *row, number uint16, v *[]uint64) {
-	list(r, number, v, func(r *row, n *uint64) { integer(r, 1, n) })
+// numbers encodes or decodes a list of integers, any of which may be zero.
+func numbers(r *fieldCodec, number uint16, v *[]uint64) {
+	list(r, number, v, func(r *fieldCodec, n *uint64) { integer(r, 1, n) })
 }
 
-func state(r *row, s *storage.State) {
+func state(r *fieldCodec, s *storage.State) {
 	integer(r, 1, &s.Epoch)
 	integer(r, 2, &s.Number)
 	integer(r, 3, &s.Logs)
@@ -63,7 +63,7 @@ func state(r *row, s *storage.State) {
 	integer(r, 6, &s.Documents)
 }
 
-func opening(r *row, o *storage.Opening) {
+func opening(r *fieldCodec, o *storage.Opening) {
 	integer(r, 1, &o.Epoch)
 	nested(r, 2, &o.Previous, state)
 	integer(r, 3, &o.Class)
@@ -71,7 +71,7 @@ func opening(r *row, o *storage.Opening) {
 	list(r, 5, &o.Damage, damage)
 }
 
-func damage(r *row, d *storage.Damage) {
+func damage(r *fieldCodec, d *storage.Damage) {
 	logID(r, 1, &d.Log)
 	nested(r, 2, &d.Range, sequences)
 	r.bytes(3, &d.Key)
@@ -81,7 +81,7 @@ func damage(r *row, d *storage.Damage) {
 	r.flag(7, &d.Acknowledged)
 }
 
-func logInfo(r *row, l *storage.LogInfo) {
+func logInfo(r *fieldCodec, l *storage.LogInfo) {
 	logID(r, 1, &l.ID)
 	r.text(2, &l.Label)
 	integer(r, 3, &l.First)
@@ -92,13 +92,13 @@ func logInfo(r *row, l *storage.LogInfo) {
 	list(r, 8, &l.Damage, sequences)
 }
 
-func cut(r *row, c *storage.Cut) {
+func cut(r *fieldCodec, c *storage.Cut) {
 	integer(r, 1, &c.After)
 	integer(r, 2, &c.Bytes)
 	r.flag(3, &c.Acknowledged)
 }
 
-func slice(r *row, s *storage.CheckSlice) {
+func slice(r *fieldCodec, s *storage.CheckSlice) {
 	r.bytes(1, &s.Cursor)
 	integer(r, 2, &s.Bytes)
 	list(r, 3, &s.Damage, damage)

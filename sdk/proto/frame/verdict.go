@@ -2,7 +2,7 @@ package frame
 
 import "github.com/trellismq/trellis/sdk/auth"
 
-func verdict(r *row, v *auth.Verdict) {
+func verdict(r *fieldCodec, v *auth.Verdict) {
 	integer(r, 1, &v.Outcome)
 	optional(r, 2, &v.Identity, identity)
 	integer(r, 3, &v.Reason)
@@ -12,7 +12,7 @@ func verdict(r *row, v *auth.Verdict) {
 	r.text(7, &v.Notice)
 }
 
-func identity(r *row, id *auth.Identity) {
+func identity(r *fieldCodec, id *auth.Identity) {
 	r.text(1, &id.User)
 	r.text(2, &id.Name)
 	r.flag(3, &id.Renamed)
@@ -20,7 +20,7 @@ func identity(r *row, id *auth.Identity) {
 	optional(r, 5, &id.Permissions, permissions)
 	integer(r, 6, &id.Limits.MaxPayload)
 	integer(r, 7, &id.Limits.MaxSubscriptions)
-	r.moment(8, &id.Expires)
+	r.timestamp(8, &id.Expires)
 	r.texts(9, &id.Tags)
 	r.text(10, &id.Issuer)
 	r.flag(11, &id.Bearer)
@@ -31,14 +31,15 @@ func identity(r *row, id *auth.Identity) {
 	r.text(16, &id.Driver)
 }
 
-func permissions(r *row, p *auth.Permissions) {
+func permissions(r *fieldCodec, p *auth.Permissions) {
 	nested(r, 1, &p.Publish, subjects)
 	nested(r, 2, &p.Subscribe, subjects)
 	optional(r, 3, &p.Responses, responses)
 }
 
-// subjects have a field that tells an empty Allow, which permits nothing, from none, which permits everything.
-func subjects(r *row, s *auth.Subjects) {
+// subjects encodes or decodes auth.Subjects. Field 3 distinguishes an empty Allow, which permits nothing, from a nil
+// one, which permits everything.
+func subjects(r *fieldCodec, s *auth.Subjects) {
 	r.texts(1, &s.Allow)
 	r.texts(2, &s.Deny)
 	nothing := s.Allow != nil && len(s.Allow) == 0
@@ -48,7 +49,7 @@ func subjects(r *row, s *auth.Subjects) {
 	}
 }
 
-func responses(r *row, s *auth.Responses) {
+func responses(r *fieldCodec, s *auth.Responses) {
 	integer(r, 1, &s.Max)
 	integer(r, 2, &s.Expires)
 }

@@ -1,3 +1,3 @@
-// Package pluginpb is the code that protoc makes of sdk/proto/plugin.proto: messages,
-// clients and servers. sdk/proto says how it is made.
+// Package pluginpb is the code that protoc generates from sdk/proto/plugin.proto: messages, clients and servers.
+// Package sdk/proto says how to regenerate it.
 package pluginpb

@@ -5,9 +5,9 @@ const HEAD: u32 = 24;
 const MORE: u8 = 2;
 
 /**
- * What becomes of a message: one call of keep, drop or reject, or one of replace for each message
- * that takes its place. That has the parts that are named then, in the order of the methods subject,
- * reply, header and payload, each made of what is given behind it; all else is as it was.
+ * The result for a message. Call keep, drop or reject once, or replace once for each replacement message.
+ * After replace, select the parts to change in the order subject, reply, header, payload, and follow each
+ * with calls of bytes or text that supply its content. The other parts stay unchanged.
  */
 export class Answer {
   private item: u32 = 0;
@@ -17,7 +17,7 @@ export class Answer {
 
   constructor(private out: Output) {}
 
-  /** Goes on to the next message. One without an answer goes on as it is. */
+  /** Moves to the next message. A message without a result is kept. */
   next(): void {
     if (!this.answered) this.keep();
     this.answered = false;
@@ -31,23 +31,23 @@ export class Answer {
     store<u8>(this.out.address(this.item), verdict);
   }
 
-  /** The message goes on as it is. */
+  /** Passes the message on unchanged. */
   keep(): void {
     this.begin(1);
   }
 
-  /** The message goes nowhere, and nobody is told. */
+  /** Discards the message silently. */
   drop(): void {
     this.begin(3);
   }
 
-  /** The message goes nowhere, and its publisher is told why. */
+  /** Discards the message, and its publisher receives the reason. */
   reject(reason: string): void {
     this.begin(4);
     this.text(reason);
   }
 
-  /** Another message takes the place of this one. */
+  /** Adds a replacement for the message. */
   replace(): Answer {
     if (this.replaced) store<u8>(this.out.address(this.item), MORE, 2);
     this.begin(2);
@@ -78,14 +78,14 @@ export class Answer {
     return this.changed(3);
   }
 
-  /** Adds bytes to the part that was named last. */
+  /** Appends bytes to the part that was selected last. */
   bytes(piece: Slice): Answer {
     this.out.bytes(piece.at, piece.size);
     this.out.add(this.item + 8 + 4 * this.part, piece.size);
     return this;
   }
 
-  /** Adds text to the part that was named last. */
+  /** Appends text to the part that was selected last. */
   text(piece: string): Answer {
     const encoded = String.UTF8.encode(piece);
     return this.bytes(new Slice(changetype<usize>(encoded), encoded.byteLength));

@@ -4,21 +4,21 @@ import { Output, grow } from "./output";
 
 /** A transform of messages. */
 export abstract class Transform {
-  /** Returns what the guest says of itself, as JSON (docs/plugins/manifest.md). */
+  /** Returns the guest's manifest as JSON (docs/plugins/manifest.md). */
   abstract manifest(): string;
 
-  /** Takes the settings, a JSON object. It returns why it does not, or nothing. */
+  /** Receives the settings, a JSON object. Returns an error text to refuse them, or null. */
   open(_settings: Slice): string | null {
     return null;
   }
 
-  /** Answers about a message. Without an answer it goes on as it is. */
+  /** Records the result for a message. A message without a result is kept. */
   abstract message(m: Message, answer: Answer): void;
 }
 
 let served: Transform | null = null;
 
-/** Says what the guest serves. It is called once, when the module starts. */
+/** Registers the guest's transform. Call it once, when the module starts. */
 export function serve(transform: Transform): void {
   served = transform;
 }
@@ -72,7 +72,7 @@ export function trellis_call(size: u32): usize {
   return output.end(KIND_FIELDS, call);
 }
 
-/** Returns the settings in a question. */
+/** Returns the settings field of the request. */
 function settings(size: u32): Slice {
   for (let at = question + HEADER; at < question + size; at += FIELD_HEAD + load<u32>(at, 4)) {
     if (load<u32>(at) == FIELD_SETTINGS) return new Slice(at + FIELD_HEAD, load<u32>(at, 4));
@@ -80,7 +80,7 @@ function settings(size: u32): Slice {
   return new Slice();
 }
 
-/** Writes a field, or, if inner is not 0, one that holds another of that number. */
+/** Writes a field. If inner is not 0, the value is wrapped in a nested field of that number. */
 function field(number: u32, value: ArrayBuffer, inner: u32): void {
   const size = <u32>value.byteLength;
   const at = output.item(FIELD_HEAD);

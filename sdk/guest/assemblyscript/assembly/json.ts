@@ -1,8 +1,8 @@
 import { Slice } from "./message";
 
 /**
- * A walk over JSON text, without a copy. It trusts that the text is JSON, as settings are; of other
- * text it makes something, but never leaves it.
+ * A zero-copy JSON scanner. It assumes valid JSON, which settings are. For other input the results
+ * are unspecified, but it never reads out of bounds.
  */
 export class Json {
   private at: usize;
@@ -13,13 +13,13 @@ export class Json {
     this.end = text.at + text.size;
   }
 
-  /** Returns the next byte that is no white space, 0 at the end. */
+  /** Skips white space and returns the next byte, or 0 at the end. */
   private peek(): u8 {
     while (this.at < this.end && load<u8>(this.at) <= 0x20) this.at++;
     return this.at < this.end ? load<u8>(this.at) : 0;
   }
 
-  /** Steps over the next value, and returns it as it is written. */
+  /** Consumes the next value and returns its raw text. */
   value(): Slice {
     this.peek();
     const from = this.at;
@@ -36,7 +36,7 @@ export class Json {
     return new Slice(from, <u32>(this.at - from));
   }
 
-  /** Steps behind the quote that ends a string. */
+  /** Consumes the rest of a string, including the closing quote. */
   private string(): void {
     while (this.at < this.end) {
       const c = load<u8>(this.at++);
@@ -46,8 +46,8 @@ export class Json {
   }
 
   /**
-   * Steps into a row, or to its next member or element: to the key of an object's, and to the value
-   * of a list's. At the end of the row it steps over that, and returns false.
+   * Enters an object or array, or advances within it: to the next key of an object, or the next element
+   * of an array. At the end it consumes the closing bracket and returns false.
    */
   next(): bool {
     let c = this.peek();
@@ -60,20 +60,20 @@ export class Json {
     return false;
   }
 
-  /** Steps over a key and its colon, and returns the key without its quotes. */
+  /** Consumes a key and its colon, and returns the key without its quotes. */
   key(): string {
     const key = this.value();
     if (this.peek() == 0x3a) this.at++;
     return Json.text(key);
   }
 
-  /** Returns a value as text, a string without its quotes. Escapes stay as they are written. */
+  /** Returns a value as text, a string without its quotes. Escapes are not decoded. */
   static text(value: Slice): string {
     const quoted = value.size >= 2 && load<u8>(value.at) == 0x22;
     return (quoted ? new Slice(value.at + 1, value.size - 2) : value).toString();
   }
 
-  /** Returns a member of an object as it is written, an empty piece when it is not there. */
+  /** Returns the raw text of an object's member, or an empty slice if it is absent. */
   static find(object: Slice, name: string): Slice {
     const json = new Json(object);
     while (json.next()) {
@@ -84,7 +84,7 @@ export class Json {
     return new Slice();
   }
 
-  /** Returns a member of an object as text, an empty one when it is not there. */
+  /** Returns an object's member as text, or an empty string if it is absent. */
   static member(object: Slice, name: string): string {
     return Json.text(Json.find(object, name));
   }

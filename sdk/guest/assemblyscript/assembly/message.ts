@@ -1,4 +1,4 @@
-/** A piece of memory. What a guest is shown is there until its method returns. */
+/** A range of memory. A slice that is passed to a guest's method is valid until the method returns. */
 export class Slice {
   constructor(
     public at: usize = 0,
@@ -11,14 +11,14 @@ export class Slice {
   }
 }
 
-/** A message. Parts that are not there, or that the manifest does not say are read, are empty. */
+/** A message. Parts that are absent, or that the manifest does not list in "reads", are empty. */
 export class Message {
   readonly subject: Slice = new Slice();
   readonly reply: Slice = new Slice();
   readonly header: Slice = new Slice();
   readonly payload: Slice = new Slice();
 
-  /** Becomes the message whose lengths are at a place, and returns what stands behind it. */
+  /** Decodes the message at an address, and returns the address of the next one. */
   read(at: usize): usize {
     let part = at + 16;
     part = take(this.subject, part, load<u32>(at));

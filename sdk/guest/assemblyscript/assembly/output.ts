@@ -1,26 +1,26 @@
 const HEADER: u32 = 16;
 const VERSION: u32 = 1;
 
-/** Returns memory of that size with what a piece held that was allocated so before, or 0 for none. */
+/** Resizes the allocation at an address and keeps its content. With the address 0, it makes a new one. */
 export function grow(at: usize, size: u32): usize {
   return at ? heap.realloc(at, size) : heap.alloc(size);
 }
 
-/** A frame that is being written. It keeps its memory from one to the next. */
+/** A frame that is being written. Its memory is reused for the next frame. */
 export class Output {
   private start: usize = 0;
   private room: u32 = 0;
   private used: u32 = 0;
   private items: u32 = 0;
 
-  /** Begins anew. */
+  /** Starts a new frame. */
   begin(): void {
     this.used = 0;
     this.items = 0;
     this.reserve(HEADER);
   }
 
-  /** Completes the frame, and returns where it is. */
+  /** Completes the frame and returns its address. */
   end(kind: u32, call: u32): usize {
     store<u32>(this.start, this.used);
     store<u32>(this.start, VERSION | (kind << 8) | (call << 16), 4);
@@ -29,7 +29,7 @@ export class Output {
     return this.start;
   }
 
-  /** Makes room for bytes, and returns where they begin in the frame. */
+  /** Reserves bytes at the end of the frame and returns their offset. */
   reserve(size: u32): u32 {
     const from = this.used;
     this.used += size;
@@ -40,7 +40,7 @@ export class Output {
     return from;
   }
 
-  /** Begins an item whose head has so many bytes, all zero, and returns where it begins. */
+  /** Starts an item with a zeroed head of the given size, and returns its offset. */
   item(head: u32): u32 {
     const from = this.reserve(head);
     memory.fill(this.start + from, 0, head);
@@ -54,12 +54,12 @@ export class Output {
     memory.copy(this.start + from, at, size);
   }
 
-  /** Returns the address of a place in the frame, valid until something is appended. */
+  /** Returns the address of an offset in the frame. It is valid until the next append. */
   address(offset: u32): usize {
     return this.start + offset;
   }
 
-  /** Adds to the number at a place. */
+  /** Adds value to the u32 at an offset. */
   add(offset: u32, value: u32): void {
     const at = this.start + offset;
     store<u32>(at, load<u32>(at) + value);

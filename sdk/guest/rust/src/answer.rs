@@ -1,16 +1,16 @@
-//! Answers about messages.
+//! The results of a transform.
 
 use alloc::vec::Vec;
 
 const HEAD: usize = 24;
 const MORE: u8 = 2;
 
-/// What becomes of a message: one call of keep, drop or reject, or one of replace for each message
-/// that takes its place.
+/// The result for a message. Call keep, drop or reject once, or replace once for each replacement
+/// message.
 pub struct Answer<'a> {
     out: &'a mut Vec<u8>,
     count: u32,
-    replaced: Option<usize>, // where the last item is that takes the place of the message
+    replaced: Option<usize>, // offset of the current message's last replacement
 }
 
 impl<'a> Answer<'a> {
@@ -22,7 +22,7 @@ impl<'a> Answer<'a> {
         self.count
     }
 
-    /// Goes on to the next message.
+    /// Moves to the next message.
     pub(crate) fn next(&mut self) {
         self.replaced = None;
     }
@@ -35,25 +35,25 @@ impl<'a> Answer<'a> {
         at
     }
 
-    /// The message goes on as it is.
+    /// Passes the message on unchanged.
     pub fn keep(&mut self) {
         self.item(1);
     }
 
-    /// The message goes nowhere, and nobody is told.
+    /// Discards the message silently.
     #[allow(clippy::should_implement_trait)] // it drops the message, not the answer
     pub fn drop(&mut self) {
         self.item(3);
     }
 
-    /// The message goes nowhere, and its publisher is told why.
+    /// Discards the message, and its publisher receives the reason.
     pub fn reject(&mut self, reason: &str) {
         let item = self.item(4);
         Replacement { out: self.out, item }.part(0, &[reason.as_bytes()]);
     }
 
-    /// Another message takes the place of this one: it has the parts that the result is given, in
-    /// the order of its methods, and all else as it was.
+    /// Adds a replacement for the message. Set its changed parts in the order subject, reply, header,
+    /// payload. The other parts stay unchanged.
     pub fn replace(&mut self) -> Replacement<'_> {
         if let Some(before) = self.replaced {
             self.out[before + 2] = MORE;
@@ -64,7 +64,7 @@ impl<'a> Answer<'a> {
     }
 }
 
-/// A message that takes the place of another. Each part is given as pieces that are joined.
+/// A replacement message. Each part is given as pieces, which are concatenated.
 pub struct Replacement<'a> {
     out: &'a mut Vec<u8>,
     item: usize,
@@ -84,22 +84,22 @@ impl<'a> Replacement<'a> {
         self.part(n, pieces)
     }
 
-    /// Gives it a subject.
+    /// Sets the subject.
     pub fn subject(self, pieces: &[&[u8]]) -> Self {
         self.changed(0, pieces)
     }
 
-    /// Gives it a reply subject; an empty one takes that away.
+    /// Sets the reply subject; an empty one removes it.
     pub fn reply(self, pieces: &[&[u8]]) -> Self {
         self.changed(1, pieces)
     }
 
-    /// Gives it a block of headers; an empty one takes them away.
+    /// Sets the header block; an empty one removes all headers.
     pub fn header(self, pieces: &[&[u8]]) -> Self {
         self.changed(2, pieces)
     }
 
-    /// Gives it a payload.
+    /// Sets the payload.
     pub fn payload(self, pieces: &[&[u8]]) -> Self {
         self.changed(3, pieces)
     }

@@ -5,7 +5,7 @@ use crate::guest::Served;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// What a connection showed of itself. What the manifest does not say is read is empty.
+/// The credentials and details of a connection. Fields that the manifest does not list in "reads" are empty.
 #[derive(Clone, Copy)]
 pub struct Attempt<'a>(Fields<'a>);
 
@@ -17,79 +17,79 @@ macro_rules! texts {
 
 impl<'a> Attempt<'a> {
     texts! {
-        /// How it came in, such as `STANDARD`.
+        /// The connection type, such as `STANDARD`.
         kind = 2;
         /// Address and port.
         remote = 3;
-        /// The user that it names.
+        /// The user name.
         user = 4;
-        /// The password that it shows.
+        /// The password.
         password = 5;
-        /// The token that it shows.
+        /// The token.
         token = 6;
-        /// The public key that it names.
+        /// The user's public nkey.
         nkey = 7;
         /// The signature of the nonce.
         signature = 8;
-        /// The document that it shows.
+        /// The user JWT.
         jwt = 9;
-        /// What it calls itself.
+        /// The client's name.
         name = 11;
     }
 
-    /// What it had to sign.
+    /// The nonce that the client had to sign.
     pub fn nonce(&self) -> &'a [u8] {
         self.0.bytes(10)
     }
 
-    /// All that there is, by the numbers of docs/plugins/abi.md.
+    /// All fields, by their numbers in docs/plugins/abi.md.
     pub fn fields(&self) -> Fields<'a> {
         self.0
     }
 }
 
-/// Who a connection turned out to be.
+/// The authenticated user of a connection.
 #[derive(Default)]
 pub struct Identity {
     /// The name shown in logs and monitoring.
     pub user: String,
     /// The account it is bound to; empty means the default account.
     pub account: String,
-    /// What it may publish to; `None` is everything.
+    /// The subjects it may publish to; `None` allows all.
     pub publish: Option<Vec<String>>,
-    /// What it may subscribe to; `None` is everything.
+    /// The subjects it may subscribe to; `None` allows all.
     pub subscribe: Option<Vec<String>>,
-    /// When the connection ends, in nanoseconds since 1970; 0 is never.
+    /// When the connection is closed, in Unix nanoseconds; 0 means never.
     pub expires: u64,
 }
 
-/// Why somebody is not let in, for logs: the client is not told.
+/// The reason for a rejection. It is for logs, and is not sent to the client.
 #[derive(Clone, Copy)]
 pub enum Reason {
     /// Wrong password, token or signature.
     BadCredentials = 0,
-    /// Their time is over.
+    /// The credentials have expired.
     Expired = 6,
-    /// They were taken back.
+    /// The credentials were revoked.
     Revoked = 7,
 }
 
-/// What an authenticator says to an attempt.
+/// An authenticator's decision on an attempt.
 pub enum Verdict {
-    /// The next authenticator is asked.
+    /// Passes the attempt to the next authenticator.
     NotMine,
-    /// The connection is let in.
+    /// Accepts the connection.
     Accept(Identity),
-    /// It is not, with a detail for the log.
+    /// Rejects the connection, with a detail for the log.
     Reject(Reason, String),
 }
 
-/// An authenticator. Name it in [`authenticate!`](crate::authenticate!).
+/// An authenticator. Export it with [`authenticate!`](crate::authenticate!).
 pub trait Authenticate: Sized {
-    /// Takes the settings, a JSON object, or says why it does not.
+    /// Opens the driver with its settings, a JSON object, or returns why they are invalid.
     fn open(settings: &[u8]) -> Result<Self, String>;
 
-    /// Answers about an attempt at a time in nanoseconds since 1970.
+    /// Decides on an attempt. `now` is the broker's time in Unix nanoseconds.
     fn authenticate(&mut self, attempt: Attempt, now: u64) -> Verdict;
 }
 
@@ -142,7 +142,7 @@ fn write(id: &Identity, w: &mut Writer) {
     w.bytes(13, id.user.as_bytes());
 }
 
-/// Writes a list of subjects. An empty one permits nothing, and has a field that says so.
+/// Writes a list of subjects. An empty list permits nothing, which field 3 marks.
 fn subjects(number: u16, list: &Option<Vec<String>>, w: &mut Writer) {
     if let Some(list) = list {
         w.nested(number, |w| {
@@ -154,7 +154,7 @@ fn subjects(number: u16, list: &Option<Vec<String>>, w: &mut Writer) {
     }
 }
 
-/// Makes a guest of a type that implements [`Authenticate`], with its manifest.
+/// Exports a type that implements [`Authenticate`] as a guest, with its manifest.
 #[macro_export]
 macro_rules! authenticate {
     ($type:ty, $manifest:expr) => {

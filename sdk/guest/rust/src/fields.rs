@@ -1,4 +1,4 @@
-//! Numbered values, of which everything but messages is made.
+//! Fields: numbered values that encode everything except messages.
 
 use crate::guest::number;
 use alloc::vec::Vec;
@@ -30,28 +30,28 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// Returns a field, empty when it is not there.
+    /// Returns a field, empty if it is absent.
     pub fn bytes(self, wanted: u16) -> &'a [u8] {
         self.all(wanted).next().unwrap_or_default()
     }
 
-    /// Returns a field that is text, empty when it is not there.
+    /// Returns a string field, empty if it is absent.
     pub fn text(self, wanted: u16) -> &'a str {
         core::str::from_utf8(self.bytes(wanted)).unwrap_or_default()
     }
 
-    /// Returns a field that is a number, 0 when it is not there.
+    /// Returns an integer field, 0 if it is absent.
     pub fn number(self, wanted: u16) -> u64 {
         self.bytes(wanted).try_into().map(u64::from_le_bytes).unwrap_or_default()
     }
 
-    /// Returns the fields of a field.
+    /// Returns the fields of a nested value.
     pub fn nested(self, wanted: u16) -> Fields<'a> {
         Fields(self.bytes(wanted))
     }
 }
 
-/// Writes the fields of an answer.
+/// Writes the fields of a response.
 pub struct Writer<'a> {
     out: &'a mut Vec<u8>,
     count: u32,
@@ -71,12 +71,12 @@ impl<'a> Writer<'a> {
         self.nested(number, |w| w.out.extend_from_slice(value));
     }
 
-    /// Writes a field that is a number.
+    /// Writes an integer field.
     pub fn number(&mut self, number: u16, value: u64) {
         self.bytes(number, &value.to_le_bytes());
     }
 
-    /// Writes a field that has fields of its own.
+    /// Writes a nested value.
     pub fn nested(&mut self, number: u16, write: impl FnOnce(&mut Writer)) {
         self.count += 1;
         self.out.extend_from_slice(&(number as u32).to_le_bytes());

@@ -1,11 +1,11 @@
-//! How the broker calls a guest. The macros of the crate export functions that end here.
+//! The entry points that the broker calls. The functions that the crate's macros export delegate to these.
 
 use crate::fields::{Fields, Writer};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cell::UnsafeCell;
 
-/// A value of a guest that lives from one call to the next.
+/// A value that persists between calls.
 pub struct Cell<T>(UnsafeCell<T>);
 
 // A guest has one thread, and the broker makes one call at a time.
@@ -20,14 +20,14 @@ impl<T> Cell<T> {
     /// Returns the value.
     ///
     /// # Safety
-    /// Nobody else has it: it is taken once in each exported function.
+    /// No other reference may exist: each exported function calls this once.
     #[allow(clippy::mut_from_ref)]
     pub unsafe fn get(&self) -> &mut T {
         &mut *self.0.get()
     }
 }
 
-/// What the broker writes into, and what it reads.
+/// The request that the broker writes, and the response that it reads.
 pub struct Buffer {
     question: Vec<u8>,
     answer: Vec<u8>,
@@ -40,7 +40,7 @@ impl Buffer {
         Buffer { question: Vec::new(), answer: Vec::new() }
     }
 
-    /// Makes room for a question, and returns where it belongs.
+    /// Reserves room for a request and returns its address.
     pub fn reserve(&mut self, size: usize) -> *mut u8 {
         if self.question.len() < size {
             self.question.resize(size, 0);
@@ -48,7 +48,7 @@ impl Buffer {
         self.question.as_mut_ptr()
     }
 
-    /// Answers the question of that size.
+    /// Handles the request of that size and returns the address of the response.
     pub fn answer(&mut self, size: usize, answer: impl FnOnce(&[u8], &mut Vec<u8>)) -> *const u8 {
         self.answer.clear();
         answer(&self.question[..size], &mut self.answer);
@@ -66,23 +66,23 @@ pub fn begin(out: &mut Vec<u8>, kind: u8, call: u16) {
     out.extend_from_slice(&[0, 0, 0, 0, VERSION, kind, call as u8, (call >> 8) as u8, 0, 0, 0, 0, 0, 0, 0, 0]);
 }
 
-/// Completes a frame of so many items.
+/// Completes a frame of `count` items.
 pub fn end(out: &mut [u8], count: u32) {
     let size = out.len() as u32;
     out[0..4].copy_from_slice(&size.to_le_bytes());
     out[8..12].copy_from_slice(&count.to_le_bytes());
 }
 
-/// Reads a number.
+/// Reads a little-endian u32.
 pub fn number(b: &[u8], at: usize) -> usize {
     u32::from_le_bytes([b[at], b[at + 1], b[at + 2], b[at + 3]]) as usize
 }
 
-/// What a guest does with calls, apart from those about messages.
+/// A driver's handler for all calls except message batches.
 pub trait Served: Sized {
-    /// Takes the settings.
+    /// Opens the driver with its settings.
     fn open(settings: &[u8]) -> Result<Self, String>;
-    /// Answers a call.
+    /// Handles a call.
     fn answer(&mut self, call: u16, question: Fields, reply: &mut Writer) -> Result<(), String>;
 }
 
@@ -91,7 +91,7 @@ const CALL_OPEN: u16 = 2;
 const FIELD_SETTINGS: u16 = 3;
 const FIELD_FAILURE: u16 = 1;
 
-/// Answers any call but one about messages.
+/// Dispatches any call except a message batch.
 pub fn call<T: Served>(served: &mut Option<T>, question: &[u8], out: &mut Vec<u8>) {
     let call = u16::from_le_bytes([question[6], question[7]]);
     let fields = Fields::new(&question[HEADER..]);
@@ -109,7 +109,7 @@ pub fn call<T: Served>(served: &mut Option<T>, question: &[u8], out: &mut Vec<u8
     end(out, count);
 }
 
-/// Exports what every guest has.
+/// Defines the exports that every guest has.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! guest {

@@ -1,6 +1,6 @@
-//! A walk over JSON text, without a copy.
+//! A zero-copy JSON scanner.
 
-/// A JSON value as it is written. Of text that is no JSON it makes something, but never leaves it.
+/// The raw text of a JSON value. For invalid JSON the results are unspecified, but stay within the input.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Json<'a>(&'a [u8]);
 
@@ -10,13 +10,13 @@ impl<'a> Json<'a> {
         Json(split(blank(text)).0)
     }
 
-    /// Returns the value as it is written; nothing when there is none.
+    /// Returns the raw text, which is empty for an absent value.
     pub fn raw(self) -> &'a [u8] {
         self.0
     }
 
-    /// Returns a string without its quotes, in which escapes stay as they are written, and `None`
-    /// for any other value.
+    /// Returns a string without its quotes, or `None` for any other value. Escapes in the string
+    /// are not decoded.
     pub fn text(self) -> Option<&'a str> {
         match self.0 {
             [b'"', text @ .., b'"'] => core::str::from_utf8(text).ok(),
@@ -24,7 +24,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Returns the members of an object, in order; a key is given as [`Json::text`] has it.
+    /// Returns the members of an object, in order. Keys are in the form of [`Json::text`].
     pub fn members(self) -> impl Iterator<Item = (&'a str, Json<'a>)> {
         let mut rest = row(self.0, b'{');
         core::iter::from_fn(move || {
@@ -45,13 +45,13 @@ impl<'a> Json<'a> {
         })
     }
 
-    /// Returns a member of an object, an empty value when it is not there.
+    /// Returns a member of an object, or an empty value if it is absent.
     pub fn get(self, name: &str) -> Json<'a> {
         self.members().find(|(key, _)| *key == name).map(|(_, value)| value).unwrap_or_default()
     }
 }
 
-/// What a bracket begins; nothing when the text begins with something else.
+/// Returns the text if it begins with the bracket, and otherwise an empty slice.
 fn row(text: &[u8], bracket: u8) -> &[u8] {
     if text.first() == Some(&bracket) {
         text
@@ -60,7 +60,7 @@ fn row(text: &[u8], bracket: u8) -> &[u8] {
     }
 }
 
-/// Steps over the bracket or the comma before the next value of a row, unless that has ended.
+/// Skips the bracket or comma before the next member or element. Returns `None` at the end.
 fn next(text: &[u8]) -> Option<&[u8]> {
     match blank(text) {
         [b'{' | b'[' | b',', rest @ ..] => Some(blank(rest)).filter(|rest| !matches!(rest, [] | [b'}' | b']', ..])),
@@ -68,13 +68,13 @@ fn next(text: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Steps over white space.
+/// Skips white space.
 fn blank(text: &[u8]) -> &[u8] {
     let end = text.iter().position(|c| !matches!(c, b' ' | b'\t' | b'\r' | b'\n')).unwrap_or(text.len());
     &text[end..]
 }
 
-/// Takes the first value off a text.
+/// Splits a text after its first value.
 fn split(text: &[u8]) -> (&[u8], &[u8]) {
     let (mut depth, mut quoted, mut escaped) = (0u32, false, false);
     for (i, &c) in text.iter().enumerate() {

@@ -1,7 +1,7 @@
 //! Drivers of the Trellis broker as WebAssembly modules, in Rust.
 //!
 //! A guest is a library crate of type `cdylib` that implements [`Transform`] or [`Authenticate`]
-//! for a type of its own and names it, with what the guest says of itself, in [`transform!`] or
+//! for one of its types, and passes that type and its manifest to [`transform!`] or
 //! [`authenticate!`]. It needs an allocator, which `std` has.
 //!
 //! ```ignore
@@ -20,7 +20,7 @@
 //! transform!(Tagged, r#"{"transform": {"name": "tagged", "hooks": ["publish"], "reads": ["subject"], "writes": ["subject"]}}"#);
 //! ```
 //!
-//! What crosses the border is described byte by byte in docs/plugins/abi.md.
+//! docs/plugins/abi.md specifies the binary interface between broker and guest.
 #![no_std]
 #![warn(missing_docs)]
 

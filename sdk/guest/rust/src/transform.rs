@@ -6,25 +6,25 @@ use crate::guest::{begin, end, number, Served, HEADER};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// A message. Parts that are not there, or that the manifest does not say are read, are empty.
+/// A message. Parts that are absent, or that the manifest does not list in "reads", are empty.
 #[derive(Clone, Copy, Default)]
 pub struct Message<'a> {
-    /// What it was published on.
+    /// The subject.
     pub subject: &'a [u8],
-    /// Where answers go.
+    /// The reply subject.
     pub reply: &'a [u8],
-    /// The block of headers.
+    /// The raw header block.
     pub header: &'a [u8],
-    /// What follows the headers.
+    /// The body, without the header block.
     pub payload: &'a [u8],
 }
 
-/// A transform. Name it in [`transform!`](crate::transform!).
+/// A transform. Export it with [`transform!`](crate::transform!).
 pub trait Transform: Sized {
-    /// Takes the settings, a JSON object, or says why it does not.
+    /// Opens the driver with its settings, a JSON object, or returns why they are invalid.
     fn open(settings: &[u8]) -> Result<Self, String>;
 
-    /// Answers about a message. Without an answer it goes on as it is.
+    /// Records the result for a message. A message without a result is kept.
     fn message(&mut self, m: &Message, answer: &mut Answer);
 }
 
@@ -44,7 +44,7 @@ impl<T: Transform> Served for Transformer<T> {
 const KIND_ANSWERS: u8 = 2;
 const LENGTHS: usize = 16;
 
-/// Reads a message, and returns what stands behind it.
+/// Decodes a message and returns it with the remaining bytes.
 fn read(b: &[u8]) -> (Message<'_>, &[u8]) {
     let (lengths, mut rest) = b.split_at(LENGTHS);
     let mut part = |n: usize| {
@@ -75,7 +75,7 @@ pub fn transform<T: Transform>(transform: &mut T, question: &[u8], out: &mut Vec
     end(out, count);
 }
 
-/// Makes a guest of a type that implements [`Transform`], with its manifest.
+/// Exports a type that implements [`Transform`] as a guest, with its manifest.
 #[macro_export]
 macro_rules! transform {
     ($type:ty, $manifest:expr) => {
