@@ -1,4 +1,3 @@
-// Package conformance holds what the test kits of the contracts share. The kits
-// themselves lie below it, one per contract: a driver that passes its kit is a
-// driver, whichever runtime it lives in.
+// Package conformance holds the helpers that the conformance test kits share. The kits are its subpackages, one for
+// each contract. A driver that passes its kit conforms to the contract, in any runtime.
 package conformance

@@ -10,24 +10,23 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 )
 
-// Host is a broker for tests: its time stands where the test puts it, and it
-// remembers what a driver logged and announced. It lets drivers speak for the server
-// once [Host.AnswerWith] was called. The zero Host is ready to use; it is safe for
-// concurrent use.
+// Host is a host.Host for tests. The test controls its clock, and it records what a driver logs and announces. Its
+// host.Speaker methods are granted only after [Host.AnswerWith]. The zero Host is ready to use and safe for concurrent
+// use.
 type Host struct {
 	mu        sync.Mutex // guards all below
 	now       time.Time
 	log       bytes.Buffer
 	announced []host.Change
-	server    *speaker // nil: nothing is granted
+	server    *speaker // nil until AnswerWith
 }
 
 var _ host.Host = (*Host)(nil)
 
-// Log is a log that [Host.Logged] returns.
+// Log returns a logger whose output [Host.Logged] returns.
 func (h *Host) Log() *slog.Logger { return slog.New(slog.NewTextHandler(logWriter{h}, nil)) }
 
-// Now is the time given to [Host.SetNow], the machine's until then.
+// Now returns the time given to [Host.SetNow], or the system time if there is none.
 func (h *Host) Now() time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,7 +36,7 @@ func (h *Host) Now() time.Time {
 	return h.now
 }
 
-// Announce remembers the change. Everything is granted.
+// Announce records the change. It is always granted.
 func (h *Host) Announce(change host.Change) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -6,12 +6,11 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// minSecret is the length from which a secret is looked for: a shorter one could
-// be part of an innocent word.
+// minSecret is the minimum length of a secret that is searched for. A shorter one could match unrelated text.
 const minSecret = 8
 
-// Secrets returns the values of v that the table marks as secret and that are
-// long enough to be looked for in what a driver says.
+// Secrets returns the values in v that the table marks as secret and that are long enough to search for in a driver's
+// output.
 func Secrets(table *option.Table, v *option.Value) []string {
 	var found []string
 	for _, field := range v.Fields {
@@ -32,10 +31,10 @@ func Secrets(table *option.Table, v *option.Value) []string {
 	return found
 }
 
-// Searchable reports whether a secret is long enough to be looked for.
+// Searchable reports whether a secret is long enough to search for.
 func Searchable(secret string) bool { return len(secret) >= minSecret }
 
-// Leaks returns those of the texts that hold a secret, with the secret blanked.
+// Leaks returns the texts that contain a secret, with the secret redacted.
 func Leaks(secrets []string, texts ...string) []string {
 	var leaks []string
 	for _, secret := range secrets {

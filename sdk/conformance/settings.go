@@ -6,8 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Value reads settings that a test writes as a JSON object. It ends the test
-// when they are not one.
+// Value parses settings that are written as a JSON object. It fails the test if the text is anything else.
 func Value(t testing.TB, text string) *option.Value {
 	t.Helper()
 	value, err := option.ParseJSON("", []byte(text))
@@ -17,8 +16,8 @@ func Value(t testing.TB, text string) *option.Value {
 	return value
 }
 
-// Settings reads settings that a test writes as a JSON object and checks them
-// against the table. The error tells everything that is wrong with them.
+// Settings parses settings that are written as a JSON object, and validates them against the table. The error lists all
+// problems.
 func Settings(t testing.TB, table *option.Table, text string) (*option.Settings, error) {
 	t.Helper()
 	var report option.Report

@@ -9,19 +9,18 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 )
 
-// Answer stands for a service: it returns the body of its answer to a request of
-// server, or the error why there is none.
+// Answer simulates a service. It returns the body of the reply to a request from server, or an error.
 type Answer func(ctx context.Context, server host.Server, r host.Request) ([]byte, error)
 
-// speaker is a server with keys, and somebody who answers.
+// speaker is a simulated server with its keys, and the service that answers its requests.
 type speaker struct {
 	server    host.Server
 	key, xkey nkeys.KeyPair
 	answer    Answer
 }
 
-// AnswerWith grants drivers to speak in the name of a server, whose keys are new, and
-// has their requests answered. It panics when there is no randomness for keys.
+// AnswerWith grants drivers the host.Speaker methods, with new server keys, and routes their requests to answer. It
+// panics if the keys cannot be generated.
 func (h *Host) AnswerWith(answer Answer) {
 	s := &speaker{answer: answer, server: host.Server{Name: "server", Version: "2.15.2", Host: "127.0.0.1"}}
 	var err error
@@ -43,7 +42,7 @@ func (h *Host) AnswerWith(answer Answer) {
 	h.server = s
 }
 
-// granted returns who speaks for the server.
+// granted returns the speaker, or host.ErrNotGranted before AnswerWith.
 func (h *Host) granted() (*speaker, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,7 +52,7 @@ func (h *Host) granted() (*speaker, error) {
 	return h.server, nil
 }
 
-// Server says which server it is.
+// Server returns the simulated server's identity.
 func (h *Host) Server() (host.Server, error) {
 	s, err := h.granted()
 	if err != nil {
@@ -62,7 +61,7 @@ func (h *Host) Server() (host.Server, error) {
 	return s.server, nil
 }
 
-// Ask has the request answered by what was given to [Host.AnswerWith].
+// Ask passes the request to the function given to [Host.AnswerWith].
 func (h *Host) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 	s, err := h.granted()
 	if err != nil {

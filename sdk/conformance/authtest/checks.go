@@ -15,12 +15,12 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 )
 
-// patience is how long the kit waits for what must happen but may take a while.
-const patience = 30 * time.Second
+// waitTimeout is how long the kit waits for something that must happen eventually.
+const waitTimeout = 30 * time.Second
 
 var driverName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 
-func (s *Suite) describes(t *testing.T) {
+func (s *Suite) checkDescription(t *testing.T) {
 	d := s.Driver.Describe()
 	if !driverName.MatchString(d.Name) {
 		t.Errorf("name %q: want lower-case letters, digits and dashes", d.Name)
@@ -39,44 +39,43 @@ func (s *Suite) describes(t *testing.T) {
 			t.Errorf("option %q is not documented", o.Name)
 		}
 	}
-	s.opened(t)
+	s.openDriver(t)
 	if again := s.Driver.Describe(); !reflect.DeepEqual(d, again) {
 		t.Errorf("describes itself as %+v first and as %+v when open", d, again)
 	}
 }
 
-func (s *Suite) refusesSettings(t *testing.T) {
+func (s *Suite) checkInvalidSettings(t *testing.T) {
 	for name, settings := range s.Invalid {
 		t.Run(name, func(t *testing.T) {
 			h := new(conformance.Host)
 			a, err := open(t, s.Driver, settings, h)
 			if err == nil {
-				closeIt(t, a)
+				closeDriver(t, a)
 				t.Fatal("accepted")
 			}
-			s.keepsSecrets(t, settings, Case{}, err.Error(), h.Logged())
+			s.checkNoLeaks(t, settings, Case{}, err.Error(), h.Logged())
 		})
 	}
 }
 
-// answers checks one case, and that neither the attempt is touched nor a secret
-// told.
-func (s *Suite) answers(t *testing.T, c Case) {
-	a, h := s.opened(t)
+// checkCase checks the verdict for one case, and that the driver neither modifies the attempt nor leaks a secret.
+func (s *Suite) checkCase(t *testing.T, c Case) {
+	a, h := s.openDriver(t)
 	given := c.Attempt.Only(s.Driver.Describe().Reads...)
 	before := *given
 	verdict, err := a.Authenticate(context.Background(), given)
-	for _, fault := range c.faults(verdict, err) {
-		t.Errorf("%s: %+v %+v", fault, verdict, verdict.Identity)
+	for _, mismatch := range c.mismatches(verdict, err) {
+		t.Errorf("%s: %+v %+v", mismatch, verdict, verdict.Identity)
 	}
 	if !reflect.DeepEqual(before, *given) {
 		t.Error("the attempt was changed")
 	}
-	s.keepsSecrets(t, s.Settings, c, fmt.Sprintf("%+v %+v %v", verdict, verdict.Identity, err), h.Logged())
+	s.checkNoLeaks(t, s.Settings, c, fmt.Sprintf("%+v %+v %v", verdict, verdict.Identity, err), h.Logged())
 }
 
-// keepsSecrets looks for the secrets of settings and attempt in what was said.
-func (s *Suite) keepsSecrets(t *testing.T, settings string, c Case, said ...string) {
+// checkNoLeaks fails if the driver's output contains a secret from the settings or the attempt.
+func (s *Suite) checkNoLeaks(t *testing.T, settings string, c Case, output ...string) {
 	t.Helper()
 	secrets := conformance.Secrets(s.Driver.Describe().Options, conformance.Value(t, settings))
 	for _, secret := range []string{c.Attempt.Password, c.Attempt.Token, c.Attempt.Signature, c.Attempt.JWT} {
@@ -84,12 +83,12 @@ func (s *Suite) keepsSecrets(t *testing.T, settings string, c Case, said ...stri
 			secrets = append(secrets, secret)
 		}
 	}
-	for _, leak := range conformance.Leaks(secrets, said...) {
+	for _, leak := range conformance.Leaks(secrets, output...) {
 		t.Errorf("a secret is leaked: %s", leak)
 	}
 }
 
-func (s *Suite) hasCases(t *testing.T) {
+func (s *Suite) checkCoverage(t *testing.T) {
 	seen := make(map[auth.Outcome]bool)
 	for _, c := range s.Cases {
 		seen[c.Outcome] = seen[c.Outcome] || !c.Fails
@@ -99,51 +98,51 @@ func (s *Suite) hasCases(t *testing.T) {
 	}
 }
 
-// judgesAgain checks that connections that are in get the answer they got at first,
-// and that having been somebody else before helps nobody.
-func (s *Suite) judgesAgain(t *testing.T) {
-	a, _ := s.opened(t)
+// checkReauthentication checks that each case gets the same verdict with Attempt.Before set, and that another user's
+// identity there does not get a connection accepted.
+func (s *Suite) checkReauthentication(t *testing.T) {
+	a, _ := s.openDriver(t)
 	for _, c := range s.Cases {
 		again := c
 		again.Attempt.Before = &auth.Identity{User: "somebody", Key: "somebody", Proof: "something"}
-		if verdict, err := s.ask(a, c); err == nil && verdict.Outcome == auth.Accept {
+		if verdict, err := s.authenticate(a, c); err == nil && verdict.Outcome == auth.Accept {
 			again.Attempt.Before = verdict.Identity
 		}
-		verdict, err := s.ask(a, again)
-		for _, fault := range again.faults(verdict, err) {
-			t.Errorf("%s: %s", c.Name, fault)
+		verdict, err := s.authenticate(a, again)
+		for _, mismatch := range again.mismatches(verdict, err) {
+			t.Errorf("%s: %s", c.Name, mismatch)
 		}
 	}
 }
 
-// keepsToItsKey checks that what the cache key leaves out decides nothing.
-func (s *Suite) keepsToItsKey(t *testing.T) {
+// checkCacheKey checks that fields outside the cache key do not affect the verdict.
+func (s *Suite) checkCacheKey(t *testing.T) {
 	d := s.Driver.Describe()
 	if len(d.CacheKey) == 0 {
-		t.Skip("the driver has none")
+		t.Skip("the driver has no cache key")
 	}
-	a, _ := s.opened(t)
+	a, _ := s.openDriver(t)
 	for _, c := range s.Cases {
 		c.Attempt = *d.Deciding(&c.Attempt)
-		verdict, err := s.ask(a, c)
-		for _, fault := range c.faults(verdict, err) {
-			t.Errorf("%s, with only what the cache key names: %s", c.Name, fault)
+		verdict, err := s.authenticate(a, c)
+		for _, mismatch := range c.mismatches(verdict, err) {
+			t.Errorf("%s, with only what the cache key names: %s", c.Name, mismatch)
 		}
 	}
 }
 
-// ticks checks that a driver that works by itself does so while it is asked, and stops when it should.
-func (s *Suite) ticks(t *testing.T) {
+// checkTicks checks that Tick works concurrently with Authenticate, and returns when its context ends.
+func (s *Suite) checkTicks(t *testing.T) {
 	if s.Driver.Describe().Tick == 0 {
-		t.Skip("the driver only answers")
+		t.Skip("the driver has no tick interval")
 	}
-	a, _ := s.opened(t)
-	var asking sync.WaitGroup
-	asking.Go(func() {
+	a, _ := s.openDriver(t)
+	var callers sync.WaitGroup
+	callers.Go(func() {
 		for _, c := range s.Cases {
-			verdict, err := s.ask(a, c)
-			for _, fault := range c.faults(verdict, err) {
-				t.Errorf("%s: %s", c.Name, fault)
+			verdict, err := s.authenticate(a, c)
+			for _, mismatch := range c.mismatches(verdict, err) {
+				t.Errorf("%s: %s", c.Name, mismatch)
 			}
 		}
 	})
@@ -152,60 +151,59 @@ func (s *Suite) ticks(t *testing.T) {
 			t.Errorf("tick: %v", err)
 		}
 	}
-	asking.Wait()
+	callers.Wait()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)
-		_ = a.Tick(ended) // it may have done its work
+		_ = a.Tick(ended) // either result is allowed
 	}()
 	select {
 	case <-returned:
-	case <-time.After(patience):
-		t.Fatalf("a tick is still running %v after its context has ended", patience)
+	case <-time.After(waitTimeout):
+		t.Fatalf("a tick is still running %v after its context has ended", waitTimeout)
 	}
 }
 
-// isAskedByMany checks that answers do not depend on who else is asking.
-func (s *Suite) isAskedByMany(t *testing.T) {
-	a, _ := s.opened(t)
-	var asking sync.WaitGroup
+// checkConcurrency checks that concurrent calls do not affect each other's verdicts.
+func (s *Suite) checkConcurrency(t *testing.T) {
+	a, _ := s.openDriver(t)
+	var callers sync.WaitGroup
 	for range 8 {
-		asking.Go(func() {
+		callers.Go(func() {
 			for _, c := range s.Cases {
-				verdict, err := s.ask(a, c)
-				for _, fault := range c.faults(verdict, err) {
-					t.Errorf("%s: %s", c.Name, fault)
+				verdict, err := s.authenticate(a, c)
+				for _, mismatch := range c.mismatches(verdict, err) {
+					t.Errorf("%s: %s", c.Name, mismatch)
 				}
 			}
 		})
 	}
-	asking.Wait()
+	callers.Wait()
 }
 
-// generations checks that closing one authenticator leaves the next one alone,
-// as a reload does.
-func (s *Suite) generations(t *testing.T) {
-	next, _ := s.opened(t)
+// checkGenerations checks that closing an authenticator, as a reload does, does not affect the next one.
+func (s *Suite) checkGenerations(t *testing.T) {
+	next, _ := s.openDriver(t)
 	h := s.host()
 	old, err := open(t, s.Driver, s.Settings, h)
 	if err != nil {
-		t.Fatalf("open beside another generation: %v", err)
+		t.Fatalf("open while another generation is open: %v", err)
 	}
-	closeIt(t, old)
+	closeDriver(t, old)
 	for _, c := range s.Cases {
-		verdict, err := s.ask(next, c)
-		for _, fault := range c.faults(verdict, err) {
-			t.Errorf("%s: %s", c.Name, fault)
+		verdict, err := s.authenticate(next, c)
+		for _, mismatch := range c.mismatches(verdict, err) {
+			t.Errorf("%s: %s", c.Name, mismatch)
 		}
 	}
 }
 
-// returns checks that a call whose context has ended does not last. What it
-// answers is left open: a driver that is quick needs no context.
-func (s *Suite) returns(t *testing.T) {
-	a, _ := s.opened(t)
+// checkCancellation checks that a call returns if its context has ended. It need not fail, because a fast driver may
+// ignore the context, but it must not accept a case that should not be accepted.
+func (s *Suite) checkCancellation(t *testing.T) {
+	a, _ := s.openDriver(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for _, c := range s.Cases {
@@ -219,15 +217,14 @@ func (s *Suite) returns(t *testing.T) {
 		}()
 		select {
 		case <-returned:
-		case <-time.After(patience):
-			t.Fatalf("%s: still running %v after the context has ended", c.Name, patience)
+		case <-time.After(waitTimeout):
+			t.Fatalf("%s: still running %v after the context has ended", c.Name, waitTimeout)
 		}
 	}
 }
 
-// leavesNothing checks that opening and closing leaves no goroutine behind, also
-// when the settings are refused.
-func (s *Suite) leavesNothing(t *testing.T) {
+// checkGoroutineLeaks checks that opening and closing leaves no goroutine behind, even if the settings are refused.
+func (s *Suite) checkGoroutineLeaks(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for range 3 {
 		a, err := open(t, s.Driver, s.Settings, s.host())
@@ -235,16 +232,16 @@ func (s *Suite) leavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, c := range s.Cases {
-			_, _ = s.ask(a, c) // judged elsewhere
+			_, _ = s.authenticate(a, c) // checkCase checks the result
 		}
-		closeIt(t, a)
+		closeDriver(t, a)
 	}
 	for _, settings := range s.Invalid {
 		if a, err := open(t, s.Driver, settings, new(conformance.Host)); err == nil {
-			closeIt(t, a)
+			closeDriver(t, a)
 		}
 	}
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for runtime.NumGoroutine() > before {
 		select {
 		case <-deadline:

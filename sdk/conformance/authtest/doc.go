@@ -1,7 +1,6 @@
-// Package authtest is the test kit of the contract sdk/auth.
+// Package authtest is the conformance test kit for sdk/auth.
 //
-// A driver's test describes valid settings and some attempts with the answers
-// they deserve, and calls [Run]: the kit checks those answers the way the broker
-// would ask for them (with undeclared fields blanked, from many goroutines, in
-// overlapping generations) and everything else that the contract demands.
+// A driver's test provides valid settings and some attempts with their expected verdicts, and calls [Run]. The kit
+// calls the driver as the broker would (with undeclared fields cleared, from many goroutines, in overlapping
+// generations), and checks the verdicts and the rest of the contract.
 package authtest

@@ -12,33 +12,31 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 )
 
-// Suite says what a driver is and how it should answer.
+// Suite describes a driver and its expected verdicts.
 type Suite struct {
 	Driver auth.Driver
-	// Settings are valid settings, written as a JSON object. Passwords and other
-	// secrets in them should have eight characters or more, so that the kit can
-	// look for them where they must not be.
+	// Settings are valid settings, as a JSON object. Passwords and other secrets in them should have at least eight
+	// characters, so that the kit can detect leaks.
 	Settings string
-	// Invalid are settings that must be refused, by what is wrong with them.
+	// Invalid maps a description of an error to settings that the driver must refuse.
 	Invalid map[string]string
-	// Now is the broker's time; the machine's when zero.
+	// Now is the broker's time. If it is zero, the system clock is used.
 	Now time.Time
-	// Answer stands for the service that the driver asks; nil when it is not granted to
-	// ask any.
+	// Answer simulates the service that the driver calls. If it is nil, the driver is not granted host.Speaker.
 	Answer conformance.Answer
 	// Cases should hold at least one attempt for each outcome that the driver
 	// can have.
 	Cases []Case
 }
 
-// Case is an attempt and the answer it deserves.
+// Case is an attempt and its expected verdict.
 type Case struct {
 	Name    string
 	Attempt auth.Attempt
 	Outcome auth.Outcome
-	// Reason is that of a Reject.
+	// Reason is the expected reason, with Reject.
 	Reason auth.Reason
-	// Identity, when set, is that of an Accept, but for its Proof.
+	// Identity, if set, is the expected identity, with Accept. Its Proof is not compared.
 	Identity *auth.Identity
 	// Fails is set when the driver should return an error.
 	Fails bool
@@ -46,19 +44,19 @@ type Case struct {
 
 // Run runs the kit.
 func Run(t *testing.T, s Suite) {
-	t.Run("describes itself", s.describes)
-	t.Run("refuses wrong settings", s.refusesSettings)
+	t.Run("describes itself", s.checkDescription)
+	t.Run("refuses wrong settings", s.checkInvalidSettings)
 	for _, c := range s.Cases {
-		t.Run(c.Name, func(t *testing.T) { s.answers(t, c) })
+		t.Run(c.Name, func(t *testing.T) { s.checkCase(t, c) })
 	}
-	t.Run("has cases", s.hasCases)
-	t.Run("judges again", s.judgesAgain)
-	t.Run("keeps to its cache key", s.keepsToItsKey)
-	t.Run("ticks", s.ticks)
-	t.Run("is asked by many", s.isAskedByMany)
-	t.Run("lives beside its next generation", s.generations)
-	t.Run("returns when the context ends", s.returns)
-	t.Run("leaves nothing behind", s.leavesNothing)
+	t.Run("has cases", s.checkCoverage)
+	t.Run("judges again", s.checkReauthentication)
+	t.Run("keeps to its cache key", s.checkCacheKey)
+	t.Run("ticks", s.checkTicks)
+	t.Run("is asked by many", s.checkConcurrency)
+	t.Run("lives beside its next generation", s.checkGenerations)
+	t.Run("returns when the context ends", s.checkCancellation)
+	t.Run("leaves nothing behind", s.checkGoroutineLeaks)
 }
 
 // Open opens an authenticator for a test, to be closed when the test ends.
@@ -69,7 +67,7 @@ func Open(t testing.TB, driver auth.Driver, settings string) (auth.Authenticator
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
-	t.Cleanup(func() { closeIt(t, a) })
+	t.Cleanup(func() { closeDriver(t, a) })
 	return a, h
 }
 
@@ -82,14 +80,14 @@ func open(t testing.TB, driver auth.Driver, text string, h *conformance.Host) (a
 	return driver.Open(context.Background(), settings, h)
 }
 
-func closeIt(t testing.TB, a auth.Authenticator) {
+func closeDriver(t testing.TB, a auth.Authenticator) {
 	t.Helper()
 	if err := a.Close(context.Background()); err != nil {
 		t.Errorf("close: %v", err)
 	}
 }
 
-// host is the broker of the suite.
+// host returns a new test host for the suite.
 func (s *Suite) host() *conformance.Host {
 	h := new(conformance.Host)
 	if !s.Now.IsZero() {
@@ -101,60 +99,61 @@ func (s *Suite) host() *conformance.Host {
 	return h
 }
 
-// opened is a driver of the suite, opened for one test.
-func (s *Suite) opened(t *testing.T) (auth.Authenticator, *conformance.Host) {
+// openDriver opens the suite's driver, and closes it when the test ends.
+func (s *Suite) openDriver(t *testing.T) (auth.Authenticator, *conformance.Host) {
 	t.Helper()
 	h := s.host()
 	a, err := open(t, s.Driver, s.Settings, h)
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
-	t.Cleanup(func() { closeIt(t, a) })
+	t.Cleanup(func() { closeDriver(t, a) })
 	return a, h
 }
 
-// ask hands the attempt over as the broker would.
-func (s *Suite) ask(a auth.Authenticator, c Case) (auth.Verdict, error) {
+// authenticate passes the case's attempt to the driver as the broker would.
+func (s *Suite) authenticate(a auth.Authenticator, c Case) (auth.Verdict, error) {
 	return a.Authenticate(context.Background(), c.Attempt.Only(s.Driver.Describe().Reads...))
 }
 
-// faults are what is wrong with an answer to the case.
-func (c *Case) faults(verdict auth.Verdict, err error) []string {
-	var faults []string
-	fault := func(wrong bool, text string) {
+// mismatches lists the ways in which a result differs from the case or violates the contract.
+func (c *Case) mismatches(verdict auth.Verdict, err error) []string {
+	var mismatches []string
+	mismatch := func(wrong bool, text string) {
 		if wrong {
-			faults = append(faults, text)
+			mismatches = append(mismatches, text)
 		}
 	}
 	if c.Fails {
-		fault(err == nil, "no error")
-		return faults
+		mismatch(err == nil, "no error")
+		return mismatches
 	}
 	if err != nil {
 		return []string{"error: " + err.Error()}
 	}
-	fault(verdict.Outcome != c.Outcome, verdict.Outcome.String()+", want "+c.Outcome.String())
+	mismatch(verdict.Outcome != c.Outcome, verdict.Outcome.String()+", want "+c.Outcome.String())
 	if verdict.Outcome == auth.Reject && c.Outcome == auth.Reject {
-		fault(verdict.Reason != c.Reason, verdict.Reason.String()+", want "+c.Reason.String())
+		mismatch(verdict.Reason != c.Reason, verdict.Reason.String()+", want "+c.Reason.String())
 	}
 	id := verdict.Identity
-	fault((id != nil) != (verdict.Outcome == auth.Accept), "an identity comes with Accept and with nothing else")
+	mismatch((id != nil) != (verdict.Outcome == auth.Accept),
+		"an identity must be set exactly when the outcome is Accept")
 	if id == nil {
-		return faults
+		return mismatches
 	}
-	fault(id.User == "", "the identity has no user")
-	fault(id.Key == "", "the identity has no key")
-	fault(strings.ContainsFunc(id.Name, unicode.IsControl), "the user's name is not a line of text")
-	fault(id.Bearer && id.Delegated, "a delegated identity cannot be a bearer identity")
-	fault(id.Generation != 0 || id.Driver != "", "generation and driver are the host's to fill in")
-	fault(id.Permissions.Validate() != nil, "the identity's permissions are not valid")
+	mismatch(id.User == "", "the identity has no user")
+	mismatch(id.Key == "", "the identity has no key")
+	mismatch(strings.ContainsFunc(id.Name, unicode.IsControl), "the user's name is not a line of text")
+	mismatch(id.Bearer && id.Delegated, "a delegated identity cannot be a bearer identity")
+	mismatch(id.Generation != 0 || id.Driver != "", "only the host may set Generation and Driver")
+	mismatch(id.Permissions.Validate() != nil, "the identity's permissions are not valid")
 	if c.Identity != nil {
 		wanted := *c.Identity
 		wanted.Proof = id.Proof
-		if wanted.Expires.Equal(id.Expires) { // in whatever zone
+		if wanted.Expires.Equal(id.Expires) { // ignore the time zone
 			wanted.Expires = id.Expires
 		}
-		fault(!reflect.DeepEqual(*id, wanted), "not the wanted identity")
+		mismatch(!reflect.DeepEqual(*id, wanted), "not the wanted identity")
 	}
-	return faults
+	return mismatches
 }

@@ -50,8 +50,8 @@ func TestFaults(t *testing.T) {
 		{"fails", fails, auth.Verdict{}, errors.New("down"), false},
 		{"passes instead", fails, auth.Verdict{}, nil, true},
 	} {
-		if faults := test.c.faults(test.verdict, test.err); (len(faults) > 0) != test.faulty {
-			t.Errorf("%s: faults %q", test.name, faults)
+		if mismatches := test.c.mismatches(test.verdict, test.err); (len(mismatches) > 0) != test.faulty {
+			t.Errorf("%s: faults %q", test.name, mismatches)
 		}
 	}
 }

@@ -1,7 +1,7 @@
-// Package dbserver starts database servers, and PgBouncer, for tests: private ones, in a directory of their own, that
-// listen on a socket in it and end with the test. What it needs is that the server's programs are installed; tests that
-// find none are skipped, and say so.
+// Package dbserver starts private database servers, and PgBouncer, for tests. Each server has its own directory,
+// listens on a socket in it, and stops when the test ends. The server's programs must be installed; otherwise the test
+// is skipped with a message.
 //
-// A test may be pointed at a server that runs elsewhere by an environment variable. It cannot be killed, so tests
-// that want that are skipped.
+// An environment variable can point tests at an external server instead. That server cannot be killed, so tests that
+// need to kill it are skipped.
 package dbserver

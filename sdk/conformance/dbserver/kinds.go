@@ -8,7 +8,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // registers itself as pgx
 )
 
-// Postgres is PostgreSQL. TRELLIS_TEST_POSTGRES names one that runs elsewhere.
+// Postgres is PostgreSQL. TRELLIS_TEST_POSTGRES may hold the connection string of an external server.
 var Postgres = Kind{
 	Name:     "PostgreSQL",
 	variable: "TRELLIS_TEST_POSTGRES",
@@ -16,7 +16,8 @@ var Postgres = Kind{
 	programs: []string{"initdb", "postgres"},
 	folders:  []string{"/usr/lib/postgresql/*/bin"},
 	files: func(s *Server) error {
-		return s.install("initdb", "-D", "data", "-U", "trellis", "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C")
+		return s.install("initdb", "-D", "data", "-U", "trellis", "-A", "trust", "--no-sync",
+			"-E", "UTF8", "--locale=C")
 	},
 	run: func(s *Server) *exec.Cmd {
 		flags := []string{"-D", "data", "-k", s.dir, "-c", "listen_addresses="}
@@ -28,7 +29,7 @@ var Postgres = Kind{
 // smallRedoLog keeps the files that each MariaDB starts with small.
 const smallRedoLog = "--innodb-log-file-size=32M"
 
-// MariaDB is MariaDB. TRELLIS_TEST_MYSQL names one that runs elsewhere, or a MySQL.
+// MariaDB is MariaDB. TRELLIS_TEST_MYSQL may hold the connection string of an external MariaDB or MySQL server.
 var MariaDB = Kind{
 	Name:     "MariaDB",
 	variable: "TRELLIS_TEST_MYSQL",

@@ -11,8 +11,8 @@ import (
 
 var lookupNobody = sync.OnceValues(func() (*user.User, error) { return user.Lookup("nobody") })
 
-// other is who runs the servers in place of root, as whom they refuse to run.
-func other() (uid, gid int, needed bool) {
+// serverUser returns the user "nobody" if the tests run as root, because the servers refuse to run as root.
+func serverUser() (uid, gid int, needed bool) {
 	if os.Getuid() != 0 {
 		return 0, 0, false
 	}
@@ -28,19 +28,19 @@ func other() (uid, gid int, needed bool) {
 	return uid, gid, err == nil
 }
 
-// give makes the user that runs the servers the owner of a file or folder.
-func give(dir string) error {
-	uid, gid, needed := other()
+// chownToServer makes the user that runs the servers the owner of a file or folder.
+func chownToServer(dir string) error {
+	uid, gid, needed := serverUser()
 	if !needed {
 		return nil
 	}
 	return os.Chown(dir, uid, gid)
 }
 
-// demote makes a command run as somebody who is not root, and end with the test.
+// demote makes a command run as a user other than root, and exit with the test process.
 func demote(command *exec.Cmd) {
 	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if uid, gid, needed := other(); needed {
+	if uid, gid, needed := serverUser(); needed {
 		command.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
 }

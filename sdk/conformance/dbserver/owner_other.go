@@ -4,8 +4,8 @@ package dbserver
 
 import "os/exec"
 
-// give gives a directory to whoever runs the servers, who runs the tests.
-func give(string) error { return nil }
+// chownToServer does nothing, because the servers run as the same user as the tests.
+func chownToServer(string) error { return nil }
 
-// demote does nothing: tests run as somebody who may run servers.
+// demote does nothing: the tests must run as a user that may run the servers.
 func demote(*exec.Cmd) {}

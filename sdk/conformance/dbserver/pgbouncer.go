@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// PgBouncer starts PgBouncer for one test, with options of its own (name=value), in front of a PostgreSQL that this
+// PgBouncer starts PgBouncer for one test, with extra options (name=value), in front of a PostgreSQL server that this
 // package has started.
 func (s *Server) PgBouncer(t testing.TB, options ...string) *Server {
 	t.Helper()
@@ -23,7 +23,7 @@ func (s *Server) PgBouncer(t testing.TB, options ...string) *Server {
 			fmt.Sprintf("unix_socket_dir = %s\nlisten_port = 5432\nauth_type = any\n", pool.dir) +
 			strings.Join(pool.options, "\n") + "\n"
 		file := filepath.Join(pool.dir, "pgbouncer.ini")
-		return errors.Join(os.WriteFile(file, []byte(config), 0o600), give(file))
+		return errors.Join(os.WriteFile(file, []byte(config), 0o600), chownToServer(file))
 	}
 	kind.run = func(pool *Server) *exec.Cmd { return exec.Command(pool.programs["pgbouncer"], "pgbouncer.ini") }
 	return kind.Start(t, options...)

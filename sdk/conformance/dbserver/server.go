@@ -17,10 +17,10 @@ import (
 // Kind is a kind of server.
 type Kind struct {
 	Name     string
-	variable string   // names the environment variable with the connection string of one that runs elsewhere
-	driver   string   // of database/sql
-	programs []string // that have to be installed
-	folders  []string // where they are, if not on the path
+	variable string   // environment variable with an external server's connection string
+	driver   string   // database/sql driver name
+	programs []string // must be installed
+	folders  []string // searched for the programs if they are not in PATH
 	files    func(s *Server) error
 	run      func(s *Server) *exec.Cmd
 	dsn      func(s *Server) string
@@ -28,23 +28,23 @@ type Kind struct {
 
 // Server is a server that tests may use.
 type Server struct {
-	// DSN is the connection string of a database that tests may do in what they like.
+	// DSN is the connection string of a database that tests may change freely.
 	DSN      string
 	kind     Kind
-	dir      string   // files and socket; empty for a server that runs elsewhere
+	dir      string   // files and socket; empty for an external server
 	options  []string // name=value
 	programs map[string]string
 	output   bytes.Buffer
 	process  *exec.Cmd
 }
 
-// patience is how long a server may take to start on a busy machine.
-const patience = 2 * time.Minute
+// startTimeout is how long a server may take to start on a busy machine.
+const startTimeout = 2 * time.Minute
 
 // errMissing says that the programs of a server are not installed.
 var errMissing = errors.New("not installed")
 
-// Start starts a server for one test, with options of its own (name=value).
+// Start starts a server for one test, with extra options (name=value).
 func (k Kind) Start(t testing.TB, options ...string) *Server {
 	t.Helper()
 	s, err := k.start(options)
@@ -58,8 +58,8 @@ func (k Kind) Start(t testing.TB, options ...string) *Server {
 	return s
 }
 
-// Shared starts a server for all tests of a package, or takes the one that the environment
-// names. The caller stops it. It is nil if nothing is installed.
+// Shared starts a server for all tests of a package, or returns the external one that the environment names. The caller
+// stops it. It returns nil if the server is not installed.
 func (k Kind) Shared() (*Server, error) {
 	if dsn := os.Getenv(k.variable); dsn != "" {
 		return &Server{kind: k, DSN: dsn}, nil
@@ -82,7 +82,7 @@ func (k Kind) start(options []string) (*Server, error) {
 	}
 	s := &Server{kind: k, dir: dir, options: options, programs: programs}
 	s.DSN = k.dsn(s)
-	if err := errors.Join(give(dir), s.populate()); err != nil {
+	if err := errors.Join(chownToServer(dir), s.populate()); err != nil {
 		s.Stop()
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (k Kind) start(options []string) (*Server, error) {
 	return s, nil
 }
 
-// find looks for the programs, and takes the newest.
+// find locates the programs. Among several matches in a folder pattern it takes the last by name, as the newest.
 func (k Kind) find() (map[string]string, error) {
 	found := make(map[string]string)
 	for _, name := range k.programs {
@@ -112,8 +112,8 @@ func (k Kind) find() (map[string]string, error) {
 	return found, nil
 }
 
-// confine keeps a command to the folder of the server, with its temporary files: a MariaDB that starts removes those of every other one
-// that it finds.
+// confine runs a command in the server's folder and keeps its temporary files there, because a starting MariaDB deletes
+// all temporary files of other servers that it finds.
 func (s *Server) confine(command *exec.Cmd) *exec.Cmd {
 	command.Dir = s.dir
 	command.Env = append(command.Environ(), "TMPDIR="+s.dir)
@@ -121,7 +121,7 @@ func (s *Server) confine(command *exec.Cmd) *exec.Cmd {
 	return command
 }
 
-// install runs the program that makes the files of a new server.
+// install runs the program that initializes a new server's data directory.
 func (s *Server) install(program string, args ...string) error {
 	command := s.confine(exec.Command(s.programs[program], args...))
 	if out, err := command.CombinedOutput(); err != nil {
@@ -140,7 +140,7 @@ func (s *Server) Run() error {
 		s.process = nil
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	for {
 		err := s.Execute(ctx, "SELECT 1")
@@ -156,7 +156,7 @@ func (s *Server) Run() error {
 	}
 }
 
-// Elsewhere tells whether the server runs elsewhere, and cannot be killed.
+// Elsewhere reports whether the server is external, and so cannot be killed.
 func (s *Server) Elsewhere() bool { return s.dir == "" }
 
 // Kill ends the server as a crash would.
@@ -165,20 +165,20 @@ func (s *Server) Kill() {
 		return
 	}
 	_ = s.process.Process.Kill()
-	_ = s.process.Wait() // says that it was killed
+	_ = s.process.Wait() // the error only reports the kill
 	s.process = nil
 }
 
-// Stop ends the server and removes its files. It does nothing for one that runs elsewhere.
+// Stop kills the server and removes its files. It does nothing for an external server.
 func (s *Server) Stop() {
 	if s == nil || s.Elsewhere() {
 		return
 	}
 	s.Kill()
-	_ = os.RemoveAll(s.dir) // in the system's folder for what may be removed
+	_ = os.RemoveAll(s.dir) // best effort: it is a temporary directory
 }
 
-// Execute runs statements as a person would.
+// Execute runs SQL statements on a separate connection, as an operator would.
 func (s *Server) Execute(ctx context.Context, statements ...string) error {
 	db, err := sql.Open(s.kind.driver, s.DSN)
 	if err != nil {
@@ -193,7 +193,7 @@ func (s *Server) Execute(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-// Count is the number of rows that SELECT COUNT(*) FROM finds.
+// Count returns the result of "SELECT COUNT(*) FROM " followed by from.
 func (s *Server) Count(ctx context.Context, from string) (n int, err error) {
 	db, err := sql.Open(s.kind.driver, s.DSN)
 	if err != nil {
@@ -204,7 +204,8 @@ func (s *Server) Count(ctx context.Context, from string) (n int, err error) {
 	return n, err
 }
 
-// flags are the options, each with words before it.
+// flags returns the options as command-line arguments. The last element of before is each option's prefix, and any
+// others are separate arguments before it.
 func (s *Server) flags(before ...string) []string {
 	var flags []string
 	for _, option := range s.options {

@@ -14,7 +14,7 @@ func TestAServerLeavesTheTemporaryTablesOfOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(table.Close(), give(table.Name())); err != nil {
+	if err := errors.Join(table.Close(), chownToServer(table.Name())); err != nil {
 		t.Fatal(err)
 	}
 	defer os.Remove(table.Name())

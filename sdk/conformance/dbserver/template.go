@@ -73,6 +73,6 @@ func copyData(data, template string) error {
 		if err != nil {
 			return err
 		}
-		return give(path)
+		return chownToServer(path)
 	})
 }

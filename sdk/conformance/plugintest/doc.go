@@ -1,4 +1,3 @@
-// Package plugintest runs the test kits of the contracts on a plugin, whatever it is
-// written in, with the settings and cases that stand in a file of JSON. docs/plugins/README.md
-// describes the file; trellis plugin test runs it, and so can a test in Go.
+// Package plugintest runs the conformance test kits on a plugin in any language, with settings and cases from a JSON
+// file. docs/plugins/README.md describes the file. "trellis plugin test" runs it, and so can a Go test.
 package plugintest

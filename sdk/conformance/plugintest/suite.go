@@ -18,23 +18,22 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// Suite is what a file of cases says.
+// Suite is the content of a file of test cases.
 type Suite struct {
-	// Runtime are settings of the runtime, as they stand beside the artefact in a
-	// configuration.
+	// Runtime holds the runtime's settings, as they are written next to the artefact in a configuration.
 	Runtime json.RawMessage `json:"runtime"`
-	// Settings are valid ones of the driver. In their texts, ${FOLDER} stands for a folder
-	// that is empty at the beginning of each test.
+	// Settings are valid driver settings. In their strings, ${FOLDER} is replaced by a folder that is empty at the
+	// start of each test.
 	Settings json.RawMessage `json:"settings"`
-	// Invalid are settings that must be refused, by what is wrong with them.
+	// Invalid maps a description of an error to settings that the driver must refuse.
 	Invalid map[string]json.RawMessage `json:"invalid"`
-	// Now is the broker's time; the machine's when there is none.
+	// Now is the broker's time. If it is absent, the system clock is used.
 	Now time.Time `json:"now"`
-	// Cases of a transform or an authenticator.
+	// Cases are the test cases of a transform or an authenticator.
 	Cases []json.RawMessage `json:"cases"`
-	// Class is what batches of a store survive: none, process or power.
+	// Class is a store's expected durability class: none, process or power.
 	Class string `json:"class"`
-	// Histories is how many random histories are played on a store.
+	// Histories is the number of random operation sequences to run on a store.
 	Histories int `json:"histories"`
 }
 
@@ -45,7 +44,7 @@ func Read(path string) (*Suite, error) {
 		return nil, err
 	}
 	s := new(Suite)
-	if err := strictly(text, s); err != nil {
+	if err := decodeStrict(text, s); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(s.Settings) == 0 {
@@ -54,17 +53,17 @@ func Read(path string) (*Suite, error) {
 	return s, nil
 }
 
-// strictly decodes JSON that has no members which are not known.
-func strictly(text []byte, to any) error {
+// decodeStrict decodes JSON and refuses unknown fields.
+func decodeStrict(text []byte, to any) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	return decoder.Decode(to)
 }
 
-// folder is what stands for a folder of a test in settings.
+// folder is the placeholder in settings for a test's temporary folder.
 const folder = "${FOLDER}"
 
-// settings are s's for one test.
+// settings returns the settings for one test, with the placeholder replaced.
 func (s *Suite) settings(t testing.TB) string {
 	text := string(s.Settings)
 	if strings.Contains(text, folder) {
@@ -98,16 +97,15 @@ func (s *Suite) transform(t *testing.T, p *artefact.Plugin) {
 	suite := transformtest.Suite{Driver: p.Transform, Settings: s.settings(t), Invalid: s.invalid()}
 	for i, text := range s.Cases {
 		var c transformCase
-		if err := strictly(text, &c); err != nil {
+		if err := decodeStrict(text, &c); err != nil {
 			t.Fatalf("case %d: %v", i+1, err)
 		}
-		suite.Cases = append(suite.Cases, c.suited())
+		suite.Cases = append(suite.Cases, c.toCase())
 	}
 	transformtest.Run(t, suite)
 }
 
-// authCase is a case of an authenticator. The attempt and the identity have the members of
-// sdk/auth.
+// authCase is a test case of an authenticator. The attempt and the identity use the field names of sdk/auth.
 type authCase struct {
 	Name     string         `json:"name"`
 	Attempt  auth.Attempt   `json:"attempt"`
@@ -133,7 +131,7 @@ func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 	suite := authtest.Suite{Driver: p.Auth, Settings: s.settings(t), Invalid: s.invalid(), Now: s.Now}
 	for i, text := range s.Cases {
 		var c authCase
-		if err := strictly(text, &c); err != nil {
+		if err := decodeStrict(text, &c); err != nil {
 			t.Fatalf("case %d: %v", i+1, err)
 		}
 		outcome, known := outcomes[c.Outcome]

@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// message is a message as people write it.
+// message is a message in a file of test cases.
 type message struct {
 	Subject string `json:"subject"`
 	Reply   string `json:"reply"`
@@ -21,11 +21,13 @@ func (m *message) bytes() transform.Message {
 		}
 		return []byte(text)
 	}
-	return transform.Message{Subject: part(m.Subject), Reply: part(m.Reply), Header: part(m.Header), Payload: part(m.Payload)}
+	return transform.Message{
+		Subject: part(m.Subject), Reply: part(m.Reply), Header: part(m.Header), Payload: part(m.Payload),
+	}
 }
 
-// transformCase is a case of a transform: a message, and what becomes of it. With nothing of
-// that it is unchanged.
+// transformCase is a test case of a transform: a message and its expected result. If no result is given, the message
+// must stay unchanged.
 type transformCase struct {
 	Name       string              `json:"name"`
 	Account    string              `json:"account"`
@@ -39,9 +41,10 @@ type transformCase struct {
 	Fails    bool      `json:"fails"`
 }
 
-func (c *transformCase) suited() transformtest.Case {
-	suited := transformtest.Case{
-		Name: c.Name, Account: c.Account, Connection: c.Connection, Subscriber: c.Subscriber, Message: c.Message.bytes(), Fails: c.Fails,
+func (c *transformCase) toCase() transformtest.Case {
+	converted := transformtest.Case{
+		Name: c.Name, Account: c.Account, Connection: c.Connection, Subscriber: c.Subscriber,
+		Message: c.Message.bytes(), Fails: c.Fails,
 	}
 	want := transformtest.Want{Verdict: transform.Unchanged}
 	switch {
@@ -56,6 +59,6 @@ func (c *transformCase) suited() transformtest.Case {
 		want.Verdict = transform.Rejected
 		want.Reason = c.Rejected
 	}
-	suited.Want = []transformtest.Want{want}
-	return suited
+	converted.Want = []transformtest.Want{want}
+	return converted
 }

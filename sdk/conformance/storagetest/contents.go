@@ -12,13 +12,12 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// pageSize is how much the kit asks for at a time where the contents matter and not
-// the pages: little enough that most logs take several pages.
+// pageSize is the number of records per page when the kit reads a log's contents. It is small, so that most logs take
+// several pages.
 const pageSize = 7
 
-// Contents reads all that a store holds. Every page and list on the way is
-// checked for what the contract says of it, and the states of the logs for what was
-// read. The store must not change meanwhile.
+// Contents reads everything in a store. It checks each page and listing against the contract, and each log's state
+// against its records. The store must not change meanwhile.
 func Contents(ctx context.Context, store storage.Reader) (*Model, error) {
 	m := NewModel()
 	infos, err := Logs(ctx, store)
@@ -26,7 +25,8 @@ func Contents(ctx context.Context, store storage.Reader) (*Model, error) {
 		return nil, err
 	}
 	for _, info := range infos {
-		records, err := Records(ctx, store, storage.Query{Log: info.ID, Fields: storage.AllFields, MaxRecords: pageSize})
+		q := storage.Query{Log: info.ID, Fields: storage.AllFields, MaxRecords: pageSize}
+		records, err := Records(ctx, store, q)
 		if err != nil {
 			return nil, fmt.Errorf("log %v: %w", info.ID, err)
 		}
@@ -46,7 +46,7 @@ func Contents(ctx context.Context, store storage.Reader) (*Model, error) {
 	return m, nil
 }
 
-// Compare tells how a store differs from the model; nil if it does not.
+// Compare returns an error that describes how a store differs from the model, or nil.
 func (m *Model) Compare(ctx context.Context, store storage.Reader) error {
 	found, err := Contents(ctx, store)
 	if err != nil {
@@ -55,7 +55,7 @@ func (m *Model) Compare(ctx context.Context, store storage.Reader) error {
 	return m.Difference(found)
 }
 
-// Difference tells how found differs from the model; nil if it does not.
+// Difference returns an error that describes how found differs from the model, or nil.
 func (m *Model) Difference(found *Model) error {
 	var errs []error
 	for id, log := range m.Logs {
@@ -64,13 +64,14 @@ func (m *Model) Difference(found *Model) error {
 			errs = append(errs, fmt.Errorf("log %v is missing", id))
 			continue
 		}
-		if err := errors.Join(sameInfo(other.Info(id), log.Info(id)), sameRecords(other.Records, log.Records)); err != nil {
+		err := errors.Join(sameInfo(other.Info(id), log.Info(id)), sameRecords(other.Records, log.Records))
+		if err != nil {
 			errs = append(errs, fmt.Errorf("log %v: %w", id, err))
 		}
 	}
 	for id := range found.Logs {
 		if m.Logs[id] == nil {
-			errs = append(errs, fmt.Errorf("there is a log %v", id))
+			errs = append(errs, fmt.Errorf("unexpected log %v", id))
 		}
 	}
 	wanted, got := sortedDocuments(m), sortedDocuments(found)
@@ -146,7 +147,7 @@ func Records(ctx context.Context, store storage.Reader, q storage.Query) ([]stor
 		if err := store.Read(ctx, &q, &frame); err != nil {
 			return all, err
 		}
-		if err := pageFault(&q, &frame); err != nil {
+		if err := validatePage(&q, &frame); err != nil {
 			return all, fmt.Errorf("page of %s: %w", describeQuery(&q), err)
 		}
 		for _, r := range frame.Records {
@@ -166,8 +167,8 @@ func Records(ctx context.Context, store storage.Reader, q storage.Query) ([]stor
 	}
 }
 
-// pageFault tells what the contract forbids of a page, whatever the log holds.
-func pageFault(q *storage.Query, f *storage.Frame) error {
+// validatePage returns an error if a page violates the contract, whatever the log holds.
+func validatePage(q *storage.Query, f *storage.Frame) error {
 	if q.MaxRecords > 0 && len(f.Records) > q.MaxRecords {
 		return fmt.Errorf("%d records, at most %d were asked for", len(f.Records), q.MaxRecords)
 	}
@@ -184,31 +185,31 @@ func pageFault(q *storage.Query, f *storage.Frame) error {
 		return fmt.Errorf("%d records of %d bytes, at most %d were asked for", len(f.Records), size, q.MaxBytes)
 	}
 	if len(q.Seqs) > 0 {
-		return listedPageFault(q, f)
+		return validateListedPage(q, f)
 	}
-	return rangePageFault(q, f)
+	return validateRangePage(q, f)
 }
 
-// listedPageFault is pageFault for a query of listed sequences.
-func listedPageFault(q *storage.Query, f *storage.Frame) error {
+// validateListedPage is validatePage for a query of listed sequences.
+func validateListedPage(q *storage.Query, f *storage.Frame) error {
 	i := 0
 	for _, r := range f.Records {
 		for i < len(q.Seqs) && q.Seqs[i] != r.Seq {
 			i++
 		}
 		if i == len(q.Seqs) {
-			return fmt.Errorf("record %d is not listed, or not there", r.Seq)
+			return fmt.Errorf("record %d was not requested, or is out of order", r.Seq)
 		}
 		i++
 	}
 	if f.More && (f.Next < uint64(max(i, 1)) || f.Next >= uint64(len(q.Seqs))) {
-		return fmt.Errorf("goes on at index %d after %d of %d", f.Next, i, len(q.Seqs))
+		return fmt.Errorf("continues at index %d after %d of %d", f.Next, i, len(q.Seqs))
 	}
 	return nil
 }
 
-// rangePageFault is pageFault for a query of a range.
-func rangePageFault(q *storage.Query, f *storage.Frame) error {
+// validateRangePage is validatePage for a query of a range.
+func validateRangePage(q *storage.Query, f *storage.Frame) error {
 	from, to := max(q.From, 1), q.To
 	if to == 0 {
 		to = ^uint64(0)
@@ -227,9 +228,9 @@ func rangePageFault(q *storage.Query, f *storage.Frame) error {
 	case !f.More:
 		return nil
 	case q.Reverse && (f.Next == 0 || f.Next > to || f.Next == q.To):
-		return fmt.Errorf("goes on down from %d, at most %d is left", f.Next, to)
+		return fmt.Errorf("continues down from %d, at most %d is left", f.Next, to)
 	case !q.Reverse && (f.Next < from || len(f.Records) == 0 && f.Next <= q.From):
-		return fmt.Errorf("goes on at %d, at least %d is left", f.Next, from)
+		return fmt.Errorf("continues at %d, at least %d is left", f.Next, from)
 	}
 	return nil
 }
@@ -247,7 +248,7 @@ func describeQuery(q *storage.Query) string {
 	return b.String()
 }
 
-// only is a copy of records with the fields that a query asks for.
+// only returns a copy of records with only the given fields.
 func only(records []storage.Record, fields storage.Fields) []storage.Record {
 	var frame storage.Frame
 	for i := range records {
@@ -256,7 +257,7 @@ func only(records []storage.Record, fields storage.Fields) []storage.Record {
 	return frame.Records
 }
 
-// sameRecords tells the first difference.
+// sameRecords returns an error for the first difference.
 func sameRecords(got, want []storage.Record) error {
 	for i := range min(len(got), len(want)) {
 		if err := sameRecord(&got[i], &want[i]); err != nil {
@@ -264,7 +265,7 @@ func sameRecords(got, want []storage.Record) error {
 		}
 	}
 	if len(got) > len(want) {
-		return fmt.Errorf("record %d too many, after %d others", got[len(want)].Seq, len(want))
+		return fmt.Errorf("unexpected record %d, after %d others", got[len(want)].Seq, len(want))
 	}
 	if len(got) < len(want) {
 		return fmt.Errorf("record %d is missing, after %d others", want[len(got)].Seq, len(got))
@@ -290,18 +291,20 @@ func sameBytes(field string, seq uint64, got, want []byte) error {
 		return nil
 	}
 	const shown = 40
-	return fmt.Errorf("record %d: %s of %d bytes, %.*q, want %d bytes, %.*q", seq, field, len(got), shown, got, len(want), shown, want)
+	return fmt.Errorf("record %d: %s of %d bytes, %.*q, want %d bytes, %.*q",
+		seq, field, len(got), shown, got, len(want), shown, want)
 }
 
 func sameDocuments(got, want []storage.Document) error {
 	for i := range min(len(got), len(want)) {
-		if g, w := &got[i], &want[i]; !bytes.Equal(g.Key, w.Key) || !bytes.Equal(g.Value, w.Value) || g.Revision != w.Revision || g.Sum != w.Sum {
+		g, w := &got[i], &want[i]
+		if !bytes.Equal(g.Key, w.Key) || !bytes.Equal(g.Value, w.Value) || g.Revision != w.Revision || g.Sum != w.Sum {
 			return fmt.Errorf("document %.40q: %.40q at revision %d, sum %08x; want %.40q: %.40q at %d, %08x",
 				g.Key, g.Value, g.Revision, g.Sum, w.Key, w.Value, w.Revision, w.Sum)
 		}
 	}
 	if len(got) > len(want) {
-		return fmt.Errorf("there is a document %.40q", got[len(want)].Key)
+		return fmt.Errorf("unexpected document %.40q", got[len(want)].Key)
 	}
 	if len(got) < len(want) {
 		return fmt.Errorf("document %.40q is missing", want[len(got)].Key)
@@ -310,7 +313,8 @@ func sameDocuments(got, want []storage.Document) error {
 }
 
 func sameInfo(got, want storage.LogInfo) error {
-	if got.ID != want.ID || got.Label != want.Label || got.First != want.First || got.Last != want.Last || got.Count != want.Count || got.Bytes != want.Bytes {
+	if got.ID != want.ID || got.Label != want.Label || got.First != want.First || got.Last != want.Last ||
+		got.Count != want.Count || got.Bytes != want.Bytes {
 		return fmt.Errorf("%+v, want %+v", got, want)
 	}
 	if got.Cut != nil || len(got.Damage) > 0 {

@@ -29,7 +29,7 @@ func (k *kit) describes() {
 		}
 	}
 	if d.Capabilities&storage.Exclusive != 0 && d.Capabilities&storage.Persistent == 0 {
-		k.Error("exclusive, but there is nothing to hold on to")
+		k.Error("declares Exclusive without Persistent")
 	}
 	if (d.Capabilities&storage.Persistent != 0) != (k.Class != storage.SurvivesNothing) {
 		k.Errorf("class %v with capabilities %b", k.Class, d.Capabilities)
@@ -56,7 +56,7 @@ func (k *kit) refusesSettings() {
 		}
 		secrets := conformance.Secrets(table, conformance.Value(k.TB, text))
 		for _, leak := range conformance.Leaks(secrets, err.Error(), h.Logged()) {
-			k.Errorf("%s: a secret is told: %s", name, leak)
+			k.Errorf("%s: a secret is leaked: %s", name, leak)
 		}
 	}
 }

@@ -1,12 +1,9 @@
-// Package storagetest is the test kit of the contract sdk/storage.
+// Package storagetest is the conformance test kit for sdk/storage.
 //
-// A driver's test says how a fresh store is configured and calls [Run]. The kit then
-// goes through every operation, every refusal and every invariant that can be seen
-// from outside, lets many goroutines write and read at once, and compares the store
-// after random histories with a [Model]: the same thing in maps and slices. Where a
-// driver's suite has the hooks for it, the kit also damages what is stored and makes
-// the medium fail.
+// A driver's test provides the settings of a fresh store and calls [Run]. The kit tests every operation, every refusal
+// and every externally visible invariant, and writes and reads from many goroutines at once. It also runs random
+// operation sequences and compares the store with a [Model], a reference implementation in maps and slices. If the
+// driver's suite provides the hooks, the kit also corrupts stored data and makes writes fail.
 //
-// The model and [Contents] serve tests of a driver's own as well, such as those that
-// stop a disk at any moment.
+// A driver's own tests can use the model and [Contents] too, for example to simulate a crash at any point.
 package storagetest

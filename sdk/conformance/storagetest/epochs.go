@@ -10,13 +10,13 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of openings, epochs, and two who hold the same store.
+// epochChecks test opening, epochs, and fencing between two stores on the same data.
 var epochChecks = []check{
-	{"epochs/opening tells the last batch", (*kit).tellsPrevious},
+	{"epochs/opening tells the last batch", (*kit).reportsPrevious},
 	{"epochs/an earlier epoch is refused", (*kit).refusesEarlier},
-	{"epochs/everything is there after opening", (*kit).everythingStays},
-	{"epochs/the last sequence stays", (*kit).lastStays},
-	{"epochs/reads go on while it is reopened", (*kit).readsGoOn},
+	{"epochs/everything is there after opening", (*kit).keepsEverything},
+	{"epochs/the last sequence stays", (*kit).keepsLastSequence},
+	{"epochs/reads go on while it is reopened", (*kit).readsDuringReopen},
 	{"epochs/a second opening", (*kit).secondOpening},
 	{"epochs/reopening does not take the store back", (*kit).reopensAfterTakeover},
 	{"epochs/taken over while it works", (*kit).takenOver},
@@ -30,9 +30,9 @@ func (s *session) exclusive() bool {
 	return s.driver.Describe().Capabilities&storage.Exclusive != 0
 }
 
-// tellsPrevious opens several times, with and without batches in between: what is told is
-// the last batch ever applied.
-func (k *kit) tellsPrevious() {
+// reportsPrevious opens a store several times, with and without batches in between. Opening.Previous must always name
+// the last batch that was ever applied.
+func (k *kit) reportsPrevious() {
 	s := k.open()
 	s.reopen()
 	s.must(create(logA))
@@ -64,10 +64,10 @@ func (k *kit) refusesEarlier() {
 	s.verify()
 }
 
-// everythingStays fills a store with some of everything and opens it again and again.
-func (k *kit) everythingStays() {
+// keepsEverything fills a store with every kind of data and reopens it repeatedly.
+func (k *kit) keepsEverything() {
 	s := k.open()
-	s.gappy()
+	s.fillWithGaps()
 	s.must(create(logC), before(logC, 77))
 	s.must(create(logD), add(logD, 1), drop(logD))
 	s.must(storage.Op{Kind: storage.Create, Log: logD}) // without a label
@@ -92,7 +92,7 @@ func (k *kit) everythingStays() {
 	s.verify()
 }
 
-func (k *kit) lastStays() {
+func (k *kit) keepsLastSequence() {
 	s := k.open()
 	s.must(create(logA), create(logB), create(logC), create(logD))
 	s.must(add(logA, upTo(1, 9)...), add(logB, 4), before(logC, 1<<40), add(logD, upTo(1, 9)...))
@@ -115,7 +115,7 @@ func (k *kit) lastStays() {
 	s.verify()
 }
 
-func (k *kit) readsGoOn() {
+func (k *kit) readsDuringReopen() {
 	s := k.open()
 	s.must(create(logA))
 	s.must(add(logA, upTo(1, 30)...))
@@ -152,7 +152,7 @@ func (k *kit) readsGoOn() {
 func (k *kit) secondOpening() {
 	first := k.open()
 	if !first.persistent() {
-		k.Skip("every opening makes a store of its own")
+		k.Skip("the store is not persistent")
 	}
 	first.must(create(logA), add(logA, 1))
 	ctx := context.Background()
@@ -166,7 +166,7 @@ func (k *kit) secondOpening() {
 		}
 		first.must(add(logA, 2))
 		first.verify()
-		first.restart() // the lock is gone with its holder
+		first.restart() // Close releases the lock
 		first.verify()
 		return
 	}
@@ -174,10 +174,11 @@ func (k *kit) secondOpening() {
 		k.Fatalf("second opening: %v", err)
 	}
 	second := &session{
-		t: k.TB, suite: &k.Suite, driver: k.Driver, settings: first.settings, store: store, opening: first.opening, model: first.model.Clone(),
+		t: k.TB, suite: &k.Suite, driver: k.Driver, settings: first.settings, store: store,
+		opening: first.opening, model: first.model.Clone(),
 		last: first.restarted(),
 	}
-	second.begun(opening)
+	second.beginEpoch(opening)
 	k.Cleanup(func() { _, _ = store.Close(ctx) })
 	first.fenced()
 	second.verify()
@@ -187,11 +188,11 @@ func (k *kit) secondOpening() {
 	second.verify()
 }
 
-// reopensAfterTakeover reopens a store before a failed batch has told it of the second opening, as a host does after
-// a lost connection. The second opening may have written or not, and may be open still or not.
+// reopensAfterTakeover reopens a store before a failed batch has revealed the second Open, as a host does after a lost
+// connection. It covers a second store that has written or not, and that is still open or not.
 func (k *kit) reopensAfterTakeover() {
 	if c := k.Driver.Describe().Capabilities; c&storage.Persistent == 0 || c&storage.Exclusive != 0 {
-		k.Skip("there is nothing to take over")
+		k.Skip("the store is exclusive or not persistent")
 	}
 	ctx := context.Background()
 	for _, c := range []struct{ writes, closes bool }{{false, false}, {true, false}, {true, true}} {
@@ -224,7 +225,7 @@ func (k *kit) reopensAfterTakeover() {
 	}
 }
 
-// fenced checks that the store takes nothing, since another has it.
+// fenced checks that the store refuses batches with ErrFenced.
 func (s *session) fenced() {
 	s.t.Helper()
 	sub, err := s.submit(storage.Durable, add(logA, s.model.Logs[logA].Last+1), put("fenced", "v", 1))
@@ -236,12 +237,12 @@ func (s *session) fenced() {
 	}
 }
 
-// takenOver opens a store a second time while batches are on their way into the first. Each of them
-// is in the opening's number or never appears.
+// takenOver opens a store a second time while batches are in flight to the first. Each batch must either be covered by
+// Opening.Previous or never take effect.
 func (k *kit) takenOver() {
 	first := k.open()
 	if !first.persistent() || first.exclusive() {
-		k.Skip("there is nothing to take over")
+		k.Skip("the store is exclusive or not persistent")
 	}
 	first.must(create(logA))
 	submitting := make(chan int)

@@ -16,17 +16,17 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// histories plays random histories and compares the store with the model after every step.
-// A history that fails is made as short as it can be.
+// histories runs random operation sequences, and compares the store with the model after every step. Package rapid
+// shrinks a failing sequence.
 func (k *kit) histories() {
 	histories := cmp.Or(k.Histories, 30)
 	if raceDetector {
 		histories = (histories + 4) / 5
 	}
-	begun := extent.set(k.TB, histories, cmp.Or(k.Steps, 30))
-	defer begun()
+	unlock := rapidLimits.set(k.TB, histories, cmp.Or(k.Steps, 30))
+	defer unlock()
 	rapid.Check(k.TB, func(t *rapid.T) {
-		begun()
+		unlock()
 		s, _ := k.openFresh(t)
 		h := &history{session: s}
 		t.Repeat(map[string]func(*rapid.T){
@@ -39,7 +39,7 @@ func (k *kit) histories() {
 			"reopen":  func(*rapid.T) { s.reopen() },
 			"restart": func(*rapid.T) { s.restart() },
 			"check": func(t *rapid.T) {
-				if found := s.found(1 << uint(rapid.IntRange(4, 20).Draw(t, "budget"))); len(found) > 0 {
+				if found := s.findDamage(1 << uint(rapid.IntRange(4, 20).Draw(t, "budget"))); len(found) > 0 {
 					t.Fatalf("check: %+v", found)
 				}
 			},
@@ -50,19 +50,19 @@ func (k *kit) histories() {
 	})
 }
 
-// extent is how much rapid does. It takes that from flags, which are those of the whole process.
-var extent extents
+// rapidLimits sets the number and length of rapid's runs. Rapid reads both from process-wide flags.
+var rapidLimits rapidFlags
 
-type extents struct {
+type rapidFlags struct {
 	sync.Mutex // held from when the flags are set until rapid has read them
 	known      bool
-	// Whether checks and steps are ours to set: nobody has for the whole run.
+	// checks and steps are true if the kit may set that flag, because the user has not set it.
 	checks, steps bool
 }
 
-// set is for one check, which has begun when the function is called that is returned. The length of histories is that of
-// the first check in the process.
-func (e *extents) set(t testing.TB, histories, steps int) (begun func()) {
+// set sets the flags for one check and locks them. Call the returned function once rapid has read them. Only the first
+// call in the process sets the number of steps.
+func (e *rapidFlags) set(t testing.TB, histories, steps int) (unlock func()) {
 	t.Helper()
 	e.Lock()
 	set := func(name string, value int) {
@@ -88,10 +88,10 @@ func (e *extents) set(t testing.TB, histories, steps int) (begun func()) {
 	return sync.OnceFunc(e.Unlock)
 }
 
-// history draws what happens next from what the model says there is.
+// history draws random operations from the model's current state.
 type history struct {
 	*session
-	version int // so that sequences used again have other bytes
+	version int // gives reused sequences different contents
 }
 
 var (
@@ -99,7 +99,7 @@ var (
 	anyKey = rapid.SampledFrom([]string{"a", "a\x00", "b", "\xff", "consumer/7"})
 )
 
-// near draws a sequence around what a log has.
+// near draws a sequence in or near the log's range.
 func (h *history) near(t *rapid.T, log *Log, label string) uint64 {
 	if rapid.IntRange(0, 20).Draw(t, "far") == 0 {
 		return rapid.SampledFrom([]uint64{0, 1, 1 << 33, 1 << 62, storage.MaxSequence}).Draw(t, label)
@@ -108,18 +108,19 @@ func (h *history) near(t *rapid.T, log *Log, label string) uint64 {
 	if len(log.Records) > 0 && log.Records[0].Seq > 2 {
 		low = log.Records[0].Seq - 2
 	}
-	if log.Last > low+60 { // not lost in a huge gap
+	if log.Last > low+60 { // stay near the end if there is a huge gap
 		low = log.Last - 60
 	}
 	return rapid.Uint64Range(low, min(log.Last+4, storage.MaxSequence)).Draw(t, label)
 }
 
-// op draws an operation that the model takes.
+// op draws an operation that the model accepts.
 func (h *history) op(t *rapid.T, m *Model) storage.Op {
 	id := anyLog.Draw(t, "log")
 	log := m.Logs[id]
 	kind := rapid.SampledFrom([]storage.OpKind{
-		storage.Append, storage.Append, storage.Append, storage.Append, storage.Remove, storage.Remove, storage.TruncateBefore, storage.TruncateAfter,
+		storage.Append, storage.Append, storage.Append, storage.Append, storage.Remove, storage.Remove,
+		storage.TruncateBefore, storage.TruncateAfter,
 		storage.Put, storage.Put, storage.Delete, storage.Drop, storage.Accept, storage.Repair,
 	}).Draw(t, "kind")
 	switch {
@@ -152,11 +153,12 @@ func (h *history) op(t *rapid.T, m *Model) storage.Op {
 func (h *history) append(t *rapid.T, id storage.LogID, log *Log) storage.Op {
 	h.version++
 	if log.Last >= storage.MaxSequence-100 {
-		return after(id, log.Last/2) // it is full
+		return after(id, log.Last/2) // the sequences are almost exhausted
 	}
 	seq := log.Last
 	var seqs []uint64
-	for _, step := range rapid.SliceOfN(rapid.SampledFrom([]uint64{1, 1, 1, 1, 1, 2, 5, 70, 1 << 33}), 1, 12).Draw(t, "steps") {
+	stepSizes := rapid.SampledFrom([]uint64{1, 1, 1, 1, 1, 2, 5, 70, 1 << 33})
+	for _, step := range rapid.SliceOfN(stepSizes, 1, 12).Draw(t, "steps") {
 		seq += step
 		if seq > storage.MaxSequence {
 			break
@@ -204,7 +206,7 @@ func (h *history) document(t *rapid.T, m *Model, kind storage.OpKind) storage.Op
 	return op
 }
 
-// ops draws a batch that the model takes after what it was told already.
+// ops draws a valid batch and applies it to m.
 func (h *history) ops(t *rapid.T, m *Model) []storage.Op {
 	var ops []storage.Op
 	for range rapid.IntRange(1, 5).Draw(t, "operations") {
@@ -223,24 +225,24 @@ func (h *history) durability(t *rapid.T) storage.Durability {
 
 // batch submits one batch and waits for it.
 func (h *history) batch(t *rapid.T) {
-	h.take(h.durability(t), h.ops(t, h.model.Clone())...)
-	if err := h.settle(); err != nil {
+	h.mustSubmit(h.durability(t), h.ops(t, h.model.Clone())...)
+	if err := h.waitAll(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// batches submits several before it waits for any.
+// batches submits several batches before it waits for any.
 func (h *history) batches(t *rapid.T) {
 	ahead := h.model.Clone()
 	for range rapid.IntRange(2, 6).Draw(t, "batches") {
-		h.take(h.durability(t), h.ops(t, ahead)...)
+		h.mustSubmit(h.durability(t), h.ops(t, ahead)...)
 	}
-	if err := h.settle(); err != nil {
+	if err := h.waitAll(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// refused submits a batch that begins well and is refused, and one behind it.
+// refused submits a batch whose last operation must be refused, and another batch after it.
 func (h *history) refused(t *rapid.T) {
 	ahead := h.model.Clone()
 	ops := h.ops(t, ahead)
@@ -249,18 +251,20 @@ func (h *history) refused(t *rapid.T) {
 	key := anyKey.Draw(t, "key")
 	switch {
 	case rapid.Bool().Draw(t, "document"):
-		ops = append(ops, ifRevision(ahead.Documents[key].Revision+1, rapid.SampledFrom([]storage.Op{put(key, "v", 1), del(key)}).Draw(t, "wrong")))
+		op := rapid.SampledFrom([]storage.Op{put(key, "v", 1), del(key)}).Draw(t, "wrong")
+		ops = append(ops, ifRevision(ahead.Documents[key].Revision+1, op))
 	case log == nil:
-		ops = append(ops, rapid.SampledFrom([]storage.Op{drop(id), add(id, 1), remove(id, everything), before(id, 1), after(id, 1), accept(id)}).Draw(t, "on no log"))
+		needLog := []storage.Op{drop(id), add(id, 1), remove(id, everything), before(id, 1), after(id, 1), accept(id)}
+		ops = append(ops, rapid.SampledFrom(needLog).Draw(t, "on no log"))
 	case log.Last > 0:
 		ops = append(ops, rapid.SampledFrom([]storage.Op{create(id), add(id, log.Last)}).Draw(t, "wrong"))
 	default:
 		ops = append(ops, create(id))
 	}
-	h.take(h.durability(t), ops...)
-	// The store may have stopped by now or not.
+	h.mustSubmit(h.durability(t), ops...)
+	// The store may or may not have stopped yet.
 	_, _ = h.submit(storage.Durable, put("behind", "v", 1))
-	if err := h.settle(); err == nil {
+	if err := h.waitAll(); err == nil {
 		t.Fatal("a batch that must be refused was not")
 	}
 	h.stopped()
@@ -268,7 +272,7 @@ func (h *history) refused(t *rapid.T) {
 	h.reopen()
 }
 
-// read asks for pages of every shape.
+// read runs a random query.
 func (h *history) read(t *rapid.T) {
 	id := anyLog.Draw(t, "log")
 	log := h.model.Logs[id]
@@ -277,8 +281,9 @@ func (h *history) read(t *rapid.T) {
 	}
 	q := storage.Query{
 		Log: id, From: h.near(t, log, "from"), To: h.near(t, log, "to"), Reverse: rapid.Bool().Draw(t, "reverse"),
-		Fields: storage.Fields(rapid.IntRange(0, 7).Draw(t, "fields")), MaxRecords: rapid.IntRange(0, 9).Draw(t, "records"),
-		MaxBytes: rapid.SampledFrom([]int{0, 1, 100, 5000}).Draw(t, "bytes"),
+		Fields:     storage.Fields(rapid.IntRange(0, 7).Draw(t, "fields")),
+		MaxRecords: rapid.IntRange(0, 9).Draw(t, "records"),
+		MaxBytes:   rapid.SampledFrom([]int{0, 1, 100, 5000}).Draw(t, "bytes"),
 	}
 	if rapid.Bool().Draw(t, "listed") {
 		q.Reverse = false

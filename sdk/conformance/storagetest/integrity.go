@@ -10,14 +10,14 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of bytes: that they come back as they were, or not at all.
+// integrityChecks test that a store returns bytes exactly as they were written, or not at all.
 var integrityChecks = []check{
 	{"integrity/records of every shape", (*kit).shapes},
 	{"integrity/sums are kept as given", (*kit).keepsSums},
 	{"integrity/an intact store is found intact", (*kit).checksIntact},
 	{"integrity/a damaged record", (*kit).damagedRecord},
 	{"integrity/a damaged record is repaired", (*kit).repairs},
-	{"integrity/what cannot be written", (*kit).breaks},
+	{"integrity/what cannot be written", (*kit).survivesWriteFailure},
 }
 
 // shapes stores records and documents with all kinds of bytes and sizes.
@@ -34,7 +34,10 @@ func (k *kit) shapes() {
 		{Time: math.MaxInt64, Subject: []byte("s")},
 		{Time: math.MinInt64, Header: []byte("h")},
 		{Subject: every[1:], Header: every, Payload: every},
-		{Subject: []byte("\xff\xfe'\"\\%_;--"), Header: []byte("\r\n\x00"), Payload: []byte("'); DROP TABLE records; --")},
+		{
+			Subject: []byte("\xff\xfe'\"\\%_;--"), Header: []byte("\r\n\x00"),
+			Payload: []byte("'); DROP TABLE records; --"),
+		},
 		{Subject: []byte("größe.日本"), Payload: []byte(strings.Repeat("\x00", 1000))},
 		{Subject: []byte("large"), Payload: large},
 		{Header: large[:60_000], Payload: large[:70_001]},
@@ -44,7 +47,8 @@ func (k *kit) shapes() {
 	s.must(create(logA))
 	for i, r := range records {
 		r.Seq = uint64(i + 1)
-		if fits(r.Size(), limits.Record) && fits(r.Size(), limits.Batch) && fits(len(r.Subject), limits.Subject) && fits(len(r.Header), limits.Header) {
+		if fits(r.Size(), limits.Record) && fits(r.Size(), limits.Batch) &&
+			fits(len(r.Subject), limits.Subject) && fits(len(r.Header), limits.Header) {
 			s.must(storage.Op{Kind: storage.Append, Log: logA, Records: []storage.Record{summed(r)}})
 		}
 	}
@@ -57,11 +61,11 @@ func (k *kit) shapes() {
 	s.verify()
 }
 
-// keepsSums submits a record and a document with wrong sums. A driver may find out; what it must not
-// do is to make the sums right.
+// keepsSums submits a record and a document with wrong checksums. A driver may detect that, but must not correct the
+// checksums.
 func (k *kit) keepsSums() {
 	if k.Layer {
-		k.Skip("a layer makes the sums")
+		k.Skip("a layer computes the checksums itself")
 	}
 	s := k.open()
 	s.must(create(logA))
@@ -107,8 +111,8 @@ func (k *kit) keepsSums() {
 	}
 }
 
-// found checks a whole store, a slice at a time, and returns what was found.
-func (s *session) found(budget int64) []storage.Damage {
+// findDamage checks a whole store, one slice at a time, and returns the damage.
+func (s *session) findDamage(budget int64) []storage.Damage {
 	s.t.Helper()
 	var found []storage.Damage
 	var cursor []byte
@@ -134,13 +138,13 @@ func (k *kit) checksIntact() {
 	s := k.open()
 	look := func() {
 		for _, budget := range []int64{1, 100, 5000, 1 << 30} {
-			if found := s.found(budget); len(found) > 0 {
+			if found := s.findDamage(budget); len(found) > 0 {
 				k.Errorf("found %+v", found)
 			}
 		}
 	}
 	look()
-	s.gappy()
+	s.fillWithGaps()
 	s.must(create(logC), create(logD), add(logD, upTo(1, 20)...))
 	for _, key := range []string{"a", "b", "c"} {
 		s.must(put(key, strings.Repeat(key, 500), 1))
@@ -155,11 +159,11 @@ func (k *kit) checksIntact() {
 	s.verify()
 }
 
-// damaged is a store in which one record of log A has been damaged: 20 of 1 to 40.
+// damaged returns a store in which log A has records 1 to 40, and record 20 is damaged.
 func (k *kit) damaged() *session {
 	s, text := k.openFresh(k.TB)
 	if k.Damage == nil {
-		k.Skip("the suite cannot damage anything")
+		k.Skip("the suite has no Damage hook")
 	}
 	s.must(create(logA), create(logB))
 	for seq := range uint64(40) {
@@ -179,26 +183,26 @@ func (k *kit) damagedRecord() {
 	s := k.damaged()
 	s.servesAround(20)
 	if err := sameRecords(s.all(logB), s.model.Logs[logB].Records); err != nil {
-		k.Errorf("the log beside the damaged one: %v", err)
+		k.Errorf("the undamaged log: %v", err)
 	}
 	reported := false
-	for _, d := range s.found(1 << 20) {
+	for _, d := range s.findDamage(1 << 20) {
 		reported = reported || d.Log == logA && d.Range.Contains(20)
 	}
 	if !reported {
-		k.Error("Check does not tell of it")
+		k.Error("Check does not report the damaged record")
 	}
 	s.must(remove(logA, one(20)))
 	s.verify()
-	if found := s.found(1 << 20); len(found) > 0 {
-		k.Errorf("what was removed is damaged still: %+v", found)
+	if found := s.findDamage(1 << 20); len(found) > 0 {
+		k.Errorf("a removed record is still reported as damaged: %+v", found)
 	}
 	s.restart()
 	s.verify()
 }
 
-// servesAround checks that all records but one are served, and that reading that one tells
-// of damage, in both directions.
+// servesAround checks that all records except the damaged one can be read, and that reading that one reports damage, in
+// both directions.
 func (s *session) servesAround(damaged uint64) {
 	s.t.Helper()
 	ctx := context.Background()
@@ -223,7 +227,7 @@ func (s *session) servesAround(damaged uint64) {
 			s.t.Errorf("up to the damage: %s: %v", describeQuery(&q), err)
 		}
 		if damage.Range != one(damaged) {
-			s.t.Errorf("damage of %+v, only %d is", damage.Range, damaged)
+			s.t.Errorf("damage reported for %+v, want only record %d", damage.Range, damaged)
 		}
 	}
 	for _, q := range []storage.Query{{From: damaged + 1}, {To: damaged - 1}} {
@@ -249,17 +253,17 @@ func (k *kit) repairs() {
 	lost := s.model.Logs[logA].Records[19]
 	s.must(storage.Op{Kind: storage.Repair, Log: logA, Records: []storage.Record{lost}})
 	s.verify()
-	if found := s.found(1 << 20); len(found) > 0 {
-		k.Errorf("what was repaired is damaged still: %+v", found)
+	if found := s.findDamage(1 << 20); len(found) > 0 {
+		k.Errorf("a repaired record is still reported as damaged: %+v", found)
 	}
 	s.restart()
 	s.verify()
 }
 
-// breaks makes the medium fail under an open store, mends it, and goes on.
-func (k *kit) breaks() {
+// survivesWriteFailure makes writes fail under an open store, ends the failure, and continues.
+func (k *kit) survivesWriteFailure() {
 	if k.Break == nil {
-		k.Skip("the suite cannot break anything")
+		k.Skip("the suite has no Break hook")
 	}
 	s, text := k.openFresh(k.TB)
 	s.must(create(logA))
@@ -302,7 +306,7 @@ func (k *kit) breaks() {
 		}
 	}
 	s.last = storage.State{Epoch: opening.Previous.Epoch, Number: opening.Previous.Number}
-	s.begun(opening)
+	s.beginEpoch(opening)
 	s.verify()
 	s.must(add(logA, s.model.Logs[logA].Last+1))
 	s.restart()

@@ -7,16 +7,16 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of limits: they are stated, and hold to the byte.
+// limitChecks test that a driver's declared limits are consistent and exact.
 var limitChecks = []check{
 	{"limits/are plausible", (*kit).limitsArePlausible},
 	{"limits/hold exactly", (*kit).limitsHold},
 }
 
-// most is the largest batch that the kit tries, and mostOps how many operations it may have; a larger limit is not tested.
+// maxTestedBytes and maxTestedOps bound the batches that the kit builds. Larger limits are not tested.
 const (
-	most    = 64 << 20
-	mostOps = 16 << 10
+	maxTestedBytes = 64 << 20
+	maxTestedOps   = 16 << 10
 )
 
 func (k *kit) limitsArePlausible() {
@@ -27,26 +27,26 @@ func (k *kit) limitsArePlausible() {
 		}
 	}
 	if l.Document > storage.MaxDocument || l.Key > storage.MaxKey {
-		k.Errorf("limits of documents above those of all drivers: %+v", l)
+		k.Errorf("document limits exceed MaxDocument or MaxKey: %+v", l)
 	}
 	if l.Batch > 0 && (l.Record > l.Batch || l.Document > l.Batch) {
 		k.Errorf("a batch holds less than one record or document: %+v", l)
 	}
 }
 
-// limit is one limit, and operations that are n of what it counts.
+// limit is one of a driver's limits, and a function that builds operations of size n in the limit's unit.
 type limit struct {
 	name  string
-	most  int
-	count func(n int) []storage.Op
+	size  int
+	build func(n int) []storage.Op
 }
 
-// limits are those of the driver that can be tried.
-func (s *session) tried() []limit {
+// testableLimits returns the driver's limits.
+func (s *session) testableLimits() []limit {
 	l := s.limits()
-	otherwise := func(limit, most int) int {
+	otherwise := func(limit, fallback int) int {
 		if limit == 0 {
-			return most
+			return fallback
 		}
 		return limit
 	}
@@ -56,13 +56,19 @@ func (s *session) tried() []limit {
 	}
 	return []limit{
 		{"record", l.Record, func(n int) []storage.Op { return next(storage.Record{Payload: make([]byte, n)}) }},
-		{"subject", l.Subject, func(n int) []storage.Op { return next(storage.Record{Subject: []byte(strings.Repeat("s", n))}) }},
+		{"subject", l.Subject, func(n int) []storage.Op {
+			return next(storage.Record{Subject: []byte(strings.Repeat("s", n))})
+		}},
 		{"header", l.Header, func(n int) []storage.Op { return next(storage.Record{Header: make([]byte, n)}) }},
 		{"label", l.Label, func(n int) []storage.Op {
 			return []storage.Op{{Kind: storage.Create, Log: logB, Label: strings.Repeat("l", n)}}
 		}},
-		{"key", otherwise(l.Key, storage.MaxKey), func(n int) []storage.Op { return []storage.Op{put(strings.Repeat("k", n), "v", 1)} }},
-		{"document", otherwise(l.Document, storage.MaxDocument), func(n int) []storage.Op { return []storage.Op{put("k", strings.Repeat("v", n), 1)} }},
+		{"key", otherwise(l.Key, storage.MaxKey), func(n int) []storage.Op {
+			return []storage.Op{put(strings.Repeat("k", n), "v", 1)}
+		}},
+		{"document", otherwise(l.Document, storage.MaxDocument), func(n int) []storage.Op {
+			return []storage.Op{put("k", strings.Repeat("v", n), 1)}
+		}},
 		{"operations", l.Ops, func(n int) []storage.Op {
 			ops := make([]storage.Op, n)
 			for i := range ops {
@@ -74,7 +80,7 @@ func (s *session) tried() []limit {
 	}
 }
 
-// batchOf is a batch of n bytes, in as many records as it takes.
+// batchOf returns a batch of n bytes, in as many records as it takes.
 func (s *session) batchOf(n int) []storage.Op {
 	largest := s.limits().Record
 	if largest == 0 {
@@ -92,13 +98,13 @@ func (s *session) batchOf(n int) []storage.Op {
 func (k *kit) limitsHold() {
 	s := k.open()
 	s.must(create(logA))
-	for _, l := range s.tried() {
-		if l.most == 0 || l.most > most || l.name == "operations" && l.most > mostOps {
+	for _, l := range s.testableLimits() {
+		if l.size == 0 || l.size > maxTestedBytes || l.name == "operations" && l.size > maxTestedOps {
 			continue
 		}
-		k.Logf("%s: at most %d", l.name, l.most)
-		s.must(l.count(l.most)...)
-		s.refuses(storage.ErrTooLarge, l.count(l.most+1)...)
+		k.Logf("%s: at most %d", l.name, l.size)
+		s.must(l.build(l.size)...)
+		s.refuses(storage.ErrTooLarge, l.build(l.size+1)...)
 		s.must(remove(logA, everything))
 	}
 	s.restart()

@@ -9,9 +9,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Model is what a store holds, as simple as it can be said: it is compared with
-// stores, and it is what the contract means where the contract's words leave a doubt. It is not
-// safe for concurrent use.
+// Model is the simplest possible implementation of a store's contents. The kit compares stores with it, and it defines
+// the contract wherever the text is ambiguous. It is not safe for concurrent use.
 type Model struct {
 	Logs      map[storage.LogID]*Log
 	Documents map[string]storage.Document
@@ -21,15 +20,15 @@ type Model struct {
 type Log struct {
 	Label   string
 	Last    uint64
-	Records []storage.Record // by rising sequence
+	Records []storage.Record // in ascending order of sequence
 }
 
-// NewModel is an empty store.
+// NewModel returns the model of an empty store.
 func NewModel() *Model {
 	return &Model{Logs: make(map[storage.LogID]*Log), Documents: make(map[string]storage.Document)}
 }
 
-// Clone is a copy that can be changed for itself.
+// Clone returns a copy that can be changed independently.
 func (m *Model) Clone() *Model {
 	c := &Model{Logs: make(map[storage.LogID]*Log, len(m.Logs)), Documents: maps.Clone(m.Documents)}
 	for id, log := range m.Logs {
@@ -74,7 +73,7 @@ func (m *Model) operate(op *storage.Op) error {
 		delete(m.Logs, op.Log)
 	case storage.Append:
 		return log.append(op.Records)
-	case storage.Repair: // nothing is ever damaged here
+	case storage.Repair: // a model has no damaged records
 		if last := op.Records[len(op.Records)-1].Seq; last > log.Last {
 			return fmt.Errorf("%w: %d was never there", storage.ErrSequence, last)
 		}
@@ -125,7 +124,7 @@ func (l *Log) keep(wanted func(seq uint64) bool) {
 	l.Records = slices.DeleteFunc(l.Records, func(r storage.Record) bool { return !wanted(r.Seq) })
 }
 
-// cloned is a copy of a record that shares no bytes with it.
+// cloned returns a deep copy of a record.
 func cloned(r storage.Record) storage.Record {
 	r.Subject = slices.Clone(r.Subject)
 	r.Header = slices.Clone(r.Header)
@@ -133,7 +132,7 @@ func cloned(r storage.Record) storage.Record {
 	return r
 }
 
-// Info is the log as a store should list it.
+// Info returns the LogInfo that a store should list for the log.
 func (l *Log) Info(id storage.LogID) storage.LogInfo {
 	info := storage.LogInfo{ID: id, Label: l.Label, LogState: storage.LogState{First: l.Last + 1, Last: l.Last}}
 	for i := range l.Records {
@@ -144,7 +143,7 @@ func (l *Log) Info(id storage.LogID) storage.LogInfo {
 	return info
 }
 
-// Answer is what all pages of a query should hold together, with all fields.
+// Answer returns the records that all pages of a query should hold together, with all fields.
 func (l *Log) Answer(q *storage.Query) []storage.Record {
 	var answer []storage.Record
 	for _, seq := range q.Seqs {
@@ -168,7 +167,7 @@ func (l *Log) Answer(q *storage.Query) []storage.Record {
 
 func bySeq(r storage.Record, seq uint64) int { return cmp.Compare(r.Seq, seq) }
 
-// State counts what the model holds. Epoch and number are left out.
+// State returns the model's totals. Epoch and Number are zero.
 func (m *Model) State() storage.State {
 	state := storage.State{Logs: uint64(len(m.Logs)), Documents: uint64(len(m.Documents))}
 	for id, log := range m.Logs {

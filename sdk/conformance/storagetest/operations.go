@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Identities of logs; their order is not that of their first bytes.
+// Log IDs for the checks. The first byte alone does not determine their order.
 var (
 	logA = storage.LogID{0x00, 15: 0x01}
 	logB = storage.LogID{0x00, 15: 0xff}
@@ -15,7 +15,7 @@ var (
 	logD = storage.LogID{0xff, 15: 0x07}
 )
 
-// everything is the largest range there is.
+// everything is the largest possible range.
 var everything = storage.Range{First: 1, Last: ^uint64(0)}
 
 func create(log storage.LogID) storage.Op {
@@ -29,8 +29,7 @@ func accept(log storage.LogID) storage.Op { return storage.Op{Kind: storage.Acce
 // add appends records with these sequences.
 func add(log storage.LogID, seqs ...uint64) storage.Op { return addVersion(log, 0, seqs...) }
 
-// addVersion appends records whose contents are told apart by a version, for sequences
-// that are used again.
+// addVersion appends records whose contents depend on version, to distinguish reused sequences.
 func addVersion(log storage.LogID, version int, seqs ...uint64) storage.Op {
 	op := storage.Op{Kind: storage.Append, Log: log}
 	for _, seq := range seqs {
@@ -39,14 +38,14 @@ func addVersion(log storage.LogID, version int, seqs ...uint64) storage.Op {
 	return op
 }
 
-// repair offers records that have another content than those of add.
+// repair returns a Repair operation whose records differ from those of add.
 func repair(log storage.LogID, seqs ...uint64) storage.Op {
 	op := addVersion(log, 7, seqs...)
 	op.Kind = storage.Repair
 	return op
 }
 
-// record is a record whose size and bytes follow from its place.
+// record returns a record whose size and contents are derived from the arguments.
 func record(log storage.LogID, version int, seq uint64) storage.Record {
 	r := storage.Record{
 		Seq:     seq,
@@ -58,7 +57,7 @@ func record(log storage.LogID, version int, seq uint64) storage.Record {
 	return summed(r)
 }
 
-// summed is the record with its sum.
+// summed returns the record with its checksum set.
 func summed(r storage.Record) storage.Record {
 	r.Sum = storage.RecordSum(&r)
 	return r

@@ -12,15 +12,14 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of order, atomicity, and of what becomes of batches
-// behind one that is refused.
+// orderChecks test ordering, atomicity, and the fate of batches that follow a refused one.
 var orderChecks = []check{
 	{"order/done comes in the order of Submit", (*kit).doneInOrder},
-	{"order/batches build upon each other unwaited", (*kit).buildsUpon},
+	{"order/batches build upon each other unwaited", (*kit).dependentBatches},
 	{"order/numbers go up by one", (*kit).numbers},
 	{"order/a refused batch stops the store", (*kit).refusedStops},
 	{"order/what came behind is submitted again", (*kit).resubmits},
-	{"order/what is done can be seen", (*kit).doneIsSeen},
+	{"order/what is done can be seen", (*kit).doneIsVisible},
 	{"order/more than the store takes at once", (*kit).busy},
 	{"order/a batch is not changed", (*kit).leavesBatch},
 	{"order/a batch is the submitter's again when done", (*kit).keepsNoBatch},
@@ -28,8 +27,8 @@ var orderChecks = []check{
 	{"order/batches that are lent", (*kit).lent},
 }
 
-// take submits a batch that must be taken.
-func (s *session) take(durability storage.Durability, ops ...storage.Op) *submission {
+// mustSubmit submits a batch without waiting, and fails the test if Submit returns an error.
+func (s *session) mustSubmit(durability storage.Durability, ops ...storage.Op) *submission {
 	s.t.Helper()
 	sub, err := s.submit(durability, ops...)
 	if err != nil {
@@ -42,15 +41,16 @@ func (k *kit) doneInOrder() {
 	s := k.open()
 	s.must(create(logA), create(logB))
 	for seq := range uint64(200) {
-		// Large and small ones, durable and not: none may overtake.
+		// Mix large and small, durable and deferred batches. None may overtake another.
 		durability := storage.Durability(seq % 2)
 		if seq%10 == 0 {
-			s.take(durability, storage.Op{Kind: storage.Append, Log: logB, Records: []storage.Record{summed(storage.Record{Seq: seq + 1, Payload: make([]byte, 20_000)})}})
+			large := summed(storage.Record{Seq: seq + 1, Payload: make([]byte, 20_000)})
+			s.mustSubmit(durability, storage.Op{Kind: storage.Append, Log: logB, Records: []storage.Record{large}})
 		} else {
-			s.take(durability, add(logA, seq+1))
+			s.mustSubmit(durability, add(logA, seq+1))
 		}
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.verify()
@@ -58,19 +58,19 @@ func (k *kit) doneInOrder() {
 	s.verify()
 }
 
-// buildsUpon submits batches each of which would be refused without the one before it.
-func (k *kit) buildsUpon() {
+// dependentBatches submits batches that would each be refused without the previous one.
+func (k *kit) dependentBatches() {
 	s := k.open()
-	s.take(storage.Durable, create(logA))
+	s.mustSubmit(storage.Durable, create(logA))
 	revision := uint64(0)
 	for round := range 20 {
 		first := uint64(round*3 + 1)
-		s.take(storage.Deferred, addVersion(logA, round, first, first+1, first+2, first+3))
-		s.take(storage.Durable, after(logA, first+2))
-		s.take(storage.Durable, ifRevision(revision, put("k", fmt.Sprint(round), revision+3)))
+		s.mustSubmit(storage.Deferred, addVersion(logA, round, first, first+1, first+2, first+3))
+		s.mustSubmit(storage.Durable, after(logA, first+2))
+		s.mustSubmit(storage.Durable, ifRevision(revision, put("k", fmt.Sprint(round), revision+3)))
 		revision += 3
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.verify()
@@ -101,20 +101,20 @@ func (k *kit) numbers() {
 	s.verify()
 }
 
-// refusedStops submits a batch to be refused amid others, and waits for none.
+// refusedStops submits an invalid batch between valid ones, without waiting for any.
 func (k *kit) refusedStops() {
 	s := k.open()
 	s.must(create(logA))
 	for seq := range uint64(5) {
-		s.take(storage.Durable, add(logA, seq+1))
+		s.mustSubmit(storage.Durable, add(logA, seq+1))
 	}
-	s.take(storage.Durable, add(logA, 6), put("k", "v", 1), create(logA))
+	s.mustSubmit(storage.Durable, add(logA, 6), put("k", "v", 1), create(logA))
 	for seq := range uint64(5) {
 		if _, err := s.submit(storage.Durable, add(logA, seq+6)); err != nil && !errors.Is(err, storage.ErrStopped) {
-			k.Fatalf("submit behind a batch that is refused: %v", err)
+			k.Fatalf("submit after a refused batch: %v", err)
 		}
 	}
-	if err := s.settle(); !errors.Is(err, storage.ErrLogExists) {
+	if err := s.waitAll(); !errors.Is(err, storage.ErrLogExists) {
 		k.Fatalf("%v, want: %v", err, storage.ErrLogExists)
 	}
 	s.stopped()
@@ -127,8 +127,8 @@ func (k *kit) refusedStops() {
 	s.verify()
 }
 
-// resubmits goes on after a refusal as a host does: without waiting it reopens, asks what was
-// applied, and submits the rest again.
+// resubmits recovers from a refusal as a host does: it reopens without waiting, reads which batches were applied, and
+// submits the rest again.
 func (k *kit) resubmits() {
 	s := k.open()
 	s.must(create(logA))
@@ -150,12 +150,12 @@ func (k *kit) resubmits() {
 			k.Fatalf("batch %d was not done when Reopen returned", sub.batch.Number)
 		}
 	}
-	if err := s.settle(); !errors.Is(err, storage.ErrSequence) {
+	if err := s.waitAll(); !errors.Is(err, storage.ErrSequence) {
 		k.Fatalf("%v, want: %v", err, storage.ErrSequence)
 	}
 	applied := opening.Previous.Number
-	s.begun(opening)
-	for _, ops := range history[applied:] { // number 1 was the log's creation, which makes up for the refused one
+	s.beginEpoch(opening)
+	for _, ops := range history[applied:] { // batch 1 created the log, so this also skips the refused one
 		s.must(ops...)
 	}
 	s.verify()
@@ -163,13 +163,13 @@ func (k *kit) resubmits() {
 	s.verify()
 }
 
-// doneIsSeen reads each batch as soon as its done was called.
-func (k *kit) doneIsSeen() {
+// doneIsVisible reads each batch's data as soon as its callback has run.
+func (k *kit) doneIsVisible() {
 	s := k.open()
 	s.must(create(logA), create(logB))
 	for seq := range uint64(100) {
 		key := fmt.Sprintf("k%03d", seq)
-		sub := s.take(storage.Durability(seq%2), add(logB, seq+1), add(logA, seq+1), put(key, "v", 1))
+		sub := s.mustSubmit(storage.Durability(seq%2), add(logB, seq+1), add(logA, seq+1), put(key, "v", 1))
 		if err := s.wait(sub); err != nil {
 			k.Fatal(err)
 		}
@@ -184,21 +184,21 @@ func (k *kit) doneIsSeen() {
 			k.Fatalf("document %s is done, reading it: %d documents, %v", key, len(documents), err)
 		}
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.verify()
 }
 
-// busy submits as fast as it can until the store says that it is busy, or until it is clear that
-// it keeps up.
+// busy submits large batches as fast as it can, and retries each one that gets ErrBusy.
 func (k *kit) busy() {
 	const size, most = 64 << 10, 200
 	s := k.open()
 	s.must(create(logA))
 	payload := make([]byte, size)
 	for n := range uint64(most) {
-		op := storage.Op{Kind: storage.Append, Log: logA, Records: []storage.Record{summed(storage.Record{Seq: n + 1, Payload: payload})}}
+		r := summed(storage.Record{Seq: n + 1, Payload: payload})
+		op := storage.Op{Kind: storage.Append, Log: logA, Records: []storage.Record{r}}
 		_, err := s.submit(storage.Durable, op, remove(logA, one(n+1)))
 		if err == nil {
 			continue
@@ -206,22 +206,24 @@ func (k *kit) busy() {
 		if !errors.Is(err, storage.ErrBusy) {
 			k.Fatalf("submit: %v", err)
 		}
-		if err := s.settle(); err != nil {
+		if err := s.waitAll(); err != nil {
 			k.Fatal(err)
 		}
 		s.must(op, remove(logA, one(n+1))) // the number was not used, and there is room again
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.verify()
 }
 
-// everyKind is a batch with operations of every kind that needs no capability.
+// everyKind returns a batch with every kind of operation that needs no capability.
 func everyKind() []storage.Op {
 	return []storage.Op{
-		create(logB), add(logB, 1, 2, 3, 7), remove(logB, one(2), storage.Range{First: 5, Last: 6}), before(logB, 2), after(logB, 6), addVersion(logB, 1, 7),
-		repair(logB, 7), accept(logB), create(logC), drop(logC), put("k", "value", 1), ifRevision(1, put("k", "other", 2)), put("gone", "v", 1), del("gone"),
+		create(logB), add(logB, 1, 2, 3, 7), remove(logB, one(2), storage.Range{First: 5, Last: 6}), before(logB, 2),
+		after(logB, 6), addVersion(logB, 1, 7),
+		repair(logB, 7), accept(logB), create(logC), drop(logC),
+		put("k", "value", 1), ifRevision(1, put("k", "other", 2)), put("gone", "v", 1), del("gone"),
 	}
 }
 
@@ -235,7 +237,7 @@ func (k *kit) leavesBatch() {
 	s.verify()
 }
 
-// keepsNoBatch overwrites all that a batch points to once it is done.
+// keepsNoBatch overwrites all of a batch's memory once the batch is done.
 func (k *kit) keepsNoBatch() {
 	s := k.open()
 	ops := everyKind()
@@ -255,7 +257,7 @@ func (k *kit) keepsNoBatch() {
 	s.verify()
 }
 
-// scribble makes bytes unusable.
+// scribble overwrites bytes with garbage.
 func scribble(fields ...[]byte) {
 	for i := range slices.Concat(fields...) {
 		for _, field := range fields {
@@ -266,13 +268,13 @@ func scribble(fields ...[]byte) {
 	}
 }
 
-// deferred submits batches that promise nothing until Sync.
+// deferred submits batches that need not be durable until Sync.
 func (k *kit) deferred() {
 	s := k.open()
 	ctx := context.Background()
-	s.take(storage.Deferred, create(logA))
+	s.mustSubmit(storage.Deferred, create(logA))
 	for seq := range uint64(50) {
-		s.take(storage.Deferred, add(logA, seq+1))
+		s.mustSubmit(storage.Deferred, add(logA, seq+1))
 	}
 	waiting := s.pending
 	if err := s.store.Sync(ctx); err != nil {
@@ -285,31 +287,32 @@ func (k *kit) deferred() {
 			k.Fatalf("batch %d was not done when Sync returned", sub.batch.Number)
 		}
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.verify()
-	s.take(storage.Deferred, put("k", "v", 1))
+	s.mustSubmit(storage.Deferred, put("k", "v", 1))
 	s.must(add(logA, 51))
 	if err := s.store.Sync(ctx); err != nil {
 		k.Fatalf("sync with nothing to do: %v", err)
 	}
-	s.take(storage.Deferred, put("k", "w", 2))
-	if err := s.settle(); err != nil {
+	s.mustSubmit(storage.Deferred, put("k", "w", 2))
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.restart() // Close makes the last one durable
 	s.verify()
 }
 
-// lent offers the store the goroutine of the submitter. Whether it takes that or not, every batch is done in the end, without anything that comes after it.
+// lent sets Batch.Lend. Whether or not the store uses it, every batch must be done without a later batch to trigger the
+// commit.
 func (k *kit) lent() {
 	s := k.open()
 	s.must(create(logA))
 	submit := func() *submission {
 		var commit func()
 		s.mu.Lock()
-		sub, err := s.hand(&storage.Batch{
+		sub, err := s.submitBatch(&storage.Batch{
 			Epoch: s.opening.Epoch, Number: s.number + 1, Lend: func(f func()) { commit = f },
 			Ops: []storage.Op{add(logA, s.number)}, // the first batch made the log
 		})
@@ -325,8 +328,8 @@ func (k *kit) lent() {
 	for range 20 {
 		select {
 		case <-submit().done:
-		case <-time.After(patience):
-			k.Fatal("a batch is forgotten whose submitter offered its goroutine")
+		case <-time.After(waitTimeout):
+			k.Fatal("a batch with Lend was never done")
 		}
 	}
 	var lending sync.WaitGroup
@@ -338,7 +341,7 @@ func (k *kit) lent() {
 		})
 	}
 	lending.Wait()
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
 	s.verify()

@@ -9,17 +9,17 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of pages and lists.
+// readChecks test pages and listings.
 var readChecks = []check{
 	{"read/pages of every shape", (*kit).pages},
 	{"read/pages end at their limits", (*kit).pageLimits},
 	{"read/where there is nothing", (*kit).readsNothing},
-	{"read/a frame belongs to the reader", (*kit).framesStay},
-	{"read/one frame for everything", (*kit).framesAreUsedAgain},
+	{"read/a frame belongs to the reader", (*kit).framesAreIndependent},
+	{"read/one frame for everything", (*kit).framesAreReused},
 	{"read/subjects are left out by drivers that filter", (*kit).filters},
 	{"read/lists of logs", (*kit).listsLogs},
 	{"read/lists of documents", (*kit).listsDocuments},
-	{"read/documents belong to the reader", (*kit).documentsStay},
+	{"read/documents belong to the reader", (*kit).documentsAreIndependent},
 }
 
 // reads compares all pages of a query with the model.
@@ -34,56 +34,69 @@ func (s *session) reads(q storage.Query) {
 	}
 }
 
-// gappy fills log A with records of many sizes, and holes of many sizes between them.
-func (s *session) gappy() {
+// fillWithGaps fills log A with records of many sizes, with gaps of many sizes between them.
+func (s *session) fillWithGaps() {
 	s.t.Helper()
 	s.must(create(logA), create(logB))
 	s.must(add(logA, upTo(3, 60)...))
-	s.must(add(logB, upTo(1, 10)...)) // lies between what is read
+	s.must(add(logB, upTo(1, 10)...)) // stored between the records of log A
 	s.must(add(logA, upTo(61, 120)...), add(logA, 500, 501, 1<<40, 1<<40+1))
 	s.must(remove(logA, one(4), storage.Range{First: 10, Last: 15}, storage.Range{First: 50, Last: 70}, one(120)))
 }
 
 func (k *kit) pages() {
 	s := k.open()
-	s.gappy()
+	s.fillWithGaps()
 	edges := []uint64{0, 1, 3, 4, 9, 12, 16, 49, 60, 71, 119, 121, 500, 501, 1 << 40, 1<<40 + 1, 1 << 50, ^uint64(0)}
-	sizes := []struct{ records, bytes int }{{0, 0}, {1, 0}, {3, 0}, {50, 0}, {0, 1}, {0, 300}, {5, 200}, {1 << 20, 1 << 20}}
+	sizes := []struct{ records, bytes int }{
+		{0, 0}, {1, 0}, {3, 0}, {50, 0}, {0, 1}, {0, 300}, {5, 200}, {1 << 20, 1 << 20},
+	}
 	n := 0
 	for _, from := range edges {
 		for _, to := range edges {
 			size := sizes[n%len(sizes)]
 			n++
-			q := storage.Query{Log: logA, From: from, To: to, Fields: storage.Fields(n % 8), MaxRecords: size.records, MaxBytes: size.bytes}
+			q := storage.Query{
+				Log: logA, From: from, To: to, Fields: storage.Fields(n % 8),
+				MaxRecords: size.records, MaxBytes: size.bytes,
+			}
 			s.reads(q)
 			q.Reverse = true
 			s.reads(q)
 		}
 	}
-	lists := [][]uint64{{3}, {4}, {1}, {0}, {1 << 62}, {3, 5, 500}, {4, 5, 10, 11, 16, 60, 71}, {501, 3, 119, 71}, upTo(1, 130), {1 << 40, 7, ^uint64(0)}}
+	lists := [][]uint64{
+		{3}, {4}, {1}, {0}, {1 << 62}, {3, 5, 500}, {4, 5, 10, 11, 16, 60, 71}, {501, 3, 119, 71}, upTo(1, 130),
+		{1 << 40, 7, ^uint64(0)},
+	}
 	for i, list := range lists {
 		for _, size := range sizes {
-			s.reads(storage.Query{Log: logA, Seqs: list, Fields: storage.Fields(i % 8), MaxRecords: size.records, MaxBytes: size.bytes})
+			s.reads(storage.Query{
+				Log: logA, Seqs: list, Fields: storage.Fields(i % 8), MaxRecords: size.records, MaxBytes: size.bytes,
+			})
 		}
 	}
 	s.restart()
 	if s.persistent() {
 		for _, size := range sizes {
 			s.reads(storage.Query{Log: logA, Fields: storage.AllFields, MaxRecords: size.records, MaxBytes: size.bytes})
-			s.reads(storage.Query{Log: logA, Fields: storage.AllFields, MaxRecords: size.records, MaxBytes: size.bytes, Reverse: true})
+			s.reads(storage.Query{
+				Log: logA, Fields: storage.AllFields, MaxRecords: size.records, MaxBytes: size.bytes, Reverse: true,
+			})
 		}
 	}
 }
 
-// pageLimits checks that a page has a record as long as there is one, and that it tells of
-// more when there is.
+// pageLimits checks that a page has a record whenever one matches, and sets More when others remain.
 func (k *kit) pageLimits() {
 	s := k.open()
-	s.gappy()
+	s.fillWithGaps()
 	var frame storage.Frame
 	for _, q := range []storage.Query{
-		{Log: logA, MaxRecords: 1}, {Log: logA, MaxBytes: 1, Fields: storage.AllFields}, {Log: logA, From: 50, MaxRecords: 2}, {Log: logA, From: 502, To: 1 << 41, MaxRecords: 1},
-		{Log: logA, Reverse: true, MaxRecords: 1}, {Log: logA, To: 65, Reverse: true, MaxRecords: 1}, {Log: logA, Seqs: []uint64{1, 2, 4, 71, 72}, MaxRecords: 1},
+		{Log: logA, MaxRecords: 1}, {Log: logA, MaxBytes: 1, Fields: storage.AllFields},
+		{Log: logA, From: 50, MaxRecords: 2}, {Log: logA, From: 502, To: 1 << 41, MaxRecords: 1},
+		{Log: logA, Reverse: true, MaxRecords: 1}, {Log: logA, To: 65, Reverse: true, MaxRecords: 1},
+		{Log: logA, Seqs: []uint64{1, 2, 4, 71, 72}, MaxRecords: 1},
 	} {
 		if err := s.store.Read(context.Background(), &q, &frame); err != nil {
 			k.Fatal(err)
@@ -119,9 +132,9 @@ func (k *kit) readsNothing() {
 	s.reads(storage.Query{Log: logB})
 }
 
-// framesStay holds pages while what they were read from is removed, overwritten and
-// compacted, and overwrites pages to see that they are nobody else's.
-func (k *kit) framesStay() {
+// framesAreIndependent holds a page while its records are removed, overwritten and compacted. It also overwrites
+// another page, to check that it shares no memory with the store.
+func (k *kit) framesAreIndependent() {
 	s := k.open()
 	ctx := context.Background()
 	s.must(create(logA))
@@ -149,15 +162,18 @@ func (k *kit) framesStay() {
 	s.verify()
 }
 
-// framesAreUsedAgain reads pages of all sizes into one frame.
-func (k *kit) framesAreUsedAgain() {
+// framesAreReused reads pages of all sizes into one frame.
+func (k *kit) framesAreReused() {
 	s := k.open()
 	s.must(create(logA))
 	s.must(add(logA, upTo(1, 50)...))
-	s.must(storage.Op{Kind: storage.Append, Log: logA, Records: []storage.Record{summed(storage.Record{Seq: 51, Payload: make([]byte, 100_000)})}})
+	large := summed(storage.Record{Seq: 51, Payload: make([]byte, 100_000)})
+	s.must(storage.Op{Kind: storage.Append, Log: logA, Records: []storage.Record{large}})
 	var frame storage.Frame
 	for n := range 40 {
-		q := storage.Query{Log: logA, From: uint64(n*7%52 + 1), MaxRecords: n%9 + 1, Fields: storage.AllFields, Reverse: n%2 == 1}
+		q := storage.Query{
+			Log: logA, From: uint64(n*7%52 + 1), MaxRecords: n%9 + 1, Fields: storage.AllFields, Reverse: n%2 == 1,
+		}
 		if err := s.store.Read(context.Background(), &q, &frame); err != nil {
 			k.Fatal(err)
 		}
@@ -167,8 +183,7 @@ func (k *kit) framesAreUsedAgain() {
 	}
 }
 
-// filters reads with a filter of subjects. Drivers may ignore it, and those that do not may leave
-// something in, but what matches has to be there.
+// filters reads with a subject filter. A driver may return other records too, but must return all that match.
 func (k *kit) filters() {
 	s := k.open()
 	s.must(create(logA))
@@ -184,7 +199,9 @@ func (k *kit) filters() {
 		{[]string{"orders.1"}, func(uint64) bool { return false }},
 	} {
 		for _, reverse := range []bool{false, true} {
-			q := storage.Query{Log: logA, Subjects: filter.subjects, Fields: storage.AllFields, MaxRecords: 4, Reverse: reverse}
+			q := storage.Query{
+				Log: logA, Subjects: filter.subjects, Fields: storage.AllFields, MaxRecords: 4, Reverse: reverse,
+			}
 			records, err := Records(context.Background(), s.store, q)
 			if err != nil {
 				k.Fatal(err)
@@ -213,7 +230,9 @@ func (k *kit) listsLogs() {
 			if err != nil {
 				k.Fatal(err)
 			}
-			want := slices.DeleteFunc(slices.Clone(ids), func(id storage.LogID) bool { return slices.Compare(id[:], from[:]) < 0 })
+			want := slices.DeleteFunc(slices.Clone(ids), func(id storage.LogID) bool {
+				return slices.Compare(id[:], from[:]) < 0
+			})
 			want = want[:min(n, len(want))]
 			if len(got) != len(want) {
 				k.Fatalf("%d: %d logs from %v on, %d asked for: %d, want %d", i, len(ids), from, n, len(got), len(want))
@@ -229,7 +248,10 @@ func (k *kit) listsLogs() {
 
 func (k *kit) listsDocuments() {
 	s := k.open()
-	keys := []string{"\x00", "\x00\x00", "\x01", "A", "a", "a\x00", "a\x00b", "a/", "aa", "b", "b\xff", "c", "\x7f", "\x80", "é", "\xff", "\xff\x00", "\xff\xff"}
+	keys := []string{
+		"\x00", "\x00\x00", "\x01", "A", "a", "a\x00", "a\x00b", "a/", "aa", "b", "b\xff", "c",
+		"\x7f", "\x80", "é", "\xff", "\xff\x00", "\xff\xff",
+	}
 	for i, key := range keys {
 		s.must(put(key, fmt.Sprint(i), uint64(i+1)))
 	}
@@ -264,7 +286,7 @@ func (k *kit) listsDocuments() {
 	}
 }
 
-func (k *kit) documentsStay() {
+func (k *kit) documentsAreIndependent() {
 	s := k.open()
 	s.must(put("k", "first value", 1), put("l", "another", 1))
 	list, err := s.store.Documents(context.Background(), nil, nil, 2)
@@ -273,7 +295,7 @@ func (k *kit) documentsStay() {
 	}
 	s.must(put("k", "later value", 2), del("l"))
 	if string(list[0].Value) != "first value" || string(list[1].Value) != "another" {
-		k.Errorf("what was read changed: %q, %q", list[0].Value, list[1].Value)
+		k.Errorf("documents changed after they were read: %q, %q", list[0].Value, list[1].Value)
 	}
 	list, err = s.store.Documents(context.Background(), nil, nil, 1)
 	if err != nil || len(list) != 1 {

@@ -15,11 +15,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// patience is how long the kit waits for what must happen but may take a while.
-const patience = 3 * time.Minute
+// waitTimeout is how long the kit waits for something that must happen eventually.
+const waitTimeout = 3 * time.Minute
 
-// session is an open store, and a model of what it should hold. Batches are
-// numbered as they are submitted, and every done is checked for its turn.
+// session is an open store and a model of what it should hold. It numbers batches as they are submitted, and checks the
+// order of their callbacks.
 type session struct {
 	t        rapid.TB
 	suite    *Suite
@@ -30,39 +30,39 @@ type session struct {
 	model    *Model
 	last     storage.State // epoch and number of the last batch applied
 
-	refusedAt int // which operation of the last batch refused was
+	refusedAt int // index of the refused operation in the last refused batch
 
-	mu      sync.Mutex // held while a batch is submitted
-	number  uint64     // of the last batch taken
-	turns   *turns
-	pending []*submission // taken, and not yet seen as done by settle
+	mu        sync.Mutex // held while a batch is submitted
+	number    uint64     // number of the last queued batch
+	callbacks *callbackOrder
+	pending   []*submission // queued, and not yet processed by waitAll
 }
 
-// submission is a batch that the store has taken.
+// submission is a batch that the store has queued.
 type submission struct {
 	batch *storage.Batch
-	done  chan struct{} // closed when done was called
-	once  sync.Once     // called again, done is out of its turn
-	err   error         // of done
+	done  chan struct{} // closed when the callback has run
+	once  sync.Once     // tolerates a second callback, which callbackOrder reports
+	err   error         // the callback's argument
 }
 
-// turns watches the calls of done of one epoch.
-type turns struct {
-	calling sync.Mutex    // held by a call
-	mu      sync.Mutex    // guards all below
-	last    uint64        // number of the last batch done
-	told    chan struct{} // closed when the next one is, if somebody waits for that
-	faults  []string
+// callbackOrder checks that the callbacks of one epoch run in order and one at a time.
+type callbackOrder struct {
+	calling    sync.Mutex    // held during a callback
+	mu         sync.Mutex    // guards all below
+	last       uint64        // number of the last batch done
+	nextDone   chan struct{} // closed when the next batch is done; nil without waiters
+	violations []string
 }
 
-// next is closed when the next batch is done.
-func (w *turns) next() <-chan struct{} {
+// next returns a channel that is closed when the next batch is done.
+func (w *callbackOrder) next() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.told == nil {
-		w.told = make(chan struct{})
+	if w.nextDone == nil {
+		w.nextDone = make(chan struct{})
 	}
-	return w.told
+	return w.nextDone
 }
 
 // open opens a store with the settings.
@@ -72,7 +72,10 @@ func open(t rapid.TB, suite *Suite, settings *option.Settings) *session {
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
-	s := &session{t: t, suite: suite, driver: suite.Driver, settings: settings, store: store, opening: opening, model: NewModel(), turns: new(turns)}
+	s := &session{
+		t: t, suite: suite, driver: suite.Driver, settings: settings, store: store, opening: opening,
+		model: NewModel(), callbacks: new(callbackOrder),
+	}
 	if opening.Unwritable != nil {
 		t.Errorf("opened, but cannot be written: %v", opening.Unwritable)
 	}
@@ -85,25 +88,25 @@ func open(t rapid.TB, suite *Suite, settings *option.Settings) *session {
 	return s
 }
 
-// submit hands a batch over, without waiting. The error is that of Submit.
+// submit submits a batch without waiting, and returns the error of Submit.
 func (s *session) submit(durability storage.Durability, ops ...storage.Op) (*submission, error) {
-	return s.submitMade(durability, func(uint64) []storage.Op { return ops })
+	return s.submitFunc(durability, func(uint64) []storage.Op { return ops })
 }
 
-// submitMade is submit for operations that are made when the number of the batch is known,
-// so that they can be in order with those of other goroutines.
-func (s *session) submitMade(durability storage.Durability, ops func(number uint64) []storage.Op) (*submission, error) {
+// submitFunc is like submit, but builds the operations once the batch's number is known, so that they can be ordered
+// with those of other goroutines.
+func (s *session) submitFunc(durability storage.Durability, ops func(number uint64) []storage.Op) (*submission, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &storage.Batch{Epoch: s.opening.Epoch, Number: s.number + 1, Durability: durability, Ops: ops(s.number + 1)}
-	return s.hand(b)
+	return s.submitBatch(b)
 }
 
-// hand submits a batch as it is.
-func (s *session) hand(b *storage.Batch) (*submission, error) {
+// submitBatch submits a batch as it is. The caller holds s.mu.
+func (s *session) submitBatch(b *storage.Batch) (*submission, error) {
 	sub := &submission{batch: b, done: make(chan struct{})}
-	watched := s.turns
-	if err := s.store.Submit(b, func(err error) { watched.take(sub, err) }); err != nil {
+	watched := s.callbacks
+	if err := s.store.Submit(b, func(err error) { watched.record(sub, err) }); err != nil {
 		return nil, err
 	}
 	s.number = b.Number
@@ -111,8 +114,8 @@ func (s *session) hand(b *storage.Batch) (*submission, error) {
 	return sub, nil
 }
 
-// take notes that a batch is done.
-func (w *turns) take(sub *submission, err error) {
+// record records that a batch is done.
+func (w *callbackOrder) record(sub *submission, err error) {
 	alone := w.calling.TryLock()
 	if alone {
 		defer w.calling.Unlock()
@@ -120,50 +123,51 @@ func (w *turns) take(sub *submission, err error) {
 	w.mu.Lock()
 	number := sub.batch.Number
 	if !alone {
-		w.faults = append(w.faults, fmt.Sprintf("done of batch %d was called while another was running", number))
+		w.violations = append(w.violations,
+			fmt.Sprintf("done of batch %d was called while another was running", number))
 	}
 	if number != w.last+1 {
-		w.faults = append(w.faults, fmt.Sprintf("batch %d was done after batch %d", number, w.last))
+		w.violations = append(w.violations, fmt.Sprintf("batch %d was done after batch %d", number, w.last))
 	}
 	w.last = number
-	if w.told != nil {
-		close(w.told)
-		w.told = nil
+	if w.nextDone != nil {
+		close(w.nextDone)
+		w.nextDone = nil
 	}
 	w.mu.Unlock()
-	runtime.Gosched() // room for a call that does not wait for its turn
+	runtime.Gosched() // give an overlapping callback a chance to run
 	sub.once.Do(func() {
 		sub.err = err
 		close(sub.done)
 	})
 }
 
-// check reports what was seen.
-func (w *turns) check(t rapid.TB) {
+// check reports the recorded violations.
+func (w *callbackOrder) check(t rapid.TB) {
 	t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, fault := range w.faults {
-		t.Errorf("%s", fault)
+	for _, violation := range w.violations {
+		t.Errorf("%s", violation)
 	}
-	w.faults = nil
+	w.violations = nil
 }
 
-// wait returns what done was told.
+// wait waits for a batch's callback and returns its error.
 func (s *session) wait(sub *submission) error {
 	s.t.Helper()
 	select {
 	case <-sub.done:
 		return sub.err
-	case <-time.After(patience):
-		s.t.Fatalf("batch %d is not done after %v", sub.batch.Number, patience)
+	case <-time.After(waitTimeout):
+		s.t.Fatalf("batch %d is not done after %v", sub.batch.Number, waitTimeout)
 		return nil
 	}
 }
 
-// settle waits for everything taken, keeps the model in step, and returns the error of the
-// first batch that was not applied.
-func (s *session) settle() error {
+// waitAll waits for all queued batches, applies them to the model, and returns the error of the first batch that was
+// not applied.
+func (s *session) waitAll() error {
 	s.t.Helper()
 	s.mu.Lock()
 	pending := s.pending
@@ -176,7 +180,7 @@ func (s *session) settle() error {
 		if first == nil {
 			wanted = s.apply(sub.batch)
 		}
-		s.judge(sub.batch, err, wanted)
+		s.checkResult(sub.batch, err, wanted)
 		if err == nil {
 			s.last = storage.State{Epoch: sub.batch.Epoch, Number: sub.batch.Number}
 		} else if first == nil {
@@ -197,8 +201,8 @@ func (s *session) apply(b *storage.Batch) error {
 	return err
 }
 
-// judge compares the outcome of a batch with what it should be.
-func (s *session) judge(b *storage.Batch, got, want error) {
+// checkResult compares a batch's error with the expected one.
+func (s *session) checkResult(b *storage.Batch, got, want error) {
 	s.t.Helper()
 	var refused, expected *storage.RefusedError
 	switch {
@@ -213,11 +217,15 @@ func (s *session) judge(b *storage.Batch, got, want error) {
 		}
 	case !errors.As(got, &refused) || !errors.As(want, &expected):
 		s.t.Fatalf("batch %d: %v, want a *RefusedError: %v", b.Number, got, want)
-	case refused.Number != expected.Number || refused.Op != expected.Op || refused.Kind != expected.Kind || refused.Log != expected.Log:
+	case refused.Number != expected.Number || refused.Op != expected.Op ||
+		refused.Kind != expected.Kind || refused.Log != expected.Log:
 		s.t.Fatalf("batch %d: %v, want: %v", b.Number, got, want)
 	default:
 		s.refusedAt = refused.Op
-		for _, reason := range []error{storage.ErrNoLog, storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed} {
+		for _, reason := range []error{
+			storage.ErrNoLog, storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision,
+			storage.ErrTooLarge, storage.ErrMalformed,
+		} {
 			if errors.Is(got, reason) != errors.Is(want, reason) {
 				s.t.Fatalf("batch %d: %v, want: %v", b.Number, got, want)
 			}
@@ -233,10 +241,10 @@ func (s *session) try(ops ...storage.Op) error {
 	if _, err := s.submit(storage.Durable, ops...); err != nil {
 		s.t.Fatalf("submit: %v", err)
 	}
-	return s.settle()
+	return s.waitAll()
 }
 
-// must submits a durable batch that is applied.
+// must submits a durable batch, and fails the test unless it is applied.
 func (s *session) must(ops ...storage.Op) {
 	s.t.Helper()
 	if err := s.try(ops...); err != nil {
@@ -244,8 +252,8 @@ func (s *session) must(ops ...storage.Op) {
 	}
 }
 
-// refuses submits a batch that has to be refused for the reason, checks that the store has
-// stopped and that reads go on, and reopens it.
+// refuses submits a batch that must be refused for the reason, checks that the store has stopped and that reads
+// continue, and reopens it.
 func (s *session) refuses(reason error, ops ...storage.Op) {
 	s.t.Helper()
 	if err := s.try(ops...); !errors.Is(err, reason) {
@@ -257,7 +265,7 @@ func (s *session) refuses(reason error, ops ...storage.Op) {
 	s.verify()
 }
 
-// stopped checks that nothing is taken.
+// stopped checks that Submit fails with ErrStopped.
 func (s *session) stopped() {
 	s.t.Helper()
 	if _, err := s.submit(storage.Durable, put("stopped", "", 1)); !errors.Is(err, storage.ErrStopped) {
@@ -265,18 +273,17 @@ func (s *session) stopped() {
 	}
 }
 
-// verify compares all that the store holds with the model, and looks for calls
-// of done out of turn.
+// verify compares the store's contents with the model, and reports callbacks that ran out of order.
 func (s *session) verify() {
 	s.t.Helper()
-	s.turns.check(s.t)
+	s.callbacks.check(s.t)
 	if err := s.model.Compare(context.Background(), s.store); err != nil {
 		s.t.Fatalf("%v", err)
 	}
 }
 
-// begun checks what an opening tells, and takes it up.
-func (s *session) begun(opening storage.Opening) {
+// beginEpoch checks the result of Open or Reopen, and moves the session to the new epoch.
+func (s *session) beginEpoch(opening storage.Opening) {
 	s.t.Helper()
 	if opening.Epoch <= s.opening.Epoch {
 		s.t.Fatalf("epoch %d after epoch %d", opening.Epoch, s.opening.Epoch)
@@ -284,14 +291,14 @@ func (s *session) begun(opening storage.Opening) {
 	if opening.Unwritable != nil || len(opening.Damage) > 0 {
 		s.t.Fatalf("opened again: %+v", opening)
 	}
-	s.counted(opening.Previous)
+	s.checkTotals(opening.Previous)
 	s.opening = opening
 	s.number = 0
-	s.turns = new(turns)
+	s.callbacks = new(callbackOrder)
 }
 
-// counted checks a state against the model and the last batch.
-func (s *session) counted(got storage.State) {
+// checkTotals checks a State against the model and the last batch.
+func (s *session) checkTotals(got storage.State) {
 	s.t.Helper()
 	want := s.model.State()
 	if s.suite.Layer {
@@ -304,28 +311,28 @@ func (s *session) counted(got storage.State) {
 	}
 }
 
-// reopen takes the store up again.
+// reopen calls Reopen and checks the result.
 func (s *session) reopen() {
 	s.t.Helper()
 	opening, err := s.store.Reopen(context.Background())
 	if err != nil {
 		s.t.Fatalf("reopen: %v", err)
 	}
-	s.begun(opening)
+	s.beginEpoch(opening)
 }
 
-// close closes the store. It is once for each open.
+// close closes the store. Call it once for each open.
 func (s *session) close() {
 	s.t.Helper()
 	state, err := s.store.Close(context.Background())
 	if err != nil {
 		s.t.Fatalf("close: %v", err)
 	}
-	s.counted(state)
-	s.turns.check(s.t)
+	s.checkTotals(state)
+	s.callbacks.check(s.t)
 }
 
-// restarted is what is told of the last batch after a restart.
+// restarted returns the last batch that the store should report after a restart.
 func (s *session) restarted() storage.State {
 	if s.suite.Layer {
 		return storage.State{}
@@ -333,7 +340,7 @@ func (s *session) restarted() storage.State {
 	return s.last
 }
 
-// checkState compares log A with what a test's author says of it.
+// checkState compares log A with the state that a script expects.
 func (s *session) checkState(want *state) {
 	s.t.Helper()
 	if want == nil {
@@ -348,7 +355,7 @@ func (s *session) checkState(want *state) {
 	}
 }
 
-// restart closes the store and opens it again. One that keeps nothing is empty then.
+// restart closes the store and opens it again. A store that is not persistent is then empty.
 func (s *session) restart() {
 	s.t.Helper()
 	s.close()
@@ -363,5 +370,5 @@ func (s *session) restart() {
 		s.opening.Epoch = 0
 	}
 	s.last = s.restarted()
-	s.begun(opening)
+	s.beginEpoch(opening)
 }

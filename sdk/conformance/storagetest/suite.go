@@ -14,39 +14,39 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Suite says what a driver is and how it is configured.
+// Suite describes a driver and how to configure it.
 type Suite struct {
 	Driver storage.Driver
-	// Settings returns valid settings, written as a JSON object, of a store that is fresh and empty: each
-	// call those of another one. What it makes is removed by t.Cleanup.
+	// Settings returns valid settings, as a JSON object, for a new empty store on each call. It uses t.Cleanup to
+	// remove what it creates.
 	Settings func(t testing.TB) string
-	// Invalid are settings that must be refused, by what is wrong with them.
+	// Invalid maps a description of an error to settings that the driver must refuse.
 	Invalid map[string]string
-	// Class is what stores opened with these settings have to state.
+	// Class is the durability class that stores with these settings must report.
 	Class storage.Class
-	// Histories is how many random histories the model check plays, and Steps how long they are on
-	// average; 30 of 30 when zero, and a fraction of them with -short or the race detector, which learns little from
-	// them. The flags -rapid.checks and -rapid.steps overrule both.
+	// Histories is the number of random operation sequences in the model check, and Steps is their average length. Both
+	// default to 30. Only a fraction of the sequences run with -short, or with the race detector, which gains little
+	// from them. The flags -rapid.checks and -rapid.steps override both.
 	Histories, Steps int
-	// Slow says that the kit takes minutes with the race detector. It then makes only the checks of what happens at the same time; a run
-	// without the detector makes all.
+	// Slow means that the kit takes minutes with the race detector. A race run then includes only the checks of
+	// ordering, concurrency and shutdown. Other runs include all checks.
 	Slow bool
 	// Workers is how many checks run at a time, each on its own store; one when zero. More shorten the run of a driver
 	// that waits for a disk or a server. Settings, Damage and Break must then be safe for concurrent use.
 	Workers int
 
-	// Layer says that what the driver opens is not a store of its own, but a session of one that others write into
-	// as well. It then tells of itself what a session knows: of a state only its own position, which
-	// a restart does not leave it; and it makes the sums of records and documents, right or wrong as they may be given.
+	// Layer means that the driver opens a session of a shared store, not a store of its own. A session's State holds
+	// only its own epoch and batch number, which a restart resets. It also computes the checksums of records and
+	// documents itself, and ignores the submitted ones.
 	Layer bool
-	// Unlabelled says that the labels of logs are not kept, as they would tell what is sealed.
+	// Unlabelled means that the store does not keep the labels of logs, because they would reveal encrypted
+	// information.
 	Unlabelled bool
 
-	// Damage, unless nil, changes a byte of a stored record. The store is closed
-	// meanwhile. The kit then expects damage to be told, and no more than that record's.
+	// Damage, unless nil, changes a byte of a stored record while the store is closed. The kit then expects damage to
+	// be reported for that record and no other.
 	Damage func(t testing.TB, settings string, log storage.LogID, seq uint64)
-	// Break, unless nil, makes whatever an open store writes fail until mend is called, as a
-	// full disk does.
+	// Break, unless nil, makes all writes of an open store fail, as on a full disk, until mend is called.
 	Break func(t testing.TB, settings string) (mend func())
 }
 
@@ -56,8 +56,7 @@ type kit struct {
 	Suite
 }
 
-// check is a part of the kit. It needs no subtests, so that the kit's own tests
-// can watch it fail.
+// check is one test of the kit. It uses no subtests, so that the kit's own tests can observe its failure.
 type check struct {
 	name string
 	run  func(*kit)
@@ -67,7 +66,7 @@ type check struct {
 func Run(t *testing.T, s Suite) {
 	list := checks()
 	if raceDetector && s.Slow {
-		list = slices.Concat(orderChecks, crowdChecks, endChecks)
+		list = slices.Concat(orderChecks, concurrencyChecks, shutdownChecks)
 	}
 	var running sync.WaitGroup
 	workers := make(chan struct{}, max(s.Workers, 1))
@@ -94,9 +93,10 @@ func checks() []check {
 		{"opens empty", (*kit).opensEmpty},
 	}
 	for _, c := range scripts {
-		list = append(list, check{"operations/" + c.name, c.plays})
+		list = append(list, check{"operations/" + c.name, c.run})
 	}
-	return slices.Concat(list, orderChecks, readChecks, epochChecks, integrityChecks, limitChecks, crowdChecks, endChecks,
+	return slices.Concat(list, orderChecks, readChecks, epochChecks, integrityChecks,
+		limitChecks, concurrencyChecks, shutdownChecks,
 		[]check{{"random histories", (*kit).histories}})
 }
 
@@ -107,7 +107,7 @@ func (k *kit) open() *session {
 	return s
 }
 
-// openFresh is open, with the text of the settings, for a check that fails by t.
+// openFresh is like open, but reports the session's failures to t, and also returns the text of the settings.
 func (k *kit) openFresh(t rapid.TB) (*session, string) {
 	k.Helper()
 	text := k.Settings(k.TB)
@@ -127,7 +127,7 @@ func (k *kit) openSettings(t rapid.TB, settings *option.Settings) *session {
 	s := open(t, &k.Suite, settings)
 	k.Cleanup(func() {
 		if s.store != nil {
-			// The check has ended, and what it wanted to know of closing it has seen.
+			// Ignore the result: a check that tests Close has called it already.
 			_, _ = s.store.Close(context.Background())
 		}
 	})
@@ -137,12 +137,12 @@ func (k *kit) openSettings(t rapid.TB, settings *option.Settings) *session {
 func (k *kit) opensEmpty() {
 	s := k.open()
 	if s.opening.Previous != (storage.State{}) {
-		k.Errorf("a fresh store tells of %+v before", s.opening.Previous)
+		k.Errorf("a fresh store reports the previous state %+v", s.opening.Previous)
 	}
 	s.verify()
 	var frame storage.Frame
 	if err := s.store.Read(context.Background(), &storage.Query{Log: logA}, &frame); !errors.Is(err, storage.ErrNoLog) {
-		k.Errorf("reading a log that is not there: %v, want: %v", err, storage.ErrNoLog)
+		k.Errorf("reading a log that does not exist: %v, want: %v", err, storage.ErrNoLog)
 	}
 	s.restart()
 	s.verify()

@@ -15,12 +15,12 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// patience is how long the kit waits for what must happen but may take a while.
-const patience = 30 * time.Second
+// waitTimeout is how long the kit waits for something that must happen eventually.
+const waitTimeout = 30 * time.Second
 
 var driverName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 
-func (s *Suite) describes(t *testing.T) {
+func (s *Suite) checkDescription(t *testing.T) {
 	d := s.Driver.Describe()
 	if err := d.Validate(); err != nil {
 		t.Fatal(err)
@@ -45,47 +45,47 @@ func (s *Suite) describes(t *testing.T) {
 	}
 }
 
-func (s *Suite) refusesSettings(t *testing.T) {
+func (s *Suite) checkInvalidSettings(t *testing.T) {
 	for name, settings := range s.Invalid {
 		t.Run(name, func(t *testing.T) {
 			h := new(conformance.Host)
 			opened, err := open(t, s.Driver, settings, h)
 			if err == nil {
-				closeIt(t, opened)
+				closeDriver(t, opened)
 				t.Fatal("accepted")
 			}
-			s.keepsSecrets(t, settings, err.Error(), h.Logged())
+			s.checkNoLeaks(t, settings, err.Error(), h.Logged())
 		})
 	}
 }
 
-// keepsSecrets looks for the secrets of settings in what was said.
-func (s *Suite) keepsSecrets(t *testing.T, settings string, said ...string) {
+// checkNoLeaks fails if the driver's output contains a secret from the settings.
+func (s *Suite) checkNoLeaks(t *testing.T, settings string, output ...string) {
 	t.Helper()
 	secrets := conformance.Secrets(s.Driver.Describe().Options, conformance.Value(t, settings))
-	for _, leak := range conformance.Leaks(secrets, said...) {
+	for _, leak := range conformance.Leaks(secrets, output...) {
 		t.Errorf("a secret is leaked: %s", leak)
 	}
 }
 
-// answers checks one case, that the batch is not touched, and that no secret is told.
-func (s *Suite) answers(t *testing.T, c Case) {
+// checkCase checks the result for one case, and that the driver neither modifies the batch nor leaks a secret.
+func (s *Suite) checkCase(t *testing.T, c Case) {
 	opened, h := Open(t, s.Driver, s.Settings)
 	b, before := s.batch(c), s.batch(c)
-	answer, err := s.ask(context.Background(), opened, b)
-	s.judge(t, c, answer, err)
+	answer, err := s.runBatch(context.Background(), opened, b)
+	s.checkResult(t, c, answer, err)
 	if !reflect.DeepEqual(b, before) {
 		t.Error("the batch was changed")
 	}
-	said := []string{h.Logged()}
+	output := []string{h.Logged()}
 	if err != nil {
-		said = append(said, err.Error())
+		output = append(output, err.Error())
 	}
-	s.keepsSecrets(t, s.Settings, said...)
+	s.checkNoLeaks(t, s.Settings, output...)
 }
 
-// judge checks what was answered to a batch of the case alone.
-func (s *Suite) judge(t *testing.T, c Case, answer *transform.Answer, err error) {
+// checkResult checks the answer for a batch that holds only the case's message.
+func (s *Suite) checkResult(t *testing.T, c Case, answer *transform.Answer, err error) {
 	t.Helper()
 	switch {
 	case c.Fails && err == nil:
@@ -94,51 +94,50 @@ func (s *Suite) judge(t *testing.T, c Case, answer *transform.Answer, err error)
 	case err != nil:
 		t.Errorf("%s: %v", c.Name, err)
 	default:
-		for _, fault := range c.faults(answer, 0) {
-			t.Errorf("%s: %s", c.Name, fault)
+		for _, mismatch := range c.mismatches(answer, 0) {
+			t.Errorf("%s: %s", c.Name, mismatch)
 		}
 	}
 }
 
-// sound are the cases without an error that may stand in one batch.
-func (s *Suite) sound() []Case {
-	var sound []Case
+// batchableCases returns the cases that expect no error and can share one batch.
+func (s *Suite) batchableCases() []Case {
+	var cases []Case
 	for _, c := range s.Cases {
-		if !c.Fails && (len(sound) == 0 || c.sharesPlace(&sound[0])) {
-			sound = append(sound, c)
+		if !c.Fails && (len(cases) == 0 || c.canShareBatch(&cases[0])) {
+			cases = append(cases, c)
 		}
 	}
-	return sound
+	return cases
 }
 
-// sharesPlace reports whether the messages of two cases can stand in one batch.
-func (c *Case) sharesPlace(with *Case) bool {
+// canShareBatch reports whether the messages of two cases can be in one batch.
+func (c *Case) canShareBatch(with *Case) bool {
 	return c.Account == with.Account && c.Connection == with.Connection && c.Subscriber == with.Subscriber
 }
 
-// answersBatches checks that each message of a batch gets the answer it gets alone,
-// also when the answer is used again.
-func (s *Suite) answersBatches(t *testing.T) {
-	sound := s.sound()
-	if len(sound) == 0 {
+// checkBatches checks that each message gets the same result in a batch as alone, even if the Answer is reused.
+func (s *Suite) checkBatches(t *testing.T) {
+	cases := s.batchableCases()
+	if len(cases) == 0 {
 		t.Fatal("no case without an error")
 	}
 	s.skipStateful(t)
 	opened, _ := Open(t, s.Driver, s.Settings)
 	answer := new(transform.Answer)
 	for range 3 {
-		slices.Reverse(sound)
+		slices.Reverse(cases)
 		answer.Reset()
-		if err := opened.Transform(context.Background(), s.batch(sound...), answer); err != nil {
+		if err := opened.Transform(context.Background(), s.batch(cases...), answer); err != nil {
 			t.Fatal(err)
 		}
 		d := s.Driver.Describe()
-		if err := d.Check(answer, len(sound)); err != nil {
+		if err := d.Check(answer, len(cases)); err != nil {
 			t.Fatal(err)
 		}
-		for i := range sound {
-			for _, fault := range sound[i].faults(answer, i) {
-				t.Errorf("%s: %s", sound[i].Name, fault)
+		for i := range cases {
+			for _, mismatch := range cases[i].mismatches(answer, i) {
+				t.Errorf("%s: %s", cases[i].Name, mismatch)
 			}
 		}
 	}
@@ -146,13 +145,13 @@ func (s *Suite) answersBatches(t *testing.T) {
 
 func (s *Suite) skipStateful(t *testing.T) {
 	if s.Driver.Describe().State != transform.Stateless {
-		t.Skip("answers depend on what came before")
+		t.Skip("the driver is stateful")
 	}
 }
 
-// depends checks that a driver whose answers depend on the subject looks at nothing
-// else, and gives the same answer each time.
-func (s *Suite) depends(t *testing.T) {
+// checkDependence checks that a driver that declares a dependence on the subject uses nothing else, and returns the
+// same result each time.
+func (s *Suite) checkDependence(t *testing.T) {
 	d := s.Driver.Describe()
 	if d.Dependence == transform.OnMessage {
 		return
@@ -166,8 +165,8 @@ func (s *Suite) depends(t *testing.T) {
 			bare.Want[i].Messages = onlySubjects(w.Messages)
 		}
 		for range 20 {
-			answer, err := s.ask(context.Background(), opened, s.batch(bare))
-			s.judge(t, bare, answer, err)
+			answer, err := s.runBatch(context.Background(), opened, s.batch(bare))
+			s.checkResult(t, bare, answer, err)
 		}
 	}
 }
@@ -180,39 +179,38 @@ func onlySubjects(messages []transform.Message) []transform.Message {
 	return only
 }
 
-// isAskedByMany checks that answers do not depend on who else is asking.
-func (s *Suite) isAskedByMany(t *testing.T) {
+// checkConcurrency checks that concurrent calls do not affect each other's results.
+func (s *Suite) checkConcurrency(t *testing.T) {
 	s.skipStateful(t)
 	opened, _ := Open(t, s.Driver, s.Settings)
-	var asking sync.WaitGroup
+	var callers sync.WaitGroup
 	for range 8 {
-		asking.Go(func() { s.askAll(t, opened) })
+		callers.Go(func() { s.runAllCases(t, opened) })
 	}
-	asking.Wait()
+	callers.Wait()
 }
 
-func (s *Suite) askAll(t *testing.T, opened transform.Transformer) {
+func (s *Suite) runAllCases(t *testing.T, opened transform.Transformer) {
 	for _, c := range s.Cases {
-		answer, err := s.ask(context.Background(), opened, s.batch(c))
-		s.judge(t, c, answer, err)
+		answer, err := s.runBatch(context.Background(), opened, s.batch(c))
+		s.checkResult(t, c, answer, err)
 	}
 }
 
-// generations checks that closing one transformer leaves the next one alone, as a
-// reload does.
-func (s *Suite) generations(t *testing.T) {
+// checkGenerations checks that closing a transformer, as a reload does, does not affect the next one.
+func (s *Suite) checkGenerations(t *testing.T) {
 	next, _ := Open(t, s.Driver, s.Settings)
 	old, err := open(t, s.Driver, s.Settings, new(conformance.Host))
 	if err != nil {
-		t.Fatalf("open beside another generation: %v", err)
+		t.Fatalf("open while another generation is open: %v", err)
 	}
-	closeIt(t, old)
-	s.askAll(t, next)
+	closeDriver(t, old)
+	s.runAllCases(t, next)
 }
 
-// returns checks that a call whose context has ended does not last. What it answers
-// is left open: a driver that is quick needs no context.
-func (s *Suite) returns(t *testing.T) {
+// checkCancellation checks that a call returns if its context has ended. Any result is allowed, because a fast driver
+// may ignore the context.
+func (s *Suite) checkCancellation(t *testing.T) {
 	opened, _ := Open(t, s.Driver, s.Settings)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -220,34 +218,33 @@ func (s *Suite) returns(t *testing.T) {
 	go func() {
 		defer close(returned)
 		for _, c := range s.Cases {
-			s.ask(ctx, opened, s.batch(c)) // only the time matters
+			s.runBatch(ctx, opened, s.batch(c)) // only the time matters
 		}
 	}()
 	select {
 	case <-returned:
-	case <-time.After(patience):
-		t.Fatalf("still running %v after the context has ended", patience)
+	case <-time.After(waitTimeout):
+		t.Fatalf("still running %v after the context has ended", waitTimeout)
 	}
 }
 
-// leavesNothing checks that opening and closing leaves no goroutine behind, also when
-// the settings are refused.
-func (s *Suite) leavesNothing(t *testing.T) {
+// checkGoroutineLeaks checks that opening and closing leaves no goroutine behind, even if the settings are refused.
+func (s *Suite) checkGoroutineLeaks(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for range 3 {
 		opened, err := open(t, s.Driver, s.Settings, new(conformance.Host))
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.askAll(t, opened)
-		closeIt(t, opened)
+		s.runAllCases(t, opened)
+		closeDriver(t, opened)
 		for _, settings := range s.Invalid {
 			if opened, err := open(t, s.Driver, settings, new(conformance.Host)); err == nil {
-				closeIt(t, opened)
+				closeDriver(t, opened)
 			}
 		}
 	}
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for runtime.NumGoroutine() > before {
 		select {
 		case <-deadline:

@@ -1,7 +1,6 @@
-// Package transformtest is the test kit of the contract sdk/transform.
+// Package transformtest is the conformance test kit for sdk/transform.
 //
-// A driver's test describes valid settings and some messages with the answers they
-// deserve, and calls [Run]: the kit checks those answers the way the broker would ask
-// for them (alone, in a batch, with undeclared parts blank, from many goroutines, in
-// overlapping generations) and everything else that the contract demands.
+// A driver's test provides valid settings and some messages with their expected results, and calls [Run]. The kit calls
+// the driver as the broker would (with single messages and batches, with undeclared parts cleared, from many
+// goroutines, in overlapping generations), and checks the results and the rest of the contract.
 package transformtest

@@ -14,58 +14,58 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Suite says what a driver is and how it should answer.
+// Suite describes a driver and its expected results.
 type Suite struct {
 	Driver transform.Driver
-	// Settings are valid settings, written as a JSON object. Secrets in them should have
-	// eight characters or more, so that the kit can look for them where they must not be.
+	// Settings are valid settings, as a JSON object. Secrets in them should have at least eight characters, so that the
+	// kit can detect leaks.
 	Settings string
-	// Invalid are settings that must be refused, by what is wrong with them.
+	// Invalid maps a description of an error to settings that the driver must refuse.
 	Invalid map[string]string
 	// Cases should hold at least one message for each verdict that the driver can give.
 	Cases []Case
 }
 
-// Case is a message and the answer it deserves.
+// Case is a message and its expected result.
 type Case struct {
 	Name string
-	// Account is "A" when empty, Connection [auth.Standard], Subscriber "u".
+	// Account defaults to "A", Connection to [auth.Standard], and Subscriber to "u".
 	Account    string
 	Connection auth.ConnectionType
 	Subscriber string
 	Message    transform.Message
-	// Want are the alternatives, one for all drivers but those that depend on
+	// Want lists the expected alternatives. There is exactly one, unless the driver declares
 	// [transform.OnSubjectAndRandom].
 	Want []Want
 	// Fails is set when the driver should return an error instead.
 	Fails bool
 }
 
-// Want is an alternative of an answer.
+// Want is one expected alternative of a result.
 type Want struct {
 	Verdict transform.Verdict
 	Share   int // 0: [transform.Whole]
 	Once    bool
-	// Messages are what a Replaced puts in the place of the message, as a whole. When
-	// Once is set, they are what it may put there, one of them.
+	// Messages are the expected replacements, with all their parts. If Once is set, a single replacement that equals
+	// any one of them also passes.
 	Messages []transform.Message
-	// Reason of a Rejected; anything when empty.
+	// Reason is text that the reason of a Rejected verdict must contain.
 	Reason string
 }
 
 // Run runs the kit.
 func Run(t *testing.T, s Suite) {
-	t.Run("describes itself", s.describes)
-	t.Run("refuses wrong settings", s.refusesSettings)
+	t.Run("describes itself", s.checkDescription)
+	t.Run("refuses wrong settings", s.checkInvalidSettings)
 	for _, c := range s.Cases {
-		t.Run(c.Name, func(t *testing.T) { s.answers(t, c) })
+		t.Run(c.Name, func(t *testing.T) { s.checkCase(t, c) })
 	}
-	t.Run("answers batches in order", s.answersBatches)
-	t.Run("depends on what it says", s.depends)
-	t.Run("is asked by many", s.isAskedByMany)
-	t.Run("lives beside its next generation", s.generations)
-	t.Run("returns when the context ends", s.returns)
-	t.Run("leaves nothing behind", s.leavesNothing)
+	t.Run("answers batches in order", s.checkBatches)
+	t.Run("depends on what it says", s.checkDependence)
+	t.Run("is asked by many", s.checkConcurrency)
+	t.Run("lives beside its next generation", s.checkGenerations)
+	t.Run("returns when the context ends", s.checkCancellation)
+	t.Run("leaves nothing behind", s.checkGoroutineLeaks)
 }
 
 // Open opens a transformer for a test, to be closed when the test ends.
@@ -76,7 +76,7 @@ func Open(t testing.TB, driver transform.Driver, settings string) (transform.Tra
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
-	t.Cleanup(func() { closeIt(t, opened) })
+	t.Cleanup(func() { closeDriver(t, opened) })
 	return opened, h
 }
 
@@ -89,15 +89,15 @@ func open(t testing.TB, driver transform.Driver, text string, h *conformance.Hos
 	return driver.Open(context.Background(), settings, h)
 }
 
-func closeIt(t testing.TB, opened transform.Transformer) {
+func closeDriver(t testing.TB, opened transform.Transformer) {
 	t.Helper()
 	if err := opened.Close(context.Background()); err != nil {
 		t.Errorf("close: %v", err)
 	}
 }
 
-// batch is a batch of the cases' messages as the broker would show it to the driver.
-// All cases have to be of one place.
+// batch returns the cases' messages as the broker would pass them to the driver. All cases must have the same account,
+// connection type and subscriber.
 func (s *Suite) batch(cases ...Case) *transform.Batch {
 	d := s.Driver.Describe()
 	b := &transform.Batch{Hook: firstHook(d.Hooks)}
@@ -118,7 +118,7 @@ func (s *Suite) batch(cases ...Case) *transform.Batch {
 
 func firstHook(hooks transform.Hooks) transform.Hooks { return hooks & -hooks }
 
-// copied is m in memory of its own.
+// copied returns a deep copy of m.
 func copied(m transform.Message) transform.Message {
 	return transform.Message{
 		Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply),
@@ -126,37 +126,38 @@ func copied(m transform.Message) transform.Message {
 	}
 }
 
-// ask shows a batch to a transformer.
-func (s *Suite) ask(ctx context.Context, t transform.Transformer, b *transform.Batch) (*transform.Answer, error) {
+// runBatch passes a batch to a transformer, and checks the answer against the driver's description.
+func (s *Suite) runBatch(ctx context.Context, t transform.Transformer, b *transform.Batch) (*transform.Answer, error) {
 	answer := new(transform.Answer)
 	err := t.Transform(ctx, b, answer)
 	d := s.Driver.Describe()
-	if fault := d.Check(answer, len(b.Messages)); err == nil {
-		err = fault
+	if mismatch := d.Check(answer, len(b.Messages)); err == nil {
+		err = mismatch
 	}
 	return answer, err
 }
 
-// faults are what is wrong with the answer about message i of a batch.
-func (c *Case) faults(answer *transform.Answer, i int) []string {
+// mismatches lists the ways in which the result for message i of a batch differs from the case.
+func (c *Case) mismatches(answer *transform.Answer, i int) []string {
 	if n := answer.Alternatives(i); n != len(c.Want) {
 		return []string{fmt.Sprintf("%d alternatives, want %d", n, len(c.Want))}
 	}
-	var faults []string
+	var mismatches []string
 	for j := range c.Want {
-		if fault := c.fault(answer.Result(i, j), &c.Want[j]); fault != "" {
-			faults = append(faults, fmt.Sprintf("alternative %d: %s", j, fault))
+		if mismatch := c.mismatch(answer.Result(i, j), &c.Want[j]); mismatch != "" {
+			mismatches = append(mismatches, fmt.Sprintf("alternative %d: %s", j, mismatch))
 		}
 	}
-	return faults
+	return mismatches
 }
 
-func (c *Case) fault(r transform.Result, w *Want) string {
+func (c *Case) mismatch(r transform.Result, w *Want) string {
 	switch {
 	case r.Verdict != w.Verdict:
 		return fmt.Sprintf("%s, want %s", r.Verdict, w.Verdict)
 	case r.Share != cmp.Or(w.Share, transform.Whole) || r.Once != w.Once:
-		return fmt.Sprintf("share %d, once %t, want %d and %t", r.Share, r.Once, cmp.Or(w.Share, transform.Whole), w.Once)
+		return fmt.Sprintf("share %d, once %t, want %d and %t",
+			r.Share, r.Once, cmp.Or(w.Share, transform.Whole), w.Once)
 	case r.Verdict == transform.Rejected && !strings.Contains(string(r.Reason()), w.Reason):
 		return fmt.Sprintf("reason %q, want %q in it", r.Reason(), w.Reason)
 	case r.Verdict != transform.Replaced:
@@ -166,11 +167,12 @@ func (c *Case) fault(r transform.Result, w *Want) string {
 	for n := range r.Messages {
 		got = append(got, r.Message(n, c.Message))
 	}
-	if r.Once && len(got) == 1 && slices.ContainsFunc(w.Messages, func(m transform.Message) bool { return same(m, got[0]) }) {
+	isGot := func(m transform.Message) bool { return same(m, got[0]) }
+	if r.Once && len(got) == 1 && slices.ContainsFunc(w.Messages, isGot) {
 		return ""
 	}
 	if !slices.EqualFunc(got, w.Messages, same) {
-		return fmt.Sprintf("replaced by %s, want %s", shown(got), shown(w.Messages))
+		return fmt.Sprintf("replaced by %s, want %s", formatMessages(got), formatMessages(w.Messages))
 	}
 	return ""
 }
@@ -180,7 +182,7 @@ func same(a, b transform.Message) bool {
 		bytes.Equal(a.Header, b.Header) && bytes.Equal(a.Payload, b.Payload)
 }
 
-func shown(messages []transform.Message) string {
+func formatMessages(messages []transform.Message) string {
 	var text strings.Builder
 	for _, m := range messages {
 		fmt.Fprintf(&text, "[%s %s %q %q]", m.Subject, m.Reply, m.Header, m.Payload)

@@ -160,8 +160,8 @@ func TestFaults(t *testing.T) {
 			c := Case{Message: original, Want: test.want}
 			answer := new(transform.Answer)
 			test.answer(answer)
-			if faults := c.faults(answer, 0); (len(faults) > 0) != test.faulty {
-				t.Errorf("faults %q", faults)
+			if mismatches := c.mismatches(answer, 0); (len(mismatches) > 0) != test.faulty {
+				t.Errorf("faults %q", mismatches)
 			}
 		})
 	}

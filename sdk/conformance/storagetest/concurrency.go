@@ -13,18 +13,18 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of many at once. With the race detector these find more.
-var crowdChecks = []check{
-	{"crowd/many submit", (*kit).manySubmit},
+// concurrencyChecks test concurrent use. They find more with the race detector.
+var concurrencyChecks = []check{
+	{"crowd/many submit", (*kit).concurrentSubmits},
 	{"crowd/readers see whole batches", (*kit).wholeBatches},
-	{"crowd/readers beside removals", (*kit).besideRemovals},
-	{"crowd/readers beside truncations", (*kit).besideTruncations},
+	{"crowd/readers beside removals", (*kit).readsDuringRemovals},
+	{"crowd/readers beside truncations", (*kit).readsDuringTruncations},
 	{"crowd/everything at once", (*kit).everythingAtOnce},
 }
 
-// crowd runs writers to their end, and readers until the last writer has ended: again whenever a batch was done, so that they
-// see every state, and do not keep the writers from the processor.
-func (s *session) crowd(writers, readers []func() error) {
+// runConcurrently runs the writers to completion, and repeats the readers until then. A reader runs again each time a
+// batch is done, so that it sees every state without starving the writers of CPU.
+func (s *session) runConcurrently(writers, readers []func() error) {
 	s.t.Helper()
 	var writing, reading sync.WaitGroup
 	over := make(chan struct{})
@@ -38,7 +38,7 @@ func (s *session) crowd(writers, readers []func() error) {
 	for _, read := range readers {
 		reading.Go(func() {
 			for {
-				done := s.turns.next()
+				done := s.callbacks.next()
 				if err := read(); err != nil {
 					s.t.Errorf("%v", err)
 					return
@@ -57,21 +57,21 @@ func (s *session) crowd(writers, readers []func() error) {
 	if s.t.Failed() {
 		s.t.FailNow()
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		s.t.Fatalf("%v", err)
 	}
 	s.verify()
 }
 
-// patiently submits a batch, again when the store is busy, and waits for it.
-func (s *session) patiently(ops ...storage.Op) error {
+// submitAndWait submits a batch, retries while the store is busy, and waits until the batch is done.
+func (s *session) submitAndWait(ops ...storage.Op) error {
 	for {
-		done := s.turns.next()
+		done := s.callbacks.next()
 		sub, err := s.submit(storage.Durable, ops...)
 		if errors.Is(err, storage.ErrBusy) {
 			select {
 			case <-done:
-			case <-time.After(time.Millisecond): // there may be room only after the last one was told
+			case <-time.After(time.Millisecond): // the store may free its budget only after the last callback
 			}
 			continue
 		}
@@ -83,16 +83,16 @@ func (s *session) patiently(ops ...storage.Op) error {
 	}
 }
 
-// rounds is how often a writer of a crowd writes.
+// rounds is the number of iterations of each concurrent writer.
 var rounds = func() int {
-	if raceDetector { // which sees a race whoever wins it
+	if raceDetector { // it reports a race in any interleaving
 		return 20
 	}
 	return 60
 }()
 
-// manySubmit has goroutines write to logs of their own, to one log together, and to documents.
-func (k *kit) manySubmit() {
+// concurrentSubmits has goroutines write to their own logs, to one shared log, and to documents.
+func (k *kit) concurrentSubmits() {
 	s := k.open()
 	const many = 8
 	shared := logD
@@ -103,7 +103,7 @@ func (k *kit) manySubmit() {
 		s.must(create(own))
 		writers = append(writers, func() error {
 			for i := range uint64(rounds) {
-				sub, err := s.submitMade(storage.Durability(i%2), func(number uint64) []storage.Op {
+				sub, err := s.submitFunc(storage.Durability(i%2), func(number uint64) []storage.Op {
 					return []storage.Op{add(own, 2*i+1, 2*i+2), add(shared, number), put(fmt.Sprint(n), "v", i+1)}
 				})
 				if errors.Is(err, storage.ErrBusy) {
@@ -119,13 +119,13 @@ func (k *kit) manySubmit() {
 			return nil
 		})
 	}
-	s.crowd(writers, nil)
+	s.runConcurrently(writers, nil)
 	s.restart()
 	s.verify()
 }
 
-// wholeBatches writes the same sequence into two logs and a document with each batch: who
-// sees it in one of them sees it in the others.
+// wholeBatches writes the same sequence to two logs and a document in each batch. A reader that sees it in one of them
+// must see it in the others.
 func (k *kit) wholeBatches() {
 	s := k.open()
 	s.must(create(logA), create(logB), add(logA, 1), add(logB, 1), put("k", "1", 1))
@@ -134,7 +134,7 @@ func (k *kit) wholeBatches() {
 	acknowledged.Store(1)
 	write := func() error {
 		for seq := uint64(2); seq < uint64(5*rounds); seq++ {
-			if err := s.patiently(add(logB, seq), put("k", fmt.Sprint(seq), seq), add(logA, seq)); err != nil {
+			if err := s.submitAndWait(add(logB, seq), put("k", fmt.Sprint(seq), seq), add(logA, seq)); err != nil {
 				return err
 			}
 			acknowledged.Store(seq)
@@ -143,7 +143,8 @@ func (k *kit) wholeBatches() {
 	}
 	lastOf := func(log storage.LogID) (uint64, error) {
 		var frame storage.Frame
-		if err := s.store.Read(ctx, &storage.Query{Log: log, Reverse: true, MaxRecords: 1}, &frame); err != nil || len(frame.Records) == 0 {
+		err := s.store.Read(ctx, &storage.Query{Log: log, Reverse: true, MaxRecords: 1}, &frame)
+		if err != nil || len(frame.Records) == 0 {
 			return 0, fmt.Errorf("last of log %v: %d records, %w", log, len(frame.Records), err)
 		}
 		return frame.Records[0].Seq, nil
@@ -172,11 +173,11 @@ func (k *kit) wholeBatches() {
 			return nil
 		}
 	}
-	s.crowd([]func() error{write}, []func() error{look(logA, logB, logA), look(logB, logA, logB)})
+	s.runConcurrently([]func() error{write}, []func() error{look(logA, logB, logA), look(logB, logA, logB)})
 }
 
-// scan reads a log and checks that each record is whole and in order, and that those are there that
-// have to be.
+// scan reads a log and checks that the records are intact and in order, and that each sequence up to last for which
+// must returns true is present.
 func (s *session) scan(log storage.LogID, reverse bool, must func(seq uint64) bool, last func() uint64) error {
 	to := last()
 	q := storage.Query{Log: log, Fields: storage.AllFields, MaxRecords: 1 + rand.IntN(20), Reverse: reverse}
@@ -188,20 +189,20 @@ func (s *session) scan(log storage.LogID, reverse bool, must func(seq uint64) bo
 	for i := range records {
 		r := &records[i]
 		if !r.Intact() || !bytes.Contains(r.Header, []byte("Version")) {
-			return fmt.Errorf("record %d is not whole: %.80q", r.Seq, r.Payload)
+			return fmt.Errorf("record %d is not intact: %.80q", r.Seq, r.Payload)
 		}
 		seen[r.Seq] = true
 	}
 	for seq := uint64(1); seq <= to; seq++ {
 		if must(seq) && !seen[seq] {
-			return fmt.Errorf("%s: record %d is not there, %d is acknowledged", describeQuery(&q), seq, to)
+			return fmt.Errorf("%s: record %d is missing, although %d is acknowledged", describeQuery(&q), seq, to)
 		}
 	}
 	return nil
 }
 
-// besideRemovals removes even sequences while others read: the odd ones must all be there.
-func (k *kit) besideRemovals() {
+// readsDuringRemovals removes even sequences during reads. All odd ones must stay present.
+func (k *kit) readsDuringRemovals() {
 	s := k.open()
 	s.must(create(logA))
 	var appended atomic.Uint64
@@ -209,7 +210,7 @@ func (k *kit) besideRemovals() {
 	grow := func() error {
 		defer close(grown)
 		for n := range uint64(rounds) {
-			if err := s.patiently(add(logA, upTo(10*n+1, 10*n+10)...)); err != nil {
+			if err := s.submitAndWait(add(logA, upTo(10*n+1, 10*n+10)...)); err != nil {
 				return err
 			}
 			appended.Store(10*n + 10)
@@ -219,17 +220,17 @@ func (k *kit) besideRemovals() {
 	}
 	thin := func() error {
 		for first := range grown {
-			if err := s.patiently(remove(logA, one(first+2), one(first+4), one(first+6))); err != nil {
+			if err := s.submitAndWait(remove(logA, one(first+2), one(first+4), one(first+6))); err != nil {
 				return err
 			}
-			if err := s.patiently(remove(logA, one(first+8), one(first+10))); err != nil {
+			if err := s.submitAndWait(remove(logA, one(first+8), one(first+10))); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	odd := func(seq uint64) bool { return seq%2 == 1 }
-	s.crowd([]func() error{grow, thin}, []func() error{
+	s.runConcurrently([]func() error{grow, thin}, []func() error{
 		func() error { return s.scan(logA, false, odd, appended.Load) },
 		func() error { return s.scan(logA, true, odd, appended.Load) },
 	})
@@ -237,21 +238,21 @@ func (k *kit) besideRemovals() {
 	s.verify()
 }
 
-// besideTruncations cuts a log at both ends while others read.
-func (k *kit) besideTruncations() {
+// readsDuringTruncations truncates a log at both ends during reads.
+func (k *kit) readsDuringTruncations() {
 	s := k.open()
 	s.must(create(logA))
 	cut := func() error {
 		last := uint64(0)
 		for n := range rounds {
-			if err := s.patiently(addVersion(logA, n, upTo(last+1, last+20)...)); err != nil {
+			if err := s.submitAndWait(addVersion(logA, n, upTo(last+1, last+20)...)); err != nil {
 				return err
 			}
 			last += 8
-			if err := s.patiently(after(logA, last)); err != nil {
+			if err := s.submitAndWait(after(logA, last)); err != nil {
 				return err
 			}
-			if err := s.patiently(before(logA, last-4)); err != nil {
+			if err := s.submitAndWait(before(logA, last-4)); err != nil {
 				return err
 			}
 		}
@@ -259,7 +260,7 @@ func (k *kit) besideTruncations() {
 	}
 	none := func(uint64) bool { return false }
 	zero := func() uint64 { return 0 }
-	s.crowd([]func() error{cut}, []func() error{
+	s.runConcurrently([]func() error{cut}, []func() error{
 		func() error { return s.scan(logA, false, none, zero) },
 		func() error { return s.scan(logA, true, none, zero) },
 	})
@@ -267,7 +268,7 @@ func (k *kit) besideTruncations() {
 	s.verify()
 }
 
-// everythingAtOnce adds to writers and readers those who list, check, sync and drop.
+// everythingAtOnce runs listings, checks, syncs and drops concurrently with writers and readers.
 func (k *kit) everythingAtOnce() {
 	s := k.open()
 	ctx := context.Background()
@@ -275,29 +276,31 @@ func (k *kit) everythingAtOnce() {
 	var appended atomic.Uint64
 	grow := func() error {
 		for n := range uint64(rounds) {
-			if err := s.patiently(add(logA, upTo(10*n+1, 10*n+10)...), put(fmt.Sprintf("k%d", n%5), "v", n+1)); err != nil {
+			err := s.submitAndWait(add(logA, upTo(10*n+1, 10*n+10)...), put(fmt.Sprintf("k%d", n%5), "v", n+1))
+			if err != nil {
 				return err
 			}
 			appended.Store(10*n + 10)
 		}
 		return nil
 	}
-	comeAndGo := func() error {
+	createAndDrop := func() error {
 		for n := range uint64(rounds) {
-			if err := s.patiently(create(logC), add(logC, upTo(1, n%9+1)...)); err != nil {
+			if err := s.submitAndWait(create(logC), add(logC, upTo(1, n%9+1)...)); err != nil {
 				return err
 			}
-			if err := s.patiently(drop(logC), del(fmt.Sprintf("k%d", n%5))); err != nil {
+			if err := s.submitAndWait(drop(logC), del(fmt.Sprintf("k%d", n%5))); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	all := func(uint64) bool { return true }
-	s.crowd([]func() error{grow, comeAndGo}, []func() error{
+	s.runConcurrently([]func() error{grow, createAndDrop}, []func() error{
 		func() error { return s.scan(logA, false, all, appended.Load) },
 		func() error {
-			if err := s.scan(logC, false, func(uint64) bool { return false }, appended.Load); !errors.Is(err, storage.ErrNoLog) {
+			err := s.scan(logC, false, func(uint64) bool { return false }, appended.Load)
+			if !errors.Is(err, storage.ErrNoLog) {
 				return err
 			}
 			return nil
@@ -311,13 +314,13 @@ func (k *kit) everythingAtOnce() {
 	s.verify()
 }
 
-// checkOnce goes through the store's slices, one per call.
+// checkOnce returns a function that checks the store's next slice on each call.
 func (s *session) checkOnce(budget int64) func() error {
 	var cursor []byte
 	return func() error {
 		slice, err := s.store.Check(context.Background(), cursor, budget)
 		if err == nil && len(slice.Damage) > 0 {
-			err = fmt.Errorf("check beside others found %+v", slice.Damage)
+			err = fmt.Errorf("concurrent check found %+v", slice.Damage)
 		}
 		cursor = slice.Cursor
 		return err

@@ -10,22 +10,22 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What the contract says of ends: of stores and of contexts.
-var endChecks = []check{
+// shutdownChecks test closing a store and cancelling a context.
+var shutdownChecks = []check{
 	{"ends/Close finishes what was taken", (*kit).closeFinishes},
 	{"ends/a stopped store closes", (*kit).closesStopped},
-	{"ends/calls return when the context ends", (*kit).returns},
+	{"ends/calls return when the context ends", (*kit).returnsWhenCancelled},
 	{leakCheck, (*kit).leavesNothing},
 }
 
-// leakCheck counts the goroutines of the process, so no other check runs beside it.
+// leakCheck counts the goroutines of the process, so it must not run in parallel with other checks.
 const leakCheck = "ends/nothing is left behind"
 
 func (k *kit) closeFinishes() {
 	s := k.open()
 	s.must(create(logA))
 	for seq := range uint64(100) {
-		s.take(storage.Durability(seq%2), add(logA, seq+1))
+		s.mustSubmit(storage.Durability(seq%2), add(logA, seq+1))
 	}
 	taken := s.pending
 	store := s.store
@@ -44,11 +44,11 @@ func (k *kit) closeFinishes() {
 			k.Fatalf("batch %d was not done when Close returned", sub.batch.Number)
 		}
 	}
-	if err := s.settle(); err != nil {
+	if err := s.waitAll(); err != nil {
 		k.Fatal(err)
 	}
-	s.counted(state)
-	s.turns.check(k.TB)
+	s.checkTotals(state)
+	s.callbacks.check(k.TB)
 	if !s.persistent() {
 		return
 	}
@@ -57,7 +57,7 @@ func (k *kit) closeFinishes() {
 	again.verify()
 }
 
-// closesStopped closes a store that was not reopened.
+// closesStopped closes a stopped store without reopening it.
 func (k *kit) closesStopped() {
 	s := k.open()
 	s.must(create(logA), add(logA, 1))
@@ -68,11 +68,11 @@ func (k *kit) closesStopped() {
 	s.verify()
 }
 
-// returns makes calls whose context has ended. What they answer is left open, as a driver that is quick
-// needs no context; but they end, and the store is as it was.
-func (k *kit) returns() {
+// returnsWhenCancelled makes calls with a cancelled context. They need not fail, because a fast driver may ignore the
+// context, but they must return and leave the store unchanged.
+func (k *kit) returnsWhenCancelled() {
 	s := k.open()
-	s.gappy()
+	s.fillWithGaps()
 	s.must(put("k", "v", 1))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -99,8 +99,8 @@ func (k *kit) returns() {
 			if err != nil && !errors.Is(err, context.Canceled) {
 				k.Errorf("%s with a context that has ended: %v", name, err)
 			}
-		case <-time.After(patience):
-			k.Fatalf("%s is still running %v after its context has ended", name, patience)
+		case <-time.After(waitTimeout):
+			k.Fatalf("%s is still running %v after its context has ended", name, waitTimeout)
 		}
 	}
 	if second != nil {
@@ -120,7 +120,7 @@ func (k *kit) leavesNothing() {
 		s.close()
 		s.store = nil
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for runtime.NumGoroutine() > before {
 		if time.Now().After(deadline) {
 			k.Fatalf("%d goroutines before, %d after", before, runtime.NumGoroutine())
