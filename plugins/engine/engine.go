@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
@@ -148,14 +147,3 @@ func (e *Engine) Close(ctx context.Context) error {
 
 // now returns the current time in Unix nanoseconds.
 func (e *Engine) now() int64 { return e.clock.Now().UnixNano() }
-
-// sleep waits for a duration. It returns false if the engine was closed.
-func (e *Engine) sleep(d time.Duration) bool {
-	elapsed, stop := e.clock.After(d)
-	defer stop()
-	select {
-	case <-elapsed:
-	case <-e.ctx.Done():
-	}
-	return e.ctx.Err() == nil
-}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -48,7 +49,8 @@ func (mv *mover) startLocked() {
 // run retries until the stream is in its destination store, or is deleted or closed.
 func (mv *mover) run() {
 	s, e := mv.stream, mv.stream.engine
-	for delay := minRetryDelay; ; delay = min(4*delay, maxMoveRetryDelay) {
+	backoff := wait.Backoff{First: minRetryDelay, Limit: maxMoveRetryDelay}
+	for {
 		s.mu.Lock()
 		to := s.destination
 		if to == "" || to == s.store.name || errors.Is(s.stopped, ErrDeleted) || errors.Is(s.stopped, ErrClosed) {
@@ -65,7 +67,7 @@ func (mv *mover) run() {
 		if !errors.Is(err, errMoveCancelled) && e.ctx.Err() == nil {
 			s.logger().Warn("Failed to move stream, will retry", "store", to, "error", err)
 		}
-		if !e.sleep(delay) {
+		if !wait.SleepOn(e.ctx, e.clock, backoff.Next()) {
 			return
 		}
 	}

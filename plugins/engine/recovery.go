@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -56,7 +57,8 @@ func (r *recovery) run(cause error) {
 	log.Error("Stream has stopped", "error", cause)
 	r.emit(Event{Kind: Stopped, Err: cause})
 	reloaded := false
-	for delay := minRetryDelay; ; delay = min(2*delay, maxReopenDelay) {
+	backoff := wait.Backoff{First: minRetryDelay, Limit: maxReopenDelay}
+	for {
 		err := r.reopen(e.ctx)
 		if err == nil {
 			break
@@ -68,7 +70,7 @@ func (r *recovery) run(cause error) {
 		if !reloaded { // so that readers see what the store has
 			reloaded = s.reload(e.ctx) == nil
 		}
-		if !e.sleep(delay) {
+		if !wait.SleepOn(e.ctx, e.clock, backoff.Next()) {
 			return
 		}
 	}

@@ -45,8 +45,8 @@ type ReplicaOptions struct {
 	Replicator Replicator
 	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
 	CheckInterval time.Duration
-	// Others, if set, replaces Replicator.Ask for repairs. It returns a new list with a function like Ask for each other
-	// replica of the same history that can be reached, even if that one is behind or incomplete.
+	// Others, if set, replaces Replicator.Ask for repairs. It returns a new list with a function like Ask for each
+	// other replica of the same history that can be reached, even if that one is behind or incomplete.
 	Others func() []func(ctx context.Context, request []byte) ([]byte, error)
 	// Whole, if set, reports whether the replica has followed all batches that its last copy may already include. It is
 	// called with the stream locked.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -15,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// Cluster connects a JetStream to the other servers. Only a Trellis server can supply its parts.
+// Cluster connects a JetStream to the other servers. Internal use: only a Trellis server can supply its parts.
 type Cluster struct {
 	Meta      *meta.Cluster
 	Node      *consensus.Node
@@ -94,7 +95,7 @@ func (c *cluster) start() {
 
 // run does the periodic work until ctx ends.
 func (c *cluster) run(ctx context.Context) {
-	for c.js.env.Sleep(ctx, tickInterval) == nil {
+	for wait.SleepOn(ctx, c.js.Clock, tickInterval) {
 		if now := c.Unwritable(); c.unwritable.Swap(now) != now {
 			c.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.Unwritable = now })
 		}

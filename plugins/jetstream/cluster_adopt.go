@@ -82,7 +82,7 @@ func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *en
 	var body api.RestoreRequest
 	_ = json.Unmarshal(f.Body, &body) // the handler reports invalid JSON
 	for retry := c.newRetrier(); c.Meta.Barrier(ctx) != nil; {
-		if !retry.wait(ctx, c.metaPatience()) {
+		if !retry.wait(ctx, c.metaLeaderWait()) {
 			return outcome{}, api.ErrClusterNotAvailable
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -113,7 +114,7 @@ func (l *localCopy) transfer(ctx context.Context, r *replica.Replica, successor 
 		return r.Transfer(ctx, successor)
 	}
 	s.unsubscribeSubjects()
-	_ = l.env.Sleep(ctx, drainTime) // Transfer reports the end of ctx
+	wait.SleepOn(ctx, l.env.Clock, drainTime) // Transfer reports the end of ctx
 	err := r.Transfer(ctx, successor)
 	if err != nil {
 		l.serviceMu.Lock()

@@ -16,7 +16,6 @@ import (
 
 // This file builds the cluster blocks of infos, and the advisories about leaders.
 
-// clusterName returns the name of this server's cluster.
 // clusterName returns the name of this server's cluster. A single leaf node that extends a domain uses its own name.
 func (c *cluster) clusterName() string { return cmp.Or(c.js.Broker.Sessions().ClusterName(), c.name) }
 

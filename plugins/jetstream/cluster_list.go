@@ -37,7 +37,7 @@ func (r *request) listAssigned(response *api.StreamListResponse) error {
 	for retry, missing := c.newRetrier(), slices.Clone(assignments); ; {
 		maps.Copy(found, c.gatherStreams(ctx, missing))
 		missing = slices.DeleteFunc(missing, func(a *meta.Assignment) bool {
-			return found[a.ID].Leads || found[a.ID].Offline != "" || c.patience(a.Holders()) != leaderTimeout
+			return found[a.ID].Leads || found[a.ID].Offline != "" || c.leaderWait(a.Holders()) != leaderTimeout
 		})
 		if len(missing) == 0 || !retry.wait(ctx, listTimeout) {
 			break

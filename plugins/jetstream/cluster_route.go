@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"
@@ -28,6 +30,9 @@ const (
 	callTimeout = time.Minute
 	// interestTimeout bounds the wait for the subscriptions of a new stream or consumer to reach this server.
 	interestTimeout = 500 * time.Millisecond
+	// The pause between two attempts grows between these bounds.
+	minRetryPause = time.Millisecond
+	maxRetryPause = 50 * time.Millisecond
 )
 
 // forwardedRequest is an API request on its way to a leader.
@@ -87,22 +92,19 @@ func (c *cluster) route(r *request, e *endpoint) outcome {
 
 // retrier paces the attempts to reach a leader.
 type retrier struct {
-	js    *JetStream
-	start time.Time
-	pause time.Duration
+	clock   clock.Clock
+	start   time.Time
+	backoff wait.Backoff
 }
 
 func (c *cluster) newRetrier() *retrier {
-	return &retrier{js: c.js, start: c.js.Clock.Now(), pause: time.Millisecond}
+	backoff := wait.Backoff{First: minRetryPause, Limit: maxRetryPause}
+	return &retrier{clock: c.js.Clock, start: c.js.Clock.Now(), backoff: backoff}
 }
 
 // wait pauses before the next attempt. It returns false if the time limit has passed, or ctx has ended.
 func (t *retrier) wait(ctx context.Context, limit time.Duration) bool {
-	if t.js.Clock.Now().Sub(t.start) >= limit || t.js.env.Sleep(ctx, t.pause) != nil {
-		return false
-	}
-	t.pause = min(t.pause*3/2, 50*time.Millisecond)
-	return true
+	return t.clock.Now().Sub(t.start) < limit && wait.SleepOn(ctx, t.clock, t.backoff.Next())
 }
 
 // send makes one attempt. It returns an error only if the request must not be sent again.
@@ -128,14 +130,14 @@ func (c *cluster) toMetaLeader(ctx context.Context, f *forwardedRequest, e *endp
 				return response.outcome, err
 			}
 		}
-		if !retry.wait(ctx, c.metaPatience()) {
+		if !retry.wait(ctx, c.metaLeaderWait()) {
 			return outcome{}, api.ErrClusterNotAvailable
 		}
 	}
 }
 
-// metaPatience returns how long to look for the meta leader.
-func (c *cluster) metaPatience() time.Duration {
+// metaLeaderWait returns how long to look for the meta leader.
+func (c *cluster) metaLeaderWait() time.Duration {
 	var servers []string
 	for _, s := range c.Meta.Servers() {
 		if !s.Observer {
@@ -145,11 +147,11 @@ func (c *cluster) metaPatience() time.Duration {
 	if len(servers) == 0 { // the cluster is forming
 		return leaderTimeout
 	}
-	return c.patience(servers)
+	return c.leaderWait(servers)
 }
 
-// patience returns how long to look for the leader among some servers.
-func (c *cluster) patience(servers []string) time.Duration {
+// leaderWait returns how long to look for the leader among some servers.
+func (c *cluster) leaderWait(servers []string) time.Duration {
 	if len(c.onlineOf(servers)) <= len(servers)/2 {
 		return noQuorumTimeout
 	}
@@ -178,7 +180,7 @@ func (c *cluster) toStreamLeader(
 		if response.Offline != "" && !a.Replicated() {
 			return outcome{}, api.ErrStreamOfflineReason.With(response.Offline)
 		}
-		if !retry.wait(ctx, c.patience(a.Holders())) {
+		if !retry.wait(ctx, c.leaderWait(a.Holders())) {
 			return c.withoutLeader(ctx, a, e)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -80,7 +81,7 @@ func (c *cluster) canIngest(_ context.Context, _ string, text []byte) ([]byte, e
 
 func (c *cluster) watchIngest(ctx context.Context) {
 	var down map[*localCopy]int // number of checks in a row
-	for c.js.env.Sleep(ctx, outageCheck) == nil {
+	for wait.SleepOn(ctx, c.js.Clock, outageCheck) {
 		previous := down
 		down = nil
 		if c.js.Broker.IngestOutage("", nil) == nil {

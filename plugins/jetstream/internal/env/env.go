@@ -1,9 +1,7 @@
 package env
 
 import (
-	"context"
 	"log/slog"
-	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
@@ -21,18 +19,6 @@ type Server struct {
 
 // Now returns the current time in Unix ns.
 func (s *Server) Now() int64 { return s.Clock.Now().UnixNano() }
-
-// Sleep waits for d on the server's clock. It returns the context's error if that ends first.
-func (s *Server) Sleep(ctx context.Context, d time.Duration) error {
-	fired, release := s.Clock.After(d)
-	defer release()
-	select {
-	case <-fired:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // Stream is a Server as seen from one stream.
 type Stream struct {

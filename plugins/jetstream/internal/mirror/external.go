@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -82,17 +83,18 @@ func (w *worker) setupError(text string) *api.Error {
 	return &e
 }
 
-// backOff sleeps for delay, or until the connection to an external upstream comes back.
-func (w *worker) backOff(ctx context.Context, delay time.Duration) error {
+// awaitRetry sleeps for delay, or until the connection to an external upstream comes back. It reports false if ctx ends
+// first.
+func (w *worker) awaitRetry(ctx context.Context, delay time.Duration) bool {
 	for down := false; w.isExternal() && delay > linkPoll; delay -= linkPoll {
 		if !w.linked() {
 			down = true
 		} else if down {
-			return ctx.Err()
+			return ctx.Err() == nil
 		}
-		if err := w.env.Sleep(ctx, linkPoll); err != nil {
-			return err
+		if !wait.SleepOn(ctx, w.env.Clock, linkPoll) {
+			return false
 		}
 	}
-	return w.env.Sleep(ctx, delay)
+	return wait.SleepOn(ctx, w.env.Clock, delay)
 }

@@ -134,7 +134,7 @@ func (w *worker) run(ctx context.Context) {
 	defer close(w.done)
 	defer w.serveDirectGets(false)
 	failures := 0
-	for delay := firstAttemptDelay; w.backOff(ctx, delay) == nil; {
+	for delay := firstAttemptDelay; w.awaitRetry(ctx, delay); {
 		err := w.reportable(w.runSession(ctx))
 		if ctx.Err() != nil {
 			return

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -124,8 +125,8 @@ func (w *sender) awaitSubscriber() error {
 		if w.env.Broker.Listens(w.env.Account, string(w.to), "") {
 			return nil
 		}
-		if err := w.env.Sleep(w.ctx, subscriberPoll); err != nil {
-			return err
+		if !wait.SleepOn(w.ctx, w.env.Clock, subscriberPoll) {
+			return w.ctx.Err()
 		}
 	}
 	return nil
