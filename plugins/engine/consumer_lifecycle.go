@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -196,6 +197,19 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 		return fmt.Errorf("updating consumer %q: %w", c.name, err)
 	}
 	return nil
+}
+
+// UpdateIfChanged is Update, but does nothing if the consumer has these settings and this configuration. It reports
+// whether it has changed them.
+func (c *Consumer) UpdateIfChanged(ctx context.Context, settings ConsumerSettings, config []byte) (bool, error) {
+	s := c.stream
+	s.mu.Lock()
+	same := c.usableLocked() == nil && bytes.Equal(c.config, config) && c.settings.equal(&settings)
+	s.mu.Unlock()
+	if same {
+		return false, nil
+	}
+	return true, c.Update(ctx, settings, config)
 }
 
 // refilterLocked applies new filters to the messages that the consumer has not passed. On an interest stream the

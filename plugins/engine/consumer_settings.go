@@ -73,6 +73,14 @@ func (c *ConsumerSettings) policy() ackstate.Policy {
 	return p
 }
 
+// equal reports whether two settings have the same effect.
+func (c *ConsumerSettings) equal(o *ConsumerSettings) bool {
+	return c.Start == o.Start && c.StartSeq == o.StartSeq && c.StartTime.Equal(o.StartTime) &&
+		slices.Equal(c.Filters, o.Filters) && c.Ack == o.Ack && c.AckWait == o.AckWait &&
+		slices.Equal(c.Backoff, o.Backoff) && c.MaxDeliver == o.MaxDeliver && c.MaxPending == o.MaxPending &&
+		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden && c.DeadLetters == o.DeadLetters
+}
+
 // patterns returns the filters, or only ">" if they exclude nothing.
 func (c *ConsumerSettings) patterns() []string {
 	if len(c.Filters) == 0 || slices.Contains(c.Filters, ">") {

@@ -51,6 +51,10 @@ type ReplicaOptions struct {
 	// Whole, if set, reports whether the replica has followed all batches that its last copy may already include. It is
 	// called with the stream locked.
 	Whole func() bool
+	// Confirm, if set, replaces Replicator.Propose for a batch without operations. It calls done with nil once the
+	// replica is known to have led at some time after the call, perhaps before earlier proposals are done. The other
+	// rules of Propose apply, but later proposals may be committed after an error unless that wraps ErrFollowing.
+	Confirm func(done func(error))
 }
 
 // Replica controls the role of a replicated stream on this server. It starts as a follower. AnnounceLimits, Answer,
@@ -59,10 +63,11 @@ type ReplicaOptions struct {
 type Replica struct {
 	stream     *Stream
 	replicator Replicator
-	local      *storeio.Local        // writes that bypass replication
-	ownLimits  storage.Limits        // of the local store
-	others     func() []catchup.Call // see ReplicaOptions.Others
-	copyBytes  int                   // bounds one write of a copy or a repair
+	local      *storeio.Local         // writes that bypass replication
+	ownLimits  storage.Limits         // of the local store
+	others     func() []catchup.Call  // see ReplicaOptions.Others
+	confirm    func(done func(error)) // see ReplicaOptions.Confirm
+	copyBytes  int                    // bounds one write of a copy or a repair
 	damage     damageSet
 
 	// Guarded by Stream.mu.
@@ -105,7 +110,7 @@ func (e *Engine) Replicas() []StoredReplica {
 // not replicated yet is closed and becomes the replica, without its volatile consumers.
 func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error) {
 	s := newStream(e, o.ID, o.Name, o.Created)
-	r := &Replica{stream: s, replicator: o.Replicator, others: o.Others, divergence: contentsAhead}
+	r := &Replica{stream: s, replicator: o.Replicator, others: o.Others, confirm: o.Confirm, divergence: contentsAhead}
 	r.checker.stream = s
 	r.checker.interval = cmp.Or(o.CheckInterval, defaultCheckInterval)
 	r.checker.whole = o.Whole

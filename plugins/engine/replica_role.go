@@ -67,18 +67,28 @@ func (r *Replica) followableLocked() error {
 
 // completeBatchLocked adds what replication requires to a write batch that is being submitted.
 func (r *Replica) completeBatchLocked(wb *writeBatch) {
-	if len(wb.appends) > 0 && len(wb.records) == 0 {
-		// A rejection is only valid if this replica still leads, which takes a commit to find out.
-		wb.addOps(r.stream.noOp())
+	if len(wb.appends) > 0 { // a rejection is only valid if this replica still leads
+		wb.needsLeadership = true
 	}
 	if wb.erase {
 		r.checker.countErasureLocked(wb)
 	}
 }
 
-// proposeLocked hands a write batch to the replicator.
+// proposeLocked hands a write batch to the replicator. An empty one only needs the leadership confirmed: like any batch
+// it completes after the earlier ones, and fails if one of them does.
 func (r *Replica) proposeLocked(wb *writeBatch) {
 	s := r.stream
+	done := func(err error) {
+		if err != nil && (wb.continues || !errors.Is(err, ErrFollowing)) {
+			err = fmt.Errorf("%w: %v", ErrUnknown, err) // must not match ErrFollowing
+		}
+		wb.done(err)
+	}
+	if len(wb.batch.Ops) == 0 && r.confirm != nil {
+		r.confirm(done)
+		return
+	}
 	var private []storage.Op
 	shared, checkpoints := wb.batch.Ops[:0], s.id.Log(layout.Checkpoints)
 	for _, op := range wb.batch.Ops {
@@ -92,12 +102,7 @@ func (r *Replica) proposeLocked(wb *writeBatch) {
 		shared = append(shared, s.noOp())
 	}
 	r.checker.scheduleLocked()
-	r.replicator.Propose(shared, private, func(err error) {
-		if err != nil && (wb.continues || !errors.Is(err, ErrFollowing)) {
-			err = fmt.Errorf("%w: %v", ErrUnknown, err) // must not match ErrFollowing
-		}
-		wb.done(err)
-	})
+	r.replicator.Propose(shared, private, done)
 }
 
 // stopLocked ends the leadership, and notes what must be reloaded because it was never submitted.

@@ -113,6 +113,22 @@ func (s *Stream) Barrier(ctx context.Context) error {
 	return s.writer.flushAndUnlock(ctx)
 }
 
+// ConfirmLeadership makes what the caller has read of a replicated stream linearizable, without a write of its own. It
+// returns when all earlier changes are committed, and the replica is known to have led since the call. For any other
+// stream it does nothing.
+func (s *Stream) ConfirmLeadership(ctx context.Context) error {
+	if s.replica == nil {
+		return nil
+	}
+	s.mu.Lock()
+	if s.stopped != nil {
+		defer s.mu.Unlock()
+		return s.stopped
+	}
+	s.writer.batchLocked().needsLeadership = true
+	return s.writer.flushAndUnlock(ctx)
+}
+
 // Seal makes the stream behave as with Settings.Sealed until the engine closes, without writing to the store.
 // A frontend calls it before Adopt if its configuration says sealed, because older stores lack that setting.
 func (s *Stream) Seal() {

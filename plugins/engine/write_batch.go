@@ -45,6 +45,8 @@ type writeBatch struct {
 	confirmed bool // a client waits for confirmation of an acknowledgement
 
 	continues bool // the previous batch holds the first part of the same request
+	// needsLeadership is set if a result depends on this replica still leading, even if the batch changes nothing.
+	needsLeadership bool
 
 	batch      storage.Batch
 	logRecords []storage.Record    // backs the appends to the other logs

@@ -432,6 +432,28 @@ func (s *testServer) submit(padding int) <-chan error {
 	return outcome
 }
 
+// read has the leadership confirmed, after which the replica's values must have included all acknowledged ones. It
+// returns nil if the replica does not lead.
+func (s *testServer) read() <-chan error {
+	c, m := s.cluster, s.toy
+	c.mu.Lock()
+	acknowledged := c.acknowledged
+	c.mu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	seen, outcome := uint64(len(m.values)), make(chan error, 1)
+	done := func(err error) {
+		if err == nil && seen < acknowledged && s.running.Load() {
+			s.violate("a stale read of %d values was confirmed, and %d were acknowledged", seen, acknowledged)
+		}
+		outcome <- err
+	}
+	if !m.leading || m.group.ConfirmLeadership(done) != nil {
+		return nil
+	}
+	return outcome
+}
+
 // write commits values one after the other.
 func (c *testCluster) write(count, padding int) {
 	c.t.Helper()

@@ -13,7 +13,7 @@ const (
 	kindPreVote                       // Raft's RequestPreVote
 	kindTransfer                      // Raft's TimeoutNow
 	kindSnapshot                      // the leader's log does not reach back far enough: catch up
-	kindProbe                         // asks whichever replica a server has for its identity and state
+	kindProbe                         // asks a server's replica for its identity and state; with a term, see rounds
 	kindFetch                         // Source.Fetch
 	kindCut                           // Source.Cut
 	kindNotice                        // the sender does not lead, and has forgotten who does; no answer

@@ -28,7 +28,8 @@ func TestSimulationFindsPlantedMistakes(t *testing.T) {
 				c.mistakes = invariant.Plant(NoEpochCheck)
 				c.dropProposal = func() bool { return c.chance.IntN(20) == 0 }
 			}, "new instance", "does not follow"},
-		"vote in two writes": {plant(SplitVote), "power loss in an election", "nobody asked"},
+		"leader confirms itself": {plant(ConfirmWithoutMajority), "leader deposed unawares", "stale read"},
+		"vote in two writes":     {plant(SplitVote), "power loss in an election", "nobody asked"},
 		"identity is used again": {
 			func(c *testCluster) {
 				c.reuseIdentity = true

@@ -147,6 +147,15 @@ func (n *Node) Up(server string) bool {
 	return up
 }
 
+// Down reports whether a server has stopped answering, or has not answered in the time that it takes to connect.
+func (n *Node) Down(server string) bool {
+	state := n.reachability(server)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.peers[server]
+	return state == unreachable || state == connecting && p != nil && !p.up && p.heard > 0
+}
+
 // reachability says whether a server can be asked.
 type reachability byte
 

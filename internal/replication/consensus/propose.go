@@ -48,6 +48,7 @@ type proposer struct {
 	pending      int       // steps in waiting and proposed
 	since        time.Time // of the last commit, or the first proposal after it
 	paused       bool      // for a leadership transfer
+	rounds       rounds    // has its own lock
 }
 
 // Submit is SubmitStep for the operations of a batch. The batch's other fields are ignored.
@@ -79,11 +80,15 @@ func (g *Group) SubmitStep(ops, local []storage.Op, done func(error)) error {
 	if p == nil {
 		return ErrNotLeader
 	}
+	g.addStepLocked(p, s)
+	return nil
+}
+
+func (g *Group) addStepLocked(p *proposer, s step) {
 	p.waiting = append(p.waiting, s)
 	p.waitingBytes += s.size
 	p.pending++
 	g.proposeLocked(p, smallEntryWindow)
-	return nil
 }
 
 // SubmitLocal writes a batch to this replica's store only, after all steps that were submitted before it; if one of
@@ -190,6 +195,9 @@ func erases(ops []storage.Op) bool {
 
 // abandon fails all pending steps, behind the writes of the committed ones.
 func (p *proposer) abandon(w *writer) {
+	if open := p.rounds.end(); len(open) > 0 {
+		w.enqueue(storage.Deferred, nil, func(error) { finishRequests(open, ErrUnknown) })
+	}
 	for _, proposed := range p.proposed {
 		w.enqueue(storage.Deferred, nil, func(error) { finishSteps(proposed.steps, ErrUnknown) })
 	}

@@ -121,6 +121,10 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	case kindSnapshot:
 		in.handleSnapshot(from, r, f)
 	case kindProbe:
+		if f.term != 0 {
+			in.answerRound(r, f.term)
+			return
+		}
 		g.noteDescription(from.Server, f)
 		in.answer(r, in.describe())
 	case kindFetch, kindCut:

@@ -62,6 +62,16 @@ var faults = map[string]func(*simulation){
 		s.pause(4000)
 		s.net.HealAll()
 	},
+	// The followers lose their connections and elect another leader, while the old one only finds them silent.
+	"leader deposed unawares": func(s *simulation) {
+		leader, followers := s.roles()
+		s.partition(leader)
+		for name := range strings.SplitSeq(followers, "") {
+			s.group(name).node.down(leader)
+		}
+		s.pause(4000)
+		s.net.HealAll()
+	},
 	"links cut one way": func(s *simulation) {
 		for range 1 + s.random.IntN(4) {
 			from, to := s.anyServer(), s.anyServer()
@@ -260,6 +270,15 @@ func (s *simulation) run(names []string) {
 			for _, server := range s.running() {
 				for range 1 + s.chance.IntN(4)*s.chance.IntN(2) {
 					server.submit(s.chance.IntN(100))
+				}
+			}
+		}
+	})
+	clients.Go(func() {
+		for wait.Sleep(ctx, s.upTo(300*time.Millisecond)) {
+			for _, server := range s.running() {
+				for range 1 + s.chance.IntN(2) {
+					server.read()
 				}
 			}
 		}

@@ -7,7 +7,8 @@
 // # Guarantees
 //
 //   - A publish, a confirmed acknowledgement or an API request succeeds only once it is durable on a majority.
-//   - A rejection goes through the log too, so conditional publishes are linearizable.
+//   - A rejection writes nothing. It waits for the commit of the state that it was decided on, and for a majority to
+//     confirm the leadership, so conditional publishes are linearizable.
 //   - A request whose outcome is open when leadership ends fails with engine.ErrUnknown, and must not be answered.
 //   - A consumer that expects acknowledgements delivers a message only after that delivery is committed.
 //   - Followers decide nothing. One whose state does not fit a step, or differs from the leader's at a periodic check,

@@ -31,11 +31,19 @@ var (
 
 // Propose implements engine.Replicator.
 func (m *machine) Propose(ops, private []storage.Op, done func(error)) {
+	m.submit(done, func(done func(error)) error { return m.group.SubmitStep(ops, private, done) })
+}
+
+// confirm implements engine.ReplicaOptions.Confirm.
+func (m *machine) confirm(done func(error)) { m.submit(done, m.group.ConfirmLeadership) }
+
+// submit passes a request to the group through send, and translates its errors for the engine.
+func (m *machine) submit(done func(error), send func(done func(error)) error) {
 	if m.refusing.Load() {
 		done(engine.ErrFollowing)
 		return
 	}
-	err := m.group.SubmitStep(ops, private, func(err error) {
+	err := send(func(err error) {
 		if errors.Is(err, consensus.ErrNotLeader) {
 			err = engine.ErrFollowing
 		}

@@ -35,6 +35,7 @@ func startWorkload(c *cluster) *workload {
 		w.clients.Go(func() { w.publishAll(id) })
 		w.clients.Go(func() { w.repeat(func(s *server) { w.compareAndSet(s, id) }) })
 	}
+	w.clients.Go(w.createOnAllLeaders)
 	w.clients.Go(func() { w.repeat(func(s *server) { w.consume(s, true) }) })
 	w.clients.Go(func() { w.repeat(w.administer) })
 	w.clients.Go(w.watchLeaders)
@@ -126,6 +127,22 @@ func (w *workload) compareAndSet(s *server, client int) {
 			op.expect = r.Seq
 		}
 	}
+	w.update(s, key, op)
+}
+
+// createOnAllLeaders tries to create a key that usually exists. The refusal names the key's last sequence, and must not
+// be stale. It does not wait for an answer before it goes on, so it also meets a deposed leader after a later update.
+func (w *workload) createOnAllLeaders() {
+	w.repeat(func(*server) {
+		key := fmt.Sprint("kv.", w.chance.IntN(2))
+		for _, s := range w.leaders() {
+			w.clients.Go(func() { w.update(s, key, casOp{client: 2}) })
+		}
+	})
+}
+
+// update publishes to a key if it has the expected sequence, and records the outcome.
+func (w *workload) update(s *server, key string, op casOp) {
 	m, probe := message(key, fmt.Sprint(w.chance.Uint64())), make(sequenceProbe, 1)
 	m.Expect, m.Deriver = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: op.expect}, probe
 	op.key, op.call = key, w.history.now()
