@@ -32,8 +32,9 @@ type Cluster struct {
 const (
 	// apiQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
 	apiQueue = "$JS"
-	// clusterWorkers is how many API requests of one queue run at a time. Most of them wait for another server.
-	clusterWorkers = 128
+	// clusterWorkers is how many API requests of one queue run at a time. Most of them wait for another server, and
+	// cost only their goroutine. The requests about one stream get only a part of the workers; see dispatch.Lane.
+	clusterWorkers = 4096
 	// tickInterval is how often leaders are checked and waiting pull requests are reported.
 	tickInterval = time.Second
 	// closeTimeout bounds the wait for the stores when the replicas close.
@@ -178,6 +179,11 @@ func (c *cluster) account(ctx context.Context, name string) *account {
 
 // online reports whether a server can be reached.
 func (c *cluster) online(server string) bool { return server == c.name || c.Node.Up(server) }
+
+// allDown reports whether all the servers are known to be down, which is more than not having heard from them yet.
+func (c *cluster) allDown(servers []string) bool {
+	return !slices.ContainsFunc(servers, func(s string) bool { return !c.Node.Down(s) || c.Transport.Up(s) })
+}
 
 func (c *cluster) onlineOf(servers []string) []string {
 	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return !c.online(s) })

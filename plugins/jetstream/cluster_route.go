@@ -180,7 +180,7 @@ func (c *cluster) toStreamLeader(
 		if response.Offline != "" && !a.Replicated() {
 			return outcome{}, api.ErrStreamOfflineReason.With(response.Offline)
 		}
-		if !retry.wait(ctx, c.leaderWait(a.Holders())) {
+		if c.allDown(a.Holders()) || !retry.wait(ctx, c.leaderWait(a.Holders())) {
 			return c.withoutLeader(ctx, a, e)
 		}
 	}

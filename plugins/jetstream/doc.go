@@ -2,7 +2,7 @@
 // streams, and consuming from them. It translates requests and headers into engine calls, and the results into the
 // responses that NATS clients expect.
 //
-// One [JetStream] serves all accounts of a broker. API requests arrive on one broker service and run on small worker
+// One [JetStream] serves all accounts of a broker. API requests arrive on one broker service and run on worker
 // pools. Each stream has a broker service of its own for publishes and consumer traffic, so streams never wait for each
 // other.
 //

@@ -16,7 +16,6 @@ type endpoint struct {
 	pattern string // matches its subjects without the API prefix; the first wildcard stands for the stream
 	access  dispatch.Access
 
-	slow       bool // it only reads, but from the store, so it runs in the write queue
 	quiet      bool // a success is neither counted nor audited
 	systemOnly bool // other accounts get no response
 	ownAccount bool // with systemOnly: the account that the first wildcard names gets one too
@@ -40,7 +39,7 @@ const (
 	anyServer    // the one that receives it
 )
 
-func (e *endpoint) reads() bool { return e.access == readsAccount || e.access == readsStream }
+func (e *endpoint) reads() bool { return e.access.Reads() }
 
 // repeatable reports whether executing a request twice does no harm.
 func (e *endpoint) repeatable() bool { return e.reads() || e.idempotent }
@@ -50,9 +49,12 @@ type handler func(*request) api.Answer
 
 // Short names for the table.
 const (
-	readsAccount  = dispatch.ReadAccount
-	readsStream   = dispatch.ReadStream
-	writesCatalog = dispatch.WriteCatalog
+	readsAccount   = dispatch.ReadAccount
+	readsStream    = dispatch.ReadStream
+	readsMessages  = dispatch.ReadMessages
+	readsConsumer  = dispatch.ReadConsumer
+	writesCatalog  = dispatch.WriteCatalog
+	writesConsumer = dispatch.WriteConsumer
 )
 
 // endpoints lists the API. The default access is dispatch.WriteStream, and the default executor the stream's leader.
@@ -101,25 +103,37 @@ var endpoints = []endpoint{
 	{pattern: "STREAM.SNAPSHOT.*", needsClient: true, handle: typed("stream_snapshot", (*request).snapshotStream)},
 	{pattern: "STREAM.MSG.DELETE.*", handle: typed("stream_msg_delete", (*request).deleteMessage)},
 	{
-		pattern: "STREAM.MSG.GET.*", access: readsStream, slow: true, quiet: true,
+		pattern: "STREAM.MSG.GET.*", access: readsMessages, quiet: true,
 		handle: typed("stream_msg_get", (*request).getMessage),
 	},
 
-	{pattern: "CONSUMER.CREATE.*", handle: typed("consumer_create", (*request).createConsumer)},
-	{pattern: "CONSUMER.CREATE.*.*", idempotent: true, handle: typed("consumer_create", (*request).createConsumer)},
-	{pattern: "CONSUMER.CREATE.*.*.>", idempotent: true, handle: typed("consumer_create", (*request).createConsumer)},
 	{
-		pattern: "CONSUMER.DURABLE.CREATE.*.*", idempotent: true,
+		pattern: "CONSUMER.CREATE.*", access: writesConsumer,
+		handle: typed("consumer_create", (*request).createConsumer),
+	},
+	{
+		pattern: "CONSUMER.CREATE.*.*", access: writesConsumer, idempotent: true,
+		handle: typed("consumer_create", (*request).createConsumer),
+	},
+	{
+		pattern: "CONSUMER.CREATE.*.*.>", access: writesConsumer, idempotent: true,
+		handle: typed("consumer_create", (*request).createConsumer),
+	},
+	{
+		pattern: "CONSUMER.DURABLE.CREATE.*.*", access: writesConsumer, idempotent: true,
 		handle: typed("consumer_create", (*request).createDurable),
 	},
 	{pattern: "CONSUMER.NAMES.*", access: readsStream, handle: typed("consumer_names", (*request).consumerNames)},
 	{pattern: "CONSUMER.LIST.*", access: readsStream, handle: typed("consumer_list", (*request).listConsumers)},
-	{pattern: "CONSUMER.INFO.*.*", access: readsStream, handle: typed("consumer_info", (*request).consumerInfo)},
-	{pattern: "CONSUMER.DELETE.*.*", handle: typed("consumer_delete", (*request).deleteConsumer)},
-	{pattern: "CONSUMER.PAUSE.*.*", idempotent: true, handle: typed("consumer_pause", (*request).pauseConsumer)},
-	{pattern: "CONSUMER.UNPIN.*.*", handle: typed("consumer_unpin", (*request).unpinConsumer)},
+	{pattern: "CONSUMER.INFO.*.*", access: readsConsumer, handle: typed("consumer_info", (*request).consumerInfo)},
+	{pattern: "CONSUMER.DELETE.*.*", access: writesConsumer, handle: typed("consumer_delete", (*request).deleteConsumer)},
 	{
-		pattern: "CONSUMER.RESET.*.*", quiet: true,
+		pattern: "CONSUMER.PAUSE.*.*", access: writesConsumer, idempotent: true,
+		handle: typed("consumer_pause", (*request).pauseConsumer),
+	},
+	{pattern: "CONSUMER.UNPIN.*.*", access: writesConsumer, handle: typed("consumer_unpin", (*request).unpinConsumer)},
+	{
+		pattern: "CONSUMER.RESET.*.*", access: writesConsumer, quiet: true,
 		handle: ifConsumerExists(typed("consumer_reset", (*request).resetConsumer)),
 	},
 

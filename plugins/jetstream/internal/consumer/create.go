@@ -86,29 +86,39 @@ func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) 
 	if err := resolveConfig(&config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
-	s.changeMu.Lock()
-	defer s.changeMu.Unlock()
-	switch existing, err := s.Get(config.Name); {
-	case s.resigned:
-		return Created{}, api.ErrClusterNotAvailable
-	case err == nil && r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, rules.Stream):
-		return Created{}, api.ErrConsumerAlreadyExists
-	case err == nil:
-		info, err := existing.update(ctx, &config, r.Action)
-		if err == nil && info.Paused {
-			existing.advisePause(config.PauseUntil)
+	name := config.Name
+	for name == "" {
+		name = wire.RandomName()
+		if _, err := s.Get(name); err == nil {
+			name = ""
 		}
-		return Created{Info: info}, err
-	case !errors.Is(err, api.ErrConsumerNotFound):
-		return Created{}, err
-	case r.Action == api.UpdateOnly:
-		return Created{}, api.ErrConsumerDoesNotExist
 	}
-	if err := s.checkNew(&config, rules.Stream); err != nil {
-		return Created{}, err
-	}
-	config.Stamp()
-	return s.createNew(ctx, &config)
+	var result Created
+	err := s.change(ctx, name, func() (committed bool, err error) {
+		switch existing, err := s.Get(name); {
+		case s.resigned:
+			return false, api.ErrClusterNotAvailable
+		case err == nil && r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, rules.Stream):
+			return false, api.ErrConsumerAlreadyExists
+		case err == nil:
+			committed, err = existing.update(ctx, &config, r.Action)
+			if err != nil {
+				return false, err
+			}
+			result.Info = existing.Info()
+			if result.Info.Paused {
+				existing.advisePause(config.PauseUntil)
+			}
+			return committed, nil
+		case !errors.Is(err, api.ErrConsumerNotFound):
+			return false, err
+		case r.Action == api.UpdateOnly:
+			return false, api.ErrConsumerDoesNotExist
+		}
+		result, err = s.createNew(ctx, name, &config, rules.Stream)
+		return err == nil, err
+	})
+	return result, err
 }
 
 // omitsThreshold reports whether a request leaves the inactive threshold of an ephemeral consumer to the server's
@@ -132,14 +142,14 @@ func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedanti
 	return checkDeadLetterSubject(config, rules.Stream)
 }
 
-// checkNew returns an error if the stream cannot have this consumer in addition to its others.
-func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) error {
-	streamIsFull := stream.MaxConsumers > 0 && ordinary(config) && s.countOrdinary() >= stream.MaxConsumers
-	if streamIsFull || s.tierIsFull(config) {
+// checkNew returns an error if the stream cannot have this consumer in addition to its others and the claimed ones.
+func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, claimed configSet) error {
+	streamIsFull := stream.MaxConsumers > 0 && ordinary(config) && s.countOrdinary(claimed) >= stream.MaxConsumers
+	if streamIsFull || s.tierIsFull(config, claimed) {
 		return api.ErrMaximumConsumersLimit
 	}
 	if stream.Retention == api.WorkQueueRetention {
-		if err := config.CheckWorkQueue(s.competitors(config, nil)); err != nil {
+		if err := config.CheckWorkQueue(s.competitors(config, nil, claimed)); err != nil {
 			return err
 		}
 	}
@@ -152,15 +162,16 @@ func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig) err
 	return nil
 }
 
-// createNew stores and subscribes a consumer whose configuration has passed all checks.
-func (s *Set) createNew(ctx context.Context, config *api.ConsumerConfig) (Created, error) {
-	name := config.Name
-	for name == "" {
-		name = wire.RandomName()
-		if _, err := s.Get(name); err == nil {
-			name = ""
-		}
+// createNew stores and subscribes a consumer with a resolved configuration. The caller has locked the name.
+func (s *Set) createNew(
+	ctx context.Context, name string, config *api.ConsumerConfig, stream *api.StreamConfig,
+) (Created, error) {
+	config.Stamp()
+	release, err := s.claims.claim(config, func(claimed configSet) error { return s.checkNew(config, stream, claimed) })
+	if err != nil {
+		return Created{}, err
 	}
+	defer release()
 	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
 	e, err := s.stream.Engine().AddConsumer(ctx, name, s.engineSettings(config), stored.encode())
 	if err != nil {

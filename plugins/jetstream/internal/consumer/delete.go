@@ -9,8 +9,14 @@ import (
 
 // Delete deletes the named consumer, which may be offline, with its stored state.
 func (s *Set) Delete(ctx context.Context, name string) error {
-	s.changeMu.Lock()
-	defer s.changeMu.Unlock()
+	return s.change(ctx, name, func() (bool, error) {
+		err := s.deleteNamed(ctx, name)
+		return err == nil, err
+	})
+}
+
+// deleteNamed requires the lock of the name.
+func (s *Set) deleteNamed(ctx context.Context, name string) error {
 	s.mu.RLock()
 	c := s.byName[name]
 	o, isOffline := s.offline[name]
@@ -30,7 +36,7 @@ func (s *Set) Delete(ctx context.Context, name string) error {
 	return nil
 }
 
-// delete requires Set.changeMu.
+// delete requires the lock of the name.
 func (c *Consumer) delete(ctx context.Context) error {
 	if err := c.engine.Delete(ctx); err != nil {
 		return err
@@ -44,8 +50,7 @@ func (c *Consumer) delete(ctx context.Context) error {
 func (s *Set) deleteInactive(c *Consumer) {
 	c.stopped = true
 	go func() {
-		s.changeMu.Lock()
-		defer s.changeMu.Unlock()
+		defer s.lockName(c.name)()
 		if current, _ := s.Get(c.name); current != c {
 			return // already deleted
 		}

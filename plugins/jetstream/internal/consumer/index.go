@@ -125,21 +125,32 @@ func (s *Set) Page(offset, limit int) ([]*Consumer, api.Page) {
 	return listing.Page(&s.visible, offset, limit)
 }
 
-func (s *Set) countOrdinary() int {
+// countOrdinary counts the ordinary consumers, including the claimed ones.
+func (s *Set) countOrdinary(claimed configSet) (count int) {
+	for config := range claimed {
+		if ordinary(config) {
+			count++
+		}
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.ordinaryCount
+	return count + s.ordinaryCount
 }
 
 // tierIsFull reports whether the account's limit leaves no room for another consumer in the tier of config.
-func (s *Set) tierIsFull(config *api.ConsumerConfig) bool {
+func (s *Set) tierIsFull(config *api.ConsumerConfig, claimed configSet) bool {
 	tier, limit := s.stream.ConsumerTier(config.Replicas)
 	if limit <= 0 || !ordinary(config) {
 		return false
 	}
+	count := 0
+	for claim := range claimed {
+		if other, _ := s.stream.ConsumerTier(claim.Replicas); other == tier && ordinary(claim) {
+			count++
+		}
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	count := 0
 	for replicas, n := range s.byReplicas {
 		if other, _ := s.stream.ConsumerTier(replicas); other == tier {
 			count += n
@@ -149,9 +160,14 @@ func (s *Set) tierIsFull(config *api.ConsumerConfig) bool {
 }
 
 // competitors yields the configurations of the work queue's consumers, other than self, whose filters overlap those of
-// config. self may be nil.
-func (s *Set) competitors(config *api.ConsumerConfig, self *Consumer) iter.Seq[*api.ConsumerConfig] {
+// config, and all claimed ones. self may be nil.
+func (s *Set) competitors(config *api.ConsumerConfig, self *Consumer, claimed configSet) iter.Seq[*api.ConsumerConfig] {
 	return func(yield func(*api.ConsumerConfig) bool) {
+		for claim := range claimed {
+			if !yield(claim) {
+				return
+			}
+		}
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		for c := range s.byFilter.Overlapping(filtersOrAll(config)...) {

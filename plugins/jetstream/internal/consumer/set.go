@@ -55,7 +55,9 @@ type Set struct {
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
 
-	changeMu sync.Mutex // serializes creating, updating and deleting, so that checks hold until the change is made
+	changeMu sync.RWMutex // read-locked during each change of a consumer; see lockName
+	names    nameLocks
+	claims   claims
 
 	mu sync.RWMutex // guards the fields below
 	index

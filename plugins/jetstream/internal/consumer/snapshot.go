@@ -74,8 +74,7 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 		return fmt.Errorf("consumer %q: %w", from.Name, err)
 	}
 	config.Stamp()
-	s.changeMu.Lock()
-	defer s.changeMu.Unlock()
+	defer s.lockName(from.Name)()
 	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
 	settings, state := s.engineSettings(config), importState(&d.State)
 	e, err := s.stream.Engine().RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)

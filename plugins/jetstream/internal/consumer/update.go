@@ -12,48 +12,60 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// update checks and applies a resolved configuration from a create request. The caller holds Set.changeMu.
+// update checks and applies a resolved configuration from a create request, and reports whether that took a commit. The
+// caller has locked the name.
 func (c *Consumer) update(
 	ctx context.Context, config *api.ConsumerConfig, action api.ConsumerAction,
-) (*api.ConsumerInfo, error) {
+) (committed bool, err error) {
 	old := c.Config()
 	config.PauseUntil = old.PauseUntil // only Pause changes it
 	if action == api.CreateOnly {
 		if !old.Same(config) {
-			return nil, api.ErrConsumerAlreadyExists
+			return false, api.ErrConsumerAlreadyExists
 		}
-		return c.Info(), nil
+		return false, nil
 	}
-	if c.set.stream.Config().Retention == api.WorkQueueRetention && len(config.Filters()) > 0 {
-		if err := config.CheckUnique(c.set.competitors(config, c)); err != nil {
-			return nil, err
+	config.Stamp()
+	release, err := c.set.claims.claim(config, func(claimed configSet) error { return c.checkUpdate(config, claimed) })
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	if config.DeliverSubject != old.DeliverSubject && c.env.Broker.Interested(c.env.Account, old.DeliverSubject) {
+		return false, api.ErrConsumerNameExist
+	}
+	return c.reconfigure(ctx, config)
+}
+
+// checkUpdate returns an error if a configuration cannot replace the current one, beside the stream's other consumers
+// and the claimed ones.
+func (c *Consumer) checkUpdate(config *api.ConsumerConfig, claimed configSet) error {
+	s, old := c.set, c.Config()
+	if s.stream.Config().Retention == api.WorkQueueRetention && len(config.Filters()) > 0 {
+		if err := config.CheckUnique(s.competitors(config, c, claimed)); err != nil {
+			return err
 		}
 	}
 	if err := old.CheckUpdate(config); err != nil {
-		return nil, err
+		return err
 	}
-	oldTier, _ := c.set.stream.ConsumerTier(old.Replicas)
-	if tier, _ := c.set.stream.ConsumerTier(config.Replicas); tier != oldTier && c.set.tierIsFull(config) {
-		return nil, api.ErrMaximumConsumersLimit
+	oldTier, _ := s.stream.ConsumerTier(old.Replicas)
+	if tier, _ := s.stream.ConsumerTier(config.Replicas); tier != oldTier && s.tierIsFull(config, claimed) {
+		return api.ErrMaximumConsumersLimit
 	}
-	if config.DeliverSubject != old.DeliverSubject && c.env.Broker.Interested(c.env.Account, old.DeliverSubject) {
-		return nil, api.ErrConsumerNameExist
-	}
-	config.Stamp()
-	if err := c.reconfigure(ctx, config); err != nil {
-		return nil, err
-	}
-	return c.Info(), nil
+	return nil
 }
 
-// reconfigure stores and applies a configuration that may replace the current one. The caller holds Set.changeMu.
-func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) error {
+// reconfigure applies a configuration that may replace the current one. It stores it unless the engine has the same,
+// and reports whether it did. The caller has locked the name.
+func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) (committed bool, err error) {
 	if err := document.CheckStorable(config); err != nil {
-		return err
+		return false, err
 	}
-	stored := storedConfig{Created: c.created, Config: *config}
-	if err := c.engine.Update(ctx, c.set.engineSettings(config), stored.encode()); err != nil {
-		return err
+	stored := (&storedConfig{Created: c.created, Config: *config}).encode()
+	committed, err = c.engine.UpdateIfChanged(ctx, c.set.engineSettings(config), stored)
+	if err != nil {
+		return false, err
 	}
 	old := c.Config()
 	if old.DeliverSubject != config.DeliverSubject {
@@ -66,24 +78,22 @@ func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) 
 		c.updateBound()
 	})
 	c.set.reindex(c, old)
-	return nil
+	return committed, nil
 }
 
 // Pause suspends delivery until a time. The zero time resumes it.
 func (c *Consumer) Pause(ctx context.Context, until time.Time) error {
-	c.set.changeMu.Lock()
-	defer c.set.changeMu.Unlock()
-	config := *c.Config()
-	changed := !config.PauseUntil.Equal(until)
-	config.PauseUntil = until
-	config.Stamp()
-	if err := c.reconfigure(ctx, &config); err != nil {
-		return err
-	}
-	if changed {
-		c.advisePause(until)
-	}
-	return nil
+	return c.set.change(ctx, c.name, func() (bool, error) {
+		config := *c.Config()
+		changed := !config.PauseUntil.Equal(until)
+		config.PauseUntil = until
+		config.Stamp()
+		committed, err := c.reconfigure(ctx, &config)
+		if err == nil && changed {
+			c.advisePause(until)
+		}
+		return committed, err
+	})
 }
 
 // Unpin releases the pinned client of a priority group.
@@ -101,8 +111,7 @@ func (c *Consumer) Unpin(group string) (err error) {
 // Reset forgets all deliveries and restarts at a stream sequence, or after the ack floor if seq is 0. It returns the
 // sequence of the next delivery.
 func (c *Consumer) Reset(ctx context.Context, seq uint64) (uint64, error) {
-	c.set.changeMu.Lock()
-	defer c.set.changeMu.Unlock()
+	defer c.set.lockName(c.name)()
 	if seq == 0 {
 		seq = c.engine.State().Floor.Stream + 1
 	} else if err := c.checkReset(ctx, seq); err != nil {

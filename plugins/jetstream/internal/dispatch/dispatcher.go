@@ -10,6 +10,7 @@ type Job struct {
 	Run   func(context.Context)
 	Queue *Queue
 	Locks []Lock
+	Lane  Lane
 
 	phases   []*phase // one for each lock
 	blockers int      // earlier phases that have not ended
@@ -91,10 +92,10 @@ func (d *Dispatcher) joinLocked(j *Job, lock Lock) {
 
 func (d *Dispatcher) startLocked(j *Job) {
 	delete(d.blocked[j.Queue], j)
-	j.Queue.add(func(ctx context.Context) {
+	j.Queue.add(task{lane: j.Lane, run: func(ctx context.Context) {
 		j.Run(ctx)
 		d.finish(j)
-	})
+	}})
 }
 
 // finish ends the phases in which the job was the last one open, and starts the jobs that waited only for them.

@@ -11,12 +11,14 @@ type key struct {
 	connection uint64
 	account    string
 	resource   string // a stream's name, or one of the constants below
+	consumer   string // if set, the key names a consumer of that stream, or allConsumers
 }
 
 // Resources that are not streams. No subject token can have these names.
 const (
 	wholeAccount  = "."
 	streamCatalog = ".."
+	allConsumers  = "."
 )
 
 // Jobs run together if they hold a key in the same mode, unless that mode is exclusive.
@@ -33,26 +35,58 @@ type Access int
 
 // The kinds of access.
 const (
-	WriteStream  Access = iota // changes one stream or its consumers
-	WriteCatalog               // creates, updates or deletes a stream, which may decide whether another one fits
-	ReadStream                 // reads one stream or its consumers
-	ReadAccount                // reads all streams of the account
+	WriteStream   Access = iota // changes one stream
+	WriteCatalog                // creates, updates or deletes a stream, which may decide whether another one fits
+	WriteConsumer               // changes one consumer
+	ReadStream                  // reads one stream, and lists or counts its consumers
+	ReadMessages                // reads the messages of one stream
+	ReadConsumer                // reads one consumer
+	ReadAccount                 // reads all streams of the account
 )
 
-// Locks returns the locks of a request. stream is ignored for ReadAccount. Requests from inside the server, which have
-// connection 0, are not ordered.
+// Reads reports whether a request changes nothing.
+func (a Access) Reads() bool {
+	return a == ReadStream || a == ReadMessages || a == ReadConsumer || a == ReadAccount
+}
+
+// Locks returns the locks of a request to a single server. stream is ignored for ReadAccount. Requests from inside the
+// server, which have connection 0, are not ordered.
 func Locks(connection uint64, account, stream string, access Access) []Lock {
 	if connection == 0 {
 		return nil
 	}
-	lock := func(resource string, m mode) Lock { return Lock{key{connection, account, resource}, m} }
+	lock := func(resource string, m mode) Lock { return Lock{key{connection, account, resource, ""}, m} }
 	switch access {
 	case ReadAccount:
 		return []Lock{lock(wholeAccount, shared)}
-	case ReadStream:
+	case ReadStream, ReadMessages, ReadConsumer:
 		return []Lock{lock(stream, shared)}
 	case WriteCatalog:
 		return []Lock{lock(wholeAccount, intentExclusive), lock(stream, exclusive), lock(streamCatalog, exclusive)}
 	}
 	return []Lock{lock(wholeAccount, intentExclusive), lock(stream, exclusive)}
+}
+
+// ClusterLocks is [Locks] for a server in a cluster. consumer is empty unless the request names one.
+func ClusterLocks(connection uint64, account, stream, consumer string, access Access) []Lock {
+	if connection == 0 {
+		return nil
+	}
+	lock := func(consumer string, m mode) Lock { return Lock{key{connection, account, stream, consumer}, m} }
+	usesStream := lock("", shared)
+	switch {
+	case access == ReadAccount:
+		return nil
+	case access == ReadMessages:
+		return []Lock{usesStream}
+	case access == ReadStream:
+		return []Lock{usesStream, lock(allConsumers, shared)}
+	case access == ReadConsumer:
+		return []Lock{usesStream, lock(consumer, shared)}
+	case access == WriteConsumer && (consumer == "" || consumer == allConsumers): // a new name, or an invalid one
+		return []Lock{usesStream, lock(allConsumers, intentExclusive)}
+	case access == WriteConsumer:
+		return []Lock{usesStream, lock(allConsumers, intentExclusive), lock(consumer, exclusive)}
+	}
+	return []Lock{lock("", exclusive)}
 }

@@ -15,7 +15,9 @@ type Queue struct {
 	MaxWorkers int
 
 	mu      sync.Mutex
-	waiting []func(context.Context)
+	waiting []task // for a worker
+	lanes   map[Lane]*laneState
+	held    int // tasks that wait for their lanes
 	workers int // goroutines
 	running int // workers that are inside a job
 	done    sync.WaitGroup
@@ -24,13 +26,20 @@ type Queue struct {
 	closed  bool
 }
 
+// task is a job whose locks are free.
+type task struct {
+	run  func(context.Context)
+	lane Lane
+}
+
 // Stats counts the jobs of a queue.
 type Stats struct{ Waiting, Running int }
 
 // Close drops the waiting jobs, cancels the running ones and waits for them to return.
 func (q *Queue) Close() {
 	q.mu.Lock()
-	q.closed, q.waiting = true, nil
+	q.closed = true
+	q.dropLocked()
 	if q.cancel != nil {
 		q.cancel()
 	}
@@ -38,16 +47,16 @@ func (q *Queue) Close() {
 	q.done.Wait()
 }
 
-func (q *Queue) add(run func(context.Context)) {
+func (q *Queue) add(t task) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed {
+	if q.closed || !q.enterLocked(t) {
 		return
 	}
 	if q.ctx == nil {
 		q.ctx, q.cancel = context.WithCancel(context.Background())
 	}
-	q.waiting = append(q.waiting, run)
+	q.waiting = append(q.waiting, t)
 	if q.workers < cmp.Or(q.MaxWorkers, maxWorkers) {
 		q.workers++
 		q.done.Go(q.work)
@@ -58,13 +67,15 @@ func (q *Queue) add(run func(context.Context)) {
 func (q *Queue) work() {
 	q.mu.Lock()
 	for len(q.waiting) > 0 {
-		run := q.waiting[0]
+		t := q.waiting[0]
+		q.waiting[0] = task{}
 		q.waiting = q.waiting[1:]
 		q.running++
 		q.mu.Unlock()
-		run(q.ctx)
+		t.run(q.ctx)
 		q.mu.Lock()
 		q.running--
+		q.leaveLocked(t)
 	}
 	q.workers--
 	q.mu.Unlock()
@@ -74,7 +85,18 @@ func (q *Queue) work() {
 func (q *Queue) drop() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	dropped := len(q.waiting)
+	return q.dropLocked()
+}
+
+func (q *Queue) dropLocked() int {
+	dropped := len(q.waiting) + q.held
+	for _, l := range q.lanes {
+		l.held = nil
+	}
+	q.held = 0
+	for _, t := range q.waiting {
+		q.leaveLocked(t)
+	}
 	q.waiting = nil
 	return dropped
 }
@@ -82,5 +104,5 @@ func (q *Queue) drop() int {
 func (q *Queue) stats() Stats {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return Stats{len(q.waiting), q.running}
+	return Stats{len(q.waiting) + q.held, q.running}
 }
