@@ -94,7 +94,7 @@ func (c *Consumer) Return(seqs []uint64) {
 		c.exhaustOverLimitLocked(len(seqs))
 	case c.areNewestDeliveriesLocked(seqs):
 		c.acks.Rewind(seqs)
-		if seqs[0] <= c.acks.SelectedTo() && !c.settings.Volatile {
+		if seqs[0] <= c.acks.SelectedTo() && !c.settings.Volatile && c.stored.selectedTo == 0 {
 			// An earlier snapshot omits the part of the selection that had been delivered by then.
 			s.consumers.log.snapshotLocked(s.writer.batchLocked(), c)
 		}

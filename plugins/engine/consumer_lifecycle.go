@@ -252,6 +252,9 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	}
 	lowest := c.lowestHeldLocked()
 	c.acks.Reset(cmp.Or(seq, c.acks.Floor().Stream+1))
+	if c.stored.selectedTo != 0 { // the document must not bring the selection back
+		s.consumers.log.saveLocked(s.writer.batchLocked(), c)
+	}
 	c.invalidateLocked()
 	s.consumers.sweepLocked(lowest, c.settings.patterns()...)
 	c.propagateLocked()

@@ -77,6 +77,8 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 	c.acks = ackstate.New(c.settings.policy(), 1)
 	st := &c.stored
 	st.id, st.revision, st.changes, st.dirty = document.ID, d.Revision, ackstate.Changes{}, false
+	st.hasDelivered = false
+	c.setImpliedSelectionLocked(document.SelectedTo)
 	st.document.Store(d)
 	cs.log.lastID = max(cs.log.lastID, st.id)
 	cs.log.noteSnapshotLocked(c, document.FirstRecord, 0)
@@ -139,6 +141,7 @@ func (c *Consumer) reconcileLocked() {
 		acks.RetreatTo(s.state.Last)
 	}
 	acks.Acked, acks.NewlyExhausted = nil, nil
+	c.reselectLocked()
 	c.invalidateLocked()
 }
 

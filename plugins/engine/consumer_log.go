@@ -3,6 +3,7 @@ package engine
 import (
 	"container/list"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -28,6 +29,10 @@ type consumerLog struct {
 	liveBytes  uint64      // total size of the consumers' latest snapshots
 	byAge      list.List   // of *Consumer, the one with the oldest snapshot first
 	dirty      []*Consumer // those with changes that are in no write batch yet
+
+	// Ordered consumers with changes that no write batch takes before the timer fires.
+	postponed     consumerGroup
+	progressTimer clock.Timer
 }
 
 // storedConsumer is a consumer's state in the store.
@@ -37,6 +42,11 @@ type storedConsumer struct {
 	document storedDocument
 	changes  ackstate.Changes // not in a write batch yet
 	dirty    bool             // it is in consumerLog.dirty
+
+	// For an ordered consumer:
+	postponed    bool   // it is in consumerLog.postponed
+	hasDelivered bool   // the last written position is past the first delivery
+	selectedTo   uint64 // see consumerDocument.SelectedTo
 
 	// The latest snapshot:
 	record uint64        // sequence of the record that has it
@@ -53,6 +63,14 @@ func (l *consumerLog) storedLocked(yield func(*Consumer) bool) {
 
 // markDirtyLocked schedules the write of a consumer's changes, if it has any.
 func (l *consumerLog) markDirtyLocked(c *Consumer) {
+	if c.postponesLocked() && !c.stored.changes.Empty() {
+		l.postponeLocked(c)
+	} else {
+		l.addDirtyLocked(c)
+	}
+}
+
+func (l *consumerLog) addDirtyLocked(c *Consumer) {
 	if !c.stored.dirty && !c.stored.changes.Empty() {
 		c.stored.dirty = true
 		l.dirty = append(l.dirty, c)
@@ -82,6 +100,7 @@ func (l *consumerLog) appendLocked(wb *writeBatch, c *Consumer, encoded []byte) 
 	wb.consumerRecord = ackstate.AppendSection(wb.consumerRecord, c.stored.id, encoded)
 	size := uint64(len(wb.consumerRecord) - before)
 	l.written += size
+	c.stored.hasDelivered = c.acks.Delivered().Consumer > 0
 	return size
 }
 
@@ -141,15 +160,18 @@ func (l *consumerLog) noteSnapshotLocked(c *Consumer, record, bytes uint64) {
 
 // saveLocked adds a consumer's snapshot and document to a write batch.
 func (l *consumerLog) saveLocked(wb *writeBatch, c *Consumer) {
+	c.setImpliedSelectionLocked(c.impliedSelectionLocked())
 	l.snapshotLocked(wb, c)
 	st := &c.stored
 	st.revision++
-	document := consumerDocument{st.id, st.record, c.created, c.settings, c.config}
+	document := consumerDocument{st.id, st.record, c.created, c.settings, c.config, st.selectedTo}
 	wb.putDocument(l.stream.id.ConsumerKey(c.name), document, st.revision, &st.document)
 }
 
 // forgetLocked stops keeping the records of a deleted consumer.
 func (l *consumerLog) forgetLocked(c *Consumer) {
+	delete(l.postponed, c)
+	c.stored.postponed = false
 	if st := &c.stored; st.age != nil {
 		l.byAge.Remove(st.age)
 		l.liveBytes -= st.bytes

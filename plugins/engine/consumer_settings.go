@@ -27,6 +27,9 @@ type ConsumerSettings struct {
 	Volatile    bool      // the consumer is not stored
 	Hidden      bool      // the consumer feeds a mirror or source, and the frontend does not list it
 	DeadLetters bool      // exhausted and terminated messages are held until Consumer.DeadLettered
+	// Ordered says that the client of a consumer with AckNone recovers from repeated deliveries by itself. The stored
+	// position may then be ten seconds old.
+	Ordered bool `json:",omitempty"`
 }
 
 // Start selects the first message of a new consumer.
@@ -78,7 +81,8 @@ func (c *ConsumerSettings) equal(o *ConsumerSettings) bool {
 	return c.Start == o.Start && c.StartSeq == o.StartSeq && c.StartTime.Equal(o.StartTime) &&
 		slices.Equal(c.Filters, o.Filters) && c.Ack == o.Ack && c.AckWait == o.AckWait &&
 		slices.Equal(c.Backoff, o.Backoff) && c.MaxDeliver == o.MaxDeliver && c.MaxPending == o.MaxPending &&
-		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden && c.DeadLetters == o.DeadLetters
+		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden &&
+		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered
 }
 
 // patterns returns the filters, or only ">" if they exclude nothing.

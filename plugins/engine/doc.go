@@ -12,7 +12,8 @@
 // # Consumers
 //
 // A [Consumer] delivers the messages that match its filters, a [Page] at a time, and tracks their acknowledgements.
-// The changes of all stored consumers of a stream go to one log, in the same batches as the messages.
+// The changes of all stored consumers of a stream go to one log, in the same batches as the messages. Those of
+// ordered consumers are written rarely; see consumer_ordered.go.
 //
 // # Replication
 //

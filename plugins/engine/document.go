@@ -31,6 +31,9 @@ type consumerDocument struct {
 	Created     time.Time
 	Settings    ConsumerSettings
 	Config      []byte // the frontend's
+	// SelectedTo, if not 0, is the end of a selection that the snapshots omit. A version that does not know the field
+	// also delivers the messages that were not selected.
+	SelectedTo uint64 `json:",omitempty"`
 }
 
 // storedDocument is the last committed document of a stream or consumer, or nil. Recovery needs it, because the
@@ -159,6 +162,9 @@ func (cs *consumerSet) checkSettingsLocked(name string, settings ConsumerSetting
 		return nil
 	}
 	s := cs.stream
-	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config}
+	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config, 0}
+	if settings.Ordered {
+		longest.SelectedTo = math.MaxUint64
+	}
 	return checkDocument(&s.store.limits, s.id.ConsumerKey(name), longest)
 }

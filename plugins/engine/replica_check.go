@@ -72,6 +72,7 @@ func (k *stateChecker) write() {
 	if s.stopped != nil {
 		return
 	}
+	s.consumers.log.markPostponedDirtyLocked()
 	var value []byte
 	m := k.summarizeLocked()
 	for _, field := range m.fields() {

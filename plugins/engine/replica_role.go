@@ -135,6 +135,7 @@ func (r *Replica) stopLocked() {
 		}
 	}
 	cs.log.dirty = nil
+	cs.log.clearPostponedLocked()
 	s.reader.tail.Clear()
 	s.writer.submitLocked()
 }

@@ -226,6 +226,7 @@ func (w *writer) close(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil // those who waited have had the error
 	}
+	s.consumers.log.markPostponedDirtyLocked()
 	w.submitLocked()
 	s.stopped = ErrClosed
 	return w.flushAndUnlock(ctx)

@@ -192,7 +192,7 @@ func (r *Replica) flush(ctx context.Context) {
 	if r.Leading() {
 		ctx, cancel := context.WithTimeout(ctx, flushWait)
 		defer cancel()
-		_ = r.Stream().Barrier(ctx) // lost acknowledgements only cause redeliveries
+		_ = r.Stream().Flush(ctx) // lost acknowledgements only cause redeliveries
 	}
 }
 

@@ -20,7 +20,7 @@ func (s *State) Peek() []byte {
 	if skipped := s.next - s.delivered.Stream - 1; skipped > 0 {
 		out.put(opSkip, skipped)
 	}
-	if s.selectedTo >= s.next {
+	if s.selectedTo >= s.next && !s.OmitSelection {
 		last := s.next - 1
 		for _, seq := range s.SelectedFrom(s.next) {
 			out.put(opSelect, seq-last)

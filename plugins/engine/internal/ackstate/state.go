@@ -7,6 +7,8 @@ type State struct {
 	machine
 	// Log receives every change. It is nil for a consumer that is not stored.
 	Log *Changes
+	// OmitSelection leaves the selection out of snapshots. The owner restores it with SetSelection.
+	OmitSelection bool
 }
 
 // New returns a state that starts at the stream sequence next.
@@ -117,6 +119,12 @@ func (s *State) Select(seqs []uint64, last uint64) {
 		previous = seq
 	}
 	s.do(opSelectTo, last+1-s.next)
+}
+
+// SetSelection replaces the selection without logging that. No logged change depends on the selection.
+func (s *State) SetSelection(seqs []uint64, last uint64) {
+	s.selected = seqs
+	s.selectedTo = last
 }
 
 // SelectedTo returns the highest sequence to which the selection applies, or 0 if there is no selection.

@@ -39,7 +39,15 @@ var startPolicies = map[api.DeliverPolicy]engine.Start{
 func (s *Set) engineSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
 	settings := storedSettings(c)
 	settings.Volatile = c.Direct || !s.clustered && (s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage)
+	settings.Ordered = !settings.Volatile && isOrdered(c)
 	return settings
+}
+
+// isOrdered reports whether a configuration is the one that clients use for ordered consumers, and so for watchers and
+// key listings.
+func isOrdered(c *api.ConsumerConfig) bool {
+	return c.Durable == "" && c.AckPolicy == api.AckNone && c.MemoryStorage && c.Replicas == 1 &&
+		(!c.Push() || c.FlowControl && c.DeliverGroup == "")
 }
 
 // storedSettings is engineSettings for a consumer whose state is stored with its stream.

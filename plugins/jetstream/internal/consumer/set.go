@@ -106,6 +106,9 @@ func (s *Set) Recover(e *engine.Consumer) error {
 // Start serves the recovered consumers.
 func (s *Set) Start() {
 	for _, c := range s.All() {
+		if c.pull != nil { // a push client leaves the deliver subject at the first mismatch
+			c.engine.SkipUsedPositions()
+		}
 		if err := c.start(); err != nil {
 			s.env.Log.Error("Failed to start a consumer", "consumer", c.name, "error", err)
 		}

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 type dispatched struct {
 	Dispatcher
 	changes, reads Queue
+	clustered      bool
 
 	mu      sync.Mutex
 	running map[string]chan struct{} // by the name of the job
@@ -25,7 +27,15 @@ func (d *dispatched) send(name string, connection uint64, subject string, limit 
 	access := map[string]Access{
 		"STREAM.CREATE": WriteCatalog, "STREAM.INFO": ReadStream, "STREAM.GET": ReadStream, "STREAM.NAMES": ReadAccount,
 	}[tokens[0]+"."+tokens[1]]
-	j := &Job{Queue: &d.changes, Locks: Locks(connection, "A", tokens[2], access), Run: func(ctx context.Context) {
+	locks, lane := Locks(connection, "A", tokens[2], access), Lane{}
+	if d.clustered {
+		if tokens[0] == "CONSUMER" {
+			access = map[string]Access{"CREATE": WriteConsumer, "INFO": ReadConsumer, "NAMES": ReadStream}[tokens[1]]
+		}
+		locks = ClusterLocks(connection, "A", tokens[2], append(tokens, "")[3], access)
+		lane = LaneOf("A", tokens[2], access)
+	}
+	j := &Job{Queue: &d.changes, Locks: locks, Lane: lane, Run: func(ctx context.Context) {
 		end := make(chan struct{})
 		d.mu.Lock()
 		d.running[name] = end
@@ -136,6 +146,60 @@ func TestQueueDropsAll(t *testing.T) {
 		}
 		if !slices.Contains(d.names(), "read") {
 			t.Error("a request of the other queue was lost")
+		}
+	})
+}
+
+func TestInAClusterOnlyRequestsForOneNameWait(t *testing.T) {
+	testDispatcher(t, func(t *testing.T, d *dispatched) {
+		d.clustered = true
+		d.send("a", 1, "STREAM.CREATE.S", 0)
+		d.send("b", 1, "STREAM.CREATE.T", 0)
+		d.send("c", 1, "STREAM.NAMES", 0)
+		d.send("d", 1, "CONSUMER.CREATE.S.x", 0)
+		d.send("e", 1, "CONSUMER.CREATE.S.y", 0)
+		d.send("f", 1, "CONSUMER.INFO.S.x", 0)
+		d.send("g", 1, "CONSUMER.NAMES.S", 0)
+		d.send("h", 1, "STREAM.PURGE.S", 0)
+		for _, step := range [][2]string{
+			{"abc", "a"}, {"bcde", "d"}, {"bcef", "e"}, {"bcfg", "g"}, {"bcf", "f"}, {"bch", "h"},
+		} {
+			if got := strings.Join(d.names(), ""); got != step[0] {
+				t.Fatalf("running %q, want %q", got, step[0])
+			}
+			d.end(step[1])
+		}
+	})
+}
+
+func TestRequestsAboutOneStreamTakeOnlyTheirLane(t *testing.T) {
+	testDispatcher(t, func(t *testing.T, d *dispatched) {
+		const held = 3
+		d.clustered = true
+		d.reads.MaxWorkers = laneWidth + 1
+		for i := range laneWidth + held {
+			d.send(fmt.Sprint("stuck", i), uint64(1+i), "STREAM.INFO.STUCK", 0)
+		}
+		expect := func(want Stats) {
+			t.Helper()
+			if got := d.Stats(&d.reads); got != want {
+				t.Fatalf("got %+v, want %+v", got, want)
+			}
+		}
+		expect(Stats{Waiting: held, Running: laneWidth})
+		d.send("healthy", 1, "STREAM.INFO.HEALTHY", 0)
+		expect(Stats{Waiting: held, Running: laneWidth + 1})
+		d.end("stuck0")
+		expect(Stats{Waiting: held - 1, Running: laneWidth + 1})
+		d.send("third", 1, "STREAM.INFO.THIRD", 0) // it waits for a worker
+		if dropped := d.send("last", 1, "STREAM.INFO.STUCK", held); dropped != held {
+			t.Errorf("%d were dropped, want %d", dropped, held)
+		}
+		for len(d.names()) > 0 {
+			d.end(d.names()[0])
+		}
+		if expect(Stats{}); len(d.reads.lanes) > 0 {
+			t.Errorf("left over: %v", d.reads.lanes)
 		}
 	})
 }
