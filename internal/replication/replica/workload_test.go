@@ -38,6 +38,9 @@ func startWorkload(c *cluster) *workload {
 	w.clients.Go(w.createOnAllLeaders)
 	w.clients.Go(func() { w.repeat(func(s *server) { w.consume(s, true) }) })
 	w.clients.Go(func() { w.repeat(w.administer) })
+	if c.settings.Retention == engine.Limits {
+		w.clients.Go(func() { w.repeat(w.watch) })
+	}
 	w.clients.Go(w.watchLeaders)
 	return w
 }
@@ -184,6 +187,33 @@ func (w *workload) consume(s *server, careless bool) {
 			}
 		}
 	}
+}
+
+// watch reads the keys through an ordered consumer, whose stored state lags. The comparison of the replicas checks it.
+func (w *workload) watch(s *server) {
+	_ = s.within(func(ctx context.Context) (err error) { // any request may fail
+		c := s.stream().Consumer("watcher")
+		switch choice := w.chance.IntN(12); {
+		case c == nil:
+			_, err = s.stream().AddConsumer(ctx, "watcher", engine.ConsumerSettings{
+				Ack: engine.AckNone, Ordered: true, Start: engine.StartWithLastPerSubject,
+			}, nil)
+		case choice == 0:
+			err = c.Delete(ctx)
+		case choice == 1:
+			c.SkipUsedPositions()
+		default:
+			var page engine.Page
+			err = c.Fetch(ctx, 1, &page)
+			for _, d := range page.Deliveries {
+				w.history.observed(d.Seq, d.Subject, d.Payload)
+				if choice == 2 {
+					c.Return([]uint64{d.Seq})
+				}
+			}
+		}
+		return err
+	})
 }
 
 // administer makes a change of another kind. The comparison of the replicas checks its effect.
