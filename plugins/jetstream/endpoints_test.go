@@ -16,9 +16,9 @@ func TestEndpointsDeclareTheirArgumentsAndAccess(t *testing.T) {
 		"STREAM.NAMES":              {"", dispatch.ReadAccount},
 		"STREAM.CREATE.S":           {"S", dispatch.WriteCatalog},
 		"STREAM.INFO.S":             {"S", dispatch.ReadStream},
-		"STREAM.MSG.GET.S":          {"S", dispatch.ReadStream},
+		"STREAM.MSG.GET.S":          {"S", dispatch.ReadMessages},
 		"STREAM.PURGE.S":            {"S", dispatch.WriteStream},
-		"CONSUMER.CREATE.S.C.a.*.>": {"S C a.*.>", dispatch.WriteStream},
+		"CONSUMER.CREATE.S.C.a.*.>": {"S C a.*.>", dispatch.WriteConsumer},
 	} {
 		e := findEndpoint(name)
 		if args := strings.Join(e.args(name), " "); args != want.args || e.access != want.access {
