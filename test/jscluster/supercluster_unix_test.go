@@ -42,10 +42,11 @@ func TestSuperClusterAdministration(t *testing.T) {
 		last := app.publishDuring("A", 1, func() { d.Run("step-down") })
 
 		victim := all.named("n2-c2")
+		victimID := victim.site().Object("/varz")["server_id"]
 		victim.Kill()
 		// The other cluster's gateways may have led through the victim. Requests fail until they are connected again.
 		for _, p := range all.except(victim.name, "n1-c2", "n3-c2") {
-			p.awaitGateway("c2", "n1-c2", "n3-c2")
+			p.awaitOtherGateway("c2", victimID)
 		}
 		app.must("STREAM.CREATE.AFTER", streamConfig("AFTER", 1, ""), nil)
 		testcluster.Await(t, func() error {
@@ -67,13 +68,13 @@ func TestSuperClusterAdministration(t *testing.T) {
 	})
 }
 
-// awaitGateway waits until the server's outbound gateway to a cluster leads to one of the named servers.
-func (p *process) awaitGateway(cluster string, servers ...string) {
+// awaitOtherGateway waits until the server has an outbound gateway to a cluster, to another than the given server.
+func (p *process) awaitOtherGateway(cluster string, serverID any) {
 	testcluster.Await(p.t, func() error {
 		gateway, _ := p.site().Object("/gatewayz")["outbound_gateways"].(web.Object)[cluster].(web.Object)
 		connection, _ := gateway["connection"].(web.Object)
-		if name, _ := connection["name"].(string); !slices.Contains(servers, name) {
-			return fmt.Errorf("the gateway of %s leads to %q", p.name, name)
+		if remote := connection["name"]; remote == nil || remote == "" || remote == serverID {
+			return fmt.Errorf("the gateway of %s leads to %v", p.name, remote)
 		}
 		return nil
 	})
