@@ -208,9 +208,8 @@ func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 	})
 }
 
-// It runs alone. Beside the other tests and under the race detector, a message has failed to arrive within 30 seconds,
-// for a reason that is not known.
 func TestSharedSubscriptionSpansDomains(t *testing.T) {
+	t.Parallel()
 	hub := startHub(t, "")
 	sites := []site{hub.site, hub.addLeaf("A", "", ""), hub.addLeaf("Z", "", ""), hub.addLeaf("", "", "")}
 	var publishers []*Client

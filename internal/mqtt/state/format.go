@@ -223,6 +223,7 @@ func decodeRetained(name string, block, body []byte) (m retainedMessage, ok bool
 type ackInfo struct {
 	consumer                           []byte
 	deliveries, streamSeq, consumerSeq uint64
+	storedAt                           uint64 // the time of the message, in Unix nanoseconds
 }
 
 // parseAck reads both forms of the subject: with and without the domain and the account hash.
@@ -237,7 +238,7 @@ func parseAck(reply []byte) (info ackInfo, ok bool) {
 	for range skip {
 		info.consumer, rest, _ = bytes.Cut(rest, []byte{'.'})
 	}
-	for _, to := range []*uint64{&info.deliveries, &info.streamSeq, &info.consumerSeq} {
+	for _, to := range []*uint64{&info.deliveries, &info.streamSeq, &info.consumerSeq, &info.storedAt} {
 		var token []byte
 		var err error
 		token, rest, _ = bytes.Cut(rest, []byte{'.'})

@@ -61,6 +61,9 @@ func (o *outgoing) judgedSubject() []byte {
 type origin struct {
 	consumer string
 	seq      uint64
+	// storedAt is set for a shared subscription. Its consumers have the same name in all JetStream domains and deliver
+	// to each other's members, so only the time of a message tells their sequences apart.
+	storedAt uint64
 }
 
 // outbound is the deliveries of a session with QoS above 0.

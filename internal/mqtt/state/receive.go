@@ -39,7 +39,7 @@ func newOutgoing(consumer string, m *broker.Message) (*outgoing, ackInfo) {
 		return nil, info
 	}
 	data := append(append(make([]byte, 0, len(name)+len(m.Payload)), name...), m.Payload...)
-	o := &outgoing{origin: origin{consumer, info.streamSeq}, ack: string(m.Reply)}
+	o := &outgoing{origin: origin{consumer: consumer, seq: info.streamSeq}, ack: string(m.Reply)}
 	o.Subject = data[:len(name)]
 	o.Header = data[len(name):][:m.HeaderSize]
 	o.Payload = data[len(name)+m.HeaderSize:]

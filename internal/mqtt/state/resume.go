@@ -52,7 +52,7 @@ func (s *Session) resume(previous *record) error {
 	out.recovery = r
 	for _, u := range previous.Unacked {
 		if u.Consumer != "" && u.ID != 0 {
-			r.ids[origin{u.Consumer, u.Seq}] = u.ID
+			r.ids[origin{consumer: u.Consumer, seq: u.Seq}] = u.ID
 			out.byID[u.ID] = &outgoing{Delivery: Delivery{ID: u.ID}} // reserves the identifier
 		}
 	}
@@ -197,10 +197,20 @@ func (s *Session) acknowledgeJournaled(list []*outgoing) error {
 		if !ok {
 			continue
 		}
+		ack := o.ack
+		o.origin.seq = info.streamSeq
+		o.ack = ""
+		elsewhere, err := s.account.mayBeOfOtherDomain(info)
+		if err != nil {
+			return err
+		}
+		if elsewhere { // that domain may be unreachable, and must not keep the session from resuming
+			s.account.acknowledge(ack, ackDone)
+			continue
+		}
 		name := string(info.consumer)
 		state, known := consumers[name]
 		if !known {
-			var err error
 			state, err = s.account.consumerInfo(messageStream, name)
 			if err != nil {
 				return err
@@ -210,10 +220,8 @@ func (s *Session) acknowledgeJournaled(list []*outgoing) error {
 		if state != nil && info.streamSeq > state.Delivered.Stream {
 			o.phase = finished
 		} else if state != nil {
-			acks = append(acks, o.ack)
+			acks = append(acks, ack)
 		}
-		o.origin.seq = info.streamSeq
-		o.ack = ""
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

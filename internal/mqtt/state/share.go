@@ -289,9 +289,10 @@ func (g *shareGroup) receive(m *broker.Message) {
 	if o == nil {
 		return
 	}
+	o.origin.storedAt = info.storedAt
 	name, filter, _ := strings.Cut(g.key, "/")
 	if !topic.Matches(filter, subject.View(o.Subject)) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable) {
-		g.acknowledge(o, ackDone)
+		g.account.acknowledge(o.ack, ackDone)
 		return
 	}
 	a := g.account
@@ -311,16 +312,27 @@ func (g *shareGroup) receive(m *broker.Message) {
 		}
 	}
 	if permitted { // the members are leaving or slow
-		g.acknowledge(o, retryLater(1))
+		a.acknowledge(o.ack, retryLater(1))
 	} else {
 		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.deliveries})
 	}
 }
 
-func (g *shareGroup) acknowledge(o *outgoing, body []byte) {
+// acknowledge responds to a consumer's delivery without waiting for a confirmation.
+func (a *account) acknowledge(subject string, body []byte) {
 	b := newBatch()
-	b.publish(o.ack, body)
-	g.account.api.send(b)
+	b.publish(subject, body)
+	a.api.send(b)
+}
+
+// mayBeOfOtherDomain reports whether a delivery belongs to a shared subscription, and its message is not in the
+// account's stream. It is then either acknowledged, or that of another JetStream domain. It blocks.
+func (a *account) mayBeOfOtherDomain(info ackInfo) (bool, error) {
+	if a.manager.config.Standalone || !bytes.HasPrefix(info.consumer, []byte(mqttcopy.ShareConsumer)) {
+		return false, nil
+	}
+	m, err := a.loadMessage(messageStream, messageQuery{Seq: info.streamSeq})
+	return m == nil || uint64(m.Time.UnixNano()) != info.storedAt, err
 }
 
 // offerShared reports whether the session takes a message. Unless force is set, it needs room in its window.
