@@ -24,10 +24,12 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	}
 	s = &Session{
 		account: a, conn: req.Conn, client: req.Client, id: req.ClientID, hash: Hash(req.ClientID), level: req.Level,
-		receiveMaximum: req.ReceiveMaximum, serverReceiveMaximum: req.ServerReceiveMaximum,
-		finished: make(chan struct{}), changing: make(semaphore, 1), paused: true,
+		receiveMaximum: req.ReceiveMaximum,
+		finished:       make(chan struct{}), changing: make(semaphore, 1), paused: true,
 	}
-	s.memberPermissions.Store(req.Conn.Permissions())
+	s.in = inbound{session: s, receiveMaximum: req.ServerReceiveMaximum}
+	s.subs.session = s
+	s.subs.memberPermissions.Store(req.Conn.Permissions())
 	if a.recentlyTakenOver(s.hash) {
 		req.Conn.Debugf("CONNECT is held back, since client ID %q has just been taken over", s.id)
 		m.wait(nil, flapWindow)
@@ -205,11 +207,18 @@ func (s *Session) Close(d Disconnection) {
 // finish stops the deliveries, publishes or stores the will, and stores or deletes the session.
 func (s *Session) finish(d Disconnection) error {
 	a := s.account
-	s.stopListening()
+	s.mu.Lock()
+	out := s.out
+	s.mu.Unlock()
+	if out != nil {
+		out.stopListening()
+	}
 	s.mu.Lock()
 	s.awaitLocked(func() bool { return false })
 	next, held := s.record.clone(), s.in.mayHold
-	s.suspendLocked(next)
+	if s.out != nil {
+		s.out.suspendLocked(next)
+	}
 	s.mu.Unlock()
 
 	will := s.will
@@ -234,8 +243,8 @@ func (s *Session) finish(d Disconnection) error {
 		next.Will = will
 		will.Due = next.Disconnected.Add(will.delay)
 	}
-	if s.membersOutdated() {
-		_ = s.storeMembers() // a failure of JetStream is reported below
+	if s.subs.membersOutdated() {
+		_ = s.subs.storeMembers() // a failure of JetStream is reported below
 	}
 	next.trimUnacked(a.manager.RecordLimit())
 	seq, err := a.storeRecord(next, s.seq.Load())

@@ -35,6 +35,12 @@
 // return at once, except that a blocking transform or a full window detaches the connection from its poller and makes
 // it alone wait.
 //
+// # Parts of a session
+//
+// [Session] binds the connection to its stored record, and batches the packets for the client and the requests to
+// JetStream. Its inbound has the exchanges that the client starts, its outbound the deliveries with QoS above 0, and
+// its subscriptions the filters. All three use the session's lock.
+//
 // # Goroutines and locks
 //
 // A session has no goroutine. Each account has one service, whose goroutine handles responses and deliveries. The lock

@@ -31,7 +31,8 @@ type draft struct {
 	last    *uint64                 // of the message stream; nil until it is needed
 }
 
-func (s *Session) newDraft() *draft {
+func (subs *subscriptions) newDraft() *draft {
+	s := subs.session
 	return &draft{
 		session: s, record: s.record.clone(), pages: make(map[string]*page), filters: make(map[string]*filterEntry),
 	}
@@ -106,7 +107,7 @@ func (d *draft) add(subs []Subscription) []error {
 
 // settle removes a filter from its old place, or from its new one if the consumer of that page could not be changed.
 func (d *draft) settle(f *filterEntry, failure error) error {
-	old := d.session.filters.Get(f.subject)
+	old := d.session.subs.filters.Get(f.subject)
 	if failure != nil {
 		d.unplace(f)
 		delete(d.filters, f.subject)
@@ -140,7 +141,7 @@ func (d *draft) addShare(key string, options filterOptions) error {
 		return errRecordFull
 	}
 	if options.QoS > 0 {
-		if err := s.registerShare(key); err != nil {
+		if err := s.subs.registerShare(key); err != nil {
 			if old.QoS == 0 {
 				_ = s.account.leaveShare(key, s.hash) // the first error is the one to report
 			}
@@ -153,7 +154,7 @@ func (d *draft) addShare(key string, options filterOptions) error {
 
 // addFilter finds a place for a filter. It stays in any old place until settle.
 func (d *draft) addFilter(f *filterEntry) (err error) {
-	old := d.session.filters.Get(f.subject)
+	old := d.session.subs.filters.Get(f.subject)
 	stays := old != nil && (old.qos > 0 || f.qos == 0)
 	switch {
 	case stays && f.qos > 0:
@@ -197,7 +198,7 @@ func (d *draft) createOwnConsumers(f *filterEntry) error {
 		if d.record.Consumers[key] != nil {
 			continue
 		}
-		created[key] = s.newConsumerConfig(filter)
+		created[key] = s.subs.newConsumerConfig(filter)
 		info, err := s.account.createConsumer(messageStream, created[key])
 		if err != nil {
 			for _, config := range created {
@@ -213,7 +214,8 @@ func (d *draft) createOwnConsumers(f *filterEntry) error {
 	return nil
 }
 
-func (s *Session) newConsumerConfig(filter string) *consumerConfig {
+func (subs *subscriptions) newConsumerConfig(filter string) *consumerConfig {
+	s := subs.session
 	return s.account.durableConfig(s.hash+"_"+nuid.Next(), filter, deliverPrefix+nuid.Next())
 }
 
@@ -227,7 +229,8 @@ func (d *draft) choosePage(f *filterEntry) (err error) {
 		}
 	}
 	maxSize := s.account.manager.RecordLimit() / 2
-	for _, pages := range []map[string]*page{s.pages, d.pages} { // a new page needs a consumer, which may be refused
+	// Existing pages come first: a new one needs a consumer, which may be refused.
+	for _, pages := range []map[string]*page{s.subs.pages, d.pages} {
 		for key, p := range pages {
 			if cmp.Or(d.pages[key], p).accepts(f, maxSize) {
 				f.page = key
@@ -247,7 +250,7 @@ func (d *draft) choosePage(f *filterEntry) (err error) {
 // page returns the copy of a page that may be changed.
 func (d *draft) page(key string) *page {
 	if d.pages[key] == nil {
-		d.pages[key] = d.session.pages[key].clone()
+		d.pages[key] = d.session.subs.pages[key].clone()
 	}
 	return d.pages[key]
 }
@@ -277,7 +280,7 @@ func (d *draft) unplace(f *filterEntry) {
 func (d *draft) remove(sub Subscription) {
 	if sub.Share != "" {
 		delete(d.record.Shares, shareKey(sub.Share, sub.Subject))
-	} else if f := d.session.filters.Get(sub.Subject); f != nil {
+	} else if f := d.session.subs.filters.Get(sub.Subject); f != nil {
 		d.unplace(f)
 		d.filters[f.subject] = nil
 	}
@@ -297,7 +300,7 @@ func (d *draft) applyPage(p *page) error {
 		put(&r.Subs, p.key, 0)
 		delete(r.Consumers, p.key)
 	case !slices.Equal(subjects, p.applied):
-		config := cmp.Or(r.Consumers[p.key], s.newConsumerConfig(messagePrefix+p.key))
+		config := cmp.Or(r.Consumers[p.key], s.subs.newConsumerConfig(messagePrefix+p.key))
 		if _, err := s.account.createConsumer(messageStream, config.withFilters(subjects)); err != nil {
 			if r.Consumers[p.key] == nil {
 				_ = s.account.deleteConsumer(messageStream, config.Durable) // it may exist after a timeout
@@ -312,24 +315,26 @@ func (d *draft) applyPage(p *page) error {
 }
 
 // change lets edit make a draft, and commits it.
-func (s *Session) change(edit func(d *draft)) error {
+func (subs *subscriptions) change(edit func(d *draft)) error {
+	s := subs.session
 	s.changing.acquire()
 	defer s.changing.release()
 	if s.closed.Load() {
 		return ErrTakenOver
 	}
-	d := s.newDraft()
+	d := subs.newDraft()
 	edit(d)
-	return s.commit(d, true)
+	return d.commit(true)
 }
 
 // commit stores a draft and makes it the state of the session. It deletes the consumers that are no longer needed, and
 // with listen it subscribes to the new ones.
-func (s *Session) commit(d *draft, listen bool) (err error) {
+func (d *draft) commit(listen bool) (err error) {
+	s := d.session
 	a := s.account
 	old := s.record
 	next := d.record
-	if err := s.store(d); err != nil {
+	if err := d.store(); err != nil {
 		for key, config := range next.Consumers {
 			if conflict(err) && old.Consumers[key] != config {
 				_ = a.deleteConsumer(messageStream, config.Durable) // the conflict is the error to report
@@ -341,46 +346,47 @@ func (s *Session) commit(d *draft, listen bool) (err error) {
 		}
 		return err
 	}
-	s.adopt(d)
+	d.adopt()
 
 	for key, config := range old.Consumers {
 		if next.Consumers[key] != config {
-			s.unlisten(key)
+			s.ensureOutbound().unlisten(key)
 			err = cmp.Or(err, a.deleteConsumer(messageStream, config.Durable))
 		}
 	}
 	for key, options := range old.Shares {
 		if _, kept := next.Shares[key]; !kept {
-			s.leaveGroup(key)
+			s.ensureOutbound().leaveGroup(key)
 		}
 		if options.QoS > 0 && next.Shares[key].QoS == 0 {
 			err = cmp.Or(err, a.leaveShare(key, s.hash))
 		}
 	}
 	if next.PubRel != old.PubRel {
-		err = cmp.Or(err, s.listenPubRel(next.PubRel))
+		err = cmp.Or(err, s.ensureOutbound().listenPubRel(next.PubRel))
 	}
 	for key, config := range next.Consumers {
 		if listen && old.Consumers[key] != config {
-			err = cmp.Or(err, s.listen(key, config))
+			err = cmp.Or(err, s.ensureOutbound().listen(key, config))
 		}
 	}
 	for key, options := range next.Shares {
 		if before, existed := old.Shares[key]; !existed || before.QoS == 0 && options.QoS > 0 {
-			err = cmp.Or(err, s.joinShare(key, options.QoS))
+			err = cmp.Or(err, s.ensureOutbound().joinShare(key, options.QoS))
 		}
 	}
 	return err
 }
 
 // store writes the changed pages of a draft, and then its record.
-func (s *Session) store(d *draft) error {
+func (d *draft) store() error {
+	s := d.session
 	old, next := s.record, d.record
 	for _, p := range d.pages {
 		if err := d.applyPage(p); err != nil {
 			return err
 		}
-		if err := s.storePage(p, next.Clean); err != nil {
+		if err := s.subs.storePage(p, next.Clean); err != nil {
 			return err
 		}
 	}
@@ -396,12 +402,13 @@ func (s *Session) store(d *draft) error {
 }
 
 // adopt makes a draft the state of the session in memory.
-func (s *Session) adopt(d *draft) {
+func (d *draft) adopt() {
+	s := d.session
 	for key, p := range d.pages {
 		if len(p.filters) == 0 {
-			delete(s.pages, key)
+			delete(s.subs.pages, key)
 		} else {
-			put(&s.pages, key, p)
+			put(&s.subs.pages, key, p)
 		}
 	}
 	s.mu.Lock()
@@ -409,9 +416,9 @@ func (s *Session) adopt(d *draft) {
 	s.record = d.record
 	for name, f := range d.filters {
 		if f == nil {
-			s.filters.Delete(name)
+			s.subs.filters.Delete(name)
 		} else {
-			s.filters.Set(name, f)
+			s.subs.filters.Set(name, f)
 		}
 	}
 }

@@ -23,13 +23,14 @@ type ingest struct {
 }
 
 // ingest publishes a message through the connection, and adds the requests that store it to op.
-func (s *Session) ingest(m *Message, op *operation, heldSeq uint64) netio.Status {
-	s.observer = ingest{session: s, op: op, heldSeq: heldSeq, qos: m.QoS, retain: m.Retain}
-	status := s.conn.PublishObserved(m.Subject, m.Reply, m.Header, m.Payload, &s.observer)
-	for i := range s.observer.certificates {
-		s.conn.Publisher().Source().Publish(&s.observer.certificates[i])
+func (in *inbound) ingest(m *Message, op *operation, heldSeq uint64) netio.Status {
+	s := in.session
+	in.observer = ingest{session: s, op: op, heldSeq: heldSeq, qos: m.QoS, retain: m.Retain}
+	status := s.conn.PublishObserved(m.Subject, m.Reply, m.Header, m.Payload, &in.observer)
+	for i := range in.observer.certificates {
+		s.conn.Publisher().Source().Publish(&in.observer.certificates[i])
 	}
-	s.observer = ingest{}
+	in.observer = ingest{}
 	return status
 }
 
@@ -39,79 +40,80 @@ func internalSubject(name []byte) bool {
 	return ok && header.HasPrefix(rest, "JSA.", "sub.", "share.", "deliver.", "sess.", "qos2.", "out.", "rmsgs.")
 }
 
-func (in *ingest) Publishing(m *delivery.Message) bool {
-	s := in.session
+func (ing *ingest) Publishing(m *delivery.Message) bool {
+	s := ing.session
 	if internalSubject(m.Subject) {
 		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
-		in.Refused()
+		ing.Refused()
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if in.retain {
-		s.retainLocked(in.op, m.Subject, m.Header(), m.Body(), in.qos)
+	if ing.retain {
+		s.in.retainLocked(ing.op, m.Subject, m.Header(), m.Body(), ing.qos)
 	} else if name := s.client.Certificate(m.Subject); name != nil && len(m.Body()) > 0 {
-		s.retainLocked(in.op, name, nil, m.Body(), 0)
-		in.certificates = append(in.certificates, delivery.BuildMessage(nil, s.account.name, name, nil, nil, m.Body()))
+		s.in.retainLocked(ing.op, name, nil, m.Body(), 0)
+		certificate := delivery.BuildMessage(nil, s.account.name, name, nil, nil, m.Body())
+		ing.certificates = append(ing.certificates, certificate)
 	}
-	if in.qos > 0 {
-		in.storeLocked(s.account, s.batchLocked(), m)
+	if ing.qos > 0 {
+		ing.storeLocked(s.account, s.batchLocked(), m)
 	}
 	return true
 }
 
 // Importing stores a message in the account that exports a service, if MQTT clients use that account.
-func (in *ingest) Importing(m *delivery.Message) bool {
-	s := in.session
+func (ing *ingest) Importing(m *delivery.Message) bool {
+	s := ing.session
 	a := s.account.manager.readyAccount(m.Account)
-	if a == nil || in.qos == 0 {
+	if a == nil || ing.qos == 0 {
 		return false
 	}
-	if in.heldSeq != 0 && s.resumable {
+	if ing.heldSeq != 0 && s.resumable {
 		if err := a.keepReceipts(s.conn.Link().Detach); err != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			in.op.err = cmp.Or(in.op.err, err)
+			ing.op.err = cmp.Or(ing.op.err, err)
 			return false
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := newBatch()
-	in.storeLocked(a, b, m)
+	ing.storeLocked(a, b, m)
 	a.api.send(b)
 	return true
 }
 
-func (in *ingest) Refused() {
-	in.session.mu.Lock()
-	defer in.session.mu.Unlock()
-	in.op.reason = NotAuthorized
+func (ing *ingest) Refused() {
+	ing.session.mu.Lock()
+	defer ing.session.mu.Unlock()
+	ing.op.reason = NotAuthorized
 }
 
 // storeLocked adds the request that stores m in the message stream of a to b.
-func (in *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
-	s := in.session
-	op := in.op
-	own := in.session.account
-	block := a.appendMessageFields(b.scratch[:0], m.Header(), in.qos, in.retain)
+func (ing *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
+	s := ing.session
+	op := ing.op
+	own := s.account
+	block := a.appendMessageFields(b.scratch[:0], m.Header(), ing.qos, ing.retain)
 	if s.level >= 5 && a == own && !header.Has(m.Header(), property.Origin) {
 		block = appendField(block, property.Origin, s.hash)
 	}
-	completed := func(_ []byte, err error) { s.completeLocked(op, err) }
-	if in.heldSeq != 0 {
-		block = appendField(block, fieldID, a.messageID(s, in.heldSeq, in.copies))
+	completed := func(_ []byte, err error) { s.in.completeLocked(op, err) }
+	if ing.heldSeq != 0 {
+		block = appendField(block, fieldID, a.messageID(s, ing.heldSeq, ing.copies))
 		if s.resumable {
-			r := receipt{a, a.receiptSubject(s, in.heldSeq, in.copies)}
+			r := receipt{a, a.receiptSubject(s, ing.heldSeq, ing.copies)}
 			block = appendField(block, fieldReceipt, r.subject)
 			completed = func(body []byte, err error) {
 				if hasReceipt(body) {
 					op.receipts = append(op.receipts, r)
 				}
-				s.completeLocked(op, err)
+				s.in.completeLocked(op, err)
 			}
 		}
-		in.copies++
+		ing.copies++
 	}
 	op.waiting++
 	done := s.trackLocked(completed)
@@ -164,7 +166,8 @@ func (a *account) appendRetainedBlock(
 }
 
 // retainLocked adds the request that stores or clears a retained message to op.
-func (s *Session) retainLocked(op *operation, subject, block, payload []byte, qos uint8) {
+func (in *inbound) retainLocked(op *operation, subject, block, payload []byte, qos uint8) {
+	s := in.session
 	a, name := s.account, string(subject)
 	block = a.appendRetainedBlock(nil, name, block, qos, len(payload) == 0, s.user())
 	op.waiting++
@@ -174,6 +177,6 @@ func (s *Session) retainLocked(op *operation, subject, block, payload []byte, qo
 		if err != nil {
 			s.conn.Errorf("unable to store retained message for account %q, subject %q: %v", a.name, name, err)
 		}
-		s.completeLocked(op, err)
+		in.completeLocked(op, err)
 	})
 }

@@ -66,12 +66,14 @@ type origin struct {
 	storedAt uint64
 }
 
-// outbound is the deliveries of a session with QoS above 0.
+// outbound is the deliveries of a session with QoS above 0. Session.mu guards it.
 //
 // A QoS 1 message stays unacknowledged in its consumer until its PUBACK. A QoS 2 message first moves, together with
 // its packet identifier, to the outgoing stream, which is the session's journal. Any server thus repeats it under the
 // same identifier, by which the client recognizes the duplicate.
 type outbound struct {
+	session *Session
+
 	consumers map[string]*consumer // by key in record.Consumers
 	shares    map[string]*shareGroup
 	pubRel    string // the delivery subject of the PUBREL consumer, while subscribed
@@ -95,16 +97,14 @@ type outbound struct {
 	armed   bool
 }
 
-func (s *Session) outboundLocked() *outbound {
-	if s.out == nil {
-		s.out = &outbound{
-			byID: make(map[uint16]*outgoing), byOrigin: make(map[origin]*outgoing), lastID: s.record.LastID,
-		}
+func newOutbound(s *Session) *outbound {
+	return &outbound{
+		session: s, byID: make(map[uint16]*outgoing), byOrigin: make(map[origin]*outgoing), lastID: s.record.LastID,
 	}
-	return s.out
 }
 
-func (s *Session) window() int {
+func (out *outbound) window() int {
+	s := out.session
 	limit := s.account.manager.settings.Load().MaxAckPending
 	return min(limit, cmp.Or(int(s.receiveMaximum), limit))
 }
@@ -121,25 +121,25 @@ func (out *outbound) nextID() uint16 {
 }
 
 // pumpLocked admits queued messages to the window, and writes those that are ready, in order.
-func (s *Session) pumpLocked() {
-	out := s.out
-	if out == nil || !s.activeLocked() {
+func (out *outbound) pumpLocked() {
+	s := out.session
+	if !s.activeLocked() {
 		return
 	}
-	s.armLocked(s.ackWaitLocked() / 3)
+	out.armLocked(out.ackWaitLocked() / 3)
 	if s.paused || out.recovery != nil || len(out.queue)+len(out.sending) == 0 {
 		return
 	}
-	now, window := s.account.manager.now(), s.window()
+	now, window := s.account.manager.now(), out.window()
 	for {
 		switch {
 		case len(out.sending) > 0 && out.sending[0].phase != storing:
-			s.transmitLocked(shift(&out.sending), now)
+			out.transmitLocked(shift(&out.sending), now)
 		case len(out.queue) == 0:
 			return
 		case out.queue[0].phase == finished:
 			shift(&out.queue)
-		case out.admitted >= window || !s.admitLocked(out.queue[0], now):
+		case out.admitted >= window || !out.admitLocked(out.queue[0], now):
 			return
 		default:
 			shift(&out.queue)
@@ -157,16 +157,15 @@ func shift(list *[]*outgoing) *outgoing {
 }
 
 // admitLocked gives a message its place in the window, or drops it. It reports false if no identifier is free.
-func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
-	out := s.out
+func (out *outbound) admitLocked(o *outgoing, now time.Time) bool {
 	// Permissions may have changed while it waited, and a resumed session may have another user.
-	if !s.mayReceiveLocked(o.judgedSubject()) {
-		s.returnLocked(o)
+	if !out.session.subs.mayReceiveLocked(o.judgedSubject()) {
+		out.returnLocked(o)
 		return true
 	}
 	if o.ID == 0 {
 		if expired(o.Header, now) {
-			s.finishLocked(o)
+			out.finishLocked(o)
 			return true
 		}
 		o.ID = out.nextID()
@@ -180,28 +179,29 @@ func (s *Session) admitLocked(o *outgoing, now time.Time) bool {
 	out.sending = append(out.sending, o)
 	o.phase = ready
 	if o.QoS == 2 && o.journal == 0 {
-		s.journalLocked(o)
+		out.journalLocked(o)
 	}
 	return true
 }
 
-func (s *Session) transmitLocked(o *outgoing, now time.Time) {
+func (out *outbound) transmitLocked(o *outgoing, now time.Time) {
 	switch {
 	case o.phase != ready:
-	case s.writePublishLocked(&o.Delivery) && o.QoS > 0:
-		s.out.lastOrder++
+	case out.session.writePublishLocked(&o.Delivery) && o.QoS > 0:
+		out.lastOrder++
 		o.phase = sent
 		o.sentAt = now
-		o.order = s.out.lastOrder
+		o.order = out.lastOrder
 	default:
-		s.finishLocked(o)
+		out.finishLocked(o)
 	}
 }
 
 func (s *Session) journalSubject() string { return outPrefix + "pubrel." + s.hash }
 
 // journalLocked stores a QoS 2 message with its identifier, and then acknowledges the consumer's message.
-func (s *Session) journalLocked(o *outgoing) {
+func (out *outbound) journalLocked(o *outgoing) {
+	s := out.session
 	o.phase = storing
 	proceed := func(_ []byte, err error) {
 		if err != nil && (o.ack != "" || o.journal == 0) { // without o.ack, the consumer is being deleted
@@ -228,8 +228,8 @@ func (s *Session) journalLocked(o *outgoing) {
 }
 
 // finishLocked ends a delivery. Its identifier stays in use until its journal record is deleted.
-func (s *Session) finishLocked(o *outgoing) {
-	out := s.out
+func (out *outbound) finishLocked(o *outgoing) {
+	s := out.session
 	o.phase = finished
 	if o.ack != "" {
 		s.batchLocked().publish(o.ack, ackDone)
@@ -252,21 +252,19 @@ func (s *Session) finishLocked(o *outgoing) {
 	})
 }
 
-func (s *Session) acknowledgeLocked(kind Ack, id uint16, reason Reason) {
-	var o *outgoing
-	if s.out != nil {
-		o = s.out.byID[id]
-	}
+func (out *outbound) acknowledgeLocked(kind Ack, id uint16, reason Reason) {
+	s := out.session
+	o := out.byID[id]
 	// The client may acknowledge a message of its previous connection before that is repeated.
 	published := o != nil && o.Subject != nil && (o.phase == sent || o.Dup && (o.phase == queued || o.phase == ready))
 	switch {
 	case published && (kind == PubAck || kind == PubRec && reason >= Unspecified):
-		s.finishLocked(o)
+		out.finishLocked(o)
 	case kind == PubComp && o != nil && o.phase == released:
-		s.finishLocked(o)
+		out.finishLocked(o)
 	case kind != PubRec || reason >= Unspecified || o != nil && (o.phase == releasing || o.phase == releasable):
 	case published && o.QoS == 2:
-		s.releaseOutgoingLocked(o)
+		out.releaseOutgoingLocked(o)
 	case o != nil && o.phase == released:
 		s.writeAckLocked(PubRel, id, Success)
 	default:
@@ -276,22 +274,23 @@ func (s *Session) acknowledgeLocked(kind Ack, id uint16, reason Reason) {
 
 // releaseOutgoingLocked replaces the journal record of a message with that of its PUBREL. The message is deleted
 // before the PUBREL is sent, since the client would afterwards take it for a new one.
-func (s *Session) releaseOutgoingLocked(o *outgoing) {
+func (out *outbound) releaseOutgoingLocked(o *outgoing) {
+	s := out.session
 	if o.phase == queued {
-		s.out.queue = slices.DeleteFunc(s.out.queue, func(other *outgoing) bool { return other == o })
-		s.out.pausedAt = min(s.out.pausedAt, len(s.out.queue))
+		out.queue = slices.DeleteFunc(out.queue, func(other *outgoing) bool { return other == o })
+		out.pausedAt = min(out.pausedAt, len(out.queue))
 	}
 	o.phase = releasing
 	o.Header = nil
 	o.Payload = nil
-	s.out.releases = append(s.out.releases, o)
+	out.releases = append(out.releases, o)
 	send := func(err error) {
 		if err != nil {
 			s.failLocked(pipelineError(o.ID, err))
 			return
 		}
 		o.phase = releasable
-		s.writeReleasesLocked()
+		out.writeReleasesLocked()
 	}
 	block := append(appendField([]byte(header.VersionLine), fieldPubRel, strconv.Itoa(int(o.ID))), crlf...)
 	s.requestLocked("MS", s.journalSubject(), nil, block, nil, func(body []byte, err error) {
@@ -307,8 +306,9 @@ func (s *Session) releaseOutgoingLocked(o *outgoing) {
 
 // writeReleasesLocked writes PUBRELs in the order of the PUBRECs, since most clients deliver a message at its PUBREL.
 // The deletions that precede them finish in any order.
-func (s *Session) writeReleasesLocked() {
-	for out := s.out; len(out.releases) > 0 && out.releases[0].phase == releasable; {
+func (out *outbound) writeReleasesLocked() {
+	s := out.session
+	for len(out.releases) > 0 && out.releases[0].phase == releasable {
 		o := shift(&out.releases)
 		o.phase = released
 		o.sentAt = s.account.manager.now()
@@ -316,25 +316,25 @@ func (s *Session) writeReleasesLocked() {
 	}
 }
 
-func (s *Session) ackWaitLocked() time.Duration {
-	return cmp.Or(s.out.ackWait, s.account.manager.settings.Load().AckWait)
+func (out *outbound) ackWaitLocked() time.Duration {
+	return cmp.Or(out.ackWait, out.session.account.manager.settings.Load().AckWait)
 }
 
 // armLocked starts the timer if it is stopped and a delivery is open.
-func (s *Session) armLocked(after time.Duration) {
-	if out := s.out; !out.armed && len(out.byID)+len(out.byOrigin) > 0 {
+func (out *outbound) armLocked(after time.Duration) {
+	if !out.armed && len(out.byID)+len(out.byOrigin) > 0 {
 		out.armed = true
-		s.account.manager.wheel.Arm(&out.timer, after, func(time.Time) { go s.tick() })
+		out.session.account.manager.wheel.Arm(&out.timer, after, func(time.Time) { go out.tick() })
 	}
 }
 
 // tick keeps the consumers from redelivering the open messages. At level 4 it repeats overdue packets itself.
-func (s *Session) tick() {
+func (out *outbound) tick() {
+	s := out.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := s.out
 	now := s.account.manager.now()
-	ackWait := s.ackWaitLocked()
+	ackWait := out.ackWaitLocked()
 	out.armed = false
 	if !s.activeLocked() {
 		return
@@ -358,11 +358,11 @@ func (s *Session) tick() {
 			if o.phase == released {
 				s.writeAckLocked(PubRel, o.ID, Success)
 			} else if !s.writePublishLocked(&o.Delivery) {
-				s.finishLocked(o)
+				out.finishLocked(o)
 			}
 		}
 	}
-	s.armLocked(next)
+	out.armLocked(next)
 	s.flushLocked()
 }
 

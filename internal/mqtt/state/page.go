@@ -126,13 +126,15 @@ func (c *consumerConfig) withFilters(subjects []string) *consumerConfig {
 // pagePrefix returns the subject of a session's pages, without the last token.
 func (a *account) pagePrefix(hash string) string { return a.sessions + "page." + hash + "." }
 
-func (s *Session) pageSubject(key string) string {
+func (subs *subscriptions) pageSubject(key string) string {
+	s := subs.session
 	return s.account.pagePrefix(s.hash) + strings.TrimPrefix(key, pageKeyPrefix)
 }
 
 // storePage replaces the record of a page, or deletes it if the page is empty. A session that ends with its connection
 // needs none.
-func (s *Session) storePage(p *page, clean bool) error {
+func (subs *subscriptions) storePage(p *page, clean bool) error {
+	s := subs.session
 	a := s.account
 	switch {
 	case len(p.filters) == 0 && p.seq != 0:
@@ -149,7 +151,7 @@ func (s *Session) storePage(p *page, clean bool) error {
 		return err
 	}
 	var ack storeAck
-	if err := a.api.roundTrip("MS", s.pageSubject(p.key), expectSequence(p.seq), data, &ack); err != nil {
+	if err := a.api.roundTrip("MS", subs.pageSubject(p.key), expectSequence(p.seq), data, &ack); err != nil {
 		return fmt.Errorf("unable to persist filters of session %q: %w", s.id, err)
 	}
 	p.seq = ack.Seq
@@ -157,9 +159,9 @@ func (s *Session) storePage(p *page, clean bool) error {
 }
 
 // loadPage returns a stored page, which is empty if its record is missing.
-func (s *Session) loadPage(key string) (*page, error) {
+func (subs *subscriptions) loadPage(key string) (*page, error) {
 	p := &page{key: key, filters: make(map[string]*filterEntry)}
-	m, err := s.account.loadMessage(sessionStream, messageQuery{Last: s.pageSubject(key)})
+	m, err := subs.session.account.loadMessage(sessionStream, messageQuery{Last: subs.pageSubject(key)})
 	if m == nil {
 		return p, err
 	}
@@ -176,8 +178,8 @@ func (s *Session) loadPage(key string) (*page, error) {
 
 // loadFilters restores the filters of a stored session, with its pages, and makes the pages' consumers match them. It
 // precedes the subscriptions to the consumers.
-func (s *Session) loadFilters(previous *record) error {
-	d := s.newDraft()
+func (subs *subscriptions) loadFilters(previous *record) error {
+	d := subs.newDraft()
 	var keys []string
 	for name, qos := range previous.Subs {
 		if isPageKey(name) {
@@ -187,7 +189,7 @@ func (s *Session) loadFilters(previous *record) error {
 		}
 	}
 	if len(keys) == 0 {
-		s.adopt(d)
+		d.adopt()
 		return nil
 	}
 	last, err := d.lastSequence()
@@ -195,18 +197,18 @@ func (s *Session) loadFilters(previous *record) error {
 		return err
 	}
 	for _, key := range keys {
-		p, err := s.loadPage(key)
+		p, err := subs.loadPage(key)
 		if err != nil {
 			return err
 		}
 		if d.restorePage(p, last) {
 			d.pages[key] = p
-		} else if err := s.restorePageConsumer(p, previous.Consumers[key]); err != nil {
+		} else if err := subs.restorePageConsumer(p, previous.Consumers[key]); err != nil {
 			return err
 		}
-		put(&s.pages, key, p)
+		put(&subs.pages, key, p)
 	}
-	return s.commit(d, false)
+	return d.commit(false)
 }
 
 // restorePage adds the filters of a loaded page, and reports whether it had to be repaired. last is the last sequence
@@ -228,7 +230,8 @@ func (d *draft) restorePage(p *page, last uint64) (repaired bool) {
 }
 
 // restorePageConsumer creates or updates the consumer of a page, unless it is as it should be. config may be nil.
-func (s *Session) restorePageConsumer(p *page, config *consumerConfig) error {
+func (subs *subscriptions) restorePageConsumer(p *page, config *consumerConfig) error {
+	s := subs.session
 	if config == nil {
 		return nil
 	}

@@ -72,7 +72,8 @@ func (a *account) keepReceipts(beforeBlocking func()) error {
 }
 
 // deleteReceiptsLocked deletes the receipts of a held message that is gone. sweepReceipts makes up for failures.
-func (s *Session) deleteReceiptsLocked(receipts []receipt) {
+func (in *inbound) deleteReceiptsLocked(receipts []receipt) {
+	s := in.session
 	for _, r := range receipts {
 		a, b := r.account, s.batchLocked()
 		if a != s.account {

@@ -2,25 +2,22 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/mqtt/property"
-	"github.com/trellismq/trellis/internal/mqtt/topic"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // consumer is the subscription to one consumer of a session's filter.
 type consumer struct {
-	session *Session
-	filter  string // key in record.Subs
-	config  *consumerConfig
-	tag     uint32
+	out    *outbound
+	filter string // key in record.Subs
+	config *consumerConfig
+	tag    uint32
 }
 
 // filterOf returns the filter that a key of record.Consumers belongs to.
@@ -49,7 +46,8 @@ func newOutgoing(consumer string, m *broker.Message) (*outgoing, ackInfo) {
 }
 
 func (c *consumer) receive(m *broker.Message) {
-	s := c.session
+	out := c.out
+	s := out.session
 	o, info := newOutgoing(c.config.Durable, m)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,114 +55,111 @@ func (c *consumer) receive(m *broker.Message) {
 		return
 	}
 	s.markDirtyLocked()
-	if known := s.out.byOrigin[o.origin]; known != nil {
+	if known := out.byOrigin[o.origin]; known != nil {
 		if known.ack != "" {
 			known.ack = o.ack
 		}
 		return
 	}
-	if s.applyFiltersLocked(c.filter, o) {
-		s.restoreLocked(o, info)
-		s.acceptLocked(o)
+	if s.subs.applyFiltersLocked(c.filter, o) {
+		out.restoreLocked(o, info)
+		out.acceptLocked(o)
 	} else {
 		s.batchLocked().publish(o.ack, ackDone)
 	}
-	s.countRecoveredLocked(o.origin)
+	out.countRecoveredLocked(o.origin)
 }
 
-// mayReceiveLocked reports whether the client's permissions let it receive a subject through any subscription.
-func (s *Session) mayReceiveLocked(name []byte) bool {
-	if s.conn.MayReceive(subject.View(name), "", name) {
-		return true
-	}
-	for key := range s.record.Shares {
-		queue, filter, _ := strings.Cut(key, "/")
-		if topic.Matches(filter, subject.View(name)) && s.conn.MayReceive(filter, queue, name) {
-			return true
-		}
-	}
-	return false
+// listen subscribes to the consumer with a key of record.Consumers.
+func (out *outbound) listen(key string, config *consumerConfig) (err error) {
+	s := out.session
+	c := &consumer{out: out, filter: filterOf(key), config: config}
+	s.mu.Lock()
+	put(&out.consumers, key, c)
+	out.noteAckWait(config)
+	s.mu.Unlock()
+	c.tag, err = s.account.listen(config.DeliverSubject, "", c)
+	return err
 }
 
-// sourceLocked returns the filter for which a consumer has delivered a message, or nil if it is no longer wanted.
-// key is that of the filter or of a page.
-func (s *Session) sourceLocked(key string, o *outgoing) (source *filterEntry) {
-	name := subject.View(o.Subject)
-	if !isPageKey(key) {
-		if topic.Hides(key, name) || name == mqttcopy.Withheld {
-			return nil
-		}
-		return s.filters.Get(key)
+func (out *outbound) noteAckWait(config *consumerConfig) {
+	if config.AckWait > 0 {
+		out.ackWait = min(config.AckWait, cmp.Or(out.ackWait, config.AckWait))
 	}
-	s.filters.Match(name, func(f *filterEntry) bool {
-		if f.page == key && f.qos > 0 && o.origin.seq > f.options.Since {
-			source = f
-		}
-		return source == nil
-	})
-	return source
 }
 
-// applyFiltersLocked sets the QoS, RETAIN flag and subscription identifiers of a message that the consumer of a filter
-// or a page has delivered. It reports false if the message is not to be sent for that filter.
-//
-// Level 5 gets one copy for all matching filters. The oldest filter supplies it, because its consumer has every message
-// that the others have.
-func (s *Session) applyFiltersLocked(key string, o *outgoing) bool {
-	source, retain := s.sourceLocked(key, o), o.Retain
-	o.Retain = false
-	if source == nil || source.qos == 0 || !s.conn.MayReceive(source.subject, "", o.Subject) {
-		return false
-	}
-	if s.level < 5 {
-		o.QoS = min(o.QoS, source.qos)
-		return true
-	}
-	own, granted := string(field(o.Header, property.Origin)) == s.hash, source.qos
-	if own && source.options.NoLocal {
-		return false
-	}
-	supplies := s.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
-		if f != source && (own && f.options.NoLocal || !s.conn.MayReceive(f.subject, "", o.Subject)) {
-			return true
-		}
-		granted = max(granted, f.qos)
-		o.Retain = o.Retain || retain && f.options.RetainAsPublished
-		if f.options.ID != 0 {
-			o.SubscriptionIDs = append(o.SubscriptionIDs, f.options.ID)
-		}
-		return f.qos == 0 || !f.olderThan(source)
-	})
-	slices.Sort(o.SubscriptionIDs)
-	o.QoS = min(o.QoS, granted)
-	return supplies
+// listenPubRel keeps the PUBREL consumer active. It only retains the journal, which the session reads directly.
+func (out *outbound) listenPubRel(config *consumerConfig) error {
+	s := out.session
+	s.mu.Lock()
+	out.pubRel = config.DeliverSubject
+	s.mu.Unlock()
+	return s.account.service.SubscribeTagged(tagIgnored, s.account.name, config.DeliverSubject, "")
 }
 
-func (f *filterEntry) olderThan(other *filterEntry) bool {
-	since, otherSince := f.options.Since, other.options.Since
-	return since < otherSince || since == otherSince && f.subject < other.subject
+// unlisten ends the subscription to a consumer that is being deleted. It drops the messages that were not sent yet,
+// unless at level 5 they also stand for another filter.
+func (out *outbound) unlisten(key string) {
+	s := out.session
+	s.mu.Lock()
+	c := out.consumers[key]
+	delete(out.consumers, key)
+	s.mu.Unlock()
+	if c == nil {
+		return
+	}
+	s.account.unlisten(c.tag, c.config.DeliverSubject, "")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for from, o := range out.byOrigin {
+		if from.consumer != c.config.Durable {
+			continue
+		}
+		o.ack = ""
+		if o.QoS == 1 && o.phase == sent || o.phase == queued && !s.subs.stillWantedLocked(o) {
+			out.finishLocked(o)
+		}
+	}
+	if out.recovery != nil {
+		delete(out.recovery.missing, c.config.Durable)
+		out.countRecoveredLocked(origin{})
+	}
+	s.flushLocked()
+}
+
+// stopListening ends all subscriptions to consumers.
+func (out *outbound) stopListening() {
+	a := out.session.account
+	for _, c := range out.consumers {
+		a.unlisten(c.tag, c.config.DeliverSubject, "")
+	}
+	for key := range out.shares {
+		out.leaveGroup(key)
+	}
+	if out.pubRel != "" {
+		a.unlisten(tagIgnored, out.pubRel, "")
+	}
 }
 
 // acceptLocked queues a consumer's message, behind the deliver transforms if there are any.
-func (s *Session) acceptLocked(o *outgoing) {
-	out := s.out
+func (out *outbound) acceptLocked(o *outgoing) {
 	out.byOrigin[o.origin] = o
-	if !out.transforming && !s.account.manager.dispatcher.HasDeliverStages() {
+	if !out.transforming && !out.session.account.manager.dispatcher.HasDeliverStages() {
 		out.queue = append(out.queue, o)
 		return
 	}
 	out.untransformed = append(out.untransformed, o)
 	if !out.transforming {
 		out.transforming = true
-		go s.transformQueued()
+		go out.transformQueued()
 	}
 }
 
 // transformQueued runs the deliver transforms, which may block, until no message waits for them.
-func (s *Session) transformQueued() {
+func (out *outbound) transformQueued() {
+	s := out.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := s.out
 	for len(out.untransformed) > 0 && s.activeLocked() {
 		list := out.untransformed
 		out.untransformed = nil
@@ -180,9 +175,9 @@ func (s *Session) transformQueued() {
 			case o.phase == finished:
 			case len(results[i]) == 0 && failed[i]:
 				o.ack = "" // the consumer delivers it again after its ack wait
-				s.finishLocked(o)
+				out.finishLocked(o)
 			case len(results[i]) == 0:
-				s.finishLocked(o)
+				out.finishLocked(o)
 			default:
 				out.queue = append(out.queue, o.split(results[i])...)
 			}
@@ -190,7 +185,7 @@ func (s *Session) transformQueued() {
 		s.flushLocked()
 	}
 	out.transforming = false
-	s.countRecoveredLocked(origin{})
+	out.countRecoveredLocked(origin{})
 	s.flushLocked()
 }
 

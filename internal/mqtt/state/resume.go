@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
@@ -34,21 +33,26 @@ type recovery struct {
 
 // resume restores the exchanges and the consumers of a stored session.
 func (s *Session) resume(previous *record) error {
-	if err := s.loadHeld(); err != nil {
+	if err := s.in.loadHeld(); err != nil {
 		return fmt.Errorf("loading held messages of session %q: %w", s.id, err)
 	}
-	if err := s.loadFilters(previous); err != nil {
+	if err := s.subs.loadFilters(previous); err != nil {
 		return fmt.Errorf("loading filters of session %q: %w", s.id, err)
 	}
 	if len(s.record.Consumers)+len(previous.Shares)+len(previous.Unacked) == 0 && previous.PubRel == nil {
 		return nil
 	}
+	return s.ensureOutbound().resume(previous)
+}
+
+// resume restores the deliveries of a stored session, and subscribes to its consumers.
+func (out *outbound) resume(previous *record) error {
+	s := out.session
 	r := &recovery{
 		delivered: make(map[string]uint64), missing: make(map[string]int), ids: make(map[origin]uint16),
 		complete: !previous.Disconnected.IsZero(),
 	}
 	s.mu.Lock()
-	out := s.outboundLocked()
 	out.recovery = r
 	for _, u := range previous.Unacked {
 		if u.Consumer != "" && u.ID != 0 {
@@ -57,19 +61,19 @@ func (s *Session) resume(previous *record) error {
 		}
 	}
 	s.mu.Unlock()
-	if err := s.resumeConsumers(previous, r); err != nil {
+	if err := out.resumeConsumers(previous, r); err != nil {
 		return fmt.Errorf("resuming session %q: %w", s.id, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.started = true
-	s.countRecoveredLocked(origin{})
+	out.countRecoveredLocked(origin{})
 	if out.recovery != nil {
 		s.account.manager.wheel.Arm(&r.timer, recoveryTimeout, func(time.Time) {
 			go func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				s.endRecoveryLocked()
+				out.endRecoveryLocked()
 				s.flushLocked()
 			}()
 		})
@@ -77,29 +81,18 @@ func (s *Session) resume(previous *record) error {
 	return nil
 }
 
-func (s *Session) loadHeld() error {
-	prefix := s.account.heldSubjectPrefix(s.id)
-	return s.account.walk(heldStream, prefix+"*", 0, func(m *storedMessage) bool {
-		if id := parseID([]byte(strings.TrimPrefix(m.Subject, prefix))); id != 0 {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.addHeldLocked(id, &heldMessage{seq: m.Seq, foreign: !s.hasPublished(m.Header)}, m.Header, m.Data)
-		}
-		return true
-	})
-}
-
-func (s *Session) resumeConsumers(previous *record, r *recovery) error {
+func (out *outbound) resumeConsumers(previous *record, r *recovery) error {
+	s := out.session
 	a := s.account
 	if previous.PubRel != nil {
 		if _, err := a.ensureConsumer(outStream, previous.PubRel); err != nil {
 			return err
 		}
-		if err := cmp.Or(s.listenPubRel(previous.PubRel), s.loadJournal()); err != nil {
+		if err := cmp.Or(out.listenPubRel(previous.PubRel), out.loadJournal()); err != nil {
 			return err
 		}
 	}
-	if err := s.restoreRetained(previous.Unacked); err != nil {
+	if err := out.restoreRetained(previous.Unacked); err != nil {
 		return err
 	}
 	for key, config := range s.record.Consumers {
@@ -116,15 +109,15 @@ func (s *Session) resumeConsumers(previous *record, r *recovery) error {
 		if err := a.retryUnacked(info); err != nil {
 			return err
 		}
-		if err := s.listen(key, config); err != nil {
+		if err := out.listen(key, config); err != nil {
 			return err
 		}
 	}
-	if err := s.storeMembers(); err != nil { // the session may have another user now
+	if err := s.subs.storeMembers(); err != nil { // the session may have another user now
 		return err
 	}
 	for key, options := range previous.Shares {
-		if err := s.joinShare(key, options.QoS); err != nil {
+		if err := out.joinShare(key, options.QoS); err != nil {
 			return err
 		}
 	}
@@ -133,7 +126,8 @@ func (s *Session) resumeConsumers(previous *record, r *recovery) error {
 
 // loadJournal restores the QoS 2 deliveries. It first completes the steps that a failure has interrupted: it
 // acknowledges their originals, and deletes records that a later one has replaced.
-func (s *Session) loadJournal() error {
+func (out *outbound) loadJournal() error {
+	s := out.session
 	a := s.account
 	var list []*outgoing
 	var obsolete []uint64
@@ -149,9 +143,9 @@ func (s *Session) loadJournal() error {
 		list = append(list, o)
 		return true
 	})
-	err = cmp.Or(err, s.acknowledgeJournaled(list))
+	err = cmp.Or(err, out.acknowledgeJournaled(list))
 	list = slices.DeleteFunc(list, func(o *outgoing) bool {
-		drop := latest[o.ID] != o || o.phase == finished || s.transformedForOther(o)
+		drop := latest[o.ID] != o || o.phase == finished || out.transformedForOther(o)
 		if drop {
 			obsolete = append(obsolete, o.journal)
 		}
@@ -165,7 +159,6 @@ func (s *Session) loadJournal() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := s.out
 	for _, o := range list {
 		out.lastOrder++
 		out.byID[o.ID] = o
@@ -182,14 +175,17 @@ func (s *Session) loadJournal() error {
 }
 
 // transformedForOther reports whether a message in the journal has what deliver transforms let another user see.
-func (s *Session) transformedForOther(o *outgoing) bool {
+func (out *outbound) transformedForOther(o *outgoing) bool {
+	s := out.session
 	user := field(o.Header, fieldUser)
-	return len(user) > 0 && string(user) != fieldValue(s.user()) && s.account.manager.dispatcher.DeliverReadsSubscriber()
+	return len(user) > 0 && string(user) != fieldValue(s.user()) &&
+		s.account.manager.dispatcher.DeliverReadsSubscriber()
 }
 
 // acknowledgeJournaled acknowledges the originals of the journal's messages, in case a failure has prevented that. If a
 // consumer has forgotten a delivery, the message was never sent and will come again, so it is marked as finished.
-func (s *Session) acknowledgeJournaled(list []*outgoing) error {
+func (out *outbound) acknowledgeJournaled(list []*outgoing) error {
+	s := out.session
 	consumers := make(map[string]*consumerInfo)
 	var acks []string
 	for _, o := range list {
@@ -234,7 +230,8 @@ func (s *Session) acknowledgeJournaled(list []*outgoing) error {
 }
 
 // restoreRetained queues the current retained messages of the subjects whose deliveries were open.
-func (s *Session) restoreRetained(unacked []unackedRecord) error {
+func (out *outbound) restoreRetained(unacked []unackedRecord) error {
+	s := out.session
 	unacked = slices.DeleteFunc(slices.Clone(unacked), func(u unackedRecord) bool { return u.Retained == "" })
 	if len(unacked) == 0 {
 		return nil
@@ -245,7 +242,7 @@ func (s *Session) restoreRetained(unacked []unackedRecord) error {
 	}
 	for _, u := range unacked {
 		other := func(m *retainedMessage) bool { return m.subject != u.Retained }
-		list, err := s.retainedFor(feed, Subscription{Subject: u.Retained, QoS: max(u.QoS, 1)}, other)
+		list, err := s.subs.retainedFor(feed, Subscription{Subject: u.Retained, QoS: max(u.QoS, 1)}, other)
 		if err != nil {
 			return err
 		}
@@ -254,12 +251,12 @@ func (s *Session) restoreRetained(unacked []unackedRecord) error {
 			if o.retained != u.Retained || o.QoS == 0 {
 				continue
 			}
-			if u.ID != 0 && s.out.byID[u.ID] == nil {
-				s.out.byID[u.ID] = o
+			if u.ID != 0 && out.byID[u.ID] == nil {
+				out.byID[u.ID] = o
 				o.ID = u.ID
 				o.Dup = true
 			}
-			s.out.queue = append(s.out.queue, o)
+			out.queue = append(out.queue, o)
 		}
 		s.mu.Unlock()
 	}
@@ -299,8 +296,7 @@ func (a *account) retryUnacked(info *consumerInfo) error {
 }
 
 // restoreLocked gives a redelivered message the identifier and the DUP flag of its earlier transmission.
-func (s *Session) restoreLocked(o *outgoing, info ackInfo) {
-	out := s.out
+func (out *outbound) restoreLocked(o *outgoing, info ackInfo) {
 	r := out.recovery
 	if r == nil {
 		return
@@ -318,8 +314,8 @@ func (s *Session) restoreLocked(o *outgoing, info ackInfo) {
 }
 
 // countRecoveredLocked notes the arrival of a message, and ends the recovery after the last one.
-func (s *Session) countRecoveredLocked(from origin) {
-	r := s.out.recovery
+func (out *outbound) countRecoveredLocked(from origin) {
+	r := out.recovery
 	if r == nil {
 		return
 	}
@@ -329,13 +325,13 @@ func (s *Session) countRecoveredLocked(from origin) {
 			delete(r.missing, from.consumer)
 		}
 	}
-	if r.started && len(r.missing) == 0 && !s.out.transforming {
-		s.endRecoveryLocked()
+	if r.started && len(r.missing) == 0 && !out.transforming {
+		out.endRecoveryLocked()
 	}
 }
 
-func (s *Session) endRecoveryLocked() {
-	out := s.out
+func (out *outbound) endRecoveryLocked() {
+	s := out.session
 	if out.recovery == nil || s.closed.Load() {
 		return
 	}
@@ -358,17 +354,9 @@ func (s *Session) endRecoveryLocked() {
 	out.pausedAt = len(out.queue)
 }
 
-// Start sends what was held back for a CONNACK or SUBACK, which the caller has just written: the packets that a resumed
-// session repeats, or the retained messages of new filters. Later messages follow.
-func (s *Session) Start() {
-	s.conn.Flush()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := s.out
-	s.paused = false
-	if out == nil || !s.activeLocked() {
-		return
-	}
+// startLocked repeats the open PUBRELs, and puts the retained messages before those that came during the pause.
+func (out *outbound) startLocked() {
+	s := out.session
 	now := s.account.manager.now()
 	if out.admitted > 0 {
 		for _, o := range out.inOrder() {
@@ -391,11 +379,8 @@ func (s *Session) Start() {
 
 // suspendLocked notes the open deliveries in the record of a session whose connection has ended, and returns the
 // messages of shared subscriptions to their groups.
-func (s *Session) suspendLocked(next *record) {
-	out := s.out
-	if out == nil {
-		return
-	}
+func (out *outbound) suspendLocked(next *record) {
+	s := out.session
 	s.account.manager.wheel.Stop(&out.timer)
 	next.LastID = out.lastID
 	note := func(u unackedRecord) {
@@ -422,6 +407,6 @@ func (s *Session) suspendLocked(next *record) {
 			note(unackedRecord{Retained: o.retained, QoS: o.QoS})
 		}
 	}
-	s.returnSharedLocked(func(*outgoing) bool { return true })
+	out.returnSharedLocked(func(*outgoing) bool { return true })
 	s.flushLocked()
 }

@@ -34,7 +34,8 @@ func (b *retainedBacklog) covers(m *retainedMessage, qos uint8) bool {
 }
 
 // collectRetained keeps the retained messages of filters for Start.
-func (s *Session) collectRetained(subs []Subscription) error {
+func (subs *subscriptions) collectRetained(filters []Subscription) error {
+	s := subs.session
 	feed, err := s.account.retained.current()
 	if err != nil {
 		return fmt.Errorf("unable to load retained messages: %w", err)
@@ -49,16 +50,16 @@ func (s *Session) collectRetained(subs []Subscription) error {
 		}
 	}
 	s.mu.Unlock()
-	for _, sub := range subs {
+	for _, sub := range filters {
 		if qos, seen := backlog.filters[sub.Subject]; seen && qos >= sub.QoS && backlog.size > maxRetainedBacklog {
 			continue
 		}
 		put(&backlog.filters, sub.Subject, sub.QoS)
-		list, err := s.retainedFor(feed, sub, func(m *retainedMessage) bool { return backlog.covers(m, sub.QoS) })
+		list, err := subs.retainedFor(feed, sub, func(m *retainedMessage) bool { return backlog.covers(m, sub.QoS) })
 		if err != nil {
 			return fmt.Errorf("unable to load retained messages: %w", err)
 		}
-		if len(subs) > 1 {
+		if len(filters) > 1 {
 			for _, o := range list {
 				backlog.note(o)
 			}
@@ -66,17 +67,19 @@ func (s *Session) collectRetained(subs []Subscription) error {
 		backlog.added = append(backlog.added, list...)
 	}
 	if len(backlog.added) > 0 {
+		out := s.ensureOutbound()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.outboundLocked().retained = backlog.added
+		out.retained = backlog.added
 	}
 	return nil
 }
 
 // retainedFor returns the deliveries of the retained messages that match a filter, except those that skip selects.
-func (s *Session) retainedFor(
+func (subs *subscriptions) retainedFor(
 	feed *retainedFeed, sub Subscription, skip func(*retainedMessage) bool,
 ) ([]*outgoing, error) {
+	s := subs.session
 	m := s.account.manager
 	matches, err := feed.match(sub.Subject, skip)
 	if err != nil {

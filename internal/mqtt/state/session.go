@@ -7,10 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	permissions "github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/mqtt/topic"
 )
 
 // maxOutput is the size in bytes at which encoded packets are written without waiting for the flush.
@@ -27,7 +25,7 @@ type Session struct {
 	resumable bool        // the session may have begun before the connection, or may outlive it
 	will      *storedWill // nil for none
 
-	receiveMaximum, serverReceiveMaximum uint16
+	receiveMaximum uint16 // the client's limit, or 0
 
 	closed    atomic.Bool
 	evicted   atomic.Bool   // by another connection with the same client ID
@@ -36,20 +34,16 @@ type Session struct {
 	finished  chan struct{} // closed once the state after the connection is stored
 	// changing is held while the record is being changed, from Connect to the end of the connection.
 	changing semaphore
-	pages    map[string]*page // by key; guarded by changing
-	// memberPermissions are those that the records of its shared subscriptions reflect.
-	memberPermissions atomic.Pointer[permissions.Permissions]
+	subs     subscriptions
 
-	observer ingest
-	unsent   bool // the connection's goroutine has left something for Flush
+	unsent bool // the connection's goroutine has left something for Flush
 
 	// mu guards the fields below. Close does not take it, because a write under it may close the connection.
 	mu sync.Mutex
 	// record is replaced, never changed, with both changing and mu held.
 	record   *record
-	filters  topic.Index[*filterEntry] // of the record and the pages; changed with both changing and mu held
 	in       inbound
-	out      *outbound // nil until the session has a consumer or a delivery
+	out      *outbound // nil until the session has a consumer or a delivery; never replaced
 	paused   bool      // deliveries wait for Start
 	dirty    bool      // the session is in account.mu.dirty
 	failed   bool
@@ -68,6 +62,16 @@ type output struct {
 
 var outputs = sync.Pool{New: func() any { return new(output) }}
 
+// ensureOutbound returns s.out, which it creates at the first call.
+func (s *Session) ensureOutbound() *outbound {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.out == nil {
+		s.out = newOutbound(s)
+	}
+	return s.out
+}
+
 // Flush sends what the packets since the last call have caused.
 func (s *Session) Flush() {
 	if !s.unsent {
@@ -85,7 +89,9 @@ func (s *Session) Flush() {
 }
 
 func (s *Session) flushLocked() {
-	s.pumpLocked()
+	if s.out != nil {
+		s.out.pumpLocked()
+	}
 	s.writeLocked()
 	if b := s.batch; b != nil {
 		s.batch = nil

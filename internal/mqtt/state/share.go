@@ -156,11 +156,11 @@ func (a *account) shareConfig(key string) *consumerConfig {
 }
 
 // registerShare records the session as a member, and creates the consumer if it is missing.
-func (s *Session) registerShare(key string) error {
-	if err := s.storeMember(key); err != nil {
+func (subs *subscriptions) registerShare(key string) error {
+	if err := subs.storeMember(key); err != nil {
 		return err
 	}
-	_, err := s.account.ensureShareConsumer(key)
+	_, err := subs.session.account.ensureShareConsumer(key)
 	return err
 }
 
@@ -186,8 +186,8 @@ func (a *account) leaveShare(key, member string) error {
 }
 
 // joinShare makes the session receive the stored messages of a shared subscription, or notes its higher QoS.
-func (s *Session) joinShare(key string, qos uint8) (err error) {
-	a, config := s.account, new(consumerConfig)
+func (out *outbound) joinShare(key string, qos uint8) (err error) {
+	a, config := out.session.account, new(consumerConfig)
 	if qos > 0 {
 		info, err := a.ensureShareConsumer(key)
 		if err != nil {
@@ -195,7 +195,7 @@ func (s *Session) joinShare(key string, qos uint8) (err error) {
 		}
 		config = &info.Config
 	}
-	g, created, err := s.enterGroup(key, config)
+	g, created, err := out.enterGroup(key, config)
 	if created && err == nil {
 		_, err = g.lookUpConsumer()
 	}
@@ -203,7 +203,8 @@ func (s *Session) joinShare(key string, qos uint8) (err error) {
 }
 
 // enterGroup adds the session to the members on this server, unless it is one.
-func (s *Session) enterGroup(key string, config *consumerConfig) (g *shareGroup, created bool, err error) {
+func (out *outbound) enterGroup(key string, config *consumerConfig) (g *shareGroup, created bool, err error) {
+	s := out.session
 	a := s.account
 	a.shareChange.acquire()
 	defer a.shareChange.release()
@@ -215,9 +216,9 @@ func (s *Session) enterGroup(key string, config *consumerConfig) (g *shareGroup,
 	}
 	a.mu.Unlock()
 	s.mu.Lock()
-	isMember := s.outboundLocked().shares[key] == g
-	put(&s.out.shares, key, g)
-	s.out.noteAckWait(config)
+	isMember := out.shares[key] == g
+	put(&out.shares, key, g)
+	out.noteAckWait(config)
 	s.mu.Unlock()
 	if isMember {
 		return g, false, nil
@@ -232,13 +233,14 @@ func (s *Session) enterGroup(key string, config *consumerConfig) (g *shareGroup,
 }
 
 // leaveGroup stops the session's deliveries of a shared subscription, and returns the unsent ones to the group.
-func (s *Session) leaveGroup(key string) {
+func (out *outbound) leaveGroup(key string) {
+	s := out.session
 	a := s.account
 	a.shareChange.acquire()
 	defer a.shareChange.release()
 	s.mu.Lock()
-	g := s.outboundLocked().shares[key]
-	delete(s.out.shares, key)
+	g := out.shares[key]
+	delete(out.shares, key)
 	s.mu.Unlock()
 	if g == nil {
 		return
@@ -255,32 +257,32 @@ func (s *Session) leaveGroup(key string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.returnSharedLocked(func(o *outgoing) bool { return o.origin.consumer == g.config.Durable && o.phase == queued })
+	out.returnSharedLocked(func(o *outgoing) bool { return o.origin.consumer == g.config.Durable && o.phase == queued })
 	s.flushLocked()
 }
 
 // returnSharedLocked gives selected messages of shared subscriptions to other members. A QoS 2 message that is in the
 // journal stays with the session.
-func (s *Session) returnSharedLocked(selects func(*outgoing) bool) {
+func (out *outbound) returnSharedLocked(selects func(*outgoing) bool) {
 	var list []*outgoing
-	for _, o := range s.out.byOrigin {
+	for _, o := range out.byOrigin {
 		if o.shared && o.ack != "" && o.journal == 0 && selects(o) {
 			list = append(list, o)
 		}
 	}
 	slices.SortFunc(list, func(a, b *outgoing) int { return cmp.Compare(a.origin.seq, b.origin.seq) })
 	for _, o := range list {
-		s.returnLocked(o)
+		out.returnLocked(o)
 	}
 }
 
 // returnLocked ends a delivery that was not sent. If it belongs to a shared subscription, another member gets it.
-func (s *Session) returnLocked(o *outgoing) {
+func (out *outbound) returnLocked(o *outgoing) {
 	if o.shared && o.ack != "" && o.journal == 0 {
-		s.batchLocked().publish(o.ack, ackRetry)
+		out.session.batchLocked().publish(o.ack, ackRetry)
 		o.ack = ""
 	}
-	s.finishLocked(o)
+	out.finishLocked(o)
 }
 
 // receive gives a message to the next member with room in its window, or else to the next member.
@@ -307,7 +309,7 @@ func (g *shareGroup) receive(m *broker.Message) {
 			continue
 		}
 		permitted = true
-		if s.offerShared(g, o, i >= len(members)) {
+		if s.out.offerShared(g, o, i >= len(members)) {
 			return
 		}
 	}
@@ -336,16 +338,16 @@ func (a *account) mayBeOfOtherDomain(info ackInfo) (bool, error) {
 }
 
 // offerShared reports whether the session takes a message. Unless force is set, it needs room in its window.
-func (s *Session) offerShared(g *shareGroup, o *outgoing, force bool) bool {
+func (out *outbound) offerShared(g *shareGroup, o *outgoing, force bool) bool {
+	s := out.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := s.out
 	options, subscribed := s.record.Shares[g.key]
 	if out.byOrigin[o.origin] != nil {
 		return true
 	}
 	if !s.activeLocked() || !subscribed || out.shares[g.key] != g ||
-		!force && out.admitted+len(out.queue) >= s.window() {
+		!force && out.admitted+len(out.queue) >= out.window() {
 		return false
 	}
 	if _, backlog := s.conn.Target().Outbox().Stats(); options.QoS == 0 && backlog > maxQoS0Backlog {
@@ -357,7 +359,7 @@ func (s *Session) offerShared(g *shareGroup, o *outgoing, force bool) bool {
 	if options.ID != 0 && s.level >= 5 {
 		o.SubscriptionIDs = []uint32{options.ID}
 	}
-	s.acceptLocked(o)
+	out.acceptLocked(o)
 	s.markDirtyLocked()
 	return true
 }

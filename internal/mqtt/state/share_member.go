@@ -39,7 +39,8 @@ type deniedMessage struct {
 func (a *account) memberPrefix(key string) string { return a.sessions + "share." + hash(key, 16) + "." }
 
 // storeMember writes the record that makes the session a member of a shared subscription.
-func (s *Session) storeMember(key string) (err error) {
+func (subs *subscriptions) storeMember(key string) (err error) {
+	s := subs.session
 	var body []byte
 	if _, _, rules, _ := s.conn.Grant(); rules != nil && len(rules.Subscribe.Deny) > 0 {
 		body, err = json.Marshal(memberRecord{rules.Subscribe.Deny})
@@ -51,28 +52,32 @@ func (s *Session) storeMember(key string) (err error) {
 }
 
 // storeMembers writes the session's member records again. The caller holds s.changing.
-func (s *Session) storeMembers() (err error) {
+func (subs *subscriptions) storeMembers() (err error) {
+	s := subs.session
 	current := s.conn.Permissions()
 	for key, options := range s.record.Shares {
 		if options.QoS > 0 {
-			err = cmp.Or(err, s.storeMember(key))
+			err = cmp.Or(err, subs.storeMember(key))
 		}
 	}
 	if err == nil {
-		s.memberPermissions.Store(current)
+		subs.memberPermissions.Store(current)
 	}
 	return err
 }
 
 // membersOutdated reports whether the client's permissions have changed since its member records were written.
-func (s *Session) membersOutdated() bool { return s.memberPermissions.Load() != s.conn.Permissions() }
+func (subs *subscriptions) membersOutdated() bool {
+	return subs.memberPermissions.Load() != subs.session.conn.Permissions()
+}
 
 // refreshMembers is storeMembers for any goroutine. A failure is repaired by the next call.
-func (s *Session) refreshMembers() {
+func (subs *subscriptions) refreshMembers() {
+	s := subs.session
 	s.changing.acquire()
 	defer s.changing.release()
-	if !s.closed.Load() && s.membersOutdated() {
-		_ = s.storeMembers()
+	if !s.closed.Load() && subs.membersOutdated() {
+		_ = subs.storeMembers()
 	}
 }
 
@@ -131,8 +136,8 @@ func (g *shareGroup) memberPermissions() (list []*permissions.Permissions, err e
 	for _, s := range members {
 		list = append(list, s.conn.Permissions())
 		connected[prefix+s.hash] = true
-		if s.membersOutdated() {
-			go s.refreshMembers()
+		if s.subs.membersOutdated() {
+			go s.subs.refreshMembers()
 		}
 	}
 	err = a.walk(sessionStream, prefix+"*", 0, func(m *storedMessage) bool {

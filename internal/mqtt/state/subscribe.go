@@ -1,12 +1,10 @@
 package state
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
 )
 
@@ -27,7 +25,7 @@ func (s *Session) Subscriptions() []Subscription {
 			add("", filter, qos, r.Options[filter])
 		}
 	}
-	for _, p := range s.pages {
+	for _, p := range s.subs.pages {
 		for _, f := range p.filters {
 			add("", f.subject, f.qos, f.options)
 		}
@@ -42,7 +40,7 @@ func (s *Session) Subscriptions() []Subscription {
 
 // Subscribe adds or replaces filters, and returns an error or nil for each. A filter that fails leaves nothing behind.
 // Deliveries then wait for Start, which sends the retained messages first. It blocks.
-func (s *Session) Subscribe(subs []Subscription) []error {
+func (s *Session) Subscribe(requested []Subscription) []error {
 	s.mu.Lock()
 	s.flushLocked()
 	s.paused = true
@@ -50,14 +48,14 @@ func (s *Session) Subscribe(subs []Subscription) []error {
 		s.out.pausedAt = len(s.out.queue)
 	}
 	s.mu.Unlock()
-	distinct, positions := lastOfEach(subs)
-	errs := make([]error, len(subs))
+	distinct, positions := lastOfEach(requested)
+	errs := make([]error, len(requested))
 	var wantRetained []Subscription
-	err := s.change(func(d *draft) {
+	err := s.subs.change(func(d *draft) {
 		failures, seen := d.add(distinct), make([]bool, len(distinct))
-		for i, sub := range subs {
+		for i, sub := range requested {
 			n := positions[i]
-			isNew := !seen[n] && s.filters.Get(sub.Subject) == nil
+			isNew := !seen[n] && s.subs.filters.Get(sub.Subject) == nil
 			seen[n] = true
 			errs[i] = failures[n]
 			if errs[i] == nil && sub.Share == "" && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && isNew) {
@@ -66,7 +64,7 @@ func (s *Session) Subscribe(subs []Subscription) []error {
 		}
 	})
 	if err == nil && len(wantRetained) > 0 {
-		err = s.collectRetained(wantRetained)
+		err = s.subs.collectRetained(wantRetained)
 	}
 	if err != nil {
 		s.fail(err)
@@ -77,10 +75,10 @@ func (s *Session) Subscribe(subs []Subscription) []error {
 	return errs
 }
 
-// lastOfEach returns the last subscription to each filter, and for each of subs the index of its filter among those.
-func lastOfEach(subs []Subscription) (distinct []Subscription, positions []int) {
+// lastOfEach returns the last subscription to each filter, and for each request the index of its filter among those.
+func lastOfEach(requested []Subscription) (distinct []Subscription, positions []int) {
 	known := make(map[[2]string]int)
-	for _, sub := range subs {
+	for _, sub := range requested {
 		key := [2]string{sub.Share, sub.Subject}
 		n, ok := known[key]
 		if !ok {
@@ -94,10 +92,10 @@ func lastOfEach(subs []Subscription) (distinct []Subscription, positions []int) 
 	return distinct, positions
 }
 
-// Unsubscribe removes the filters with the Subject and Share of subs. It blocks.
-func (s *Session) Unsubscribe(subs []Subscription) {
-	err := s.change(func(d *draft) {
-		for _, sub := range subs {
+// Unsubscribe removes the filters with the Subject and Share of requested. It blocks.
+func (s *Session) Unsubscribe(requested []Subscription) {
+	err := s.subs.change(func(d *draft) {
+		for _, sub := range requested {
 			d.remove(sub)
 		}
 	})
@@ -113,83 +111,4 @@ func consumerFilters(filter string) map[string]string {
 		filters[parent+parentSuffix] = messagePrefix + parent
 	}
 	return filters
-}
-
-// listen subscribes to the consumer with a key of record.Consumers.
-func (s *Session) listen(key string, config *consumerConfig) (err error) {
-	c := &consumer{session: s, filter: filterOf(key), config: config}
-	s.mu.Lock()
-	put(&s.outboundLocked().consumers, key, c)
-	s.out.noteAckWait(config)
-	s.mu.Unlock()
-	c.tag, err = s.account.listen(config.DeliverSubject, "", c)
-	return err
-}
-
-func (out *outbound) noteAckWait(config *consumerConfig) {
-	if config.AckWait > 0 {
-		out.ackWait = min(config.AckWait, cmp.Or(out.ackWait, config.AckWait))
-	}
-}
-
-// listenPubRel keeps the PUBREL consumer active. It only retains the journal, which the session reads directly.
-func (s *Session) listenPubRel(config *consumerConfig) error {
-	s.mu.Lock()
-	s.outboundLocked().pubRel = config.DeliverSubject
-	s.mu.Unlock()
-	return s.account.service.SubscribeTagged(tagIgnored, s.account.name, config.DeliverSubject, "")
-}
-
-// unlisten ends the subscription to a consumer that is being deleted. It drops the messages that were not sent yet,
-// unless at level 5 they also stand for another filter.
-func (s *Session) unlisten(key string) {
-	s.mu.Lock()
-	out := s.outboundLocked()
-	c := out.consumers[key]
-	delete(out.consumers, key)
-	s.mu.Unlock()
-	if c == nil {
-		return
-	}
-	s.account.unlisten(c.tag, c.config.DeliverSubject, "")
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for from, o := range out.byOrigin {
-		if from.consumer != c.config.Durable {
-			continue
-		}
-		o.ack = ""
-		if o.QoS == 1 && o.phase == sent || o.phase == queued && !s.stillWantedLocked(o) {
-			s.finishLocked(o)
-		}
-	}
-	if out.recovery != nil {
-		delete(out.recovery.missing, c.config.Durable)
-		s.countRecoveredLocked(origin{})
-	}
-	s.flushLocked()
-}
-
-func (s *Session) stillWantedLocked(o *outgoing) bool {
-	return s.level >= 5 && !s.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool { return f.qos == 0 })
-}
-
-// stopListening ends all subscriptions to consumers.
-func (s *Session) stopListening() {
-	s.mu.Lock()
-	out := s.out
-	s.mu.Unlock()
-	if out == nil {
-		return
-	}
-	a := s.account
-	for _, c := range out.consumers {
-		a.unlisten(c.tag, c.config.DeliverSubject, "")
-	}
-	for key := range out.shares {
-		s.leaveGroup(key)
-	}
-	if out.pubRel != "" {
-		a.unlisten(tagIgnored, out.pubRel, "")
-	}
 }

@@ -1,0 +1,225 @@
+package state
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/netio"
+)
+
+// Held QoS 2 messages beyond these limits are read back at their PUBREL.
+const (
+	maxCachedHeld      = 1024
+	maxCachedHeldBytes = 4 << 20
+)
+
+// heldMessage is a QoS 2 message between its PUBLISH and its PUBCOMP.
+type heldMessage struct {
+	seq             uint64 // 0 if unknown
+	header, payload []byte // nil if not cached
+	storing         bool
+	releasing       bool
+	foreign         bool // another user has published it
+}
+
+// hold stores a QoS 2 message until its PUBREL. It checks the permission now too, since a session may be resumed by
+// a user with other rights.
+func (in *inbound) hold(m *Message) netio.Status {
+	s := in.session
+	op := &operation{kind: PubRec, id: m.ID, bytes: len(m.Payload)}
+	denied := s.conn.Publisher().Denies(m.Subject)
+	if denied && s.conn.Permissions().Responses() == nil {
+		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
+		op.reason = NotAuthorized
+	}
+	s.mu.Lock()
+	in.awaitRoomLocked()
+	if h := in.held[m.ID]; h != nil && (h.releasing || h.storing) { // its outcome decides what this packet is
+		in.blockLocked(func() bool { return in.held[m.ID] != h || !h.releasing && !h.storing })
+	}
+	in.enqueueLocked(op)
+	_, used := in.open[m.ID]
+	switch h := in.held[m.ID]; {
+	case h != nil && !h.foreign:
+		op.reason = Success
+	case used:
+		op.reason = IdentifierInUse
+	case op.reason == Success:
+		in.openLocked(m.ID)
+		if s.activeLocked() {
+			in.storeHeldLocked(appendHeldHeader(nil, m, s.publisher(), denied), bytes.Clone(m.Payload), op)
+		}
+	}
+	s.mu.Unlock()
+	return in.endOperation(op)
+}
+
+// hasPublished reports whether the header block of a held message names the client's user.
+func (in *inbound) hasPublished(block []byte) bool {
+	return string(field(block, fieldUser)) == fieldValue(in.session.publisher())
+}
+
+// storeHeldLocked stores a held message, in place of any that another connection has left under its identifier. That
+// one was never released, or else the client would not be sending a PUBLISH.
+func (in *inbound) storeHeldLocked(block, payload []byte, op *operation) {
+	s := in.session
+	h, name := &heldMessage{storing: true}, in.heldSubject(op.id)
+	in.removeHeldLocked(op.id)
+	in.addHeldLocked(op.id, h, block, payload)
+	op.waiting++
+	stored := func(body []byte, err error) {
+		h.seq, err = storedSequence(body, err)
+		h.storing = false
+		if subjectInUse(err) { // the stream of another domain has responded first
+			in.uncacheLocked(h)
+			err = nil
+		} else if err != nil {
+			in.removeHeldLocked(op.id)
+			if errors.Is(err, errTimeout) { // it may be stored, and would block the next use of the identifier
+				s.failLocked(pipelineError(op.id, err))
+			}
+		}
+		in.completeLocked(op, err)
+	}
+	s.requestLocked("MS", name, nil, block, payload, func(body []byte, err error) {
+		if !subjectInUse(err) {
+			stored(body, err)
+			return
+		}
+		s.purgeLocked(heldStream, name, func(err error) {
+			if err != nil {
+				stored(nil, err)
+				return
+			}
+			s.requestLocked("MS", name, nil, block, payload, stored)
+		})
+	})
+}
+
+// subjectInUse reports whether the held stream has refused a message because it has one with that identifier.
+func subjectInUse(err error) bool {
+	e, ok := errors.AsType[*apiError](err)
+	return ok && strings.Contains(e.Description, "per subject")
+}
+
+func (in *inbound) heldSubject(id uint16) string {
+	s := in.session
+	return s.account.heldSubjectPrefix(s.id) + strconv.Itoa(int(id))
+}
+
+// addHeldLocked may keep block and payload.
+func (in *inbound) addHeldLocked(id uint16, h *heldMessage, block, payload []byte) {
+	if size := len(block) + len(payload); len(in.held) < maxCachedHeld && in.heldBytes+size <= maxCachedHeldBytes {
+		h.header = block
+		h.payload = payload
+		in.heldBytes += size
+	}
+	put(&in.held, id, h)
+	in.mayHold = true
+}
+
+func (in *inbound) uncacheLocked(h *heldMessage) {
+	in.heldBytes -= len(h.header) + len(h.payload)
+	h.header = nil
+	h.payload = nil
+}
+
+func (in *inbound) removeHeldLocked(id uint16) {
+	if h := in.held[id]; h != nil {
+		in.uncacheLocked(h)
+		delete(in.held, id)
+	}
+}
+
+func (in *inbound) loadHeld() error {
+	s := in.session
+	prefix := s.account.heldSubjectPrefix(s.id)
+	return s.account.walk(heldStream, prefix+"*", 0, func(m *storedMessage) bool {
+		if id := parseID([]byte(strings.TrimPrefix(m.Subject, prefix))); id != 0 {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			in.addHeldLocked(id, &heldMessage{seq: m.Seq, foreign: !in.hasPublished(m.Header)}, m.Header, m.Data)
+		}
+		return true
+	})
+}
+
+// release publishes a held message and then deletes it. If the server fails in between, the client repeats the PUBREL,
+// and the message's receipt keeps the stream from storing a second copy.
+func (in *inbound) release(id uint16) netio.Status {
+	s := in.session
+	op := &operation{kind: PubComp, id: id}
+	s.mu.Lock()
+	in.awaitRoomLocked()
+	in.enqueueLocked(op)
+	h := in.held[id]
+	var held storedMessage
+	switch {
+	case h == nil:
+		op.reason = IdentifierNotFound
+	case h.storing:
+		s.failLocked(fmt.Errorf("%w: QoS2 PUBREL (pi=%d) received before its PUBREC was sent", ErrProtocol, id))
+	case !h.releasing && s.activeLocked():
+		h.releasing = true
+		op.final = true
+		held = storedMessage{Seq: h.seq, Header: h.header, Data: h.payload}
+	}
+	s.mu.Unlock()
+	if op.final {
+		if err := in.publishHeld(&held, op); err != nil {
+			s.fail(err)
+		}
+	}
+	return in.endOperation(op)
+}
+
+func (in *inbound) publishHeld(held *storedMessage, op *operation) (err error) {
+	s := in.session
+	a := s.account
+	if s.resumable {
+		if err := a.keepReceipts(in.detach); err != nil {
+			return pipelineError(op.id, err)
+		}
+	}
+	if held.Header == nil {
+		in.detach()
+		held, err = a.loadMessage(heldStream, messageQuery{Last: in.heldSubject(op.id)})
+		if err != nil {
+			return pipelineError(op.id, err)
+		}
+	}
+	if held == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		in.removeHeldLocked(op.id)
+		return nil
+	}
+	m, err := decodeHeld(held.Header, held.Data)
+	if err != nil {
+		s.conn.Link().Detach()
+		return errors.Join(err, a.deleteMessage(heldStream, held.Seq))
+	}
+	if header.Has(held.Header, fieldResponse) && !in.hasPublished(held.Header) {
+		s.conn.Errorf("Publish Violation - Subject %q was left in the session by another user", m.Subject)
+	} else if in.ingest(m, op, held.Seq) == netio.Closed {
+		return nil // a transform was interrupted; the message stays held
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	op.reason = Success // PUBCOMP cannot report a refusal
+	op.stored = func() {
+		op.waiting++
+		s.deleteLocked(heldStream, held.Seq, func(err error) {
+			in.removeHeldLocked(op.id)
+			if err == nil {
+				in.deleteReceiptsLocked(op.receipts)
+			}
+			in.completeLocked(op, err)
+		})
+	}
+	return nil
+}
