@@ -9,5 +9,6 @@
 //
 // A connection has no goroutine of its own. CONNECT, SUBSCRIBE and UNSUBSCRIBE wait for JetStream, and are offloaded.
 // Publishers encode deliveries on their own goroutines. The filter table, the alias table and the response bridge each
-// have a lock under which nothing else is called. The lock of held deliveries is held while they are queued for writing.
+// have a lock under which nothing else is called. The lock of held deliveries is held while they are queued for
+// writing.
 package mqtt

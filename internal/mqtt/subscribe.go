@@ -116,7 +116,8 @@ func (c *codec) newSubscription(f packet.Filter, id uint32) (state.Subscription,
 	sub.RetainAsPublished = f.RetainAsPublished
 	sub.RetainHandling = f.RetainHandling
 	if sub.QoS == 2 && c.server.settings.DowngradeQoS2 {
-		c.server.sessions.Log().Warnf("%s - Downgrading subscription QoS2 to QoS1 for %q, as configured", c.conn, sub.Subject)
+		c.server.sessions.Log().Warnf("%s - Downgrading subscription QoS2 to QoS1 for %q, as configured",
+			c.conn, sub.Subject)
 		sub.QoS = 1
 	}
 	return sub, packet.Success

@@ -32,8 +32,8 @@ func IsInternal(name []byte) bool { return header.HasPrefix(name, Internal) }
 // IsSessionTraffic reports whether a subject may carry a copy without naming its original: in a session record, a
 // QoS 2 exchange, a consumer's delivery or a response of JetStream.
 func IsSessionTraffic(name []byte) bool {
-	return IsInternal(name) &&
-		header.HasPrefix(name, Held, Outgoing, Deliveries, "$MQTT.sess.", "$MQTT.share.", "$MQTT.deliver.", "$MQTT.JSA.")
+	return IsInternal(name) && header.HasPrefix(name,
+		Held, Outgoing, Deliveries, "$MQTT.sess.", "$MQTT.share.", "$MQTT.deliver.", "$MQTT.JSA.")
 }
 
 // MayMatch reports whether a subscription may match a copy.

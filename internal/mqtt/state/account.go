@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/jsclient"
 )
 
 // inboxSize bounds the responses and deliveries that wait for an account's goroutine, in bytes.
@@ -27,14 +27,14 @@ const (
 
 // account is the MQTT state of one account on this server.
 type account struct {
-	manager  *Manager
-	name     string
-	domain   string // of API requests, or ""
-	sessions string // prefix of the subjects of session records
-	service  *broker.Service
-	api      apiClient
-	retained retainedStore
-	sweeper  sweeper
+	manager   *Manager
+	name      string
+	sessions  string // prefix of the subjects of session records
+	service   *broker.Service
+	requester requester
+	js        jsclient.Client // sends through requester
+	retained  retainedStore
+	sweeper   sweeper
 
 	preparing semaphore
 	ready     atomic.Bool // prepare has succeeded once
@@ -72,9 +72,10 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a := &account{
 		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
 	}
+	a.js.Transport = a.transport
 	if m.config.Domain != nil {
 		var sessions string
-		a.domain, sessions = m.config.Domain(name)
+		a.js.Domain, sessions = m.config.Domain(name)
 		if sessions != "" {
 			a.sessions += sessions + "."
 		}
@@ -85,7 +86,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a.mu.receivers = make(map[uint32]receiver)
 	a.mu.shares = make(map[string]*shareGroup)
 	a.mu.lastTag = firstDeliveryTag
-	a.api.init(a)
+	a.requester.init(a)
 	a.retained.init(a)
 	a.sweeper.account = a
 
@@ -101,7 +102,7 @@ func (a *account) prepare() error {
 	if a.verified.Load() {
 		return nil
 	}
-	deadline := a.manager.now().Add(a.api.timeout())
+	deadline := a.manager.now().Add(a.requester.timeout())
 	a.preparing.acquire()
 	defer a.preparing.release()
 	if a.verified.Load() {
@@ -111,7 +112,7 @@ func (a *account) prepare() error {
 		return errTimeout
 	}
 	if err := cmp.Or(
-		a.service.SubscribeTagged(tagResponse, a.name, a.api.replyPrefix+">", ""),
+		a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", ""),
 		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
 		a.service.SubscribeTagged(tagShareChanged, a.name, shareChangedSubject, ""),
 	); err != nil {
@@ -135,7 +136,7 @@ func (a *account) prepare() error {
 func (a *account) handle(m *broker.Message) {
 	switch m.Tag {
 	case tagResponse:
-		a.api.handleResponse(m)
+		a.requester.handleResponse(m)
 	case tagSessionStored:
 		a.handleSessionStored(m)
 	case tagShareChanged:
@@ -156,11 +157,10 @@ func (a *account) handle(m *broker.Message) {
 // handleSessionStored watches the acknowledgements of other servers' session records, which announce takeovers.
 func (a *account) handleSessionStored(m *broker.Message) {
 	tokens := bytes.Split(m.Subject, []byte{'.'})
-	var ack storeAck
-	if len(tokens) != 6 || string(tokens[2]) == a.manager.node || json.Unmarshal(m.Body(), &ack) != nil {
+	if len(tokens) != 6 || string(tokens[2]) == a.manager.node {
 		return
 	}
-	if ack.Error == nil && !a.fromOtherDomain(m.Body()) {
+	if ack, err := jsclient.ParsePubAck(m.Body()); err == nil && !a.fromOtherDomain(m.Body()) {
 		a.noteRemoteRecord(string(tokens[4]), ack.Seq)
 	}
 }
@@ -175,8 +175,8 @@ func (a *account) fromOtherDomain(response []byte) bool {
 	_, rest, _ := bytes.Cut(response, []byte(`"domain":"`))
 	domain, _, _ := bytes.Cut(rest, []byte{'"'})
 	if bytes.IndexByte(domain, '\\') >= 0 { // JSON escapes
-		var ack storeAck
-		return json.Unmarshal(response, &ack) == nil && ack.Domain != *own
+		ack, err := jsclient.ParsePubAck(response)
+		return err == nil && ack.Domain != *own
 	}
 	return string(domain) != *own
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"time"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -32,10 +34,10 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	s.subs.memberPermissions.Store(req.Conn.Permissions())
 	if a.recentlyTakenOver(s.hash) {
 		req.Conn.Debugf("CONNECT is held back, since client ID %q has just been taken over", s.id)
-		m.wait(nil, flapWindow)
+		m.sleep(flapWindow)
 		return nil, false, ErrFlapping
 	}
-	release, ok := a.claim(s.hash, a.api.timeout())
+	release, ok := a.claim(s.hash, a.requester.timeout())
 	if !ok {
 		return nil, false, s.busyError()
 	}
@@ -52,10 +54,10 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	var previous *record
 	for range maxConnectAttempts {
 		previous, err = s.bind(&req)
-		if hasCode(err, codeStreamNotFound) || errors.Is(err, errTimeout) {
+		if errors.Is(err, api.ErrStreamNotFound) || errors.Is(err, errTimeout) {
 			a.verified.Store(false)
 		}
-		if !conflict(err) && (!hasCode(err, codeStreamNotFound) || a.prepare() != nil) {
+		if !conflict(err) && (!errors.Is(err, api.ErrStreamNotFound) || a.prepare() != nil) {
 			break
 		}
 	}
@@ -101,7 +103,7 @@ func (s *Session) replaceLocal() error {
 			s.conn, old.conn.String(), s.id)
 		old.evict()
 	}
-	if !a.manager.wait(old.finished, 2*a.api.timeout()) {
+	if !a.manager.wait(old.finished, 2*a.requester.timeout()) {
 		return s.busyError()
 	}
 	return nil
@@ -237,7 +239,7 @@ func (s *Session) finish(d Disconnection) error {
 		will = nil
 	}
 	if next.Clean {
-		return errors.Join(a.discard(next, held), a.deleteMessage(sessionStream, s.seq.Load()))
+		return errors.Join(a.discard(next, held), a.js.DeleteMessage(sessionStream, s.seq.Load()))
 	}
 	if will != nil {
 		next.Will = will

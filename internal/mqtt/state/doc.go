@@ -1,6 +1,6 @@
 // Package state keeps MQTT sessions, QoS 1 and 2 exchanges, retained messages and wills in JetStream streams.
 //
-// It reaches the streams through the JetStream API, as an internal client of each account, and uses the names and
+// It reaches the streams through package jsclient, as an internal client of each account, and uses the names and
 // formats of nats-server. It knows NATS subjects and headers, but no MQTT wire format: a [Client] encodes the packets.
 //
 // Permissions belong to the connection, never to the stored session, which another user may resume. A message with QoS
@@ -44,6 +44,6 @@
 // # Goroutines and locks
 //
 // A session has no goroutine. Each account has one service, whose goroutine handles responses and deliveries. The lock
-// order is Session.mu, then the locks of the account, its API client and its retained index, which are never nested.
+// order is Session.mu, then the locks of the account, its requester and its retained index, which are never nested.
 // The lock of a share group is taken without any of these.
 package state

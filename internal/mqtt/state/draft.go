@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // maxOwnConsumers is the number of a session's consumers above which further filters go to pages.
@@ -63,11 +64,11 @@ var errRecordFull = fmt.Errorf("%w: the session would not fit into a message bet
 
 func (d *draft) lastSequence() (uint64, error) {
 	if d.last == nil {
-		info, err := d.session.account.streamInfo(messageStream)
+		info, err := d.session.account.js.StreamInfo(messageStream)
 		if err != nil {
 			return 0, err
 		}
-		d.last = &info.State.Last
+		d.last = &info.State.LastSeq
 	}
 	return *d.last, nil
 }
@@ -127,7 +128,7 @@ func (d *draft) addJournal() error {
 	}
 	s := d.session
 	config := s.account.durableConfig("$MQTT_PUBREL_"+s.hash, s.journalSubject(), "$MQTT.deliver.pubrel."+s.hash)
-	_, err := s.account.ensureConsumer(outStream, config)
+	_, err := s.account.js.EnsureConsumer(outStream, config)
 	if err == nil {
 		d.record.PubRel = config
 	}
@@ -193,16 +194,16 @@ func (d *draft) reserveInRecord(f *filterEntry) bool {
 
 // createOwnConsumers creates those consumers of a filter in the session's record that are missing.
 func (d *draft) createOwnConsumers(f *filterEntry) error {
-	s, created := d.session, make(map[string]*consumerConfig)
+	s, created := d.session, make(map[string]*api.ConsumerConfig)
 	for key, filter := range consumerFilters(f.subject) {
 		if d.record.Consumers[key] != nil {
 			continue
 		}
 		created[key] = s.subs.newConsumerConfig(filter)
-		info, err := s.account.createConsumer(messageStream, created[key])
+		info, err := s.account.js.CreateConsumer(messageStream, created[key])
 		if err != nil {
 			for _, config := range created {
-				_ = s.account.deleteConsumer(messageStream, config.Durable) // the first error is the one to report
+				_ = s.account.js.DeleteConsumer(messageStream, config.Durable) // the first error is the one to report
 			}
 			return err
 		}
@@ -214,7 +215,7 @@ func (d *draft) createOwnConsumers(f *filterEntry) error {
 	return nil
 }
 
-func (subs *subscriptions) newConsumerConfig(filter string) *consumerConfig {
+func (subs *subscriptions) newConsumerConfig(filter string) *api.ConsumerConfig {
 	s := subs.session
 	return s.account.durableConfig(s.hash+"_"+nuid.Next(), filter, deliverPrefix+nuid.Next())
 }
@@ -301,9 +302,9 @@ func (d *draft) applyPage(p *page) error {
 		delete(r.Consumers, p.key)
 	case !slices.Equal(subjects, p.applied):
 		config := cmp.Or(r.Consumers[p.key], s.subs.newConsumerConfig(messagePrefix+p.key))
-		if _, err := s.account.createConsumer(messageStream, config.withFilters(subjects)); err != nil {
+		if _, err := s.account.js.CreateConsumer(messageStream, withFilters(config, subjects)); err != nil {
 			if r.Consumers[p.key] == nil {
-				_ = s.account.deleteConsumer(messageStream, config.Durable) // it may exist after a timeout
+				_ = s.account.js.DeleteConsumer(messageStream, config.Durable) // it may exist after a timeout
 			}
 			return err
 		}
@@ -337,7 +338,7 @@ func (d *draft) commit(listen bool) (err error) {
 	if err := d.store(); err != nil {
 		for key, config := range next.Consumers {
 			if conflict(err) && old.Consumers[key] != config {
-				_ = a.deleteConsumer(messageStream, config.Durable) // the conflict is the error to report
+				_ = a.js.DeleteConsumer(messageStream, config.Durable) // the conflict is the error to report
 			}
 		}
 		if conflict(err) {
@@ -351,7 +352,7 @@ func (d *draft) commit(listen bool) (err error) {
 	for key, config := range old.Consumers {
 		if next.Consumers[key] != config {
 			s.ensureOutbound().unlisten(key)
-			err = cmp.Or(err, a.deleteConsumer(messageStream, config.Durable))
+			err = cmp.Or(err, a.js.DeleteConsumer(messageStream, config.Durable))
 		}
 	}
 	for key, options := range old.Shares {

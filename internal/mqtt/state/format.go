@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
 
@@ -34,8 +35,7 @@ const (
 	fieldTTL      = "Nats-TTL"
 	fieldExpected = "Nats-Expected-Last-Subject-Sequence"
 
-	crlf      = "\r\n"
-	ackPrefix = "$JS.ACK."
+	crlf = "\r\n"
 )
 
 // appendField appends a header line as nats-server writes it, without a blank after the colon.
@@ -219,35 +219,6 @@ func decodeRetained(name string, block, body []byte) (m retainedMessage, ok bool
 	return m, flags < 0xF && m.qos < 3 && !strings.Contains(name, "\x7f")
 }
 
-// ackInfo is the metadata in the reply subject of a consumer's delivery.
-type ackInfo struct {
-	consumer                           []byte
-	deliveries, streamSeq, consumerSeq uint64
-	storedAt                           uint64 // the time of the message, in Unix nanoseconds
-}
-
-// parseAck reads both forms of the subject: with and without the domain and the account hash.
-func parseAck(reply []byte) (info ackInfo, ok bool) {
-	rest, ok := bytes.CutPrefix(reply, []byte(ackPrefix))
-	skip := 2
-	if dots := bytes.Count(rest, []byte{'.'}); dots >= 8 {
-		skip = 4
-	} else if dots != 6 {
-		return info, false
-	}
-	for range skip {
-		info.consumer, rest, _ = bytes.Cut(rest, []byte{'.'})
-	}
-	for _, to := range []*uint64{&info.deliveries, &info.streamSeq, &info.consumerSeq, &info.storedAt} {
-		var token []byte
-		var err error
-		token, rest, _ = bytes.Cut(rest, []byte{'.'})
-		*to, err = strconv.ParseUint(string(token), 10, 64)
-		ok = ok && err == nil
-	}
-	return info, ok
-}
-
 // appendSentHeader appends the header block of the journal record of an outgoing QoS 2 message for a user.
 func appendSentHeader(dst []byte, o *outgoing, user string) []byte {
 	dst = appendField(append(dst, header.VersionLine...), fieldSent, strconv.Itoa(int(o.ID)))
@@ -284,7 +255,7 @@ func decodeJournal(block, payload []byte) *outgoing {
 	o.Payload = payload
 	o.original = header.Get(block, fieldMapped)
 	if ack := header.Get(block, fieldAck); sendable(ack) {
-		if _, ok := parseAck(ack); ok {
+		if _, ok := jsclient.ParseDelivery(ack); ok {
 			o.ack = string(ack)
 		}
 	}

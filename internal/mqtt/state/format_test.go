@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 func TestHashMatchesNATSServer(t *testing.T) {
@@ -105,7 +107,7 @@ func TestSessionRecordsRoundTrip(t *testing.T) {
 				if filterOf(key) != filter {
 					t.Fatalf("consumer %q belongs to %q, want %q", key, filterOf(key), filter)
 				}
-				put(&want.Consumers, key, &consumerConfig{Durable: "d", DeliverSubject: "$MQTT.sub.x", Filter: subject})
+				put(&want.Consumers, key, &api.ConsumerConfig{Durable: "d", DeliverSubject: "$MQTT.sub.x", FilterSubject: subject})
 			}
 		}
 		if r.IntN(2) == 0 {
@@ -160,7 +162,7 @@ func TestIndexMatchesLikeFilters(t *testing.T) {
 func FuzzStoredRecords(f *testing.F) {
 	f.Add([]byte("NATS/1.0\r\nNmqtt-Pub:25\r\nNmqtt-Subject:a.b\r\nNmqtt-Sent:7\r\nNmqtt-RFlags:3\r\n\r\n"),
 		[]byte("x"))
-	f.Add([]byte("$JS.ACK.d.h.$MQTT_msgs.c.1.2.3.4.5"), []byte(`{"subject":"a","msg":"eA==","flags":3}`))
+	f.Add([]byte{}, []byte(`{"subject":"a","msg":"eA==","flags":3}`))
 	f.Add([]byte{},
 		[]byte(`{"id":"a","subs":{"a.>":1},"cons":{"a.>":{"durable_name":"d","deliver_subject":"s"},"b":null}}`))
 	f.Fuzz(func(t *testing.T, block, body []byte) {
@@ -168,14 +170,11 @@ func FuzzStoredRecords(f *testing.F) {
 			t.Errorf("held message %+v cannot be published", m)
 		}
 		if o := decodeJournal(block, body); o != nil &&
-			(o.ID == 0 || o.ack != "" && !strings.HasPrefix(o.ack, ackPrefix)) {
+			(o.ID == 0 || o.ack != "" && !strings.HasPrefix(o.ack, jsclient.AckPrefix)) {
 			t.Errorf("invalid journal record %+v", o)
 		}
 		if m, ok := decodeRetained("a", block, body); ok && (m.qos > 2 || !m.cleared && len(m.payload) == 0) {
 			t.Errorf("invalid retained message %+v", m)
-		}
-		if info, ok := parseAck(block); ok && bytes.Contains(info.consumer, []byte(".")) {
-			t.Errorf("invalid consumer name %q", info.consumer)
 		}
 		r, err := decodeRecord(body)
 		if err != nil {

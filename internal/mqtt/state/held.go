@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // Held QoS 2 messages beyond these limits are read back at their PUBREL.
@@ -102,7 +103,7 @@ func (in *inbound) storeHeldLocked(block, payload []byte, op *operation) {
 
 // subjectInUse reports whether the held stream has refused a message because it has one with that identifier.
 func subjectInUse(err error) bool {
-	e, ok := errors.AsType[*apiError](err)
+	e, ok := errors.AsType[*api.Error](err)
 	return ok && strings.Contains(e.Description, "per subject")
 }
 
@@ -138,7 +139,7 @@ func (in *inbound) removeHeldLocked(id uint16) {
 func (in *inbound) loadHeld() error {
 	s := in.session
 	prefix := s.account.heldSubjectPrefix(s.id)
-	return s.account.walk(heldStream, prefix+"*", 0, func(m *storedMessage) bool {
+	return s.account.js.Walk(heldStream, prefix+"*", 0, func(m *api.StoredMsg) bool {
 		if id := parseID([]byte(strings.TrimPrefix(m.Subject, prefix))); id != 0 {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -157,7 +158,7 @@ func (in *inbound) release(id uint16) netio.Status {
 	in.awaitRoomLocked()
 	in.enqueueLocked(op)
 	h := in.held[id]
-	var held storedMessage
+	var held api.StoredMsg
 	switch {
 	case h == nil:
 		op.reason = IdentifierNotFound
@@ -166,7 +167,7 @@ func (in *inbound) release(id uint16) netio.Status {
 	case !h.releasing && s.activeLocked():
 		h.releasing = true
 		op.final = true
-		held = storedMessage{Seq: h.seq, Header: h.header, Data: h.payload}
+		held = api.StoredMsg{Seq: h.seq, Header: h.header, Data: h.payload}
 	}
 	s.mu.Unlock()
 	if op.final {
@@ -177,7 +178,7 @@ func (in *inbound) release(id uint16) netio.Status {
 	return in.endOperation(op)
 }
 
-func (in *inbound) publishHeld(held *storedMessage, op *operation) (err error) {
+func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 	s := in.session
 	a := s.account
 	if s.resumable {
@@ -187,7 +188,7 @@ func (in *inbound) publishHeld(held *storedMessage, op *operation) (err error) {
 	}
 	if held.Header == nil {
 		in.detach()
-		held, err = a.loadMessage(heldStream, messageQuery{Last: in.heldSubject(op.id)})
+		held, err = a.js.Message(heldStream, api.MsgGetRequest{LastFor: in.heldSubject(op.id)})
 		if err != nil {
 			return pipelineError(op.id, err)
 		}
@@ -201,7 +202,7 @@ func (in *inbound) publishHeld(held *storedMessage, op *operation) (err error) {
 	m, err := decodeHeld(held.Header, held.Data)
 	if err != nil {
 		s.conn.Link().Detach()
-		return errors.Join(err, a.deleteMessage(heldStream, held.Seq))
+		return errors.Join(err, a.js.DeleteMessage(heldStream, held.Seq))
 	}
 	if header.Has(held.Header, fieldResponse) && !in.hasPublished(held.Header) {
 		s.conn.Errorf("Publish Violation - Subject %q was left in the session by another user", m.Subject)

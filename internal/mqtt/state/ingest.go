@@ -81,7 +81,7 @@ func (ing *ingest) Importing(m *delivery.Message) bool {
 	defer s.mu.Unlock()
 	b := newBatch()
 	ing.storeLocked(a, b, m)
-	a.api.send(b)
+	a.requester.send(b)
 	return true
 }
 
@@ -124,7 +124,7 @@ func (ing *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
 			own.flushDirty()
 		}
 	}
-	a.api.request(b, "MS", messagePrefix, m.Subject, a.endMessageBlock(block, m.Subject), m.Body(), done)
+	a.requester.request(b, "MS", messagePrefix, m.Subject, a.endMessageBlock(block, m.Subject), m.Body(), done)
 }
 
 // appendMessageFields appends the header of a message in the message stream, without the end of the block.

@@ -1,250 +1,100 @@
 package state
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Error codes of the JetStream API.
-const (
-	codeAccountResources = 10002
-	codeUnavailable      = 10008
-	codeConsumerNotFound = 10014
-	codeResources        = 10023
-	codeMaxConsumers     = 10026
-	codeNoMessage        = 10037
-	codeSequenceNotFound = 10043
-	codeStorageResources = 10047
-	codeDeleteFailed     = 10057
-	codeStreamNameInUse  = 10058
-	codeStreamNotFound   = 10059
-	codeWrongSequence    = 10071
-	codeStoreFailed      = 10077
-	codeSequenceInFlight = 10164
-)
+// refusal is an error response of JetStream. Its text has the error code, and those of limits match ErrQuota.
+type refusal struct{ cause *api.Error }
 
-// apiError is an error response of JetStream.
-type apiError struct {
-	Code        int    `json:"err_code"`
-	Description string `json:"description"`
-}
+func (r refusal) Error() string { return fmt.Sprintf("%s (%d)", r.cause.Description, r.cause.Code) }
 
-func (e *apiError) Error() string { return fmt.Sprintf("%s (%d)", e.Description, e.Code) }
+func (r refusal) Unwrap() error { return r.cause }
 
-// storeLimits begin the descriptions of the limits that share codeStoreFailed with failures and rejections.
+// storeLimits begin the descriptions of the limits that share api.ErrStreamStoreFailed with failures and rejections.
 var storeLimits = []string{"maximum messages", "maximum bytes", "message too large", storage.ErrFull.Error()}
 
-// Is makes the errors of limits match ErrQuota.
-func (e *apiError) Is(target error) bool {
+func (r refusal) Is(target error) bool {
 	if target != ErrQuota {
 		return false
 	}
-	switch e.Code {
-	case codeAccountResources, codeResources, codeMaxConsumers, codeStorageResources:
+	switch r.cause.Code {
+	case api.ErrAccountResourcesExceeded.Code, api.ErrInsufficientResources.Code, api.ErrMaximumConsumersLimit.Code,
+		api.ErrStorageResourcesExceeded.Code:
 		return true
-	case codeStoreFailed:
-		return slices.ContainsFunc(storeLimits, func(text string) bool { return strings.HasPrefix(e.Description, text) })
+	case api.ErrStreamStoreFailed.Code:
+		begins := func(text string) bool { return strings.HasPrefix(r.cause.Description, text) }
+		return slices.ContainsFunc(storeLimits, begins)
 	}
 	return false
 }
 
-func hasCode(err error, codes ...int) bool {
-	e, ok := errors.AsType[*apiError](err)
-	return ok && slices.Contains(codes, e.Code)
-}
-
-func temporary(err error) bool {
-	return errors.Is(err, errNoResponders) || hasCode(err, codeUnavailable)
-}
-
-// conflict reports whether a conditional store found another message on its subject.
-func conflict(err error) bool { return hasCode(err, codeWrongSequence, codeSequenceInFlight) }
-
-// ignoreMissing drops the error of deleting a message that is already gone.
-func ignoreMissing(err error) error {
-	if hasCode(err, codeNoMessage, codeSequenceNotFound) {
-		return nil
-	}
-	// Store failures have this code too.
-	if e, ok := errors.AsType[*apiError](err); ok && e.Code == codeDeleteFailed &&
-		slices.Contains([]string{"no message found", "message not found", "stream store EOF"}, e.Description) {
-		return nil
+// responseError returns the error in a response, or nil.
+func responseError(body []byte) error {
+	err := jsclient.ResponseError(body)
+	if cause, ok := errors.AsType[*api.Error](err); ok {
+		return refusal{cause}
 	}
 	return err
 }
 
-// responseError returns the error in a response, or nil.
-func responseError(body []byte) error {
-	if !bytes.Contains(body, []byte(`"error"`)) {
-		return nil
-	}
-	var response struct{ Error *apiError }
-	if err := json.Unmarshal(body, &response); err != nil || response.Error == nil {
-		return err
-	}
-	return response.Error
+func temporary(err error) bool {
+	return errors.Is(err, errNoResponders) || errors.Is(err, api.ErrClusterNotAvailable)
 }
 
-// storeAck is a stream's response to a message.
-type storeAck struct {
-	Error  *apiError `json:"error"`
-	Seq    uint64    `json:"seq"`
-	Domain string    `json:"domain"`
+// conflict reports whether a conditional store found another message on its subject.
+func conflict(err error) bool {
+	return errors.Is(err, api.ErrStreamWrongLastSequence) || errors.Is(err, api.ErrStreamWrongLastSequenceConstant)
 }
 
-// storedSequence returns the sequence in the arguments of a responseFunc.
+// storedSequence returns the sequence in the arguments of a function that Session.trackLocked has wrapped.
 func storedSequence(body []byte, err error) (uint64, error) {
-	var ack storeAck
-	if err == nil {
-		err = json.Unmarshal(body, &ack)
+	if err != nil {
+		return 0, err
 	}
-	if ack.Error != nil {
-		return 0, ack.Error
-	}
+	ack, err := jsclient.ParsePubAck(body)
 	return ack.Seq, err
 }
 
-type storedMessage struct {
-	Subject string    `json:"subject"`
-	Seq     uint64    `json:"seq"`
-	Header  []byte    `json:"hdrs"`
-	Data    []byte    `json:"data"`
-	Time    time.Time `json:"time"`
+// replyKinds has the token that names an operation in its reply subject, as in nats-server.
+var replyKinds = map[jsclient.Operation]string{
+	jsclient.StreamCreate:   "SC",
+	jsclient.StreamUpdate:   "SU",
+	jsclient.StreamDelete:   "SD",
+	jsclient.StreamInfo:     "SL",
+	jsclient.StreamNames:    "SN",
+	jsclient.StreamPurge:    "MD",
+	jsclient.MessageGet:     "ML",
+	jsclient.MessageDelete:  "MD",
+	jsclient.ConsumerCreate: "CC",
+	jsclient.ConsumerDelete: "CD",
+	jsclient.ConsumerInfo:   "CL",
 }
 
-type messageQuery struct {
-	Seq  uint64 `json:"seq,omitempty"`
-	Last string `json:"last_by_subj,omitempty"`
-	Next string `json:"next_by_subj,omitempty"`
+// transport is the account's [jsclient.Transport].
+func (a *account) transport(op jsclient.Operation, subject string, body []byte) ([]byte, error) {
+	return a.requester.roundTrip(replyKinds[op], subject, nil, body)
 }
 
-type consumerConfig struct {
-	Durable           string        `json:"durable_name,omitempty"`
-	Name              string        `json:"name,omitempty"`
-	DeliverPolicy     string        `json:"deliver_policy"`
-	AckPolicy         string        `json:"ack_policy"`
-	AckWait           time.Duration `json:"ack_wait,omitempty"`
-	Filter            string        `json:"filter_subject,omitempty"`
-	Filters           []string      `json:"filter_subjects,omitempty"`
-	ReplayPolicy      string        `json:"replay_policy"`
-	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
-	FlowControl       bool          `json:"flow_control,omitempty"`
-	DeliverSubject    string        `json:"deliver_subject"`
-	DeliverGroup      string        `json:"deliver_group,omitempty"`
-	Heartbeat         time.Duration `json:"idle_heartbeat,omitempty"`
-	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`
-	Replicas          int           `json:"num_replicas"`
-	MemoryStorage     bool          `json:"mem_storage,omitempty"`
-}
-
-type position struct {
-	Consumer uint64 `json:"consumer_seq"`
-	Stream   uint64 `json:"stream_seq"`
-}
-
-type consumerInfo struct {
-	Config     consumerConfig `json:"config"`
-	Delivered  position       `json:"delivered"`
-	AckFloor   position       `json:"ack_floor"`
-	AckPending int            `json:"num_ack_pending"`
-	Pending    uint64         `json:"num_pending"`
-}
-
-func (a *account) apiSubject(operation string) string {
-	if a.domain != "" {
-		return "$JS." + a.domain + ".API." + operation
-	}
-	return "$JS.API." + operation
-}
-
-// call makes a blocking API request. request and result may be nil.
-func (a *account) call(kind, operation string, request, result any) (err error) {
-	var body []byte
-	if request != nil {
-		body, err = json.Marshal(request)
-		if err != nil {
-			return err
-		}
-	}
-	return a.api.roundTrip(kind, a.apiSubject(operation), nil, body, result)
-}
-
-// loadMessage returns nil if there is no such message.
-func (a *account) loadMessage(stream string, query messageQuery) (*storedMessage, error) {
-	var response struct{ Message *storedMessage }
-	err := a.call("ML", "STREAM.MSG.GET."+stream, query, &response)
-	if hasCode(err, codeNoMessage) {
-		return nil, nil
-	}
-	return response.Message, err
-}
-
-// walk calls visit for the messages from a sequence on that match a filter, until it returns false.
-func (a *account) walk(stream, filter string, from uint64, visit func(*storedMessage) bool) error {
-	for {
-		m, err := a.loadMessage(stream, messageQuery{Seq: max(from, 1), Next: filter})
-		if m == nil || m.Seq < from || !visit(m) {
-			return err
-		}
-		from = m.Seq + 1
-	}
-}
-
-func deleteRequest(seq uint64) []byte { return fmt.Appendf(nil, `{"seq":%d,"no_erase":true}`, seq) }
-
-func (a *account) deleteMessage(stream string, seq uint64) error {
-	return ignoreMissing(a.api.roundTrip("MD", a.apiSubject("STREAM.MSG.DELETE."+stream), nil, deleteRequest(seq), nil))
-}
-
-func (a *account) purge(stream, filter string) error {
-	return a.call("MD", "STREAM.PURGE."+stream, map[string]string{"filter": filter}, nil)
-}
-
-func (a *account) createConsumer(stream string, config *consumerConfig) (*consumerInfo, error) {
-	operation := "CONSUMER.CREATE." + stream + "." + config.Name + config.Durable
-	var info consumerInfo
-	return &info, a.call("CC", operation, map[string]any{"stream_name": stream, "config": config}, &info)
-}
-
-// consumerInfo returns nil if there is no such consumer.
-func (a *account) consumerInfo(stream, name string) (*consumerInfo, error) {
-	var info consumerInfo
-	if err := a.call("CL", "CONSUMER.INFO."+stream+"."+name, nil, &info); hasCode(err, codeConsumerNotFound) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	return &info, nil
-}
-
-// ensureConsumer returns the state of a durable consumer, and creates it if it is missing.
-func (a *account) ensureConsumer(stream string, config *consumerConfig) (*consumerInfo, error) {
-	if info, err := a.consumerInfo(stream, config.Durable); info != nil || err != nil {
-		return info, err
-	}
-	return a.createConsumer(stream, config)
-}
-
-func (a *account) deleteConsumer(stream, name string) error {
-	if err := a.call("CD", "CONSUMER.DELETE."+stream+"."+name, nil, nil); !hasCode(err, codeConsumerNotFound) {
-		return err
-	}
-	return nil
+// store publishes a message, and waits until its stream has committed it.
+func (a *account) store(subject string, block, body []byte) error {
+	_, err := a.requester.roundTrip("MS", subject, block, body)
+	return err
 }
 
 // durableConfig returns the configuration of a new durable consumer.
-func (a *account) durableConfig(name, filter, deliverSubject string) *consumerConfig {
+func (a *account) durableConfig(name, filter, deliverSubject string) *api.ConsumerConfig {
 	s := a.manager.settings.Load()
-	return &consumerConfig{
-		Durable: name, Filter: filter, DeliverSubject: deliverSubject,
-		DeliverPolicy: "new", AckPolicy: "explicit", ReplayPolicy: "instant",
+	return &api.ConsumerConfig{
+		Durable: name, FilterSubject: filter, DeliverSubject: deliverSubject,
+		DeliverPolicy: api.DeliverNew, AckPolicy: api.AckExplicit,
 		AckWait: s.AckWait, MaxAckPending: s.MaxAckPending,
 		InactiveThreshold: s.ConsumerInactiveThreshold, MemoryStorage: s.ConsumerMemoryStorage,
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
@@ -91,12 +92,12 @@ func (m *Manager) Close() {
 	}
 	timeout, release := m.config.Clock.After(shutdownTimeout)
 	defer release()
-wait:
+sessions:
 	for _, s := range sessions {
 		select {
 		case <-s.finished:
 		case <-timeout:
-			break wait
+			break sessions
 		}
 	}
 	m.cancel()
@@ -156,7 +157,10 @@ func (m *Manager) stored(r *record) bool { return m.config.Standalone || r.Origi
 
 func (m *Manager) now() time.Time { return m.config.Clock.Now() }
 
-// wait waits for done, which may be nil, and reports false after the timeout or once the manager is closed.
+// sleep waits for a time, or until the manager is closed.
+func (m *Manager) sleep(d time.Duration) { wait.SleepOn(m.ctx, m.config.Clock, d) }
+
+// wait waits for done, and reports false after the timeout or once the manager is closed.
 func (m *Manager) wait(done <-chan struct{}, timeout time.Duration) bool {
 	expired, release := m.config.Clock.After(timeout)
 	defer release()

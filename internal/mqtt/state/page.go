@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // A session's first filters are in its record, each with its own consumers, as nats-server has them. That does not
@@ -116,10 +117,10 @@ func (p *page) consumerSubjects() (subjects []string) {
 }
 
 // withFilters returns the full configuration of a page's consumer. The one in the session's record matches nothing.
-func (c *consumerConfig) withFilters(subjects []string) *consumerConfig {
+func withFilters(c *api.ConsumerConfig, subjects []string) *api.ConsumerConfig {
 	full := *c
-	full.Filter = ""
-	full.Filters = subjects
+	full.FilterSubject = ""
+	full.FilterSubjects = subjects
 	return &full
 }
 
@@ -138,7 +139,7 @@ func (subs *subscriptions) storePage(p *page, clean bool) error {
 	a := s.account
 	switch {
 	case len(p.filters) == 0 && p.seq != 0:
-		return a.deleteMessage(sessionStream, p.seq)
+		return a.js.DeleteMessage(sessionStream, p.seq)
 	case len(p.filters) == 0 || clean:
 		return nil
 	}
@@ -150,18 +151,18 @@ func (subs *subscriptions) storePage(p *page, clean bool) error {
 	if err != nil {
 		return err
 	}
-	var ack storeAck
-	if err := a.api.roundTrip("MS", subs.pageSubject(p.key), expectSequence(p.seq), data, &ack); err != nil {
+	seq, err := storedSequence(a.requester.roundTrip("MS", subs.pageSubject(p.key), expectSequence(p.seq), data))
+	if err != nil {
 		return fmt.Errorf("unable to persist filters of session %q: %w", s.id, err)
 	}
-	p.seq = ack.Seq
+	p.seq = seq
 	return nil
 }
 
 // loadPage returns a stored page, which is empty if its record is missing.
 func (subs *subscriptions) loadPage(key string) (*page, error) {
 	p := &page{key: key, filters: make(map[string]*filterEntry)}
-	m, err := subs.session.account.loadMessage(sessionStream, messageQuery{Last: subs.pageSubject(key)})
+	m, err := subs.session.account.js.Message(sessionStream, api.MsgGetRequest{LastFor: subs.pageSubject(key)})
 	if m == nil {
 		return p, err
 	}
@@ -230,16 +231,16 @@ func (d *draft) restorePage(p *page, last uint64) (repaired bool) {
 }
 
 // restorePageConsumer creates or updates the consumer of a page, unless it is as it should be. config may be nil.
-func (subs *subscriptions) restorePageConsumer(p *page, config *consumerConfig) error {
+func (subs *subscriptions) restorePageConsumer(p *page, config *api.ConsumerConfig) error {
 	s := subs.session
 	if config == nil {
 		return nil
 	}
 	p.applied = p.consumerSubjects()
-	info, err := s.account.consumerInfo(messageStream, config.Durable)
-	if err != nil || info != nil && slices.Equal(slices.Sorted(slices.Values(info.Config.Filters)), p.applied) {
+	info, err := s.account.js.ConsumerInfo(messageStream, config.Durable)
+	if err != nil || info != nil && slices.Equal(slices.Sorted(slices.Values(info.Config.FilterSubjects)), p.applied) {
 		return err
 	}
-	_, err = s.account.createConsumer(messageStream, config.withFilters(p.applied))
+	_, err = s.account.js.CreateConsumer(messageStream, withFilters(config, p.applied))
 	return err
 }

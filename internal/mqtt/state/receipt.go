@@ -5,6 +5,9 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // Releasing a QoS 2 message takes two writes to different streams: it is stored in the message stream, and then deleted
@@ -58,11 +61,11 @@ func (a *account) keepReceipts(beforeBlocking func()) error {
 		return nil
 	}
 	beforeBlocking()
-	_, err := a.ensureConsumer(messageStream, &consumerConfig{
-		Durable: receiptConsumer, Filter: a.receiptSubjects() + ">",
-		DeliverPolicy: "all", AckPolicy: "explicit", ReplayPolicy: "instant",
+	_, err := a.js.EnsureConsumer(messageStream, &api.ConsumerConfig{
+		Durable: receiptConsumer, FilterSubject: a.receiptSubjects() + ">",
+		DeliverPolicy: api.DeliverAll, AckPolicy: api.AckExplicit,
 	})
-	if _, refused := errors.AsType[*apiError](err); refused && !temporary(err) {
+	if _, refused := errors.AsType[*api.Error](err); refused && !temporary(err) {
 		a.warnf("Unable to create consumer %q in account %q, so a crash may repeat a QoS 2 message: %v",
 			receiptConsumer, a.name, err)
 		err = nil
@@ -80,9 +83,10 @@ func (in *inbound) deleteReceiptsLocked(receipts []receipt) {
 			b = newBatch()
 		}
 		request := []byte(`{"filter":"` + r.subject + `"}`)
-		a.api.request(b, "MD", a.apiSubject("STREAM.PURGE."+messageStream), nil, nil, request, func([]byte, error) {})
+		subject := a.js.Subject(jsclient.StreamPurge, messageStream)
+		a.requester.request(b, "MD", subject, nil, nil, request, func([]byte, error) {})
 		if a != s.account {
-			a.api.send(b)
+			a.requester.send(b)
 		}
 	}
 }
@@ -91,14 +95,14 @@ func (in *inbound) deleteReceiptsLocked(receipts []receipt) {
 func (a *account) sweepReceipts() (err error) {
 	a.receiptsChecked.Store(false) // in case the consumer was deleted
 	cutoff := a.manager.now().Add(-sweepInterval)
-	walkErr := a.walk(messageStream, a.receiptSubjects()+">", 0, func(m *storedMessage) bool {
+	walkErr := a.js.Walk(messageStream, a.receiptSubjects()+">", 0, func(m *api.StoredMsg) bool {
 		if m.Time.After(cutoff) { // this and later ones are probably about to be deleted by their sessions
 			return false
 		}
 		var obsolete bool
 		obsolete, err = a.receiptIsObsolete(m.Subject)
 		if obsolete {
-			err = a.deleteMessage(messageStream, m.Seq)
+			err = a.js.DeleteMessage(messageStream, m.Seq)
 		}
 		return err == nil
 	})
@@ -117,7 +121,7 @@ func (a *account) receiptIsObsolete(subject string) (bool, error) {
 	}
 	for _, owner := range a.manager.accounts() {
 		if Hash(owner.name) == tokens[0] && owner.ready.Load() {
-			held, err := owner.loadMessage(heldStream, messageQuery{Seq: heldSeq})
+			held, err := owner.js.Message(heldStream, api.MsgGetRequest{Seq: heldSeq})
 			return held == nil && err == nil, err
 		}
 	}

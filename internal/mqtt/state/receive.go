@@ -8,7 +8,9 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/mqtt/property"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -16,7 +18,7 @@ import (
 type consumer struct {
 	out    *outbound
 	filter string // key in record.Subs
-	config *consumerConfig
+	config *api.ConsumerConfig
 	tag    uint32
 }
 
@@ -29,14 +31,14 @@ func filterOf(key string) string {
 }
 
 // newOutgoing copies a consumer's delivery, with the QoS and RETAIN flag of its publisher. It returns nil if m is none.
-func newOutgoing(consumer string, m *broker.Message) (*outgoing, ackInfo) {
-	info, isDelivery := parseAck(m.Reply)
+func newOutgoing(consumer string, m *broker.Message) (*outgoing, jsclient.Delivery) {
+	info, isDelivery := jsclient.ParseDelivery(m.Reply)
 	name, isMessage := bytes.CutPrefix(m.Subject, []byte(messagePrefix))
 	if !isDelivery || !isMessage {
 		return nil, info
 	}
 	data := append(append(make([]byte, 0, len(name)+len(m.Payload)), name...), m.Payload...)
-	o := &outgoing{origin: origin{consumer: consumer, seq: info.streamSeq}, ack: string(m.Reply)}
+	o := &outgoing{origin: origin{consumer: consumer, seq: info.StreamSeq}, ack: string(m.Reply)}
 	o.Subject = data[:len(name)]
 	o.Header = data[len(name):][:m.HeaderSize]
 	o.Payload = data[len(name)+m.HeaderSize:]
@@ -71,7 +73,7 @@ func (c *consumer) receive(m *broker.Message) {
 }
 
 // listen subscribes to the consumer with a key of record.Consumers.
-func (out *outbound) listen(key string, config *consumerConfig) (err error) {
+func (out *outbound) listen(key string, config *api.ConsumerConfig) (err error) {
 	s := out.session
 	c := &consumer{out: out, filter: filterOf(key), config: config}
 	s.mu.Lock()
@@ -82,14 +84,14 @@ func (out *outbound) listen(key string, config *consumerConfig) (err error) {
 	return err
 }
 
-func (out *outbound) noteAckWait(config *consumerConfig) {
+func (out *outbound) noteAckWait(config *api.ConsumerConfig) {
 	if config.AckWait > 0 {
 		out.ackWait = min(config.AckWait, cmp.Or(out.ackWait, config.AckWait))
 	}
 }
 
 // listenPubRel keeps the PUBREL consumer active. It only retains the journal, which the session reads directly.
-func (out *outbound) listenPubRel(config *consumerConfig) error {
+func (out *outbound) listenPubRel(config *api.ConsumerConfig) error {
 	s := out.session
 	s.mu.Lock()
 	out.pubRel = config.DeliverSubject

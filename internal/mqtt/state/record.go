@@ -12,6 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // parentSuffix marks the key of the consumer for the level above a filter's "#".
@@ -19,12 +21,12 @@ const parentSuffix = " fwc"
 
 // record is the stored form of a session. nats-server knows the keys up to pubrel, and ignores the others.
 type record struct {
-	Origin    string                     `json:"origin,omitempty"`
-	ID        string                     `json:"id"`
-	Clean     bool                       `json:"clean,omitempty"` // the session ends with its connection
-	Subs      map[string]uint8           `json:"subs,omitempty"`  // QoS by subject
-	Consumers map[string]*consumerConfig `json:"cons,omitempty"`
-	PubRel    *consumerConfig            `json:"pubrel,omitempty"`
+	Origin    string                         `json:"origin,omitempty"`
+	ID        string                         `json:"id"`
+	Clean     bool                           `json:"clean,omitempty"` // the session ends with its connection
+	Subs      map[string]uint8               `json:"subs,omitempty"`  // QoS by subject
+	Consumers map[string]*api.ConsumerConfig `json:"cons,omitempty"`
+	PubRel    *api.ConsumerConfig            `json:"pubrel,omitempty"`
 
 	Options map[string]filterOptions `json:"opts,omitempty"`   // by subject
 	Shares  map[string]filterOptions `json:"shares,omitempty"` // by shareKey
@@ -68,7 +70,7 @@ func decodeRecord(data []byte) (*record, error) {
 	if r.ID == "" {
 		return nil, errors.New("no client ID")
 	}
-	maps.DeleteFunc(r.Consumers, func(_ string, c *consumerConfig) bool { return c == nil })
+	maps.DeleteFunc(r.Consumers, func(_ string, c *api.ConsumerConfig) bool { return c == nil })
 	for filter, qos := range r.Subs {
 		if qos > 2 || !validFilter(filter) {
 			return nil, fmt.Errorf("invalid subscription %q with QoS %d", filter, qos)
@@ -81,17 +83,17 @@ func decodeRecord(data []byte) (*record, error) {
 		}
 	}
 	for _, c := range r.Consumers {
-		if !c.valid() {
+		if !validConsumer(c) {
 			return nil, fmt.Errorf("invalid consumer %q", c.Durable)
 		}
 	}
-	if r.PubRel != nil && !r.PubRel.valid() {
+	if r.PubRel != nil && !validConsumer(r.PubRel) {
 		return nil, fmt.Errorf("invalid consumer %q", r.PubRel.Durable)
 	}
 	return &r, nil
 }
 
-func (c *consumerConfig) valid() bool {
+func validConsumer(c *api.ConsumerConfig) bool {
 	return validLiteral(c.Durable) && !strings.Contains(c.Durable, ".") && validLiteral(c.DeliverSubject)
 }
 
@@ -203,7 +205,7 @@ func (r *record) expired(now time.Time) bool {
 
 // loadRecord returns the record with a hash and its sequence, or nil and 0.
 func (a *account) loadRecord(hash string) (*record, uint64, error) {
-	m, err := a.loadMessage(sessionStream, messageQuery{Last: a.sessions + hash})
+	m, err := a.js.Message(sessionStream, api.MsgGetRequest{LastFor: a.sessions + hash})
 	if m == nil {
 		return nil, 0, err
 	}
@@ -222,9 +224,13 @@ func (a *account) storeRecord(r *record, previous uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	var ack storeAck
+	var ack jsclient.PubAck
 	hash := Hash(r.ID)
-	if err := a.api.roundTrip("SP."+hash, a.sessions+hash, expectSequence(previous), data, &ack); err != nil {
+	response, err := a.requester.roundTrip("SP."+hash, a.sessions+hash, expectSequence(previous), data)
+	if err == nil {
+		ack, err = jsclient.ParsePubAck(response)
+	}
+	if err != nil {
 		return 0, fmt.Errorf("unable to persist session %q (seq=%d): %w", r.ID, previous, err)
 	}
 	a.ackDomain.Store(&ack.Domain)
@@ -241,10 +247,10 @@ func expectSequence(previous uint64) []byte {
 func (a *account) discard(r *record, purgeHeld bool) error {
 	var errs []error
 	for _, c := range r.Consumers {
-		errs = append(errs, a.deleteConsumer(messageStream, c.Durable))
+		errs = append(errs, a.js.DeleteConsumer(messageStream, c.Durable))
 	}
 	if r.PubRel != nil {
-		errs = append(errs, a.deleteConsumer(outStream, r.PubRel.Durable))
+		errs = append(errs, a.js.DeleteConsumer(outStream, r.PubRel.Durable))
 	}
 	for key, o := range r.Shares {
 		if o.QoS > 0 {
@@ -252,10 +258,10 @@ func (a *account) discard(r *record, purgeHeld bool) error {
 		}
 	}
 	if r.hasPages() {
-		errs = append(errs, a.purge(sessionStream, a.pagePrefix(Hash(r.ID))+"*"))
+		errs = append(errs, a.js.Purge(sessionStream, a.pagePrefix(Hash(r.ID))+"*"))
 	}
 	if purgeHeld {
-		errs = append(errs, a.purge(heldStream, a.heldSubjectPrefix(r.ID)+"*"))
+		errs = append(errs, a.js.Purge(heldStream, a.heldSubjectPrefix(r.ID)+"*"))
 	}
 	return errors.Join(errs...)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -85,7 +87,7 @@ func (out *outbound) resumeConsumers(previous *record, r *recovery) error {
 	s := out.session
 	a := s.account
 	if previous.PubRel != nil {
-		if _, err := a.ensureConsumer(outStream, previous.PubRel); err != nil {
+		if _, err := a.js.EnsureConsumer(outStream, previous.PubRel); err != nil {
 			return err
 		}
 		if err := cmp.Or(out.listenPubRel(previous.PubRel), out.loadJournal()); err != nil {
@@ -96,14 +98,14 @@ func (out *outbound) resumeConsumers(previous *record, r *recovery) error {
 		return err
 	}
 	for key, config := range s.record.Consumers {
-		info, err := a.ensureConsumer(messageStream, config)
+		info, err := a.js.EnsureConsumer(messageStream, config)
 		if err != nil {
 			return err
 		}
 		s.mu.Lock()
 		r.delivered[config.Durable] = info.Delivered.Stream
-		if info.AckPending > 0 {
-			r.missing[config.Durable] = info.AckPending
+		if info.NumAckPending > 0 {
+			r.missing[config.Durable] = info.NumAckPending
 		}
 		s.mu.Unlock()
 		if err := a.retryUnacked(info); err != nil {
@@ -132,7 +134,7 @@ func (out *outbound) loadJournal() error {
 	var list []*outgoing
 	var obsolete []uint64
 	latest := make(map[uint16]*outgoing)
-	err := a.walk(outStream, s.journalSubject(), 0, func(m *storedMessage) bool {
+	err := a.js.Walk(outStream, s.journalSubject(), 0, func(m *api.StoredMsg) bool {
 		o := decodeJournal(m.Header, m.Data)
 		if o == nil {
 			obsolete = append(obsolete, m.Seq)
@@ -152,7 +154,7 @@ func (out *outbound) loadJournal() error {
 		return drop
 	})
 	for _, seq := range obsolete {
-		err = cmp.Or(err, a.deleteMessage(outStream, seq))
+		err = cmp.Or(err, a.js.DeleteMessage(outStream, seq))
 	}
 	if err != nil {
 		return err
@@ -186,15 +188,15 @@ func (out *outbound) transformedForOther(o *outgoing) bool {
 // consumer has forgotten a delivery, the message was never sent and will come again, so it is marked as finished.
 func (out *outbound) acknowledgeJournaled(list []*outgoing) error {
 	s := out.session
-	consumers := make(map[string]*consumerInfo)
+	consumers := make(map[string]*api.ConsumerInfo)
 	var acks []string
 	for _, o := range list {
-		info, ok := parseAck([]byte(o.ack))
+		info, ok := jsclient.ParseDelivery([]byte(o.ack))
 		if !ok {
 			continue
 		}
 		ack := o.ack
-		o.origin.seq = info.streamSeq
+		o.origin.seq = info.StreamSeq
 		o.ack = ""
 		elsewhere, err := s.account.mayBeOfOtherDomain(info)
 		if err != nil {
@@ -204,16 +206,16 @@ func (out *outbound) acknowledgeJournaled(list []*outgoing) error {
 			s.account.acknowledge(ack, ackDone)
 			continue
 		}
-		name := string(info.consumer)
+		name := string(info.Consumer)
 		state, known := consumers[name]
 		if !known {
-			state, err = s.account.consumerInfo(messageStream, name)
+			state, err = s.account.js.ConsumerInfo(messageStream, name)
 			if err != nil {
 				return err
 			}
 			consumers[name] = state
 		}
-		if state != nil && info.streamSeq > state.Delivered.Stream {
+		if state != nil && info.StreamSeq > state.Delivered.Stream {
 			o.phase = finished
 		} else if state != nil {
 			acks = append(acks, ack)
@@ -265,17 +267,17 @@ func (out *outbound) restoreRetained(unacked []unackedRecord) error {
 
 // retryUnacked makes a consumer deliver its unacknowledged messages again without waiting for its ack wait. JetStream
 // does not list them, but ignores a negative acknowledgement of any other message.
-func (a *account) retryUnacked(info *consumerInfo) error {
-	if info.AckPending == 0 {
+func (a *account) retryUnacked(info *api.ConsumerInfo) error {
+	if info.NumAckPending == 0 {
 		return nil
 	}
 	first, last := info.AckFloor.Stream+1, info.Delivered.Stream
 	ackSubject := func(seq uint64) string {
 		return fmt.Sprintf("%s%s.%s.1.%d.%d.0.0",
-			ackPrefix, messageStream, info.Config.Durable, seq, info.Delivered.Consumer)
+			jsclient.AckPrefix, messageStream, info.Config.Durable, seq, info.Delivered.Consumer)
 	}
 	b := newBatch()
-	isPage := len(info.Config.Filters) > 0 // JetStream cannot look for several filters at once
+	isPage := len(info.Config.FilterSubjects) > 0 // JetStream cannot look for several filters at once
 	if isPage {
 		first = max(first, last-min(last, maxPageRetries))
 	}
@@ -283,7 +285,7 @@ func (a *account) retryUnacked(info *consumerInfo) error {
 		for seq := first; seq < last; seq++ {
 			b.publish(ackSubject(seq), ackRetry)
 		}
-	} else if err := a.walk(messageStream, info.Config.Filter, first, func(m *storedMessage) bool {
+	} else if err := a.js.Walk(messageStream, info.Config.FilterSubject, first, func(m *api.StoredMsg) bool {
 		if m.Seq < last {
 			b.publish(ackSubject(m.Seq), ackRetry)
 		}
@@ -291,12 +293,13 @@ func (a *account) retryUnacked(info *consumerInfo) error {
 	}); err != nil {
 		return err
 	}
-	a.api.send(b)
-	return a.api.roundTrip("AK", ackSubject(last), nil, ackRetry, nil)
+	a.requester.send(b)
+	_, err := a.requester.roundTrip("AK", ackSubject(last), nil, ackRetry)
+	return err
 }
 
 // restoreLocked gives a redelivered message the identifier and the DUP flag of its earlier transmission.
-func (out *outbound) restoreLocked(o *outgoing, info ackInfo) {
+func (out *outbound) restoreLocked(o *outgoing, info jsclient.Delivery) {
 	r := out.recovery
 	if r == nil {
 		return
@@ -309,7 +312,7 @@ func (out *outbound) restoreLocked(o *outgoing, info ackInfo) {
 		o.Dup = true
 		o.QoS = 1
 	} else {
-		o.Dup = info.deliveries > 1 && !r.complete && o.QoS == 1
+		o.Dup = info.Deliveries > 1 && !r.complete && o.QoS == 1
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -42,7 +44,7 @@ type retainedStore struct {
 // retainedFeed is an index that one ephemeral consumer fills.
 type retainedFeed struct {
 	store  *retainedStore
-	config *consumerConfig
+	config *api.ConsumerConfig
 	tag    uint32
 
 	index    indexNode
@@ -104,17 +106,17 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 		return r.feed, nil
 	}
 	a := r.account
-	feed = &retainedFeed{store: r, config: &consumerConfig{
-		Name: retainedStream + "_" + nuid.Next(), Filter: retainedPrefix + ">",
+	feed = &retainedFeed{store: r, config: &api.ConsumerConfig{
+		Name: retainedStream + "_" + nuid.Next(), FilterSubject: retainedPrefix + ">",
 		DeliverSubject: deliverPrefix + nuid.Next(),
-		DeliverPolicy:  "all", AckPolicy: "none", ReplayPolicy: "instant",
-		InactiveThreshold: 5 * time.Minute, FlowControl: true, Heartbeat: time.Minute,
+		DeliverPolicy:  api.DeliverAll, AckPolicy: api.AckNone,
+		InactiveThreshold: 5 * time.Minute, FlowControl: true, IdleHeartbeat: time.Minute,
 	}}
 	feed.tag, err = a.listen(feed.config.DeliverSubject, "", feed)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := a.createConsumer(retainedStream, feed.config); err != nil {
+	if _, err := a.js.CreateConsumer(retainedStream, feed.config); err != nil {
 		a.unlisten(feed.tag, feed.config.DeliverSubject, "")
 		return nil, err
 	}
@@ -128,7 +130,7 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 	r.mu.Unlock()
 	if old != nil {
 		a.unlisten(old.tag, old.config.DeliverSubject, "")
-		go a.deleteConsumer(retainedStream, old.config.Name) // or else it expires
+		go a.js.DeleteConsumer(retainedStream, old.config.Name) // or else it expires
 	}
 	return feed, nil
 }
@@ -139,7 +141,7 @@ func (r *retainedStore) current() (*retainedFeed, error) {
 	r.mu.Lock()
 	feed, begun := r.feed, r.begun
 	r.mu.Unlock()
-	r.await(func() bool { return r.ended >= begun }, a.api.timeout())
+	r.await(func() bool { return r.ended >= begun }, a.requester.timeout())
 	for range 3 {
 		if feed.catchUp() && !feed.hasDeleted() {
 			return feed, nil
@@ -159,7 +161,7 @@ func (f *retainedFeed) catchUp() bool {
 	m := r.account.manager
 	var previous uint64
 	for progressed := m.now(); m.now().Sub(progressed) < feedStall; {
-		info, _ := r.account.consumerInfo(retainedStream, f.config.Name)
+		info, _ := r.account.js.ConsumerInfo(retainedStream, f.config.Name)
 		if info == nil {
 			return false
 		}
@@ -169,7 +171,7 @@ func (f *retainedFeed) catchUp() bool {
 		if r.await(func() bool {
 			received = f.received
 			broken = f.broken
-			return broken || received >= info.Delivered.Consumer+info.Pending
+			return broken || received >= info.Delivered.Consumer+info.NumPending
 		}, retryInterval) {
 			return !broken
 		}
@@ -194,7 +196,7 @@ func (f *retainedFeed) hasDeleted() bool {
 	if !due {
 		return false
 	}
-	info, err := r.account.streamInfo(retainedStream)
+	info, err := r.account.js.StreamInfo(retainedStream)
 	if err != nil || info.State.Messages >= before {
 		return false
 	}
@@ -211,29 +213,29 @@ func (f *retainedFeed) hasDeleted() bool {
 func (f *retainedFeed) receive(m *broker.Message) {
 	r := f.store
 	a := r.account
-	info, isDelivery := parseAck(m.Reply)
+	info, isDelivery := jsclient.ParseDelivery(m.Reply)
 	if !isDelivery { // flow control, or a heartbeat that repeats it
 		if reply := cmp.Or(string(m.Reply), string(header.Get(m.Header(), "Nats-Consumer-Stalled"))); reply != "" {
 			b := newBatch()
 			b.publish(reply, nil)
-			a.api.send(b)
+			a.requester.send(b)
 		}
 		return
 	}
 	name, data := string(bytes.TrimPrefix(m.Subject, []byte(retainedPrefix))), bytes.Clone(m.Payload)
 	record, valid := decodeRetained(name, data[:m.HeaderSize], data[m.HeaderSize:])
-	record.seq = info.streamSeq
+	record.seq = info.StreamSeq
 	if !valid {
 		a.warnf("Skipping invalid retained message on %q in account %q", name, a.name)
 	} else if record.cleared && string(field(record.header, fieldNode)) == a.manager.node {
 		a.manager.wheel.Arm(new(clock.Timer), tombstoneAge, func(time.Time) {
-			go a.deleteMessage(retainedStream, info.streamSeq) // or else after the next start
+			go a.js.DeleteMessage(retainedStream, info.StreamSeq) // or else after the next start
 		})
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f.broken = f.broken || info.consumerSeq != f.received+1
-	f.received = info.consumerSeq
+	f.broken = f.broken || info.ConsumerSeq != f.received+1
+	f.received = info.ConsumerSeq
 	if valid && !record.cleared {
 		f.setLocked(name, &record)
 	} else {
@@ -268,7 +270,8 @@ func (f *retainedFeed) match(filter string, skip func(*retainedMessage) bool) ([
 	loaded := list[:0]
 	for _, m := range list {
 		if m.payload == nil {
-			stored, err := f.store.account.loadMessage(retainedStream, messageQuery{Last: retainedPrefix + m.subject})
+			query := api.MsgGetRequest{LastFor: retainedPrefix + m.subject}
+			stored, err := f.store.account.js.Message(retainedStream, query)
 			if err != nil {
 				return nil, err
 			} else if stored == nil {
@@ -304,7 +307,7 @@ func (r *retainedStore) prune(allowed func(user, subject string) bool) {
 		}
 		block := appendRetainedHeader(nil, a.manager.config.Topic(m.subject), 0, true, a.manager.node, "")
 		block = append(appendField(block, fieldExpected, strconv.FormatUint(m.seq, 10)), crlf...)
-		if err := a.api.roundTrip("MS", retainedPrefix+m.subject, block, nil, nil); err != nil && !conflict(err) {
+		if err := a.store(retainedPrefix+m.subject, block, nil); err != nil && !conflict(err) {
 			a.warnf("Unable to clear the retained message on %q in account %q: %v", m.subject, a.name, err)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // maxOutput is the size in bytes at which encoded packets are written without waiting for the flush.
@@ -95,7 +97,7 @@ func (s *Session) flushLocked() {
 	s.writeLocked()
 	if b := s.batch; b != nil {
 		s.batch = nil
-		s.account.api.send(b)
+		s.account.requester.send(b)
 	}
 }
 
@@ -174,7 +176,7 @@ func (s *Session) markDirtyLocked() {
 
 // requestLocked adds a request to the session's batch. done is called with the lock held.
 func (s *Session) requestLocked(kind, prefix string, subject, block, body []byte, done responseFunc) {
-	s.account.api.request(s.batchLocked(), kind, prefix, subject, block, body, s.trackLocked(done))
+	s.account.requester.request(s.batchLocked(), kind, prefix, subject, block, body, s.trackLocked(done))
 }
 
 // trackLocked counts a request, and returns the function that takes the lock and passes its response to done.
@@ -198,14 +200,15 @@ func (s *Session) trackLocked(done responseFunc) responseFunc {
 
 // deleteLocked adds the deletion of a stored message to the session's batch.
 func (s *Session) deleteLocked(stream string, seq uint64, done func(error)) {
-	subject := s.account.apiSubject("STREAM.MSG.DELETE." + stream)
-	s.requestLocked("MD", subject, nil, nil, deleteRequest(seq), func(_ []byte, err error) { done(ignoreMissing(err)) })
+	subject := s.account.js.Subject(jsclient.MessageDelete, stream)
+	request := fmt.Appendf(nil, `{"seq":%d,"no_erase":true}`, seq)
+	s.requestLocked("MD", subject, nil, nil, request, func(_ []byte, err error) { done(jsclient.IgnoreMissing(err)) })
 }
 
 // purgeLocked adds the deletion of the messages on a subject to the session's batch.
 func (s *Session) purgeLocked(stream, filter string, done func(error)) {
-	subject := s.account.apiSubject("STREAM.PURGE." + stream)
-	request, _ := json.Marshal(map[string]string{"filter": filter}) // texts always encode
+	subject := s.account.js.Subject(jsclient.StreamPurge, stream)
+	request, _ := json.Marshal(api.PurgeRequest{Subject: filter}) // texts always encode
 	s.requestLocked("MD", subject, nil, nil, request, func(_ []byte, err error) { done(err) })
 }
 

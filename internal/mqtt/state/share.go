@@ -12,7 +12,9 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -31,7 +33,7 @@ const (
 type shareGroup struct {
 	account *account
 	key     string
-	config  *consumerConfig
+	config  *api.ConsumerConfig
 	tag     uint32
 	members []*Session // guarded by account.mu; replaced, never changed
 	next    int        // belongs to the account's goroutine
@@ -63,10 +65,10 @@ func (s *Session) SharesStored(share, subject string) bool {
 }
 
 // lookUpConsumer updates hasConsumer, and returns the consumer's state or nil. It blocks.
-func (g *shareGroup) lookUpConsumer() (*consumerInfo, error) {
+func (g *shareGroup) lookUpConsumer() (*api.ConsumerInfo, error) {
 	g.refreshing.acquire()
 	defer g.refreshing.release()
-	info, err := g.account.consumerInfo(messageStream, g.config.Durable)
+	info, err := g.account.js.ConsumerInfo(messageStream, g.config.Durable)
 	if err == nil {
 		g.hasConsumer.Store(info != nil)
 		g.advertise(info != nil)
@@ -127,29 +129,29 @@ func (a *account) refreshShares() {
 func (a *account) announceShare(key string) {
 	b := newBatch()
 	b.publish(shareChangedSubject, []byte(key))
-	a.api.send(b)
+	a.requester.send(b)
 	if g := a.shareGroup(key); g != nil {
 		g.refresh()
 	}
 }
 
 // ensureShareConsumer returns the state of a shared subscription's consumer, and creates it if it is missing.
-func (a *account) ensureShareConsumer(key string) (*consumerInfo, error) {
+func (a *account) ensureShareConsumer(key string) (*api.ConsumerInfo, error) {
 	config := a.shareConfig(key)
-	if info, err := a.consumerInfo(messageStream, config.Durable); info != nil || err != nil {
+	if info, err := a.js.ConsumerInfo(messageStream, config.Durable); info != nil || err != nil {
 		return info, err
 	}
 	defer a.announceShare(key)
-	return a.createConsumer(messageStream, config)
+	return a.js.CreateConsumer(messageStream, config)
 }
 
-func (a *account) shareConfig(key string) *consumerConfig {
+func (a *account) shareConfig(key string) *api.ConsumerConfig {
 	name, filter, _ := strings.Cut(key, "/")
 	id := hash(key, 16)
 	config := a.durableConfig(mqttcopy.ShareConsumer+id, messagePrefix+filter, "$MQTT.share."+id)
 	if parent, ok := topic.Parent(filter); ok {
-		config.Filters = []string{config.Filter, messagePrefix + parent}
-		config.Filter = ""
+		config.FilterSubjects = []string{config.FilterSubject, messagePrefix + parent}
+		config.FilterSubject = ""
 	}
 	config.DeliverGroup = name
 	return config
@@ -167,33 +169,33 @@ func (subs *subscriptions) registerShare(key string) error {
 // leaveShare deletes the record of a member, and the consumer after the last one.
 func (a *account) leaveShare(key, member string) error {
 	prefix, config := a.memberPrefix(key), a.shareConfig(key)
-	if err := a.purge(sessionStream, prefix+member); err != nil {
+	if err := a.js.Purge(sessionStream, prefix+member); err != nil {
 		return err
 	}
-	anyMember := messageQuery{Seq: 1, Next: prefix + "*"}
-	if m, err := a.loadMessage(sessionStream, anyMember); m != nil || err != nil {
+	anyMember := api.MsgGetRequest{Seq: 1, NextFor: prefix + "*"}
+	if m, err := a.js.Message(sessionStream, anyMember); m != nil || err != nil {
 		return err
 	}
 	defer a.announceShare(key)
-	if err := a.deleteConsumer(messageStream, config.Durable); err != nil {
+	if err := a.js.DeleteConsumer(messageStream, config.Durable); err != nil {
 		return err
 	}
-	m, err := a.loadMessage(sessionStream, anyMember)
+	m, err := a.js.Message(sessionStream, anyMember)
 	if m != nil { // a session has joined meanwhile
-		_, err = a.ensureConsumer(messageStream, config)
+		_, err = a.js.EnsureConsumer(messageStream, config)
 	}
 	return err
 }
 
 // joinShare makes the session receive the stored messages of a shared subscription, or notes its higher QoS.
 func (out *outbound) joinShare(key string, qos uint8) (err error) {
-	a, config := out.session.account, new(consumerConfig)
+	a, config := out.session.account, new(api.ConsumerConfig)
 	if qos > 0 {
 		info, err := a.ensureShareConsumer(key)
 		if err != nil {
 			return err
 		}
-		config = &info.Config
+		config = info.Config
 	}
 	g, created, err := out.enterGroup(key, config)
 	if created && err == nil {
@@ -203,7 +205,7 @@ func (out *outbound) joinShare(key string, qos uint8) (err error) {
 }
 
 // enterGroup adds the session to the members on this server, unless it is one.
-func (out *outbound) enterGroup(key string, config *consumerConfig) (g *shareGroup, created bool, err error) {
+func (out *outbound) enterGroup(key string, config *api.ConsumerConfig) (g *shareGroup, created bool, err error) {
 	s := out.session
 	a := s.account
 	a.shareChange.acquire()
@@ -291,7 +293,7 @@ func (g *shareGroup) receive(m *broker.Message) {
 	if o == nil {
 		return
 	}
-	o.origin.storedAt = info.storedAt
+	o.origin.storedAt = info.StoredAt
 	name, filter, _ := strings.Cut(g.key, "/")
 	if !topic.Matches(filter, subject.View(o.Subject)) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable) {
 		g.account.acknowledge(o.ack, ackDone)
@@ -316,7 +318,7 @@ func (g *shareGroup) receive(m *broker.Message) {
 	if permitted { // the members are leaving or slow
 		a.acknowledge(o.ack, retryLater(1))
 	} else {
-		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.deliveries})
+		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.Deliveries})
 	}
 }
 
@@ -324,17 +326,17 @@ func (g *shareGroup) receive(m *broker.Message) {
 func (a *account) acknowledge(subject string, body []byte) {
 	b := newBatch()
 	b.publish(subject, body)
-	a.api.send(b)
+	a.requester.send(b)
 }
 
 // mayBeOfOtherDomain reports whether a delivery belongs to a shared subscription, and its message is not in the
 // account's stream. It is then either acknowledged, or that of another JetStream domain. It blocks.
-func (a *account) mayBeOfOtherDomain(info ackInfo) (bool, error) {
-	if a.manager.config.Standalone || !bytes.HasPrefix(info.consumer, []byte(mqttcopy.ShareConsumer)) {
+func (a *account) mayBeOfOtherDomain(info jsclient.Delivery) (bool, error) {
+	if a.manager.config.Standalone || !bytes.HasPrefix(info.Consumer, []byte(mqttcopy.ShareConsumer)) {
 		return false, nil
 	}
-	m, err := a.loadMessage(messageStream, messageQuery{Seq: info.streamSeq})
-	return m == nil || uint64(m.Time.UnixNano()) != info.storedAt, err
+	m, err := a.js.Message(messageStream, api.MsgGetRequest{Seq: info.StreamSeq})
+	return m == nil || uint64(m.Time.UnixNano()) != info.StoredAt, err
 }
 
 // offerShared reports whether the session takes a message. Unless force is set, it needs room in its window.

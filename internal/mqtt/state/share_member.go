@@ -10,6 +10,7 @@ import (
 
 	permissions "github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -48,7 +49,7 @@ func (subs *subscriptions) storeMember(key string) (err error) {
 			return err
 		}
 	}
-	return s.account.api.roundTrip("MS", s.account.memberPrefix(key)+s.hash, nil, body, nil)
+	return s.account.store(s.account.memberPrefix(key)+s.hash, nil, body)
 }
 
 // storeMembers writes the session's member records again. The caller holds s.changing.
@@ -122,7 +123,7 @@ func (g *shareGroup) settleDenied() {
 				b.publish(m.ack, ackDone)
 			}
 		}
-		a.api.send(b)
+		a.requester.send(b)
 	}
 }
 
@@ -140,7 +141,7 @@ func (g *shareGroup) memberPermissions() (list []*permissions.Permissions, err e
 			go s.subs.refreshMembers()
 		}
 	}
-	err = a.walk(sessionStream, prefix+"*", 0, func(m *storedMessage) bool {
+	err = a.js.Walk(sessionStream, prefix+"*", 0, func(m *api.StoredMsg) bool {
 		if connected[m.Subject] {
 			return true
 		}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // The streams, and the prefixes of their subjects.
@@ -39,21 +42,18 @@ func (c streamConfig) with(key, value string) streamConfig {
 	return changed
 }
 
-type streamInfo struct {
-	Config streamConfig
-	State  struct {
-		Messages uint64
-		Last     uint64 `json:"last_seq"`
+// callStream makes a request whose response has the configuration of a stream. request may be nil.
+func (a *account) callStream(op jsclient.Operation, name string, request any) (streamConfig, error) {
+	var response struct {
+		api.Response
+		Config streamConfig
 	}
-}
-
-func (a *account) streamInfo(name string) (*streamInfo, error) {
-	var info streamInfo
-	return &info, a.call("SL", "STREAM.INFO."+name, nil, &info)
+	err := a.js.Call(op, name, request, &response)
+	return response.Config, err
 }
 
 func (a *account) updateStream(name string, config streamConfig) error {
-	return a.call("SU", "STREAM.UPDATE."+name, config, nil)
+	return a.js.Call(jsclient.StreamUpdate, name, config, nil)
 }
 
 // createStreams creates the missing streams and upgrades those of older versions.
@@ -67,8 +67,8 @@ func (a *account) createStreams() error {
 		}
 	}
 	domain := ""
-	if a.domain != "" {
-		domain = fmt.Sprintf(" in domain %q", a.domain)
+	if a.js.Domain != "" {
+		domain = fmt.Sprintf(" in domain %q", a.js.Domain)
 	}
 	m.config.Log.Noticef("Creating MQTT streams/consumers with replicas %d for account %q%s", replicas, a.name, domain)
 
@@ -85,13 +85,13 @@ func (a *account) createStreams() error {
 		{"retained messages", retainedStream, retainedPrefix, latest + ttl, &a.retainedTTL},
 	}
 	for _, s := range streams {
-		info, err := a.streamInfo(s.name)
-		if hasCode(err, codeStreamNotFound) {
-			config := fmt.Appendf(nil, `{"name":%q,"subjects":[%q],"storage":"file","num_replicas":%d,%s}`,
+		config, err := a.callStream(jsclient.StreamInfo, s.name, nil)
+		if errors.Is(err, api.ErrStreamNotFound) {
+			request := fmt.Appendf(nil, `{"name":%q,"subjects":[%q],"storage":"file","num_replicas":%d,%s}`,
 				s.name, s.prefix+">", replicas, s.options)
-			err = a.call("SC", "STREAM.CREATE."+s.name, json.RawMessage(config), info)
-			if hasCode(err, codeStreamNameInUse) { // another server was faster
-				info, err = a.streamInfo(s.name)
+			config, err = a.callStream(jsclient.StreamCreate, s.name, json.RawMessage(request))
+			if errors.Is(err, api.ErrStreamNameExist) { // another server was faster
+				config, err = a.callStream(jsclient.StreamInfo, s.name, nil)
 			}
 			if err != nil {
 				return fmt.Errorf("create %s stream for account %q: %w", s.what, a.name, err)
@@ -99,27 +99,27 @@ func (a *account) createStreams() error {
 		} else if err != nil {
 			return fmt.Errorf("lookup %s stream for account %q: %w", s.what, a.name, err)
 		}
-		current, wanted := string(info.Config["num_replicas"]), m.settings.Load().StreamReplicas
+		current, wanted := string(config["num_replicas"]), m.settings.Load().StreamReplicas
 		if wanted > 0 && current != strconv.Itoa(wanted) {
 			a.warnf("MQTT %s stream replicas mismatch: current is %s but configuration is %d for '%s > %s'",
 				s.what, current, wanted, a.name, s.name)
 		}
 		if s.name == retainedStream {
-			info.Config, err = a.upgradeRetained(info.Config)
+			config, err = a.upgradeRetained(config)
 			if err != nil {
 				return fmt.Errorf("upgrade %s stream for account %q: %w", s.what, a.name, err)
 			}
 		}
 		if s.ttl != nil {
-			s.ttl.Store(string(info.Config["allow_msg_ttl"]) == "true" ||
-				a.updateStream(s.name, info.Config.with("allow_msg_ttl", "true")) == nil)
+			s.ttl.Store(string(config["allow_msg_ttl"]) == "true" ||
+				a.updateStream(s.name, config.with("allow_msg_ttl", "true")) == nil)
 		}
 	}
 	// The interest of streams on other servers may arrive after the response.
-	deadline := m.now().Add(a.api.timeout())
+	deadline := m.now().Add(a.requester.timeout())
 	for _, s := range streams {
 		for !m.config.Broker.Interested(a.name, s.prefix+"x") && m.now().Before(deadline) && !m.closing.Load() {
-			m.wait(nil, retryInterval)
+			m.sleep(retryInterval)
 		}
 	}
 	if err := a.transferLegacySessions(); err != nil {
@@ -141,15 +141,15 @@ func (a *account) upgradeRetained(config streamConfig) (streamConfig, error) {
 		return nil, err
 	}
 	var failure error
-	err := a.walk(retainedStream, legacyRetainedSubject, 0, func(m *storedMessage) bool {
+	err := a.js.Walk(retainedStream, legacyRetainedSubject, 0, func(m *api.StoredMsg) bool {
 		var old legacyRetained
 		if json.Unmarshal(m.Data, &old) == nil && validLiteral(old.Subject) {
-			failure = a.api.roundTrip("MS", retainedPrefix+old.Subject, nil, m.Data, nil)
+			failure = a.store(retainedPrefix+old.Subject, nil, m.Data)
 		} else {
 			a.warnf("Skipping invalid retained message %d of account %q", m.Seq, a.name)
 		}
 		if failure == nil {
-			failure = a.deleteMessage(retainedStream, m.Seq)
+			failure = a.js.DeleteMessage(retainedStream, m.Seq)
 		}
 		return failure == nil
 	})
@@ -166,11 +166,8 @@ func (a *account) upgradeRetained(config streamConfig) (streamConfig, error) {
 func (a *account) transferLegacySessions() error {
 	var legacy []string
 	for offset := 0; ; {
-		var page struct {
-			Total   int
-			Streams []string
-		}
-		if err := a.call("SN", "STREAM.NAMES", map[string]int{"offset": offset}, &page); err != nil {
+		var page api.StreamNamesResponse
+		if err := a.js.Call(jsclient.StreamNames, "", api.StreamsRequest{Offset: offset}, &page); err != nil {
 			return err
 		}
 		for _, name := range page.Streams {
@@ -184,8 +181,8 @@ func (a *account) transferLegacySessions() error {
 		}
 	}
 	for _, name := range legacy {
-		m, err := a.loadMessage(name, messageQuery{Last: ">"})
-		if hasCode(err, codeStreamNotFound) { // another server has moved it
+		m, err := a.js.Message(name, api.MsgGetRequest{LastFor: ">"})
+		if errors.Is(err, api.ErrStreamNotFound) { // another server has moved it
 			continue
 		} else if err != nil {
 			return err
@@ -200,7 +197,8 @@ func (a *account) transferLegacySessions() error {
 				return err
 			}
 		}
-		if err := a.call("SD", "STREAM.DELETE."+name, nil, nil); err != nil && !hasCode(err, codeStreamNotFound) {
+		err = a.js.Call(jsclient.StreamDelete, name, nil, nil)
+		if err != nil && !errors.Is(err, api.ErrStreamNotFound) {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // sweepInterval is the time between two readings of new session records, and before a failed expiry is tried again.
@@ -32,7 +33,7 @@ type recordTimer struct {
 func (w *sweeper) sweep() {
 	a := w.account
 	a.forgetOldTakeovers()
-	err := a.walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *storedMessage) bool {
+	err := a.js.Walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *api.StoredMsg) bool {
 		w.next.Store(m.Seq + 1)
 		if r, err := decodeRecord(m.Data); err == nil {
 			w.inspect(r, m.Seq)
@@ -106,12 +107,12 @@ func (w *sweeper) cancel(hash string) {
 // expire does what is due for the current record with a hash.
 func (w *sweeper) expire(hash string) error {
 	a := w.account
-	release, ok := a.claim(hash, a.api.timeout())
+	release, ok := a.claim(hash, a.requester.timeout())
 	if !ok {
 		return ErrBusy
 	}
 	defer release()
-	if s := a.liveSession(hash); s != nil && (!s.closed.Load() || !a.manager.wait(s.finished, a.api.timeout())) {
+	if s := a.liveSession(hash); s != nil && (!s.closed.Load() || !a.manager.wait(s.finished, a.requester.timeout())) {
 		return nil // the end of that connection sets a new timer
 	}
 	r, seq, err := a.loadRecord(hash)
@@ -147,5 +148,5 @@ func (w *sweeper) expire(hash string) error {
 	if err := a.discard(r, true); err != nil {
 		return err
 	}
-	return a.deleteMessage(sessionStream, seq)
+	return a.js.DeleteMessage(sessionStream, seq)
 }

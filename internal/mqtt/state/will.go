@@ -92,12 +92,12 @@ func (a *account) publishWill(w *storedWill) {
 		var err error
 		if w.Retain {
 			record := a.appendRetainedBlock(nil, m.Subject, block, min(w.QoS, 2), len(m.Payload) == 0, w.User)
-			err = a.api.roundTrip("MS", retainedPrefix+m.Subject, record, m.Payload, nil)
+			err = a.store(retainedPrefix+m.Subject, record, m.Payload)
 		}
 		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
 		if w.QoS > 0 {
 			stored := a.endMessageBlock(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), name)
-			errs = append(errs, a.api.roundTrip("MS", messagePrefix+m.Subject, stored, m.Payload, nil))
+			errs = append(errs, a.store(messagePrefix+m.Subject, stored, m.Payload))
 		}
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 			a.warnf("Unable to publish the will on %q in account %q: %v", name, a.name, errs[i])

@@ -1,21 +1,22 @@
 package bridge
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -41,7 +42,7 @@ type Options struct {
 // Log is the message log of a bridged channel. It is safe for concurrent use.
 type Log struct {
 	Options
-	api       *natsconn.Requester
+	requester *natsconn.Requester
 	feed      natsconn.Conn // receives the consumer's deliveries
 	publisher *publisher
 	grew      func()
@@ -66,7 +67,8 @@ func New(o Options) *Log {
 // closed even if Start fails.
 func (l *Log) Start(grew func()) (err error) {
 	l.grew = grew
-	if l.api, err = natsconn.NewRequester(l.Network, l.ConnName, nil); err != nil {
+	l.requester, err = natsconn.NewRequester(l.Network, l.ConnName, nil)
+	if err != nil {
 		return err
 	}
 	if l.feed, err = l.Network.Connect(l.ConnName, natsconn.Handler{Handle: l.notified, Drained: grew}); err != nil {
@@ -92,8 +94,8 @@ func (l *Log) Close() {
 		l.cancel()
 	}
 	l.tasks.Wait()
-	if l.api != nil {
-		l.api.Close()
+	if l.requester != nil {
+		l.requester.Close()
 	}
 	if l.feed != nil {
 		l.feed.Close()
@@ -116,11 +118,12 @@ func (l *Log) prepare(ctx context.Context) bool {
 		l.mu.Lock()
 		l.problem = err
 		l.mu.Unlock()
-		if err.Error() != logged && ctx.Err() == nil && time.Since(began) > maxSilence { // JetStream may be starting too
+		// JetStream may be starting too, so the first failures are not logged.
+		if err.Error() != logged && ctx.Err() == nil && time.Since(began) > maxSilence {
 			logged = err.Error()
 			l.Log.Error(l.unavailable().Error())
 		}
-		if !sleep(ctx, setupInterval) {
+		if !wait.Sleep(ctx, setupInterval) {
 			return false
 		}
 	}
@@ -154,7 +157,7 @@ func (l *Log) watch(ctx context.Context) {
 		if _, err := l.info(ctx); err == nil && l.State().Last != before {
 			l.grew()
 		}
-		if !sleep(ctx, pollInterval) {
+		if !wait.Sleep(ctx, pollInterval) {
 			return
 		}
 	}
@@ -164,35 +167,20 @@ func (l *Log) createConsumer(ctx context.Context, inbox string) error {
 	if err := errors.Join(l.feed.Subscribe(inbox), l.feed.Flush()); err != nil {
 		return err
 	}
-	return l.request(ctx, "CONSUMER.CREATE", map[string]any{"stream_name": l.Stream, "config": map[string]any{
-		"description": "Notifies NATS Streaming of new messages", "deliver_subject": inbox, "deliver_policy": "new",
-		"ack_policy": "none", "headers_only": true, "idle_heartbeat": pollInterval, "mem_storage": true, "num_replicas": 1,
-	}}, nil)
+	_, err := l.jetStream(ctx).CreateConsumer(l.Stream, &api.ConsumerConfig{
+		Description: "Notifies NATS Streaming of new messages", DeliverSubject: inbox,
+		DeliverPolicy: api.DeliverNew, AckPolicy: api.AckNone, HeadersOnly: true, IdleHeartbeat: pollInterval,
+		MemoryStorage: true, Replicas: 1,
+	})
+	return err
 }
 
 // notified takes the stream sequence from the reply subject of a delivery.
 func (l *Log) notified(m *natsconn.Message) {
 	l.heard.Store(time.Now().UnixNano())
-	if seq := streamSequence(m.Reply); seq != 0 {
-		l.advance(seq)
+	if delivery, ok := jsclient.ParseDelivery(m.Reply); ok {
+		l.advance(delivery.StreamSeq)
 	}
-}
-
-// streamSequence returns the stream sequence in the acknowledgement subject of a delivery, or 0.
-func streamSequence(subject []byte) (seq uint64) {
-	position := 5 // $JS.ACK.stream.consumer.count.sequence and three more, or with a domain and an account in front
-	if dots := bytes.Count(subject, []byte(".")); dots >= 10 {
-		position = 7
-	} else if dots != 8 {
-		return 0
-	}
-	for token := range bytes.SplitSeq(subject, []byte(".")) {
-		if position--; position < 0 {
-			seq, _ = strconv.ParseUint(string(token), 10, 63)
-			break
-		}
-	}
-	return seq
 }
 
 // advance notes that the stream has reached a sequence.
@@ -227,14 +215,4 @@ func (l *Log) Append(b *engine.Batch) { l.publisher.add(b) }
 func (l *Log) AppendInline(b *engine.Batch, release func()) {
 	l.Append(b)
 	release()
-}
-
-// sleep waits, and reports whether the context is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -37,12 +39,13 @@ func (l *Log) moveSource(ctx context.Context) error {
 	}
 	private := "_STAN.bridge." + id
 	info, err := l.info(ctx)
-	if hasCode(err, codeNoStream) {
+	if errors.Is(err, api.ErrStreamNotFound) {
 		config := l.newConfig()
-		config.Subjects, config.Transform = []string{private}, &transform{private, l.Channel}
-		config.FirstSeq, config.Metadata = state.First, map[string]string{sourceKey: id}
-		info = new(streamInfo)
-		err = l.request(ctx, "STREAM.CREATE", config, info)
+		config.Subjects = []string{private}
+		config.SubjectTransform = &api.SubjectTransform{Source: private, Destination: l.Channel}
+		config.FirstSeq = state.First
+		config.Metadata = map[string]string{sourceKey: id}
+		info, err = l.jetStream(ctx).CreateStream(config)
 	}
 	switch {
 	case err != nil:
@@ -50,12 +53,12 @@ func (l *Log) moveSource(ctx context.Context) error {
 	case info.Config.Metadata[sourceKey] != id:
 		return errors.New("the stream exists already, so the channel's sequences cannot be kept; name a new stream")
 	case slices.Contains(info.Config.Subjects, private):
-		if err := l.copyMessages(ctx, private, info.State.Last, state.Last); err != nil {
+		if err := l.copyMessages(ctx, private, info.State.LastSeq, state.Last); err != nil {
 			return err
 		}
 		config := l.newConfig()
 		config.FirstSeq, config.Metadata = info.Config.FirstSeq, map[string]string{sourceKey: id}
-		if err := l.request(ctx, "STREAM.UPDATE", config, nil); err != nil {
+		if err := l.jetStream(ctx).Call(jsclient.StreamUpdate, l.Stream, config, nil); err != nil {
 			return err
 		}
 		l.Log.Info(fmt.Sprintf("Channel %q has moved to stream %q", l.Channel, l.Stream))
@@ -89,7 +92,7 @@ func (l *Log) copyMessages(ctx context.Context, subject string, done, last uint6
 			return err
 		}
 		for _, seq := range fillers {
-			if err := l.request(ctx, "STREAM.MSG.DELETE", map[string]any{"seq": seq, "no_erase": true}, nil); err != nil {
+			if err := l.jetStream(ctx).DeleteMessage(l.Stream, seq); err != nil {
 				l.Log.Warn(fmt.Sprintf("Stream %q may keep an empty message %d: %v", l.Stream, seq, err))
 			}
 		}
@@ -100,7 +103,7 @@ func (l *Log) copyMessages(ctx context.Context, subject string, done, last uint6
 // publishPage publishes messages that each expect the one before, and waits until all are stored.
 func (l *Log) publishPage(ctx context.Context, page []natsconn.Outgoing) error {
 	results := make(chan error, len(page))
-	inbox, cancel := l.api.Inbox(func(m *natsconn.Message) {
+	inbox, cancel := l.requester.Inbox(func(m *natsconn.Message) {
 		if outcome, ok := parseAck(m, l.Stream); ok && len(results) < cap(results) {
 			results <- outcome.Err
 		}
@@ -109,7 +112,7 @@ func (l *Log) publishPage(ctx context.Context, page []natsconn.Outgoing) error {
 	for i := range page {
 		page[i].Reply = []byte(inbox)
 	}
-	if err := l.api.Send(page); err != nil {
+	if err := l.requester.Send(page); err != nil {
 		return err
 	}
 	ctx, stop := context.WithTimeoutCause(ctx, publishTimeout, errNoAnswer)

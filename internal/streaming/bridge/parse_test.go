@@ -14,11 +14,6 @@ func TestSequencesAreReadFromJetStream(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		seq, at := rapid.Uint64Range(1, 1<<62).Draw(t, "seq"), rapid.Int64Min(0).Draw(t, "time")
-		for _, format := range []string{"$JS.ACK.S.C.1.%d.2.3.4", "$JS.ACK._.hash.S.C.1.%d.2.3.4"} {
-			if got := streamSequence(fmt.Appendf(nil, format, seq)); got != seq {
-				t.Fatalf("%s: got %d", format, got)
-			}
-		}
 		r, previous, ok := parseDirect(&natsconn.Message{Header: fmt.Appendf(nil,
 			"NATS/1.0\r\nNats-Sequence: 1\r\nNats-Sequence: %d\r\nNats-Time-Stamp: %s\r\nNats-Last-Sequence: %d\r\n\r\n",
 			seq, time.Unix(0, at).UTC().Format(time.RFC3339Nano), seq-1)})
@@ -35,7 +30,7 @@ func FuzzReplies(f *testing.F) {
 		if outcome, ok := parseAck(m, "S"); ok && (outcome.Seq == 0) == (outcome.Err == nil) {
 			t.Fatalf("outcome %v", outcome)
 		}
-		if r, _, _ := parseDirect(m); max(r.Seq, streamSequence(data)) >= 1<<63 {
+		if r, _, _ := parseDirect(m); r.Seq >= 1<<63 {
 			t.Fatal("sequence out of range")
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -14,9 +13,11 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -57,7 +58,8 @@ type publishBatch struct {
 
 func newPublisher(l *Log) (p *publisher, err error) {
 	p = &publisher{log: l, prefix: "_INBOX." + nuid.Next() + ".", wake: make(chan struct{}, 1)}
-	if p.conn, err = l.Network.Connect(l.ConnName, natsconn.Handler{Handle: p.answered, Drained: p.signal}); err != nil {
+	p.conn, err = l.Network.Connect(l.ConnName, natsconn.Handler{Handle: p.answered, Drained: p.signal})
+	if err != nil {
 		return nil, err
 	}
 	return p, p.conn.Subscribe(p.prefix + "*")
@@ -156,14 +158,10 @@ func parseAck(m *natsconn.Message, stream string) (engine.Outcome, bool) {
 	if status, _ := header.Status(m.Header); bytes.HasPrefix(status, []byte("403 ")) { // of a publish transform
 		return engine.Outcome{Err: fmt.Errorf("stan: %s", status[len("403 "):])}, true
 	}
-	var ack struct {
-		Stream string    `json:"stream"`
-		Seq    uint64    `json:"seq"`
-		Error  *apiError `json:"error"`
-	}
-	switch err := json.Unmarshal(m.Data, &ack); {
-	case err == nil && ack.Error != nil && ack.Error.Code != 0:
-		return engine.Outcome{Err: fmt.Errorf("stan: stream %q: %w", stream, ack.Error)}, true
+	ack, err := jsclient.ParsePubAck(m.Data)
+	switch refusal, refused := errors.AsType[*api.Error](err); {
+	case refused && refusal.Code != 0:
+		return engine.Outcome{Err: fmt.Errorf("stan: stream %q: %w", stream, refusal)}, true
 	case err != nil || ack.Stream != stream || ack.Seq == 0:
 		return engine.Outcome{}, false
 	}

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -31,7 +33,7 @@ func (l *Log) Read(ctx context.Context, from uint64, n int, f *storage.Frame) er
 	}
 	// A replica that answers direct gets may be behind, so only the leader can say that there is no message.
 	state := l.State()
-	r, err := l.getNext(ctx, map[string]any{"seq": from})
+	r, err := l.getNext(ctx, api.MsgGetRequest{Seq: from})
 	if r == nil && (err == nil || isRejection(err)) && from <= state.Last && natsconn.IsExternal(l.Network) {
 		// A deliver transform of the NATS server may hide the next message, and with it all later ones.
 		r, err = &storage.Record{Seq: min(max(from, state.First), state.Last), Time: store.Withheld}, nil
@@ -46,7 +48,8 @@ func (l *Log) Read(ctx context.Context, from uint64, n int, f *storage.Frame) er
 func (l *Log) readDirect(ctx context.Context, from uint64, n int, f *storage.Frame) {
 	request := fmt.Appendf(nil, `{"seq":%d,"next_by_subj":">","batch":%d,"max_bytes":%d}`, from, n, maxPageBytes)
 	var previous uint64
-	_ = l.api.RequestMany(ctx, "$JS.API.DIRECT.GET."+l.Stream, request, requestTimeout, func(m *natsconn.Message) bool {
+	subject := l.jetStream(ctx).Subject(jsclient.DirectGet, l.Stream)
+	_ = l.requester.RequestMany(ctx, subject, request, requestTimeout, func(m *natsconn.Message) bool {
 		r, after, ok := parseDirect(m)
 		if !ok || after != previous || r.Seq < from {
 			return false
@@ -84,28 +87,18 @@ func parseDirect(m *natsconn.Message) (r storage.Record, previous uint64, ok boo
 }
 
 // getNext asks the stream's leader for the first message from a position on. It returns nil if there is none.
-func (l *Log) getNext(ctx context.Context, position map[string]any) (*storage.Record, error) {
-	var response struct {
-		Message struct {
-			Seq    uint64    `json:"seq"`
-			Header []byte    `json:"hdrs"`
-			Data   []byte    `json:"data"`
-			Time   time.Time `json:"time"`
-		} `json:"message"`
-	}
-	position["next_by_subj"] = ">"
-	if err := l.request(ctx, "STREAM.MSG.GET", position, &response); hasCode(err, codeNoMessage) {
-		return nil, nil
-	} else if err != nil {
+func (l *Log) getNext(ctx context.Context, position api.MsgGetRequest) (*storage.Record, error) {
+	position.NextFor = ">"
+	m, err := l.jetStream(ctx).Message(l.Stream, position)
+	if m == nil {
 		return nil, err
 	}
-	m := &response.Message
 	return &storage.Record{Seq: m.Seq, Time: m.Time.UnixNano(), Header: m.Header, Payload: m.Data}, nil
 }
 
 // Seek returns the sequence of the first message at or after t, or 0 if there is none.
 func (l *Log) Seek(ctx context.Context, t time.Time) (uint64, error) {
-	r, err := l.getNext(ctx, map[string]any{"start_time": t.UTC()})
+	r, err := l.getNext(ctx, api.MsgGetRequest{StartTime: new(t.UTC())})
 	if r == nil {
 		return 0, err
 	}

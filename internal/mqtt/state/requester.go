@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -33,8 +32,8 @@ var (
 // without locks, and account.flushDirty follows.
 type responseFunc func(body []byte, err error)
 
-// apiClient sends requests in an account and matches the responses.
-type apiClient struct {
+// requester sends requests in an account and matches the responses.
+type requester struct {
 	account     *account
 	replyPrefix string
 	lastID      atomic.Uint64
@@ -52,14 +51,14 @@ type call struct {
 	done     responseFunc
 }
 
-func (c *apiClient) init(a *account) {
+func (c *requester) init(a *account) {
 	c.account = a
 	c.replyPrefix = responsePrefix + a.manager.node + "."
 	c.lastID.Store(rand.Uint64() >> 16) // responses to an earlier process must not match
 	c.mu.calls = make(map[uint64]call)
 }
 
-func (c *apiClient) timeout() time.Duration { return c.account.manager.settings.Load().APITimeout }
+func (c *requester) timeout() time.Duration { return c.account.manager.settings.Load().APITimeout }
 
 // batch is messages that are sent together, in order.
 type batch struct {
@@ -92,7 +91,7 @@ func (b *batch) publish(subject string, body []byte) {
 }
 
 // request adds a request on prefix and subject to b. kind is the part of the reply subject that names the operation.
-func (c *apiClient) request(b *batch, kind, prefix string, subject, block, body []byte, done responseFunc) {
+func (c *requester) request(b *batch, kind, prefix string, subject, block, body []byte, done responseFunc) {
 	m := broker.Outgoing{Subject: b.keep(prefix, subject), Header: b.keep("", block), Body: b.keep("", body)}
 	id, start := c.lastID.Add(1), len(b.memory)
 	b.memory = strconv.AppendUint(append(append(append(b.memory, c.replyPrefix...), kind...), '.'), id, 36)
@@ -102,7 +101,7 @@ func (c *apiClient) request(b *batch, kind, prefix string, subject, block, body 
 }
 
 // send sends and recycles a batch. The caller may hold locks that the response functions take.
-func (c *apiClient) send(b *batch) {
+func (c *requester) send(b *batch) {
 	a := c.account
 	if len(b.requests) > 0 {
 		deadline := a.manager.now().Add(c.timeout())
@@ -133,14 +132,14 @@ func (c *apiClient) send(b *batch) {
 	}
 }
 
-func (c *apiClient) armLocked() {
+func (c *requester) armLocked() {
 	if !c.mu.armed && len(c.mu.calls) > 0 {
 		c.mu.armed = true
 		c.account.manager.wheel.Arm(&c.mu.timer, c.timeout()/10, c.expire)
 	}
 }
 
-func (c *apiClient) expire(now time.Time) {
+func (c *requester) expire(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var late []uint64
@@ -156,14 +155,14 @@ func (c *apiClient) expire(now time.Time) {
 	c.armLocked()
 }
 
-func (c *apiClient) fail(ids []uint64, err error) {
+func (c *requester) fail(ids []uint64, err error) {
 	for _, id := range ids {
 		c.complete(id, nil, err)
 	}
 	c.account.flushDirty()
 }
 
-func (c *apiClient) complete(id uint64, body []byte, err error) {
+func (c *requester) complete(id uint64, body []byte, err error) {
 	c.mu.Lock()
 	call, ok := c.mu.calls[id]
 	delete(c.mu.calls, id)
@@ -173,7 +172,7 @@ func (c *apiClient) complete(id uint64, body []byte, err error) {
 	}
 }
 
-func (c *apiClient) handleResponse(m *broker.Message) {
+func (c *requester) handleResponse(m *broker.Message) {
 	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
 	isMessage := bytes.HasPrefix(m.Subject[len(c.replyPrefix):], []byte("MS."))
 	if err != nil || isMessage && c.account.fromOtherDomain(m.Body()) {
@@ -185,11 +184,12 @@ func (c *apiClient) handleResponse(m *broker.Message) {
 	c.complete(id, m.Body(), err)
 }
 
-// roundTrip sends a request and decodes the JSON response into result, which may be nil. It blocks, and repeats the
+// roundTrip sends a request and returns the body of its response, or the error in that. It blocks, and repeats the
 // request until the timeout while JetStream is temporarily unavailable.
-func (c *apiClient) roundTrip(kind, subject string, block, body []byte, result any) error {
+func (c *requester) roundTrip(kind, subject string, block, body []byte) ([]byte, error) {
 	m := c.account.manager
-	for deadline := m.now().Add(c.timeout()); ; m.wait(nil, retryInterval) {
+	deadline := m.now().Add(c.timeout())
+	for {
 		var response []byte
 		done := make(chan error, 1)
 		b := newBatch()
@@ -202,16 +202,14 @@ func (c *apiClient) roundTrip(kind, subject string, block, body []byte, result a
 		select {
 		case err = <-done:
 		case <-m.ctx.Done():
-			return errShutdown
+			return nil, errShutdown
 		}
 		if err == nil {
 			err = responseError(response)
 		}
-		if err == nil && result != nil {
-			return json.Unmarshal(response, result)
-		}
 		if !temporary(err) || m.closing.Load() || !m.now().Before(deadline) {
-			return err
+			return response, err
 		}
+		m.sleep(retryInterval)
 	}
 }
