@@ -82,6 +82,17 @@ func (n *network) paths() map[string]path {
 	retaining, node := v5(1), v5(1)
 	retaining.retain, node.sparkplug = true, true
 
+	// mqttIn and mqttOut lead between MQTT clients of home and of leaf nodes.
+	on := func(p place, qos byte) device { return device{dial: p.dialMQTT, level: 5, qos: qos} }
+	mqttIn := func(leafs place, qos byte) path {
+		return path{send: on(leafs, qos).publish, receive: v5(qos).subscribe, stream: stream, entry: leafs}
+	}
+	mqttOut := func(leafs place, qos byte) path {
+		return path{send: v5(qos).publish, receive: on(leafs, qos).subscribe, out: true, entry: n.home, exempt: toLeaf}
+	}
+	onLeaf := on(n.leafs, 1)
+	onLeaf.retain = true
+
 	stanPublish, stanSubscribe := streamingPublisher(n.home), streamingSubscriber(n.home)
 	bridgePublish := func(c cell, user, name, payload string) {
 		if user == limited { // the streaming user is the limited one here
@@ -110,6 +121,12 @@ func (n *network) paths() map[string]path {
 		"Streaming bridge to NATS": {send: bridgePublish, receive: subscribe, stream: stanSubscribe},
 		"leaf node in":             inFrom(n.leafs, n.home, nil),
 		"leaf deny list in":        inFrom(n.denyingLeafs, n.home, nil),
+		"MQTT leaf QoS 0 in":       mqttIn(n.leafs, 0),
+		"MQTT leaf QoS 1 in":       mqttIn(n.leafs, 1),
+		"MQTT leaf QoS 2 in":       mqttIn(n.leafs, 2),
+		"MQTT leaf retained in":    {send: onLeaf.publish, receive: v5(1).subscribeLater, exempt: mqttCopy},
+		"MQTT domain QoS 1 in":     mqttIn(n.domainLeafs, 1),
+		"MQTT domain QoS 2 in":     mqttIn(n.domainLeafs, 2),
 		"route in":                 inFrom(n.neighbour, n.member, nil),
 		"gateway in":               inFrom(n.abroad, n.member, noLists),
 
@@ -136,6 +153,12 @@ func (n *network) paths() map[string]path {
 		"push consumer out":       out(publish, fromStream(n.home, push), fromAPI),
 		"leaf node out":           outTo(n.home, n.leafs, toLeaf),
 		"leaf deny list out":      outTo(n.home, n.denyingLeafs, toLeaf),
+		"MQTT leaf QoS 0 out":     mqttOut(n.leafs, 0),
+		"MQTT leaf QoS 1 out":     mqttOut(n.leafs, 1),
+		"MQTT leaf QoS 2 out":     mqttOut(n.leafs, 2),
+		"MQTT leaf retained out":  out(retaining.publish, onLeaf.subscribeLater, all(toLeaf, mqttStored)),
+		"MQTT domain QoS 1 out":   mqttOut(n.domainLeafs, 1),
+		"MQTT domain QoS 2 out":   mqttOut(n.domainLeafs, 2),
 		"route out":               outTo(n.member, n.neighbour, notStored),
 		"gateway out":             outTo(n.member, n.abroad, all(notStored, noLists)),
 	}

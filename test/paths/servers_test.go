@@ -3,6 +3,7 @@ package paths
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
@@ -87,6 +88,11 @@ func startWithStamp(s *testcluster.Server) {
 // place returns the server that a user's client connects to.
 type place func(user string) *testcluster.Server
 
+// dialMQTT connects to the MQTT listener of a user's server.
+func (p place) dialMQTT(c cell, user string) net.Conn {
+	return overTCP(fmt.Sprint("127.0.0.1:", p(user).Node().Options().MQTT.Port))(c, user)
+}
+
 func at(s *testcluster.Server) place { return func(string) *testcluster.Server { return s } }
 
 // network is the servers that all cells share.
@@ -97,6 +103,8 @@ type network struct {
 	// leafs are leaf nodes of home, each logged in as one user. They have no rules of their own. In denyingLeafs, the
 	// one of the limited user is logged in as owner, and has deny lists instead.
 	leafs, denyingLeafs place
+	// domainLeafs are like leafs, but keep MQTT's state in JetStream domains of their own, not in that of home.
+	domainLeafs place
 	// member is in a cluster with neighbour, and has a gateway to abroad. It has route permissions, and no user of
 	// these three servers is limited.
 	member, neighbour, abroad place
@@ -112,30 +120,37 @@ func startNetwork(t *testing.T, bridges string) *network {
 	home.Settings = testcluster.Settings{Standalone: true, Config: commonConfig(
 		fmt.Sprintf(`publish { deny: [%s, "_STAN.pub.*.p.*.closed"] }, subscribe { deny: [%[1]s] }`, closed),
 	) + fmt.Sprintf(`
-		jetstream {}
+		jetstream { domain: home }
 		mqtt { listen: %q, js_api_timeout: "30s" }
 		websocket { listen: %q, no_tls: true, handshake_timeout: "30s" }
 		leafnodes { listen: %q, authorization { timeout: 30 } }
 		streaming { user: stan, store_limits { max_bytes: 1MB }, bridge { %s } }
 	`, n.mqttAddr, n.webSocketAddr, leafAddr, bridges)}
 	startWithStamp(home)
-	n.addLeafs(c, leafAddr)
+	n.addLeafs(t, c, leafAddr)
 	n.addSuperCluster(c)
 	return n
 }
 
-func (n *network) addLeafs(c *testcluster.Cluster, hub string) {
-	add := func(user, options string) *testcluster.Server {
-		return c.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(
-			`leafnodes { remotes: [{url: "nats://%s:p@%s", first_info_timeout: "30s", %s}] }`, user, hub, options)})
+func (n *network) addLeafs(t *testing.T, c *testcluster.Cluster, hub string) {
+	add := func(user, remoteOptions, options string) *testcluster.Server {
+		return c.Add(testcluster.Settings{Standalone: true, Config: options + fmt.Sprintf(
+			`leafnodes { remotes: [{url: "nats://%s:p@%s", first_info_timeout: "30s", %s}] }`,
+			user, hub, remoteOptions)})
+	}
+	mqttIn := func(domain string) string {
+		return fmt.Sprintf("mqtt { listen: %q, js_domain: %s, js_api_timeout: \"30s\" }\n", freeport.Addr(t), domain)
 	}
 	leafs := make(map[string]*testcluster.Server)
+	domainLeafs := make(map[string]*testcluster.Server)
 	for user := range accountOf {
-		leafs[user] = add(user, "")
+		leafs[user] = add(user, "", mqttIn("home"))
+		domainLeafs[user] = add(user, "", mqttIn(user)+fmt.Sprintf("jetstream { domain: %s }\n", user))
 	}
-	denying := add(owner, `deny_imports: "p.*.closed", deny_exports: "p.*.closed"`)
-	n.home(owner).AwaitLeafs(len(leafs) + 1)
+	denying := add(owner, `deny_imports: "p.*.closed", deny_exports: "p.*.closed"`, "")
+	n.home(owner).AwaitLeafs(len(leafs) + len(domainLeafs) + 1)
 	n.leafs = func(user string) *testcluster.Server { return leafs[user] }
+	n.domainLeafs = func(user string) *testcluster.Server { return domainLeafs[user] }
 	n.denyingLeafs = func(user string) *testcluster.Server {
 		if user == limited {
 			return denying
