@@ -303,3 +303,33 @@ func TestLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
 		equal(t, "refusals of routes", s.Log.Count("Maximum Payload")+s.Log.Count("Maximum Control Line"), 0)
 	}
 }
+
+// The hub's streams cannot hold a QoS 2 exchange on a subject that the leaf node may not send.
+func TestQoS2OnASubjectThatALeafNodeMayOnlyReceive(t *testing.T) {
+	t.Parallel()
+	const users = "no_auth_user: admin\nauthorization { users: [{user: admin, password: pw}, " +
+		"{user: leaf, password: pw, permissions: {%s}}] }"
+	for name, c := range map[string]struct{ permissions, remote string }{
+		"by its user":   {`publish: {deny: "commands"}`, ""},
+		"by its remote": {"", `deny_exports: ["commands"]`},
+	} {
+		run(t, name, func(t *testing.T) {
+			hub := startHub(t, fmt.Sprintf(users, c.permissions))
+			leaf := hub.addLeaf("", "leaf:pw@", c.remote)
+			sub := leaf.open(5)
+			sub.Subscribe("+", 2)
+			awaitInterest(t, hub.site, leaf)
+			for topic, qos := range map[string]byte{"commands": 1, "other": 2} {
+				hub.open(4).Publish(at(2, topic, "from the hub"))
+				p := sub.Receive(topic, "from the hub")
+				equal(t, "QoS on "+topic, p.QoS, qos)
+				sub.Acknowledge(p)
+			}
+
+			pub := leaf.open(5)
+			equal(t, "code", pub.Publish(at(2, "commands", "denied")), 0x80)
+			equal(t, "code of the next message", pub.Publish(at(2, "other", "allowed")), 0)
+			sub.Receive("other", "allowed")
+		})
+	}
+}

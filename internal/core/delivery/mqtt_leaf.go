@@ -94,3 +94,27 @@ func (s *Source) blockForDomain(original, block []byte) []byte {
 	}
 	return withShareFields(block, offers, local)
 }
+
+// WithholdsExchange reports whether the record of a QoS 2 exchange could reach a stream only through leaf node
+// connections that must not carry its original subject. name is a subject of that stream.
+func (d *Dispatcher) WithholdsExchange(accountName, name string, original []byte) (withheld bool) {
+	a := d.ActiveAccount(accountName)
+	if a == nil || !a.leafs.active.Load() {
+		return false
+	}
+	lookup := interestLookups.Get().(*interestLookup)
+	defer interestLookups.Put(lookup)
+	defer lookup.result.Reset()
+	a.interest.Match(name, &lookup.result)
+	for _, sub := range lookup.result.Plain {
+		link := sub.target.leafLink()
+		switch {
+		case link == nil && sub.target.subscriber != nil: // a client stores nothing
+		case link == nil || link.Gate.MaySendOriginal(original):
+			return false
+		default:
+			withheld = true
+		}
+	}
+	return withheld
+}

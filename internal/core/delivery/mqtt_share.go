@@ -13,13 +13,13 @@ import (
 // maxShareFields bounds the shared subscriptions that one stored copy names. Every domain delivers to the others.
 const maxShareFields = 64
 
-// offerLookup is the memory for finding the offers of shared subscriptions; see [mqttcopy.Shares].
-type offerLookup struct {
+// interestLookup is the memory for matching a subject outside the path of a message.
+type interestLookup struct {
 	name   []byte
 	result sublist.Result[*Subscription]
 }
 
-var offerLookups = sync.Pool{New: func() any { return new(offerLookup) }}
+var interestLookups = sync.Pool{New: func() any { return new(interestLookup) }}
 
 // AssignShares returns the header block of a stored copy that this server publishes, with the fields that make one
 // JetStream domain deliver it to each shared subscription. The publisher's own domain is preferred.
@@ -38,8 +38,8 @@ func (d *Dispatcher) AssignShares(accountName string, original, block []byte, do
 // pickOffers returns one offer for each matching shared subscription that the block does not assign yet: that of the
 // preferred domain, or else the first by name, on which all servers agree. preferred and from may be nil.
 func (a *Account) pickOffers(original, block []byte, preferred *string, from *LeafLink) (offers []string) {
-	lookup := offerLookups.Get().(*offerLookup)
-	defer offerLookups.Put(lookup)
+	lookup := interestLookups.Get().(*interestLookup)
+	defer interestLookups.Put(lookup)
 	defer lookup.result.Reset()
 	lookup.name = append(append(lookup.name[:0], mqttcopy.Shares...), original...)
 	a.interest.Match(subject.View(lookup.name), &lookup.result)

@@ -37,6 +37,7 @@ func (in *inbound) hold(m *Message) netio.Status {
 		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
 		op.reason = NotAuthorized
 	}
+	storable := s.account.mayStoreExchange(anyHeldSubject, m.Subject)
 	s.mu.Lock()
 	in.awaitRoomLocked()
 	if h := in.held[m.ID]; h != nil && (h.releasing || h.storing) { // its outcome decides what this packet is
@@ -49,6 +50,8 @@ func (in *inbound) hold(m *Message) netio.Status {
 		op.reason = Success
 	case used:
 		op.reason = IdentifierInUse
+	case op.reason == Success && !storable:
+		op.err = fmt.Errorf("a leaf node connection may not carry %.256q to the streams", m.Subject)
 	case op.reason == Success:
 		in.openLocked(m.ID)
 		if s.activeLocked() {

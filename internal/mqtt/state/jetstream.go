@@ -89,6 +89,13 @@ func (a *account) store(subject string, block, body []byte) error {
 	return err
 }
 
+// mayStoreExchange reports whether the stream with a subject can get the record of a QoS 2 message on original. It
+// cannot if it is behind a leaf node connection whose permissions keep original from crossing.
+func (a *account) mayStoreExchange(subject string, original []byte) bool {
+	m := a.manager
+	return m.config.Standalone || !m.dispatcher.WithholdsExchange(a.name, subject, original)
+}
+
 // durableConfig returns the configuration of a new durable consumer.
 func (a *account) durableConfig(name, filter, deliverSubject string) *api.ConsumerConfig {
 	s := a.manager.settings.Load()

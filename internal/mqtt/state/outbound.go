@@ -158,8 +158,9 @@ func shift(list *[]*outgoing) *outgoing {
 
 // admitLocked gives a message its place in the window, or drops it. It reports false if no identifier is free.
 func (out *outbound) admitLocked(o *outgoing, now time.Time) bool {
+	s := out.session
 	// Permissions may have changed while it waited, and a resumed session may have another user.
-	if !out.session.subs.mayReceiveLocked(o.judgedSubject()) {
+	if !s.subs.mayReceiveLocked(o.judgedSubject()) {
 		out.returnLocked(o)
 		return true
 	}
@@ -178,8 +179,12 @@ func (out *outbound) admitLocked(o *outgoing, now time.Time) bool {
 	out.admitted++
 	out.sending = append(out.sending, o)
 	o.phase = ready
-	if o.QoS == 2 && o.journal == 0 {
+	switch {
+	case o.QoS < 2 || o.journal != 0:
+	case s.account.mayStoreExchange(anyJournalSubject, o.Subject):
 		out.journalLocked(o)
+	default:
+		o.QoS = 1 // without a journal record it may be repeated
 	}
 	return true
 }

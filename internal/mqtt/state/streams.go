@@ -31,6 +31,10 @@ const (
 	deliverPrefix  = mqttcopy.Deliveries
 
 	legacyRetainedSubject = "$MQTT.rmsgs"
+
+	// These stand for all subjects of their streams in a check of interest.
+	anyHeldSubject    = heldPrefix + "x"
+	anyJournalSubject = outPrefix + "x"
 )
 
 // streamConfig keeps the keys that this package does not know, so that an update changes nothing else.
