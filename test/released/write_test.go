@@ -26,6 +26,11 @@ func TestWriteFixtures(t *testing.T) {
 		t.Skip("runs at full size and with -write-format")
 	}
 	check(t, os.MkdirAll(format, 0o755))
+	t.Run("mqtt", func(t *testing.T) {
+		t.Parallel()
+		writeMQTTFixture(t, format)
+		checkMQTTFixture(t, format)
+	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
 		for _, stop := range []string{clean, killed} {
