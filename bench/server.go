@@ -121,7 +121,7 @@ func (a address) configuration() []byte {
 	if a.streams != nil {
 		text = fmt.Appendf(text, "jetstream {\n  store_dir: %q\n", a.store)
 		if a.streams.sync != "" {
-			text = fmt.Appendf(text, "  sync_interval: %s\n", a.streams.sync)
+			text = fmt.Appendf(text, "  sync_interval: %q\n", a.streams.sync)
 		}
 		if a.streams.maxFile != "" {
 			text = fmt.Appendf(text, "  max_file: %s\n", a.streams.maxFile)
