@@ -1,7 +1,9 @@
 package routing
 
 import (
+	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
@@ -40,7 +42,7 @@ func (r *Router) Configured() (servers []string, unanswered int) {
 		return nil, len(r.settings.Load().Routes)
 	}
 	for d := range r.dialers { // one that has reached this server has ended
-		if server := r.remotes[d.remoteID]; d.explicit && server != nil {
+		if server := r.remoteAtLocked(d); d.explicit && server != nil {
 			servers = append(servers, server.info.Name)
 		} else if d.explicit {
 			unanswered++
@@ -48,4 +50,18 @@ func (r *Router) Configured() (servers []string, unanswered int) {
 	}
 	slices.Sort(servers)
 	return slices.Compact(servers), unanswered
+}
+
+// remoteAtLocked returns the connected server that a dialer leads to, or nil. A server that has connected from its side
+// is known by its route address, a retry before the dialer reaches it.
+func (r *Router) remoteAtLocked(d *dialer) *remote {
+	if server := r.remotes[d.remoteID]; server != nil {
+		return server
+	}
+	for _, server := range r.remotes {
+		if u, err := url.Parse(server.info.IP); err == nil && strings.EqualFold(u.Host, d.url.Host) {
+			return server
+		}
+	}
+	return nil
 }
