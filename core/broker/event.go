@@ -39,7 +39,12 @@ type WatchOptions struct {
 	Pending int
 }
 
-const defaultPendingEvents = 16 << 10
+const (
+	defaultPendingEvents = 16 << 10
+	// channelEvents is the most events that a watch's channel holds. A channel takes all its memory at once, so
+	// further events wait in a backlog, which exists only during a burst.
+	channelEvents = 256
+)
 
 // Watch is a subscription to connection events. It never delays a connection.
 type Watch struct {
@@ -47,12 +52,21 @@ type Watch struct {
 	wants   func(EventKind, string) bool
 	queue   chan Event
 	dropped atomic.Uint64
+	closed  chan struct{}
+	close   func() // closes closed once
+
+	maxBacklog int
+	mu         sync.Mutex
+	backlog    []Event // events behind those in queue; while there are any, a goroutine runs moveBacklog
 }
 
 // Watch subscribes to connection events. Those of one connection arrive in order.
 func (b *Broker) Watch(o WatchOptions) *Watch {
 	setDefault(&o.Pending, defaultPendingEvents)
-	w := &Watch{source: &b.events, wants: o.Wants, queue: make(chan Event, o.Pending)}
+	w := &Watch{source: &b.events, wants: o.Wants, queue: make(chan Event, min(o.Pending, channelEvents))}
+	w.maxBacklog = o.Pending - cap(w.queue)
+	w.closed = make(chan struct{})
+	w.close = sync.OnceFunc(func() { close(w.closed) })
 	b.events.updateWatches(func(list []*Watch) []*Watch { return append(list, w) })
 	return w
 }
@@ -68,6 +82,45 @@ func (w *Watch) Close() {
 	w.source.updateWatches(func(list []*Watch) []*Watch {
 		return slices.DeleteFunc(list, func(o *Watch) bool { return o == w })
 	})
+	w.close()
+}
+
+// add queues an event, or drops it if too many wait.
+func (w *Watch) add(e Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case len(w.backlog) == 0 && len(w.queue) < cap(w.queue):
+		w.queue <- e
+	case len(w.backlog) < w.maxBacklog:
+		w.backlog = append(w.backlog, e)
+		if len(w.backlog) == 1 {
+			go w.moveBacklog(e)
+		}
+	default:
+		w.dropped.Add(1)
+	}
+}
+
+// moveBacklog moves the backlog, which begins with next, to the queue. It ends early if the watch is closed.
+func (w *Watch) moveBacklog(next Event) {
+	for {
+		select {
+		case w.queue <- next:
+		case <-w.closed:
+			return
+		}
+		w.mu.Lock()
+		w.backlog[0] = Event{}
+		w.backlog = w.backlog[1:]
+		if len(w.backlog) == 0 {
+			w.backlog = nil
+			w.mu.Unlock()
+			return
+		}
+		next = w.backlog[0]
+		w.mu.Unlock()
+	}
 }
 
 // events implements [session.Observer]. It feeds the watches and keeps the history of closed connections.
@@ -103,11 +156,7 @@ func (ev *events) emit(e Event, c *session.Conn) {
 		if c != nil && e.Connection == nil {
 			e.Connection = (*Client)(c).detachedSnapshot()
 		}
-		select {
-		case w.queue <- e:
-		default:
-			w.dropped.Add(1)
-		}
+		w.add(e)
 	}
 }
 
