@@ -15,12 +15,13 @@ const (
 	minBatchBytes    = 192 << 10
 )
 
-// inbox is the transport of a service. It takes nothing directly, so that the service's code runs on the writer
-// goroutine of its outbox.
+// inbox is the transport of a service. Unless the service never blocks, it takes nothing directly, so that the
+// service's code runs on the writer goroutine of its outbox.
 type inbox struct {
 	handle  func(m *Message)
 	drained func()       // may be nil
 	pending func() int64 // returns the bytes in the outbox
+	direct  bool         // see ServiceOptions.NonBlocking
 
 	partial []byte         // a frame cut by the end of a chunk
 	batch   outbox.Traffic // handled since drained was called
@@ -30,7 +31,12 @@ type inbox struct {
 }
 
 // TryWrite implements [Transport].
-func (in *inbox) TryWrite([][]byte) (int, error) { return 0, nil }
+func (in *inbox) TryWrite(bufs [][]byte) (int, error) {
+	if !in.direct {
+		return 0, nil
+	}
+	return in.Write(bufs)
+}
 
 // Write implements [Transport].
 func (in *inbox) Write(bufs [][]byte) (int, error) {

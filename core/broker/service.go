@@ -31,6 +31,9 @@ type ServiceOptions struct {
 	EverywhereQueue string
 	// Handle receives one message after the other, on the service's own goroutine.
 	Handle func(m *Message)
+	// NonBlocking promises that Handle and Drained neither block nor send. They then run on the publisher's goroutine
+	// whenever they are not running already, which saves a copy and a goroutine. The order of messages stays the same.
+	NonBlocking bool
 	// Try, if set, is offered a client's single message while the inbox is empty, which saves waking the service.
 	// It runs on the client's goroutine, must not block, and may overlap with itself and with Handle. If it returns
 	// false, Handle gets the message.
@@ -74,6 +77,7 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 	s := &Service{options: o}
 	queue := s.target.Outbox()
 	s.inbox.handle, s.inbox.drained, s.release = o.Handle, o.Drained, queue.Release
+	s.inbox.direct = o.NonBlocking
 	s.inbox.pending = s.Target().Pending
 	s.init(b, delivery.TargetConfig{
 		Kind: delivery.KindService, Transport: &s.inbox, Framer: inboxFramer{},

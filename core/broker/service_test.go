@@ -40,6 +40,35 @@ func TestServiceAnswers(t *testing.T) {
 	}
 }
 
+func TestNonBlockingServiceHandlesMessagesInOrderOnThePublishersGoroutine(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	var got []string // without a lock, so that the race detector notices another goroutine
+	s, err := b.NewService(broker.ServiceOptions{NonBlocking: true, Handle: func(m *broker.Message) {
+		got = append(got, string(m.Body()))
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Subscribe("", "svc", ""); err != nil {
+		t.Fatal(err)
+	}
+	var want []string
+	var batch []broker.Outgoing
+	for i, size := range []int{1, 100 << 10, 10, 300 << 10, 1} {
+		body := bytes.Repeat([]byte{'a' + byte(i)}, size)
+		want = append(want, string(body))
+		batch = append(batch, broker.Outgoing{Subject: []byte("svc"), Body: body})
+	}
+	publisher, err := b.NewService(broker.ServiceOptions{Handle: func(*broker.Message) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := publisher.Send("", batch); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%d of %d messages were handled when Send returned, or they differ: %v", len(got), len(want), err)
+	}
+}
+
 // A service that stops reading holds nobody up: publishers go on, others get
 // their messages, and requests it cannot take are refused.
 func TestServiceThatStopsReading(t *testing.T) {

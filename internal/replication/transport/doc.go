@@ -4,7 +4,7 @@
 // Packets are ordinary messages in the system account, so they cross routes and gateways, and no other account can
 // send or see them. nats-server ignores their subjects:
 //
-//	$TRL.<domain>.hello        a server's name and session, once a second
+//	$TRL.<domain>.hello        a server's name and session; every second, or every eight while all links are up
 //	$TRL.<domain>.<session>    packets for one server; the session is random for each start
 //
 // Between two servers, a link turns those messages into an ordered byte stream of frames. It joins small frames into

@@ -18,7 +18,7 @@ type serviceEndpoint struct {
 
 func (o Options) connectService(receive func(packet []byte)) (Endpoint, error) {
 	service, err := o.Broker.NewService(broker.ServiceOptions{
-		Name: "replication", NoEcho: true, MaxPending: 2 * maxLinks * window,
+		Name: "replication", NoEcho: true, NonBlocking: true, MaxPending: 2 * maxLinks * window,
 		Handle: func(m *broker.Message) { receive(m.Body()) },
 	})
 	return serviceEndpoint{service, o.Account}, err

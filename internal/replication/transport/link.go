@@ -15,6 +15,8 @@ const (
 	maxQueued = 256 << 20
 	// maxSilentTicks resets a link. Ticks are counted, not time, so that a server that was paused blames nobody else.
 	maxSilentTicks = 10
+	// maxIdleTicks is how long a link may send nothing before it pings. The consensus layer's pings come more often.
+	maxIdleTicks = 2
 	// maxDownTicks removes a link whose server has not been heard for ten minutes.
 	maxDownTicks = 1200
 )
@@ -37,7 +39,9 @@ type link struct {
 	up             bool   // both sides know both generations
 	overflowed     bool
 	dropped        bool // a consensus frame was not sent
+	helloDue       bool // the server may not know this one's session
 	pingDue        bool
+	idleTicks      int // since a packet was sent
 	silentTicks    int
 	queue          sendQueue
 	sent, acked    uint64 // positions in the outgoing stream
@@ -113,6 +117,10 @@ func (l *link) write() {
 
 // nextPacketLocked appends the next packet to b, if one is due.
 func (l *link) nextPacketLocked(b []byte) []byte {
+	if l.helloDue {
+		l.helloDue = false
+		return l.transport.appendHello(b)
+	}
 	size := min(l.queue.size, window-int(l.sent-l.acked), l.transport.packetSize-dataHeaderSize)
 	if size == 0 && !l.pingDue && l.received-l.reported < ackThreshold {
 		return b
@@ -126,6 +134,7 @@ func (l *link) nextPacketLocked(b []byte) []byte {
 	l.sent += uint64(size)
 	l.reported = l.received
 	l.pingDue = false
+	l.idleTicks = 0
 	return l.queue.appendTo(p.appendTo(b), size)
 }
 
@@ -147,17 +156,19 @@ func (l *link) downTicks() int {
 	return l.silentTicks
 }
 
-// tick keeps a link alive, and resets it after silence.
+// tick keeps a link alive that has nothing to send, and resets it after silence.
 func (l *link) tick() {
 	l.mu.Lock()
 	l.silentTicks++
 	up := l.up
 	silent := l.silentTicks > maxSilentTicks
 	generation := l.generation
+	l.idleTicks++
+	idle := l.idleTicks > maxIdleTicks
 	l.mu.Unlock()
 	if up && silent {
 		l.resetGeneration(generation, "it is silent")
-	} else if up {
+	} else if up && idle {
 		l.ping()
 	}
 }

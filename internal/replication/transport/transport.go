@@ -23,9 +23,11 @@ const Subjects = "$TRL.>"
 
 const (
 	tickInterval = 500 * time.Millisecond
-	// After Discover, hellos are repeated at doubling intervals from firstHelloDelay up to helloInterval.
-	firstHelloDelay = 4 * time.Millisecond
-	helloInterval   = time.Second
+	// After Discover, hellos are repeated at doubling intervals from firstHelloDelay up to helloInterval, and
+	// further up to idleHelloInterval while all links are up.
+	firstHelloDelay   = 4 * time.Millisecond
+	helloInterval     = time.Second
+	idleHelloInterval = 8 * time.Second
 	// Packets are at most maxPacketSize, and within max_payload unless that is below minPacketSize.
 	maxPacketSize = 128 << 10
 	minPacketSize = 256
@@ -209,7 +211,8 @@ func (t *Transport) keepAlive() {
 func (t *Transport) announce() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	backoff := wait.Backoff{First: firstHelloDelay, Limit: helloInterval}
+	backoff := wait.Backoff{First: firstHelloDelay, Limit: idleHelloInterval}
+	subject := []byte(t.prefix + "hello")
 	for {
 		select {
 		case <-timer.C:
@@ -218,16 +221,32 @@ func (t *Transport) announce() {
 		case <-t.ctx.Done():
 			return
 		}
-		t.sayHello(t.prefix + "hello")
-		timer.Reset(backoff.Next())
+		_ = t.endpoint.Send([]broker.Outgoing{{Subject: subject, Body: t.appendHello(nil)}}) // hellos are repeated
+		delay := backoff.Next()
+		if !t.allUp() {
+			delay = min(delay, helloInterval)
+		}
+		timer.Reset(delay)
 	}
 }
 
-func (t *Transport) sayHello(subject string) {
-	p := packet{kind: kindHello, session: t.session, body: []byte(t.name)}
-	_ = t.endpoint.Send([]broker.Outgoing{{Subject: []byte(subject), Body: p.appendTo(nil)}}) // hellos are repeated
+// allUp reports whether there are links, and all of them are up.
+func (t *Transport) allUp() bool {
+	links := *t.links.Load()
+	for _, l := range links {
+		if !l.isUp() {
+			return false
+		}
+	}
+	return len(links) > 0
 }
 
+func (t *Transport) appendHello(b []byte) []byte {
+	p := packet{kind: kindHello, session: t.session, body: []byte(t.name)}
+	return p.appendTo(b)
+}
+
+// handle receives a packet. It does not block, and leaves all sending to the links' goroutines.
 func (t *Transport) handle(data []byte) {
 	p, err := parsePacket(data)
 	if err != nil || p.session == t.session { // an endpoint may echo hellos
@@ -270,8 +289,8 @@ func (t *Transport) meet(name string, session uint64) {
 		return
 	}
 	delete(t.duplicates, name)
-	t.sayHello(t.subject(session))
 	l.mu.Lock()
+	l.helloDue = true
 	delete(t.bySession, l.session)
 	l.subject = []byte(t.subject(session))
 	l.session = session
@@ -336,6 +355,7 @@ func (t *Transport) linkUp(server string, dropped bool) {
 	for _, changed := range t.observers {
 		changed(server, true)
 	}
+	t.Discover() // the path to this server may lead to others
 }
 
 func (t *Transport) linkDown(server, reason string) {
