@@ -64,7 +64,7 @@ func (p *peer) noteTraffic(received, delivered, now uint64) (transferring bool) 
 	if arrived > 0 && p.up {
 		p.heard = max(p.heard, now-1)
 	}
-	transferring = arrived > chatterBytes || arrived > 0 && now-f.framed > 2
+	transferring = arrived > chatterBytes || arrived > 0 && now-f.framed > pingTicks+1
 	if transferring || delivered != f.delivered { // a transfer also holds up the news of what was delivered
 		f.moved = now
 	}

@@ -35,8 +35,9 @@
 // # Elections
 //
 // The library's timeouts are a backstop of 20 seconds. The Node detects failures per server: a broken connection, or
-// two seconds without a byte. A group's supervisor then replaces the library's instance, and one voter campaigns at
-// once. Time that frames spend in the queue of a narrow link counts towards no limit.
+// two seconds without a byte; servers exchange a ping every 750 ms. A group's supervisor then replaces the library's
+// instance, and one voter campaigns at once. Time that frames spend in the queue of a narrow link counts towards no
+// limit.
 //
 // # Log and catch-up
 //

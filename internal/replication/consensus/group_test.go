@@ -212,7 +212,7 @@ func TestIdleGroupIsQuiet(t *testing.T) {
 		frames, instance := c.net.Frames(), c.group("b").instance.Load()
 		time.Sleep(time.Minute)
 		// At most one every two seconds to each follower, and its answer.
-		const pings, heartbeats = 6 * 4 * 60, 2 * 2 * 30
+		const pings, heartbeats = 6 * 80, 2 * 2 * 30
 		if sent := c.net.Frames() - frames; sent > pings+heartbeats+10 || c.group("b").instance.Load() != instance {
 			t.Errorf("an idle minute took %d frames, or a new instance", sent)
 		}

@@ -16,6 +16,7 @@ import (
 // The node has one timer. Limits that are counted in its ticks do not expire while the whole process is paused.
 const (
 	tickInterval = 250 * time.Millisecond
+	pingTicks    = 3    // between two pings to a server; see pingDueLocked
 	silenceTicks = 8    // a server that sends not one byte for so long is down
 	connectTicks = 16   // a server may need so long to connect to one that has just started
 	stallTicks   = 20   // a store that answers nothing for so long has failed
@@ -63,6 +64,7 @@ type peer struct {
 	up           bool
 	heard, asked uint64 // ticks
 	watched      uint64 // the tick of the first question or frame
+	pinged       uint64 // the tick of the last regular ping
 	unanswered   int    // bytes of requests
 	room         signal // unanswered has fallen below peerWindow
 	flow         flow
@@ -200,6 +202,17 @@ func (n *Node) peerLocked(server string) (p *peer, known bool) {
 	return p, known
 }
 
+// answersPings reports whether this server waits for the pings of another one, and answers them. The answer carries
+// TCP's acknowledgement, so an exchange takes three packets rather than four.
+func (n *Node) answersPings(server string) bool { return n.server > server }
+
+// pingDueLocked reports whether to ping a server at this tick. The side that answers does so only if a ping is late. A
+// server that is down is pinged at every tick, so that its return is noticed soon.
+func (n *Node) pingDueLocked(server string, p *peer) bool {
+	waited := n.ticks - p.pinged
+	return !p.up || waited > pingTicks || waited == pingTicks && !n.answersPings(server)
+}
+
 func (n *Node) ping(server string) { n.send(server, &frame{kind: kindPing}) }
 
 func (n *Node) send(to string, f *frame) { n.network.Send(to, f.encode()) }
@@ -266,6 +279,10 @@ func (n *Node) receive(from string, data []byte) {
 	p.up = true
 	p.heard = n.ticks
 	p.flow.framed = n.ticks
+	answersPing := f.kind == kindPing && n.answersPings(from) && p.pinged < n.ticks
+	if answersPing {
+		p.pinged = n.ticks
+	}
 	g, opening := n.groups[f.group], n.loading || n.expected[f.group]
 	c, answered := n.calls[f.call]
 	answered = answered && f.kind == kindAnswer && c.to == from
@@ -274,8 +291,10 @@ func (n *Node) receive(from string, data []byte) {
 	}
 	n.mu.Unlock()
 
-	if returned && !closed {
+	if (returned || answersPing) && !closed {
 		n.ping(from)
+	}
+	if returned && !closed {
 		for _, g := range n.Groups() {
 			g.serverUp()
 		}
@@ -341,7 +360,7 @@ func (n *Node) run(ctx context.Context) {
 }
 
 func (n *Node) tick() {
-	var watched []string
+	var watched, due []string
 	n.mu.Lock()
 	n.ticks++
 	now := n.ticks
@@ -351,6 +370,10 @@ func (n *Node) tick() {
 			continue
 		}
 		watched = append(watched, server)
+		if n.pingDueLocked(server, p) {
+			p.pinged = now
+			due = append(due, server)
+		}
 	}
 	n.mu.Unlock()
 	n.watchTraffic(watched, now)
@@ -362,7 +385,7 @@ func (n *Node) tick() {
 			n.down(server)
 		}
 	}
-	for _, server := range watched {
+	for _, server := range due {
 		n.ping(server)
 	}
 	n.failCalls(func(c call) bool { return c.expired(now) })
