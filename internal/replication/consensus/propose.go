@@ -16,6 +16,8 @@ const (
 	// meanwhile, so the cost of an entry is shared under load.
 	smallEntryWindow = 2
 	entryWindow      = 8
+	// gatherLimit ends that wait, so that on a long link a step does not wait a round trip before its own begins.
+	gatherLimit = 10 * time.Millisecond
 	// maxStepBytes keeps an entry below the record limit of the built-in drivers.
 	maxStepBytes = 96 << 20
 )
@@ -49,6 +51,9 @@ type proposer struct {
 	since        time.Time // of the last commit, or the first proposal after it
 	paused       bool      // for a leadership transfer
 	rounds       rounds    // has its own lock
+
+	gatherTimer *time.Timer // see gatherLimit
+	gatherAfter uint64      // the last entry when the timer was started; 0 while it is not running
 }
 
 // Submit is SubmitStep for the operations of a batch. The batch's other fields are ignored.
@@ -152,6 +157,7 @@ func (g *Group) Sync(ctx context.Context) error {
 func (g *Group) proposeLocked(p *proposer, smallWindow int) {
 	for len(p.waiting) > 0 && !p.paused && len(p.proposed) < entryWindow {
 		if len(p.proposed) >= smallWindow && p.waitingBytes < entryBytes {
+			g.limitGatheringLocked(p)
 			return
 		}
 		if len(p.proposed) == 0 {
@@ -161,6 +167,32 @@ func (g *Group) proposeLocked(p *proposer, smallWindow int) {
 		steps := p.take()
 		p.proposed = append(p.proposed, proposal{p.number, steps})
 		p.instance.propose(encodeEntry(g.id, p.leaderEpoch, p.number, steps))
+	}
+}
+
+// limitGatheringLocked makes sure that the waiting steps are proposed if no entry is for gatherLimit.
+func (g *Group) limitGatheringLocked(p *proposer) {
+	if p.gatherAfter != 0 {
+		return
+	}
+	p.gatherAfter = p.number
+	if p.gatherTimer == nil {
+		p.gatherTimer = time.AfterFunc(gatherLimit, func() { g.endGathering(p) })
+	} else {
+		p.gatherTimer.Reset(gatherLimit)
+	}
+}
+
+func (g *Group) endGathering(p *proposer) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	window := smallEntryWindow
+	if p.number == p.gatherAfter {
+		window = entryWindow
+	}
+	p.gatherAfter = 0
+	if g.proposer == p {
+		g.proposeLocked(p, window)
 	}
 }
 
