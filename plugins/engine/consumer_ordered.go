@@ -17,8 +17,8 @@ import (
 // progressDelay is how long the progress of an ordered consumer may stay unwritten.
 const progressDelay = 10 * time.Second
 
-// postponesLocked reports whether the write of the consumer's changes can wait. It cannot if deliveries remove messages,
-// nor while the stored position is the start: a client without a message could not say where to resume.
+// postponesLocked reports whether the write of the consumer's changes can wait. It cannot if deliveries remove
+// messages, nor while the stored position is the start: a client without a message could not say where to resume.
 func (c *Consumer) postponesLocked() bool {
 	return c.settings.Ordered && c.settings.Ack == AckNone && c.stream.settings.Retention == Limits &&
 		c.stored.hasDelivered && c.acks.Delivered().Consumer > 0

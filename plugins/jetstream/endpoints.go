@@ -126,7 +126,10 @@ var endpoints = []endpoint{
 	{pattern: "CONSUMER.NAMES.*", access: readsStream, handle: typed("consumer_names", (*request).consumerNames)},
 	{pattern: "CONSUMER.LIST.*", access: readsStream, handle: typed("consumer_list", (*request).listConsumers)},
 	{pattern: "CONSUMER.INFO.*.*", access: readsConsumer, handle: typed("consumer_info", (*request).consumerInfo)},
-	{pattern: "CONSUMER.DELETE.*.*", access: writesConsumer, handle: typed("consumer_delete", (*request).deleteConsumer)},
+	{
+		pattern: "CONSUMER.DELETE.*.*", access: writesConsumer,
+		handle: typed("consumer_delete", (*request).deleteConsumer),
+	},
 	{
 		pattern: "CONSUMER.PAUSE.*.*", access: writesConsumer, idempotent: true,
 		handle: typed("consumer_pause", (*request).pauseConsumer),

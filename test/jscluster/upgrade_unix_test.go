@@ -5,6 +5,7 @@ package jscluster
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -29,7 +30,9 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 	_, err := app.CreateConsumer(app.ctx, "S", jetstream.ConsumerConfig{Durable: "C"})
 	check(t, err)
 
-	var last, acked uint64
+	app.must("CONSUMER.CREATE.S.W", orderedConfig("S", ""), nil)
+
+	var last, acked, watched uint64
 	for i, step := range []struct {
 		server  int
 		program string
@@ -44,6 +47,19 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 		})
 		app.lead("S", p.name)
 		acked = app.acknowledge("S", "C", acked, last)
+
+		// Each program leads followers of the other when it confirms a refusal, and takes over an ordered consumer.
+		refusal := app.request("S.x", "", jetstream.ExpectedLastSubjSeqHeader, "0")
+		if !strings.Contains(refusal, "wrong last sequence") {
+			t.Fatalf("a conditional publish got %s", refusal)
+		}
+		for watched < last {
+			next := app.pull("S", "W").Sequence.Stream
+			if next > watched+1 {
+				t.Fatalf("the ordered consumer has delivered message %d after %d", next, watched)
+			}
+			watched = next
+		}
 
 		// Each program deletes and scales what another has created.
 		p.connect("sys").leadMeta(p)

@@ -112,7 +112,8 @@ func TestPipelinedRequestsForOneNameKeepTheirOrder(t *testing.T) {
 		response *nats.Subscription
 		want     int
 	}
-	steps := []step{{app.send("STREAM.CREATE.S", streamConfig("S", 3, "")), 0}}
+	app.create("S", 3, "")
+	var steps []step
 	missing := api.ErrConsumerNotFound.Code
 	for i := range 20 {
 		name := fmt.Sprint("c", i%5)

@@ -111,7 +111,8 @@ func TestOrderedConsumerKeepsItsPositionAndSelectionAtAStepDown(t *testing.T) {
 	for i, key := range strings.Fields("a b x c x x") {
 		app.store("S."+key, uint64(i+1))
 	}
-	app.must("CONSUMER.CREATE.S.c", orderedConfig("S", `,"deliver_policy":"last_per_subject","filter_subject":"S.>"`), nil)
+	config := orderedConfig("S", `,"deliver_policy":"last_per_subject","filter_subject":"S.>"`)
+	app.must("CONSUMER.CREATE.S.c", config, nil)
 	app.store("S.c", 7)
 	for i, want := range []uint64{1, 2, 4, 6, 7} {
 		if i == 0 || i == 2 {

@@ -1,0 +1,83 @@
+package jscluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/server"
+)
+
+// freezingDriver opens stores that complete no write while the lock is held.
+type freezingDriver struct {
+	storage.Driver
+	frozen *sync.RWMutex
+}
+
+func (d freezingDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
+	store, opening, err := d.Driver.Open(ctx, settings, h)
+	return freezingStore{store, d.frozen}, opening, err
+}
+
+type freezingStore struct {
+	storage.Store
+	frozen *sync.RWMutex
+}
+
+func (s freezingStore) Submit(b *storage.Batch, done func(error)) error {
+	return s.Store.Submit(b, func(err error) {
+		s.frozen.RLock()
+		defer s.frozen.RUnlock()
+		done(err)
+	})
+}
+
+func TestPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
+	t.Parallel()
+	c := reserveCluster(t, 3)
+	locks := make(map[string]*sync.RWMutex)
+	for _, s := range c.Servers {
+		drivers := server.BuiltinDrivers()
+		locks[s.Name] = new(sync.RWMutex)
+		for i, d := range drivers.Storage {
+			drivers.Storage[i] = freezingDriver{d, locks[s.Name]}
+		}
+		s.Drivers = &drivers
+	}
+	c.start()
+	near := c.named(c.Servers[0].Node().Replication().Meta.Leader())
+	frozen := c.except(near.Name)[0]
+	app := connect(t, near, "app")
+	app.create("FROZEN", 1, on(frozen.Name))
+	app.create("NEAR", 1, on(near.Name))
+	locks[frozen.Name].Lock()
+	thaw := sync.OnceFunc(locks[frozen.Name].Unlock)
+	defer thaw()
+
+	var stuck []*nats.Subscription
+	for i := range 200 {
+		stuck = append(stuck, app.sendCreate("FROZEN", fmt.Sprint("c", i), ""))
+	}
+	app.must("STREAM.NAMES", "", nil)
+	app.must("CONSUMER.CREATE.NEAR.c", `{"stream_name":"NEAR","config":{"durable_name":"c"}}`, nil)
+	app.must("STREAM.CREATE.NEW", streamConfig("NEW", 1, on(near.Name)), nil)
+	for _, response := range stuck {
+		if pending, _, _ := response.Pending(); pending != 0 {
+			t.Fatalf("a consumer was created without its disk: %s", app.next(response).Data)
+		}
+	}
+	thaw()
+	for _, response := range stuck {
+		if code := app.code(response); code != 0 {
+			t.Fatalf("a creation has failed with %d", code)
+		}
+	}
+}
