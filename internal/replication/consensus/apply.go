@@ -188,6 +188,7 @@ func (g *Group) applyOwn(in *instance, e *raft.Log, p *proposer, number uint64) 
 	in.assertCommitted(p, e.Index, number)
 	g.mu.Lock()
 	steps := p.proposed[0].steps
+	p.lastCommit = time.Since(p.proposed[0].at)
 	p.proposed[0] = proposal{}
 	p.proposed = p.proposed[1:]
 	p.pending -= len(steps)

@@ -16,7 +16,9 @@ const (
 	// meanwhile, so the cost of an entry is shared under load.
 	smallEntryWindow = 2
 	entryWindow      = 8
-	// gatherLimit ends that wait, so that on a long link a step does not wait a round trip before its own begins.
+	// While commits take longer than slowCommit, gatherLimit ends that wait. On a long link a step then does not wait a
+	// round trip before its own begins.
+	slowCommit  = 40 * time.Millisecond
 	gatherLimit = 10 * time.Millisecond
 	// maxStepBytes keeps an entry below the record limit of the built-in drivers.
 	maxStepBytes = 96 << 20
@@ -36,6 +38,7 @@ type step struct {
 type proposal struct {
 	number uint64
 	steps  []step
+	at     time.Time
 }
 
 // proposer gathers the steps of one leader epoch into entries. Group.mu guards it.
@@ -52,8 +55,9 @@ type proposer struct {
 	paused       bool      // for a leadership transfer
 	rounds       rounds    // has its own lock
 
-	gatherTimer *time.Timer // see gatherLimit
-	gatherAfter uint64      // the last entry when the timer was started; 0 while it is not running
+	lastCommit  time.Duration // how long the last committed entry took
+	gatherTimer *time.Timer   // see gatherLimit
+	gatherAfter uint64        // the last entry when the timer was started; 0 while it is not running
 }
 
 // Submit is SubmitStep for the operations of a batch. The batch's other fields are ignored.
@@ -165,14 +169,14 @@ func (g *Group) proposeLocked(p *proposer, smallWindow int) {
 		}
 		p.number++
 		steps := p.take()
-		p.proposed = append(p.proposed, proposal{p.number, steps})
+		p.proposed = append(p.proposed, proposal{p.number, steps, time.Now()})
 		p.instance.propose(encodeEntry(g.id, p.leaderEpoch, p.number, steps))
 	}
 }
 
-// limitGatheringLocked makes sure that the waiting steps are proposed if no entry is for gatherLimit.
+// limitGatheringLocked has the waiting steps proposed if commits are slow and no entry follows within gatherLimit.
 func (g *Group) limitGatheringLocked(p *proposer) {
-	if p.gatherAfter != 0 {
+	if p.lastCommit <= slowCommit || p.gatherAfter != 0 {
 		return
 	}
 	p.gatherAfter = p.number
