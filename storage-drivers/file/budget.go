@@ -72,12 +72,7 @@ func (s *Store) budget(im *image.Image) budget {
 	}
 	var live int64
 	if im != nil {
-		state := im.State()
-		segments, files := s.files.Usage()
-		journal, _ := s.ring.Usage()
-		checkpoints := 2 * s.limiter.checkpoint.Load()
-		live = int64(state.Bytes+state.Records*(frame.HeaderSize+2)) + int64(files)*2*segment.Page + checkpoints
-		b.used = segments + im.Unwritten() + journal + checkpoints
+		live, b.used = s.usage(im)
 	}
 	overhead := max(s.thresholds.MinOverhead, max(limit, live)/overheadPart)
 	ceiling := max(limit, live) + overhead
@@ -96,13 +91,22 @@ func (s *Store) budget(im *image.Image) budget {
 	return b
 }
 
+// usage returns the bytes that the live data needs on disk, and the bytes that all files and buffered records take.
+func (s *Store) usage(im *image.Image) (live, used int64) {
+	state := im.State()
+	segments, files := s.files.Usage()
+	journal, _ := s.ring.Usage()
+	checkpoints := 2 * s.limiter.checkpoint.Load()
+	live = int64(state.Bytes+state.Records*(frame.HeaderSize+2)) + int64(files)*2*segment.Page + checkpoints
+	return live, segments + im.Unwritten() + journal + checkpoints
+}
+
 // resize applies sizes to future writes. The caller holds the commit lock.
 func (s *Store) resize(im *image.Image, to sizes) {
 	s.mu.Lock()
 	from := s.effective
 	s.effective = to
 	s.mu.Unlock()
-	s.ring.Resize(to.journal)
 	s.files.Resize(to.segment, to.reserve)
 	if to.segment != from.segment {
 		im.Resize(uint32(to.segment))
@@ -113,6 +117,7 @@ func (s *Store) resize(im *image.Image, to sizes) {
 // commit lock.
 func (s *Store) makeRoom(im *image.Image, bytes int64) error {
 	b := s.budget(im)
+	s.ring.Resize(min(b.journal, s.journalForData.Load()))
 	if b.limited {
 		s.resize(im, b.sizes)
 		if s.ring.Length() > 2*b.journal {

@@ -10,7 +10,7 @@ import (
 // writeCheckpoint writes a checkpoint of an image. Calls must not overlap.
 func (s *Store) writeCheckpoint(im *image.Image, change func(*image.Mark)) error {
 	outOfLineBytes := s.outOfLineBytes.Load()
-	capture := im.Capture(change)
+	capture := s.capture(im, change)
 	if err := capture.Write(); err != nil {
 		return err
 	}
@@ -32,6 +32,7 @@ func (s *Store) writeCheckpoint(im *image.Image, change func(*image.Mark)) error
 		return err
 	}
 	capture.Free()
+	s.fitJournal(im)
 	return nil
 }
 
@@ -39,6 +40,11 @@ func (s *Store) writeCheckpoint(im *image.Image, change func(*image.Mark)) error
 // stopped.
 func (s *Store) writeFinalCheckpoint(im *image.Image) error {
 	im.RetireEmpty()
+	if len(s.unsyncedFiles) > 0 && im.Retired() { // first, or the rotation would sync files that this frees
+		if err := s.writeCheckpoint(im, nil); err != nil {
+			return err
+		}
+	}
 	var rotation error // the checkpoint does not depend on the journal
 	if s.journalIsLong() {
 		s.ring.Trim(1, s.thresholds.RestingJournal)
@@ -48,6 +54,7 @@ func (s *Store) writeFinalCheckpoint(im *image.Image) error {
 		return err
 	}
 	s.ring.Trim(1, s.thresholds.RestingJournal)
+	err := s.dropFreedFiles()
 	s.files.Shrink()
-	return nil
+	return err
 }

@@ -104,7 +104,7 @@ func (s *Store) enqueue(batch *storage.Batch, done func(error), size int, refusa
 		g.first = batch.Number
 		g.epoch = batch.Epoch
 		if g.buf == nil {
-			g.buf = make([]byte, 0, journal.Page)
+			g.buf = make([]byte, 0, 2*journal.Page)
 		}
 		g.buf = g.buf[:journal.HeaderSize]
 	}
@@ -215,14 +215,10 @@ func (s *Store) persist(g *group) error {
 		return err
 	}
 	file := s.ring.Position().File
-	buf, err := s.write(im, g)
-	if err = errors.Join(err, s.awaitExtents()); err != nil {
+	if err := s.writeAndApply(im, g); err != nil {
 		return err
 	}
-	last := image.Applied{Epoch: g.epoch, Number: g.first + uint64(g.batches) - 1}
-	if err := im.Apply(journal.Frames(buf), g.batches, last, s.ring.Position()); err != nil {
-		return err
-	}
+	s.outOfLineTotal.Add(g.outOfLine)
 	outOfLineBytes := s.outOfLineBytes.Add(g.outOfLine)
 	if s.ring.Position().File != file || im.Erasing() || outOfLineBytes >= s.effective.journal {
 		s.needCheckpoint()
@@ -231,22 +227,34 @@ func (s *Store) persist(g *group) error {
 	return nil
 }
 
-// write writes a group, and returns it in the form that the journal holds. Unless the group is durable, its out-of-line
-// records may still be in flight.
-func (s *Store) write(im *image.Image, g *group) ([]byte, error) {
-	buf := &g.buf
-	if outOfLine, err := s.writeOutOfLine(im, g); err != nil {
-		return nil, err
-	} else if outOfLine {
-		buf = &g.journalBuf
+// writeAndApply writes a group to the journal, and its large appends to their segments, and applies it to the image.
+func (s *Store) writeAndApply(im *image.Image, g *group) error {
+	outOfLine, err := s.writeOutOfLine(im, g)
+	if err != nil {
+		return err
 	}
-	var err error
+	buf := &g.journalBuf
+	if !outOfLine {
+		if packed, err := s.pack(im, g); packed || err != nil {
+			return err
+		}
+		buf = &g.buf
+	}
 	if g.durable && s.always {
 		*buf, err = s.ring.Commit(*buf, g.first, g.batches)
 	} else {
 		*buf, err = s.ring.Write(*buf, g.first, g.batches)
 	}
-	return *buf, err
+	if err = errors.Join(err, s.awaitExtents()); err != nil {
+		return err
+	}
+	return s.apply(im, g, journal.Frames(*buf))
+}
+
+// apply makes a group visible to readers. frames is the group as the journal holds it.
+func (s *Store) apply(im *image.Image, g *group, frames []byte) error {
+	last := image.Applied{Epoch: g.epoch, Number: g.first + uint64(g.batches) - 1}
+	return im.Apply(frames, g.batches, last, s.ring.Position())
 }
 
 func (s *Store) needCheckpoint() {

@@ -21,7 +21,8 @@
 // The store looks for space to reclaim every 20 seconds, and after 10 seconds without a write. It rewrites a segment
 // that is more than half removed records. If the store as a whole wastes more than a tenth, it also rewrites segments
 // that waste a sixth and have stopped changing. A spare file that is not reused within 10 seconds is deleted, and the
-// journal shrinks to what the last 20 seconds needed.
+// journal shrinks to what the last 20 seconds needed. If the files waste more space than the live data takes, all this
+// happens two seconds after a burst of writes has ended; see reclaim.go.
 //
 // # Design
 //
@@ -31,6 +32,10 @@
 //     woken publishers run before the next group closes nearly doubles their rate. One sync is in flight, because
 //     parallel ones shrink the groups and double the CPU.
 //   - Runs of one-page groups use O_DIRECT on ext4 and XFS, followed by fdatasync. Larger groups are slower that way.
+//   - Unsynced groups are packed by rewriting the last header, and not by dropping the padding. That costs a second
+//     small write, but every release can replay the journal.
+//   - With sync: always, large Raft entries go out of line although they are short-lived. Sending them through the
+//     journal costs more CPU time, and so does O_DIRECT.
 //   - Recovery rewrites the records that were stored out of line like any journalled record, so that a second power
 //     loss finds one consistent state. It never scans for the end of a segment: a checkpoint gives the valid length.
 //   - There is no mmap, because an I/O error would become a signal. Open files are never renamed or deleted, because of

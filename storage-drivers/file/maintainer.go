@@ -2,6 +2,7 @@ package file
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -78,6 +79,9 @@ type maintainer struct {
 	passed    bool          // there was no batch or checkpoint since the last pass over the idle store
 	written   int64         // bytes written to the journal up to the last pass
 	trim      func()        // trims the journal after the rotation that the last pass asked for; nil if done
+
+	committed  [burstTicks]int64 // Store.bytesCommitted at the last ticks, the oldest first
+	burstEnded bool              // see reclaimAfterBurst
 }
 
 // run works until the workers stop or the disk fails.
@@ -86,6 +90,9 @@ func (m *maintainer) run(ctx context.Context) error {
 	defer ticker.Stop()
 	m.applied = m.image.Mark().Applied
 	_, m.written = m.store.ring.Usage()
+	for i := range m.committed {
+		m.committed[i] = m.store.bytesCommitted()
+	}
 	for {
 		var err error
 		select {
@@ -113,10 +120,13 @@ func (m *maintainer) tick(ctx context.Context) error {
 	}
 	idle := m.quiet >= idleTicks
 	m.sincePass++
+	if err := m.reclaimAfterBurst(ctx); err != nil {
+		return err
+	}
 	if m.sincePass >= passTicks || idle && !m.passed && m.plan.Empty() {
 		m.pass(ctx, idle)
 	}
-	if idle {
+	if idle || m.burstEnded {
 		s.files.Shrink()
 	} else {
 		s.files.Expire(spareTicks)
@@ -139,7 +149,7 @@ func (m *maintainer) maintainJournal() error {
 	if s.failure() != nil {
 		return nil
 	}
-	err := s.rotateIfWanted(m.image)
+	err := errors.Join(s.dropFreedFiles(), s.rotateIfWanted(m.image))
 	next := s.ring.Position().Number
 	if err == nil && next == m.marked {
 		err = s.ring.Mark()
@@ -193,6 +203,9 @@ func (m *maintainer) round(ctx context.Context) error {
 	if rotated && m.trim != nil {
 		m.trim()
 		m.trim = nil
+	}
+	if m.burstEnded {
+		s.files.Shrink()
 	}
 	b := s.budget(m.image)
 	if b.limited {

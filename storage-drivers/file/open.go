@@ -155,7 +155,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 	}
 	settings := image.Settings{
 		Store: s.id, SegmentSize: uint32(sizes.segment), Compress: s.compress, Seal: fresh,
-		InlineFrom: s.thresholds.InlineFrom,
+		InlineFrom: s.thresholds.InlineFrom, RareSyncs: !s.always,
 	}
 	im, err := image.Load(settings, s.files, latest.Content)
 	if err != nil {

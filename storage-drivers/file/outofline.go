@@ -57,6 +57,15 @@ func (s *Store) awaitExtents() error {
 			s.unsyncedFiles = append(s.unsyncedFiles, file)
 		}
 	}
+	return errors.Join(err, s.dropFreedFiles())
+}
+
+// dropFreedFiles forgets the unsynced files that a checkpoint has freed. No replay reads them any more, so they are
+// never synced. The caller holds the commit lock.
+func (s *Store) dropFreedFiles() (err error) {
+	if len(s.unsyncedFiles) > 0 {
+		s.unsyncedFiles, err = s.files.DoneIfRecycled(s.unsyncedFiles)
+	}
 	return err
 }
 
@@ -74,7 +83,7 @@ func (s *Store) countLarge(g *group, batch *storage.Batch, bytes int) {
 // syncOutOfLine makes the out-of-line records durable. It is part of each journal sync, because the journal's groups
 // refer to them.
 func (s *Store) syncOutOfLine() error {
-	if err := s.awaitExtents(); err != nil || len(s.unsyncedFiles) == 0 {
+	if err := errors.Join(s.awaitExtents(), s.dropFreedFiles()); err != nil || len(s.unsyncedFiles) == 0 {
 		return err
 	}
 	err := s.files.Settle(s.unsyncedFiles)
@@ -86,8 +95,8 @@ func (s *Store) syncOutOfLine() error {
 // releaseOutOfLine syncs the journal if files with out-of-line records wait for that. Until then they are in use and
 // cannot be removed; with sync: interval that may be minutes. The caller holds the commit lock.
 func (s *Store) releaseOutOfLine() error {
-	if len(s.unsyncedFiles) == 0 {
-		return nil
+	if err := s.dropFreedFiles(); err != nil || len(s.unsyncedFiles) == 0 {
+		return err
 	}
 	return s.ring.Sync()
 }

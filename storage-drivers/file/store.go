@@ -36,6 +36,7 @@ type Store struct {
 	log    *slog.Logger
 	unlock func() error
 	gauge  gauge
+	packer packer
 
 	limiter    limiter
 	thresholds tuning.Thresholds
@@ -50,6 +51,8 @@ type Store struct {
 	extents        *segment.Rows   // out-of-line writes in flight; guarded by the commit lock
 	unsyncedFiles  []*segment.File // with unsynced out-of-line records; guarded by the commit lock
 	outOfLineBytes atomic.Int64    // written since the last checkpoint
+	outOfLineTotal atomic.Int64    // bytes of out-of-line records written so far
+	journalForData atomic.Int64    // the journal file size that suits the live data; see fitJournal
 
 	committing func() // commitHere, for callers that lend their goroutine
 
@@ -87,6 +90,7 @@ func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Sto
 		config: c, disk: d, log: log,
 		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
 		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx),
+		packer:  packer{lock: make(chan struct{}, 1)},
 		limiter: limiter{limit: storelimit.From(ctx), progress: make(chan struct{}, 1)},
 	}
 	s.effective = s.budget(nil).sizes

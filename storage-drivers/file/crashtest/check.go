@@ -25,6 +25,9 @@ type Check struct {
 	States  *States
 	// Pause, if set, is sometimes called to let time pass for the store's background work. It needs a virtual clock.
 	Pause func(time.Duration)
+	// SyncInterval is set for a store of class storage.SurvivesProcess. It must keep what it has acknowledged if only
+	// the process ends, and also at a power loss once a longer Pause has passed.
+	SyncInterval time.Duration
 }
 
 // States counts distinct crash states. It is safe for concurrent use.
@@ -100,7 +103,9 @@ func (c *Check) play(s *session) error {
 func (c *Check) playStep(s *session) error {
 	if c.Pause != nil && s.random.IntN(10) == 0 {
 		// In whole seconds, so that the next batches meet what a timer of the store begins.
-		c.Pause([]time.Duration{1, 10, 11, 12, 30}[s.random.IntN(5)] * time.Second)
+		if err := c.pause(s, []time.Duration{1, 10, 11, 12, 30}[s.random.IntN(5)]*time.Second); err != nil {
+			return err
+		}
 	}
 	switch n := s.random.IntN(100); {
 	case n == 0:
@@ -127,6 +132,20 @@ func (c *Check) playStep(s *session) error {
 	return s.submit(durability)
 }
 
+// pause lets time pass. A store that syncs at intervals has then made the earlier batches durable.
+func (c *Check) pause(s *session, d time.Duration) error {
+	if c.SyncInterval == 0 || d <= c.SyncInterval {
+		c.Pause(d)
+		return nil
+	}
+	if err := s.await(); err != nil {
+		return err
+	}
+	c.Pause(d)
+	s.ack(s.last())
+	return nil
+}
+
 // examine checks the disks that a power loss could leave, at one in every operations.
 func (c *Check) examine(h *history, random *rand.Rand, every int, nested bool) error {
 	played := h.disk.Playback()
@@ -137,7 +156,7 @@ func (c *Check) examine(h *history, random *rand.Rand, every int, nested bool) e
 		}
 		skip = every
 		losses := []faulty.Loss{faulty.LoseUnsynced(), faulty.TearLast(random.Uint64())}
-		if random.IntN(8) == 0 {
+		if random.IntN(8) == 0 || c.SyncInterval > 0 {
 			losses = append(losses, faulty.LoseNothing())
 		}
 		for range c.Losses {
@@ -146,6 +165,7 @@ func (c *Check) examine(h *history, random *rand.Rand, every int, nested bool) e
 		for _, loss := range losses {
 			left := &crashState{
 				Check: c, history: h, disk: played.Crash(loss), at: played.Done(), seed: random.Uint64(),
+				powerLost: loss != faulty.LoseNothing(),
 			}
 			if err := left.verify(found, nested && random.IntN(c.Nested) == 0); err != nil {
 				return fmt.Errorf("power lost after operation %d (%v): %w\n%s",
@@ -159,10 +179,11 @@ func (c *Check) examine(h *history, random *rand.Rand, every int, nested bool) e
 // crashState is a disk after a power loss.
 type crashState struct {
 	*Check
-	history *history
-	disk    *faulty.Disk
-	at      int // operations of the history before the power loss
-	seed    uint64
+	history   *history
+	disk      *faulty.Disk
+	at        int // operations of the history before the power loss
+	seed      uint64
+	powerLost bool // otherwise only the process has ended
 }
 
 // position identifies the last batch that a store had when it was opened.
@@ -171,7 +192,7 @@ type position struct{ epoch, number uint64 }
 // verify opens the disk and compares it with the model. A disk with the same content as an earlier one is not opened
 // again, but the position found on that one must be valid here too.
 func (r *crashState) verify(found map[uint64]position, deep bool) error {
-	digest, possible := r.disk.Digest(), r.history.possible(r.at)
+	digest, possible := r.disk.Digest(), r.history.possible(r.at, r.powerLost)
 	if was, ok := found[digest]; ok {
 		if !slices.ContainsFunc(possible, func(s *step) bool { return was == position{s.epoch, s.number} }) {
 			return fmt.Errorf("opened at batch %d of epoch %d, want one from %d of %d",

@@ -29,7 +29,7 @@ var (
 // driver opens stores of the file driver.
 func driver(s sizes) Opener { return driverWith(context.Background(), s) }
 
-func driverWith(ctx context.Context, s sizes) Opener {
+func driverWith(ctx context.Context, s sizes, more ...option.Field) Opener {
 	text := option.Value{Kind: option.String, Text: "unused"}
 	number := func(name string, n int64) option.Field {
 		return option.Field{Key: name, Value: &option.Value{Kind: option.Int, Int: n}}
@@ -38,6 +38,7 @@ func driverWith(ctx context.Context, s sizes) Opener {
 		{Key: "dir", Value: &text},
 		number("journal_size", s.journal), number("segment_size", s.segment), number("reserve", s.reserve), number("max_open_files", s.open),
 	}}
+	value.Fields = append(value.Fields, more...)
 	return func(d disk.Disk) (storage.Store, storage.Opening, error) {
 		var report option.Report
 		driver := file.Driver{Disk: d}

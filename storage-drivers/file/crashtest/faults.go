@@ -93,6 +93,7 @@ func (s *session) runReadFault() error {
 	if err != nil {
 		return fmt.Errorf("while reads fail: %w", err)
 	}
+	s.class = opening.Class
 	s.epoch = opening.Epoch
 	s.number = 0
 	s.model = at.model

@@ -26,6 +26,7 @@ type step struct {
 	model         *storagetest.Model
 	submitted     int // disk operations before it was submitted
 	acked         int // disk operations before it was known to be durable, or never
+	kept          int // disk operations before it was known to survive the end of the process, or never
 	void          int // disk operations before it was known to be lost, or never
 }
 
@@ -41,7 +42,7 @@ const never = math.MaxInt
 func newHistory(d *faulty.Disk, possible []*step, last uint64) *history {
 	h := &history{disk: d, epochs: []epoch{{number: last}}}
 	for i, s := range possible {
-		again := &step{epoch: s.epoch, number: s.number, model: s.model, acked: never, void: never}
+		again := &step{epoch: s.epoch, number: s.number, model: s.model, acked: never, kept: never, void: never}
 		if i == 0 {
 			again.acked = 0
 		}
@@ -55,7 +56,10 @@ func emptySteps() []*step { return []*step{{model: storagetest.NewModel()}} }
 
 // add records a batch that is about to be submitted.
 func (h *history) add(b *storage.Batch, after *storagetest.Model) *step {
-	s := &step{epoch: b.Epoch, number: b.Number, model: after, submitted: h.disk.Recorded(), acked: never, void: never}
+	s := &step{
+		epoch: b.Epoch, number: b.Number, model: after, submitted: h.disk.Recorded(),
+		acked: never, kept: never, void: never,
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.steps = append(h.steps, s)
@@ -104,6 +108,14 @@ func (h *history) ack(s *step) {
 	s.acked = min(s.acked, now)
 }
 
+// keep records that a step and all earlier ones survive the end of the process.
+func (h *history) keep(s *step) {
+	now := h.disk.Recorded()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.kept = min(s.kept, now)
+}
+
 // opened returns the step that a store reports when it is opened, and marks all later ones as lost.
 func (h *history) opened(o storage.Opening) (*step, error) {
 	now := h.disk.Recorded()
@@ -124,14 +136,14 @@ func (h *history) opened(o storage.Opening) (*step, error) {
 
 // possible lists the steps at which a store may recover if the disk stops after the given number of operations. The
 // first of them is durable.
-func (h *history) possible(at int) []*step {
+func (h *history) possible(at int, powerLost bool) []*step {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var list []*step
 	for _, s := range h.steps {
 		switch {
 		case s.submitted > at || s.void <= at:
-		case s.acked <= at:
+		case s.acked <= at || s.kept <= at && !powerLost:
 			list = append(list[:0], s)
 		default:
 			list = append(list, s)
@@ -161,7 +173,7 @@ func (h *history) verify(o storage.Opening, at int) (*step, error) {
 	if o.Unwritable != nil || len(o.Damage) > 0 {
 		return nil, fmt.Errorf("opened with damage %v, unwritable: %w", o.Damage, o.Unwritable)
 	}
-	possible := h.possible(at)
+	possible := h.possible(at, false)
 	for _, s := range possible {
 		if o.Previous.Epoch != s.epoch || o.Previous.Number != s.number {
 			continue

@@ -23,6 +23,7 @@ type session struct {
 	*workload
 	open    Opener
 	store   storage.Store
+	class   storage.Class
 	epoch   uint64
 	number  uint64             // of the last batch submitted
 	model   *storagetest.Model // the content after that batch
@@ -59,6 +60,7 @@ func (s *session) adopt(o storage.Opening) error {
 	if err != nil {
 		return err
 	}
+	s.class = o.Class
 	s.epoch = o.Epoch
 	s.number = 0
 	s.model = at.model
@@ -85,6 +87,15 @@ func (c withoutTornCuts) Logs(ctx context.Context, from storage.LogID, n int) ([
 	return list, err
 }
 
+// acknowledge records that a step survives what the store's class promises.
+func (s *session) acknowledge(done *step) {
+	if s.class == storage.SurvivesProcess {
+		s.keep(done)
+	} else {
+		s.ack(done)
+	}
+}
+
 // submit submits a random batch.
 func (s *session) submit(durability storage.Durability) error {
 	ops, after := s.batch(s.model)
@@ -95,7 +106,7 @@ func (s *session) submit(durability storage.Durability) error {
 			s.done(f.step)
 		}
 		if err == nil && durability == storage.Durable {
-			s.ack(f.step)
+			s.acknowledge(f.step)
 		}
 		f.done <- err
 	})
@@ -138,7 +149,7 @@ func (s *session) sync() error {
 	if err := s.store.Sync(ctx); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
-	s.ack(last)
+	s.acknowledge(last)
 	return nil
 }
 

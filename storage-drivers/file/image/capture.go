@@ -62,6 +62,9 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 	im.erasures = nil
 	c.retired = im.retired
 	im.retired = nil
+	if len(c.retired) > 0 {
+		im.files.SkipSync(c.retired)
+	}
 	return c
 }
 

@@ -109,7 +109,7 @@ func (im *Image) prepare(c *compaction) bool {
 	if !last.Sealed {
 		before := last.Tail()
 		last.Seal()
-		im.grown(last, before)
+		im.grown(c.log, last, before)
 	}
 	c.compress = im.compresses(c.log) && !c.inline
 	c.erased = im.erased
@@ -193,7 +193,7 @@ func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 		if at >= 0 && at+len(old) < len(l.segments) {
 			fresh.Seal() // records were appended meanwhile, and only the last segment may be open
 		}
-		im.grown(fresh, 0)
+		im.grown(l, fresh, 0)
 	}
 	if at < 0 || !im.catchUp(c, fresh) {
 		im.retire(fresh)

@@ -22,6 +22,8 @@ type Settings struct {
 	Seal        bool // seal the loaded segments, as after a crash
 	// InlineFrom is the number of logs from which small ones are kept in the checkpoint, without a file; 0 for never.
 	InlineFrom int
+	// RareSyncs means that the journal is synced at intervals, not for each durable group.
+	RareSyncs bool
 }
 
 // Mark is a point in the history of a store.

@@ -181,7 +181,7 @@ func TestEmptySegmentIsDamaged(t *testing.T) {
 	im := New(theSettings, files(t, d))
 	im.apply(t, storage.Op{Kind: storage.Create, Log: logA})
 	im.apply(t, records(1, 20, 100))
-	im.apply(t, storage.Op{Kind: storage.TruncateBefore, Log: logA, Seq: 21})
+	im.apply(t, storage.Op{Kind: storage.Remove, Log: logA, Ranges: []storage.Range{{First: 1, Last: 20}}})
 	content := checkpointed(t, im)
 	if err := d.Delete("segments/" + path.Base(im.files.Place(im.logs[logA].segments[0].File))); err != nil {
 		t.Fatal(err)

@@ -87,6 +87,6 @@ func (im *Image) loadInline(l *log, listed *segment.Segment) error {
 	l.size += s.Bytes()
 	l.inlined = true
 	im.inlined += s.Needed()
-	im.grown(s, 0)
+	im.grown(l, s, 0)
 	return nil
 }

@@ -15,18 +15,21 @@ import (
 
 // log is the state of one log. Its segments are in sequence order; only the last may be empty or open.
 type log struct {
-	id       storage.LogID
-	label    string
-	last     uint64
-	segments []*segment.Segment
-	records  uint64 // live records in all segments
-	size     uint64 // their size; see storage.Record.Size
-	compress bool   // the last append asked for compression
-	reserved bool   // Place has reserved space in the open segment, which must stay open until Apply
-	inlined  bool   // the last capture has inline records of the log
-	remnants bool   // the first segment may hold removed records that must be erased
-	cut      *storage.Cut
-	damage   ranges
+	id        storage.LogID
+	label     string
+	last      uint64
+	segments  []*segment.Segment
+	records   uint64 // live records in all segments
+	size      uint64 // their size; see storage.Record.Size
+	compress  bool   // the last append asked for compression
+	reserved  bool   // Place has reserved space in the open segment, which must stay open until Apply
+	inlined   bool   // the last capture has inline records of the log
+	remnants  bool   // the first segment may hold removed records that must be erased
+	rolling   bool   // the log was small when it was last truncated from the front; see shortLived
+	deferred  bool   // the open segment has flushSize bytes, but was not queued; see staysBuffered
+	outOfLine bool   // the last append was stored out of line
+	cut       *storage.Cut
+	damage    ranges
 	// patches holds the repaired records by sequence, in their frame encoding, until their segment is rewritten.
 	patches map[uint64][]byte
 }
@@ -77,14 +80,15 @@ func (im *Image) append(l *log, records *frame.Records) error {
 		l.records++
 		l.size += uint64(len(record) - frame.HeaderSize)
 	}
-	im.grown(s, before)
+	l.outOfLine = false
+	im.grown(l, s, before)
 	return nil
 }
 
 // seal seals the open segment of a log. before is the size of its buffer that Image.buffered already counts.
 func (im *Image) seal(l *log, s *segment.Segment, before int) {
 	s.Seal()
-	im.grown(s, before)
+	im.grown(l, s, before)
 	im.sweep(l)
 	im.compactionDue = im.compactionDue || im.compresses(l)
 }
@@ -109,10 +113,15 @@ func (im *Image) active(l *log) *segment.Segment {
 }
 
 // grown accounts for a segment whose buffer has grown from before bytes, and queues it if that is large enough.
-func (im *Image) grown(s *segment.Segment, before int) {
+func (im *Image) grown(l *log, s *segment.Segment, before int) {
 	im.buffered += int64(s.Tail() - before)
 	im.dirty[s] = struct{}{}
-	if n := s.Tail(); n >= flushSize && (before < flushSize || s.Sealed) {
+	switch {
+	case s.Tail() < flushSize:
+	case im.staysBuffered(l, s):
+		l.deferred = true
+	case before < flushSize || s.Sealed || l.deferred:
+		l.deferred = false
 		im.flushQueue = append(im.flushQueue, s)
 		im.changed.Broadcast()
 	}
@@ -197,9 +206,10 @@ func (im *Image) drop(l *log) {
 }
 
 func (im *Image) truncateBefore(l *log, seq uint64) {
-	if seq == 0 {
+	if seq <= 1 {
 		return
 	}
+	l.rolling = l.size <= im.shortLivedBytes()
 	l.forget(storage.Range{Last: seq - 1})
 	emptied := false
 	for _, s := range l.segments {
@@ -213,6 +223,7 @@ func (im *Image) truncateBefore(l *log, seq uint64) {
 	if emptied {
 		im.sweep(l)
 	}
+	im.dropRemoved(l)
 }
 
 func (im *Image) truncateAfter(l *log, seq uint64) {

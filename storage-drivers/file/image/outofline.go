@@ -100,7 +100,7 @@ func (im *Image) reserve(
 		for rest := op.Records; rest.Count > 0; {
 			if size, _ := frame.RecordSize(rest.Content()); p.segment == nil || p.segment.Full(size) {
 				p.close()
-				p.segment = im.detach(op.Log)
+				p.segment = im.detach(p.log)
 			}
 			if p.extent == nil {
 				p.extent = p.segment.Row()
@@ -136,6 +136,9 @@ func (im *Image) flushAligned(logs map[storage.LogID]*largeAppend) error {
 		again = false
 		for _, p := range logs {
 			s := p.log.open()
+			if s != nil && im.outgrown(p.log, s) {
+				s = nil
+			}
 			p.segment = s
 			if s == nil || s.Tail() == 0 && s.End()%segment.Page == 0 {
 				continue
@@ -143,6 +146,9 @@ func (im *Image) flushAligned(logs map[storage.LogID]*largeAppend) error {
 			before := s.Tail()
 			s.Mark()
 			im.buffered += int64(s.Tail() - before)
+			if s.File == 0 {
+				s.File = im.takeFile(p.log)
+			}
 			if err := im.flush(s); err != nil {
 				return err
 			}
@@ -153,8 +159,8 @@ func (im *Image) flushAligned(logs map[storage.LogID]*largeAppend) error {
 }
 
 // detach begins a segment that joins its log only when its first records are adopted.
-func (im *Image) detach(id storage.LogID) *segment.Segment {
-	head := segment.Head{Store: im.settings.Store, Log: id, File: im.files.Take(), Life: newGeneration()}
+func (im *Image) detach(l *log) *segment.Segment {
+	head := segment.Head{Store: im.settings.Store, Log: l.id, File: im.takeFile(l), Life: newGeneration()}
 	s := segment.New(head, im.settings.SegmentSize)
 	im.detached[s.File] = s
 	return s
@@ -181,6 +187,7 @@ func (im *Image) adopt(l *log, records *frame.Records) error {
 			frame.ErrMalformed, l.id, at.Offset, im.files.Place(at.File))
 	}
 	l.last = records.Last()
+	l.outOfLine = true
 	l.records += uint64(records.Count)
 	l.size += uint64(records.Bytes() - records.Count*frame.HeaderSize)
 	im.dirty[s] = struct{}{}

@@ -207,6 +207,9 @@ func (p *planner) planLog(l *log) {
 // merges reports whether a small run absorbs the small segment after it. A run absorbs only segments that are not much
 // smaller, so that a record is copied a logarithmic number of times.
 func (p *planner) merges(run *compaction, s *segment.Segment, wanted bool) bool {
+	if p.effort < Idle && p.shortLived(run.log) { // its segments are soon removed
+		return false
+	}
 	needed := s.Needed()
 	return (s.Sealed || wanted) && max(run.needed, needed) < p.capacity/4 &&
 		run.needed <= 4*needed+max(p.capacity/1024, segment.Page)

@@ -45,7 +45,7 @@ type file struct {
 	epoch   uint64 // from the header, like entry
 	entry   uint64
 	durable int64 // length that is known to be durable
-	written int64 // length that has been written at least once
+	written int64 // current length
 	bad     error // a write or sync failed, so the file is not used again
 }
 
@@ -136,6 +136,15 @@ func (f *file) fill(from, to int64) error {
 		from += n
 	}
 	f.written = max(f.written, to)
+	return nil
+}
+
+// grow extends the file without writing to it.
+func (f *file) grow(to int64) error {
+	if err := f.Truncate(to); err != nil {
+		return err
+	}
+	f.written = to
 	return nil
 }
 

@@ -50,6 +50,9 @@ type Ring struct {
 	unsynced       bool
 	onePageCommits int    // consecutive commits of one page, up to throughFrom
 	marked         uint64 // at.Number when Mark last wrote a marker
+	last           header // of the last group
+	lastOffset     int64  // of the last group
+	headerBuf      []byte // for Append
 
 	mu       sync.Mutex
 	released sync.Cond // signals a change of the fields below
@@ -263,6 +266,8 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 		return group, r.fail(err)
 	}
 	r.current.written = max(r.current.written, end)
+	r.last = h
+	r.lastOffset = r.at.Offset
 	r.at.Offset = end
 	r.at.Previous = sum
 	r.at.Number++
@@ -272,13 +277,16 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 
 // extend fills the file with zeros after a group that would reach its end. The new length is durable before a group
 // records it. The group thus begins within the old length, where a replay finds it even if the file is cut back to
-// that.
+// that. If syncs are rare, the zeros would not make them faster, and the file grows by a hole instead.
 func (r *Ring) extend(end int64) error {
 	to := min(end+fillStep, r.size.Load())
 	if end < r.current.written || to <= end {
 		return nil
 	}
-	if err := r.current.fill(end, to); err != nil || r.Unhurried {
+	if r.Unhurried {
+		return r.current.grow(to)
+	}
+	if err := r.current.fill(end, to); err != nil {
 		return err
 	}
 	return r.syncGroups()

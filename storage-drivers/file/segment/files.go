@@ -162,6 +162,24 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 // Done ends a Use. An error comes from syncing another file that had to be closed; the next Sync fails with it too.
 func (f *Files) Done(file *File) error { return f.done(file, f.idle.PushFront) }
 
+// DoneIfRecycled calls Done for those of the files that were recycled while in use, and returns the others.
+func (f *Files) DoneIfRecycled(files []*File) ([]*File, error) {
+	var recycled []*File
+	f.mu.Lock()
+	files = slices.DeleteFunc(files, func(file *File) bool {
+		if file.retired {
+			recycled = append(recycled, file)
+		}
+		return file.retired
+	})
+	f.mu.Unlock()
+	var err error
+	for _, file := range recycled {
+		err = errors.Join(err, f.Done(file))
+	}
+	return files, err
+}
+
 // done implements Done. enqueue inserts the file into the idle list.
 func (f *Files) done(file *File, enqueue func(any) *list.Element) error {
 	f.mu.Lock()
@@ -226,10 +244,22 @@ func (f *Files) SyncBehind(stop <-chan struct{}, failed func(error)) {
 		case <-stop:
 			return
 		case <-f.syncWanted:
-			if err := f.Sync(); err != nil {
+			if err := f.sync(false); err != nil {
 				failed(err)
 				return
 			}
+		}
+	}
+}
+
+// SkipSync declares that Sync need not make what was written to these files so far durable, because no future
+// checkpoint lists them.
+func (f *Files) SkipSync(ids []uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range ids {
+		if file := f.open[id]; file != nil {
+			file.dirty = false
 		}
 	}
 }
@@ -284,7 +314,11 @@ func (f *Files) syncDir() error {
 
 // Sync makes all written files durable, with their directory entries. After an error it is unknown what is durable, and
 // Sync fails until Lost is called.
-func (f *Files) Sync() error {
+func (f *Files) Sync() error { return f.sync(true) }
+
+// sync implements Sync. Unless all is set, it leaves out the files that are marked by Spend, which may be deleted
+// before they have to be durable.
+func (f *Files) sync(all bool) error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
 	f.mu.Lock()
@@ -294,7 +328,7 @@ func (f *Files) Sync() error {
 	}
 	var dirty []*File
 	for _, file := range f.open {
-		if file.dirty {
+		if file.dirty && (all || !f.discard[file.ID]) {
 			dirty = append(dirty, file)
 			file.dirty = false
 			file.users++

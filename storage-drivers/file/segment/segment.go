@@ -244,10 +244,16 @@ func (s *Segment) removeAll() {
 func (s *Segment) kill(entry uint32) {
 	s.bytes -= s.size(entry)
 	s.count--
-	for uint32(len(s.dead)) <= entry/64 {
-		s.dead = append(s.dead, 0)
+	s.dead = setBit(s.dead, entry)
+}
+
+// setBit sets a bit in a bitmap, which it extends as needed.
+func setBit(words []uint64, bit uint32) []uint64 {
+	for uint32(len(words)) <= bit/64 {
+		words = append(words, 0)
 	}
-	s.dead[entry/64] |= 1 << (entry % 64)
+	words[bit/64] |= 1 << (bit % 64)
+	return words
 }
 
 // trim removes leading dead records from the runs.

@@ -1,0 +1,138 @@
+package crashtest
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file/disk"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
+	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/test/testsize"
+)
+
+// syncingEvery opens stores with sync: interval.
+func syncingEvery(s sizes, interval time.Duration) Opener {
+	ctx := tuning.With(context.Background(), tuning.Thresholds{InlineFrom: 4, RestingJournal: 16 << 10})
+	text := func(name, text string) option.Field {
+		return option.Field{Key: name, Value: &option.Value{Kind: option.String, Text: text}}
+	}
+	return driverWith(ctx, s, text("sync", "interval"), text("sync_interval", interval.String()))
+}
+
+// countShortcuts counts the rewritten group headers, and the segment files that were removed with unsynced data.
+func countShortcuts(d *faulty.Disk) (packed, neverSynced int) {
+	dirty := map[string]bool{}
+	for _, op := range d.History() {
+		switch {
+		case strings.HasSuffix(op.Name, ".journal") && op.Kind == faulty.Write && op.Size == journal.HeaderSize:
+			packed++
+		case !strings.HasSuffix(op.Name, ".segment"):
+		case op.Kind == faulty.Remove && dirty[op.Name]:
+			neverSynced++
+		default:
+			dirty[op.Name] = op.Kind == faulty.Write
+		}
+	}
+	return packed, neverSynced
+}
+
+func runInVirtualTime(t *testing.T, check *Check, seed uint64) (err error) {
+	synctest.Test(t, func(*testing.T) { err = check.Run(seed) })
+	return err
+}
+
+// A store that syncs at intervals packs its groups, and deletes short-lived files without syncing them. A kill loses
+// nothing that it has acknowledged, and a power loss only a suffix from after the last sync.
+func TestPowerLossBetweenSyncs(t *testing.T) {
+	want, every := testsize.Pick(120, 8000), testsize.Pick(29, 3)
+	for name, c := range map[string]struct {
+		sizes    sizes
+		interval time.Duration
+		faults   bool
+	}{
+		"frequent syncs":         {tiny, 5 * time.Second, false},
+		"frequent syncs, faults": {roomy, 5 * time.Second, true},
+		"rare syncs, faults":     {tiny, time.Hour, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			open, states := syncingEvery(c.sizes, c.interval), new(States)
+			packed, neverSynced := 0, 0
+			seen := func() bool { return packed > 0 && (neverSynced > 0 || c.interval < time.Hour) }
+			for seed := firstSeed() + 1; (states.Distinct() < want || !seen()) && !t.Failed(); seed++ {
+				var worked *faulty.Disk
+				check := Check{
+					Open: open, Batches: 200, Faults: c.faults, Losses: 2, Nested: 15, Every: every, States: states,
+					Pause: time.Sleep, SyncInterval: c.interval,
+					Work: func(d disk.Disk) (storage.Store, storage.Opening, error) {
+						worked = d.(*faulty.Disk)
+						return open(d)
+					},
+				}
+				if err := runInVirtualTime(t, &check, seed); err != nil {
+					t.Error(err)
+				}
+				p, n := countShortcuts(worked)
+				packed, neverSynced = packed+p, neverSynced+n
+				if seed > firstSeed()+40 && !seen() {
+					t.Fatalf("%d packed groups, %d files that were never synced", packed, neverSynced)
+				}
+			}
+			t.Logf("%d different disks, %d packed groups, %d unsynced files", states.Distinct(), packed, neverSynced)
+		})
+	}
+}
+
+// lateHeaders is a disk on which a rewritten group header is delayed until the file's next write or sync.
+type lateHeaders struct{ disk.Disk }
+
+func (d lateHeaders) Open(name string, mode disk.Mode) (disk.File, error) {
+	f, err := d.Disk.Open(name, mode)
+	if err != nil || !strings.HasSuffix(name, ".journal") {
+		return f, err
+	}
+	return &lateHeaderFile{File: f}, nil
+}
+
+type lateHeaderFile struct {
+	disk.File
+	header []byte
+	offset int64
+}
+
+func (f *lateHeaderFile) flush() {
+	if f.header != nil {
+		_, _ = f.File.WriteAt(f.header, f.offset) // the test injects no faults
+		f.header = nil
+	}
+}
+
+func (f *lateHeaderFile) WriteAt(p []byte, off int64) (int, error) {
+	f.flush()
+	if len(p) != journal.HeaderSize {
+		return f.File.WriteAt(p, off)
+	}
+	f.header, f.offset = append([]byte(nil), p...), off
+	return len(p), nil
+}
+
+func (f *lateHeaderFile) Sync() error {
+	f.flush()
+	return f.File.Sync()
+}
+
+func TestFindsBatchesThatAKillWouldLose(t *testing.T) {
+	t.Parallel()
+	open := syncingEvery(tiny, time.Hour)
+	check := Check{
+		Open: open, Batches: 100, Every: 3, SyncInterval: time.Hour,
+		Work: func(d disk.Disk) (storage.Store, storage.Opening, error) { return open(lateHeaders{d}) },
+	}
+	finds(t, check)
+}
