@@ -11,8 +11,9 @@ import (
 const (
 	defaultLogBytes      = 64 << 20
 	defaultStoreLogBytes = 256 << 20
-	// trimSlack is how much must be removable before a log is trimmed.
-	trimSlack = 1 << 20
+	// trimSlack is how much must be removable before a log is trimmed. It is small, so that a store can drop the
+	// entries of many groups from its buffers before it has written them a second time.
+	trimSlack = 128 << 10
 	// logOverdraft is the factor by which a leader exceeds its limit for members that are up but behind.
 	logOverdraft = 5
 	// cacheBytes limits the data of durable entries that a group keeps in memory.
