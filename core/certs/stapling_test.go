@@ -217,9 +217,11 @@ func TestStapleKept(t *testing.T) {
 	first.apply(t, text)
 	first.Close()
 	s.responder.Fail(http.StatusInternalServerError)
-	if got := s.shown(t, newKeeper(t, Environment{}).apply(t, text)); got != "good" {
+	second := newKeeper(t, Environment{})
+	if got := s.shown(t, second.apply(t, text)); got != "good" {
 		t.Errorf("from the file: %q", got)
 	}
+	second.Close() // it saves the answer again in the background
 	file := fileOfStaple(options(t, text).StoreDir, s.pair.Certificate.Leaf)
 	if err := os.WriteFile(file, []byte("nonsense"), 0o600); err != nil {
 		t.Fatal(err)
