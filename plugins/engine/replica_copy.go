@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
@@ -51,8 +50,10 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 		loadErr = r.failLocked(fmt.Errorf("its messages from %d on differ from the source's", differsFrom))
 	}
 	s.mu.Unlock()
-	// If no replica can read a message, copying again cannot succeed either, and other messages may exist only here.
-	if loadErr != nil && differs && ctx.Err() == nil && !r.awaitsGoodCopy(ctx, c) {
+	if loadErr != nil && differs && ctx.Err() == nil {
+		if err := c.CheckReplaceable(ctx, storage.Range{First: differsFrom, Last: storage.MaxSequence}); err != nil {
+			return errors.Join(loadErr, err)
+		}
 		discard := storage.Op{Kind: storage.TruncateAfter, Log: s.id.Log(layout.Messages), Seq: differsFrom - 1}
 		return errors.Join(loadErr, r.local.Apply(ctx, discard, r.initialDocumentOp(Settings{}, nil, true)))
 	}
@@ -60,11 +61,6 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 		return loadErr
 	}
 	return r.writeCheckpoints(ctx)
-}
-
-// awaitsGoodCopy reports whether the source of a copy cannot supply the messages that are damaged here.
-func (r *Replica) awaitsGoodCopy(ctx context.Context, c *catchup.Copier) bool {
-	return slices.ContainsFunc(r.stream.Lost().Ranges, func(lost storage.Range) bool { return !c.Offers(ctx, lost) })
 }
 
 // writeCheckpoints brings the checkpoint log of a fresh copy up to date, since no batch may follow that would.

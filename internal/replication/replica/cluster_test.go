@@ -54,7 +54,8 @@ type cluster struct {
 	mu           sync.Mutex
 	servers      map[string]*server // those that run
 	disks        map[string]*faulty.Disk
-	incarnations map[string]uint64
+	incarnations map[string]uint64 // small numbers, so that the founders can be named in advance
+	stores       map[string]uint64 // the incarnation that each store last reported
 	wanted       []string
 	holders      []string
 }
@@ -76,6 +77,7 @@ func inSeededCluster(t *testing.T, founders string, seed uint64, test func(*test
 		c := &cluster{
 			t: t, net: memnet.New(), wanted: strings.Split(founders, ""), holders: strings.Split(founders, ""),
 			servers: map[string]*server{}, disks: map[string]*faulty.Disk{}, incarnations: map[string]uint64{},
+			stores:   map[string]uint64{},
 			settings: engine.Settings{Duplicates: time.Hour}, elected: make(chan struct{}, 1),
 			chance: simkit.Random(seed, 23),
 		}
@@ -240,6 +242,7 @@ func (c *cluster) boot(name string) (*server, error) {
 	text := "{}"
 	if c.disks[name] == nil {
 		c.incarnations[name]++
+		delete(c.stores, name)
 	}
 	if !strings.Contains(c.inMemory, name) {
 		if c.disks[name] == nil {
@@ -262,9 +265,15 @@ func (c *cluster) boot(name string) (*server, error) {
 	if s.store, err = store.Open(ctx, o); err != nil {
 		return nil, err
 	}
-	if len(s.store.Status().Damage) > 0 { // it may have lost what it has promised
-		c.incarnations[name]++
+	incarnation, err := s.store.Incarnation(ctx)
+	if err != nil {
+		_, _ = s.store.Close(ctx)
+		return nil, err
 	}
+	if before, ok := c.stores[name]; ok && incarnation != before {
+		c.incarnations[name]++ // it may have lost what it has promised
+	}
+	c.stores[name] = incarnation
 	stores := simkit.SlowStores{Stores: enginetest.Shelf{s.storeName(): {Store: s.store}}, Delay: s.sync}
 	if s.engine, err = engine.Open(ctx, engine.Options{Stores: stores, Log: s.logger}); err != nil {
 		_, _ = s.store.Close(ctx)

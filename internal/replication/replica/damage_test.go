@@ -3,6 +3,7 @@ package replica_test
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,6 +97,30 @@ func TestCatchUpKeepsAMessageThatItsSourceCannotRead(t *testing.T) {
 			c.damage(s.name, mark(1))
 		}
 		c.start(behind)
+		c.expectContents(want)
+	})
+}
+
+func TestCatchUpDiscardsNoMessageThatItsSourceStillNeeds(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		c.settleMarks()
+		source, behind := c.leader().name, c.follower().name
+		third := strings.NewReplacer(source, "", behind, "").Replace("abc")
+		c.net.Isolate(behind) // it keeps running, so it finds its damage only after the copy
+		time.Sleep(10 * time.Second)
+		for range 30 { // until the Raft log no longer reaches it
+			c.leader().fill(20, 1000)
+		}
+		want := c.leader().contents()
+		c.damage(behind, mark(0))
+		c.damage(source, mark(0))
+		c.damage(source, mark(2))
+		c.damage(third, mark(2))
+		c.damage(behind, mark(1)) // a repair that succeeds must not hide that the one before it has failed
+		c.crash(third, faulty.LoseNothing())
+		c.net.HealAll()
+		time.Sleep(time.Minute)
+		c.start(third)
 		c.expectContents(want)
 	})
 }

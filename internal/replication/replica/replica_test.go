@@ -428,7 +428,7 @@ func TestDeleteLeavesNothingInTheStore(t *testing.T) {
 			session, _ := s.store.Session()
 			logs, _ := session.Logs(t.Context(), [16]byte{}, 10)
 			documents, _ := session.Documents(t.Context(), nil, nil, 10)
-			if len(logs) > 0 || len(documents) > 0 {
+			if len(logs) > 0 || len(documents) != 1 || string(documents[0].Key) != "trellis.incarnation" {
 				t.Errorf("%s keeps the logs %v and the documents %v", s.name, logs, documents)
 			}
 		}

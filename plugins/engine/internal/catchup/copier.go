@@ -127,6 +127,10 @@ func (c *Copier) keepCommonMessages(ctx context.Context) error {
 	common := uint64(0)
 	if len(newest) == 1 && c.has(ctx, &newest[0]) {
 		common = newest[0].Seq
+	} else if len(newest) == 1 {
+		if err := c.CheckReplaceable(ctx, storage.Range{First: 1, Last: local.Last}); err != nil {
+			return err
+		}
 	}
 	var ops []storage.Op
 	if removal := c.removeOp(storage.Range{First: common + 1, Last: local.Last}); removal.Erase && common < local.Last {
@@ -177,11 +181,13 @@ func (c *Copier) fetchPage(
 	return records, next, finish(in)
 }
 
-// Offers reports whether the source can read the first messages of a range.
-func (c *Copier) Offers(ctx context.Context, r storage.Range) bool {
-	r.Last = min(r.Last, everything.Last)
-	_, _, err := c.fetchPage(ctx, c.Fetch, &request{kind: askRecords, log: layout.Messages, span: r})
-	return err == nil
+// CheckReplaceable has the source read all its messages in a range, and returns an error if it cannot. Call it before
+// discarding local messages: they may be the last good copies, from which the source still has to repair its own.
+func (c *Copier) CheckReplaceable(ctx context.Context, r storage.Range) (err error) {
+	for err == nil && r.First != 0 && r.First <= r.Last {
+		_, r.First, err = c.fetchPage(ctx, c.Fetch, &request{kind: askRecords, log: layout.Messages, span: r})
+	}
+	return err
 }
 
 // copyMessages appends the source's messages up to last.
