@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/testcluster"
 )
 
 // releasedVariable names the program of the last release.
@@ -45,7 +46,7 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 			p.start()
 			all.awaitHealthy()
 		})
-		app.lead("S", p.name)
+		app.leadWhenReady("S", p.name)
 		acked = app.acknowledge("S", "C", acked, last)
 
 		// Each program leads followers of the other when it confirms a refusal, and takes over an ordered consumer.
@@ -78,6 +79,22 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 	if fmt.Sprint(names.Streams) != "[OLD7 S]" {
 		t.Errorf("the streams are %v", names.Streams)
 	}
+}
+
+// leadWhenReady is lead for a cluster with the released program, which can be healthy a moment before it accepts a
+// leadership.
+func (c *client) leadWhenReady(stream, server string) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		if c.settled(stream).Cluster.Leader == server {
+			return nil
+		}
+		err := c.call("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
+		if err != nil {
+			return err
+		}
+		return nil
+	})
 }
 
 // leadMeta asks the meta leader to hand over to a server. It refuses if that is the server itself.
