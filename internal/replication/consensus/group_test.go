@@ -363,6 +363,23 @@ func TestTransfer(t *testing.T) {
 	})
 }
 
+func TestRestartedReplicaTakesOverAsSoonAsItIsCurrent(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(1, 0)
+		c.crash("c")
+		c.net.Cut("b", "c") // so that c still waits for a witness
+		c.start("c")
+		for !c.group("c").Current() {
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(20 * time.Millisecond) // for its answer to reach the leader, well within a tick
+		if err := c.group("a").Transfer(t.Context(), "c"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestPeerServesRequests(t *testing.T) {
 	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
 		c.start("ab")
