@@ -99,8 +99,8 @@ func (s *supervisor) superviseCatchUp() (needsTick bool) {
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	src := &source{group: s.Group, disk: in.disk, server: server, least: at.index, diverged: at.diverged, copying: true}
-	if first, _, _ := in.disk.log.extent(); at.diverged {
-		src.least = first - 1 // the machine starts afresh, so any copy will do that the log continues
+	if first, _, _ := in.disk.log.extent(); at.diverged || at.partial {
+		src.least = first - 1 // the machine has no state to go on from, so any copy will do that the log continues
 	}
 	result := make(chan error, 1)
 	c.source = src
