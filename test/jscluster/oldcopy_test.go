@@ -84,6 +84,8 @@ func TestOldCopyFollowsLaterChanges(t *testing.T) {
 	for _, name := range []string{"GONE1", "GONE3", "AGAIN", "MOVED", "RETURNED", "SHRUNK"} {
 		app.publish(name, 1, 3)
 	}
+	sys := connect(t, c.Servers[0], "sys")
+	sys.awaitStored(restored, 6, 18) // a follower may lag, and the copy will be the only one of SHRUNK
 	putBack := c.copyDirectory(restored)
 
 	for _, name := range []string{"GONE1", "GONE3", "AGAIN"} {
@@ -98,7 +100,6 @@ func TestOldCopyFollowsLaterChanges(t *testing.T) {
 	app.publish("AGAIN", 1, 5)
 	app.publish("MOVED", 4, 5)
 	app.publish("RETURNED", 4, 5)
-	sys := connect(t, c.Servers[0], "sys")
 	sys.awaitStored(restored, 2, 8)
 	putBack()
 
