@@ -233,6 +233,11 @@ func (r *Replica) Localize(ctx context.Context) (local *engine.Stream, err error
 	}
 	r.flush(ctx)
 	err = r.end(ctx, r.group.Delete, func(ctx context.Context) (err error) {
+		if r.engine.Incomplete() != nil { // the end of the group has interrupted the engine while it resigned
+			if err := r.engine.Reload(ctx); err != nil {
+				return errors.Join(err, r.engine.Detach(ctx))
+			}
+		}
 		local, err = r.engine.Localize(ctx)
 		return err
 	})
