@@ -15,7 +15,7 @@ var recentPorts struct {
 	next  int
 }
 
-// freeAddress returns an address that nobody listens on now. The servers get a
+// freeAddress returns an address that has no listener now. The servers get a
 // fixed port instead of choosing one, because reading the choice back would
 // depend on what they log.
 func freeAddress() (netip.AddrPort, error) {

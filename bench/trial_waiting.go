@@ -61,7 +61,7 @@ func infoBesideOffline(c *clusterSite) ([]float64, error) {
 		retrying.Go(func() {
 			delay := time.Second * time.Duration(i) / time.Duration(len(clients))
 			for ; pause(ctx, delay) == nil; delay = time.Second {
-				// Nobody waits for the response, which may be an error or never come.
+				// The client ignores the response, which may be an error or never come.
 				_ = client.conn.PublishRequest("$JS.API.STREAM.INFO.OFFLINE", client.conn.NewRespInbox(), nil)
 			}
 		})

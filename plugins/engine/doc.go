@@ -48,7 +48,7 @@
 //     of all snapshots, the oldest few are rewritten. An internal log above 4 KB is shortened within 15 seconds once it
 //     is mostly obsolete.
 //   - New and removed messages are matched against all filters at once, and then visit only the consumers that are
-//     waiting or hold affected state. Pending counts are computed on demand, and dropped when nobody reads them.
+//     waiting or hold affected state. Pending counts are computed on demand, and dropped when no longer read.
 //   - Removed messages are copied for consumers that are caught up. Delaying the removal would make a stream's state
 //     depend on its readers.
 //   - Deliveries can be undone: the unsent messages of a page get their sequence numbers back, so clients see no gaps.

@@ -94,7 +94,7 @@ func TestStreamWhoseServerIsDownIsAnsweredAtOnce(t *testing.T) {
 	testcluster.Await(t, func() error {
 		return errorUnless(near.Node().Replication().Node.Down(down.Name), "the server counts as up")
 	})
-	// These run one after the other, so half a second for each would be far beyond the client's patience.
+	// These run one after the other, so half a second for each would be far beyond the client's timeout.
 	var last *nats.Subscription
 	for range 400 {
 		last = app.sendCreate("S", "c", "")
