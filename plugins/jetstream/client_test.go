@@ -96,6 +96,12 @@ func (c client) pull(name, body string) inbox {
 	return in
 }
 
+// awaitWaiting returns once a consumer has queued that many pull requests. Flush shows only that the server read them.
+func (c client) awaitWaiting(name string, requests int) {
+	c.Helper()
+	c.await("pull requests to wait", 0, func() bool { return c.info(name).NumWaiting == requests })
+}
+
 // inbox is where a client gets messages.
 type inbox struct {
 	client

@@ -55,7 +55,7 @@ func TestPriorities(t *testing.T) {
 		c.consumer("C", `"ack_policy":"explicit","priority_groups":["a"],"priority_policy":"pinned_client"`)
 		first, second := c.pull("C", `{"group":"a","batch":5}`), c.pull("C",
 			`{"group":"a","batch":5,"expires":20000000000,"idle_heartbeat":200000000}`)
-		c.Flush()
+		c.awaitWaiting("C", 2)
 		c.store("s.1", "s.2", "s.3")
 		id := first.expect("s.1").Header.Get("Nats-Pin-Id")
 		if len(id) != 22 {
@@ -115,11 +115,7 @@ func TestPriorities(t *testing.T) {
 		c := serve(t, "prioritized", 0)
 		late, a, b := c.pull("C", `{"group":"a","batch":2,"priority":3}`), c.pull("C",
 			`{"group":"a","batch":2}`), c.pull("C", `{"group":"a","batch":2}`)
-		for deadline := time.Now().Add(timeout); c.info("C").NumWaiting != 3; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				c.Fatal("not all requests have come")
-			}
-		}
+		c.awaitWaiting("C", 3)
 		c.store(subjects(6)...)
 		a.expect("s.1", "s.3")
 		b.expect("s.2", "s.4")

@@ -90,8 +90,8 @@ func TestPull(t *testing.T) {
 	t.Run("spec 06 #89 max_waiting limits open requests", func(t *testing.T) {
 		c := serve(t, 0, `,"max_waiting":2`)
 		first, second := c.pull("C", ""), c.pull("C", "")
-		c.pull("C", "").expect("409 Exceeded MaxWaiting")
 		silent := c.pull("C", `{"expires":20000000000,"idle_heartbeat":100000000}`)
+		c.pull("C", "").expect("409 Exceeded MaxWaiting")
 		if got := c.info("C").NumWaiting; got != 2 {
 			t.Errorf("%d requests wait", got)
 		}
@@ -125,7 +125,7 @@ func TestPull(t *testing.T) {
 	t.Run("spec 06 #92 waiting requests are served in turn", func(t *testing.T) {
 		c := serve(t, 0, "")
 		first, second := c.pull("C", "3"), c.pull("C", "2")
-		c.Flush()
+		c.awaitWaiting("C", 2)
 		c.store(subjects(5)...)
 		first.expect("s.1", "s.3", "s.5")
 		second.expect("s.2", "s.4")
