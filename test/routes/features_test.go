@@ -269,3 +269,35 @@ func TestTransformsRunExactlyOnce(t *testing.T) {
 		t.Errorf("got %+v, %v; want %q", answer, err, want)
 	}
 }
+
+// interlude is a transform that calls a function in the middle of a client's batch.
+type interlude struct {
+	stamp
+	run func()
+}
+
+func (i interlude) Open(context.Context, *option.Settings, host.Host) (transform.Transformer, error) {
+	return i, nil
+}
+
+func (i interlude) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	i.run()
+	return i.stamp.Transform(ctx, batch, answer)
+}
+
+func TestInfoUpdateDoesNotOvertakeTheFirstPong(t *testing.T) {
+	t.Parallel()
+	s := testcluster.Start(t, testcluster.Options{}).Reserve()
+	drivers := server.BuiltinDrivers()
+	drivers.Transform = append(drivers.Transform, interlude{run: func() {
+		s.Node().Broker().SetConnectURLs(nil, []string{"peer:4222"})
+	}})
+	s.Drivers = &drivers
+	s.Settings.Config = `transforms: [{name: stamp, driver: stamp, on: publish, subjects: a}]`
+	s.Start()
+	c := wire.Open(t, s.Addr)
+	c.Send(`CONNECT {"protocol":1,"verbose":false}` + "\r\nPING\r\nPUB a 0\r\n\r\n")
+	c.Expect("PONG\r\n")
+	has(t, c.ExpectInfo(), "connect_info", true)
+	has(t, c.ExpectInfo(), "connect_urls", []string{"peer:4222"})
+}

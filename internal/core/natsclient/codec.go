@@ -1,7 +1,7 @@
 package natsclient
 
 import (
-	"sync/atomic"
+	"sync"
 
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
@@ -22,8 +22,10 @@ type codec struct {
 	connected bool // CONNECT was accepted
 	ponged    bool // a PING after CONNECT was answered
 
-	takesInfo atomic.Bool // the client accepts asynchronous INFO
-	ping      pinger
+	infoMu    sync.Mutex // orders the INFO updates
+	takesInfo bool       // the client accepts them; guarded by infoMu
+
+	ping pinger
 }
 
 func (s *Server) newCodec(conn *session.Conn) session.Codec {

@@ -101,9 +101,33 @@ func (c *codec) connectInfo() string {
 	return info.line()
 }
 
+// startInfoUpdates sends the first PONG and connectInfo. A client refuses an update that overtakes this PONG.
+func (c *codec) startInfoUpdates() {
+	c.conn.Flush()
+	c.infoMu.Lock()
+	defer c.infoMu.Unlock()
+	c.takesInfo = true
+	info := c.connectInfo()
+	c.traceSent(protocol.PongLine)
+	c.traceSent(info)
+	c.conn.Send(protocol.PongLine + info)
+}
+
+// updateInfo sends the current INFO, if the client takes asynchronous ones.
+func (c *codec) updateInfo() {
+	c.infoMu.Lock()
+	defer c.infoMu.Unlock()
+	if c.takesInfo {
+		info := c.currentInfo()
+		c.send(info.line())
+	}
+}
+
 // announceLameDuck sends the URLs of the other servers, and reports false if the client takes no asynchronous INFO.
 func (c *codec) announceLameDuck() bool {
-	if !c.takesInfo.Load() {
+	c.infoMu.Lock()
+	defer c.infoMu.Unlock()
+	if !c.takesInfo {
 		return false
 	}
 	info := c.currentInfo()

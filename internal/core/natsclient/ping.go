@@ -71,12 +71,11 @@ func (c *codec) receivePong() {
 
 // answerPing sends PONG, and after the first one since CONNECT the INFO that names the account.
 func (c *codec) answerPing() {
-	c.reply(protocol.PongLine)
-	if c.connected && !c.ponged {
-		c.ponged = true
-		if c.options.Protocol >= 1 {
-			c.reply(c.connectInfo())
-			c.takesInfo.Store(true)
-		}
+	first := c.connected && !c.ponged
+	c.ponged = c.connected
+	if first && c.options.Protocol >= 1 {
+		c.startInfoUpdates()
+		return
 	}
+	c.reply(protocol.PongLine)
 }

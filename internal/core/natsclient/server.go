@@ -107,12 +107,7 @@ func (s *Server) SetConnectURLs(own, others []string) {
 	s.mu.Lock()
 	s.ownURLs, s.otherURLs = slices.Clone(own), slices.Clone(others)
 	s.mu.Unlock()
-	s.eachCodec(func(c *codec) {
-		if c.takesInfo.Load() {
-			info := c.currentInfo()
-			c.send(info.line())
-		}
-	})
+	s.eachCodec((*codec).updateInfo)
 }
 
 // AnnounceLameDuck asks every client to move to another server.
