@@ -201,6 +201,14 @@ func TestMesh(t *testing.T) {
 			t.Error("the configured address was dialled twice")
 		}
 	})
+	t.Run("a server with only a dedicated route is dialled for gossip", func(t *testing.T) {
+		const pooled = `"route_pool_size":3`
+		s := inA(t, "accounts: [A]")
+		half, _ := listen(t)
+		join(t, s, "H", pooled, `"route_account":"A"`)
+		do(join(t, s, "P"), gossip(t, "H", half.Addr().String(), pooled))
+		expectConnect(t, wire.Accept(t, half))
+	})
 	// failing starts a server on a manual clock, and returns a function that waits for its n-th failed dial.
 	failing := func(t *testing.T, s settings) (*testcluster.Server, *clocktest.Manual, func(n int)) {
 		clock := clocktest.New()

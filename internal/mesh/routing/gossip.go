@@ -45,7 +45,9 @@ func (r *Router) learnLocked(info *peerproto.Info) {
 		return
 	}
 	server := r.remotes[info.ID]
-	if server == nil || info.Account != "" && slices.Contains(r.missingLocked(server), info.Account) {
+	// nats-server dials the pool and each dedicated route separately, so it may have opened a dedicated one alone.
+	lacksPool := server == nil || !server.hasPool()
+	if lacksPool || info.Account != "" && slices.Contains(r.missingLocked(server), info.Account) {
 		r.dialRemoteLocked(info, info.GossipMode)
 	}
 }

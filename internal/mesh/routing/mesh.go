@@ -53,6 +53,11 @@ func (server *remote) any() *route {
 	return nil
 }
 
+// hasPool reports whether at least one route of the pool is registered.
+func (server *remote) hasPool() bool {
+	return slices.ContainsFunc(server.pool, func(rt *route) bool { return rt != nil })
+}
+
 // registerLocked completes the handshake of a route, or closes it.
 func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 	s := r.settings.Load()
@@ -81,7 +86,7 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 		rt.conn.Fail(reason, text)
 		return
 	}
-	firstOfPool := !slices.ContainsFunc(server.pool, func(rt *route) bool { return rt != nil })
+	firstOfPool := !server.hasPool()
 	if !r.takeSlotLocked(rt, server) {
 		rt.conn.Debugf("Detected duplicate remote route %q", info.ID)
 		rt.conn.Close(peer.DuplicateRoute)
