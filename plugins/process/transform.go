@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto"
@@ -83,7 +86,7 @@ func (t *transformer) askSession(
 ) (lost bool, err error) {
 	l, err := t.lane(current)
 	if err != nil {
-		return current.lost(err), told(ctx, err)
+		return current.failure(ctx, err)
 	}
 	question := questions.Get().(*[]byte)
 	defer questions.Put(question)
@@ -93,10 +96,20 @@ func (t *transformer) askSession(
 		return false, errStuck
 	}
 	if err != nil {
-		return ctx.Err() == nil && current.lost(err), told(ctx, err)
+		return current.failure(ctx, err)
 	}
 	current.served.Store(true)
 	return false, new(frame.AnswerReader).Read(reply, answer)
+}
+
+// failure returns whether a call has failed because the plugin ended, and the error to report. Such a call has not
+// timed out, so its batch can be repeated.
+func (s *session) failure(ctx context.Context, err error) (lost bool, reported error) {
+	lost = ctx.Err() == nil && s.lost(err)
+	if lost && status.Code(err) == codes.Canceled {
+		return true, errExited
+	}
+	return lost, told(ctx, err)
 }
 
 // lane returns one of the lanes of a session.
