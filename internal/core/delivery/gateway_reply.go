@@ -160,6 +160,11 @@ func (e *matchEntry) findReplyPath(s *Source, a *Account) *destination {
 	if !found || !e.reachesGateways(s) {
 		return nil
 	}
+	return e.followReplyPath(s, a, path)
+}
+
+// followReplyPath is separate so that only a subject with a path pays for moving that to the heap.
+func (e *matchEntry) followReplyPath(s *Source, a *Account, path replyPath) *destination {
 	target := path.hub
 	toLeaf := target != nil && target.leafLink() != nil
 	if e.returned && !toLeaf {

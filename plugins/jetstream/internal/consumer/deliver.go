@@ -79,7 +79,7 @@ func (c *Consumer) assign(limit int, now int64) {
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]
 		m := c.out.Format(d, c.ackPrefix, headersOnly)
-		if !c.demand.Assign(&m, d, now) {
+		if !c.demand.Assign(m, d, now) {
 			c.returnUnassigned(page.Deliveries[i:])
 			break
 		}

@@ -22,7 +22,7 @@ type Demand interface {
 	// AwaitsBacklog reports whether a client would take messages once more of them are pending.
 	AwaitsBacklog() bool
 	// Assign addresses a message to a client and adds it to the outbox. It returns false if no client can take it.
-	Assign(m *broker.Outgoing, d *engine.Delivery, now int64) bool
+	Assign(m broker.Outgoing, d *engine.Delivery, now int64) bool
 	// Undeliverable records that a message sent to this subject reached no subscriber.
 	Undeliverable(to []byte)
 	// Withheld records that transforms kept the delivery with this consumer sequence and size from its client.

@@ -125,8 +125,8 @@ func (p *Pull) AwaitsBacklog() bool {
 }
 
 // Assign implements [Demand].
-func (p *Pull) Assign(m *broker.Outgoing, d *engine.Delivery, now int64) bool {
-	size := messageSize(m)
+func (p *Pull) Assign(m broker.Outgoing, d *engine.Delivery, now int64) bool {
+	size := messageSize(&m)
 	if p.pacer.active() && !p.pacer.allow(d, size, now) {
 		return false
 	}
@@ -143,7 +143,7 @@ func (p *Pull) Assign(m *broker.Outgoing, d *engine.Delivery, now int64) bool {
 	if p.pin.id != "" {
 		m.Header = p.out.withField(m.Header, wire.HeaderPinID, p.pin.id)
 	}
-	p.out.add(*m, d.Seq)
+	p.out.add(m, d.Seq)
 	p.history.add(r, d.Position, now)
 	p.charge(r, size, now)
 	return true

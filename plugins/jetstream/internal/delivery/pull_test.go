@@ -295,7 +295,7 @@ func TestPullReplaysAtTheOriginalPace(t *testing.T) {
 		var d engine.Delivery
 		d.Seq, d.Time = seq, stored
 		m := q.out.Format(&d, "", false)
-		return q.Assign(&m, &d, now)
+		return q.Assign(m, &d, now)
 	}
 	if !take(1, 10, 100) || take(2, 60, 100) {
 		t.Fatal("the first message, and no other, is to go at once")
