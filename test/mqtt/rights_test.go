@@ -262,11 +262,8 @@ func TestWaitingMessageObeysANewDenyList(t *testing.T) {
 	pub.Publish(at(1, "news/late", ""))
 	pub.Publish(at(1, "news/open", ""))
 	b.Reload(b.config("max_ack_pending: 1", strings.Replace(rightsUsers, "jobs.secret", "news.late", 1)))
-	eventually(t, "the deny list applies", func() bool {
-		denied := c.SubscribeAll(Filter{Topic: "news/late"})[0] == 0x80
-		c.Unsubscribe("news/late")
-		return denied
-	})
+	// The probe is a filter that the reload allows. One that it denies could be revoked, which ends the connection.
+	eventually(t, "the deny list applies", func() bool { return c.SubscribeAll(Filter{Topic: "jobs/secret"})[0] == 0 })
 	c.Acknowledge(first)
 	c.Receive("news/open", "")
 }
