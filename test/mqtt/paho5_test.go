@@ -229,11 +229,11 @@ var level5Cases = []suiteCase{
 		watcher := s.subscriber("dev2", "TopicA")
 		for _, c := range []struct{ delay, expiry uint32 }{{3, 5}, {5, 0}, {5, 2}} {
 			will := Packet{Topic: "TopicA", Payload: "delayed", QoS: 2, Props: Properties{WillDelayInterval: &c.delay}}
-			p := s.connect(Connect{ID: "dev1", Will: &will, Props: expiresAfter(c.expiry)}, false)
+			p := s.connect(Connect{ID: twin, Will: &will, Props: expiresAfter(c.expiry)}, false)
 			s.clock.Elapse(700 * time.Millisecond) // a time that is rounded down would make the will early
 			p.Conn.Close()
 			if wait := time.Duration(min(c.delay, c.expiry)) * time.Second; wait > 0 {
-				s.js.awaitAway()
+				s.awaitTimerOfTwin(s.js)
 				s.clock.Elapse(wait - time.Millisecond)
 				s.js.awaitMessages("$MQTT_msgs", 0)
 				watcher.Ping()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -70,9 +71,25 @@ func (s streams) awaitEmpty() {
 // awaitAway waits until the end of the connection of dev1 is stored.
 func (s streams) awaitAway() {
 	s.t.Helper()
+	s.awaitAwayOf("dev1")
+}
+
+func (s streams) awaitAwayOf(id string) {
+	s.t.Helper()
 	eventually(s.t, "the disconnection is stored", func() bool {
-		return strings.Contains(string(s.last("$MQTT_sess", "$MQTT.sess.LDWVWtTn").Data), `"disc"`)
+		return strings.Contains(string(s.last("$MQTT_sess", "$MQTT.sess."+state.Hash(id)).Data), `"disc"`)
 	})
+}
+
+// These client IDs have the same hash.
+const twin, otherTwin = "cid-03579431", "cid-09191235"
+
+// awaitTimerOfTwin waits until the connection of twin has ended and the timer of its will is set, which follows the
+// store of its record. The server refuses otherTwin only after that, and leaves the session as it is.
+func (b *broker) awaitTimerOfTwin(js streams) {
+	js.t.Helper()
+	js.awaitAwayOf(twin)
+	equal(js.t, "code", b.returnCode(js.t, 4, Connect{ID: otherTwin}), 2)
 }
 
 // persistent returns the CONNECT of a session that outlives its connection at both levels.
@@ -249,11 +266,11 @@ func TestSessions(t *testing.T) {
 	t.Parallel()
 	run(t, "spec 09 #62 client IDs with the same hash", func(t *testing.T) {
 		b := start(t, "", "")
-		first := Open(t, b.addr, 4, persistent("cid-03579431"))
-		equal(t, "code while connected", Dial(t, b.addr, 4).Connect(Connect{ID: "cid-09191235"}).Code, 2)
+		first := Open(t, b.addr, 4, persistent(twin))
+		equal(t, "code while connected", Dial(t, b.addr, 4).Connect(Connect{ID: otherTwin}).Code, 2)
 		first.Disconnect()
-		equal(t, "code while stored", Dial(t, b.addr, 4).Connect(Connect{ID: "cid-09191235"}).Code, 2)
-		equal(t, "present", Dial(t, b.addr, 4).Connect(persistent("cid-03579431")).Present, true)
+		equal(t, "code while stored", Dial(t, b.addr, 4).Connect(Connect{ID: otherTwin}).Code, 2)
+		equal(t, "present", Dial(t, b.addr, 4).Connect(persistent(twin)).Present, true)
 	})
 	run(t, "spec 09 #84 resume delivers the queued messages", func(t *testing.T) {
 		b := start(t, "", "")
@@ -418,6 +435,7 @@ func TestSessions(t *testing.T) {
 		hold(c, 1, "a", "x")
 		c.Send(Packet{Type: DISCONNECT, Props: Properties{SessionExpiryInterval: new(uint32(2))}})
 		js.awaitAway()
+		b.clock.Elapse(2 * time.Second)
 		eventually(t, "the session has expired", func() bool {
 			b.clock.Elapse(10 * time.Millisecond)
 			return js.info("$MQTT_sess").State.Msgs == 0
@@ -432,10 +450,10 @@ func TestSessions(t *testing.T) {
 		leave := func(payload string, delay, expiry uint32, code byte) {
 			will := Packet{Topic: "will", Payload: payload, QoS: 1, Props: Properties{WillDelayInterval: &delay}}
 			c := Open(t, b.addr, 5, Connect{
-				ID: "dev1", Resume: true, Will: &will, Props: Properties{SessionExpiryInterval: &expiry},
+				ID: twin, Resume: true, Will: &will, Props: Properties{SessionExpiryInterval: &expiry},
 			})
 			c.Send(Packet{Type: DISCONNECT, Code: code})
-			js.awaitAway()
+			b.awaitTimerOfTwin(js)
 		}
 		expectAfter := func(payload string, d time.Duration) {
 			b.clock.Elapse(d - time.Second)
