@@ -209,6 +209,25 @@ func TestMesh(t *testing.T) {
 		do(join(t, s, "P"), gossip(t, "H", half.Addr().String(), pooled))
 		expectConnect(t, wire.Accept(t, half))
 	})
+	t.Run("a learned server that returns is announced to the others", func(t *testing.T) {
+		s := inA(t, "pool_size: -1")
+		learned, _ := listen(t)
+		other := join(t, s, "P")
+		do(other, gossip(t, "N", learned.Addr().String()))
+		answer := func() *wire.Conn {
+			c := wire.Accept(t, learned)
+			expectConnect(t, c)
+			c.Send(info(t, "N"))
+			c.ExpectInfo()
+			return c
+		}
+		first := answer()
+		first.Sync()
+		other.Sync() // the others have had the same gossip
+		first.Close()
+		answer()
+		has(t, other.ExpectInfo(), "server_id", "N")
+	})
 	// failing starts a server on a manual clock, and returns a function that waits for its n-th failed dial.
 	failing := func(t *testing.T, s settings) (*testcluster.Server, *clocktest.Manual, func(n int)) {
 		clock := clocktest.New()

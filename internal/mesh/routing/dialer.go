@@ -42,6 +42,7 @@ type dialer struct {
 	remoteID string // of the server last seen there
 	gossip   peerproto.GossipMode
 	urgent   bool // the next wake is not a lost connection, and needs no delay
+	poolLost bool // the server's whole pool was lost, so other servers may have joined without hearing of it
 
 	// Owned by run.
 	address  string   // last dialled with success

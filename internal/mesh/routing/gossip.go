@@ -13,6 +13,9 @@ import (
 // gossipLocked tells the other servers about a new route, so that they dial its server too.
 func (r *Router) gossipLocked(rt *route) {
 	d := rt.dialer
+	if d != nil && !d.explicit && d.poolLost {
+		d = nil // the route may take the place of the other side's configured one, so it counts as accepted
+	}
 	if rt.info.GossipMode == peerproto.GossipDisabled ||
 		d != nil && !d.explicit && d.gossip != peerproto.GossipOverride {
 		return
@@ -36,6 +39,18 @@ func (r *Router) gossipLocked(rt *route) {
 			info.GossipMode = peerproto.GossipDefault
 		}
 		other.any().conn.Send(info.Line())
+	}
+}
+
+// notePoolLossLocked makes the dialers of a server that has no pool left gossip about their next routes.
+func (r *Router) notePoolLossLocked(server *remote) {
+	if server.hasPool() {
+		return
+	}
+	for d := range r.dialers {
+		if d.remoteID == server.info.ID {
+			d.poolLost = true
+		}
 	}
 }
 

@@ -53,9 +53,9 @@ func (server *remote) any() *route {
 	return nil
 }
 
-// hasPool reports whether at least one route of the pool is registered.
+// hasPool reports whether at least one route of the pool is registered and open.
 func (server *remote) hasPool() bool {
-	return slices.ContainsFunc(server.pool, func(rt *route) bool { return rt != nil })
+	return slices.ContainsFunc(server.pool, func(rt *route) bool { return rt != nil && !rt.conn.Closed() })
 }
 
 // registerLocked completes the handshake of a route, or closes it.
@@ -256,6 +256,7 @@ func (r *Router) unregisterLocked(rt *route) {
 		delete(server.dedicated, rt.account)
 	} else {
 		server.pool[rt.index] = nil
+		r.notePoolLossLocked(server)
 	}
 	r.wakeDialersLocked(server, false)
 	if _, requested := server.requested[rt.account]; requested {
