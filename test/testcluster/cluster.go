@@ -162,20 +162,3 @@ func Await(tb testing.TB, check func() error) {
 }
 
 func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
-
-// Fast returns a clock that runs factor times as fast as the system's, which shortens the waits before reconnects. It
-// shortens all timeouts too, so raise those that the test must not hit, such as ping_max and write_deadline.
-func Fast(factor int) clock.Clock { return fastClock{time.Now(), time.Duration(factor)} }
-
-type fastClock struct {
-	start  time.Time
-	factor time.Duration
-}
-
-func (c fastClock) Now() time.Time { return c.start.Add(time.Since(c.start) * c.factor) }
-
-func (c fastClock) After(d time.Duration) (<-chan time.Time, func()) {
-	fired := make(chan time.Time, 1)
-	t := time.AfterFunc(d/c.factor, func() { fired <- c.Now() })
-	return fired, func() { t.Stop() }
-}

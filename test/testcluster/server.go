@@ -134,6 +134,10 @@ func (s *Server) RouteURL() string { return "nats://" + s.RouteAddr }
 // Connect returns a client that does not reconnect and is closed with the test.
 func (s *Server) Connect(options ...nats.Option) *nats.Conn {
 	s.cluster.tb.Helper()
+	if fast, ok := s.cluster.clock.(*fastClock); ok { // nats.go fails if the server's first PING precedes its PONG
+		fast.setPaused(true)
+		defer fast.setPaused(false)
+	}
 	nc, err := nats.Connect(s.URL(), append([]nats.Option{nats.NoReconnect(), nats.Timeout(Patience)}, options...)...)
 	if err != nil {
 		s.cluster.tb.Fatalf("connecting to %s: %v", s.Name, err)
