@@ -87,6 +87,7 @@ func TestAccountsAcrossGateways(t *testing.T) {
 			return strings.Contains(request(t, sys, "$SYS.REQ.SERVER."+a.ID()+".STATSZ", ""), `"active_servers":2`)
 		})
 		a.AwaitGatewayInterest("SYS", "$SYS.REQ.SERVER."+b.ID()+".GATEWAYZ", 1)
+		a.AwaitGatewayInterest("SYS", "$SYS.REQ.SERVER.PING.GATEWAYZ", 1)
 		got := request(t, sys, "$SYS.REQ.SERVER.PING.GATEWAYZ", `{"cluster":"B","account_name":"SHOP"}`)
 		if !strings.Contains(got, `"outbound_gateways":{"A":{"configured":true`) || !strings.Contains(got, "Interest-Only") {
 			t.Errorf("got %s", got)
@@ -103,9 +104,19 @@ func TestAccountsAcrossGateways(t *testing.T) {
 		}
 	})
 	t.Run("a connection limit counts the other cluster", func(t *testing.T) {
-		a.Connect(as("one"))
-		eventually(t, "B refuses a second client", func() bool {
-			nc, err := nats.Connect(b.URL(), as("one"), nats.NoReconnect())
+		// If a second login overtakes the report of the first, the server with the lower ID keeps its client.
+		senior, junior := a, b
+		if b.ID() < a.ID() {
+			senior, junior = b, a
+		}
+		senior.Connect(as("one"))
+		open := func() int { return junior.Node().Broker().Overview().Connections }
+		before := open()
+		eventually(t, "the other cluster refuses a second client", func() bool {
+			if open() > before { // an earlier attempt still counts
+				return false
+			}
+			nc, err := nats.Connect(junior.URL(), as("one"), nats.NoReconnect())
 			if err == nil {
 				nc.Close()
 			}
@@ -164,6 +175,10 @@ func TestMonitoring(t *testing.T) {
 	b.AwaitGatewayInterest("X", "b", 1)
 	natsgo.Publish(t, b.Connect(), "a", "hello")
 	natsgo.Expect(t, sub, "a", "hello")
+	eventually(t, "B has counted the message", func() bool { // counters follow at the end of a batch
+		_, v := get(t, b, "/varz")
+		return v["out_bytes"] == 5.0
+	})
 	t.Run("spec 04 #42 gatewayz without gateways and for an unknown one", func(t *testing.T) {
 		_, z := get(t, testcluster.Start(t, testcluster.Options{}).Add(settings{Config: monitored}), "/gatewayz")
 		has(t, z, "outbound_gateways", object{}, "inbound_gateways", object{}, "name", nil)
