@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/server"
 )
@@ -39,6 +41,21 @@ func (a tenant) await(subject, body string, check func(response any) bool) {
 	})
 }
 
+// awaitInterest waits until a message that streams and consumers refuse gets a response on each subject. A leader's
+// interest can arrive after its API responses, which take the route of the system account.
+func (a tenant) awaitInterest(subjects ...string) {
+	a.Helper()
+	for _, subject := range subjects {
+		probe := &nats.Msg{Subject: subject, Header: nats.Header{"Nats-Expected-Stream": {"NONE"}}, Data: []byte("{")}
+		eventually(a.T, func() error {
+			if _, err := a.nc.RequestMsg(probe, time.Second); err != nil {
+				return fmt.Errorf("%s: %w", subject, err)
+			}
+			return nil
+		})
+	}
+}
+
 // hasCurrent checks that a stream or consumer has a leader and so many current followers.
 func hasCurrent(followers int) func(any) bool {
 	return func(info any) bool {
@@ -66,9 +83,12 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	shop.await("STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders.>"],"num_replicas":3}`, hasCurrent(0))
 	shop.stream("COPY", `,"num_replicas":3,"sources":[{"name":"ORDERS"}]`)
 	shop.stream("LOCAL", `,"placement":{"tags":["n2"]}`)
+	shop.awaitInterest("local.a", "orders.a")
 	shop.publish("local", 2)
 	shop.publish("orders", 6)
 	shop.consumer("ORDERS", "c", "")
+	const pull = apiPrefix + "CONSUMER.MSG.NEXT.ORDERS.c"
+	shop.awaitInterest(pull)
 	shop.fetch("ORDERS", "c", ack)
 	shop.await("STREAM.INFO.ORDERS", "", hasCurrent(2))
 	old[0].Stop()
@@ -77,6 +97,7 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 		shop.await(subject, "", remaining)
 	}
 	shop.await("STREAM.NAMES", "", func(any) bool { return true })
+	shop.awaitInterest("orders.a", pull)
 	shop.publish("orders.late", 4)
 	shop.fetch("ORDERS", "c", ack, leave, ack)
 	shop.awaitLast("COPY", 10)
@@ -114,6 +135,7 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	servers[0].Stop() // the others have the data now
 	shop.await("STREAM.INFO.ORDERS", "", remaining)
 	shop.await("STREAM.INFO.COPY", "", remaining)
+	shop.awaitInterest("orders.a")
 	shop.send("orders.a", "once")
 	shop.await("STREAM.MSG.GET.COPY", `{"seq":11}`, func(m any) bool {
 		return field(m, "message", "data") == "b25jZQ=="
