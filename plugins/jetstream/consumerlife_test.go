@@ -62,6 +62,18 @@ func TestInactivity(t *testing.T) {
 		in.expect("s.1")
 		c.wantAfter(begun, 600*time.Millisecond)
 	})
+	t.Run("the threshold counts from the end of an ack wait that is over", func(t *testing.T) {
+		_, c := startManualStream(t)
+		c.store("s.1")
+		c.consumer("C", `"ack_policy":"explicit","inactive_threshold":300000000,"ack_wait":400000000`)
+		c.pull("C", "").expect("s.1")
+		c.clock.Advance(699 * time.Millisecond)
+		for range 20 { // each makes the consumer look at the clock
+			c.info("C")
+		}
+		runClock(t, c.clock)
+		c.goes()
+	})
 	t.Run("spec 06 #112 durables expire only with a threshold", func(t *testing.T) {
 		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
 		c.consumer("durable", `"durable_name":"durable"`)

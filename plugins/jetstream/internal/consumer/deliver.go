@@ -160,8 +160,13 @@ func (c *Consumer) inactiveAt(now int64) int64 {
 	if c.pull.Prune(); c.pull.Waiting() > 0 {
 		return nanotime.Add(now, threshold)
 	}
-	if lastAckWait := c.engine.State().Patience; !lastAckWait.IsZero() {
-		deadline = max(deadline, nanotime.Add(lastAckWait.UnixNano(), threshold))
+	state := c.engine.State()
+	if !state.Patience.IsZero() {
+		deadline = max(deadline, nanotime.Add(state.Patience.UnixNano(), threshold))
+	}
+	// Patience omits the ack waits that have ended, but the threshold still counts from their end.
+	if ended := nanotime.Add(c.deliveredAt, c.Config().AckWait); state.Queued > 0 && ended <= now {
+		deadline = max(deadline, nanotime.Add(ended, threshold))
 	}
 	return deadline
 }
