@@ -89,7 +89,6 @@ func TestPriorities(t *testing.T) {
 		pinned := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PINNED.S.C")
 		unpinned := c.listen("$JS.EVENT.ADVISORY.CONSUMER.UNPINNED.S.C")
 		in := c.pull("C", `{"group":"a"}`)
-		begun := manual.Now()
 		id := in.next().Header.Get("Nats-Pin-Id")
 		c.wantAdvisory(pinned, "io.nats.jetstream.advisory.v1.consumer_group_pinned",
 			map[string]any{"account": "$G", "group": "a", "pinned_id": id})
@@ -97,10 +96,14 @@ func TestPriorities(t *testing.T) {
 		in.pull("C", `{"group":"a","id":"`+id+`"}`)
 		in.next()
 		standby := c.pull("C", `{"group":"a"}`)
-		standby.advanceUntilNext(manual)
-		if elapsed := manual.Now().Sub(begun); elapsed < 750*time.Millisecond {
-			t.Errorf("the client was pinned for %v", elapsed)
+		c.awaitWaiting("C", 1)
+		manual.Advance(499 * time.Millisecond)
+		if g := c.info("C").PriorityGroups; g[0].PinnedClientID != id {
+			t.Errorf("the pin was not extended: %+v", g)
 		}
+		manual.Advance(time.Millisecond) // and no further, or the standby's pin could time out too
+		c.info("C")                      // makes the consumer look at the clock
+		standby.next()
 		c.wantAdvisory(unpinned, "io.nats.jetstream.advisory.v1.consumer_group_unpinned",
 			map[string]any{"account": "$G", "group": "a", "reason": "timeout"})
 		var r api.Response

@@ -185,7 +185,7 @@ func TestPush(t *testing.T) {
 func TestFlowControlAcks(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 06 #102 flow_control policy acks through replies", func(t *testing.T) {
-		c := startStream(t, `{"name":"S","subjects":["s.>"]}`)
+		_, c := startManualStream(t) // no heartbeat comes between the messages
 		c.store(subjects(5)...)
 		c.consumer("C", `"ack_policy":"flow_control","deliver_subject":"to.me","max_ack_pending":3`)
 		in := c.listen("to.me")
