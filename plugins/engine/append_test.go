@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -30,7 +31,7 @@ func expecting(e engine.Expect) func(*engine.Message) {
 // What is expected of a stream is compared with it as the message finds it.
 func TestExpectations(t *testing.T) {
 	t.Parallel()
-	s, f := open(t, engine.Settings{Duplicates: 1e9})
+	s, f := open(t, engine.Settings{Duplicates: time.Hour})
 	for _, name := range []string{"a.1", "a.2", "b.1"} {
 		f.publish(t, s, name, "")
 	}
@@ -65,7 +66,7 @@ func TestExpectations(t *testing.T) {
 // Clients rely on which of several faults they are told.
 func TestOrderOfChecks(t *testing.T) {
 	t.Parallel()
-	s, f := open(t, engine.Settings{Duplicates: 1e9, MaxMessages: 1, DiscardNew: true})
+	s, f := open(t, engine.Settings{Duplicates: time.Hour, MaxMessages: 1, DiscardNew: true})
 	f.tryPublish(s, "a", "", func(m *engine.Message) { m.ID = []byte("x") })
 	everything := func(from int) func(*engine.Message) {
 		return func(m *engine.Message) {

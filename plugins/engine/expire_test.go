@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -15,6 +16,17 @@ type marking struct{ *eventFrontend }
 
 func (marking) Marker(_, header []byte) ([]byte, bool) {
 	return []byte("marker"), !bytes.Equal(header, []byte("marker"))
+}
+
+// inBubble runs a test under synctest, where a sleep ends only when the engine is idle. The clock then cannot run ahead
+// of the expiry.
+func inBubble(t *testing.T, driver string, settings engine.Settings, test func(*testing.T, *fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := build(t, openStore(t, driver, t.TempDir()), settings)
+		t.Cleanup(func() { _ = h.stores.Close() })
+		t.Cleanup(func() { checkDigests(t, h.engine, h.stores) })
+		test(t, h)
+	})
 }
 
 // passes lets time pass until the stream has some number of messages left.
@@ -76,31 +88,38 @@ func TestMessagesExpireByAge(t *testing.T) {
 func TestMessagesExpireByTTL(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		h := newFixture(t, driver, engine.Settings{Expiring: true})
-		for _, seconds := range []time.Duration{30, 10, 0, 20, 40} {
-			h.frontend.tryPublish(h.stream, "a", "", expiring(seconds*time.Second))
-		}
-		h.goAfter(10*time.Second, 4)
-		h.restart()
-		h.passes(3)
-		// What expires while nobody serves is gone before anybody is served.
-		h.close()
-		h.clock.Advance(15 * time.Second)
-		h.open()
-		h.stream = h.engine.Recovered()[0]
-		h.stream.Adopt(h.frontend)
-		if err := h.stream.Barrier(context.Background()); err != nil {
-			t.Fatal(err)
-		}
-		if seqs, _, err := get(t, h.stream, engine.Lookup{Select: engine.From, Messages: 9}); !slices.Equal(seqs, []uint64{3, 5}) {
-			t.Errorf("%v are left, %v", seqs, err)
-		}
+		inBubble(t, driver, engine.Settings{Expiring: true}, expireByTTL)
 	})
+}
+
+func expireByTTL(t *testing.T, h *fixture) {
+	for _, seconds := range []time.Duration{30, 10, 0, 20, 40} {
+		h.frontend.tryPublish(h.stream, "a", "", expiring(seconds*time.Second))
+	}
+	h.goAfter(10*time.Second, 4)
+	h.restart()
+	h.passes(3)
+	// What expires while nobody serves is gone before anybody is served.
+	h.close()
+	h.clock.Advance(15 * time.Second)
+	h.open()
+	h.stream = h.engine.Recovered()[0]
+	h.stream.Adopt(h.frontend)
+	if err := h.stream.Barrier(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	seqs, _, err := get(t, h.stream, engine.Lookup{Select: engine.From, Messages: 9})
+	if !slices.Equal(seqs, []uint64{3, 5}) {
+		t.Errorf("%v are left, %v", seqs, err)
+	}
 }
 
 func TestMarkers(t *testing.T) {
 	t.Parallel()
-	h := newFixture(t, "memory", engine.Settings{MaxAge: time.Minute, Marker: 10 * time.Second})
+	inBubble(t, "memory", engine.Settings{MaxAge: time.Minute, Marker: 10 * time.Second}, leaveMarkers)
+}
+
+func leaveMarkers(t *testing.T, h *fixture) {
 	h.stream.Adopt(marking{h.frontend})
 	h.publish("a", "a", "b")
 	h.clock.Advance(time.Millisecond) // their times are nanoseconds apart: no pass falls between them
