@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/wire"
 )
 
@@ -256,17 +258,24 @@ func TestExpiry(t *testing.T) {
 		c.done("STREAM.INFO.AGE", "").has("state/first_seq", "2")
 	})
 	t.Run("spec 05 #102 expiry leaves a delete marker", func(t *testing.T) {
-		c := c.in(t)
+		// The marker lasts only for max_age, so time stands still while it is read.
+		clock := virtual.NewClock()
+		config := "jetstream { store_dir: '" + t.TempDir() + "' }"
+		c := connect(t, virtual.Start(t, clock, server.Options{Config: config}), "")
 		c.create("MARK", `"subjects":["k.*"],"subject_delete_marker_ttl":1000000000,"max_age":300000000`)
 		c.stored("k.a", "x")
 		c.stored("k.b", "x", "KV-Operation: PURGE")
+		clock.Elapse(310 * time.Millisecond)
 		until(t, "there is a marker", func() bool { return c.call("STREAM.INFO.MARK", "").get("state/last_seq") == "3" })
 		d := c.call("STREAM.MSG.GET.MARK", `{"seq":3}`)
 		d.has("message/subject", "k.a", "message/data", "")
 		if h := c.header("MARK", "3"); h != "NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: 1s\r\nNats-Rollup: sub\r\n\r\n" {
 			t.Errorf("marker %q", h)
 		}
-		gone(t, "MARK")
+		until(t, "MARK is empty", func() bool {
+			clock.Elapse(100 * time.Millisecond)
+			return c.state("MARK", "messages") == "0"
+		})
 		c.done("STREAM.INFO.MARK", "").has("state/last_seq", "3")
 	})
 }
