@@ -172,10 +172,10 @@ func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
 // close ends all instances. None is in use any more.
 func (o *opened) close() error {
 	o.mu.Lock()
-	defer o.mu.Unlock()
 	for _, q := range o.pools {
 		q.close()
 	}
+	o.mu.Unlock() // status takes this lock while it holds the plugin's
 	o.plugin.forget(o)
 	return o.seat.close()
 }

@@ -1,7 +1,9 @@
 package wasm_test
 
 import (
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -63,6 +65,31 @@ func TestInstances(t *testing.T) {
 			t.Errorf("after use: %+v", s)
 		}
 	})
+	if s := p.Status(); s.State != artefact.Idle || s.Instances != 0 {
+		t.Errorf("after: %+v", s)
+	}
+}
+
+// Monitoring asks for the status at any time, also while a reload closes the guest.
+func TestStatusDoesNotBlockClosing(t *testing.T) {
+	t.Parallel()
+	p, err := load(t, "../examples/guests/tenant/c/tenant.wasm", `{}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var monitor sync.WaitGroup
+	var done atomic.Bool
+	monitor.Go(func() {
+		for !done.Load() {
+			p.Status()
+			runtime.Gosched()
+		}
+	})
+	for range 50 {
+		t.Run("open and close", func(t *testing.T) { transformtest.Open(t, p.Transform, `{"tenant": "acme"}`) })
+	}
+	done.Store(true)
+	monitor.Wait()
 	if s := p.Status(); s.State != artefact.Idle || s.Instances != 0 {
 		t.Errorf("after: %+v", s)
 	}
