@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -213,10 +214,19 @@ func (s *session) lost(err error) bool {
 		!errors.Is(err, io.EOF) { // which is all that sending says of a call that has ended
 		return false
 	}
+	if s.endsWithin(ending) {
+		return true
+	}
+	// A broken connection ends the session too, but on a busy machine listen can be late to notice.
+	return s.conn.GetState() != connectivity.Ready && s.endsWithin(patience)
+}
+
+// endsWithin waits for the session to be over, and reports whether it is.
+func (s *session) endsWithin(limit time.Duration) bool {
 	select {
 	case <-s.over:
 		return true
-	case <-time.After(ending):
-		return false
+	case <-time.After(limit):
+		return s.gone()
 	}
 }

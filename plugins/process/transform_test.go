@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 )
 
@@ -17,5 +20,19 @@ func TestCallThatThePluginsEndCancelsHasNotTimedOut(t *testing.T) {
 	lost, err := ended.failure(t.Context(), status.Error(codes.Canceled, "grpc: the client connection is closing"))
 	if !lost || err == nil || errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("lost: %v, error: %v", lost, err)
+	}
+}
+
+func TestCallOnABrokenConnectionIsLostAlthoughTheEndIsNoticedLate(t *testing.T) {
+	t.Parallel()
+	conn, err := grpc.NewClient("unix:/nowhere", grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	dying := &session{connection: &connection{conn: conn}, over: make(chan struct{})}
+	time.AfterFunc(2*ending, func() { close(dying.over) })
+	if !dying.lost(status.Error(codes.Unavailable, "error reading from server: EOF")) {
+		t.Error("the call is not repeated")
 	}
 }
