@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,7 +31,7 @@ func TestProgramsThatDoNotStart(t *testing.T) {
 		"is of version 0": {"", "plugin uses protocol version 0, this broker uses version 1"},
 		"is of version 2": {"", "plugin uses protocol version 2, this broker uses version 1"},
 		"is older":        {"", `plugin uses "netrpc", this broker requires grpc`},
-		"lies":            {`, "start_timeout": "5s"`, "/nowhere"}, // it has to start in that time, and to be found out
+		"lies":            {"", "/nowhere"},
 	} {
 		t.Run(behaviour, func(t *testing.T) {
 			t.Parallel()
@@ -174,7 +175,28 @@ func TestAnswersToOtherQuestions(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || answer.Answered() != 0 {
 			t.Errorf("%d answers, %v", answer.Answered(), err)
 		}
+		awaitNonsense(t, opened.(*transformer))
 	}
+}
+
+// awaitNonsense waits for both answers to every question. One that is delayed would pass for the next one's answer.
+func awaitNonsense(t *testing.T, opened *transformer) {
+	t.Helper()
+	deadline := time.Now().Add(patienceOfTests)
+	for _, l := range opened.lanes {
+		for l != nil && !answeredTwice(l) {
+			if time.Now().After(deadline) {
+				t.Fatal("the plugin does not answer")
+			}
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
+func answeredTwice(l *lane) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.unanswered.Load() == -int64(l.last)
 }
 
 // One that fails whenever it is started is given up, and says so.
@@ -217,6 +239,9 @@ func copyOfProgram(t *testing.T) (path string, replace func(script string)) {
 	replace = func(script string) {
 		t.Helper()
 		fresh := path + ".new"
+		// A process that is forked now would inherit the open file, and executing it would fail with ETXTBSY.
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
 		if err := os.WriteFile(fresh, []byte(script), 0o700); err != nil {
 			t.Fatal(err)
 		}

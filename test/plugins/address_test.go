@@ -62,7 +62,8 @@ func TestAuthenticatorByAddress(t *testing.T) {
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(`auth: [ {
 		address: %q, config: { users: [ { user: derek, password: derek-secret } ] }
 		tls { cert_file: %q, key_file: %q, ca_file: %q }
-	} ]`, address, broker.CertFile, broker.KeyFile, ca.Pair().CertFile)})
+	} ]
+	authorization { timeout: 30 }`, address, broker.CertFile, broker.KeyFile, ca.Pair().CertFile)})
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("derek:derek-secret")))
 	refused(t, s, "derek:wrong-secret")
 

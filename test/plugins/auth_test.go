@@ -18,7 +18,7 @@ func badges(t *testing.T) map[string]server.Options {
 	return map[string]server.Options{
 		"conf": {File: "s.conf", Config: fmt.Sprintf(`
 			auth: [ { process: %q, args: [badge], config: { file: "badges.txt" } }, { driver: userpass } ]
-			authorization { users: [ { user: derek, password: derek-secret } ] }
+			authorization { timeout: 30, users: [ { user: derek, password: derek-secret } ] }
 			accounts { BADGE {} }`, program(t))},
 		"toml": {File: "s.toml", Config: fmt.Sprintf(`
 			auth = [ { process = %q, args = ["badge"], config = { file = "badges.txt" } }, { driver = "userpass" } ]

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/trellismq/trellis/test/natsgo"
@@ -28,6 +29,9 @@ func command(t *testing.T, dir string, args ...string) (output string, ok bool) 
 func script(t *testing.T, dir, which string) {
 	t.Helper()
 	path := filepath.Join(dir, "plugin")
+	// A process that is forked now would inherit the open file, and executing it would fail with ETXTBSY.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(path+".new", []byte("#!/bin/sh\nexec "+program(t)+" "+which+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
 	"github.com/trellismq/trellis/test/web"
+	"github.com/trellismq/trellis/test/wire"
 )
 
 // fragile keeps all messages but two: one ends its process, and one is never answered.
@@ -90,20 +91,13 @@ func rejection(t *testing.T, nc *nats.Conn, payload string) string {
 func TestEndlessLoopRestartsThePluginAndSparesOtherMessages(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: fragileOn(t, "publish", "down"), Args: web.AnyPort})
-	refusals := make(chan error, 10)
-	nc := natsgo.Connect(t, s.URL(""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		refusals <- err
-	}))
-	sub := natsgo.Subscribe(t, nc, "in.>")
-	for _, payload := range []string{"before", endless, "after"} {
-		must(t, nc.Publish("in.x", []byte(payload)))
-	}
+	sub := natsgo.Subscribe(t, natsgo.Connect(t, s.URL("")), "in.>")
+	// One write makes one batch. A later batch would wait for the restart only as long as the transform's timeout.
+	publisher := wire.Ready(t, s.Addr())
+	publisher.Send(wire.Pub("in.x", "before") + wire.Pub("in.x", endless) + wire.Pub("in.x", "after"))
 	natsgo.Expect(t, sub, "in.x", "before")
 	natsgo.Expect(t, sub, "in.x", "after")
-	err := natsgo.Await(t, "the rejection", refusals)
-	if !strings.HasSuffix(err.Error(), "rejected by fragile: timeout") {
-		t.Errorf("the publisher is told: %v", err)
-	}
+	publisher.ExpectErr(`Permissions Violation for Publish to "in.x": rejected by fragile: timeout`)
 	s.WaitFor("the plugin is stuck in a message")
 	s.WaitFor("Plugin recovered")
 	if metrics := web.Of(s, t).Get("/metrics").Body; !containsLine(metrics, "gnatsd_transformz_quarantined", " 1") {

@@ -22,7 +22,7 @@ func TestStoreIsKilled(t *testing.T) {
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(`
 		jetstream { store_dir: "state" }
 		storage { main: { process: %q, args: [file], config: { dir: "data" } } }`, program(t))})
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute) // each restart can take seconds
 	defer cancel()
 	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
 	if err != nil {

@@ -39,6 +39,8 @@ func stamping(t *testing.T, place string, version int) string {
 const (
 	swaps      = 10
 	publishers = 4
+	// fewest is how many messages each publisher sends, however soon the swaps are over.
+	fewest = 100
 )
 
 // While versions of a transform take each other's place, no message is lost, doubled or out of
@@ -86,7 +88,7 @@ func testHotSwap(t *testing.T, configuration func(version int) string) {
 		if len(w.faults) > 0 {
 			t.Errorf("%s: %d faults, the first is: %s", w.subject, len(w.faults), w.faults[0])
 		}
-		if w.version != swaps || w.next < 100 {
+		if w.version != swaps || w.next < fewest {
 			t.Errorf("%s: %d messages, the last by version %d", w.subject, w.next, w.version)
 		}
 		messages += w.next
@@ -111,8 +113,10 @@ func (w *watcher) publish(nc *nats.Conn, stop chan struct{}) {
 	for i := 0; ; i++ {
 		select {
 		case <-stop:
-			w.err = nc.Publish(w.subject, []byte(last))
-			return
+			if i >= fewest {
+				w.err = nc.Publish(w.subject, []byte(last))
+				return
+			}
 		default:
 		}
 		if w.err = nc.Publish(w.subject, []byte(strconv.Itoa(i))); w.err != nil {
