@@ -3,6 +3,7 @@ package wasm_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/transformtest"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -29,12 +31,27 @@ func asker(t *testing.T, opened transform.Transformer) func(string) (string, err
 	}
 }
 
-func TestGrants(t *testing.T) {
-	files := t.TempDir()
-	p, err := load(t, "testdata/granted.wasm", `{"grants": {"clock": true, "random": true, "log": true, "metrics": true, "state": 200, "files": `+strconv.Quote(files)+`}, "limits": {"timeout": "100ms"}}`)
+// loadGranted loads the guest that has all grants, with a time limit for each call.
+func loadGranted(t *testing.T, timeout string) *artefact.Plugin {
+	t.Helper()
+	p, err := load(t, "testdata/granted.wasm", fmt.Sprintf(`{"limits": {"timeout": %q}, "grants": {
+		"clock": true, "random": true, "log": true, "metrics": true, "state": 200, "files": %q
+	}}`, timeout, t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return p
+}
+
+func TestGuestThatCallsTheHostForEverTimesOut(t *testing.T) {
+	opened, _ := transformtest.Open(t, loadGranted(t, "100ms").Transform, `{}`)
+	if _, err := asker(t, opened)("ekey"); !errors.Is(err, wasm.ErrTime) {
+		t.Errorf("error %v, want %v", err, wasm.ErrTime)
+	}
+}
+
+func TestGrants(t *testing.T) {
+	p := loadGranted(t, "1m")
 	if len(p.Grants) != 6 || !p.Grants[0].Enforced {
 		t.Errorf("shown are the grants %+v", p.Grants)
 	}
@@ -65,9 +82,6 @@ func TestGrants(t *testing.T) {
 	}
 	if _, err := ask("o"); !errors.Is(err, wasm.ErrTrap) {
 		t.Errorf("memory that is not there: %v", err)
-	}
-	if _, err := ask("ekey"); !errors.Is(err, wasm.ErrTime) {
-		t.Errorf("calls for ever: %v", err)
 	}
 	for range 300 {
 		ask("lagain") //nolint:errcheck // the log is of interest
