@@ -43,7 +43,7 @@ func TestReadiness(t *testing.T) {
 	if got := string(message[:n]); got != "READY=1" {
 		t.Errorf("told %q", got)
 	}
-	conn, err := net.Dial("tcp", listening(stderr.String()))
+	conn, err := net.Dial("tcp", listening(stderr.WaitFor(t, "Server is ready")))
 	if err != nil {
 		t.Fatalf("%v; the log:\n%s", err, stderr)
 	}

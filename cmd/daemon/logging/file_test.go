@@ -276,8 +276,9 @@ func TestFolderThatVanishes(t *testing.T) {
 		t.Fatal(err)
 	}
 	stderr := transcript.New()
-	l := opened(t, config.Logging{File: path}, stderr)
+	l := openedToFail(t, config.Logging{File: path}, stderr)
 	l.Noticef("before")
+	waitUntil(t, func() bool { return strings.Contains(content(t, path), "before\n") })
 	if err := os.RemoveAll(folder); err != nil {
 		t.Skip("an open file cannot be deleted here:", err)
 	}
@@ -296,6 +297,7 @@ func TestFolderThatVanishes(t *testing.T) {
 	}
 	waitUntil(t, settled)
 	l.Noticef("back")
+	waitUntil(t, func() bool { return strings.Contains(content(t, path), "back\n") })
 	got := content(t, path)
 	for _, line := range []string{"away 0\n", "away 1\n", "away 2\n", "back\n"} {
 		if strings.Count(got, "[7] [INF] "+line) != 1 {
@@ -336,7 +338,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	stderr := transcript.New()
-	l := opened(t, config.Logging{File: path, SizeLimit: 10}, stderr)
+	l := openedToFail(t, config.Logging{File: path, SizeLimit: 10}, stderr)
 	for i := range 3 {
 		l.Noticef("line %d", i)
 	}

@@ -31,8 +31,17 @@ func process(stderr *transcript.Transcript) Process {
 	return Process{Name: "trellis", PID: 7, Stderr: stderr}
 }
 
-// opened opens a log for the time of a test.
+// opened opens a log for the time of a test. A line above debugging is written when its call returns, even on a busy
+// machine.
 func opened(t *testing.T, o config.Logging, stderr *transcript.Transcript) *Log {
+	t.Helper()
+	l := openedToFail(t, o, stderr)
+	l.queue.patience = transcript.Patience
+	return l
+}
+
+// openedToFail opens a log whose destination is going to fail. Its callers wait as briefly as in a server.
+func openedToFail(t *testing.T, o config.Logging, stderr *transcript.Transcript) *Log {
 	t.Helper()
 	l, err := Open(&o, process(stderr))
 	if err != nil {
@@ -53,6 +62,7 @@ type faulty struct {
 	mu     sync.Mutex
 	broken bool
 	tried  chan struct{} // receives for each flush while broken
+	mended chan struct{} // closed when it is not broken any more
 	hold   chan struct{} // a flush waits until it is closed, if it is not nil
 	closed bool
 }
@@ -67,13 +77,16 @@ func (f *faulty) add(e entry, lines form) {
 
 func (f *faulty) flush() error {
 	f.mu.Lock()
-	broken, hold := f.broken, f.hold
+	broken, mended, hold := f.broken, f.mended, f.hold
 	f.mu.Unlock()
 	if hold != nil {
 		<-hold
 	}
 	if broken {
-		f.tried <- struct{}{}
+		select {
+		case f.tried <- struct{}{}:
+		case <-mended:
+		}
 		return errBroken
 	}
 	_, err := f.pending.WriteTo(f.Transcript)
@@ -92,5 +105,11 @@ func (f *faulty) close() error {
 func (f *faulty) set(broken bool, hold chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	switch {
+	case broken && !f.broken:
+		f.mended = make(chan struct{})
+	case f.broken && !broken:
+		close(f.mended)
+	}
 	f.broken, f.hold = broken, hold
 }

@@ -181,7 +181,7 @@ func TestRemoteSyslogOverTCPThatIsGone(t *testing.T) {
 	p := &peer{t: t, listener: listener}
 	address := listener.Addr().String()
 	stderr := transcript.New()
-	l := opened(t, config.Logging{RemoteSyslog: "tcp://" + address}, stderr)
+	l := openedToFail(t, config.Logging{RemoteSyslog: "tcp://" + address}, stderr)
 	p.accept()
 	l.Noticef("before")
 	p.expect("before")
