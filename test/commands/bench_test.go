@@ -1,12 +1,15 @@
 package commands
 
 import (
+	"context"
 	"encoding/csv"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
@@ -98,18 +101,22 @@ func TestBenchLatencies(t *testing.T) {
 
 func TestBenchSub(t *testing.T) {
 	t.Parallel()
-	s := server.Start(t, server.Options{Args: []string{"-D"}})
+	s := server.Start(t, server.Options{})
 	receive := follow(t, "bench", "sub", "-s", s.URL(""), "load", "-clients", "2", "-msgs", "100")
 	nc := natsgo.Connect(t, s.URL(""))
-	// Each message until both are there; the rest when they are.
-	for waiting := true; waiting; {
-		r := run(t, "request", "-s", s.URL(""), "load", "x", "-timeout", "10ms")
-		waiting = strings.Contains(r.stderr, "no subscribers")
-	}
-	for range 1000 {
-		natsgo.Publish(t, nc, "load", "x")
-	}
-	natsgo.Flush(t, nc)
+	// The command does not tell when its clients have subscribed, so messages come until it has ended.
+	var publishing sync.WaitGroup
+	defer publishing.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	publishing.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+			if err := nc.Publish("load", []byte("x")); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
 	receive.wait().expect(t, succeeds, "sub", "all", "200")
 }
 

@@ -128,7 +128,7 @@ authorization { users: [
 	pub("-creds", "/no/such/file").expect(t, fails, "/no/such/file")
 	pub("-user", "bob", "-pass", "s3cr3t-word").expect(t, fails, "permissions violation", "subject")
 	run(t, "sub", "-s", s.URL("bob:s3cr3t-word"), "other").expect(t, fails, "permissions violation")
-	run(t, "request", "-s", s.URL("bob:s3cr3t-word"), "other", "x", "-timeout", "100ms").expect(t, fails, "permissions violation")
+	run(t, "request", "-s", s.URL("bob:s3cr3t-word"), "other", "x").expect(t, fails, "permissions violation")
 	run(t, "pub", "-s", s.URL("ann:s3cr3t-word"), "a", strings.Repeat("x", 101)).expect(t, fails, "maximum payload")
 	for _, r := range []result{
 		pub().expect(t, fails, "cannot connect to "+s.URL("")),
