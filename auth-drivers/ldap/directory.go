@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -51,7 +52,8 @@ func (d *directory) useServer(ctx context.Context, s server, exchange func(*ldap
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	defer func() {
-		if err != nil && ctx.Err() != nil {
+		// A dial can reach the deadline before the context's timer has fired.
+		if err != nil && (ctx.Err() != nil || os.IsTimeout(err)) {
 			err = fmt.Errorf("no response in time: %w", err)
 		}
 	}()
