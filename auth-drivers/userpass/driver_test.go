@@ -153,18 +153,19 @@ func TestKnownHashIsNotComparedAgain(t *testing.T) {
 func TestUnknownUserTakesAsLong(t *testing.T) {
 	const cost = 8
 	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"users": [{"user": "plain", "password": "words"}, {"user": "bob", "password": %q}]}`, hash(t, "bob-secret", cost)))
-	quickest := func(user string) time.Duration {
-		least := time.Hour
-		for range 3 {
-			start := time.Now()
-			if _, err := a.Authenticate(context.Background(), &auth.Attempt{User: user, Password: "wrong-secret"}); err != nil {
-				t.Fatal(err)
-			}
-			least = min(least, time.Since(start))
+	takes := func(user string) time.Duration {
+		start := time.Now()
+		if _, err := a.Authenticate(t.Context(), &auth.Attempt{User: user, Password: "wrong-secret"}); err != nil {
+			t.Fatal(err)
 		}
-		return least
+		return time.Since(start)
 	}
-	if known, unknown := quickest("bob"), quickest("mallory"); unknown < known/4 {
+	known, unknown := time.Hour, time.Hour
+	for range 8 { // in turns, so that a busy moment slows both down
+		known = min(known, takes("bob"))
+		unknown = min(unknown, takes("mallory"))
+	}
+	if unknown < known/4 {
 		t.Errorf("an unknown user takes %v, a known one %v", unknown, known)
 	}
 }
