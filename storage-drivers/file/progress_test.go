@@ -115,6 +115,10 @@ func TestManyLogsWrittenInTurnKeepCommitting(t *testing.T) {
 // A publisher that always has the next batch ready keeps the committer busy without a pause.
 func TestSyncIsNotStarvedBySteadyWrites(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, syncBesideSteadyWrites)
+}
+
+func syncBesideSteadyWrites(t *testing.T) {
 	const most = 20_000 // batches; one of the first few is followed by the sync
 	s := startWith(t, faulty.New(), map[string]any{"journal_size": 128 << 20})
 	done := make(chan struct{})
@@ -134,6 +138,7 @@ func TestSyncIsNotStarvedBySteadyWrites(t *testing.T) {
 		submit()
 		done <- struct{}{}
 		<-done
+		synctest.Wait() // Sync gets as far as the store lets it
 	}
 	starved := len(synced) == 0
 	done <- struct{}{}
