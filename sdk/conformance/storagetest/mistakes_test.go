@@ -177,7 +177,9 @@ func piecemeal(s *shelf, b *storage.Batch) error {
 			return err
 		}
 		s.mu.Unlock()
-		runtime.Gosched()
+		if i == 0 && len(b.Ops) > 1 {
+			time.Sleep(time.Millisecond) // yielding is not enough for a reader whose thread waits for a processor
+		}
 		s.mu.Lock()
 	}
 	return nil
