@@ -106,7 +106,7 @@ func TestRefusalIsAnError(t *testing.T) {
 		return l.addCounted(g.publish(l.addr, publication{subjects: []string{"forbidden"}, size: 16, rate: 1_000}))
 	}}
 	for _, g := range []generator{rawSockets{}, natsClient{}} {
-		_, err := measure(t.Context(), forbidden, g, nats, t.TempDir(), timing{window: 50 * time.Millisecond})
+		_, err := measure(t.Context(), forbidden, g, nats, t.TempDir(), timing{window: time.Second})
 		if err == nil || !strings.Contains(strings.ToLower(err.Error()), "permissions violation") {
 			t.Errorf("%s: publishing without permission gave %v", g.name(), err)
 		}
