@@ -1,6 +1,7 @@
 package jscluster
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/testcluster"
 )
@@ -25,15 +27,35 @@ func (c *cluster) copyDirectory(s *testcluster.Server) (putBack func()) {
 	s.Stop()
 	check(c.t, os.CopyFS(saved, os.DirFS(directoryOf(s))))
 	s.Start()
+	c.AwaitMesh()
 	c.awaitHealthy()
 	return func() {
 		c.t.Helper()
+		awaitReleased(c.t, s)
 		s.Stop()
 		check(c.t, os.RemoveAll(directoryOf(s)))
 		check(c.t, os.CopyFS(directoryOf(s), os.DirFS(saved)))
 		s.Start()
 		c.AwaitMesh()
 	}
+}
+
+// awaitReleased waits until the cluster knows that a server has deleted its obsolete copies. Until then the server
+// would delete them again by their assignments, and not as old copies.
+func awaitReleased(t *testing.T, s *testcluster.Server) {
+	t.Helper()
+	catalog := s.Node().Replication().Meta
+	ctx, cancel := context.WithTimeout(t.Context(), testcluster.Patience)
+	defer cancel()
+	testcluster.Await(t, func() error { return catalog.Barrier(ctx) })
+	testcluster.Await(t, func() error {
+		for _, a := range catalog.All() {
+			if a.Role(s.Name) == meta.Obsolete {
+				return fmt.Errorf("%s has not released %s", s.Name, a.Name)
+			}
+		}
+		return nil
+	})
 }
 
 func awaitOldCopiesDeleted(t *testing.T, s *testcluster.Server, want int) {
@@ -115,6 +137,7 @@ func TestOldCopyFollowsLaterChanges(t *testing.T) {
 		}
 		restored.Stop()
 		restored.Start()
+		c.AwaitMesh()
 	}
 }
 
