@@ -67,8 +67,9 @@ func TestDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
 	app.publish("SINGLE", 1, 5)
 	app.update("SINGLE", 1, "")
 	victim := c.named(app.info("SINGLE").Cluster.Leader)
-	testcluster.Await(t, func() error {
-		return errorUnless(len(victim.Node().Replication().Node.Groups()) == 1, "the stream still has a group")
+	sys := connect(t, victim, "sys")
+	testcluster.Await(t, func() error { // a replica counts until its Raft log is deleted, and the meta group always
+		return errorUnless(sys.jsz(victim).HAAssets == 1, "the stream still has a group")
 	})
 	victim.Stop()
 	dir := storeOf(t, victim)
