@@ -304,6 +304,12 @@ func servers(block *api.ClusterInfo) []string {
 	return names
 }
 
+// fromLeader reports whether the info of a replicated stream comes from its leader, which then has its subscriptions.
+// A former leader that is still resigning can name its successor before that.
+func fromLeader(info *api.StreamInfo) bool {
+	return info.Cluster.Group != nil && !info.Cluster.LeaderSince.IsZero()
+}
+
 // stepDown moves a stream's leadership, and returns the new leader.
 func (c *client) stepDown(stream string) string {
 	c.t.Helper()
@@ -314,9 +320,7 @@ func (c *client) stepDown(stream string) string {
 			c.t.Fatalf("%s still leads %s", old, stream)
 		}
 		c.must("STREAM.LEADER.STEPDOWN."+stream, "", nil)
-		next = c.awaitInfo(stream, "a leader", func(info *api.StreamInfo) bool {
-			return info.Cluster.Leader != ""
-		}).Cluster.Leader
+		next = c.awaitInfo(stream, "a leader", fromLeader).Cluster.Leader
 	}
 	if c.cluster != nil {
 		c.awaitSubscriptionsOf(c.cluster.named(next))

@@ -102,6 +102,7 @@ func TestPartitionedLeader(t *testing.T) {
 	})
 
 	heal()
+	c.AwaitMesh()
 	outside.settled("S")
 	connect(t, old, "sys").awaitStored(old, 3, 7)
 	inside.expectMessages("S", 6)

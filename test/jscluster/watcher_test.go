@@ -46,7 +46,7 @@ func (c *cluster) loseLeader(app *client, stream string, leader *testcluster.Ser
 	c.t.Helper()
 	c.isolate(leader)
 	next := app.awaitInfo(stream, "another leader", func(info *api.StreamInfo) bool {
-		return info.Cluster.Leader != "" && info.Cluster.Leader != leader.Name
+		return fromLeader(info) && info.Cluster.Leader != leader.Name
 	}).Cluster.Leader
 	app.awaitSubscriptionsOf(c.named(next))
 }
