@@ -33,7 +33,11 @@ func TestAssignmentsSurviveFailoverAndRestart(t *testing.T) {
 	}
 
 	leader.Stop()
-	c.settle(c.others(leader)...)
+	successor := metaOf(c.settle(c.others(leader)...))
+	c.await("the stopped server is offline", func() bool {
+		online := func(s meta.Server) bool { return s.Name == leader.Name && s.Online }
+		return !slices.ContainsFunc(successor.Servers(), online)
+	})
 	if b := c.create(follower, spec("B", 3)); b.Members[2] != leader.Name {
 		t.Errorf("members %v do not end with the server that is offline", b.Members)
 	}
