@@ -34,9 +34,9 @@ func TestAccountStatisticsCountStreamTrafficOnce(t *testing.T) {
 	if err != nil || len(statz.Data.Accounts) != 1 {
 		t.Fatalf("%+v, %v", statz, err)
 	}
-	// Counters are added up after each write, so the last response and this request may or may not be in them.
+	// The request for the statistics is counted in them.
 	a := statz.Data.Accounts[0]
-	if a.Received.Msgs < 11 || a.Received.Msgs > 12 || a.Sent.Msgs < 10 || a.Sent.Msgs > 11 {
+	if a.Received.Msgs != 12 || a.Sent.Msgs != 11 {
 		t.Errorf("after 11 requests and responses: %+v", a)
 	}
 }

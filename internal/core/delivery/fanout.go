@@ -104,6 +104,7 @@ func (o *output) stageFrames(d *destination, frames []byte, n outbox.Traffic) {
 	o.countFor(d, n.Messages)
 	if st.size == 0 && len(frames) >= minDirectRun {
 		o.run.bufs[0] = frames
+		o.recordSent(st.target, n)
 		o.send(st.target, o.run.bufs[:], n)
 		return
 	}

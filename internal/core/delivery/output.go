@@ -80,12 +80,9 @@ func (o *output) flushCounts() {
 // flush writes everything and resets the per-batch state.
 func (o *output) flush() {
 	o.flushCounts()
+	o.recordStaged()
 	o.writeAll()
 	o.size, o.stalled = 0, 0
-	if o.sent.Messages > 0 {
-		o.source.account.AddSent(o.sent.Messages, o.sent.Bytes)
-		o.sent = outbox.Traffic{}
-	}
 	if len(o.byTarget) > o.sweepAt {
 		for t := range o.byTarget {
 			if t.closed.Load() {
@@ -93,6 +90,20 @@ func (o *output) flush() {
 			}
 		}
 		o.sweepAt = 2*len(o.byTarget) + 64
+	}
+}
+
+// recordStaged adds all staged output to the statistics. It precedes writeAll, so that a client which has received
+// its output finds it counted.
+func (o *output) recordStaged() {
+	for _, st := range o.touched {
+		if st.size > 0 {
+			o.recordSent(st.target, st.traffic)
+		}
+	}
+	if o.sent.Messages > 0 {
+		o.source.account.AddSent(o.sent.Messages, o.sent.Bytes)
+		o.sent = outbox.Traffic{}
 	}
 }
 
@@ -110,7 +121,7 @@ func (o *output) writeAll() {
 		if st.size > 0 && st.size <= maxDeferredSize && st.target.service == nil && !s.link.Alone() && writeCoalescing {
 			o.deferWrite(st)
 		}
-		o.write(st)
+		o.writeRecorded(st)
 		st.release()
 	}
 	o.touched = o.touched[:0]
@@ -128,8 +139,16 @@ func (o *output) writeStaged() {
 	o.size = 0
 }
 
-// write sends the output for one target.
+// write records and sends the output for one target.
 func (o *output) write(st *staged) {
+	if st.size > 0 {
+		o.recordSent(st.target, st.traffic)
+		o.writeRecorded(st)
+	}
+}
+
+// writeRecorded sends output that is already in the statistics.
+func (o *output) writeRecorded(st *staged) {
 	if st.size > 0 {
 		o.send(st.target, st.gather(), st.traffic)
 		st.reset()
@@ -145,15 +164,13 @@ func (o *output) deferWrite(st *staged) {
 		list = &batch.Deferred
 	}
 	if st.target.out.Defer(st.gather(), st.traffic, list, o.borrowedBatch != nil) {
-		o.recordSent(st.target, st.traffic)
 		st.reset()
 	}
 }
 
-// send passes bufs to a target.
+// send passes bufs to a target. The caller has recorded them.
 func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
 	s := o.source
-	o.recordSent(t, n)
 	if t.service != nil && s.kind == KindClient && n.Messages == 1 && o.callService(t, bufs[0]) {
 		t.out.Count(n)
 		clear(bufs)

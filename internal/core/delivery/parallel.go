@@ -41,11 +41,6 @@ func (j *writeJob) work() {
 func (o *output) writeParallel() {
 	j := &writeJob{targets: o.touched}
 	j.pending.Add(len(j.targets))
-	for _, st := range j.targets {
-		if st.writesInParallel() {
-			o.recordSent(st.target, st.traffic)
-		}
-	}
 	go j.work()
 	j.work()
 	j.pending.Wait()

@@ -164,12 +164,9 @@ func (s *Source) DeferWrites(batch *netio.PollBatch) { s.output.borrowedBatch = 
 // before changing subscriptions in the middle of a batch.
 func (s *Source) Sync() { s.output.flushCounts() }
 
-// Flush writes all staged output and updates the statistics. The source then holds no reference to its messages.
+// Flush updates the statistics and then writes all staged output, so that a PONG follows the counting of the messages
+// before it. The source then holds no reference to its messages.
 func (s *Source) Flush() {
-	s.output.flush()
-	if len(s.arena) > 0 {
-		s.arena.Free()
-	}
 	if s.in.Messages > 0 {
 		s.received.Add(s.in)
 		if s.kind != KindService { // accounts count only the traffic of connections
@@ -179,6 +176,10 @@ func (s *Source) Flush() {
 			s.account.peerTraffic[s.kind].received.Add(s.in)
 		}
 		s.in = outbox.Traffic{}
+	}
+	s.output.flush()
+	if len(s.arena) > 0 {
+		s.arena.Free()
 	}
 }
 
