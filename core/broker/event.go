@@ -172,11 +172,25 @@ func (ev *events) ConnectionCountChanged(account string) {
 	ev.emit(Event{Kind: Population, Account: account}, nil)
 }
 
+// Disconnected queues its event as the connection leaves the registry, so that a receiver finds it among the closed.
+// Watches are asked before that, because they may lock the registry.
 func (ev *events) Disconnected(c *session.Conn) (removed func()) {
-	ev.emit(Event{Kind: Disconnected, Account: c.Account().Name()}, c)
+	e := Event{Kind: Disconnected, Account: c.Account().Name()}
+	var watches []*Watch
+	for _, w := range ev.currentWatches() {
+		if w.wants(e.Kind, e.Account) {
+			watches = append(watches, w)
+		}
+	}
+	if len(watches) > 0 {
+		e.Connection = (*Client)(c).detachedSnapshot()
+	}
 	last := (*Client)(c).detachedSnapshot()
 	return func() {
 		ev.past.add((*Client)(c).traffic())
 		ev.closed.add(last)
+		for _, w := range watches {
+			w.add(e)
+		}
 	}
 }

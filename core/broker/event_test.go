@@ -49,6 +49,9 @@ func TestEvents(t *testing.T) {
 	if !slices.Equal(kinds, want) {
 		t.Errorf("kinds %v, want %v", kinds, want)
 	}
+	if n := b.Connections(); n != 0 {
+		t.Errorf("%d connections are left after the event of the last one's end", n)
+	}
 }
 
 // A watch that nobody reads holds no connection up; what it misses is counted.
