@@ -22,6 +22,8 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 	defer m.mu.Unlock()
 	if !m.mu.closed {
 		conns, leafs := m.mu.conns.all(), slices.Collect(maps.Keys(m.mu.leafs))
+		// A login that has no grant yet will notice the new generation itself.
+		conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c.login.grant.Load() == nil })
 		m.rechecks.Go(func() { recheckAll(conns, leafs, selects) })
 	}
 }
