@@ -15,27 +15,31 @@ func TestWheelFiresInOrder(t *testing.T) {
 	manual := clocktest.New()
 	wheel := clock.NewWheel(manual)
 	defer wheel.Close()
-	start := manual.Now()
-
+	var start time.Time
 	rng := rand.New(rand.NewPCG(1, 2))
 	const n = 2000
 	timers := make([]clock.Timer, n)
 	var mu sync.Mutex
 	fired := make(map[int]time.Duration)
 	want := make([]time.Duration, n)
-	for i := range timers {
-		want[i] = time.Duration(rng.Int64N(int64(time.Hour)) >> rng.IntN(30))
-		wheel.Arm(&timers[i], want[i], func(time.Time) {
-			mu.Lock()
-			defer mu.Unlock()
-			if _, twice := fired[i]; twice {
-				t.Errorf("timer %d fired twice", i)
-			}
-			fired[i] = manual.Now().Sub(start)
-		})
-	}
-	stopped := 7
-	wheel.Stop(&timers[stopped])
+	const stopped = 7
+	// The wheel does not sleep while it runs a timer, so Step cannot find an outdated wake-up time.
+	wheel.Arm(new(clock.Timer), clock.Tick, func(time.Time) {
+		start = manual.Now()
+		for i := range timers {
+			want[i] = time.Duration(rng.Int64N(int64(time.Hour)) >> rng.IntN(30))
+			wheel.Arm(&timers[i], want[i], func(time.Time) {
+				mu.Lock()
+				defer mu.Unlock()
+				if _, twice := fired[i]; twice {
+					t.Errorf("timer %d fired twice", i)
+				}
+				fired[i] = manual.Now().Sub(start)
+			})
+		}
+		wheel.Stop(&timers[stopped])
+	})
+	manual.Elapse(clock.Tick)
 
 	for manual.Now().Sub(start) < time.Hour+time.Second {
 		manual.Step()
