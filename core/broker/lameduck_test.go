@@ -12,13 +12,14 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/wire"
 )
 
 func TestLeave(t *testing.T) {
 	t.Parallel()
-	log := new(notebook)
-	b := brokertest.Start(t, broker.Options{Logger: log})
+	log, manual := new(notebook), clocktest.New()
+	b := brokertest.Start(t, broker.Options{Logger: log, Clock: manual})
 	b.SetConnectURLs([]string{"10.0.0.1:4222"}, []string{"10.0.0.2:4222"})
 	const many = 40
 	var conns []*wire.Conn
@@ -32,7 +33,7 @@ func TestLeave(t *testing.T) {
 	old, address := wire.Ready(t, b.Addr().String()), b.Addr().String()
 
 	pace := broker.LameDuck{Grace: 300 * time.Millisecond, Duration: 600 * time.Millisecond}
-	begun := time.Now()
+	begun := manual.Now()
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
@@ -64,10 +65,14 @@ func TestLeave(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if order = append(order, i); len(order) == 1 {
-				first = time.Now()
+				first = manual.Now()
 			}
 		})
 	}
+	eventually(t, "all clients are closed", func() bool {
+		manual.Advance(20 * time.Millisecond)
+		return b.Connections() == 0
+	})
 	closing.Wait()
 	<-left
 	if waited := first.Sub(begun); waited < pace.Grace {

@@ -24,7 +24,7 @@ func TestNoticeOfARejection(t *testing.T) {
 	c.Send("CONNECT {}\r\n")
 	c.ExpectErr("Authorization Violation")
 	c.ExpectFatal("Authorization Violation: no   " + strings.Repeat("x", 195))
-	if _, err := nats.Connect(addr); !errors.Is(err, nats.ErrAuthorization) {
+	if _, err := nats.Connect(addr, nats.Timeout(patience)); !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("a stock client: %v", err)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/test/wire"
 )
@@ -333,10 +335,13 @@ func TestChangedAuthTimeout(t *testing.T) {
 	t.Parallel()
 	j := new(judge)
 	j.set(accept(auth.Identity{}))
-	b := brokertest.Start(t, broker.Options{Authenticator: j, AuthTimeout: time.Hour})
+	manual := clocktest.New()
+	b := brokertest.Start(t, broker.Options{Authenticator: j, AuthTimeout: time.Hour, Clock: manual})
 	before := wire.Open(t, b.Addr().String())
-	change(t, b, broker.Options{Authenticator: j, AuthTimeout: 10 * time.Millisecond})
-	wire.Open(t, b.Addr().String()).ExpectFatal("Authentication Timeout")
+	change(t, b, broker.Options{Authenticator: j, AuthTimeout: time.Second, Clock: manual})
+	after := wire.Open(t, b.Addr().String())
+	manual.Elapse(time.Second + clock.Tick)
+	after.ExpectFatal("Authentication Timeout")
 	before.Send(wire.Login())
 	before.Sync()
 }

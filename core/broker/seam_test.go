@@ -270,8 +270,9 @@ func TestStreamsUnderShortWrites(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	late := plugIn(t, b, 100)
-	late.hold()
 	late.say("SUB s.> 9\r\n")
+	late.barrier(t, 1)
+	late.hold()
 	subs := []*plug{late}
 	for i := range 4 {
 		p := plugIn(t, b, uint64(i))

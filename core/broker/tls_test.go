@@ -1,9 +1,12 @@
 package broker_test
 
 import (
+	"bufio"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -179,7 +182,7 @@ func TestTLSSlowConsumer(t *testing.T) {
 func TestTLSPausingSubscriber(t *testing.T) {
 	t.Parallel()
 	s := newSecurity(t)
-	b := s.start(t, broker.TLS{}, broker.Options{})
+	b := s.start(t, broker.TLS{}, broker.Options{WriteDeadline: time.Hour})
 	pausing := wire.ReadySecure(t, b.Addr().String(), s.client)
 	if err := pausing.TCP().SetReadBuffer(64 << 10); err != nil {
 		t.Fatal(err)
@@ -296,6 +299,8 @@ func TestTLSHalfOpenHandshakes(t *testing.T) {
 	publisher, subscriber := wire.ReadySecure(t, b.Addr().String(), s.client), wire.ReadySecure(t, b.Addr().String(), s.client)
 	subscriber.Send("SUB a 1\r\n")
 	subscriber.Sync()
+	hello := clientHello(t, s)
+	var begun []net.Conn
 	for i := range many {
 		conn, err := net.Dial("tcp", b.Addr().String())
 		if err != nil {
@@ -305,8 +310,17 @@ func TestTLSHalfOpenHandshakes(t *testing.T) {
 		if i%2 == 0 {
 			continue // not a word
 		}
-		if _, err := conn.Write(clientHello(t, s)); err != nil { // but nothing behind it
+		if _, err := conn.Write(hello); err != nil { // but nothing behind it
 			t.Fatal(err)
+		}
+		begun = append(begun, conn)
+	}
+	for _, conn := range begun { // a handshake is half open once the broker has computed its answer
+		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		in := bufio.NewReader(conn)
+		_, _ = in.ReadString('\n') // INFO
+		if _, err := in.ReadByte(); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("a handshake was neither answered nor closed")
 		}
 	}
 	began := time.Now()
