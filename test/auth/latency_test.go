@@ -77,7 +77,7 @@ func TestLatency(t *testing.T) {
 	t.Parallel()
 	t.Run("spec 03 #99 latency metrics for each status", func(t *testing.T) {
 		t.Parallel()
-		m := newMeasured(t, "100", "200ms")
+		m := newMeasured(t, "100", "1h")
 		b := m.requester
 		b.Send("SUB inbox 1\r\n", wire.PubReply("svc", "inbox", "q"))
 		m.expect(t, 503, "Service Unavailable")
@@ -97,15 +97,21 @@ func TestLatency(t *testing.T) {
 		m.expect(t, 400, "Bad Request")
 		m.exporter.Next()
 		b.Send(wire.PubReply("svc", "inbox", "q"))
-		late := m.exporter.measuredRequest(t)
-		m.expect(t, 504, "Service Timeout")
-		m.exporter.Send(wire.Pub(late, "late"))
-		m.exporter.Sync()
-		b.Send(wire.PubReply("svc", "inbox", "q"))
 		m.exporter.measuredRequest(t)
 		b.Send("UNSUB 1\r\n")
 		m.expect(t, 408, "Request Timeout")
 		b.Sync()
+		m.metrics.Sync()
+
+		// Only the request that is to time out gets a short threshold.
+		m = newMeasured(t, "100", "200ms")
+		m.serve()
+		m.requester.Send("SUB inbox 1\r\n", wire.PubReply("svc", "inbox", "q"))
+		late := m.exporter.measuredRequest(t)
+		m.expect(t, 504, "Service Timeout")
+		m.exporter.Send(wire.Pub(late, "late"))
+		m.exporter.Sync()
+		m.requester.Sync()
 		m.metrics.Sync()
 	})
 	t.Run("spec 03 #100 trace headers trigger latency sampling", func(t *testing.T) {

@@ -358,6 +358,10 @@ func delegatedIdentity(t *testing.T) {
 			t.Errorf("connz says %+v", got)
 		}
 		nc.Close()
+		await(t, "the connection to end", func() bool {
+			ask(t, admin, "$SYS.REQ.SERVER.PING.CONNZ", `{"acc":"`+d.app.Public+`"}`, &connections)
+			return len(connections.Data.Connections) == 0
+		})
 	}
 }
 

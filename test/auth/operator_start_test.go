@@ -203,7 +203,7 @@ func TestURLResolver(t *testing.T) {
 		entering := make(chan error, 10)
 		for range cap(entering) {
 			go func() {
-				nc, err := nats.Connect(s.URL(""), a.User().Option())
+				nc, err := nats.Connect(s.URL(""), a.User().Option(), nats.Timeout(natsgo.Patience))
 				if err == nil {
 					defer nc.Close()
 				}

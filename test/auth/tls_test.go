@@ -181,8 +181,8 @@ func TestTLSAndAuthentication(t *testing.T) {
 	a := newAuthority(t)
 	t.Run("spec 03 #7 TLS extends the authentication timeout", func(t *testing.T) {
 		// The handshake takes part of the time before, not of this.
-		s := start(t, a.block(t, "timeout: 0.5")+"authorization { token: t }")
-		server.Punctual(t, 1500*time.Millisecond, 2900*time.Millisecond, func() {
+		s := start(t, a.block(t, "timeout: 2.5")+"authorization { token: t }")
+		server.Punctual(t, 3500*time.Millisecond, 4900*time.Millisecond, func() {
 			wire.OpenSecure(t, s.Addr(), a.Client(nil)).ExpectFatal("Authentication Timeout")
 		})
 	})

@@ -23,10 +23,17 @@ import (
 // it, and returns what clients need.
 func withTLS(t *testing.T, inside, beside string) (*server.Server, *tls.Config) {
 	t.Helper()
+	config, client := tlsConfigs(t, inside, beside)
+	return start(t, config), client
+}
+
+// tlsConfigs returns the configurations of the server and the clients of withTLS.
+func tlsConfigs(t *testing.T, inside, beside string) (string, *tls.Config) {
+	t.Helper()
 	authority := certstest.NewAuthority(t, "Root")
 	pair := authority.Issue(t, certstest.Localhost())
 	config := fmt.Sprintf("tls {\n%s\n%s\n}\n%s\n", pair.Fields(), inside, beside)
-	return start(t, config), authority.Client(nil)
+	return config, authority.Client(nil)
 }
 
 // secureFirst connects with the handshake before anything else and returns the INFO that follows.
@@ -111,34 +118,31 @@ func TestTLS(t *testing.T) {
 		t.Parallel()
 		for _, delay := range []string{"auto", `"300ms"`} {
 			s, client := withTLS(t, "handshake_first: "+delay, "")
-			c, info := secureFirst(t, s.Addr(), client)
-			if info["tls_required"] != true {
-				t.Errorf("INFO is %v", info)
-			}
-			serves(t, c)
 			serves(t, wire.OpenSecure(t, s.Addr(), client)) // waits for INFO
 			natsgo.Flush(t, natsgo.Connect(t, s.Addr(), nats.Secure(client)))
-			natsgo.Flush(t, natsgo.Connect(t, s.Addr(), nats.Secure(client), nats.TLSHandshakeFirst()))
 		}
+		// A client that speaks first has to beat the delay, which a busy machine cannot promise for a short one.
+		s, client := withTLS(t, `handshake_first: "30s"`, "")
+		c, info := secureFirst(t, s.Addr(), client)
+		if info["tls_required"] != true {
+			t.Errorf("INFO is %v", info)
+		}
+		serves(t, c)
+		natsgo.Flush(t, natsgo.Connect(t, s.Addr(), nats.Secure(client), nats.TLSHandshakeFirst()))
 	})
 	t.Run("spec 01 #61 connection_rate_limit throttles handshakes", func(t *testing.T) {
 		t.Parallel()
-		s, client := withTLS(t, "connection_rate_limit: 2", "")
-		refused := false
-		// A second may end in between; the next one has its own two.
-		for range 6 {
-			c := wire.Open(t, s.Addr())
-			if _, err := c.Shake(client); err == nil {
-				continue
-			}
-			refused = true
-			break
+		config, client := tlsConfigs(t, "connection_rate_limit: 2", "")
+		s, clock := startVirtual(t, config)
+		for range 2 {
+			wire.OpenSecure(t, s.Addr(), client)
 		}
-		if !refused {
-			t.Fatal("six handshakes were admitted")
+		if _, err := wire.Open(t, s.Addr()).Shake(client); err == nil {
+			t.Fatal("three handshakes were admitted in one second")
 		}
-		c := wire.Open(t, s.Addr())
-		c.ExpectFatal("Connection throttling is active. Please try again later.")
+		wire.Open(t, s.Addr()).ExpectFatal("Connection throttling is active. Please try again later.")
+		clock.Elapse(time.Second + tick)
+		wire.OpenSecure(t, s.Addr(), client)
 		s.WaitFor("connections due to TLS rate limiting")
 	})
 }

@@ -321,20 +321,23 @@ func TestReloadedConnections(t *testing.T) {
 			}
 			return users(entries...)
 		}
-		s := server.Start(t, server.Options{Config: config("stays", "goes")})
-		goes := wire.Ready(t, s.Addr(), as("goes", "s"))
+		names := []string{"goes1", "goes2", "goes3", "goes4", "goes5", "stays"} // one for each measurement
+		s := server.Start(t, server.Options{Config: config(names...)})
+		goes := make(map[string]*wire.Conn)
+		for _, name := range names[:len(names)-1] {
+			goes[name] = wire.Ready(t, s.Addr(), as(name, "s"))
+		}
 		var conns []*wire.Conn
 		before := time.Now()
 		for range staying {
 			conns = append(conns, wire.Ready(t, s.Addr(), as("stays", "s")))
 		}
 		logins := time.Since(before)
-		before = time.Now()
-		reloaded(t, s, config("stays"))
-		goes.ExpectClosed()
-		if took := time.Since(before); took > logins/2 {
-			t.Errorf("a removed user was out after %v, when %d logins had taken %v", took, staying, logins)
-		}
+		server.Punctual(t, 0, logins/2, func() {
+			reloaded(t, s, config(names[1:]...))
+			goes[names[0]].ExpectClosed()
+			names = names[1:]
+		})
 		for _, c := range conns {
 			c.Sync()
 		}

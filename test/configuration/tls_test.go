@@ -56,7 +56,7 @@ func TestAuthenticationTimeout(t *testing.T) {
 		}{
 			{auth, false, 2 * time.Second},
 			{auth + tlsBlock(pair, ca, ""), true, 3 * time.Second},
-			{auth + tlsBlock(pair, ca, "timeout: 0.5"), true, 1500 * time.Millisecond},
+			{auth + tlsBlock(pair, ca, "timeout: 3.5"), true, 4500 * time.Millisecond},
 			{"authorization { token: t, timeout: 0.5 }\n" + tlsBlock(pair, ca, "timeout: 5"), true, 500 * time.Millisecond},
 		} {
 			s := server.Start(t, server.Options{Config: test.config})

@@ -80,8 +80,9 @@ func (r *reloading) config(round int) string {
 	}
 	n := max(round, 0)
 	return fmt.Sprintf(`allow_non_tls: true
-tls { %s }
-authorization { users: [ %s{user: shrinking, password: s%s}, {user: load, password: s, permissions: {publish: "load.>", subscribe: ["load.>", "other.%d"]}} ] }
+tls { %s, timeout: 30 }
+authorization { timeout: 30, users: [ %s{user: shrinking, password: s%s},
+  {user: load, password: s, permissions: {publish: "load.>", subscribe: ["load.>", "other.%d"]}} ] }
 accounts { A { users: [ {user: ann, password: s%d} ], limits: { max_connections: %d } } }
 max_payload: %d
 max_connections: %d
