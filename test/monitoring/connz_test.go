@@ -254,6 +254,9 @@ func TestConnzOrder(t *testing.T) {
 		b.Expect(wire.Msg("one", "1", "xxx"), wire.Msg("two", "2", "xxx"), wire.Msg("three", "3", "xxx"))
 		c.Expect(wire.Msg("two", "1", "xxx"))
 		c.Sync()
+		site.Until("/connz?sort=pending", func(z web.Object) bool { // bytes are pending until their write has returned
+			return web.Number(t, web.List(t, z, "connections")[0], "pending_bytes") == 0
+		})
 		// Of equal figures the older connection comes first.
 		for sort, want := range map[string]string{
 			"": "abc", "cid": "abc", "start": "abc", "subs": "bca", "pending": "abc", "msgs_to": "bac", "msgs_from": "cab",

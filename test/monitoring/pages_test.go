@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/web"
@@ -280,7 +282,8 @@ func encoded(t *testing.T, value any) string {
 // An answer under way is finished before the server ends, and the port is free then.
 func TestEnd(t *testing.T) {
 	t.Parallel()
-	s, site := start(t, "")
+	s := server.Start(t, server.Options{Args: []string{"-m", strconv.Itoa(freeport.Port(t))}})
+	site := web.Of(s, t)
 	site.Get("/varz")
 	if code := s.Stop(); code != 0 {
 		t.Errorf("exit code %d", code)

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/virtual"
 	"github.com/trellismq/trellis/test/web"
 	"github.com/trellismq/trellis/test/wire"
 )
@@ -181,9 +183,12 @@ func TestSystemUsers(t *testing.T) {
 	})
 	t.Run("spec 03 #52 every connection publishes DISCONNECT", func(t *testing.T) {
 		t.Parallel()
-		s, admin := administer(t, administered+"\nauthorization { timeout: 0.2 }")
+		clock := virtual.NewClock()
+		s := virtual.Start(t, clock, server.Options{Config: administered})
+		admin := as(t, s, "sys")
 		next := follow(t, admin, "$SYS.ACCOUNT.*.DISCONNECT")
 		late := wire.Open(t, s.Addr())
+		clock.Elapse(3 * time.Second)
 		if e := next(); e.subject != "$SYS.ACCOUNT.$G.DISCONNECT" || e.Object["reason"] != "Authentication Timeout" {
 			t.Errorf("too late: %v", e)
 		}

@@ -114,14 +114,18 @@ func TestSystemServices(t *testing.T) {
 			natsgo.Publish(t, admin, subject, fmt.Sprintf(`{"cid":%d}`, id))
 			sent = append(sent, subject)
 		}
+		natsgo.Flush(t, admin)
 		ask(t, admin, toAll+"IDZ", "{}")
 		for _, want := range sent {
 			if e := skipStatsz(everything); e.subject != want {
 				t.Errorf("%s was published, want %s", e.subject, want)
 			}
 		}
-		if e := skipStatsz(everything); e.subject != toAll+"IDZ" {
-			t.Errorf("%s was published", e.subject)
+		// The response may reach a subscriber before the request does.
+		last := []string{skipStatsz(everything).subject, skipStatsz(everything).subject}
+		slices.Sort(last)
+		if last[0] != toAll+"IDZ" || !strings.HasPrefix(last[1], nats.InboxPrefix) {
+			t.Errorf("%q were published", last)
 		}
 		if !cat.IsConnected() || cat.FlushTimeout(natsgo.Patience) != nil {
 			t.Error("a request without a reply subject was carried out")

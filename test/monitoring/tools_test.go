@@ -126,7 +126,7 @@ func TestMetrics(t *testing.T) {
 // Every page can be read, and is as it is documented, while a thousand connections come and go; nobody's messages wait for it.
 func TestChurn(t *testing.T) {
 	t.Parallel()
-	s, site := start(t, "")
+	s, site := start(t, "max_closed_clients: 1000000") // the crowds go on until every page is read
 	steady := wire.Ready(t, s.Addr())
 	steady.Send("SUB steady 1\r\n")
 	var churn sync.WaitGroup
