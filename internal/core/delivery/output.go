@@ -80,7 +80,6 @@ func (o *output) flushCounts() {
 // flush writes everything and resets the per-batch state.
 func (o *output) flush() {
 	o.flushCounts()
-	o.recordStaged()
 	o.writeAll()
 	o.size, o.stalled = 0, 0
 	if len(o.byTarget) > o.sweepAt {
@@ -93,7 +92,7 @@ func (o *output) flush() {
 	}
 }
 
-// recordStaged adds all staged output to the statistics. It precedes writeAll, so that a client which has received
+// recordStaged adds all staged output to the statistics. It precedes the writes, so that a client which has received
 // its output finds it counted.
 func (o *output) recordStaged() {
 	for _, st := range o.touched {
@@ -111,6 +110,7 @@ func (o *output) recordStaged() {
 // output is deferred until other sources have had the chance to add theirs.
 func (o *output) writeAll() {
 	s := o.source
+	o.recordStaged()
 	if len(o.touched) > maxPolledWrites {
 		s.link.Detach()
 	}
