@@ -30,6 +30,17 @@ func Begin(log *slog.Logger, end func(ctx context.Context) error) *Tenure {
 // Hold adds a holder. Only a holder may do so.
 func (t *Tenure) Hold() { t.holders.Add(1) }
 
+// TryHold adds a holder, unless the last one has let go. Any goroutine may call it.
+func (t *Tenure) TryHold() bool {
+	for n := t.holders.Load(); n > 0; n = t.holders.Load() {
+		added := t.holders.CompareAndSwap(n, n+1)
+		if added {
+			return true
+		}
+	}
+	return false
+}
+
 // Release ends the caller's holding.
 func (t *Tenure) Release() {
 	if t.holders.Add(-1) == 0 {

@@ -85,7 +85,10 @@ func matchesAny(patterns []string, name []byte) bool {
 // Transform calls the transformer. If the call fails, it isolates the messages that cause the failure, so that the
 // others get results.
 func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	s.Hold()
+	held := s.TryHold()
+	if !held { // a message from another server can still arrive while this one shuts down
+		return transform.ErrUnavailable
+	}
 	defer s.Release()
 	n := len(batch.Messages)
 	began := s.stats.beginCall(n)
