@@ -86,8 +86,8 @@ func (s *service) addRequestedLocked(r *pb.SubscriptionRequest, replyTo string) 
 
 func (s *service) subscriptionSaved(sub *channel.Subscription, replyTo string, err error) {
 	if err == nil {
-		reply(s.shared.Conn, replyTo, &pb.SubscriptionResponse{AckInbox: sub.AckInbox()})
-		sub.Activate()
+		response := &pb.SubscriptionResponse{AckInbox: sub.AckInbox()}
+		sub.Activate(func() { reply(s.shared.Conn, replyTo, response) })
 		return
 	}
 	go s.whileServing(func() { // the lock's holder may be waiting for the registry

@@ -113,10 +113,12 @@ func (c *Channel) addGroupLocked(g *group) {
 	}
 }
 
-// Activate begins the deliveries to a subscription, unless it has left.
-func (s *Subscription) Activate() {
+// Activate begins the deliveries to a subscription, unless it has left. confirm runs just before, under the channel's
+// lock, so the subscription competes for every message that its client publishes after the confirmation.
+func (s *Subscription) Activate(confirm func()) {
 	c, g := s.channel, s.group
 	c.mu.Lock()
+	confirm()
 	if s.ready = slices.Contains(g.members, s); s.ready && g.pending.live > 0 {
 		g.due = dueAtOnce
 	}
