@@ -38,7 +38,15 @@ func TestReload(t *testing.T) {
 		c.Send(wire.Pub("a", "x"), wire.Pub("b", "x"), wire.Pub("c", "x"), wire.Pub("d", "x"))
 		c.Expect(wire.Msg("c", "3", "x"), wire.Err(`Permissions Violation for Publish to "d"`))
 		reload(t, s, users("{user: joe, password: s}"))
-		c.Send("SUB a 1\r\n", wire.Pub("a", "y"))
+		// A reload changes the permissions of open connections in the background.
+		for deadline := time.Now().Add(server.Patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+			c.Send("SUB a 1\r\nPING\r\n")
+			if c.Next() == "PONG\r\n" {
+				break
+			}
+			c.Expect("PONG\r\n")
+		}
+		c.Send(wire.Pub("a", "y"))
 		c.Expect(wire.Msg("a", "1", "y"))
 	})
 	t.Run("spec 01 #118 reload disconnects changed and deleted users", func(t *testing.T) {
