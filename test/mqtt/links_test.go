@@ -110,6 +110,9 @@ func TestLeafPermissionsCoverEveryQoS(t *testing.T) {
 						pub.Publish(at(qos, "t/open", "allowed"))
 						sub.Acknowledge(sub.Receive("t/open", "allowed"))
 					}
+					// The live copy of a message can follow its stored one, and a filter with QoS 0 would take it.
+					pub.Publish(at(0, "t/open", "last"))
+					sub.Receive("t/open", "last")
 					sub.Subscribe("t/+", 0)
 					sub.Ping()
 					sub.Disconnect()
@@ -138,6 +141,8 @@ func TestPublishTransformsCoverCopiesFromALeafNode(t *testing.T) {
 				equal(t, "QoS", p.QoS, qos)
 				sub.Acknowledge(p)
 			}
+			pub.Publish(at(0, "in/x", "last")) // follows the live copies, which a filter with QoS 0 would take
+			sub.Receive("in/x", "[last]")
 			sub.Subscribe("in/x", 0)
 			sub.Receive("in/x", "[x]")
 			sub.Ping()
