@@ -30,7 +30,7 @@ func Begin(log *slog.Logger, end func(ctx context.Context) error) *Tenure {
 // Hold adds a holder. Only a holder may do so.
 func (t *Tenure) Hold() { t.holders.Add(1) }
 
-// TryHold adds a holder, unless the last one has let go. Any goroutine may call it.
+// TryHold adds a holder, unless the count has already dropped to zero. Any goroutine may call it.
 func (t *Tenure) TryHold() bool {
 	for n := t.holders.Load(); n > 0; n = t.holders.Load() {
 		added := t.holders.CompareAndSwap(n, n+1)

@@ -99,7 +99,7 @@ func expireByTTL(t *testing.T, h *fixture) {
 	h.goAfter(10*time.Second, 4)
 	h.restart()
 	h.passes(3)
-	// What expires while nobody serves is gone before anybody is served.
+	// A message that expires while the engine is stopped is removed before the first read.
 	h.close()
 	h.clock.Advance(15 * time.Second)
 	h.open()

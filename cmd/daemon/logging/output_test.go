@@ -36,7 +36,7 @@ func process(stderr *transcript.Transcript) Process {
 func opened(t *testing.T, o config.Logging, stderr *transcript.Transcript) *Log {
 	t.Helper()
 	l := openedToFail(t, o, stderr)
-	l.queue.patience = transcript.Patience
+	l.queue.writeTimeout = transcript.Patience
 	return l
 }
 

@@ -63,8 +63,8 @@ func (b *batch) all(do func(entry)) {
 type queue struct {
 	filled chan struct{} // has an element when there may be something to take
 	urgent chan struct{} // has an element when there may be a turn to take, or the end
-	// patience is how long a caller waits for its line to be written: writePatience, except in tests.
-	patience time.Duration
+	// writeTimeout is how long a caller waits for its line to be written. Tests raise it.
+	writeTimeout time.Duration
 
 	mu      sync.Mutex    // guards all below
 	batches []*batch      // oldest first; callers add to the last
@@ -79,11 +79,11 @@ type queue struct {
 
 func newQueue() *queue {
 	return &queue{
-		filled:   make(chan struct{}, 1),
-		urgent:   make(chan struct{}, 1),
-		batches:  []*batch{newBatch()},
-		taken:    make(chan struct{}),
-		patience: writePatience,
+		filled:       make(chan struct{}, 1),
+		urgent:       make(chan struct{}, 1),
+		batches:      []*batch{newBatch()},
+		taken:        make(chan struct{}),
+		writeTimeout: writePatience,
 	}
 }
 
@@ -139,7 +139,7 @@ func (q *queue) awaitRoom(n int) bool {
 
 // await waits a little until a batch is written.
 func (q *queue) await(written <-chan struct{}) {
-	timeout := time.NewTimer(q.patience)
+	timeout := time.NewTimer(q.writeTimeout)
 	defer timeout.Stop()
 	select {
 	case <-written:

@@ -164,7 +164,7 @@ func (c *Consumer) inactiveAt(now int64) int64 {
 	if !state.Patience.IsZero() {
 		deadline = max(deadline, nanotime.Add(state.Patience.UnixNano(), threshold))
 	}
-	// Patience omits the ack waits that have ended, but the threshold still counts from their end.
+	// The engine reports only running ack waits, but the threshold also counts from the end of an expired one.
 	if ended := nanotime.Add(c.deliveredAt, c.Config().AckWait); state.Queued > 0 && ended <= now {
 		deadline = max(deadline, nanotime.Add(ended, threshold))
 	}
