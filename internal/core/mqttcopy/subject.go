@@ -38,6 +38,9 @@ func IsSessionTraffic(name []byte) bool {
 
 // MayMatch reports whether a subscription may match a copy.
 func MayMatch(pattern string) bool {
+	if pattern == "" || pattern[0] != '$' && pattern[0] != '*' && pattern[0] != '>' {
+		return false // the subject of every copy begins with "$"
+	}
 	return subject.Intersects(pattern, Internal+">") || subject.Intersects(pattern, Certificates+">")
 }
 
