@@ -38,7 +38,7 @@ var (
 	parts = enum[transform.Parts]{
 		{"subject", transform.Subject}, {"reply", transform.Reply}, {"header", transform.Header},
 		{"payload", transform.Payload}, {"account", transform.Account}, {"connection", transform.Connection},
-		{"subscriber", transform.Subscriber},
+		{"subscriber", transform.Subscriber}, {"publisher", transform.Publisher},
 	}
 	dependences = enum[transform.Dependence]{
 		{transform.OnMessage.String(), transform.OnMessage}, {transform.OnSubject.String(), transform.OnSubject},

@@ -5,7 +5,7 @@ import "github.com/trellismq/trellis/sdk/auth"
 // Parts is a set of parts of a message.
 type Parts uint8
 
-// The parts. Account, Connection and Subscriber are those of the batch.
+// The parts. Account, Connection, Subscriber and Publisher are those of the batch.
 const (
 	Subject Parts = 1 << iota
 	Reply
@@ -14,13 +14,14 @@ const (
 	Account
 	Connection
 	Subscriber
+	Publisher
 
 	writable  = Subject | Reply | Header | Payload
 	cacheable = Subject | Account | Connection | Subscriber // all that a result cached by subject may read
-	allParts  = writable | cacheable
+	allParts  = writable | cacheable | Publisher
 )
 
-var partNames = []string{"subject", "reply", "header", "payload", "account", "connection", "subscriber"}
+var partNames = []string{"subject", "reply", "header", "payload", "account", "connection", "subscriber", "publisher"}
 
 // String lists the parts.
 func (p Parts) String() string { return bitNames(uint8(p), partNames) }
@@ -37,7 +38,19 @@ type Batch struct {
 	// Subscriber is the name of the receiving user, with OnDeliver. A driver that reads it is called once for each user
 	// instead of once for all.
 	Subscriber string
-	Messages   []Message
+	// Publisher is the client that published the messages. It is nil if the driver does not read it, or if the server
+	// does not know it at this hook.
+	Publisher *Identity
+	Messages  []Message
+}
+
+// Identity describes an authenticated client. It must not be modified.
+type Identity struct {
+	User    string   // the user's name or public nkey; empty without authentication
+	Account string   // the account that the user is bound to
+	Tags    []string // the user's tags
+	Address string   // the client's IP address, without a port; empty for an in-process connection
+	ID      uint64   // identifies the connection on its server
 }
 
 // Message is one message. Parts that the driver does not read are nil.
