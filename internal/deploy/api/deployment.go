@@ -1,0 +1,97 @@
+package api
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"time"
+)
+
+// Kind says what runs a deployed transform.
+type Kind string
+
+// The kinds. Each is also the option that selects it in a configured transform.
+const (
+	WASM   Kind = "wasm"
+	Script Kind = "script" // bundled JavaScript
+	Driver Kind = "driver" // compiled into the server
+)
+
+// Options are those of a configured transform, by their names in the configuration file: on, subjects, config, limits,
+// grants and so on. They include neither the name nor the place (wasm, script, driver, process, address).
+type Options map[string]json.RawMessage
+
+// Action is a kind of change.
+type Action string
+
+// The actions.
+const (
+	Deploy       Action = "deploy"
+	Rollback     Action = "rollback"
+	AutoRollback Action = "auto_rollback"
+	Remove       Action = "remove"
+)
+
+// Version is a module or a driver with its options. It is immutable.
+type Version struct {
+	// Number counts the versions of one transform from 1. A rollback returns to an earlier number.
+	Number uint64 `json:"version"`
+	Kind   Kind   `json:"kind"`
+	Driver string `json:"driver,omitempty"`
+	// Digest and Size describe the module or script.
+	Digest string `json:"digest,omitempty"`
+	Size   int64  `json:"size,omitempty"`
+	// Source is the file name or reference that the user gave. It is only shown.
+	Source string `json:"source,omitempty"`
+	// ModuleVersion is the version in the module's manifest.
+	ModuleVersion string  `json:"module_version,omitempty"`
+	Options       Options `json:"options"`
+	// Signed is set if the server verified a signature.
+	Signed bool `json:"signed,omitempty"`
+}
+
+// Change is one entry in the history of a transform.
+type Change struct {
+	Action Action    `json:"action"`
+	Time   time.Time `json:"time"`
+	// User and Account made the change. Both are empty for an automatic rollback.
+	User    string `json:"user,omitempty"`
+	Account string `json:"account,omitempty"`
+	// Server carried it out.
+	Server string `json:"server"`
+	// Reason explains an automatic rollback.
+	Reason string `json:"reason,omitempty"`
+	// Version runs after the change. It is nil if none does.
+	Version *Version `json:"deployed,omitempty"`
+}
+
+// Deployment is a deployed transform.
+type Deployment struct {
+	Name string `json:"name"`
+	// Owner is the tenant's account, or empty for the system account.
+	Owner string `json:"owner,omitempty"`
+	// Current is nil after a removal.
+	Current *Version `json:"current,omitempty"`
+	// History holds the latest changes, oldest first.
+	History []Change `json:"history,omitempty"`
+}
+
+// Event is the audit event of a change, and the advisory of an automatic rollback.
+type Event struct {
+	Type  string `json:"type"`
+	ID    string `json:"id"`
+	Name  string `json:"name"`
+	Owner string `json:"owner,omitempty"`
+	Change
+	// Previous ran before the change.
+	Previous *Version `json:"previous,omitempty"`
+}
+
+// DigestPrefix begins every digest.
+const DigestPrefix = "sha256:"
+
+// Digest returns the digest of a module.
+func Digest(module []byte) string {
+	sum := sha256.Sum256(module)
+	return DigestPrefix + hex.EncodeToString(sum[:])
+}
