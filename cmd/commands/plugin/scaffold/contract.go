@@ -114,6 +114,8 @@ To use a library, import it and run "go get" or "go mod tidy". The folder kit is
 	"python": `The driver is src/main.py, and the folder kit is the Trellis SDK.
 Add libraries to requirements.txt. The build installs them into .venv, and needs a network only when that file has
 changed. NAME.pyz runs with the .venv beside it.`,
+	"rust": offlineNote + `
+To use a crate, run "cargo add"; the next "trellis plugin build" downloads it. The folder kit is the Trellis SDK.`,
 	"assemblyscript": `Run "npm install" once, unless asc is installed. After that it builds offline.`,
 }
 

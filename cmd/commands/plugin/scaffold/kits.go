@@ -76,7 +76,7 @@ func rust(p *Project) (files, error) {
 	const target = "wasm32-unknown-unknown"
 	return f, f.addBuild(&build{
 		Artefact: fmt.Sprintf("target/%s/release/%s.wasm", target, strings.ReplaceAll(p.Name, "-", "_")),
-		Command:  []string{"cargo", "build", "--quiet", "--offline", "--release", "--target", target},
+		Command:  []string{"cargo", "build", "--quiet", "--release", "--target", target},
 	})
 }
 

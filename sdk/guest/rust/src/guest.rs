@@ -1,5 +1,6 @@
 //! The entry points that the broker calls. The functions that the crate's macros export delegate to these.
 
+use crate::abort::report_panics;
 use crate::fields::{Fields, Writer};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -98,7 +99,10 @@ pub fn call<T: Served>(served: &mut Option<T>, question: &[u8], out: &mut Vec<u8
     begin(out, KIND_FIELDS, call);
     let mut reply = Writer::new(out);
     let done = match (call, served.as_mut()) {
-        (CALL_OPEN, _) => T::open(fields.bytes(FIELD_SETTINGS)).map(|opened| *served = Some(opened)),
+        (CALL_OPEN, _) => {
+            report_panics();
+            T::open(fields.bytes(FIELD_SETTINGS)).map(|opened| *served = Some(opened))
+        }
         (_, Some(open)) => open.answer(call, fields, &mut reply),
         (_, None) => Err(String::from("the driver is not open")),
     };

@@ -20,12 +20,23 @@
 //! transform!(Tagged, r#"{"transform": {"name": "tagged", "hooks": ["publish"], "reads": ["subject"], "writes": ["subject"]}}"#);
 //! ```
 //!
+//! A panic fails the call, and the broker's error has its text and line. [`log`], [`state`], [`metrics`] and [`clock`]
+//! each need the grant of that name; a module imports only those that it uses.
+//!
 //! docs/plugins/abi.md specifies the binary interface between broker and guest.
 #![no_std]
 #![warn(missing_docs)]
 
 extern crate alloc;
+#[cfg(feature = "std")]
+extern crate std;
 
+pub mod clock;
+pub mod log;
+pub mod metrics;
+pub mod state;
+
+mod abort;
 mod answer;
 mod authenticate;
 mod fields;
@@ -33,6 +44,7 @@ mod guest;
 mod json;
 mod transform;
 
+pub use abort::abort;
 pub use answer::{Answer, Replacement};
 pub use authenticate::{Attempt, Authenticate, Identity, Reason, Verdict};
 pub use fields::Fields;
