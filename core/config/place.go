@@ -5,7 +5,7 @@ import (
 )
 
 // Place says where a driver lives: it is compiled in, or in an artefact that a runtime makes
-// drivers of. Exactly one of the first four members is set.
+// drivers of. Exactly one of Driver, Process, WASM, Address and Script is set.
 type Place struct {
 	Pos option.Position
 	// Driver is the name of a driver that is compiled in.
@@ -14,6 +14,8 @@ type Place struct {
 	Process string
 	WASM    string
 	Address string
+	// Script is the path of a JavaScript or TypeScript file. Only a transform can have one.
+	Script string
 	// Required is false when the server starts without a driver that is not compiled in, if it has to.
 	Required bool
 	// Beside is what is written beside the artefact that no option of ours is: the settings
@@ -26,6 +28,7 @@ const (
 	processKey = "process"
 	wasmKey    = "wasm"
 	addressKey = "address"
+	scriptKey  = "script"
 )
 
 // Artefact returns the runtime that the driver needs, by its key, and where the artefact is;
@@ -38,6 +41,8 @@ func (p *Place) Artefact() (runtime, location string) {
 		return wasmKey, p.WASM
 	case p.Address != "":
 		return addressKey, p.Address
+	case p.Script != "":
+		return scriptKey, p.Script
 	}
 	return "", ""
 }
@@ -45,7 +50,7 @@ func (p *Place) Artefact() (runtime, location string) {
 // Named counts the members that name a driver; one is right.
 func (p *Place) Named() int {
 	named := 0
-	for _, name := range []string{p.Driver, p.Process, p.WASM, p.Address} {
+	for _, name := range []string{p.Driver, p.Process, p.WASM, p.Address, p.Script} {
 		if name != "" {
 			named++
 		}
@@ -79,7 +84,11 @@ func PlaceRows[P any](at func(P) *Place) []option.Binding[P] {
 func (p *Place) Settle(what string, table *option.Table, block *option.Node) {
 	p.Pos = block.Pos
 	if p.Named() != 1 {
-		block.Errorf("%s needs exactly one of driver, process, wasm and address", what)
+		choices := "driver, process, wasm and address"
+		if table.Lookup(scriptKey) != nil {
+			choices += ", or a script"
+		}
+		block.Errorf("%s needs exactly one of %s", what, choices)
 		return
 	}
 	if p.Driver != "" && !p.Required {

@@ -426,6 +426,8 @@ var spelled = []struct {
 		required = false`},
 	{"transforms: [ { wasm: m.wasm, name: n, on: publish, subjects: s, %s } ]", `
 		required = false`},
+	{"transforms: [ { name: n, on: publish, subjects: s, %s } ]", `
+		script = s.ts`},
 	{"streaming { %s }", `
 		cluster_id/id/cid = c
 		discover_prefix = d

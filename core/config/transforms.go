@@ -58,6 +58,9 @@ var connectionTypes = []auth.ConnectionType{
 }
 
 var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { return &t.Place }), []option.Binding[*Transform]{
+	option.Into(option.Text(scriptKey).
+		Doc("Path of a JavaScript or TypeScript file. Further options: plugin.script."),
+		func(t *Transform) *string { return &t.Script }),
 	option.Into(option.Text("name").Required().
 		Doc("Name used in logs and in errors sent to publishers."),
 		func(t *Transform) *string { return &t.Name }),

@@ -31,6 +31,7 @@ var importRules = []importRule{
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
 	{folder: "internal/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "internal/script", ours: []string{"sdk", "internal/base", "wasm"}},
 	{folder: "internal/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
 	{folder: "internal/streaming", ours: []string{
 		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk",
