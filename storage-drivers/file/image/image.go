@@ -60,6 +60,7 @@ type Image struct {
 	captured       map[*segment.Segment]bool     // still to be written by a capture; true if retired since
 	retiring       map[*segment.Segment]struct{} // retired while they are being written
 	detached       map[uint64]*segment.Segment   // by file ID: begun by Place, and in no log yet
+	placed         map[frame.Place][]byte        // the records that Place has written, until Apply
 	missingRecords bool                          // a replay has missed out-of-line records
 	erasures       []erasure
 	erased         uint64   // counts the records that were ever erased
@@ -87,6 +88,7 @@ func New(settings Settings, files *segment.Files) *Image {
 		captured: make(map[*segment.Segment]bool),
 		retiring: make(map[*segment.Segment]struct{}),
 		detached: make(map[uint64]*segment.Segment),
+		placed:   make(map[frame.Place][]byte),
 	}
 	im.changed.L = &im.mu
 	im.order.key = func(l *log) storage.LogID { return l.id }
@@ -212,6 +214,7 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 		im.retired = append(im.retired, file)
 	}
 	clear(im.detached)
+	clear(im.placed)
 	for _, l := range im.reserved {
 		l.reserved = false
 	}

@@ -109,6 +109,7 @@ func (im *Image) reserve(
 			var records frame.Records
 			records, rest = rest.Split(p.segment.Room())
 			at := frame.Place{File: p.segment.File, Life: p.segment.Life, Offset: p.extent.Add(records.Content())}
+			im.placed[at] = records.Content()
 			journal = frame.AppendPlaced(journal, op, &records, at)
 		}
 		return nil
@@ -229,10 +230,15 @@ func (im *Image) replayOutOfLine(l *log, records *frame.Records) error {
 	return nil
 }
 
-// readOutOfLine reads the bytes of out-of-line records. Missing bytes are zero.
+// readOutOfLine reads the bytes of out-of-line records. Missing bytes are zero. Those of a live group come from memory,
+// because a read error would leave the group half applied.
 func (im *Image) readOutOfLine(records *frame.Records) ([]byte, error) {
 	content := make([]byte, records.Bytes())
 	at := records.Place
+	if placed, ok := im.placed[*at]; ok {
+		copy(content, placed)
+		return content, nil
+	}
 	file, err := im.files.Use(at.File, disk.ReadOnly)
 	if errors.Is(err, fs.ErrNotExist) {
 		return content, nil
