@@ -28,6 +28,7 @@ type catchUp struct {
 	attempts   int
 	next       time.Time
 	unreported bool // the leader does not know yet that the copy is done
+	restored   bool // the last catch-up ended in a restore; if another is needed, that did not help
 }
 
 // Resync reports that the machine's state is damaged or not loaded. The replica resigns if it leads, and catches up
@@ -106,8 +107,9 @@ func (s *supervisor) superviseCatchUp() (needsTick bool) {
 	c.source = src
 	c.cancel = cancel
 	c.result = result
+	restoreFirst := s.canRestore(&at) && !c.restored
 	s.tasks.Go(func() {
-		err := s.copyFrom(ctx, src)
+		err := s.copyFrom(ctx, src, restoreFirst)
 		if now := s.currentPosition(); errors.Is(err, ErrNoPeer) && restorable && !now.partial {
 			if s.restore(ctx, src.disk) == nil { // otherwise the replica goes on waiting for a source
 				err = errRestored
@@ -137,7 +139,9 @@ func (s *supervisor) chooseSource(in *instance) string {
 	return ""
 }
 
-func (g *Group) copyFrom(ctx context.Context, src *source) error {
+// copyFrom copies the machine's state. restoreFirst tries to do without, because a replica that has begun to copy is
+// unusable until it is done, and stays so if the source is lost.
+func (g *Group) copyFrom(ctx context.Context, src *source, restoreFirst bool) error {
 	if src.server == "" {
 		return ErrNoPeer
 	}
@@ -145,6 +149,9 @@ func (g *Group) copyFrom(ctx context.Context, src *source) error {
 	answer := g.ask(ctx, src.disk, Member{Server: src.server}, &frame{kind: kindProbe}, callTicks)
 	if answer == nil || answer.outcome != delivered || !answer.complete || answer.applied < src.least {
 		return ErrNoPeer
+	}
+	if restoreFirst && g.restore(ctx, src.disk) == nil {
+		return errRestored
 	}
 	g.applying.lock() // for a Follow that still runs
 	g.changePosition(func(at *position) { at.partial = true })
@@ -177,6 +184,8 @@ func (s *supervisor) endCatchUp(err error) {
 	c.source = nil
 	if errors.Is(err, errRestored) {
 		c.attempts = 0
+		c.unreported = true
+		c.restored = true
 		s.endRestore()
 		return
 	}
@@ -193,6 +202,7 @@ func (s *supervisor) endCatchUp(err error) {
 	}
 	c.attempts = 0
 	c.unreported = true
+	c.restored = false
 	s.halt()
 	at := *src.cut
 	at.wholeAt = src.applied

@@ -43,8 +43,8 @@
 //
 // The log is trimmed once all members have it. For a member that is down it is kept up to GroupOptions.LogBytes,
 // within the store's budget; a leader keeps five times as much for one that is up. A replica that the log no longer
-// reaches, and every new member, copies the state through Machine.CatchUp. If all replicas are damaged,
-// none can be copied; each then repairs its own state from the others, through a Repairer.
+// reaches, and every new member, copies the state through Machine.CatchUp. A damaged replica first tries to repair its
+// own state from the others, through a Repairer. If all replicas are damaged, that is the only way.
 //
 // # Stored state
 //

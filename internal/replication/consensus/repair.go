@@ -8,8 +8,8 @@ import (
 // Repairer replaces the damaged records of a machine with those that [Group.Others] can read. A group whose replicas
 // are all damaged has no source for a catch-up, and depends on that.
 type Repairer interface {
-	// Restore is called in place of Machine.CatchUp while no replica can be copied. It succeeds only if the machine was
-	// incomplete because of damage, and its store and memory now hold the state that they had before.
+	// Restore is called before Machine.CatchUp, and in its place while no replica can be copied. It succeeds only if
+	// the machine was incomplete because of damage, and its store and memory now hold the state that they had before.
 	Restore(ctx context.Context) error
 	// Scrub finds and repairs all damage, before the other replicas discard their state for an automatic rescue. It
 	// runs beside the machine's methods.

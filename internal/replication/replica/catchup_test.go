@@ -16,6 +16,7 @@ import (
 
 const (
 	caughtUp = "Replica has caught up"
+	restored = "Replica has repaired its state"
 	diverged = "cannot apply a committed entry"
 )
 
@@ -238,7 +239,7 @@ func TestDamageFoundByScrubbingIsRepaired(t *testing.T) {
 	})
 }
 
-func TestReplicaThatStartsWithDamageCatchesUp(t *testing.T) {
+func TestReplicaThatStartsWithDamageIsRepairedWithoutACopy(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *cluster) {
 		c.logBytes = 16 << 10
 		c.start("abc")
@@ -247,8 +248,8 @@ func TestReplicaThatStartsWithDamageCatchesUp(t *testing.T) {
 		c.damage("a", "precious payload") // a is the preferred leader
 		c.start("abc")
 		c.expectEqualContents(611)
-		if c.Count(caughtUp) != 1 {
-			t.Errorf("there were %d copies", c.Count(caughtUp))
+		if c.Count(caughtUp) != 0 || c.Count(restored) != 1 {
+			t.Errorf("there were %d copies and %d repairs", c.Count(caughtUp), c.Count(restored))
 		}
 	})
 }

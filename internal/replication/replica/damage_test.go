@@ -54,6 +54,22 @@ func TestReplicasThatAllStartWithDamageRepairEachOther(t *testing.T) {
 	})
 }
 
+func TestRepairedReplicasSurviveTheLossOfTheirSource(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		want := c.settleMarks()
+		c.crash("abc", faulty.LoseNothing())
+		c.damage("a", mark(0))
+		c.damage("c", mark(0))
+		c.start("abc")
+		c.net.SetLatency(func() time.Duration { return 150 * time.Millisecond }) // a copy takes several round trips
+		c.await("the repairs", func() bool { return c.Count("Replaced damaged messages") == 2 })
+		c.crash("b", faulty.LoseNothing())
+		if got := c.leader().contents(); !maps.Equal(got, want) {
+			t.Errorf("the leader has %d of %d messages", len(got), len(want))
+		}
+	})
+}
+
 func TestRepairWaitsForTheServerWithTheLastGoodCopy(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *cluster) {
 		want := c.settleMarks()
