@@ -9,8 +9,8 @@ type Text interface {
 }
 
 // View returns a string that shares b's bytes. It is for looking something up
-// without copying: the string must not outlive the call it is made for, and b
-// must not change meanwhile.
+// without copying. b must not change while the string is in use, so the string
+// may be kept only if b never changes.
 func View(b []byte) string {
 	return unsafe.String(unsafe.SliceData(b), len(b))
 }

@@ -114,7 +114,7 @@ func (s *subscriptions) add(sub *delivery.Subscription, g *grant) (retry bool, e
 	if s.byID == nil {
 		s.byID = make(map[string]*delivery.Subscription)
 	}
-	s.byID[string(sub.Key())] = sub
+	s.byID[subject.View(sub.Key())] = sub // a subscription never changes its key
 	return false, nil
 }
 
