@@ -41,7 +41,7 @@ func (f *figures) all() map[string]uint64 {
 
 // count adds to a figure. It returns 1, or 0 when the name is none, or one too many.
 func count(i *instance, stack []uint64) {
-	added := i.program.figures.add(i.piece(stack[0], stack[1]), stack[2])
+	added := i.seat.shadow || i.program.figures.add(i.piece(stack[0], stack[1]), stack[2])
 	if stack[0] = 0; added {
 		stack[0] = 1
 	}

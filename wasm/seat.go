@@ -27,6 +27,7 @@ type seat struct {
 	host   host.Host
 	grants grants
 	files  reach // nil when none are granted
+	shadow bool  // the guest is in a shadow run, and what it counts is discarded
 
 	mu     sync.Mutex // guards all below
 	state  map[string][]byte
@@ -35,8 +36,14 @@ type seat struct {
 	lines  int
 }
 
+// shadowHost is the host of a transform, which knows whether that is in a shadow run.
+type shadowHost interface{ Shadow() bool }
+
 func newSeat(h host.Host, g grants) (*seat, error) {
 	s := &seat{host: h, grants: g, state: make(map[string][]byte)}
+	if run, ok := h.(shadowHost); ok {
+		s.shadow = run.Shadow()
+	}
 	var err error
 	if g.files.folder != "" {
 		if s.files, err = os.OpenRoot(g.files.folder); err != nil {

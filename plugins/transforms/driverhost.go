@@ -13,6 +13,8 @@ import (
 type driverHost struct {
 	owner *Transforms
 	log   *slog.Logger
+	// shadow is set for the transformer of a shadow run, which must have no effect outside itself.
+	shadow bool
 }
 
 var _ host.Host = (*driverHost)(nil)
@@ -24,7 +26,15 @@ func (h *driverHost) Log() *slog.Logger { return h.log }
 func (h *driverHost) Now() time.Time { return h.owner.now() }
 
 // Announce invalidates all results that the broker has cached by subject, whatever the change selects.
-func (h *driverHost) Announce(host.Change) error { return h.owner.invalidate() }
+func (h *driverHost) Announce(host.Change) error {
+	if h.shadow {
+		return nil
+	}
+	return h.owner.invalidate()
+}
+
+// Shadow reports whether the transformer belongs to a shadow run.
+func (h *driverHost) Shadow() bool { return h.shadow }
 
 // Server implements host.Speaker.
 func (*driverHost) Server() (host.Server, error) { return host.Server{}, host.ErrNotGranted }

@@ -16,11 +16,20 @@ type generation struct {
 	*tenure.Tenure
 	host        *driverHost
 	transformer transform.Transformer
+	verdicts    verdictCounters
 }
 
 // open opens a driver. The caller owns one reference to the result.
-func (t *Transforms) open(ctx context.Context, p planned) (g *generation, err error) {
-	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name)}}
+func (t *Transforms) open(ctx context.Context, p planned) (*generation, error) {
+	return t.openGeneration(ctx, p, false)
+}
+
+// openGeneration opens a driver for real messages, or for a shadow run.
+func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool) (g *generation, err error) {
+	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name), shadow: shadow}}
+	if shadow {
+		g.host.log = g.host.log.With("shadow", true)
+	}
 	defer func() {
 		if r := recover(); r != nil {
 			err = tenure.Caught(r)

@@ -42,10 +42,14 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	if _, ok := g.transformer.(restartable); ok {
 		limit = recoveryTimeout(timeout)
 	}
+	counters := g.host.owner.stats.of(p.Name)
+	if g.host.shadow {
+		counters = new(stats)
+	}
 	var stages []passage.Stage
 	for _, name := range p.On {
 		hook, _ := transform.HookNamed(name)
-		s := &stage{g, p.Transform, g.host.owner.stats.of(p.Name), plan.maxSubject, plan.system, timeout}
+		s := &stage{g, p.Transform, counters, plan.maxSubject, plan.system, timeout}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
@@ -82,14 +86,21 @@ func matchesAny(patterns []string, name []byte) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return subject.Matches(pattern, name) })
 }
 
-// Transform calls the transformer. If the call fails, it isolates the messages that cause the failure, so that the
-// others get results.
+// Transform gets the results for real messages, and counts them.
 func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	held := s.TryHold()
 	if !held { // a message from another server can still arrive while this one shuts down
 		return transform.ErrUnavailable
 	}
 	defer s.Release()
+	err := s.evaluate(ctx, batch, answer)
+	s.countVerdicts(answer, len(batch.Messages))
+	return err
+}
+
+// evaluate calls the transformer. If the call fails, it isolates the messages that cause the failure, so that the
+// others get results. A shadow run calls it too, so it must not affect anything but the stage's stats.
+func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	n := len(batch.Messages)
 	began := s.stats.beginCall(n)
 	err := s.callAndCheck(ctx, batch, answer)

@@ -23,8 +23,9 @@ type Transforms struct {
 	log     *slog.Logger
 	stats   statsTable
 
-	mu      sync.Mutex // guards current, and orders the installation of pipelines
-	current *stageSet  // nil before the first commit and after Close
+	mu       sync.Mutex // guards current, and orders the installation of pipelines
+	current  *stageSet  // nil before the first commit and after Close
+	watchers []watcher  // guarded by mu
 }
 
 // stageSet is a pipeline: the transforms that are installed together.
@@ -113,7 +114,7 @@ func (r *stageSet) release() {
 // pipeline.
 func (t *Transforms) installLocked(r *stageSet) {
 	t.current = r
-	t.broker().SetTransforms(r.stages, r.release)
+	t.broker().SetTransforms(t.watched(r), r.release)
 }
 
 // invalidate reinstalls the current pipeline, which discards the results that the broker has cached by subject.

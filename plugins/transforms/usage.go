@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/trellismq/trellis/internal/observe"
 )
 
 // Usage holds the statistics of a transform since the program started, across all its generations.
@@ -18,6 +20,8 @@ type Usage struct {
 	Failures uint64
 	// Quarantined counts the messages that made the transformer fail.
 	Quarantined uint64
+	// Verdicts counts the messages by their result.
+	Verdicts observe.Verdicts
 	// CallTime and MessageTime are the mean time per call and per message, or 0 before the first sample.
 	CallTime, MessageTime time.Duration
 }
@@ -25,6 +29,7 @@ type Usage struct {
 // stats holds the counters and the quarantined messages of one transform.
 type stats struct {
 	calls, messages, failures, quarantined atomic.Uint64
+	verdicts                               verdictCounters
 
 	// Only a sample of the calls is timed, because timing is expensive compared with the cheapest transforms.
 	// sampledTime is in nanoseconds.
@@ -60,7 +65,7 @@ func (l *stats) endCall(began time.Time, messages int) {
 func (l *stats) usage(p *planned) Usage {
 	u := Usage{
 		Name: p.Name, Driver: p.description.Name, Calls: l.calls.Load(), Messages: l.messages.Load(),
-		Failures: l.failures.Load(), Quarantined: l.quarantined.Load(),
+		Failures: l.failures.Load(), Quarantined: l.quarantined.Load(), Verdicts: l.verdicts.load(),
 	}
 	took := l.sampledTime.Load()
 	if n := l.sampled.Load(); n > 0 {

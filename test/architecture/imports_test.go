@@ -26,6 +26,7 @@ var importRules = []importRule{
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
 	{folder: "internal/base", standard: true},
+	{folder: "internal/observe", ours: []string{"sdk"}},
 	{folder: "internal/console", standard: true},
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},

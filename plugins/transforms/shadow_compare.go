@@ -1,0 +1,149 @@
+package transforms
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// compare runs the new version on a batch, and adds the results to the report.
+func (s *Shadow) compare(b *shadowBatch) {
+	defer s.queuedBytes.Add(-int64(b.size))
+	s.report.Old.Add(b.oldCost)
+	var answer transform.Answer
+	for from := 0; from < len(b.Messages); {
+		if s.overdue.Load() {
+			s.skipped.Add(uint64(len(b.Messages) - from))
+			return
+		}
+		answer.Reset()
+		n, err := s.callCandidate(b, from, &answer)
+		for i := range n {
+			if b.oldCost.Messages == 0 {
+				inquire(context.Background(), b.installed, &b.Batch, &b.Messages[from+i], &b.old)
+			}
+			s.count(b, from+i, &answer, i, err)
+		}
+		from += n
+	}
+}
+
+// callCandidate gets the new version's results for one or more messages, starting at from, and returns their number.
+// Calls start small and shrink after a failure, which can be slow, so that Stop does not wait for many failures.
+func (s *Shadow) callCandidate(b *shadowBatch, from int, answer *transform.Answer) (n int, err error) {
+	selected := func(i int) bool {
+		return b.candidate != nil && b.candidate.Concerns(b.Account, b.Connection, b.Messages[i].Subject)
+	}
+	for n < s.portion && from+n < len(b.Messages) && selected(from+n) {
+		n++
+	}
+	if n == 0 {
+		answer.Keep()
+		return 1, nil
+	}
+	part := b.Batch
+	part.Messages = b.Messages[from : from+n]
+	var narrowed transform.Batch
+	narrow(&narrowed, &part, b.candidate.Reads)
+	ctx := context.Background()
+	if b.candidate.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, b.candidate.Timeout)
+		defer cancel()
+	}
+	candidate := b.candidate.Transformer.(*stage)
+	failures := candidate.stats.failures.Load()
+	began := time.Now()
+	err = candidate.evaluate(ctx, &narrowed, answer)
+	s.report.New.Add(observe.Cost{Messages: uint64(n), Time: time.Since(began)})
+	pipeline.FailRest(answer, n, pipeline.NoResult)
+	s.portion = min(2*s.portion, passage.MostShown)
+	if candidate.stats.failures.Load() != failures {
+		s.portion = 1
+	}
+	return n, err
+}
+
+// count adds message n of a batch to the report. Its new result is number i of answer, from a call that returned err.
+func (s *Shadow) count(b *shadowBatch, n int, answer *transform.Answer, i int, err error) {
+	input := b.Messages[n]
+	verdict := answer.Result(i, 0).Verdict
+	switch {
+	case verdict == transform.Unanswered:
+		s.report.Failed++
+	case verdict == transform.Rejected:
+		s.report.Rejected++
+	case sameResult(input, &b.old, n, answer, i):
+		s.report.Equal++
+		return
+	default:
+		s.report.Different++
+	}
+	if !s.report.WantsExample(observe.VerdictName(verdict)) {
+		return
+	}
+	old := observe.NewResult(&b.old, n, input)
+	example := observe.Sample{
+		Time: s.owner.now().UTC(), On: b.Hook.String(), Account: b.Account,
+		Input: observe.NewMessage(input), Result: observe.NewResult(answer, i, input), Old: &old,
+	}
+	if verdict == transform.Unanswered {
+		cause := b.candidate.Transformer.(*stage).stats.causeOfFailure(input.Only(b.candidate.Reads))
+		if cause == "" && err != nil {
+			cause = err.Error()
+		}
+		example.Result.Explain(cause)
+	}
+	s.report.Examples = append(s.report.Examples, example)
+}
+
+// causeOfFailure returns the error for which a message was last quarantined, or "".
+func (l *stats) causeOfFailure(m transform.Message) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, q := range slices.Backward(l.kept) {
+		if q.Subject == string(m.Subject) && bytes.Equal(q.Header, m.Header) && bytes.Equal(q.Payload, m.Payload) {
+			return q.Reason
+		}
+	}
+	return ""
+}
+
+// sameResult reports whether result i of a and result j of b make the same of a message, in all alternatives.
+func sameResult(input transform.Message, a *transform.Answer, i int, b *transform.Answer, j int) bool {
+	if a.Alternatives(i) != b.Alternatives(j) {
+		return false
+	}
+	for alternative := range a.Alternatives(i) {
+		x, y := a.Result(i, alternative), b.Result(j, alternative)
+		if x.Share != y.Share || !sameOutputs(input, x, y) {
+			return false
+		}
+	}
+	return true
+}
+
+// sameOutputs takes a replacement that equals the input for an unchanged message.
+func sameOutputs(input transform.Message, x, y transform.Result) bool {
+	keeps := func(r transform.Result) bool {
+		return r.Verdict == transform.Unchanged || r.Messages == 1 && sameMessage(r.Message(0, input), input)
+	}
+	if x.Verdict != y.Verdict {
+		return keeps(x) && keeps(y)
+	}
+	if x.Messages != y.Messages {
+		return false
+	}
+	for n := range x.Messages {
+		if !sameMessage(x.Message(n, input), y.Message(n, input)) {
+			return false
+		}
+	}
+	return true
+}
