@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
@@ -42,6 +43,10 @@ func (i *instance) rule(a *frame.Appeal, r *frame.Ruling) (err error) {
 		r.Data, err = h.Seal(a.Data, a.Key)
 	case frame.Unseal:
 		r.Data, err = h.Unseal(a.Data, a.Key)
+	case frame.Lookup:
+		r.Data, r.Found, err = host.ServicesOf(h).Lookup(i.calling, a.Bucket, a.Key)
+	case frame.Increment:
+		r.Count, err = host.ServicesOf(h).Increment(i.calling, a.Key, a.Delta, a.TTL)
 	default:
 		err = fmt.Errorf("unknown host call %s", a.Call)
 	}

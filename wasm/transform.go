@@ -46,7 +46,8 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 		return nil, errors.Join(err, o.close())
 	}
 	p.put(i)
-	if t.effects = d.description.Effects; d.description.State == transform.Stateless {
+	t.effects = d.description.Effects || grantsEffects(h)
+	if d.description.State == transform.Stateless {
 		t.shared = p
 	} else {
 		p.close()
@@ -58,6 +59,14 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 		t.large = t.newPoolOf(t.sliced, t.plugin.limits.instances)
 	}
 	return t, nil
+}
+
+// effectsHost is a host that knows whether it grants a service that must not be called twice for one message.
+type effectsHost interface{ GrantsEffects() bool }
+
+func grantsEffects(h host.Host) bool {
+	services, ok := h.(effectsHost)
+	return ok && services.GrantsEffects()
 }
 
 // transformer is a guest that transforms. Instances that remember something serve one account only, so that none learns of another.
@@ -123,8 +132,16 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 			continue
 		}
 		if told := new(frame.FailureError); errors.As(err, &told) {
-			p.put(i)
-			return told
+			if !t.effects {
+				p.put(i)
+				return told
+			}
+			// The host does not retry a batch with effects, so the later messages get their results here.
+			fault = told
+			answer.Truncate(at)
+			answer.Skip()
+			at++
+			continue
 		}
 		answer.Truncate(at)
 		p.discard(i)
@@ -178,6 +195,7 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 		i.shown.Account = batch.Account
 	}
 	i.shown.Subscriber = batch.Subscriber
+	i.shown.Publisher = batch.Publisher
 	size := frame.BatchSize(&i.shown)
 	b, err := i.makeRoom(size)
 	if err != nil {

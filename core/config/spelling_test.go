@@ -410,7 +410,14 @@ var spelled = []struct {
 		order = 7
 		emit = [ "a.>" ]
 		timeout = 50ms
+		grants = {}
 		config = { a: b }
+	`},
+	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, grants: { %s } } ]", `
+		kv = [ customers ]
+		kv_memory = 1MB
+		counters = true
+		ask = "prices.>"
 	`},
 	{"transforms: [ { driver: d, %s, on: publish, subjects: a } ]", `
 		name = n

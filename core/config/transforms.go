@@ -36,6 +36,8 @@ type Transform struct {
 	Emit []string
 	// Timeout of one call; 0 means the default of drivers that wait.
 	Timeout time.Duration
+	// Grants are the host services that the transform may use; nil for none.
+	Grants *Grants
 	// Config holds the driver's settings as written, nil for none: the driver's own
 	// table checks them.
 	Config *option.Value
@@ -100,6 +102,7 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 	option.Into(option.DurationOrSeconds("timeout").
 		Doc("Timeout of one call; default: 2s for drivers that may block."),
 		func(t *Transform) *time.Duration { return &t.Timeout }),
+	option.Into(grantsOption(), func(t *Transform) **Grants { return &t.Grants }),
 	option.Into(option.Raw("config", "settings of the driver", option.Map).
 		Doc("Driver settings; see the driver's documentation."),
 		func(t *Transform) **option.Value { return &t.Config }),
@@ -107,6 +110,7 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 	IgnoreUnknown().
 	Check(func(t *Transform, n *option.Node) {
 		t.Settle("a transform", t.Written.Table(), n)
+		t.passRuntimeGrants(n)
 		if t.Timeout < 0 {
 			n.Errorf("timeout of a transform must not be negative")
 		}

@@ -149,6 +149,7 @@ static struct {
     uint32_t item;     /* offset of the last item */
     uint32_t length;   /* offset of the length of the part that trellis_put appends to */
     uint32_t replaced; /* the last item is a replacement for the current message */
+    uint32_t failed;   /* the last item is a failure, which ends the answer */
 } trellis_state;
 
 /* --- Answers about messages ------------------------------------------------------------------ */
@@ -343,6 +344,7 @@ static inline void trellis_begin_answer(void) {
     trellis_state.answer.used = 0;
     trellis_take(&trellis_state.answer, TRELLIS_HEADER);
     trellis_state.count = 0;
+    trellis_state.failed = 0;
 }
 
 static inline uint32_t trellis_end_answer(uint32_t kind, uint32_t call) {
@@ -377,7 +379,7 @@ TRELLIS_EXPORT("trellis_transform") uint32_t trellis_transform(uint32_t size) {
     trellis_message_t m;
     const uint8_t *next = trellis_parts(question + TRELLIS_HEADER, &m); /* account and type of connection */
     trellis_begin_answer();
-    for (uint32_t left = trellis_load(question + 8) - 1; left > 0; left--) {
+    for (uint32_t left = trellis_load(question + 8) - 1; left > 0 && !trellis_state.failed; left--) {
         next = trellis_parts(next, &m);
         trellis_state.replaced = 0;
         trellis_message(&m);
@@ -402,6 +404,121 @@ TRELLIS_EXPORT("trellis_call") uint32_t trellis_call(uint32_t size) {
         fields.at += field, fields.size -= field;
     }
     return trellis_end_answer(TRELLIS_FIELDS, call);
+}
+
+/* --- The publisher -------------------------------------------------------------------------------- */
+
+/* The client that published the current messages. */
+typedef struct {
+    trellis_bytes user, account, address;
+    uint64_t id;          /* identifies the connection on its server */
+    trellis_bytes fields; /* for trellis_next_tag */
+} trellis_publisher_t;
+
+/* Fills in the publisher and returns 1. It returns 0, and leaves all members empty, if the manifest does not list
+   "publisher" in "reads" or the broker does not know it. Call it in trellis_message only. */
+static inline int trellis_publisher(trellis_publisher_t *p) {
+    trellis_message_t context;
+    trellis_parts(trellis_state.question.at + TRELLIS_HEADER, &context);
+    p->fields = trellis_field(context.payload, 1);
+    p->user = trellis_field(p->fields, 1);
+    p->account = trellis_field(p->fields, 2);
+    p->address = trellis_field(p->fields, 4);
+    p->id = trellis_number_field(p->fields, 5);
+    return p->fields.at != 0;
+}
+
+/* Returns the publisher's next tag, or {0, 0} after the last. */
+static inline trellis_bytes trellis_next_tag(trellis_publisher_t *p) { return trellis_next_field(&p->fields, 3); }
+
+/* --- Host services (docs/plugins/services.md) -------------------------------------------------------
+
+   Call them in trellis_message only. A result is valid until the next call of a host service. */
+
+#define TRELLIS_IMPORT(name) __attribute__((import_module("trellis"), import_name(name)))
+
+TRELLIS_IMPORT("host") uint32_t trellis_host(const uint8_t *request, uint32_t size);
+TRELLIS_IMPORT("host_fetch") void trellis_host_fetch(uint8_t *into);
+
+enum { TRELLIS_CALL_ASK = 66, TRELLIS_CALL_LOOKUP = 70, TRELLIS_CALL_INCREMENT = 71 };
+
+/* The result of a host service. */
+typedef struct {
+    trellis_bytes error; /* the reason; at is 0 if the call succeeded */
+    trellis_bytes data;  /* the value of trellis_lookup, or the reply of trellis_ask */
+    int found;           /* trellis_lookup found the key */
+    int64_t count;       /* the counter's value after trellis_increment */
+} trellis_result;
+
+/* The request and the response are separate, so that one result can be an argument of the next call. */
+static struct {
+    trellis_region request, response;
+    uint32_t count; /* number of fields in the request */
+} trellis_service __attribute__((unused));
+
+static inline void trellis_begin_request(void) {
+    trellis_service.request.used = 0;
+    trellis_service.count = 0;
+    trellis_take(&trellis_service.request, TRELLIS_HEADER);
+}
+
+static inline void trellis_argument(uint32_t number, trellis_bytes value) {
+    uint8_t *field = trellis_take(&trellis_service.request, 8 + value.size);
+    trellis_store(field, number);
+    trellis_store(field + 4, value.size);
+    trellis_copy(field + 8, value.at, value.size);
+    trellis_service.count++;
+}
+
+static inline trellis_result trellis_send_request(uint32_t call) {
+    uint8_t *request = trellis_service.request.at;
+    trellis_store(request, trellis_service.request.used);
+    trellis_store(request + 4, TRELLIS_VERSION | TRELLIS_FIELDS << 8 | call << 16);
+    trellis_store64(request + 8, trellis_service.count);
+    uint32_t size = trellis_host(request, trellis_service.request.used);
+    trellis_service.response.used = 0;
+    uint8_t *response = trellis_take(&trellis_service.response, size);
+    trellis_host_fetch(response);
+    trellis_bytes fields = {response + TRELLIS_HEADER, size - TRELLIS_HEADER};
+    return (trellis_result){
+        .error = trellis_field(trellis_field(fields, TRELLIS_FAILURE), 1),
+        .data = trellis_field(fields, 2),
+        .found = trellis_number_field(fields, 10) != 0,
+        .count = (int64_t)trellis_number_field(fields, 11),
+    };
+}
+
+/* Looks up a key in a key-value bucket of the message's account. It needs the grant "kv". */
+static inline trellis_result trellis_lookup(trellis_bytes bucket, trellis_bytes key) {
+    trellis_begin_request();
+    trellis_argument(8, key);
+    trellis_argument(9, bucket);
+    return trellis_send_request(TRELLIS_CALL_LOOKUP);
+}
+
+/* Adds delta to a counter. A new counter is removed after ttl nanoseconds, or never if ttl is 0. It needs the grant
+   "counters". */
+static inline trellis_result trellis_increment(trellis_bytes key, int64_t delta, int64_t ttl) {
+    trellis_begin_request();
+    trellis_argument(8, key);
+    trellis_argument(10, (trellis_bytes){(const uint8_t *)&delta, 8});
+    trellis_argument(11, (trellis_bytes){(const uint8_t *)&ttl, 8});
+    return trellis_send_request(TRELLIS_CALL_INCREMENT);
+}
+
+/* Sends a request in the message's account and waits for the reply. It needs the grant "ask". */
+static inline trellis_result trellis_ask(trellis_bytes subject, trellis_bytes body) {
+    trellis_begin_request();
+    trellis_argument(4, subject);
+    trellis_argument(6, body);
+    return trellis_send_request(TRELLIS_CALL_ASK);
+}
+
+/* Fails the current message, so that on_error applies to it. Return from trellis_message after it. */
+static inline void trellis_fail(trellis_bytes reason) {
+    trellis_item(255);
+    trellis_state.failed = 1;
+    trellis_put(reason.at, reason.size);
 }
 
 /* --- JSON: a scanner that neither copies nor allocates ------------------------------------------

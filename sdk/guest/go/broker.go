@@ -16,7 +16,10 @@ import (
 // broker implements host.Host for a driver in a guest.
 type broker struct{}
 
-var _ host.Host = (*broker)(nil)
+var (
+	_ host.Host     = (*broker)(nil)
+	_ host.Services = (*broker)(nil)
+)
 
 // Log returns a logger that writes to the broker's log. The broker adds the timestamp.
 func (*broker) Log() *slog.Logger {
@@ -104,4 +107,14 @@ func (*broker) Seal(data []byte, recipient string) ([]byte, error) {
 func (*broker) Unseal(data []byte, sender string) ([]byte, error) {
 	r, err := callBroker(frame.Appeal{Call: frame.Unseal, Data: data, Key: sender})
 	return r.Data, err
+}
+
+func (*broker) Lookup(_ context.Context, bucket, key string) ([]byte, bool, error) {
+	r, err := callBroker(frame.Appeal{Call: frame.Lookup, Bucket: bucket, Key: key})
+	return r.Data, r.Found, err
+}
+
+func (*broker) Increment(_ context.Context, key string, delta int64, ttl time.Duration) (int64, error) {
+	r, err := callBroker(frame.Appeal{Call: frame.Increment, Key: key, Delta: delta, TTL: ttl})
+	return r.Count, err
 }

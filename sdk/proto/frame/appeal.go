@@ -3,19 +3,22 @@ package frame
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/host"
 )
 
-// Calls from a guest to the broker, one for each such method of host.Host. The comments list the [Appeal] fields and,
-// after the arrow, the [Ruling] fields that each call uses.
+// Calls from a guest to the broker, one for each such method of host.Host and host.Services. The comments list the
+// [Appeal] fields and, after the arrow, the [Ruling] fields that each call uses.
 const (
-	Announce Call = 64 + iota // Change ->
-	Server                    // -> Server
-	Ask                       // Request -> Data
-	Sign                      // Data -> Data
-	Seal                      // Data, Key -> Data
-	Unseal                    // Data, Key -> Data
+	Announce  Call = 64 + iota // Change ->
+	Server                     // -> Server
+	Ask                        // Request -> Data
+	Sign                       // Data -> Data
+	Seal                       // Data, Key -> Data
+	Unseal                     // Data, Key -> Data
+	Lookup                     // Bucket, Key -> Data, Found
+	Increment                  // Key, Delta, TTL -> Count
 )
 
 // Appeal is a request from a guest to the broker.
@@ -25,6 +28,9 @@ type Appeal struct {
 	Request host.Request
 	Data    []byte
 	Key     string
+	Bucket  string
+	Delta   int64
+	TTL     time.Duration
 }
 
 // Ruling is the broker's response to an [Appeal].
@@ -32,6 +38,8 @@ type Ruling struct {
 	Failure error
 	Server  host.Server
 	Data    []byte
+	Found   bool
+	Count   int64
 }
 
 // AppendAppeal appends a frame with a request to the broker.
@@ -79,6 +87,9 @@ func appeal(r *fieldCodec, a *Appeal) {
 	r.bytes(6, &a.Request.Body)
 	r.bytes(7, &a.Data)
 	r.text(8, &a.Key)
+	r.text(9, &a.Bucket)
+	integer(r, 10, &a.Delta)
+	integer(r, 11, &a.TTL)
 }
 
 func ruling(r *fieldCodec, a *Ruling) {
@@ -91,6 +102,8 @@ func ruling(r *fieldCodec, a *Ruling) {
 	r.text(7, &a.Server.Cluster)
 	r.texts(8, &a.Server.Tags)
 	r.text(9, &a.Server.XKey)
+	r.flag(10, &a.Found)
+	integer(r, 11, &a.Count)
 }
 
 // header encodes or decodes message headers as a list of names and values, sorted by name.

@@ -19,6 +19,7 @@ var sentinels = []error{
 	storage.ErrBusy, storage.ErrStopped, storage.ErrFenced, storage.ErrLocked, storage.ErrClosed,
 	storage.ErrNoLog, storage.ErrFull,
 	storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed,
+	host.ErrNotReady, host.ErrLimit,
 }
 
 // wireError is an error in the form in which it is encoded.

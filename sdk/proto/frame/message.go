@@ -13,6 +13,7 @@ const messageHead = 4 * 4
 // BatchSize returns the size in bytes of the frame that [AppendBatch] appends.
 func BatchSize(b *transform.Batch) int {
 	size := HeaderSize + messageHead + len(b.Account) + len(b.Connection) + len(b.Subscriber)
+	size += contextSize(b.Publisher)
 	for i := range b.Messages {
 		size += MessageSize(&b.Messages[i])
 	}
@@ -25,14 +26,15 @@ func MessageSize(m *transform.Message) int {
 }
 
 // AppendBatch appends a frame of messages. The first item describes the batch: it has the account, the connection type
-// and the subscriber in place of subject, reply and header.
+// and the subscriber in place of subject, reply and header, and the publisher in its payload.
 func AppendBatch(b []byte, batch *transform.Batch) []byte {
 	start := len(b)
 	b = begin(b, Messages, uint16(batch.Hook))
-	b = appendLengths(b, len(batch.Account), len(batch.Connection), len(batch.Subscriber), 0)
+	b = appendLengths(b, len(batch.Account), len(batch.Connection), len(batch.Subscriber), contextSize(batch.Publisher))
 	b = append(b, batch.Account...)
 	b = append(b, batch.Connection...)
 	b = append(b, batch.Subscriber...)
+	b = appendContext(b, batch.Publisher)
 	for i := range batch.Messages {
 		m := &batch.Messages[i]
 		b = appendLengths(b, len(m.Subject), len(m.Reply), len(m.Header), len(m.Payload))
@@ -77,6 +79,10 @@ func ReadBatch(b []byte, batch *transform.Batch) error {
 	}
 	if string(own.Header) != batch.Subscriber {
 		batch.Subscriber = string(own.Header)
+	}
+	batch.Publisher, err = readContext(own.Payload)
+	if err != nil {
+		return err
 	}
 	batch.Messages = batch.Messages[:0]
 	if n := rest.maxCount(h.Count-1, messageHead); cap(batch.Messages) < n {

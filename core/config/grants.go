@@ -1,0 +1,87 @@
+package config
+
+import (
+	"strings"
+
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// Grants are the host services that a transform may use, in any runtime.
+type Grants struct {
+	// KV names the key-value buckets that the transform may read.
+	KV []string
+	// KVMemory limits the copy of one bucket in one account, in bytes.
+	KVMemory int64
+	// Counters allows atomic counters.
+	Counters bool
+	// Ask holds patterns of the subjects to which the transform may send requests.
+	Ask []string
+}
+
+// DefaultKVMemory is the default of Grants.KVMemory.
+const DefaultKVMemory = 64 << 20
+
+// Any reports whether a service is granted. g may be nil.
+func (g *Grants) Any() bool { return g != nil && (len(g.KV) > 0 || g.Counters || len(g.Ask) > 0) }
+
+const grantsKey = "grants"
+
+var grantsSchema = option.NewSchema([]option.Binding[*Grants]{
+	option.Into(option.TextOrList("kv").
+		Check(bucketNames).
+		Doc("Key-value buckets that the transform may read, in the message's account."),
+		func(g *Grants) *[]string { return &g.KV }),
+	option.Into(option.Size("kv_memory").Default(DefaultKVMemory).Unit("bytes").
+		Check(func(n *option.Node, size int64) {
+			if size <= 0 {
+				n.Errorf("kv_memory must be positive")
+			}
+		}).
+		Doc("Memory limit of the server's copy of one bucket in one account."),
+		func(g *Grants) *int64 { return &g.KVMemory }),
+	option.Into(option.Switch("counters").
+		Doc("Allow atomic counters."),
+		func(g *Grants) *bool { return &g.Counters }),
+	option.Into(option.TextOrList("ask").
+		Check(patterns).
+		Doc("Subject patterns to which the transform may send requests, in the message's account."),
+		func(g *Grants) *[]string { return &g.Ask }),
+}).IgnoreUnknown()
+
+func grantsOption() *option.Of[*Grants] {
+	return option.Struct(grantsKey, grantsSchema).
+		Doc("Host services that the transform may use. A WASM module has further grants: plugin.wasm.")
+}
+
+func bucketNames(n *option.Node, names []string) {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+	for _, name := range names {
+		if name == "" || strings.Trim(name, allowed) != "" {
+			n.Errorf("%q is not a valid bucket name, want letters, digits, _ and -", name)
+		}
+	}
+}
+
+// passRuntimeGrants adds the grants of a transform that are not host services to the settings of its runtime, whose
+// own table checks them.
+func (p *Place) passRuntimeGrants(block *option.Node) {
+	for _, grants := range block.Fields() {
+		if !strings.EqualFold(grants.Key, grantsKey) {
+			continue
+		}
+		rest := &option.Value{Kind: option.Map, Pos: grants.Pos}
+		for _, f := range grants.Fields() {
+			switch {
+			case grantsSchema.Table().Lookup(f.Key) != nil:
+			case p.Driver == "" && p.Process == "" && p.Address == "":
+				field := option.Field{Key: f.Key, Pos: f.Pos, Referenced: f.Referenced, Value: f.Value}
+				rest.Fields = append(rest.Fields, field)
+			case !f.Referenced:
+				f.Errorf("unknown grant %q, want one of: kv, kv_memory, counters, ask", f.Key)
+			}
+		}
+		if p.Beside != nil && len(rest.Fields) > 0 {
+			p.Beside.Fields = append(p.Beside.Fields, option.Field{Key: grantsKey, Pos: grants.Pos, Value: rest})
+		}
+	}
+}

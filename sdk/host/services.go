@@ -1,0 +1,46 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// ErrNotReady is returned by a look-up while the server has no complete copy of the bucket.
+var ErrNotReady = errors.New("not ready")
+
+// ErrLimit is returned by a call that would exceed a limit of its service.
+var ErrLimit = errors.New("limit exceeded")
+
+// Services are the host services of a transform; see [ServicesOf]. They are safe for concurrent use.
+//
+// Each call acts in the account of the batch that is being transformed, so ctx must be the context of a Transform call
+// that has not returned, or derive from it. The same holds for [Speaker.Ask] under the grant "ask". A call without such
+// a context, or without its grant, fails with [ErrNotGranted].
+type Services interface {
+	// Lookup returns the value of a key in a key-value bucket, from the server's copy of the bucket. A bucket that does
+	// not exist has no keys. The value must not be modified. The grant is "kv".
+	Lookup(ctx context.Context, bucket, key string) (value []byte, found bool, err error)
+
+	// Increment atomically adds delta to a counter on this server, and returns its new value. A counter starts at 0.
+	// It is removed when the ttl of the call that created it has passed; a ttl of 0 keeps it. The grant is "counters".
+	Increment(ctx context.Context, key string, delta int64, ttl time.Duration) (int64, error)
+}
+
+// ServicesOf returns the services that h offers. If it offers none, every call fails with [ErrNotGranted].
+func ServicesOf(h Host) Services {
+	if services, ok := h.(Services); ok {
+		return services
+	}
+	return noServices{}
+}
+
+type noServices struct{}
+
+func (noServices) Lookup(context.Context, string, string) ([]byte, bool, error) {
+	return nil, false, ErrNotGranted
+}
+
+func (noServices) Increment(context.Context, string, int64, time.Duration) (int64, error) {
+	return 0, ErrNotGranted
+}
