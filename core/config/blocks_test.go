@@ -190,7 +190,7 @@ var refusals = []struct {
 	{"", "transforms: {}", []string{"1:0: expected transforms to be a list of blocks, got map[string]interface {}"}},
 	{"", "transforms: [ a ]", []string{"1:14: expected a transform to be a block, got string"}},
 	{"", "transforms: [ {name: a, driver: b, process: c, on: publish, subjects: a} ]", []string{"1:14: a transform needs exactly one of driver, process, wasm and address, or a script"}},
-	{"", "transforms: [ {name: a, driver: b, on: nowhere, subjects: a} ]", []string{`1:35: unknown hook "nowhere", want one of: publish, import, export, deliver, ingest`}},
+	{"", "transforms: [ {name: a, driver: b, on: nowhere, subjects: a} ]", []string{`1:35: unknown hook "nowhere", want one of: publish, import, export, deliver, ingest, consumer`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a..b} ]", []string{`1:48: "a..b" is not a valid subject`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a, kinds: [x], on_error: y, timeout: \"-1s\"} ]", []string{
 		"1:14: timeout of a transform must not be negative",

@@ -16,7 +16,7 @@ type Transform struct {
 	Place
 	// Name is unique among the transforms.
 	Name string
-	// On names the hooks, in the words of [transform.HookNames].
+	// On names the hooks, in the words of [transform.HookNames], or [ConsumerHook].
 	On []string
 	// Subjects are patterns of which a message's subject has to match one.
 	Subjects []string
@@ -45,6 +45,10 @@ type Transform struct {
 	Written *option.Settings
 }
 
+// ConsumerHook in Transform.On stands for the consumers that name the transform in their metadata. The driver sees
+// their messages as those of the deliver hook.
+const ConsumerHook = "consumer"
+
 // OnError is what becomes of messages that a transform does not answer.
 type OnError string
 
@@ -67,8 +71,8 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		Doc("Name used in logs and in errors sent to publishers."),
 		func(t *Transform) *string { return &t.Name }),
 	option.Into(option.TextOrList("on").Required().
-		Check(eachOf("hook", transform.HookNames())).
-		Doc("One or more hooks: publish, import, export, deliver, ingest."),
+		Check(eachOf("hook", append(transform.HookNames(), ConsumerHook))).
+		Doc("One or more hooks: publish, import, export, deliver, ingest, consumer."),
 		func(t *Transform) *[]string { return &t.On }),
 	option.Into(option.TextOrList("subjects").Required().
 		Check(patterns).

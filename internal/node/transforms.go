@@ -18,7 +18,7 @@ import (
 
 // transformsComponent owns the transform pipeline.
 func transformsComponent(n *Node) Component {
-	var features []string
+	features := []string{config.FeatureTransformHooks + config.ConsumerHook}
 	for _, hook := range transform.HookNames() {
 		features = append(features, config.FeatureTransformHooks+hook)
 	}

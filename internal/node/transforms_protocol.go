@@ -37,7 +37,10 @@ var protocolFamilies = []protocolFamily{
 
 // coveredBy reports whether a transform sees messages of the family.
 func (f *protocolFamily) coveredBy(t *config.Transform) bool {
-	if !slices.ContainsFunc(t.On, func(hook string) bool { return f.stored == (hook == transform.OnIngest.String()) }) {
+	passes := func(hook string) bool {
+		return hook != config.ConsumerHook && f.stored == (hook == transform.OnIngest.String())
+	}
+	if !slices.ContainsFunc(t.On, passes) {
 		return false
 	}
 	for _, selected := range t.Subjects {

@@ -66,7 +66,11 @@ func (p *planned) check(report *option.Report) {
 	}
 	p.settings = p.description.Options.Read(option.NewNode("config", settings.Pos, settings, report))
 	for _, name := range p.On {
-		if hook, _ := transform.HookNamed(name); p.description.Hooks&hook == 0 {
+		hook, _ := transform.HookNamed(name)
+		if name == config.ConsumerHook {
+			hook = transform.OnDeliver
+		}
+		if p.description.Hooks&hook == 0 {
 			report.Errorf(p.Written.PosOf("on"), "the driver %q does not support the hook %s, only: %s",
 				p.description.Name, name, p.description.Hooks)
 		}

@@ -48,7 +48,10 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	}
 	var stages []passage.Stage
 	for _, name := range p.On {
-		hook, _ := transform.HookNamed(name)
+		hook, inPipeline := transform.HookNamed(name)
+		if !inPipeline { // config.ConsumerHook
+			continue
+		}
 		s := &stage{g, p.Transform, counters, plan.maxSubject, plan.system, timeout}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
