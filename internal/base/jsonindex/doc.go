@@ -1,0 +1,6 @@
+// Package jsonindex validates a JSON text in one pass and records where its values are, so that callers decode only the
+// values that they need. A [Document] is reused, and parsing allocates nothing once it has grown.
+//
+// It accepts the texts that encoding/json accepts, within [MaxDepth] and [MaxValues], and decodes strings in the same
+// way. Of several members with the same name, the last one counts.
+package jsonindex
