@@ -28,6 +28,8 @@ var importRules = []importRule{
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
 	{folder: "internal/console", standard: true},
+	{folder: "internal/expression", ours: []string{"sdk", "internal/base"}},
+	{folder: "internal/transformdrivers", ours: []string{"sdk", "internal/base", "internal/expression"}},
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
