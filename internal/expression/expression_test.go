@@ -210,14 +210,16 @@ func TestAnyCombinationOfValuesEvaluatesOrFailsCleanly(t *testing.T) {
 		"dyn(publisher)", "dyn([])", "dyn({1: 2})", "dyn(b'a')",
 	})
 	form := rapid.SampledFrom([]string{
-		"A + B", "A * B", "A == B", "A < B", "A in B", "A[B]", "A[?B].orValue(1)", "A.with(B)", "A.without(B)", "{A: B}",
-		"A.map(x, x + B)", "A.join(B)", "A.split(B)", "A.replace(B, B)", "'%s'.format([A, B])", "size(A) + int(B)",
+		"A + B", "A * B", "A == B", "A < B", "A in B", "A[B]", "A[?B].orValue(1)", "A.with(B)", "A.without(B)",
+		"{A: B}", "A.map(x, x + B)", "A.join(B)", "A.split(B)", "A.replace(B, B)",
+		"'%s'.format([A, B])", "size(A) + int(B)",
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		source := leaf.Draw(t, "leaf")
 		for range rapid.IntRange(1, 3).Draw(t, "depth") {
 			operands := rapid.Permutation([]string{source, leaf.Draw(t, "leaf")}).Draw(t, "operands")
-			source = "dyn(" + strings.NewReplacer("A", operands[0], "B", operands[1]).Replace(form.Draw(t, "form")) + ")"
+			fill := strings.NewReplacer("A", operands[0], "B", operands[1])
+			source = "dyn(" + fill.Replace(form.Draw(t, "form")) + ")"
 		}
 		checkSource(t, source, order.Payload)
 	})

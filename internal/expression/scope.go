@@ -242,7 +242,8 @@ func (s *Scope) decode(v jsonindex.Value) ref.Val {
 // floatCost allows for the slow path of strconv, which only long numbers and extreme exponents take.
 func floatCost(number []byte) int64 {
 	const shortNumber, slowPath = 20, 500
-	if exponent := bytes.IndexAny(number, "eE"); len(number) > shortNumber || exponent >= 0 && len(number)-exponent > 4 {
+	exponent := bytes.IndexAny(number, "eE")
+	if len(number) > shortNumber || exponent >= 0 && len(number)-exponent > 4 {
 		return slowPath
 	}
 	return 1
