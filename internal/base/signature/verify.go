@@ -65,6 +65,13 @@ func (k Keys) Verify(module []byte, signatures []Signature) error {
 	return failure
 }
 
+// IsAttestation reports whether s signs a statement about the module, such as a bill of materials, rather than the
+// module. [Keys.Verify] accepts none, so a client need not send it.
+func (s Signature) IsAttestation() bool {
+	_, err := s.subjects()
+	return errors.Is(err, ErrUnsigned)
+}
+
 // message returns the bytes that were signed.
 func (s Signature) message(module message) message {
 	switch s.PayloadType {

@@ -1,0 +1,50 @@
+package deployment
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats.go"
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/deploy/client"
+	"github.com/trellismq/trellis/internal/observe"
+)
+
+// Commands returns the subcommands of "trellis plugin".
+func Commands(drivers daemon.Drivers) []*cli.Command {
+	return []*cli.Command{deployCommand(drivers), historyCommand(), rollbackCommand(), removeCommand(), pushCommand()}
+}
+
+func jsonFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "json", Usage: "print the result, or the error, as JSON"}
+}
+
+// serverFlags returns a command's own flags, and those of every command that sends requests.
+func serverFlags(own ...cli.Flag) []cli.Flag {
+	owner := &cli.StringFlag{Name: "owner", Usage: "`ACCOUNT` of a tenant, for a user of the system account"}
+	return slices.Concat(own, []cli.Flag{owner, jsonFlag()}, connect.Flags())
+}
+
+// dial connects as the flags say. The caller closes the connection. It does not reconnect, because the server ties an
+// upload and a running request to it.
+func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, error) {
+	dialer, err := connect.NewDialer(ctx, cmd)
+	if err != nil {
+		return nil, nil, err
+	}
+	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // the request returns the error
+	conn, err := dialer.Dial(cmd.FullName(), nats.NoReconnect(), quiet)
+	if err != nil {
+		return nil, nil, err
+	}
+	c := client.New(conn)
+	if terminal.Is(cmd.Root().ErrWriter) {
+		c.Progress = func(status string) { fmt.Fprintf(cmd.Root().ErrWriter, "%s...\n", observe.Text(status)) }
+	}
+	return c, conn, nil
+}

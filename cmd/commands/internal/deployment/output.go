@@ -1,0 +1,141 @@
+package deployment
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/deploy/client"
+	"github.com/trellismq/trellis/internal/observe"
+)
+
+// outcome is what a command prints: as text, or with --json as it is marshalled.
+type outcome interface{ print(w io.Writer) error }
+
+// printing makes an action that prints the outcome of run, and returns its error. With --json, standard output gets
+// exactly one document, which has the member "error" after a failure.
+func printing(run func(context.Context, *cli.Command) (outcome, error)) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		result, err := run(ctx, cmd)
+		out := cmd.Root().Writer
+		if result == nil && err != nil {
+			result = change{Error: classify(err)}
+		}
+		if !cmd.Bool("json") {
+			return errors.Join(err, result.print(out))
+		}
+		encoder := json.NewEncoder(out)
+		encoder.SetEscapeHTML(false)
+		encoder.SetIndent("", "  ")
+		return errors.Join(err, encoder.Encode(result))
+	}
+}
+
+// classify gives an error of the command itself a code like those of the server.
+func classify(err error) *api.Error {
+	var known *api.Error
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &known):
+		return known
+	case errors.Is(err, client.ErrDisabled):
+		return &api.Error{Code: api.Forbidden, Description: err.Error()}
+	case errors.As(err, new(*connect.Error)):
+		return &api.Error{Code: api.Unavailable, Description: err.Error()}
+	}
+	return &api.Error{Code: api.Invalid, Description: err.Error()}
+}
+
+// change is the outcome of deploy, rollback and remove, and of any failure. Result and Error may each be nil.
+type change struct {
+	*api.Result
+	Error *api.Error `json:"error,omitempty"`
+
+	action api.Action
+}
+
+func newChange(action api.Action, result *api.Result, err error) (outcome, error) {
+	return change{Result: result, Error: classify(err), action: action}, err
+}
+
+func (c change) print(w io.Writer) error {
+	if c.Result == nil {
+		return nil
+	}
+	if err := printShadow(w, c.Shadow); err != nil {
+		return err
+	}
+	if c.Error != nil {
+		return nil
+	}
+	if _, err := fmt.Fprintln(w, c.summary()); err != nil || len(c.Offline) == 0 {
+		return err
+	}
+	_, err := fmt.Fprintf(w, "Offline, and updated when they return: %s\n", observe.Text(strings.Join(c.Offline, ", ")))
+	return err
+}
+
+func (c change) summary() string {
+	name := qualified(c.Name, c.Owner)
+	servers := terminal.Counted(len(c.Servers), "server") + ": " + observe.Text(strings.Join(c.Servers, ", "))
+	switch {
+	case c.Unchanged:
+		return fmt.Sprintf("%s is unchanged at %s", name, describe(c.Current))
+	case c.Current == nil:
+		return fmt.Sprintf("Removed %s from %s", name, servers)
+	case c.action == api.Rollback:
+		return fmt.Sprintf("Rolled %s back to %s on %s", name, describe(c.Current), servers)
+	}
+	return fmt.Sprintf("Deployed %s %s on %s", name, describe(c.Current), servers)
+}
+
+func printShadow(w io.Writer, encoded json.RawMessage) error {
+	if len(encoded) == 0 {
+		return nil
+	}
+	var report observe.ShadowReport
+	if err := json.Unmarshal(encoded, &report); err != nil {
+		return fmt.Errorf("decoding the shadow report: %w", err)
+	}
+	report.Print(w)
+	return nil
+}
+
+// qualified returns a transform's name as the servers' status has it.
+func qualified(name, owner string) string {
+	if owner != "" {
+		name = owner + "/" + name
+	}
+	return observe.Text(name)
+}
+
+func describe(v *api.Version) string {
+	if v == nil {
+		return "no version"
+	}
+	return fmt.Sprintf("version %d (%s)", v.Number, identity(v))
+}
+
+// shownDigits is how much of a digest the text output has. The JSON has all of it.
+const shownDigits = 12
+
+// identity returns the beginning of a version's digest, or its driver.
+func identity(v *api.Version) string {
+	if v.Kind == api.Driver {
+		return "driver " + observe.Text(v.Driver)
+	}
+	text := observe.Text(v.Digest[:min(len(v.Digest), len(api.DigestPrefix)+shownDigits)])
+	if v.Signed {
+		text += ", signed"
+	}
+	return text
+}

@@ -1,0 +1,62 @@
+package deployment
+
+import (
+	"context"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/deploy/client"
+)
+
+func rollbackCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "rollback",
+		Usage:     "return a deployed transform to an earlier version",
+		ArgsUsage: "NAME",
+		Description: `Restores the module and the options that ran before the current version, on all servers.
+
+   trellis plugin rollback redact
+   trellis plugin rollback --to 3 redact`,
+		Flags: serverFlags(&cli.Uint64Flag{
+			Name: "to", HideDefault: true, Usage: "`VERSION` in the history to return to",
+		}),
+		Action: changeByName(api.Rollback, (*client.Client).Rollback),
+	}
+}
+
+func removeCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "remove",
+		Usage:     "stop a deployed transform on all servers",
+		ArgsUsage: "NAME",
+		Description: `The history is kept, so "trellis plugin rollback" brings the transform back.
+
+   trellis plugin remove redact`,
+		Flags:  serverFlags(),
+		Action: changeByName(api.Remove, (*client.Client).Remove),
+	}
+}
+
+// changeByName makes the action of a command whose only argument is the name of a transform.
+func changeByName(
+	action api.Action, send func(*client.Client, context.Context, api.Request) (*api.Result, error),
+) cli.ActionFunc {
+	return printing(func(ctx context.Context, cmd *cli.Command) (outcome, error) {
+		if cmd.Args().Len() != 1 {
+			return nil, usage.Errorf("the name of one transform is required")
+		}
+		request := api.Request{Name: cmd.Args().First(), Owner: cmd.String("owner"), To: cmd.Uint64("to")}
+		if cmd.IsSet("to") && request.To == 0 {
+			return nil, usage.Errorf("--to: versions count from 1")
+		}
+		c, conn, err := dial(ctx, cmd)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		result, err := send(c, ctx, request)
+		return newChange(action, result, err)
+	})
+}
