@@ -1,16 +1,19 @@
 package broker_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // reports collects the events of traced messages.
@@ -38,7 +41,7 @@ func (r *reports) add(t *broker.Trace) {
 	}
 	for _, step := range e.Events {
 		line += fmt.Sprint(" ", step["type"])
-		for _, member := range []string{"subj", "sub", "to", "error"} {
+		for _, member := range []string{"transform", "verdict", "subj", "sub", "to", "error"} {
 			if step[member] != nil {
 				line += fmt.Sprint(":", step[member])
 			}
@@ -92,7 +95,49 @@ func TestTraceBehindTransform(t *testing.T) {
 	p := plugIn(t, b, 1)
 	p.say("SUB moved.in.* 1\r\n%s%s%s", hpub("in.a", "Nats-Trace-Dest", "t", "1"), hpub("in.a", "Nats-Trace-Dest", "t", "7"), hpub("in.a", "Nats-Trace-Dest", "t", "8"))
 	p.barrier(t, 1)
-	r.expect(t, "$G t in:in.a sm:moved.in.a eg:moved.in.*", "$G t in:in.a")
+	r.expect(t, "$G t in:in.a eg:test:replaced:moved.in.a sm:moved.in.a eg:moved.in.*",
+		"$G t in:in.a eg:test:dropped", "$G t in:in.a eg:test:unchanged")
+}
+
+type headerStripper struct{ transform.Transformer }
+
+func (headerStripper) Transform(_ context.Context, b *transform.Batch, a *transform.Answer) error {
+	for range b.Messages {
+		a.Replace(transform.Change{}.WithHeader(nil))
+	}
+	return nil
+}
+
+func TestTraceOnlyMessageIsNotDeliveredWhenATransformRemovesItsHeaders(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := traceTo(b)
+	b.SetTransforms([]passage.Stage{stage("in.", headerStripper{})}, func() {})
+	got := hear(t, b, "SUB in.* 1\r\n"+hpub("in.a", "Nats-Trace-Dest", "t\r\nNats-Trace-Only: 1", "1")+
+		hpub("in.b", "Nats-Trace-Dest", "t", "2"))
+	if want := "MSG in.b 1 1\r\n2\r\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	r.expect(t, "$G t in:in.a eg:test:replaced", "$G t in:in.b eg:test:replaced")
+}
+
+func TestTraceShowsBlockingTransformsInOrderWithOtherMessages(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	r := traceTo(b)
+	slow := stage("in.", &transformer{answer: moving})
+	slow.Timeout = time.Minute
+	last := stage("moved.", &transformer{answer: func(transform.Message, *transform.Answer) error { return nil }})
+	last.Name = "last"
+	last.Hook = transform.OnDeliver
+	last.Failure = transform.Unchanged
+	b.SetTransforms([]passage.Stage{slow, last}, func() {})
+	got := hear(t, b, "SUB moved.> 1\r\nPUB in.a 1\r\n1\r\n"+
+		hpub("in.b", "Nats-Trace-Dest", "t\r\nNats-Trace-Only: 1", "2")+"PUB in.c 1\r\n3\r\n")
+	if want := "MSG moved.in.a 1 1\r\n1\r\nMSG moved.in.c 1 1\r\n3\r\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	r.expect(t, "$G t in:in.b eg:test:replaced:moved.in.b sm:moved.in.b eg:last:failed eg:moved.>")
 }
 
 // A subscription that has had its messages is out of the trace, too, as is what is a

@@ -75,6 +75,7 @@ func transformStats(u transforms.Usage) monitor.Transform {
 	return monitor.Transform{
 		Name: u.Name, Driver: u.Driver, Calls: u.Calls, Messages: u.Messages, Failures: u.Failures,
 		Quarantined: u.Quarantined, CallTime: u.CallTime, MessageTime: u.MessageTime,
+		Verdicts: monitor.Verdicts(u.Verdicts),
 	}
 }
 

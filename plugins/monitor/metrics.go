@@ -69,6 +69,7 @@ type collector struct {
 	accounts  []described[*AccountStat]
 	stores    []described[*Store]
 	changes   []described[*Transform]
+	verdicts  *prometheus.Desc
 	plugins   []described[*Plugin]
 	figure    *prometheus.Desc // of a plugin's own
 	logins    []described[*Authenticator]
@@ -98,6 +99,8 @@ func newCollector(m *Monitor) *collector {
 		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
 		leafConns: newLeafCollector(),
 		protocols: newProtocolCollector(),
+		verdicts: prometheus.NewDesc(prometheus.BuildFQName(namespace, "transformz", "verdicts"),
+			"Messages by the transform's verdict.", []string{"server_id", "transform", "driver", "verdict"}, nil),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
 			"Counters defined by the plugin, named by the label figure.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
 		health: prometheus.NewDesc(prometheus.BuildFQName(namespace, "healthz", "status"),
@@ -143,6 +146,10 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	}
 	for _, t := range c.monitor.source.transforms() {
 		collect(to, c.changes, &t, id, t.Name, t.Driver)
+		for verdict, count := range t.Verdicts.byName() {
+			to <- prometheus.MustNewConstMetric(c.verdicts, prometheus.CounterValue, float64(count),
+				id, t.Name, t.Driver, verdict)
+		}
 	}
 	plugins := c.monitor.source.plugins()
 	for _, m := range c.monitor.source.pluginMismatches(plugins) {

@@ -15,8 +15,26 @@ type Transform struct {
 	// Failures are calls that left messages without an answer, Quarantined messages that
 	// made it fail.
 	Failures, Quarantined uint64
+	// Verdicts counts the messages by their result: unchanged, replaced, dropped, rejected or failed.
+	Verdicts Verdicts
 	// CallTime and MessageTime are averages, 0 when nothing was measured.
 	CallTime, MessageTime time.Duration
+}
+
+// Verdicts counts messages by a transform's verdict. Failed messages got none.
+type Verdicts struct {
+	Unchanged uint64 `json:"unchanged"`
+	Replaced  uint64 `json:"replaced"`
+	Dropped   uint64 `json:"dropped"`
+	Rejected  uint64 `json:"rejected"`
+	Failed    uint64 `json:"failed"`
+}
+
+func (v Verdicts) byName() map[string]uint64 {
+	return map[string]uint64{
+		"unchanged": v.Unchanged, "replaced": v.Replaced, "dropped": v.Dropped, "rejected": v.Rejected,
+		"failed": v.Failed,
+	}
 }
 
 // transforms are those of the source.

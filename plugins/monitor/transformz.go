@@ -42,12 +42,14 @@ type TransformInfo struct {
 	Quarantined uint64 `json:"quarantined"`
 	CallTime    int64  `json:"call_time"`    // ns, on average
 	MessageTime int64  `json:"message_time"` // likewise
+
+	Verdicts Verdicts `json:"verdicts"`
 }
 
 func (t *Transform) info() TransformInfo {
 	return TransformInfo{
 		Name: t.Name, Driver: t.Driver, On: t.On, Subject: t.Subject, DependsOn: t.DependsOn, Answer: t.Answer, Becomes: t.Becomes,
-		Calls: t.Calls, Messages: t.Messages, Failures: t.Failures, Quarantined: t.Quarantined,
+		Calls: t.Calls, Messages: t.Messages, Failures: t.Failures, Quarantined: t.Quarantined, Verdicts: t.Verdicts,
 		CallTime: t.CallTime.Nanoseconds(), MessageTime: t.MessageTime.Nanoseconds(),
 	}
 }

@@ -146,12 +146,14 @@ func (q *ingressQueue) discard(it *ingressItem) {
 func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
 	it, o := q.items[q.head], &e.rewrite.outcomes[choice]
 	it.stage, it.nextStage = e.stage, e.nextStage
+	q.publisher.source.traceOutcome(e.stage, o)
 	switch {
 	case o.perMessage:
 		var r transform.Result
 		if answer := q.publisher.source.callPublishStage(e.stage, e.subject); choice < answer.Alternatives(0) {
 			answer.Read(0, choice, &r)
 		}
+		q.publisher.source.traceResult(e.stage, &r)
 		q.expand(&it, &r)
 	case o.verdict != transform.Unchanged && o.verdict != transform.Replaced:
 		it.stop(o.verdict, o.reason)

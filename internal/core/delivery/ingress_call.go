@@ -85,6 +85,12 @@ func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
 func (q *ingressQueue) applyAnswer(n int) {
 	items, moved := q.items[q.head:q.head+n], 0
 	var r transform.Result
+	if s := &q.publisher.source; s.trace != nil {
+		for i := range items {
+			q.io.answer.Read(i, 0, &r)
+			s.traceResult(items[i].stage, &r)
+		}
+	}
 	for i := range items {
 		q.io.answer.Read(i, 0, &r)
 		if r.Messages <= 1 {

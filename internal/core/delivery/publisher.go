@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -187,6 +188,9 @@ func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
 	if e.transformsOriginal {
 		return p.publishCopy(e, m)
 	}
+	if e.stage != nil && p.source.mayTrace(m) && msgtrace.Requested(m.Header()) {
+		return p.publishTraced(e, m)
+	}
 	unauthorized := needsAuthorization(e, m)
 	if p.queue.busy() && (e.stage == nil || e.rewrite != nil || unauthorized) {
 		if status := p.queue.drain(); status != netio.More {
@@ -248,9 +252,12 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 		return
 	}
 	rejections, accepted := s.egress.rejections, false
-	if s.mayTrace(m) {
+	switch {
+	case s.trace != nil:
+		accepted = s.deliverTracedOutput(e, m, result.subject)
+	case s.mayTrace(m):
 		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
-	} else {
+	default:
 		accepted = s.deliverStored(e, m)
 	}
 	if accepted {

@@ -147,6 +147,7 @@ func (s *Source) offerServiceTraced(d *destination, m *Message, allowed bool) bo
 	if allowed {
 		if event := d.sub.target.service.Trace(d.sub.key, d.view(m, new(Message))); event != nil {
 			s.trace.Stream(event)
+			s.traceIngest(d.sub.account.name, d.view(m, new(Message)).Subject)
 		}
 	}
 	if s.trace.Only {

@@ -93,10 +93,12 @@ func (t *Trace) RefuseOversized(size int) {
 
 // Mapped records the result of a subject mapping, which is empty if the mapping dropped the message.
 func (t *Trace) Mapped(to []byte) {
-	t.events = append(t.events, struct {
-		step
-		To string `json:"to"`
-	}{t.step("sm"), string(to)})
+	t.events = append(t.events, mapping{t.step("sm"), string(to)})
+}
+
+type mapping struct {
+	step
+	To string `json:"to"`
 }
 
 // StreamExport records that the message enters an account that imports it.

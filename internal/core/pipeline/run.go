@@ -29,6 +29,7 @@ type Owner interface {
 type Run struct {
 	chain *Chain
 	owner Owner
+	trace func(*Stage, transform.Result) // nil unless a message is traced
 
 	inputs    []input
 	items     []Item
@@ -65,6 +66,9 @@ func NewRun(c *Chain, owner Owner) *Run {
 	r.chain, r.owner = c, owner
 	return r
 }
+
+// Trace makes the run pass every result to record.
+func (r *Run) Trace(record func(*Stage, transform.Result)) { r.trace = record }
 
 // Release ends the run.
 func (r *Run) Release() {
@@ -216,6 +220,9 @@ func (r *Run) subjectResult(ctx context.Context, stage int, subject []byte) tran
 
 // apply appends to next what a result makes of an item.
 func (r *Run) apply(s *Stage, item *Item, result transform.Result) {
+	if r.trace != nil {
+		r.trace(s, result)
+	}
 	switch result.Verdict {
 	case transform.Unchanged:
 		r.next = append(r.next, *item)
