@@ -3,6 +3,7 @@ package wasm
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -32,6 +33,15 @@ func (t *transformer) openSliced(ctx context.Context) (err error) {
 	}
 	t.sliced, err = g.compileModule(ctx, g.sliced, false)
 	return err
+}
+
+// tenantHost is a host that limits how long a module may go on failing within one batch.
+type tenantHost interface{ FailureBudget() time.Duration }
+
+// hasFailedTooLong reports whether the rest of a batch should be given up.
+func (t *transformer) hasFailedTooLong(since time.Time) bool {
+	h, ok := t.seat.host.(tenantHost)
+	return ok && h.FailureBudget() > 0 && time.Since(since) > h.FailureBudget()
 }
 
 // failureReason returns the publisher's error text for a failure that ended an instance.

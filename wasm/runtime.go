@@ -38,6 +38,9 @@ const maxModuleSize = 128 << 20
 
 // readModule checks the size of a module's file before it reads it.
 func readModule(a *artefact.Artefact) ([]byte, artefact.Sum, error) {
+	if a.Content != "" {
+		return a.Read()
+	}
 	switch file, err := os.Stat(a.Location); {
 	case err != nil: // Read reports it
 	case !file.Mode().IsRegular():
@@ -51,7 +54,7 @@ func readModule(a *artefact.Artefact) ([]byte, artefact.Sum, error) {
 
 func inspect(a *artefact.Artefact, module []byte) (artefact.Manifest, error) {
 	m, err := manifestIn(module)
-	if errors.Is(err, artefact.ErrNoManifest) {
+	if errors.Is(err, artefact.ErrNoManifest) && a.Content == "" {
 		m, err = artefact.ReadManifest(a.Location)
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -111,6 +112,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 	}
 	var fault error
+	var firstFailure time.Time
 	for at := 0; at < len(batch.Messages); {
 		n := t.portion(batch.Messages[at:])
 		wanted := usual
@@ -147,6 +149,11 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		p.discard(i)
 		t.plugin.failed(err)
 		t.wary.Store(wary)
+		if firstFailure.IsZero() {
+			firstFailure = time.Now()
+		} else if t.hasFailedTooLong(firstFailure) {
+			return fmt.Errorf("%w: it keeps failing: %w", transform.ErrUnavailable, err)
+		}
 		if n == 1 || t.effects {
 			fault = err
 			for range n {

@@ -51,6 +51,8 @@ type Options struct {
 	Storage *option.Value
 	// Transforms are in the order written.
 	Transforms []*Transform
+	// Deployments is nil if no transform may be deployed.
+	Deployments *Deployments
 
 	// Written knows which top-level options the file holds, and where. It is nil
 	// for options that did not come from a file.

@@ -23,6 +23,7 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		proxyRows,
 		operatorRows,
 		pluginRows,
+		deploymentRows,
 		jetStreamRows,
 		serverRows,
 		ocspRows,

@@ -95,6 +95,7 @@ var spelled = []struct {
 		auth = []
 		storage = {}
 		transforms = []
+		deployments = {}
 		jetstream = {}
 		store_dir/storedir = d
 		default_js_domain = { A: d }
@@ -435,6 +436,16 @@ var spelled = []struct {
 		required = false`},
 	{"transforms: [ { name: n, on: publish, subjects: s, %s } ]", `
 		script = s.ts`},
+	{"deployments { %s }", `
+		accounts = [ A ]
+		keys = [ "cosign.pub" ]
+		max_grants = { clock: true }
+		max_limits = { memory: 16MB }
+		max_modules = 3
+		max_module_size = 1MB
+		max_cpu = 50
+		rollback_window = "1m"
+		rollback_percent = 50`},
 	{"streaming { %s }", `
 		cluster_id/id/cid = c
 		discover_prefix = d

@@ -42,7 +42,8 @@ func (m storeManager) start(ctx context.Context, o *config.Options) error {
 // next.StoreDir: always for a temporary store, and otherwise when another server has locked the default directory,
 // because test harnesses start several servers with nothing but -js.
 func (m storeManager) prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
-	if m.config.TemporaryStore && !hasStoreDir(next) && (next.Storage != nil || jetStreamEnabled(next)) {
+	needsStore := next.Storage != nil || jetStreamEnabled(next) || next.Deployments != nil
+	if m.config.TemporaryStore && !hasStoreDir(next) && needsStore {
 		return m.preparePrivate(ctx, old, next)
 	}
 	change, err := m.stores.Prepare(ctx, old, next)

@@ -86,7 +86,11 @@ func (p *Plugins) Transform(
 	if at.Driver != "" {
 		return compiledIn(p.registry.transform, "unknown transform driver", at, report), ""
 	}
-	found := p.find(transformContract, name, at, report)
+	return transformOf(p.find(transformContract, name, at, report), at, report)
+}
+
+// transformOf returns the transform driver and the origin of a plugin, which may be nil.
+func transformOf(found *Plugin, at *config.Place, report *option.Report) (driver transform.Driver, origin string) {
 	if found == nil {
 		return nil, ""
 	}
@@ -147,6 +151,11 @@ func compiledIn[D any](known map[string]D, message string, at *config.Place, rep
 // find loads an artefact and returns its plugin. If the plugin of that name is unchanged, find returns the existing
 // one, and restarts it if it has stopped.
 func (p *Plugins) find(contract, name string, at *config.Place, report *option.Report) *Plugin {
+	return p.findIn("", contract, name, at, report)
+}
+
+// findIn is find for an artefact with the given content. If that is empty, it is read from the artefact's location.
+func (p *Plugins) findIn(content, contract, name string, at *config.Place, report *option.Report) *Plugin {
 	key, location := at.Artefact()
 	runtime := p.registry.runtimes[key]
 	if runtime == nil {
@@ -161,7 +170,7 @@ func (p *Plugins) find(contract, name string, at *config.Place, report *option.R
 	}
 	fresh := &Plugin{Name: contract + "/" + name, Runtime: key, Location: location, Optional: !at.Required}
 	a := &artefact.Artefact{
-		Name: fresh.Name, Location: location, Settings: settings,
+		Name: fresh.Name, Location: location, Content: content, Settings: settings,
 		Log: NewLog(p.log).With("plugin", fresh.Name), Cache: p.cache,
 	}
 	if runtime.Options().Lookup("sha256") != nil {

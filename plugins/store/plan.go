@@ -170,7 +170,7 @@ func HostTable() *option.Table { return hostTable }
 // an *option.InvalidError that lists all problems. If the configuration needs no storage, the plan has no stores.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := planner{drivers: drivers, plan: &Plan{dir: stateDir(o)}}
-	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled {
+	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled || storesDeployments(o) {
 		if o.JetStream != nil {
 			p.plan.limit = max(o.JetStream.MaxFile, 0)
 		}
@@ -187,6 +187,10 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	}
 	return p.plan, nil
 }
+
+// storesDeployments reports whether the options are those of a single server that takes deployments. It needs a
+// store for them even without JetStream.
+func storesDeployments(o *config.Options) bool { return o.Deployments != nil && !isLinked(o) }
 
 // stateDir is the directory of the server's own state, empty if none is configured.
 func stateDir(o *config.Options) string {

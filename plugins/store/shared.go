@@ -16,8 +16,7 @@ var dataIDKey = []byte("trellis.id")
 
 // markShared finds the stores that clustered JetStream opens on one server at a time.
 func (p *planner) markShared(o *config.Options) {
-	linked := o.Cluster != nil && o.Cluster.Port != 0 || o.Gateway != nil && o.Gateway.Port != 0
-	if !linked || o.JetStream == nil || !o.JetStream.Enabled {
+	if !isLinked(o) || o.JetStream == nil || !o.JetStream.Enabled {
 		return
 	}
 	p.plan.clustered = true
@@ -116,4 +115,9 @@ func (s *Store) dataID(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("store %q: its ID: %w", s.name, err)
 	}
 	return string(list[0].Value), nil
+}
+
+// isLinked reports whether the server has routes or gateways.
+func isLinked(o *config.Options) bool {
+	return o.Cluster != nil && o.Cluster.Port != 0 || o.Gateway != nil && o.Gateway.Port != 0
 }

@@ -15,6 +15,7 @@ type driverHost struct {
 	log   *slog.Logger
 	// shadow is set for the transformer of a shadow run, which must have no effect outside itself.
 	shadow bool
+	tenant string // empty for a transform of the operator
 }
 
 var _ host.Host = (*driverHost)(nil)

@@ -27,6 +27,7 @@ func (t *Transforms) open(ctx context.Context, p planned) (*generation, error) {
 // openGeneration opens a driver for real messages, or for a shadow run.
 func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool) (g *generation, err error) {
 	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name), shadow: shadow}}
+	g.host.tenant = p.tenant()
 	if shadow {
 		g.host.log = g.host.log.With("shadow", true)
 	}

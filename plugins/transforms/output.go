@@ -31,7 +31,7 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 	for i := range answer.Answered() {
 		for j := range answer.Alternatives(i) {
 			answer.Read(i, j, &r)
-			if err := s.checkResult(&r); err != nil {
+			if err := cmp.Or(s.checkResult(&r), s.checkBypass(batch.Messages[i].Subject, &r)); err != nil {
 				answer.Fail(i, publicReason(err))
 				s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], err)
 				first = cmp.Or(first, err)

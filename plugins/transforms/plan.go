@@ -34,6 +34,7 @@ type planned struct {
 	origin      string
 	description transform.Description
 	settings    *option.Settings
+	deployed    *Deployment // nil for a configured transform
 }
 
 // NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error

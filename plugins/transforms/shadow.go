@@ -149,7 +149,7 @@ func (s *Shadow) instrumentHook(stages []passage.Stage, hook transform.Hooks) []
 		return stages
 	case at < 0:
 		at = indexOfStage(stages, hook, s.followers...)
-		if at < 0 {
+		if at < 0 || hook == transform.OnDeliver && s.candidate.tenant() != "" {
 			at = len(stages)
 		}
 	case stages[at].Dependence == transform.OnMessage:

@@ -25,6 +25,11 @@ type stage struct {
 	maxSubject int
 	system     string        // the name of the system account
 	timeout    time.Duration // limit for one call
+
+	// These are set for a tenant's transform. earlier and later are the operator's that it must not get around.
+	earlier, later []*planned
+	quota          *quota
+	throttled      bool // the stage may wait for its quota
 }
 
 var _ transform.Transformer = (*stage)(nil)
@@ -52,12 +57,16 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		if !inPipeline { // config.ConsumerHook
 			continue
 		}
-		s := &stage{g, p.Transform, counters, plan.maxSubject, plan.system, timeout}
+		s := &stage{
+			generation: g, config: p.Transform, stats: counters,
+			maxSubject: plan.maxSubject, system: plan.system, timeout: timeout,
+		}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
 			Concerns: messageFilter(p.Transform, plan.system), Timeout: limit, Failure: onErrorVerdicts[p.OnError],
 		})
+		s.confine(p, plan, &stages[len(stages)-1])
 	}
 	return stages
 }
@@ -96,7 +105,7 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 		return transform.ErrUnavailable
 	}
 	defer s.Release()
-	err := s.evaluate(ctx, batch, answer)
+	err := s.evaluateMetered(ctx, batch, answer)
 	s.countVerdicts(answer, len(batch.Messages))
 	return err
 }

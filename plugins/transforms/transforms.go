@@ -22,10 +22,15 @@ type Transforms struct {
 	now     func() time.Time
 	log     *slog.Logger
 	stats   statsTable
+	quotas  quotaTable
 
 	mu       sync.Mutex // guards current, and orders the installation of pipelines
 	current  *stageSet  // nil before the first commit and after Close
 	watchers []watcher  // guarded by mu
+
+	// current consists of these two, which mu guards too.
+	configured *stageSet              // without stages; current holds the references to its generations
+	deployed   map[string]*generation // by name; the map holds a reference to each
 }
 
 // stageSet is a pipeline: the transforms that are installed together.
@@ -63,7 +68,6 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 			}
 		}
 		r.generations = append(r.generations, g)
-		r.stages = append(r.stages, g.stages(p, plan)...)
 	}
 	if t.isInstalled(r) {
 		r.release()
@@ -72,13 +76,13 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 	return &change{t, r}, nil
 }
 
-// isInstalled reports whether r equals the installed pipeline.
+// isInstalled reports whether r equals the configured part of the installed pipeline.
 func (t *Transforms) isInstalled(r *stageSet) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.current != nil && slices.Equal(t.current.generations, r.generations) &&
+	return t.current != nil && slices.Equal(t.configured.generations, r.generations) &&
 		t.current.plan.system == r.plan.system && t.current.plan.maxSubject == r.plan.maxSubject &&
-		slices.EqualFunc(t.current.plan.stages, r.plan.stages, func(p, q planned) bool {
+		slices.EqualFunc(t.configured.plan.stages, r.plan.stages, func(p, q planned) bool {
 			return option.Same(p.Transform, q.Transform)
 		})
 }
@@ -90,7 +94,7 @@ func (t *Transforms) reusable(p *planned) *generation {
 	if t.current == nil {
 		return nil
 	}
-	for _, g := range t.current.generations {
+	for _, g := range t.configured.generations {
 		if g.same(p) {
 			return g
 		}
@@ -139,6 +143,9 @@ func (t *Transforms) Close(ctx context.Context) error {
 		return nil
 	}
 	t.current = nil
+	for _, g := range t.deployed {
+		g.Release()
+	}
 	t.broker().SetTransforms(nil, func() {})
 	for _, g := range r.generations {
 		select {
@@ -160,7 +167,9 @@ type change struct {
 func (c *change) Commit() {
 	c.owner.mu.Lock()
 	defer c.owner.mu.Unlock()
-	c.owner.installLocked(c.next)
+	c.owner.configured = c.next
+	c.owner.installLocked(c.next.with(c.owner.deployed))
+	c.next.release()
 }
 
 // Abort closes the transformers that were opened for the prepared pipeline.

@@ -18,6 +18,8 @@ type Artefact struct {
 	Name string
 	// Location is the path of a program or a module, or an address.
 	Location string
+	// Content, unless it is empty, replaces the file. Location is then only a label, and must not be opened.
+	Content string
 	// Sum is the digest that the file must have, from SumOption. The zero Sum accepts any file.
 	Sum Sum
 	// Settings are the runtime's settings, which are written next to the location and validated by the runtime's table.
@@ -64,9 +66,13 @@ var SumOption = option.Custom("sha256", option.TypeText, func(n *option.Node) Su
 // Read returns the content and the digest of the artefact's file. The error wraps ErrSum if the digest is not the
 // pinned one.
 func (a *Artefact) Read() ([]byte, Sum, error) {
-	content, err := os.ReadFile(a.Location)
-	if err != nil {
-		return nil, Sum{}, err
+	content := []byte(a.Content)
+	if a.Content == "" {
+		var err error
+		content, err = os.ReadFile(a.Location)
+		if err != nil {
+			return nil, Sum{}, err
+		}
 	}
 	sum := Sum(sha256.Sum256(content))
 	return content, sum, a.check(sum)
@@ -74,6 +80,10 @@ func (a *Artefact) Read() ([]byte, Sum, error) {
 
 // Digest is like Read, but returns only the digest and does not hold the file in memory.
 func (a *Artefact) Digest() (Sum, error) {
+	if a.Content != "" {
+		_, sum, err := a.Read()
+		return sum, err
+	}
 	file, err := os.Open(a.Location)
 	if err != nil {
 		return Sum{}, err

@@ -42,6 +42,7 @@ type Network struct {
 
 	mu     sync.Mutex
 	closed bool
+	held   map[string]chan struct{} // by kind of listener; closed by the release
 }
 
 // NewNetwork returns a network without listeners.
@@ -62,6 +63,32 @@ func (n *Network) Close() {
 	n.startPoller.Do(func() {})
 	n.poller.close()
 	n.active.Wait()
+}
+
+// Hold makes the listeners of some kinds that start from now on accept nothing until release is called. Connections
+// wait in the backlog meanwhile.
+func (n *Network) Hold(kinds ...string) (release func()) {
+	released := make(chan struct{})
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.held = make(map[string]chan struct{})
+	for _, kind := range kinds {
+		n.held[kind] = released
+	}
+	return sync.OnceFunc(func() { close(released) })
+}
+
+// awaitRelease returns when listeners of a kind may accept, or the network is closed.
+func (n *Network) awaitRelease(kind string) {
+	n.mu.Lock()
+	released := n.held[kind]
+	n.mu.Unlock()
+	if released != nil {
+		select {
+		case <-released:
+		case <-n.ctx.Done():
+		}
+	}
 }
 
 // track adds a listener or connection for Close to wait for, and reports false if the network is closed.
@@ -154,6 +181,7 @@ func (l *Listener) Start(accept func(*Conn)) {
 func (l *Listener) acceptLoop(accept func(*Conn)) {
 	n := l.network
 	defer n.active.Done()
+	n.awaitRelease(l.kind)
 	backoff := wait.Backoff{First: minAcceptBackoff, Limit: maxAcceptBackoff}
 	for {
 		conn, err := l.listener.Accept()

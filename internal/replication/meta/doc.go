@@ -21,6 +21,7 @@
 //	meta/server/<name>     one server, or the record of its removal
 //	meta/stream/<id>       one assignment or tombstone
 //	meta/store/<name>      the owner of a shared store
+//	meta/deployment/<key>  one deployed transform, from format level 2 on
 //	meta-identity          not replicated: the cluster ID of this server, or its promise during a bootstrap
 //
 // Stream IDs are numbered, so an ID without an assignment shows a deletion, however old. A tombstone for each stream

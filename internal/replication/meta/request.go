@@ -28,6 +28,7 @@ const (
 	opRemoveServer operation = "remove_server"
 	opEvacuate     operation = "evacuate"
 	opConfirmStore operation = "confirm_store"
+	opDeploy       operation = "deploy"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
 )
@@ -44,6 +45,8 @@ type request struct {
 	List      []string      `json:"list,omitempty"` // of servers or tags
 	Opened    Ownership     `json:"opened,omitzero"`
 	Released  map[ID]uint64 `json:"released,omitempty"`
+
+	Deployment *Deployment `json:"deployment,omitempty"`
 }
 
 type response struct {
@@ -246,6 +249,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return nil, nil
 	case opConfirmStore:
 		return nil, s.confirmStore(from, q.Opened)
+	case opDeploy:
+		return nil, s.putDeployment(q.Deployment, q.List)
 	case opBarrier:
 		return nil, nil
 	}

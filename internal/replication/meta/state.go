@@ -15,6 +15,7 @@ const (
 	serverPrefix = keyPrefix + "server/"
 	streamPrefix = keyPrefix + "stream/"
 	storePrefix  = keyPrefix + "store/"
+	deployPrefix = keyPrefix + "deployment/"
 )
 
 // clusterRecord is written by every step.
@@ -59,6 +60,8 @@ type state struct {
 	streams map[ID]*Assignment
 	stores  map[string]Ownership
 
+	deployments map[string]*Deployment // by key
+
 	// Derived from streams, without tombstones.
 	accounts map[string]map[string]*Assignment // by account and name
 	loads    map[string]load
@@ -71,6 +74,8 @@ func newState(knownLevel int) *state {
 		streams:    make(map[ID]*Assignment),
 		stores:     make(map[string]Ownership),
 		accounts:   make(map[string]map[string]*Assignment), loads: make(map[string]load),
+
+		deployments: make(map[string]*Deployment),
 	}
 }
 
@@ -95,6 +100,8 @@ func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
 			s.index(s.streams[id], -1)
 			delete(s.streams, id)
 		}
+	case op.Kind == storage.Delete && hasPrefix(deployPrefix):
+		delete(s.deployments, string(key[len(deployPrefix):]))
 	case op.Kind != storage.Put:
 		err = fmt.Errorf("unexpected operation %q", op.Kind)
 	case string(key) == clusterKey:
@@ -107,6 +114,12 @@ func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
 		record := new(serverRecord)
 		if err = json.Unmarshal(value, record); err == nil {
 			s.servers[record.Name] = record
+		}
+	case hasPrefix(deployPrefix):
+		d := new(Deployment)
+		err = json.Unmarshal(value, d)
+		if err == nil {
+			s.deployments[string(key[len(deployPrefix):])] = d
 		}
 	case hasPrefix(storePrefix):
 		var o Ownership

@@ -111,6 +111,7 @@ type view struct {
 	current, removed bool
 	servers          []Server
 	stores           map[string]Ownership
+	deployments      map[string]*Deployment
 }
 
 // publishStatus tells the group, the other servers and the observers of changes, until the cluster is closed. It never
@@ -187,7 +188,9 @@ func (c *Cluster) refresh() view {
 		c.leader = group.Leader
 	}
 	c.current = c.leader != "" && group.Current && record != nil && reflect.DeepEqual(record.ServerInfo, self.Info)
-	return view{c.leader, c.current, c.removed, c.serversLocked(), maps.Clone(c.state.stores)}
+	return view{
+		c.leader, c.current, c.removed, c.serversLocked(), maps.Clone(c.state.stores), maps.Clone(c.state.deployments),
+	}
 }
 
 func (c *Cluster) announce(last, next *view) {

@@ -43,8 +43,8 @@ func (c *Cluster) Watch(changed func(*Assignment)) (cancel func()) {
 	})
 }
 
-// Observe calls changed once, and then whenever the leader, the servers, the owners of shared stores, Current or
-// Removed have changed. It is like Watch otherwise.
+// Observe calls changed once, and then whenever the leader, the servers, the owners of shared stores, the
+// deployments, Current or Removed have changed. It is like Watch otherwise.
 func (c *Cluster) Observe(changed func()) (cancel func()) {
 	return c.runWatcher(&watcher{wake: make(chan struct{}, 1)}, func(context.Context) { changed() })
 }
