@@ -3,6 +3,7 @@ package plugin
 import (
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/deployment"
 	"github.com/trellismq/trellis/cmd/daemon"
 )
 
@@ -10,10 +11,10 @@ import (
 func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "plugin",
-		Usage: "create, build, test, inspect, serve and reload plugins",
-		Commands: []*cli.Command{
+		Usage: "create, build, test, inspect, deploy, serve and reload plugins",
+		Commands: append([]*cli.Command{
 			newCommand(), buildCommand(drivers), testCommand(drivers), inspectCommand(drivers), verifyCommand(drivers),
 			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(), serveCommand(drivers),
-		},
+		}, deployment.Commands(drivers)...),
 	}
 }

@@ -1,4 +1,4 @@
-// Package deployment is the commands that manage deployed transforms: plugin deploy, history, rollback, remove and push.
+// Package deployment is the commands for deployed transforms: plugin deploy, history, rollback, remove and push.
 //
 // Everything that reads a file or a registry happens here, because a server does neither for a deployment: a script is
 // bundled, the files of a schema are inlined, and a module is pulled with its signatures.

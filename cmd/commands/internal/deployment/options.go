@@ -17,7 +17,7 @@ import (
 
 const optionCategory = "Options of the transform"
 
-// notOptions are the rows of the tables that a request has outside its options, or that say where a server finds a file.
+// notOptions are the rows that a request has outside its options, or that say where a server finds a plugin.
 var notOptions = []string{"name", "driver", "wasm", "script", "process", "address", "sha256"}
 
 // transformOptions are the options of a configured transform, with those of the sandboxed runtimes.
@@ -32,11 +32,30 @@ func newTransformOptions(drivers daemon.Drivers) transformOptions {
 	}
 	var options transformOptions
 	for _, row := range rows {
-		if !slices.Contains(notOptions, row.Name) && options.lookup(row.Name) == nil {
-			options = append(options, row)
+		switch known := options.lookup(row.Name); {
+		case slices.Contains(notOptions, row.Name):
+		case known == nil:
+			copied := *row
+			options = append(options, &copied)
+		case known.Table != nil && row.Table != nil:
+			known.Table = union(known.Table, row.Table)
 		}
 	}
 	return options
+}
+
+// union returns the members of two blocks. Some grants belong to every transform, and others to a runtime.
+func union(a, b *option.Table) *option.Table {
+	var rows []option.Row
+	for _, o := range a.Options() {
+		rows = append(rows, o)
+	}
+	for _, o := range b.Options() {
+		if a.Lookup(o.Name) == nil {
+			rows = append(rows, o)
+		}
+	}
+	return option.NewTable(rows...)
 }
 
 func (options transformOptions) lookup(name string) *option.Option {

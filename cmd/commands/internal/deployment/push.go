@@ -88,6 +88,7 @@ type pushed struct {
 }
 
 func (p pushed) print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "Pushed %s\nManifest: %s\nModule:   %s, %d bytes\n", p.Reference, p.Pinned, p.Digest, p.Size)
+	_, err := fmt.Fprintf(w, "Pushed %s\nManifest: %s\nModule:   %s, %d bytes\n",
+		p.Reference, p.Pinned, p.Digest, p.Size)
 	return err
 }
