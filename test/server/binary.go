@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/gofrs/flock"
@@ -94,6 +95,9 @@ func build() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// A process that is forked now would inherit the open file, and executing it would fail with ETXTBSY.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	return path, os.WriteFile(path, text, 0o755)
 }
 
