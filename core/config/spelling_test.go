@@ -408,6 +408,7 @@ var spelled = []struct {
 		kinds = [ standard ]
 		except = [ "s.x" ]
 		on_error = pass
+		rejects_to = dead
 		order = 7
 		emit = [ "a.>" ]
 		timeout = 50ms

@@ -28,6 +28,8 @@ type Transform struct {
 	Kinds []string
 	// OnError is what becomes of messages without an answer.
 	OnError OnError
+	// RejectsTo is the subject on which copies of rejected messages are published; empty for none.
+	RejectsTo string
 	// Order: of two transforms the one with the lower number comes first, with equal
 	// ones the one written first.
 	Order int64
@@ -96,6 +98,14 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		}).
 		Doc("Action for messages on which the transform fails: pass, drop or reject."),
 		func(t *Transform) *string { return (*string)(&t.OnError) }),
+	option.Into(option.Text("rejects_to").
+		Check(func(n *option.Node, name string) {
+			if !subject.ValidPublish(name) || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' }) {
+				n.Errorf("rejects_to must be a subject without wildcards, got %q", name)
+			}
+		}).
+		Doc("Subject on which rejected messages are published, with their subject and the reason in headers."),
+		func(t *Transform) *string { return &t.RejectsTo }),
 	option.Into(option.Number("order").
 		Doc("Position in the pipeline: lower numbers run first, ties in file order."),
 		func(t *Transform) *int64 { return &t.Order }),

@@ -36,6 +36,9 @@ type Stage struct {
 	Timeout time.Duration
 	// Failure is applied to a message without a result: Unchanged, Dropped or Rejected.
 	Failure transform.Verdict
+	// Rejected, if not nil, receives each message that the stage rejects, also through Failure, as it entered the
+	// stage. It must not block or retain the message. The copies that rejects_to publishes are left out.
+	Rejected func(account string, m transform.Message, reason string)
 }
 
 // Place is a hook in the context of an account and a connection.

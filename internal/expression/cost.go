@@ -13,6 +13,10 @@ import (
 )
 
 const (
+	// The limit for a message is baseLimit, and limitPerByte for each of its bytes, up to CostLimit.
+	baseLimit    = 100_000
+	limitPerByte = 32
+
 	bytesPerUnit = 16
 	// timeZoneCost is the cost of loading a time zone, which the library does on every call.
 	timeZoneCost = 2000
@@ -23,7 +27,7 @@ const (
 // charge adds to the cost of the current message, and panics past the limit. Scope.Test and Scope.Append recover.
 func (s *Scope) charge(units int64) {
 	s.cost += units
-	if s.cost > CostLimit {
+	if s.cost > s.limit {
 		panic(interpreter.EvalCancelledError{Cause: interpreter.CostLimitExceeded})
 	}
 }

@@ -6,14 +6,15 @@ import (
 )
 
 const (
-	// CostLimit bounds the work for one message. A unit is one operation, one list element or 16 bytes of text.
+	// CostLimit bounds the work for one message; a small message has a lower limit. A unit is one operation, one list
+	// element or 16 bytes of text.
 	CostLimit = 1_000_000
 	// MaxLength limits the source of an expression, in bytes.
 	MaxLength = 4 << 10
 )
 
 var (
-	// ErrCostLimit means that evaluation was stopped at [CostLimit].
+	// ErrCostLimit means that evaluation was stopped at the message's limit.
 	ErrCostLimit = errors.New("the expression exceeds the cost limit")
 	// ErrOmitted means that this build cannot compile expressions.
 	ErrOmitted = errors.New(

@@ -23,6 +23,7 @@ type Scope struct {
 	message  transform.Message
 	identity *transform.Identity
 	cost     int64
+	limit    int64
 
 	frame    interpreter.ExecutionFrame
 	stack    []ref.Val // the arguments of the calls in progress
@@ -57,6 +58,7 @@ func (s *Scope) Bind(m *transform.Message, publisher *transform.Identity) {
 	s.message = *m
 	s.identity = publisher
 	s.cost = 0
+	s.limit = min(baseLimit+limitPerByte*int64(len(m.Header)+len(m.Payload)), CostLimit)
 	s.subject = nil
 	s.tokens = nil
 	s.header = nil
@@ -65,7 +67,7 @@ func (s *Scope) Bind(m *transform.Message, publisher *transform.Identity) {
 }
 
 // Cost returns the units of [CostLimit] that were used since Bind.
-func (s *Scope) Cost() int { return int(min(s.cost, CostLimit)) }
+func (s *Scope) Cost() int { return int(min(s.cost, s.limit)) }
 
 // Test evaluates a condition.
 func (s *Scope) Test(p *Program) (bool, error) {
@@ -87,7 +89,7 @@ func (s *Scope) Append(dst []byte, p *Program) (extended []byte, err error) {
 		return dst, err
 	}
 	defer func() {
-		if s.cost > CostLimit {
+		if s.cost > s.limit {
 			_ = recover()
 			extended = dst
 			err = ErrCostLimit
@@ -103,7 +105,7 @@ func (s *Scope) evaluate(p *Program) (ref.Val, error) {
 	}
 	clear(s.stack)
 	s.stack = s.stack[:0]
-	if s.cost > CostLimit {
+	if s.cost > s.limit {
 		return nil, ErrCostLimit
 	}
 	return nil, errors.New(printable(err.Error()))

@@ -79,6 +79,9 @@ func (p *planned) check(report *option.Report) {
 	if slices.Contains(p.On, transform.OnIngest.String()) && len(p.Kinds) > 0 {
 		report.Errorf(p.Written.PosOf("kinds"), "kinds cannot be used with the ingest hook")
 	}
+	if reserved(p.RejectsTo) {
+		report.Errorf(p.Written.PosOf("rejects_to"), "%q is reserved and cannot receive rejected messages", p.RejectsTo)
+	}
 	for _, pattern := range p.Emit {
 		if reserved(pattern) {
 			report.Errorf(p.Written.PosOf("emit"), "%q is reserved and cannot be emitted", pattern)

@@ -66,6 +66,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
 			Concerns: messageFilter(p.Transform, plan.system), Timeout: limit, Failure: onErrorVerdicts[p.OnError],
 		})
+		g.host.owner.copyRejects(p, &stages[len(stages)-1])
 		s.confine(p, plan, &stages[len(stages)-1])
 	}
 	return stages

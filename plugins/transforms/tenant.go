@@ -69,7 +69,7 @@ func (p *Plan) operators(account string, hook transform.Hooks) (found []*planned
 
 // selects reports whether the transform sees a subject on some type of connection.
 func (p *planned) selects(name []byte) bool {
-	return matchesAny(p.Subjects, name) && !matchesAny(p.Except, name) &&
+	return matchesAny(p.Subjects, name) && !matchesAny(p.Except, name) && string(name) != p.RejectsTo &&
 		(p.deployed == nil || !skipsProtocol(p.Subjects, name))
 }
 

@@ -23,6 +23,7 @@ type Transforms struct {
 	log     *slog.Logger
 	stats   statsTable
 	quotas  quotaTable
+	rejects *rejectPublisher
 
 	mu       sync.Mutex // guards current, and orders the installation of pipelines
 	current  *stageSet  // nil before the first commit and after Close
@@ -43,7 +44,8 @@ type stageSet struct {
 // NewTransforms returns a Transforms that does nothing until a configuration is committed. It does not call broker
 // before then.
 func NewTransforms(drivers Drivers, broker func() *broker.Broker, now func() time.Time, log *slog.Logger) *Transforms {
-	return &Transforms{drivers: drivers, broker: broker, now: now, log: log}
+	rejects := &rejectPublisher{broker: broker, log: log, queues: map[string]*rejectQueue{}}
+	return &Transforms{drivers: drivers, broker: broker, now: now, log: log, rejects: rejects}
 }
 
 // Prepare implements config.Owner. It opens the transformers that are not open yet, and returns a nil Change if the

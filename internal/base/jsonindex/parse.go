@@ -15,6 +15,19 @@ const (
 	retainedNodes = 1 << 12
 )
 
+// SyntaxError locates the first byte that is not JSON.
+type SyntaxError struct {
+	Offset int // counted from 0
+	atEnd  bool
+}
+
+func (e *SyntaxError) Error() string {
+	if e.atEnd {
+		return fmt.Sprintf("unexpected end after %d bytes", e.Offset)
+	}
+	return fmt.Sprintf("unexpected character at byte %d", e.Offset+1)
+}
+
 // Document is the index of one JSON text. The zero Document is ready for Parse.
 type Document struct {
 	text  []byte
@@ -62,11 +75,7 @@ func (d *Document) Reset() {
 const failed = -1
 
 func (d *Document) unexpected(at int) int {
-	if at >= len(d.text) {
-		d.err = fmt.Errorf("unexpected end after %d bytes", len(d.text))
-	} else {
-		d.err = fmt.Errorf("unexpected character at byte %d", at+1)
-	}
+	d.err = &SyntaxError{Offset: min(at, len(d.text)), atEnd: at >= len(d.text)}
 	return failed
 }
 

@@ -134,12 +134,26 @@ func (q *ingressQueue) discard(it *ingressItem) {
 	q.head++
 	result := &q.results[it.result]
 	result.pending--
+	if it.verdict == transform.Rejected && it.stage.Rejected != nil {
+		q.passRejected(it)
+	}
 	if it.verdict == transform.Rejected && !result.rejected {
 		result.rejected = true
 		q.publisher.source.reportRefusal()
 		q.publisher.source.sender.Rejected(result.subject, it.Reply, it.stage.Name, it.reason)
 	}
 	q.publisher.complete(result, &it.Message)
+}
+
+// passRejected gives a rejected message to its stage. A client's message is always new, whatever its header says, but a
+// leaf node forwards the copies of its own rejections.
+func (q *ingressQueue) passRejected(it *ingressItem) {
+	s := &q.publisher.source
+	if s.leaf == nil || !pipeline.IsRejectCopy(it.Header()) {
+		var m transform.Message
+		it.exportParts(allParts, &m)
+		it.stage.Rejected(s.account.name, m, it.reason)
+	}
 }
 
 // rewriteHead replaces the head by one outcome of the cached rewrite of e.
@@ -190,6 +204,9 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 		var out transform.Message
 		out.Header, out.Payload = it.Header(), it.Body()
 		parts := r.Alter(n, &out)
+		if q.publisher.source.leaf != nil {
+			out.Header = pipeline.KeepRejectMark(it.Header(), out.Header)
+		}
 		sender, size := q.publisher.source.sender, len(out.Header)+len(out.Payload)
 		if limit := sender.MaxPayload(); limit >= 0 && int64(size) > limit {
 			sender.Errorf("Transform %s: a message of %d bytes exceeds the maximum payload", it.stage.Name, size)

@@ -249,6 +249,9 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 		next := *item
 		next.Message = result.Message(n, item.Message)
 		next.Changed |= result.Changes(n)
+		if result.Changes(n)&transform.Header != 0 {
+			next.Header = KeepRejectMark(item.Header, next.Header)
+		}
 		if size := len(next.Header) + len(next.Payload); limit >= 0 && int64(size) > limit {
 			r.owner.Report(s.Name, fmt.Errorf("a message of %d bytes exceeds the maximum payload", size))
 			r.fail(s, item, "")
@@ -270,6 +273,9 @@ func (r *Run) fail(s *Stage, item *Item, reason string) {
 }
 
 func (r *Run) reject(s *Stage, item *Item, reason string) {
+	if s.Rejected != nil && !IsRejectCopy(item.Header) {
+		s.Rejected(r.chain.Account, item.Message, reason)
+	}
 	if in := &r.inputs[item.input]; !in.rejected {
 		in.rejected, in.stage, in.reason = true, s.Name, reason
 	}

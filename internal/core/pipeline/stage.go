@@ -38,6 +38,7 @@ type Stage struct {
 	Concerns    func(account string, connection auth.ConnectionType, subject []byte) bool
 	Timeout     time.Duration
 	Failure     transform.Verdict
+	Rejected    func(account string, m transform.Message, reason string)
 }
 
 // HookPoint is a hook in the context of an account and a connection.

@@ -1,0 +1,76 @@
+package rule
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/expression"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Driver is the transform driver "rule".
+type Driver struct{}
+
+var _ transform.Driver = Driver{}
+
+// Describe implements transform.Driver.
+func (Driver) Describe() transform.Description {
+	return transform.Description{
+		Name:    "rule",
+		Summary: "routes, changes, drops or rejects messages by CEL expressions",
+		Hooks: transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver |
+			transform.OnIngest,
+		Reads:   transform.Subject | transform.Header | transform.Payload | transform.Publisher,
+		Writes:  transform.Subject | transform.Header | transform.Payload,
+		Options: table,
+	}
+}
+
+// Open implements transform.Driver. The expressions were compiled when the settings were read.
+func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (transform.Transformer, error) {
+	return rules(rulesOption.Get(settings)), nil
+}
+
+// rules is an open driver.
+type rules []rule
+
+// Transform implements transform.Transformer. A message on which an expression fails is left without a result, and
+// the first such failure is returned.
+func (rs rules) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	scope := expression.NewScope()
+	defer scope.Release()
+	var first error
+	for i := range batch.Messages {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		m := &batch.Messages[i]
+		scope.Bind(m, batch.Publisher)
+		if err := rs.apply(scope, m, answer); err != nil {
+			answer.Skip()
+			answer.Fail(answer.Answered()-1, err.Error())
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
+func (rs rules) apply(scope *expression.Scope, m *transform.Message, answer *transform.Answer) error {
+	for i := range rs {
+		applied, err := rs[i].apply(scope, m, answer)
+		if err != nil {
+			return fmt.Errorf("rule %d: %w", i+1, err)
+		}
+		if applied {
+			return nil
+		}
+	}
+	answer.Keep()
+	return nil
+}
+
+// Close implements transform.Transformer.
+func (rules) Close(context.Context) error { return nil }

@@ -1,0 +1,8 @@
+// Package schema is the transform driver "schema": it rejects messages whose payload does not match a JSON Schema or a
+// Protobuf message type. See docs/plugins/schemas.md.
+//
+// A schema comes from a file or stands in the settings. Only the setting "file" makes the driver read the disk, and
+// nothing makes it use the network. [Inline] converts the first form into the second, for deployments.
+//
+// The build tag slim leaves the validators out, and makes every schema a configuration error.
+package schema

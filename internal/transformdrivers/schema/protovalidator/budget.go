@@ -1,0 +1,76 @@
+package protovalidator
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Limits on the sources of a schema. The compiler builds the full name of every declaration, so long names in deep
+// nesting would take gigabytes.
+const (
+	maxTokens     = 100_000
+	maxNesting    = 64
+	maxNameLength = 256
+)
+
+// sourceBudget checks sources against the limits before they are compiled.
+type sourceBudget struct{ tokens int }
+
+func (b *sourceBudget) spend(source string) error {
+	depth := 0
+	for source != "" {
+		n, counts := nextToken(source)
+		switch c := source[0]; {
+		case strings.IndexByte("{[<", c) >= 0:
+			depth++
+		case strings.IndexByte("}]>", c) >= 0:
+			depth = max(depth-1, 0)
+		case isNameByte(c) && n > maxNameLength:
+			return fmt.Errorf("a name is longer than %d characters", maxNameLength)
+		}
+		if counts {
+			b.tokens++
+		}
+		if depth > maxNesting {
+			return fmt.Errorf("nested deeper than %d levels", maxNesting)
+		}
+		if b.tokens > maxTokens {
+			return fmt.Errorf("has more than %d tokens", maxTokens)
+		}
+		source = source[n:]
+	}
+	return nil
+}
+
+// nextToken returns the length of the token, blank or comment at the start of source, and whether it is a token.
+func nextToken(source string) (length int, isToken bool) {
+	through := func(end string) int {
+		if i := strings.Index(source[2:], end); i >= 0 {
+			return 2 + i + len(end)
+		}
+		return len(source)
+	}
+	n := 1
+	switch c := source[0]; {
+	case c <= ' ':
+		return 1, false
+	case strings.HasPrefix(source, "//"):
+		return through("\n"), false
+	case strings.HasPrefix(source, "/*"):
+		return through("*/"), false
+	case c == '"' || c == '\'':
+		for ; n < len(source) && source[n] != c && source[n] != '\n'; n++ {
+			if source[n] == '\\' {
+				n++
+			}
+		}
+		n = min(n+1, len(source))
+	case isNameByte(c):
+		for n < len(source) && isNameByte(source[n]) {
+			n++
+		}
+	}
+	return n, true
+}
+
+func isNameByte(c byte) bool { return c == '_' || c-'0' <= 9 || (c|0x20)-'a' < 26 }
