@@ -26,6 +26,8 @@ slapd slapd
 systemd-analyze systemd
 wasm-ld clang lld
 /usr/include/nats/nats.h libnats-dev
+/usr/lib/llvm-14/lib/clang/*/lib/wasi libclang-rt-14-dev-wasm32
+/usr/lib/wasm32-wasi wasi-libc
 /usr/lib/postgresql/*/bin/initdb postgresql
 /usr/lib/rustlib/wasm32-unknown-unknown cargo rustc libstd-rust-dev-wasm32
 LIST
@@ -92,11 +94,11 @@ install_go_tools() {
 }
 
 # install_all downloads packages while Go compiles. The plugin projects in AssemblyScript use the compiler that is
-# installed in examples/guests/schema.
+# installed in examples/guests/schema, and the tests of scripts import zod.
 install_all() {
   local downloads failed=0
   { install_system_packages && install_linters && install_deployment_tools &&
-    npm_install examples/guests/schema; } &
+    npm_install examples/guests/schema && npm_install test/scripts/testdata; } &
   downloads=$!
   go mod download && GOGC=$compiler_gc install_go_tools || failed=1
   wait "$downloads" && return $failed

@@ -9,4 +9,5 @@ import "embed"
 //go:embed python/*.py python/trellis_plugin/*.py
 //go:embed guest/go guest/c guest/rust/Cargo.toml guest/rust/src
 //go:embed guest/assemblyscript/package.json guest/assemblyscript/assembly
+//go:embed guest/typescript/*.ts guest/typescript/*.json
 var Sources embed.FS

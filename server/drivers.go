@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/script"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/process"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -49,6 +50,7 @@ func BuiltinDrivers() Drivers {
 			process.NewPrograms(),
 			process.NewAddresses(),
 			wasm.Runtime{},
+			script.Runtime{},
 		},
 	}
 }

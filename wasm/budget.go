@@ -18,7 +18,15 @@ func (t *transformer) budget(m *transform.Message) int64 {
 	if !t.plugin.scalesFuel {
 		return t.plugin.limits.fuel
 	}
-	return max(t.plugin.limits.fuel, int64(frame.MessageSize(m))*fuelPerByte)
+	return max(t.plugin.limits.fuel, int64(frame.MessageSize(m))*t.plugin.byteFuel())
+}
+
+// byteFuel returns the default budget for each byte of a large message.
+func (g *guest) byteFuel() int64 {
+	if g.script != nil {
+		return scriptFuelPerByte
+	}
+	return fuelPerByte
 }
 
 // isLarge reports whether a message gets more fuel than the limit of a call.

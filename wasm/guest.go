@@ -42,6 +42,7 @@ type guest struct {
 	scalesFuel bool
 	figures    *figures
 	log        *slog.Logger
+	script     *script // nil unless the module is an interpreter
 
 	cacheWarning, interpreterWarning sync.Once
 }

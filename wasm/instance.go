@@ -7,6 +7,7 @@ import (
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
+	"github.com/tetratelabs/wazero/experimental"
 	"github.com/tetratelabs/wazero/experimental/sysfs"
 
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -21,6 +22,7 @@ type instance struct {
 	seat    *seat
 	module  api.Module
 	memory  api.Memory
+	linear  *linearMemory // behind memory, for a script; otherwise nil
 	counter api.MutableGlobal
 	stock   api.MutableGlobal // what the counter is filled up from; nil when all of the fuel is in that
 	buffer  api.Function
@@ -50,6 +52,22 @@ type instanceKey struct{}
 
 // start makes an instance, which uses what the seat offers.
 func (p *program) start(s *seat) (*instance, error) {
+	i, err := p.instantiate(s)
+	if err != nil {
+		return nil, err
+	}
+	if initialize := i.module.ExportedFunction(exportInitialize); initialize != nil {
+		if err := initialize.CallWithStack(i.ctx, nil); err != nil {
+			err = trap(err, i.left())
+			i.close()
+			return nil, fmt.Errorf("start: %w", err)
+		}
+	}
+	return i, nil
+}
+
+// instantiate makes an instance in which no code has run.
+func (p *program) instantiate(s *seat) (*instance, error) {
 	i := &instance{program: p, seat: s, ctx: context.Background(), calling: context.Background()}
 	if p.imports {
 		i.ctx = context.WithValue(i.ctx, instanceKey{}, i)
@@ -59,7 +77,12 @@ func (p *program) start(s *seat) (*instance, error) {
 		mounted := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(newFolder(s.files), "/")
 		config = config.WithFSConfig(mounted).WithStdout(i).WithStderr(i)
 	}
-	module, err := p.runtime.InstantiateModule(i.ctx, p.module, config)
+	ctx := i.ctx
+	if p.script != nil {
+		i.linear = &linearMemory{limit: p.script.memory}
+		ctx = experimental.WithMemoryAllocator(ctx, i.linear)
+	}
+	module, err := p.runtime.InstantiateModule(ctx, p.module, config)
 	if err != nil {
 		return nil, fmt.Errorf("start: %w", trap(err, 0))
 	}
@@ -69,13 +92,6 @@ func (p *program) start(s *seat) (*instance, error) {
 		i.stock = module.ExportedGlobal(fuel.Reserve).(api.MutableGlobal)
 	}
 	i.buffer, i.answer, i.convert = module.ExportedFunction(exportBuffer), module.ExportedFunction(exportCall), module.ExportedFunction(exportTransform)
-	if initialize := module.ExportedFunction(exportInitialize); initialize != nil {
-		if err := initialize.CallWithStack(i.ctx, nil); err != nil {
-			err = trap(err, i.left())
-			i.close()
-			return nil, fmt.Errorf("start: %w", err)
-		}
-	}
 	return i, nil
 }
 

@@ -96,6 +96,7 @@ type opened struct {
 	seat     *seat
 	contract frame.Contract
 	settings []byte
+	snapshot *snapshot // of an opened script; nil for a module
 
 	// alone is how much memory the one instance of a store has, 0 when there is none.
 	alone atomic.Uint64
@@ -140,6 +141,9 @@ func (o *opened) newPool(most int) *pool { return o.newPoolOf(o.program, most) }
 // newPoolOf is newPool for any program of the guest.
 func (o *opened) newPoolOf(p *program, most int) *pool {
 	q := newPool(most, func() (*instance, error) {
+		if o.snapshot != nil {
+			return o.snapshot.restore(p, o.seat)
+		}
 		i, _, err := o.startProgram(p)
 		return i, err
 	})

@@ -26,6 +26,9 @@ type program struct {
 
 // compile makes a program, which the caller closes. A cache that cannot be written or read costs only time.
 func (g *guest) compile(ctx context.Context) (*program, error) {
+	if g.script != nil {
+		return g.script.interpreter.programFor(ctx, g)
+	}
 	return g.compileModule(ctx, g.metered, g.short)
 }
 
@@ -87,5 +90,10 @@ func isInterpreted(module wazero.CompiledModule) bool {
 	return engine.Kind() == reflect.Interface && strings.Contains(engine.Elem().Type().String(), "interpreter.")
 }
 
-// close ends the program and all instances of it.
-func (p *program) close(ctx context.Context) error { return p.runtime.Close(ctx) }
+// close ends the program and all instances of it. An interpreter is shared, and stays.
+func (p *program) close(ctx context.Context) error {
+	if p.script != nil {
+		return nil
+	}
+	return p.runtime.Close(ctx)
+}

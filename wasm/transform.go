@@ -187,7 +187,7 @@ func (t *transformer) portion(messages []transform.Message) int {
 	for n := range messages[:most] {
 		own := frame.MessageSize(&messages[n])
 		size += own
-		if size > callBytes || t.plugin.scalesFuel && int64(own)*fuelPerByte > t.plugin.limits.fuel {
+		if size > callBytes || t.plugin.scalesFuel && int64(own)*t.plugin.byteFuel() > t.plugin.limits.fuel {
 			return max(n, 1)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 const noticesFile = "THIRD-PARTY-NOTICES"
 
-// embeddedLicences matches the licences of third-party files in this repository that the program embeds.
-const embeddedLicences = "internal/console/web/lib/*/LICENSE"
+// embeddedLicences match the licences of third-party files in this repository that the program embeds.
+var embeddedLicences = []string{"internal/console/web/lib/*/LICENSE", "internal/script/engine/licenses/*/LICENSE"}
 
 var licenceName = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice)(\.txt|\.md|-.*)?$`)
 
@@ -26,12 +26,14 @@ func notices(ctx context.Context, goos, goarch string) (file, error) {
 		return file{}, err
 	}
 	works := strings.FieldsFunc(listed, func(r rune) bool { return r == '\n' })
-	embedded, err := filepath.Glob(embeddedLicences)
-	if err != nil {
-		return file{}, err
-	}
-	for _, path := range embedded {
-		works = append(works, filepath.Base(filepath.Dir(path))+"\t"+filepath.Dir(path))
+	for _, pattern := range embeddedLicences {
+		embedded, err := filepath.Glob(pattern)
+		if err != nil {
+			return file{}, err
+		}
+		for _, path := range embedded {
+			works = append(works, filepath.Base(filepath.Dir(path))+"\t"+filepath.Dir(path))
+		}
 	}
 	slices.Sort(works)
 	var text bytes.Buffer

@@ -88,9 +88,23 @@ func (s *stage) quarantineSkipped(batch *transform.Batch, answer *transform.Answ
 		if r.Verdict != transform.Unanswered {
 			continue
 		}
-		s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], err)
+		s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], errorOf(err, i))
 		if len(r.Reason()) == 0 {
 			answer.Fail(i, publicReason(err))
 		}
 	}
+}
+
+// messageErrors is the error of a call in which several messages have failed, each for a cause of its own.
+type messageErrors interface {
+	error
+	ErrorOf(message int) error
+}
+
+// errorOf returns the part of a call's error that concerns one message.
+func errorOf(err error, message int) error {
+	if several, ok := errors.AsType[messageErrors](err); ok {
+		return several.ErrorOf(message)
+	}
+	return err
 }

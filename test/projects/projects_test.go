@@ -103,7 +103,7 @@ func TestProjects(t *testing.T) {
 	toolchains(t)
 	t.Parallel()
 	for contract, languages := range map[string][]string{
-		"transform": {"c", "rust", "assemblyscript", "go", "go-wasm"},
+		"transform": {"c", "rust", "assemblyscript", "typescript", "go", "go-wasm"},
 		"auth":      {"c", "rust", "go", "go-wasm"},
 		"storage":   {"c", "go", "go-wasm"},
 	} {

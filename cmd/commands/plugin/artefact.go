@@ -1,15 +1,18 @@
 package plugin
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/script/bundle"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
@@ -19,6 +22,7 @@ import (
 const (
 	wasmRuntime    = "wasm"
 	processRuntime = "process"
+	scriptRuntime  = "script"
 )
 
 // held is an artefact with the runtime that it is for.
@@ -33,6 +37,9 @@ func hold(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger
 	key := processRuntime
 	if strings.EqualFold(filepath.Ext(path), ".wasm") {
 		key = wasmRuntime
+	}
+	if bundle.IsScript(path) && !isExecutable(path) {
+		key = scriptRuntime
 	}
 	for _, runtime := range drivers.Runtimes {
 		if runtime.Name() != key {
@@ -50,6 +57,17 @@ func hold(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger
 		return &held{a, runtime}, nil
 	}
 	return nil, usage.Errorf("%s: this program has no runtime %q", path, key)
+}
+
+// isExecutable reports whether a file begins with the name of its interpreter and may be run, as a process plugin
+// that is written for Node.js does.
+func isExecutable(path string) bool {
+	file, err := os.Stat(path)
+	if err != nil || !file.Mode().IsRegular() || file.Mode()&0o111 == 0 {
+		return false
+	}
+	text, err := os.ReadFile(path)
+	return err == nil && bytes.HasPrefix(text, []byte("#!"))
 }
 
 func runtimeSettings(runtime host.Runtime, text []byte) (*option.Settings, error) {

@@ -51,8 +51,10 @@ func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors
 	if err := p.refreshVendor(ctx, errors); err != nil {
 		return err
 	}
-	if err := p.command(ctx, errors, p.Build...).Run(); err != nil {
-		return fmt.Errorf("%s: %w", p.Build[0], err)
+	if len(p.Build) > 0 {
+		if err := p.command(ctx, errors, p.Build...).Run(); err != nil {
+			return fmt.Errorf("%s: %w", p.Build[0], err)
+		}
 	}
 	h, err := hold(drivers, p.artefact(), nil, slog.New(slog.NewTextHandler(errors, nil)))
 	if err != nil {

@@ -57,6 +57,9 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 			if m.Version != "" {
 				fmt.Fprintf(out, "version %s\n", m.Version)
 			}
+			if h.runtime.Name() == scriptRuntime { // a script declares neither settings nor grants
+				return nil
+			}
 			describe(out, &m)
 			return h.tellGrants(ctx, out)
 		},
@@ -64,8 +67,11 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 }
 
 func (h *held) kind() string {
-	if h.runtime.Name() == wasmRuntime {
+	switch h.runtime.Name() {
+	case wasmRuntime:
 		return "WASM module"
+	case scriptRuntime:
+		return "script"
 	}
 	return "program"
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/script/bundle"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -23,7 +24,7 @@ type project struct {
 
 	// Artefact is the file that comes of it, relative to the folder.
 	Artefact string `json:"artefact"`
-	// Build is the command that makes it, run in the folder, with Env in its environment.
+	// Build is the command that makes it, run in the folder, with Env in its environment. A script needs none.
 	Build []string          `json:"build"`
 	Env   map[string]string `json:"env,omitempty"`
 	// Cases is the file of cases that it has to pass.
@@ -44,7 +45,7 @@ func openProject(folder string) (*project, error) {
 	if err := json.Unmarshal(text, p); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if p.Artefact == "" || len(p.Build) == 0 {
+	if p.Artefact == "" || len(p.Build) == 0 && !bundle.IsScript(p.Artefact) {
 		return nil, fmt.Errorf("%s: artefact and build must be set", path)
 	}
 	return p, nil

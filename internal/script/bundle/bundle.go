@@ -81,3 +81,12 @@ func (p Position) String() string { return fmt.Sprintf("%s:%d:%d", p.File, p.Lin
 
 // Source returns the source position of a line and column of Code. It reports false for code that the bundler added.
 func (b *Bundle) Source(line, column int) (Position, bool) { return b.sourceMap.find(line-1, column-1) }
+
+// Entry returns the file name of the script itself, which the bundler lists after its imports.
+func (b *Bundle) Entry() string {
+	sources := b.sourceMap.sources
+	if len(sources) == 0 {
+		return "script"
+	}
+	return sources[len(sources)-1]
+}

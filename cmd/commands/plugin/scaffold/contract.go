@@ -11,7 +11,7 @@ import (
 // build is how the project is built, as "trellis plugin build" reads it.
 type build struct {
 	Artefact string            `json:"artefact"`
-	Command  []string          `json:"build"`
+	Command  []string          `json:"build,omitempty"`
 	Env      map[string]string `json:"env,omitempty"`
 	Cases    string            `json:"cases"`
 }
@@ -82,7 +82,7 @@ admin_socket: "NAME.sock"
 `
 
 func (p *Project) addCases(f files) error {
-	f[casesFile] = contracts[p.Contract].cases
+	f[casesFile] = cmp.Or(f[casesFile], contracts[p.Contract].cases)
 	return nil
 }
 
@@ -94,6 +94,9 @@ func (p *Project) addConfiguration(f files) error {
 	place := fmt.Sprintf(`process: "./%s"`, b.Artefact)
 	if strings.HasSuffix(b.Artefact, ".wasm") {
 		place = fmt.Sprintf("wasm: %q", b.Artefact)
+	}
+	if strings.HasSuffix(b.Artefact, ".ts") {
+		place = fmt.Sprintf("script: %q", b.Artefact)
 	}
 	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(contracts[p.Contract].configuration + steered)
 	return nil
@@ -116,6 +119,9 @@ Add libraries to requirements.txt. The build installs them into .venv, and needs
 changed. NAME.pyz runs with the .venv beside it.`,
 	"rust": offlineNote + `
 To use a crate, run "cargo add"; the next "trellis plugin build" downloads it. The folder kit is the Trellis SDK.`,
+	"typescript": `The broker runs NAME.ts from its source, so it needs no toolchain, and the build only checks it.
+To use a library, run "npm install" with its name. The broker does not check types: an editor or tsc does, with
+trellis.d.ts.`,
 	"assemblyscript": `Run "npm install" once, unless asc is installed. After that it builds offline.`,
 }
 

@@ -32,6 +32,7 @@ var kits = map[string]func(*Project) (files, error){
 	"python":         python,
 	"rust":           rust,
 	"assemblyscript": assemblyScript,
+	"typescript":     typeScript,
 }
 
 // Languages lists what projects can be written in.
@@ -47,7 +48,7 @@ type files map[string]string
 var served = map[string][]string{
 	"auth":      {"c", "go", "go-wasm", "python", "rust"},
 	"storage":   {"c", "go", "go-wasm"},
-	"transform": {"assemblyscript", "c", "go", "go-wasm", "python", "rust"},
+	"transform": {"assemblyscript", "c", "go", "go-wasm", "python", "rust", "typescript"},
 }
 
 var validName = sync.OnceValue(func() *regexp.Regexp {

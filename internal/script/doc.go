@@ -1,0 +1,15 @@
+// Package script is the runtime of transforms in JavaScript and TypeScript (docs/plugins/scripts.md).
+//
+// It has package bundle turn a script into one file, and package wasm run that with the interpreter of package engine.
+// The limits and grants are those of a WASM module. This package describes the driver, and maps the interpreter's
+// stacks to source files. With the build tag slim, the runtime only reports that it is left out.
+//
+// # Design
+//
+//   - A bundle is JavaScript, not a module that contains the engine. It is small, all scripts share one compiled
+//     engine, and upgrading a server upgrades the engine of deployed scripts.
+//   - The top level of a script runs once, and instances are copies of the result. So an instance for another account,
+//     or after a trap, costs no parsing, however many libraries the script imports.
+//   - A script's global variables outlive a call, so each account has its own instances.
+//   - A publisher sees the file and line of an exception but not its text, which may quote data of other messages.
+package script

@@ -1,0 +1,338 @@
+// @ts-check
+// Runs before a script. It defines the globals that JavaScript itself lacks, and returns ctx and the functions that the
+// C code calls. The value of this file is its only expression.
+
+/**
+ * @typedef {object} Native the functions of src/native.h
+ * @property {(reason?: unknown) => undefined} reject
+ * @property {(index: number) => any} batch
+ * @property {() => object} publisher
+ * @property {(bucket: string, key: string) => Uint8Array | undefined} lookup
+ * @property {(key: string, delta: number, ttl: number) => number} increment
+ * @property {(subject: string, body: Uint8Array) => Uint8Array} ask
+ * @property {(key: string) => Uint8Array | undefined} stateGet
+ * @property {(key: string, value: Uint8Array) => boolean} statePut
+ * @property {(name: string, n: number) => boolean} count
+ * @property {(level: number, line: string) => void} log
+ * @property {(into: Uint8Array) => void} random
+ * @property {(text: string) => Uint8Array} encode
+ * @property {(bytes: Uint8Array) => string} decode
+ */
+
+// oxlint-disable-next-line no-unused-expressions
+(/** @param {Native} native @param {object} messagePrototype @param {string} optionsText */
+function (native, messagePrototype, optionsText) {
+  /** @type {{config: string, grants: string[] | null}} */
+  const options = JSON.parse(optionsText);
+  const grants = options.grants ?? [];
+
+  /**
+   * Returns a native function, or one that throws if its grant is missing.
+   * @template {Function} F @param {string} grant @param {string} user @param {F} call @returns {F}
+   */
+  function granted(grant, user, call) {
+    const refuse = () => {
+      throw new Error(`${user} needs the grant "${grant}"`);
+    };
+    return grants.includes(grant) ? call : /** @type {any} */ (refuse);
+  }
+
+  /** @param {unknown} value */
+  function typeName(value) {
+    if (value === null || value === undefined) return String(value);
+    const name = typeof value === "object" ? Object.prototype.toString.call(value).slice(8, -1) : typeof value;
+    return (/^[aeioAEIO]/.test(name) ? "an " : "a ") + name;
+  }
+
+  /** @param {unknown} data @returns {Uint8Array} */
+  function toBytes(data) {
+    if (data instanceof Uint8Array) return data;
+    if (typeof data === "string") return native.encode(data.toWellFormed());
+    if (data instanceof ArrayBuffer) return new Uint8Array(data);
+    if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
+    throw new TypeError(`data must be a Uint8Array or a string, not ${typeName(data)}`);
+  }
+
+  // --- Headers ---
+
+  /** @param {object} headers @param {string} name */
+  function spellings(headers, name) {
+    const wanted = name.toLowerCase();
+    return Object.keys(headers).filter((key) => key.toLowerCase() === wanted);
+  }
+
+  /** @param {any} headers @param {string} name @param {string} value */
+  function appendHeader(headers, name, value) {
+    const all = Object.hasOwn(headers, name) ? [headers[name], value].flat() : value;
+    Object.defineProperty(headers, name, { value: all, enumerable: true, writable: true, configurable: true });
+  }
+
+  /** @param {any} headers @param {string} name @returns {string[]} */
+  function headerValues(headers, name) {
+    return spellings(headers, name).flatMap((key) => headers[key]);
+  }
+
+  /** @param {any} headers @param {string} name */
+  function deleteHeader(headers, name) {
+    for (const key of spellings(headers, name)) delete headers[key];
+  }
+
+  // Each header is an own property, which can hide a method. Hence no method calls another.
+  class Headers {
+    /** @param {string} name */
+    get(name) {
+      return headerValues(this, name)[0];
+    }
+    /** @param {string} name */
+    values(name) {
+      return headerValues(this, name);
+    }
+    /** @param {string} name */
+    has(name) {
+      return spellings(this, name).length > 0;
+    }
+    /** @param {string} name @param {string} value */
+    set(name, value) {
+      deleteHeader(this, name);
+      appendHeader(this, name, value);
+    }
+    /** @param {string} name @param {string} value */
+    append(name, value) {
+      appendHeader(this, name, value);
+    }
+    /** @param {string} name */
+    delete(name) {
+      deleteHeader(this, name);
+    }
+  }
+
+  /** @param {string} block */
+  function parseHeaders(block) {
+    /** @type {Map<string, string[]>} */
+    const values = new Map();
+    for (const line of block.split("\r\n").slice(1)) {
+      const colon = line.indexOf(":");
+      if (colon <= 0) continue;
+      const name = line.slice(0, colon);
+      if (!values.has(name)) values.set(name, []);
+      values.get(name)?.push(line.slice(colon + 1).trim());
+    }
+    const headers = new Headers();
+    for (const [name, all] of values) {
+      const value = all.length === 1 ? all[0] : all;
+      Object.defineProperty(headers, name, { value, enumerable: true, writable: true, configurable: true });
+    }
+    return headers;
+  }
+
+  /** @param {string} name @param {unknown} value */
+  function headerLine(name, value) {
+    if (!/^[!-9;-~]+$/.test(name)) throw new TypeError(`${JSON.stringify(name)} is not a valid header name`);
+    if (typeof value === "object" || typeof value === "function") {
+      throw new TypeError(`the header ${name} must be a string, not ${typeName(value)}`);
+    }
+    const text = String(value);
+    if (text.includes("\r") || text.includes("\n") || text.includes("\0")) {
+      throw new TypeError(`the header ${name} has a line break or a NUL`);
+    }
+    return `${name}: ${text}\r\n`;
+  }
+
+  /**
+   * Returns a header block, with the status of the original one.
+   * @param {unknown} headers @param {string} original
+   */
+  function formatHeaders(headers, original) {
+    if (headers === null) return "";
+    if (typeof headers !== "object" || Array.isArray(headers)) {
+      throw new TypeError(`the result's headers must be an object, not ${typeName(headers)}`);
+    }
+    let lines = "";
+    for (const [name, values] of headers instanceof Map ? headers : Object.entries(headers)) {
+      for (const value of Array.isArray(values) ? values : [values]) {
+        if (value !== undefined && value !== null) lines += headerLine(name, value);
+      }
+    }
+    const status = original.split("\r\n", 1)[0] || "NATS/1.0";
+    return lines === "" && status === "NATS/1.0" ? "" : `${status}\r\n${lines}\r\n`;
+  }
+
+  // --- Logging ---
+
+  /** @param {unknown} value */
+  function show(value) {
+    if (typeof value !== "object" || value === null || value instanceof Error) return String(value);
+    try {
+      return JSON.stringify(value) ?? typeName(value);
+    } catch {
+      return typeName(value); // it is cyclic, or has a BigInt
+    }
+  }
+
+  /** @param {number} level */
+  function logger(level) {
+    return (/** @type {unknown[]} */ ...values) => native.log(level, values.map(show).join(" "));
+  }
+
+  const levels = { debug: logger(-4), info: logger(0), warn: logger(4), error: logger(8) };
+
+  /** @param {unknown} thrown @param {string | undefined} backtrace */
+  function report(thrown, backtrace) {
+    try {
+      const isError = thrown instanceof Error;
+      const text = isError ? `${thrown.name}: ${thrown.message}` : `uncaught ${show(thrown)}`;
+      return `${text.slice(0, 2000)}\0${(isError && thrown.stack) || backtrace || ""}`;
+    } catch {
+      return `uncaught exception\0${backtrace || ""}`;
+    }
+  }
+
+  // --- The second argument of a script ---
+
+  class Value {
+    /** @param {Uint8Array} data */
+    constructor(data) {
+      this.data = data;
+    }
+    text() {
+      return native.decode(this.data);
+    }
+    json() {
+      return JSON.parse(native.decode(this.data));
+    }
+  }
+
+  /** @param {Uint8Array | undefined} data */
+  const valueOf = (data) => data && new Value(data);
+
+  /** Text and bytes are sent as they are, and everything else as JSON. @param {unknown} value */
+  function bodyOf(value) {
+    const isBytes = value instanceof ArrayBuffer || ArrayBuffer.isView(value);
+    if (value instanceof Value) return value.data;
+    return toBytes(isBytes || typeof value === "string" ? value : (JSON.stringify(value) ?? ""));
+  }
+
+  /** @param {string} name @param {number} n */
+  function integer(name, n) {
+    if (!Number.isSafeInteger(n)) throw new TypeError(`${name} must be an integer, not ${show(n)}`);
+    return n;
+  }
+
+  const stateGet = granted("state", "ctx.state", native.stateGet);
+  const statePut = granted("state", "ctx.state", native.statePut);
+  const count = granted("metrics", "ctx.count", native.count);
+  /** @type {Record<number, string>} */
+  const hooks = { 1: "publish", 2: "import", 4: "export", 8: "deliver", 16: "ingest" };
+
+  const context = {
+    config: JSON.parse(options.config),
+    reject: native.reject,
+    log: Object.assign(logger(0), levels),
+    now: () => Date.now(),
+    get publisher() {
+      return native.publisher();
+    },
+    get hook() {
+      return hooks[native.batch(0)];
+    },
+    get account() {
+      return native.batch(1);
+    },
+    get connection() {
+      return native.batch(2);
+    },
+    get subscriber() {
+      return native.batch(3);
+    },
+    /** @param {string} bucket */
+    kv: (bucket) => ({ get: (/** @type {string} */ key) => valueOf(native.lookup(`${bucket}`, `${key}`)) }),
+    /** @param {string} key */
+    increment: (key, delta = 1, ttl = 0) =>
+      native.increment(`${key}`, integer("delta", delta), integer("ttl", ttl) * 1e6),
+    /** @param {string} subject @param {unknown} body */
+    ask: (subject, body) => new Value(native.ask(`${subject}`, bodyOf(body))),
+    /** @param {string} name */
+    count(name, n = 1) {
+      if (!count(`${name}`, integer("n", n))) {
+        throw new RangeError(`cannot count "${name}": want at most 100 names of a-z, 0-9 and _`);
+      }
+    },
+    state: {
+      /** @param {string} key */
+      get: (key) => valueOf(stateGet(`${key}`)),
+      /** @param {string} key @param {unknown} value */
+      set(key, value) {
+        if (!statePut(`${key}`, bodyOf(value))) throw new RangeError("ctx.state is full");
+      },
+      /** @param {string} key */
+      delete(key) {
+        statePut(`${key}`, new Uint8Array());
+      },
+    },
+  };
+
+  // --- Globals ---
+
+  class TextEncoder {
+    encoding = "utf-8";
+    encode(text = "") {
+      return toBytes(`${text}`);
+    }
+  }
+
+  class TextDecoder {
+    encoding = "utf-8";
+    constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
+      if (!/^utf-?8$/i.test(label)) throw new RangeError(`TextDecoder supports only UTF-8, not ${label}`);
+      this.fatal = fatal;
+      this.ignoreBOM = ignoreBOM;
+    }
+    decode(data = new Uint8Array()) {
+      const bytes = toBytes(data);
+      const text = native.decode(bytes);
+      if (this.fatal && text.includes("\ufffd") && native.encode(text).join() !== bytes.join()) {
+        throw new TypeError("the data is not valid UTF-8");
+      }
+      return !this.ignoreBOM && text.startsWith("\ufeff") ? text.slice(1) : text;
+    }
+  }
+
+  const fillRandom = granted("random", "crypto", native.random);
+
+  /** @template {ArrayBufferView} T @param {T} array */
+  function getRandomValues(array) {
+    fillRandom(toBytes(array));
+    return array;
+  }
+
+  function randomUUID() {
+    const bytes = getRandomValues(new Uint8Array(16));
+    bytes[6] = (bytes[6] & 0x0f) | 0x40; // version 4
+    bytes[8] = (bytes[8] & 0x3f) | 0x80; // the standard variant
+    const hex = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+    return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  }
+
+  if (grants.includes("random")) {
+    Math.random = () => {
+      const [high, low] = getRandomValues(new Uint32Array(2));
+      return ((high >>> 11) * 2 ** 32 + low) / 2 ** 53;
+    };
+  }
+
+  Object.assign(Error, { stackTraceLimit: 30 }); // enough to reach the script from inside a library
+  Object.assign(globalThis, {
+    console: { ...levels, log: levels.info },
+    crypto: { getRandomValues, randomUUID },
+    TextEncoder,
+    TextDecoder,
+  });
+  Object.defineProperty(messagePrototype, "toJSON", {
+    /** @this {{subject: string, reply: string, headers: object, text(): string}} */
+    value() {
+      return { subject: this.subject, reply: this.reply, headers: this.headers, text: this.text() };
+    },
+  });
+
+  return { context, parseHeaders, formatHeaders, toBytes, typeName, report };
+});

@@ -1,0 +1,115 @@
+// Type declarations for Trellis transforms in TypeScript; see docs/plugins/scripts.md.
+
+declare module "trellis" {
+  /** The default export of a script. It is called once for each message. */
+  export type Transform<Config = any> = (msg: Message, ctx: Context<Config>) => Result | Promise<Result>;
+
+  /** undefined keeps the message, null drops it, an object replaces it, and an array splits it. */
+  export type Result = undefined | void | null | Replacement | Message | (Replacement | Message)[];
+
+  /** A message. It can be read only during the call. Changes to it take effect if the script returns it. */
+  export interface Message {
+    subject: string;
+    /** The reply subject, or "". */
+    reply: string;
+    headers: Headers;
+    data: Uint8Array;
+    /** The payload, decoded as UTF-8. */
+    text(): string;
+    /** The payload, parsed as JSON. It throws a SyntaxError for any other payload. */
+    json<T = any>(): T;
+  }
+
+  /** Each header is a property: a string, or an array of strings if it is repeated. Methods ignore letter case. */
+  export interface Headers {
+    [name: string]: any;
+    /** The first value. */
+    get(name: string): string | undefined;
+    values(name: string): string[];
+    has(name: string): boolean;
+    set(name: string, value: string): void;
+    append(name: string, value: string): void;
+    delete(name: string): void;
+  }
+
+  /** The parts that change; the others are kept. At most one of json, text and data may be given. */
+  export interface Replacement {
+    subject?: string;
+    reply?: string;
+    /** Replaces all headers. To add one, write { ...msg.headers, Name: "value" }. */
+    headers?: Record<string, string | number | boolean | string[] | undefined> | null;
+    json?: unknown;
+    text?: string;
+    data?: Uint8Array | ArrayBuffer;
+  }
+
+  /** Stored or received bytes. */
+  export interface Value {
+    data: Uint8Array;
+    text(): string;
+    json<T = any>(): T;
+  }
+
+  /** The client that published a message. All members are empty where the server does not know it. */
+  export interface Publisher {
+    user: string;
+    account: string;
+    tags: string[];
+    /** The IP address. */
+    address: string;
+  }
+
+  export type Log = (...values: unknown[]) => void;
+
+  export interface Context<Config = any> {
+    /** The transform's config block. */
+    readonly config: Config;
+    readonly publisher: Publisher;
+    readonly hook: "publish" | "import" | "export" | "deliver" | "ingest";
+    /** The message's account; on deliver, the subscriber's. */
+    readonly account: string;
+    /** The connection type, such as "STANDARD" or "MQTT". */
+    readonly connection: string;
+    /** The receiving user, on deliver. */
+    readonly subscriber: string;
+    /** Rejects the message, whatever the script then returns. The publisher gets the reason. */
+    reject(reason: string): undefined;
+    log: Log & { debug: Log; info: Log; warn: Log; error: Log };
+    /** Milliseconds since 1970. Without the grant "clock", time stands still during a call. */
+    now(): number;
+    /** A key-value bucket of the message's account. It needs the grant "kv". */
+    kv(bucket: string): { get(key: string): Value | undefined };
+    /** Adds to a counter, and returns its value. A new counter ends after ttl ms. It needs the grant "counters". */
+    increment(key: string, delta?: number, ttl?: number): number;
+    /** Sends a request and waits for the reply. An object is sent as JSON. It needs the grant "ask". */
+    ask(subject: string, body?: unknown): Value;
+    /** Adds to a counter in /metrics. It needs the grant "metrics". */
+    count(name: string, n?: number): void;
+    /** Values that all instances on a server share. An object is stored as JSON. It needs the grant "state". */
+    state: {
+      get(key: string): Value | undefined;
+      set(key: string, value: unknown): void;
+      delete(key: string): void;
+    };
+  }
+}
+
+declare const console: Record<"log" | "debug" | "info" | "warn" | "error", (...values: unknown[]) => void>;
+
+/** It needs the grant "random". */
+declare const crypto: {
+  getRandomValues<T extends ArrayBufferView>(array: T): T;
+  randomUUID(): string;
+};
+
+declare class TextEncoder {
+  encode(text?: string): Uint8Array;
+}
+
+declare class TextDecoder {
+  constructor(encoding?: "utf-8", options?: { fatal?: boolean; ignoreBOM?: boolean });
+  decode(data?: ArrayBuffer | ArrayBufferView): string;
+}
+
+declare function atob(base64: string): string;
+declare function btoa(bytes: string): string;

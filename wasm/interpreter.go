@@ -1,0 +1,108 @@
+package wasm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/artefact"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/wasm/fuel"
+)
+
+// Interpreter is a module of the program itself that runs transforms written as scripts. It is compiled when the first
+// script is opened, and all scripts share that code. It is safe for concurrent use.
+//
+// The module is trusted to refuse calls that a script has no grant for. Its mutable state must be in its memory
+// between calls, because instances are copied. Besides the guest ABI it exports trellis_backtrace(0) -> address, which
+// returns the stack of a call that has trapped, after its length in four bytes.
+type Interpreter struct {
+	module []byte
+
+	mu       sync.Mutex // guards compiled
+	compiled *program
+}
+
+// NewInterpreter returns the interpreter that a module contains. It does not read the module yet.
+func NewInterpreter(module []byte) *Interpreter { return &Interpreter{module: module} }
+
+// Script is a transform for an [Interpreter].
+type Script interface {
+	// Settings returns what the interpreter is opened with, given the driver's settings as JSON.
+	Settings(config []byte, grants []artefact.Grant) []byte
+	// Explain turns a failure or a backtrace of the interpreter into text for the log. It also returns the file and
+	// line, which a publisher may see.
+	Explain(report string) (text, place string)
+}
+
+// script is a Script as a guest runs it.
+type script struct {
+	Script
+	interpreter *Interpreter
+	// memory is the limit of an instance between calls. During a call it grows by memoryPerByte for each byte of input.
+	memory, memoryPerByte int64
+}
+
+const (
+	// scriptFuelPerByte is the default budget of a large message, for a script.
+	scriptFuelPerByte = 10 * fuelPerByte
+	// scriptMemoryPerByte is enough for a tree of the densest JSON, and for the buffers of input and output.
+	scriptMemoryPerByte = 64
+	// scriptOpenFuel is the budget for parsing a script and running its top level.
+	scriptOpenFuel = 10 * longFuel
+)
+
+// Load makes a plugin of a script. The artefact has the settings of [Runtime.Options]; its file is not read.
+func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Script) (*artefact.Plugin, error) {
+	g := &guest{
+		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures),
+		log: a.Log,
+	}
+	if g.log == nil {
+		g.log = slog.New(slog.DiscardHandler)
+	}
+	if g.grants.files.given() {
+		return nil, errors.New("a script cannot have the grant files; import a JSON file, or use a key-value bucket")
+	}
+	g.script = &script{Script: s, interpreter: in, memory: g.limits.memory}
+	if !block(a.Settings, limitsOption, limitsTable).Has("memory") {
+		g.script.memoryPerByte = scriptMemoryPerByte
+		g.limits.memory = maxLinearMemory
+	}
+	if g.limits.fuel == 0 {
+		g.scalesFuel = true
+		g.limits.fuel = longFuel
+	}
+	d.State = transform.Stateful // global variables must not carry data from one account to another
+	d.Reads |= transform.Account
+	d.Effects = d.Effects || g.grants.state > 0
+	p := &plugin{guest: g, manifest: artefact.Manifest{Transform: &d}, since: time.Now()}
+	p.opened = make(map[*opened]struct{})
+	return &artefact.Plugin{
+		Manifest: p.manifest, Grants: g.grants.list(), Status: p.status, Transform: &scriptDriver{p},
+	}, nil
+}
+
+// programFor returns the interpreter's compiled code as a program of g. It needs no closing.
+func (in *Interpreter) programFor(ctx context.Context, g *guest) (*program, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.compiled == nil {
+		metered, err := fuel.Slice(in.module, startFuel, slice)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrGuest, err)
+		}
+		// Each instance enforces its own memory limit.
+		unlimited := &guest{limits: limits{memory: maxMemory}, cache: g.cache, log: g.log}
+		in.compiled, err = unlimited.compileModule(context.WithoutCancel(ctx), metered, false)
+		if err != nil {
+			return nil, err
+		}
+	}
+	p := *in.compiled
+	p.guest = g
+	return &p, nil
+}

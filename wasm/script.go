@@ -1,0 +1,170 @@
+package wasm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/proto/frame"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+const (
+	exportBacktrace = "trellis_backtrace"
+	// backtraceMemory is the memory that an instance may use beyond its limit, to report where it was stopped.
+	backtraceMemory = 1 << 20
+)
+
+var errOutOfMemory = errors.New("ran out of memory")
+
+// scriptDriver makes transformers of a script.
+type scriptDriver struct{ plugin *plugin }
+
+// Describe implements transform.Driver.
+func (d *scriptDriver) Describe() transform.Description { return *d.plugin.manifest.Transform }
+
+// Open implements transform.Driver. It runs the script's top level once; all instances start from the result.
+func (d *scriptDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (transform.Transformer, error) {
+	o, err := d.plugin.open(ctx, frame.Transform, settings, h)
+	if err != nil {
+		return nil, err
+	}
+	o.snapshot, err = o.openScript(ctx)
+	if err != nil {
+		return nil, errors.Join(err, o.close())
+	}
+	described := d.Describe()
+	t := &transformer{opened: o, reads: described.Reads, effects: described.Effects || grantsEffects(h)}
+	return scriptTransformer{t}, nil
+}
+
+func (o *opened) openScript(ctx context.Context) (*snapshot, error) {
+	i, err := o.program.start(o.seat)
+	if err != nil {
+		return nil, fmt.Errorf("%w; a script needs at least 2 MiB of limits.memory", err)
+	}
+	defer i.close()
+	s := o.plugin.script
+	settings := s.Settings(o.settings, o.plugin.grants.list())
+	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.contract, Settings: settings}
+	var r frame.Reply
+	err = i.call(ctx, &q, &r, scriptOpenFuel)
+	if err != nil {
+		return nil, s.explainStop(i, err)
+	}
+	if r.Failure != nil {
+		text, _ := s.Explain(r.Failure.Error())
+		return nil, errors.New(text)
+	}
+	return i.snapshot(), nil
+}
+
+// explainStop adds the script's stack to the error that has ended an instance.
+func (s *script) explainStop(i *instance, err error) error {
+	if i.linear.refused && errors.Is(err, ErrTrap) {
+		err = errOutOfMemory
+	}
+	text, _ := s.Explain(i.backtrace())
+	return fmt.Errorf("%w %s", err, text)
+}
+
+// backtrace returns the stack of the call that has ended the instance, or nothing if that has left it too damaged.
+func (i *instance) backtrace() string {
+	i.linear.limit += backtraceMemory
+	i.refill(shortFuel)
+	at, err := i.run(i.module.ExportedFunction(exportBacktrace), 0)
+	if err != nil {
+		return ""
+	}
+	size, _ := i.memory.ReadUint32Le(at)
+	stack, _ := i.memory.Read(at+4, size)
+	return string(stack)
+}
+
+// scriptTransformer is a transformer whose guest is an interpreter. An exception fails only its message, and leaves
+// the instance in use.
+type scriptTransformer struct{ *transformer }
+
+// Transform implements transform.Transformer.
+func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	p := t.pool(batch.Account)
+	var failures messageErrors
+	for answer.Answered() < len(batch.Messages) {
+		i, err := p.take(ctx)
+		if err != nil {
+			return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
+		}
+		usable := t.transformPortion(ctx, i, batch, answer, &failures)
+		if usable && int64(len(i.linear.buffer)) <= t.plugin.script.memory {
+			p.put(i)
+		} else {
+			p.discard(i)
+		}
+	}
+	if failures == nil {
+		return nil
+	}
+	return failures
+}
+
+// transformPortion makes one call for the next messages, and reports whether the instance can be used again.
+func (t scriptTransformer) transformPortion(
+	ctx context.Context, i *instance, batch *transform.Batch, answer *transform.Answer, failures *messageErrors,
+) bool {
+	s, at := t.plugin.script, answer.Answered()
+	n := t.portion(batch.Messages[at:])
+	i.linear.refused = false
+	i.linear.limit = s.memory + s.memoryPerByte*int64(frame.MessageSize(&batch.Messages[at]))
+	err := t.ask(ctx, i, batch, at, n, answer)
+	if err == nil {
+		t.plugin.answered()
+		return true
+	}
+	if thrown, ok := errors.AsType[*frame.FailureError](err); ok && answer.Answered() < at+n {
+		text, place := s.Explain(thrown.Reason)
+		failures.add(answer, "script error at "+place, errors.New(text))
+		return true
+	}
+	answer.Truncate(at)
+	err = s.explainStop(i, err)
+	t.plugin.failed(err)
+	t.wary.Store(wary)
+	if n == 1 {
+		failures.add(answer, failureReason(err), err)
+	}
+	return false
+}
+
+// messageErrors holds the errors of the messages of a batch that have failed, in order.
+type messageErrors []messageError
+
+type messageError struct {
+	message int
+	err     error
+}
+
+// add fails the next message with a reason for its publisher.
+func (m *messageErrors) add(answer *transform.Answer, reason string, err error) {
+	message := answer.Answered()
+	answer.Skip()
+	answer.Fail(message, reason)
+	*m = append(*m, messageError{message, err})
+}
+
+func (m messageErrors) Error() string { return m[0].err.Error() }
+
+func (m messageErrors) Unwrap() error { return m[0].err }
+
+// ErrorOf returns the error of one message, which the host quarantines with it.
+func (m messageErrors) ErrorOf(message int) error {
+	for _, failure := range m {
+		if failure.message == message {
+			return failure.err
+		}
+	}
+	return m
+}
