@@ -45,7 +45,9 @@ func (v Value) Len() int { return int(v.node().length) }
 func (v Value) Count() int { return int(v.node().next - v.index) }
 
 // Contains reports whether other, a value of the same document, is v or within it.
-func (v Value) Contains(other Value) bool { return v.index <= other.index && other.index < v.node().next }
+func (v Value) Contains(other Value) bool {
+	return v.index <= other.index && other.index < v.node().next
+}
 
 // Elements yields the elements of an array.
 func (v Value) Elements() iter.Seq[Value] {
