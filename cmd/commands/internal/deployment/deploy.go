@@ -78,6 +78,9 @@ func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions) 
 		return nil, err
 	}
 	defer conn.Close()
+	if err := inlineFiles(ctx, c, &request); err != nil {
+		return nil, err
+	}
 	result, err := c.Deploy(ctx, request, content)
 	return newChange(api.Deploy, result, err)
 }
