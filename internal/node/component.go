@@ -66,7 +66,7 @@ func (n *Node) newComponents() []Component {
 		resolverComponent(n),
 	}
 	list = append(list, n.config.Process...)
-	return append(list,
+	list = append(list,
 		configurationComponent(n),
 		monitorComponent(n),
 		changeover,
@@ -81,6 +81,9 @@ func (n *Node) newComponents() []Component {
 
 		systemComponent(n),
 		replicationComponent(n),
+	)
+	list = append(list, deploymentComponents(n)...) // before JetStream, so that no message is stored without them
+	return append(list,
 		engineComponent(n),
 		jetStreamComponent(n),
 		sharedStoresComponent(n),

@@ -28,7 +28,9 @@ type Replication struct {
 	Node      *consensus.Node
 	Meta      *meta.Cluster
 
-	stores *store.Stores
+	stores    *store.Stores
+	metaStore *store.Store
+	topology  func() meta.Topology
 }
 
 // Incarnation returns that of an open store, or 0 if the store takes no replicas.
@@ -111,6 +113,8 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 		return err
 	}
 	s.closers = append(s.closers, release)
+	r.metaStore = metaStore
+	r.topology = s.topology
 	r.Transport, err = transport.New(transport.Options{
 		Broker: s.broker, Account: account.Name(), Name: s.broker.Name(), Domain: o.JetStream.Domain,
 		MaxPayload: int(o.Limits.MaxPayload), Log: log,

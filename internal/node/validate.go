@@ -66,8 +66,9 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 	_, authErr := plugins.Plan(o)
 	_, storesErr := store.NewPlan(o, plugins)
 	_, transformsErr := transforms.NewPlan(o, plugins)
+	_, deploymentsErr := newDeploymentPolicy(o, plugins)
 	var all option.Report
-	for _, err := range []error{authErr, storesErr, transformsErr} {
+	for _, err := range []error{authErr, storesErr, transformsErr, deploymentsErr} {
 		var invalid *option.InvalidError
 		if errors.As(err, &invalid) {
 			all.Errors = append(all.Errors, invalid.Report.Errors...)

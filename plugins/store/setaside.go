@@ -16,6 +16,9 @@ import (
 // raftLogNumber is the last byte of the ID of a replica's Raft log. All logs of a stream share the other bytes.
 const raftLogNumber = 5
 
+// ModuleLabel is the label of the logs that hold deployed modules. In a cluster, the other servers have copies.
+const ModuleLabel = "deployed module"
+
 // unopenable reports whether err says that a file store as a whole is too damaged to be opened.
 func (p *Planned) unopenable(err error) bool {
 	damage, ok := errors.AsType[*storage.DamageError](err)
@@ -48,13 +51,13 @@ func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error 
 	return s.setAside(p, damage)
 }
 
-// unreplicated returns the labels of a store's logs that belong to no Raft group.
+// unreplicated returns the labels of a store's logs that no other server has.
 func (c *Catalogue) unreplicated(store string) (labels []string) {
 	entries := c.entries()
 	for id, p := range entries {
 		raftLog := id
 		raftLog[len(raftLog)-1] = raftLogNumber
-		if p.store == store && entries[raftLog].store != store {
+		if p.store == store && entries[raftLog].store != store && p.label != ModuleLabel {
 			labels = append(labels, cmp.Or(p.label, id.String()))
 		}
 	}

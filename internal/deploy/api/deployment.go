@@ -36,8 +36,10 @@ const (
 type Version struct {
 	// Number counts the versions of one transform from 1. A rollback returns to an earlier number.
 	Number uint64 `json:"version"`
-	Kind   Kind   `json:"kind"`
-	Driver string `json:"driver,omitempty"`
+	// Replaces is the version that ran when this one was deployed, or 0.
+	Replaces uint64 `json:"replaces,omitempty"`
+	Kind     Kind   `json:"kind"`
+	Driver   string `json:"driver,omitempty"`
 	// Digest and Size describe the module or script.
 	Digest string `json:"digest,omitempty"`
 	Size   int64  `json:"size,omitempty"`

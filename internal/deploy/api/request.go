@@ -1,10 +1,10 @@
 package api
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/signature"
+	"github.com/trellismq/trellis/internal/observe"
 )
 
 // Request names a transform. A list request ignores Name.
@@ -45,13 +45,11 @@ type Result struct {
 	// Current and Previous are the versions after and before the change. Either may be nil.
 	Current  *Version `json:"current,omitempty"`
 	Previous *Version `json:"previous,omitempty"`
-	// Unchanged is set if the request equals the current version, so that nothing was done.
-	Unchanged bool `json:"unchanged,omitempty"`
 	// Servers have applied the change. Offline ones apply it when they return, before they accept clients.
 	Servers []string `json:"servers,omitempty"`
 	Offline []string `json:"offline,omitempty"`
 	// Shadow is the report of all servers, if a shadow run was requested.
-	Shadow json.RawMessage `json:"shadow,omitempty"`
+	Shadow *observe.ShadowReport `json:"shadow,omitempty"`
 }
 
 // Response is the reply to any request.

@@ -71,8 +71,8 @@ func (c change) print(w io.Writer) error {
 	if c.Result == nil {
 		return nil
 	}
-	if err := printShadow(w, c.Shadow); err != nil {
-		return err
+	if c.Shadow != nil {
+		c.Shadow.Print(w)
 	}
 	if c.Error != nil {
 		return nil
@@ -88,26 +88,12 @@ func (c change) summary() string {
 	name := qualified(c.Name, c.Owner)
 	servers := terminal.Counted(len(c.Servers), "server") + ": " + observe.Text(strings.Join(c.Servers, ", "))
 	switch {
-	case c.Unchanged:
-		return fmt.Sprintf("%s is unchanged at %s", name, describe(c.Current))
 	case c.Current == nil:
 		return fmt.Sprintf("Removed %s from %s", name, servers)
 	case c.action == api.Rollback:
 		return fmt.Sprintf("Rolled %s back to %s on %s", name, describe(c.Current), servers)
 	}
 	return fmt.Sprintf("Deployed %s %s on %s", name, describe(c.Current), servers)
-}
-
-func printShadow(w io.Writer, encoded json.RawMessage) error {
-	if len(encoded) == 0 {
-		return nil
-	}
-	var report observe.ShadowReport
-	if err := json.Unmarshal(encoded, &report); err != nil {
-		return fmt.Errorf("decoding the shadow report: %w", err)
-	}
-	report.Print(w)
-	return nil
 }
 
 // qualified returns a transform's name as the servers' status has it.

@@ -1,0 +1,147 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/signature"
+	"github.com/trellismq/trellis/internal/deploy/api"
+)
+
+// Request names a transform, and who changes it.
+type Request struct {
+	Owner, Name   string
+	User, Account string
+	// Progress, if set, is called with what the server is doing.
+	Progress func(status string)
+}
+
+// Deployment describes a new version.
+type Deployment struct {
+	// Version returns the new version, without its number, given the one that runs, which may be nil.
+	Version func(current *api.Version) (*api.Version, error)
+	// Module has the new version's digest. It is nil if the version keeps its module or has none.
+	Module     []byte
+	Signatures []signature.Signature
+	// Shadow and MaxFailures are as in api.DeployRequest.
+	Shadow      time.Duration
+	MaxFailures float64
+}
+
+// Deploy installs a new version on all online servers, or on none. An error is an *api.Error, and a result may
+// accompany it.
+func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Result, error) {
+	c := &coordinator{Manager: m, Request: q, deployment: d, action: api.Deploy}
+	return c.run(ctx, func(base *Record) (*Record, error) {
+		v, err := d.Version(base.Current())
+		if err != nil {
+			return nil, err
+		}
+		if base == nil {
+			base = &Record{Owner: q.Owner, Name: q.Name}
+		}
+		return base.after(c.change(v), d.Signatures), nil
+	})
+}
+
+// Rollback is like Deploy for an earlier version. The number 0 stands for the one that the current version replaced,
+// or after a removal for the last one that ran.
+func (m *Manager) Rollback(ctx context.Context, q Request, number uint64) (*api.Result, error) {
+	c := &coordinator{Manager: m, Request: q, action: api.Rollback}
+	return c.run(ctx, func(base *Record) (*Record, error) {
+		if base == nil {
+			return nil, NotFound(q.Name)
+		}
+		v, err := base.rollbackTarget(number)
+		if err != nil {
+			return nil, &api.Error{Code: api.NotFound, Description: err.Error()}
+		}
+		return base.after(c.change(v), nil), nil
+	})
+}
+
+func (r *Record) rollbackTarget(number uint64) (*api.Version, error) {
+	current := r.Current()
+	switch {
+	case current != nil && current.Number == number:
+		return nil, fmt.Errorf("version %d of %s is already running", number, r.Name)
+	case number != 0:
+	case current == nil:
+		for _, c := range r.History {
+			if c.Version != nil {
+				number = c.Version.Number
+			}
+		}
+	case current.Replaces == 0:
+		return nil, fmt.Errorf("%s has no earlier version to roll back to; remove it instead", r.Name)
+	default:
+		number = current.Replaces
+	}
+	v := r.Version(number)
+	switch {
+	case v == nil:
+		return nil, fmt.Errorf("the history of %s has no version %d", r.Name, number)
+	case v.Digest != "" && !slices.Contains(r.modules(), v.Digest):
+		return nil, fmt.Errorf("the module of version %d is no longer stored: only the latest %d are", number, keptModules)
+	}
+	return v, nil
+}
+
+// Remove is like Deploy, and stops the transform.
+func (m *Manager) Remove(ctx context.Context, q Request) (*api.Result, error) {
+	c := &coordinator{Manager: m, Request: q, action: api.Remove}
+	return c.run(ctx, func(base *Record) (*Record, error) {
+		if base.Current() == nil {
+			return nil, NotFound(q.Name)
+		}
+		return base.after(c.change(nil), nil), nil
+	})
+}
+
+// NotFound returns the error for a transform that is not deployed.
+func NotFound(name string) error {
+	return &api.Error{Code: api.NotFound, Description: fmt.Sprintf("no transform named %q is deployed", name)}
+}
+
+// errSuperseded ends a change that the server began by itself, when another change has made it pointless.
+var errSuperseded = errors.New("the record has changed")
+
+// rollBackFailing returns to what ran before an entry: the previous version, or nothing.
+func (m *Manager) rollBackFailing(ctx context.Context, e *entry, reason string) error {
+	c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}, action: api.AutoRollback}
+	_, err := c.run(ctx, func(base *Record) (*Record, error) {
+		if base == nil || base.ID != e.ID {
+			return nil, errSuperseded
+		}
+		change := c.change(base.Version(base.Current().Replaces))
+		change.Reason = reason
+		return base.after(change, nil), nil
+	})
+	if errors.Is(err, errSuperseded) {
+		return nil
+	}
+	return err
+}
+
+// adopt commits a record that this cluster has not committed, unless it has one of that name.
+func (m *Manager) adopt(ctx context.Context, e *entry) error {
+	c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}}
+	_, err := c.run(ctx, func(base *Record) (*Record, error) {
+		if base == nil || c.revision != 0 {
+			return nil, errSuperseded
+		}
+		return new(*base), nil
+	})
+	var refusal *api.Error
+	if err == nil || errors.Is(err, errSuperseded) {
+		return nil
+	}
+	if errors.As(err, &refusal) && refusal.Code == api.Conflict {
+		time.AfterFunc(checkInterval, func() { signal(m.wake) }) // another server is adopting it
+		return nil
+	}
+	return fmt.Errorf("%s runs only on this server, because the cluster has not adopted it: %w", e.Key(), err)
+}

@@ -1,0 +1,143 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/transforms"
+)
+
+// deployableDrivers are the compiled-in drivers that are known to read nothing but their inline config.
+var deployableDrivers = []string{"identity", "mapping", "ratelimit", "rule", "schema"}
+
+// Runtime implements rollout.Runtime with a server's pipeline.
+type Runtime struct {
+	Transforms *transforms.Transforms
+	Plugins    *host.Plugins
+	Policy     func() *Policy
+}
+
+// configOf returns the options of a version, unless they could reach outside the sandbox.
+func configOf(c *rollout.Candidate) (*config.Transform, error) {
+	v := c.Version
+	if v.Kind == api.Driver && !slices.Contains(deployableDrivers, v.Driver) {
+		return nil, invalid("the driver %.80q cannot be deployed, only: %s", v.Driver, strings.Join(deployableDrivers, ", "))
+	}
+	t, err := readTransform(rollout.Key(c.Owner, c.Name), v)
+	switch {
+	case err != nil:
+		return nil, err
+	case field(field(t.Beside, grantsKey), filesGrant) != nil:
+		return nil, forbidden("a deployed module cannot be granted files")
+	case v.Kind == api.Driver && field(t.Config, "file") != nil:
+		return nil, forbidden("a deployed driver cannot read a file of the server: give its config inline")
+	}
+	return t, nil
+}
+
+// Authorize implements rollout.Runtime.
+func (r *Runtime) Authorize(c *rollout.Candidate, others int) error {
+	t, err := r.boundedConfigOf(c)
+	if err != nil {
+		return err
+	}
+	return r.Policy().authorize(c, t, others)
+}
+
+// boundedConfigOf is configOf with the defaults that the policy lowers.
+func (r *Runtime) boundedConfigOf(c *rollout.Candidate) (*config.Transform, error) {
+	t, err := configOf(c)
+	if bounds := r.Policy().bounds; err == nil && bounds != nil {
+		var grants api.Options
+		_ = json.Unmarshal(c.Version.Options[grantsKey], &grants) // there may be none
+		bounds.lower(t, grants["kv_memory"] != nil)
+	}
+	return t, err
+}
+
+func deploymentOf(c *rollout.Candidate, t *config.Transform) transforms.Deployment {
+	return transforms.Deployment{Config: t, Tenant: c.Owner, Version: c.Version.Number, Digest: c.Version.Digest}
+}
+
+// Open implements rollout.Runtime.
+func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Instance, error) {
+	t, err := r.boundedConfigOf(c)
+	if err != nil {
+		return nil, err
+	}
+	if c.Version.Kind == api.Script {
+		if _, err := bundle.Parse(c.Module); err != nil {
+			return nil, invalid("the script is not a bundle: %v", err)
+		}
+	}
+	drivers := host.InMemory{Plugins: r.Plugins, Content: string(c.Module)}
+	deployed, err := r.Transforms.OpenDeployed(ctx, deploymentOf(c, t), drivers)
+	if err != nil {
+		r.forgetUnused(t.Name)
+		return nil, withoutPositions(err)
+	}
+	opened := &instance{Deployed: deployed, runtime: r, name: t.Name}
+	for _, plugin := range r.Plugins.InUse() {
+		if plugin.Location == c.Version.Digest {
+			opened.version = plugin.Version()
+		}
+	}
+	return opened, nil
+}
+
+// OpenUnavailable implements rollout.Runtime.
+func (r *Runtime) OpenUnavailable(ctx context.Context, c *rollout.Candidate, cause error) (rollout.Instance, error) {
+	t, err := readTransform(rollout.Key(c.Owner, c.Name), c.Version)
+	if err != nil {
+		return nil, err
+	}
+	deployed, err := r.Transforms.OpenUnavailable(ctx, deploymentOf(c, t), cause)
+	if err != nil {
+		return nil, err
+	}
+	return &instance{Deployed: deployed, runtime: r, name: t.Name}, nil
+}
+
+// Remove implements rollout.Runtime.
+func (r *Runtime) Remove(key string) {
+	r.Transforms.Undeploy(key)
+	r.forgetUnused(key)
+}
+
+// forgetUnused frees the module of a name that is not in the pipeline.
+func (r *Runtime) forgetUnused(name string) {
+	if _, installed := r.Transforms.InstalledVerdicts(name); !installed {
+		r.Plugins.ForgetTransform(name)
+	}
+}
+
+// instance implements rollout.Instance.
+type instance struct {
+	*transforms.Deployed
+	runtime *Runtime
+	name    string
+	version string
+}
+
+func (i *instance) ModuleVersion() string { return i.version }
+
+func (i *instance) Close() {
+	i.Deployed.Close()
+	i.runtime.forgetUnused(i.name)
+}
+
+func (i *instance) StartShadow(ctx context.Context) (func() *observe.ShadowReport, error) {
+	shadow, err := i.Deployed.StartShadow(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return shadow.Stop, nil
+}

@@ -1,0 +1,222 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/deploy/rollout"
+)
+
+const (
+	// progressInterval is how often a request in progress is reported, and its connection checked.
+	progressInterval = time.Second
+	// maxRequests limits the requests of one account that a server works on.
+	maxRequests = 32
+)
+
+// Options describe a [Service].
+type Options struct {
+	Broker *broker.Broker
+	Policy func() *Policy
+	// Manager returns an error if the server cannot hold deployments.
+	Manager func() (*rollout.Manager, error)
+	Log     *slog.Logger
+}
+
+// Service serves the deployment requests of this server's clients, in every account.
+type Service struct {
+	Options
+	service *broker.Service
+	uploads uploads
+
+	ctx     context.Context // ends with Close
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu       sync.Mutex     // also orders additions to running with the end of ctx
+	requests map[string]int // in progress, by account
+}
+
+// requester is the client that sent a request.
+type requester struct {
+	broker.Grant
+	connection uint64
+	reply      string
+	system     bool // it is in the system account
+}
+
+// Start serves requests until Close is called.
+func Start(o Options) (*Service, error) {
+	s := &Service{Options: o, requests: make(map[string]int)}
+	s.uploads.connected = s.connected
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	var err error
+	s.service, err = o.Broker.NewService(broker.ServiceOptions{
+		Name: "deployments", Handle: s.handle,
+		ReachesServices: func(subject []byte) bool { return bytes.HasPrefix(subject, []byte(api.EventPrefix)) },
+	})
+	if err != nil {
+		s.cancel()
+		return nil, err
+	}
+	if err := s.service.SubscribeEverywhere(0, api.Prefix+">"); err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close cancels the requests in progress, and waits for them.
+func (s *Service) Close() {
+	s.mu.Lock()
+	s.cancel()
+	s.mu.Unlock()
+	s.running.Wait()
+	s.service.Close()
+}
+
+func (s *Service) connected(id uint64) bool {
+	_, found := s.Broker.Client(id)
+	return found
+}
+
+// handle serves only what a client of this server has published in its own account.
+func (s *Service) handle(m *broker.Message) {
+	client, found := s.Broker.Client(m.Connection)
+	if !found || len(m.Reply) == 0 || bytes.HasPrefix(m.Reply, []byte("$SYS.")) {
+		return
+	}
+	grant, ok := client.Grant()
+	if !ok || grant.Account != m.Account {
+		return
+	}
+	from := &requester{Grant: grant, connection: m.Connection, reply: string(m.Reply)}
+	from.system = grant.Account == s.Broker.SystemAccount()
+	subject := string(m.Subject)
+	if !from.system {
+		if err := s.Policy().checkTenant(grant.Account); err != nil {
+			s.respond(from, api.Response{}, err)
+			return
+		}
+	}
+	if strings.HasPrefix(subject, api.UploadPrefix) {
+		s.respond(from, api.Response{}, s.receive(from, subject, m.Body()))
+		return
+	}
+	q := &request{requester: from, subject: subject, body: bytes.Clone(m.Body())}
+	if subject == api.DeploySubject {
+		q.module = s.uploads.take(from.connection)
+	}
+	if err := s.begin(q); err != nil {
+		s.respond(from, api.Response{}, err)
+	}
+}
+
+func (s *Service) receive(from *requester, subject string, chunk []byte) error {
+	if _, err := s.Manager(); err != nil {
+		return err
+	}
+	size, offset, err := parseUpload(subject)
+	if err != nil {
+		return err
+	}
+	if err := s.Policy().checkSize(size); err != nil {
+		return err
+	}
+	return s.uploads.add(from, size, offset, chunk)
+}
+
+// begin serves a request on its own goroutine.
+func (s *Service) begin(q *request) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.ctx.Err() != nil:
+		return &api.Error{Code: api.Unavailable, Description: "the server is shutting down"}
+	case s.requests[q.Account] >= maxRequests:
+		return &api.Error{Code: api.Conflict, Description: "too many requests of the account are in progress"}
+	}
+	s.requests[q.Account]++
+	s.running.Go(func() {
+		s.serve(q)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.requests[q.Account]--
+	})
+	return nil
+}
+
+// serve reports a request's progress until it is answered. It cancels the request if the client disconnects.
+func (s *Service) serve(q *request) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	statuses, done := make(chan string), make(chan struct{})
+	q.progress = func(status string) { statuses <- status }
+	var response api.Response
+	var err error
+	go func() {
+		defer close(done)
+		response, err = s.answer(ctx, q)
+	}()
+	ticker := time.NewTicker(progressInterval)
+	defer ticker.Stop()
+	for status := "waiting for the cluster"; ; {
+		select {
+		case <-done:
+			s.respond(q.requester, response, err)
+			return
+		case status = <-statuses:
+		case <-ticker.C:
+		}
+		if !s.connected(q.connection) {
+			cancel()
+		}
+		s.respond(q.requester, api.Response{Pending: status}, nil)
+	}
+}
+
+func (s *Service) respond(to *requester, response api.Response, err error) {
+	if err != nil && !errors.As(err, &response.Error) {
+		response.Error = &api.Error{Code: api.Invalid, Description: err.Error()}
+	}
+	s.publish(to.Account, to.reply, &response)
+}
+
+// Announce publishes an event in the system account and in the owner's, without the config, which may hold secrets.
+func (s *Service) Announce(e *api.Event) {
+	event := *e
+	event.Version = withoutConfig(e.Version)
+	event.Previous = withoutConfig(e.Previous)
+	for _, account := range []string{s.Broker.SystemAccount(), e.Owner} {
+		if account != "" {
+			s.publish(account, api.EventSubject(e.Action, e.Name), &event)
+		}
+	}
+}
+
+func withoutConfig(v *api.Version) *api.Version {
+	if v == nil {
+		return nil
+	}
+	bare := *v
+	bare.Options, _ = mergeMembers(v.Options, api.Options{"config": nil}, false) // the key is valid
+	return &bare
+}
+
+func (s *Service) publish(account, subject string, document any) {
+	body, err := json.Marshal(document)
+	if err == nil {
+		err = s.service.Publish(account, subject, "", nil, body)
+	}
+	if err != nil && !errors.Is(err, broker.ErrClosed) {
+		s.Log.Warn("A message about a deployment was not sent", "account", account, "subject", subject, "error", err)
+	}
+}
