@@ -28,9 +28,18 @@ type Ingested struct {
 // message in order, with its index; the result is valid during that call. Ingest blocks for slow transforms. To keep
 // a stream's order, call it for one batch after the other.
 func (b *Broker) Ingest(accountName string, batch []transform.Message, take func(n int, became Ingested)) error {
-	return b.dispatcher.Ingest(accountName, batch, func(n int, outputs []transform.Message, stage, reason string) {
+	return b.IngestFrom(accountName, batch, nil, take)
+}
+
+// IngestFrom is Ingest for published messages. connections has the [Message.Connection] of each, from which transforms
+// learn the publisher.
+func (b *Broker) IngestFrom(
+	accountName string, batch []transform.Message, connections []uint64, take func(n int, became Ingested),
+) error {
+	result := func(n int, outputs []transform.Message, stage, reason string) {
 		take(n, Ingested{Messages: outputs, By: stage, Reason: reason})
-	})
+	}
+	return b.dispatcher.Ingest(accountName, batch, connections, result)
 }
 
 // Ingests reports whether any account has ingest transforms.

@@ -17,7 +17,7 @@ type streamingTransforms struct {
 	account    string
 }
 
-// at returns the hook point. A request does not say how its client is connected, or as which user.
+// at returns the hook point. A request does not say how its client is connected.
 func (t streamingTransforms) at(hook transform.Hooks) pipeline.HookPoint {
 	at := pipeline.HookPoint{Hook: hook, Account: t.account}
 	if hook != transform.OnIngest {
@@ -31,9 +31,10 @@ func (t streamingTransforms) Applies(hook transform.Hooks, name []byte) bool {
 }
 
 func (t streamingTransforms) Run(
-	ctx context.Context, hook transform.Hooks, batch []transform.Message, result func(int, channel.Transformed),
+	ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
+	result func(int, channel.Transformed),
 ) error {
-	return t.dispatcher.RunHook(ctx, t.at(hook), batch, func(n int, r delivery.HookResult) {
+	return t.dispatcher.RunHook(ctx, t.at(hook), batch, connections, func(n int, r delivery.HookResult) {
 		transformed := channel.Transformed{Messages: r.Outputs, Failed: r.Failed}
 		if r.Stage != "" {
 			transformed.Refusal = fmt.Errorf("rejected by %s: %s", r.Stage, r.Reason)

@@ -122,8 +122,10 @@ func (s *service) deferLocked(clientID string, m *natsconn.Message) bool {
 		return false
 	}
 	p.bytes += len(m.Subject) + len(m.Reply) + len(m.Data)
-	p.deferred = append(p.deferred,
-		&natsconn.Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Data: bytes.Clone(m.Data)})
+	p.deferred = append(p.deferred, &natsconn.Message{
+		Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Data: bytes.Clone(m.Data),
+		Connection: m.Connection,
+	})
 	return true
 }
 

@@ -185,7 +185,7 @@ func (s *service) publishLocked(m *natsconn.Message) {
 	}
 	if s.needsTransformsLocked(p.Channel) {
 		in.run = 0 // transforms may block, so they do not run on the publisher's goroutine
-		s.queueLocked(&p, m.Reply)
+		s.queueLocked(&p, m)
 		return
 	}
 	if entry == nil || entry.deleting {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/wire"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -20,6 +21,7 @@ const maxQueuedPublishes = 256
 // queuedPublish is a valid publish request that waits for the publish and ingest transforms.
 type queuedPublish struct {
 	guid, replyTo []byte
+	connection    uint64              // that sent the request, or 0
 	messages      []transform.Message // what it has become so far; the subject of each is its channel
 	refusal       error
 }
@@ -38,10 +40,12 @@ func (s *service) needsTransformsLocked(name []byte) bool {
 	return len(s.intake.queued) > 0 || s.runsHook(transform.OnPublish, name) || s.runsHook(transform.OnIngest, name)
 }
 
-func (s *service) queueLocked(p *wire.Publish, replyTo []byte) {
+func (s *service) queueLocked(p *wire.Publish, request *natsconn.Message) {
 	m := transform.Message{Subject: bytes.Clone(p.Channel), Reply: bytes.Clone(p.Reply), Payload: bytes.Clone(p.Data)}
-	s.intake.queued = append(s.intake.queued,
-		queuedPublish{guid: bytes.Clone(p.GUID), replyTo: bytes.Clone(replyTo), messages: []transform.Message{m}})
+	s.intake.queued = append(s.intake.queued, queuedPublish{
+		guid: bytes.Clone(p.GUID), replyTo: bytes.Clone(request.Reply), connection: request.Connection,
+		messages: []transform.Message{m},
+	})
 	if len(s.intake.queued) == maxQueuedPublishes {
 		s.transformQueuedLocked()
 	}
@@ -70,6 +74,7 @@ func (s *service) transformQueuedLocked() {
 func (s *service) runHook(ctx context.Context, hook transform.Hooks, queued []queuedPublish) {
 	var batch []transform.Message
 	var owners []*queuedPublish // by index in batch
+	var connections []uint64    // likewise
 	for i := range queued {
 		q := &queued[i]
 		if q.refusal != nil {
@@ -80,6 +85,7 @@ func (s *service) runHook(ctx context.Context, hook transform.Hooks, queued []qu
 			if s.runsHook(hook, m.Subject) {
 				batch = append(batch, m)
 				owners = append(owners, q)
+				connections = append(connections, q.connection)
 			} else {
 				exempt = append(exempt, m)
 			}
@@ -89,7 +95,7 @@ func (s *service) runHook(ctx context.Context, hook transform.Hooks, queued []qu
 	if len(batch) == 0 {
 		return
 	}
-	err := s.Transforms.Run(ctx, hook, batch, func(n int, result channel.Transformed) {
+	err := s.Transforms.Run(ctx, hook, batch, connections, func(n int, result channel.Transformed) {
 		q := owners[n]
 		if result.Refusal != nil {
 			q.refusal = fmt.Errorf("stan: %w", result.Refusal)

@@ -22,6 +22,7 @@ func (p *publisher) queueForIngest(m *broker.Message) {
 		queued.Header = payload[:m.HeaderSize]
 	}
 	p.ingestQueue = append(p.ingestQueue, queued)
+	p.ingestConnections = append(p.ingestConnections, m.Connection)
 }
 
 // runIngest passes the queued messages through the ingest transforms and adds the results to the write batch. A message
@@ -31,7 +32,7 @@ func (p *publisher) runIngest() {
 		return
 	}
 	s := p.stream
-	err := s.Broker.Ingest(s.Account, p.ingestQueue, func(n int, result broker.Ingested) {
+	err := s.Broker.IngestFrom(s.Account, p.ingestQueue, p.ingestConnections, func(n int, result broker.Ingested) {
 		if result.By != "" {
 			original := &p.ingestQueue[n]
 			p.add(&broker.Message{Subject: original.Subject, Reply: original.Reply}, transformRejection(result))
@@ -50,6 +51,7 @@ func (p *publisher) runIngest() {
 	}
 	clear(p.ingestQueue)
 	p.ingestQueue = p.ingestQueue[:0]
+	p.ingestConnections = p.ingestConnections[:0]
 }
 
 func transformRejection(result broker.Ingested) error {

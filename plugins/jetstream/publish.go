@@ -32,9 +32,10 @@ type publisher struct {
 
 	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
 	// publish.
-	batch       *engine.Batch       // validated and not submitted; nil if empty
-	ingestQueue []transform.Message // waiting for the ingest transforms
-	traffic     trafficStats
+	batch             *engine.Batch       // validated and not submitted; nil if empty
+	ingestQueue       []transform.Message // waiting for the ingest transforms
+	ingestConnections []uint64            // that published the messages of ingestQueue
+	traffic           trafficStats
 
 	// Owned by the goroutine on which the engine reports commits.
 	out   []broker.Outgoing

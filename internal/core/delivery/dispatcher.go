@@ -59,6 +59,7 @@ type Dispatcher struct {
 	cacheBudget  cacheBudget
 	blockedBytes atomic.Int64 // of messages in blocking transform calls
 	ingestChains chainPool
+	publishers   publisherTable
 	lastID       atomic.Uint64
 	stalls       atomic.Int64
 	clusterName  atomic.Value // string

@@ -117,6 +117,7 @@ func (b *egressBatch) startRuns(eg *egress, depth int) bool {
 			if h.chain.run == nil {
 				h.chain.run = pipeline.NewRun(h.chain.Chain, eg)
 				eg.source.traceRun(h.chain.run, h.chain.Chain)
+				h.chain.run.SetPublisher(eg.source.identity(eg.source.pipeline.Reads(h.chain.Hook)))
 				b.open, b.runs = append(b.open, h.chain), append(b.runs, h.chain.run)
 			}
 			b.addToHook(h, it)

@@ -26,9 +26,11 @@ type HookResult struct {
 }
 
 // RunHook runs the transforms at a hook point on messages that are not published on a subject. It calls result for
-// each message in order; the outputs are valid during that call. It may block.
+// each message in order; the outputs are valid during that call. connections has the Message.Connection of
+// each, or is nil. RunHook may block.
 func (d *Dispatcher) RunHook(
-	ctx context.Context, at pipeline.HookPoint, batch []transform.Message, result func(n int, r HookResult),
+	ctx context.Context, at pipeline.HookPoint, batch []transform.Message, connections []uint64,
+	result func(n int, r HookResult),
 ) error {
 	p := d.acquirePipeline()
 	if p == nil {
@@ -44,7 +46,8 @@ func (d *Dispatcher) RunHook(
 	}
 	run := pipeline.NewRun(pipeline.NewChain(p, at), &ingestOwner{d, a})
 	defer run.Release()
-	for _, m := range batch {
+	for n, m := range batch {
+		run.SetPublisher(d.publisherAt(p.Reads(at.Hook), connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
 	run.Execute(ctx)

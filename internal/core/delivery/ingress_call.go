@@ -66,6 +66,7 @@ func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
 	at, batch := q.publisher.source.publishHookPoint(), &q.io.batch
 	q.io.answer.Reset()
 	stage.ResetBatch(batch, &at)
+	batch.Publisher = q.publisher.source.identity(stage.Reads)
 	batch.Messages = append(batch.Messages, make([]transform.Message, n)...)
 	for i := range n {
 		m := &batch.Messages[i]

@@ -19,6 +19,8 @@ type Sender interface {
 	RTT() time.Duration
 	// Describe adds the details that a service import may share.
 	Describe(*RequestInfo)
+	// Identity describes the connection to transforms. Any goroutine may call it.
+	Identity() *transform.Identity
 	// MaxPayload returns the connection's limit in bytes, negative for none.
 	MaxPayload() int64
 	// IsClosed reports whether the connection is closed, and Done returns a channel that is closed with it.

@@ -36,6 +36,7 @@ type Source struct {
 	policy   uint64
 	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
+	listed   bool               // in Dispatcher.publishers
 
 	matcher  matcher
 	output   output
@@ -131,6 +132,7 @@ func (s *Source) usePipeline(p *pipeline.Pipeline) {
 		s.pipeline, s.egress.chains = p, nil
 		s.matcher.clearStageCaches()
 		s.Invalidate()
+		s.listPublisher()
 	}
 	if p != nil && p.Blocks() {
 		s.link.Detach()
@@ -200,6 +202,7 @@ func (s *Source) releasePipeline() {
 // Close ends any batch and releases the caches.
 func (s *Source) Close() {
 	s.End()
+	s.unlistPublisher()
 	s.matcher.clearStageCaches()
 	s.matcher.cache.clear()
 	s.output.byTarget = nil

@@ -105,8 +105,10 @@ func (d *Dispatcher) IngestOutage(accountName string, patterns []string) error {
 type IngestResult func(n int, outputs []transform.Message, stage, reason string)
 
 // Ingest runs the ingest transforms of an account on messages that a stream is about to store, and calls result for
-// each message in order. Outputs are valid during that call.
-func (d *Dispatcher) Ingest(accountName string, batch []transform.Message, result IngestResult) error {
+// each message in order. Outputs are valid during that call. connections has the Message.Connection of each, or is nil.
+func (d *Dispatcher) Ingest(
+	accountName string, batch []transform.Message, connections []uint64, result IngestResult,
+) error {
 	p := d.acquirePipeline()
 	if p != nil {
 		defer p.Release()
@@ -125,7 +127,8 @@ func (d *Dispatcher) Ingest(accountName string, batch []transform.Message, resul
 	defer d.ingestChains.put(p, chain)
 	run := pipeline.NewRun(chain, &ingestOwner{d, a})
 	defer run.Release()
-	for _, m := range batch {
+	for n, m := range batch {
+		run.SetPublisher(d.publisherAt(p.Reads(transform.OnIngest), connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
 	run.Execute(d.ctx)

@@ -31,6 +31,8 @@ type Run struct {
 	owner Owner
 	trace func(*Stage, transform.Result) // nil unless a message is traced
 
+	publisher *transform.Identity // of the messages that are added next
+
 	inputs    []input
 	items     []Item
 	next      []Item // the items after the current stage
@@ -41,6 +43,7 @@ type Run struct {
 
 // input is the state of one added message.
 type input struct {
+	publisher           *transform.Identity // nil if unknown
 	maxOutputs, outputs int
 	rejected            bool
 	failed              bool   // a rejection is the failure policy's, and not a transform's verdict
@@ -79,11 +82,14 @@ func (r *Run) Release() {
 	runs.Put(r)
 }
 
+// SetPublisher sets the publisher of the messages that are added from now on. Nil means unknown.
+func (r *Run) SetPublisher(p *transform.Identity) { r.publisher = p }
+
 // Add adds a message and returns its index. changed is the parts that earlier transforms changed, and firstStage the
 // index at which it enters the chain; see [Chain.Resolve].
 func (r *Run) Add(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) int {
 	n := len(r.inputs)
-	r.inputs = append(r.inputs, input{maxOutputs: maxOutputs, outputs: 1})
+	r.inputs = append(r.inputs, input{publisher: r.publisher, maxOutputs: maxOutputs, outputs: 1})
 	r.items = append(r.items, Item{Message: m, Changed: changed, input: n, firstStage: firstStage})
 	return n
 }
@@ -146,7 +152,7 @@ func (r *Run) runStage(ctx context.Context, stage int) {
 		n := 1
 		var answer *transform.Answer
 		if s.Dependence == transform.OnMessage {
-			n = min(len(selected), MaxBatch)
+			n = r.batchSize(s, selected)
 			answer = r.callStage(ctx, s, selected[:n])
 		}
 		for i, j := range selected[:n] {
@@ -164,6 +170,24 @@ func (r *Run) runStage(ctx context.Context, stage int) {
 	r.items, r.next = r.next, r.items[:0]
 }
 
+// batchSize returns how many of the selected items, from the first on, a stage gets in one call.
+func (r *Run) batchSize(s *Stage, selected []int) int {
+	n := min(len(selected), MaxBatch)
+	if s.Reads&transform.Publisher == 0 {
+		return n
+	}
+	for i := 1; i < n; i++ {
+		if r.publisherOf(selected[i]) != r.publisherOf(selected[0]) {
+			return i
+		}
+	}
+	return n
+}
+
+func (r *Run) publisherOf(item int) *transform.Identity {
+	return r.inputs[r.items[item].input].publisher
+}
+
 // callStage calls a transform that depends on whole messages.
 func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.Answer {
 	if r.usedCalls == len(r.calls) {
@@ -172,6 +196,9 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.A
 	c := r.calls[r.usedCalls]
 	c.answer.Reset()
 	s.ResetBatch(&c.batch, &r.chain.HookPoint)
+	if s.Reads&transform.Publisher != 0 {
+		c.batch.Publisher = r.publisherOf(items[0])
+	}
 	for _, j := range items {
 		c.batch.Messages = append(c.batch.Messages, r.items[j].Message.Only(s.Reads))
 	}

@@ -2,22 +2,25 @@ package session
 
 import (
 	"reflect"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // grant is the result of a login: the credentials, the identity and its permissions. It is immutable, except for the
-// counts in replies.
+// counts in replies, and publisher.
 type grant struct {
 	attempt     *auth.Attempt
 	identity    *auth.Identity
 	account     *account.Account
 	rules       *auth.Permissions // of the identity, or the account's default
 	permissions *account.Permissions
-	replies     *account.Replies // nil without allow_responses
+	replies     *account.Replies                   // nil without allow_responses
+	publisher   atomic.Pointer[transform.Identity] // nil until a transform reads it
 }
 
 // anonymous applies before a login.

@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/mesh/peer"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Texts of -ERR that the other side acts on.
@@ -58,6 +59,8 @@ type link struct {
 	maxSubs atomic.Int64            // negative for no limit
 	pause   atomic.Int64            // nanoseconds to add before the next dial
 	ended   atomic.Pointer[ending]
+
+	publisher atomic.Pointer[transform.Identity] // nil until a transform reads it
 
 	limitsMu  sync.Mutex       // keeps the announcements of limits in the order of their changes
 	announced peerproto.Limits // guarded by limitsMu

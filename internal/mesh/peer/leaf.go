@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // The close reasons of leaf node connections.
@@ -37,6 +38,8 @@ type LeafRole interface {
 	Denied(subject []byte)
 	// Describe adds the details of the connection that a service import may share.
 	Describe(*delivery.RequestInfo)
+	// Identity describes the connection to transforms.
+	Identity() *transform.Identity
 }
 
 // leafState is what only leaf node connections have. Its methods accept nil.
@@ -208,6 +211,7 @@ type leafSender Conn
 func (s *leafSender) Name() string                        { return s.remote.Load().Name }
 func (s *leafSender) RTT() time.Duration                  { return (*Conn)(s).RTT() }
 func (s *leafSender) Describe(info *delivery.RequestInfo) { s.leaf.role.Describe(info) }
+func (s *leafSender) Identity() *transform.Identity       { return s.leaf.role.Identity() }
 func (s *leafSender) MaxPayload() int64                   { return int64(s.limits.Load().MaxPayload) }
 func (s *leafSender) IsClosed() bool                      { return (*Conn)(s).Closed() }
 func (s *leafSender) Done() <-chan struct{}               { return s.leaf.closed }

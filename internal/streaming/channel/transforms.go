@@ -13,8 +13,12 @@ import (
 type Transforms interface {
 	// Applies reports whether a transform at a hook selects a channel. It does not block.
 	Applies(hook transform.Hooks, channel []byte) bool
-	// Run calls result for each message in order, unless it returns an error. It may block.
-	Run(ctx context.Context, hook transform.Hooks, batch []transform.Message, result func(n int, r Transformed)) error
+	// Run calls result for each message in order, unless it returns an error. It may block. connections has the ID
+	// of the NATS connection that published each message, or is nil.
+	Run(
+		ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
+		result func(n int, r Transformed),
+	) error
 }
 
 // Transformed is what the transforms at a hook have made of one message.
@@ -41,7 +45,7 @@ func (d *deliverer) addTransformed(ctx context.Context, p *page, records []stora
 		batch[i] = transform.Message{Subject: name, Reply: store.Reply(records[i].Header), Payload: records[i].Payload}
 	}
 	var failure error
-	err := d.transforms.Run(ctx, transform.OnDeliver, batch, func(n int, result Transformed) {
+	err := d.transforms.Run(ctx, transform.OnDeliver, batch, nil, func(n int, result Transformed) {
 		if failure != nil {
 			return
 		}

@@ -30,6 +30,7 @@ type Message struct {
 	Subject, Reply []byte
 	Header         []byte // with its version line, or empty
 	Data           []byte
+	Connection     uint64 // see broker.Message; 0 unless the connection is in process
 }
 
 // Handler receives the messages of a connection, one at a time.
