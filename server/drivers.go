@@ -11,6 +11,8 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/script"
+	"github.com/trellismq/trellis/internal/transformdrivers/identity"
+	"github.com/trellismq/trellis/internal/transformdrivers/ratelimit"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/process"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -45,6 +47,8 @@ func BuiltinDrivers() Drivers {
 		OmittedStorage: omittedStorage(),
 		Transform: []transform.Driver{
 			mapping.Driver{},
+			identity.Driver{},
+			ratelimit.Driver{},
 		},
 		Runtimes: []host.Runtime{
 			process.NewPrograms(),

@@ -98,7 +98,7 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 
 // Close stops serving and waits until every driver is closed, or ctx ends.
 func (a *Authentication) Close(ctx context.Context) error {
-	defer a.environment.requester.close()
+	defer a.environment.requester.Close()
 	c := a.current.Swap(nil)
 	if c == nil {
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/requester"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
 )
@@ -34,7 +35,7 @@ type Environment struct {
 	// Server holds the server details that the broker does not know: listen address, cluster, tags and version.
 	Server sdk.Server
 
-	requester *requester
+	requester *requester.Requester
 }
 
 func (e *Environment) setDefaults() {
@@ -53,7 +54,7 @@ func (e *Environment) setDefaults() {
 	if e.Load == nil {
 		e.Load = func(context.Context, string) error { return nil }
 	}
-	e.requester = &requester{broker: e.Broker, load: e.Load}
+	e.requester = &requester.Requester{Broker: e.Broker, Name: "authentication", InboxPrefix: "$SYS._INBOX."}
 }
 
 // driverHost implements sdk/host for one open authenticator.

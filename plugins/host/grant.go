@@ -55,7 +55,10 @@ func (h *driverHost) Ask(ctx context.Context, r sdk.Request) ([]byte, error) {
 	if !h.grant.allows(&r) {
 		return nil, sdk.ErrNotGranted
 	}
-	return h.environment.requester.request(ctx, &r)
+	if err := h.environment.Load(ctx, accountOrDefault(r.Account)); err != nil {
+		return nil, err
+	}
+	return h.environment.requester.Request(ctx, &r)
 }
 
 // Sign signs with the server's key.

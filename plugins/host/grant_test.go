@@ -19,7 +19,7 @@ func speaker(t *testing.T, g grant) (*driverHost, *broker.Broker) {
 	b := brokertest.Start(t, broker.Options{})
 	e := Environment{Broker: func() *broker.Broker { return b }, Server: sdk.Server{Host: "here"}}
 	e.setDefaults()
-	t.Cleanup(e.requester.close)
+	t.Cleanup(e.requester.Close)
 	return newDriverHost(&e, &planned{name: "driver", linkOptions: linkOptions{grant: g}}), b
 }
 

@@ -1,16 +1,17 @@
 package transforms
 
 import (
-	"context"
 	"log/slog"
 	"time"
 
+	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
-// driverHost is the host.Host of a transformer. It provides a logger, the time and Announce. The methods of
-// host.Speaker are not granted.
+// driverHost is the host.Host of a transformer. It provides a logger, the time, Announce and the granted host services.
+// Of host.Speaker, only Ask can be granted.
 type driverHost struct {
+	*hostservice.Services
 	owner *Transforms
 	log   *slog.Logger
 	// shadow is set for the transformer of a shadow run, which must have no effect outside itself.
@@ -39,9 +40,6 @@ func (h *driverHost) Shadow() bool { return h.shadow }
 
 // Server implements host.Speaker.
 func (*driverHost) Server() (host.Server, error) { return host.Server{}, host.ErrNotGranted }
-
-// Ask implements host.Speaker.
-func (*driverHost) Ask(context.Context, host.Request) ([]byte, error) { return nil, host.ErrNotGranted }
 
 // Sign implements host.Speaker.
 func (*driverHost) Sign([]byte) ([]byte, error) { return nil, host.ErrNotGranted }

@@ -28,6 +28,7 @@ func (t *Transforms) open(ctx context.Context, p planned) (*generation, error) {
 func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool) (g *generation, err error) {
 	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name), shadow: shadow}}
 	g.host.tenant = p.tenant()
+	g.host.Services = t.services.Open(p.Name, p.Grants, shadow)
 	if shadow {
 		g.host.log = g.host.log.With("shadow", true)
 	}
@@ -36,6 +37,7 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 			err = tenure.Caught(r)
 		}
 		if err != nil {
+			g.host.Close()
 			err = fmt.Errorf("%s: transform %s: %w", p.Pos, p.Name, err)
 		}
 	}()
@@ -44,7 +46,13 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 		err = errors.New("the driver's Open returned nil")
 	}
 	if err == nil {
-		g.Tenure = tenure.Begin(g.host.log, g.transformer.Close)
+		g.Tenure = tenure.Begin(g.host.log, g.close)
+		t.preload(g)
 	}
 	return g, err
+}
+
+func (g *generation) close(ctx context.Context) error {
+	defer g.host.Close()
+	return g.transformer.Close(ctx)
 }

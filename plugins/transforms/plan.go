@@ -49,6 +49,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 			continue
 		}
 		s := planned{Transform: t, driver: driver, origin: origin, description: driver.Describe()}
+		s.applyGrants()
 		s.check(&report)
 		p.stages = append(p.stages, s)
 	}
@@ -93,5 +94,6 @@ func (p *planned) check(report *option.Report) {
 // that.
 func (p *planned) same(q *planned) bool {
 	return p.description.Capabilities&transform.Rereads == 0 &&
-		p.Name == q.Name && p.Driver == q.Driver && p.origin == q.origin && option.Same(p.Config, q.Config)
+		p.Name == q.Name && p.Driver == q.Driver && p.origin == q.origin && option.Same(p.Config, q.Config) &&
+		option.Same(p.Grants, q.Grants)
 }

@@ -64,7 +64,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
-			Concerns: messageFilter(p.Transform, plan.system), Timeout: limit, Failure: onErrorVerdicts[p.OnError],
+			Concerns: messageFilter(p.Transform, plan.system), Timeout: limit, Failure: p.failureVerdict(),
 		})
 		g.host.owner.copyRejects(p, &stages[len(stages)-1])
 		s.confine(p, plan, &stages[len(stages)-1])
@@ -144,6 +144,7 @@ func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transf
 			err = tenure.Caught(r)
 		}
 	}()
+	ctx, batch = s.scope(ctx, batch)
 	if t, ok := s.transformer.(restartable); ok {
 		return t.TransformWithin(ctx, s.timeout, batch, answer)
 	}

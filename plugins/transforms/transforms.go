@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -24,6 +25,8 @@ type Transforms struct {
 	stats   statsTable
 	quotas  quotaTable
 	rejects *rejectPublisher
+
+	services *hostservice.Manager
 
 	mu       sync.Mutex // guards current, and orders the installation of pipelines
 	current  *stageSet  // nil before the first commit and after Close
@@ -41,11 +44,12 @@ type stageSet struct {
 	plan        *Plan
 }
 
-// NewTransforms returns a Transforms that does nothing until a configuration is committed. It does not call broker
-// before then.
+// NewTransforms returns a Transforms that does nothing until a configuration is committed. Before then, it calls broker
+// only for host services.
 func NewTransforms(drivers Drivers, broker func() *broker.Broker, now func() time.Time, log *slog.Logger) *Transforms {
 	rejects := &rejectPublisher{broker: broker, log: log, queues: map[string]*rejectQueue{}}
-	return &Transforms{drivers: drivers, broker: broker, now: now, log: log, rejects: rejects}
+	services := hostservice.NewManager(broker, now, log)
+	return &Transforms{drivers: drivers, broker: broker, now: now, log: log, rejects: rejects, services: services}
 }
 
 // Prepare implements config.Owner. It opens the transformers that are not open yet, and returns a nil Change if the
@@ -56,6 +60,7 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 	if err != nil {
 		return nil, err
 	}
+	t.services.Configure(next)
 	r := &stageSet{plan: plan}
 	for i := range plan.stages {
 		p := &plan.stages[i]

@@ -35,6 +35,10 @@ var importRules = []importRule{
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
 	{folder: "internal/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
 	{folder: "internal/script", ours: []string{"sdk", "internal/base", "wasm"}},
+	{folder: "internal/requester", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "internal/hostservice", ours: []string{
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/jsclient", "internal/requester",
+	}},
 	{folder: "internal/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
 	{folder: "internal/streaming", ours: []string{
 		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk",

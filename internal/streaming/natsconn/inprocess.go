@@ -16,7 +16,9 @@ type inProcess struct {
 func (n inProcess) Connect(name string, h Handler) (Conn, error) {
 	var scratch Message // the service runs one handler at a time
 	convert := func(m *broker.Message) *Message {
-		scratch = Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Data: m.Body(), Connection: m.Connection}
+		scratch = Message{
+			Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Data: m.Body(), Connection: m.Connection,
+		}
 		return &scratch
 	}
 	o := broker.ServiceOptions{

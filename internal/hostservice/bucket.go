@@ -1,0 +1,167 @@
+package hostservice
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/host"
+)
+
+// firstLoadWait is how long look-ups wait for the first load of a copy, from the first of them on. Without it, the
+// first messages after a start, a deployment or an account's first login would fail.
+const firstLoadWait = time.Second
+
+// bucketSetKey identifies the copies that transforms can share.
+type bucketSetKey struct {
+	bucket string
+	limit  int64 // bytes of each copy
+}
+
+// bucketSet has the copies of the buckets with one name, one for each account.
+type bucketSet struct {
+	bucketSetKey
+	manager *Manager
+	users   int // guarded by Manager.mu
+
+	ctx      context.Context // ends with close
+	cancel   context.CancelFunc
+	watchers sync.WaitGroup
+
+	mu     sync.Mutex // orders the start of watchers with close
+	copies sync.Map   // of *bucketCopy, by account
+}
+
+func newBucketSet(m *Manager, key bucketSetKey) *bucketSet {
+	set := &bucketSet{bucketSetKey: key, manager: m}
+	set.ctx, set.cancel = context.WithCancel(context.Background())
+	return set
+}
+
+// copyFor returns the copy for an account, and starts it if necessary. It may return nil once the set is closed.
+func (set *bucketSet) copyFor(account string) *bucketCopy {
+	if c, ok := set.copies.Load(account); ok {
+		return c.(*bucketCopy)
+	}
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.ctx.Err() != nil {
+		return nil
+	}
+	c := &bucketCopy{now: set.manager.now, settled: make(chan struct{})}
+	c.err = fmt.Errorf("%w: the bucket %q is still being loaded", host.ErrNotReady, set.bucket)
+	other, exists := set.copies.LoadOrStore(account, c)
+	if exists {
+		return other.(*bucketCopy)
+	}
+	set.watchers.Go(func() {
+		newWatcher(set, account, c).run(set.ctx)
+		set.copies.Delete(account)
+	})
+	return c
+}
+
+func (set *bucketSet) close() {
+	set.mu.Lock()
+	set.cancel()
+	set.mu.Unlock()
+	set.watchers.Wait()
+}
+
+// bucketCopy is what look-ups see of one bucket in one account. Only its watcher changes it.
+type bucketCopy struct {
+	now func() time.Time
+	// settled is closed when the first load has ended, or look-ups have waited for it for long enough.
+	settled   chan struct{}
+	isSettled atomic.Bool
+	waiting   sync.Once // starts the time that they wait
+
+	mu    sync.RWMutex // guards all below, and the content of table
+	table *table       // nil if the bucket does not exist, or with err
+	err   error
+}
+
+func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, found bool, err error) {
+	if !c.isSettled.Load() {
+		c.waiting.Do(func() { time.AfterFunc(firstLoadWait, c.settle) })
+		select {
+		case <-c.settled:
+		case <-ctx.Done():
+		}
+	}
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.table == nil {
+		return nil, false, c.err
+	}
+	e, ok := c.table.entries[key]
+	if !ok || e.deleted || e.expires != 0 && e.expires <= c.now().UnixNano() {
+		return nil, false, nil
+	}
+	return e.value, true, nil
+}
+
+func (c *bucketCopy) settle() {
+	first := c.isSettled.CompareAndSwap(false, true)
+	if first {
+		close(c.settled)
+	}
+}
+
+// set replaces the content. Without a table, look-ups fail with err, or find nothing if that is nil.
+func (c *bucketCopy) set(t *table, err error) {
+	c.mu.Lock()
+	c.table = t
+	c.err = err
+	c.mu.Unlock()
+	c.settle()
+}
+
+// entryOverhead is the memory of an entry beside its key and value, in bytes.
+const entryOverhead = 128
+
+// entry is the last message of a key.
+type entry struct {
+	value   []byte
+	seq     uint64
+	expires int64 // Unix nanoseconds; 0 for never
+	deleted bool  // the message is a delete or purge marker
+}
+
+func (e *entry) size(key string) int64 { return int64(len(key) + len(e.value) + entryOverhead) }
+
+// table has an entry for each subject of a bucket's stream.
+type table struct {
+	entries map[string]entry
+	bytes   int64
+}
+
+func (t *table) put(key string, e entry) {
+	if old, ok := t.entries[key]; ok {
+		t.bytes -= old.size(key)
+	}
+	t.entries[key] = e
+	t.bytes += e.size(key)
+}
+
+// removeBefore removes the entries that have expired by now, or whose sequence is below first.
+func (t *table) removeBefore(first uint64, now int64) {
+	for key, e := range t.entries {
+		if e.seq < first || e.expires != 0 && e.expires <= now {
+			delete(t.entries, key)
+			t.bytes -= e.size(key)
+		}
+	}
+}
+
+// countUpTo returns the number of entries with at most that sequence.
+func (t *table) countUpTo(last uint64) (n int) {
+	for _, e := range t.entries {
+		if e.seq <= last {
+			n++
+		}
+	}
+	return n
+}

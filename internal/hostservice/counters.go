@@ -1,0 +1,113 @@
+package hostservice
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/host"
+)
+
+const (
+	// maxCounterBytes limits the counters of one transform in one account.
+	maxCounterBytes = 16 << 20
+	// counterOverhead is the memory of a counter beside its key, in bytes.
+	counterOverhead = 96
+	maxCounterKey   = 1024
+	// sweepInterval is the least time between two searches for expired counters.
+	sweepInterval = time.Second
+)
+
+// counters are those of one transform.
+type counters struct {
+	users     int      // guarded by Manager.mu
+	byAccount sync.Map // of *counterTable
+}
+
+func (c *counters) of(account string) *counterTable {
+	table, ok := c.byAccount.Load(account)
+	if !ok {
+		table, _ = c.byAccount.LoadOrStore(account, &counterTable{byKey: make(map[string]*counter)})
+	}
+	return table.(*counterTable)
+}
+
+type counter struct {
+	value   int64
+	expires time.Time // zero for never
+}
+
+func (c *counter) expired(now time.Time) bool { return !c.expires.IsZero() && !now.Before(c.expires) }
+
+// counterTable has the counters of one transform in one account.
+type counterTable struct {
+	mu         sync.Mutex // guards all below
+	byKey      map[string]*counter
+	bytes      int
+	swept      time.Time
+	sweptBytes int // what the last sweep has left
+}
+
+func (t *counterTable) increment(key string, delta int64, ttl time.Duration, now time.Time) (int64, error) {
+	switch {
+	case len(key) > maxCounterKey:
+		return 0, fmt.Errorf("%w: a counter key of %d bytes, the limit is %d", host.ErrLimit, len(key), maxCounterKey)
+	case ttl < 0:
+		return 0, fmt.Errorf("the time to live of a counter is negative: %v", ttl)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.byKey[key]
+	if c == nil || c.expired(now) {
+		var err error
+		c, err = t.createLocked(key, ttl, now)
+		if err != nil {
+			return 0, err
+		}
+	}
+	sum := c.value + delta
+	if (sum < c.value) != (delta < 0) {
+		return 0, fmt.Errorf("%w: the counter would overflow 64 bits", host.ErrLimit)
+	}
+	c.value = sum
+	if sum == 0 && c.expires.IsZero() { // it equals a missing one
+		t.removeLocked(key)
+	}
+	return sum, nil
+}
+
+func (t *counterTable) createLocked(key string, ttl time.Duration, now time.Time) (*counter, error) {
+	t.removeLocked(key)
+	size := len(key) + counterOverhead
+	if t.bytes+size > min(2*t.sweptBytes, maxCounterBytes) && now.Sub(t.swept) >= sweepInterval {
+		t.sweepLocked(now)
+	}
+	if t.bytes+size > maxCounterBytes {
+		return nil, fmt.Errorf("%w: the counters of the account fill their %d MiB", host.ErrLimit, maxCounterBytes>>20)
+	}
+	c := new(counter)
+	if ttl > 0 {
+		c.expires = now.Add(ttl)
+	}
+	t.byKey[strings.Clone(key)] = c // the key may be part of a larger string
+	t.bytes += size
+	return c, nil
+}
+
+func (t *counterTable) removeLocked(key string) {
+	if t.byKey[key] != nil {
+		delete(t.byKey, key)
+		t.bytes -= len(key) + counterOverhead
+	}
+}
+
+func (t *counterTable) sweepLocked(now time.Time) {
+	for key, c := range t.byKey {
+		if c.expired(now) {
+			t.removeLocked(key)
+		}
+	}
+	t.swept = now
+	t.sweptBytes = t.bytes
+}

@@ -1,0 +1,12 @@
+// Package hostservice implements the host services of transforms: key-value look-ups, counters and requests. It also
+// connects the instances of a transform on the servers of a cluster.
+//
+// A [Manager] holds what outlives a generation of a transform: the copies of buckets, which transforms share, and the
+// counters of each transform. [Services] checks one generation's calls against its grants. The account of a call comes
+// from the context that [WithAccount] made for the batch, so a driver cannot choose it.
+//
+// A copy of a bucket is filled through the JetStream API, as a client's watcher is. It therefore works wherever the
+// bucket is: on this server, in the cluster, or behind a leaf node connection.
+//
+// Lock order: Manager.mu, bucketSet.mu, bucketCopy.mu. None is held during a call of the broker that sends.
+package hostservice

@@ -1,0 +1,156 @@
+package requester
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/sdk/host"
+)
+
+// ErrNoResponders is the error of a request that had no receiver.
+var ErrNoResponders = errors.New("no responders")
+
+// Requester publishes requests in accounts and returns the replies. All requests use one broker service, which is
+// created on first use. Set the exported fields before that.
+type Requester struct {
+	Broker func() *broker.Broker
+	// Name is that of the service.
+	Name string
+	// InboxPrefix begins the reply subjects. The rest is random and cannot be guessed.
+	InboxPrefix string
+	// FailFast makes an error of a request without a receiver, and of a reply with a status.
+	FailFast bool
+
+	mu      sync.Mutex // guards all below
+	service *broker.Service
+	waiting map[string]chan reply // by reply subject
+}
+
+type reply struct {
+	body []byte
+	err  error
+}
+
+// Request publishes a request and waits for the body of the first reply, or until ctx ends.
+func (rq *Requester) Request(ctx context.Context, r *host.Request) ([]byte, error) {
+	service, err := rq.ensureService()
+	if err != nil {
+		return nil, err
+	}
+	inbox := rq.InboxPrefix + rand.Text()
+	replies := make(chan reply, 1)
+	rq.mu.Lock()
+	rq.waiting[inbox] = replies
+	rq.mu.Unlock()
+	defer rq.forget(inbox)
+	if err := service.Subscribe(r.Account, inbox, ""); err != nil {
+		return nil, driverError(err)
+	}
+	defer service.Unsubscribe(r.Account, inbox, "") // fails only if the broker is shutting down
+	if err := rq.publish(service, r, inbox); err != nil {
+		return nil, driverError(err)
+	}
+	select {
+	case got := <-replies:
+		return got.body, got.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (rq *Requester) publish(service *broker.Service, r *host.Request, inbox string) error {
+	block := headerBlock(r.Header)
+	if !rq.FailFast {
+		return service.Publish(r.Account, r.Subject, inbox, block, r.Body)
+	}
+	if len(block) > 0 && !header.Valid(block) {
+		return errors.New("invalid header")
+	}
+	if size, limit := len(block)+len(r.Body), rq.Broker().MaxPayload(); size > limit {
+		return fmt.Errorf("%w: a request of %d bytes, max_payload is %d", host.ErrLimit, size, limit)
+	}
+	batch := []broker.Outgoing{{Subject: []byte(r.Subject), Reply: []byte(inbox), Header: block, Body: r.Body}}
+	err := service.Send(r.Account, batch)
+	if err == nil && !batch[0].Reached {
+		return ErrNoResponders
+	}
+	return err
+}
+
+// ensureService returns the service, and creates it if necessary.
+func (rq *Requester) ensureService() (*broker.Service, error) {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	if rq.service == nil {
+		service, err := rq.Broker().NewService(broker.ServiceOptions{Name: rq.Name, Handle: rq.deliver})
+		if err != nil {
+			return nil, err
+		}
+		rq.service = service
+		rq.waiting = make(map[string]chan reply)
+	}
+	return rq.service, nil
+}
+
+// deliver passes a reply to the request that waits for it. Later replies are dropped.
+func (rq *Requester) deliver(m *broker.Message) {
+	inbox := string(m.Subject)
+	rq.mu.Lock()
+	replies := rq.waiting[inbox]
+	delete(rq.waiting, inbox)
+	rq.mu.Unlock()
+	if replies == nil {
+		return
+	}
+	switch status, _ := header.Status(m.Header()); {
+	case !rq.FailFast || len(status) == 0:
+		replies <- reply{body: slices.Clone(m.Body())}
+	case string(status) == "503":
+		replies <- reply{err: ErrNoResponders}
+	default:
+		replies <- reply{err: fmt.Errorf("the reply has the status %.200q", status)}
+	}
+}
+
+func (rq *Requester) forget(inbox string) {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	delete(rq.waiting, inbox)
+}
+
+// Close closes the service.
+func (rq *Requester) Close() {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	if rq.service != nil {
+		rq.service.Close()
+		rq.service = nil
+	}
+}
+
+// driverError translates a broker error to the SDK's errors.
+func driverError(err error) error {
+	if errors.Is(err, broker.ErrNoAccount) {
+		return fmt.Errorf("%w: %w", host.ErrNoAccount, err)
+	}
+	return err
+}
+
+// headerBlock encodes fields as a header block, sorted by name. It returns nil if there are none.
+func headerBlock(fields map[string]string) []byte {
+	if len(fields) == 0 {
+		return nil
+	}
+	w := header.New(nil)
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		w.Add(name, fields[name])
+	}
+	return w.End()
+}

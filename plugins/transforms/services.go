@@ -1,0 +1,77 @@
+package transforms
+
+import (
+	"context"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/hostservice"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// maxPreloadedAccounts is the largest number of accounts in which granted buckets are copied before their first
+// look-up, unless the transform names its accounts.
+const maxPreloadedAccounts = 16
+
+// applyGrants adds to the driver's description what follows from the host services that it may use.
+func (p *planned) applyGrants() {
+	g, d := p.Grants, &p.description
+	if !g.Any() {
+		return
+	}
+	d.Reads |= transform.Account
+	if d.Dependence == transform.OnSubject { // the result of a service must not be cached
+		d.Dependence = transform.OnMessage
+	}
+	if g.Counters || len(g.Ask) > 0 {
+		d.Effects = true
+	}
+	if len(g.Ask) > 0 {
+		d.Capabilities |= transform.Waits
+	}
+}
+
+// preload starts to copy the buckets that a generation is granted.
+func (t *Transforms) preload(g *generation) {
+	if g.Grants == nil || len(g.Grants.KV) == 0 {
+		return
+	}
+	accounts := g.Accounts
+	if b := t.broker(); len(accounts) == 0 {
+		for _, a := range b.Sessions().Dispatcher().ActiveAccounts() {
+			if a.Name() != b.SystemAccount() {
+				accounts = append(accounts, a.Name())
+			}
+		}
+		if len(accounts) > maxPreloadedAccounts {
+			return
+		}
+	}
+	for _, name := range accounts {
+		g.host.Preload(name)
+	}
+}
+
+// scope returns the context and the batch that the transformer gets. The context ties host services to the batch's
+// account. A tenant learns no more of a publisher in another account than that account.
+func (g *generation) scope(ctx context.Context, batch *transform.Batch) (context.Context, *transform.Batch) {
+	if g.Grants.Any() {
+		ctx = hostservice.WithAccount(ctx, batch.Account)
+	}
+	if p := batch.Publisher; p != nil && g.host.tenant != "" && p.Account != g.host.tenant {
+		reduced := *batch
+		reduced.Publisher = &transform.Identity{Account: p.Account}
+		batch = &reduced
+	}
+	return ctx, batch
+}
+
+// guard is a compiled-in driver that protects receivers, so that "on_error: pass" must not apply to it.
+type guard interface{ NeverPasses() }
+
+// failureVerdict returns what happens to a message without a result.
+func (p *planned) failureVerdict() transform.Verdict {
+	if _, ok := p.driver.(guard); ok && p.OnError == config.PassOnError {
+		return transform.Rejected
+	}
+	return onErrorVerdicts[p.OnError]
+}
