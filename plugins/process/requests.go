@@ -47,6 +47,10 @@ func (s *session) answer(request *pluginpb.Request) (*pluginpb.Answer, error) {
 		return data(s.host.Seal(r.Seal.GetData(), r.Seal.GetRecipient()))
 	case *pluginpb.Request_Unseal:
 		return data(s.host.Unseal(r.Unseal.GetData(), r.Unseal.GetSender()))
+	case *pluginpb.Request_Lookup:
+		return s.lookup(r.Lookup)
+	case *pluginpb.Request_Increment:
+		return s.increment(r.Increment)
 	}
 	return nil, fmt.Errorf("unknown host request: %w", host.ErrNotGranted)
 }
@@ -64,4 +68,22 @@ func (s *session) ask(m *pluginpb.Ask) (*pluginpb.Answer, error) {
 		defer cancel()
 	}
 	return data(s.host.Ask(ctx, host.Request{Account: m.GetAccount(), Subject: m.GetSubject(), Header: m.GetHeader(), Body: m.GetBody()}))
+}
+
+func (s *session) lookup(m *pluginpb.Lookup) (*pluginpb.Answer, error) {
+	ctx, services, err := s.services(m.GetAccount())
+	if err != nil {
+		return nil, err
+	}
+	value, found, err := services.Lookup(ctx, string(m.GetBucket()), string(m.GetKey()))
+	return &pluginpb.Answer{Data: value, Found: found}, err
+}
+
+func (s *session) increment(m *pluginpb.Increment) (*pluginpb.Answer, error) {
+	ctx, services, err := s.services(m.GetAccount())
+	if err != nil {
+		return nil, err
+	}
+	count, err := services.Increment(ctx, string(m.GetKey()), m.GetDelta(), m.GetTtl().AsDuration())
+	return &pluginpb.Answer{Count: count}, err
 }

@@ -34,11 +34,13 @@ func (d *transformDriver) Describe() transform.Description {
 
 // Open implements transform.Driver.
 func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
-	s, err := d.open(ctx, proto.Transform, settings, h)
+	scoped := newTransformHost(h)
+	s, err := d.open(ctx, proto.Transform, settings, scoped)
 	if err != nil {
 		return nil, err
 	}
-	return &transformer{supervisor: s, effects: d.description.Effects, repeating: make(chan struct{}, 1)}, nil
+	effects := d.description.Effects || grantsEffects(h)
+	return &transformer{supervisor: s, scoped: scoped, effects: effects, repeating: make(chan struct{}, 1)}, nil
 }
 
 // lanes is over how many calls the batches of a transformer are spread.
@@ -47,6 +49,7 @@ const lanes = 4
 // transformer is a transformer that lives in a plugin.
 type transformer struct {
 	*supervisor
+	scoped  *transformHost
 	effects bool // a batch is never shown twice
 	next    atomic.Uint64
 	// repeating is held while a batch is repeated after a hang.
@@ -87,6 +90,10 @@ func (t *transformer) askSession(
 	l, err := t.lane(current)
 	if err != nil {
 		return current.failure(ctx, err)
+	}
+	if batch.Account != "" { // as it is with any grant
+		t.scoped.begin(ctx, batch.Account)
+		defer t.scoped.end(batch.Account)
 	}
 	question := questions.Get().(*[]byte)
 	defer questions.Put(question)

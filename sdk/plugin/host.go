@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -130,7 +131,7 @@ func (h *remoteHost) Server() (host.Server, error) {
 
 // Ask implements host.Speaker.
 func (h *remoteHost) Ask(ctx context.Context, r host.Request) ([]byte, error) {
-	m := &pluginpb.Ask{Account: r.Account, Subject: r.Subject, Header: r.Header, Body: r.Body}
+	m := &pluginpb.Ask{Account: cmp.Or(r.Account, accountOf(ctx)), Subject: r.Subject, Header: r.Header, Body: r.Body}
 	if deadline, ok := ctx.Deadline(); ok {
 		m.Timeout = durationpb.New(time.Until(deadline))
 	}

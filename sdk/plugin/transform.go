@@ -93,5 +93,8 @@ func (l *lane) transform(w *batchBuffers, timeout time.Duration) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
+	if w.batch.Account != "" {
+		ctx = context.WithValue(ctx, accountKey{}, w.batch.Account)
+	}
 	return l.transformer.Transform(ctx, &w.batch, &w.answer)
 }

@@ -17,6 +17,8 @@ var sentinels = map[pluginpb.Failure_Kind]error{
 	pluginpb.Failure_NOT_GRANTED:     host.ErrNotGranted,
 	pluginpb.Failure_CLOSED:          host.ErrClosed,
 	pluginpb.Failure_NO_ACCOUNT:      host.ErrNoAccount,
+	pluginpb.Failure_NOT_READY:       host.ErrNotReady,
+	pluginpb.Failure_LIMIT:           host.ErrLimit,
 }
 
 // EncodeFailure encodes an error's text and kind. It returns nil for nil.

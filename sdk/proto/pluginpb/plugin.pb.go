@@ -40,6 +40,8 @@ const (
 	Failure_NOT_GRANTED     Failure_Kind = 5
 	Failure_CLOSED          Failure_Kind = 6
 	Failure_NO_ACCOUNT      Failure_Kind = 7
+	Failure_NOT_READY       Failure_Kind = 8
+	Failure_LIMIT           Failure_Kind = 9
 )
 
 // Enum value maps for Failure_Kind.
@@ -53,6 +55,8 @@ var (
 		5: "NOT_GRANTED",
 		6: "CLOSED",
 		7: "NO_ACCOUNT",
+		8: "NOT_READY",
+		9: "LIMIT",
 	}
 	Failure_Kind_value = map[string]int32{
 		"OTHER":           0,
@@ -63,6 +67,8 @@ var (
 		"NOT_GRANTED":     5,
 		"CLOSED":          6,
 		"NO_ACCOUNT":      7,
+		"NOT_READY":       8,
+		"LIMIT":           9,
 	}
 )
 
@@ -142,7 +148,7 @@ func (x Verdict_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Verdict_Outcome.Descriptor instead.
 func (Verdict_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{23, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{25, 0}
 }
 
 type Verdict_Reason int32
@@ -215,7 +221,7 @@ func (x Verdict_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Verdict_Reason.Descriptor instead.
 func (Verdict_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{23, 1}
+	return file_plugin_proto_rawDescGZIP(), []int{25, 1}
 }
 
 type Export_Response int32
@@ -264,7 +270,7 @@ func (x Export_Response) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Export_Response.Descriptor instead.
 func (Export_Response) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{41, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{43, 0}
 }
 
 type DescribeRequest struct {
@@ -901,7 +907,7 @@ func (x *Failure) GetInvalid() bool {
 	return false
 }
 
-// Request is a driver's call to the broker. docs/plugins/auth.md says which calls are granted.
+// Request is a driver's call to the broker. docs/plugins/auth.md and services.md say which calls are granted.
 type Request struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // chosen by the plugin; the answer has the same id
@@ -913,6 +919,8 @@ type Request struct {
 	//	*Request_Sign
 	//	*Request_Seal
 	//	*Request_Unseal
+	//	*Request_Lookup
+	//	*Request_Increment
 	Request       isRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1016,6 +1024,24 @@ func (x *Request) GetUnseal() *Unseal {
 	return nil
 }
 
+func (x *Request) GetLookup() *Lookup {
+	if x != nil {
+		if x, ok := x.Request.(*Request_Lookup); ok {
+			return x.Lookup
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetIncrement() *Increment {
+	if x != nil {
+		if x, ok := x.Request.(*Request_Increment); ok {
+			return x.Increment
+		}
+	}
+	return nil
+}
+
 type isRequest_Request interface {
 	isRequest_Request()
 }
@@ -1044,6 +1070,14 @@ type Request_Unseal struct {
 	Unseal *Unseal `protobuf:"bytes,7,opt,name=unseal,proto3,oneof"`
 }
 
+type Request_Lookup struct {
+	Lookup *Lookup `protobuf:"bytes,8,opt,name=lookup,proto3,oneof"`
+}
+
+type Request_Increment struct {
+	Increment *Increment `protobuf:"bytes,9,opt,name=increment,proto3,oneof"`
+}
+
 func (*Request_Announce) isRequest_Request() {}
 
 func (*Request_Server) isRequest_Request() {}
@@ -1055,6 +1089,10 @@ func (*Request_Sign) isRequest_Request() {}
 func (*Request_Seal) isRequest_Request() {}
 
 func (*Request_Unseal) isRequest_Request() {}
+
+func (*Request_Lookup) isRequest_Request() {}
+
+func (*Request_Increment) isRequest_Request() {}
 
 type Announce struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1368,19 +1406,153 @@ func (x *Unseal) GetSender() string {
 	return ""
 }
 
+// Lookup reads a key of a key-value bucket. Like Increment and a transform's Ask, it must name the account of a batch
+// that the plugin has not answered yet.
+type Lookup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Account       string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	Bucket        []byte                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lookup) Reset() {
+	*x = Lookup{}
+	mi := &file_plugin_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lookup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lookup) ProtoMessage() {}
+
+func (x *Lookup) ProtoReflect() protoreflect.Message {
+	mi := &file_plugin_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lookup.ProtoReflect.Descriptor instead.
+func (*Lookup) Descriptor() ([]byte, []int) {
+	return file_plugin_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Lookup) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *Lookup) GetBucket() []byte {
+	if x != nil {
+		return x.Bucket
+	}
+	return nil
+}
+
+func (x *Lookup) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// Increment adds to a counter.
+type Increment struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Account string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	Key     []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Delta   int64                  `protobuf:"zigzag64,3,opt,name=delta,proto3" json:"delta,omitempty"`
+	// The time after which a new counter is removed; never if it is absent or zero.
+	Ttl           *durationpb.Duration `protobuf:"bytes,4,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Increment) Reset() {
+	*x = Increment{}
+	mi := &file_plugin_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Increment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Increment) ProtoMessage() {}
+
+func (x *Increment) ProtoReflect() protoreflect.Message {
+	mi := &file_plugin_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Increment.ProtoReflect.Descriptor instead.
+func (*Increment) Descriptor() ([]byte, []int) {
+	return file_plugin_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Increment) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *Increment) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Increment) GetDelta() int64 {
+	if x != nil {
+		return x.Delta
+	}
+	return 0
+}
+
+func (x *Increment) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
+}
+
 type Answer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Failure       *Failure               `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
 	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	Server        *Server                `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`
+	Found         bool                   `protobuf:"varint,5,opt,name=found,proto3" json:"found,omitempty"`   // Lookup has found the key
+	Count         int64                  `protobuf:"zigzag64,6,opt,name=count,proto3" json:"count,omitempty"` // the counter's value after Increment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_plugin_proto_msgTypes[17]
+	mi := &file_plugin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1564,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[17]
+	mi := &file_plugin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1577,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{17}
+	return file_plugin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -1436,6 +1608,20 @@ func (x *Answer) GetServer() *Server {
 	return nil
 }
 
+func (x *Answer) GetFound() bool {
+	if x != nil {
+		return x.Found
+	}
+	return false
+}
+
+func (x *Answer) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 type Server struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1451,7 +1637,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_plugin_proto_msgTypes[18]
+	mi := &file_plugin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1649,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[18]
+	mi := &file_plugin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1662,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{18}
+	return file_plugin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Server) GetId() string {
@@ -1538,7 +1724,7 @@ type TickRequest struct {
 
 func (x *TickRequest) Reset() {
 	*x = TickRequest{}
-	mi := &file_plugin_proto_msgTypes[19]
+	mi := &file_plugin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1736,7 @@ func (x *TickRequest) String() string {
 func (*TickRequest) ProtoMessage() {}
 
 func (x *TickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[19]
+	mi := &file_plugin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1749,7 @@ func (x *TickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickRequest.ProtoReflect.Descriptor instead.
 func (*TickRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{19}
+	return file_plugin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TickRequest) GetNow() *timestamppb.Timestamp {
@@ -1582,7 +1768,7 @@ type TickResponse struct {
 
 func (x *TickResponse) Reset() {
 	*x = TickResponse{}
-	mi := &file_plugin_proto_msgTypes[20]
+	mi := &file_plugin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1780,7 @@ func (x *TickResponse) String() string {
 func (*TickResponse) ProtoMessage() {}
 
 func (x *TickResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[20]
+	mi := &file_plugin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1793,7 @@ func (x *TickResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickResponse.ProtoReflect.Descriptor instead.
 func (*TickResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{20}
+	return file_plugin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TickResponse) GetFailure() *Failure {
@@ -1651,7 +1837,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_plugin_proto_msgTypes[21]
+	mi := &file_plugin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1849,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[21]
+	mi := &file_plugin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1862,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{21}
+	return file_plugin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Attempt) GetId() uint64 {
@@ -1831,7 +2017,7 @@ type TLS struct {
 
 func (x *TLS) Reset() {
 	*x = TLS{}
-	mi := &file_plugin_proto_msgTypes[22]
+	mi := &file_plugin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +2029,7 @@ func (x *TLS) String() string {
 func (*TLS) ProtoMessage() {}
 
 func (x *TLS) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[22]
+	mi := &file_plugin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +2042,7 @@ func (x *TLS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TLS.ProtoReflect.Descriptor instead.
 func (*TLS) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{22}
+	return file_plugin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TLS) GetPeerCertificates() [][]byte {
@@ -1907,7 +2093,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_plugin_proto_msgTypes[23]
+	mi := &file_plugin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1919,7 +2105,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[23]
+	mi := &file_plugin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1932,7 +2118,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{23}
+	return file_plugin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Verdict) GetOutcome() Verdict_Outcome {
@@ -2017,7 +2203,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_plugin_proto_msgTypes[24]
+	mi := &file_plugin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2215,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[24]
+	mi := &file_plugin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2228,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{24}
+	return file_plugin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Identity) GetUser() string {
@@ -2168,7 +2354,7 @@ type Permissions struct {
 
 func (x *Permissions) Reset() {
 	*x = Permissions{}
-	mi := &file_plugin_proto_msgTypes[25]
+	mi := &file_plugin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2366,7 @@ func (x *Permissions) String() string {
 func (*Permissions) ProtoMessage() {}
 
 func (x *Permissions) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[25]
+	mi := &file_plugin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2379,7 @@ func (x *Permissions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permissions.ProtoReflect.Descriptor instead.
 func (*Permissions) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{25}
+	return file_plugin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Permissions) GetPublish() *Subjects {
@@ -2230,7 +2416,7 @@ type Subjects struct {
 
 func (x *Subjects) Reset() {
 	*x = Subjects{}
-	mi := &file_plugin_proto_msgTypes[26]
+	mi := &file_plugin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2428,7 @@ func (x *Subjects) String() string {
 func (*Subjects) ProtoMessage() {}
 
 func (x *Subjects) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[26]
+	mi := &file_plugin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2441,7 @@ func (x *Subjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subjects.ProtoReflect.Descriptor instead.
 func (*Subjects) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{26}
+	return file_plugin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Subjects) GetAllow() []string {
@@ -2289,7 +2475,7 @@ type Responses struct {
 
 func (x *Responses) Reset() {
 	*x = Responses{}
-	mi := &file_plugin_proto_msgTypes[27]
+	mi := &file_plugin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2487,7 @@ func (x *Responses) String() string {
 func (*Responses) ProtoMessage() {}
 
 func (x *Responses) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[27]
+	mi := &file_plugin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2500,7 @@ func (x *Responses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Responses.ProtoReflect.Descriptor instead.
 func (*Responses) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{27}
+	return file_plugin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Responses) GetMax() int64 {
@@ -2340,7 +2526,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_plugin_proto_msgTypes[28]
+	mi := &file_plugin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2538,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[28]
+	mi := &file_plugin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2551,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{28}
+	return file_plugin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResolveRequest) GetAccount() string {
@@ -2385,7 +2571,7 @@ type ResolveResponse struct {
 
 func (x *ResolveResponse) Reset() {
 	*x = ResolveResponse{}
-	mi := &file_plugin_proto_msgTypes[29]
+	mi := &file_plugin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2583,7 @@ func (x *ResolveResponse) String() string {
 func (*ResolveResponse) ProtoMessage() {}
 
 func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[29]
+	mi := &file_plugin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2596,7 @@ func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveResponse.ProtoReflect.Descriptor instead.
 func (*ResolveResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{29}
+	return file_plugin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResolveResponse) GetAccount() *Account {
@@ -2436,7 +2622,7 @@ type DocumentRequest struct {
 
 func (x *DocumentRequest) Reset() {
 	*x = DocumentRequest{}
-	mi := &file_plugin_proto_msgTypes[30]
+	mi := &file_plugin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2634,7 @@ func (x *DocumentRequest) String() string {
 func (*DocumentRequest) ProtoMessage() {}
 
 func (x *DocumentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[30]
+	mi := &file_plugin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2647,7 @@ func (x *DocumentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentRequest.ProtoReflect.Descriptor instead.
 func (*DocumentRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{30}
+	return file_plugin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DocumentRequest) GetAccount() string {
@@ -2481,7 +2667,7 @@ type DocumentResponse struct {
 
 func (x *DocumentResponse) Reset() {
 	*x = DocumentResponse{}
-	mi := &file_plugin_proto_msgTypes[31]
+	mi := &file_plugin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2679,7 @@ func (x *DocumentResponse) String() string {
 func (*DocumentResponse) ProtoMessage() {}
 
 func (x *DocumentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[31]
+	mi := &file_plugin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2692,7 @@ func (x *DocumentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentResponse.ProtoReflect.Descriptor instead.
 func (*DocumentResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{31}
+	return file_plugin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DocumentResponse) GetDocument() []byte {
@@ -2534,7 +2720,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_plugin_proto_msgTypes[32]
+	mi := &file_plugin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2732,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[32]
+	mi := &file_plugin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2745,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{32}
+	return file_plugin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SaveRequest) GetAccount() string {
@@ -2595,7 +2781,7 @@ type SaveResponse struct {
 
 func (x *SaveResponse) Reset() {
 	*x = SaveResponse{}
-	mi := &file_plugin_proto_msgTypes[33]
+	mi := &file_plugin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2793,7 @@ func (x *SaveResponse) String() string {
 func (*SaveResponse) ProtoMessage() {}
 
 func (x *SaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[33]
+	mi := &file_plugin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2806,7 @@ func (x *SaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResponse.ProtoReflect.Descriptor instead.
 func (*SaveResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{33}
+	return file_plugin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SaveResponse) GetAccount() string {
@@ -2659,7 +2845,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_plugin_proto_msgTypes[34]
+	mi := &file_plugin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2857,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[34]
+	mi := &file_plugin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2870,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{34}
+	return file_plugin_proto_rawDescGZIP(), []int{36}
 }
 
 type ListResponse struct {
@@ -2697,7 +2883,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_plugin_proto_msgTypes[35]
+	mi := &file_plugin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2709,7 +2895,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[35]
+	mi := &file_plugin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2722,7 +2908,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{35}
+	return file_plugin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListResponse) GetKept() []*ListResponse_Kept {
@@ -2748,7 +2934,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_plugin_proto_msgTypes[36]
+	mi := &file_plugin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2946,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[36]
+	mi := &file_plugin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2959,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{36}
+	return file_plugin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteRequest) GetRequest() []byte {
@@ -2795,7 +2981,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_plugin_proto_msgTypes[37]
+	mi := &file_plugin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2993,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[37]
+	mi := &file_plugin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +3006,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{37}
+	return file_plugin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteResponse) GetBy() string {
@@ -2876,7 +3062,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_plugin_proto_msgTypes[38]
+	mi := &file_plugin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +3074,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[38]
+	mi := &file_plugin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +3087,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{38}
+	return file_plugin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Account) GetName() string {
@@ -3027,7 +3213,7 @@ type StreamLimits struct {
 
 func (x *StreamLimits) Reset() {
 	*x = StreamLimits{}
-	mi := &file_plugin_proto_msgTypes[39]
+	mi := &file_plugin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3225,7 @@ func (x *StreamLimits) String() string {
 func (*StreamLimits) ProtoMessage() {}
 
 func (x *StreamLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[39]
+	mi := &file_plugin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3238,7 @@ func (x *StreamLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLimits.ProtoReflect.Descriptor instead.
 func (*StreamLimits) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{39}
+	return file_plugin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StreamLimits) GetTier() string {
@@ -3128,7 +3314,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_plugin_proto_msgTypes[40]
+	mi := &file_plugin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3326,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[40]
+	mi := &file_plugin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3339,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{40}
+	return file_plugin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Trace) GetDestination() string {
@@ -3188,7 +3374,7 @@ type Export struct {
 
 func (x *Export) Reset() {
 	*x = Export{}
-	mi := &file_plugin_proto_msgTypes[41]
+	mi := &file_plugin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3386,7 @@ func (x *Export) String() string {
 func (*Export) ProtoMessage() {}
 
 func (x *Export) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[41]
+	mi := &file_plugin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3399,7 @@ func (x *Export) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Export.ProtoReflect.Descriptor instead.
 func (*Export) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{41}
+	return file_plugin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Export) GetService() bool {
@@ -3296,7 +3482,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_plugin_proto_msgTypes[42]
+	mi := &file_plugin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3308,7 +3494,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[42]
+	mi := &file_plugin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3321,7 +3507,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{42}
+	return file_plugin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Latency) GetSubject() string {
@@ -3354,7 +3540,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_plugin_proto_msgTypes[43]
+	mi := &file_plugin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3366,7 +3552,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[43]
+	mi := &file_plugin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3379,7 +3565,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{43}
+	return file_plugin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Import) GetService() bool {
@@ -3450,7 +3636,7 @@ type Activation struct {
 
 func (x *Activation) Reset() {
 	*x = Activation{}
-	mi := &file_plugin_proto_msgTypes[44]
+	mi := &file_plugin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3648,7 @@ func (x *Activation) String() string {
 func (*Activation) ProtoMessage() {}
 
 func (x *Activation) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[44]
+	mi := &file_plugin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3661,7 @@ func (x *Activation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activation.ProtoReflect.Descriptor instead.
 func (*Activation) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{44}
+	return file_plugin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Activation) GetSigner() string {
@@ -3516,7 +3702,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_plugin_proto_msgTypes[45]
+	mi := &file_plugin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3714,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[45]
+	mi := &file_plugin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3727,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{45}
+	return file_plugin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Mapping) GetSource() string {
@@ -3569,7 +3755,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_plugin_proto_msgTypes[46]
+	mi := &file_plugin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3767,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[46]
+	mi := &file_plugin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3780,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{46}
+	return file_plugin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Destination) GetSubject() string {
@@ -3630,7 +3816,7 @@ type Frame struct {
 
 func (x *Frame) Reset() {
 	*x = Frame{}
-	mi := &file_plugin_proto_msgTypes[47]
+	mi := &file_plugin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3828,7 @@ func (x *Frame) String() string {
 func (*Frame) ProtoMessage() {}
 
 func (x *Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[47]
+	mi := &file_plugin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3841,7 @@ func (x *Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frame.ProtoReflect.Descriptor instead.
 func (*Frame) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{47}
+	return file_plugin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Frame) GetId() uint64 {
@@ -3689,7 +3875,7 @@ type ListResponse_Kept struct {
 
 func (x *ListResponse_Kept) Reset() {
 	*x = ListResponse_Kept{}
-	mi := &file_plugin_proto_msgTypes[49]
+	mi := &file_plugin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3887,7 @@ func (x *ListResponse_Kept) String() string {
 func (*ListResponse_Kept) ProtoMessage() {}
 
 func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[49]
+	mi := &file_plugin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3900,7 @@ func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse_Kept.ProtoReflect.Descriptor instead.
 func (*ListResponse_Kept) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{35, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *ListResponse_Kept) GetAccount() string {
@@ -3768,12 +3954,12 @@ const file_plugin_proto_rawDesc = "" +
 	"\atimeout\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"T\n" +
 	"\x06Closed\x124\n" +
 	"\afailure\x18\x01 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\x12\x14\n" +
-	"\x05state\x18\x02 \x01(\fR\x05state\"\x90\x02\n" +
+	"\x05state\x18\x02 \x01(\fR\x05state\"\xaa\x02\n" +
 	"\aFailure\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x123\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1f.trellis.plugin.v1.Failure.KindR\x04kind\x12\x18\n" +
 	"\aaccount\x18\x03 \x01(\tR\aaccount\x12\x18\n" +
-	"\ainvalid\x18\x04 \x01(\bR\ainvalid\"\x87\x01\n" +
+	"\ainvalid\x18\x04 \x01(\bR\ainvalid\"\xa1\x01\n" +
 	"\x04Kind\x12\t\n" +
 	"\x05OTHER\x10\x00\x12\x0f\n" +
 	"\vUNSUPPORTED\x10\x01\x12\x13\n" +
@@ -3784,7 +3970,9 @@ const file_plugin_proto_rawDesc = "" +
 	"\n" +
 	"\x06CLOSED\x10\x06\x12\x0e\n" +
 	"\n" +
-	"NO_ACCOUNT\x10\a\"\xdb\x02\n" +
+	"NO_ACCOUNT\x10\a\x12\r\n" +
+	"\tNOT_READY\x10\b\x12\t\n" +
+	"\x05LIMIT\x10\t\"\xce\x03\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\bannounce\x18\x02 \x01(\v2\x1b.trellis.plugin.v1.AnnounceH\x00R\bannounce\x12;\n" +
@@ -3792,7 +3980,9 @@ const file_plugin_proto_rawDesc = "" +
 	"\x03ask\x18\x04 \x01(\v2\x16.trellis.plugin.v1.AskH\x00R\x03ask\x12-\n" +
 	"\x04sign\x18\x05 \x01(\v2\x17.trellis.plugin.v1.SignH\x00R\x04sign\x12-\n" +
 	"\x04seal\x18\x06 \x01(\v2\x17.trellis.plugin.v1.SealH\x00R\x04seal\x123\n" +
-	"\x06unseal\x18\a \x01(\v2\x19.trellis.plugin.v1.UnsealH\x00R\x06unsealB\t\n" +
+	"\x06unseal\x18\a \x01(\v2\x19.trellis.plugin.v1.UnsealH\x00R\x06unseal\x123\n" +
+	"\x06lookup\x18\b \x01(\v2\x19.trellis.plugin.v1.LookupH\x00R\x06lookup\x12<\n" +
+	"\tincrement\x18\t \x01(\v2\x1c.trellis.plugin.v1.IncrementH\x00R\tincrementB\t\n" +
 	"\arequest\"6\n" +
 	"\bAnnounce\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x10\n" +
@@ -3814,12 +4004,23 @@ const file_plugin_proto_rawDesc = "" +
 	"\trecipient\x18\x02 \x01(\tR\trecipient\"4\n" +
 	"\x06Unseal\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
-	"\x06sender\x18\x02 \x01(\tR\x06sender\"\x95\x01\n" +
+	"\x06sender\x18\x02 \x01(\tR\x06sender\"L\n" +
+	"\x06Lookup\x12\x18\n" +
+	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x16\n" +
+	"\x06bucket\x18\x02 \x01(\fR\x06bucket\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\"z\n" +
+	"\tIncrement\x12\x18\n" +
+	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
+	"\x05delta\x18\x03 \x01(\x12R\x05delta\x12+\n" +
+	"\x03ttl\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"\xc1\x01\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x124\n" +
 	"\afailure\x18\x02 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x121\n" +
-	"\x06server\x18\x04 \x01(\v2\x19.trellis.plugin.v1.ServerR\x06server\"\x9c\x01\n" +
+	"\x06server\x18\x04 \x01(\v2\x19.trellis.plugin.v1.ServerR\x06server\x12\x14\n" +
+	"\x05found\x18\x05 \x01(\bR\x05found\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\x12R\x05count\"\x9c\x01\n" +
 	"\x06Server\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4071,7 +4272,7 @@ func file_plugin_proto_rawDescGZIP() []byte {
 }
 
 var file_plugin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_plugin_proto_goTypes = []any{
 	(Failure_Kind)(0),             // 0: trellis.plugin.v1.Failure.Kind
 	(Verdict_Outcome)(0),          // 1: trellis.plugin.v1.Verdict.Outcome
@@ -4094,54 +4295,56 @@ var file_plugin_proto_goTypes = []any{
 	(*Sign)(nil),                  // 18: trellis.plugin.v1.Sign
 	(*Seal)(nil),                  // 19: trellis.plugin.v1.Seal
 	(*Unseal)(nil),                // 20: trellis.plugin.v1.Unseal
-	(*Answer)(nil),                // 21: trellis.plugin.v1.Answer
-	(*Server)(nil),                // 22: trellis.plugin.v1.Server
-	(*TickRequest)(nil),           // 23: trellis.plugin.v1.TickRequest
-	(*TickResponse)(nil),          // 24: trellis.plugin.v1.TickResponse
-	(*Attempt)(nil),               // 25: trellis.plugin.v1.Attempt
-	(*TLS)(nil),                   // 26: trellis.plugin.v1.TLS
-	(*Verdict)(nil),               // 27: trellis.plugin.v1.Verdict
-	(*Identity)(nil),              // 28: trellis.plugin.v1.Identity
-	(*Permissions)(nil),           // 29: trellis.plugin.v1.Permissions
-	(*Subjects)(nil),              // 30: trellis.plugin.v1.Subjects
-	(*Responses)(nil),             // 31: trellis.plugin.v1.Responses
-	(*ResolveRequest)(nil),        // 32: trellis.plugin.v1.ResolveRequest
-	(*ResolveResponse)(nil),       // 33: trellis.plugin.v1.ResolveResponse
-	(*DocumentRequest)(nil),       // 34: trellis.plugin.v1.DocumentRequest
-	(*DocumentResponse)(nil),      // 35: trellis.plugin.v1.DocumentResponse
-	(*SaveRequest)(nil),           // 36: trellis.plugin.v1.SaveRequest
-	(*SaveResponse)(nil),          // 37: trellis.plugin.v1.SaveResponse
-	(*ListRequest)(nil),           // 38: trellis.plugin.v1.ListRequest
-	(*ListResponse)(nil),          // 39: trellis.plugin.v1.ListResponse
-	(*DeleteRequest)(nil),         // 40: trellis.plugin.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 41: trellis.plugin.v1.DeleteResponse
-	(*Account)(nil),               // 42: trellis.plugin.v1.Account
-	(*StreamLimits)(nil),          // 43: trellis.plugin.v1.StreamLimits
-	(*Trace)(nil),                 // 44: trellis.plugin.v1.Trace
-	(*Export)(nil),                // 45: trellis.plugin.v1.Export
-	(*Latency)(nil),               // 46: trellis.plugin.v1.Latency
-	(*Import)(nil),                // 47: trellis.plugin.v1.Import
-	(*Activation)(nil),            // 48: trellis.plugin.v1.Activation
-	(*Mapping)(nil),               // 49: trellis.plugin.v1.Mapping
-	(*Destination)(nil),           // 50: trellis.plugin.v1.Destination
-	(*Frame)(nil),                 // 51: trellis.plugin.v1.Frame
-	nil,                           // 52: trellis.plugin.v1.Ask.HeaderEntry
-	(*ListResponse_Kept)(nil),     // 53: trellis.plugin.v1.ListResponse.Kept
-	nil,                           // 54: trellis.plugin.v1.Export.RevokedEntry
-	(*timestamppb.Timestamp)(nil), // 55: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 56: google.protobuf.Duration
+	(*Lookup)(nil),                // 21: trellis.plugin.v1.Lookup
+	(*Increment)(nil),             // 22: trellis.plugin.v1.Increment
+	(*Answer)(nil),                // 23: trellis.plugin.v1.Answer
+	(*Server)(nil),                // 24: trellis.plugin.v1.Server
+	(*TickRequest)(nil),           // 25: trellis.plugin.v1.TickRequest
+	(*TickResponse)(nil),          // 26: trellis.plugin.v1.TickResponse
+	(*Attempt)(nil),               // 27: trellis.plugin.v1.Attempt
+	(*TLS)(nil),                   // 28: trellis.plugin.v1.TLS
+	(*Verdict)(nil),               // 29: trellis.plugin.v1.Verdict
+	(*Identity)(nil),              // 30: trellis.plugin.v1.Identity
+	(*Permissions)(nil),           // 31: trellis.plugin.v1.Permissions
+	(*Subjects)(nil),              // 32: trellis.plugin.v1.Subjects
+	(*Responses)(nil),             // 33: trellis.plugin.v1.Responses
+	(*ResolveRequest)(nil),        // 34: trellis.plugin.v1.ResolveRequest
+	(*ResolveResponse)(nil),       // 35: trellis.plugin.v1.ResolveResponse
+	(*DocumentRequest)(nil),       // 36: trellis.plugin.v1.DocumentRequest
+	(*DocumentResponse)(nil),      // 37: trellis.plugin.v1.DocumentResponse
+	(*SaveRequest)(nil),           // 38: trellis.plugin.v1.SaveRequest
+	(*SaveResponse)(nil),          // 39: trellis.plugin.v1.SaveResponse
+	(*ListRequest)(nil),           // 40: trellis.plugin.v1.ListRequest
+	(*ListResponse)(nil),          // 41: trellis.plugin.v1.ListResponse
+	(*DeleteRequest)(nil),         // 42: trellis.plugin.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 43: trellis.plugin.v1.DeleteResponse
+	(*Account)(nil),               // 44: trellis.plugin.v1.Account
+	(*StreamLimits)(nil),          // 45: trellis.plugin.v1.StreamLimits
+	(*Trace)(nil),                 // 46: trellis.plugin.v1.Trace
+	(*Export)(nil),                // 47: trellis.plugin.v1.Export
+	(*Latency)(nil),               // 48: trellis.plugin.v1.Latency
+	(*Import)(nil),                // 49: trellis.plugin.v1.Import
+	(*Activation)(nil),            // 50: trellis.plugin.v1.Activation
+	(*Mapping)(nil),               // 51: trellis.plugin.v1.Mapping
+	(*Destination)(nil),           // 52: trellis.plugin.v1.Destination
+	(*Frame)(nil),                 // 53: trellis.plugin.v1.Frame
+	nil,                           // 54: trellis.plugin.v1.Ask.HeaderEntry
+	(*ListResponse_Kept)(nil),     // 55: trellis.plugin.v1.ListResponse.Kept
+	nil,                           // 56: trellis.plugin.v1.Export.RevokedEntry
+	(*timestamppb.Timestamp)(nil), // 57: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 58: google.protobuf.Duration
 }
 var file_plugin_proto_depIdxs = []int32{
 	8,  // 0: trellis.plugin.v1.FromBroker.open:type_name -> trellis.plugin.v1.OpenRequest
 	11, // 1: trellis.plugin.v1.FromBroker.close:type_name -> trellis.plugin.v1.CloseRequest
-	21, // 2: trellis.plugin.v1.FromBroker.answer:type_name -> trellis.plugin.v1.Answer
+	23, // 2: trellis.plugin.v1.FromBroker.answer:type_name -> trellis.plugin.v1.Answer
 	9,  // 3: trellis.plugin.v1.ToBroker.opened:type_name -> trellis.plugin.v1.Opened
 	12, // 4: trellis.plugin.v1.ToBroker.closed:type_name -> trellis.plugin.v1.Closed
 	14, // 5: trellis.plugin.v1.ToBroker.request:type_name -> trellis.plugin.v1.Request
-	55, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
+	57, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
 	13, // 7: trellis.plugin.v1.Opened.failure:type_name -> trellis.plugin.v1.Failure
 	10, // 8: trellis.plugin.v1.Opened.complaints:type_name -> trellis.plugin.v1.Complaint
-	56, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
+	58, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
 	13, // 10: trellis.plugin.v1.Closed.failure:type_name -> trellis.plugin.v1.Failure
 	0,  // 11: trellis.plugin.v1.Failure.kind:type_name -> trellis.plugin.v1.Failure.Kind
 	15, // 12: trellis.plugin.v1.Request.announce:type_name -> trellis.plugin.v1.Announce
@@ -4150,78 +4353,81 @@ var file_plugin_proto_depIdxs = []int32{
 	18, // 15: trellis.plugin.v1.Request.sign:type_name -> trellis.plugin.v1.Sign
 	19, // 16: trellis.plugin.v1.Request.seal:type_name -> trellis.plugin.v1.Seal
 	20, // 17: trellis.plugin.v1.Request.unseal:type_name -> trellis.plugin.v1.Unseal
-	52, // 18: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
-	56, // 19: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
-	13, // 20: trellis.plugin.v1.Answer.failure:type_name -> trellis.plugin.v1.Failure
-	22, // 21: trellis.plugin.v1.Answer.server:type_name -> trellis.plugin.v1.Server
-	55, // 22: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
-	13, // 23: trellis.plugin.v1.TickResponse.failure:type_name -> trellis.plugin.v1.Failure
-	26, // 24: trellis.plugin.v1.Attempt.tls:type_name -> trellis.plugin.v1.TLS
-	28, // 25: trellis.plugin.v1.Attempt.before:type_name -> trellis.plugin.v1.Identity
-	27, // 26: trellis.plugin.v1.Attempt.judged:type_name -> trellis.plugin.v1.Verdict
-	55, // 27: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
-	1,  // 28: trellis.plugin.v1.Verdict.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
-	28, // 29: trellis.plugin.v1.Verdict.identity:type_name -> trellis.plugin.v1.Identity
-	2,  // 30: trellis.plugin.v1.Verdict.reason:type_name -> trellis.plugin.v1.Verdict.Reason
-	13, // 31: trellis.plugin.v1.Verdict.failure:type_name -> trellis.plugin.v1.Failure
-	29, // 32: trellis.plugin.v1.Identity.permissions:type_name -> trellis.plugin.v1.Permissions
-	55, // 33: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
-	30, // 34: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
-	30, // 35: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
-	31, // 36: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
-	56, // 37: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
-	42, // 38: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
-	13, // 39: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 40: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 41: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	53, // 42: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
-	13, // 43: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 44: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
-	55, // 45: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
-	29, // 46: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
-	45, // 47: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
-	47, // 48: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
-	49, // 49: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
-	44, // 50: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
-	43, // 51: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
-	54, // 52: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
-	3,  // 53: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
-	56, // 54: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
-	46, // 55: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
-	48, // 56: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
-	55, // 57: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
-	55, // 58: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
-	50, // 59: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
-	55, // 60: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
-	4,  // 61: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
-	6,  // 62: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
-	25, // 63: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
-	32, // 64: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
-	34, // 65: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
-	36, // 66: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
-	38, // 67: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
-	40, // 68: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
-	23, // 69: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
-	51, // 70: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
-	51, // 71: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
-	51, // 72: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
-	5,  // 73: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
-	7,  // 74: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
-	27, // 75: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
-	33, // 76: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
-	35, // 77: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
-	37, // 78: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
-	39, // 79: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
-	41, // 80: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
-	24, // 81: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
-	51, // 82: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
-	51, // 83: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
-	51, // 84: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
-	73, // [73:85] is the sub-list for method output_type
-	61, // [61:73] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	21, // 18: trellis.plugin.v1.Request.lookup:type_name -> trellis.plugin.v1.Lookup
+	22, // 19: trellis.plugin.v1.Request.increment:type_name -> trellis.plugin.v1.Increment
+	54, // 20: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
+	58, // 21: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
+	58, // 22: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
+	13, // 23: trellis.plugin.v1.Answer.failure:type_name -> trellis.plugin.v1.Failure
+	24, // 24: trellis.plugin.v1.Answer.server:type_name -> trellis.plugin.v1.Server
+	57, // 25: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
+	13, // 26: trellis.plugin.v1.TickResponse.failure:type_name -> trellis.plugin.v1.Failure
+	28, // 27: trellis.plugin.v1.Attempt.tls:type_name -> trellis.plugin.v1.TLS
+	30, // 28: trellis.plugin.v1.Attempt.before:type_name -> trellis.plugin.v1.Identity
+	29, // 29: trellis.plugin.v1.Attempt.judged:type_name -> trellis.plugin.v1.Verdict
+	57, // 30: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
+	1,  // 31: trellis.plugin.v1.Verdict.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
+	30, // 32: trellis.plugin.v1.Verdict.identity:type_name -> trellis.plugin.v1.Identity
+	2,  // 33: trellis.plugin.v1.Verdict.reason:type_name -> trellis.plugin.v1.Verdict.Reason
+	13, // 34: trellis.plugin.v1.Verdict.failure:type_name -> trellis.plugin.v1.Failure
+	31, // 35: trellis.plugin.v1.Identity.permissions:type_name -> trellis.plugin.v1.Permissions
+	57, // 36: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
+	32, // 37: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
+	32, // 38: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
+	33, // 39: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
+	58, // 40: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
+	44, // 41: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
+	13, // 42: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 43: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 44: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
+	55, // 45: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
+	13, // 46: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 47: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
+	57, // 48: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
+	31, // 49: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
+	47, // 50: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
+	49, // 51: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
+	51, // 52: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
+	46, // 53: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
+	45, // 54: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
+	56, // 55: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
+	3,  // 56: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
+	58, // 57: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
+	48, // 58: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
+	50, // 59: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
+	57, // 60: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
+	57, // 61: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
+	52, // 62: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
+	57, // 63: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
+	4,  // 64: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
+	6,  // 65: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
+	27, // 66: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
+	34, // 67: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
+	36, // 68: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
+	38, // 69: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
+	40, // 70: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
+	42, // 71: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
+	25, // 72: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
+	53, // 73: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
+	53, // 74: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
+	53, // 75: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
+	5,  // 76: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
+	7,  // 77: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
+	29, // 78: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
+	35, // 79: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
+	37, // 80: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
+	39, // 81: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
+	41, // 82: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
+	43, // 83: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
+	26, // 84: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
+	53, // 85: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
+	53, // 86: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
+	53, // 87: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
+	76, // [76:88] is the sub-list for method output_type
+	64, // [64:76] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_plugin_proto_init() }
@@ -4246,6 +4452,8 @@ func file_plugin_proto_init() {
 		(*Request_Sign)(nil),
 		(*Request_Seal)(nil),
 		(*Request_Unseal)(nil),
+		(*Request_Lookup)(nil),
+		(*Request_Increment)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4253,7 +4461,7 @@ func file_plugin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_plugin_proto_rawDesc), len(file_plugin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   51,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -4,10 +4,12 @@ import struct
 from collections.abc import Iterator
 
 from .driver import describe_error, valid_text
-from .transform import Drop, Hook, Keep, Message, Reject, Replace, Result, Transform
+from .host import Broker, Host
+from .transform import Drop, Hook, Keep, Message, Publisher, Reject, Replace, Result, Transform
 
 HEADER = struct.Struct("<IBBHII")  # size, version, item kind, hook, items, 0
 LENGTHS = struct.Struct("<4I")  # subject, reply, header, payload
+FIELD = struct.Struct("<II")  # number, length
 RESULT = struct.Struct("<BBBBI")  # verdict, changed parts, flags, 0, weight
 
 VERSION, RESULTS = 1, 2
@@ -17,11 +19,11 @@ MAX_FAILURE = 4096  # characters
 HOOKS: dict[int, Hook] = {1: "publish", 2: "import", 4: "export", 8: "deliver", 16: "ingest"}
 
 
-def transform_batch(driver: Transform, frame: bytes) -> bytes:
+def transform_batch(driver: Transform, frame: bytes, broker: Broker | None = None) -> bytes:
     """Returns the frame of results for a frame of messages. It ends at the first message that fails."""
     items: list[bytes] = []
     try:
-        for message in read_messages(frame):
+        for message in read_messages(frame, broker):
             items += encode_result(driver.transform(message))
     except Exception as error:  # noqa: BLE001 - reported to the broker
         items.append(encode_item(FAILED, subject=describe_error(error)[:MAX_FAILURE].encode()))
@@ -29,10 +31,13 @@ def transform_batch(driver: Transform, frame: bytes) -> bytes:
     return HEADER.pack(HEADER.size + len(body), VERSION, RESULTS, 0, len(items), 0) + body
 
 
-def read_messages(frame: bytes) -> Iterator[Message]:
+def read_messages(frame: bytes, broker: Broker | None = None) -> Iterator[Message]:
     _, _, _, hook, count, _ = HEADER.unpack_from(frame)
     items = read_items(frame, count)
-    account, connection_type, subscriber, _ = map(decode_text, next(items))
+    context = next(items)
+    account, connection_type, subscriber = map(decode_text, context[:3])
+    publisher = read_publisher(context[3])
+    host = Host(broker, account)
     for subject, reply, header, payload in items:
         yield Message(
             subject=decode_text(subject),
@@ -43,7 +48,32 @@ def read_messages(frame: bytes) -> Iterator[Message]:
             account=account,
             connection_type=connection_type,
             subscriber=subscriber,
+            publisher=publisher,
+            host=host,
         )
+
+
+def read_publisher(context: bytes) -> Publisher | None:
+    encoded = dict(read_fields(context)).get(1)
+    if encoded is None:
+        return None
+    fields = dict(read_fields(encoded))
+    return Publisher(
+        user=decode_text(fields.get(1, b"")),
+        account=decode_text(fields.get(2, b"")),
+        tags=tuple(decode_text(value) for number, value in read_fields(encoded) if number == 3),
+        address=decode_text(fields.get(4, b"")),
+        id=int.from_bytes(fields.get(5, b""), "little"),
+    )
+
+
+def read_fields(fields: bytes) -> Iterator[tuple[int, bytes]]:
+    offset = 0
+    while offset < len(fields):
+        number, length = FIELD.unpack_from(fields, offset)
+        offset += FIELD.size
+        yield number, fields[offset : offset + length]
+        offset += length
 
 
 def read_items(frame: bytes, count: int) -> Iterator[list[bytes]]:

@@ -13,6 +13,7 @@ import trellis_plugin.plugin_pb2 as pb
 from . import frames, verdicts
 from .auth import Authenticator
 from .driver import Driver, Settings, describe_error, valid_text
+from .host import Broker
 from .transform import Transform
 
 
@@ -30,12 +31,17 @@ def read_settings(driver: type[Driver], text: str) -> Settings:
     return {name: value for name, value in settings.items() if value is not None}
 
 
+def instance_id(context: grpc.ServicerContext) -> str:
+    return str(dict(context.invocation_metadata()).get("trellis-instance"))
+
+
 class Services:
     """Opens instances of one driver class, and routes each call to its instance."""
 
     def __init__(self, driver: type[Driver]) -> None:
         self._driver = driver
         self._instances: dict[str, Driver] = {}
+        self._brokers: dict[str, Broker] = {}  # by instance too
         self._ids = itertools.count(1)
 
     def handlers(self) -> list[grpc.GenericRpcHandler]:
@@ -66,15 +72,16 @@ class Services:
             yield pb.ToBroker(opened=pb.Opened(failure=pb.Failure(text=text)))
             return
         instance = next(self._ids)
+        broker = Broker()
+        self._brokers[str(instance)] = broker
         self._instances[str(instance)] = driver
         failure = None
         try:
             yield pb.ToBroker(opened=pb.Opened(instance=instance))
-            for request in requests:
-                if request.HasField("close"):
-                    break
+            yield from broker.serve(requests)
         finally:
             del self._instances[str(instance)]
+            del self._brokers[str(instance)]
             try:
                 driver.close()
             except Exception as error:  # noqa: BLE001 - reported to the broker
@@ -82,7 +89,7 @@ class Services:
         yield pb.ToBroker(closed=pb.Closed(failure=failure))
 
     def _instance(self, context: grpc.ServicerContext) -> Driver | None:
-        return self._instances.get(str(dict(context.invocation_metadata()).get("trellis-instance")))
+        return self._instances.get(instance_id(context))
 
     def _authenticate(self, attempt: pb.Attempt, context: grpc.ServicerContext) -> pb.Verdict:
         driver = self._instance(context)
@@ -104,5 +111,6 @@ class Services:
         if not isinstance(driver, Transform):
             context.abort(grpc.StatusCode.FAILED_PRECONDITION, "no transform is open")
             return
+        broker = self._brokers.get(instance_id(context))
         for batch in batches:
-            yield pb.Frame(id=batch.id, frame=frames.transform_batch(driver, batch.frame))
+            yield pb.Frame(id=batch.id, frame=frames.transform_batch(driver, batch.frame, broker))

@@ -2,10 +2,11 @@
 
 from abc import abstractmethod
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar, Literal
 
 from . import driver
+from .host import Host
 
 Hook = Literal["publish", "import", "export", "deliver", "ingest"]
 Part = Literal["subject", "reply", "header", "payload"]
@@ -14,7 +15,7 @@ Part = Literal["subject", "reply", "header", "payload"]
 @dataclass(frozen=True, kw_only=True)
 class Description(driver.Description):
     hooks: Sequence[Hook]
-    reads: Sequence[Part | Literal["account", "connection", "subscriber"]]
+    reads: Sequence[Part | Literal["account", "connection", "subscriber", "publisher"]]
     """The parts of a message that the driver receives; the others are empty."""
     writes: Sequence[Part] = ()
     dependence: Literal["message", "subject"] = "message"
@@ -24,6 +25,19 @@ class Description(driver.Description):
     """Calls have side effects, so no message is passed twice."""
     expansion: int = 1
     """The maximum number of messages that replace one."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Publisher:
+    """The client that published a message."""
+
+    user: str = ""
+    """The user's name or public nkey; empty without authentication."""
+    account: str = ""
+    tags: Sequence[str] = ()
+    address: str = ""
+    id: int = 0
+    """Identifies the connection on its server."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,6 +51,10 @@ class Message:
     account: str = ""
     connection_type: str = ""
     subscriber: str = ""
+    publisher: Publisher | None = None
+    """None if the driver does not read it, or the broker does not know it."""
+    host: Host = field(default_factory=Host, compare=False, repr=False)
+    """The host services in the message's account."""
 
 
 @dataclass(frozen=True)

@@ -3,9 +3,10 @@ import { Output } from "./output";
 
 const HEAD: u32 = 24;
 const MORE: u8 = 2;
+const FAILED: u8 = 255;
 
 /**
- * The result for a message. Call keep, drop or reject once, or replace once for each replacement message.
+ * The result for a message. Call keep, drop, reject or fail once, or replace once for each replacement message.
  * After replace, select the parts to change in the order subject, reply, header, payload, and follow each
  * with calls of bytes or text that supply its content. The other parts stay unchanged.
  */
@@ -17,11 +18,12 @@ export class Answer {
 
   constructor(private out: Output) {}
 
-  /** Moves to the next message. A message without a result is kept. */
-  next(): void {
+  /** Moves to the next message. A message without a result is kept. Returns false after a failure. */
+  next(): bool {
     if (!this.answered) this.keep();
     this.answered = false;
     this.replaced = false;
+    return load<u8>(this.out.address(this.item)) != FAILED;
   }
 
   private begin(verdict: u8): void {
@@ -44,6 +46,12 @@ export class Answer {
   /** Discards the message, and its publisher receives the reason. */
   reject(reason: string): void {
     this.begin(4);
+    this.text(reason);
+  }
+
+  /** Gives no result for the message, so that on_error applies to it. The broker logs the reason. */
+  fail(reason: string): void {
+    this.begin(FAILED);
     this.text(reason);
   }
 

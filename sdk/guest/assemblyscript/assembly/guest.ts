@@ -1,4 +1,5 @@
 import { Answer } from "./answer";
+import { FIELD_HEAD, findField } from "./fields";
 import { Message, Slice } from "./message";
 import { Output, grow } from "./output";
 
@@ -28,13 +29,14 @@ let room: u32 = 0;
 const output = new Output();
 const answer = new Answer(output);
 const shown = new Message();
+/** The first item of the current batch. */
+export const context = new Message();
 
 const HEADER: u32 = 16;
 const KIND_ANSWERS: u32 = 2;
 const KIND_FIELDS: u32 = 4;
 const CALL_DESCRIBE: u32 = 1;
 const CALL_OPEN: u32 = 2;
-const FIELD_HEAD: u32 = 8;
 const FIELD_FAILURE: u32 = 1;
 const FIELD_MANIFEST: u32 = 2;
 const FIELD_SETTINGS: u32 = 3;
@@ -51,11 +53,11 @@ export function trellis_buffer(size: u32): usize {
 
 export function trellis_transform(_size: u32): usize {
   output.begin();
-  let next = shown.read(question + HEADER); // account and type of connection
+  let next = context.read(question + HEADER);
   for (let left = load<u32>(question, 8) - 1; left > 0; left--) {
     next = shown.read(next);
     served!.message(shown, answer);
-    answer.next();
+    if (!answer.next()) break;
   }
   return output.end(KIND_ANSWERS, 0);
 }
@@ -66,18 +68,10 @@ export function trellis_call(size: u32): usize {
   if (call == CALL_DESCRIBE) {
     field(FIELD_MANIFEST, String.UTF8.encode(served!.manifest()), 0);
   } else if (call == CALL_OPEN) {
-    const refusal = served!.open(settings(size));
+    const refusal = served!.open(findField(new Slice(question + HEADER, size - HEADER), FIELD_SETTINGS));
     if (refusal) field(FIELD_FAILURE, String.UTF8.encode(refusal), 1);
   }
   return output.end(KIND_FIELDS, call);
-}
-
-/** Returns the settings field of the request. */
-function settings(size: u32): Slice {
-  for (let at = question + HEADER; at < question + size; at += FIELD_HEAD + load<u32>(at, 4)) {
-    if (load<u32>(at) == FIELD_SETTINGS) return new Slice(at + FIELD_HEAD, load<u32>(at, 4));
-  }
-  return new Slice();
 }
 
 /** Writes a field. If inner is not 0, the value is wrapped in a nested field of that number. */

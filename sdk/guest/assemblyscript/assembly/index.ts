@@ -26,3 +26,5 @@ export { Answer } from "./answer";
 export { Json } from "./json";
 export { Message, Slice } from "./message";
 export { Transform, serve, trellis_abi_1, trellis_buffer, trellis_call, trellis_transform } from "./guest";
+export { Publisher, publisher } from "./publisher";
+export { Result, ask, increment, lookup } from "./services";

@@ -1,21 +1,36 @@
 //! The results of a transform.
 
+use crate::publisher::Publisher;
+use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::fmt::Display;
 
 const HEAD: usize = 24;
 const MORE: u8 = 2;
 
-/// The result for a message. Call keep, drop or reject once, or replace once for each replacement
+/// The result for a message. Call keep, drop, reject or fail once, or replace once for each replacement
 /// message.
 pub struct Answer<'a> {
     out: &'a mut Vec<u8>,
     count: u32,
     replaced: Option<usize>, // offset of the current message's last replacement
+    failed: bool,
+    context: &'a [u8], // the payload of the batch's first item
 }
 
 impl<'a> Answer<'a> {
-    pub(crate) fn new(out: &'a mut Vec<u8>) -> Self {
-        Answer { out, count: 0, replaced: None }
+    pub(crate) fn new(out: &'a mut Vec<u8>, context: &'a [u8]) -> Self {
+        Answer { out, count: 0, replaced: None, failed: false, context }
+    }
+
+    /// Returns the client that published the message. It is `None` if the manifest does not list "publisher" in
+    /// "reads", or the broker does not know it.
+    pub fn publisher(&self) -> Option<Publisher<'a>> {
+        Publisher::read(self.context)
+    }
+
+    pub(crate) fn failed(&self) -> bool {
+        self.failed
     }
 
     pub(crate) fn count(&self) -> u32 {
@@ -50,6 +65,13 @@ impl<'a> Answer<'a> {
     pub fn reject(&mut self, reason: &str) {
         let item = self.item(4);
         Replacement { out: self.out, item }.part(0, &[reason.as_bytes()]);
+    }
+
+    /// Gives no result for the message, so that `on_error` applies to it. The broker logs the reason.
+    pub fn fail(&mut self, reason: impl Display) {
+        let item = self.item(255);
+        self.failed = true;
+        Replacement { out: self.out, item }.part(0, &[reason.to_string().as_bytes()]);
     }
 
     /// Adds a replacement for the message. Set its changed parts in the order subject, reply, header,

@@ -21,7 +21,8 @@
 //! ```
 //!
 //! A panic fails the call, and the broker's error has its text and line. [`log`], [`state`], [`metrics`] and [`clock`]
-//! each need the grant of that name; a module imports only those that it uses.
+//! each need the grant of that name; a module imports only those that it uses. [`services`] has key-value look-ups,
+//! counters and requests, and [`Answer::publisher`] says who has published.
 //!
 //! docs/plugins/abi.md specifies the binary interface between broker and guest.
 #![no_std]
@@ -34,6 +35,7 @@ extern crate std;
 pub mod clock;
 pub mod log;
 pub mod metrics;
+pub mod services;
 pub mod state;
 
 mod abort;
@@ -42,6 +44,7 @@ mod authenticate;
 mod fields;
 mod guest;
 mod json;
+mod publisher;
 mod transform;
 
 pub use abort::abort;
@@ -49,6 +52,7 @@ pub use answer::{Answer, Replacement};
 pub use authenticate::{Attempt, Authenticate, Identity, Reason, Verdict};
 pub use fields::Fields;
 pub use json::Json;
+pub use publisher::Publisher;
 pub use transform::{Message, Transform};
 
 #[doc(hidden)]

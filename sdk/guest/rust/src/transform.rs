@@ -59,13 +59,16 @@ fn read(b: &[u8]) -> (Message<'_>, &[u8]) {
 #[doc(hidden)]
 pub fn transform<T: Transform>(transform: &mut T, question: &[u8], out: &mut Vec<u8>) {
     begin(out, KIND_ANSWERS, 0);
-    let mut answer = Answer::new(out);
-    let (_, mut rest) = read(&question[HEADER..]); // account and type of connection
+    let (context, mut rest) = read(&question[HEADER..]);
+    let mut answer = Answer::new(out, context.payload);
     for _ in 1..number(question, 8) {
         let (m, behind) = read(rest);
         rest = behind;
         let before = answer.count();
         transform.message(&m, &mut answer);
+        if answer.failed() {
+            break; // no item may follow a failure
+        }
         if answer.count() == before {
             answer.keep();
         }

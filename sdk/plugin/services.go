@@ -1,0 +1,44 @@
+package plugin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/proto/pluginpb"
+	"google.golang.org/protobuf/types/known/durationpb"
+)
+
+var _ host.Services = (*remoteHost)(nil)
+
+// accountKey is the context key of the account whose batch is being transformed.
+type accountKey struct{}
+
+// accountOf returns the account of a Transform call. The broker sends it to every transform that has a grant.
+func accountOf(ctx context.Context) string {
+	account, _ := ctx.Value(accountKey{}).(string)
+	return account
+}
+
+var errNoBatch = fmt.Errorf("%w: the transform has no grant, or the context is not a batch's", host.ErrNotGranted)
+
+// Lookup implements host.Services.
+func (h *remoteHost) Lookup(ctx context.Context, bucket, key string) ([]byte, bool, error) {
+	m := &pluginpb.Lookup{Account: accountOf(ctx), Bucket: []byte(bucket), Key: []byte(key)}
+	if m.Account == "" {
+		return nil, false, errNoBatch
+	}
+	answer, err := h.call(ctx, &pluginpb.Request{Request: &pluginpb.Request_Lookup{Lookup: m}})
+	return answer.GetData(), answer.GetFound(), err
+}
+
+// Increment implements host.Services.
+func (h *remoteHost) Increment(ctx context.Context, key string, delta int64, ttl time.Duration) (int64, error) {
+	m := &pluginpb.Increment{Account: accountOf(ctx), Key: []byte(key), Delta: delta, Ttl: durationpb.New(ttl)}
+	if m.Account == "" {
+		return 0, errNoBatch
+	}
+	answer, err := h.call(ctx, &pluginpb.Request{Request: &pluginpb.Request_Increment{Increment: m}})
+	return answer.GetCount(), err
+}
