@@ -48,9 +48,21 @@ func streamStatsOf(server, account string, r *jetstream.StreamReport) monitor.St
 			AckFloorConsumerSeq: c.AckFloor.Consumer, AckFloorStreamSeq: c.AckFloor.Stream,
 			AckPending: c.NumAckPending, Redelivered: c.NumRedelivered, Waiting: c.NumWaiting, Pending: c.NumPending,
 			LastDelivery: c.Delivered.LastActive, LastAck: c.AckFloor.LastActive,
+			Selection: selectionStatsOf(c.Selection),
 		})
 	}
 	return stats
+}
+
+func selectionStatsOf(info *api.SelectionInfo) *monitor.SelectionStats {
+	if info == nil {
+		return nil
+	}
+	return &monitor.SelectionStats{
+		PassedOver: info.PassedOver, FilterFailures: info.FilterFailures, HeldBack: info.HeldBack,
+		BlockedKeys: info.BlockedKeys, OldestBlockedSeq: info.OldestSeq, OldestBlockedTime: info.OldestTime,
+		Stalled: info.Stalled != "",
+	}
 }
 
 func sourceStatsOf(info *api.SourceInfo) monitor.SourceStats {

@@ -32,11 +32,13 @@ type Consumer struct {
 	live      liveDelivery
 	routing   routing
 	stored    storedConsumer
+	selection selection
 }
 
 func newConsumer(s *Stream, name string) *Consumer {
 	c := &Consumer{stream: s, name: name}
 	c.cursor.consumer, c.remaining.consumer, c.live.consumer = c, c, c
+	c.selection.maxHeld = MaxHeld
 	return c
 }
 
@@ -48,10 +50,14 @@ type ConsumerState struct {
 	Delivered Position // of the last delivery
 	Floor     Position // the ack floor: no message up to here is pending
 	Scanned   uint64   // highest stream sequence that the consumer has passed, whether or not it matched
-	Remaining uint64   // matching messages that were never delivered
+	Remaining uint64   // matching messages that were never delivered or are held; the selector may skip some
 	Pending   int      // delivered messages that are neither acknowledged nor exhausted
 	Repeated  int      // unacknowledged messages that were delivered more than once
 	Queued    int      // pending messages that the next fetch will redeliver
+	Held      int      // messages that wait for an earlier one with the same key, or have just stopped waiting
+	// Skipped counts the messages that the selector has skipped since the last Reset, and Failures those of them that it
+	// could not examine.
+	Skipped, Failures uint64
 	// Patience is the time at which the last ack wait or delay ends; zero if none is running.
 	Patience time.Time
 }
@@ -90,8 +96,9 @@ func (c *Consumer) State() ConsumerState {
 	acks := c.acks
 	state := ConsumerState{
 		Delivered: Position(acks.Delivered()), Floor: Position(acks.Floor()),
-		Scanned: c.cursor.passedLocked(), Remaining: c.remaining.getLocked(),
+		Scanned: c.cursor.passedLocked(), Remaining: c.remaining.getLocked() + uint64(acks.NumHeld()),
 		Pending: acks.NumPending(), Repeated: acks.NumRedelivered(), Queued: acks.NumQueued(),
+		Held: acks.NumHeld(), Skipped: acks.Skipped().Messages, Failures: acks.Skipped().Failures,
 	}
 	if at := acks.LastDeadline(); at != 0 {
 		state.Patience = time.Unix(0, at)
@@ -135,7 +142,11 @@ func (c *Consumer) propagateLocked() {
 	acks.Acked, acks.NewlyExhausted = acks.Acked[:0], acks.NewlyExhausted[:0]
 	s.consumers.trackLocked(c)
 	s.consumers.log.markDirtyLocked(c)
-	if acks.NumQueued() > 0 || c.cursor.blocked && c.windowLocked() > 0 {
+	keyed := acks.TracksKeys()
+	if keyed {
+		c.noteReleasesLocked()
+	}
+	if acks.NumQueued() > 0 || c.cursor.blocked && c.windowLocked() > 0 || keyed && c.heldMayGoLocked() {
 		c.cursor.blocked = false
 		if !c.pausedLocked(s.engine.clock.Now()) {
 			c.cursor.notifyLocked()
@@ -159,6 +170,12 @@ func (c *Consumer) dropRemovedLocked(seq uint64) bool {
 	}
 	if c.acks.Drop(seq); d.Pending() {
 		c.emitLocked(Disappeared, d)
+	}
+	if c.acks.TracksKeys() {
+		c.noteReleasesLocked()
+	}
+	if c.acks.TracksKeys() || c.cursor.blocked {
+		c.cursor.notifyLocked()
 	}
 	if c.stream.replica != nil { // a restart would repeat the drop, but followers only replay the log
 		c.stream.consumers.log.markDirtyLocked(c)

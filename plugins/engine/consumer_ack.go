@@ -88,11 +88,12 @@ func (c *Consumer) Return(seqs []uint64) {
 		return
 	}
 	oldNext, counted := c.acks.Next(), c.remaining.valid
+	newest := c.selection.selector != nil && c.takeBackLocked(seqs)
 	switch {
 	case c.settings.Ack != AckNone:
 		c.acks.Return(seqs)
 		c.exhaustOverLimitLocked(len(seqs))
-	case c.areNewestDeliveriesLocked(seqs):
+	case newest || c.areNewestDeliveriesLocked(seqs):
 		c.acks.Rewind(seqs)
 		if seqs[0] <= c.acks.SelectedTo() && !c.settings.Volatile && c.stored.selectedTo == 0 {
 			// An earlier snapshot omits the part of the selection that had been delivered by then.

@@ -32,9 +32,12 @@ type Page struct {
 	commit commit.Waiter // the deliveries must not be sent before this commit
 	frame  storage.Frame
 	seqs   []uint64 // backs fetch.seqs
+
+	verdicts []Verdict // of the records in frame
 }
 
 // Fetch delivers up to limit messages into p, redeliveries first. It may deliver fewer although more are available.
+// With a [Selector] it may deliver none and still set p.More.
 // It may wait for the store, so it must not be called from Frontend.Ready.
 //
 // In a replicated stream, deliveries that a stored consumer expects acknowledgements for are committed first, so that
@@ -61,6 +64,13 @@ func (c *Consumer) fill(ctx context.Context, limit int, p *Page) error {
 		if done, err := f.plan(); done || err != nil {
 			return err
 		}
+		if f.selective {
+			selective := selectiveFetch{fetch: f}
+			if err := selective.run(ctx); err != nil && len(p.Deliveries) == 0 {
+				return fmt.Errorf("consumer %q: %w", c.name, err)
+			}
+			return nil
+		}
 		var damage *storage.DamageError
 		switch err := c.stream.reader.read(ctx, p.seqs, &p.frame); {
 		case errors.As(err, &damage):
@@ -86,6 +96,7 @@ type fetch struct {
 	redeliveries int    // the first so many planned sequences are redeliveries
 	end          uint64 // the stream's committed last sequence if the plan has every match up to it, or else 0
 	lost         error  // the store lacks a planned message that was not removed
+	selective    bool   // nothing was planned, because the consumer needs a selectiveFetch
 }
 
 var tailCache = fastpath.Enabled("tail-cache")
@@ -99,7 +110,16 @@ func (f *fetch) plan() (done bool, err error) {
 	if err := c.usableLocked(); err != nil {
 		return false, err
 	}
-	if f.planLocked(); len(p.seqs) == 0 {
+	f.selective = c.selectsLocked()
+	if f.selective {
+		return false, nil
+	}
+	c.acks.ForgetKeys()
+	if f.planRedeliveriesLocked() {
+		window := c.windowLocked()
+		f.planNewLocked(min(f.limit-f.redeliveries, window), window)
+	}
+	if len(p.seqs) == 0 {
 		return true, nil
 	}
 	c.cursor.stopWaitingLocked()
@@ -114,7 +134,8 @@ func (f *fetch) plan() (done bool, err error) {
 	return len(p.Deliveries) > 0, nil
 }
 
-func (f *fetch) planLocked() {
+// planRedeliveriesLocked starts the plan, and reports whether other messages may follow.
+func (f *fetch) planRedeliveriesLocked() bool {
 	c, p := f.consumer, f.page
 	p.seqs, f.epoch, c.cursor.caughtUp = p.seqs[:0], c.cursor.epoch, false
 	now := c.stream.engine.clock.Now()
@@ -122,31 +143,34 @@ func (f *fetch) planLocked() {
 	c.cursor.startWaitingLocked() // before the committed state is read, so that no later commit goes unannounced
 	if c.pausedLocked(now) {
 		c.live.setActiveLocked(false)
-		return
+		return false
 	}
 	for seq := range c.acks.Queue {
 		if len(p.seqs) >= f.limit {
 			break
 		}
-		if c.stream.index.Contains(seq) {
-			p.seqs = append(p.seqs, seq)
-		} else {
+		switch {
+		case !c.stream.index.Contains(seq):
 			c.dropRemovedLocked(seq)
+		case c.acks.Waits(seq): // it was delivered before it had this key
+			c.acks.Hold(seq)
+			c.stream.consumers.log.markDirtyLocked(c)
+		default:
+			p.seqs = append(p.seqs, seq)
 		}
 	}
-	if f.redeliveries = len(p.seqs); f.redeliveries < f.limit {
-		f.planNewLocked()
-	}
+	f.redeliveries = len(p.seqs)
+	return f.redeliveries < f.limit
 }
 
-// planNewLocked adds first deliveries: the committed matching messages, merged with the retained ones.
-func (f *fetch) planNewLocked() {
+// planNewLocked adds up to room first deliveries: the committed matching messages, merged with the retained ones.
+// window is how many MaxPending allows.
+func (f *fetch) planNewLocked(room, window int) {
 	c, p := f.consumer, f.page
 	c.acks.TrimSelection() // the previous page can no longer be returned
-	committed, window := c.stream.State().Last, c.windowLocked()
-	room := min(f.limit-f.redeliveries, window)
+	committed, first := c.stream.State().Last, len(p.seqs)
 	add := func(seq uint64) bool {
-		if planned := len(p.seqs) - f.redeliveries; planned == room {
+		if planned := len(p.seqs) - first; planned == room {
 			if c.cursor.blocked = planned == window; window == 0 {
 				c.live.setActiveLocked(false)
 			}
@@ -175,7 +199,7 @@ func (f *fetch) planNewLocked() {
 	if !addRetained(committed) {
 		return
 	}
-	f.end, c.cursor.filledLast = committed, len(p.seqs)-f.redeliveries == room
+	f.end, c.cursor.filledLast = committed, len(p.seqs)-first == room
 	if len(p.seqs) == 0 {
 		c.cursor.reachedEndLocked(committed)
 	}
@@ -242,6 +266,12 @@ func (f *fetch) deliverLocked() {
 			break
 		}
 	}
+	f.finishLocked()
+}
+
+// finishLocked publishes the changes of a fetch, and sets Page.More.
+func (f *fetch) finishLocked() {
+	c, s, p := f.consumer, f.consumer.stream, f.page
 	c.live.dropBeforeLocked(c.acks.Next())
 	c.propagateLocked()
 	if s.replica != nil && len(p.Deliveries) > 0 && c.settings.Ack != AckNone && !c.settings.Volatile {

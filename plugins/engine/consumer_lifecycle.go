@@ -116,6 +116,7 @@ type UnackedMessage struct {
 	Given    time.Time // of its last delivery or progress report
 	Attempts int       // number of its deliveries
 	GivenUp  bool      // it will not be redelivered
+	Held     bool      // it waits for an earlier message with the same key, and Attempts may be 0
 }
 
 // Backup returns the acknowledgement state, as if the stream ended at the sequence last.
@@ -130,7 +131,7 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 		}
 		b.Unsettled = append(b.Unsettled, UnackedMessage{
 			Seq: d.Seq, Position: d.ConsumerSeq, Given: time.Unix(0, d.Time), Attempts: int(d.Attempts),
-			GivenUp: !d.Pending(),
+			GivenUp: !d.Pending() && d.Phase != ackstate.Held, Held: d.Phase == ackstate.Held,
 		})
 	}
 	return b
@@ -144,7 +145,7 @@ func (s *Stream) RestoreConsumer(
 	return s.consumers.create(ctx, name, settings, config, func(c *Consumer) {
 		var unacked []ackstate.Delivery
 		for _, m := range b.Unsettled {
-			if !s.index.Contains(m.Seq) || m.Attempts < 1 || uint64(m.Attempts) > math.MaxUint32 {
+			if !s.index.Contains(m.Seq) || m.Attempts == 0 && !m.Held || uint64(m.Attempts) > math.MaxUint32 {
 				continue
 			}
 			d := ackstate.Delivery{
@@ -152,6 +153,8 @@ func (s *Stream) RestoreConsumer(
 			}
 			if m.GivenUp {
 				d.Phase = ackstate.Exhausted
+			} else if m.Held {
+				d.Phase = ackstate.Held
 			}
 			unacked = append(unacked, d)
 		}
@@ -214,7 +217,7 @@ func (c *Consumer) UpdateIfChanged(ctx context.Context, settings ConsumerSetting
 
 // refilterLocked applies new filters to the messages that the consumer has not passed. On an interest stream the
 // consumer gives up the unacknowledged messages that no longer match. On a work queue it keeps them: a worker has
-// them, and its acknowledgement must remove them.
+// them, and its acknowledgement must remove them. Held messages that no client has had are given up in any case.
 func (c *Consumer) refilterLocked() {
 	s, acks := c.stream, c.acks
 	c.filter.Release()
@@ -223,18 +226,19 @@ func (c *Consumer) refilterLocked() {
 		acks.SkipTo(passed + 1)
 	}
 	c.invalidateLocked()
-	if s.settings.Retention != Interest {
-		if acks.LowestUnacked() != 0 {
-			s.consumers.refiltered.add(c)
-		}
-		return
-	}
+	interest := s.settings.Retention == Interest
 	for d := range acks.Unacked {
+		if !interest && (d.Phase != ackstate.Held || d.Attempts > 0) {
+			continue
+		}
 		if m, ok := s.index.Get(d.Seq); !ok || !c.filter.Matches(m.Subject) {
 			acks.Drop(d.Seq)
 		}
 	}
 	acks.Acked = acks.Acked[:0] // the caller sweeps them
+	if !interest && acks.LowestUnacked() != 0 {
+		s.consumers.refiltered.add(c)
+	}
 }
 
 // Reset forgets all deliveries, makes seq the next message to deliver, and returns when that is durable. seq may lie
@@ -252,6 +256,7 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	}
 	lowest := c.lowestHeldLocked()
 	c.acks.Reset(cmp.Or(seq, c.acks.Floor().Stream+1))
+	c.selection.counted = 0
 	if c.stored.selectedTo != 0 { // the document must not bring the selection back
 		s.consumers.log.saveLocked(s.writer.batchLocked(), c)
 	}

@@ -13,7 +13,7 @@ import (
 // A consumer is live while it is caught up and its client wants messages. A live consumer gets every new message,
 // also one that a rollup or a limit removes before the consumer's next Fetch. For that, a copy of the message is
 // retained in memory at its removal. Delivering the copy has the same effects as delivering the message just before
-// the removal.
+// the removal. A consumer with keys is never live, because such a copy could not wait for its turn.
 
 // maxRetainedBytes bounds the copies retained for one consumer. Beyond it the consumer counts as behind.
 const maxRetainedBytes = 8 << 20
@@ -44,7 +44,7 @@ func (c *Consumer) EnableLive() {
 }
 
 func (l *liveDelivery) setActiveLocked(active bool) {
-	if active == l.active || !l.enabled {
+	if active == l.active || !l.enabled || active && l.consumer.selection.keyed {
 		return
 	}
 	cs := &l.consumer.stream.consumers

@@ -130,6 +130,8 @@ func (c *Consumer) reconcileLocked() {
 	s, acks := c.stream, c.acks
 	c.rebuildFilterLocked()
 	c.connectLocked()
+	acks.ForgetKeys()
+	c.selection.counted = 0
 	for d := range acks.Unacked {
 		if m, ok := s.index.Get(d.Seq); !ok {
 			acks.Drop(d.Seq)

@@ -246,8 +246,10 @@ func (cs *consumerSet) advanceCoveredLocked(purged string) {
 // advanceLocked moves the consumer to next, past purged messages.
 func (c *Consumer) advanceLocked(next uint64) {
 	if next > c.acks.Next() {
+		blocked := c.cursor.blocked
 		c.acks.AdvanceTo(next)
 		c.invalidateLocked()
+		c.cursor.blocked = blocked // the purge may have made room under MaxPending
 	}
 	c.propagateLocked()
 }

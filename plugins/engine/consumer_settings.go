@@ -30,6 +30,8 @@ type ConsumerSettings struct {
 	// Ordered says that the client of a consumer with AckNone recovers from repeated deliveries by itself. The stored
 	// position may then be ten seconds old.
 	Ordered bool `json:",omitempty"`
+	// Selective says that nothing is delivered until [Consumer.SetSelector] has been called.
+	Selective bool `json:",omitempty"`
 }
 
 // Start selects the first message of a new consumer.
@@ -82,7 +84,7 @@ func (c *ConsumerSettings) equal(o *ConsumerSettings) bool {
 		slices.Equal(c.Filters, o.Filters) && c.Ack == o.Ack && c.AckWait == o.AckWait &&
 		slices.Equal(c.Backoff, o.Backoff) && c.MaxDeliver == o.MaxDeliver && c.MaxPending == o.MaxPending &&
 		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden &&
-		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered
+		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered && c.Selective == o.Selective
 }
 
 // patterns returns the filters, or only ">" if they exclude nothing.

@@ -15,6 +15,9 @@
 // The changes of all stored consumers of a stream go to one log, in the same batches as the messages. Those of
 // ordered consumers are written rarely; see consumer_ordered.go.
 //
+// A frontend's [Selector] can skip messages by their content and give them keys, of which each has at most one pending
+// message. It runs without the stream's lock, on one bounded page at a time; see consumer_select.go.
+//
 // # Replication
 //
 // A [Replica] is one server's copy of a replicated stream. Its leader works as above, but hands each storage batch to

@@ -66,5 +66,12 @@ func (s *Stream) Steps() uint64 {
 	return s.index.Steps() + s.consumers.routes.steps
 }
 
+// SetMaxHeld replaces MaxHeld for one consumer, until its stream is opened again.
+func (c *Consumer) SetMaxHeld(n int) {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	c.selection.maxHeld = n
+}
+
 // CachedValueBytes returns the size of the value caches of all streams.
 func (e *Engine) CachedValueBytes() int64 { return e.valueBudget.Used() }

@@ -125,6 +125,7 @@ func (r *Replica) stopLocked() {
 		c.cursor.resetLocked()
 		c.stored.dirty = false
 		c.tentative = nil
+		c.selection = selection{maxHeld: c.selection.maxHeld}
 	}
 	if wb := s.writer.open; wb != nil {
 		if len(wb.consumerRecord) > 0 {

@@ -44,7 +44,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 			return err
 		}
 	}
-	created, err := s.consumers.Create(r, &body)
+	created, err := s.consumers.Create(r, &body, r.clientInfo)
 	r.afterResponse = created.Activate
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)

@@ -23,7 +23,7 @@ type endpoint struct {
 	// These apply in a cluster.
 	servedBy    executor
 	idempotent  bool // it writes, and may be sent again if its outcome is unknown
-	needsClient bool // its handler describes the client in advisories
+	needsClient bool // its handler needs to know the client
 
 	handle    handler // nil if a single server sends no response
 	clustered handler // replaces handle in a cluster, if set
@@ -108,19 +108,19 @@ var endpoints = []endpoint{
 	},
 
 	{
-		pattern: "CONSUMER.CREATE.*", access: writesConsumer,
+		pattern: "CONSUMER.CREATE.*", access: writesConsumer, needsClient: true,
 		handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
-		pattern: "CONSUMER.CREATE.*.*", access: writesConsumer, idempotent: true,
+		pattern: "CONSUMER.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
 		handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
-		pattern: "CONSUMER.CREATE.*.*.>", access: writesConsumer, idempotent: true,
+		pattern: "CONSUMER.CREATE.*.*.>", access: writesConsumer, idempotent: true, needsClient: true,
 		handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
-		pattern: "CONSUMER.DURABLE.CREATE.*.*", access: writesConsumer, idempotent: true,
+		pattern: "CONSUMER.DURABLE.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
 		handle: typed("consumer_create", (*request).createDurable),
 	},
 	{pattern: "CONSUMER.NAMES.*", access: readsStream, handle: typed("consumer_names", (*request).consumerNames)},

@@ -39,6 +39,8 @@ type Options struct {
 	StaticAccounts bool
 	// Cluster is nil on a single server.
 	Cluster *Cluster
+	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.
+	Transforms env.Transforms
 	Settings
 }
 
@@ -111,6 +113,7 @@ func Start(o Options) (*JetStream, error) {
 		noStore:  make(map[string][]engine.OfflineStream),
 	}
 	js.env = &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain}
+	js.env.Transforms = o.Transforms
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.settings.Store(&o.Settings)
 	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}

@@ -86,12 +86,16 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil,
+		AllServersSelect: func() bool { return js.cluster == nil || js.cluster.Meta.Level() >= selectionLevel },
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)
 	s.counters = counter.NewCache(s.Stream, s)
 	return s, nil
 }
+
+// selectionLevel is the cluster's format level from which on consumers may have a filter, a transform or order per key.
+const selectionLevel = 2
 
 // Config returns the current configuration. The caller must not modify it.
 func (s *stream) Config() *api.StreamConfig { return s.config.Load().StreamConfig }

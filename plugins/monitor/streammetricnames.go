@@ -107,6 +107,35 @@ var (
 	lastAckMetric      = gaugeOf("last_ack_seconds", "Seconds since the last acknowledgement.", time.Duration.Seconds)
 )
 
+// selectionMetrics are Trellis's own, and exist for the consumers with a filter, a transform or order per key.
+var selectionMetrics = []metric[selectionSample]{
+	gaugeOf("passed_over", "Messages that the consumer's filter or transform has left out.",
+		func(s selectionSample) uint64 { return s.PassedOver }),
+	gaugeOf("filter_failures", "Messages on which the consumer's filter has failed.",
+		func(s selectionSample) uint64 { return s.FilterFailures }),
+	gaugeOf("held_back", "Messages that wait for an earlier one with the same key.",
+		func(s selectionSample) int { return s.HeldBack }),
+	gaugeOf("blocked_keys", "Keys with an unacknowledged message and others behind it.",
+		func(s selectionSample) int { return s.BlockedKeys }),
+	gaugeOf("oldest_blocked_stream_seq", "Stream sequence of the oldest message that blocks a key, or 0.",
+		func(s selectionSample) uint64 { return s.OldestBlockedSeq }),
+	gaugeOf("oldest_blocked_seconds", "Age of the oldest message that blocks a key, or 0.", selectionSample.oldestAge),
+	gaugeOf("stalled", "1 while the consumer cannot deliver, for example because its transform is missing.",
+		func(s selectionSample) float64 { return truth(s.Stalled) }),
+}
+
+type selectionSample struct {
+	*SelectionStats
+	now time.Time
+}
+
+func (s selectionSample) oldestAge() float64 {
+	if s.OldestBlockedTime.IsZero() {
+		return 0
+	}
+	return s.now.Sub(s.OldestBlockedTime).Seconds()
+}
+
 // omittedMetric is Trellis's own.
 var omittedMetric = gaugeOf("omitted", "Accounts, streams, consumers or sources that have no series in this scrape.",
 	func(n int) int { return n })

@@ -26,6 +26,7 @@ type streamCollector struct {
 	source, mirror        []described[*SourceStats]
 	consumer              []described[*ConsumerStats]
 	lastDelivery, lastAck []described[time.Duration]
+	selection             []described[selectionSample]
 }
 
 func newStreamCollector(m *Monitor) *streamCollector {
@@ -47,6 +48,7 @@ func newStreamCollector(m *Monitor) *streamCollector {
 		consumer:     describeIn(ns, "consumer", consumerMetrics, consumer),
 		lastDelivery: describeIn(ns, "consumer", []metric[time.Duration]{lastDeliveryMetric}, consumer),
 		lastAck:      describeIn(ns, "consumer", []metric[time.Duration]{lastAckMetric}, consumer),
+		selection:    describeIn(ns, "consumer", selectionMetrics, consumer),
 	}
 }
 
@@ -195,6 +197,9 @@ func (s *streamScrape) collectConsumer(c *ConsumerStats, of *StreamStats, stream
 	description := c.Description[:min(len(c.Description), maxDescription)]
 	labels := slices.Concat(stream, []string{c.Name, of.Leader, strconv.FormatBool(!of.Follower), description})
 	collect(s.to, s.consumer, c, labels...)
+	if c.Selection != nil {
+		collect(s.to, s.selection, selectionSample{c.Selection, s.now}, labels...)
+	}
 	if !c.LastDelivery.IsZero() {
 		collect(s.to, s.lastDelivery, s.now.Sub(c.LastDelivery), labels...)
 	}

@@ -54,7 +54,18 @@ type ConsumerStats struct {
 	AckFloorConsumerSeq, AckFloorStreamSeq   uint64
 	AckPending, Redelivered, Waiting         int
 	Pending                                  uint64
-	LastDelivery, LastAck                    time.Time // zero: none yet
+	LastDelivery, LastAck                    time.Time       // zero: none yet
+	Selection                                *SelectionStats // nil without a filter, a transform or order per key
+}
+
+// SelectionStats is what monitoring shows of a consumer's filter, transform and order per key.
+type SelectionStats struct {
+	PassedOver, FilterFailures uint64
+	HeldBack, BlockedKeys      int
+	// The oldest message that blocks a key, and when it was stored. Both are zero if there is none.
+	OldestBlockedSeq  uint64
+	OldestBlockedTime time.Time
+	Stalled           bool
 }
 
 // SourceStats is what monitoring shows of the upstream of a mirror or a source.

@@ -14,6 +14,7 @@ import (
 type workload struct {
 	*cluster
 	history  *history
+	keyOrder *keyOrder
 	ctx      context.Context
 	cancel   context.CancelFunc
 	clients  sync.WaitGroup
@@ -28,9 +29,10 @@ const (
 )
 
 func startWorkload(c *cluster) *workload {
-	w := &workload{cluster: c, history: newHistory(c), wake: make(chan struct{})}
+	w := &workload{cluster: c, history: newHistory(c), keyOrder: newKeyOrder(c), wake: make(chan struct{})}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	c.leader().addConsumer(workerConsumer, engine.ConsumerSettings{Filters: []string{"log.>"}, AckWait: ackWait})
+	w.startKeyed()
 	for id := range 2 {
 		w.clients.Go(func() { w.publishAll(id) })
 		w.clients.Go(func() { w.repeat(func(s *server) { w.compareAndSet(s, id) }) })
@@ -282,6 +284,7 @@ func (w *workload) finish() {
 		state := s.stream().Consumer(workerConsumer).State()
 		return state.Pending == 0 && state.Remaining == 0 && s.barrier() == nil
 	})
+	w.finishKeyed()
 	time.Sleep(16 * time.Second) // for the last expiry, trimming and state check
 	leader := w.converge()
 	want := leader.contents()

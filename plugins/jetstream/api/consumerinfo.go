@@ -21,6 +21,27 @@ type ConsumerInfo struct {
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	Time           time.Time            `json:"ts"`
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
+
+	// Selection is nil unless the consumer has a filter, a transform or order per key. Clients find it in the metadata.
+	Selection *SelectionInfo `json:"-"`
+}
+
+// ReportPrefix starts the metadata keys with which a response describes a consumer's state. They are never stored.
+const ReportPrefix = "_trellis."
+
+// SelectionInfo is the state of a consumer's filter, transform and order per key.
+type SelectionInfo struct {
+	PassedOver     uint64 // messages that the filter or the transform has left out
+	FilterFailures uint64 // those of them on which the filter has failed
+	HeldBack       int    // messages that wait for an earlier one with the same key
+	BlockedKeys    int    // keys with an unacknowledged message and others behind it
+
+	// The oldest message that blocks a key, if there is one. The key is empty if transforms may mask it.
+	OldestKey  string
+	OldestSeq  uint64
+	OldestTime time.Time // when it was stored
+
+	Stalled string // why nothing can be delivered; empty normally
 }
 
 // SequencePair is a place in the order of a consumer and in that of its stream.

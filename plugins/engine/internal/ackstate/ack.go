@@ -20,6 +20,9 @@ func (s *State) lookup(seq uint64) (slot, Result) {
 		return 0, Result{}
 	}
 	e := s.at(at)
+	if e.Phase == Held && e.Attempts == 0 {
+		return 0, Result{Ahead: true}
+	}
 	return at, Result{Effective: e.Pending(), Time: time.Unix(0, e.Time), Attempts: int(e.Attempts)}
 }
 

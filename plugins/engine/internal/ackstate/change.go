@@ -49,6 +49,10 @@ const (
 	opQueue                      // back: queue for redelivery regardless of the delivery limit
 	opRestore                    // distance above the highest entry, delivered.Consumer minus its own, ns, attempts
 	opRestoreNext                // n: n more entries with consecutive sequences and the same time and attempts
+	opHoldNew                    // distance: hold back the message this far above delivered.Stream
+	opHold                       // back: hold back a pending message
+	opDeliverHeld                // back
+	opCountSkipped               // messages, failures: add to the counts of Skipped
 )
 
 // opInfo describes the encoding of an operation.
@@ -84,6 +88,10 @@ var ops = [...]opInfo{
 	opQueue:        {"queue", 1, false},
 	opRestore:      {"restore", 4, false},
 	opRestoreNext:  {"restore next", 1, true},
+	opHoldNew:      {"hold new", 1, false},
+	opHold:         {"hold", 1, false},
+	opDeliverHeld:  {"deliver held", 1, false},
+	opCountSkipped: {"count skipped", 2, true},
 }
 
 // maxRun is the most messages that one change may deliver or restore, so that a corrupt change cannot exhaust memory.

@@ -44,9 +44,9 @@ type machine struct {
 	selected   []uint64
 	selectedTo uint64
 
-	table              // all unacknowledged messages
-	lowestPending slot // the pending entry with the lowest sequence
-	afterLastAck  slot // the entry above the one that was removed last; see opAckNext
+	table             // all unacknowledged messages
+	lowestOpen   slot // the pending or held entry with the lowest sequence
+	afterLastAck slot // the entry above the one that was removed last; see opAckNext
 
 	awaiting []list    // entries in AwaitingAck: one list per ack wait, each ordered by delivery time
 	unsorted bool      // the awaiting lists need sortAwaiting
@@ -54,7 +54,10 @@ type machine struct {
 	queue    list      // entries in Queued, in redelivery order
 
 	pending     int
+	held        int
 	redelivered int // entries with more than one attempt
+	skipped     Skipped
+	keys        *keyTable // nil unless the owner keeps order per key
 
 	// TrackAcked makes the machine collect Acked.
 	TrackAcked bool
@@ -67,9 +70,11 @@ func (m *machine) reset(at Position) {
 	clear(m.awaiting)
 	m.delivered, m.next, m.now = at, at.Stream+1, 0
 	m.selected, m.selectedTo = nil, 0
-	m.table, m.lowestPending, m.afterLastAck, m.unsorted = table{}, 0, 0, false
+	m.table, m.lowestOpen, m.afterLastAck, m.unsorted = table{}, 0, 0, false
 	m.delayed = delayHeap{table: &m.table}
 	m.queue, m.pending, m.redelivered = list{}, 0, 0
+	m.held, m.skipped = 0, Skipped{}
+	m.keys = nil
 }
 
 // apply performs one change. After an error the state is undefined.
@@ -118,6 +123,11 @@ func (m *machine) apply(c change) error {
 		ok = m.restore(args[0], args[1], args[2], args[3])
 	case opRestoreNext:
 		ok = m.restoreNext(args[0])
+	case opHoldNew:
+		ok = m.holdNew(args[0])
+	case opCountSkipped:
+		m.skipped.Messages += args[0]
+		m.skipped.Failures += args[1]
 	default:
 		ok = m.applyToEntry(m.find(m.delivered.Stream-args[0]), c)
 	}
@@ -142,6 +152,8 @@ func (m *machine) applyToEntry(s slot, c change) bool {
 	case opExhaust:
 		m.setPhase(s, Exhausted)
 		return true
+	case opDeliverHeld:
+		return m.deliverHeld(s)
 	}
 	if !m.at(s).Pending() {
 		return false
@@ -160,6 +172,8 @@ func (m *machine) applyToEntry(s slot, c change) bool {
 		return m.undeliver(s)
 	case opQueue:
 		m.enqueue(s)
+	case opHold:
+		m.hold(s)
 	default:
 		return false
 	}
@@ -215,8 +229,8 @@ func (m *machine) addPending(d Delivery) {
 	if d.Attempts > 1 {
 		m.redelivered++
 	}
-	if m.lowestPending == 0 {
-		m.lowestPending = s
+	if m.lowestOpen == 0 {
+		m.lowestOpen = s
 	}
 	m.startAckWait(s)
 }
@@ -228,15 +242,20 @@ func (m *machine) redeliver(count uint64) bool {
 			return false
 		}
 		m.unlink(&m.queue, s)
-		e := m.at(s)
-		e.Time = m.now
-		if e.Attempts++; e.Attempts == 2 {
-			m.redelivered++
-		}
-		m.delivered.Consumer++
-		m.startAckWait(s)
+		m.countDelivery(s)
 	}
 	return true
+}
+
+// countDelivery records another delivery of a detached entry.
+func (m *machine) countDelivery(s slot) {
+	e := m.at(s)
+	e.Time = m.now
+	if e.Attempts++; e.Attempts == 2 {
+		m.redelivered++
+	}
+	m.delivered.Consumer++
+	m.startAckWait(s)
 }
 
 // startAckWait puts a detached pending entry into AwaitingAck.
@@ -260,6 +279,9 @@ func (m *machine) detach(s slot) {
 		m.delayed.remove(s)
 	case Queued:
 		m.unlink(&m.queue, s)
+	case Held:
+		m.held--
+		m.unmarkReady(s)
 	}
 }
 
@@ -267,10 +289,10 @@ func (m *machine) detach(s slot) {
 func (m *machine) setPhase(s slot, phase Phase) {
 	m.detach(s)
 	e := m.at(s)
-	wasPending := e.Pending()
-	if e.Phase = phase; wasPending && !e.Pending() {
-		m.endPending(s)
+	if e.open() && phase > Queued {
+		m.close(s)
 	}
+	e.Phase = phase
 }
 
 func (m *machine) enqueue(s slot) {
@@ -278,15 +300,25 @@ func (m *machine) enqueue(s slot) {
 	m.pushBack(&m.queue, s)
 }
 
-// endPending updates the pending count and the ack floor for an entry that stops being pending.
-func (m *machine) endPending(s slot) {
-	if m.pending--; s != m.lowestPending {
-		return
+// close updates the pending count, the ack floor and the key table for a detached entry that stops being open.
+func (m *machine) close(s slot) {
+	if m.at(s).Pending() {
+		m.pending--
 	}
-	for s = m.at(s).higher; s != 0 && !m.at(s).Pending(); {
+	if s == m.lowestOpen {
+		m.lowestOpen = m.nextOpen(s)
+	}
+	if m.keys != nil {
+		m.releaseKey(s)
+	}
+}
+
+// nextOpen returns the lowest pending or held entry above s, or 0.
+func (m *machine) nextOpen(s slot) slot {
+	for s = m.at(s).higher; s != 0 && !m.at(s).open(); {
 		s = m.at(s).higher
 	}
-	m.lowestPending = s
+	return s
 }
 
 func (m *machine) ack(s slot) {
@@ -300,8 +332,8 @@ func (m *machine) ack(s slot) {
 func (m *machine) discard(s slot) {
 	m.detach(s)
 	e := m.at(s)
-	if e.Pending() {
-		m.endPending(s)
+	if e.open() {
+		m.close(s)
 	}
 	if e.Attempts > 1 {
 		m.redelivered--

@@ -28,6 +28,9 @@ func (s *State) Peek() []byte {
 		}
 		out.put(opSelectTo, s.selectedTo-s.next+1)
 	}
+	if s.skipped.Messages > 0 {
+		out.put(opCountSkipped, s.skipped.Messages, s.skipped.Failures)
+	}
 	oldest := s.now
 	for d := range s.Unacked {
 		oldest = min(oldest, d.Time)
@@ -65,6 +68,8 @@ func (s *State) snapshotPhases(out *Changes, clock int64) {
 		switch e := s.at(at); e.Phase {
 		case Delayed:
 			out.put(opDelay, s.back(e.Seq), uint64(s.delayed.due(at)-clock))
+		case Held:
+			out.put(opHold, s.back(e.Seq))
 		case Exhausted:
 			out.put(opExhaust, s.back(e.Seq))
 		case DeadLetterExhausted, DeadLetterTerminated:
@@ -77,7 +82,7 @@ func (s *State) snapshotPhases(out *Changes, clock int64) {
 }
 
 // Restore replaces the state with one from a backup. It ignores deliveries that are inconsistent with the position,
-// and treats those that are not pending as exhausted. It reorders unacked.
+// and treats those that are neither pending nor held as exhausted. It reorders unacked.
 func (s *State) Restore(at Position, unacked []Delivery) {
 	s.do(opReset, at.Consumer, at.Stream)
 	if s.policy.Mode == AckNone {
@@ -94,7 +99,9 @@ func (s *State) Restore(at Position, unacked []Delivery) {
 		previous = d.Seq
 	}
 	for _, d := range unacked {
-		if !d.Pending() {
+		if d.Phase == Held {
+			s.Hold(d.Seq)
+		} else if !d.Pending() {
 			s.Exhaust(d.Seq)
 		}
 	}

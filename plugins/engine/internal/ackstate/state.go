@@ -27,7 +27,10 @@ func (s *State) SetPolicy(policy Policy) {
 }
 
 // Replay applies stored changes without logging them. After an error the state is undefined.
-func (s *State) Replay(encoded []byte) error { return decodeChanges(encoded, s.apply) }
+func (s *State) Replay(encoded []byte) error {
+	s.ForgetKeys()
+	return decodeChanges(encoded, s.apply)
+}
 
 // do applies and logs a change that the caller has validated.
 func (s *State) do(op op, args ...uint64) {
@@ -49,12 +52,12 @@ func (s *State) Delivered() Position { return s.delivered }
 // Next returns the lowest stream sequence that was not yet considered for delivery.
 func (s *State) Next() uint64 { return s.next }
 
-// Floor returns the ack floor: the position up to which no message is pending.
+// Floor returns the ack floor: the position up to which no message is pending or held back.
 func (s *State) Floor() Position {
-	if s.lowestPending == 0 {
+	if s.lowestOpen == 0 {
 		return s.delivered
 	}
-	e := s.at(s.lowestPending)
+	e := s.at(s.lowestOpen)
 	return Position{e.ConsumerSeq - 1, e.Seq - 1}
 }
 

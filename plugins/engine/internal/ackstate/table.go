@@ -2,10 +2,10 @@ package ackstate
 
 import "slices"
 
-// Delivery is a message that was delivered and is not acknowledged.
+// Delivery is a message that was delivered or held back, and is not acknowledged.
 type Delivery struct {
 	Seq         uint64 // in the stream
-	ConsumerSeq uint64 // of its first delivery
+	ConsumerSeq uint64 // of its first delivery, or of the last one before it was held back
 	Time        int64  // of its last delivery or progress report, in Unix nanoseconds
 	Attempts    uint32 // number of deliveries
 	Phase       Phase
@@ -22,13 +22,19 @@ const (
 	Exhausted                         // it will not be redelivered, but a late acknowledgement is accepted
 	DeadLetterExhausted               // it was exhausted, and waits to be stored as a dead letter
 	DeadLetterTerminated              // it was terminated, and waits to be stored as a dead letter
+	Held                              // it is held back, usually before its first delivery; see held.go
 )
 
 // Pending reports whether the message can still be redelivered.
 func (d *Delivery) Pending() bool { return d.Phase <= Queued }
 
+// open reports whether the message is pending or held back.
+func (d *Delivery) open() bool { return d.Pending() || d.Phase == Held }
+
 // DeadLetterPending reports whether the message waits to be stored as a dead letter. Acknowledgements are ignored then.
-func (d *Delivery) DeadLetterPending() bool { return d.Phase >= DeadLetterExhausted }
+func (d *Delivery) DeadLetterPending() bool {
+	return d.Phase == DeadLetterExhausted || d.Phase == DeadLetterTerminated
+}
 
 // slot is the address of an entry in a table. It is valid until the entry is removed; 0 is none.
 type slot uint32

@@ -228,6 +228,13 @@ func (q *Queue[B, S]) Watch(serial uint64) Waiter {
 	return w
 }
 
+// Completed returns the serial of the last committed entry.
+func (q *Queue[B, S]) Completed() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.completed
+}
+
 // Committed reports whether the entry was already committed when Watch was called.
 func (w Waiter) Committed() bool { return w.result == nil }
 

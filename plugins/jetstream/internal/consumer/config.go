@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -13,6 +14,9 @@ import (
 type storedConfig struct {
 	Created time.Time          `json:"created"`
 	Config  api.ConsumerConfig `json:"config"`
+	// Author is set if the metadata has a filter, a transform or an order. Without it they have no effect, as in the
+	// earlier version that must then have stored them.
+	Author *selector.Author `json:"author,omitempty"`
 }
 
 // encode requires a configuration that has passed [document.CheckStorable].
@@ -36,8 +40,10 @@ var startPolicies = map[api.DeliverPolicy]engine.Start{
 }
 
 // engineSettings translates a consumer's configuration for the engine.
-func (s *Set) engineSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
+func (s *Set) engineSettings(stored *storedConfig) engine.ConsumerSettings {
+	c := &stored.Config
 	settings := storedSettings(c)
+	settings.Selective = stored.Author != nil
 	settings.Volatile = c.Direct || !s.clustered && (s.stream.Config().Storage == api.MemoryStorage || c.MemoryStorage)
 	settings.Ordered = !settings.Volatile && isOrdered(c)
 	return settings

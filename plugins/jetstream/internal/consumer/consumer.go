@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -35,6 +36,7 @@ type Consumer struct {
 	ackPrefix, flowPrefix string
 
 	config     atomic.Pointer[api.ConsumerConfig] // replaced, never modified
+	author     atomic.Pointer[selector.Author]    // see storedConfig
 	sampleRate atomic.Int64                       // percentage of acks that are published as metrics
 	activeAt   atomic.Int64                       // last request, ack or update by a client
 	ackedAt    atomic.Int64                       // last effective ack; 0 if none
@@ -51,10 +53,12 @@ type Consumer struct {
 	push        *delivery.Push  // nil for a pull consumer
 	out         delivery.Outbox
 	deadLetters deadLetters
-	deliveredAt int64  // last delivery; 0 if none
-	pausedUntil int64  // 0 unless paused
-	unserved    uint64 // connection of the latest pull request, until messages are next looked for; else 0
-	stopped     bool   // deleted, being deleted or shut down
+	selector    *selector.Selector // nil unless it has a filter, a transform or order per key
+	stalled     bool               // the log says that the selector does not work
+	deliveredAt int64              // last delivery; 0 if none
+	pausedUntil int64              // 0 unless paused
+	unserved    uint64             // connection of the latest pull request, until messages are next looked for; else 0
+	stopped     bool               // deleted, being deleted or shut down
 	timer       clock.Timer
 	timerAt     int64 // when timer fires; nanotime.Never if it is not armed
 }
@@ -83,6 +87,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
 		c.demand = c.pull
 	}
 	c.applyConfig(&stored.Config)
+	c.applySelection(&stored.Config, stored.Author)
 	if !c.takesAcks() {
 		c.demand.HoldUntil(s.holdUntil.Load())
 	}
@@ -152,6 +157,9 @@ func (c *Consumer) info() *api.ConsumerInfo {
 	}
 	if c.paused(now) {
 		info.Paused, info.PauseRemaining = true, config.PauseUntil.Sub(info.Time)
+	}
+	if c.selector != nil {
+		addSelection(info, c.selectionInfo(state))
 	}
 	return info
 }

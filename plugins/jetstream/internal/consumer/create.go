@@ -3,11 +3,14 @@ package consumer
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -23,8 +26,16 @@ type Created struct {
 	Activate func()
 }
 
-// Create creates a consumer, or updates the one of the same name.
-func (s *Set) Create(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
+type createRequest struct {
+	*api.ConsumerCreateRequest
+	client func() *api.ClientInfo
+}
+
+// Create creates a consumer, or updates the one of the same name. client describes who asks.
+func (s *Set) Create(
+	ctx context.Context, request *api.ConsumerCreateRequest, client func() *api.ClientInfo,
+) (Created, error) {
+	r := &createRequest{request, client}
 	if r.Config.Direct && r.Config.Sourcing && r.Config.Name != "" {
 		return s.createForSource(ctx, r)
 	}
@@ -36,7 +47,7 @@ func (s *Set) Create(ctx context.Context, r *api.ConsumerCreateRequest) (Created
 // With limits retention, each attempt gets a direct consumer of its own. With interest or work queue retention that
 // would lose messages between attempts, so the consumer is durable and acknowledges by flow control. A repeated request
 // rewinds it to its ack floor.
-func (s *Set) createForSource(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
+func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, error) {
 	c := &r.Config
 	if stream := s.stream.Config(); stream.Retention == api.LimitsRetention {
 		c.Name += "-" + wire.RandomName()
@@ -80,10 +91,14 @@ func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error
 	return s.Delete(ctx, name)
 }
 
-func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) (Created, error) {
+func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, error) {
 	config := r.Config
 	rules := s.stream.ConsumerRules(config.Replicas)
 	if err := resolveConfig(&config, rules, r.Pedantic); err != nil {
+		return Created{}, err
+	}
+	author, err := s.checkSelection(&config, r.client)
+	if err != nil {
 		return Created{}, err
 	}
 	name := config.Name
@@ -94,14 +109,14 @@ func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) 
 		}
 	}
 	var result Created
-	err := s.change(ctx, name, func() (committed bool, err error) {
+	err = s.change(ctx, name, func() (committed bool, err error) {
 		switch existing, err := s.Get(name); {
 		case s.resigned:
 			return false, api.ErrClusterNotAvailable
 		case err == nil && r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, rules.Stream):
 			return false, api.ErrConsumerAlreadyExists
 		case err == nil:
-			committed, err = existing.update(ctx, &config, r.Action)
+			committed, err = existing.update(ctx, &config, author, r.Action)
 			if err != nil {
 				return false, err
 			}
@@ -115,7 +130,7 @@ func (s *Set) createOrUpdate(ctx context.Context, r *api.ConsumerCreateRequest) 
 		case r.Action == api.UpdateOnly:
 			return false, api.ErrConsumerDoesNotExist
 		}
-		result, err = s.createNew(ctx, name, &config, rules.Stream)
+		result, err = s.createNew(ctx, name, &config, author, rules.Stream)
 		return err == nil, err
 	})
 	return result, err
@@ -130,6 +145,8 @@ func omitsThreshold(requested *api.ConsumerConfig, stream *api.StreamConfig) boo
 
 // resolveConfig fills in the defaults of a configuration and validates it.
 func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedantic bool) error {
+	// A client that edits a consumer sends back the metadata of an info.
+	maps.DeleteFunc(config.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, api.ReportPrefix) })
 	if err := config.Complete(rules, pedantic); err != nil {
 		return err
 	}
@@ -164,7 +181,7 @@ func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, cla
 
 // createNew stores and subscribes a consumer with a resolved configuration. The caller has locked the name.
 func (s *Set) createNew(
-	ctx context.Context, name string, config *api.ConsumerConfig, stream *api.StreamConfig,
+	ctx context.Context, name string, config *api.ConsumerConfig, author *selector.Author, stream *api.StreamConfig,
 ) (Created, error) {
 	config.Stamp()
 	release, err := s.claims.claim(config, func(claimed configSet) error { return s.checkNew(config, stream, claimed) })
@@ -172,8 +189,8 @@ func (s *Set) createNew(
 		return Created{}, err
 	}
 	defer release()
-	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
-	e, err := s.stream.Engine().AddConsumer(ctx, name, s.engineSettings(config), stored.encode())
+	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config, Author: author}
+	e, err := s.stream.Engine().AddConsumer(ctx, name, s.engineSettings(&stored), stored.encode())
 	if err != nil {
 		return Created{}, err
 	}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -67,7 +68,15 @@ func (c *Consumer) assign(limit int, now int64) {
 	page := &c.out.Page
 	page.Tentative = true
 	if err := c.engine.Fetch(c.ctx, limit, page); err != nil {
+		if c.selector != nil {
+			c.stall(err, now)
+		}
 		return
+	}
+	assign := c.assignOne
+	if c.selector != nil {
+		assign, c.stalled = c.assignSelected, false
+		defer c.selector.Forget()
 	}
 	if len(page.Deliveries) > 0 {
 		c.deliveredAt = now
@@ -75,23 +84,31 @@ func (c *Consumer) assign(limit int, now int64) {
 	if c.pull != nil && c.env.Broker.MayWithhold() {
 		c.pull.ExpectWithheld()
 	}
-	headersOnly := c.Config().HeadersOnly
 	for i := range page.Deliveries {
-		d := &page.Deliveries[i]
-		m := c.out.Format(d, c.ackPrefix, headersOnly)
-		if !c.demand.Assign(m, d, now) {
+		if !assign(&page.Deliveries[i], now) {
 			c.returnUnassigned(page.Deliveries[i:])
 			break
 		}
-		if d.Attempts > 1 {
-			c.failed.redelivered(d.Seq, d.Position)
-		}
 	}
-	if page.More {
-		c.wake(time.Time{})
-	} else {
+	if !page.More {
 		c.demand.CaughtUp()
+		return
 	}
+	c.wake(time.Time{})
+	if c.selector != nil && len(page.Deliveries) == 0 {
+		runtime.Gosched() // a long search must not keep others from the processor
+	}
+}
+
+// assignOne addresses a message to a client, and reports whether one could take it.
+func (c *Consumer) assignOne(d *engine.Delivery, now int64) bool {
+	if !c.demand.Assign(c.out.Format(d, c.ackPrefix, c.Config().HeadersOnly), d, now) {
+		return false
+	}
+	if d.Attempts > 1 {
+		c.failed.redelivered(d.Seq, d.Position)
+	}
+	return true
 }
 
 // returnUnassigned gives the engine back messages that no client could take. First deliveries go back first and in a

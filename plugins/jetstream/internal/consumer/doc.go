@@ -2,7 +2,7 @@
 //
 // The engine keeps each consumer's position and ack state. This package adds what clients see: creation and updates,
 // the subjects for pull requests, acknowledgements and flow control, advisories, dead letters and inactivity. Package
-// delivery chooses the client for each message.
+// delivery chooses the client for each message, and package selector applies filters, transforms and order per key.
 //
 // A [Set] holds the consumers of one stream and receives their messages on the stream's service goroutine. Each
 // [Consumer] is an actor: other goroutines post tasks to it, and its own goroutine exists only while it has work.

@@ -71,10 +71,14 @@ func Describe(stream string, e *engine.Consumer, now int64) *api.ConsumerInfo {
 		return nil
 	}
 	state := e.State()
-	return &api.ConsumerInfo{
+	info := &api.ConsumerInfo{
 		Stream: stream, Name: e.Name(), Created: stored.Created, Config: &stored.Config,
 		Delivered: sequencePair(state.Delivered, 0), AckFloor: sequencePair(state.Floor, 0),
 		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
 		Time: nanotime.ToTime(now),
 	}
+	if stored.Author != nil {
+		addSelection(info, selectionCounts(state))
+	}
+	return info
 }

@@ -40,6 +40,8 @@ type Options struct {
 	LongReplies bool
 	// Clustered stores the state of all visible consumers with the stream, so that it can be replicated or moved.
 	Clustered bool
+	// AllServersSelect reports whether all servers know filters, transforms and order per key. It may be nil if they do.
+	AllServersSelect func() bool
 }
 
 // Set holds the consumers of one stream. It is safe for concurrent use.
@@ -51,6 +53,8 @@ type Set struct {
 	accountTotal *atomic.Int64
 	longReplies  bool
 	clustered    bool
+
+	allServersSelect func() bool
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
@@ -77,7 +81,7 @@ type offlineConsumer struct {
 func NewSet(o Options) *Set {
 	s := &Set{
 		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies, clustered: o.Clustered,
-		interest: o.Interest, accountTotal: o.AccountTotal,
+		interest: o.Interest, accountTotal: o.AccountTotal, allServersSelect: o.AllServersSelect,
 		index: index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
 	}
 	if o.Stream.Config().Retention == api.WorkQueueRetention {

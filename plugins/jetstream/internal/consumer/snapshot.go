@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 )
 
 // Snapshot is one consumer in the snapshot of a stream.
@@ -31,6 +32,9 @@ type snapshotState struct {
 	Pending   map[uint64]snapshotPending `json:"pending,omitempty"`
 	// Redelivered counts the deliveries after the first, also of messages that reached max_deliver.
 	Redelivered map[uint64]uint64 `json:"redelivered,omitempty"`
+	// Held has the number of deliveries, usually 0, of each message that order per key holds back. Those are in Pending
+	// too, so that nats-server delivers them.
+	Held map[uint64]uint64 `json:"trellis_held,omitempty"`
 }
 
 type snapshotPosition struct {
@@ -76,7 +80,13 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	config.Stamp()
 	defer s.lockName(from.Name)()
 	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
-	settings, state := s.engineSettings(config), importState(&d.State)
+	if spec := selector.SpecOf(config.Metadata); !spec.IsZero() {
+		if err := s.checkSpecFits(spec, config); err != nil {
+			return fmt.Errorf("consumer %q: %w", from.Name, err)
+		}
+		stored.Author = &selector.Author{Account: s.env.Account}
+	}
+	settings, state := s.engineSettings(&stored), importState(&d.State)
 	e, err := s.stream.Engine().RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)
 	if err != nil {
 		return err
@@ -90,10 +100,14 @@ func exportState(b engine.ConsumerBackup) snapshotState {
 	state := snapshotState{
 		Delivered: snapshotPosition(b.Delivered), AckFloor: snapshotPosition(b.Floor),
 		Pending: make(map[uint64]snapshotPending), Redelivered: make(map[uint64]uint64),
+		Held: make(map[uint64]uint64),
 	}
 	for _, m := range b.Unsettled {
 		if !m.GivenUp {
 			state.Pending[m.Seq] = snapshotPending{m.Position, m.Given.UnixNano()}
+		}
+		if m.Held {
+			state.Held[m.Seq] = uint64(m.Attempts)
 		}
 		if m.Attempts > 1 {
 			state.Redelivered[m.Seq] = uint64(m.Attempts - 1)
@@ -105,9 +119,13 @@ func exportState(b engine.ConsumerBackup) snapshotState {
 func importState(state *snapshotState) engine.ConsumerBackup {
 	b := engine.ConsumerBackup{Delivered: engine.Position(state.Delivered), Floor: engine.Position(state.AckFloor)}
 	for seq, p := range state.Pending {
-		b.Unsettled = append(b.Unsettled, engine.UnackedMessage{
+		m := engine.UnackedMessage{
 			Seq: seq, Position: p.Sequence, Given: time.Unix(0, p.Timestamp), Attempts: 1 + int(state.Redelivered[seq]),
-		})
+		}
+		if attempts, held := state.Held[seq]; held {
+			m.Held, m.Attempts = true, int(attempts)
+		}
+		b.Unsettled = append(b.Unsettled, m)
 	}
 	for seq, n := range state.Redelivered {
 		if _, pending := state.Pending[seq]; !pending { // it reached max_deliver; the format has no consumer sequence

@@ -9,13 +9,14 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // update checks and applies a resolved configuration from a create request, and reports whether that took a commit. The
 // caller has locked the name.
 func (c *Consumer) update(
-	ctx context.Context, config *api.ConsumerConfig, action api.ConsumerAction,
+	ctx context.Context, config *api.ConsumerConfig, author *selector.Author, action api.ConsumerAction,
 ) (committed bool, err error) {
 	old := c.Config()
 	config.PauseUntil = old.PauseUntil // only Pause changes it
@@ -34,7 +35,7 @@ func (c *Consumer) update(
 	if config.DeliverSubject != old.DeliverSubject && c.env.Broker.Interested(c.env.Account, old.DeliverSubject) {
 		return false, api.ErrConsumerNameExist
 	}
-	return c.reconfigure(ctx, config)
+	return c.reconfigure(ctx, config, author)
 }
 
 // checkUpdate returns an error if a configuration cannot replace the current one, beside the stream's other consumers
@@ -58,12 +59,14 @@ func (c *Consumer) checkUpdate(config *api.ConsumerConfig, claimed configSet) er
 
 // reconfigure applies a configuration that may replace the current one. It stores it unless the engine has the same,
 // and reports whether it did. The caller has locked the name.
-func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) (committed bool, err error) {
+func (c *Consumer) reconfigure(
+	ctx context.Context, config *api.ConsumerConfig, author *selector.Author,
+) (committed bool, err error) {
 	if err := document.CheckStorable(config); err != nil {
 		return false, err
 	}
-	stored := (&storedConfig{Created: c.created, Config: *config}).encode()
-	committed, err = c.engine.UpdateIfChanged(ctx, c.set.engineSettings(config), stored)
+	stored := &storedConfig{Created: c.created, Config: *config, Author: author}
+	committed, err = c.engine.UpdateIfChanged(ctx, c.set.engineSettings(stored), stored.encode())
 	if err != nil {
 		return false, err
 	}
@@ -74,6 +77,7 @@ func (c *Consumer) reconfigure(ctx context.Context, config *api.ConsumerConfig) 
 	}
 	c.call(func() {
 		c.applyConfig(config)
+		c.applySelection(config, author)
 		c.touch()
 		c.updateBound()
 	})
@@ -88,7 +92,7 @@ func (c *Consumer) Pause(ctx context.Context, until time.Time) error {
 		changed := !config.PauseUntil.Equal(until)
 		config.PauseUntil = until
 		config.Stamp()
-		committed, err := c.reconfigure(ctx, &config)
+		committed, err := c.reconfigure(ctx, &config, c.author.Load())
 		if err == nil && changed {
 			c.advisePause(until)
 		}

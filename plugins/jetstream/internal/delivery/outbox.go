@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"sync"
@@ -19,7 +20,7 @@ type buffers struct {
 	// Page holds the messages read from the stream. Messages points into it.
 	Page     engine.Page
 	Messages []broker.Outgoing
-	// Seqs has the stream sequence of each of the Messages, or 0 for a status message.
+	// Seqs has the stream sequence of each of the Messages, or 0 for a status message or a further part.
 	Seqs []uint64
 	// arena holds reply subjects and rewritten headers. Slices of it stay valid when it grows.
 	arena []byte
@@ -45,6 +46,17 @@ func (o *Outbox) Reset() {
 
 // AddStatus adds a message that does not come from the stream.
 func (o *Outbox) AddStatus(m broker.Outgoing) { o.add(m, 0) }
+
+// AddPart adds a further part of the last delivery, for the same recipient.
+func (o *Outbox) AddPart(m broker.Outgoing) {
+	at := len(o.Messages)
+	for !bytes.Equal(o.Messages[at-1].Reply, m.Reply) { // a status may have followed
+		at--
+	}
+	m.To = o.Messages[at-1].To
+	o.Messages = slices.Insert(o.Messages, at, m)
+	o.Seqs = slices.Insert(o.Seqs, at, 0)
+}
 
 func (o *Outbox) add(m broker.Outgoing, seq uint64) {
 	o.Messages = append(o.Messages, m)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/passage"
 )
 
 // Server holds the facilities that all streams of a server share.
@@ -15,6 +16,14 @@ type Server struct {
 	Wheel   *clock.Wheel
 	Log     *slog.Logger
 	Domain  string // empty if the server is in no JetStream domain
+	// Transforms is nil if the server has none.
+	Transforms Transforms
+}
+
+// Transforms is what consumers need from the server's transforms; see package transforms.
+type Transforms interface {
+	ConsumerStage(account, name string) (stage passage.Stage, release func(), err error)
+	VariesByClient(account string) bool
 }
 
 // Now returns the current time in Unix ns.

@@ -1,0 +1,174 @@
+package consumer
+
+import (
+	"context"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+const (
+	// keyLoadTimeout bounds how long an info waits for the keys of the held messages after a restart.
+	keyLoadTimeout = time.Second
+	// maxShownKey is the number of bytes of a key that an info shows.
+	maxShownKey = 256
+)
+
+// checkSelection validates the filter, transform and order of a configuration. It returns the author to store with it,
+// which is nil if it has none of them.
+func (s *Set) checkSelection(config *api.ConsumerConfig, client func() *api.ClientInfo) (*selector.Author, error) {
+	spec := selector.SpecOf(config.Metadata)
+	if spec.IsZero() {
+		return nil, nil
+	}
+	if err := s.checkSpecFits(spec, config); err != nil {
+		return nil, err
+	}
+	author := selector.AuthorOf(client())
+	if err := selector.New(s.env, spec, author).Check(); err != nil {
+		return nil, api.ErrStreamInvalidConfig.With(err.Error())
+	}
+	return &author, nil
+}
+
+// checkSpecFits returns an error if the cluster, the stream or the ack policy does not allow a spec.
+func (s *Set) checkSpecFits(spec selector.Spec, config *api.ConsumerConfig) error {
+	switch {
+	case s.allServersSelect != nil && !s.allServersSelect():
+		return api.ErrConsumerCreate.With(selector.FilterKey + ", " + selector.TransformKey + " and " +
+			selector.OrderKey + " need all servers of the cluster to be upgraded")
+	case spec.Filter != "" && s.stream.Config().Retention == api.WorkQueueRetention:
+		return api.ErrStreamInvalidConfig.With(selector.FilterKey +
+			" is not allowed on a work queue, where no other consumer could take the other messages")
+	case spec.OrderBy != "" && config.AckPolicy != api.AckExplicit:
+		return api.ErrStreamInvalidConfig.With(selector.OrderKey + " requires the ack policy explicit")
+	}
+	return nil
+}
+
+// applySelection gives the engine the selector of a configuration, unless it has it. author is nil for none.
+func (c *Consumer) applySelection(config *api.ConsumerConfig, author *selector.Author) {
+	c.author.Store(author)
+	switch spec, old := selector.SpecOf(config.Metadata), c.selector; {
+	case author == nil:
+		if old != nil {
+			c.engine.SetSelector(nil)
+		}
+		c.selector = nil
+	case old == nil || old.Spec != spec || old.Author != *author:
+		c.selector = selector.New(c.env, spec, *author)
+		c.selector.SkipsRejected = !c.takesAcks()
+		c.engine.SetSelector(c.selector)
+	}
+}
+
+// stall handles a failed fetch of a consumer with a selector, such as one whose transform was removed.
+func (c *Consumer) stall(err error, now int64) {
+	if !c.stalled && c.selector.Check() != nil {
+		c.stalled = true
+		c.env.Log.Warn("A consumer delivers nothing for now", "consumer", c.name, "error", err)
+	}
+	c.demand.CaughtUp()
+	c.wakeAt(now + int64(failurePause))
+}
+
+// assignSelected is assignOne for a consumer with a selector. A rejection or a failure has the same effect as one of a
+// deliver transform.
+func (c *Consumer) assignSelected(d *engine.Delivery, now int64) bool {
+	outcome, special := c.selector.Outcome(d.Seq)
+	switch {
+	case !special:
+		return c.assignOne(d, now)
+	case outcome.Failed && c.Config().AckPolicy == api.AckAll:
+		c.failed.add(d.Seq)
+	case outcome.Failed && !c.takesAcks():
+		c.demand.HoldUntil(now + int64(failurePause))
+		c.wakeAt(now + int64(failurePause))
+	case outcome.Failed:
+	case outcome.Rejection != "":
+		c.engine.AcknowledgeOnly(engine.Acknowledgement{
+			Kind: engine.Term, Seq: d.Seq, Position: d.Position, Reason: outcome.Rejection,
+		})
+	default:
+		return c.assignParts(*d, outcome, now)
+	}
+	return true
+}
+
+// assignParts sends what the consumer's transform has made of a message. All parts go to one client.
+func (c *Consumer) assignParts(d engine.Delivery, outcome selector.Outcome, now int64) bool {
+	d.Header, d.Payload = outcome.Parts[0].Header, outcome.Parts[0].Payload
+	if !c.assignOne(&d, now) {
+		return false
+	}
+	for _, part := range outcome.Parts[1:] {
+		d.Header, d.Payload = part.Header, part.Payload
+		c.out.AddPart(c.out.Format(&d, c.ackPrefix, c.Config().HeadersOnly))
+	}
+	return true
+}
+
+// selectionInfo describes a consumer with a selector.
+func (c *Consumer) selectionInfo(state engine.ConsumerState) *api.SelectionInfo {
+	info := selectionCounts(state)
+	if err := c.selector.Check(); err != nil {
+		info.Stalled = err.Error()
+	}
+	if !c.selector.Keyed() {
+		return info
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, keyLoadTimeout)
+	defer cancel()
+	b := c.engine.Blockage(ctx)
+	if b.Keys == 0 {
+		return info
+	}
+	info.BlockedKeys, info.OldestSeq = b.Keys, b.Seq
+	var page storage.Frame
+	if _, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: b.Seq}, &page); err == nil {
+		key := c.selector.KeyName(&page.Records[0])
+		info.OldestKey = strings.ToValidUTF8(key[:min(len(key), maxShownKey)], "\uFFFD")
+		info.OldestTime = time.Unix(0, page.Records[0].Time).UTC()
+	}
+	return info
+}
+
+// selectionCounts returns the part of the info that every replica knows.
+func selectionCounts(state engine.ConsumerState) *api.SelectionInfo {
+	return &api.SelectionInfo{PassedOver: state.Skipped, FilterFailures: state.Failures, HeldBack: state.Held}
+}
+
+// addSelection completes an info. Clients drop the fields that they do not know, so it also goes into the metadata.
+func addSelection(info *api.ConsumerInfo, selection *api.SelectionInfo) {
+	config := *info.Config
+	config.Metadata = maps.Clone(config.Metadata)
+	info.Config, info.Selection = &config, selection
+	add := func(name, value string) {
+		if value != "" {
+			config.Metadata[api.ReportPrefix+name] = value
+		}
+	}
+	spec := selector.SpecOf(config.Metadata)
+	if spec.Filter != "" || spec.Transform != "" {
+		add("passed_over", strconv.FormatUint(selection.PassedOver, 10))
+		add("filter_failures", strconv.FormatUint(selection.FilterFailures, 10))
+	}
+	if spec.OrderBy != "" {
+		add("held_back", strconv.Itoa(selection.HeldBack))
+		add("blocked_keys", strconv.Itoa(selection.BlockedKeys))
+	}
+	if selection.OldestSeq != 0 {
+		add("oldest_blocked_key", selection.OldestKey)
+		add("oldest_blocked_seq", strconv.FormatUint(selection.OldestSeq, 10))
+	}
+	if !selection.OldestTime.IsZero() {
+		add("oldest_blocked_time", selection.OldestTime.Format(time.RFC3339Nano))
+	}
+	add("stalled", selection.Stalled)
+}

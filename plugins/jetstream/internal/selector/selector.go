@@ -1,0 +1,192 @@
+package selector
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+
+	"github.com/trellismq/trellis/internal/expression"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// maxCostPerCall is the cost of evaluations, about 10 ms, after which Select leaves the other messages for later.
+const maxCostPerCall = 300_000
+
+// Selector applies a [Spec] for one consumer. It belongs to that consumer's goroutine.
+type Selector struct {
+	Spec   Spec
+	Author Author
+	// SkipsRejected treats a rejection as a drop, for a consumer that cannot terminate messages.
+	SkipsRejected bool
+
+	env     *env.Stream
+	filter  *expression.Program // nil without one
+	key     keySource
+	seed    maphash.Seed
+	invalid error // why the spec cannot be used
+
+	*workspace                    // of the current call
+	outcomes   map[uint64]Outcome // by sequence
+}
+
+// Outcome says what must happen to a selected message instead of its plain delivery.
+type Outcome struct {
+	// Parts are sent in its place. Only their headers and payloads count.
+	Parts []transform.Message
+	// Rejection is the reason for which the message must be terminated.
+	Rejection string
+	// Failed says that a transform gave no result. The message must not be sent, and awaits its redelivery.
+	Failed bool
+}
+
+// New returns the selector for a spec. If [Selector.Check] fails, the selector lets nothing be delivered.
+func New(e *env.Stream, spec Spec, author Author) *Selector {
+	s := &Selector{Spec: spec, Author: author, env: e, seed: maphash.MakeSeed(), outcomes: make(map[uint64]Outcome)}
+	s.invalid = s.compile()
+	return s
+}
+
+func (s *Selector) compile() (err error) {
+	if s.Spec.OrderBy != "" {
+		s.key, err = parseKeySource(s.Spec.OrderBy)
+		if err != nil {
+			return fmt.Errorf("%s: %w", OrderKey, err)
+		}
+	}
+	if s.Spec.Filter != "" {
+		s.filter, err = expression.CompileCondition(s.Spec.Filter)
+		if err != nil {
+			return fmt.Errorf("%s: %w", FilterKey, err)
+		}
+	}
+	return nil
+}
+
+// Check returns an error if the selector cannot work now.
+func (s *Selector) Check() error {
+	if s.invalid != nil {
+		return s.invalid
+	}
+	if s.Spec.Transform != "" {
+		_, release, err := s.stage()
+		if err != nil {
+			return err
+		}
+		release()
+	}
+	return s.checkAuthor()
+}
+
+// Keyed implements [engine.Selector].
+func (s *Selector) Keyed() bool { return s.Spec.OrderBy != "" }
+
+// readsContent reports whether the selector looks at more than the subject.
+func (s *Selector) readsContent() bool {
+	return s.filter != nil || s.Spec.Transform != "" || s.key.header != ""
+}
+
+// Select implements [engine.Selector].
+func (s *Selector) Select(ctx context.Context, records []storage.Record, verdicts []engine.Verdict) (int, error) {
+	s.Forget()
+	defer s.dropViews()
+	if err := s.load(ctx, records, s.readsContent()); err != nil {
+		return 0, err
+	}
+	n := s.applyFilter(verdicts)
+	s.setKeys(verdicts[:n])
+	if s.filter == nil && s.Spec.Transform == "" {
+		return n, nil
+	}
+	views := s.views[:n]
+	if s.Spec.Transform != "" {
+		if err := s.reshape(ctx, views); err != nil {
+			return 0, err
+		}
+	}
+	for i := range views {
+		switch v := &views[i]; {
+		case v.failed || v.rejection != "" && !s.SkipsRejected:
+			s.outcomes[records[i].Seq] = Outcome{Rejection: v.rejection, Failed: v.failed}
+		case len(v.parts) == 0 || v.rejection != "":
+			verdicts[i].Skip = true
+		case v.changed && s.Spec.Transform != "":
+			s.outcomes[records[i].Seq] = Outcome{Parts: v.parts}
+		}
+	}
+	return n, nil
+}
+
+// SetKeys implements [engine.Selector].
+func (s *Selector) SetKeys(ctx context.Context, records []storage.Record, verdicts []engine.Verdict) error {
+	defer s.dropViews()
+	if err := s.load(ctx, records, s.key.header != ""); err != nil {
+		return err
+	}
+	s.setKeys(verdicts)
+	return nil
+}
+
+// Outcome returns what the last Select has decided about a message, or false if that is delivered as it is stored.
+func (s *Selector) Outcome(seq uint64) (Outcome, bool) {
+	o, ok := s.outcomes[seq]
+	return o, ok
+}
+
+// Forget releases the outcomes.
+func (s *Selector) Forget() { clear(s.outcomes) }
+
+// applyFilter empties the views that do not match, and returns how many it has examined. A message that a transform
+// has split matches if any part does.
+func (s *Selector) applyFilter(verdicts []engine.Verdict) int {
+	if s.filter == nil {
+		return len(s.views)
+	}
+	scope := expression.NewScope()
+	defer scope.Release()
+	cost := 0
+	for i := range s.views {
+		if cost > maxCostPerCall {
+			return i
+		}
+		v := &s.views[i]
+		matches, failed := false, false
+		for j := 0; j < len(v.parts) && !matches; j++ {
+			scope.Bind(&v.parts[j], nil)
+			holds, err := scope.Test(s.filter)
+			matches, failed = holds && err == nil, failed || err != nil
+			cost += scope.Cost()
+		}
+		if !matches {
+			v.parts, verdicts[i].Failed = nil, failed
+		}
+	}
+	return len(s.views)
+}
+
+// setKeys gives the verdicts their keys. Hashes bound the memory per key, and two keys that collide are only ordered
+// more strictly than needed.
+func (s *Selector) setKeys(verdicts []engine.Verdict) {
+	if !s.Keyed() {
+		return
+	}
+	for i := range verdicts {
+		m := &s.inputs[i]
+		if parts := s.views[i].parts; s.key.header != "" && len(parts) > 0 {
+			m = &parts[0]
+		}
+		if key := s.key.keyOf(m); len(key) > 0 {
+			verdicts[i].Key = maphash.Bytes(s.seed, key) | 1
+		}
+	}
+}
+
+// KeyName returns the key of a message for the consumer's info. It returns "" if transforms may hide it from a client.
+func (s *Selector) KeyName(r *storage.Record) string {
+	if s.mayBeMasked(r.Subject) {
+		return ""
+	}
+	return string(s.key.keyOf(&transform.Message{Subject: r.Subject, Header: r.Header}))
+}

@@ -1,0 +1,229 @@
+package selector
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/withheld"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Author is the client that has created or last updated a consumer. It is stored with the consumer.
+type Author struct {
+	Account string `json:"account"`
+	User    string `json:"user,omitempty"`
+	// Connection is empty if the user is unknown too, as for a request from a leaf node or another account.
+	Connection auth.ConnectionType `json:"connection,omitempty"`
+}
+
+// AuthorOf returns the author of a request.
+func AuthorOf(client *api.ClientInfo) Author {
+	types := map[string]auth.ConnectionType{"nats": auth.Standard, "websocket": auth.WebSocket, "mqtt": auth.MQTT}
+	return Author{Account: client.Account, User: client.User, Connection: types[client.Type]}
+}
+
+var errUnknownAuthor = errors.New("deliver transforms depend on the client, and the server does not know the one " +
+	"that configured this consumer: send its configuration from a client of the account, to a server with JetStream")
+
+// checkAuthor returns an error if the author's view cannot be determined.
+func (s *Selector) checkAuthor() error {
+	if t := s.env.Transforms; s.readsContent() && s.Author.Connection == "" && t != nil &&
+		t.VariesByClient(s.Author.Account) {
+		return errUnknownAuthor
+	}
+	return nil
+}
+
+// view is what transforms have made of one stored message.
+type view struct {
+	parts     []transform.Message // none if it was dropped, rejected or filtered out, or a transform has failed
+	changed   bool                // by the last pass
+	failed    bool
+	rejection string // by the consumer's transform
+}
+
+// workspace holds the stored messages of one call and their views. It is pooled, so that an idle consumer keeps none.
+type workspace struct {
+	inputs []transform.Message
+	views  []view
+}
+
+var workspaces = sync.Pool{New: func() any { return new(workspace) }}
+
+// load sets the inputs and the views for some records. Without transformed, the views are the stored messages.
+func (s *Selector) load(ctx context.Context, records []storage.Record, transformed bool) error {
+	s.workspace = workspaces.Get().(*workspace)
+	if s.invalid != nil {
+		return s.invalid
+	}
+	s.inputs = slices.Grow(s.inputs, len(records))
+	for i := range records {
+		r := &records[i]
+		s.inputs = append(s.inputs, transform.Message{Subject: r.Subject, Header: r.Header, Payload: r.Payload})
+		s.views = append(s.views, view{parts: s.inputs[i : i+1]})
+	}
+	if !transformed || !s.env.Broker.MayWithhold() {
+		return nil
+	}
+	if err := s.checkAuthor(); err != nil {
+		return err
+	}
+	if s.Author.Account != s.env.Account {
+		if err := s.passHook(ctx, transform.OnExport, s.env.Account); err != nil {
+			return err
+		}
+		if err := s.passHook(ctx, transform.OnImport, s.Author.Account); err != nil {
+			return err
+		}
+	}
+	p := newPass(s.views)
+	to := delivery.Recipient{Account: s.Author.Account, User: s.Author.User, Type: s.connection()}
+	return s.dispatcher().TransformDeliveries(ctx, to, p.batch, p.take)
+}
+
+// dropViews ends a call that load has begun.
+func (s *Selector) dropViews() {
+	clear(s.inputs)
+	clear(s.views)
+	s.inputs, s.views = s.inputs[:0], s.views[:0]
+	workspaces.Put(s.workspace)
+	s.workspace = nil
+}
+
+func (s *Selector) dispatcher() *delivery.Dispatcher { return s.env.Broker.Sessions().Dispatcher() }
+
+func (s *Selector) connection() auth.ConnectionType {
+	return cmp.Or(s.Author.Connection, auth.Standard)
+}
+
+// passHook takes the views through the export or import transforms of an account.
+func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account string) error {
+	p := newPass(s.views)
+	at := pipeline.HookPoint{Hook: hook, Account: account, Connection: auth.Standard}
+	return s.dispatcher().RunHook(ctx, at, p.batch, func(n int, r delivery.HookResult) { p.take(n, r.Outputs, r.Failed) })
+}
+
+// mayBeMasked reports whether a transform of the stream's account may change a message on its way to some client.
+func (s *Selector) mayBeMasked(subject []byte) bool {
+	applies := func(hook transform.Hooks) bool {
+		at := pipeline.HookPoint{Hook: hook, Account: s.env.Account, Connection: auth.Standard}
+		return s.dispatcher().HookApplies(at, subject)
+	}
+	t := s.env.Transforms
+	return applies(transform.OnDeliver) || applies(transform.OnExport) || t != nil && t.VariesByClient(s.env.Account)
+}
+
+// stage returns the consumer's transform as it is installed now.
+func (s *Selector) stage() (stage passage.Stage, release func(), err error) {
+	if s.env.Transforms == nil {
+		return stage, nil, fmt.Errorf("%s: this server has no transforms", TransformKey)
+	}
+	stage, release, err = s.env.Transforms.ConsumerStage(s.env.Account, s.Spec.Transform)
+	if err != nil {
+		return stage, nil, fmt.Errorf("%s: %w", TransformKey, err)
+	}
+	return stage, release, nil
+}
+
+// reshape takes views through the consumer's transform.
+func (s *Selector) reshape(ctx context.Context, views []view) error {
+	stage, release, err := s.stage()
+	if err != nil {
+		return err
+	}
+	defer release()
+	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: s.env.Account, Connection: s.connection()}
+	if s.Author.Account == s.env.Account {
+		at.Subscriber = s.Author.User
+	}
+	chain := pipeline.NewChain(pipeline.New([]pipeline.Stage{pipeline.Stage(stage)}, nil), at)
+	run := pipeline.NewRun(chain, runOwner{ctx, s.env})
+	defer run.Release()
+	p := newPass(views)
+	for _, m := range p.batch {
+		run.Add(m, 0, 0, pipeline.MaxOutputs)
+	}
+	run.Execute(ctx)
+	var outputs []transform.Message
+	for n := range p.batch {
+		outputs = outputs[:0]
+		for _, item := range run.Outputs(n) {
+			outputs = append(outputs, item.Message)
+		}
+		p.take(n, outputs, run.Failed(n))
+		if by, reason, rejected := run.Rejection(n); rejected && !run.Failed(n) {
+			p.owners[n].rejection = withheld.NewRejection(by, reason, false).Reason
+		}
+	}
+	return ctx.Err()
+}
+
+// runOwner implements [pipeline.Owner] for a consumer's transform. A consumer makes one call at a time, so the bytes
+// that wait need no limit of their own.
+type runOwner struct {
+	ctx context.Context
+	env *env.Stream
+}
+
+func (o runOwner) MaxPayload() int64 { return int64(o.env.Broker.MaxPayload()) }
+
+func (o runOwner) Wait(int64) (context.Context, func(), error) { return o.ctx, func() {}, nil }
+
+func (o runOwner) Report(stage string, err error) {
+	o.env.Log.Error("A consumer's transform has failed", "transform", stage, "error", err)
+}
+
+// pass replaces the parts of some views with the results of transforms.
+type pass struct {
+	batch  []transform.Message
+	owners []*view // of each message in batch
+}
+
+// newPass moves the parts of the views into a batch.
+func newPass(views []view) *pass {
+	p := &pass{batch: make([]transform.Message, 0, len(views)), owners: make([]*view, 0, len(views))}
+	for i := range views {
+		v := &views[i]
+		for _, m := range v.parts {
+			p.batch = append(p.batch, m)
+			p.owners = append(p.owners, v)
+		}
+		v.parts, v.changed = nil, false
+	}
+	return p
+}
+
+// take adds the outputs for message n of the batch to its view. It copies the bytes that transforms have written.
+func (p *pass) take(n int, outputs []transform.Message, failed bool) {
+	v, in := p.owners[n], &p.batch[n]
+	v.failed = v.failed || failed
+	if v.failed {
+		v.parts = nil
+		return
+	}
+	v.changed = v.changed || len(outputs) != 1
+	keep := func(out, original []byte) []byte {
+		if bytes.Equal(out, original) {
+			return original
+		}
+		v.changed = true
+		return bytes.Clone(out)
+	}
+	for _, m := range outputs {
+		v.parts = append(v.parts, transform.Message{
+			Subject: keep(m.Subject, in.Subject), Header: keep(m.Header, in.Header), Payload: keep(m.Payload, in.Payload),
+		})
+	}
+}

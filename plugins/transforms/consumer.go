@@ -1,0 +1,75 @@
+package transforms
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// ConsumerStage returns a stage that runs a transform for a consumer of an account. The caller must call release when
+// it has used the stage. A transform of another account is reported like one that does not exist.
+//
+// The transform's subjects limit the stage only if it is configured for consumers. Otherwise they select the traffic
+// of its other hooks.
+func (t *Transforms) ConsumerStage(account, name string) (stage passage.Stage, release func(), err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i := t.findLocked(account, name)
+	if i < 0 {
+		return stage, nil, fmt.Errorf("the account has no transform %q", name)
+	}
+	p, g := t.current.plan.stages[i], t.current.generations[i]
+	if p.description.Hooks&transform.OnDeliver == 0 {
+		return stage, nil, fmt.Errorf("the driver of transform %q does not support the hook deliver", name)
+	}
+	if len(p.Kinds) > 0 {
+		return stage, nil, fmt.Errorf("transform %q is limited to kinds of connections", name)
+	}
+	forConsumers := slices.Contains(p.On, config.ConsumerHook)
+	onDeliver := *p.Transform
+	onDeliver.On = []string{transform.OnDeliver.String()}
+	p.Transform = &onDeliver
+	stage = g.stages(&p, t.current.plan)[0]
+	if !forConsumers {
+		stage.Concerns = func(string, auth.ConnectionType, []byte) bool { return true }
+	}
+	g.Hold()
+	return stage, g.Release, nil
+}
+
+// findLocked returns the position of an account's transform in the installed plan, or -1. The account's own
+// deployment comes before a transform of the operator.
+func (t *Transforms) findLocked(account, name string) int {
+	if t.current == nil {
+		return -1
+	}
+	plan := t.current.plan
+	own := slices.IndexFunc(plan.stages, func(p planned) bool {
+		return p.tenant() == account && p.Name == account+"/"+name
+	})
+	if own >= 0 {
+		return own
+	}
+	return slices.IndexFunc(plan.stages, func(p planned) bool {
+		return p.Name == name && coversAccount(p.Transform, plan.system, account)
+	})
+}
+
+// VariesByClient reports whether deliver transforms may show the clients of an account different messages.
+func (t *Transforms) VariesByClient(account string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current == nil {
+		return false
+	}
+	plan := t.current.plan
+	return slices.ContainsFunc(plan.stages, func(p planned) bool {
+		varies := len(p.Kinds) > 0 || p.description.Reads&(transform.Subscriber|transform.Connection) != 0
+		return varies && slices.Contains(p.On, transform.OnDeliver.String()) &&
+			coversAccount(p.Transform, plan.system, account)
+	})
+}
