@@ -36,6 +36,7 @@ type options struct {
 	scale     bool
 	streaming bool
 	cluster   bool
+	consumers bool
 	size      float64 // of the scale or cluster suite, as a fraction of the full size
 	tenth     bool    // the cluster suite also runs at a tenth of the size
 }
@@ -85,6 +86,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.scale, "scale", false, "run the scale suite: operations and disk use at sizes N and 10 N")
 	flags.BoolVar(&o.streaming, "streaming", false, "compare with nats-streaming-server, whose binary -nats then names")
 	flags.BoolVar(&o.cluster, "cluster", false, "run the cluster suite: waiting, bytes written and idle cost")
+	flags.BoolVar(&o.consumers, "consumers", false, "run the consumer suite: filters and order per key, on trellis alone")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale or cluster suite by this")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
@@ -94,6 +96,9 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	o.open = o.open || o.mosquitto != ""
 	if o.cluster && !isSet(flags, "rounds") {
 		o.rounds = 1
+	}
+	if o.consumers {
+		o.server = "trellis"
 	}
 	err := o.check()
 	if flags.NArg() > 0 {
@@ -128,6 +133,8 @@ func (o options) check() error {
 		return errors.New("-mosquitto cannot be used with -scale, -futex, -streaming, -baseline, -disable, -store or -server")
 	case o.cluster && (o.scale || o.futex || o.streaming || o.mosquitto != ""):
 		return errors.New("-cluster cannot be used with -scale, -futex, -streaming or -mosquitto")
+	case o.consumers && (o.scale || o.futex || o.cluster || o.storage != ""):
+		return errors.New("-consumers cannot be used with -scale, -futex, -cluster or -store")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -211,6 +218,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.consumers {
+		for _, r := range o.selectionRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.cluster {
 		return o.clusterRowNames()
 	}
@@ -256,6 +269,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.scale {
 		return benchScale(ctx, o, programs, dir, out, log)
+	}
+	if o.consumers {
+		return benchSelection(ctx, o, programs[0], dir, out, log)
 	}
 	if o.cluster {
 		return benchCluster(ctx, o, programs, dir, out, log)

@@ -56,7 +56,8 @@ var clients = []client{
 		command: []string{"node", "interop.mjs", "nats"},
 	},
 	{
-		name: "nats.py", folder: "python", further: streamSteps, tools: []string{"python3"},
+		name: "nats.py", folder: "python", tools: []string{"python3"},
+		further: slices.Concat(streamSteps, []string{"select"}),
 		prepare: [][]string{{"python3", "-m", "venv", ".venv"}, {".venv/bin/pip", "install", "--quiet", "-r", "requirements.txt"}},
 		command: []string{".venv/bin/python", "interop.py"},
 	},

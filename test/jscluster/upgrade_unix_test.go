@@ -62,6 +62,11 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 			watched = next
 		}
 
+		// The metadata that only the current program knows waits for the last server.
+		if step.program == current {
+			app.expectSelection("S", step.server == 2)
+		}
+
 		// Each program deletes and scales what another has created.
 		p.connect("sys").leadMeta(p)
 		older, newer := fmt.Sprint("OLD", i), fmt.Sprint("OLD", i+1)
@@ -79,6 +84,29 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 	if fmt.Sprint(names.Streams) != "[OLD7 S]" {
 		t.Errorf("the streams are %v", names.Streams)
 	}
+}
+
+// expectSelection checks whether the leader of a stream accepts a consumer with order per key.
+func (c *client) expectSelection(stream string, accepted bool) {
+	c.t.Helper()
+	create := func() error {
+		_, err := c.CreateConsumer(c.ctx, stream, jetstream.ConsumerConfig{
+			Durable: "keyed", Metadata: map[string]string{"trellis.order_by": "subject"},
+		})
+		return err
+	}
+	testcluster.Await(c.t, func() error {
+		err := create()
+		switch {
+		case accepted:
+			return err
+		case err == nil:
+			c.t.Fatal("order per key was accepted beside a server that does not know it")
+		case !strings.Contains(err.Error(), "need all servers of the cluster to be upgraded"):
+			return err
+		}
+		return nil
+	})
 }
 
 // leadWhenReady is lead for a cluster with the released program, which can be healthy a moment before it accepts a

@@ -5,6 +5,7 @@ import os
 
 import nats
 from nats.errors import NoRespondersError
+from nats.js.api import ConsumerConfig
 from nats.js.errors import KeyWrongLastSequenceError
 
 
@@ -46,6 +47,25 @@ async def streams(js):
     await objects.put("object", sent)
     expect("the object is whole", (await objects.get("object")).data == sent, True)
     ok("objects")
+
+
+async def select(js):
+    await js.add_stream(name="ORDERS", subjects=["orders.*"])
+    for customer, total in (("ann", 50), ("ann", 60), ("bob", 10), ("bob", 70)):
+        await js.publish(f"orders.{customer}", b'{"total": %d}' % total)
+    metadata = {"trellis.filter": "json.total >= 50", "trellis.order_by": "subject"}
+    await js.add_consumer("ORDERS", ConsumerConfig(durable_name="C", ack_wait=3600, metadata=metadata))
+    consumer = await js.pull_subscribe_bind("C", "ORDERS")
+    [first] = await consumer.fetch(1, timeout=30)
+    [second] = await consumer.fetch(1, timeout=30)
+    expect("one message per key", [m.metadata.sequence.stream for m in (first, second)], [1, 4])
+    report = (await consumer.consumer_info()).config.metadata
+    expect("passed over", report["_trellis.passed_over"], "1")
+    expect("blocked key", report["_trellis.oldest_blocked_key"], "orders.ann")
+    await first.ack()
+    [successor] = await consumer.fetch(1, timeout=30)
+    expect("successor", successor.metadata.sequence.stream, 2)
+    ok("select")
 
 
 async def main():
@@ -144,6 +164,7 @@ async def main():
     ok("reconnect")
 
     await streams(nc.jetstream())
+    await select(nc.jetstream())
     await nc.close()
 
 
