@@ -122,10 +122,15 @@ func (r *stageSet) release() {
 }
 
 // installLocked installs r in the broker, which takes over the caller's reference to r and releases the previous
-// pipeline.
+// pipeline. t holds a further reference for consumers, since the broker keeps none to a pipeline without stages.
 func (t *Transforms) installLocked(r *stageSet) {
+	previous := t.current
+	r.hold()
 	t.current = r
 	t.broker().SetTransforms(t.watched(r), r.release)
+	if previous != nil {
+		previous.release()
+	}
 }
 
 // invalidate reinstalls the current pipeline, which discards the results that the broker has cached by subject.
@@ -154,6 +159,7 @@ func (t *Transforms) Close(ctx context.Context) error {
 		g.Release()
 	}
 	t.broker().SetTransforms(nil, func() {})
+	r.release()
 	for _, g := range r.generations {
 		select {
 		case <-g.Closed():

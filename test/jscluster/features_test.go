@@ -272,6 +272,47 @@ func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		app.awaitInfo("BRIEF", "expiry", func(info *api.StreamInfo) bool { return info.State.FirstSeq == 2 })
 	})
 
+	c.run("filter and order per key, also through a backup", func(t *testing.T, app *client) {
+		app.create("KEYED", 3, "")
+		for _, key := range []string{"a", "a", "skip", "b", "a"} {
+			app.request("KEYED."+key, "")
+		}
+		app.must("CONSUMER.CREATE.KEYED.C", `{"stream_name":"KEYED","config":{"durable_name":"C",
+			"ack_policy":"explicit","ack_wait":3600000000000,
+			"metadata":{"trellis.filter":"tokens[1] != 'skip'","trellis.order_by":"subject"}}}`, nil)
+		next := func(want uint64) *nats.MsgMetadata {
+			got := app.pull("KEYED", "C")
+			if got.Sequence.Stream != want || got.NumDelivered != 1 {
+				t.Fatalf("got %+v, want the first delivery of message %d", got, want)
+			}
+			return got
+		}
+		acknowledge := func(m *nats.MsgMetadata) {
+			app.request(fmt.Sprintf("$JS.ACK.KEYED.C.1.%d.%d.%d.0", m.Sequence.Stream, m.Sequence.Consumer,
+				m.Timestamp.UnixNano()), "+ACK")
+		}
+		first := next(1)
+		next(4)
+		app.stepDown("KEYED")
+		var info api.ConsumerInfo
+		app.must("CONSUMER.INFO.KEYED.C", "", &info)
+		if m := info.Config.Metadata; m["_trellis.oldest_blocked_key"] != "KEYED.a" || m["_trellis.passed_over"] != "1" {
+			t.Errorf("the new leader reports %v", m)
+		}
+		app.request("KEYED.c", "")
+		next(6)
+		acknowledge(first)
+		second := next(2)
+		saved, archive := app.backUp("KEYED")
+		app.must("STREAM.DELETE.KEYED", "", nil)
+		app.restore(saved, archive)
+		app.stepDown("KEYED")
+		app.request("KEYED.d", "")
+		next(7)
+		acknowledge(second)
+		next(5)
+	})
+
 	c.run("backup and restore", func(t *testing.T, app *client) {
 		app.create("SAVED", 3, "")
 		app.publish("SAVED", 1, 20)

@@ -183,9 +183,10 @@ func (s *Selector) setKeys(verdicts []engine.Verdict) {
 	}
 }
 
-// KeyName returns the key of a message for the consumer's info. It returns "" if transforms may hide it from a client.
+// KeyName returns the key of a message for the consumer's info. The reader of that is unknown, so a header is left out
+// if any transform may mask it for anyone. Stored subjects are no secret: the stream's info lists them.
 func (s *Selector) KeyName(r *storage.Record) string {
-	if s.mayBeMasked(r.Subject) {
+	if s.key.header != "" && s.env.Broker.MayWithhold() {
 		return ""
 	}
 	return string(s.key.keyOf(&transform.Message{Subject: r.Subject, Header: r.Header}))

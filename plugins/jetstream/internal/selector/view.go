@@ -115,16 +115,6 @@ func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account s
 	return s.dispatcher().RunHook(ctx, at, p.batch, func(n int, r delivery.HookResult) { p.take(n, r.Outputs, r.Failed) })
 }
 
-// mayBeMasked reports whether a transform of the stream's account may change a message on its way to some client.
-func (s *Selector) mayBeMasked(subject []byte) bool {
-	applies := func(hook transform.Hooks) bool {
-		at := pipeline.HookPoint{Hook: hook, Account: s.env.Account, Connection: auth.Standard}
-		return s.dispatcher().HookApplies(at, subject)
-	}
-	t := s.env.Transforms
-	return applies(transform.OnDeliver) || applies(transform.OnExport) || t != nil && t.VariesByClient(s.env.Account)
-}
-
 // stage returns the consumer's transform as it is installed now.
 func (s *Selector) stage() (stage passage.Stage, release func(), err error) {
 	if s.env.Transforms == nil {
