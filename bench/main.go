@@ -86,7 +86,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.scale, "scale", false, "run the scale suite: operations and disk use at sizes N and 10 N")
 	flags.BoolVar(&o.streaming, "streaming", false, "compare with nats-streaming-server, whose binary -nats then names")
 	flags.BoolVar(&o.cluster, "cluster", false, "run the cluster suite: waiting, bytes written and idle cost")
-	flags.BoolVar(&o.consumers, "consumers", false, "run the consumer suite: filters and order per key, on trellis alone")
+	flags.BoolVar(&o.consumers, "consumers", false, "run the consumer suite: filters and order per key")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale or cluster suite by this")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")

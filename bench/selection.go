@@ -55,7 +55,8 @@ func selectionRows() []selectionRow {
 		figure: func(c poolCost) float64 { return c.serverCPU },
 	}, {
 		target: target{
-			name: "order_by against max_ack_pending 1, 1 ms of work: rate", unit: perSecond, higher: true, floor: 8, aim: 14,
+			name: "order_by against max_ack_pending 1, 1 ms of work: rate",
+			unit: perSecond, higher: true, floor: 8, aim: 14,
 		},
 		before: workerPool{
 			config: jetstream.ConsumerConfig{MaxAckPending: 1}, workers: selectionWorkers, batch: 10,
@@ -64,7 +65,7 @@ func selectionRows() []selectionRow {
 		after:  workerPool{config: byKey, workers: selectionWorkers, batch: 10, work: time.Millisecond, fraction: 0.04},
 		figure: func(c poolCost) float64 { return c.rate },
 	}, {
-		target: target{name: "filter that matches 1 % against the client's: server and client CPU", floor: 0.3, aim: 0.1},
+		target: target{name: "filter that matches 1 % against the client's: CPU of both", floor: 0.3, aim: 0.1},
 		before: workerPool{workers: 1, batch: 500, fraction: 1, discards: true},
 		after:  workerPool{config: filter, workers: 1, batch: 500, fraction: 0.01},
 		figure: func(c poolCost) float64 { return c.serverCPU + c.clientCPU },

@@ -271,7 +271,8 @@ func (f *fetch) deliverLocked() {
 
 // finishLocked publishes the changes of a fetch, and sets Page.More.
 func (f *fetch) finishLocked() {
-	c, s, p := f.consumer, f.consumer.stream, f.page
+	c, p := f.consumer, f.page
+	s := c.stream
 	c.live.dropBeforeLocked(c.acks.Next())
 	c.propagateLocked()
 	if s.replica != nil && len(p.Deliveries) > 0 && c.settings.Ack != AckNone && !c.settings.Volatile {

@@ -63,7 +63,8 @@ func (f *selectiveFetch) run(ctx context.Context) error {
 }
 
 func (f *selectiveFetch) plan() error {
-	c, s, p := f.consumer, f.consumer.stream, f.page
+	c, p := f.consumer, f.page
+	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := c.usableLocked(); err != nil {
@@ -115,7 +116,8 @@ func (f *selectiveFetch) planKeysLocked() {
 }
 
 func (f *selectiveFetch) planDeliveriesLocked() {
-	c, p, state := f.consumer, f.page, &f.consumer.selection
+	c, p := f.consumer, f.page
+	state := &c.selection
 	state.full = false
 	if !f.planRedeliveriesLocked() {
 		return

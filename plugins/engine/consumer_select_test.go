@@ -127,7 +127,8 @@ func (m *selectionModel) publish(*rapid.T) {
 	for range rapid.IntRange(1, 8).Draw(m.T, "messages") {
 		key := rapid.SampledFrom([]string{"hot", "hot", "hot", "a", "b", "c", "none"}).Draw(m.T, "key")
 		verdict := rapid.SampledFrom([]string{"ok", "ok", "ok", "skip", "fail"}).Draw(m.T, "verdict")
-		message := &selectedMessage{seq: m.frontend.publish(m.TB, m.stream, key+"."+verdict, ""), skipped: verdict != "ok"}
+		seq := m.frontend.publish(m.TB, m.stream, key+"."+verdict, "")
+		message := &selectedMessage{seq: seq, skipped: verdict != "ok"}
 		if m.selector.keyed && key != "none" {
 			message.key = key
 		}
@@ -319,7 +320,8 @@ func (m *selectionModel) finish(retention engine.Retention) {
 	for _, o := range m.messages {
 		if o.pending {
 			m.consumer.Acknowledge(engine.Acknowledgement{Seq: o.seq}, nil)
-			o.pending, o.queued, o.finished = false, false, true
+			o.pending, o.queued = false, false
+			o.finished = true
 		}
 	}
 	for more := true; more; {

@@ -267,7 +267,8 @@ func TestWorkersGetEachKeyInOrder(t *testing.T) {
 				c.check(err)
 			}
 			var mu sync.Mutex
-			next, busy, finished := map[string]int{}, map[string]bool{}, make(chan struct{}, messages)
+			next, busy := map[string]int{}, map[string]bool{}
+			finished := make(chan struct{}, messages)
 			handle := func(subject string, body []byte, reply string) {
 				mu.Lock()
 				if busy[subject] || string(body) != fmt.Sprint(next[subject]) {
@@ -287,7 +288,9 @@ func TestWorkersGetEachKeyInOrder(t *testing.T) {
 			}
 			for range workers {
 				if push {
-					_, err := c.conn.QueueSubscribe("to", "workers", func(m *nats.Msg) { handle(m.Subject, m.Data, m.Reply) })
+					_, err := c.conn.QueueSubscribe("to", "workers", func(m *nats.Msg) {
+						handle(m.Subject, m.Data, m.Reply)
+					})
 					c.check(err)
 					continue
 				}

@@ -46,7 +46,8 @@ func (c censor) Transform(_ context.Context, batch *sdk.Batch, answer *sdk.Answe
 		}
 		hide := strings.NewReplacer("Pin: 1", "Pin: 0", "Pin: 2", "Pin: 0",
 			`"pin":1`, `"pin":0`, `"pin":2`, `"pin":0`).Replace
-		answer.Replace(sdk.Change{}.WithHeader([]byte(hide(string(m.Header)))).WithPayload([]byte(hide(string(m.Payload)))))
+		header, payload := hide(string(m.Header)), hide(string(m.Payload))
+		answer.Replace(sdk.Change{}.WithHeader([]byte(header)).WithPayload([]byte(payload)))
 	}
 	return nil
 }
@@ -252,7 +253,7 @@ func TestSelectionRevealsNothingThatIsMasked(t *testing.T) {
 	} {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			server := startSelecting(t, forConsumers+`{ name: mask, subjects: "g.>", `+setup.mask+" }")
+			server := startSelecting(t, forConsumers+`{ name: mask, subjects: ["g.>", "_INBOX.>"], `+setup.mask+" }")
 			for name, test := range tests {
 				t.Run(name, func(t *testing.T) {
 					s := newSite(t, server.Connect(), server.Connect(nats.UserInfo(setup.reader, "p")))
@@ -266,7 +267,8 @@ func TestSelectionRevealsNothingThatIsMasked(t *testing.T) {
 
 func TestFilterSeesWhatItsLastAuthorMaySee(t *testing.T) {
 	t.Parallel()
-	server := startSelecting(t, `{ name: mask, driver: usercensor, on: deliver, subjects: "g.>", accounts: [APP, GUEST] }`)
+	server := startSelecting(t,
+		`{ name: mask, driver: usercensor, on: deliver, subjects: "g.>", accounts: [APP, GUEST] }`)
 	s := newSite(t, server.Connect(), server.Connect(nats.UserInfo("admin", "p")))
 	s.publishPins()
 	config := metadata("filter", `json.pin > 0`)

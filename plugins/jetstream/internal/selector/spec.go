@@ -49,7 +49,7 @@ func parseKeySource(text string) (keySource, error) {
 	case kind == "header":
 		invalid := func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }
 		if argument == "" || strings.ContainsFunc(argument, invalid) {
-			return keySource{}, fmt.Errorf("%.64q: want header:NAME, with a name of printable ASCII without spaces", text)
+			return keySource{}, fmt.Errorf("%.64q: want header:NAME, in printable ASCII without spaces", text)
 		}
 		return keySource{header: argument}, nil
 	}

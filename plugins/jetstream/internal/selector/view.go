@@ -112,7 +112,9 @@ func (s *Selector) connection() auth.ConnectionType {
 func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account string) error {
 	p := newPass(s.views)
 	at := pipeline.HookPoint{Hook: hook, Account: account, Connection: auth.Standard}
-	return s.dispatcher().RunHook(ctx, at, p.batch, func(n int, r delivery.HookResult) { p.take(n, r.Outputs, r.Failed) })
+	return s.dispatcher().RunHook(ctx, at, p.batch, func(n int, r delivery.HookResult) {
+		p.take(n, r.Outputs, r.Failed)
+	})
 }
 
 // stage returns the consumer's transform as it is installed now.
@@ -213,7 +215,8 @@ func (p *pass) take(n int, outputs []transform.Message, failed bool) {
 	}
 	for _, m := range outputs {
 		v.parts = append(v.parts, transform.Message{
-			Subject: keep(m.Subject, in.Subject), Header: keep(m.Header, in.Header), Payload: keep(m.Payload, in.Payload),
+			Subject: keep(m.Subject, in.Subject), Header: keep(m.Header, in.Header),
+			Payload: keep(m.Payload, in.Payload),
 		})
 	}
 }
