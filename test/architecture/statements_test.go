@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 436},
+	{"changes of state inside an if or switch", countHiddenChanges, 432},
 	{"assignments of three or more values", countWideAssignments, 231},
 	{"lines over 120 columns", countLongLines, 702},
 }
