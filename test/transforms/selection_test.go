@@ -249,11 +249,10 @@ func TestSelectionRevealsNothingThatIsMasked(t *testing.T) {
 		"deliver":       {`driver: censor, on: deliver`, "app"},
 		"per user":      {`driver: usercensor, on: deliver`, "app"},
 		"other account": {`driver: censor, on: deliver, accounts: GUEST`, "guest"},
-		"export":        {`driver: censor, on: export`, "guest"},
 	} {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			server := startSelecting(t, forConsumers+`{ name: mask, subjects: ["g.>", "_INBOX.>"], `+setup.mask+" }")
+			server := startSelecting(t, forConsumers+`{ name: mask, subjects: "g.>", `+setup.mask+" }")
 			for name, test := range tests {
 				t.Run(name, func(t *testing.T) {
 					s := newSite(t, server.Connect(), server.Connect(nats.UserInfo(setup.reader, "p")))
@@ -263,6 +262,16 @@ func TestSelectionRevealsNothingThatIsMasked(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFilterOfAnotherAccountSeesWhatIsExported(t *testing.T) {
+	t.Parallel()
+	server := startSelecting(t, `{ name: mask, driver: censor, on: export, subjects: "g.>" }`)
+	s := newSite(t, server.Connect(), server.Connect(nats.UserInfo("guest", "p")))
+	s.publishPins()
+	s.consumer(metadata("filter", `json.pin > 0`))
+	s.expectNothing()
+	s.awaitReport("passed_over", "2")
 }
 
 func TestFilterSeesWhatItsLastAuthorMaySee(t *testing.T) {
