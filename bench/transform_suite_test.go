@@ -1,0 +1,37 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+func TestTransformSuitePublishes200BytesOfJSON(t *testing.T) {
+	t.Parallel()
+	if len(orderJSON) != 200 || !json.Valid([]byte(orderJSON)) {
+		t.Errorf("%d bytes: %s", len(orderJSON), orderJSON)
+	}
+	sent := blocks(publication{subjects: []string{"s"}, header: regionHeader, payload: orderJSON}, "", 1)
+	if want := "HPUB s 24 224\r\n" + regionHeader + orderJSON + "\r\n"; string(sent[0].bytes) != want {
+		t.Errorf("got %q, want %q", sent[0].bytes, want)
+	}
+}
+
+func TestTransformSuiteMeasuresEveryRow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build trellis")
+	}
+	var out, log strings.Builder
+	o, err := parseOptions([]string{"-transforms", "-rounds", "1", "-time", "20ms", "-warmup", "0"}, &log)
+	if err == nil {
+		err = bench(t.Context(), o, &out, &log)
+	}
+	if err != nil {
+		t.Fatalf("%v\n%s", err, &log)
+	}
+	for _, row := range transformRows() {
+		if !strings.Contains(out.String(), "\n"+row.name) {
+			t.Errorf("no row %q in:\n%s", row.name, &out)
+		}
+	}
+}
