@@ -162,10 +162,19 @@ type block struct {
 // last block begins over with the first subjects to be as long as the others.
 func blocks(p publication, reply string, most int64) []block {
 	payload := filler(p.size)
+	if p.payload != "" {
+		payload = []byte(p.payload)
+	}
 	var all []block
 	var current block
 	for i := 0; ; i++ {
-		current.bytes = appendPub(current.bytes, p.subjects[i%len(p.subjects)], reply, payload)
+		subject := p.subjects[i%len(p.subjects)]
+		if p.header == "" {
+			current.bytes = appendPub(current.bytes, subject, reply, payload)
+		} else {
+			current.bytes = fmt.Appendf(current.bytes, "HPUB %s %d %d\r\n%s%s\r\n",
+				subject, len(p.header), len(p.header)+len(payload), p.header, payload)
+		}
 		current.frames++
 		if len(current.bytes) < writeSize && current.frames < most {
 			continue

@@ -52,6 +52,8 @@ type publication struct {
 	size     int     // of every payload, in bytes
 	rate     int     // single messages per second, stamped; 0 is as many as the server takes
 	phase    float64 // of a rate's first message, as a fraction of the period
+	// payload, if not empty, replaces the filler of a raw flood, and header is then its header block or empty.
+	header, payload string
 }
 
 // requests is the task of a requester: the subjects in turn, over and over.

@@ -38,6 +38,8 @@ type options struct {
 	cluster   bool
 	consumers bool
 	size      float64 // of the scale or cluster suite, as a fraction of the full size
+	transform bool    // run the transform suite
+	compiled  string  // binary of compiled/main.go
 	tenth     bool    // the cluster suite also runs at a tenth of the size
 }
 
@@ -87,6 +89,8 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.streaming, "streaming", false, "compare with nats-streaming-server, whose binary -nats then names")
 	flags.BoolVar(&o.cluster, "cluster", false, "run the cluster suite: waiting, bytes written and idle cost")
 	flags.BoolVar(&o.consumers, "consumers", false, "run the consumer suite: filters and order per key")
+	flags.BoolVar(&o.transform, "transforms", false, "run the transform suite: CPU per message against compiled-in Go")
+	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale or cluster suite by this")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
@@ -135,6 +139,8 @@ func (o options) check() error {
 		return errors.New("-cluster cannot be used with -scale, -futex, -streaming or -mosquitto")
 	case o.consumers && (o.scale || o.futex || o.cluster || o.storage != ""):
 		return errors.New("-consumers cannot be used with -scale, -futex, -cluster or -store")
+	case o.transform && (o.scale || o.futex || o.streaming || o.cluster || o.consumers || o.open || o.storage != ""):
+		return errors.New("-transforms cannot be used with another suite, -futex, -open, -mosquitto or -store")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -224,6 +230,9 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.transform {
+		return o.transformRowNames()
+	}
 	if o.cluster {
 		return o.clusterRowNames()
 	}
@@ -259,6 +268,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	if o.streaming {
 		return benchStreaming(ctx, o, dir, out, log)
+	}
+	if o.transform {
+		return benchTransforms(ctx, o, dir, out, log)
 	}
 	programs, err := o.programs(ctx, dir)
 	if err != nil {

@@ -126,7 +126,8 @@ func (r transformRow) compare(
 // flood sends orders to one receiver, which gets them under either subject.
 func (r transformRow) flood(l *load, g generator) error {
 	addr := l.addr.as(mapperUser)
-	if err := l.addCounted(g.receive(addr, subscription{subjects: []string{transformed, renamed}, sid: 1})); err != nil {
+	s := subscription{subjects: []string{transformed, renamed}, sid: 1}
+	if err := l.addCounted(g.receive(addr, s)); err != nil {
 		return err
 	}
 	return l.add(g.publish(addr, publication{subjects: []string{transformed}, header: r.header, payload: orderJSON}))

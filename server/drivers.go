@@ -13,6 +13,8 @@ import (
 	"github.com/trellismq/trellis/internal/script"
 	"github.com/trellismq/trellis/internal/transformdrivers/identity"
 	"github.com/trellismq/trellis/internal/transformdrivers/ratelimit"
+	"github.com/trellismq/trellis/internal/transformdrivers/rule"
+	"github.com/trellismq/trellis/internal/transformdrivers/schema"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/process"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -49,6 +51,8 @@ func BuiltinDrivers() Drivers {
 			mapping.Driver{},
 			identity.Driver{},
 			ratelimit.Driver{},
+			schema.Driver{},
+			rule.Driver{},
 		},
 		Runtimes: []host.Runtime{
 			process.NewPrograms(),
