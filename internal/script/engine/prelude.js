@@ -176,12 +176,26 @@ function (native, messagePrototype, optionsText) {
 
   const levels = { debug: logger(-4), info: logger(0), warn: logger(4), error: logger(8) };
 
+  let parserStack = "";
+
+  /**
+   * Records where the parser fails. The stack of an error in a regular expression does not have that position.
+   * @param {boolean} on
+   */
+  function watchParser(on) {
+    const record = (/** @type {unknown} */ _, /** @type {any[]} */ [site]) => {
+      if (site) parserStack = `${site.getFileName()}:${site.getLineNumber()}:${site.getColumnNumber()}`;
+      return "";
+    };
+    Object.assign(Error, { prepareStackTrace: on ? record : undefined });
+  }
+
   /** @param {unknown} thrown @param {string | undefined} backtrace */
   function report(thrown, backtrace) {
     try {
       const isError = thrown instanceof Error;
       const text = isError ? `${thrown.name}: ${thrown.message}` : `uncaught ${show(thrown)}`;
-      return `${text.slice(0, 2000)}\0${(isError && thrown.stack) || backtrace || ""}`;
+      return `${text.slice(0, 2000)}\0${(isError && thrown.stack) || backtrace || parserStack}`;
     } catch {
       return `uncaught exception\0${backtrace || ""}`;
     }
@@ -334,5 +348,5 @@ function (native, messagePrototype, optionsText) {
     },
   });
 
-  return { context, parseHeaders, formatHeaders, toBytes, typeName, report };
+  return { context, parseHeaders, formatHeaders, toBytes, typeName, watchParser, report };
 });

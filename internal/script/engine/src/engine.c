@@ -104,9 +104,17 @@ static bool run_prelude(trellis_bytes code, trellis_bytes options) {
     return true;
 }
 
-static bool run_module(trellis_bytes code) {
+static JSValue compile(trellis_bytes code) {
+    JS_FreeValue(js, call_prelude("watchParser", 1, (JSValue[]){JS_TRUE}));
     int flags = JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY;
     JSValue module = JS_Eval(js, (const char *)code.at, code.size, "<bundle>", flags);
+    if (!JS_IsException(module))
+        JS_FreeValue(js, call_prelude("watchParser", 1, (JSValue[]){JS_FALSE}));
+    return module;
+}
+
+static bool run_module(trellis_bytes code) {
+    JSValue module = compile(code);
     if (JS_IsException(module))
         return false;
     JSModuleDef *definition = JS_VALUE_GET_PTR(module);
