@@ -55,6 +55,9 @@ type ReplicaOptions struct {
 	// replica is known to have led at some time after the call, perhaps before earlier proposals are done. The other
 	// rules of Propose apply, but later proposals may be committed after an error unless that wraps ErrFollowing.
 	Confirm func(done func(error))
+	// Leased, if set, reports whether the replica is known to lead now. Messages that store nothing are then answered
+	// without Confirm. It is called with the stream locked.
+	Leased func() bool
 }
 
 // Replica controls the role of a replicated stream on this server. It starts as a follower. AnnounceLimits, Answer,
@@ -67,6 +70,7 @@ type Replica struct {
 	ownLimits  storage.Limits         // of the local store
 	others     func() []catchup.Call  // see ReplicaOptions.Others
 	confirm    func(done func(error)) // see ReplicaOptions.Confirm
+	leased     func() bool            // see ReplicaOptions.Leased
 	copyBytes  int                    // bounds one write of a copy or a repair
 	damage     damageSet
 
@@ -110,7 +114,10 @@ func (e *Engine) Replicas() []StoredReplica {
 // not replicated yet is closed and becomes the replica, without its volatile consumers.
 func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error) {
 	s := newStream(e, o.ID, o.Name, o.Created)
-	r := &Replica{stream: s, replicator: o.Replicator, others: o.Others, confirm: o.Confirm, divergence: contentsAhead}
+	r := &Replica{
+		stream: s, replicator: o.Replicator, others: o.Others, confirm: o.Confirm, leased: o.Leased,
+		divergence: contentsAhead,
+	}
 	r.checker.stream = s
 	r.checker.interval = cmp.Or(o.CheckInterval, defaultCheckInterval)
 	r.checker.whole = o.Whole

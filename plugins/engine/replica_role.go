@@ -67,12 +67,15 @@ func (r *Replica) followableLocked() error {
 
 // completeBatchLocked adds what replication requires to a write batch that is being submitted.
 func (r *Replica) completeBatchLocked(wb *writeBatch) {
-	if len(wb.appends) > 0 { // a rejection is only valid if this replica still leads
-		wb.needsLeadership = true
-	}
 	if wb.erase {
 		r.checker.countErasureLocked(wb)
 	}
+}
+
+// needsConfirmationLocked reports whether a batch without operations must wait until the leadership is confirmed. The
+// rejection of a message is only valid if this replica still leads, for which a lease is enough.
+func (r *Replica) needsConfirmationLocked(wb *writeBatch) bool {
+	return wb.needsLeadership || len(wb.appends) > 0 && (r.leased == nil || !r.leased())
 }
 
 // proposeLocked hands a write batch to the replicator. An empty one only needs the leadership confirmed: like any batch

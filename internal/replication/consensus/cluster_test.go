@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -35,6 +36,7 @@ type testCluster struct {
 	dropProposal  func() bool
 	reuseIdentity bool // a new disk gets the incarnation of the old one
 	logBytes      int64
+	promiseTime   time.Duration // 0 for the default
 	lineage       uint64
 	holders       []string
 
@@ -75,14 +77,15 @@ type candidacy struct {
 	term   uint64
 }
 
-func (t tap) Send(to string, data []byte) {
+func (t tap) Send(to string, parts ...[]byte) {
+	data := parts[0]
 	if c := t.server.cluster; frameKind(data[1]) == kindVote {
 		f, _ := decodeFrame(data)
 		c.mu.Lock()
 		c.candidacies[candidacy{t.server.name, f.term}] = true
 		c.mu.Unlock()
 	}
-	t.Network.Send(to, data)
+	t.Network.Send(to, parts...)
 }
 
 // checkVote checks that the stored vote is one that was asked for.
@@ -239,6 +242,7 @@ func (c *testCluster) boot(name string) *testServer {
 		Server: name, Network: tap{c.net.Join(name), s}, Logger: logger, Seed: c.chance.Uint64(), Mistakes: c.mistakes,
 	})
 	s.node.dropProposal = c.dropProposal
+	s.node.promiseTime = cmp.Or(c.promiseTime, defaultPromiseTime)
 	s.running.Store(true)
 	return s
 }
@@ -434,7 +438,21 @@ func (s *testServer) submit(padding int) <-chan error {
 
 // read has the leadership confirmed, after which the replica's values must have included all acknowledged ones. It
 // returns nil if the replica does not lead.
-func (s *testServer) read() <-chan error {
+func (s *testServer) read() <-chan error { return s.readWith(s.toy.group.ConfirmLeadership) }
+
+// readByLease is read, but needs no round while the leader has a lease.
+func (s *testServer) readByLease() <-chan error {
+	g := s.toy.group
+	return s.readWith(func(done func(error)) error {
+		if !g.HoldsLease() {
+			return g.ConfirmLeadership(done)
+		}
+		done(nil)
+		return nil
+	})
+}
+
+func (s *testServer) readWith(confirm func(done func(error)) error) <-chan error {
 	c, m := s.cluster, s.toy
 	c.mu.Lock()
 	acknowledged := c.acknowledged
@@ -448,7 +466,7 @@ func (s *testServer) read() <-chan error {
 		}
 		outcome <- err
 	}
-	if !m.leading || m.group.ConfirmLeadership(done) != nil {
+	if !m.leading || confirm(done) != nil {
 		return nil
 	}
 	return outcome

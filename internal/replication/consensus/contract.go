@@ -26,8 +26,8 @@ type Member struct {
 // Network carries frames between servers. Frames to one server arrive in order. They may be lost, and a loss or a
 // reconnect is reported as that server going down.
 type Network interface {
-	// Send queues a frame of any size and does not block. The frame belongs to the network afterwards.
-	Send(to string, frame []byte)
+	// Send queues a frame of any size, in one or more parts, and does not block. The parts must not change afterwards.
+	Send(to string, parts ...[]byte)
 	// Listen is called once, before Send. A received frame belongs to the receiver. Neither function may block.
 	// Both may call Send, and Send must not call either.
 	Listen(receive func(from string, frame []byte), down func(server string))

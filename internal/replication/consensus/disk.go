@@ -124,6 +124,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	}
 
 	d.vote.set(*v)
+	d.vote.promise(v.term, g.node.promiseTime) // in place of any that it has forgotten
 	ops, err := d.loadLog(ctx, info, at)
 	if err != nil && !isDamage(err) {
 		return position{}, err

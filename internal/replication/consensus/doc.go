@@ -28,7 +28,7 @@
 //     reopened and its state reloaded.
 //  7. A replica that may be an old copy helps to elect no candidate whose log ends before that of a replica that it can
 //     reach; see probation. One whose applied entries contradict its leader's discards them.
-//  8. Time affects only liveness, and how long a replica on probation waits for a server.
+//  8. Time affects only liveness, how long a replica on probation waits for a server, and [Group.HoldsLease].
 //
 // Race builds and simulations assert the first five; see invariants.go.
 //

@@ -140,6 +140,10 @@ func TestFramesRoundTrip(t *testing.T) {
 		if got, err := decodeFrame(want.encode()); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("got %+v, %v, want %+v", got, err, want)
 		}
+		parts := want.encodeParts(rapid.IntRange(1, 8).Draw(t, "uncopied"))
+		if !bytes.Equal(bytes.Join(parts, nil), want.encode()) {
+			t.Fatalf("the parts %x differ from the whole %x", parts, want.encode())
+		}
 		checkStrict(t, want.encode(), func(data []byte) error { _, err := decodeFrame(data); return err })
 	})
 }

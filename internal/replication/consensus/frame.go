@@ -1,6 +1,10 @@
 package consensus
 
-import "github.com/hashicorp/raft"
+import (
+	"math"
+
+	"github.com/hashicorp/raft"
+)
 
 // frameKind says what a frame asks for.
 type frameKind byte
@@ -67,7 +71,7 @@ type frame struct {
 
 	entries  []*raft.Log
 	position []byte // encoded, in probes, and in answers to probes and cuts
-	body     []byte // of the machine; a leaderState in a heartbeat, and a checksum in appends outside a pipeline
+	body     []byte // of the machine; a leaderState in a heartbeat; a checksum in appends outside a pipeline; a promise
 }
 
 // isHeartbeat relies on index 1 never being in a log: any other append follows an entry.
@@ -87,11 +91,23 @@ func (f *frame) size() int {
 	return size
 }
 
-func (f *frame) encode() []byte {
+// uncopiedBytes is the size from which the data of an entry goes to the network as a part of its own.
+const uncopiedBytes = 4 << 10
+
+func (f *frame) encode() []byte { return f.encodeParts(math.MaxInt)[0] }
+
+// encodeParts returns the encoding in parts. The data of entries with at least uncopied bytes is not copied.
+func (f *frame) encodeParts(uncopied int) (parts [][]byte) {
 	if f.kind == kindPing {
-		return []byte{format, byte(kindPing)}
+		return [][]byte{{format, byte(kindPing)}}
 	}
-	e := append(make(encoder, 0, f.size()).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
+	size := f.size()
+	for _, l := range f.entries {
+		if len(l.Data) >= uncopied {
+			size -= len(l.Data)
+		}
+	}
+	e := append(make(encoder, 0, size).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
 	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
 	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
 	e = e.flags(f.success, f.transfer || f.anyState, f.complete, f.hasLeader, f.full, f.stateSize > 0,
@@ -105,9 +121,15 @@ func (f *frame) encode() []byte {
 	e = e.uint(uint64(len(f.entries)))
 	for _, l := range f.entries {
 		kind, payload := exportEntry(l)
-		e = e.uint(l.Term).byte(kind).bytes(payload)
+		e = e.uint(l.Term).byte(kind).uint(uint64(len(payload)))
+		if len(payload) >= uncopied {
+			parts = append(parts, e, payload)
+			e = e[len(e):]
+		} else {
+			e = append(e, payload...)
+		}
 	}
-	return e.bytes(f.position).bytes(f.body)
+	return append(parts, e.bytes(f.position).bytes(f.body))
 }
 
 // decodeFrame decodes a frame, which aliases data.

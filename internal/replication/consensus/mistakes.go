@@ -12,4 +12,6 @@ const (
 	FounderSkipsProbation  invariant.Mistake = "a founder without state votes without asking the other servers"
 	IgnoresWitnesses       invariant.Mistake = "a replica on probation votes whatever its witnesses know"
 	ConfirmWithoutMajority invariant.Mistake = "a leader confirms its leadership without asking"
+	VoteDuringLease        invariant.Mistake = "a follower votes although it has promised to wait"
+	EndlessLease           invariant.Mistake = "a leader's lease does not end"
 )

@@ -29,7 +29,13 @@ func TestSimulationFindsPlantedMistakes(t *testing.T) {
 				c.dropProposal = func() bool { return c.chance.IntN(20) == 0 }
 			}, "new instance", "does not follow"},
 		"leader confirms itself": {plant(ConfirmWithoutMajority), "leader deposed unawares", "stale read"},
-		"vote in two writes":     {plant(SplitVote), "power loss in an election", "nobody asked"},
+		"lease does not end":     {plant(EndlessLease), "leader deposed unawares", "stale read"},
+		"vote during a lease": {
+			func(c *testCluster) {
+				c.mistakes = invariant.Plant(VoteDuringLease)
+				c.promiseTime = longPromise
+			}, "leader deposed unawares", "stale read"},
+		"vote in two writes": {plant(SplitVote), "power loss in an election", "nobody asked"},
 		"identity is used again": {
 			func(c *testCluster) {
 				c.reuseIdentity = true

@@ -38,6 +38,7 @@ type Node struct {
 	logger        *slog.Logger
 	storeLogBytes int64
 	peerWindow    int
+	promiseTime   time.Duration // see lease
 	random        *rand.Rand
 	mistakes      invariant.Mistakes
 	// dropProposal imitates the library refusing an entry. Only builds that check invariants ask it.
@@ -89,7 +90,7 @@ func NewNode(o Options) *Node {
 	n := &Node{
 		server: o.Server, network: o.Network, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		storeLogBytes: cmp.Or(o.StoreLogBytes, defaultStoreLogBytes), stop: stop, stopped: make(chan struct{}),
-		peerWindow: peerWindow, loading: o.Loading, random: random, mistakes: o.Mistakes,
+		peerWindow: peerWindow, promiseTime: defaultPromiseTime, loading: o.Loading, random: random, mistakes: o.Mistakes,
 		groups: make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
 		// An answer to an earlier process matches no call.
 		calls: make(map[uint64]call), lastCall: random.Uint64N(1 << 48),
@@ -215,7 +216,7 @@ func (n *Node) pingDueLocked(server string, p *peer) bool {
 
 func (n *Node) ping(server string) { n.send(server, &frame{kind: kindPing}) }
 
-func (n *Node) send(to string, f *frame) { n.network.Send(to, f.encode()) }
+func (n *Node) send(to string, f *frame) { n.network.Send(to, f.encodeParts(uncopiedBytes)...) }
 
 // call sends a request. done is called once, possibly before call returns, and must not block.
 func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {

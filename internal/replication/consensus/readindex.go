@@ -51,6 +51,7 @@ type rounds struct {
 	requests []roundRequest // oldest first
 	latest   *round         // nil before the first
 	quickest []Member       // the followers that completed the last majority
+	lease    lease          // of the last round that found a majority
 	timer    *time.Timer
 	armed    bool
 	ended    bool // the leader epoch
@@ -62,7 +63,7 @@ type roundRequest struct {
 	done   func(error)
 }
 
-// round is one question to some followers. rounds.mu guards open and agreed.
+// round is one question to some followers. rounds.mu guards open, agreed and promise.
 type round struct {
 	number  uint64
 	members membership
@@ -70,6 +71,8 @@ type round struct {
 	toAll   bool
 	open    int // unanswered probes
 	agreed  []Member
+	start   clocks
+	promise time.Duration // the shortest of those who agreed
 }
 
 func (rs *rounds) nextNumberLocked() uint64 {
@@ -123,7 +126,10 @@ func (rs *rounds) hasten(p *proposer) {
 func (rs *rounds) start(p *proposer, toAll bool) {
 	in := p.instance
 	rs.mu.Lock()
-	r := &round{number: rs.nextNumberLocked(), members: in.disk.log.latest(), asked: rs.quickest}
+	r := &round{
+		number: rs.nextNumberLocked(), members: in.disk.log.latest(), asked: rs.quickest,
+		start: readClocks(), promise: in.group.node.promiseTime,
+	}
 	r.toAll = toAll || !r.hasMajority(in.self, r.asked)
 	if r.toAll {
 		r.asked = nil
@@ -144,7 +150,7 @@ func (rs *rounds) start(p *proposer, toAll bool) {
 	}
 	for _, m := range r.asked {
 		in.group.call(in.disk, m, &frame{kind: kindProbe, term: p.term}, callTicks, func(answer *frame) {
-			rs.record(p, r, m, answer != nil && answer.outcome == delivered && answer.success)
+			rs.record(p, r, m, answer)
 		})
 	}
 }
@@ -153,8 +159,8 @@ func (r *round) hasMajority(self Member, followers []Member) bool {
 	return r.members.hasQuorum(func(m Member) bool { return m == self || slices.Contains(followers, m) })
 }
 
-// record notes the answer of a follower, and finishes the round if that decides it.
-func (rs *rounds) record(p *proposer, r *round, m Member, agrees bool) {
+// record notes the answer of a follower, which is nil if there is none, and finishes the round if that decides it.
+func (rs *rounds) record(p *proposer, r *round, m Member, answer *frame) {
 	self := p.instance.self
 	rs.mu.Lock()
 	if r.open == 0 {
@@ -162,13 +168,15 @@ func (rs *rounds) record(p *proposer, r *round, m Member, agrees bool) {
 		return
 	}
 	r.open--
-	if agrees {
+	if answer != nil && answer.outcome == delivered && answer.success {
 		r.agreed = append(r.agreed, m)
+		r.promise = decodePromise(answer.body, r.promise)
 	}
 	confirmed := r.hasMajority(self, r.agreed)
 	if confirmed {
 		r.open = 0
 		rs.quickest = r.agreed
+		rs.lease = lease{start: r.start, length: r.promise / 2, membership: r.members.index}
 	} else if r.open == 0 {
 		rs.quickest = nil
 	}
@@ -239,12 +247,19 @@ func finishRequests(requests []roundRequest, err error) {
 	}
 }
 
-// answerRound tells a leader whether this replica is still in its term. One on probation may have forgotten a vote.
+// answerRound tells a leader whether this replica is still in its term, and if so promises to delay its next vote. One
+// on probation may have forgotten a vote.
 func (in *instance) answerRound(r request, term uint64) {
 	g := in.group
 	g.mu.Lock()
 	trusted := g.probation == nil && g.missing.Member != in.self
 	g.mu.Unlock()
-	own := in.raft().CurrentTerm()
-	in.answer(r, &frame{term: own, success: trusted && own == term})
+	answer := &frame{term: in.raft().CurrentTerm()}
+	if trusted && answer.term == term {
+		answer.success = in.disk.vote.promise(term, g.node.promiseTime)
+	}
+	if answer.success {
+		answer.body = encodePromise(g.node.promiseTime)
+	}
+	in.answer(r, answer)
 }

@@ -13,18 +13,23 @@ func withIdleLeader(t *testing.T, test func(t *testing.T, c *testCluster, leader
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, "abc", 1)
 		defer c.close()
-		c.start("abc")
-		c.write(1, 0)
-		time.Sleep(5 * time.Second)
-		leader := c.leader()
-		var followers []string
-		for _, s := range c.running() {
-			if s != leader {
-				followers = append(followers, s.name)
-			}
-		}
+		leader, followers := c.idleLeader()
 		test(t, c, leader, followers)
 	})
+}
+
+// idleLeader starts the servers, and returns when the followers have ended their probation.
+func (c *testCluster) idleLeader() (leader *testServer, followers []string) {
+	c.start("abc")
+	c.write(1, 0)
+	time.Sleep(5 * time.Second)
+	leader = c.leader()
+	for _, s := range c.running() {
+		if s != leader {
+			followers = append(followers, s.name)
+		}
+	}
+	return leader, followers
 }
 
 func TestConcurrentConfirmationsTakeOneRoundTripAndNoEntry(t *testing.T) {

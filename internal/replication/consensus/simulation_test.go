@@ -253,6 +253,9 @@ func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) 
 		if seed%2 == 1 {
 			s.logBytes = 4 << 10
 		}
+		if seed%3 == 0 { // elections and reads then fall into leases
+			s.promiseTime = 500 * time.Millisecond
+		}
 		plant(s.testCluster)
 		s.run(names)
 		s.close()
@@ -277,7 +280,8 @@ func (s *simulation) run(names []string) {
 	clients.Go(func() {
 		for wait.Sleep(ctx, s.upTo(300*time.Millisecond)) {
 			for _, server := range s.running() {
-				for range 1 + s.chance.IntN(2) {
+				server.readByLease()
+				for range s.chance.IntN(2) {
 					server.read()
 				}
 			}

@@ -3,6 +3,7 @@ package consensus
 import (
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -57,9 +58,10 @@ type voteStore struct {
 	key      []byte
 	mistakes invariant.Mistakes
 
-	mu         sync.Mutex
-	vote       vote
-	stagedTerm uint64 // the first half of a vote
+	mu            sync.Mutex
+	vote          vote
+	stagedTerm    uint64    // the first half of a vote
+	promisedUntil time.Time // the replica does not vote before; see lease
 }
 
 func (s *voteStore) get() vote {
@@ -94,8 +96,9 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// Set stores both halves of a vote.
+// Set stores both halves of a vote. It waits first, because a stored vote is repeated without asking the store.
 func (s *voteStore) Set(_, candidate []byte) error {
+	s.awaitPromise()
 	v := s.get()
 	v.votedTerm = s.stagedTerm
 	v.votedFor = string(candidate)

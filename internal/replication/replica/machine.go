@@ -37,6 +37,9 @@ func (m *machine) Propose(ops, private []storage.Op, done func(error)) {
 // confirm implements engine.ReplicaOptions.Confirm.
 func (m *machine) confirm(done func(error)) { m.submit(done, m.group.ConfirmLeadership) }
 
+// leased implements engine.ReplicaOptions.Leased.
+func (m *machine) leased() bool { return !m.refusing.Load() && m.group.HoldsLease() }
+
 // submit passes a request to the group through send, and translates its errors for the engine.
 func (m *machine) submit(done func(error), send func(done func(error)) error) {
 	if m.refusing.Load() {

@@ -97,7 +97,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		// Once a leader has begun, founding an empty stream would be a loss.
 		Founder:  !status.CatchingUp && status.LeaderEpoch == 0,
 		Frontend: o.Frontend, Replicator: &r.machine, Others: r.machine.others, Whole: r.group.Whole,
-		Confirm: r.machine.confirm, CheckInterval: o.CheckInterval,
+		Confirm: r.machine.confirm, Leased: r.machine.leased, CheckInterval: o.CheckInterval,
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.group.Close(ctx), r.closeSession(ctx))

@@ -115,6 +115,37 @@ func TestIsolatedLeaderGivesNoVerdict(t *testing.T) {
 	})
 }
 
+func TestLeaseCoversRejectionsButNotOtherConfirmations(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		c.net.SetLatency(func() time.Duration { return 100 * time.Microsecond })
+		c.start("abc")
+		leader := c.converge()
+		leader.publish("key", "1")
+		time.Sleep(5 * time.Second) // the followers end their probation
+		reject := func() (time.Duration, error) {
+			stale, start := message("key", "2"), time.Now()
+			stale.Expect = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: 7}
+			err := leader.request(stale).Err
+			return time.Since(start), err
+		}
+		var rejection *engine.LastSequenceError
+		for i := range 3 {
+			if took, err := reject(); !errors.As(err, &rejection) || (took > 0) != (i == 0) {
+				t.Errorf("rejection %d took %v: %v", i, took, err)
+			}
+		}
+		start := time.Now()
+		if err := leader.stream().ConfirmLeadership(t.Context()); err != nil || time.Since(start) == 0 {
+			t.Errorf("a confirmation took %v: %v", time.Since(start), err)
+		}
+		c.net.Isolate(leader.name)
+		time.Sleep(2 * time.Millisecond)
+		if _, err := reject(); !errors.Is(err, engine.ErrUnknown) {
+			t.Errorf("after its lease, the isolated leader answered: %v", err)
+		}
+	})
+}
+
 func TestDeliveriesSurviveFailover(t *testing.T) {
 	inCluster(t, "abc", func(t *testing.T, c *cluster) {
 		c.settings.Retention = engine.WorkQueue

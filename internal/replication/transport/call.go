@@ -166,7 +166,7 @@ func (t *Transport) Call(ctx context.Context, server, method string, request []b
 }
 
 func (c *calls) send(server string, m *callMessage) bool {
-	return c.transport.enqueue(server, frame{channelCall, m.encode()})
+	return c.transport.enqueue(server, channelCall, m.encode())
 }
 
 // fail ends the calls to a server.

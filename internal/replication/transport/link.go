@@ -59,16 +59,16 @@ func (l *link) signal() {
 }
 
 // enqueue reports whether the link has taken the frame.
-func (l *link) enqueue(f frame) bool {
+func (l *link) enqueue(c channel, parts [][]byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.up || l.overflowed {
-		l.dropped = l.dropped || f.channel == channelConsensus
+		l.dropped = l.dropped || c == channelConsensus
 		return false
 	}
-	l.overflowed = l.queue.size > maxQueued || len(f.data) > maxFrameSize
+	l.overflowed = l.queue.size > maxQueued || frameSize(parts) > maxFrameSize
 	if !l.overflowed {
-		l.queue.push(f)
+		l.queue.push(c, parts...)
 	}
 	l.signal()
 	return !l.overflowed

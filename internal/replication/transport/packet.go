@@ -78,46 +78,59 @@ type frame struct {
 
 // sendQueue turns frames into a byte stream.
 type sendQueue struct {
-	frames []frame
-	next   int // index of the first frame that is not completely read
-	read   int // bytes of that frame and its header
-	size   int // bytes that are not read
+	parts []framePart
+	next  int // index of the first part that is not completely read
+	size  int // bytes that are not read
 }
 
-func (q *sendQueue) push(f frame) {
-	if q.next > len(q.frames)/2 {
-		n := copy(q.frames, q.frames[q.next:])
-		clear(q.frames[n:])
-		q.frames = q.frames[:n]
+// framePart is what is still to be read of one part of a frame. The first part carries the frame's header.
+type framePart struct {
+	header     [frameHeaderSize]byte
+	headerLeft int // bytes at the end of header
+	data       []byte
+}
+
+func frameSize(parts [][]byte) int {
+	size := 0
+	for _, part := range parts {
+		size += len(part)
+	}
+	return size
+}
+
+// push adds a frame that consists of at least one part. The parts are not copied until they are read.
+func (q *sendQueue) push(c channel, parts ...[]byte) {
+	if q.next > len(q.parts)/2 {
+		n := copy(q.parts, q.parts[q.next:])
+		clear(q.parts[n:])
+		q.parts = q.parts[:n]
 		q.next = 0
 	}
-	q.frames = append(q.frames, f)
-	q.size += frameHeaderSize + len(f.data)
+	size := frameSize(parts)
+	first := framePart{header: [frameHeaderSize]byte{byte(c)}, headerLeft: frameHeaderSize, data: parts[0]}
+	binary.LittleEndian.PutUint32(first.header[1:], uint32(size))
+	q.parts = append(q.parts, first)
+	for _, part := range parts[1:] {
+		q.parts = append(q.parts, framePart{data: part})
+	}
+	q.size += frameHeaderSize + size
 }
 
 // appendTo moves up to limit bytes of the stream to b.
 func (q *sendQueue) appendTo(b []byte, limit int) []byte {
 	limit = min(limit, q.size)
 	q.size -= limit
-	for limit > 0 {
-		f := &q.frames[q.next]
-		var header [frameHeaderSize]byte
-		var part []byte
-		if q.read < frameHeaderSize {
-			header[0] = byte(f.channel)
-			binary.LittleEndian.PutUint32(header[1:], uint32(len(f.data)))
-			part = header[q.read:]
-		} else {
-			part = f.data[q.read-frameHeaderSize:]
-		}
-		n := min(len(part), limit)
-		b = append(b, part[:n]...)
-		limit -= n
-		q.read += n
-		if q.read == frameHeaderSize+len(f.data) {
-			*f = frame{}
+	for end := len(b) + limit; len(b) < end; {
+		p := &q.parts[q.next]
+		n := min(p.headerLeft, end-len(b))
+		b = append(b, p.header[frameHeaderSize-p.headerLeft:][:n]...)
+		p.headerLeft -= n
+		n = min(len(p.data), end-len(b))
+		b = append(b, p.data[:n]...)
+		p.data = p.data[n:]
+		if p.headerLeft == 0 && len(p.data) == 0 {
+			*p = framePart{}
 			q.next++
-			q.read = 0
 		}
 	}
 	return b

@@ -21,8 +21,9 @@ func TestFramesSurviveAnyPacketSize(t *testing.T) {
 			}
 		}
 		for range rapid.IntRange(0, 30).Draw(t, "frames") {
-			f := frame{channel(rapid.IntRange(0, 1).Draw(t, "channel")), rapid.SliceOf(rapid.Byte()).Draw(t, "data")}
-			q.push(f)
+			parts := rapid.SliceOfN(rapid.SliceOf(rapid.Byte()), 1, 4).Draw(t, "parts")
+			f := frame{channel(rapid.IntRange(0, 1).Draw(t, "channel")), bytes.Join(parts, nil)}
+			q.push(f.channel, parts...)
 			sent = append(sent, f)
 			move(rapid.IntRange(0, 20).Draw(t, "limit"))
 		}
@@ -68,7 +69,7 @@ func TestOversizedFrameIsRefusedBeforeItIsAllocated(t *testing.T) {
 
 func FuzzPacket(f *testing.F) {
 	var q sendQueue
-	q.push(frame{channelCall, (&callMessage{kind: callRequest, id: 1, method: "m", body: []byte("body")}).encode()})
+	q.push(channelCall, (&callMessage{kind: callRequest, id: 1, method: "m", body: []byte("body")}).encode())
 	f.Add((&packet{kind: kindData, body: q.appendTo(nil, q.size)}).appendTo(nil))
 	f.Add((&packet{kind: kindHello, body: []byte("n1")}).appendTo(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {

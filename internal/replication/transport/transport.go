@@ -133,7 +133,7 @@ func (t *Transport) Listen(receive func(from string, frame []byte), down func(se
 }
 
 // Send implements consensus.Network.
-func (t *Transport) Send(to string, data []byte) { t.enqueue(to, frame{channelConsensus, data}) }
+func (t *Transport) Send(to string, parts ...[]byte) { t.enqueue(to, channelConsensus, parts...) }
 
 // Traffic implements consensus.Network.
 func (t *Transport) Traffic(server string) (received, delivered uint64) {
@@ -146,9 +146,9 @@ func (t *Transport) Traffic(server string) (received, delivered uint64) {
 	return l.totalReceived, l.totalAcked
 }
 
-func (t *Transport) enqueue(to string, f frame) bool {
+func (t *Transport) enqueue(to string, c channel, parts ...[]byte) bool {
 	l := t.link(to)
-	return l != nil && l.enqueue(f)
+	return l != nil && l.enqueue(c, parts)
 }
 
 func (t *Transport) link(name string) *link { return (*t.links.Load())[name] }

@@ -1,6 +1,7 @@
 package memnet
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -162,7 +163,8 @@ func (e *Endpoint) Listen(receive func(from string, frame []byte), down func(ser
 }
 
 // Send implements consensus.Network.
-func (e *Endpoint) Send(to string, frame []byte) {
+func (e *Endpoint) Send(to string, parts ...[]byte) {
+	frame := slices.Concat(parts...)
 	n := e.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
