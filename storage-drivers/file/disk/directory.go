@@ -135,5 +135,8 @@ func (f *osFile) Size() (int64, error) {
 // Hasten implements [File].
 func (f *osFile) Hasten(off, n int64) { startWriteback(f.fd, off, n) }
 
+// DropCache frees the memory that caches n synced bytes at an offset. It guarantees nothing.
+func (f *osFile) DropCache(off, n int64) { dropCache(f.fd, off, n) }
+
 // Sync implements [File].
 func (f *osFile) Sync() error { return syncData(f.File) }

@@ -18,6 +18,11 @@ func syncData(f *os.File) error {
 	}
 }
 
+// dropCache frees the cached pages of a range, unless they are dirty.
+func dropCache(fd uintptr, off, n int64) {
+	_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED)
+}
+
 // startWriteback does not wait for the writes that it starts, so the next sync reports their errors.
 func startWriteback(fd uintptr, off, n int64) {
 	_ = unix.SyncFileRange(int(fd), off, n, unix.SYNC_FILE_RANGE_WRITE)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -32,6 +33,7 @@ type log struct {
 	damage    ranges
 	// patches holds the repaired records by sequence, in their frame encoding, until their segment is rewritten.
 	patches map[uint64][]byte
+	unread  atomic.Uint64 // bytes that were stored out of line since a read last needed a file
 }
 
 func (l *log) first() uint64 {

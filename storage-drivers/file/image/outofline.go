@@ -104,6 +104,7 @@ func (im *Image) reserve(
 			}
 			if p.extent == nil {
 				p.extent = p.segment.Row()
+				p.extent.Uncached = im.removedUnread(p.log)
 				extents = append(extents, p.extent)
 			}
 			var records frame.Records
@@ -189,6 +190,7 @@ func (im *Image) adopt(l *log, records *frame.Records) error {
 	}
 	l.last = records.Last()
 	l.outOfLine = true
+	l.unread.Add(uint64(records.Bytes()))
 	l.records += uint64(records.Count)
 	l.size += uint64(records.Bytes() - records.Count*frame.HeaderSize)
 	im.dirty[s] = struct{}{}

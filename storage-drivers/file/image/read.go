@@ -122,7 +122,11 @@ func (im *Image) plan(q *storage.Query, f *storage.Frame, p *page) error {
 	if len(p.items) == 0 {
 		return p.damage
 	}
-	return im.openFiles(p)
+	err := im.openFiles(p)
+	if len(p.files) > 0 {
+		l.unread.Store(0)
+	}
+	return err
 }
 
 func (im *Image) planListed(q *storage.Query, f *storage.Frame, p *page) {

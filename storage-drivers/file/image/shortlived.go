@@ -1,6 +1,9 @@
 package image
 
-import "github.com/trellismq/trellis/storage-drivers/file/segment"
+import (
+	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/storage-drivers/file/segment"
+)
 
 // A log is short-lived if it is small and is truncated from the front, like a Raft log or a drained work queue. Most of
 // its records are removed before a checkpoint needs them in a segment file, so the image avoids writing them there.
@@ -8,6 +11,7 @@ import "github.com/trellismq/trellis/storage-drivers/file/segment"
 //   - Records that the journal holds stay buffered, and are dropped from memory when they are removed. A checkpoint or
 //     a lack of memory still writes those that are live.
 //   - If syncs are rare, large appends go out of line to small files. Most of these are deleted before any sync.
+//   - Otherwise, out-of-line records leave the file cache once they are synced, unless the log is being read.
 
 const (
 	// shortLivedPart is the ratio of the segment size to the size of the largest short-lived log.
@@ -24,6 +28,13 @@ const (
 func (im *Image) shortLivedBytes() uint64 { return uint64(im.settings.SegmentSize / shortLivedPart) }
 
 func (im *Image) shortLived(l *log) bool { return l.rolling && l.size <= im.shortLivedBytes() }
+
+var dropUnread = fastpath.Enabled("drop-unread")
+
+// removedUnread reports whether a short-lived log has been replaced twice since it was last read from a file.
+func (im *Image) removedUnread(l *log) bool {
+	return dropUnread && im.shortLived(l) && l.unread.Load() > 2*l.size
+}
 
 // staysBuffered reports whether a segment is not written although it has flushSize bytes.
 func (im *Image) staysBuffered(l *log, s *segment.Segment) bool {

@@ -12,6 +12,9 @@ import (
 // become part of the segment when it adopts them. An extent begins and ends at a page boundary, and nothing else may be
 // added to the segment before it is closed.
 type Row struct {
+	// Uncached says that the records are unlikely to be read, so their pages are freed once they are synced.
+	Uncached bool
+
 	segment *Segment
 	head    []byte // the header of the file, if it has none yet
 	offset  int64
@@ -77,6 +80,19 @@ func (r *Row) Write(files *Files, urgent bool) (*File, error) {
 		return file, fmt.Errorf("writing %s: %w", files.Place(file.ID), err)
 	}
 	return file, nil
+}
+
+// cachingFile is a file whose content stays in memory after a sync.
+type cachingFile interface {
+	DropCache(off, n int64)
+}
+
+// dropCache frees the pages of a synced extent. The kernel gives them to the next write, which costs less than pages
+// that have not been used for long.
+func (r *Row) dropCache(file *File) {
+	if cached, ok := file.File.(cachingFile); ok {
+		cached.DropCache(r.offset, int64((r.size+Page-1)/Page*Page))
+	}
 }
 
 // Adopt adds the records that an extent has written at an offset to the segment. It reports false if no such space was

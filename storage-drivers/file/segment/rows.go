@@ -46,6 +46,9 @@ func (w *Rows) write(r *Row) {
 	file, err := r.Write(w.files, w.durable)
 	if err == nil && w.durable {
 		err = w.files.syncFile(file)
+		if r.Uncached {
+			r.dropCache(file)
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
