@@ -55,13 +55,16 @@ func (r *request) assignStream(response *api.StreamResponse) error {
 func (c *cluster) create(
 	ctx context.Context, account *account, body *api.StreamRequest, origin string,
 ) (a *meta.Assignment, created bool, err error) {
-	account.changeMu.Lock()
-	defer account.changeMu.Unlock()
 	config := &body.StreamConfig
+	a = c.Meta.Lookup(account.name, config.Name)
+	if a == nil { // a stream that exists is only compared, and does not wait for the commits of others
+		account.changeMu.Lock()
+		defer account.changeMu.Unlock()
+		a = c.Meta.Lookup(account.name, config.Name)
+	}
 	if err := account.resolveConfig(config, true, body.Pedantic); err != nil {
 		return nil, false, err
 	}
-	a = c.Meta.Lookup(account.name, config.Name)
 	if a == nil {
 		if err := config.CheckFilters(); err != nil {
 			return nil, false, err
