@@ -90,7 +90,8 @@ func NewNode(o Options) *Node {
 	n := &Node{
 		server: o.Server, network: o.Network, logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		storeLogBytes: cmp.Or(o.StoreLogBytes, defaultStoreLogBytes), stop: stop, stopped: make(chan struct{}),
-		peerWindow: peerWindow, promiseTime: defaultPromiseTime, loading: o.Loading, random: random, mistakes: o.Mistakes,
+		peerWindow: peerWindow, promiseTime: defaultPromiseTime, loading: o.Loading,
+		random: random, mistakes: o.Mistakes,
 		groups: make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
 		// An answer to an earlier process matches no call.
 		calls: make(map[uint64]call), lastCall: random.Uint64N(1 << 48),
