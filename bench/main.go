@@ -37,6 +37,7 @@ type options struct {
 	streaming bool
 	cluster   bool
 	consumers bool
+	deploy    bool
 	size      float64 // of the scale or cluster suite, as a fraction of the full size
 	transform bool    // run the transform suite
 	compiled  string  // binary of compiled/main.go
@@ -91,13 +92,17 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.consumers, "consumers", false, "run the consumer suite: filters and order per key")
 	flags.BoolVar(&o.transform, "transforms", false, "run the transform suite: CPU per message against compiled-in Go")
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
-	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale or cluster suite by this")
+	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
+	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
+	if o.deploy {
+		o.server = "trellis"
+	}
 	if o.cluster && !isSet(flags, "rounds") {
 		o.rounds = 1
 	}
@@ -141,6 +146,8 @@ func (o options) check() error {
 		return errors.New("-consumers cannot be used with -scale, -futex, -cluster or -store")
 	case o.transform && (o.scale || o.futex || o.streaming || o.cluster || o.consumers || o.open || o.storage != ""):
 		return errors.New("-transforms cannot be used with another suite, -futex, -open, -mosquitto or -store")
+	case o.deploy && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.open || o.storage != ""):
+		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -233,6 +240,12 @@ func (o options) names() (names []string) {
 	if o.transform {
 		return o.transformRowNames()
 	}
+	if o.deploy {
+		for _, r := range o.deployRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.cluster {
 		return o.clusterRowNames()
 	}
@@ -275,6 +288,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	programs, err := o.programs(ctx, dir)
 	if err != nil {
 		return err
+	}
+	if o.deploy {
+		return benchDeployments(ctx, o, programs[0], dir, out, log)
 	}
 	if o.futex {
 		return reportFutex(ctx, out, programs, dir)

@@ -35,6 +35,8 @@ type program struct {
 	// baseline marks the Trellis build that another one is compared with.
 	baseline bool
 	disabled string // fast paths to turn off
+	// ownCache gives each server an empty cache of compiled modules, as on a machine of its own.
+	ownCache bool
 	// startTimeout replaces readyWithin, unless it is 0.
 	startTimeout time.Duration
 }

@@ -212,6 +212,9 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 	s := &server{addr: addr, name: b.name, log: base + ".log", argv: append(wrap, b.path, "-c", config)}
 	s.startTimeout = cmp.Or(b.startTimeout, readyWithin)
 	s.env = []string{fastPathVariable + "=" + b.disabled}
+	if b.ownCache {
+		s.env = append(s.env, "XDG_CACHE_HOME="+base+".cache")
+	}
 	if err := s.launch(ctx); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/experimental"
+)
+
+// stampModule adds a header to each message, so that no result is cached.
+const stampModule = "../wasm/testdata/stamp.wasm"
+
+// deploymentsBlock lets the account of the load deploy, with a CPU quota that never slows it.
+const deploymentsBlock = "deployments { accounts: [MAPPER], max_cpu: 100000 }\n"
+
+// A deployRow compares a deployment with what it cannot avoid. Each round gives one figure of either.
+type deployRow struct {
+	name, unit string
+	floor      float64 // the highest ratio
+	measure    func(s deploySuite, ctx context.Context) (reference, deployed float64, err error)
+}
+
+// deployRows returns those that were asked for.
+func (o options) deployRows() []deployRow {
+	costBy := func(user, password string) func(deploySuite, context.Context) (float64, float64, error) {
+		return func(s deploySuite, ctx context.Context) (float64, float64, error) { return s.cost(ctx, user, password) }
+	}
+	return slices.DeleteFunc([]deployRow{
+		{"operator's transform, against a configured one", "CPU µs per message", 1.05, costBy("admin", "admin")},
+		{"tenant's transform, against a configured one", "CPU µs per message", 1.05, costBy(mapperUser, benchPassword)},
+		{"1 MB to three servers, against compiling it", "ms", 10, deploySuite.rollout},
+	}, func(r deployRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
+}
+
+// benchDeployments runs the deployment suite.
+func benchDeployments(ctx context.Context, o options, p program, dir string, out, log io.Writer) (failed error) {
+	suite := deploySuite{program: p, timing: o.timing, size: o.size, dir: dir}
+	cells := [][]string{{"row", "unit", "reference", "deployed", "ratio", "floor", "missed"}}
+	for _, row := range o.deployRows() {
+		reference, deployed, err := row.repeat(ctx, suite, o.rounds, log)
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", row.name, err))
+			continue
+		}
+		ratio := median(ratios(reference, deployed))
+		missed := ""
+		if ratio > row.floor {
+			missed = "floor"
+		}
+		cells = append(cells, []string{row.name, row.unit, formatDigits(median(reference)),
+			formatDigits(median(deployed)), formatDigits(ratio), fmt.Sprint(row.floor), missed})
+	}
+	r := report{out: out, markdown: o.markdown}
+	r.facts([]program{p}, fmt.Sprintf("medians of %d rounds, new servers for each measurement", o.rounds))
+	r.printf("\n%s", formatCells(cells, o.markdown))
+	return errors.Join(failed, r.err)
+}
+
+func (r deployRow) repeat(
+	ctx context.Context, suite deploySuite, rounds int, log io.Writer,
+) (reference, deployed []float64, err error) {
+	for range rounds {
+		a, b, err := r.measure(suite, ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		reference = append(reference, a)
+		deployed = append(deployed, b)
+		fmt.Fprintf(log, "%s: %s and %s %s\n", r.name, formatDigits(a), formatDigits(b), r.unit)
+	}
+	return reference, deployed, nil
+}
+
+// A deploySuite holds what all rows share.
+type deploySuite struct {
+	program program
+	timing  timing
+	size    float64
+	dir     string
+}
+
+// command runs "trellis plugin deploy" for a stamp module.
+func (s deploySuite) command(ctx context.Context, addr address, user, password, module string) error {
+	output, err := exec.CommandContext(ctx, s.program.path, "plugin", "deploy",
+		"--server", addr.String(), "--user", user, "--password", password, "--on", "publish",
+		"--subjects", transformed, "--config", `{"version": 1}`, "bench", module).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("plugin deploy: %w: %s", err, strings.TrimSpace(string(output)))
+	}
+	return nil
+}
+
+// cost returns the CPU time per message of one transform: configured, and deployed by the user.
+func (s deploySuite) cost(ctx context.Context, user, password string) (configured, deployed float64, err error) {
+	flood := transformedFlood(transformed)
+	inFile := scenario{streams: durable, start: flood, changed: byModule("wasm/testdata/stamp.wasm", "version: 1")}
+	a, err := measure(ctx, inFile, rawSockets{}, s.program, s.dir, s.timing)
+	if err != nil {
+		return 0, 0, err
+	}
+	byCommand := scenario{streams: durable, start: func(l *load, g generator) error {
+		if err := s.command(ctx, l.addr, user, password, stampModule); err != nil {
+			return err
+		}
+		return flood(l, g)
+	}}
+	p := s.program
+	p.more = []byte(deploymentsBlock)
+	b, err := measure(ctx, byCommand, rawSockets{}, p, s.dir, s.timing)
+	return a.cpu, b.cpu, err
+}
+
+// rollout returns the milliseconds to compile a module once, and for the command that deploys it to three servers.
+func (s deploySuite) rollout(ctx context.Context) (compiling, deploying float64, err error) {
+	path := filepath.Join(s.dir, "large.wasm")
+	module, err := writeGrownModule(path, int(s.size*1e6))
+	if err != nil {
+		return 0, 0, err
+	}
+	compileTime, err := timeCompiling(ctx, module)
+	if err != nil {
+		return 0, 0, err
+	}
+
+	p := s.program
+	p.streams = durable.of(p.name)
+	p.more = []byte(deploymentsBlock)
+	p.ownCache = true
+	d, err := deploy(ctx, cluster(replicas), replicas, p, s.dir)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer d.stop()
+	if err := s.awaitDeployable(ctx, d.servers[0].addr); err != nil {
+		return 0, 0, fmt.Errorf("%w\n%s", err, d.logTail())
+	}
+	began := time.Now()
+	err = s.command(ctx, d.servers[0].addr, "admin", "admin", path)
+	return compileTime.Seconds() * 1000, time.Since(began).Seconds() * 1000, err
+}
+
+// awaitDeployable deploys a small module as soon as a new cluster accepts one. The measured command is an upgrade.
+func (s deploySuite) awaitDeployable(ctx context.Context, addr address) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for {
+		err := s.command(ctx, addr, "admin", "admin", stampModule)
+		if err == nil || pause(ctx, 100*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+// timeCompiling compiles a module with the server's compiler on all cores, without fuel metering or a cache.
+func timeCompiling(ctx context.Context, module []byte) (time.Duration, error) {
+	engine := wazero.NewRuntimeWithConfig(ctx, wazero.NewRuntimeConfig().WithDebugInfoEnabled(false))
+	defer engine.Close(ctx)
+	began := time.Now()
+	_, err := engine.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), module)
+	return time.Since(began), err
+}
+
+func writeGrownModule(path string, size int) ([]byte, error) {
+	small, err := os.ReadFile(stampModule)
+	if err != nil {
+		return nil, err
+	}
+	module, err := growModule(small, size)
+	if err != nil {
+		return nil, err
+	}
+	return module, os.WriteFile(path, module, 0o600)
+}
