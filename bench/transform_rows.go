@@ -43,6 +43,7 @@ type transformRow struct {
 
 func transformRows() []transformRow {
 	return []transformRow{
+		scriptRow(),
 		{
 			name: "schema", reference: "go_validate", floor: 1.5, aim: 0.7,
 			transform: byDriver("schema", fmt.Sprintf("schema: '%s'", orderSchema)),

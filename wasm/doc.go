@@ -11,6 +11,8 @@
 // a module that imports what is not granted is not loaded. An instance that trapped,
 // ran out of fuel or answered nonsense is thrown away.
 //
+// [Interpreter] runs scripts in the same sandbox, in a module that is part of the program.
+//
 // cmd hands the Runtime to plugins/host, which asks for it by an interface of its own.
 //
 // # Design

@@ -44,6 +44,8 @@ type script struct {
 	interpreter *Interpreter
 	// memory is the limit of an instance between calls. During a call it grows by memoryPerByte for each byte of input.
 	memory, memoryPerByte int64
+	// timePerByte extends the timeout of a call for each byte of input.
+	timePerByte time.Duration
 }
 
 const (
@@ -51,6 +53,8 @@ const (
 	scriptFuelPerByte = 10 * fuelPerByte
 	// scriptMemoryPerByte is enough for a tree of the densest JSON, and for the buffers of input and output.
 	scriptMemoryPerByte = 64
+	// scriptTimePerByte is about the time that scriptFuelPerByte takes.
+	scriptTimePerByte = 4 * time.Microsecond
 	// scriptOpenFuel is the budget for parsing a script and running its top level.
 	scriptOpenFuel = 10 * longFuel
 )
@@ -68,7 +72,11 @@ func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Scr
 		return nil, errors.New("a script cannot have the grant files; import a JSON file, or use a key-value bucket")
 	}
 	g.script = &script{Script: s, interpreter: in, memory: g.limits.memory}
-	if !block(a.Settings, limitsOption, limitsTable).Has("memory") {
+	written := block(a.Settings, limitsOption, limitsTable)
+	if !written.Has("timeout") {
+		g.script.timePerByte = scriptTimePerByte
+	}
+	if !written.Has("memory") {
 		g.script.memoryPerByte = scriptMemoryPerByte
 		g.limits.memory = maxLinearMemory
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -51,6 +52,7 @@ func (o *opened) openScript(ctx context.Context) (*snapshot, error) {
 	s := o.plugin.script
 	settings := s.Settings(o.settings, o.plugin.grants.list())
 	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.contract, Settings: settings}
+	i.extraTime = scriptTimePerByte * time.Duration(len(settings))
 	var r frame.Reply
 	err = i.call(ctx, &q, &r, scriptOpenFuel)
 	if err != nil {
@@ -118,7 +120,9 @@ func (t scriptTransformer) transformPortion(
 	s, at := t.plugin.script, answer.Answered()
 	n := t.portion(batch.Messages[at:])
 	i.linear.refused = false
-	i.linear.limit = s.memory + s.memoryPerByte*int64(frame.MessageSize(&batch.Messages[at]))
+	size := frame.MessageSize(&batch.Messages[at])
+	i.linear.limit = s.memory + s.memoryPerByte*int64(size)
+	i.extraTime = s.timePerByte * time.Duration(size)
 	err := t.ask(ctx, i, batch, at, n, answer)
 	if err == nil {
 		t.plugin.answered()

@@ -133,7 +133,7 @@ func hosted(run func(i *instance, stack []uint64)) api.GoModuleFunc {
 		}
 		now := time.Now()
 		if i.deadline.IsZero() {
-			i.deadline = now.Add(i.program.limits.timeout)
+			i.deadline = now.Add(i.program.limits.timeout + i.extraTime)
 		} else if now.After(i.deadline) {
 			panic(ErrTime)
 		}

@@ -1,8 +1,9 @@
 // Package engine embeds the WASM module that runs JavaScript: QuickJS-ng, and the guest in the folder src. The script
 // named build makes it from those sources and the crate rquickjs-sys. It contains the texts in the folder licenses.
 //
-// The module is opened with three texts, each ended by a NUL: prelude.js, the prelude's options as JSON, and the
-// script as an ES module. A failure is the error's text, a NUL and QuickJS's stack; a backtrace is only the stack.
+// The module is opened with three texts, each ended by a NUL: the prelude (url.js and prelude.js), its options as JSON,
+// and the script as an ES module. A failure is the error's text, a NUL and QuickJS's stack; a backtrace is only the
+// stack.
 //
 // # Design
 //

@@ -14,6 +14,9 @@ var Module []byte
 //go:embed prelude.js
 var prelude []byte
 
+//go:embed url.js
+var url []byte
+
 // BundleName is the file name of the script in a stack.
 const BundleName = "<bundle>"
 
@@ -21,5 +24,5 @@ const BundleName = "<bundle>"
 func Settings(code, config []byte, grants []string) []byte {
 	options, _ := json.Marshal(map[string]any{"config": string(config), "grants": grants}) // these types cannot fail
 	end := []byte{0}
-	return slices.Concat(prelude, end, options, end, code, end)
+	return slices.Concat(url, prelude, end, options, end, code, end)
 }

@@ -113,3 +113,20 @@ declare class TextDecoder {
 
 declare function atob(base64: string): string;
 declare function btoa(bytes: string): string;
+
+/** Splits an absolute URL into its parts, without encoding or resolving them. */
+declare class URL {
+  constructor(url: string);
+  static canParse(url: string): boolean;
+  readonly href: string;
+  readonly origin: string;
+  readonly protocol: string;
+  readonly username: string;
+  readonly password: string;
+  readonly host: string;
+  readonly hostname: string;
+  readonly port: string;
+  readonly pathname: string;
+  readonly search: string;
+  readonly hash: string;
+}
