@@ -112,7 +112,7 @@ func (s *Selector) connection() auth.ConnectionType {
 func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account string) error {
 	p := newPass(s.views)
 	at := pipeline.HookPoint{Hook: hook, Account: account, Connection: auth.Standard}
-	return s.dispatcher().RunHook(ctx, at, p.batch, func(n int, r delivery.HookResult) {
+	return s.dispatcher().RunHook(ctx, at, p.batch, nil, func(n int, r delivery.HookResult) {
 		p.take(n, r.Outputs, r.Failed)
 	})
 }
