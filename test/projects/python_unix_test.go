@@ -60,6 +60,8 @@ func TestPythonProjects(t *testing.T) {
 		natsgo.Publish(t, nc, "a.split", large)
 		natsgo.Expect(t, all, "a.split.x", large)
 		natsgo.Expect(t, all, "a.split", large+large)
+
+		checkProbe(t, transform, "src/main.py", "testdata/probe.py", `process: "./mine.pyz"`)
 	})
 }
 

@@ -58,11 +58,9 @@ func (s *stamper) Transform(_ context.Context, batch *transform.Batch, answer *t
 		value = escape(s.value(batch.Publisher))
 	}
 	var bare transform.Message // has the block for a message without headers, if there is a value
-	var ending []byte          // the field, if there is a value, and the empty line
-	if value == "" {
-		ending = append(answer.Scratch(len(crlf)), crlf...)
-	} else {
-		w := header.New(answer.Scratch(len(s.name) + len(value) + header.SetOverhead))
+	ending := []byte(crlf) // the field, if there is a value, and the empty line
+	if value != "" {
+		w := header.New(make([]byte, 0, 128))
 		w.Add(s.name, value)
 		bare.Header = w.End()
 		ending = bare.Header[len(header.VersionLine):]

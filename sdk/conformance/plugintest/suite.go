@@ -29,6 +29,8 @@ type Suite struct {
 	Invalid map[string]json.RawMessage `json:"invalid"`
 	// Now is the broker's time. If it is absent, the system clock is used.
 	Now time.Time `json:"now"`
+	// Services are the host services of a transform; nil for none.
+	Services *Services `json:"services"`
 	// Cases are the test cases of a transform or an authenticator.
 	Cases []json.RawMessage `json:"cases"`
 	// Class is a store's expected durability class: none, process or power.
@@ -95,6 +97,9 @@ func (s *Suite) Run(t *testing.T, p *artefact.Plugin) {
 
 func (s *Suite) transform(t *testing.T, p *artefact.Plugin) {
 	suite := transformtest.Suite{Driver: p.Transform, Settings: s.settings(t), Invalid: s.invalid()}
+	if s.Services != nil {
+		suite.Driver = servedDriver{p.Transform, s.Services}
+	}
 	for i, text := range s.Cases {
 		var c transformCase
 		if err := decodeStrict(text, &c); err != nil {

@@ -33,6 +33,7 @@ type transformCase struct {
 	Account    string              `json:"account"`
 	Connection auth.ConnectionType `json:"connection"`
 	Subscriber string              `json:"subscriber"`
+	Publisher  *transform.Identity `json:"publisher"`
 	Message    message             `json:"message"`
 
 	Becomes  []message `json:"becomes"`
@@ -44,7 +45,7 @@ type transformCase struct {
 func (c *transformCase) toCase() transformtest.Case {
 	converted := transformtest.Case{
 		Name: c.Name, Account: c.Account, Connection: c.Connection, Subscriber: c.Subscriber,
-		Message: c.Message.bytes(), Fails: c.Fails,
+		Publisher: c.Publisher, Message: c.Message.bytes(), Fails: c.Fails,
 	}
 	want := transformtest.Want{Verdict: transform.Unchanged}
 	switch {

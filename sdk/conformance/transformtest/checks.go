@@ -113,7 +113,8 @@ func (s *Suite) batchableCases() []Case {
 
 // canShareBatch reports whether the messages of two cases can be in one batch.
 func (c *Case) canShareBatch(with *Case) bool {
-	return c.Account == with.Account && c.Connection == with.Connection && c.Subscriber == with.Subscriber
+	return c.Account == with.Account && c.Connection == with.Connection && c.Subscriber == with.Subscriber &&
+		reflect.DeepEqual(c.Publisher, with.Publisher)
 }
 
 // checkBatches checks that each message gets the same result in a batch as alone, even if the Answer is reused.

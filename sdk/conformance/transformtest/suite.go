@@ -33,7 +33,9 @@ type Case struct {
 	Account    string
 	Connection auth.ConnectionType
 	Subscriber string
-	Message    transform.Message
+	// Publisher is nil for an unknown one.
+	Publisher *transform.Identity
+	Message   transform.Message
 	// Want lists the expected alternatives. There is exactly one, unless the driver declares
 	// [transform.OnSubjectAndRandom].
 	Want []Want
@@ -97,7 +99,7 @@ func closeDriver(t testing.TB, opened transform.Transformer) {
 }
 
 // batch returns the cases' messages as the broker would pass them to the driver. All cases must have the same account,
-// connection type and subscriber.
+// connection type, subscriber and publisher.
 func (s *Suite) batch(cases ...Case) *transform.Batch {
 	d := s.Driver.Describe()
 	b := &transform.Batch{Hook: firstHook(d.Hooks)}
@@ -109,6 +111,9 @@ func (s *Suite) batch(cases ...Case) *transform.Batch {
 	}
 	if d.Reads&transform.Subscriber != 0 {
 		b.Subscriber = cmp.Or(cases[0].Subscriber, "u")
+	}
+	if d.Reads&transform.Publisher != 0 {
+		b.Publisher = cases[0].Publisher
 	}
 	for _, c := range cases {
 		b.Messages = append(b.Messages, copied(c.Message).Only(d.Reads))

@@ -1,0 +1,77 @@
+package plugintest
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Services describes the host services that a transform is granted in its tests.
+type Services struct {
+	// KV has the keys and values of each granted bucket.
+	KV map[string]map[string]string `json:"kv"`
+	// Counters grants counters. They start at 0 in each case, and never expire.
+	Counters bool `json:"counters"`
+	// Ask has the reply for each granted subject.
+	Ask map[string]string `json:"ask"`
+}
+
+// servedDriver is a driver whose host has the services.
+type servedDriver struct {
+	transform.Driver
+	services *Services
+}
+
+// Describe adds what the broker adds for a transform with grants.
+func (d servedDriver) Describe() transform.Description {
+	description := d.Driver.Describe()
+	description.Reads |= transform.Account
+	if d.services.Counters && description.Dependence == transform.OnMessage {
+		description.State = transform.Stateful
+	}
+	return description
+}
+
+func (d servedDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
+	return d.Driver.Open(ctx, settings, &servedHost{Host: h, services: d.services, counts: make(map[string]int64)})
+}
+
+// servedHost implements host.Services and Ask with the values of a test file.
+type servedHost struct {
+	host.Host
+	services *Services
+
+	mu     sync.Mutex // guards counts
+	counts map[string]int64
+}
+
+func (h *servedHost) Lookup(_ context.Context, bucket, key string) ([]byte, bool, error) {
+	values, granted := h.services.KV[bucket]
+	if !granted {
+		return nil, false, host.ErrNotGranted
+	}
+	value, found := values[key]
+	return []byte(value), found, nil
+}
+
+func (h *servedHost) Increment(_ context.Context, key string, delta int64, _ time.Duration) (int64, error) {
+	if !h.services.Counters {
+		return 0, host.ErrNotGranted
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.counts[key] += delta
+	return h.counts[key], nil
+}
+
+func (h *servedHost) Ask(_ context.Context, r host.Request) ([]byte, error) {
+	reply, granted := h.services.Ask[r.Subject]
+	if !granted {
+		return nil, host.ErrNotGranted
+	}
+	return []byte(reply), nil
+}
