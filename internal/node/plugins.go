@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
@@ -100,6 +101,11 @@ func (p pluginControl) stats() []monitor.Plugin {
 		}
 		for _, g := range plugin.Grants {
 			stats.Grants = append(stats.Grants, monitor.Grant{Name: g.Name, Enforced: g.Enforced})
+		}
+		if name, ok := strings.CutPrefix(plugin.Name, "transform/"); ok {
+			for _, service := range p.transforms.Granted(name) {
+				stats.Grants = append(stats.Grants, monitor.Grant{Name: service, Enforced: true})
+			}
 		}
 		all = append(all, stats)
 	}
