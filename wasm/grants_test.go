@@ -50,6 +50,23 @@ func TestGuestThatCallsTheHostForEverTimesOut(t *testing.T) {
 	}
 }
 
+type shadowHost struct{ *conformance.Host }
+
+func (shadowHost) Shadow() bool { return true }
+
+func TestGuestInAShadowRunCountsNothing(t *testing.T) {
+	t.Parallel()
+	p := loadGranted(t, "1m")
+	opened, err := p.Transform.Open(t.Context(), emptySettings(t, p), shadowHost{new(conformance.Host)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer opened.Close(t.Context())
+	if got, err := asker(t, opened)("norders"); got != "1" || len(p.Status().Figures) > 0 {
+		t.Errorf("got %q, %v, and the figures %v", got, err, p.Status().Figures)
+	}
+}
+
 func TestGrants(t *testing.T) {
 	p := loadGranted(t, "1m")
 	if len(p.Grants) != 6 || !p.Grants[0].Enforced {

@@ -118,6 +118,7 @@ func (s *Service) deploy(
 	verified := len(s.Policy().keys) > 0
 	return manager.Deploy(ctx, change, rollout.Deployment{
 		Module: q.module, Signatures: d.Signatures, Shadow: d.Shadow, MaxFailures: d.MaxFailures,
+		Visible: q.visibleSamples(),
 		Version: func(current *api.Version) (*api.Version, error) {
 			v, err := nextVersion(current, &d, int64(len(q.module)))
 			if err != nil {

@@ -29,6 +29,8 @@ type Options struct {
 	// Manager returns an error if the server cannot hold deployments.
 	Manager func() (*rollout.Manager, error)
 	Log     *slog.Logger
+	// Observe serves a user's request for the status, the log lines or the samples of transforms.
+	Observe func(ctx context.Context, verb string, user broker.Grant, body []byte) (any, error)
 }
 
 // Service serves the deployment requests of this server's clients, in every account.
@@ -146,7 +148,11 @@ func (s *Service) begin(q *request) error {
 	}
 	s.requests[q.Account]++
 	s.running.Go(func() {
-		s.serve(q)
+		if verb, ok := observeVerb(q.subject); ok {
+			s.serveObserve(q, verb)
+		} else {
+			s.serve(q)
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.requests[q.Account]--

@@ -44,9 +44,9 @@ func authComponent(n *Node) Component {
 
 func (a authentication) start(ctx context.Context, o *config.Options) error {
 	a.accounts = account.NewSet()
-	a.plugins = host.NewPlugins(a.config.Registry, a.log, CacheDir())
+	a.plugins = host.NewPlugins(a.config.Registry, a.pluginLog(), CacheDir())
 	a.auth = host.NewAuthentication(a.plugins, host.Environment{
-		Log:     a.log,
+		Log:     a.pluginLog(),
 		Clock:   a.clock,
 		Recheck: func(selects func(*auth.Identity) bool) { a.jwtAccounts.Recheck(selects) },
 		Refresh: func(account string) { a.jwtAccounts.Refresh(account) },

@@ -86,7 +86,7 @@ func (d *deployments) warnOfHiddenDeployments(o *config.Options) {
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
 	runtime := &deploy.Runtime{Transforms: d.transforms, Plugins: d.plugins, Policy: d.policy.Load}
 	options := rollout.Options{
-		Server: d.broker.Name(), Stores: d.candidateStores, Runtime: runtime, Log: host.NewLog(d.log),
+		Server: d.broker.Name(), Stores: d.candidateStores, Runtime: runtime, Log: host.NewLog(d.pluginLog()),
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },
 		Committed: func(e *api.Event) {
 			if service := d.service.Load(); service != nil {
@@ -170,6 +170,7 @@ func (d *deployments) routedInDomain() (names []string) {
 func (d *deployments) startService(context.Context, *config.Options) error {
 	service, err := deploy.Start(deploy.Options{
 		Broker: d.broker, Policy: d.policy.Load, Manager: d.currentManager, Log: host.NewLog(d.log),
+		Observe: pluginControl{d.Node}.observeFor,
 	})
 	d.service.Store(service)
 	return err

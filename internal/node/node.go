@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/routing"
+	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
@@ -90,6 +91,8 @@ type Node struct {
 	shutdown   sync.Once
 	serving    atomic.Bool // Start has succeeded
 	progress   startProgress
+
+	pluginLines observe.Logs
 
 	// control is a lock whose waiters can give up. It serializes Start, reloads and Shutdown, and guards the fields of
 	// this group.

@@ -45,8 +45,7 @@ func pluginsComponent(n *Node) Component {
 		Ready:   func(*config.Options) { n.background.Go(p.retryOptional) },
 		Monitor: func(s *monitor.Source) { s.Plugins = p.stats },
 		Endpoints: func() []system.Endpoint {
-			return []system.Endpoint{
-				system.About("PLUGIN.STATUS", func(noOptions) (any, error) { return n.monitor.Pluginz(), nil }),
+			return append(p.observeEndpoints(),
 				system.About("PLUGIN.RELOAD", func(r pluginRequest) (any, error) {
 					err := p.reloadPlugin(r.Name)
 					if err != nil {
@@ -54,7 +53,7 @@ func pluginsComponent(n *Node) Component {
 					}
 					return nil, err
 				}).Slowly(),
-			}
+			)
 		},
 	}
 }

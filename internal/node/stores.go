@@ -31,7 +31,7 @@ func storesComponent(n *Node) Component {
 }
 
 func (m storeManager) start(ctx context.Context, o *config.Options) error {
-	m.stores = store.NewStores(m.plugins, m.clock, host.NewLog(m.log))
+	m.stores = store.NewStores(m.plugins, m.clock, host.NewLog(m.pluginLog()))
 	if err := applyInitial(ctx, prepareFunc(m.prepare), o); err != nil {
 		return fmt.Errorf("cannot open the storage: %w", err)
 	}

@@ -27,7 +27,7 @@ func transformsComponent(n *Node) Component {
 		Features: features,
 		Start: func(ctx context.Context, o *config.Options) error {
 			getBroker := func() *broker.Broker { return n.broker }
-			n.transforms = transforms.NewTransforms(n.plugins, getBroker, n.clock.Now, host.NewLog(n.log))
+			n.transforms = transforms.NewTransforms(n.plugins, getBroker, n.clock.Now, host.NewLog(n.pluginLog()))
 			if err := applyInitial(ctx, n.transforms, o); err != nil {
 				return fmt.Errorf("cannot open the transforms: %w", err)
 			}

@@ -1,6 +1,11 @@
-// Package observe defines what servers report about their plugins: verdict counts, samples of a transform's input and
-// output, and the result of a shadow run.
+// Package observe defines what servers report about their plugins: status, log lines, verdict counts, samples of a
+// transform's input and output, and the result of a shadow run.
 //
-// The types are the JSON on the wire, and print themselves for the commands. Client data is always quoted when it is
-// printed, so it cannot add a line or a terminal control sequence. plugins/transforms fills them in.
+// The types are the JSON on the wire, and print themselves for the commands. Client data is quoted when it is printed,
+// unless it is plain text, so it cannot add a line or a terminal control sequence. plugins/transforms fills the types
+// in, and internal/node serves the requests.
+//
+// Commands poll, and servers push nothing. So a slow or dead command needs no flow control and leaves nothing behind:
+// log lines wait in a ring, and a tap ends when it is no longer polled. The server that a command talks to asks the
+// others, because it alone knows the user's permissions, and because the admin socket reaches only one server.
 package observe

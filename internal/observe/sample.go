@@ -90,12 +90,8 @@ func NewResult(answer *transform.Answer, n int, input transform.Message) Result 
 	return result
 }
 
-// Explain replaces the reason with the cause of a failure, unless that is empty.
-func (r *Result) Explain(cause string) {
-	if cause != "" {
-		r.Reason = cause[:min(len(cause), MaxPartBytes)]
-	}
-}
+// Explain replaces the reason with the cause of a failure.
+func (r *Result) Explain(cause string) { r.Reason = cause[:min(len(cause), MaxPartBytes)] }
 
 // VerdictName returns the name of a verdict in reports and metrics.
 func VerdictName(v transform.Verdict) string {
@@ -122,14 +118,17 @@ func (r *Result) print(w io.Writer, label string) {
 
 // Sample is one message that a transform saw, with its result.
 type Sample struct {
-	Time    time.Time `json:"time"`
-	Server  string    `json:"server,omitempty"`
-	On      string    `json:"on"` // the hook
-	Account string    `json:"account"`
-	Input   Message   `json:"input"`
-	Result  Result    `json:"result"`
+	Time     time.Time `json:"time"`
+	Server   string    `json:"server,omitempty"`
+	Sequence uint64    `json:"seq,omitempty"` // in the stream of a replay
+	On       string    `json:"on"`            // the hook
+	Account  string    `json:"account"`
+	Input    Message   `json:"input"`
+	Result   Result    `json:"result"`
 	// Old is the installed version's result in a shadow run, in which Result is the new version's.
 	Old *Result `json:"old,omitempty"`
+	// Hidden means that a transform of the operator has yet to see the message, so that a tenant must not.
+	Hidden bool `json:"hidden,omitempty"`
 }
 
 // Subjects returns the subjects of the input and of all outputs.
@@ -144,6 +143,16 @@ func (s *Sample) Subjects() []string {
 		}
 	}
 	return subjects
+}
+
+// Bytes returns about how much memory the sample takes.
+func (s *Sample) Bytes() int {
+	const overhead = 256
+	size := overhead + len(s.Result.Reason)
+	for _, m := range append([]Message{s.Input}, s.Result.Outputs...) {
+		size += len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
+	}
+	return size
 }
 
 // Print writes the input and the results, each on an indented line.

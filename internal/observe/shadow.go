@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/transform"
@@ -96,9 +95,7 @@ func (r *ShadowReport) Merge(server string, other *ShadowReport) {
 
 // Withhold removes the examples that are not visible.
 func (r *ShadowReport) Withhold(visible func(*Sample) bool) {
-	before := len(r.Examples)
-	r.Examples = slices.DeleteFunc(r.Examples, func(s Sample) bool { return !visible(&s) })
-	r.Withheld += before - len(r.Examples)
+	r.Withheld += withhold(&r.Examples, visible)
 }
 
 // Check returns an error if the new version failed on more than a share, from 0 to 1, of the compared messages. The

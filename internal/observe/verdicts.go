@@ -11,3 +11,20 @@ type Verdicts struct {
 
 // Total returns the number of messages.
 func (v Verdicts) Total() uint64 { return v.Unchanged + v.Replaced + v.Dropped + v.Rejected + v.Failed }
+
+// Count adds a message with the named verdict, and returns the new count of that verdict.
+func (v *Verdicts) Count(verdict string) uint64 {
+	count := &v.Failed
+	switch verdict {
+	case "unchanged":
+		count = &v.Unchanged
+	case "replaced":
+		count = &v.Replaced
+	case "dropped":
+		count = &v.Dropped
+	case "rejected":
+		count = &v.Rejected
+	}
+	*count++
+	return *count
+}

@@ -16,6 +16,17 @@ type Logger interface {
 	Debug() bool
 }
 
+// pluginLogger is a Logger that also wants the lines of each plugin, named as in [Plugin].
+type pluginLogger interface {
+	PluginLine(plugin string, level slog.Level, text string)
+}
+
+// pluginAttributes are the attributes that say which plugin a logger belongs to, with the prefix of its name.
+var pluginAttributes = map[string]string{
+	"plugin": "", "transform": transformContract + "/", "authenticator": authContract + "/",
+	"store": storageContract + "/",
+}
+
 // NewLog returns a logger for drivers that writes to out. If out is nil, it discards everything.
 func NewLog(out Logger) *slog.Logger {
 	if out == nil {
@@ -30,6 +41,7 @@ type driverLog struct {
 	out    Logger
 	suffix string // the formatted attributes from WithAttrs
 	group  string // the key prefix from WithGroup
+	plugin string // empty unless an attribute has named one
 }
 
 var _ slog.Handler = (*driverLog)(nil)
@@ -56,22 +68,31 @@ func (l *driverLog) Handle(_ context.Context, record slog.Record) error {
 		write = l.out.Noticef
 	}
 	write("%s", line.String())
+	if out, ok := l.out.(pluginLogger); ok && l.plugin != "" {
+		out.PluginLine(l.plugin, record.Level, line.String())
+	}
 	return nil
 }
 
 func (l *driverLog) WithAttrs(attrs []slog.Attr) slog.Handler {
 	var more strings.Builder
+	next := *l
 	for _, a := range attrs {
 		writeAttr(&more, l.group, a)
+		// Only the first such attribute counts, so that a driver cannot write under another's name.
+		if prefix, names := pluginAttributes[a.Key]; names && next.plugin == "" {
+			next.plugin = prefix + a.Value.String()
+		}
 	}
-	return &driverLog{out: l.out, suffix: l.suffix + more.String(), group: l.group}
+	next.suffix += more.String()
+	return &next
 }
 
 func (l *driverLog) WithGroup(name string) slog.Handler {
 	if name == "" {
 		return l
 	}
-	return &driverLog{out: l.out, suffix: l.suffix, group: l.group + name + "."}
+	return &driverLog{out: l.out, suffix: l.suffix, group: l.group + name + ".", plugin: l.plugin}
 }
 
 func writeAttr(line *strings.Builder, group string, a slog.Attr) {

@@ -22,7 +22,7 @@ func (s *System) subscribe() error {
 		answer := func(r *request) { s.serve(r, func() (any, error) { return e.answer(r.body) }) }
 		if e.slow {
 			server(e.name, func(r *request) {
-				r.body = bytes.Clone(r.body)
+				r.header, r.body = bytes.Clone(r.header), bytes.Clone(r.body)
 				s.background(func() { answer(r) })
 			})
 			continue

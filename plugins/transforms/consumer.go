@@ -29,16 +29,24 @@ func (t *Transforms) ConsumerStage(account, name string) (stage passage.Stage, r
 	if len(p.Kinds) > 0 {
 		return stage, nil, fmt.Errorf("transform %q is limited to kinds of connections", name)
 	}
+	stage = g.consumerStage(p, t.current.plan)
+	for _, w := range t.watchers {
+		stage = w.instrumentConsumer(stage)
+	}
+	g.Hold()
+	return stage, g.Release, nil
+}
+
+func (g *generation) consumerStage(p planned, plan *Plan) passage.Stage {
 	forConsumers := slices.Contains(p.On, config.ConsumerHook)
 	onDeliver := *p.Transform
 	onDeliver.On = []string{transform.OnDeliver.String()}
 	p.Transform = &onDeliver
-	stage = g.stages(&p, t.current.plan)[0]
+	stage := g.stages(&p, plan)[0]
 	if !forConsumers {
 		stage.Concerns = func(string, auth.ConnectionType, []byte) bool { return true }
 	}
-	g.Hold()
-	return stage, g.Release, nil
+	return stage
 }
 
 // findLocked returns the position of an account's transform in the installed plan, or -1. The account's own

@@ -31,6 +31,7 @@ type Shadow struct {
 	owner     *Transforms
 	candidate *generation
 	stages    []passage.Stage // the candidate's, one per hook
+	consumer  *passage.Stage  // its stage for consumers; nil if its driver cannot run there
 	followers []string        // the transforms that come after it in the prepared pipeline
 
 	queue       chan *shadowBatch
@@ -50,6 +51,7 @@ type Shadow struct {
 // shadowBatch is a copy of a batch, with the results of the installed version.
 type shadowBatch struct {
 	transform.Batch
+	hook      string
 	size      int
 	candidate *passage.Stage // nil if the new version does not run at the hook
 	// installed is set if the old results are still to be asked for; see inquire.
@@ -78,6 +80,9 @@ func (t *Transforms) StartShadow(ctx context.Context, prepared config.Change, na
 	s := &Shadow{
 		owner: t, candidate: candidate, stages: candidate.stages(p, next.plan), portion: 1,
 		queue: make(chan *shadowBatch, shadowQueueBatches), stopping: make(chan struct{}), done: make(chan struct{}),
+	}
+	if p.description.Hooks&transform.OnDeliver != 0 {
+		s.consumer = new(candidate.consumerStage(*p, next.plan))
 	}
 	for _, follower := range next.plan.stages[at+1:] {
 		s.followers = append(s.followers, follower.Name)
@@ -125,6 +130,14 @@ func (s *Shadow) instrument(stages []passage.Stage) []passage.Stage {
 	return stages
 }
 
+func (s *Shadow) instrumentConsumer(installed passage.Stage) passage.Stage {
+	if installed.Name != s.candidate.Name {
+		return installed
+	}
+	parts := watchedParts | s.candidate.description.Reads
+	return recordedForConsumer(installed, parts, func(seen sighting) { s.enqueue(seen, s.consumer, nil) })
+}
+
 // instrumentHook makes the run see every message that either version selects at a hook, once.
 func (s *Shadow) instrumentHook(stages []passage.Stage, hook transform.Hooks) []passage.Stage {
 	var candidate *passage.Stage
@@ -160,7 +173,7 @@ func (s *Shadow) instrumentHook(stages []passage.Stage, hook transform.Hooks) []
 		}
 	default:
 		old := stages[at]
-		installed = &old
+		installed = uncounted(old)
 		selects = func(account string, connection auth.ConnectionType, subject []byte) bool {
 			return selectsNew(account, connection, subject) || old.Concerns(account, connection, subject)
 		}
@@ -184,11 +197,10 @@ func (s *Shadow) enqueue(seen sighting, candidate, installed *passage.Stage) {
 		s.skipped.Add(uint64(n))
 		return
 	}
-	b := &shadowBatch{candidate: candidate, installed: installed}
-	for i := range seen.batch.Messages {
-		b.size += messageSize(&seen.batch.Messages[i])
+	b := &shadowBatch{
+		Batch: cloneBatch(seen.batch), hook: seen.hook(), size: batchSize(seen.batch),
+		candidate: candidate, installed: installed,
 	}
-	b.Batch = cloneBatch(seen.batch, b.size)
 	if seen.answer != nil {
 		b.old.Append(seen.answer)
 		b.oldCost = observe.Cost{Messages: uint64(n), Time: seen.took}

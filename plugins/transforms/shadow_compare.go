@@ -1,13 +1,10 @@
 package transforms
 
 import (
-	"bytes"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
-	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -26,7 +23,7 @@ func (s *Shadow) compare(b *shadowBatch) {
 		n, err := s.callCandidate(b, from, &answer)
 		for i := range n {
 			if b.oldCost.Messages == 0 {
-				inquire(context.Background(), b.installed, &b.Batch, &b.Messages[from+i], &b.old)
+				inquire(b.installed, &b.Batch, &b.Messages[from+i], &b.old)
 			}
 			s.count(b, from+i, &answer, i, err)
 		}
@@ -49,20 +46,11 @@ func (s *Shadow) callCandidate(b *shadowBatch, from int, answer *transform.Answe
 	}
 	part := b.Batch
 	part.Messages = b.Messages[from : from+n]
-	var narrowed transform.Batch
-	narrow(&narrowed, &part, b.candidate.Reads)
-	ctx := context.Background()
-	if b.candidate.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, b.candidate.Timeout)
-		defer cancel()
-	}
-	candidate := b.candidate.Transformer.(*stage)
+	candidate := stageOf(b.candidate)
 	failures := candidate.stats.failures.Load()
 	began := time.Now()
-	err = candidate.evaluate(ctx, &narrowed, answer)
+	err = callAside(context.Background(), b.candidate, &part, answer)
 	s.report.New.Add(observe.Cost{Messages: uint64(n), Time: time.Since(began)})
-	pipeline.FailRest(answer, n, pipeline.NoResult)
 	s.portion = min(2*s.portion, passage.MostShown)
 	if candidate.stats.failures.Load() != failures {
 		s.portion = 1
@@ -90,29 +78,14 @@ func (s *Shadow) count(b *shadowBatch, n int, answer *transform.Answer, i int, e
 	}
 	old := observe.NewResult(&b.old, n, input)
 	example := observe.Sample{
-		Time: s.owner.now().UTC(), On: b.Hook.String(), Account: b.Account,
+		Time: s.owner.now().UTC(), On: b.hook, Account: b.Account,
 		Input: observe.NewMessage(input), Result: observe.NewResult(answer, i, input), Old: &old,
 	}
 	if verdict == transform.Unanswered {
-		cause := b.candidate.Transformer.(*stage).stats.causeOfFailure(input.Only(b.candidate.Reads))
-		if cause == "" && err != nil {
-			cause = err.Error()
-		}
-		example.Result.Explain(cause)
+		explainFailure(&example.Result, stageOf(b.candidate), input, err)
 	}
+	s.owner.markHidden(s.candidate.Name, &example)
 	s.report.Examples = append(s.report.Examples, example)
-}
-
-// causeOfFailure returns the error for which a message was last quarantined, or "".
-func (l *stats) causeOfFailure(m transform.Message) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, q := range slices.Backward(l.kept) {
-		if q.Subject == string(m.Subject) && bytes.Equal(q.Header, m.Header) && bytes.Equal(q.Payload, m.Payload) {
-			return q.Reason
-		}
-	}
-	return ""
 }
 
 // sameResult reports whether result i of a and result j of b make the same of a message, in all alternatives.

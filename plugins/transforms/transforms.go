@@ -25,6 +25,7 @@ type Transforms struct {
 	stats   statsTable
 	quotas  quotaTable
 	rejects *rejectPublisher
+	taps    tapTable
 
 	services *hostservice.Manager
 

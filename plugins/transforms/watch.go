@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
@@ -23,6 +24,8 @@ const watchedParts = transform.Subject | transform.Reply | transform.Header | tr
 type watcher interface {
 	// instrument returns the pipeline with the watcher's stages. It may modify its argument.
 	instrument(stages []passage.Stage) []passage.Stage
+	// instrumentConsumer returns what a consumer is to run in place of a transform's stage.
+	instrumentConsumer(s passage.Stage) passage.Stage
 }
 
 // watched returns the stages of r with those of all watchers. The caller holds t.mu.
@@ -56,10 +59,20 @@ func (t *Transforms) detach(w watcher) {
 
 // sighting is a batch as it passes a transform. It is valid during the call that receives it.
 type sighting struct {
-	batch *transform.Batch
-	// answer and took belong to the transform's call. answer is nil if the transform was not called for the batch.
+	batch    *transform.Batch
+	consumer bool // the transform runs for a consumer that names it
+	// These describe the transform's call. They are zero if it was not called for the batch.
+	stage  *stage
 	answer *transform.Answer
 	took   time.Duration
+}
+
+// hook returns the name of the hook at which the batch was seen.
+func (s sighting) hook() string {
+	if s.consumer {
+		return config.ConsumerHook
+	}
+	return s.batch.Hook.String()
 }
 
 // recorder is a transform's stage that also passes each batch to a watcher.
@@ -68,11 +81,20 @@ type recorder struct {
 	see   func(sighting)
 }
 
-// recorded returns s with a recorder that gets the given parts too. s must depend on the message.
+// recorded returns s with a recorder that gets the given parts too.
+// It sees no message whose result the broker has cached.
 func recorded(s passage.Stage, parts transform.Parts, see func(sighting)) passage.Stage {
 	s.Transformer = &recorder{inner: s, see: see}
 	s.Reads |= parts
 	return s
+}
+
+// recordedForConsumer is recorded for the stage of a consumer.
+func recordedForConsumer(s passage.Stage, parts transform.Parts, see func(sighting)) passage.Stage {
+	return recorded(s, parts, func(seen sighting) {
+		seen.consumer = true
+		see(seen)
+	})
 }
 
 var narrowedBatches = sync.Pool{New: func() any { return new(transform.Batch) }}
@@ -83,23 +105,23 @@ func (r *recorder) Transform(ctx context.Context, batch *transform.Batch, answer
 	narrow(narrowed, batch, r.inner.Reads)
 	began := time.Now()
 	err := r.inner.Transformer.Transform(ctx, narrowed, answer)
-	r.see(sighting{batch: batch, answer: answer, took: time.Since(began)})
+	r.see(sighting{batch: batch, stage: stageOf(&r.inner), answer: answer, took: time.Since(began)})
 	clear(narrowed.Messages)
 	narrowedBatches.Put(narrowed)
 	return err
 }
 
-// outageReporter is a stage, or a recorder around one.
-type outageReporter interface {
-	Outage(account string, patterns []string) error
-}
-
 // Outage forwards to the transform's stage.
 func (r *recorder) Outage(account string, patterns []string) error {
-	if s, ok := r.inner.Transformer.(outageReporter); ok {
-		return s.Outage(account, patterns)
+	return stageOf(&r.inner).Outage(account, patterns)
+}
+
+// stageOf returns a transform's stage, which may be inside recorders.
+func stageOf(s *passage.Stage) *stage {
+	if r, ok := s.Transformer.(*recorder); ok {
+		return stageOf(&r.inner)
 	}
-	return nil
+	return s.Transformer.(*stage)
 }
 
 // Close does nothing, because the generation closes the transformer.
@@ -152,15 +174,15 @@ func (p probe) Transform(_ context.Context, batch *transform.Batch, answer *tran
 // Close implements transform.Transformer.
 func (probe) Close(context.Context) error { return nil }
 
-// cloneBatch returns a copy of b in its own memory, which has size bytes.
-func cloneBatch(b *transform.Batch, size int) transform.Batch {
+// cloneBatch returns a copy of b in its own memory.
+func cloneBatch(b *transform.Batch) transform.Batch {
 	clone := *b
 	clone.Messages = slices.Clone(b.Messages)
 	if b.Publisher != nil {
 		publisher := *b.Publisher
 		clone.Publisher = &publisher
 	}
-	memory := make([]byte, 0, size)
+	memory := make([]byte, 0, batchSize(b))
 	for i := range clone.Messages {
 		m := &clone.Messages[i]
 		for _, part := range [...]*[]byte{&m.Subject, &m.Reply, &m.Header, &m.Payload} {
@@ -174,6 +196,13 @@ func cloneBatch(b *transform.Batch, size int) transform.Batch {
 	return clone
 }
 
+func batchSize(b *transform.Batch) (size int) {
+	for i := range b.Messages {
+		size += messageSize(&b.Messages[i])
+	}
+	return size
+}
+
 func messageSize(m *transform.Message) int {
 	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
 }
@@ -181,22 +210,4 @@ func messageSize(m *transform.Message) int {
 func sameMessage(a, b transform.Message) bool {
 	return bytes.Equal(a.Subject, b.Subject) && bytes.Equal(a.Reply, b.Reply) &&
 		bytes.Equal(a.Header, b.Header) && bytes.Equal(a.Payload, b.Payload)
-}
-
-// inquire appends to answer the result for a message that a probe saw in front of s, which may be nil. A transform
-// whose results depend only on the subject has neither state nor effects, so it can be asked again.
-func inquire(
-	ctx context.Context, s *passage.Stage, b *transform.Batch, m *transform.Message, answer *transform.Answer,
-) {
-	if s == nil || !s.Concerns(b.Account, b.Connection, m.Subject) {
-		answer.Keep()
-		return
-	}
-	at := passage.Place{Hook: b.Hook, Account: b.Account, Connection: b.Connection, Subscriber: b.Subscriber}
-	result := s.Inquire(ctx, &at, m.Subject)
-	if result.Answered() != 1 {
-		answer.Skip()
-		return
-	}
-	answer.Append(result)
 }

@@ -100,13 +100,18 @@ func askSystem(ctx context.Context, cmd *cli.Command, verb string, body []byte, 
 		return err
 	}
 	defer nc.Close()
-	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+"."+verb, body)
+	m, err := nc.RequestWithContext(ctx, operatorSubject(nc, verb), body)
 	if errors.Is(err, nats.ErrNoResponders) {
 		return errors.New("no response: is the user in the system account?")
 	}
 	if err != nil {
 		return err
 	}
+	return readResponse(m, data)
+}
+
+// readResponse reads the response of a system endpoint into data.
+func readResponse(m *nats.Msg, data any) error {
 	var answer struct {
 		Data  json.RawMessage
 		Error *struct{ Description string }

@@ -34,13 +34,7 @@ type held struct {
 // hold finds the runtime for a file: its name tells which. settings are those of the runtime,
 // as JSON; nil for none.
 func hold(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger) (*held, error) {
-	key := processRuntime
-	if strings.EqualFold(filepath.Ext(path), ".wasm") {
-		key = wasmRuntime
-	}
-	if bundle.IsScript(path) && !isExecutable(path) {
-		key = scriptRuntime
-	}
+	key := runtimeOf(path)
 	for _, runtime := range drivers.Runtimes {
 		if runtime.Name() != key {
 			continue
@@ -57,6 +51,17 @@ func hold(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger
 		return &held{a, runtime}, nil
 	}
 	return nil, usage.Errorf("%s: this program has no runtime %q", path, key)
+}
+
+// runtimeOf returns the key of the runtime for a file.
+func runtimeOf(path string) string {
+	switch {
+	case strings.EqualFold(filepath.Ext(path), ".wasm"):
+		return wasmRuntime
+	case bundle.IsScript(path) && !isExecutable(path):
+		return scriptRuntime
+	}
+	return processRuntime
 }
 
 // isExecutable reports whether a file begins with the name of its interpreter and may be run, as a process plugin

@@ -15,6 +15,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 		Commands: append([]*cli.Command{
 			newCommand(), buildCommand(drivers), testCommand(drivers), inspectCommand(drivers), verifyCommand(drivers),
 			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(), serveCommand(drivers),
+			logsCommand(), tapCommand(),
 		}, deployment.Commands(drivers)...),
 	}
 }

@@ -4,46 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/plugins/monitor"
 )
-
-func statusCommand() *cli.Command {
-	return &cli.Command{
-		Name:  "status",
-		Usage: "show the status of a running server's plugins",
-		Description: connect.ServerHelp + `
-
-   trellis plugin status -c server.conf
-   trellis plugin status --user admin --password ...`,
-		Flags: connect.ServerFlags(),
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			if cmd.Args().Present() {
-				return usage.Errorf("unexpected argument %q", cmd.Args().First())
-			}
-			return showStatus(ctx, cmd)
-		},
-	}
-}
-
-// showStatus prints the plugins of a running server.
-func showStatus(ctx context.Context, cmd *cli.Command) error {
-	var z monitor.Pluginz
-	if err := connect.Ask(ctx, cmd, "PLUGIN.STATUS", nil, &z); err != nil {
-		return err
-	}
-	t := tabwriter.NewWriter(cmd.Root().Writer, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NAME\tDRIVER\tRUNTIME\tSTATE\tRESTARTS\tLOCATION")
-	for _, p := range z.Plugins {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\n", p.Name, p.Driver, p.Runtime, p.State, p.Restarts, p.Location)
-	}
-	return t.Flush()
-}
 
 func reloadCommand() *cli.Command {
 	return &cli.Command{

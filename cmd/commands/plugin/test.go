@@ -7,16 +7,19 @@ import (
 	"log/slog"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/sdk/conformance/plugintest"
 )
 
 func testCommand(drivers daemon.Drivers) *cli.Command {
+	replay := newReplayer(drivers)
 	return &cli.Command{
 		Name:      "test",
 		Usage:     "run the conformance test of its contract on a plugin",
@@ -25,14 +28,25 @@ func testCommand(drivers daemon.Drivers) *cli.Command {
 With --plugin and --cases any plugin can be tested:
 
    trellis plugin test geo
-   trellis plugin test --plugin geo.wasm --cases cases.json`,
-		Flags: []cli.Flag{
+   trellis plugin test --plugin geo.wasm --cases cases.json
+
+With --replay, it runs the messages of a stream through a transform on this machine, and counts the verdicts.
+FOLDER may then be a module. The options are those of "trellis plugin deploy".
+
+   trellis plugin test --replay ORDERS --config '{"members":["card"]}' redact.wasm`,
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "plugin", TakesFile: true, Usage: "program or module `FILE`"},
 			&cli.StringFlag{Name: "cases", TakesFile: true, Usage: "`FILE` of settings and cases"},
 			&cli.StringFlag{Name: "run", Usage: "run only tests whose names match `PATTERN`"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests and their logs"},
-		},
+		}, replay.flags, connect.Flags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.IsSet("replay") {
+				return replay.run(ctx, cmd)
+			}
+			if err := replay.checkUnused(cmd); err != nil {
+				return err
+			}
 			artefact, cases, err := tested(cmd)
 			if err != nil {
 				return err

@@ -20,11 +20,12 @@ type Transform struct {
 // Transformed records a transform. Readers of traces refuse an event of an unknown type, so this is an egress to a
 // part of the server, whose name says what happened.
 func (t *Trace) Transformed(tr Transform) {
+	name := "transform " + tr.Name + " on " + tr.Hook + ": " + tr.Verdict
 	t.events = append(t.events, struct {
 		step
 		Endpoint
 		Transform
-	}{t.step("eg"), Endpoint{Kind: systemKind, Name: "transform " + tr.Name + " on " + tr.Hook + ": " + tr.Verdict}, tr})
+	}{t.step("eg"), Endpoint{Kind: systemKind, Name: name}, tr})
 }
 
 // HasMapping reports whether a subject mapping is recorded.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/signature"
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/observe"
 )
 
 // Request names a transform, and who changes it.
@@ -29,6 +30,8 @@ type Deployment struct {
 	// Shadow and MaxFailures are as in api.DeployRequest.
 	Shadow      time.Duration
 	MaxFailures float64
+	// Visible says which examples of the shadow run the requester may see. Nil means all.
+	Visible func(*observe.Sample) bool
 }
 
 // Deploy installs a new version on all online servers, or on none. An error is an *api.Error, and a result may

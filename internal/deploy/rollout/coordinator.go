@@ -269,6 +269,9 @@ func (c *coordinator) shadow(ctx context.Context) error {
 	}
 	c.result.Shadow = new(observe.ShadowReport)
 	for i, o := range outcomes {
+		if c.deployment.Visible != nil {
+			o.Shadow.Withhold(c.deployment.Visible)
+		}
 		c.result.Shadow.Merge(c.servers[i], o.Shadow)
 	}
 	if err := c.result.Shadow.Check(c.deployment.MaxFailures); err != nil {

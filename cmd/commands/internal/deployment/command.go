@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/internal/observe"
 )
@@ -47,4 +48,10 @@ func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, er
 		c.Progress = func(status string) { fmt.Fprintf(cmd.Root().ErrWriter, "%s...\n", observe.Text(status)) }
 	}
 	return c, conn, nil
+}
+
+// OptionFlags returns the flags for the options of a transform, and the function that reads them.
+func OptionFlags(drivers daemon.Drivers) ([]cli.Flag, func(*cli.Command) (api.Options, error)) {
+	options := newTransformOptions(drivers)
+	return options.flags(), options.read
 }

@@ -1,0 +1,143 @@
+package connect
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/internal/observe"
+)
+
+// sessionTimeout is how long a server may take for one request of a [Session].
+const sessionTimeout = 15 * time.Second
+
+// ErrNotServed means that the server offers the user no such request.
+var ErrNotServed = errors.New("no response: the user must be in the system account, or in an account that " +
+	"the deployments block lists, and the server's version must have this request")
+
+// Session sends a series of requests about plugins, over the admin socket, as a user of the system account, or as a
+// tenant. It is not safe for concurrent use.
+type Session struct {
+	socket string
+	conn   *nats.Conn
+	denied chan error // permission violations
+	// roles are those that the user may have. The first response leaves one.
+	roles []role
+}
+
+// role returns the subject of a request.
+type role func(conn *nats.Conn, verb string) string
+
+func operatorSubject(conn *nats.Conn, verb string) string {
+	return "$SYS.REQ.SERVER." + conn.ConnectedServerId() + "." + verb
+}
+
+func tenantSubject(_ *nats.Conn, verb string) string { return observe.TenantPrefix + verb }
+
+// Open returns a session with the server that [ServerFlags] name.
+func Open(ctx context.Context, cmd *cli.Command) (*Session, error) {
+	socket, err := adminSocket(cmd)
+	if err != nil || socket != "" {
+		return &Session{socket: socket}, err
+	}
+	dialer, err := NewDialer(ctx, cmd)
+	if err != nil {
+		return nil, err
+	}
+	s := &Session{denied: make(chan error, 8), roles: []role{operatorSubject, tenantSubject}}
+	s.conn, err = dialer.Dial(cmd.FullName(), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			select {
+			case s.denied <- err:
+			default:
+			}
+		}
+	}))
+	return s, err
+}
+
+// Close ends the session.
+func (s *Session) Close() {
+	if s.conn != nil {
+		s.conn.Close()
+	}
+}
+
+// Ask is like the function [Ask].
+func (s *Session) Ask(ctx context.Context, verb string, request, data any) error {
+	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
+	defer cancel()
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	if s.socket != "" {
+		return askSocket(ctx, s.socket, verb, body, data)
+	}
+	if !s.conn.IsConnected() {
+		return errors.New("lost the connection to the server")
+	}
+	m, err := s.request(ctx, verb, body)
+	if err != nil {
+		return err
+	}
+	return readResponse(m, data)
+}
+
+// request sends the request in every role at once, because a client cannot tell which account is the system account,
+// and a subscriber to all subjects keeps the server from saying that nobody responds.
+func (s *Session) request(ctx context.Context, verb string, body []byte) (*nats.Msg, error) {
+	type attempt struct {
+		role role
+		m    *nats.Msg
+		err  error
+	}
+	attempts := make(chan attempt, len(s.roles))
+	var subjects []string
+	for _, r := range s.roles {
+		subject := r(s.conn, verb)
+		subjects = append(subjects, subject)
+		go func() {
+			m, err := s.conn.RequestWithContext(ctx, subject, body)
+			attempts <- attempt{r, m, err}
+		}()
+	}
+	failure := ErrNotServed
+	for left := len(subjects); left > 0; {
+		select {
+		case a := <-attempts:
+			left--
+			if a.err == nil {
+				s.roles = []role{a.role}
+				return a.m, nil
+			}
+			if !errors.Is(a.err, nats.ErrNoResponders) && !errors.Is(a.err, context.DeadlineExceeded) {
+				return nil, a.err
+			}
+		case err := <-s.denied:
+			if strings.Contains(err.Error(), "Subscription to") {
+				return nil, fmt.Errorf("the user may not receive the response: %w", err)
+			}
+			if mentionsAny(err, subjects) { // or else it is about an earlier request
+				left--
+				failure = err
+			}
+		}
+	}
+	return nil, failure
+}
+
+func mentionsAny(err error, subjects []string) bool {
+	for _, subject := range subjects {
+		if strings.Contains(err.Error(), subject) {
+			return true
+		}
+	}
+	return false
+}

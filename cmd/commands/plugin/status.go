@@ -1,0 +1,152 @@
+package plugin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/observe"
+)
+
+// observeHelp says who may use the commands that observe a cluster.
+const observeHelp = connect.ServerHelp + `
+A user of an account that may deploy sees the transforms of that account.`
+
+// observeFlags returns a command's own flags, and those of every command that observes a cluster.
+func observeFlags(own ...cli.Flag) []cli.Flag {
+	owner := &cli.StringFlag{Name: "owner", Usage: "`ACCOUNT` of a tenant, for a user of the system account"}
+	return slices.Concat(own, []cli.Flag{owner}, connect.ServerFlags())
+}
+
+func statusCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "status",
+		Usage:     "show the plugins of every server, with version and digest",
+		ArgsUsage: "[NAME]",
+		Description: `Warns of a plugin that differs between the servers of the cluster.
+` + observeHelp + `
+
+   trellis plugin status -c server.conf
+   trellis plugin status --user admin --password ...`,
+		Flags: observeFlags(&cli.BoolFlag{Name: "json", Usage: "print the servers' reports and the warnings as JSON"}),
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.Args().Len() > 1 {
+				return usage.Errorf("unexpected argument %q", cmd.Args().Get(1))
+			}
+			return showStatus(ctx, cmd)
+		},
+	}
+}
+
+// showStatus prints the plugins of a running cluster.
+func showStatus(ctx context.Context, cmd *cli.Command) error {
+	status, err := askStatus(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	if name := cmd.Args().First(); name != "" && !keepOnly(status, name) {
+		return noSuchPlugin(name)
+	}
+	if cmd.Bool("json") {
+		return printJSON(cmd.Root().Writer, struct {
+			*observe.Response
+			Warnings []string `json:"warnings,omitempty"`
+		}{status, status.Warnings()})
+	}
+	if err := printStatus(cmd.Root().Writer, status); err != nil {
+		return err
+	}
+	for _, warning := range status.Warnings() {
+		fmt.Fprintf(cmd.Root().ErrWriter, "warning: %s\n", warning)
+	}
+	return nil
+}
+
+func askStatus(ctx context.Context, cmd *cli.Command) (*observe.Response, error) {
+	session, err := connect.Open(ctx, cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer session.Close()
+	var response struct {
+		observe.Response
+		observe.Report // of a server that knows no scopes
+	}
+	request := observe.Request{Scope: observe.Cluster, Tenant: cmd.String("owner")}
+	if err := session.Ask(ctx, observe.StatusVerb, request, &response); err != nil {
+		return nil, err
+	}
+	if response.Servers == nil {
+		response.Server = response.ID
+		response.Servers = []observe.Report{response.Report}
+	}
+	return &response.Response, nil
+}
+
+// keepOnly removes the plugins with other names, and reports whether any is left.
+func keepOnly(status *observe.Response, name string) (found bool) {
+	for i := range status.Servers {
+		s := &status.Servers[i]
+		s.Plugins = slices.DeleteFunc(s.Plugins, func(p observe.Plugin) bool {
+			return p.Name != name && !strings.HasSuffix(p.Name, "/"+name)
+		})
+		found = found || len(s.Plugins) > 0
+	}
+	return found
+}
+
+func noSuchPlugin(name string) error {
+	return fmt.Errorf(`no server has a plugin named %q; "trellis plugin status" lists them`, name)
+}
+
+// printStatus prints a row for each plugin of each server, and one for a server without any.
+func printStatus(w io.Writer, status *observe.Response) error {
+	var rows, bare [][]string
+	for _, s := range status.Servers {
+		for _, p := range s.Plugins {
+			location, digest := p.Location, ""
+			if p.Deployed > 0 {
+				location = fmt.Sprintf("deployed:v%d", p.Deployed)
+			}
+			if p.SHA256 != "" {
+				digest = "sha256:" + p.SHA256
+			}
+			rows = append(rows, []string{
+				p.Name, p.Driver, p.Runtime, p.State, fmt.Sprint(p.Restarts), location, s.Server, p.Version, digest,
+			})
+		}
+		if len(s.Plugins) == 0 {
+			state := ""
+			if s.Error != "" {
+				state = "unknown"
+			}
+			bare = append(bare, []string{"", "", "", state, "", "", s.Server, "", ""})
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(a[0], b[0]) })
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "NAME\tDRIVER\tRUNTIME\tSTATE\tRESTARTS\tLOCATION\tSERVER\tVERSION\tDIGEST")
+	for _, row := range append(rows, bare...) {
+		for i := range row {
+			row[i] = observe.Text(cmp.Or(row[i], "-"))
+		}
+		fmt.Fprintln(table, strings.Join(row, "\t"))
+	}
+	return table.Flush()
+}
+
+// printJSON prints a value as one line.
+func printJSON(w io.Writer, value any) error {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(value)
+}

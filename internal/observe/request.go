@@ -1,0 +1,80 @@
+package observe
+
+import "slices"
+
+// The verbs of requests. Each is an endpoint of every server, in the system account and on the admin socket.
+const (
+	StatusVerb = "PLUGIN.STATUS"
+	LogsVerb   = "PLUGIN.LOGS"
+	TapVerb    = "PLUGIN.TAP"
+)
+
+// Verbs lists the verbs.
+var Verbs = []string{StatusVerb, LogsVerb, TapVerb}
+
+// TenantPrefix and a verb make the subject on which a tenant asks, in its own account. The scope is always the cluster.
+const TenantPrefix = "$SYS.REQ."
+
+// Scope says which servers a request is about.
+type Scope string
+
+// The scopes. Without one, a status request gets the document of /pluginz, and the others a [Report].
+const (
+	Server  Scope = "server"  // the response is a Report
+	Cluster Scope = "cluster" // the response is a Response
+)
+
+// The samples per second and server of a tap.
+const (
+	DefaultRate = 10
+	MaxRate     = 100
+)
+
+// Request asks for the status, the log lines or the samples of plugins.
+type Request struct {
+	Scope Scope `json:"scope,omitempty"`
+	// Name selects the plugin or transform for log lines and samples. The contract's prefix is optional.
+	Name string `json:"name,omitempty"`
+	// Tenant limits the request to the transforms that this account has deployed. A tenant cannot choose it.
+	Tenant string `json:"tenant,omitempty"`
+	// After holds the Cursor of each server's last report, by server ID.
+	After map[string]uint64 `json:"after,omitempty"`
+	// Tap identifies a tap. The first request starts it, and each one returns the samples since the last.
+	Tap  string `json:"tap,omitempty"`
+	Rate int    `json:"rate,omitempty"`
+}
+
+// Response holds the reports of a cluster's servers, ordered by name.
+type Response struct {
+	Servers []Report `json:"servers"`
+}
+
+// Report is one server's response.
+type Report struct {
+	Server string `json:"server"`
+	ID     string `json:"server_id,omitempty"`
+	// Error says why the server has no report.
+	Error string `json:"error,omitempty"`
+
+	Plugins []Plugin `json:"plugins,omitempty"`
+
+	// Found says whether the server knows the name.
+	Found   bool      `json:"found,omitempty"`
+	Lines   []LogLine `json:"lines,omitempty"`
+	Cursor  uint64    `json:"cursor,omitempty"`
+	Samples []Sample  `json:"samples,omitempty"`
+	// Lost counts the lines that were overwritten before they were asked for.
+	Lost uint64 `json:"lost,omitempty"`
+	// Withheld counts the samples that the requester may not see.
+	Withheld int `json:"withheld,omitempty"`
+}
+
+// Withhold removes the samples that are not visible.
+func (r *Report) Withhold(visible func(*Sample) bool) { r.Withheld += withhold(&r.Samples, visible) }
+
+// withhold removes the samples that are not visible, and returns their number.
+func withhold(samples *[]Sample, visible func(*Sample) bool) int {
+	before := len(*samples)
+	*samples = slices.DeleteFunc(*samples, func(s Sample) bool { return !visible(&s) })
+	return before - len(*samples)
+}
