@@ -95,12 +95,17 @@ func TestSlimBuildSaysWhySQLDriversAreMissing(t *testing.T) {
 			t.Errorf("want %q, got:\n%s", want, s.Stderr())
 		}
 	}
+	const script = `transforms: [ { name: a, script: "a.ts", on: publish, subjects: a } ]`
+	refused := server.Launch(t, server.Options{Program: program, Config: script})
+	if refused.Wait() == 0 || !strings.Contains(refused.Stderr(), "this is a slim build, without JavaScript") {
+		t.Errorf("a script is not refused:\n%s", refused.Stderr())
+	}
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, module := range info.Deps {
-		if regexp.MustCompile(`sqlite|pgx|mysql`).MatchString(module.Path) {
+		if regexp.MustCompile(`esbuild|sqlite|pgx|mysql`).MatchString(module.Path) {
 			t.Errorf("the slim build links %s", module.Path)
 		}
 	}

@@ -20,7 +20,7 @@ const page = "docs/plugins/scripts.md"
 func TestReadmeTransformMasksTheCard(t *testing.T) {
 	t.Parallel()
 	dir := folder(t, "mask.ts", block(t, "README.md", "export default"))
-	s := server.Start(t, server.Options{Dir: dir, Config: block(t, "README.md", `script: "mask.ts"`)})
+	s := start(t, server.Options{Dir: dir, Config: block(t, "README.md", `script: "mask.ts"`)})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 	expectRejection(t, nc, `{"total":-1}`, "rejected by mask: negative total")
@@ -31,7 +31,7 @@ func TestReadmeTransformMasksTheCard(t *testing.T) {
 func TestExampleEnrichesFromABucketAndThePublisher(t *testing.T) {
 	t.Parallel()
 	saved := "\ufeff" + strings.ReplaceAll(block(t, page, "ctx.kv("), "\n", "\r\n")
-	s := server.Start(t, server.Options{
+	s := start(t, server.Options{
 		Dir: folder(t, "enrich.ts", saved),
 		Config: "jetstream { store_dir: state }\nauthorization { users: [ { user: ann, password: a } ] }\n" +
 			block(t, page, "transforms:"),
@@ -71,7 +71,7 @@ func TestExampleValidatesWithZod(t *testing.T) {
 	}
 	dir := folder(t, "main.ts", block(t, page, `from "zod"`))
 	must(t, os.Symlink(modules, filepath.Join(dir, "node_modules")))
-	s := server.Start(t, server.Options{Dir: dir, Config: pipeline})
+	s := start(t, server.Options{Dir: dir, Config: pipeline})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 	order := func(email, shop string) string { return fmt.Sprintf(`{"email":%q,"shop":%q,"total":1}`, email, shop) }

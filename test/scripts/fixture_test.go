@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -57,6 +58,17 @@ func trellis(t *testing.T, dir string, args ...string) (string, error) {
 
 // pipeline configures main.ts for orders.>.
 const pipeline = `transforms: [ { name: main, script: "main.ts", on: publish, subjects: "orders.>" } ]`
+
+var engineCompiled sync.Once
+
+// start starts a server. The first call puts the compiled engine into the cache, where the others find it.
+func start(t *testing.T, o server.Options) *server.Server {
+	t.Helper()
+	engineCompiled.Do(func() {
+		server.Start(t, server.Options{Dir: folder(t, "main.ts", "export default () => {}"), Config: pipeline}).Stop()
+	})
+	return server.Start(t, o)
+}
 
 // expectRejection sends a request, and checks the reason in its status.
 func expectRejection(t *testing.T, nc *nats.Conn, payload, want string) {

@@ -30,7 +30,7 @@ export default function (msg: any) {
 func TestAFailingMessageLeavesTheOthersAlone(t *testing.T) {
 	t.Parallel()
 	dir := folder(t, "main.ts", faulty, "lib.ts", "type N = number;\n\nexport const count = (o): N => o.items.length;")
-	s := server.Start(t, server.Options{Dir: dir, Config: pipeline})
+	s := start(t, server.Options{Dir: dir, Config: pipeline})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 	expectRejection(t, nc, "{}", "rejected by main: script error at lib.ts:3")
@@ -47,7 +47,7 @@ func TestReloadUnderLoadLosesNoMessage(t *testing.T) {
 	t.Parallel()
 	const main = `import version from "./version"; export default (msg) => ({ text: version + " " + msg.text() })`
 	dir := folder(t, "main.ts", main, "version.ts", "export default 1")
-	s := server.Start(t, server.Options{Dir: dir, Config: pipeline})
+	s := start(t, server.Options{Dir: dir, Config: pipeline})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 
@@ -100,7 +100,7 @@ func TestScriptCountsAndAsks(t *testing.T) {
 		const n = ctx.increment("orders");
 		return { json: { n, price: ctx.ask("prices", { item: msg.json().item }).json() } };
 	}`)
-	s := server.Start(t, server.Options{Dir: dir, Config: `transforms: [ {
+	s := start(t, server.Options{Dir: dir, Config: `transforms: [ {
 		name: main, script: "main.ts", on: publish, subjects: "orders.>", timeout: 30s, limits: { timeout: 30s }
 		grants: { counters: true, ask: prices }
 	} ]`})
@@ -120,7 +120,7 @@ func TestScriptCountsAndAsks(t *testing.T) {
 func TestScriptRunsOnIngestAndForEachSubscriber(t *testing.T) {
 	t.Parallel()
 	dir := folder(t, "main.ts", `export default (m, ctx) => ({ text: m.text() + " " + ctx.hook + ctx.subscriber })`)
-	s := server.Start(t, server.Options{Dir: dir, Config: `jetstream { store_dir: state }
+	s := start(t, server.Options{Dir: dir, Config: `jetstream { store_dir: state }
 		authorization { users: [ { user: A, password: a }, { user: B, password: b } ] }
 		transforms: [ { name: main, script: "main.ts", on: [ingest, deliver], subjects: "orders.>" } ]`})
 	a := natsgo.Connect(t, s.URL("A:a"))
@@ -141,7 +141,7 @@ func TestScriptRunsOnIngestAndForEachSubscriber(t *testing.T) {
 func TestDeployedScriptNeedsNoSources(t *testing.T) {
 	t.Parallel()
 	o := server.Options{Dir: t.TempDir(), Config: `jetstream { store_dir: state }, deployments { accounts: ["$G"] }`}
-	s := server.Start(t, o)
+	s := start(t, o)
 	dir := folder(t, "main.ts", faulty, "lib.ts", "\nexport const count = (o) => o.items.length;")
 	out, err := trellis(t, dir, "plugin", "deploy", "-s", s.URL(""), "--on", "publish", "--subjects", "orders.>",
 		"main", "main.ts")
@@ -149,9 +149,9 @@ func TestDeployedScriptNeedsNoSources(t *testing.T) {
 		t.Fatalf("%v:\n%s", err, out)
 	}
 	s.Kill()
-	nc := natsgo.Connect(t, server.Start(t, o).URL(""))
+	nc := natsgo.Connect(t, start(t, o).URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 	natsgo.Publish(t, nc, "orders.new", `{"items":[1]}`)
 	natsgo.Expect(t, sub, "orders.new", `{"items":[1],"count":1}`)
-	expectRejection(t, nc, "{}", "rejected by main: script error at lib.ts:2")
+	expectRejection(t, nc, "{}", "rejected by $G/main: script error at lib.ts:2")
 }
