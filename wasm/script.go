@@ -95,6 +95,7 @@ type scriptTransformer struct{ *transformer }
 func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	p := t.pool(batch.Account)
 	var failures messageErrors
+	var firstFailure time.Time
 	for answer.Answered() < len(batch.Messages) {
 		i, err := p.take(ctx)
 		if err != nil {
@@ -105,6 +106,14 @@ func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch
 			p.put(i)
 		} else {
 			p.discard(i)
+		}
+		if usable {
+			continue
+		}
+		if firstFailure.IsZero() {
+			firstFailure = time.Now()
+		} else if t.hasFailedTooLong(firstFailure) {
+			return fmt.Errorf("%w: the script keeps failing", transform.ErrUnavailable)
 		}
 	}
 	if failures == nil {

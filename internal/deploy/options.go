@@ -43,7 +43,8 @@ func forbidden(format string, args ...any) error {
 
 func checkName(name string) error {
 	if !validName.MatchString(name) {
-		return invalid("%.80q is not a valid name: want up to 64 letters, digits, _ and -, first a letter or digit", name)
+		return invalid("%.80q is not a valid name: want up to 64 letters, digits, _ and -, "+
+			"beginning with a letter or a digit", name)
 	}
 	return nil
 }
@@ -69,7 +70,8 @@ func mergeOptions(current, given api.Options) (api.Options, error) {
 		return nil, invalid("the options are not valid JSON: %v", err)
 	}
 	if len(encoded) > maxOptionBytes {
-		return nil, invalid("the options are too large: they have %d bytes, the limit is %d", len(encoded), maxOptionBytes)
+		return nil, invalid("the options are too large: they have %d bytes, the limit is %d",
+			len(encoded), maxOptionBytes)
 	}
 	return merged, nil
 }

@@ -147,7 +147,8 @@ func (p *Policy) verify(c *rollout.Candidate) error {
 		return nil
 	}
 	if c.Version.Kind == api.Driver {
-		return forbidden("only signed modules can be deployed, and the built-in driver %q is unsigned", c.Version.Driver)
+		return forbidden("only signed modules can be deployed, and the built-in driver %q is unsigned",
+			c.Version.Driver)
 	}
 	if err := p.keys.Verify(c.Module, c.Signatures); err != nil {
 		return &api.Error{Code: api.Forbidden, Description: fmt.Sprint("only signed modules can be deployed: ", err)}

@@ -29,7 +29,8 @@ type Runtime struct {
 func configOf(c *rollout.Candidate) (*config.Transform, error) {
 	v := c.Version
 	if v.Kind == api.Driver && !slices.Contains(deployableDrivers, v.Driver) {
-		return nil, invalid("the driver %.80q cannot be deployed, only: %s", v.Driver, strings.Join(deployableDrivers, ", "))
+		return nil, invalid("the driver %.80q cannot be deployed, only: %s",
+			v.Driver, strings.Join(deployableDrivers, ", "))
 	}
 	t, err := readTransform(rollout.Key(c.Owner, c.Name), v)
 	switch {
@@ -49,7 +50,13 @@ func (r *Runtime) Authorize(c *rollout.Candidate, others int) error {
 	if err != nil {
 		return err
 	}
-	return r.Policy().authorize(c, t, others)
+	if err := r.Policy().authorize(c, t, others); err != nil {
+		return err
+	}
+	if err := r.Transforms.CheckDeployment(deploymentOf(c, t)); err != nil {
+		return forbidden("%v", err)
+	}
+	return nil
 }
 
 // boundedConfigOf is configOf with the defaults that the policy lowers.

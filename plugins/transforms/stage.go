@@ -28,6 +28,7 @@ type stage struct {
 
 	// These are set for a tenant's transform. earlier and later are the operator's that it must not get around.
 	earlier, later []*planned
+	hidesSubject   bool // only that check reads the subject
 	quota          *quota
 	throttled      bool // the stage may wait for its quota
 }
@@ -145,6 +146,9 @@ func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transf
 		}
 	}()
 	ctx, batch = s.scope(ctx, batch)
+	if s.hidesSubject {
+		batch = withoutSubjects(batch)
+	}
 	if t, ok := s.transformer.(restartable); ok {
 		return t.TransformWithin(ctx, s.timeout, batch, answer)
 	}

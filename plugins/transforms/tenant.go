@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -24,6 +25,10 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 	if p.tenant() == "" {
 		return
 	}
+	if err := plan.checkRejects(p.tenant(), p.Transform); err != nil { // the operator's transform came later
+		public.Rejected = nil
+		s.host.log.Warn("Rejected messages are not copied", "error", err)
+	}
 	switch public.Hook {
 	case transform.OnPublish:
 		s.later = plan.operators(p.tenant(), transform.OnPublish)
@@ -31,7 +36,11 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		s.earlier = plan.operators(p.tenant(), transform.OnPublish)
 		s.later = plan.operators(p.tenant(), transform.OnIngest)
 	}
-	if len(s.earlier)+len(s.later) > 0 {
+	if p.description.Writes&transform.Subject == 0 {
+		s.later = nil
+	}
+	if len(s.earlier)+len(s.later) > 0 && public.Reads&transform.Subject == 0 {
+		s.hidesSubject = true
 		public.Reads |= transform.Subject
 	}
 	if !s.host.shadow {
@@ -71,6 +80,49 @@ func (p *Plan) operators(account string, hook transform.Hooks) (found []*planned
 func (p *planned) selects(name []byte) bool {
 	return matchesAny(p.Subjects, name) && !matchesAny(p.Except, name) && string(name) != p.RejectsTo &&
 		(p.deployed == nil || !skipsProtocol(p.Subjects, name))
+}
+
+// CheckDeployment refuses a tenant's transform whose options would get around the operator's transforms.
+func (t *Transforms) CheckDeployment(d Deployment) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current == nil || d.Tenant == "" {
+		return nil
+	}
+	return t.current.plan.checkRejects(d.Tenant, d.Config)
+}
+
+// checkRejects refuses a tenant's rejects_to if the copies would miss a transform of the operator. They pass no publish
+// transform, and may be made before the other transforms of their hook have run.
+func (p *Plan) checkRejects(account string, t *config.Transform) error {
+	if t.RejectsTo == "" {
+		return nil
+	}
+	const missed = "the copies on rejects_to would not pass the operator's transform %s"
+	for _, other := range p.operators(account, transform.OnPublish) {
+		if other.selects([]byte(t.RejectsTo)) {
+			return fmt.Errorf(missed, other.Name)
+		}
+	}
+	for _, name := range t.On {
+		hook, _ := transform.HookNamed(name)
+		for _, other := range p.operators(account, hook) {
+			if slices.ContainsFunc(t.Subjects, (&stage{config: other.Transform}).overlaps) {
+				return fmt.Errorf(missed, other.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// withoutSubjects returns a copy of a batch for a driver that does not read subjects.
+func withoutSubjects(batch *transform.Batch) *transform.Batch {
+	blank := *batch
+	blank.Messages = slices.Clone(batch.Messages)
+	for i := range blank.Messages {
+		blank.Messages[i].Subject = nil
+	}
+	return &blank
 }
 
 // checkBypass refuses a tenant's result that would undo an earlier transform of the operator, or evade a later one.

@@ -24,8 +24,9 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 	key := c.Key()
 	old := m.entry(key)
 	next := &entry{committed: c}
-	// The instance is kept if only the place of the record differs, as after an adoption.
-	kept := old != nil && old.instance != nil && string(encode(old.latest())) == string(encode(c.latest()))
+	// The pipeline stays as it is if the record is only stored again, as after an adoption or a failed write.
+	kept := old != nil && (old.instance != nil || old.Current() == nil) &&
+		string(encode(old.latest())) == string(encode(c.latest()))
 	var err error
 	switch {
 	case kept:
@@ -157,10 +158,6 @@ func (m *Manager) clusterRecords() (map[string]*committed, error) {
 	}
 	id := m.Cluster.Meta.ID()
 	for key, d := range m.Cluster.Meta.Deployments() {
-		if e := m.entry(key); e != nil && e.Cluster == id && e.Revision == d.Revision && m.Cluster.Meta.Generation() == 0 {
-			records[key] = e.committed // saves decoding; only a rescue can reuse a revision
-			continue
-		}
 		c, err := decodeCommitted(d.Value)
 		if err != nil {
 			return nil, err

@@ -24,6 +24,11 @@ func (m *Manager) CatchUp(ctx context.Context) {
 	if m.Cluster == nil || m.isObserver() {
 		return
 	}
+	ctx, leave, err := m.enter(ctx)
+	if err != nil {
+		return
+	}
+	defer leave()
 	answered := make(map[string]bool)
 	for began := time.Now(); ; {
 		topology := m.Cluster.Topology()

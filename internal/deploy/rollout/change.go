@@ -88,7 +88,8 @@ func (r *Record) rollbackTarget(number uint64) (*api.Version, error) {
 	case v == nil:
 		return nil, fmt.Errorf("the history of %s has no version %d", r.Name, number)
 	case v.Digest != "" && !slices.Contains(r.modules(), v.Digest):
-		return nil, fmt.Errorf("the module of version %d is no longer stored: only the latest %d are", number, keptModules)
+		return nil, fmt.Errorf("the module of version %d is no longer stored: only the latest %d are",
+			number, keptModules)
 	}
 	return v, nil
 }

@@ -383,7 +383,7 @@ func (c *coordinator) confirmAll() error {
 		case o.lost && ctx.Err() == nil:
 			offline = append(offline, online[i])
 		case first == nil && errors.As(o.err, &failure):
-			text := "the change is committed, but this server does not run it yet: " + failure.Description
+			text := "the change is committed, but this server has not completed it: " + failure.Description
 			first = &api.Error{Code: api.Incomplete, Server: online[i], Description: text}
 		}
 	}

@@ -44,6 +44,7 @@ func (m *Manager) maintain() {
 		select {
 		case <-m.wake:
 			woken = true
+		case <-m.scheduled:
 		case <-m.nextRound(retryAt):
 		case <-m.ctx.Done():
 			return
@@ -92,7 +93,7 @@ func (m *Manager) adoptAll(ctx context.Context) error {
 func (m *Manager) collectSoonLocked(delay time.Duration) {
 	if at := time.Now().Add(delay); m.collectAt.IsZero() || at.Before(m.collectAt) {
 		m.collectAt = at
-		signal(m.wake)
+		signal(m.scheduled)
 	}
 }
 

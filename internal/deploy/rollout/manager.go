@@ -86,8 +86,8 @@ type Manager struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
-	// wake starts a round of maintain, and installed one of watch.
-	wake, installed chan struct{}
+	// wake makes maintain repair the entries, and scheduled only makes it look at its timers. installed wakes watch.
+	wake, scheduled, installed chan struct{}
 	// applying is a lock that is held while entries change, and while modules are collected.
 	applying chan struct{}
 
@@ -118,7 +118,8 @@ type entry struct {
 func Open(ctx context.Context, o Options) (*Manager, error) {
 	m := &Manager{
 		Options: o, wake: make(chan struct{}, 1), installed: make(chan struct{}, 1), applying: make(chan struct{}, 1),
-		entries: make(map[string]*entry), reservations: make(map[string]*reservation),
+		scheduled: make(chan struct{}, 1),
+		entries:   make(map[string]*entry), reservations: make(map[string]*reservation),
 		coordinated: make(map[string]*upload), spared: make(map[storage.LogID]time.Time), unfollow: func() {},
 	}
 	m.store.candidates = o.Stores

@@ -131,10 +131,11 @@ func (m *Manager) reserve(ctx context.Context, q *stepRequest) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch holder = m.reservations[q.key()]; {
+	holder = m.reservations[q.key()]
+	switch {
 	case holder == nil:
 		m.reservations[q.key()] = &reservation{key: q.key(), owner: q.Owner, id: q.ID, coordinator: q.Coordinator}
-		signal(m.wake)
+		signal(m.scheduled)
 	case holder.id != q.ID:
 		return &api.Error{Code: api.Conflict, Description: "another deployment of " + q.Name + " is in progress"}
 	}

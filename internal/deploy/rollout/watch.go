@@ -74,6 +74,7 @@ func (m *Manager) judge(e *entry, p *probation, share float64) {
 	err := m.rollBackFailing(m.ctx, e, p.reason)
 	if err != nil && !p.warned && m.ctx.Err() == nil {
 		p.warned = true
-		m.Log.Warn("A failing transform cannot be rolled back yet", "transform", e.Key(), "reason", p.reason, "error", err)
+		m.Log.Warn("A failing transform cannot be rolled back yet",
+			"transform", e.Key(), "reason", p.reason, "error", err)
 	}
 }

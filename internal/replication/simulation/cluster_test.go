@@ -27,10 +27,11 @@ type cluster struct {
 	names    []string
 	network  *network
 	history  *history
+	deployed deploymentHistory
 	mistakes invariant.Mistakes
 	logBytes int64
 
-	delays, identifiers *rand.Rand
+	delays, identifiers, deployments *rand.Rand
 
 	// Used only by the goroutine that injects the faults.
 	stopped map[string]disks // of the servers that do not run
@@ -45,7 +46,7 @@ func newCluster(t *testing.T, seed uint64, names []string, mistakes invariant.Mi
 	c := &cluster{
 		Journal: new(simkit.Journal), t: t, names: names, mistakes: mistakes,
 		network: &network{Net: memnet.New(), servers: names},
-		delays:  simkit.Random(seed, 1), identifiers: simkit.Random(seed, 2),
+		delays:  simkit.Random(seed, 1), identifiers: simkit.Random(seed, 2), deployments: simkit.Random(seed, 3),
 		stopped: make(map[string]disks), levels: make(map[string]int),
 		servers: make(map[string]*server), backups: make(map[string][]disks),
 	}

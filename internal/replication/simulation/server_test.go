@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -52,6 +53,9 @@ type server struct {
 	meta       *meta.Cluster
 	controller *controller.Controller
 	feed       *controller.Feed
+	data       *store.Store
+	deployer   *rollout.Manager
+	pipeline   *pipeline
 	closers    []func() // in the order of acquisition
 
 	alive   atomic.Bool // false from the moment of a crash
@@ -81,6 +85,7 @@ func (s *server) openEngine() (incarnation uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	s.data = data
 	stores := simkit.SlowStores{Stores: enginetest.Shelf{dataStore: {Store: data}}, Delay: s.sync, Inspect: s.inspect}
 	s.engine, err = engine.Open(context.Background(), engine.Options{Stores: stores, Log: s.cluster.Logger(s.name)})
 	if err == nil {
@@ -137,7 +142,7 @@ func (s *server) open(level int) error {
 	})
 	s.feed.Start()
 	s.closers = append(s.closers, func() { s.meta.Close(ctx) }, func() { s.controller.Close(ctx) }, s.feed.Close)
-	return nil
+	return s.openDeployments()
 }
 
 func specOf(name string, replicas int) meta.Spec {

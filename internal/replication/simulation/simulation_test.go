@@ -149,6 +149,8 @@ func (s *simulation) check() {
 		}
 	}
 	s.history.check(existing)
+	s.await("the deployments", 250*time.Millisecond, s.runSameDeployments)
+	s.checkDeploymentHistory()
 	lowest := slices.Min(slices.Collect(maps.Values(s.levels)))
 	s.await("the format level", 250*time.Millisecond, func() error {
 		if level := s.running()[0].meta.Level(); level != lowest {

@@ -19,7 +19,7 @@ type workload struct {
 	busy   chan struct{}
 }
 
-// startWorkload starts the publisher, and an operator who makes some requests.
+// startWorkload starts the publisher, an operator who makes some requests, and users who deploy transforms.
 func (c *cluster) startWorkload(random *rand.Rand, requests int) *workload {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &workload{cluster: c, cancel: cancel, busy: make(chan struct{}, 1)}
@@ -33,6 +33,10 @@ func (c *cluster) startWorkload(random *rand.Rand, requests int) *workload {
 			w.operate(ctx, operator)
 		}
 	})
+	for range min(requests, 2) {
+		deployer := rand.New(rand.NewPCG(c.deployments.Uint64(), 0))
+		w.tasks.Go(func() { w.deploy(ctx, deployer) })
+	}
 	w.hurry()
 	return w
 }
