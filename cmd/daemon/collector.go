@@ -6,6 +6,7 @@ import (
 	"runtime/metrics"
 
 	"github.com/trellismq/trellis/core/config"
+	_ "github.com/trellismq/trellis/internal/base/startheap" // postpones the first collection
 	"github.com/trellismq/trellis/internal/node"
 )
 

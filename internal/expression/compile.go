@@ -14,6 +14,7 @@ import (
 	"cel.dev/cel-go/common/functions"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/ext"
 
 	"github.com/trellismq/trellis/sdk/transform"
@@ -24,9 +25,10 @@ const maxNesting = 64
 
 // Program is a compiled expression.
 type Program struct {
-	plan   cel.Program
-	result resultKind
-	reads  transform.Parts
+	plan    cel.Program
+	literal ref.Val // the result, if the expression is a literal; otherwise nil
+	result  resultKind
+	reads   transform.Parts
 }
 
 // Reads returns the parts of a message that the program may read, out of Subject, Header, Payload and Publisher.
@@ -107,7 +109,7 @@ func compile(source string, result resultKind) (*Program, error) {
 	if err != nil {
 		return nil, &Error{1, 1, err.Error()}
 	}
-	return &Program{plan, result, a.reads}, nil
+	return &Program{plan, tree.NativeRep().Expr().AsLiteral(), result, a.reads}, nil
 }
 
 func firstIssue(issues *cel.Issues) *Error {

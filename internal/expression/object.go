@@ -102,7 +102,7 @@ func (o *object) Find(key ref.Val) (ref.Val, bool) {
 		if !found {
 			return nil, false
 		}
-		return types.String(value), true
+		return o.scope.text(value), true
 	}
 	i, found := o.positions[string(name)]
 	if o.positions == nil {

@@ -32,6 +32,7 @@ type Scope struct {
 	subject, tokens, header, json, publisher ref.Val
 	// Storage for the variables, to save allocations.
 	headerObject, jsonObject object
+	recent                   [16]ref.Val // see text
 }
 
 var scopes = sync.Pool{New: func() any {
@@ -99,6 +100,9 @@ func (s *Scope) Append(dst []byte, p *Program) (extended []byte, err error) {
 }
 
 func (s *Scope) evaluate(p *Program) (ref.Val, error) {
+	if p.literal != nil {
+		return p.literal, nil
+	}
 	result, _, err := p.plan.Eval(&s.frame)
 	if err == nil {
 		return result, nil
@@ -208,10 +212,18 @@ func (s *Scope) loadPublisher() ref.Val {
 	}}
 }
 
-// text copies bytes of the message into a string.
+// text copies bytes of the message into a string. Subjects and header values tend to repeat, so it reuses recent ones.
 func (s *Scope) text(b []byte) ref.Val {
+	const longestReused = 64
 	s.chargeBytes(len(b))
-	return types.String(b)
+	if len(b) == 0 || len(b) > longestReused {
+		return types.String(b)
+	}
+	slot := &s.recent[(len(b)+int(b[0])+int(b[len(b)-1]))%len(s.recent)]
+	if known, _ := (*slot).(types.String); string(known) != string(b) {
+		*slot = types.String(b)
+	}
+	return *slot
 }
 
 // decode converts a JSON value. The contents of arrays and objects are converted when they are read.
@@ -230,7 +242,7 @@ func (s *Scope) decode(v jsonindex.Value) ref.Val {
 		return types.Double(v.Float())
 	case jsonindex.String:
 		s.chargeBytes(len(v.Raw()))
-		return types.String(v.Text())
+		return s.text(v.Text())
 	case jsonindex.Array:
 		s.charge(2)
 		return &array{scope: s, json: v}
