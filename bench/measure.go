@@ -71,6 +71,7 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 		return noSample(), err
 	}
 	defer d.stop()
+	d.withPlugins = sc.plugins
 	if sc.joins > 0 {
 		return measureJoin(ctx, d, sc.joins)
 	}

@@ -21,6 +21,7 @@ type scenario struct {
 	streams  *regime       // how streams are kept; nil for servers without any
 	restarts bool          // the load only fills streams, and how long the server takes to start again is measured
 	changed  place         // where trellis has a transform for the messages; nil for none
+	plugins  bool          // the CPU time includes that of plugin processes
 	idle     int           // idle connections; if any, memory is reported per connection
 	topology topology      // nil for a single server
 	joins    int           // if positive, measure the start of the last server beside this many subscriptions

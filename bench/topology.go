@@ -45,6 +45,8 @@ type deployment struct {
 	dir      string
 	links    []linkAddresses
 	servers  []*server // in the order of the topology
+
+	withPlugins bool // the CPU time includes that of plugin processes
 }
 
 // deploy starts the first n servers of a topology, and waits until messages pass between all of them.
@@ -125,6 +127,10 @@ func (d *deployment) cpuTime() (sum time.Duration, err error) {
 	for _, s := range d.servers {
 		used, failure := cpuTime(s.pid)
 		sum, err = sum+used, errors.Join(err, failure)
+		if d.withPlugins {
+			used, failure = childrenCPUTime(s.pid)
+			sum, err = sum+used, errors.Join(err, failure)
+		}
 	}
 	return sum, err
 }

@@ -37,6 +37,8 @@ type transformRow struct {
 	reference  string
 	header     string // of each message; may be empty
 	floor, aim float64
+	// inProcess makes the transform the reference itself, in a plugin process.
+	inProcess bool
 	// start replaces the flood of orders on both sides, unless it is nil.
 	start func(*load, generator) error
 }
@@ -56,6 +58,9 @@ func transformRows() []transformRow {
 			name: "rule on a header", header: regionHeader, floor: 6, aim: 2.5,
 			transform: byRule(`header.region == "eu"`),
 		},
+		identityRow(),
+		rateLimitRow(),
+		processRow(),
 	}
 }
 

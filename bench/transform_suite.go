@@ -105,6 +105,9 @@ func (r transformRow) compare(
 	if r.reference != "" {
 		places[0] = byDriver(r.reference, "")
 	}
+	if r.inProcess {
+		places[1] = byReferenceProcess(programs[0], r.reference)
+	}
 	start := r.start
 	if start == nil {
 		start = r.flood
@@ -112,6 +115,7 @@ func (r transformRow) compare(
 	for range o.rounds {
 		for i, p := range programs {
 			sc := scenario{name: r.name, counts: delivered, tenants: true, changed: places[i], start: start}
+			sc.plugins = r.inProcess && i == 1
 			got, err := measure(ctx, sc, rawSockets{}, p, dir, o.timing)
 			if err != nil {
 				return costs, err

@@ -7,11 +7,13 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"os"
 	"slices"
 
 	"github.com/trellismq/trellis/cmd/commands"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/server"
 )
@@ -100,6 +102,9 @@ func route(payload []byte, answer *transform.Answer) error {
 }
 
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == "go_mask" {
+		plugin.Serve(plugin.Drivers{Transform: driver{"go_mask", mask}})
+	}
 	drivers := server.BuiltinDrivers()
 	drivers.Transform = append(drivers.Transform,
 		driver{"go_mask", mask}, driver{"go_validate", validate}, driver{"go_route", route})

@@ -40,5 +40,5 @@ impl Transform for Probe {
 transform!(
     Probe,
     r#"{"transform": {"name": "probe", "hooks": ["publish"], "reads": ["subject", "payload", "publisher"],
-        "writes": ["payload"]}}"#
+        "summary": "calls host services", "writes": ["payload"]}}"#
 );

@@ -11,7 +11,7 @@ function describePublisher(): string {
 class Probe extends Transform {
   manifest(): string {
     return `{"transform": {"name": "probe", "hooks": ["publish"], "reads": ["subject", "payload", "publisher"],
-      "writes": ["payload"]}}`;
+      "summary": "calls host services", "writes": ["payload"]}}`;
   }
 
   message(m: Message, answer: Answer): void {
