@@ -40,7 +40,7 @@ type workerPool struct {
 	discards bool          // the workers look at the header Region themselves
 }
 
-// A poolCost holds the CPU seconds per message of the stream, and the deliveries per second.
+// A poolCost holds the CPU milliseconds per message of the stream, and the deliveries per second.
 type poolCost struct{ serverCPU, clientCPU, rate float64 }
 
 func selectionRows() []selectionRow {
@@ -143,8 +143,8 @@ func (s *site) runPool(p workerPool) (cost poolCost, err error) {
 	serverAfter, serverErr := cpuTime(s.server.pid)
 	clientAfter, clientErr := ownCPUTime()
 	return poolCost{
-		serverCPU: (serverAfter - serverBefore).Seconds() / float64(s.size),
-		clientCPU: (clientAfter - clientBefore).Seconds() / float64(s.size),
+		serverCPU: (serverAfter - serverBefore).Seconds() * 1000 / float64(s.size),
+		clientCPU: (clientAfter - clientBefore).Seconds() * 1000 / float64(s.size),
 		rate:      float64(wanted) / elapsed.Seconds(),
 	}, cmp.Or(err, serverErr, clientErr)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -54,12 +55,34 @@ func (f *selectiveFetch) run(ctx context.Context) error {
 	if err := f.askSelector(ctx); err != nil {
 		return err
 	}
-	f.consumer.stream.mu.Lock()
-	defer f.consumer.stream.mu.Unlock()
+	if err := f.apply().Wait(ctx, noSync{}); err != nil {
+		p.Deliveries, p.More = p.Deliveries[:0], false
+		return err
+	}
+	return f.lost
+}
+
+// noSync makes a commit.Waiter wait for a write without forcing a sync.
+type noSync struct{}
+
+func (noSync) Sync(context.Context) error { return nil }
+
+// apply records the results, unless the plan is out of date. It returns the write that the deliveries must wait for.
+func (f *selectiveFetch) apply() commit.Waiter {
+	s := f.consumer.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if f.currentLocked() {
 		f.applyLocked()
 	}
-	return f.lost
+	w := &s.writer
+	if f.awaited == 0 {
+		return commit.Waiter{}
+	}
+	if f.awaited > w.serial {
+		w.submitLazilyLocked()
+	}
+	return w.queue.Watch(min(f.awaited, w.serial))
 }
 
 func (f *selectiveFetch) plan() error {
@@ -223,12 +246,6 @@ func (f *selectiveFetch) applyLocked() {
 		f.countRemainingLocked()
 	}
 	f.finishLocked()
-	if w := &c.stream.writer; f.awaited != 0 {
-		if f.awaited > w.serial {
-			w.submitLocked()
-		}
-		p.commit = w.queue.Watch(min(f.awaited, w.serial))
-	}
 }
 
 // mayOmitLocked reports whether the fetch can go on without a planned message that the read did not return.

@@ -402,7 +402,7 @@ func TestSelectiveConsumerDeliversNothingWithoutItsSelector(t *testing.T) {
 }
 
 // A crash must not take back the acknowledgement of a message whose successor a client has seen.
-func TestSuccessorIsSentOnlyWhenTheAcknowledgementIsDurable(t *testing.T) {
+func TestSuccessorIsSentOnlyWhenTheAcknowledgementIsWritten(t *testing.T) {
 	t.Parallel()
 	for _, held := range []bool{false, true} {
 		h := build(t, openStore(t, "memory", ""), engine.Settings{})

@@ -114,7 +114,8 @@ func (c *Consumer) takeBackLocked(seqs []uint64) bool {
 }
 
 // releaseLog remembers the keys whose release is not committed yet. The next message of such a key is not sent before
-// that commit: after a crash its predecessor would be redelivered, and so come after it.
+// that commit: after a crash its predecessor would be redelivered, and so come after it. The commit is not synced,
+// which would double the cost of a message with random keys and limit a single key to the disk's rate of syncs.
 type releaseLog struct {
 	serials map[ackstate.Key]uint64 // of the write batch that has the key's last release
 	queue   []keyRelease            // by serial

@@ -41,7 +41,7 @@ type writeBatch struct {
 	expireIDsUpTo int64 // if not 0, snapshot the metadata without the message IDs up to this time
 
 	// The batch need not be durable if lazy is set and confirmed is not.
-	lazy      bool // only the flush timer has submitted it
+	lazy      bool // see writer.submitLazilyLocked
 	confirmed bool // a client waits for confirmation of an acknowledgement
 
 	continues bool // the previous batch holds the first part of the same request

@@ -248,6 +248,11 @@ func (w *writer) flushLazily() {
 	w.stream.mu.Lock()
 	defer w.stream.mu.Unlock()
 	w.stream.reader.ageLocked()
+	w.submitLazilyLocked()
+}
+
+// submitLazilyLocked submits the changes without asking for a sync, unless a client waits for one.
+func (w *writer) submitLazilyLocked() {
 	if w.dirtyLocked() {
 		w.batchLocked().lazy = true
 		w.submitLocked()
