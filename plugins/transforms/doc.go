@@ -8,6 +8,10 @@
 // beside the old ones and replaces the broker's pipeline atomically. Each old generation is closed when no message uses
 // it any more.
 //
+// A [Shadow] run and a tap watch a transform. They add their own stages to the pipeline while they run, so other
+// messages pay nothing for them. A shadow run records the installed version's real results instead of calling it
+// again, because that version may have state or effects.
+//
 // internal/node creates and reloads [Transforms]; core/broker calls the transformers.
 //
 // A transformer marks a change by a call such as WithPayload, not by a non-nil slice, because a redaction to nothing

@@ -256,7 +256,7 @@ func TestConfiguredPluginsAreObservedAcrossTheCluster(t *testing.T) {
 		}
 		expectAll(t, trace(servers[0], "trace", "orders.new", `{"card":"4111"}`),
 			"transform redact on publish: replaced")
-		expectAll(t, trace(servers[2], "trace", "odd", "x"), `transform odd on publish: rejected.*\n.*Error: not`)
+		expectAll(t, trace(servers[2], "trace", "odd", "x"), `transform odd on publish: rejected.*\n.*Error: not here`)
 	})
 }
 

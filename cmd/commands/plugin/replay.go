@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -91,7 +93,7 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	plugins := host.NewPlugins(registry, nil, daemon.CacheDir())
 	replay, err := transforms.OpenReplay(ctx, *configured, accountOf(conn), plugins, log)
 	if err != nil {
-		return err
+		return withoutPositions(err)
 	}
 	defer replay.Close()
 
@@ -172,7 +174,15 @@ func (r *replayer) configure(cmd *cli.Command) (*config.Transform, error) {
 	}
 	var report option.Report
 	configured := config.ReadTransform(tree, &report)
-	return configured, report.Err()
+	return configured, withoutPositions(report.Err())
+}
+
+// withoutPositions removes the positions in the JSON that configure has written, which the user has never seen.
+func withoutPositions(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(regexp.MustCompile(`(?m)^options:\d+:\d+: `).ReplaceAllString(err.Error(), ""))
 }
 
 // accountOf asks the server for the user's account. If it does not say, that is the default account.
