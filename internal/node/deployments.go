@@ -23,6 +23,7 @@ type deployments struct {
 	service atomic.Pointer[deploy.Service]  // nil without a deployments block
 	// admit lets the listeners accept clients. It is nil unless the start has made them wait.
 	admit func()
+	held  atomic.Bool // admit is set
 }
 
 // deploymentComponents returns the policy, the manager of a cluster's member, that of a single server, and the service.
@@ -32,6 +33,7 @@ func deploymentComponents(n *Node) []Component {
 	manager := func(enabled func(*config.Options) bool) Component {
 		return Component{
 			Name: "deployed transforms", Enabled: enabled, Start: d.openManager, Ready: d.catchUp, Stop: d.closeManager,
+			ListenersDown: d.notReady,
 		}
 	}
 	return []Component{
@@ -97,6 +99,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	if r := d.Replication(); r != nil {
 		options.Cluster = &rollout.Cluster{
 			Meta: r.Meta, Transport: r.Transport, Topology: r.topology, Routed: d.routedInDomain,
+			Connecting: func() bool { return d.Router() != nil && d.Router().Connecting() },
 		}
 	} else if replicated(o) {
 		return nil // the cluster failed to start during a reload
@@ -109,6 +112,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	d.warnOfHiddenDeployments(o)
 	if options.Cluster != nil && !d.serving.Load() && (o.Deployments != nil || len(m.Records()) > 0) {
 		d.admit = d.broker.Sessions().Network().Hold("client", "websocket", "leafnode")
+		d.held.Store(true)
 	}
 	return nil
 }
@@ -124,6 +128,15 @@ func (d *deployments) catchUp(*config.Options) {
 		d.admit()
 	}
 	d.admit = nil
+	d.held.Store(false)
+}
+
+// notReady fails the health check while clients wait.
+func (d *deployments) notReady() []string {
+	if d.held.Load() {
+		return []string{"deployments"}
+	}
+	return nil
 }
 
 func (d *deployments) closeManager(context.Context) {

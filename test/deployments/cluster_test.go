@@ -202,9 +202,12 @@ func TestKillDuringADeploymentChangesAllServersOrNone(t *testing.T) {
 		kill()
 		victim.start()
 		awaitMembers(all...)
-		history, historyErr := all[1].as("app").History(t.Context(), api.Request{Name: "stamp"})
-		check(t, historyErr)
-		running := strings.Trim(string(history.Current.Options["config"]), `{"version:}`)
+		var running string
+		for _, p := range all { // a server applies what is committed before it answers
+			history, err := p.as("app").History(t.Context(), api.Request{Name: "stamp"})
+			check(t, err)
+			running = strings.Trim(string(history.Current.Options["config"]), `{"version:}`)
+		}
 		if err == nil && running != strconv.Itoa(version) {
 			t.Fatalf("version %d was confirmed, and the history has %s", version, running)
 		}
@@ -215,9 +218,7 @@ func TestKillDuringADeploymentChangesAllServersOrNone(t *testing.T) {
 
 func TestServersLoadDeploymentsBeforeTheyAcceptClients(t *testing.T) {
 	t.Parallel()
-	all := newCluster(t, 3, jetStream+block)
-	start(all...)
-	awaitMembers(all...)
+	all := startCluster(t, block)
 	wasm := module(t, "stamp")
 	all[0].as("app").deploy(stamp(1), wasm)
 	// connectEarly connects as soon as the port is open.

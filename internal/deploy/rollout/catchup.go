@@ -47,6 +47,7 @@ func (m *Manager) CatchUp(ctx context.Context) {
 		}
 		waited := time.Since(began)
 		silent := slices.ContainsFunc(topology.Peers, func(server string) bool { return !answered[server] })
+		silent = silent || m.Cluster.Connecting != nil && m.Cluster.Connecting()
 		complete := len(topology.Peers) > 0 && topology.Unanswered == 0 && len(topology.Clusters) == 0
 		if !silent && (complete || waited > discoveryTime) || waited > catchUpTime || !wait.Sleep(ctx, pollInterval) {
 			return

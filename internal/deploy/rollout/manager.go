@@ -55,6 +55,8 @@ type Cluster struct {
 	Topology  func() meta.Topology
 	// Routed returns the names of the routed servers that are not in another JetStream domain.
 	Routed func() []string
+	// Connecting, if set, reports whether the first route is being established.
+	Connecting func() bool
 }
 
 // RollbackPolicy says when a version is rolled back automatically: if it fails on Share of its messages within Window.

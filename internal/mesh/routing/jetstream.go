@@ -52,6 +52,13 @@ func (r *Router) Configured() (servers []string, unanswered int) {
 	return slices.Compact(servers), unanswered
 }
 
+// Connecting reports whether a route is open, but none has completed its handshake.
+func (r *Router) Connecting() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.routes) > 0 && len(r.remotes) == 0
+}
+
 // remoteAtLocked returns the connected server that a dialer leads to, or nil. A server that has connected from its side
 // is known by its route address, a retry before the dialer reaches it.
 func (r *Router) remoteAtLocked(d *dialer) *remote {
