@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -61,6 +62,11 @@ func pluginsComponent(n *Node) Component {
 // reloadPlugin replaces a plugin with a new instance of the same artefact.
 func (p pluginControl) reloadPlugin(name string) error {
 	return p.whileServing(context.Background(), func() error {
+		for _, d := range p.transforms.Deployments() {
+			if d.Config.Name == strings.TrimPrefix(name, "transform/") {
+				return fmt.Errorf("%s is deployed and has no file to reload: deploy it again instead", name)
+			}
+		}
 		reopen, err := p.plugins.Renew(p.ctx, name)
 		if err == nil && reopen {
 			o := p.Options()

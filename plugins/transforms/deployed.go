@@ -62,6 +62,9 @@ func (t *Transforms) OpenUnavailable(ctx context.Context, d Deployment, cause er
 
 // Install adds the version to the pipeline atomically, in place of the deployed one of the same name.
 func (d *Deployed) Install() {
+	if deployed := d.generation.deployed; deployed.Tenant != "" && deployed.Digest != "" {
+		d.owner.quotaOf(deployed.Tenant).beginTrial()
+	}
 	d.generation.Hold()
 	d.owner.setDeployed(d.generation.Name, d.generation)
 }

@@ -17,21 +17,21 @@ const (
 	// quotaBurst is how far a tenant may run ahead of its quota, and maxDebt how far that is remembered.
 	quotaBurst, maxDebt = time.Second, 10 * time.Second
 	// failureWeight multiplies the time of a call that fails, so that endless loops get a small part of the quota.
-	failureWeight = 10
+	failureWeight = 4
 	// failureBudget is how long a tenant's module may go on failing within one batch.
 	failureBudget = 250 * time.Millisecond
 	// slowCall is the longest call that may run on a goroutine which also serves other connections.
 	slowCall = 50 * time.Millisecond
 	// throttleTime is how long a tenant stays throttled after its last slow call or its last call in debt.
 	throttleTime = time.Minute
+	// trialCalls is the number of calls for which a tenant is throttled after deploying a module, within throttleTime.
+	// So a module that always loops never runs inline.
+	trialCalls = 32
 	// throttledTimeout limits a call of a throttled tenant, including its wait.
 	throttledTimeout = time.Minute
 )
 
 var errQuota = errors.New("CPU quota exceeded")
-
-// monotonicBase is the origin of the times in a quota.
-var monotonicBase = time.Now()
 
 // SetCPUQuota sets the time that the transforms of one tenant may take, in percent of a core. 0 means half of all
 // cores.
@@ -55,18 +55,24 @@ type quotaTable struct {
 type quota struct {
 	owner  *Transforms
 	tenant string
-	// paidUntil is when the time that was used so far will have been earned, in nanoseconds since monotonicBase.
+	base   time.Time // the origin of the times below
+	// paidUntil is when the time that was used so far will have been earned, in nanoseconds.
 	paidUntil atomic.Int64
 	// lastExcess is when a call was last slow or in debt.
 	lastExcess atomic.Int64
 	throttled  atomic.Bool
+	trial      atomic.Int32 // remaining trial calls
+}
+
+func (t *Transforms) quotaOf(tenant string) *quota {
+	entry, _ := t.quotas.byTenant.LoadOrStore(tenant, &quota{owner: t, tenant: tenant, base: time.Now()})
+	return entry.(*quota)
 }
 
 // meter makes a tenant's stage subject to its quota.
-func (table *quotaTable) meter(s *stage, public *passage.Stage) {
-	entry, _ := table.byTenant.LoadOrStore(s.tenant(), &quota{owner: s.host.owner, tenant: s.tenant()})
-	s.quota = entry.(*quota)
-	s.throttled = s.quota.throttled.Load()
+func (s *stage) meter(public *passage.Stage) {
+	s.quota = s.host.owner.quotaOf(s.tenant())
+	s.throttled = s.quota.throttled.Load() || s.quota.trial.Load() > 0
 	if s.throttled {
 		public.Timeout = max(public.Timeout, throttledTimeout)
 	}
@@ -77,17 +83,17 @@ func (s *stage) evaluateMetered(ctx context.Context, batch *transform.Batch, ans
 	if s.quota == nil {
 		return s.evaluate(ctx, batch, answer)
 	}
-	began := time.Since(monotonicBase)
+	began := time.Since(s.quota.base)
 	if debt := s.quota.debt(began); debt > 0 {
 		if err := s.awaitQuota(ctx, batch.Hook, debt); err != nil {
 			pipeline.FailRest(answer, len(batch.Messages), errQuota.Error())
 			return err
 		}
-		began = time.Since(monotonicBase)
+		began = time.Since(s.quota.base)
 	}
 	failures := s.stats.failures.Load()
 	err := s.evaluate(ctx, batch, answer)
-	s.quota.charge(began, time.Since(monotonicBase), s.stats.failures.Load() != failures)
+	s.quota.charge(began, time.Since(s.quota.base), s.stats.failures.Load() != failures)
 	return err
 }
 
@@ -135,6 +141,23 @@ func (q *quota) charge(began, ended time.Duration, failed bool) {
 	if ended-began > slowCall || q.debt(ended) > 0 {
 		q.throttle(ended)
 	}
+	if q.trial.Load() > 0 {
+		left := q.trial.Add(-1)
+		if left == 0 {
+			go q.owner.rebuild()
+		}
+	}
+}
+
+// beginTrial throttles the stages that are installed next, for their first calls.
+func (q *quota) beginTrial() {
+	q.trial.Store(trialCalls)
+	time.AfterFunc(throttleTime, func() {
+		left := q.trial.Swap(0)
+		if left > 0 {
+			q.owner.rebuild()
+		}
+	})
 }
 
 // throttle makes the tenant's stages blocking ones, until it has stayed within its quota for throttleTime.
@@ -150,7 +173,7 @@ func (q *quota) throttle(now time.Duration) {
 }
 
 func (q *quota) relax() {
-	left := time.Duration(q.lastExcess.Load()) + throttleTime - time.Since(monotonicBase)
+	left := time.Duration(q.lastExcess.Load()) + throttleTime - time.Since(q.base)
 	if left > 0 {
 		time.AfterFunc(left, q.relax)
 		return

@@ -44,7 +44,7 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		public.Reads |= transform.Subject
 	}
 	if !s.host.shadow {
-		s.host.owner.quotas.meter(s, public)
+		s.meter(public)
 	}
 }
 

@@ -113,7 +113,7 @@ func TestEndlessLoopIsThrottledWhileOtherTenantsGoOn(t *testing.T) {
 	app.deploy(with(stamp(1), `"config": null`), module(t, "hostile"))
 	other.deploy(stamp(2), module(t, "stamp"))
 	looping := p.as("app")
-	for range 2000 { // at this quota, they take half an hour
+	for range 2000 { // at this quota, they take many minutes
 		check(t, looping.conn.Publish("orders.new", []byte("l")))
 	}
 	p.WaitFor("are throttled account=APP")
