@@ -11,8 +11,11 @@ import (
 const (
 	// watchInterval is how often the verdicts of fresh versions are read.
 	watchInterval = 200 * time.Millisecond
-	// minFailures is the number of failed messages below which no version is rolled back.
+	// minFailures is the number of failed messages from which their share counts.
 	minFailures = 10
+	// A version without any success needs only hopelessFailures, over hopelessTime. An endless loop is throttled, and
+	// would take long to reach minFailures.
+	hopelessFailures, hopelessTime = 3, 5 * time.Second
 	// sampleMessages is the number of messages after which a healthy version's count starts again, so that a good start
 	// does not hide later failures.
 	sampleMessages = 1000
@@ -20,9 +23,10 @@ const (
 
 // probation is the state of one fresh version.
 type probation struct {
-	baseline observe.Verdicts
-	reason   string // set once the version has failed
-	warned   bool
+	baseline     observe.Verdicts
+	firstFailure time.Time
+	reason       string // set once the version has failed
+	warned       bool
 }
 
 // watch rolls back the fresh versions that fail on this server, until the manager is closed.
@@ -60,9 +64,13 @@ func (m *Manager) watch() {
 func (m *Manager) judge(e *entry, p *probation, share float64) {
 	verdicts := e.instance.Verdicts()
 	failed, total := verdicts.Failed-p.baseline.Failed, verdicts.Total()-p.baseline.Total()
+	if p.firstFailure.IsZero() && failed > 0 {
+		p.firstFailure = time.Now()
+	}
+	hopeless := failed == verdicts.Total() && failed >= hopelessFailures && time.Since(p.firstFailure) >= hopelessTime
 	switch {
 	case p.reason != "":
-	case failed >= minFailures && float64(failed) >= share*float64(total):
+	case hopeless || failed >= minFailures && float64(failed) >= share*float64(total):
 		p.reason = fmt.Sprintf("version %d failed on %d of %d messages on server %s",
 			e.Current().Number, failed, total, m.Server)
 	case total >= sampleMessages:

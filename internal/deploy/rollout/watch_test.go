@@ -1,0 +1,140 @@
+package rollout
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+)
+
+// counted is a runtime and its only instance, whose verdicts the test sets.
+type counted struct {
+	Runtime
+	Instance
+	verdicts atomic.Pointer[observe.Verdicts]
+}
+
+func (*counted) Authorize(*Candidate, int) error                      { return nil }
+func (c *counted) Open(context.Context, *Candidate) (Instance, error) { return c, nil }
+func (*counted) Remove(string)                                        {}
+func (*counted) Install()                                             {}
+func (*counted) Close()                                               {}
+func (*counted) ModuleVersion() string                                { return "" }
+func (c *counted) Verdicts() observe.Verdicts                         { return *c.verdicts.Load() }
+
+func openAlone(t *testing.T, runtime Runtime) *Manager {
+	driver := memory.Driver{}
+	settings, err := conformance.Settings(t, driver.Describe().Options, "{}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	log := slog.New(slog.DiscardHandler)
+	s, err := store.Open(t.Context(), store.Options{
+		Name: "s", Driver: driver, Settings: settings, Host: new(conformance.Host), Log: log,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = s.Close(context.Background()) })
+	m, err := Open(t.Context(), Options{
+		Server: "n1", Runtime: runtime, Log: log, Committed: func(*api.Event) {},
+		Stores:         func() []Store { return []Store{{Store: s}} },
+		RollbackPolicy: func() RollbackPolicy { return RollbackPolicy{Window: time.Minute, Share: 0.25} },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(m.Close)
+	return m
+}
+
+func TestOnlyAFreshVersionWithManyFailuresIsRolledBack(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		counts     []observe.Verdicts // one every ten seconds
+		rolledBack bool
+	}{
+		"a large share":      {[]observe.Verdicts{{Failed: 10, Unchanged: 30}}, true},
+		"a small share":      {[]observe.Verdicts{{Failed: 10, Unchanged: 31}}, false},
+		"few failures":       {[]observe.Verdicts{{Failed: 9, Unchanged: 1}}, false},
+		"no success":         {[]observe.Verdicts{{Failed: 3}}, true},
+		"two messages":       {[]observe.Verdicts{{Failed: 2}}, false},
+		"rejections":         {[]observe.Verdicts{{Rejected: 100}}, false},
+		"after a good start": {[]observe.Verdicts{{Unchanged: 1e6}, {Unchanged: 1e6, Failed: 10}}, true},
+		"after the window":   {append(make([]observe.Verdicts, 7), observe.Verdicts{Failed: 100}), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				runtime := new(counted)
+				runtime.verdicts.Store(new(observe.Verdicts))
+				m := openAlone(t, runtime)
+				_, err := m.Deploy(t.Context(), Request{Name: "n"}, Deployment{
+					Version: func(*api.Version) (*api.Version, error) { return &api.Version{Kind: api.Driver}, nil },
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for i := range test.counts {
+					runtime.verdicts.Store(&test.counts[i])
+					time.Sleep(10 * time.Second)
+				}
+				if latest := m.Records()[0].latest(); (latest.Action == api.AutoRollback) != test.rolledBack {
+					t.Errorf("the latest change is %+v", latest)
+				}
+			})
+		})
+	}
+}
+
+func TestHistoryAndRemovalsAreBounded(t *testing.T) {
+	t.Parallel()
+	runtime := new(counted)
+	runtime.verdicts.Store(new(observe.Verdicts))
+	m := openAlone(t, runtime)
+	deploy := func(name string) {
+		version := func(*api.Version) (*api.Version, error) { return &api.Version{Kind: api.Driver}, nil }
+		if _, err := m.Deploy(t.Context(), Request{Name: name}, Deployment{Version: version}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range 2 * maxHistory {
+		deploy("0")
+		name := string(rune('A' + i))
+		deploy(name)
+		if _, err := m.Remove(t.Context(), Request{Name: name}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stored, err := m.store.records(t.Context())
+	if err != nil || len(stored) != 1+keptRemovals {
+		t.Fatalf("%d records are stored, %v", len(stored), err)
+	}
+	if r := stored[0]; len(r.History) != maxHistory || r.Current().Number != 2*maxHistory {
+		t.Errorf("the record has %d changes, and version %d", len(r.History), r.Current().Number)
+	}
+}
+
+func FuzzRecord(f *testing.F) {
+	f.Add([]byte(`{"name":"n","history":[{"action":"deploy","deployed":{"version":2,"replaces":1,"digest":"x"}}]}`))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		c, err := decodeCommitted(value)
+		if err != nil {
+			return
+		}
+		if v, err := c.rollbackTarget(0); err == nil && c.Version(v.Number) == nil {
+			t.Errorf("version %d is not in the history", v.Number)
+		}
+		if again, err := decodeCommitted(encode(c)); err != nil || again.Key() != c.Key() {
+			t.Errorf("the record does not survive encoding: %v", err)
+		}
+	})
+}
