@@ -14,7 +14,8 @@ import (
 func TestTenantsSeeOnlyTheirOwnMessagesAndTransforms(t *testing.T) {
 	t.Parallel()
 	p := startSingle(t, jetStream+block)
-	app, other, sys := p.as("app"), p.as("other"), p.as("sys")
+	app, other := p.as("app"), p.as("other")
+	sys := p.as("sys")
 	audit, foreign := p.as("sys").subscribe(api.EventPrefix+">"), other.subscribe(api.EventPrefix+">")
 	app.deploy(stamp(1), module(t, "stamp"))
 	other.deploy(stamp(2), module(t, "stamp"))

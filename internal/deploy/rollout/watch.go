@@ -35,7 +35,8 @@ func (m *Manager) watch() {
 	for {
 		fresh := make(map[string]*probation)
 		for _, e := range m.snapshot() {
-			policy, change, p := m.RollbackPolicy(), e.latest(), watched[e.ID]
+			policy, change := m.RollbackPolicy(), e.latest()
+			p := watched[e.ID]
 			expired := policy.Window <= 0 || time.Since(change.Time) > policy.Window
 			if change.Action != api.Deploy || e.instance == nil || expired && (p == nil || p.reason == "") {
 				continue
