@@ -2,6 +2,7 @@ package transforms
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	sdk "github.com/trellismq/trellis/sdk/transform"
@@ -86,7 +89,8 @@ func startSelecting(t *testing.T, transforms string) *testcluster.Server {
 	drivers := trellis.BuiltinDrivers()
 	drivers.Transform = append(drivers.Transform, judge{}, censor{}, censor{perUser: true}, mover{})
 	s.Drivers, s.Settings.Standalone = &drivers, true
-	s.Settings.Config = fmt.Sprintf("%s\njetstream { store_dir: %q }\ntransforms: [%s]\n",
+	s.Settings.Config = fmt.Sprintf(
+		"%s\njetstream { store_dir: %q }\ndeployments { accounts: [APP] }\ntransforms: [%s]\n",
 		strings.Replace(accounts, "users: [{user: app", "users: [{user: admin, password: p}, {user: app", 1),
 		t.TempDir(), transforms)
 	s.Start()
@@ -204,6 +208,24 @@ func TestConsumerStallsWhileItsTransformIsGone(t *testing.T) {
 	if m := <-batch.Messages(); m == nil || string(m.Data()) != "a|seen" {
 		t.Errorf("got %v, error %v", m, batch.Error())
 	}
+}
+
+func TestConsumerUsesTheTransformThatItsAccountHasDeployed(t *testing.T) {
+	t.Parallel()
+	server := startSelecting(t, "")
+	s := newSite(t, server.Connect(), server.Connect())
+	s.fill(jetstream.LimitsPolicy, "a", "b")
+	request := api.DeployRequest{Name: "summary", Kind: api.Driver, Driver: "rule"}
+	deployments := client.New(s.owner.Conn())
+	options := `{"on": "consumer", "subjects": ">", "config": {"rules": [{"payload": "tokens[2]"}]}}`
+	s.must(json.Unmarshal([]byte(options), &request.Options))
+	_, err := deployments.Deploy(s.ctx, request, nil)
+	s.must(err)
+	s.fetch(s.consumer(metadata("transform", "summary")), "1")
+	_, err = deployments.Remove(s.ctx, api.Request{Name: "summary"})
+	s.must(err)
+	s.expectNothing()
+	s.awaitReport("stalled", `no transform "summary"`)
 }
 
 // publishPins stores two messages, with the pins 1 and 2 in header and payload.
