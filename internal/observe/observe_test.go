@@ -56,16 +56,20 @@ func TestWarningsNameWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestMergedReportKeepsFewExamplesOfEachKind(t *testing.T) {
+func TestMergedReportKeepsFewDistinctExamplesOfEachKind(t *testing.T) {
 	t.Parallel()
-	one := ShadowReport{Equal: 1, Failed: 2, Different: 1, Examples: []Sample{
-		{Result: Result{Verdict: Failed, Reason: "trapped"}}, {Result: Result{Verdict: Failed}},
-		{Result: Result{Verdict: "dropped"}},
-	}}
+	report := func(subjects ...string) *ShadowReport {
+		r := &ShadowReport{Equal: 1, Failed: 2, Different: 1, Examples: []Sample{{Result: Result{Verdict: "dropped"}}}}
+		for _, subject := range subjects {
+			failure := Result{Verdict: Failed, Reason: "trapped"}
+			r.Examples = append(r.Examples, Sample{Input: Message{Subject: subject}, Result: failure})
+		}
+		return r
+	}
 	var total ShadowReport
-	total.Merge("n1", &one)
-	total.Merge("n2", &one)
-	if total.Compared() != 8 || len(total.Examples) != MaxExamples+2 || total.Examples[3].Server != "n2" {
+	total.Merge("n1", report("a", "b"))
+	total.Merge("n2", report("c", "d"))
+	if total.Compared() != 8 || len(total.Examples) != MaxExamples+1 || total.Examples[3].Server != "n2" {
 		t.Errorf("%+v", total)
 	}
 	total.Withhold(func(s *Sample) bool { return s.Result.Verdict != Failed })

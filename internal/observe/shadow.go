@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -62,13 +63,20 @@ func exampleKind(verdict string) string {
 	return "different"
 }
 
-// WantsExample reports whether there is room for an example in which the new version has that verdict.
-func (r *ShadowReport) WantsExample(verdict string) bool {
+// WantsExample reports whether there is room for an example in which the new version has that verdict, and whether its
+// subject and payload are new.
+func (r *ShadowReport) WantsExample(verdict string, subject, payload []byte) bool {
+	payload = payload[:min(len(payload), MaxPartBytes)]
 	kept := 0
 	for i := range r.Examples {
-		if exampleKind(r.Examples[i].Result.Verdict) == exampleKind(verdict) {
-			kept++
+		e := &r.Examples[i]
+		if exampleKind(e.Result.Verdict) != exampleKind(verdict) {
+			continue
 		}
+		if e.Input.Subject == string(subject) && bytes.Equal(e.Input.Payload, payload) {
+			return false
+		}
+		kept++
 	}
 	return kept < MaxExamples
 }
@@ -87,7 +95,7 @@ func (r *ShadowReport) Merge(server string, other *ShadowReport) {
 		if example.Server == "" {
 			example.Server = server
 		}
-		if r.WantsExample(example.Result.Verdict) {
+		if r.WantsExample(example.Result.Verdict, []byte(example.Input.Subject), example.Input.Payload) {
 			r.Examples = append(r.Examples, example)
 		}
 	}

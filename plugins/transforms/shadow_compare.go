@@ -2,6 +2,7 @@ package transforms
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
@@ -51,11 +52,26 @@ func (s *Shadow) callCandidate(b *shadowBatch, from int, answer *transform.Answe
 	began := time.Now()
 	err = callAside(context.Background(), b.candidate, &part, answer)
 	s.report.New.Add(observe.Cost{Messages: uint64(n), Time: time.Since(began)})
+	failOversized(&part, answer, s.owner.broker().MaxPayload())
 	s.portion = min(2*s.portion, passage.MostShown)
 	if candidate.stats.failures.Load() != failures {
 		s.portion = 1
 	}
 	return n, err
+}
+
+// failOversized fails the messages with an output above max_payload, as the broker would.
+func failOversized(batch *transform.Batch, answer *transform.Answer, limit int) {
+	for i, input := range batch.Messages {
+		r := answer.Result(i, 0)
+		for n := range r.Messages {
+			m := r.Message(n, input)
+			if size := len(m.Header) + len(m.Payload); limit >= 0 && size > limit {
+				answer.Fail(i, fmt.Sprintf("an output of %d bytes exceeds max_payload", size))
+				break
+			}
+		}
+	}
 }
 
 // count adds message n of a batch to the report. Its new result is number i of answer, from a call that returned err.
@@ -73,7 +89,7 @@ func (s *Shadow) count(b *shadowBatch, n int, answer *transform.Answer, i int, e
 	default:
 		s.report.Different++
 	}
-	if !s.report.WantsExample(observe.VerdictName(verdict)) {
+	if !s.report.WantsExample(observe.VerdictName(verdict), input.Subject, input.Payload) {
 		return
 	}
 	old := observe.NewResult(&b.old, n, input)

@@ -176,6 +176,23 @@ func TestShadowSeesWhatEitherVersionSelects(t *testing.T) {
 	}
 }
 
+func TestShadowFailsOutputAboveMaxPayload(t *testing.T) {
+	t.Parallel()
+	bloating := newPlain("bloating", transform.Payload, func(_ transform.Message, a *transform.Answer) {
+		a.Replace(transform.Change{}.WithPayload(make([]byte, 2<<20)))
+	})
+	bloating.description.Writes = transform.Payload
+	s := newSetting(t, bloating)
+	s.use()
+	run := s.shadow(`driver: bloating, on: publish, subjects: a`)
+	nc, _ := s.client()
+	natsgo.Publish(t, nc, "a", "x")
+	natsgo.Flush(t, nc)
+	if err := finish(t, run).Check(0); err == nil || !strings.Contains(err.Error(), "exceeds max_payload") {
+		t.Errorf("error: %v", err)
+	}
+}
+
 func TestStuckShadowSkipsMessagesInsteadOfDelayingThem(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
