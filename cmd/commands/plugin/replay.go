@@ -69,6 +69,9 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	if g := configured.Grants; g != nil && len(g.KV)+len(g.Ask) > 0 {
+		fmt.Fprintln(cmd.Root().ErrWriter, "warning: a replay has no server, so the grants kv and ask are ignored")
+	}
 	registry, err := host.NewRegistry(r.drivers)
 	if err != nil {
 		return err

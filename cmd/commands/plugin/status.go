@@ -86,6 +86,7 @@ func askStatus(ctx context.Context, cmd *cli.Command) (*observe.Response, error)
 		return nil, err
 	}
 	if response.Servers == nil {
+		fmt.Fprintln(cmd.Root().ErrWriter, "warning: the server has an older version, which reports only on itself")
 		response.Server = response.ID
 		response.Servers = []observe.Report{response.Report}
 	}
