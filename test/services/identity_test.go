@@ -100,7 +100,8 @@ func TestIdentityDoesNotPassAMessageThatItCannotRewrite(t *testing.T) {
 func TestIdentityNamesMQTTClients(t *testing.T) {
 	t.Parallel()
 	addr := freeport.Addr(t)
-	s := startSingle(t, kitcheck.Accounts+jetStream(t)+identityOn("publish", "")+fmt.Sprintf("mqtt { listen: %q }", addr))
+	listener := fmt.Sprintf("mqtt { listen: %q }", addr)
+	s := startSingle(t, kitcheck.Accounts+jetStream(t)+identityOn("publish", "")+listener)
 	sub := natsgo.Subscribe(t, connect(t, s.URL(), "amy"), "orders.>")
 	device := mqtt.Open(t, addr, 5, mqtt.Connect{User: "amy", Password: "pw"})
 	device.Subscribe("orders/#", 2)

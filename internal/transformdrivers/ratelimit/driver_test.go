@@ -37,8 +37,9 @@ func TestConformance(t *testing.T) {
 // offer passes n messages of a size on a subject to a limiter, and returns how many it admits.
 func offer(t *testing.T, l transform.Transformer, subject string, n, size int) (admitted int) {
 	batch := &transform.Batch{Account: "A", Publisher: &transform.Identity{User: "ann", Account: "A"}}
+	m := transform.Message{Subject: []byte(subject), Payload: make([]byte, size)}
 	for range n {
-		batch.Messages = append(batch.Messages, transform.Message{Subject: []byte(subject), Payload: make([]byte, size)})
+		batch.Messages = append(batch.Messages, m)
 	}
 	var answer transform.Answer
 	if err := l.Transform(t.Context(), batch, &answer); err != nil {
