@@ -18,8 +18,9 @@ import (
 // opened is a script that is open as a transformer.
 type opened struct {
 	transform.Transformer
-	tb   testing.TB
-	host *conformance.Host
+	tb     testing.TB
+	host   *conformance.Host
+	status func() artefact.Status
 }
 
 func writeScript(tb testing.TB, source string) string {
@@ -46,7 +47,7 @@ func tryOpen(tb testing.TB, path, beside, config string) (*opened, error) {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	o := &opened{tb: tb, host: new(conformance.Host)}
+	o := &opened{tb: tb, host: new(conformance.Host), status: p.Status}
 	o.Transformer, err = p.Transform.Open(context.Background(), settings, o.host)
 	if err != nil {
 		return nil, err
