@@ -157,19 +157,23 @@ func TestFilterLosesNothingToByteLimitsAndLeavesNoGaps(t *testing.T) {
 	c.stream(300, nil)
 	config := selecting("filter", `int(tokens[1]) % 3 == 1`)
 	config.AckPolicy, config.AckWait = jetstream.AckNonePolicy, 0
-	consumer := c.consumer(config)
+	c.consumer(config)
+	inbox := natsgo.Subscribe(t, c.conn, "in")
 	for n := uint64(0); n < 100; {
-		batch, err := consumer.FetchBytes(400, jetstream.FetchMaxWait(time.Second))
-		c.check(err)
-		for m := range batch.Messages() {
+		request := `{"batch":100,"max_bytes":400,"no_wait":true}`
+		c.check(c.conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", "in", []byte(request)))
+		for bytesLeft := 400; bytesLeft > 0; {
+			m, err := inbox.NextMsg(natsgo.Patience)
+			c.check(err)
+			if m.Header.Get("Status") != "" {
+				break
+			}
+			bytesLeft -= m.Size()
 			metadata, err := m.Metadata()
 			c.check(err)
 			n++
 			if metadata.Sequence.Consumer != n || metadata.Sequence.Stream != 3*n-2 {
 				t.Fatalf("delivery %d is %+v", n, metadata.Sequence)
-			}
-			if n == 100 {
-				break
 			}
 		}
 	}

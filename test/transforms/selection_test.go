@@ -140,6 +140,7 @@ func TestConsumerTransformServesOnlyItsConsumer(t *testing.T) {
 	s.create(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead"}})
 	letters, err := s.owner.Conn().SubscribeSync("dead")
 	s.must(err)
+	s.must(s.owner.Conn().Flush())
 	config := metadata("transform", "judge", "dead_letter", "dead")
 	config.AckWait = 50 * time.Millisecond
 	c := s.consumer(config)
