@@ -26,7 +26,7 @@ const deploymentsBlock = "deployments { accounts: [MAPPER], max_cpu: 100000 }\n"
 // A deployRow compares a deployment with what it cannot avoid. Each round gives one figure of either.
 type deployRow struct {
 	name, unit string
-	floor      float64 // the highest ratio
+	floor      float64 // the highest ratio, or 0 for none
 	measure    func(s deploySuite, ctx context.Context) (reference, deployed float64, err error)
 }
 
@@ -35,10 +35,14 @@ func (o options) deployRows() []deployRow {
 	costBy := func(user, password string) func(deploySuite, context.Context) (float64, float64, error) {
 		return func(s deploySuite, ctx context.Context) (float64, float64, error) { return s.cost(ctx, user, password) }
 	}
+	rolloutAgainst := func(reference compiler) func(deploySuite, context.Context) (float64, float64, error) {
+		return func(s deploySuite, ctx context.Context) (float64, float64, error) { return s.rollout(ctx, reference) }
+	}
 	return slices.DeleteFunc([]deployRow{
 		{"operator's transform, against a configured one", "CPU µs per message", 1.05, costBy("admin", "admin")},
 		{"tenant's transform, against a configured one", "CPU µs per message", 1.05, costBy(mapperUser, benchPassword)},
-		{"1 MB to three servers, against compiling it", "ms", 10, deploySuite.rollout},
+		{"1 MB to three servers, against compiling it", "ms", 10, rolloutAgainst(deploySuite.compileInServer)},
+		{"1 MB to three servers, against wazero alone", "ms", 0, rolloutAgainst(deploySuite.compileInWazero)},
 	}, func(r deployRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
@@ -53,12 +57,15 @@ func benchDeployments(ctx context.Context, o options, p program, dir string, out
 			continue
 		}
 		ratio := median(ratios(reference, deployed))
-		missed := ""
-		if ratio > row.floor {
+		var floor, missed string
+		if row.floor > 0 {
+			floor = fmt.Sprint(row.floor)
+		}
+		if row.floor > 0 && ratio > row.floor {
 			missed = "floor"
 		}
 		cells = append(cells, []string{row.name, row.unit, formatDigits(median(reference)),
-			formatDigits(median(deployed)), formatDigits(ratio), fmt.Sprint(row.floor), missed})
+			formatDigits(median(deployed)), formatDigits(ratio), floor, missed})
 	}
 	r := report{out: out, markdown: o.markdown}
 	r.facts([]program{p}, fmt.Sprintf("medians of %d rounds, new servers for each measurement", o.rounds))
@@ -121,13 +128,12 @@ func (s deploySuite) cost(ctx context.Context, user, password string) (configure
 }
 
 // rollout returns the milliseconds to compile a module once, and for the command that deploys it to three servers.
-func (s deploySuite) rollout(ctx context.Context) (compiling, deploying float64, err error) {
+func (s deploySuite) rollout(ctx context.Context, reference compiler) (compiling, deploying float64, err error) {
 	path := filepath.Join(s.dir, "large.wasm")
-	module, err := writeGrownModule(path, int(s.size*1e6))
-	if err != nil {
+	if err := writeGrownModule(path, int(s.size*1e6)); err != nil {
 		return 0, 0, err
 	}
-	compileTime, err := timeCompiling(ctx, module)
+	compileTime, err := reference(s, ctx, path)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -161,23 +167,43 @@ func (s deploySuite) awaitDeployable(ctx context.Context, addr address) error {
 	}
 }
 
-// timeCompiling compiles a module with the server's compiler on all cores, without fuel metering or a cache.
-func timeCompiling(ctx context.Context, module []byte) (time.Duration, error) {
+// A compiler returns how long it takes to compile the module in a file.
+type compiler func(s deploySuite, ctx context.Context, path string) (time.Duration, error)
+
+// compileInServer returns how much later a server is ready with the module in its configuration than without it.
+func (s deploySuite) compileInServer(ctx context.Context, path string) (time.Duration, error) {
+	without, err := s.timeStart(ctx, "")
+	if err != nil {
+		return 0, err
+	}
+	const block = "transforms: [{ name: bench, on: publish, subjects: %q, wasm: %q, config: { version: 1 } }]\n"
+	with, err := s.timeStart(ctx, fmt.Sprintf(block, transformed, path))
+	return with - without, err
+}
+
+func (s deploySuite) timeStart(ctx context.Context, configuration string) (time.Duration, error) {
+	p := s.program
+	p.more = []byte(configuration)
+	p.ownCache = true
+	p.startTimeout = time.Minute
+	began := time.Now()
+	started, err := startServer(ctx, p, s.dir)
+	if err != nil {
+		return 0, err
+	}
+	defer started.stop()
+	return time.Since(began), nil
+}
+
+// compileInWazero compiles the module once on all cores, without fuel metering.
+func (deploySuite) compileInWazero(ctx context.Context, path string) (time.Duration, error) {
+	module, err := os.ReadFile(path)
+	if err != nil {
+		return 0, err
+	}
 	engine := wazero.NewRuntimeWithConfig(ctx, wazero.NewRuntimeConfig().WithDebugInfoEnabled(false))
 	defer engine.Close(ctx)
 	began := time.Now()
-	_, err := engine.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), module)
+	_, err = engine.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), module)
 	return time.Since(began), err
-}
-
-func writeGrownModule(path string, size int) ([]byte, error) {
-	small, err := os.ReadFile(stampModule)
-	if err != nil {
-		return nil, err
-	}
-	module, err := growModule(small, size)
-	if err != nil {
-		return nil, err
-	}
-	return module, os.WriteFile(path, module, 0o600)
 }

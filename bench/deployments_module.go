@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"os"
 )
 
 // The IDs of the two WASM sections that have an entry for each function.
@@ -17,6 +18,19 @@ const wasmPreambleSize = 8
 type wasmSection struct {
 	id      byte
 	content []byte
+}
+
+// writeGrownModule writes the stamp module, grown to size bytes.
+func writeGrownModule(path string, size int) error {
+	small, err := os.ReadFile(stampModule)
+	if err != nil {
+		return err
+	}
+	module, err := growModule(small, size)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, module, 0o600)
 }
 
 // growModule appends copies of a module's functions until it has at least size bytes. Nothing calls the copies, but

@@ -3,32 +3,33 @@ package main
 import (
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func TestGrownModuleHasItsSizeInCode(t *testing.T) {
 	t.Parallel()
-	small, err := os.ReadFile(stampModule)
-	if err != nil {
+	const size = 50_000
+	path := filepath.Join(t.TempDir(), "grown.wasm")
+	if err := writeGrownModule(path, size); err != nil {
 		t.Fatal(err)
 	}
-	const size = 50_000
-	module, err := growModule(small, size)
-	if err != nil || len(module) < size || len(module) > size+2*len(small) {
+	module, err := os.ReadFile(path)
+	if err != nil || len(module) < size || len(module) > size+20_000 {
 		t.Fatalf("%d bytes, %v", len(module), err)
 	}
-	if _, err := timeCompiling(t.Context(), module); err != nil {
+	if _, err := (deploySuite{}).compileInWazero(t.Context(), path); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestDeploymentSuiteMeasuresEveryRow(t *testing.T) {
+func TestDeploymentSuiteMeasuresItsFloors(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build the servers")
 	}
 	t.Parallel()
-	o, err := parseOptions(strings.Fields("-deploy -rounds 1 -time 5ms -warmup 0 -size 0.02"), io.Discard)
+	o, err := parseOptions(strings.Fields("-deploy -rounds 1 -time 5ms -warmup 0 -size 0.02 -skip wazero"), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
