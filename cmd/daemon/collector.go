@@ -6,7 +6,7 @@ import (
 	"runtime/metrics"
 
 	"github.com/trellismq/trellis/core/config"
-	_ "github.com/trellismq/trellis/internal/base/startheap" // postpones the first collection
+	_ "github.com/trellismq/trellis/internal/base/faststart" // postpones the first collection
 	"github.com/trellismq/trellis/internal/node"
 )
 

@@ -1,6 +1,7 @@
-package startheap
+package faststart
 
 import (
+	"crypto/ed25519"
 	"os"
 	"runtime/debug"
 	"time"
@@ -14,6 +15,11 @@ const (
 )
 
 func init() {
+	postponeCollection()
+	go ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+}
+
+func postponeCollection() {
 	if os.Getenv("GOGC") != "" {
 		return
 	}

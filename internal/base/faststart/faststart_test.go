@@ -1,4 +1,4 @@
-package startheap
+package faststart
 
 import (
 	"os"
