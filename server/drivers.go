@@ -29,7 +29,7 @@ import (
 type Drivers = host.Drivers
 
 // BuiltinDrivers returns the drivers and runtimes of the trellis program. The caller may add to the lists.
-// The build tag slim leaves out the SQL storage drivers.
+// The build tag slim leaves out the SQL storage drivers, and the libraries of scripts, schemas and rules.
 func BuiltinDrivers() Drivers {
 	return Drivers{
 		Auth: []auth.Driver{

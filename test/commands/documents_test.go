@@ -66,7 +66,9 @@ func (e example) form() *regexp.Regexp {
 // Each page is typed into one shell, from its first example to its last.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"commands.md", "monitoring.md", "account-server.md", "storage.md", "consumers.md"} {
+	for _, page := range []string{
+		"commands.md", "monitoring.md", "account-server.md", "storage.md", "consumers.md", "plugins/cookbook.md",
+	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			typePage(t, page)

@@ -37,7 +37,8 @@ func TestConfigCheckFindsMistakesInRulesAndSchemas(t *testing.T) {
 
 func TestReloadReadsTheSchemaAgainAndKeepsTheOldOneAfterAMistake(t *testing.T) {
 	t.Parallel()
-	const config = `transforms: [ { name: valid, driver: schema, on: publish, subjects: in, config: { file: s.json } } ]`
+	const config = `transforms: [ { name: valid, driver: schema, on: publish, subjects: in
+		config: { file: s.json } } ]`
 	s := server.Start(t, server.Options{Config: "debug: false"})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "in")

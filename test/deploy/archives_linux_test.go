@@ -100,12 +100,20 @@ func TestSlimBuildSaysWhySQLDriversAreMissing(t *testing.T) {
 	if refused.Wait() == 0 || !strings.Contains(refused.Stderr(), "this is a slim build, without JavaScript") {
 		t.Errorf("a script is not refused:\n%s", refused.Stderr())
 	}
+	for driver, settings := range map[string]string{"rule": `rules: [{ when: "true" }]`, "schema": `schema: "{}"`} {
+		config := "transforms: [{ name: t, on: publish, subjects: s, driver: " + driver +
+			", config { " + settings + " } }]"
+		s := server.Launch(t, server.Options{Program: program, Config: config})
+		if s.Wait() == 0 || !strings.Contains(s.Stderr(), "this is a slim build") {
+			t.Errorf("the driver %s is not refused:\n%s", driver, s.Stderr())
+		}
+	}
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, module := range info.Deps {
-		if regexp.MustCompile(`esbuild|sqlite|pgx|mysql`).MatchString(module.Path) {
+		if regexp.MustCompile(`cel-go|jsonschema|protocompile|esbuild|sqlite|pgx|mysql`).MatchString(module.Path) {
 			t.Errorf("the slim build links %s", module.Path)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 	embedded "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/testcluster"
 )
 
@@ -160,4 +161,17 @@ func TestTransformsOfDeliveries(t *testing.T) {
 		}
 	}
 	concurrently(t, tests)
+}
+
+func TestRejectedChannelMessagesAreCopied(t *testing.T) {
+	t.Parallel()
+	for _, hook := range []string{"publish", "ingest"} {
+		sc := withTransform(t, hook+", rejects_to: dead", "")
+		dead := natsgo.Subscribe(t, sc.NatsConn(), "dead")
+		if err := sc.Publish("t.a", []byte("reject")); err == nil {
+			t.Fatal("the publish succeeded")
+		}
+		header := natsgo.Expect(t, dead, "dead", "reject").Header
+		equal(t, hook, header.Get("Trellis-Subject")+" "+header.Get("Trellis-Reason"), "t.a as told")
+	}
 }

@@ -91,11 +91,11 @@ func TestHostileInputStopsAtTheCostLimit(t *testing.T) {
 		doubling("allOf"): `"a"`,
 		doubling("anyOf"): `1`,
 
-		fmt.Sprintf(`{`+twice+`}`, `{"$ref": "#"}`):                                 nested,
-		fmt.Sprintf(`{"$dynamicAnchor": "a", `+twice+`}`, `{"$dynamicRef": "#a"}`):  nested,
+		fmt.Sprintf(`{`+twice+`}`, `{"$ref": "#"}`):                                  nested,
+		fmt.Sprintf(`{"$dynamicAnchor": "a", `+twice+`}`, `{"$dynamicRef": "#a"}`):   nested,
 		`{"allOf": [{"unevaluatedItems": {"$ref": "#"}}, {"items": {"$ref": "#"}}]}`: nested,
 
-		`{"pattern": "(a|aa){1,900}b"}`: `"` + strings.Repeat("a", 100_000) + `"`,
+		`{"pattern": "(a|aa){1,900}b"}`:  `"` + strings.Repeat("a", 100_000) + `"`,
 		`{"items": {"multipleOf": 0.7}}`: "[" + strings.Repeat("1e999,", 5000) + "1]",
 	} {
 		if err := mustCompile(t, schema).Validate([]byte(payload)); !errors.Is(err, ErrCostLimit) {

@@ -56,7 +56,7 @@ func TestMistakesInASchemaAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"message A {\n  optional Money total = 1; }": "line 2, column 12: field A.total: unknown type Money",
 		`message A {} message B {}`:                  "the setting message must name one of its types: A, B",
-		`import "money.proto";`:                      "line 1, column 8: file does not exist",
+		`import "money.proto";`:                      `line 1, column 8: could not resolve path "money.proto"`,
 		strings.Repeat(`message A { /* } */ `, 100):  "nested deeper than 64 levels",
 		"message " + strings.Repeat("A", 300):        "a name is longer than 256 characters",
 		strings.Repeat(";", maxTokens+1):             "more than 100000 tokens",
