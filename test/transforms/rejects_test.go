@@ -73,10 +73,9 @@ func TestRejectsToWorksOnEveryHookInTheMessagesAccount(t *testing.T) {
 func createStream(t *testing.T, nc *nats.Conn, name, subject string) {
 	t.Helper()
 	config := fmt.Appendf(nil, `{"name": %q, "subjects": [%q], "storage": "memory"}`, name, subject)
-	if m, err := nc.Request("$JS.API.STREAM.CREATE."+name, config, natsgo.Patience); err != nil {
-		t.Fatal(err)
-	} else if strings.Contains(string(m.Data), `"error"`) {
-		t.Fatalf("%s", m.Data)
+	m, err := nc.Request("$JS.API.STREAM.CREATE."+name, config, natsgo.Patience)
+	if err != nil || strings.Contains(string(m.Data), `"error"`) {
+		t.Fatalf("%+v, %v", m, err)
 	}
 }
 
@@ -96,36 +95,39 @@ func TestRejectsToCopiesFailuresAndMQTTMessages(t *testing.T) {
 	}
 }
 
-// Copies are published in order. A loop would therefore put a second copy between those of two messages.
+// Account A copies to "dead", which B imports, and B copies to "other", which A imports.
 func TestRejectsToCannotLoop(t *testing.T) {
 	t.Parallel()
-	const launder = `{ name: launder, driver: rule, on: deliver, subjects: [dead, other], emit: ">"
+	const launder = `{ name: launder, driver: rule, on: import, accounts: B, subjects: dead, emit: ">"
 		config: { rules: [ { subject: '"in"', remove_headers: Trellis-Transform } ] } }` + "\n"
+	inA := refuser("a", `on: publish, accounts: A, subjects: ">", rejects_to: dead`)
+	inB := refuser("b", `on: [publish, deliver], accounts: B, subjects: ">", rejects_to: other`)
 	for name, transforms := range map[string]string{
-		"own subject": refuser("a", `on: [publish, deliver], subjects: ">", rejects_to: dead`),
-		"each other": refuser("a", `on: publish, subjects: ">", rejects_to: dead`) +
-			refuser("b", `on: deliver, kinds: STANDARD, accounts: B, subjects: ">", rejects_to: other`) +
-			refuser("c", `on: export, subjects: other, rejects_to: dead`),
-		"renamed and stripped": refuser("a", `on: publish, subjects: in, rejects_to: dead`) +
-			strings.Replace(launder, "on:", "accounts: B, on:", 1) +
-			refuser("b", `on: deliver, accounts: B, subjects: in, rejects_to: other`),
+		"own subject": inB +
+			refuser("a", `on: [publish, deliver], accounts: A, subjects: [in, dead], rejects_to: dead`),
+		"each other":           inA + inB,
+		"renamed and stripped": inA + launder + inB,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := startSingle(t, `accounts {
 				A { users: [{user: a, password: p}], exports: [{stream: dead}]
-					imports: [{stream: {account: B, subject: other}, to: dead}] }
+					imports: [{stream: {account: B, subject: other}}] }
 				B { users: [{user: b, password: p}], exports: [{stream: other}]
 					imports: [{stream: {account: A, subject: dead}}] }
 			}
 			transforms: [`+transforms+"]")
-			a := quiet(s, "a")
-			natsgo.Subscribe(t, quiet(s, "b"), ">")
+			a, b := quiet(s, "a"), quiet(s, "b")
+			natsgo.Subscribe(t, b, "dead")
 			dead := natsgo.Subscribe(t, a, "dead")
+			second := natsgo.Subscribe(t, a, "other")
 			for i := range 50 {
 				natsgo.Publish(t, a, "in", fmt.Sprint(i))
 				expectCopy(t, dead, "in", fmt.Sprint(i), "(root): type")
 			}
+			// Copies are published in order, so this one follows any that B has made of those of A.
+			natsgo.Publish(t, b, "last", "{}")
+			expectCopy(t, second, "last", "{}", missingID)
 		})
 	}
 }
