@@ -7,7 +7,8 @@ import (
 
 // orderJSON is the payload of the transform suite: 200 bytes.
 const orderJSON = `{"id":"ord-20300102-000123","customer":"cus-004217","total":1249.95,"currency":"EUR",` +
-	`"card":"4111111111111111","items":[{"sku":"BOOT-42-BLACK","quantity":2},{"sku":"SOCK-9-GREY-XL","quantity":12}]}`
+	`"card":"4111111111111111","items":[{"sku":"BOOT-42-BLACK","quantity":2},` +
+	`{"sku":"SOCK-9-GREY-LARGE","quantity":12}]}`
 
 // regionHeader is the header block of the rows that need one.
 const regionHeader = "NATS/1.0\r\nregion: eu\r\n\r\n"

@@ -55,8 +55,8 @@ type ConsumerState struct {
 	Repeated  int      // unacknowledged messages that were delivered more than once
 	Queued    int      // pending messages that the next fetch will redeliver
 	Held      int      // messages that wait for an earlier one with the same key, or have just stopped waiting
-	// Skipped counts the messages that the selector has skipped since the last Reset, and Failures those of them that it
-	// could not examine.
+	// Skipped counts the messages that the selector has skipped since the last Reset, and Failures those of them that
+	// it could not examine.
 	Skipped, Failures uint64
 	// Patience is the time at which the last ack wait or delay ends; zero if none is running.
 	Patience time.Time

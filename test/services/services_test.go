@@ -45,7 +45,7 @@ func TestEveryRuntimeHasThePublisherAndAllServices(t *testing.T) {
 			must(t, err)
 			return fmt.Sprintf("script: %q", path) + wasmLimits
 		},
-		"C":           cGuest,
+		"C": cGuest,
 		"Go in WASM": func(t *testing.T) string {
 			testsize.FullOnly(t)
 			guest := runtimes.Guest{

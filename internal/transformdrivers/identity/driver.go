@@ -58,7 +58,7 @@ func (s *stamper) Transform(_ context.Context, batch *transform.Batch, answer *t
 		value = escape(s.value(batch.Publisher))
 	}
 	var bare transform.Message // has the block for a message without headers, if there is a value
-	ending := []byte(crlf) // the field, if there is a value, and the empty line
+	ending := []byte(crlf)     // the field, if there is a value, and the empty line
 	if value != "" {
 		w := header.New(make([]byte, 0, 128))
 		w.Add(s.name, value)

@@ -40,7 +40,7 @@ type Options struct {
 	LongReplies bool
 	// Clustered stores the state of all visible consumers with the stream, so that it can be replicated or moved.
 	Clustered bool
-	// AllServersSelect reports whether all servers know filters, transforms and order per key. It may be nil if they do.
+	// AllServersSelect reports whether all servers know filters, transforms and order per key. Nil means yes.
 	AllServersSelect func() bool
 }
 
