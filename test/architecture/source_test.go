@@ -61,9 +61,14 @@ func TestFileLength(t *testing.T) {
 	}
 }
 
-// Drivers are registered by a list that cmd passes on, never by being imported.
+// Drivers are registered by a list that cmd passes on, never by being imported. The one package that acts on import
+// registers nothing: it must run before the libraries are initialised, which no call from main can.
 func TestNoInit(t *testing.T) {
+	const beforeLibraries = "internal/base/faststart"
 	for _, p := range packages(t) {
+		if p.path() == beforeLibraries {
+			continue
+		}
 		for _, path := range p.written(t) {
 			for _, declaration := range parse(t, path).Decls {
 				if f, ok := declaration.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
@@ -76,7 +81,8 @@ func TestNoInit(t *testing.T) {
 		}
 		for _, path := range p.files() {
 			for _, spec := range parse(t, path).Imports {
-				if spec.Name != nil && spec.Name.Name == "_" && spec.Path.Value != `"embed"` { // embed is a word of the language
+				allowed := spec.Path.Value == `"embed"` || strings.HasSuffix(spec.Path.Value, beforeLibraries+`"`)
+				if spec.Name != nil && spec.Name.Name == "_" && !allowed {
 					t.Errorf("%s: imports %s for its side effects", path, spec.Path.Value)
 				}
 			}

@@ -2,10 +2,10 @@ package faststart
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"testing"
-	"time"
 )
 
 func percent() uint64 {
@@ -16,7 +16,7 @@ func percent() uint64 {
 
 func TestTheOrdinaryPaceReturnsUnlessTheProgramSetItsOwn(t *testing.T) {
 	for os.Getenv("GOGC") == "" && percent() != 100 {
-		time.Sleep(time.Millisecond)
+		runtime.Gosched()
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(50))
 	restore(100)

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// longPromise is much longer than an election takes.
-const longPromise = time.Second
+// longPromise is much longer than an election takes, but ends before a candidate gives up and another one competes.
+const longPromise = minElectionPause / 4
 
 // withLease runs a test on a group of three whose leader has just got a lease, from the only follower that it reaches.
 func withLease(t *testing.T, test func(t *testing.T, c *testCluster, leader, promiser, other *testServer)) {
