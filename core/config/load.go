@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/digest"
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/core/config/tomlconf"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -49,6 +50,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 		report.Warnf(option.Position{}, "%s: config has no values or is empty", name)
 	}
 	conf.WarnTruncated(tree, report)
+	syntax.WarnInvisible(tree, report)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
 	if len(report.Errors) == 0 {
 		pos := options.Pos("accounts")

@@ -1,9 +1,10 @@
 package option
 
 import (
-	"math"
-	"strconv"
+	"errors"
+	"math/big"
 	"strings"
+	"unicode"
 )
 
 // Multiplier returns what a suffix of an integer, in any letter case, multiplies
@@ -28,17 +29,51 @@ var multipliers = func() map[string]int64 {
 	return table
 }()
 
-// parseSuffixed parses an integer with a mandatory suffix, written as a string in a syntax whose integers have no
+// Errors of Scale.
+var (
+	errNotDecimal = errors.New("does not begin with a decimal number")
+	errRange      = errors.New("is out of range")
+)
+
+// maxDecimalLength bounds the work for one number. An int64 has 19 digits.
+const maxDecimalLength = 64
+
+// Scale returns a decimal number such as "-3" or "1.5" times a factor, rounded towards zero. It fails if the text is no
+// such number, or the product does not fit.
+func Scale(number string, factor int64) (int64, error) {
+	unsigned := strings.TrimLeft(number, "+-")
+	whole, fraction, _ := strings.Cut(unsigned, ".")
+	if len(number) > len(unsigned)+1 || whole+fraction == "" || strings.Trim(whole+fraction, "0123456789") != "" {
+		return 0, errNotDecimal
+	}
+	if len(number) > maxDecimalLength {
+		return 0, errRange
+	}
+	product, _ := new(big.Int).SetString(strings.Replace(number, ".", "", 1), 10) // checked above
+	product.Mul(product, big.NewInt(factor))
+	product.Quo(product, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(len(fraction))), nil))
+	if !product.IsInt64() {
+		return 0, errRange
+	}
+	return product.Int64(), nil
+}
+
+// cutSuffix splits a text before the letters at its end, and drops the blanks of any kind around both parts.
+func cutSuffix(text string) (number, suffix string) {
+	isBlank := func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
+	text = strings.TrimFunc(text, isBlank)
+	number = strings.TrimRightFunc(text, unicode.IsLetter)
+	return strings.TrimRightFunc(number, isBlank), text[len(number):]
+}
+
+// parseSuffixed parses a number with a mandatory suffix, written as a string in a syntax whose integers have no
 // suffixes.
 func parseSuffixed(text string) (int64, bool) {
-	digits := strings.TrimRight(text, "kmgtpeibKMGTPEIB")
-	factor, ok := Multiplier(text[len(digits):])
+	number, suffix := cutSuffix(text)
+	factor, ok := Multiplier(suffix)
 	if !ok {
 		return 0, false
 	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n > math.MaxInt64/factor || n < math.MinInt64/factor {
-		return 0, false
-	}
-	return n * factor, true
+	n, err := Scale(number, factor)
+	return n, err == nil
 }

@@ -22,8 +22,9 @@ func TestSuffixed(t *testing.T) {
 		{"k", 0, false},
 		{"1kk", 0, false},
 		{"1bk", 0, false},
-		{"1 k", 0, false},
-		{"1.5k", 0, false},
+		{"1 k", 1000, true},
+		{"1.5k", 1500, true},
+		{"1,5k", 0, false},
 		{"99999999999999999999k", 0, false},
 	} {
 		if got, ok := parseSuffixed(test.text); got != test.want || ok != test.ok {

@@ -59,6 +59,9 @@ type Value struct {
 	// Variable is set for a value from the environment that string options take literally, or that is only a part
 	// of the variable's text.
 	Variable *Variable
+	// Invisible is the character, such as a no-break space, that a string begins or ends with although an editor does
+	// not show it. It is 0 if there is none, or if it was written as an escape sequence.
+	Invisible rune
 }
 
 // Field is one entry of a Map.

@@ -84,7 +84,7 @@ func TestConfigurationReadsTheSameInEveryEncoding(t *testing.T) {
 
 func TestInvisibleCharactersAreShownInErrors(t *testing.T) {
 	t.Parallel()
-	path := file(t, "a.conf", "port:\u00a04333\n\u200bdebug: true\n")
+	path := file(t, "a.conf", "port: \"\u00a04333\"\n\u200bdebug: true\n")
 	run(t, "-t", "-c", path).expect(t, fails, `got a string (\u00a04333)`, `unknown field "\u200bdebug"`)
 }
 

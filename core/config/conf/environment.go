@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -24,6 +25,7 @@ func literal(name, text string, parsed *option.Value, err error, pos option.Posi
 		value = *parsed
 	}
 	value.Variable = variable
+	value.Invisible = syntax.InvisibleEdge(text)
 	return &value
 }
 
@@ -80,7 +82,7 @@ func (w surroundings) parseVariable(name, text string, pos option.Position) (*op
 	value := relocate(root.Fields[i].Value, pos)
 	read, rest := p.text[len(key)+1:p.firstValueEnd], p.text[p.firstValueEnd:]
 	droppedQuote := strings.HasSuffix(read, "'") && !strings.HasPrefix(strings.TrimSpace(read), "'")
-	if droppedQuote || strings.TrimSpace(rest) != "" {
+	if droppedQuote || strings.TrimSpace(strings.TrimFunc(rest, isBlank)) != "" {
 		value.Variable = &option.Variable{Name: name, Truncated: true}
 	}
 	return value, nil

@@ -187,8 +187,8 @@ func quote(text string) string {
 			b.WriteString(`\n`)
 		case r == '\r':
 			b.WriteString(`\r`)
-		case r < ' ' || r == 0x7f || r == utf8.RuneError && width == 1:
-			fmt.Fprintf(&b, `\x%02x`, text[0])
+		case r < ' ' || r == 0x7f || r == utf8.RuneError && width == 1 || syntax.Invisible(r):
+			b.WriteString(hexEscapes(text[:width]))
 		default:
 			b.WriteString(text[:width])
 		}

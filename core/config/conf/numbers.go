@@ -5,7 +5,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -27,6 +29,9 @@ func (p *parser) parseNumber(pos option.Position, element bool) (*option.Value, 
 	}
 	p.skipWhile(isDigit)
 	digits := p.text[start:p.pos]
+	if size, err := p.parseSize(start, pos, element); size != nil || err != nil {
+		return size, err
+	}
 
 	switch r := p.peek(); {
 	case r == '.':
@@ -50,6 +55,31 @@ func (p *parser) parseNumber(pos option.Position, element bool) (*option.Value, 
 	}
 }
 
+// parseSize reads the rest of a number with a fraction or a blank before its suffix, such as 1.5GB or 10 Gi, whose
+// whole part was read. It reads nothing and returns nil if there is no such number.
+func (p *parser) parseSize(start int, pos option.Position, element bool) (*option.Value, error) {
+	ahead := scanner{text: p.text, pos: p.pos}
+	if rest := p.text[p.pos:]; len(rest) > 1 && rest[0] == '.' && isDigit(rune(rest[1])) {
+		ahead.next()
+		ahead.skipWhile(isDigit)
+	}
+	number := p.text[start:ahead.pos]
+	ahead.skipBlanks()
+	suffixStart := ahead.pos
+	ahead.skipWhile(unicode.IsLetter)
+	suffix := p.text[suffixStart:ahead.pos]
+	factor, known := option.Multiplier(suffix)
+	if suffixStart == p.pos || !known || suffix == "m" || !endsNumber(ahead.peek(), element) { // 1.5m may be minutes
+		return nil, nil
+	}
+	p.skipTo(ahead.pos)
+	n, err := option.Scale(number, factor)
+	if err != nil {
+		return nil, p.unrepresentable("integer '%s' is out of the range", start)
+	}
+	return &option.Value{Kind: option.Int, Pos: pos, Int: n}, nil
+}
+
 // endsNumber reports whether r may follow an integer. A closing bracket may only
 // in a list; elsewhere it makes the token a string.
 func endsNumber(r rune, element bool) bool {
@@ -59,7 +89,7 @@ func endsNumber(r rune, element bool) bool {
 	case ']':
 		return element
 	}
-	return false
+	return syntax.Invisible(r)
 }
 
 // integer returns digits times factor. The token began at start. A product

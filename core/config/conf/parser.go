@@ -18,6 +18,8 @@ type parser struct {
 	scopes []*syntax.Scope // maps being read, outermost first
 	depth  int             // maps, lists and groups being read
 	key    string          // of the field whose value was begun last
+	// leading is the invisible character before the value that was begun last, or 0.
+	leading rune
 	// firstValueEnd is the offset behind the value of the first top-level field, 0 until that is read.
 	firstValueEnd int
 }
@@ -153,7 +155,7 @@ func (p *parser) parseEntry(at level) error {
 // parseField reads the separator and the value that follow a key and adds the
 // field to the innermost map.
 func (p *parser) parseField(key string, pos option.Position, at level) error {
-	p.skipWhile(unicode.IsSpace)
+	p.skipWhiteSpace()
 	if p.peek() == end && at != inMap {
 		return &IncompleteError{Pos: p.position()}
 	}
@@ -187,10 +189,10 @@ func (p *parser) parseField(key string, pos option.Position, at level) error {
 // may the value stand on a later line.
 func (p *parser) skipToValue(at level) error {
 	if at == inMap {
-		p.skipWhile(unicode.IsSpace)
+		p.skipWhiteSpace()
 		return nil
 	}
-	p.skipBlanks()
+	p.skipWhile(func(r rune) bool { return r == ' ' || r == '\t' })
 	if isNewline(p.peek()) {
 		p.next()
 		return p.fail("Expected value but found new line")
@@ -232,6 +234,9 @@ func (p *parser) endEntry(at level) error {
 // parseValue reads any value. pos becomes its position; element is true for an
 // element of a list.
 func (p *parser) parseValue(pos option.Position, element bool) (*option.Value, error) {
+	start := p.pos
+	p.skipBlanks()
+	p.leading = syntax.FirstInvisible(p.text[start:p.pos])
 	switch r := p.peek(); {
 	case r == '{':
 		return p.parseMap(pos)

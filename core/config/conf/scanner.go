@@ -75,15 +75,28 @@ func (s *scanner) skipWhile(class func(rune) bool) {
 	}
 }
 
-// skipBlanks reads spaces and tabs.
+// skipBlanks reads spaces, tabs and invisible characters.
 func (s *scanner) skipBlanks() { s.skipWhile(isBlank) }
+
+// skipWhiteSpace reads white space and newlines. It leaves a zero-width character unread if an unquoted word follows,
+// of which nats-server makes it a part.
+func (s *scanner) skipWhiteSpace() {
+	for {
+		s.skipWhile(unicode.IsSpace)
+		rest := strings.TrimLeftFunc(s.text[s.pos:], syntax.Invisible)
+		if len(rest) == len(s.text)-s.pos || rest != "" && !strings.Contains(" \t\r\n#\"'{}[]", rest[:1]) {
+			return
+		}
+		s.skipTo(len(s.text) - len(rest))
+	}
+}
 
 // skipSpace reads everything that may stand before a key or an element: space
 // of any kind, newlines and comments.
 func (s *scanner) skipSpace() {
-	s.skipWhile(unicode.IsSpace)
+	s.skipWhiteSpace()
 	for s.skipComment() {
-		s.skipWhile(unicode.IsSpace)
+		s.skipWhiteSpace()
 	}
 }
 
@@ -129,8 +142,11 @@ func (s *scanner) tokenPosition() option.Position {
 	return pos
 }
 
-// fail returns a syntax error at the current position.
+// fail returns a syntax error at the current position. It names an invisible character that may be the cause.
 func (s *scanner) fail(text string) error {
+	if r := syntax.FirstInvisible(s.text[s.lineStart:s.pos]); r != 0 {
+		text += " The line has " + syntax.NameInvisible(r) + "."
+	}
 	return &SyntaxError{Pos: s.position(), Text: text}
 }
 
@@ -145,6 +161,6 @@ func (s *scanner) unexpected(format string) error {
 	return s.fail(fmt.Sprintf(format, shown))
 }
 
-func isBlank(r rune) bool   { return r == ' ' || r == '\t' }
+func isBlank(r rune) bool   { return r == ' ' || r == '\t' || syntax.Invisible(r) }
 func isNewline(r rune) bool { return r == '\n' || r == '\r' }
 func isDigit(r rune) bool   { return '0' <= r && r <= '9' }

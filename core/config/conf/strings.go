@@ -1,10 +1,12 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
 
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -13,6 +15,7 @@ func (p *parser) parseQuoted(pos option.Position) (*option.Value, error) {
 	const unterminated = "Unexpected EOF."
 	var text string
 	var err error
+	start := p.pos
 	if p.peek() == '\'' {
 		text, err = p.verbatim(unterminated)
 	} else {
@@ -21,7 +24,8 @@ func (p *parser) parseQuoted(pos option.Position) (*option.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &option.Value{Kind: option.String, Pos: pos, Text: text}, nil
+	written := p.text[start+1 : p.pos-1]
+	return &option.Value{Kind: option.String, Pos: pos, Text: text, Invisible: syntax.InvisibleEdge(written)}, nil
 }
 
 // verbatim reads a string up to the quote that it begins with.
@@ -64,7 +68,7 @@ func (p *parser) parseBare(start int, pos option.Position) (*option.Value, error
 		p.next()
 	}
 	if escaped || quoted {
-		return &option.Value{Kind: option.String, Pos: pos, Text: text}, nil
+		return p.bareString(text, pos)
 	}
 	if name, ok := strings.CutPrefix(text, "$"); ok {
 		return p.resolve(name, pos)
@@ -75,7 +79,26 @@ func (p *parser) parseBare(start int, pos option.Position) (*option.Value, error
 	case "false", "no", "off":
 		return &option.Value{Kind: option.Bool, Pos: pos}, nil
 	}
+	return p.bareString(text, pos)
+}
+
+// bareString returns the string without quotes that was just read. It refuses one that touches an invisible character.
+// nats-server makes that a part of the string, so dropping it could change a key or a directory that is in use.
+func (p *parser) bareString(text string, pos option.Position) (*option.Value, error) {
+	if r := cmp.Or(p.leading, p.peek()); syntax.Invisible(r) {
+		return nil, &SyntaxError{Pos: p.position(), Text: fmt.Sprintf("An unquoted value touches %s. Remove it, or "+
+			`put the value in double quotes and write it as %s.`, syntax.NameInvisible(r), hexEscapes(string(r)))}
+	}
 	return &option.Value{Kind: option.String, Pos: pos, Text: text}, nil
+}
+
+// hexEscapes writes every byte of a text as an escape.
+func hexEscapes(text string) string {
+	var b strings.Builder
+	for _, c := range []byte(text) {
+		fmt.Fprintf(&b, `\x%02x`, c)
+	}
+	return b.String()
 }
 
 func endsBare(r rune) bool {
@@ -83,7 +106,7 @@ func endsBare(r rune) bool {
 	case end, ' ', '\t', '\n', '\r', ',', ';', ']', '}', '\'':
 		return true
 	}
-	return false
+	return syntax.Invisible(r)
 }
 
 // escaped reads a string with escapes up to a rune that ends it, which stays

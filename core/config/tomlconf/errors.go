@@ -3,10 +3,12 @@ package tomlconf
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -38,8 +40,17 @@ func syntaxError(lines lines, err error) error {
 	if !errors.As(err, &parseErr) {
 		return &Error{Pos: lines.position(0), Err: err}
 	}
-	return &Error{
-		Pos: lines.position(parseErr.Position.Start),
-		Err: errors.New(strings.TrimSuffix(parseErr.Message, ".")),
+	text := strings.TrimSuffix(parseErr.Message, ".") + likelyCause(lines.around(parseErr.Position.Start))
+	return &Error{Pos: lines.position(parseErr.Position.Start), Err: errors.New(text)}
+}
+
+// likelyCause returns what to add to the library's error about a line, or "".
+func likelyCause(line string) string {
+	if r := syntax.FirstInvisible(line); r != 0 {
+		return "; the line has " + syntax.NameInvisible(r) + ", which TOML allows only in strings and comments"
 	}
+	if regexp.MustCompile(`(?i)=\s*-?[0-9][0-9.]* ?([kmgt]i?b?|[mnu]?s|h)\b`).MatchString(line) {
+		return `; in TOML, a size or duration needs quotes, as in "10GB"`
+	}
+	return ""
 }

@@ -10,11 +10,12 @@ import (
 // lines turns offsets in one file into positions.
 type lines struct {
 	file     string
+	text     string
 	newlines []int // offsets of all newlines, ascending
 }
 
 func newLines(file, text string) lines {
-	l := lines{file: file}
+	l := lines{file: file, text: text}
 	for offset := 0; ; offset++ {
 		i := strings.IndexByte(text[offset:], '\n')
 		if i < 0 {
@@ -34,4 +35,11 @@ func (l lines) position(offset int) option.Position {
 		column -= l.newlines[before-1]
 	}
 	return option.Position{File: l.file, Line: before + 1, Column: column}
+}
+
+// around returns the line that has the byte at offset.
+func (l lines) around(offset int) string {
+	start := strings.LastIndexByte(l.text[:max(0, min(offset, len(l.text)))], '\n') + 1
+	line, _, _ := strings.Cut(l.text[start:], "\n")
+	return line
 }

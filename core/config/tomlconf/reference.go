@@ -23,7 +23,11 @@ func (b *builder) text(t *table, s string, pos option.Position) (*option.Value, 
 	default:
 		s = s[1:]
 	}
-	return &option.Value{Kind: option.String, Pos: pos, Text: s}, nil
+	value := &option.Value{Kind: option.String, Pos: pos, Text: s}
+	if r := syntax.InvisibleEdge(s); r != 0 && strings.ContainsRune(b.lines.text, r) { // otherwise it was escaped
+		value.Invisible = r
+	}
+	return value, nil
 }
 
 // isName reports whether a dollar sign and s are a reference. Subjects such as
