@@ -23,6 +23,14 @@ type grant struct {
 	publisher   atomic.Pointer[transform.Identity] // nil until a transform reads it
 }
 
+// clone returns an equal grant. It leaves out publisher, which another goroutine may be setting.
+func (g *grant) clone() *grant {
+	return &grant{
+		attempt: g.attempt, identity: g.identity, account: g.account,
+		rules: g.rules, permissions: g.permissions, replies: g.replies,
+	}
+}
+
 // anonymous applies before a login.
 var anonymous = &grant{identity: new(auth.Identity)}
 

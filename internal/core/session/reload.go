@@ -98,7 +98,7 @@ func (l *login) refreshLimits() {
 		return
 	}
 	old, limit := c.subs.limit.Load(), c.manager.settings.Load().subscriptionLimit(g.account.Limits(), g.identity)
-	l.grant.Store(new(*g)) // a new pointer makes Ingest apply it
+	l.grant.Store(g.clone()) // a new pointer makes Ingest apply it
 	count := int64(len(c.subs.byID))
 	c.mu.Unlock()
 	if limit >= 0 && (old < 0 || limit < old) && count >= limit {
