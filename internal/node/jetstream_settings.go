@@ -55,7 +55,8 @@ func (s jetStreamService) settings(o *config.Options) jetstream.Settings {
 			held += int64(e.State().Bytes)
 		}
 	}
-	settings.MaxFile += held / 4 * 3
+	_, remote, _ := s.stores.Remote()
+	settings.MaxFile += max(held-int64(remote), 0) / 4 * 3
 	return settings
 }
 

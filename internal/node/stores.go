@@ -102,6 +102,7 @@ func (m storeManager) stats() []monitor.Store {
 			Batches: s.Counts.Batches, Records: s.Counts.Records, Bytes: s.Counts.Bytes,
 			Refused: s.Counts.Refused, Reopened: s.Counts.Reopened,
 			Verified: s.Scrub.Bytes, Damaged: s.Counts.Damaged + s.Scrub.Damaged + uint64(len(s.Damage)),
+			Objects: objectStats(s.Remote),
 		}
 		if s.Cause != nil {
 			stats.Reason = s.Cause.Error()

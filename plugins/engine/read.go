@@ -210,7 +210,7 @@ func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
 
 // timeFrom reads the sequence and time of the first stored message in [from, to]. A to of 0 means no bound.
 func (r *reader) timeFrom(ctx context.Context, from, to uint64, f *storage.Frame) (storage.Record, bool, error) {
-	q := storage.Query{Log: r.stream.id.Log(layout.Messages), From: from, To: to, MaxRecords: 1}
+	q := storage.Query{Log: r.stream.id.Log(layout.Messages), From: from, To: to, MaxRecords: 1, TimesOnly: true}
 	if err := r.stream.store.Read(ctx, &q, f); err != nil || len(f.Records) == 0 {
 		return storage.Record{}, false, err
 	}

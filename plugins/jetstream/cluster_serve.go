@@ -212,7 +212,7 @@ func (l *localCopy) Quota() consensus.Quota {
 		q.Size = s.accountedBytes.Load()
 	}
 	if limit := js.storageLimit(l.storage); limit >= 0 {
-		q.Free = limit - js.usage[l.storage].Load()
+		q.Free = limit - js.localUsage(l.storage)
 		q.Overdraft = max(limit/8, minOverdraft)
 	}
 	return q

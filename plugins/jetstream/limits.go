@@ -75,6 +75,9 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 	if a.js.cluster != nil { // placement checks the limits of the servers
 		return nil
 	}
+	if _, tiered := a.js.remoteUsage(c.Storage); tiered { // max_bytes does not say how much local space it needs
+		return nil
+	}
 	if old != nil { // it keeps its reservation, also when it is created again
 		wanted = reservation(c) - reservation(old)
 	}

@@ -33,11 +33,26 @@ func storageOption(storage api.Storage) string {
 // storageFull reports whether the streams of a storage type, plus extra bytes, exceed the server's limit.
 func (js *JetStream) storageFull(storage api.Storage, extra int64) bool {
 	limit := js.storageLimit(storage)
-	return limit >= 0 && js.usage[storage].Load()+extra > limit
+	return limit >= 0 && js.usage[storage].Load()+extra > limit && js.localUsage(storage)+extra > limit
+}
+
+// localUsage returns the bytes that count against the server's limit for a storage type.
+func (js *JetStream) localUsage(storage api.Storage) int64 {
+	remote, _ := js.remoteUsage(storage)
+	return max(js.usage[storage].Load()-remote, 0)
+}
+
+// remoteUsage returns the bytes of a storage type that are in object stores, and whether the server has any such store.
+func (js *JetStream) remoteUsage(storage api.Storage) (bytes int64, tiered bool) {
+	if storage != api.FileStorage || js.Remote == nil {
+		return 0, false
+	}
+	messages, size, tiered := js.Remote()
+	return int64(size + messages*fileOverhead), tiered
 }
 
 func (js *JetStream) describeFull(storage api.Storage) string {
-	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.usage[storage].Load(), storageOption(storage))
+	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.localUsage(storage), storageOption(storage))
 }
 
 // logStorageFull logs a warning, at most once a minute.

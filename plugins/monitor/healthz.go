@@ -126,6 +126,7 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 		}
 	}
 	for _, s := range m.source.stores() {
+		complaints = append(complaints, s.objectWarnings()...)
 		switch {
 		case s.Driver == "":
 			healthy.Missing = append(healthy.Missing, MissingStore{s.Name, s.Logs})

@@ -68,6 +68,7 @@ type collector struct {
 	leafs     []described[*Leafz]
 	accounts  []described[*AccountStat]
 	stores    []described[*Store]
+	objects   []described[*StoreObjects]
 	changes   []described[*Transform]
 	verdicts  *prometheus.Desc
 	plugins   []described[*Plugin]
@@ -94,6 +95,7 @@ func newCollector(m *Monitor) *collector {
 		leafs:     describe("leafz", leafzMetrics),
 		accounts:  describe("accstatz", accstatzMetrics, "account", "account_id", "account_name"),
 		stores:    describe("storez", storeMetrics, "store", "driver", "class"),
+		objects:   describe("storez_objects", objectMetrics, "store"),
 		changes:   describe("transformz", transformMetrics, "transform", "driver"),
 		plugins:   describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
 		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
@@ -143,6 +145,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	}
 	for _, s := range c.monitor.source.stores() {
 		collect(to, c.stores, &s, id, s.Name, s.Driver, s.Class)
+		if s.Objects != nil {
+			collect(to, c.objects, s.Objects, id, s.Name)
+		}
 	}
 	for _, t := range c.monitor.source.transforms() {
 		collect(to, c.changes, &t, id, t.Name, t.Driver)

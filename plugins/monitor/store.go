@@ -20,6 +20,8 @@ type Store struct {
 	Reopened uint64 `json:"reopened"`       // times it was taken up again after a failure
 	Verified uint64 `json:"verified_bytes"` // bytes read again to look for damage
 	Damaged  uint64 `json:"damaged"`        // findings of damage
+
+	Objects *StoreObjects `json:"objects,omitempty"` // only of a tiered store
 }
 
 // storez lists the stores. nats-server has no such endpoint.

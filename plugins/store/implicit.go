@@ -34,8 +34,8 @@ func (p *planner) planImplicit(o *config.Options) {
 		return
 	}
 	for _, s := range p.plan.Stores {
-		d := s.Driver.Describe()
-		if d.Name == fileDriver && d.Options.Lookup("dir") != nil && sameDir(s.Settings.String("dir"), Directory(o)) {
+		d, settings := s.local()
+		if d.Name == fileDriver && d.Options.Lookup("dir") != nil && sameDir(settings.String("dir"), Directory(o)) {
 			p.plan.adopter = s.Name
 			return
 		}

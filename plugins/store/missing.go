@@ -126,9 +126,9 @@ func (p *Planned) location() string {
 
 // path returns a store's file or directory as it is configured, or "" if the driver has none.
 func (p *Planned) path() string {
-	d := p.Driver.Describe()
+	d, settings := p.local()
 	if name := pathOptions[d.Name]; name != "" && d.Options.Lookup(name) != nil {
-		return p.Settings.String(name)
+		return settings.String(name)
 	}
 	return ""
 }

@@ -13,7 +13,7 @@ import (
 // before the first damaged record.
 func (s *Store) read(ctx context.Context, from storage.Reader, q *storage.Query, f *storage.Frame) error {
 	wanted := q.Fields
-	if s.sealer != nil {
+	if s.sealer != nil && (!q.TimesOnly || s.remote == nil) { // times are not sealed, and not worth a download
 		all := *q
 		all.Fields = storage.AllFields
 		all.Subjects = nil

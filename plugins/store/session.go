@@ -61,7 +61,7 @@ func (s *Store) Session() (*Session, storage.Opening) {
 	s.sessions[session] = struct{}{}
 	opening := storage.Opening{
 		Epoch: session.epoch, Class: s.opening.Class, Damage: s.opening.Damage,
-		Gauge: s.opening.Gauge, BatchBytes: s.opening.BatchBytes,
+		Gauge: s.opening.Gauge, BatchBytes: s.opening.BatchBytes, Remote: s.remote,
 	}
 	if s.phase == offline {
 		opening.Unwritable = s.cause

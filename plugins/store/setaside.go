@@ -22,8 +22,8 @@ const ModuleLabel = "deployed module"
 // unopenable reports whether err says that a file store as a whole is too damaged to be opened.
 func (p *Planned) unopenable(err error) bool {
 	damage, ok := errors.AsType[*storage.DamageError](err)
-	return ok && damage.Key == nil && damage.Log == storage.LogID{} &&
-		p.Driver.Describe().Name == fileDriver && p.path() != ""
+	local, _ := p.local()
+	return ok && damage.Key == nil && damage.Log == storage.LogID{} && local.Name == fileDriver && p.path() != ""
 }
 
 // setAsideReplicas moves a damaged store out of the way of an empty one, if other servers have all its streams.

@@ -48,8 +48,9 @@ type Store struct {
 	budget      int
 	clock       clock.Clock
 	log         *slog.Logger
-	inner       storage.Store // the driver's store
-	catalogue   *Catalogue    // updated when logs are created and dropped; may be nil
+	inner       storage.Store  // the driver's store
+	catalogue   *Catalogue     // updated when logs are created and dropped; may be nil
+	remote      storage.Remote // nil unless the driver uses an object store
 
 	ctx            context.Context    // canceled by Close
 	recoverySignal chan struct{}      // wakes recoveryLoop
@@ -120,7 +121,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	running, cancel := context.WithCancel(context.Background())
 	s := &Store{
 		name: o.Name, description: o.Driver.Describe(), budget: o.Budget,
-		clock: o.Clock, log: o.Log, inner: inner, catalogue: o.catalogue,
+		clock: o.Clock, log: o.Log, inner: inner, catalogue: o.catalogue, remote: opening.Remote,
 		ctx: running, recoverySignal: make(chan struct{}, 1), cancel: cancel, recoveryDone: make(chan struct{}),
 		opening: opening, epoch: opening.Epoch, sessions: make(map[*Session]struct{}),
 		sessionEpoch: opening.Epoch * sessionEpochs, durable: positionOf(opening.Previous),
@@ -183,6 +184,7 @@ type Status struct {
 	Waiting      int // bytes of pending batches
 	Counts       Counts
 	Damage       []storage.Damage // found when the store was opened
+	Remote       storage.Remote   // nil unless the driver uses an object store
 	// Only [Stores.Statuses] sets these.
 	Roles []Role
 	Logs  int
@@ -204,7 +206,7 @@ func (s *Store) Status() Status {
 	status := Status{
 		Name: s.name, Driver: s.description.Name, Class: s.opening.Class, Sealed: s.Sealed(),
 		Phase: s.phase.String(), Cause: s.cause, Since: s.since, Epoch: s.epoch,
-		Waiting: s.pendingBytes, Counts: s.counts, Damage: s.opening.Damage,
+		Waiting: s.pendingBytes, Counts: s.counts, Damage: s.opening.Damage, Remote: s.remote,
 	}
 	if s.phase == online && s.stall.stalled() {
 		status.Phase = "stalled"

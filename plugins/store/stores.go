@@ -168,6 +168,9 @@ type labeledLog struct {
 func (s *Store) allLogs(ctx context.Context) ([]labeledLog, error) {
 	var all []labeledLog
 	err := storage.EachLog(ctx, s.inner, func(l *storage.LogInfo) error {
+		if isTieredManifest(l.ID) {
+			return errUnwrapped
+		}
 		all = append(all, labeledLog{l.ID, l.Label})
 		return nil
 	})

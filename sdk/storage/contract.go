@@ -154,6 +154,9 @@ type Opening struct {
 	// BatchBytes, if not 0, asks the host to keep batches below this size where it can. The store still accepts larger
 	// ones. As with Gauge, the host takes it from Open, and only from a compiled-in driver.
 	BatchBytes int `json:"-"`
+	// Remote is nil unless the store moves old records to an object store. As with Gauge, the host takes it from Open,
+	// and only from a compiled-in driver.
+	Remote Remote `json:"-"`
 }
 
 // State holds a store's totals at a point between two batches.

@@ -12,6 +12,9 @@ type Query struct {
 	// Subjects, if not empty, asks only for records that match one of these subjects, which may contain NATS wildcards.
 	// It is a hint: a driver without Filters ignores it, and any driver may return other records too.
 	Subjects []string
+	// TimesOnly, in a query without Fields, says that the reader does not need the checksums either. It is a hint, and
+	// reaches only a compiled-in driver.
+	TimesOnly bool `json:"-"`
 }
 
 // Fields selects the record fields to read in addition to sequence, time and checksum.

@@ -24,6 +24,9 @@ type filler struct{ next int }
 
 func (f *filler) fill(t *testing.T, v reflect.Value) {
 	f.next++
+	if v.Type() == reflect.TypeFor[storage.Remote]() {
+		return // it stays in the process
+	}
 	switch v.Interface().(type) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Unix(int64(f.next), 5).UTC()))
@@ -50,7 +53,9 @@ func (f *filler) fill(t *testing.T, v reflect.Value) {
 		f.fill(t, v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			f.fill(t, v.Field(i))
+			if v.Type().Field(i).Name != "TimesOnly" { // only compiled-in drivers get it
+				f.fill(t, v.Field(i))
+			}
 		}
 	case reflect.Array:
 		for i := range v.Len() {

@@ -56,6 +56,8 @@ func Redact(err error) error {
 	case errors.As(err, &damage):
 		return fmt.Errorf("%w: it is damaged from %d to %d",
 			engine.ErrUnreadable, damage.Range.First, damage.Range.Last)
+	case errors.Is(err, storage.ErrRemote):
+		return fmt.Errorf("%w: %w", engine.ErrUnreadable, storage.ErrRemote)
 	case errors.Is(err, engine.ErrUnreadable):
 		return engine.ErrUnreadable
 	}
