@@ -195,12 +195,13 @@ func TestReport(t *testing.T) {
 }
 
 func FuzzSize(f *testing.F) {
-	for _, seed := range []string{"", "1K", "-1mb", "9223372036854775807T", "B", "K"} {
+	for _, seed := range []string{"", "1K", "-1mb", "9223372036854775807T", "B", "K", " -1K"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		n, err := parseSize(s)
-		if err == nil && s != "" && (n < 0) != (s[0] == '-' && n != 0) {
+		number, _ := cutSuffix(s)
+		if err == nil && s != "" && (n < 0) != (number[0] == '-' && n != 0) {
 			t.Fatalf("%q is %d", s, n)
 		}
 	})
