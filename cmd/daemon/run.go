@@ -111,6 +111,7 @@ func (p Process) serve(
 	signals.receive(ctx, p.Signals)
 	defer signals.wait()
 	defer quit()
+	signals.watch(ctx, o.ReloadOnChange)
 	c := node.Config{
 		Options: o, File: command.Config, Registry: registry, Log: log, Quit: quit, Starting: p.Starting,
 		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,

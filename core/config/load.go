@@ -34,10 +34,15 @@ func Load(path string, env Environment) (*Options, *option.Report, error) {
 // Parse is the first half of [Load]: it reads the file, and what it includes, into
 // a tree that [Read] checks.
 func Parse(path string, env Environment) (*option.Value, error) {
+	parseFile := conf.ParseFile
 	if IsTOML(path) {
-		return tomlconf.ParseFile(path, env)
+		parseFile = tomlconf.ParseFile
 	}
-	return conf.ParseFile(path, env)
+	tree, err := parseFile(path, env)
+	if err != nil {
+		return nil, err
+	}
+	return mergeBlocks(tree), nil
 }
 
 // IsTOML reports whether the file of that name is read as TOML.
@@ -49,6 +54,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	if len(tree.Fields) == 0 {
 		report.Warnf(option.Position{}, "%s: config has no values or is empty", name)
 	}
+	tree = mergeBlocks(tree) // for a tree that Parse has not made
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
@@ -60,6 +66,8 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	if l := &options.Logging; l.TraceVerbose || l.TraceHeaders {
 		l.Trace = true
 	}
+	checkMergeBlocks(options, report)
+	options.ReplacedSecrets = replacedSecrets(tree, location{option: &option.Option{Table: Table()}})
 	options.Digest = digest.Digest(tree)
 	return options, report
 }

@@ -1,6 +1,10 @@
 package config
 
-import "github.com/trellismq/trellis/sdk/option"
+import (
+	"strings"
+
+	"github.com/trellismq/trellis/sdk/option"
+)
 
 // Monitoring says where the server can be watched over HTTP.
 type Monitoring struct {
@@ -13,6 +17,10 @@ type Monitoring struct {
 	BasePath string
 	// MetricsLimit is how many JetStream accounts, streams, consumers and sources each have series in /metrics.
 	MetricsLimit int64
+	// MetricsConnections is how many client connections have series of their own in /metrics.
+	MetricsConnections int64
+	// MetricsPrefix replaces the first word of metric names, unless it is empty.
+	MetricsPrefix string
 
 	// ProfilePort of the profiler over HTTP: 0 is off, -1 any free port.
 	ProfilePort      int64
@@ -47,14 +55,20 @@ var monitoringRows = option.Within(func(o *Options) *Monitoring { return &o.Moni
 		func(m *Monitoring) *string { return &m.BasePath }),
 	option.Into(option.Number("metrics_limit").Default(1000).
 		Reloaded("Reloaded: metrics_limit = %v").
-		Check(func(n *option.Node, limit int64) {
-			if limit < 0 {
-				n.Errorf("metrics_limit is %d, but must be 0 or more", limit)
-			}
-		}).
+		Check(checkSeriesLimit).
 		Doc("How many JetStream accounts, streams, consumers and sources each have series in /metrics; "+
 			"0 leaves only the totals."),
 		func(m *Monitoring) *int64 { return &m.MetricsLimit }),
+	option.Into(option.Number("metrics_connections").Default(0).
+		Reloaded("Reloaded: metrics_connections = %v").
+		Check(checkSeriesLimit).
+		Doc("How many client connections, oldest first, have series of their own in /metrics."),
+		func(m *Monitoring) *int64 { return &m.MetricsConnections }),
+	option.Into(option.Text("metrics_prefix").
+		Reloaded("Reloaded: metrics_prefix = %v").
+		Check(checkMetricsPrefix).
+		Doc("Replaces gnatsd, jetstream and nss at the start of metric names, like the exporter's -prefix."),
+		func(m *Monitoring) *string { return &m.MetricsPrefix }),
 	option.Into(option.Number("prof_port").
 		Refused("ProfPort").
 		Flag(groupProfiling, "port", "profile").
@@ -65,3 +79,17 @@ var monitoringRows = option.Within(func(o *Options) *Monitoring { return &o.Moni
 		Doc("Block profiling rate; values above 0 cost performance."),
 		func(m *Monitoring) *int64 { return &m.ProfileBlockRate }),
 )
+
+func checkSeriesLimit(n *option.Node, limit int64) {
+	if limit < 0 {
+		n.Errorf("%s is %d, but must be 0 or more", n.Key, limit)
+	}
+}
+
+func checkMetricsPrefix(n *option.Node, prefix string) {
+	const digits = "0123456789"
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_" + digits
+	if strings.Trim(prefix, allowed) != "" || strings.TrimLeft(prefix, digits) != prefix {
+		n.Errorf("metrics_prefix is %q, but may have only letters, digits and _, and no digit first", prefix)
+	}
+}

@@ -54,6 +54,14 @@ type Options struct {
 	// Deployments is nil if no transform may be deployed.
 	Deployments *Deployments
 
+	// MergeBlocks names the top-level blocks that were merged if they are written more than once.
+	MergeBlocks []string
+	// ReloadOnChange lists the files and folders whose change causes a reload.
+	ReloadOnChange []string
+	// ReplacedSecrets warns of each entry that has replaced an earlier one with a secret. Unlike the warnings of a
+	// report, these do not fail a syntax check, because nats-server accepts such a file.
+	ReplacedSecrets []option.Complaint
+
 	// Written knows which top-level options the file holds, and where. It is nil
 	// for options that did not come from a file.
 	Written *option.Settings

@@ -10,6 +10,13 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
+var reloadRows = []option.Binding[*Options]{
+	option.Into(option.TextOrList("reload_on_change").
+		Refused("ReloadOnChange").
+		Doc("Files and folders to watch; a change in them reloads the configuration."),
+		func(o *Options) *[]string { return &o.ReloadOnChange }),
+}
+
 // Owner owns sections of the options: it applies them while the server runs.
 type Owner interface {
 	// Prepare gets ready to go from old to new: it opens, checks and builds what

@@ -18,6 +18,8 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		monitoringRows,
 		loggingRows,
 		fileRows,
+		repeatedRows,
+		reloadRows,
 		authorizationRows,
 		systemRows,
 		proxyRows,

@@ -91,6 +91,7 @@ func configurationComponent(n *Node) Component {
 			if n.config.File != "" {
 				n.log.Noticef("Using configuration file: %s (%s)", n.config.File, o.Digest)
 			}
+			n.warnOfReplacedSecrets(o)
 			if o.Limits.MaxPayload > largePayload {
 				n.log.Warnf("Maximum payloads over 8.00 MB are generally discouraged " +
 					"and could lead to poor performance")
@@ -100,5 +101,15 @@ func configurationComponent(n *Node) Component {
 			}
 			return nil
 		},
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			n.warnOfReplacedSecrets(next)
+			return nil, nil
+		},
+	}
+}
+
+func (n *Node) warnOfReplacedSecrets(o *config.Options) {
+	for _, warning := range o.ReplacedSecrets {
+		n.log.Warnf("%s", warning)
 	}
 }

@@ -59,8 +59,8 @@ func validate(o, active *config.Options) error {
 }
 
 // CheckDrivers checks the driver settings in o without running any external plugin. It returns a line for each thing
-// that it could not check, and for each transform that covers protocol subjects. An error in the configuration is an
-// *option.InvalidError.
+// that it could not check, each transform that covers protocol subjects, and each replaced secret. An error in the
+// configuration is an *option.InvalidError.
 func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
 	plugins := host.Inspect(registry)
 	_, authErr := plugins.Plan(o)
@@ -77,5 +77,9 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 			return nil, err
 		}
 	}
-	return append(plugins.Unchecked(), protocolWarnings(o)...), all.Err()
+	unchecked = append(plugins.Unchecked(), protocolWarnings(o)...)
+	for _, warning := range o.ReplacedSecrets {
+		unchecked = append(unchecked, warning.String())
+	}
+	return unchecked, all.Err()
 }

@@ -72,4 +72,6 @@ type Field struct {
 	// exempts it from being reported as an unknown field.
 	Referenced bool
 	Value      *Value
+	// Replaced is the earlier entry with the same key that this one has replaced, or nil.
+	Replaced *Field
 }

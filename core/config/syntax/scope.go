@@ -1,6 +1,10 @@
 package syntax
 
-import "github.com/trellismq/trellis/sdk/option"
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/sdk/option"
+)
 
 // Scope is a map that is being read, whose fields so far can be referred to. It
 // is not safe for concurrent use.
@@ -20,11 +24,33 @@ func NewScope(pos option.Position) *Scope {
 // Set adds a field, or puts it in the place of the one with its key.
 func (s *Scope) Set(field option.Field) {
 	if i, ok := s.index[field.Key]; ok {
-		s.value.Fields[i] = field
+		s.value.Fields[i] = Latest(append([]option.Field{s.value.Fields[i]}, History(field)...))
 		return
 	}
 	s.index[field.Key] = len(s.value.Fields)
 	s.value.Fields = append(s.value.Fields, field)
+}
+
+// History returns the entries that a field has replaced, oldest first, and then the field. None has Replaced set.
+func History(field option.Field) (entries []option.Field) {
+	for f := &field; f != nil; f = f.Replaced {
+		entry := *f
+		entry.Replaced = nil
+		entries = append(entries, entry)
+	}
+	slices.Reverse(entries)
+	return entries
+}
+
+// Latest is the inverse of History: it returns the last entry, with each entry replacing the one before it.
+func Latest(entries []option.Field) option.Field {
+	latest := entries[0]
+	for _, entry := range entries[1:] {
+		replaced := latest
+		entry.Replaced = &replaced
+		latest = entry
+	}
+	return latest
 }
 
 // Add adds a field without regard to those with its key.
