@@ -130,7 +130,7 @@ func (m *mqttService) varz() (v monitor.MQTTVarz) {
 	}
 	v = monitor.MQTTVarz{
 		Host: mqttHost(c), Port: l.Addr().Port, NoAuthUser: c.NoAuthUser, JSDomain: c.JSDomain, AckWait: c.AckWait,
-		MaxAckPending: int(c.MaxAckPending),
+		MaxAckPending: int(c.MaxAckPending), TLSTimeout: mqttTLSTimeout.Seconds(),
 	}
 	if c.Authorization != nil {
 		v.AuthTimeout = c.Authorization.Timeout.Seconds()

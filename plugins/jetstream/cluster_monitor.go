@@ -31,6 +31,10 @@ func (js *JetStream) MetaReport() *report.Meta {
 	}
 	r.Pending = r.PendingRequests + r.PendingInfos
 	r.Quorum = r.Size/2 + 1
+	r.Snapshot.Bytes = status.LogBytes
+	if status.FirstIndex > 0 && status.LastIndex >= status.FirstIndex {
+		r.Snapshot.Entries = status.LastIndex - status.FirstIndex + 1
+	}
 	r.Replicas = c.metaPeers(c.name)
 	if r.Leader != "" {
 		r.LeaderID = peerID(r.Leader)

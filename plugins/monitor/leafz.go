@@ -166,12 +166,15 @@ func (k *KindCounts) withLeafs(n int64) *KindCounts {
 
 // leafCollector has the metrics of each connection and each remote.
 type leafCollector struct {
+	info    count
 	links   []described[LeafInfo]
 	remotes []described[LeafRemote]
 }
 
 func newLeafCollector() leafCollector {
+	labels := []string{"account", "account_id", "name", "id", "ip", "port"}
 	return leafCollector{
+		info: newCount("leafz", "info", "Always 1; the labels describe a connection.", gauge, labels...),
 		links: describe("leafz_conn", []metric[LeafInfo]{
 			{"subscriptions_total", "Remote subscriptions.", gauge,
 				func(l LeafInfo) float64 { return float64(l.NumSubs) }},
@@ -182,7 +185,7 @@ func newLeafCollector() leafCollector {
 			{"out_bytes", "Bytes sent.", counter, func(l LeafInfo) float64 { return float64(l.OutBytes) }},
 			{"rtt", "Round-trip time in seconds.", gauge,
 				func(l LeafInfo) float64 { return time.Duration(l.RTT).Seconds() }},
-		}, "account", "name", "id"),
+		}, labels...),
 		remotes: describe("leafz_remote", []metric[LeafRemote]{
 			{"connected", "1 if the remote is connected, 0 otherwise.", gauge, func(r LeafRemote) float64 {
 				if r.Connected {
@@ -196,7 +199,10 @@ func newLeafCollector() leafCollector {
 
 func (c *leafCollector) collect(to chan<- prometheus.Metric, z *Leafz) {
 	for _, l := range z.Leafs {
-		collect(to, c.links, l, z.ServerID, l.Account, l.Name, strconv.FormatUint(l.ID, 10))
+		id, port := strconv.FormatUint(l.ID, 10), strconv.Itoa(l.Port)
+		labels := []string{z.ServerID, l.Account, l.Account, l.Name, id, l.IP, port}
+		collect(to, c.links, l, labels...)
+		c.info.collect(to, 1, labels...)
 	}
 	// Remotes that differ only in a secret have the same name.
 	for _, r := range slices.CompactFunc(z.Remotes, func(a, b LeafRemote) bool { return a.Name == b.Name }) {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // namespace begins the names of metrics. It is the one that the usual exporter of
@@ -58,7 +59,7 @@ func collect[D any](to chan<- prometheus.Metric, metrics []described[D], documen
 type collector struct {
 	monitor   *Monitor
 	server    []described[*Varz]
-	facts     map[string]*prometheus.Desc
+	fields    varzFieldCollector
 	conns     []described[*connSums]
 	interest  []described[*Subsz]
 	routes    []described[*Routez]
@@ -74,18 +75,22 @@ type collector struct {
 	plugins   []described[*Plugin]
 	figure    *prometheus.Desc // of a plugin's own
 	logins    []described[*Authenticator]
-	health    *prometheus.Desc
+	health    []healthCheck
+	accountz  []described[*accountSample]
+	clients   []described[*ConnInfo]
+	outbound  []described[RemoteGateway]
+	inbound   []described[RemoteGateway]
 	streams   *streamCollector
 	leafConns leafCollector
 	protocols protocolCollector
 }
 
 func newCollector(m *Monitor) *collector {
-	c := &collector{
+	return &collector{
 		monitor:   m,
 		streams:   newStreamCollector(m),
 		server:    describe("varz", varzMetrics),
-		facts:     make(map[string]*prometheus.Desc),
+		fields:    newVarzFieldCollector(),
 		conns:     describe("connz", connzMetrics),
 		interest:  describe("subsz", subszMetrics),
 		routes:    describe("routez", routezMetrics),
@@ -99,20 +104,18 @@ func newCollector(m *Monitor) *collector {
 		changes:   describe("transformz", transformMetrics, "transform", "driver"),
 		plugins:   describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
 		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
+		health:    newHealthChecks(),
+		accountz:  describe("accountz", accountzMetrics, "account_id", "account_name"),
+		clients:   describe("connz", clientMetrics(), clientLabels...),
+		outbound:  describe("gatewayz_outbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
+		inbound:   describe("gatewayz_inbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
 		leafConns: newLeafCollector(),
 		protocols: newProtocolCollector(),
 		verdicts: prometheus.NewDesc(prometheus.BuildFQName(namespace, "transformz", "verdicts"),
 			"Messages by the transform's verdict.", []string{"server_id", "transform", "driver", "verdict"}, nil),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
 			"Counters defined by the plugin, named by the label figure.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
-		health: prometheus.NewDesc(prometheus.BuildFQName(namespace, "healthz", "status"),
-			"0 if the server is healthy, 1 otherwise; the label gives the error.", []string{"server_id", "value"}, nil),
 	}
-	for _, name := range []string{"server_id", "server_name", "version"} {
-		c.facts[name] = prometheus.NewDesc(prometheus.BuildFQName(namespace, "varz", name),
-			"Always 1; the value is in the label.", []string{"server_id", "value"}, nil)
-	}
-	return c
 }
 
 // Describe implements prometheus.Collector: what there is depends on the accounts,
@@ -124,9 +127,14 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	v := c.monitor.Varz()
 	id := v.ServerID
 	collect(to, c.server, v, id)
-	for name, text := range map[string]string{"server_id": id, "server_name": v.ServerName, "version": v.Version} {
-		to <- prometheus.MustNewConstMetric(c.facts[name], prometheus.GaugeValue, 1, id, text)
-	}
+	c.fields.collect(to, *v)
+	collectText(to, "subsz", "server_id", id, id)
+	collectText(to, "routez", "server_id", id, id)
+	collectText(to, "routez", "server_name", v.ServerName, id)
+	options, _ := c.monitor.source.Options()
+	c.collectAccountz(to, options.Monitoring.MetricsLimit, id)
+	c.collectClients(to, options.Monitoring.MetricsConnections, id)
+	c.collectGatewayConns(to)
 	collect(to, c.conns, c.monitor.connSums(), id)
 	subs, _ := c.monitor.Subsz(SubszOptions{}) // these options are in order
 	collect(to, c.interest, subs, id)
@@ -170,11 +178,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		collect(to, c.logins, &a, id, a.Name, a.Driver)
 	}
 	c.streams.collect(to, id, v.ServerName)
-	status, text := 0.0, "ok"
-	if h := c.monitor.Healthz(HealthzOptions{}); h.Status != "ok" {
-		status, text = 1, h.Error
+	for _, check := range c.health {
+		check.collect(to, c.monitor, id)
 	}
-	to <- prometheus.MustNewConstMetric(c.health, prometheus.GaugeValue, status, id, text)
 }
 
 // metrics serves everything for Prometheus, with what the Go runtime and the
@@ -190,5 +196,29 @@ func (m *Monitor) newMetricsHandler() http.Handler {
 		newCollector(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registry.MustRegister(newStreamingCollector(m))
 	// One bad series, such as a duplicate, must not cost the whole page.
-	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
+	options := promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}
+	return promhttp.HandlerFor(prefixed{registry, m}, options)
+}
+
+// prefixed applies the option metrics_prefix, which a reload may change.
+type prefixed struct {
+	registry *prometheus.Registry
+	monitor  *Monitor
+}
+
+// Gather implements prometheus.Gatherer.
+func (p prefixed) Gather() ([]*dto.MetricFamily, error) {
+	families, err := p.registry.Gather()
+	options, _ := p.monitor.source.Options()
+	prefix := options.Monitoring.MetricsPrefix
+	if prefix == "" {
+		return families, err
+	}
+	for _, family := range families {
+		first, rest, _ := strings.Cut(family.GetName(), "_")
+		if first == namespace || first == streamNamespace || first == streamingNamespace {
+			family.Name = new(prefix + "_" + rest)
+		}
+	}
+	return families, err
 }

@@ -28,6 +28,8 @@ var jetStreamVarzMetrics = []metric[*Streams]{
 		func(s *Streams) int64 { return s.Config.MaxMemory }),
 	gaugeOf("config_max_storage", "Limit of file storage in bytes.",
 		func(s *Streams) int64 { return s.Config.MaxStore }),
+	gaugeOf("config_sync_interval", "Nanoseconds between syncs to disk; 0 if every write is synced.",
+		func(s *Streams) time.Duration { return s.Config.SyncInterval }),
 	gaugeOf("stats_memory", "Memory storage in use, in bytes.", func(s *Streams) uint64 { return s.Stats.Memory }),
 	gaugeOf("stats_storage", "File storage in use, in bytes.", func(s *Streams) uint64 { return s.Stats.Storage }),
 	gaugeOf("stats_reserved_memory", "Memory storage reserved by streams, in bytes.",

@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -129,4 +131,34 @@ func TestMetricsLimitBoundsTheSeriesOfStreams(t *testing.T) {
 		{"jetstream_account_storage_used", "", ""},
 		{"gnatsd_jsz_omitted", `kind="stream"`, "3"},
 	})
+}
+
+func TestMetricsPrefixAndConnectionsFollowAReload(t *testing.T) {
+	t.Parallel()
+	s, site := startWithStreams(t)
+	natsgo.Connect(t, s.URL(""), nats.Name("second"))
+	start, err := time.Parse(time.RFC3339Nano, site.Object("/varz")["start"].(string))
+	if err != nil {
+		t.Fatal(err)
+	}
+	startValue := strconv.FormatFloat(float64(start.UnixMilli()), 'g', -1, 64)
+	expectSamples(t, site.Get("/metrics").Body, [][3]string{
+		{"gnatsd_varz_start", "", startValue},
+		{"gnatsd_varz_http_req_stats_varz", "", "1"},
+		{"gnatsd_accountz_client_connections", `account_id="$G"`, "2"},
+		{"gnatsd_accountz_jetstream_enabled", "", "1 0"}, // $G and $SYS
+		{"gnatsd_healthz_status_value", `value="ok"`, "1"},
+		{"gnatsd_connz_in_msgs", "cid=", ""},
+	})
+	s.Reload(metricsConfig + "metrics_prefix: nats, metrics_connections: 1")
+	page := site.Get("/metrics").Body
+	expectSamples(t, page, [][3]string{
+		{"nats_varz_start", "", startValue},
+		{"nats_server_total_streams", "", "3"},
+		{"nats_connz_pending_bytes", `lang="go"`, "0"},
+		{"nats_connz_pending_bytes", `name="second"`, ""},
+	})
+	if regexp.MustCompile(`(?m)^(gnatsd|jetstream)_`).MatchString(page) || !strings.Contains(page, "\ngo_goroutines ") {
+		t.Errorf("wrong names in:\n%s", page)
+	}
 }

@@ -53,21 +53,30 @@ type Alternate struct {
 
 // Meta describes the meta group.
 type Meta struct {
-	Cluster         string `json:"name,omitempty"`
-	Leader          string `json:"leader,omitempty"`
-	LeaderID        string `json:"peer,omitempty"`
-	Replicas        []Peer `json:"replicas,omitempty"`
-	Size            int    `json:"cluster_size"`
-	Quorum          int    `json:"quorum_needed"`
-	Pending         int    `json:"pending"`
-	PendingRequests int    `json:"pending_requests"`
-	PendingInfos    int    `json:"pending_infos"`
+	Cluster         string  `json:"name,omitempty"`
+	Leader          string  `json:"leader,omitempty"`
+	LeaderID        string  `json:"peer,omitempty"`
+	Replicas        []Peer  `json:"replicas,omitempty"`
+	Size            int     `json:"cluster_size"`
+	Quorum          int     `json:"quorum_needed"`
+	Pending         int     `json:"pending"`
+	PendingRequests int     `json:"pending_requests"`
+	PendingInfos    int     `json:"pending_infos"`
+	Snapshot        MetaLog `json:"snapshot"`
 
 	IsLeader bool `json:"-"`
 	Groups   int  `json:"-"` // on this server, including the meta group
 	// LedStreams and LedConsumers count those that this server leads.
 	LedStreams   int `json:"-"`
 	LedConsumers int `json:"-"`
+}
+
+// MetaLog describes the meta group's log. nats-server reports the same about the entries since its last snapshot.
+type MetaLog struct {
+	Entries uint64 `json:"pending_entries"`
+	Bytes   int64  `json:"pending_size"`
+	// LastDuration is always 0: the store is the snapshot, so none is ever taken.
+	LastDuration time.Duration `json:"last_duration"`
 }
 
 // ConsumerGroup names the group of a consumer.
