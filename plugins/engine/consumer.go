@@ -33,6 +33,7 @@ type Consumer struct {
 	routing   routing
 	stored    storedConsumer
 	selection selection
+	activity  Activity
 }
 
 func newConsumer(s *Stream, name string) *Consumer {

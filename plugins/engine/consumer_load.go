@@ -88,13 +88,15 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 
 // replayLocked applies the log to the consumers, which are given by ID.
 func (l *consumerLog) replayLocked(ctx context.Context, byID map[uint64]*Consumer) error {
-	replay := func(r *storage.Record) error { return l.replayRecordLocked(r, byID) }
+	replay := func(r *storage.Record) error { return l.replayRecordLocked(r, byID, (*Consumer).replayLocked) }
 	return l.stream.eachRecord(ctx, layout.Consumers, 1, replay)
 }
 
 // replayRecordLocked applies one record. The changes of a consumer count from its first snapshot on: the log may have
 // lost the records that the earlier ones build on.
-func (l *consumerLog) replayRecordLocked(r *storage.Record, byID map[uint64]*Consumer) error {
+func (l *consumerLog) replayRecordLocked(
+	r *storage.Record, byID map[uint64]*Consumer, replay func(*Consumer, []byte) error,
+) error {
 	l.lastRecord = r.Seq
 	err := ackstate.ReadSections(r.Payload, func(id uint64, encoded []byte) error {
 		l.written += uint64(len(encoded))
@@ -107,7 +109,7 @@ func (l *consumerLog) replayRecordLocked(r *storage.Record, byID map[uint64]*Con
 		} else if c.stored.bytes == 0 {
 			return nil
 		}
-		err := c.acks.Replay(encoded)
+		err := replay(c, encoded)
 		c.acks.Acked, c.acks.NewlyExhausted, c.remaining.valid = nil, nil, false
 		return err
 	})

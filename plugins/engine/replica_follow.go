@@ -163,7 +163,7 @@ func (f *follower) replayRecord(log layout.Log, r *storage.Record) error {
 	if log == layout.Metadata {
 		return f.stream.replayMetadataRecord(r)
 	}
-	return f.stream.consumers.log.replayRecordLocked(r, f.consumers)
+	return f.stream.consumers.log.replayRecordLocked(r, f.consumers, (*Consumer).followLocked)
 }
 
 func (f *follower) applyToMessages(op *storage.Op) error {

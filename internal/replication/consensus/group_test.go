@@ -422,3 +422,22 @@ func TestDeleteRemovesTheRaftState(t *testing.T) {
 		}
 	})
 }
+
+func TestLastContactIsRecentInAnIdleGroupAndAgesWhenAMemberIsDown(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		c.start("abc")
+		c.write(1, 0)
+		c.converge()
+		age := func(at, of string) time.Duration {
+			members := c.group(at).Status().Members
+			i := slices.IndexFunc(members, func(m MemberStatus) bool { return m.Server == of })
+			return time.Since(members[i].LastContact)
+		}
+		isOld := func() bool { return max(age("a", "b"), age("a", "c"), age("b", "a")) > 1100*time.Millisecond }
+		if eventually(20*time.Second, isOld) {
+			t.Errorf("the last contacts are %v, %v and %v old", age("a", "b"), age("a", "c"), age("b", "a"))
+		}
+		c.crash("c")
+		c.within(3*time.Second, "an old contact", func() bool { return age("a", "c") > 2*time.Second })
+	})
+}

@@ -63,11 +63,12 @@ type Node struct {
 // peer is another server.
 type peer struct {
 	up           bool
-	heard, asked uint64 // ticks
-	watched      uint64 // the tick of the first question or frame
-	pinged       uint64 // the tick of the last regular ping
-	unanswered   int    // bytes of requests
-	room         signal // unanswered has fallen below peerWindow
+	heard, asked uint64    // ticks
+	heardAt      time.Time // of the last frame
+	watched      uint64    // the tick of the first question or frame
+	pinged       uint64    // the tick of the last regular ping
+	unanswered   int       // bytes of requests
+	room         signal    // unanswered has fallen below peerWindow
 	flow         flow
 	warned       bool // about an unreadable frame
 }
@@ -149,6 +150,16 @@ func (n *Node) Up(server string) bool {
 		n.ping(server)
 	}
 	return up
+}
+
+// lastHeard returns when the last frame of a server arrived, or the zero time.
+func (n *Node) lastHeard(server string) time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if p := n.peers[server]; p != nil {
+		return p.heardAt
+	}
+	return time.Time{}
 }
 
 // Down reports whether a server has stopped answering, or has not answered in the time that it takes to connect.
@@ -280,6 +291,7 @@ func (n *Node) receive(from string, data []byte) {
 	returned, closed := !p.up, n.closed
 	p.up = true
 	p.heard = n.ticks
+	p.heardAt = time.Now()
 	p.flow.framed = n.ticks
 	answersPing := f.kind == kindPing && n.answersPings(from) && p.pinged < n.ticks
 	if answersPing {

@@ -108,15 +108,27 @@ func (g *Group) Status() Status {
 			p := in.progressOf(m.Member)
 			ms.Current = ms.Online && p.current(at.index)
 			ms.LastContact = p.contact
+			if p.failingSince.IsZero() {
+				ms.LastContact = g.extendContact(m.Server, p.contact)
+			}
 			ms.Lag = at.index - min(at.index, p.match)
 		case m.Server == s.Leader:
-			ms.LastContact = in.raft().LastContact()
+			ms.LastContact = g.extendContact(m.Server, in.raft().LastContact())
 			ms.Current = true
 		}
 		s.Members = append(s.Members, ms)
 	}
 	slices.SortStableFunc(s.Members, func(a, b MemberStatus) int { return compareServers(a.Member, b.Member) })
 	return s
+}
+
+// extendContact returns the last contact with a member that has answered before. An idle group sends few heartbeats,
+// so the pings between the servers count too.
+func (g *Group) extendContact(server string, contact time.Time) time.Time {
+	if heard := g.node.lastHeard(server); !contact.IsZero() && heard.After(contact) {
+		return heard
+	}
+	return contact
 }
 
 // differs reports whether a change from s to other is worth a call of OnChange.

@@ -59,6 +59,7 @@ func (s *Set) Resign() Pulls {
 			})
 		}
 		c.stop(false)
+		c.call(func() { c.engine.SetActivity(engine.Activity{DeliveredAt: c.deliveredAt, AckedAt: c.ackedAt.Load()}) })
 	}
 	return pulls
 }
@@ -70,10 +71,11 @@ func Describe(stream string, e *engine.Consumer, now int64) *api.ConsumerInfo {
 	if err != nil || stored.Config.Direct {
 		return nil
 	}
-	state := e.State()
+	state, activity := e.State(), e.Activity()
 	info := &api.ConsumerInfo{
 		Stream: stream, Name: e.Name(), Created: stored.Created, Config: &stored.Config,
-		Delivered: sequencePair(state.Delivered, 0), AckFloor: sequencePair(state.Floor, 0),
+		Delivered:     sequencePair(state.Delivered, activity.DeliveredAt),
+		AckFloor:      sequencePair(state.Floor, activity.AckedAt),
 		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
 		Time: nanotime.ToTime(now),
 	}

@@ -95,7 +95,11 @@ func NewSet(o Options) *Set {
 func (s *Set) Recover(e *engine.Consumer) error {
 	stored, err := decodeStoredConfig(e.Config())
 	if err == nil {
-		s.add(newConsumer(s, e, stored))
+		c := newConsumer(s, e, stored)
+		activity := e.Activity()
+		c.deliveredAt = activity.DeliveredAt
+		c.ackedAt.Store(activity.AckedAt)
+		s.add(c)
 		return nil
 	}
 	s.mu.Lock()
