@@ -59,6 +59,7 @@ func (set *bucketSet) copyFor(account string) *bucketCopy {
 	set.watchers.Go(func() {
 		newWatcher(set, account, c).run(set.ctx)
 		set.copies.Delete(account)
+		c.settle()
 	})
 	return c
 }
@@ -84,7 +85,7 @@ type bucketCopy struct {
 }
 
 func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, found bool, err error) {
-	if !c.isSettled.Load() {
+	if c.isLoading() {
 		c.waiting.Do(func() { time.AfterFunc(firstLoadWait, c.settle) })
 		select {
 		case <-c.settled:
@@ -102,6 +103,9 @@ func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, foun
 	}
 	return e.value, true, nil
 }
+
+// isLoading reports whether a look-up would wait.
+func (c *bucketCopy) isLoading() bool { return !c.isSettled.Load() }
 
 func (c *bucketCopy) settle() {
 	first := c.isSettled.CompareAndSwap(false, true)

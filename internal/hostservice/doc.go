@@ -8,5 +8,5 @@
 // A copy of a bucket is filled through the JetStream API, as a client's watcher is. It therefore works wherever the
 // bucket is: on this server, in the cluster, or behind a leaf node connection.
 //
-// Lock order: Manager.mu, bucketSet.mu, bucketCopy.mu. None is held during a call of the broker that sends.
+// Lock order: Services.mu, Manager.mu, bucketSet.mu, bucketCopy.mu. None is held while the broker sends.
 package hostservice

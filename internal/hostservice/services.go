@@ -28,6 +28,7 @@ type Services struct {
 	mu sync.Mutex // guards all below
 	// requesters has one for each account, so that a slow transform on the path of one's requests delays no other.
 	requesters map[string]*requester.Requester
+	preloaded  map[string][]*bucketCopy // by account
 	topics     []*topic
 	closed     bool
 }
@@ -43,6 +44,7 @@ func (m *Manager) Open(transform string, grants *config.Grants, shadow bool) *Se
 	}
 	s.grants = *grants
 	s.buckets = make(map[string]*bucketSet)
+	s.preloaded = make(map[string][]*bucketCopy)
 	for _, name := range grants.KV {
 		if s.buckets[name] == nil {
 			s.buckets[name] = m.holdBucket(bucketSetKey{name, grants.KVMemory})
@@ -57,11 +59,38 @@ func (m *Manager) Open(transform string, grants *config.Grants, shadow bool) *Se
 	return s
 }
 
-// Preload starts to copy the granted buckets of an account, so that the first look-up finds them.
-func (s *Services) Preload(account string) {
-	for _, set := range s.buckets {
-		set.copyFor(account)
+// Preload starts to copy the granted buckets of the accounts, once for each, and reports whether a look-up would still
+// wait for one of them. It calls loaded on another goroutine when the copies that it has started are ready.
+func (s *Services) Preload(accounts []string, loaded func()) (loading bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var started []*bucketCopy
+	for _, account := range accounts {
+		if s.preloaded[account] == nil {
+			s.preloaded[account] = s.copiesFor(account)
+			started = append(started, s.preloaded[account]...)
+		}
+		loading = loading || slices.ContainsFunc(s.preloaded[account], (*bucketCopy).isLoading)
 	}
+	if loading && len(started) > 0 {
+		go func() {
+			for _, c := range started {
+				<-c.settled
+			}
+			loaded()
+		}()
+	}
+	return loading
+}
+
+// copiesFor returns the copies of the granted buckets of an account, and starts those that are missing.
+func (s *Services) copiesFor(account string) (copies []*bucketCopy) {
+	for _, set := range s.buckets {
+		if c := set.copyFor(account); c != nil {
+			copies = append(copies, c)
+		}
+	}
+	return copies
 }
 
 // Close releases what the services hold.

@@ -47,7 +47,6 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 	}
 	if err == nil {
 		g.Tenure = tenure.Begin(g.host.log, g.close)
-		t.preload(g)
 	}
 	return g, err
 }

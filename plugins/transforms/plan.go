@@ -25,6 +25,7 @@ type Plan struct {
 	system string // the system account, which a transform sees only if it names it
 	// maxSubject is max_control_line: a transformer may produce no subject that a client could not publish.
 	maxSubject int
+	preloaded  []string // see preloadedAccounts
 }
 
 // planned is one transform.
@@ -42,6 +43,7 @@ type planned struct {
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := &Plan{system: cmp.Or(o.System.Account, config.SystemAccount)}
 	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
+	p.preloaded = preloadedAccounts(o, p.system)
 	var report option.Report
 	for _, t := range o.Transforms {
 		driver, origin := drivers.Transform(&t.Place, t.Name, &report)

@@ -8,10 +8,6 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// maxPreloadedAccounts is the largest number of accounts in which granted buckets are copied before their first
-// look-up, unless the transform names its accounts.
-const maxPreloadedAccounts = 16
-
 // applyGrants adds to the driver's description what follows from the host services that it may use.
 func (p *planned) applyGrants() {
 	g, d := p.Grants, &p.description
@@ -27,27 +23,6 @@ func (p *planned) applyGrants() {
 	}
 	if len(g.Ask) > 0 {
 		d.Capabilities |= transform.Waits
-	}
-}
-
-// preload starts to copy the buckets that a generation is granted.
-func (t *Transforms) preload(g *generation) {
-	if g.Grants == nil || len(g.Grants.KV) == 0 {
-		return
-	}
-	accounts := g.Accounts
-	if b := t.broker(); len(accounts) == 0 {
-		for _, a := range b.Sessions().Dispatcher().ActiveAccounts() {
-			if a.Name() != b.SystemAccount() {
-				accounts = append(accounts, a.Name())
-			}
-		}
-		if len(accounts) > maxPreloadedAccounts {
-			return
-		}
-	}
-	for _, name := range accounts {
-		g.host.Preload(name)
 	}
 }
 

@@ -48,6 +48,10 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	if _, ok := g.transformer.(restartable); ok {
 		limit = recoveryTimeout(timeout)
 	}
+	mayWait := g.preload(p, plan)
+	if mayWait && limit == 0 {
+		limit = loadingTimeout
+	}
 	counters := g.host.owner.stats.of(p.Name)
 	if g.host.shadow {
 		counters = new(stats)

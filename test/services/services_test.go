@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -252,6 +253,62 @@ func TestLookupsWorkOnEveryServerAndOutliveJetStream(t *testing.T) {
 	servers[0].Stop()
 	servers[1].Stop()
 	last.Expect("lookup", "c1", "gold")
+}
+
+// A first look-up waits for a second, which a busy machine may exceed. So each attempt uses another account.
+func TestFirstLookupOfAnAccountFindsABucketOnAnotherServer(t *testing.T) {
+	t.Parallel()
+	const attempts = 20 // more accounts than are preloaded
+	accounts := "accounts {\n"
+	for i := range attempts {
+		accounts += fmt.Sprintf("X%d { jetstream: enabled, users: [{user: u%[1]d, password: pw}] }\n", i)
+	}
+	servers := startCluster(t, testcluster.Options{}, func() string {
+		return accounts + "}" + jetStream(t) + probeWith("driver: probe", "kv: customers")
+	})
+	var answers []string
+	for i := range attempts {
+		user := fmt.Sprint("u", i)
+		js, err := connect(t, servers[0].URL(), user).JetStream(nats.MaxWait(5 * time.Second))
+		must(t, err)
+		testcluster.Await(t, func() error {
+			kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "customers"})
+			if err == nil {
+				_, err = kv.PutString("c1", "gold")
+			}
+			return err
+		})
+		answers = nil
+		for _, s := range servers {
+			answers = append(answers, kitcheck.Connect(t, s.URL(), user).Call("lookup", "c1"))
+		}
+		if !slices.ContainsFunc(answers, func(answer string) bool { return answer != "gold" }) {
+			return
+		}
+	}
+	t.Errorf("the first look-ups of the last account gave %q", answers)
+}
+
+func TestBucketsAreCopiedBeforeTheFirstLookup(t *testing.T) {
+	t.Parallel()
+	rest := jetStream(t) + probeWith("driver: probe", "kv: customers")
+	s := startSingle(t, kitcheck.Accounts+rest)
+	s.Settings.Config = strings.Replace(kitcheck.Accounts, "accounts {",
+		"accounts {\nC { jetstream: enabled, users: [{user: cyd, password: pw}] }", 1) + rest
+	s.Reload()
+	for _, user := range []string{"ann", "cyd"} {
+		c := kitcheck.Connect(t, s.URL(), user)
+		c.Bucket(nats.KeyValueConfig{})
+		js, err := c.JetStream(nats.MaxWait(testcluster.Patience))
+		must(t, err)
+		testcluster.Await(t, func() error {
+			info, err := js.StreamInfo("KV_customers")
+			if err == nil && info.State.Consumers == 0 {
+				err = fmt.Errorf("the bucket of %s is not copied", user)
+			}
+			return err
+		})
+	}
 }
 
 func TestServicesReachTheHubOfALeafNode(t *testing.T) {
