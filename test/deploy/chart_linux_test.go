@@ -15,6 +15,9 @@ import (
 // objectFolder is where the files of a ConfigMap or Secret are on the machine.
 func objectFolder(kind, name string) string { return "/tmp/objects/" + kind + "/" + name }
 
+// claimFolder is where the files of a PersistentVolumeClaim are on the machine.
+func claimFolder(name string) string { return "/tmp/claims/" + name }
+
 // chartContainers does the kubelet's work for the pods of a rendered chart: it creates their volumes on a machine, runs
 // their init containers, and resolves their variables. The files of a plugin's image are in /tmp/images/IMAGE.
 func chartContainers(t *testing.T, m *machine, objects map[string]object) []*container {
@@ -31,14 +34,20 @@ func chartContainers(t *testing.T, m *machine, objects map[string]object) []*con
 			m.write(objectFolder(o.Kind, o.Metadata.Name)+"/"+key, value)
 		}
 	}
-	set := objects["StatefulSet/trellis"].Spec
+	var statefulSet object
+	for _, o := range objects {
+		if o.Kind == "StatefulSet" {
+			statefulSet = o
+		}
+	}
+	set := statefulSet.Spec
 	spec := set.Template.Spec.Containers[0]
 	var containers []*container
 	for i := range set.Replicas {
-		name := fmt.Sprint("trellis-", i)
+		name := fmt.Sprint(statefulSet.Metadata.Name, "-", i)
 		c := &container{name: name, host: name + "." + set.ServiceName + ".shop.svc.cluster.local", args: spec.Args}
 		c.env = podEnvironment(m, name, spec)
-		volumes := podVolumes(m, name, objects["StatefulSet/trellis"])
+		volumes := podVolumes(m, name, statefulSet)
 		for _, init := range set.Template.Spec.InitContainers {
 			m.runInitContainer(init, volumes)
 		}
@@ -63,12 +72,13 @@ func chartContainers(t *testing.T, m *machine, objects map[string]object) []*con
 // podVolumes returns the folders of a pod's volumes by name.
 func podVolumes(m *machine, pod string, set object) map[string]string {
 	folders := map[string]string{}
-	empty := func(name string) {
-		folders[name] = "/tmp/volumes/" + pod + "/" + name
-		m.run("install -d -g 10001 -m 2775 " + folders[name]) // as with fsGroup
+	writable := func(name, folder string) {
+		folders[name] = folder
+		const fsGroup = "install -d -m 2775 %s && chgrp -R 10001 %[1]s && chmod -R g+rwX %[1]s"
+		m.run(fmt.Sprintf(fsGroup, folder))
 	}
 	for _, claim := range set.Spec.VolumeClaimTemplates {
-		empty(claim.Metadata.Name)
+		writable(claim.Metadata.Name, claimFolder(claim.Metadata.Name+"-"+pod))
 	}
 	for _, v := range set.Spec.Template.Spec.Volumes {
 		switch {
@@ -76,8 +86,10 @@ func podVolumes(m *machine, pod string, set object) map[string]string {
 			folders[v.Name] = objectFolder("ConfigMap", v.ConfigMap.Name)
 		case v.Secret.SecretName != "":
 			folders[v.Name] = objectFolder("Secret", v.Secret.SecretName)
+		case v.Claim.Name != "":
+			writable(v.Name, claimFolder(v.Claim.Name))
 		default:
-			empty(v.Name)
+			writable(v.Name, "/tmp/volumes/"+pod+"/"+v.Name)
 		}
 	}
 	return folders

@@ -17,6 +17,7 @@ import (
 const (
 	chart          = "deploy/helm/trellis"
 	kubernetesPage = "docs/kubernetes.md"
+	changeoverPage = "docs/kubernetes-changeover.md"
 )
 
 // object is a Kubernetes object, with the fields of all kinds that the tests read.
@@ -49,7 +50,10 @@ type podSpec struct {
 	Volumes        []struct {
 		Name      string
 		ConfigMap struct{ Name string } `yaml:"configMap"`
-		Secret    struct {
+		Claim     struct {
+			Name string `yaml:"claimName"`
+		} `yaml:"persistentVolumeClaim"`
+		Secret struct {
 			SecretName string `yaml:"secretName"`
 		}
 	}
@@ -100,10 +104,16 @@ func (c containerSpec) port(name string) int {
 	return 0
 }
 
-// render installs the chart as the release trellis in the namespace shop, and returns its objects by KIND/NAME.
+// manifests renders the chart as the release trellis in the namespace shop.
+func manifests(t *testing.T, flags ...string) string {
+	t.Helper()
+	return execute(t, top, "helm", append([]string{"template", "trellis", chart, "--namespace", "shop"}, flags...)...)
+}
+
+// render returns the objects of the manifests by KIND/NAME.
 func render(t *testing.T, flags ...string) map[string]object {
 	t.Helper()
-	text := execute(t, top, "helm", append([]string{"template", "trellis", chart, "--namespace", "shop"}, flags...)...)
+	text := manifests(t, flags...)
 	objects := map[string]object{}
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object
@@ -116,10 +126,10 @@ func render(t *testing.T, flags ...string) map[string]object {
 	}
 }
 
-// documentedFile saves a file that docs/kubernetes.md shows, and returns its path.
+// documentedFile saves a file that a page about Kubernetes shows, and returns its path.
 func documentedFile(t *testing.T, name string) string {
 	t.Helper()
-	for _, s := range steps(readFile(t, kubernetesPage)) {
+	for _, s := range steps(readFile(t, kubernetesPage) + readFile(t, changeoverPage)) {
 		if s.path == name {
 			path := filepath.Join(t.TempDir(), name)
 			if err := os.WriteFile(path, []byte(s.text), 0o644); err != nil {
@@ -128,7 +138,7 @@ func documentedFile(t *testing.T, name string) string {
 			return path
 		}
 	}
-	t.Fatalf("%s does not show %s", kubernetesPage, name)
+	t.Fatalf("no page shows %s", name)
 	return ""
 }
 
@@ -191,6 +201,12 @@ func TestChartRefusesBadValues(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
 		{`replica=5`, "replica"},
 		{`replicas=2`, "replicas"},
+		{`persistence.existingClaim="old"`, "existingClaim is for replicas: 1"},
+		{`jetstream.storeDir="/data/../tmp"`, "storeDir"},
+		{`ingress.enabled=true`, "ingress needs websocket.enabled and ingress.hosts"},
+		{`gateway={"enabled": true, "port": 6222}`, "routes and gateway both use port 6222"},
+		{`metrics.prefix="my-nats"`, "prefix"},
+		{`reloader={"enabled": false, "restartOnConfigChange": false}`, "would have no effect"},
 		{`persistence.size="10 GB"`, "size"},
 		{`tls.verify=true`, "secretName"},
 		{`lameDuck.gracePeriodSeconds=30`, "must be less than lameDuck.durationSeconds"},

@@ -44,7 +44,7 @@ type mount struct {
 	readOnly       bool
 }
 
-// cluster is three containers on one machine. They share its network, so each listens on its own loopback address
+// cluster is containers on one machine. They share its network, so each listens on its own loopback address
 // instead of 0.0.0.0, and has that as localhost. That is the only change to their configuration.
 type cluster struct {
 	m          *machine
@@ -55,9 +55,6 @@ type cluster struct {
 
 func newCluster(m *machine, containers []*container, options ...nats.Option) *cluster {
 	m.t.Helper()
-	if len(containers) != 3 {
-		m.t.Fatalf("%d servers, want 3", len(containers))
-	}
 	execute(m.t, m.folder, "cp", "-a", imageRoot(m.t), m.at("/tmp/image"))
 	hosts := ""
 	for i, c := range containers {
@@ -214,6 +211,9 @@ func (cl *cluster) publish(js jetstream.JetStream) {
 func (cl *cluster) coldStart() {
 	t := cl.m.t
 	t.Helper()
+	if len(cl.containers) != 3 {
+		t.Fatalf("%d servers, want 3", len(cl.containers))
+	}
 	first := cl.containers[0]
 	first.start()
 	first.expectProbes(true, "while it waits for the others")
@@ -224,10 +224,17 @@ func (cl *cluster) coldStart() {
 		c.start()
 	}
 	cl.awaitHealth(cl.containers...)
-	nc, js := cl.connect(first)
+	cl.createOrders()
+}
+
+// createOrders creates the stream ORDERS on all servers, and stores the first orders.
+func (cl *cluster) createOrders() {
+	cl.m.t.Helper()
+	nc, js := cl.connect(cl.containers[0])
 	defer nc.Close()
+	config := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.new"}, Replicas: len(cl.containers)}
 	cl.retry("the stream is created", func(ctx context.Context) error {
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.new"}, Replicas: 3})
+		_, err := js.CreateStream(ctx, config)
 		return err
 	})
 	cl.publish(js)
@@ -237,7 +244,8 @@ func (cl *cluster) coldStart() {
 func (cl *cluster) stream(js jetstream.JetStream) (stream jetstream.Stream) {
 	cl.m.t.Helper()
 	cl.retry("the stream has a leader", func(ctx context.Context) (err error) {
-		if stream, err = js.Stream(ctx, "ORDERS"); err == nil && stream.CachedInfo().Cluster.Leader == "" {
+		stream, err = js.Stream(ctx, "ORDERS")
+		if err == nil && len(cl.containers) > 1 && stream.CachedInfo().Cluster.Leader == "" {
 			return fmt.Errorf("no leader in %+v", stream.CachedInfo().Cluster)
 		}
 		return err
@@ -315,12 +323,19 @@ func (cl *cluster) loseMajority() {
 func (cl *cluster) expectAllOrders() {
 	t := cl.m.t
 	t.Helper()
-	nc, js := cl.connect(cl.containers[1])
+	followers := len(cl.containers) - 1
+	nc, js := cl.connect(cl.containers[followers])
 	defer nc.Close()
 	stream := cl.stream(js)
-	if info := stream.CachedInfo(); info.State.Msgs != uint64(cl.published) || len(info.Cluster.Replicas) != 2 {
-		t.Errorf("%d messages and %d followers, want %d and 2", info.State.Msgs, len(info.Cluster.Replicas), cl.published)
+	if n := stream.CachedInfo().State.Msgs; n != uint64(cl.published) {
+		t.Errorf("%d messages, want %d", n, cl.published)
 	}
+	cl.m.eventually("the stream has all its replicas", func() error {
+		if block := cl.stream(js).CachedInfo().Cluster; followers > 0 && len(block.Replicas) != followers {
+			return fmt.Errorf("its servers are %+v", block)
+		}
+		return nil
+	})
 	for id := 1; id <= cl.published; id++ {
 		var message *jetstream.RawStreamMsg
 		cl.retry("an order is read", func(ctx context.Context) (err error) {

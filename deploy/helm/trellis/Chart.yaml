@@ -1,7 +1,7 @@
 apiVersion: v2
 name: trellis
-description: A cluster of Trellis message brokers with replicated JetStream
+description: A Trellis message broker, or a cluster of them with replicated JetStream
 type: application
-version: 0.1.0
+version: 0.2.0
 kubeVersion: ">=1.25.0-0"
 keywords: [nats, jetstream, mqtt, messaging]

@@ -10,17 +10,29 @@ imagePullSecrets: []
 # Replaces the generated name of all resources. It is part of the server names, so do not change it later.
 fullnameOverride: ""
 
-# The number of servers. A stream with three replicas needs three.
+# The number of servers. One runs without a cluster. A stream with three replicas needs three.
 replicas: 3
+# Precedes the pod's name in the server name, which must be unique in a super-cluster. Do not change it later.
+serverNamePrefix: ""
 clusterDomain: cluster.local
 
 # Top-level configuration, such as accounts, auth, storage and transforms.
 config: ""
 # An existing Secret whose key trellis.conf holds more top-level configuration, such as users with passwords.
+# A block that the chart writes too, such as jetstream { key: "..." }, is merged, and the chart's options win.
 configSecret: ""
-# Environment variables, which the configuration can use as $NAME.
-env: []
+# Environment variables, which the configuration can use as $NAME: a list as in a pod, or a map such as
+#   {GOMEMLIMIT: 7GiB, KEY: {valueFrom: {secretKeyRef: {name: trellis-key, key: key}}}}
+env:
 envFrom: []
+
+reloader:
+  # Each server reloads when its configuration, Secrets, certificates or plugin ConfigMaps change.
+  enabled: true
+  # With false, a change of "config" is only reloaded. An option that cannot be reloaded then needs a restart by hand.
+  restartOnConfigChange: true
+  # More files and folders to watch, such as those of extraVolumeMounts.
+  extraPaths: []
 
 # TLS for clients. Each tls.secretName is an existing Secret with tls.crt and tls.key, as cert-manager writes it.
 tls:
@@ -41,11 +53,20 @@ cluster:
   config: ""
 
 jetstream:
+  enabled: true
+  # The volume is mounted at /data. The official NATS chart uses /data itself.
+  storeDir: /data/jetstream
   # Memory streams may use this much per server. Keep it well below the memory limit.
   maxMemoryStore: 256Mi
   config: ""
 
 persistence:
+  # With false, /data is lost with the pod.
+  enabled: true
+  # A pod's claim is named CLAIMTEMPLATENAME-PODNAME. If one of that name exists, the pod uses it.
+  claimTemplateName: data
+  # An existing claim of any name, for a single server.
+  existingClaim: ""
   size: 10Gi
   # Empty selects the default storage class.
   storageClassName: ""
@@ -65,6 +86,44 @@ leafnodes:
   port: 7422
   tls: {secretName: "", verify: false}
   config: ""
+
+# Connections to other clusters. The gateway has the cluster's name. Put its authorization into configSecret.
+gateway:
+  enabled: false
+  port: 7222
+  # The other clusters: [{name: west, urls: ["nats://west.example.com:7222"]}]
+  gateways: []
+  # HOST:PORT at which other clusters reach a server; it may contain $(POD_NAME). The default is the pod's address.
+  advertise: ""
+  # The Secret also needs ca.crt, and must allow both server and client authentication.
+  tls: {secretName: ""}
+  # The Service NAME-gateway. The clients' Service leaves the port out, because a gateway reaches all accounts.
+  service: {type: ClusterIP, annotations: {}}
+  config: ""
+
+# An Ingress for the WebSocket listener.
+ingress:
+  enabled: false
+  className: ""
+  hosts: []
+  path: /
+  pathType: Prefix
+  tlsSecretName: ""
+  annotations: {}
+
+metrics:
+  # Replaces gnatsd and jetstream in metric names. The official NATS chart uses nats.
+  prefix: ""
+
+# Needs the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # For the podMonitorSelector of your Prometheus.
+  labels: {}
+  # The pod label whose value names the job: trellis, as the alert rules expect. Empty gives NAMESPACE/NAME.
+  jobLabel: app.kubernetes.io/name
+  # More fields of the endpoint, such as interval and relabelings.
+  endpoint: {}
 
 # WASM modules and process plugins. The files of each entry appear in /plugins/NAME.
 #   - {name: redact, configMap: redact}                                     # at most 1 MiB
@@ -103,6 +162,8 @@ tolerations: []
 affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
+serviceAccountName: ""
+automountServiceAccountToken: false
 
 podSecurityContext:
   runAsNonRoot: true
@@ -116,5 +177,10 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
+extraContainers: []
+extraInitContainers: []
 extraVolumes: []
 extraVolumeMounts: []
+extraVolumeClaimTemplates: []
+# More Kubernetes objects for the release.
+extraResources: []

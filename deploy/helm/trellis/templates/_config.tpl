@@ -5,7 +5,7 @@
 tls {
   cert_file: "{{ $folder }}/tls.crt"
   key_file: "{{ $folder }}/tls.key"
-  {{- if or $verify (eq (first .) "cluster") }}
+  {{- if or $verify (has (first .) (list "cluster" "gateway")) }}
   ca_file: "{{ $folder }}/ca.crt"
   {{- end }}
   {{- if $verify }}
@@ -14,38 +14,53 @@ tls {
 }
 {{- end -}}
 
-{{/*
-The configuration file of every server. If a key appears twice the later one wins, so the chart's settings follow the
-user's: a stray jetstream block cannot move the data off the volume.
-*/}}
+{{/* The configuration file of every server. */}}
 {{- define "trellis.config" -}}
 {{- with .Values.config }}
 {{- trim . }}
 
 {{ end }}
+{{- include "trellis.generatedConfig" . }}
+{{- end -}}
+
+{{/*
+The part of the file that follows the user's. Its blocks are merged into the user's, and where both set an option, the
+chart's wins: a jetstream block in the Secret can add a key, but cannot move the data off the volume.
+*/}}
+{{- define "trellis.generatedConfig" -}}
 {{- if .Values.configSecret -}}
 include "../secret/trellis.conf"
 
 {{ end -}}
+merge_blocks: [{{ include "trellis.blocks" . | fromYamlArray | join ", " }}]
 server_name: $TRELLIS_SERVER_NAME
 listen: "0.0.0.0:4222"
 http: "0.0.0.0:8222"
 admin_socket: "/tmp/admin.sock"
 lame_duck_grace_period: "{{ int .Values.lameDuck.gracePeriodSeconds }}s"
 lame_duck_duration: "{{ int .Values.lameDuck.durationSeconds }}s"
+{{- if .Values.reloader.enabled }}
+reload_on_change: ["/etc/trellis", "/plugins"{{ range .Values.reloader.extraPaths }}, {{ squote . }}{{ end }}]
+{{- end }}
+{{- with .Values.metrics.prefix }}
+metrics_prefix: {{ quote . }}
+{{- end }}
 {{- if .Values.tls.secretName }}
 {{ include "trellis.tlsBlock" (list "nats" .Values.tls) }}
 {{- end }}
+{{- if .Values.jetstream.enabled }}
 
 jetstream {
   {{- with .Values.jetstream.config }}{{ trim . | nindent 2 }}{{ end }}
-  store_dir: "/data/jetstream"
+  store_dir: {{ quote .Values.jetstream.storeDir }}
   max_memory_store: {{ .Values.jetstream.maxMemoryStore }}
 }
+{{- end }}
+{{- if include "trellis.clustered" . }}
 
 cluster {
   {{- with .Values.cluster.config }}{{ trim . | nindent 2 }}{{ end }}
-  name: {{ .Values.cluster.name | default (include "trellis.name" .) | quote }}
+  name: {{ include "trellis.clusterName" . | quote }}
   listen: "0.0.0.0:6222"
   advertise: $TRELLIS_ROUTE_ADDRESS
   no_advertise: true # clients reconnect through the Service
@@ -55,6 +70,28 @@ cluster {
   {{- include "trellis.tlsBlock" (list "cluster" .Values.cluster.tls) | nindent 2 }}
   {{- end }}
 }
+{{- end }}
+{{- if .Values.gateway.enabled }}
+
+gateway {
+  {{- with .Values.gateway.config }}{{ trim . | nindent 2 }}{{ end }}
+  name: {{ include "trellis.clusterName" . | quote }}
+  listen: "0.0.0.0:{{ .Values.gateway.port }}"
+  {{- if .Values.gateway.advertise }}
+  advertise: $TRELLIS_GATEWAY_ADDRESS
+  {{- end }}
+  {{- with .Values.gateway.gateways }}
+  gateways: [
+    {{- range . }}
+    { name: {{ squote .name }}, urls: ['{{ join "', '" .urls }}'] }
+    {{- end }}
+  ]
+  {{- end }}
+  {{- if .Values.gateway.tls.secretName }}
+  {{- include "trellis.tlsBlock" (list "gateway" .Values.gateway.tls) | nindent 2 }}
+  {{- end }}
+}
+{{- end }}
 {{- range $name := list "websocket" "mqtt" "leafnodes" }}
 {{- $listener := index $.Values $name }}
 {{- if $listener.enabled }}

@@ -9,6 +9,39 @@
 {{ include "trellis.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
+{{/* Empty for a single server. */}}
+{{- define "trellis.clustered" -}}
+{{- if gt (int .Values.replicas) 1 }}true{{ end }}
+{{- end -}}
+
+{{- define "trellis.clusterName" -}}
+{{ .Values.cluster.name | default (include "trellis.name" .) }}
+{{- end -}}
+
+{{/* The top-level blocks that the chart writes, as a YAML list. */}}
+{{- define "trellis.blocks" -}}
+{{- $blocks := list }}
+{{- if .Values.tls.secretName }}{{ $blocks = append $blocks "tls" }}{{ end }}
+{{- if include "trellis.clustered" . }}{{ $blocks = append $blocks "cluster" }}{{ end }}
+{{- range $name := list "jetstream" "gateway" "websocket" "mqtt" "leafnodes" }}
+{{- if (index $.Values $name).enabled }}{{ $blocks = append $blocks $name }}{{ end }}
+{{- end }}
+{{- toYaml $blocks }}
+{{- end -}}
+
+{{/* The user's variables, as the items of a YAML list. */}}
+{{- define "trellis.env" -}}
+{{- $env := .Values.env }}
+{{- if kindIs "map" $env }}
+{{- $env = list }}
+{{- range $name, $value := .Values.env }}
+{{- if kindIs "string" $value }}{{ $value = dict "value" $value }}{{ end }}
+{{- $env = append $env (merge (dict "name" $name) $value) }}
+{{- end }}
+{{- end }}
+{{- with $env }}{{ toYaml . }}{{ end }}
+{{- end -}}
+
 {{- define "trellis.selector" -}}
 app.kubernetes.io/name: trellis
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -33,8 +66,9 @@ nats: 4222
 
 {{/* The TLS Secrets in use, as a YAML map of listeners to Secret names. */}}
 {{- define "trellis.tlsSecrets" -}}
-{{- $secrets := dict "nats" .Values.tls.secretName "cluster" .Values.cluster.tls.secretName }}
-{{- range $name := list "websocket" "mqtt" "leafnodes" }}
+{{- $secrets := dict "nats" .Values.tls.secretName }}
+{{- if include "trellis.clustered" . }}{{ $_ := set $secrets "cluster" .Values.cluster.tls.secretName }}{{ end }}
+{{- range $name := list "gateway" "websocket" "mqtt" "leafnodes" }}
 {{- $listener := index $.Values $name }}
 {{- if $listener.enabled }}{{ $_ := set $secrets $name $listener.tls.secretName }}{{ end }}
 {{- end }}
@@ -51,7 +85,9 @@ nats: 4222
 {{- fail "lameDuck.gracePeriodSeconds must be less than lameDuck.durationSeconds" }}
 {{- end }}
 {{- $used := dict "6222" "routes" "8222" "monitoring" }}
-{{- range $name, $port := include "trellis.clientPorts" . | fromYaml }}
+{{- $ports := include "trellis.clientPorts" . | fromYaml }}
+{{- if .Values.gateway.enabled }}{{ $_ := set $ports "gateway" .Values.gateway.port }}{{ end }}
+{{- range $name, $port := $ports }}
 {{- with get $used (toString $port) }}{{ fail (printf "%s and %s both use port %v" . $name $port) }}{{ end }}
 {{- $_ := set $used (toString $port) $name }}
 {{- end }}
@@ -60,7 +96,23 @@ nats: 4222
 {{- if hasKey $plugins .name }}{{ fail (printf "two plugins are named %s" .name) }}{{ end }}
 {{- $_ := set $plugins .name true }}
 {{- end }}
-{{- range $block := list "jetstream" "cluster" "websocket" "mqtt" "leafnodes" }}
+{{- if and .Values.jetstream.enabled (eq (int .Values.replicas) 2) }}
+{{- fail "with JetStream, replicas must be 1 or at least 3: two servers stop when either fails" }}
+{{- end }}
+{{- if and .Values.mqtt.enabled (not .Values.jetstream.enabled) }}{{ fail "mqtt needs jetstream.enabled" }}{{ end }}
+{{- if and .Values.persistence.existingClaim (include "trellis.clustered" .) }}
+{{- fail "persistence.existingClaim is for replicas: 1; a cluster finds its claims by persistence.claimTemplateName" }}
+{{- end }}
+{{- if and .Values.persistence.existingClaim (not .Values.persistence.enabled) }}
+{{- fail "persistence.existingClaim needs persistence.enabled" }}
+{{- end }}
+{{- if and .Values.ingress.enabled (not (and .Values.websocket.enabled .Values.ingress.hosts)) }}
+{{- fail "ingress needs websocket.enabled and ingress.hosts" }}
+{{- end }}
+{{- if not (or .Values.reloader.enabled .Values.reloader.restartOnConfigChange) }}
+{{- fail "without reloader.enabled and reloader.restartOnConfigChange, a change of config would have no effect" }}
+{{- end }}
+{{- range $block := without (include "trellis.blocks" . | fromYamlArray) "tls" }}
 {{- if regexMatch (printf "(?mi)^%s\\b" $block) $.Values.config }}
 {{- fail (printf "config must not have a %s block; put its options in %s.config" $block $block) }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if not .Values.cluster.passwordSecret }}
+{{- if and (include "trellis.clustered" .) (not .Values.cluster.passwordSecret) }}
 {{- $name := printf "%s-routes" (include "trellis.name" .) }}
 {{- $installed := lookup "v1" "Secret" .Release.Namespace $name -}}
 apiVersion: v1

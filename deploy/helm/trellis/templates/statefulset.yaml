@@ -1,6 +1,10 @@
 {{- $name := include "trellis.name" . }}
 {{- $domain := include "trellis.domain" . }}
 {{- $tlsSecrets := include "trellis.tlsSecrets" . | fromYaml }}
+{{- $clustered := include "trellis.clustered" . }}
+{{- $persistence := .Values.persistence }}
+{{- $hasClaimTemplate := and $persistence.enabled (not $persistence.existingClaim) }}
+{{- $restartsOn := ternary "trellis.config" "trellis.generatedConfig" .Values.reloader.restartOnConfigChange }}
 {{- $routes := list }}
 {{- range until (int .Values.replicas) }}
 {{- $routes = append $routes (printf "nats://route:$(TRELLIS_ROUTE_SECRET)@%s-%d.%s:6222" $name . $domain) }}
@@ -27,11 +31,11 @@ spec:
         {{- include "trellis.selector" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        checksum/config: {{ include "trellis.config" . | sha256sum | quote }}
+        checksum/config: {{ include $restartsOn . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       terminationGracePeriodSeconds: {{ add .Values.lameDuck.durationSeconds 30 }}
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ .Values.automountServiceAccountToken }}
       # For a Service named trellis, service links would define variables such as TRELLIS_PORT.
       enableServiceLinks: false
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
@@ -40,8 +44,10 @@ spec:
       {{ $key }}: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
+      {{- range $key := list "priorityClassName" "serviceAccountName" }}
+      {{- with index $.Values $key }}
+      {{ $key }}: {{ quote . }}
+      {{- end }}
       {{- end }}
       affinity:
         {{- with .Values.affinity }}{{ toYaml . | nindent 8 }}{{ else }}
@@ -53,9 +59,9 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "trellis.selector" . | nindent 20 }}
         {{- end }}
-      {{- with $imagePlugins }}
+      {{- if or $imagePlugins .Values.extraInitContainers }}
       initContainers:
-        {{- range . }}
+        {{- range $imagePlugins }}
         - name: plugin-{{ .name }}
           image: {{ .image | quote }}
           command: [cp, -Rf, {{ printf "%s/." (trimSuffix "/" .path) | quote }}, /plugin-volume]
@@ -64,6 +70,7 @@ spec:
           volumeMounts:
             - {name: plugin-{{ .name }}, mountPath: /plugin-volume}
         {{- end }}
+        {{- with .Values.extraInitContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- end }}
       containers:
         - name: trellis
@@ -75,22 +82,32 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # The server parses variables as configuration values, so strings have inner quotes.
+            - {name: TRELLIS_SERVER_NAME, value: "'{{ .Values.serverNamePrefix }}$(POD_NAME)'"}
+            {{- if $clustered }}
             - name: TRELLIS_ROUTE_SECRET
               valueFrom:
                 secretKeyRef:
                   name: {{ .Values.cluster.passwordSecret | default (printf "%s-routes" $name) | quote }}
                   key: password
-            # The server parses variables as configuration values, so strings have inner quotes.
-            - {name: TRELLIS_SERVER_NAME, value: "'$(POD_NAME)'"}
             - {name: TRELLIS_ROUTE_PASSWORD, value: "'$(TRELLIS_ROUTE_SECRET)'"}
             - {name: TRELLIS_ROUTE_ADDRESS, value: "'$(POD_NAME).{{ $domain }}:6222'"}
             - {name: TRELLIS_ROUTES, value: {{ toJson $routes | squote }}}
-            {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- end }}
+            {{- with .Values.gateway.advertise }}
+            - {name: TRELLIS_GATEWAY_ADDRESS, value: {{ squote . | quote }}}
+            {{- end }}
+            {{- with include "trellis.env" . }}{{ nindent 12 . }}{{ end }}
           {{- with .Values.envFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
+            {{- if $clustered }}
             - {name: cluster, containerPort: 6222}
+            {{- end }}
+            {{- if .Values.gateway.enabled }}
+            - {name: gateway, containerPort: {{ .Values.gateway.port }}}
+            {{- end }}
             - {name: monitor, containerPort: 8222}
             {{- range $listener, $port := include "trellis.clientPorts" . | fromYaml }}
             - {name: {{ $listener }}, containerPort: {{ $port }}}
@@ -105,7 +122,7 @@ spec:
             preStop:
               exec: {command: [trellis, --signal, ldm=1]}
           volumeMounts:
-            - {name: data, mountPath: /data}
+            - {name: {{ quote $persistence.claimTemplateName }}, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/trellis/config, readOnly: true}
             {{- if .Values.configSecret }}
@@ -118,7 +135,14 @@ spec:
             - {name: plugin-{{ .name }}, mountPath: /plugins/{{ .name }}, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+        {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
+        {{- if $persistence.existingClaim }}
+        - name: {{ quote $persistence.claimTemplateName }}
+          persistentVolumeClaim: {claimName: {{ quote $persistence.existingClaim }}}
+        {{- else if not $persistence.enabled }}
+        - {name: {{ quote $persistence.claimTemplateName }}, emptyDir: {}}
+        {{- end }}
         - {name: tmp, emptyDir: {}}
         - {name: config, configMap: {name: {{ $name }}}}
         {{- with .Values.configSecret }}
@@ -135,13 +159,18 @@ spec:
         {{- end }}
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  {{- if or $hasClaimTemplate .Values.extraVolumeClaimTemplates }}
   volumeClaimTemplates:
+    {{- if $hasClaimTemplate }}
     - metadata:
-        name: data
+        name: {{ quote $persistence.claimTemplateName }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClassName }}
+        {{- with $persistence.storageClassName }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: {storage: {{ .Values.persistence.size }}}
+          requests: {storage: {{ $persistence.size }}}
+    {{- end }}
+    {{- with .Values.extraVolumeClaimTemplates }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- end }}
