@@ -1,5 +1,5 @@
-# The deb and rpm packages. deploy/release runs nfpm in a folder that holds the files of the Linux archive, and sets
-# the variables and SOURCE_DATE_EPOCH.
+# The deb and rpm packages. deploy/release runs nfpm in a folder that holds the files of the Linux archive and, in
+# doc, its pages. It sets the variables and SOURCE_DATE_EPOCH.
 name: trellis
 arch: ${PACKAGE_ARCH}
 platform: linux
@@ -29,12 +29,14 @@ contents:
   - {src: completions/trellis.fish, dst: /usr/share/fish/vendor_completions.d/trellis.fish}
   - {src: completions/_trellis, dst: /usr/share/zsh/vendor-completions/_trellis, packager: deb}
   - {src: completions/_trellis, dst: /usr/share/zsh/site-functions/_trellis, packager: rpm}
-  - {dst: /usr/share/doc/trellis, type: dir, file_info: {mode: 0755}}
-  - {src: LICENSE, dst: /usr/share/doc/trellis/LICENSE}
+  # Minimal systems leave out /usr/share/doc, so files that programs read are here too.
+  - {dst: /usr/share/trellis, type: dir, file_info: {mode: 0755}}
+  - {src: deploy/prometheus, dst: /usr/share/trellis/prometheus, type: tree}
+  - {src: deploy/grafana, dst: /usr/share/trellis/grafana, type: tree}
+  - {src: systemd/from-nats-server.conf, dst: /usr/share/trellis/from-nats-server.conf}
+  - {src: doc, dst: /usr/share/doc/trellis, type: tree}
   - {src: LICENSE, dst: /usr/share/doc/trellis/copyright, packager: deb}
   - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/trellis/THIRD-PARTY-NOTICES}
-  - {src: README.md, dst: /usr/share/doc/trellis/README.md}
-  - {src: docs, dst: /usr/share/doc/trellis/docs, type: tree}
 
 scripts:
   preinstall: scripts/preinstall.sh

@@ -28,30 +28,34 @@ type contents map[string]file
 func (c contents) paths() []string { return slices.Sorted(maps.Keys(c)) }
 
 // add reads a file or folder of the repository, except hidden files, and stores it under another path.
-func (c contents) add(target, source string) error {
-	return fs.WalkDir(os.DirFS("."), source, func(name string, entry fs.DirEntry, err error) error {
+func (c contents) add(repository fs.FS, target, source string) error {
+	return fs.WalkDir(repository, source, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), ".") {
 			return err
 		}
-		data, err := os.ReadFile(name)
+		data, err := fs.ReadFile(repository, name)
 		c[path.Join(target, strings.TrimPrefix(name, source))] = file{data: data}
 		return err
 	})
 }
 
+// checkout returns the repository that the program runs in.
+func checkout() fs.FS { return os.DirFS(".") }
+
 // supportFiles returns everything in a platform's archive except the program.
 func supportFiles(goos string) (contents, error) {
-	sources := map[string]string{
-		"LICENSE": "LICENSE", "README.md": "README.md", "docs": "docs", "completions": "deploy/completions",
-	}
+	sources := map[string]string{"completions": "deploy/completions"}
 	if goos == "linux" {
 		sources["systemd"] = "deploy/systemd"
 		sources["logrotate"] = "deploy/logrotate"
 		sources["trellis.conf"] = "deploy/package/trellis.conf"
 	}
-	files := contents{}
+	files, err := documentation(checkout())
+	if err != nil {
+		return nil, err
+	}
 	for target, source := range sources {
-		if err := files.add(target, source); err != nil {
+		if err := files.add(checkout(), target, source); err != nil {
 			return nil, err
 		}
 	}

@@ -18,11 +18,18 @@ const nfpmModFile = "deploy/release/nfpm.mod"
 // linuxPackage builds a deb or rpm package from the files of the Linux archive.
 func (r *release) linuxPackage(ctx context.Context, name, packager, goarch string, archived contents) error {
 	files := maps.Clone(archived)
-	if err := files.add("", "deploy/package"); err != nil {
+	if err := files.add(checkout(), "", "deploy/package"); err != nil {
 		return err
 	}
+	pages, err := documentation(checkout())
+	if err != nil {
+		return err
+	}
+	for path, page := range pages {
+		files["doc/"+path] = page
+	}
 	// A manual installation puts the program in /usr/local/bin, where a package must not write.
-	for _, path := range []string{"systemd/trellis.service", "logrotate/trellis"} {
+	for _, path := range []string{"systemd/trellis.service", "systemd/from-nats-server.conf", "logrotate/trellis"} {
 		files[path] = file{data: bytes.ReplaceAll(files[path].data, []byte("/usr/local/bin/"), []byte("/usr/bin/"))}
 	}
 	stage := filepath.Join(r.work, "stage")

@@ -100,6 +100,40 @@ func TestDebServesAStreamAndKeepsItThroughUpgradeAndRemoval(t *testing.T) {
 	m.expect("systemctl start trellis && "+firstOrder, storedTea)
 }
 
+func TestDebTakesOverFromThePackageOfNATSServer(t *testing.T) {
+	long(t)
+	t.Parallel()
+	m := bootWithRelease(t)
+	m.withPredecessor(t)
+	m.write("/etc/nats-server.conf", "listen: 127.0.0.1:4222\njetstream { store_dir: /var/lib/nats }\n")
+	m.write("/usr/lib/systemd/system/nats-server.service", `[Service]
+		PrivateTmp=true
+		ExecStart=/usr/local/bin/nats-server -c /etc/nats-server.conf
+		ExecStop=/bin/kill -s SIGINT $MAINPID
+		User=nats
+		Group=nats
+		[Install]
+		WantedBy=multi-user.target`)
+	m.run("useradd --system --user-group nats && install -d -o nats -g nats -m 750 /var/lib/nats")
+	m.run("systemctl daemon-reload && systemctl enable --now nats-server")
+	m.expect("dpkg --install trellis_*.deb", "...\n"+`To replace nats-server, see "Taking over from nats-server" in ...`)
+	m.eventually("nats-server creates a stream", func() error { return m.command(t.Context(), createOrders).Run() })
+	m.run(`trellis request orders.new '{"item": "tea"}'`)
+
+	m.follow(t, installPage, "Taking over from nats-server")
+	m.expect("ps -o user=,args= -C trellis,nats-server", "nats ... /usr/bin/trellis -c /etc/nats-server.conf")
+	m.expect(firstOrder, storedTea)
+	for _, file := range []string{"prometheus/alerts.yml", "grafana/trellis.json"} {
+		if m.read("/usr/share/trellis/"+file) != readFile(t, "deploy/"+file) {
+			t.Errorf("the package has another version of %s", file)
+		}
+	}
+	m.run("test -s /usr/share/doc/trellis/storage-drivers/file/README.md")
+
+	m.run("systemctl disable --now trellis && systemctl enable --now nats-server")
+	m.eventually("nats-server has its stream", func() error { return m.command(t.Context(), firstOrder).Run() })
+}
+
 func TestRPMServesAStreamAndKeepsItThroughUpgradeAndRemoval(t *testing.T) {
 	long(t)
 	need(t, "rpm")
@@ -136,7 +170,7 @@ func (m *machine) upgradesAndRemoves(t *testing.T, format, install, remove strin
 	m.run(remove)
 	m.expect("pgrep -c -u trellis || true", "0")
 	m.expectAbsent("/usr/bin/trellis", "/usr/lib/systemd/system/trellis.service", "/usr/share/doc/trellis",
-		"/etc/systemd/system/multi-user.target.wants/trellis.service")
+		"/usr/share/trellis", "/etc/systemd/system/multi-user.target.wants/trellis.service")
 }
 
 func TestArchiveInstallsAsAService(t *testing.T) {

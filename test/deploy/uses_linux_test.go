@@ -2,6 +2,8 @@ package deploy
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,12 +26,16 @@ func bootWithPackage(t *testing.T) *machine {
 	m.prelude += "; unset GOPATH GOMODCACHE; export GOPROXY=off"
 	m.run("dpkg --install trellis_*.deb")
 	for _, page := range []string{readme, storagePage, pluginsPage, installPage, handbook} {
-		if m.read("/usr/share/doc/trellis/"+page) != readFile(t, page) {
+		// The package turns links to source files into text, so only the code is the same.
+		packaged := fencedCode.FindAllString(m.read("/usr/share/doc/trellis/"+page), -1)
+		if !slices.Equal(packaged, fencedCode.FindAllString(readFile(t, page), -1)) {
 			t.Errorf("the package has another version of %s", page)
 		}
 	}
 	return m
 }
+
+var fencedCode = regexp.MustCompile("(?s)```.*?```")
 
 // codeBlock returns the first fenced block of a section that contains the text.
 func codeBlock(t *testing.T, page, heading, text string) string {

@@ -15,6 +15,10 @@ for folder in /var/lib/trellis /var/log/trellis; do
   [ -e $folder ] || install -d -o trellis -g trellis -m 750 $folder
 done
 
+if [ -z "$upgrade" ] && command -v nats-server >/dev/null; then
+  echo 'To replace nats-server, see "Taking over from nats-server" in /usr/share/doc/trellis/docs/install.md.'
+fi
+
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload || true
 if [ -n "$upgrade" ]; then
