@@ -41,6 +41,8 @@ type options struct {
 	size      float64 // of the scale or cluster suite, as a fraction of the full size
 	transform bool    // run the transform suite
 	compiled  string  // binary of compiled/main.go
+	index     bool    // run the index suite
+	keep      string  // directory in which that suite keeps its stores
 	tenth     bool    // the cluster suite also runs at a tenth of the size
 }
 
@@ -94,6 +96,8 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
+	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
+	flags.StringVar(&o.keep, "keep", "", "keep the stores of -index in this directory, and use them again")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
@@ -107,6 +111,9 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		o.rounds = 1
 	}
 	if o.consumers {
+		o.server = "trellis"
+	}
+	if o.index {
 		o.server = "trellis"
 	}
 	err := o.check()
@@ -148,6 +155,8 @@ func (o options) check() error {
 		return errors.New("-transforms cannot be used with another suite, -futex, -open, -mosquitto or -store")
 	case o.deploy && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.open || o.storage != ""):
 		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
+	case o.index && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.storage != ""):
+		return errors.New("-index cannot be used with another suite, -futex or -store")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -246,6 +255,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.index {
+		for _, r := range o.indexRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.cluster {
 		return o.clusterRowNames()
 	}
@@ -291,6 +306,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.deploy {
 		return benchDeployments(ctx, o, programs[0], dir, out, log)
+	}
+	if o.index {
+		return benchIndex(ctx, o, programs[0], dir, out, log)
 	}
 	if o.futex {
 		return reportFutex(ctx, out, programs, dir)

@@ -38,6 +38,8 @@ type JetStream struct {
 	MaxConcurrentIO   int64
 	Limits            *JetStreamLimits
 	TPM               *TPM
+	// IndexCache is the memory for the index pages of all streams and stores, in bytes.
+	IndexCache int64
 	// Written knows what was written; nil for what flags switched on.
 	Written *option.Settings
 }
@@ -95,6 +97,15 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		ReloadedAs(func(v int64) string { return "Reloaded: JetStream max_file_store = " + FormatSize(v) }).
 		Doc("Maximum disk space for streams; default: the free space; 0 allows none."),
 		func(j *JetStream) *int64 { return &j.MaxFile }),
+	option.Into(option.Size("index_cache").Fallback(64<<20).
+		Check(func(n *option.Node, v int64) {
+			if v < 0 {
+				n.Errorf("index_cache must not be negative, got %d", v)
+			}
+		}).
+		ReloadedAs(func(v int64) string { return "Reloaded: JetStream index_cache = " + FormatSize(v) }).
+		Doc("Memory for the index of old messages, shared by all streams."),
+		func(j *JetStream) *int64 { return &j.IndexCache }),
 	option.Into(option.Text("domain").
 		Refused("JetStreamDomain").
 		Doc("JetStream domain of the server."),

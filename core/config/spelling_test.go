@@ -358,6 +358,7 @@ var spelled = []struct {
 		unique_tag = a
 		strict = false
 		max_outstanding_catchup = 1MB
+		index_cache = 1MB
 		max_buffered_size = "1M"
 		max_buffered_msgs = 1
 		request_queue_limit = 1

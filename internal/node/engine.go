@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 )
@@ -26,7 +27,7 @@ func engineComponent(n *Node) Component {
 				open = openEngine
 			}
 			began := time.Now()
-			n.engine, closeEngine, err = open(ctx, engine.Options{
+			n.engine, closeEngine, err = open(pagecache.With(ctx, n.stores.IndexCache()), engine.Options{
 				Stores: NewStoreSet(n.stores), Clock: n.clock, Log: host.NewLog(n.log),
 			})
 			if err != nil {

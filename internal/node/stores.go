@@ -26,7 +26,7 @@ func storesComponent(n *Node) Component {
 		Start:    m.start,
 		Prepare:  m.prepare,
 		Stop:     m.stop,
-		Monitor:  func(s *monitor.Source) { s.Stores = m.stats },
+		Monitor:  func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
 	}
 }
 
@@ -91,6 +91,14 @@ func (m storeManager) stop(ctx context.Context) {
 			m.log.Warnf("Cannot remove the private store directory: %v", err)
 		}
 	}
+}
+
+func (m storeManager) indexCacheStats() *monitor.IndexCache {
+	if len(m.stores.Statuses()) == 0 {
+		return nil
+	}
+	stats := monitor.IndexCache(m.stores.IndexCache().Stats())
+	return &stats
 }
 
 func (m storeManager) stats() []monitor.Store {

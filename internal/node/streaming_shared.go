@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
@@ -16,6 +17,7 @@ import (
 func (s streamingService) openShared(
 	ctx context.Context, c *config.Streaming, plan *store.Plan, streamLog *slog.Logger,
 ) (*engine.Engine, func(context.Context) error, error) {
+	ctx = pagecache.With(ctx, s.stores.IndexCache())
 	log := host.NewLog(s.log)
 	catalogue, err := store.OpenCatalogue("") // in memory: the other servers could not see a file
 	if err != nil {

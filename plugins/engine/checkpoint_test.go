@@ -241,7 +241,7 @@ func TestCheckpointsStayShort(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	stores := storeSet{"main": openStore(t, "memory", "")}
-	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
+	e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed().WithoutPages())
 	if err != nil {
 		t.Fatal(err)
 	}

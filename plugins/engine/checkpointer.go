@@ -15,6 +15,7 @@ type checkpointer struct {
 	stream *Stream
 	phase  checkpointPhase
 	log    checkpoint.Log
+	store  *checkpoint.Store // see storeLocked
 }
 
 type checkpointPhase uint8
@@ -32,15 +33,58 @@ func (k *checkpointer) dropOp() storage.Op {
 	return storage.Op{Kind: storage.Drop, Log: k.stream.id.Log(layout.Checkpoints)}
 }
 
-// dueLocked reports whether a new chunk should be written.
-func (k *checkpointer) dueLocked(eager bool) bool {
+// storeLocked returns the access to the log for the pages of the index. It is bound to the current session, so the
+// pages stay readable while the stream moves to another store. It repairs nothing, since the stream may be locked.
+func (k *checkpointer) storeLocked() *checkpoint.Store {
+	if k.store != nil {
+		return k.store
+	}
 	s := k.stream
-	return s.store.persistent && k.log.Due(s.state.Last, s.engine.checkpointTuning, eager)
+	k.store = &checkpoint.Store{
+		Reader: s.store.Store, Log: s.id.Log(layout.Checkpoints), Messages: s.id.Log(layout.Messages),
+		OnDamage: s.reportDamagedPage,
+	}
+	if s.replica != nil {
+		k.store.Reader = s.replica.local
+	}
+	return k.store
 }
 
-// tooLongLocked reports whether the log needs compacting, given the size below which it never does.
-func (k *checkpointer) tooLongLocked(minBytes uint64) bool {
-	return k.phase == checkpointsActive && k.log.TooLong(k.stream.index, minBytes)
+// remoteChunkBytes is Tuning.ChunkBytes in a store with an object store. A start must read the messages that no chunk
+// covers, and should find them on the local disk.
+const remoteChunkBytes = 1 << 20
+
+// inputLocked returns the state of the stream that the log describes, and the tuning for its store.
+func (k *checkpointer) inputLocked() (checkpoint.Stream, checkpoint.Tuning) {
+	s := k.stream
+	tuning := s.engine.checkpointTuning
+	for _, limit := range [...]int{s.store.limits.Batch / 2, s.store.limits.Record} {
+		if limit > 0 {
+			tuning.MaxExtent = min(tuning.MaxExtent, uint64(limit)/checkpoint.MaxExtentBytesPerMessage)
+		}
+	}
+	if s.store.remote {
+		tuning.ChunkBytes, tuning.Complete = min(tuning.ChunkBytes, remoteChunkBytes), true
+	}
+	return checkpoint.Stream{Index: s.index, First: s.state.First, Last: s.state.Last}, tuning
+}
+
+// dueLocked reports whether a new chunk or extent should be written.
+func (k *checkpointer) dueLocked(o checkpoint.Occasion) bool {
+	if !k.stream.store.persistent {
+		return false
+	}
+	state, tuning := k.inputLocked()
+	return k.log.Due(state, &tuning, o)
+}
+
+// needsUpkeepLocked reports whether the log has work for the trimmer.
+func (k *checkpointer) needsUpkeepLocked() bool {
+	if k.phase != checkpointsActive {
+		return false
+	}
+	state, tuning := k.inputLocked()
+	return k.log.TooLong(state.Index, trimmedLogBytes) || k.log.ExtentDue(state, &tuning, checkpoint.Upkeep)
 }
 
 // extendLocked adds the checkpoint log's share to a write batch that is being submitted.
@@ -48,7 +92,7 @@ func (k *checkpointer) extendLocked(wb *writeBatch) {
 	s := k.stream
 	switch k.phase {
 	case checkpointsNone:
-		if k.dueLocked(wb.eagerCheckpoint) {
+		if k.dueLocked(wb.occasion) {
 			k.phase = checkpointsPlacing
 			s.engine.tasks.Go(func() { placeCheckpoints(s) })
 		}
@@ -56,19 +100,33 @@ func (k *checkpointer) extendLocked(wb *writeBatch) {
 		k.phase = checkpointsPlaced
 		wb.addOps(k.dropOp())
 	case checkpointsPlaced, checkpointsActive:
-		state := checkpoint.Stream{Index: s.index, First: s.state.First, Last: s.state.Last}
-		tuning := s.engine.checkpointTuning
-		if wb.trim {
-			tuning.MinLogBytes = min(tuning.MinLogBytes, trimmedLogBytes)
-		}
-		update := k.log.Next(wb.checkpointRecord.Payload, state, wb.removed, tuning, wb.eagerCheckpoint)
-		wb.checkpointRecord = update.Record
-		if update.TruncateBefore != 0 {
-			wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Checkpoints), update.TruncateBefore))
-		}
-		if len(update.Record.Payload) > 0 && k.phase == checkpointsPlaced {
-			k.phase, wb.createCheckpointLog = checkpointsActive, true
-		}
+		k.updateLocked(wb)
+	}
+}
+
+func (k *checkpointer) updateLocked(wb *writeBatch) {
+	state, tuning := k.inputLocked()
+	state.Store = k.storeLocked()
+	if wb.trim {
+		tuning.MinLogBytes = min(tuning.MinLogBytes, trimmedLogBytes)
+	}
+	update := k.log.Next(wb.checkpointRecord.Payload, state, wb.removed, &tuning, wb.occasion)
+	wb.checkpointExtent, wb.checkpointRecord = update.Extent, update.Record
+	if update.TruncateBefore != 0 {
+		wb.addOps(storeio.TruncateBefore(state.Store.Log, update.TruncateBefore))
+	}
+	if len(update.Remove) > 0 {
+		wb.addOps(storage.Op{Kind: storage.Remove, Log: state.Store.Log, Ranges: update.Remove})
+	}
+	if written := update.Written; written != nil {
+		wb.onComplete(func(err error) {
+			if err == nil {
+				written()
+			}
+		})
+	}
+	if len(update.Record.Payload) > 0 && k.phase == checkpointsPlaced {
+		k.phase, wb.createCheckpointLog = checkpointsActive, true
 	}
 }
 
@@ -80,18 +138,20 @@ func (k *checkpointer) dropLocked(wb *writeBatch) {
 	k.phase = checkpointsDisabled
 }
 
-// restartLocked starts over without a log, after the stream has moved to another store.
+// restartLocked starts over without a log, after the stream has moved to another store. See also takeOverPages.
 func (k *checkpointer) restartLocked() {
-	k.phase, k.log = checkpointsNone, checkpoint.Log{}
+	*k = checkpointer{stream: k.stream}
 	k.stream.index.ClearSavedNames()
 }
 
-// catchUpCheckpoints writes chunks, some per write batch, until the log covers nearly all messages or writing fails.
+// catchUpCheckpoints writes chunks and extents, some per write batch, until the log covers nearly all messages
+// or writing fails.
 func catchUpCheckpoints(ctx context.Context, s *Stream) {
 	for k := &s.checkpoints; ; {
 		s.mu.Lock()
 		switch {
-		case s.stopped != nil || k.phase == checkpointsPlacing || k.phase == checkpointsDisabled || !k.dueLocked(true):
+		case s.stopped != nil || k.phase == checkpointsPlacing || k.phase == checkpointsDisabled,
+			!k.dueLocked(checkpoint.Restart):
 			s.mu.Unlock()
 			return
 		case k.phase == checkpointsNone:
@@ -99,7 +159,7 @@ func catchUpCheckpoints(ctx context.Context, s *Stream) {
 			s.mu.Unlock()
 			placeCheckpoints(s)
 		default:
-			s.writer.batchLocked().eagerCheckpoint = true
+			s.writer.batchLocked().occasion = checkpoint.Restart
 			if s.writer.flushAndUnlock(ctx) != nil {
 				return
 			}

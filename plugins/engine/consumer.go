@@ -112,7 +112,10 @@ func (c *Consumer) usableLocked() error {
 	if c.deleted {
 		return ErrConsumerGone
 	}
-	return c.stream.stopped
+	if c.stream.stopped != nil {
+		return c.stream.stopped
+	}
+	return c.stream.indexErrLocked()
 }
 
 // frozenLocked reports whether the acknowledgement state must not be changed here.

@@ -107,6 +107,9 @@ func (f *fetch) plan() (done bool, err error) {
 	c, s, p := f.consumer, f.consumer.stream, f.page
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := c.preloadLocked(f.limit); err != nil {
+		return false, err
+	}
 	if err := c.usableLocked(); err != nil {
 		return false, err
 	}
@@ -119,8 +122,8 @@ func (f *fetch) plan() (done bool, err error) {
 		window := c.windowLocked()
 		f.planNewLocked(min(f.limit-f.redeliveries, window), window)
 	}
-	if len(p.seqs) == 0 {
-		return true, nil
+	if err := s.indexErrLocked(); err != nil || len(p.seqs) == 0 {
+		return true, err
 	}
 	c.cursor.stopWaitingLocked()
 	switch inTail := s.reader.tail.Covers(p.seqs); {
@@ -196,7 +199,7 @@ func (f *fetch) planNewLocked(room, window int) {
 			return
 		}
 	}
-	if !addRetained(committed) {
+	if c.stream.index.Err() != nil || !addRetained(committed) {
 		return
 	}
 	f.end, c.cursor.filledLast = committed, len(p.seqs)-first == room

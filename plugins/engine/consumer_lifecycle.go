@@ -74,6 +74,11 @@ func (cs *consumerSet) create(
 	cs.log.lastID++
 	c.stored.id = cs.log.lastID
 	start(c)
+	if err := s.indexErrLocked(); err != nil {
+		c.filter.Release()
+		s.mu.Unlock()
+		return nil, fmt.Errorf("creating consumer %q: %w", name, err)
+	}
 	c.connectLocked()
 	cs.addLocked(c)
 	c.propagateLocked()

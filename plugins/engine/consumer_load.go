@@ -135,9 +135,9 @@ func (c *Consumer) reconcileLocked() {
 	acks.ForgetKeys()
 	c.selection.counted = 0
 	for d := range acks.Unacked {
-		if m, ok := s.index.Get(d.Seq); !ok {
+		if m, ok := s.index.Get(d.Seq); !ok && s.index.Err() == nil {
 			acks.Drop(d.Seq)
-		} else if !c.filter.Matches(m.Subject) {
+		} else if ok && !c.filter.Matches(m.Subject) {
 			s.consumers.refiltered.add(c)
 		}
 	}

@@ -101,8 +101,8 @@ func (f *selectiveFetch) plan() error {
 	if !f.keysOnly && f.limit > 0 {
 		f.planDeliveriesLocked()
 	}
-	if len(p.seqs) == 0 {
-		return nil
+	if err := s.indexErrLocked(); err != nil || len(p.seqs) == 0 {
+		return err
 	}
 	c.cursor.stopWaitingLocked()
 	f.inTail = tailCache && s.reader.tail.Covers(p.seqs)

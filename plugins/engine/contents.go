@@ -30,8 +30,8 @@ type contents struct {
 
 func newContents(s *Stream) contents {
 	return contents{
-		state: State{First: 1}, index: index.New(), duplicates: dedup.NewWindow(s.id), deadlines: ttl.New(),
-		sourceOffsets: make(sourceOffsets), checkpoints: checkpointer{stream: s},
+		state: State{First: 1}, index: index.New(s.engine.indexCache), duplicates: dedup.NewWindow(s.id),
+		deadlines: ttl.New(), sourceOffsets: make(sourceOffsets), checkpoints: checkpointer{stream: s},
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *contents) updateAfterRemoval() {
 	if c.updateTotals(); c.state.Messages == 0 {
 		c.state.First = c.state.Last + 1
 	} else {
-		c.state.First = c.index.Next(0, nil)
+		c.state.First = max(c.state.First, c.index.Next(0, nil)) // 0 if the index has failed
 	}
 }
 

@@ -9,6 +9,9 @@
 // discards its memory state and reloads it from the store. The storage batches are therefore the complete record of
 // everything that the engine decides.
 //
+// The index of old messages is in pages of the checkpoint log, which all streams load into one cache; see
+// index_pages.go.
+//
 // # Consumers
 //
 // A [Consumer] delivers the messages that match its filters, a [Page] at a time, and tracks their acknowledgements.

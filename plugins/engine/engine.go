@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
@@ -30,6 +31,7 @@ type Options struct {
 	NoExpiry bool
 
 	// For tests:
+	indexCache         *pagecache.Cache // replaces the one that the context of Open carries
 	checkpointTuning   checkpoint.Tuning
 	treatAllPersistent bool
 }
@@ -52,6 +54,7 @@ type Engine struct {
 	noExpiry           bool
 
 	tailBudget, valueBudget cache.Budget
+	indexCache              *pagecache.Cache
 	batchPool               sync.Pool // of *writeBatch
 
 	ctx    context.Context // cancelled by Close
@@ -87,6 +90,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	if e.clock == nil {
 		e.clock = clock.System()
 	}
+	e.indexCache = cmp.Or(o.indexCache, pagecache.From(ctx))
 	e.wheel = clock.NewWheel(e.clock)
 	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
 	e.ctx, e.cancel = context.WithCancel(context.Background())
@@ -140,6 +144,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.cancel()
 	e.tasks.Wait()
 	for _, s := range all {
+		s.evictPages()
 		errs = append(errs, s.store.close(ctx))
 	}
 	return errors.Join(errs...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 )
@@ -21,10 +22,33 @@ func (s *Stream) AckSnapshots() map[string]string {
 }
 
 // OftenCheckpointed makes an engine write checkpoints after a few messages, on any store, and panic if one is unusable.
+// Nearly all of an index is in pages, of which only one is in memory.
 func (o Options) OftenCheckpointed() Options {
-	o.checkpointTuning, o.treatAllPersistent = checkpoint.Tuning{ChunkMessages: 3, MinLogBytes: 200}, true
+	o.checkpointTuning = checkpoint.Tuning{
+		ChunkMessages: 3, ChunkBytes: 16 << 20, MinLogBytes: 200, PageMessages: 3, MinExtent: 2, MaxExtent: 8,
+	}
+	o.indexCache, o.treatAllPersistent = pagecache.New(1), true
 	o.Log = slog.New(strictHandler{slog.DiscardHandler})
 	return o
+}
+
+// WithoutPages makes an engine keep all of each index in memory, and in chunks of its checkpoint log.
+func (o Options) WithoutPages() Options {
+	o.checkpointTuning.MaxExtent = 0
+	return o
+}
+
+// OnlyIfPersistent leaves volatile stores without checkpoints, as outside tests.
+func (o Options) OnlyIfPersistent() Options {
+	o.treatAllPersistent = false
+	return o
+}
+
+// Paged returns how many messages of the stream are in pages of the index.
+func (s *Stream) Paged() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.index.Paged()
 }
 
 // strictHandler panics when a checkpoint mismatch is logged.

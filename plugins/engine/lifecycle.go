@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -148,9 +147,7 @@ func (s *Stream) applySettingsLocked(old *Settings) {
 	}
 	lowered := set.MaxPerSubject > 0 && (old.MaxPerSubject <= 0 || set.MaxPerSubject < old.MaxPerSubject)
 	if lowered && !s.sealedLocked() {
-		for id := range s.index.Subjects(index.NoSubject, nil) {
-			s.trimSubjectLocked(w.batchWithRoomLocked(0), id, set.MaxPerSubject)
-		}
+		s.trimAllSubjectsLocked(set.MaxPerSubject)
 	}
 	wb := w.batchWithRoomLocked(0)
 	s.enforceLimitsLocked(wb)
@@ -221,6 +218,7 @@ func (e *Engine) unregister(s *Stream) error {
 	e.mu.Lock()
 	delete(e.streams, s.id)
 	e.mu.Unlock()
+	s.evictPages()
 	return errors.Join(s.store.close(e.ctx), e.forget(s.id))
 }
 

@@ -10,6 +10,9 @@ import (
 // listChunk is the number of subjects or gaps collected per lock acquisition.
 const listChunk = 1 << 12
 
+// listSteps ends a chunk of gaps that are far apart, and so bounds the pages of the index that are loaded for it.
+const listSteps = 1 << 17
+
 // Subjects visits the subjects that match a filter, with their message counts, in no particular order, until visit
 // returns false. The name is valid only during the call. Subjects that come or go meanwhile may be missed.
 func (s *Stream) Subjects(filter string, visit func(name []byte, count uint64) bool) {
@@ -56,15 +59,15 @@ func (s *Stream) Gaps(visit func(storage.Range) bool) {
 	for next, more := uint64(0), true; more; {
 		gaps = gaps[:0]
 		s.mu.Lock()
-		for next = max(next, s.state.First); len(gaps) < listChunk; {
+		next = max(next, s.state.First)
+		for steps := s.index.Steps(); more && len(gaps) < listChunk && s.index.Steps()-steps < listSteps; {
 			first := s.index.NextGap(next)
-			if first > s.state.Last {
-				break
-			}
 			next = cmp.Or(s.index.Next(first, nil), s.state.Last+1)
-			gaps = append(gaps, storage.Range{First: first, Last: next - 1})
+			more = first <= s.state.Last && s.indexErrLocked() == nil
+			if more {
+				gaps = append(gaps, storage.Range{First: first, Last: next - 1})
+			}
 		}
-		more = len(gaps) == listChunk
 		s.mu.Unlock()
 		for _, gap := range gaps {
 			if !visit(gap) {

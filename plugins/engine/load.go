@@ -15,7 +15,10 @@ import (
 // reload replaces the stream's memory state, including its consumers, with what the store has.
 func (s *Stream) reload(ctx context.Context) error {
 	l := loader{stream: s}
-	err := l.load(ctx, true)
+	err := s.damagedIndex()
+	if err == nil {
+		err = l.load(ctx, true)
+	}
 	if errors.Is(err, checkpoint.ErrMismatch) {
 		s.logger().Warn("Checkpoint is unusable, reading all messages", "reason", err)
 		err = l.load(ctx, false)
@@ -27,11 +30,15 @@ func (s *Stream) reload(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.writer.submitLocked() // changes made since the stream stopped are rejected
+	s.index.Evict()
 	s.contents, s.writer.submitted, s.expirer.agedTo = l.contents, l.state, 0
 	s.writer.queue.Reset(l.state)
 	s.reader.tail.Clear()
 	s.reader.dropValuesLocked()
-	return s.consumers.loadLocked(ctx)
+	if err := s.consumers.loadLocked(ctx); err != nil {
+		return err
+	}
+	return s.index.Err()
 }
 
 // loader builds a stream's contents from its store. It runs without the stream's lock and only reads the store.
@@ -69,6 +76,9 @@ func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
 	}
 	if l.state.Messages == 0 {
 		l.state.First = l.state.Last + 1
+	}
+	if err := l.index.Err(); err != nil {
+		return fmt.Errorf("%w: %w", checkpoint.ErrMismatch, err)
 	}
 	if l.checkpoints.phase == checkpointsActive && !l.matches(&messages) {
 		return checkpoint.ErrMismatch
@@ -130,18 +140,18 @@ func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState
 		// An unacknowledged cut is harmless: the message log ends with the same batch.
 		return 0, fmt.Errorf("%w: the log is damaged", checkpoint.ErrMismatch)
 	}
-	reader := checkpoint.NewReader(state.Last, messages.Last)
-	if err := s.eachRecord(ctx, layout.Checkpoints, 1, reader.Read); err != nil {
+	l.checkpoints.log, err = checkpoint.Load(ctx, l.checkpoints.storeLocked(), l.index, state.Last, messages)
+	if err != nil {
 		return 0, fmt.Errorf("%w: %w", checkpoint.ErrMismatch, err)
-	}
-	if l.checkpoints.log, err = reader.Restore(l.index, messages.First); err != nil {
-		return 0, err
 	}
 	l.checkpoints.phase = checkpointsActive
 	if l.updateTotals(); l.state.Messages == 0 {
 		return l.checkpoints.log.Covered() + 1, nil
 	}
 	l.state.First, l.state.Last = l.index.Next(0, nil), l.index.Previous(storage.MaxSequence, nil)
+	if err := l.index.Err(); err != nil {
+		return 0, fmt.Errorf("%w: %w", checkpoint.ErrMismatch, err)
+	}
 	return l.state.Last, nil
 }
 
@@ -150,6 +160,10 @@ func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState
 func (l *loader) readMessages(ctx context.Context, from uint64) error {
 	for {
 		err := l.stream.eachRecord(ctx, layout.Messages, from, l.readMessage)
+		if errors.Is(err, storage.ErrRemote) && from <= l.state.Last && l.state.LastTime == 0 {
+			from = l.state.Last + 1 // the newest message is always local, and has the time
+			continue
+		}
 		var damage *storage.DamageError
 		if !errors.As(err, &damage) || damage.Range.Last < from {
 			return err

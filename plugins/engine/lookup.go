@@ -24,7 +24,7 @@ type Lookup struct {
 	Messages int  // maximum number of messages in the page; 0 means 1
 	Bytes    int  // the page ends with the message that brings it to this size; 0: no limit
 	Count    bool // From: set LookupResult.Left
-	// Now makes Get fail with ErrNotYet where it would wait for a commit.
+	// Now makes Get fail with ErrNotYet where it would wait for a commit, or load a page of the index.
 	Now bool
 }
 
@@ -148,7 +148,8 @@ func (p *latestPager) find(q *Lookup, x *index.Index, f *index.Filter, last uint
 		m, _ := x.Get(seqs[n])
 		bytes += m.Size.Bytes()
 	}
-	if result.Left = uint64(len(seqs) - n); result.Left > 0 {
+	result.Left = uint64(len(seqs) - n)
+	if result.Left > 0 && x.Err() == nil {
 		*p = latestPager{key, all, true}
 	}
 	return seqs[:n], result, nil

@@ -9,7 +9,7 @@ import (
 
 // How many subjects there are is nothing to whoever asks for the last message of one, which is how key-value stores are read.
 func TestLatestOfOneSubjectMakesNoFilter(t *testing.T) {
-	x := index.New()
+	x := index.New(nil)
 	const subjects = 10_000
 	for i := range uint64(2 * subjects) {
 		x.Add(i+1, fmt.Appendf(nil, "key.%d", i%subjects), 1)

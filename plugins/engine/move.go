@@ -90,6 +90,7 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 	if err != nil {
 		return errors.Join(err, m.target.Discard(ctx, s.id), storeio.Close(ctx, opened))
 	}
+	takeOverPages(ctx, s)
 	if err := errors.Join(m.source.Discard(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -23,11 +24,11 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 	}
 	for {
 		s.mu.Lock()
-		if s.replica != nil && s.replica.divergence >= contentsAhead {
+		seqs, result, err := r.findLocked(q)
+		if errors.Is(err, ErrIncomplete) {
 			s.mu.Unlock()
-			return LookupResult{}, ErrIncomplete
+			return LookupResult{}, err
 		}
-		seqs, result, err := q.find(s.index, s.state.Last, &r.pager)
 		if r.pager.seqs != nil {
 			s.writer.flushLaterLocked() // ages the pager
 		}
@@ -63,6 +64,22 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 		}
 		return result, nil
 	}
+}
+
+// findLocked returns the sequences that a lookup selects. It unlocks the stream while it loads pages of the index.
+func (r *reader) findLocked(q *Lookup) (seqs []uint64, result LookupResult, err error) {
+	s := r.stream
+	find := func() {
+		if s.replica != nil && s.replica.divergence >= contentsAhead {
+			err = ErrIncomplete
+			return
+		}
+		seqs, result, err = q.find(s.index, s.state.Last, &r.pager)
+	}
+	if failure := s.queryLocked(find, !q.Now); failure != nil {
+		return nil, LookupResult{}, failure
+	}
+	return seqs, result, err
 }
 
 // checkMissingLocked handles a committed message that a read did not return. Usually it was removed meanwhile. But a

@@ -22,6 +22,7 @@ const (
 type recovery struct {
 	stream  *Stream
 	running bool // a goroutine is in run
+	probing bool // a goroutine is about to run probeIndex
 }
 
 // stop marks the stream as stopped. When the last write batch in flight has failed too, it starts the recovery.

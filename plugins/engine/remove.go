@@ -150,15 +150,37 @@ func (s *Stream) truncateLocked(wb *writeBatch, end uint64) {
 		cs.beforeBulkRemovalLocked(bulkEnd)
 		s.removeBefore(bulkEnd)
 	}
-	for s.state.Messages > 0 && s.state.First < end {
+	for s.state.Messages > 0 && s.state.First < end && s.index.Err() == nil {
 		s.removeLocked(wb, s.state.First)
 	}
 }
 
 // trimSubjectLocked removes the oldest messages of a subject until at most keep remain.
 func (s *Stream) trimSubjectLocked(wb *writeBatch, id index.SubjectID, keep int64) {
-	for id != index.NoSubject && s.index.CountOf(id) > keep {
+	for id != index.NoSubject && s.index.CountOf(id) > keep && s.index.Err() == nil {
 		s.removeLocked(wb, s.index.FirstOf(id))
+	}
+}
+
+// trimAllSubjectsLocked is trimSubjectLocked for every subject. It visits the pages of the index in order, since one
+// subject at a time would load them all for each.
+func (s *Stream) trimAllSubjectsLocked(keep int64) {
+	x := s.index
+	exceeds := false
+	for id := range x.Subjects(index.NoSubject, nil) {
+		exceeds = exceeds || x.CountOf(id) > keep
+	}
+	if !exceeds {
+		return
+	}
+	tooMany := func(m index.Message) bool { return x.CountOf(m.Subject) > keep }
+	eachInChunks(x, s.state.First, x.PagedTo()+1, nil, tooMany, func(seq uint64) {
+		if m, ok := x.Get(seq); ok && tooMany(m) {
+			s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+		}
+	})
+	for id := range x.Subjects(index.NoSubject, nil) {
+		s.trimSubjectLocked(s.writer.batchWithRoomLocked(0), id, keep)
 	}
 }
 
@@ -173,7 +195,8 @@ func (s *Stream) enforceLimitsLocked(wb *writeBatch) {
 		s.truncateLocked(wb, s.index.NthBefore(state.Last+1, limit, nil)) // the limit was lowered
 	}
 	for state.Messages > 0 && (set.MaxMessages > 0 && state.Messages > uint64(set.MaxMessages) ||
-		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes) && (state.Messages > 1 || !set.KeepNewest)) {
+		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes) && (state.Messages > 1 || !set.KeepNewest)) &&
+		s.index.Err() == nil {
 		s.removeLocked(wb, state.First)
 	}
 }

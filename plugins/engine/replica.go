@@ -142,7 +142,9 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
 	}
-	_ = r.load(ctx) // Incomplete reports a failure
+	if r.load(ctx) == nil && r.lacksExtents() { // Incomplete reports a failure of either
+		_ = r.writeCheckpoints(ctx)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.replicas[s.id] = r
@@ -184,6 +186,7 @@ func (s *Stream) release(ctx context.Context) error {
 	}
 	s.reader.tail.Clear()
 	s.reader.dropValuesLocked()
+	s.index.Evict()
 	s.engine.wheel.Stop(&s.expirer.timer)
 	s.engine.wheel.Stop(&s.trimmer.timer)
 	s.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -46,6 +47,7 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 	loadErr := r.reload(ctx)
 	s.mu.Lock()
 	differsFrom, differs := c.Verify(s.index)
+	differs = differs && s.index.Err() == nil
 	if loadErr == nil && differs {
 		loadErr = r.failLocked(fmt.Errorf("its messages from %d on differ from the source's", differsFrom))
 	}
@@ -68,7 +70,7 @@ func (r *Replica) writeCheckpoints(ctx context.Context) error {
 	s := r.stream
 	for k := &s.checkpoints; ; {
 		s.mu.Lock()
-		if k.phase == checkpointsDisabled || k.phase == checkpointsPlacing || !k.dueLocked(true) {
+		if k.phase == checkpointsDisabled || k.phase == checkpointsPlacing || !k.dueLocked(checkpoint.Restart) {
 			s.mu.Unlock()
 			return r.local.Apply(ctx, s.noOp()) // makes them durable
 		}
@@ -78,16 +80,33 @@ func (r *Replica) writeCheckpoints(ctx context.Context) error {
 			placeCheckpoints(s)
 			continue
 		}
-		wb := writeBatch{stream: s, eagerCheckpoint: true}
+		wb := writeBatch{stream: s, occasion: checkpoint.Restart}
 		k.extendLocked(&wb)
 		ops := append(wb.appendCheckpointOps(nil), wb.extraOps...)
+		err := s.index.Err()
 		s.mu.Unlock()
-		if err := r.local.Write(ctx, storage.Deferred, ops...); err != nil {
+		if err == nil {
+			err = r.local.Write(ctx, storage.Deferred, ops...)
+		}
+		if err != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return r.failLocked(err)
 		}
+		for _, callback := range wb.callbacks {
+			callback(nil)
+		}
 	}
+}
+
+// lacksExtents reports whether much of a loaded index is not in pages. A follower has no other occasion
+// to write them unless batches follow.
+func (r *Replica) lacksExtents() bool {
+	s := r.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state, tuning := s.checkpoints.inputLocked()
+	return s.store.persistent && s.checkpoints.log.ExtentDue(state, &tuning, checkpoint.Restart)
 }
 
 func (r *Replica) copier(fetch catchup.Call) *catchup.Copier {
@@ -156,5 +175,9 @@ func (r *Replica) listIndex(ctx context.Context, part storage.Range) (catchup.In
 		return catchup.IndexPage{}, status, err
 	}
 	page := catchup.ListIndex(s.index, part)
+	if err := s.indexErrLocked(); err != nil {
+		s.mu.Unlock()
+		return catchup.IndexPage{}, status, err
+	}
 	return page, status, s.writer.flushAndUnlock(ctx)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
@@ -24,10 +25,13 @@ func (r *Replica) Follow(ops []storage.Op) (private []storage.Op, written func(e
 	}
 	wb := newWriteBatch(s)
 	if err := (&follower{Replica: r, wb: wb}).apply(ops); err != nil {
-		return nil, nil, r.failLocked(err)
+		return nil, nil, r.failLocked(cmp.Or(s.index.Err(), err))
 	}
 	wb.sortRemoved(s.state.First)
 	s.checkpoints.extendLocked(wb)
+	if err := s.index.Err(); err != nil {
+		return nil, nil, r.failLocked(err)
+	}
 	wb.batch.Ops = append(wb.appendCheckpointOps(wb.batch.Ops), wb.extraOps...)
 	if s.state.Bytes != w.submitted.Bytes {
 		s.frontend.Shrunk(int64(s.state.Bytes))
@@ -75,6 +79,7 @@ func (f *follower) apply(ops []storage.Op) error {
 	s.duplicates.Expire(s.state.LastTime - int64(s.settings.Duplicates))
 	s.deadlines.Compact(s.index)
 	if f.check != nil {
+		f.wb.occasion = checkpoint.Upkeep // a follower has no trimmer, and a check follows every change
 		return f.checker.followLocked(f.check)
 	}
 	return nil

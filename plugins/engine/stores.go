@@ -46,6 +46,7 @@ type streamStore struct {
 	storeio.Handle
 	name       string
 	persistent bool // its contents survive the process
+	remote     bool // it moves old messages to an object store
 	limits     storage.Limits
 	gauge      storage.Gauge
 	batchBytes int // a write batch holds at most this many bytes of messages, or a single larger one
@@ -70,6 +71,7 @@ func (st *streamStore) open(ctx context.Context, s *Stream, name string) error {
 func (st *streamStore) describe(e *Engine, name string, session *Session) {
 	st.name, st.limits, st.gauge = name, session.Description.Limits, session.Opening.Gauge
 	st.persistent = session.Description.Capabilities&storage.Persistent != 0 || e.treatAllPersistent
+	st.remote = session.Opening.Remote != nil
 	st.batchBytes = maxBatchBytes
 	for _, limit := range [...]int{st.limits.Batch / 2, session.Opening.BatchBytes} {
 		if limit > 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 
 // trimmer shortens a stream's internal logs some time after a write. The writes themselves do so only above large
 // minimum sizes, which suit a busy stream but add up over many idle ones. It also drops the message IDs that expire
-// while the stream is idle.
+// while the stream is idle, and moves old rows of the index to pages.
 type trimmer struct {
 	stream *Stream
 	timer  clock.Timer
@@ -30,7 +31,7 @@ func (t *trimmer) scheduleLocked() {
 		return
 	}
 	if s.metadata.bytes > trimmedLogBytes || s.consumers.log.tooLongLocked(trimmedLogBytes) ||
-		s.checkpoints.tooLongLocked(trimmedLogBytes) {
+		s.checkpoints.needsUpkeepLocked() {
 		e := s.engine
 		e.wheel.Arm(&t.timer, trimInterval, func(time.Time) { e.tasks.Go(func() { t.run(e.ctx) }) })
 	}
@@ -59,11 +60,11 @@ func (t *trimmer) prepareLocked() bool {
 	if !snapshot && s.duplicates.Len() > 0 {
 		t.scheduleLocked() // the IDs expire later
 	}
-	if !snapshot && !s.consumers.log.tooLongLocked(trimmedLogBytes) && !s.checkpoints.tooLongLocked(trimmedLogBytes) {
+	if !snapshot && !s.consumers.log.tooLongLocked(trimmedLogBytes) && !s.checkpoints.needsUpkeepLocked() {
 		return false
 	}
 	wb := s.writer.batchLocked()
-	wb.trim = true
+	wb.trim, wb.occasion = true, checkpoint.Upkeep
 	if snapshot {
 		wb.expireIDsUpTo = upTo
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
@@ -31,9 +32,10 @@ type writeBatch struct {
 	metadata            metalog.Encoder
 	changedSources      []string // names of the source offsets to log
 	consumerRecord      []byte
+	checkpointExtent    []storage.Record
 	checkpointRecord    storage.Record
 	createCheckpointLog bool
-	eagerCheckpoint     bool         // write a checkpoint even for a few messages
+	occasion            checkpoint.Occasion
 	extraOps            []storage.Op // applied last
 
 	// Set by the trimmer:
@@ -70,15 +72,15 @@ const maxPooledCheckpointBytes = 64 << 10
 
 // recycle returns the batch to the pool, with its buffers but without references to other memory.
 func (wb *writeBatch) recycle() {
-	pool, checkpoint := &wb.stream.engine.batchPool, wb.checkpointRecord.Payload[:0]
-	if cap(checkpoint) > maxPooledCheckpointBytes {
-		checkpoint = nil
+	pool, payload := &wb.stream.engine.batchPool, wb.checkpointRecord.Payload[:0]
+	if cap(payload) > maxPooledCheckpointBytes {
+		payload = nil
 	}
 	wb.metadata.Reset()
 	*wb = writeBatch{
 		appends: emptied(wb.appends), callbacks: emptied(wb.callbacks), records: emptied(wb.records),
 		removed: wb.removed[:0], metadata: wb.metadata, consumerRecord: wb.consumerRecord[:0],
-		checkpointRecord: storage.Record{Payload: checkpoint}, extraOps: emptied(wb.extraOps),
+		checkpointRecord: storage.Record{Payload: payload}, extraOps: emptied(wb.extraOps),
 		batch: storage.Batch{Ops: emptied(wb.batch.Ops)}, logRecords: emptied(wb.logRecords),
 		done: wb.done, lend: wb.lend,
 	}
@@ -154,6 +156,10 @@ func (wb *writeBatch) buildLocked(previousFirst uint64, durability storage.Durab
 func (wb *writeBatch) appendCheckpointOps(ops []storage.Op) []storage.Op {
 	if wb.createCheckpointLog {
 		ops = append(ops, wb.stream.createLogOps(layout.Checkpoints)...)
+	}
+	if len(wb.checkpointExtent) > 0 {
+		log := wb.stream.id.Log(layout.Checkpoints)
+		ops = append(ops, storage.Op{Kind: storage.Append, Log: log, Records: wb.checkpointExtent})
 	}
 	if len(wb.checkpointRecord.Payload) > 0 {
 		ops = append(ops, wb.appendOp(layout.Checkpoints, wb.checkpointRecord))

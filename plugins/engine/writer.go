@@ -90,6 +90,8 @@ func (w *writer) submitLocked() {
 	wb.entry.State, wb.entry.Rejected = s.state, s.stopped
 	w.serial = w.queue.Push(&wb.entry)
 	switch {
+	case s.stopped == nil && s.index.Err() != nil: // the batch may rest on wrong answers
+		wb.done(s.failedBatchErrLocked())
 	case s.stopped != nil,
 		len(wb.batch.Ops) == 0 && (s.replica == nil || !s.replica.needsConfirmationLocked(wb)):
 		wb.done(nil)

@@ -70,6 +70,7 @@ type collector struct {
 	accounts  []described[*AccountStat]
 	stores    []described[*Store]
 	objects   []described[*StoreObjects]
+	index     []described[*IndexCache]
 	changes   []described[*Transform]
 	verdicts  *prometheus.Desc
 	plugins   []described[*Plugin]
@@ -101,6 +102,7 @@ func newCollector(m *Monitor) *collector {
 		accounts:  describe("accstatz", accstatzMetrics, "account", "account_id", "account_name"),
 		stores:    describe("storez", storeMetrics, "store", "driver", "class"),
 		objects:   describe("storez_objects", objectMetrics, "store"),
+		index:     describe("storez_index_cache", indexCacheMetrics),
 		changes:   describe("transformz", transformMetrics, "transform", "driver"),
 		plugins:   describe("pluginz", pluginMetrics, "plugin", "driver", "runtime"),
 		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
@@ -156,6 +158,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if s.Objects != nil {
 			collect(to, c.objects, s.Objects, id, s.Name)
 		}
+	}
+	if cache := c.monitor.source.indexCache(); cache != nil {
+		collect(to, c.index, cache, id)
 	}
 	for _, t := range c.monitor.source.transforms() {
 		collect(to, c.changes, &t, id, t.Name, t.Driver)

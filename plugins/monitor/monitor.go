@@ -29,6 +29,8 @@ type Source struct {
 	// Stores returns those that are configured, and those that logs lie in although they
 	// are not; nil is none.
 	Stores func() []Store
+	// IndexCache returns the figures of the cache of index pages, or nil without stores. It may be nil.
+	IndexCache func() *IndexCache
 	// Transforms returns those that are in force, in the order in which messages meet them.
 	// Nil: none.
 	Transforms func() []Transform

@@ -27,11 +27,12 @@ type Store struct {
 // storez lists the stores. nats-server has no such endpoint.
 type storez struct {
 	envelope
-	Stores []Store `json:"stores"`
+	Stores     []Store     `json:"stores"`
+	IndexCache *IndexCache `json:"index_cache,omitempty"`
 }
 
 func answerStorez(m *Monitor, _ *query) (any, error) {
-	return storez{m.envelope(), append([]Store{}, m.source.stores()...)}, nil
+	return storez{m.envelope(), append([]Store{}, m.source.stores()...), m.source.indexCache()}, nil
 }
 
 // storeOnline is the state in which a store takes batches.

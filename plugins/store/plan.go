@@ -53,6 +53,8 @@ type Plan struct {
 	dir   string // the catalogue's directory; empty if the catalogue is in memory only
 	limit int64  // max_file in bytes; 0 if it is not set
 
+	indexCache int64 // bytes; 0 if it is not set
+
 	clustered       bool // JetStream is replicated between servers
 	namesReplicated bool // the configuration names a store for the Replicated role
 
@@ -173,6 +175,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled || storesDeployments(o) {
 		if o.JetStream != nil {
 			p.plan.limit = max(o.JetStream.MaxFile, 0)
+			p.plan.indexCache = o.JetStream.IndexCache
 		}
 		p.read(o)
 		p.planImplicit(o)

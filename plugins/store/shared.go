@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -60,7 +61,7 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		return "", fmt.Errorf("store %q is not a closed, shared store", name)
 	}
 	// It gets no catalogue, because other servers create and drop its logs too.
-	store, err := planned.open(storelimit.With(ctx, s.limit.Load), s.clock, s.log, nil)
+	store, err := planned.open(pagecache.With(storelimit.With(ctx, s.limit.Load), s.cache), s.clock, s.log, nil)
 	if err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -25,6 +26,7 @@ type Stores struct {
 	clock   clock.Clock
 	log     *slog.Logger
 	limit   atomic.Int64 // the plan's limit, which drivers may read at any time
+	cache   *pagecache.Cache
 
 	mu        sync.RWMutex
 	plan      *Plan // the committed plan
@@ -41,8 +43,15 @@ type managedStore struct {
 
 // NewStores returns an empty Stores. It opens stores when a configuration is prepared.
 func NewStores(drivers Drivers, c clock.Clock, log *slog.Logger) *Stores {
-	return &Stores{drivers: drivers, clock: c, log: log, plan: new(Plan), open: make(map[string]*managedStore)}
+	return &Stores{
+		drivers: drivers, clock: c, log: log, cache: pagecache.New(pagecache.DefaultLimit),
+		plan: new(Plan), open: make(map[string]*managedStore),
+	}
 }
+
+// IndexCache returns the cache of index pages that the stores share with the stream engine. Internal use: only the
+// server needs it.
+func (s *Stores) IndexCache() *pagecache.Cache { return s.cache }
 
 // Errors that refuse a reload.
 var (
@@ -102,7 +111,7 @@ func (c *change) limit() int64 {
 
 // openNew opens the stores that are not open yet, and lists their logs.
 func (c *change) openNew(ctx context.Context) error {
-	ctx = storelimit.With(ctx, c.limit)
+	ctx = pagecache.With(storelimit.With(ctx, c.limit), c.stores.cache)
 	for _, planned := range c.plan.Stores {
 		managed := c.stores.open[planned.Name]
 		switch {
@@ -237,6 +246,7 @@ func (c *change) Commit() {
 	}
 	s.plan = c.plan
 	s.limit.Store(c.plan.limit)
+	s.cache.SetLimit(cmp.Or(c.plan.indexCache, pagecache.DefaultLimit))
 	c.committed.Store(true)
 	var idle *Catalogue
 	if len(c.plan.Stores) == 0 {

@@ -152,6 +152,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 		if err != nil {
 			return nil, err
 		}
+		s.files.Paging = segment.Paging{Cache: s.cache, Entries: s.thresholds.CachedOffsets}
 	}
 	settings := image.Settings{
 		Store: s.id, SegmentSize: uint32(sizes.segment), Compress: s.compress, Seal: fresh,

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
@@ -40,6 +41,7 @@ type Store struct {
 
 	limiter    limiter
 	thresholds tuning.Thresholds
+	cache      *pagecache.Cache // for the offsets of records
 
 	id             [16]byte
 	slots          *checkpoint.Slots
@@ -89,7 +91,7 @@ func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Sto
 	s := &Store{
 		config: c, disk: d, log: log,
 		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
-		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx),
+		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
 		packer:  packer{lock: make(chan struct{}, 1)},
 		limiter: limiter{limit: storelimit.From(ctx), progress: make(chan struct{}, 1)},
 	}
@@ -201,6 +203,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 		err = fmt.Errorf("deferred batches may be lost: %w", diskErr)
 	}
 	state := s.image.Load().State()
+	s.image.Load().Evict()
 	return state, errors.Join(err, s.release(), s.unlock())
 }
 

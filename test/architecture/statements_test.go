@@ -27,8 +27,8 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 432},
-	{"assignments of three or more values", countWideAssignments, 231},
+	{"changes of state inside an if or switch", countHiddenChanges, 423},
+	{"assignments of three or more values", countWideAssignments, 229},
 	{"lines over 120 columns", countLongLines, 702},
 }
 

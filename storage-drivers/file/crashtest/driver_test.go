@@ -8,12 +8,14 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
 	"github.com/trellismq/trellis/test/testsize"
 )
 
@@ -50,7 +52,22 @@ func driverWith(ctx context.Context, s sizes, more ...option.Field) Opener {
 	}
 }
 
+// paging opens stores that load the offsets of their records three at a time, and keep one such piece in memory.
+func paging(s sizes) Opener {
+	thresholds := tuning.From(context.Background())
+	thresholds.CachedOffsets = 3
+	return driverWith(pagecache.With(tuning.With(context.Background(), thresholds), pagecache.New(1)), s)
+}
+
 var openDriver = driver(tiny)
+
+func TestPowerLossWithOffsetsOnDemand(t *testing.T) {
+	check := func(s sizes, batches int, faults bool) Check {
+		every := testsize.Pick(29, 3)
+		return Check{Open: paging(s), Batches: batches, Faults: faults, Losses: 2, Nested: 15, Every: every}
+	}
+	losePower(t, testsize.Pick(150, 10_000), check(tiny, 300, true), check(bare, 200, false))
+}
 
 // At every operation of a disk its power may be lost, and nothing acknowledged is. An ordinary test looks at some
 // operations of few histories.
@@ -97,8 +114,13 @@ func TestDamage(t *testing.T) {
 		seed    uint64
 		batches int
 		killed  bool
-	}{{"closed", 0, 30, false}, {"closed, larger", 1, 60, false}, {"killed", 2, 20, true}, {"killed, larger", 3, 80, true}} {
-		s := newSpecimen(t, openDriver, c.seed, c.batches, c.killed)
+		open    Opener
+	}{
+		{"closed", 0, 30, false, openDriver}, {"closed, larger", 1, 60, false, openDriver},
+		{"killed", 2, 20, true, openDriver}, {"killed, larger", 3, 80, true, openDriver},
+		{"closed, offsets on demand", 1, 60, false, paging(tiny)},
+	} {
+		s := newSpecimen(t, c.open, c.seed, c.batches, c.killed)
 		places := 20 // of a file
 		switch whole := c.batches <= 30; {
 		case thorough && whole:

@@ -18,7 +18,7 @@ import (
 // reclaiming opens stores that keep small logs inline from so many logs on, and have a size limit unless it is 0.
 func reclaiming(s sizes, inlineFrom int, limit int64) Opener {
 	ctx := tuning.With(context.Background(), tuning.Thresholds{
-		MinOverhead: 48 << 10, InlineFrom: inlineFrom, RestingJournal: 16 << 10,
+		MinOverhead: 48 << 10, InlineFrom: inlineFrom, RestingJournal: 16 << 10, CachedOffsets: uint32(inlineFrom),
 	})
 	return driverWith(storelimit.With(ctx, func() int64 { return limit }), s)
 }

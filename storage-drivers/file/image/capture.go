@@ -72,6 +72,9 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 func (c *Capture) Write() error {
 	c.image.mu.Lock()
 	defer c.image.mu.Unlock()
+	if c.image.inexact != nil {
+		return c.image.inexact
+	}
 	for _, s := range c.unsaved {
 		if err := c.image.flush(s); err != nil {
 			return err
@@ -285,6 +288,7 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 		}
 		im.files.Known(s.File)
 		s.Sealed = s.Sealed || im.settings.Seal
+		s.SealIfLarge(im.files)
 		im.compactionDue = im.compactionDue || s.Sealed && im.mustRewrite(l, s)
 		l.segments = append(l.segments, s)
 		l.records += uint64(s.Count())
@@ -309,6 +313,12 @@ func (im *Image) loadSegment(l *log, s *segment.Segment) error {
 	if !errors.Is(err, segment.ErrDamaged) {
 		return fmt.Errorf("reading %s: %w", im.files.Place(s.File), err)
 	}
+	im.noteDamage(l, s, err)
+	return nil
+}
+
+// noteDamage records why a segment's index was rebuilt, or why the segment is lost.
+func (im *Image) noteDamage(l *log, s *segment.Segment, err error) storage.Damage {
 	found := storage.Damage{Log: l.id, Where: im.files.Place(s.File), Why: err.Error(), Bytes: s.Bytes()}
 	if first, ok := s.First(); ok {
 		found.Range = storage.Range{First: first, Last: s.Last()}
@@ -324,7 +334,7 @@ func (im *Image) loadSegment(l *log, s *segment.Segment) error {
 		})
 	}
 	im.damage = append(im.damage, segmentDamage{found, s})
-	return nil
+	return found
 }
 
 // decoder reads a checkpoint. After a missing field, all later ones are empty.

@@ -59,7 +59,8 @@ func (im *Image) Check(ctx context.Context, cursor []byte, budget int64) (storag
 func (im *Image) checkPage(
 	id storage.LogID, from uint64, f *storage.Frame, slice *storage.CheckSlice,
 ) (next uint64, err error) {
-	err = im.Read(&storage.Query{Log: id, From: from, Fields: storage.AllFields}, f)
+	err = im.readOnce(&storage.Query{Log: id, From: from, Fields: storage.AllFields}, f)
+	slice.Damage = append(slice.Damage, im.takeUnreported()...)
 	var damage *storage.DamageError
 	switch {
 	case errors.As(err, &damage):

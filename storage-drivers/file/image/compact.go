@@ -145,7 +145,7 @@ func (im *Image) rewrite(ctx context.Context, c *compaction) (*segment.Segment, 
 		if err := ctx.Err(); err != nil {
 			return fresh, err
 		}
-		if err := im.Read(&q, &f); err != nil {
+		if err := im.readOnce(&q, &f); err != nil {
 			return fresh, err
 		}
 		for i := range f.Records {
@@ -214,6 +214,7 @@ func (im *Image) replace(c *compaction, fresh *segment.Segment) bool {
 		}
 		im.retire(s)
 	}
+	fresh.PageOut(im.files)
 	l.records += uint64(fresh.Count())
 	l.size += fresh.Bytes()
 	l.segments = slices.Replace(l.segments, at, at+len(old), fresh)

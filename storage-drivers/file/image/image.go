@@ -74,6 +74,11 @@ type Image struct {
 
 	observed map[*segment.Segment]observation // by the last periodic Plan
 
+	unreported []storage.Damage // see takeUnreported
+	// inexact is why a removal could not read the sizes of its records. The image may then only be read, and the store
+	// recovers from its journal.
+	inexact error
+
 	failed error // a segment could not be written; nothing more is written
 	closed bool
 }
@@ -224,7 +229,7 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 	if im.lowOnMemory() {
 		im.changed.Broadcast()
 	}
-	return nil
+	return im.inexact
 }
 
 // eachOp calls visit for each operation of the frames, and ended after each frame.

@@ -146,7 +146,7 @@ func (im *Image) remove(l *log, r storage.Range, erase bool) {
 		if erase && !s.Lost {
 			removed = im.erase
 		}
-		l.change(s, func() { s.Remove(r.First, r.Last, removed) })
+		im.change(l, s, func() { s.Remove(r.First, r.Last, removed) })
 		emptied = emptied || s.Count() == 0
 	}
 	if emptied {
@@ -155,12 +155,15 @@ func (im *Image) remove(l *log, r storage.Range, erase bool) {
 }
 
 // change calls do, which modifies a segment, and updates the log's counters.
-func (l *log) change(s *segment.Segment, do func()) {
+func (im *Image) change(l *log, s *segment.Segment, do func()) {
 	l.records -= uint64(s.Count())
 	l.size -= s.Bytes()
 	do()
 	l.records += uint64(s.Count())
 	l.size += s.Bytes()
+	if err := im.takeFault(l, s); err != nil && im.inexact == nil {
+		im.inexact = fmt.Errorf("reading %s: %w", im.files.Place(s.File), err)
+	}
 }
 
 // sweep retires the empty sealed segments of a log.
@@ -183,6 +186,7 @@ func (im *Image) retire(s *segment.Segment) {
 		im.buffered -= int64(s.Discard())
 	}
 	delete(im.dirty, s)
+	s.Evict()
 	if s.Tainted && s.File != 0 {
 		from, to := s.Pieces()
 		im.erasures = append(im.erasures, erasure{file: s.File, generation: s.Life, from: from, to: to})
@@ -218,7 +222,7 @@ func (im *Image) truncateBefore(l *log, seq uint64) {
 		if first, ok := s.First(); !ok || first >= seq {
 			break
 		}
-		l.change(s, func() { s.RemoveBefore(seq) })
+		im.change(l, s, func() { s.RemoveBefore(seq) })
 		emptied = emptied || s.Count() == 0
 	}
 	l.last = max(l.last, seq-1)
@@ -237,7 +241,7 @@ func (im *Image) truncateAfter(l *log, seq uint64) {
 		if _, ok := s.First(); ok && s.Last() <= seq {
 			break
 		}
-		l.change(s, func() { s.RemoveAfter(seq) })
+		im.change(l, s, func() { s.RemoveAfter(seq) })
 	}
 	l.last = seq
 	im.sweep(l)
@@ -274,9 +278,12 @@ func (im *Image) intact(l *log, seq uint64) bool {
 	if i == len(l.segments) || l.patches[seq] != nil {
 		return true
 	}
-	place, ok := l.segments[i].Find(seq)
+	place, ok := l.segments[i].Locate(seq)
 	if !ok {
 		return true
+	}
+	if im.takeFault(l, l.segments[i]) != nil || place.To == 0 {
+		return false
 	}
 	content, ok := place.Segment.Memory(place)
 	if !ok {

@@ -42,14 +42,28 @@ type page struct {
 	more    bool
 	next    uint64
 	damage  error // set if the first record is damaged
+
+	missing *segment.Offsets   // must be read before the page is planned again
+	offsets []*segment.Offsets // those that were read so far
 }
 
 var pages = sync.Pool{New: func() any { return new(page) }}
 
 // Read implements the method of storage.Store.
-func (im *Image) Read(q *storage.Query, f *storage.Frame) error {
+func (im *Image) Read(q *storage.Query, f *storage.Frame) error { return im.readPage(q, f, true) }
+
+// readOnce is Read for a pass over many records, whose offsets would only crowd the cache.
+func (im *Image) readOnce(q *storage.Query, f *storage.Frame) error { return im.readPage(q, f, false) }
+
+func (im *Image) readPage(q *storage.Query, f *storage.Frame, keepOffsets bool) error {
+	p := pages.Get().(*page)
+	defer pages.Put(p)
 	for {
-		if err := im.read(q, f); !errors.Is(err, errMoved) {
+		err := im.read(q, f, p, keepOffsets)
+		again := errors.Is(err, errMoved) || err == nil && p.missing != nil
+		im.releasePage(p)
+		if !again {
+			p.offsets = nil
 			return err
 		}
 	}
@@ -58,15 +72,13 @@ func (im *Image) Read(q *storage.Query, f *storage.Frame) error {
 // errMoved means that a record was overwritten during a read, and is in another segment now.
 var errMoved = errors.New("the record has moved")
 
-func (im *Image) read(q *storage.Query, f *storage.Frame) error {
+func (im *Image) read(q *storage.Query, f *storage.Frame, p *page, keepOffsets bool) error {
 	f.Reset()
-	p := pages.Get().(*page)
-	defer func() {
-		im.releasePage(p)
-		pages.Put(p)
-	}()
 	if err := im.plan(q, f, p); err != nil {
 		return err
+	}
+	if p.missing != nil {
+		return im.readMissing(p, keepOffsets)
 	}
 	f.More = p.more
 	f.Next = p.next
@@ -79,7 +91,7 @@ func (im *Image) releasePage(p *page) {
 	}
 	clear(p.items)
 	clear(p.files)
-	*p = page{items: p.items[:0], files: p.files[:0]}
+	*p = page{items: p.items[:0], files: p.files[:0], offsets: p.offsets}
 }
 
 // plan finds the records of a page, and copies those that are in memory.
@@ -119,6 +131,9 @@ func (im *Image) plan(q *storage.Query, f *storage.Frame, p *page) error {
 		for i := l.at(q.From); i < len(l.segments) && l.segments[i].Ascend(q.From, add); i++ {
 		}
 	}
+	if p.missing != nil {
+		return im.openMissing(p)
+	}
 	if len(p.items) == 0 {
 		return p.damage
 	}
@@ -143,13 +158,16 @@ func (im *Image) planListed(q *storage.Query, f *storage.Frame, p *page) {
 
 // add adds a record to the page. It reports false if the page ends before it.
 func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint64) bool {
-	it := item{place: place, salt: place.Segment.Salt(), index: index}
 	patch := p.log.patches[place.Seq]
+	damaged := len(p.log.damage) > 0 && p.log.damage.contains(place.Seq)
+	if place.Unknown() && patch == nil && !damaged && p.records > 0 && !p.resolve(&place, index) {
+		return false
+	}
+	it := item{place: place, salt: place.Segment.Salt(), index: index}
 	size := int(place.To-place.From) - frame.HeaderSize
 	if patch != nil {
 		size = len(patch) - frame.HeaderSize
 	}
-	damaged := len(p.log.damage) > 0 && p.log.damage.contains(place.Seq)
 	if len(p.items) > 0 && (p.records == 0 || size > p.size) || damaged {
 		p.more = true
 		p.next = index
@@ -303,7 +321,7 @@ func (im *Image) markDamaged(l *log, it *item) (damaged bool, err error) {
 	if !ok || im.logs[l.id] != l {
 		return false, nil
 	}
-	if place != it.place {
+	if place.Segment != it.place.Segment || !place.Unknown() && place != it.place {
 		return false, errMoved
 	}
 	if l.patches[seq] == nil {

@@ -87,6 +87,7 @@ func (im *Image) flush(s *segment.Segment) error {
 		return err
 	}
 	write.End()
+	s.PageOut(im.files)
 	im.buffered -= int64(written)
 	if s.Tail() >= flushSize {
 		im.flushQueue = append(im.flushQueue, s)

@@ -20,6 +20,9 @@ const suffix = ".segment"
 
 // Files manages the directory of segment files. It is safe for concurrent use.
 type Files struct {
+	// Paging may be set before the first segment is made.
+	Paging Paging
+
 	disk disk.Disk
 	dir  string
 	max  int // the most idle files that stay open

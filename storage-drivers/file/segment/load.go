@@ -155,8 +155,8 @@ func uvarints(b []byte, fields []uint64) ([]byte, bool) {
 	return b, true
 }
 
-// Load reads the index of a restored segment from its file. After an [ErrDamaged], either the index was rebuilt from
-// the records, or Lost is set. Any other error comes from the disk.
+// Load checks the file of a restored segment, and reads its index unless that is paged. After an [ErrDamaged], either
+// the index was rebuilt from the records, or Lost is set. Any other error comes from the disk.
 func (s *Segment) Load(files *Files) error {
 	file, err := files.Use(s.File, disk.ReadOnly)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -207,6 +207,12 @@ func (s *Segment) load(file *File, known map[uint32]uint32) error {
 			return err
 		}
 		headErr = cmp.Or(headErr, err)
+	}
+	if _, end := s.Pieces(); headErr == nil && file.files.Size(s.File) >= int64(end) {
+		s.PageOut(file.files)
+	}
+	if s.paged != nil {
+		return nil
 	}
 	blocks, err := s.chain(file, known)
 	if err := cmp.Or(headErr, err); err != nil {

@@ -19,6 +19,10 @@ type Segment struct {
 
 	compression *compression // nil unless the segment is compressed
 
+	paged   *pagedOffsets // if not nil, it replaces starts
+	rebuilt bool          // the index in the file is damaged, so starts must stay in memory
+	fault   error         // see Fault
+
 	starts []uint32 // offset of each entry
 	end    uint32   // offset after the last entry
 	runs   []run
@@ -114,7 +118,7 @@ func (s *Segment) push(size int) (entry uint32) {
 	return entry
 }
 
-// span returns the byte range of an entry.
+// span returns the byte range of an entry. The segment must not be paged.
 func (s *Segment) span(entry uint32) (from, to uint32) {
 	if int(entry)+1 < len(s.starts) {
 		return s.starts[entry], s.starts[entry+1]
@@ -122,13 +126,13 @@ func (s *Segment) span(entry uint32) (from, to uint32) {
 	return s.starts[entry], s.end
 }
 
-// size returns the size of a record without its header. For a lost segment only the mean is known.
+// size returns the size of a record without its header. If its place cannot be known, it returns the mean.
 func (s *Segment) size(entry uint32) uint64 {
-	if s.Lost {
+	p := s.locate(0, entry)
+	if p.To == 0 {
 		return s.bytes / uint64(s.count)
 	}
-	from, to := s.span(entry)
-	return uint64(to - from - frame.HeaderSize)
+	return uint64(p.To - p.From - frame.HeaderSize)
 }
 
 func (s *Segment) isDead(entry uint32) bool {
@@ -151,7 +155,7 @@ func (s *Segment) find(seq uint64) (entry uint32, ok bool) {
 	return entry, !s.isDead(entry)
 }
 
-// Place is the location of a record.
+// Place is the location of a record. From and To are 0 if the segment is lost, or if the place is Unknown.
 type Place struct {
 	Segment  *Segment
 	Seq      uint64
@@ -170,6 +174,10 @@ func (s *Segment) Find(seq uint64) (Place, bool) {
 func (s *Segment) place(seq uint64, entry uint32) Place {
 	if s.Lost {
 		return Place{Segment: s, Seq: seq}
+	}
+	if s.paged != nil {
+		from, to := s.paged.span(entry)
+		return Place{s, seq, from, to}
 	}
 	from, to := s.span(entry)
 	return Place{s, seq, from, to}
@@ -226,7 +234,9 @@ func (s *Segment) Remove(first, last uint64, removed func(Place)) {
 				continue
 			}
 			if removed != nil {
-				removed(s.place(seq, entry))
+				if p := s.locate(seq, entry); p.To != 0 {
+					removed(p)
+				}
 			}
 			s.kill(entry)
 		}

@@ -65,7 +65,7 @@ func TestManifestSurvivesEncodingButNotTruncation(t *testing.T) {
 func TestIndexPagesListEveryGap(t *testing.T) {
 	t.Parallel()
 	const last = 3 * indexPageMessages
-	r, x := rand.New(rand.NewPCG(3, 4)), index.New()
+	r, x := rand.New(rand.NewPCG(3, 4)), index.New(nil)
 	var want, got []uint64
 	for seq := uint64(1); seq <= last; seq++ {
 		if r.IntN(5) == 0 || seq == 1 || seq == last {
@@ -97,7 +97,7 @@ func TestIndexPagesListEveryGap(t *testing.T) {
 func TestVerifyFindsTheFirstPageThatDiffers(t *testing.T) {
 	t.Parallel()
 	build := func(subject string, size int) *index.Index {
-		x := index.New()
+		x := index.New(nil)
 		x.Add(1, []byte("a"), index.NewSize(10, false))
 		x.Add(2, []byte(subject), index.NewSize(size, false))
 		return x

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"encoding/binary"
+	"iter"
 	"math"
 	"slices"
 
@@ -16,31 +17,58 @@ const (
 	sectionNames
 	sectionPage
 	sectionRemoved
+	sectionExtent
+	recordOfExtent // not a section: the whole record is a summary or a page
 )
 
 const (
 	pageSubjects = 1 << 10 // subject IDs per page of names; part of the format
 
-	chunkPayloadBytes = 16 << 20  // bytes of messages that warrant a chunk, however few they are
 	recordBytes       = 256 << 10 // a record takes no further chunk once it has this size
 	maxAmplification  = 3         // the log is compacted when it exceeds this multiple of its live bytes
 	bytesPerMessage   = 6         // estimated size of a message in a chunk
 	bytesPerName      = 5         // estimated size of a name's entry, without the name
+	bytesPerExtent    = 24        // estimated size of an extent's entry
+	bytesPerTombstone = 4         // estimated size of a removed range
 )
 
 // Tuning sets how often checkpoints are written.
 type Tuning struct {
 	ChunkMessages int    // messages per chunk
+	ChunkBytes    int    // bytes of messages that warrant a chunk, however few they are
 	MinLogBytes   uint64 // a shorter log is never compacted
+	Complete      bool   // around a restart, a single message warrants a chunk
+
+	PageMessages int
+	// MinExtent and MaxExtent bound the messages of a new extent. MinExtent is also the number of recent messages that
+	// stay out of it. If MaxExtent is 0, no extents are written.
+	MinExtent, MaxExtent uint64
+	// MinPerSubject is the mean number of messages per subject below which a stream gets no extents: its subjects then
+	// take far more memory than its rows.
+	MinPerSubject uint64
 }
 
 // DefaultTuning is the tuning outside tests.
-var DefaultTuning = Tuning{ChunkMessages: 1 << 12, MinLogBytes: 1 << 20}
+var DefaultTuning = Tuning{
+	ChunkMessages: 1 << 12, ChunkBytes: 16 << 20, MinLogBytes: 1 << 20,
+	PageMessages: 1 << 13, MinExtent: 1 << 14, MaxExtent: 1 << 18, MinPerSubject: 4,
+}
+
+// Occasion says how much work a write batch can take on.
+type Occasion uint8
+
+// The occasions.
+const (
+	Busy    Occasion = iota // the batch has changes of clients
+	Upkeep                  // the batch is written some time after such changes
+	Restart                 // the stream is being opened or closed
+)
 
 // Stream is the state of the stream that a record describes.
 type Stream struct {
 	Index       *index.Index
 	First, Last uint64 // its first sequence, and the highest ever assigned
+	Store       *Store // has the log
 }
 
 // Log tracks the contents of one checkpoint log. The zero value describes an empty log. The stream's lock guards it.
@@ -52,7 +80,11 @@ type Log struct {
 
 	chunks []chunk    // by sequence
 	pages  []location // per page of subject IDs, the oldest record with live names; zero if none
-	start  location   // everything before it is obsolete
+	start  location   // everything before it is obsolete, except for the records of extents
+
+	extents           []*extent // by sequence
+	pagedTo           uint64    // the messages up to this sequence are in extents, and not in chunks
+	urgent, postponed []*extent // to be written again: at once, and during upkeep
 }
 
 // location identifies a record by its sequence, and by the bytes that were appended before it.
@@ -67,49 +99,76 @@ type chunk struct {
 // Covered returns the highest message sequence that the log covers.
 func (l *Log) Covered() uint64 { return l.covered }
 
+// PagedTo returns the sequence up to which the log has the messages in extents.
+func (l *Log) PagedTo() uint64 { return l.pagedTo }
+
 // Appended accounts for a new message of some bytes.
 func (l *Log) Appended(bytes int) { l.uncovered += bytes }
 
-// Due reports whether a chunk should be written, given the stream's last sequence. With eager, a quarter of a chunk
-// suffices.
-func (l *Log) Due(last uint64, t Tuning, eager bool) bool {
+// Due reports whether the log has work besides compaction.
+func (l *Log) Due(s Stream, t *Tuning, o Occasion) bool {
+	return l.chunkDue(s.Last, t, o) || l.ExtentDue(s, t, o)
+}
+
+// chunkDue reports whether a chunk should be written, given the stream's last sequence. Around a restart, a quarter of
+// a chunk suffices.
+func (l *Log) chunkDue(last uint64, t *Tuning, o Occasion) bool {
 	messages := t.ChunkMessages
-	if eager {
+	if o == Restart && t.Complete {
+		return l.uncovered > 0
+	}
+	if o == Restart {
 		messages = max(messages/4, 1)
 	}
-	return last-l.covered >= uint64(messages) || l.uncovered >= chunkPayloadBytes
+	return last-l.covered >= uint64(messages) || l.uncovered >= t.ChunkBytes
 }
 
 // TooLong reports whether the log is longer than minBytes, and much longer than its live contents.
 func (l *Log) TooLong(x *index.Index, minBytes uint64) bool {
-	live := bytesPerMessage*x.Len() + uint64(bytesPerName*x.NumSubjects()+x.NameBytes())
+	live := bytesPerMessage*(x.Len()-x.Paged()) + bytesPerTombstone*x.NumTombstones() +
+		uint64(bytesPerName*x.NumSubjects()+x.NameBytes()+bytesPerExtent*len(l.extents))
 	return l.written-l.start.offset > max(minBytes, maxAmplification*live)
 }
 
 // Update is what one write batch must do to the log.
 type Update struct {
-	Record         storage.Record // to append, unless its payload is empty
-	TruncateBefore uint64         // 0: no truncation
+	Extent         []storage.Record // to append first
+	Record         storage.Record   // to append, unless its payload is empty
+	TruncateBefore uint64           // 0: no truncation
+	Remove         []storage.Range
+	// Written, if not nil, must be called when the store has the records. It needs no lock.
+	Written func()
 }
 
 // Next returns the update for a write batch that removes some sorted ranges and leaves the stream in state s. The
-// record's payload reuses buf.
-func (l *Log) Next(buf []byte, s Stream, removed []storage.Range, t Tuning, eager bool) (u Update) {
-	e := encoder{Log: l, stream: s, tuning: t, buf: buf[:0], here: location{l.lastRecord + 1, l.written}}
+// record's payload reuses buf. The update is void if the index has failed afterwards.
+func (l *Log) Next(buf []byte, s Stream, removed []storage.Range, t *Tuning, o Occasion) Update {
+	e := encoder{Log: l, stream: s, tuning: t, buf: buf[:0], here: l.next()}
 	e.removals(removed)
-	for l.Due(s.Last, t, eager) && len(e.buf) < recordBytes {
+	e.reviewExtents()
+	if first, last := l.nextExtent(s, t, o); last != 0 {
+		e.writeExtent(first, last)
+	}
+	chunks := e.update.Extent == nil && l.pagedTo >= s.Index.PagedTo() // otherwise further extents may cover them
+	for chunks && l.chunkDue(s.Last, t, o) && len(e.buf) < recordBytes {
 		e.nextChunk()
 	}
-	if start := l.start; e.compact() != start {
-		u.TruncateBefore = l.start.record
-	}
+	start := l.start
+	e.compact()
+	e.trim(start.record)
 	if len(e.buf) > 0 {
 		l.lastRecord++
 		l.written += uint64(len(e.buf))
 	}
-	u.Record = storage.Record{Seq: l.lastRecord, Payload: e.buf}
-	return u
+	e.update.Record = storage.Record{Seq: l.lastRecord, Payload: e.buf}
+	if l.pagedTo > 0 && len(e.buf) > 0 {
+		e.update.Record.Header = binary.AppendUvarint(binary.AppendUvarint(nil, l.start.record), l.pagedTo)
+	}
+	return e.update
 }
+
+// next returns the location of the next record.
+func (l *Log) next() location { return location{l.lastRecord + 1, l.written} }
 
 // page returns the location of the names for a subject ID.
 func (l *Log) page(id index.SubjectID) *location {
@@ -124,9 +183,10 @@ func (l *Log) page(id index.SubjectID) *location {
 type encoder struct {
 	*Log
 	stream Stream
-	tuning Tuning
+	tuning *Tuning
 	buf    []byte
 	here   location // of the record
+	update Update
 }
 
 func (e *encoder) put(values ...uint64) {
@@ -198,21 +258,29 @@ const (
 )
 
 func (e *encoder) missingNames(first, last uint64) {
-	x, begun := e.stream.Index, false
-	for m := range x.Messages(first, nil) {
-		if m.Seq > last {
-			break
+	e.saveNames(func(yield func(index.SubjectID) bool) {
+		for m := range e.stream.Index.Messages(first, nil) {
+			if m.Seq > last || !yield(m.Subject) {
+				return
+			}
 		}
-		if x.NameSaved(m.Subject) {
+	})
+}
+
+// saveNames writes the names of those subjects that the log lacks.
+func (e *encoder) saveNames(ids iter.Seq[index.SubjectID]) {
+	x, begun := e.stream.Index, false
+	for id := range ids {
+		if x.NameSaved(id) {
 			continue
 		}
 		if !begun {
 			begun = true
 			e.put(sectionNames)
 		}
-		e.name(m.Subject)
-		x.MarkNameSaved(m.Subject)
-		if page := e.page(m.Subject); page.record == 0 {
+		e.name(id)
+		x.MarkNameSaved(id)
+		if page := e.page(id); page.record == 0 {
 			*page = e.here
 		}
 	}
@@ -226,8 +294,8 @@ func (e *encoder) name(id index.SubjectID) {
 	e.buf = varint.AppendPrefixed(e.buf, e.stream.Index.Name(id))
 }
 
-// compact rewrites the oldest live records while the log is too long, and returns the new start of the log.
-func (e *encoder) compact() location {
+// compact rewrites the oldest live records while the log is too long, and advances its start.
+func (e *encoder) compact() {
 	x := e.stream.Index
 	e.pages = e.pages[:min(len(e.pages), (int(x.MaxSubjectID())+pageSubjects-1)/pageSubjects)] // a purge resets the IDs
 	for e.TooLong(x, e.tuning.MinLogBytes) && len(e.buf) < recordBytes {
@@ -242,7 +310,6 @@ func (e *encoder) compact() location {
 			e.rewrite(oldest)
 		}
 	}
-	return e.start
 }
 
 // oldestLive returns the oldest record that a restore needs.
@@ -251,6 +318,11 @@ func (e *encoder) oldestLive() location {
 	for i := range e.chunks {
 		if e.chunks[i].record < oldest.record {
 			oldest = e.chunks[i].location
+		}
+	}
+	for _, x := range e.extents {
+		if x.record < oldest.record {
+			oldest = x.location
 		}
 	}
 	for _, page := range e.pages {
@@ -282,7 +354,12 @@ func (e *encoder) rewrite(old location) {
 		}
 		e.put(0)
 	}
-	first := uint64(1)
+	for _, x := range e.extents {
+		if x.location == old && len(e.buf) < recordBytes {
+			e.listExtent(x)
+		}
+	}
+	first := e.pagedTo + 1
 	for i := range e.chunks {
 		c := &e.chunks[i]
 		if c.location == old {

@@ -22,7 +22,7 @@ func (s Size) HasHeader() bool { return s&headerFlag != 0 }
 // cell is the content of one row of a block.
 type cell struct {
 	subject SubjectID // NoSubject: the message was removed, or the sequence was skipped
-	back    uint32    // distance to the subject's previous message; 0: none, farBack: at least that much
+	back    uint32    // distance to the subject's previous message; 0: none; see also farBack
 	size    Size
 }
 
@@ -45,10 +45,15 @@ func (c *columns) push(v cell) {
 	c.set(len(c.low)-1, v)
 }
 
+func (v cell) low() uint64 {
+	return uint64(v.subject&low24) | uint64(v.back&low24)<<24 | uint64(v.size&low15)<<48 | uint64(v.size&headerFlag)<<32
+}
+
+func (v cell) high() uint32 { return uint32(v.subject)>>24 | v.back>>24<<8 | uint32(v.size)>>15<<16 }
+
 func (c *columns) set(row int, v cell) {
-	c.low[row] = uint64(v.subject&low24) | uint64(v.back&low24)<<24 | uint64(v.size&low15)<<48 |
-		uint64(v.size&headerFlag)<<32
-	high := uint32(v.subject)>>24 | v.back>>24<<8 | uint32(v.size)>>15<<16
+	c.low[row] = v.low()
+	high := v.high()
 	if missing := row + 1 - len(c.high); missing > 0 {
 		if high == 0 {
 			return

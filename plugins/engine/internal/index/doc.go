@@ -1,6 +1,5 @@
-// Package index is the in-memory index of one stream: the subject and size of every message, and the messages of
-// every subject. It holds no payloads and does no I/O. An [Index] is not safe for concurrent use, not even for
-// queries; the stream's lock guards it.
+// Package index is the index of one stream: the subject and size of every message, and the messages of every subject.
+// It holds no payloads. An [Index] is not safe for concurrent use, not even for queries; the stream's lock guards it.
 //
 // The cost of a query follows the size of its answer, or the number of subjects that it names, and not the size of the
 // stream. Four structures make that possible:
@@ -17,8 +16,20 @@
 // which is fast when there are few. It scans until that has cost as much as asking would, and then switches, so it
 // takes at most about twice as long as the better of the two.
 //
+// # Pages
+//
+// [Index.PageOut] turns the rows of old messages into an [Extent]: immutable pages, which a [Source] supplies on demand
+// and a cache holds, and a summary with the totals of each page and subject. Memory keeps the totals, up to two runs
+// for each subject and extent, and a tombstone for each message that was removed since. A restart rebuilds those from
+// the summaries. A damaged page is rebuilt from the messages.
+//
+// Queries return no errors. If a page cannot be loaded, they end early, the index stops changing, and [Index.Err] says
+// why.
+//
 // # Design
 //
+//   - Pages have the links of their rows, so a rare subject is found without reading the pages in between.
+//   - A removal never changes a stored page, so eviction needs neither a write nor the stream's lock.
 //   - A row takes 8 bytes. A bitmap per subject takes eight times the memory.
 //   - A run list samples every 80th message, so a lookup takes at most 80 steps per subject. Keys have at most 64
 //     revisions and need none.

@@ -88,7 +88,7 @@ func TestWorkDoesNotGrowWithTheIndex(t *testing.T) {
 	} {
 		var steps [2][]uint64
 		for i, n := range []int{shape.size, 10 * shape.size} {
-			x := New()
+			x := New(nil)
 			shape.fill(x, n)
 			for _, op := range shape.operations {
 				before, f := x.Steps(), x.NewFilter(op.pattern)
@@ -107,7 +107,7 @@ func TestWorkDoesNotGrowWithTheIndex(t *testing.T) {
 
 func TestNewSubjectVisitsOnlyMatchingFilters(t *testing.T) {
 	t.Parallel()
-	x := New()
+	x := New(nil)
 	x.Add(1, []byte("other"), 1)
 	for i := range 2000 {
 		x.Next(1, x.NewFilter(fmt.Sprint("tenant.", i%1000, ".>")))
@@ -134,7 +134,7 @@ func TestMemoryPerKey(t *testing.T) {
 		"ten fields a user":   func(i int) string { return fmt.Sprintf("$KV.b.u%d.f%d", i/10, i%10) },
 		"region, user, field": func(i int) string { return fmt.Sprintf("$KV.b.r%d.u%d.f%d", i%10, i/100, i/10%10) },
 	} {
-		before, x := heap(), New()
+		before, x := heap(), New(nil)
 		for i := range keys {
 			x.Add(uint64(i+1), []byte(name(i)), 100)
 		}
@@ -161,7 +161,7 @@ func BenchmarkOperations(b *testing.B) {
 			})
 		}
 	}
-	keys, orders := New(), New()
+	keys, orders := New(nil), New(nil)
 	addKeys(keys, 1_000_000)
 	run(keys, keyOperations)
 	addOrders(orders, 5_000_000)

@@ -1,6 +1,9 @@
 package index
 
-import "github.com/trellismq/trellis/core/subject"
+import (
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/pagecache"
+)
 
 // Index holds the sequence, subject and size of every message in a stream.
 type Index struct {
@@ -13,8 +16,10 @@ type Index struct {
 	scratch  []byte                  // for matchesName
 }
 
-// New returns an empty index.
-func New() *Index { return &Index{subjects: newSubjectTable()} }
+// New returns an empty index that keeps its pages in a cache. An index that never has pages needs none.
+func New(cache *pagecache.Cache) *Index {
+	return &Index{subjects: newSubjectTable(), rows: rows{paging: paging{cache: cache}}}
+}
 
 // Message is the index entry of a message.
 type Message struct {
@@ -71,11 +76,14 @@ func (x *Index) Get(seq uint64) (Message, bool) {
 	if !ok {
 		return Message{}, false
 	}
-	return x.rows.blocks[c.block].message(c.row), true
+	return c.table.message(c.row), true
 }
 
-// Contains reports whether a message exists.
+// Contains reports whether a message exists. It returns true if that cannot be known; see Err.
 func (x *Index) Contains(seq uint64) bool {
+	if seq <= x.rows.pagedTo {
+		return x.rows.pagesContain(seq)
+	}
 	_, ok := x.rows.find(seq)
 	return ok
 }
@@ -87,27 +95,33 @@ func (x *Index) Remove(seq uint64) (Message, bool) {
 		return Message{}, false
 	}
 	x.rows.steps++
-	m := x.rows.blocks[c.block].message(c.row)
-	e := x.subjects.entry(m.Subject)
+	m := c.table.message(c.row)
+	e, previous := x.subjects.entry(m.Subject), uint64(0)
 	if e.count > 1 {
-		x.unlink(m, e, x.predecessor(c))
+		previous = x.predecessor(c)
+	}
+	if x.rows.err != nil {
+		return Message{}, false
+	}
+	if e.count > 1 {
+		x.unlink(m, e, previous)
 	}
 	x.rows.remove(c)
 	x.setCount(m.Subject, e, e.count-1)
 	return m, true
 }
 
-// unlink takes a message, which follows previous, out of its subject's chain and run list.
+// unlink takes a message, which follows previous, out of its subject's chain and run list. Links to a message in a page
+// stay as they are; see predecessor.
 func (x *Index) unlink(m Message, e *subjectEntry, previous uint64) {
 	switch {
 	case m.Seq == e.last:
 		e.last = previous
 	case previous == 0:
 		x.subjects.setFirstBound(m.Subject, m.Seq+1)
-	default:
+	case m.Seq > x.rows.pagedTo:
 		next, _ := x.rows.find(x.firstFrom(m.Subject, m.Seq+1))
-		b := x.rows.blocks[next.block]
-		b.setBack(next.row, uint32(min(b.seq(next.row)-previous, farBack)))
+		next.linkTo(previous)
 	}
 	if runs := x.subjects.runs(m.Subject); runs != nil {
 		runs.remove(m.Seq, previous)
@@ -129,33 +143,45 @@ func (x *Index) setCount(id SubjectID, e *subjectEntry, count uint32) {
 }
 
 // RemoveBefore deletes all messages below end. Its cost follows the number of these messages or the number of subjects,
-// whichever is lower. Emptying the index takes constant time.
+// whichever is lower. Emptying the index visits no row.
 func (x *Index) RemoveBefore(end uint64) {
-	switch n := x.rows.rank(end); {
+	r := &x.rows
+	switch n := r.rank(end); {
+	case r.err != nil:
 	case n == x.Len():
-		x.subjects, x.rows = newSubjectTable(), rows{steps: x.rows.steps}
+		r.dropBlocks(len(r.blocks))
+		x.subjects, x.rows = newSubjectTable(), rows{steps: r.steps, paging: r.paging}
 		for _, f := range x.filters {
 			f.members, f.plannedAt = idSet{}, 0
 		}
-	case n > uint64(x.NumSubjects()*x.linksPerSubject()):
+	case n > uint64(x.NumSubjects()*x.linksPerSubject())+r.extentMessagesAt(end):
+		defer r.unpin(r.pin())
+		c := r.search(end)
 		x.trimSubjects(end)
-		x.rows.removeBefore(end)
+		if r.err == nil {
+			r.removeBefore(c, end)
+		}
 	default:
-		for seq := uint64(0); n > 0; n-- {
-			seq = x.rows.next(seq)
+		for seq := uint64(0); n > 0 && r.err == nil; n-- {
+			seq = r.next(seq)
 			x.Remove(seq)
 		}
 	}
 }
 
-// trimSubjects cuts the messages below end off every subject's chain.
+// trimSubjects cuts the messages below end off every subject's chain. It changes nothing if a page cannot be loaded.
 func (x *Index) trimSubjects(end uint64) {
 	ids := make([]SubjectID, 0, x.NumSubjects())
+	counts := make([]uint32, 0, x.NumSubjects())
 	for id := range x.subjects.live.from(NoSubject) {
 		ids = append(ids, id)
+		counts = append(counts, x.countFrom(id, end))
 	}
-	for _, id := range ids {
-		e, kept := x.subjects.entry(id), x.countFrom(id, end)
+	if x.rows.err != nil {
+		return
+	}
+	for i, id := range ids {
+		e, kept := x.subjects.entry(id), counts[i]
 		if kept == e.count {
 			continue
 		}
@@ -186,7 +212,9 @@ func (x *Index) FirstOf(id SubjectID) uint64 {
 		return e.last
 	}
 	seq := x.firstFrom(id, x.subjects.firstBound(id))
-	x.subjects.setFirstBound(id, seq)
+	if x.rows.err == nil {
+		x.subjects.setFirstBound(id, seq)
+	}
 	return seq
 }
 

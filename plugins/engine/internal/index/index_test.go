@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/test/testsize"
 )
 
@@ -67,6 +69,8 @@ type modelRun struct {
 	spread   int  // number of distinct subjects
 	varied   bool // some subjects are malformed, very long, or outside "s.>"
 	longTerm map[int]*Filter
+	cache    *pagecache.Cache // nil: the index gets no pages
+	stored   []*storedPages   // by sequence
 }
 
 func (r *modelRun) subject(n int) string {
@@ -137,9 +141,10 @@ func (r *modelRun) change() {
 // restore replaces the index with a copy that is made as from a checkpoint.
 func (r *modelRun) restore() {
 	old := r.x
-	r.x = New()
-	r.x.BeginRestore(old.MaxSubjectID())
-	for m := range old.Messages(0, nil) {
+	r.x = New(r.cache)
+	r.x.BeginRestore(old.MaxSubjectID(), cmp.Or(old.Next(0, nil), r.last+1), old.PagedTo())
+	r.restoreExtents()
+	for m := range old.Messages(old.PagedTo()+1, nil) {
 		r.x.Restore(m)
 	}
 	r.x.EndRestore(old.Name)
@@ -222,17 +227,22 @@ func (r *modelRun) checkFilter(patterns []string) {
 	}, len(want))
 }
 
-// After any history, every query gives the same answer as the model.
+// After any history, every query gives the same answer as the model. Half of the histories have pages.
 func TestIndexMatchesNaiveModel(t *testing.T) {
 	t.Parallel()
-	for seed := range testsize.Pick(12, 600) {
+	for seed := range testsize.Pick(24, 1200) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			r := &modelRun{T: t, Rand: rand.New(rand.NewPCG(uint64(seed), 1)), x: New(), longTerm: map[int]*Filter{}}
+			r := &modelRun{T: t, Rand: rand.New(rand.NewPCG(uint64(seed), 1)), x: New(nil), longTerm: map[int]*Filter{}}
 			r.spread, r.varied = []int{1, 4, 100, 600, 5000, 50_000}[seed%6], seed/6%2 == 1
 			r.last = pick[uint64](r, 0, 7, 1<<40)
+			if seed%24 >= 12 {
+				r.cache = pagecache.New(pick[int64](r, 1, 100_000, 1<<30))
+				r.x = New(r.cache)
+			}
 			for range 40 {
 				r.change()
+				r.page()
 				r.checkSubjects()
 				if r.IntN(10) == 0 {
 					r.restore()

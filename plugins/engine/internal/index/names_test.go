@@ -12,7 +12,7 @@ func TestNamesSurviveCompaction(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	prefixes := []string{"", "$KV.bucket.", "$KV.bucket.user.", "$KV.b", strings.Repeat("long.", 60)}
-	x, model, last := New(), make(map[uint64]string), uint64(0)
+	x, model, last := New(nil), make(map[uint64]string), uint64(0)
 	for range 8 {
 		for range 10_000 {
 			last++
@@ -47,7 +47,7 @@ func TestNamesSurviveCompaction(t *testing.T) {
 func TestNamesShareTheirPrefix(t *testing.T) {
 	t.Parallel()
 	const keys = 100_000
-	x, bytes := New(), 0
+	x, bytes := New(nil), 0
 	for i := range uint64(keys) {
 		x.Add(i+1, fmt.Appendf(nil, "$KV.sessions.tenant.user.%06d", i), 1)
 	}

@@ -64,8 +64,8 @@ func (x *Index) eachMessage(from uint64, f *Filter, yield func(Message) bool) {
 // sequence at which it gave up. Otherwise it returns 0.
 func (x *Index) scan(from uint64, f *Filter, limit int, yield func(Message) bool) uint64 {
 	allowance := limit
-	for c := x.rows.search(from); c.block < len(x.rows.blocks); c = (cursor{c.block + 1, 0}) {
-		b := x.rows.blocks[c.block]
+	for c := x.rows.search(from); c.table != nil; c = x.rows.start(c.block + 1) {
+		b := c.table
 		for row := c.row; row < b.len(); {
 			if allowance == 0 {
 				return b.seq(row)
@@ -85,6 +85,7 @@ func (x *Index) scan(from uint64, f *Filter, limit int, yield func(Message) bool
 
 // merge yields the messages from a sequence on by merging the chains of a resolved filter's subjects.
 func (x *Index) merge(from uint64, f *Filter, yield func(Message) bool) {
+	defer x.rows.unpin(x.rows.pin())
 	heap := make(mergeHeap, 0, runLength+1)
 	for id := range f.members.from(NoSubject) {
 		x.rows.steps++
@@ -92,11 +93,19 @@ func (x *Index) merge(from uint64, f *Filter, yield func(Message) bool) {
 			heap.push(mergeItem{max(from, x.subjects.firstBound(id)), id, e.count == 1})
 		}
 	}
-	for len(heap) > 0 {
+	for len(heap) > 0 && x.rows.err == nil {
 		item := heap.pop()
 		if item.exact {
-			if m, _ := x.Get(item.seq); !yield(m) {
+			if m, ok := x.Get(item.seq); !ok || !yield(m) {
 				return
+			}
+			continue
+		}
+		if x.longRunFrom(item.subject, item.seq) { // too many messages to expand at once
+			seq := x.firstFrom(item.subject, item.seq)
+			heap.push(mergeItem{seq, item.subject, true})
+			if seq < x.subjects.entry(item.subject).last {
+				heap.push(mergeItem{seq + 1, item.subject, false})
 			}
 			continue
 		}
@@ -164,13 +173,14 @@ func (x *Index) NextGap(from uint64) uint64 { return x.rows.nextGap(from) }
 // Previous returns the highest sequence at or below upTo that matches a filter, or 0.
 func (x *Index) Previous(upTo uint64, f *Filter) (seq uint64) {
 	if f = f.prepare(); f == nil {
-		seq, _ = x.rows.previous(upTo, unlimited, f.Matches)
+		seq, _ = x.rows.previous(0, upTo, unlimited, f.Matches)
 		return seq
 	}
-	if seq, complete := x.rows.previous(upTo, f.scanLimit(upTo < x.rows.highest()), f.Matches); complete {
+	if seq, complete := x.rows.previous(0, upTo, f.scanLimit(upTo < x.rows.highest()), f.Matches); complete {
 		return seq
 	}
 	f.resolve()
+	defer x.rows.unpin(x.rows.pin())
 	for id := range f.members.from(NoSubject) {
 		seq = max(seq, x.lastUpTo(id, upTo))
 	}
@@ -204,6 +214,7 @@ func (x *Index) Count(from uint64, f *Filter) (n uint64) {
 	if rows > uint64(f.scanLimit(false)) {
 		f.resolve()
 		if searches := from > x.rows.next(0); rows > uint64(f.scanLimit(searches)) {
+			defer x.rows.unpin(x.rows.pin())
 			for id := range f.members.from(NoSubject) {
 				n += uint64(x.countFrom(id, from))
 			}
@@ -231,6 +242,7 @@ func (x *Index) Subjects(from SubjectID, f *Filter) iter.Seq[SubjectID] {
 // positive and there are more, it stops early and returns false.
 func (x *Index) LastPerSubject(upTo uint64, f *Filter, limit int) (seqs []uint64, ok bool) {
 	ok = true
+	defer x.rows.unpin(x.rows.pin())
 	x.eachSubject(f.prepare(), func(id SubjectID) bool {
 		if seq := x.lastUpTo(id, upTo); seq != 0 {
 			seqs = append(seqs, seq)

@@ -2,14 +2,24 @@ package index
 
 // Checkpoints store subject IDs, so an index that is restored from them must keep those IDs.
 
-// BeginRestore prepares an empty index for subject IDs up to maxID.
-func (x *Index) BeginRestore(maxID SubjectID) { x.subjects.extend(maxID) }
+// BeginRestore prepares an empty index for subject IDs up to maxID, and for the messages from first on. Those up to
+// pagedTo are in extents.
+func (x *Index) BeginRestore(maxID SubjectID, first, pagedTo uint64) {
+	x.subjects.extend(maxID)
+	x.rows.lowest = first
+	x.rows.pagedTo = pagedTo
+}
 
 // Restore inserts a message above all others, under a subject ID that has no name yet.
 func (x *Index) Restore(m Message) { x.link(m) }
 
 // EndRestore asks for the name of each subject that has messages, and marks these names as saved.
-func (x *Index) EndRestore(name func(SubjectID) []byte) { x.subjects.restoreNames(name) }
+func (x *Index) EndRestore(name func(SubjectID) []byte) {
+	x.subjects.restoreNames(name)
+	if x.Len() == 0 {
+		x.rows.lowest = 0
+	}
+}
 
 // MaxSubjectID returns an upper bound of the subject IDs in use.
 func (x *Index) MaxSubjectID() SubjectID { return x.subjects.maxID }

@@ -4,17 +4,21 @@ import (
 	"math"
 	"slices"
 	"sort"
+
+	"github.com/trellismq/trellis/internal/base/pagecache"
 )
 
-// rows holds one row per message, in sequence order, in blocks of up to blockRows. A block starts dense, with a row
-// for every sequence. When it has lost half of its messages it is packed, and merged with its predecessor if both are
-// small. A row takes 8 bytes in a dense block and 12 in a packed one.
+// rows holds one row per message, in sequence order, in blocks. The oldest blocks may be pages, whose rows are loaded
+// on demand; see pages.go. The others have up to blockRows rows. Such a block starts dense, with a row for every
+// sequence. When it has lost half of its messages it is packed, and merged with its predecessor if both are small. A
+// row takes 8 bytes in a dense table and 12 in a packed one.
 type rows struct {
 	blocks []*block        // by sequence; only the last may be without messages
 	sums   fenwick[uint64] // the number of messages in each block except the last
 	Totals
 	lowest uint64 // no message has a lower sequence
 	steps  uint64 // see Index.Steps
+	paging
 }
 
 // Totals are sums over some messages.
@@ -36,67 +40,117 @@ func (t *Totals) subtract(size Size) {
 	t.Headers -= uint64(size / headerFlag)
 }
 
+func (t *Totals) addAll(other Totals) {
+	t.Messages += other.Messages
+	t.Bytes += other.Bytes
+	t.Headers += other.Headers
+}
+
+func (t *Totals) subtractAll(other Totals) {
+	t.Messages -= other.Messages
+	t.Bytes -= other.Bytes
+	t.Headers -= other.Headers
+}
+
 type block struct {
-	base    uint64   // no row has a lower sequence
-	offsets []uint32 // sequence of each row minus base; nil in a dense block
-	columns
+	base uint64 // no row has a lower sequence
 	Totals
+	resident *table // nil in a page, unless that is pinned
+
+	// Only in a page:
+	extent *Extent
+	cached pagecache.Slot[table]
+	number uint32 // position in the extent
+	span   uint32 // its number of rows if it was written without a gap, or else 0
+}
+
+// table holds the rows of a block.
+type table struct {
+	base    uint64
+	offsets []uint32 // sequence of each row minus base; nil in a dense table
+	columns
 }
 
 const (
 	blockRows = 1 << 12
-	farBack   = math.MaxUint32
+
+	// Two values of cell.back that are no exact distance:
+	farBack     = math.MaxUint32 // at least this much
+	unknownBack = farBack - 1    // anything
 )
 
-func (b *block) seq(row int) uint64 {
-	if b.offsets == nil {
-		return b.base + uint64(row)
+func newBlock(base uint64) *block { return &block{base: base, resident: &table{base: base}} }
+
+func (t *table) seq(row int) uint64 {
+	if t.offsets == nil {
+		return t.base + uint64(row)
 	}
-	return b.base + uint64(b.offsets[row])
+	return t.base + uint64(t.offsets[row])
 }
 
-func (b *block) message(row int) Message { return Message{b.seq(row), b.subject(row), b.size(row)} }
+func (t *table) message(row int) Message { return Message{t.seq(row), t.subject(row), t.size(row)} }
 
 // search returns the first row at or above seq, or len.
-func (b *block) search(seq uint64) int {
+func (t *table) search(seq uint64) int {
 	switch {
-	case seq <= b.base:
+	case seq <= t.base:
 		return 0
-	case b.offsets == nil:
-		return int(min(seq-b.base, uint64(b.len())))
-	case len(b.offsets) == 0 || seq-b.base > uint64(b.offsets[len(b.offsets)-1]):
-		return b.len()
+	case t.offsets == nil:
+		return int(min(seq-t.base, uint64(t.len())))
+	case len(t.offsets) == 0 || seq-t.base > uint64(t.offsets[len(t.offsets)-1]):
+		return t.len()
 	}
 	// Offsets rise by at least 1 per row, so the distance to the last one bounds the row from below.
-	offset, last := uint32(seq-b.base), len(b.offsets)-1
-	from := last - int(min(b.offsets[last]-offset, uint32(last)))
-	if b.offsets[from] >= offset {
+	offset, last := uint32(seq-t.base), len(t.offsets)-1
+	from := last - int(min(t.offsets[last]-offset, uint32(last)))
+	if t.offsets[from] >= offset {
 		return from
 	}
-	row, _ := slices.BinarySearch(b.offsets[from:], offset)
+	row, _ := slices.BinarySearch(t.offsets[from:], offset)
 	return from + row
 }
 
-// cursor addresses a row. A removal invalidates it.
-type cursor struct{ block, row int }
-
-// search returns the first row at or above seq, whether or not it holds a message. It may lie past the end.
-func (r *rows) search(seq uint64) cursor {
-	at := len(r.blocks) - 1
-	if at > 0 && seq < r.blocks[at].base {
-		at = r.blockOf(seq)
-	}
-	if at < 0 {
-		return cursor{}
-	}
-	row := r.blocks[at].search(seq)
-	if row == r.blocks[at].len() && at < len(r.blocks)-1 {
-		return cursor{at + 1, 0}
-	}
-	return cursor{at, row}
+// cursor addresses a row, or the end of a block. A removal invalidates it.
+type cursor struct {
+	block, row int
+	table      *table // nil past the last block, or if the block could not be loaded
 }
 
-// blockOf returns the last block that starts at or below seq, or else the first. seq must lie below the last block.
+// at reports whether the cursor is at the row of a sequence, whether or not that holds a message.
+func (c cursor) at(seq uint64) bool {
+	return c.table != nil && c.row < c.table.len() && c.table.seq(c.row) == seq
+}
+
+// start returns the first row of a block.
+func (r *rows) start(at int) cursor {
+	if at < 0 || at >= len(r.blocks) {
+		return cursor{block: at}
+	}
+	if t := r.blocks[at].resident; t != nil {
+		return cursor{at, 0, t}
+	}
+	return cursor{at, 0, r.pageTable(r.blocks[at])}
+}
+
+// search returns the first row at or above seq in the block that locate returns, or the end of that block.
+func (r *rows) search(seq uint64) cursor {
+	c := r.start(r.locate(seq))
+	if c.table != nil {
+		c.row = c.table.search(seq)
+	}
+	return c
+}
+
+// locate returns the last block that starts at or below seq, or else the first. It returns -1 if there are none.
+func (r *rows) locate(seq uint64) int {
+	last := len(r.blocks) - 1
+	if last > 0 && seq < r.blocks[last].base {
+		return r.blockOf(seq)
+	}
+	return last
+}
+
+// blockOf is locate for a sequence below the last block.
 func (r *rows) blockOf(seq uint64) int {
 	last := len(r.blocks) - 1
 	if seq < r.blocks[1].base {
@@ -114,11 +168,7 @@ func (r *rows) blockOf(seq uint64) int {
 // find returns the row of a message.
 func (r *rows) find(seq uint64) (cursor, bool) {
 	c := r.search(seq)
-	if c.block >= len(r.blocks) {
-		return c, false
-	}
-	b := r.blocks[c.block]
-	return c, c.row < b.len() && b.seq(c.row) == seq && b.subject(c.row) != NoSubject
+	return c, c.at(seq) && c.table.subject(c.row) != NoSubject
 }
 
 // append adds a message above all others.
@@ -127,33 +177,39 @@ func (r *rows) append(seq uint64, v cell) {
 	if last := len(r.blocks) - 1; last >= 0 {
 		b = r.blocks[last]
 	}
-	if b == nil || seq-b.base >= blockRows {
+	if b == nil || seq-b.base >= blockRows || b.extent != nil {
 		b = r.startBlock(seq, b)
 	}
-	for b.base+uint64(b.len()) < seq {
-		b.push(cell{})
+	t := b.resident
+	for t.base+uint64(t.len()) < seq {
+		t.push(cell{})
 	}
-	b.push(v)
+	t.push(v)
 	b.add(v.size)
 	r.add(v.size)
 }
 
 // startBlock appends a block after previous, which may be nil.
 func (r *rows) startBlock(base uint64, previous *block) *block {
-	b := &block{base: base}
-	if r.blocks = append(r.blocks, b); previous == nil {
-		return b
+	b := newBlock(base)
+	if previous != nil && previous.extent == nil && previous.resident.len() == blockRows {
+		b.resident.low = make([]uint64, 0, blockRows) // this one will fill up too, and append would over-allocate it
 	}
-	if previous.len() == blockRows { // this one will fill up too, and append would over-allocate it
-		b.low = make([]uint64, 0, blockRows)
-	}
-	r.sums.push(previous.Messages)
-	r.compact(len(r.blocks) - 2)
+	r.push(b)
 	return b
 }
 
+// push appends a block.
+func (r *rows) push(b *block) {
+	r.blocks = append(r.blocks, b)
+	if previous := len(r.blocks) - 2; previous >= 0 {
+		r.sums.push(r.blocks[previous].Messages)
+		r.compact(previous)
+	}
+}
+
 func (r *rows) remove(c cursor) {
-	r.clearRow(r.blocks[c.block], c.row)
+	r.clearRow(c)
 	if c.block < len(r.blocks)-1 {
 		r.sums.decrement(c.block)
 		r.compact(c.block)
@@ -161,12 +217,17 @@ func (r *rows) remove(c cursor) {
 }
 
 // clearRow empties a row that holds a message, and updates the totals but not the sums.
-func (r *rows) clearRow(b *block, row int) {
-	size := b.size(row)
-	if b.seq(row) == r.lowest {
+func (r *rows) clearRow(c cursor) {
+	b := r.blocks[c.block]
+	seq, size := c.table.seq(c.row), c.table.size(c.row)
+	if seq == r.lowest {
 		r.lowest++
 	}
-	b.set(row, cell{})
+	if b.extent == nil {
+		c.table.set(c.row, cell{})
+	} else {
+		r.clearPagedRow(b, c)
+	}
 	b.subtract(size)
 	r.subtract(size)
 }
@@ -176,8 +237,9 @@ func (r *rows) compact(at int) {
 	before := len(r.blocks)
 	switch b := r.blocks[at]; {
 	case b.Messages == 0:
+		r.discard(b, at == 0)
 		r.blocks = slices.Delete(r.blocks, at, at+1)
-	case b.Messages < uint64(b.len()/2):
+	case b.extent == nil && b.Messages < uint64(b.resident.len()/2):
 		r.pack(at)
 	}
 	if len(r.blocks) != before {
@@ -187,7 +249,7 @@ func (r *rows) compact(at int) {
 
 func (r *rows) rebuildSums() {
 	r.sums = r.sums[:0]
-	for _, b := range r.blocks[:len(r.blocks)-1] {
+	for _, b := range r.blocks[:max(len(r.blocks)-1, 0)] {
 		r.sums.push(b.Messages)
 	}
 }
@@ -195,11 +257,11 @@ func (r *rows) rebuildSums() {
 // pack drops the empty rows of a block, and merges it with its predecessor if both are small.
 func (r *rows) pack(at int) {
 	b := r.blocks[at]
-	packed := &block{base: b.base}
-	if at > 0 {
+	packed := newBlock(b.base)
+	if at > 0 && r.blocks[at-1].extent == nil {
 		prev := r.blocks[at-1]
-		if prev.Messages+b.Messages <= blockRows/2 && b.seq(b.len()-1)-prev.base < math.MaxUint32 {
-			packed.base = prev.base
+		if prev.Messages+b.Messages <= blockRows/2 && b.resident.seq(b.resident.len()-1)-prev.base < math.MaxUint32 {
+			packed = newBlock(prev.base)
 			packed.appendLive(prev)
 			r.blocks = slices.Delete(r.blocks, at-1, at)
 			at--
@@ -210,13 +272,31 @@ func (r *rows) pack(at int) {
 }
 
 // appendLive copies the messages of another block into a packed one.
-func (b *block) appendLive(from *block) {
-	b.offsets, b.low = slices.Grow(b.offsets, int(from.Messages)), slices.Grow(b.low, int(from.Messages))
+func (b *block) appendLive(other *block) {
+	t, from := b.resident, other.resident
+	t.offsets, t.low = slices.Grow(t.offsets, int(other.Messages)), slices.Grow(t.low, int(other.Messages))
 	for row := range from.len() {
 		if from.subject(row) != NoSubject {
-			b.offsets = append(b.offsets, uint32(from.seq(row)-b.base))
-			b.push(from.cell(row))
+			t.offsets = append(t.offsets, uint32(from.seq(row)-t.base))
+			t.push(from.cell(row))
 			b.add(from.size(row))
 		}
 	}
+}
+
+// blockFrom returns a block with the rows of a table from one on, which must exist.
+func blockFrom(from *table, first int) *block {
+	b := newBlock(from.seq(first))
+	t := b.resident
+	t.low = make([]uint64, 0, from.len()-first)
+	for row := first; row < from.len(); row++ {
+		t.push(from.cell(row))
+		if from.offsets != nil {
+			t.offsets = append(t.offsets, uint32(from.seq(row)-t.base))
+		}
+		if from.subject(row) != NoSubject {
+			b.add(from.size(row))
+		}
+	}
+	return b
 }

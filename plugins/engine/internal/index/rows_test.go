@@ -18,7 +18,9 @@ func TestBytesOfRows(t *testing.T) {
 	}
 	bytes := 8 * cap(r.blocks)
 	for _, b := range r.blocks {
-		bytes += int(reflect.TypeFor[block]().Size()) + 8*cap(b.low) + 4*cap(b.high) + 4*cap(b.offsets)
+		rows := b.resident
+		bytes += int(reflect.TypeFor[block]().Size()+reflect.TypeFor[table]().Size()) +
+			8*cap(rows.low) + 4*cap(rows.high) + 4*cap(rows.offsets)
 	}
 	if each := float64(bytes) / messages; each > 8.1 {
 		t.Errorf("%.2f bytes for a message", each)
@@ -56,7 +58,7 @@ func TestColumns(t *testing.T) {
 func BenchmarkIndex(b *testing.B) {
 	const messages, subjects = 1 << 20, 1000
 	fill := func() *Index {
-		x := New()
+		x := New(nil)
 		for seq := uint64(1); seq <= subjects; seq++ {
 			x.Add(seq, strconv.AppendUint(nil, seq, 10), 128)
 		}

@@ -173,6 +173,15 @@ func (p *subjectPage) compact() {
 // find returns the ID of a subject, or NoSubject.
 func (s *subjectTable) find(name []byte) SubjectID { return s.findHashed(s.hash(name), name) }
 
+// peek is find for a caller that must leave the result of name intact.
+func (s *subjectTable) peek(name []byte) SubjectID {
+	scratch := s.scratch
+	s.scratch = nil
+	id := s.find(name)
+	s.scratch = scratch
+	return id
+}
+
 func (s *subjectTable) findHashed(hash uint64, name []byte) SubjectID {
 	return SubjectID(s.byName.Find(hash, func(id uint32) bool { return string(s.name(SubjectID(id))) == string(name) }))
 }

@@ -10,6 +10,8 @@ type Thresholds struct {
 	InlineFrom int
 	// RestingJournal is the length of a journal file of a store that is hardly written, in bytes.
 	RestingJournal int64
+	// CachedOffsets is how many offsets of a sealed segment are loaded at a time; 0 keeps them all in memory.
+	CachedOffsets uint32
 }
 
 type key struct{}
@@ -22,5 +24,8 @@ func From(ctx context.Context) Thresholds {
 	if t, ok := ctx.Value(key{}).(Thresholds); ok {
 		return t
 	}
-	return Thresholds{MinOverhead: 16 << 20, InlineFrom: 512, RestingJournal: 1<<20 + 4096} // the length of a new file
+	return Thresholds{
+		MinOverhead: 16 << 20, InlineFrom: 512, CachedOffsets: 4096,
+		RestingJournal: 1<<20 + 4096, // the length of a new file
+	}
 }

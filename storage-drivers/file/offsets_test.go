@@ -1,0 +1,111 @@
+package file
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+)
+
+var (
+	pagedLog      = storage.LogID{1}
+	pagedSettings = map[string]any{"segment_size": 256 << 10, "journal_size": 1 << 20}
+)
+
+const pagedRecords = 20_000
+
+// pagedDisk returns the disk of a store whose log has segments of several thousand records.
+func pagedDisk(t *testing.T) *faulty.Disk {
+	d := faulty.New()
+	s := startWith(t, d, pagedSettings)
+	all := storage.Op{Kind: storage.Append, Log: pagedLog}
+	for seq := range uint64(pagedRecords) {
+		all.Records = append(all.Records, one(pagedLog, seq+1).Records...)
+	}
+	s.must(t, storage.Op{Kind: storage.Create, Log: pagedLog}, all)
+	if _, err := s.Reopen(t.Context()); err != nil { // writes a checkpoint
+		t.Fatal(err)
+	}
+	return d.Crash(faulty.LoseNothing())
+}
+
+func (s *started) count(t *testing.T) (records int, err error) {
+	err = storage.EachRecord(t.Context(), s, pagedLog, storage.Range{First: 1}, func(page []storage.Record) error {
+		records += len(page)
+		return nil
+	})
+	return records, err
+}
+
+// firstSegment returns the file with the log's first records.
+func firstSegment(d *faulty.Disk) (first string) {
+	for name, size := range d.Files() {
+		if strings.HasSuffix(name, ".segment") && size > 200<<10 && (first == "" || name < first) {
+			first = name
+		}
+	}
+	return first
+}
+
+func TestDamagedIndexIsRebuiltAtItsFirstUse(t *testing.T) {
+	t.Parallel()
+	for name, use := range map[string]func(t *testing.T, s *started) int{
+		"read": func(*testing.T, *started) int { return pagedRecords },
+		"removal": func(t *testing.T, s *started) int {
+			ranges := []storage.Range{{First: 5, Last: 9}}
+			s.must(t, storage.Op{Kind: storage.Remove, Log: pagedLog, Ranges: ranges, Erase: true})
+			return pagedRecords - 5
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := pagedDisk(t)
+			file := firstSegment(d)
+			if err := d.Flip(file, int64(bytes.LastIndex(d.Bytes(file), []byte("TIDX")))+100, 1); err != nil {
+				t.Fatal(err)
+			}
+			s := startWith(t, d, pagedSettings)
+			if len(s.opening.Damage) > 0 {
+				t.Fatalf("opening the store has read the index: %+v", s.opening.Damage)
+			}
+			want := use(t, s)
+			if got, err := s.count(t); got != want || err != nil {
+				t.Errorf("%d of %d records: %v", got, want, err)
+			}
+			if state := s.state(t, pagedLog); state.Bytes != uint64(10*want) || len(state.Damage) > 0 {
+				t.Errorf("the log is %+v", state)
+			}
+			slice, err := s.Check(t.Context(), nil, 1<<30)
+			if err != nil || len(slice.Damage) != 1 || !strings.Contains(slice.Damage[0].Why, "index rebuilt") {
+				t.Errorf("the check found %+v: %v", slice.Damage, err)
+			}
+		})
+	}
+}
+
+func TestRemovalThatCannotReadTheIndexIsRepeatedFromTheJournal(t *testing.T) {
+	t.Parallel()
+	d := pagedDisk(t)
+	s := startWith(t, d, pagedSettings)
+	file := firstSegment(d)
+	d.Inject(faulty.Fault{Kind: faulty.Read, Name: func(name string) bool { return name == file }})
+	var damage *storage.DamageError
+	if _, err := s.count(t); !errors.Is(err, syscall.EIO) || errors.As(err, &damage) {
+		t.Errorf("reading: %v", err)
+	}
+	err := s.submit(storage.Op{Kind: storage.TruncateBefore, Log: pagedLog, Seq: 101})
+	if !errors.Is(err, syscall.EIO) {
+		t.Errorf("removing: %v", err)
+	}
+	d.Heal()
+	if _, err := s.Reopen(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.count(t); got != pagedRecords-100 || err != nil || s.state(t, pagedLog).Bytes != uint64(10*got) {
+		t.Errorf("%d records in %+v: %v", got, s.state(t, pagedLog), err)
+	}
+}
