@@ -77,6 +77,7 @@ func (s jetStreamService) cluster(o *config.Options) *jetstream.Cluster {
 		return nil
 	}
 	c := &jetstream.Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
+	c.Stores = r.localStores
 	stores := s.stores
 	c.Unwritable = func() bool {
 		files := stores.Of(store.Default)

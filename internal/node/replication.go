@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
@@ -17,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // handOverTimeout bounds the transfer of the meta group's leadership when the server stops.
@@ -31,6 +33,8 @@ type Replication struct {
 	stores    *store.Stores
 	metaStore *store.Store
 	topology  func() meta.Topology
+	// storeNames lists the open stores that are not shared, as of the start or the last reload.
+	storeNames atomic.Pointer[[]string]
 }
 
 // Incarnation returns that of an open store, or 0 if the store takes no replicas.
@@ -40,6 +44,32 @@ func (r *Replication) Incarnation(name string) uint64 {
 		return incarnation
 	}
 	return 0
+}
+
+// listLocalStores notes which stores localStores describes.
+func (r *Replication) listLocalStores() {
+	var names []string
+	for _, status := range r.stores.Statuses() {
+		if !slices.Contains(r.stores.Shared(), status.Name) {
+			names = append(names, status.Name)
+		}
+	}
+	r.storeNames.Store(&names)
+}
+
+// localStores describes the stores that a stream's metadata can name on this server.
+func (r *Replication) localStores() map[string]meta.LocalStore {
+	durable := func(s *store.Store) bool { return s == nil || s.Description().Capabilities&storage.Persistent != 0 }
+	described := make(map[string]meta.LocalStore)
+	for _, name := range *r.storeNames.Load() {
+		if s := r.stores.Store(name); s != nil {
+			described[name] = meta.LocalStore{
+				Incarnation: r.Incarnation(name), Unwritable: s.Unwritable(),
+				MemoryOnly: !durable(s) && durable(r.stores.Of(store.Default)),
+			}
+		}
+	}
+	return described
 }
 
 // Replication returns nil unless the server runs clustered JetStream.
@@ -167,6 +197,8 @@ func (s *replicationService) describe(r *Replication, o *config.Options) meta.Se
 		Cluster: placementCluster(o), Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
 		File: describeStore(store.Default, settings.MaxFile), Memory: describeStore(store.Memory, settings.MaxMemory),
 	}
+	r.listLocalStores()
+	info.Stores = r.localStores()
 	if limits := o.JetStream.Limits; limits != nil {
 		info.MaxGroups = int(limits.MaxHAAssets)
 	}

@@ -27,15 +27,21 @@ type inventory struct {
 func (e *Engine) discover(ctx context.Context) error {
 	stores := e.stores.Names()
 	found := inventory{make(map[layout.StreamID]map[string]*storage.Document), make(map[layout.StreamID][]string)}
+	elsewhere := make(map[layout.StreamID]StoredReplica) // those that the catalogue places in another store
+	allListed := true
 	for _, store := range stores {
 		if err := found.scan(ctx, e.stores, store); err != nil {
 			return fmt.Errorf("listing the streams of store %q: %w", store, err)
 		}
-		if err := e.findReplicas(ctx, store); err != nil { // a replica can be attached without being listed
+		if err := e.findReplicas(ctx, store, elsewhere); err != nil { // a replica can be attached without being listed
 			e.log.Error("Failed to list the replicas in a store", "store", store, "error", err)
+			allListed = false
 		}
 	}
 	for id, copies := range found.copies {
+		if r, ok := e.storedReplicas[id]; ok && r.Store == e.stores.Where(id.Log(layout.Messages)) {
+			continue // a move has left these copies, before the stream was replicated
+		}
 		store, err := e.chooseCopy(id, copies, stores)
 		if err != nil {
 			e.log.Error("Stream is offline", "id", id.String(), "error", err)
@@ -48,15 +54,23 @@ func (e *Engine) discover(ctx context.Context) error {
 		}
 		e.streams[id], e.recovered = s, append(e.recovered, s)
 	}
+	for id := range found.moving {
+		if _, live := e.liveCopy(id); live {
+			continue
+		}
+		if _, offline := e.staleReplicas[id]; offline || !allListed {
+			delete(found.moving, id)
+		} else if r, ok := elsewhere[id]; ok { // a rebuilt catalogue names the unfinished copy
+			e.storedReplicas[id] = r
+		}
+	}
 	if e.replicasAsStreams {
 		e.loadReplicasAsStreams(ctx)
 	}
 	e.findOffline(stores)
 	for id, stores := range found.moving {
-		for _, store := range stores {
-			if err := e.cleanUpMove(ctx, id, store); err != nil {
-				e.log.Warn("Failed to delete the stale copy of a moved stream", "store", store, "error", err)
-			}
+		if err := e.cleanUpMove(ctx, id, stores...); err != nil {
+			e.log.Warn("Failed to delete the stale copy of a moved stream", "id", id.String(), "error", err)
 		}
 	}
 	slices.SortFunc(e.recovered, func(a, b *Stream) int {
@@ -132,8 +146,9 @@ func (e *Engine) loadStream(
 	return s, nil
 }
 
-// findReplicas lists the replicas in a store without loading them. It skips the stale copies that a migration has left.
-func (e *Engine) findReplicas(ctx context.Context, store string) error {
+// findReplicas lists the replicas in a store without loading them. The stale copies that a move or a migration has
+// left go to elsewhere.
+func (e *Engine) findReplicas(ctx context.Context, store string, elsewhere map[layout.StreamID]StoredReplica) error {
 	session, err := e.stores.Open(ctx, store)
 	if err != nil {
 		return err
@@ -143,24 +158,11 @@ func (e *Engine) findReplicas(ctx context.Context, store string) error {
 			e.storedReplicas[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
 		} else if !slices.Contains(e.stores.Names(), where) {
 			e.staleReplicas[id] = where
+		} else {
+			elsewhere[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
 		}
 	})
 	return errors.Join(err, storeio.Close(ctx, session))
-}
-
-// cleanUpMove deletes a move marker from a store, and with it the stream's copy, unless that is the live one.
-func (e *Engine) cleanUpMove(ctx context.Context, id layout.StreamID, store string) error {
-	opened, err := e.stores.Open(ctx, store)
-	if err != nil {
-		return err
-	}
-	session := numbered(&opened)
-	if s := e.streams[id]; s != nil && s.store.name == store {
-		err = session.Apply(ctx, storeio.DeleteDocument(id.MoveKey()))
-	} else {
-		err = session.Discard(ctx, id)
-	}
-	return errors.Join(err, storeio.Close(ctx, opened))
 }
 
 // OfflineStream is a stream whose store is not configured.

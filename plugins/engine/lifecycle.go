@@ -98,7 +98,7 @@ func (s *Stream) Adopt(f Frontend) {
 
 // Update replaces the settings, and returns when they are durable. Lowered limits apply at once. Overhead,
 // HeaderOverhead and FirstSequence keep their values. If Store changes, the stream moves in the background, but a
-// replica stays in its store.
+// replica stays in its store. An empty Store changes neither the store nor a move in progress.
 func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) error {
 	if s.replica != nil {
 		settings.Store = s.store.name
@@ -116,8 +116,8 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 		s.mu.Unlock()
 		return err
 	}
-	if s.destination = settings.Store; settings.Store == s.store.name {
-		s.destination = ""
+	if settings.Store != "" {
+		s.mover.redirectLocked(settings.Store)
 	}
 	settings.Store = s.store.name
 	s.settings, s.config = settings, config

@@ -28,6 +28,7 @@ const (
 var (
 	errMoveCancelled  = errors.New("move was cancelled")
 	errVolatileTarget = errors.New("the stream must survive a restart, but the target store is volatile")
+	errTargetFull     = fmt.Errorf("%w: the target store has only its reserve left", storage.ErrFull)
 )
 
 // mover moves a stream to its destination store in the background.
@@ -36,12 +37,17 @@ type mover struct {
 	running  bool            // a goroutine is in run
 	tracking bool            // a copy is in progress, so removals are collected
 	removed  []storage.Range // since the last takeRemovalsLocked
+
+	interrupt context.CancelFunc // ends the current attempt, or the pause after it; nil before the first
+	ended     chan struct{}      // closed when run returns
+	failure   error              // of the last attempt to reach the current destination
 }
 
 // startLocked starts moving the stream if it has a destination and no move is running.
 func (mv *mover) startLocked() {
 	if s := mv.stream; s.destination != "" && s.destination != s.store.name && !mv.running {
 		mv.running = true
+		mv.ended = make(chan struct{})
 		s.engine.tasks.Go(mv.run)
 	}
 }
@@ -55,21 +61,36 @@ func (mv *mover) run() {
 		to := s.destination
 		if to == "" || to == s.store.name || errors.Is(s.stopped, ErrDeleted) || errors.Is(s.stopped, ErrClosed) {
 			mv.running = false
+			close(mv.ended)
 			s.mu.Unlock()
 			return
 		}
+		ctx, interrupt := context.WithCancel(e.ctx)
+		mv.interrupt = interrupt
 		s.mu.Unlock()
-		err := mv.attempt(e.ctx, to)
-		if err == nil {
+		if err := mv.attempt(ctx, to); err == nil {
 			s.logger().Info("Stream was moved to another store", "store", to)
-			continue
+		} else if ctx.Err() == nil {
+			mv.noteFailure(to, err)
+			wait.SleepOn(ctx, e.clock, backoff.Next())
 		}
-		if !errors.Is(err, errMoveCancelled) && e.ctx.Err() == nil {
-			s.logger().Warn("Failed to move stream, will retry", "store", to, "error", err)
-		}
-		if !wait.SleepOn(e.ctx, e.clock, backoff.Next()) {
+		interrupt()
+		if e.ctx.Err() != nil {
 			return
 		}
+	}
+}
+
+func (mv *mover) noteFailure(to string, err error) {
+	if errors.Is(err, errMoveCancelled) {
+		return
+	}
+	s := mv.stream
+	s.logger().Warn("Failed to move stream, will retry", "store", to, "error", err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.destination == to {
+		mv.failure = err
 	}
 }
 
@@ -87,11 +108,12 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 	s.mu.Lock()
 	mv.tracking, mv.removed = false, nil
 	s.mu.Unlock()
+	ctx = s.engine.ctx // an interrupted attempt cleans up too
 	if err != nil {
-		return errors.Join(err, m.target.Discard(ctx, s.id), storeio.Close(ctx, opened))
+		return errors.Join(err, m.target.DiscardAll(ctx, s.id), storeio.Close(ctx, opened))
 	}
 	takeOverPages(ctx, s)
-	if err := errors.Join(m.source.Discard(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
+	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
 	catchUpCheckpoints(ctx, s)
@@ -171,7 +193,7 @@ func (m *move) run(ctx context.Context) error {
 func (m *move) begin(ctx context.Context) error {
 	s := m.stream
 	marker := storage.Op{Kind: storage.Put, Document: storage.Document{Key: s.id.MoveKey(), Revision: 1}}
-	if err := m.target.Discard(ctx, s.id); err != nil {
+	if err := m.target.DiscardAll(ctx, s.id); err != nil {
 		return err
 	}
 	ops := append([]storage.Op{marker}, s.createLogOps(layout.RequiredLogs[:]...)...)
@@ -197,6 +219,9 @@ func (m *move) copyMessages(ctx context.Context, last uint64) error {
 	s, log := m.stream, m.stream.id.Log(layout.Messages)
 	var scratch storage.Frame
 	copyPage := func(page []storage.Record) error {
+		if m.opened.Opening.Gauge.Crowded() {
+			return errTargetFull
+		}
 		op := storage.Op{Kind: storage.Append, Log: log, Records: page, Compress: m.compress}
 		if err := m.target.Apply(ctx, op); err != nil {
 			return err

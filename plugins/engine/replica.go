@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
@@ -73,6 +74,7 @@ type Replica struct {
 	leased     func() bool            // see ReplicaOptions.Leased
 	copyBytes  int                    // bounds one write of a copy or a repair
 	damage     damageSet
+	move       atomic.Pointer[ReplicaMove] // the one that is copying the messages, if any
 
 	// Guarded by Stream.mu.
 	divergence divergence
@@ -327,6 +329,9 @@ func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 		d, err = storeio.Document(ctx, &s.store, s.id.ReplicaKey())
 		if d == nil {
 			return cmp.Or(err, ErrIncomplete)
+		}
+		if err := clearDestination(d); err != nil {
+			return err
 		}
 		return r.local.Apply(ctx, storeio.DeleteDocument(d.Key), storeio.DeleteDocument(s.id.CheckKey()),
 			storeio.PutDocument(s.id.StreamKey(), d.Value, d.Revision))

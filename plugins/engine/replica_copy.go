@@ -25,6 +25,7 @@ type CopySource interface {
 // CatchUp makes a follower a copy of another replica, and keeps the messages that it already has. Afterwards it must
 // follow the batches after the last Cut. After an error the replica is incomplete, and the next call resumes the copy.
 func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
+	defer r.outdateMove()
 	s := r.stream
 	if err := r.quiesce(ctx); err != nil {
 		return err

@@ -172,6 +172,7 @@ func (r *Replica) Resign(ctx context.Context) error {
 // Reload is Resign, but loads the stream from its store in any case. It is needed after the store has lost batches
 // that were not durable yet. The replica may be a follower, and may be incomplete.
 func (r *Replica) Reload(ctx context.Context) error {
+	defer r.outdateMove()
 	if err := r.quiesce(ctx); err != nil {
 		return err
 	}

@@ -188,6 +188,9 @@ func (w *writer) complete(group commitGroup) {
 				b.fail(e.Err, s.replica != nil)
 			}
 		}
+		if s.replica != nil && e.Err == nil {
+			s.replica.noteRemovals(e.Batch.removed)
+		}
 		appends = append(appends, e.Batch.appends...)
 	}
 	if len(appends) > 0 {

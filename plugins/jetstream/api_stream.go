@@ -147,10 +147,9 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		return err
 	}
 	old, store, settings := s.Config(), s.engine.Settings().Store, s.js.engineSettings(c)
-	if c.Metadata[storeKey] == old.Metadata[storeKey] && c.Storage == old.Storage {
-		settings.Store = store // also after a migration; a changed default applies only to new streams
-	}
-	if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
+	if c.Metadata[storeKey] == old.Metadata[storeKey] && c.Storage == old.Storage || s.local.controllerMoves() {
+		settings.Store = "" // it stays, also after a migration; a changed default applies only to new streams
+	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err
 	}
 	if err := s.engine.Update(ctx, settings, document); err != nil {

@@ -25,6 +25,8 @@ type Cluster struct {
 	Incarnation func(store string) uint64
 	// Unwritable reports whether the store for file streams refuses messages.
 	Unwritable func() bool
+	// Stores describes the stores that no other server opens.
+	Stores func() map[string]meta.LocalStore
 	// LoadAccount enables an account that is resolved on demand, if it may use JetStream.
 	LoadAccount func(ctx context.Context, name string)
 }
@@ -58,7 +60,8 @@ type cluster struct {
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
 	removed      atomic.Bool
 	leadsMeta    atomic.Bool
-	unwritable   atomic.Bool // the last result of Unwritable
+	// storage has the last results of Unwritable and Stores, in the fields of those names.
+	storage atomic.Pointer[meta.ServerInfo]
 
 	mirrors mirrorIndex
 	configs sync.Map // meta.ID to *assignedConfig
@@ -73,11 +76,12 @@ type cluster struct {
 func newCluster(js *JetStream, parts Cluster) *cluster {
 	c := &cluster{Cluster: parts, js: js, name: parts.Meta.Name(), public: endpoints, internal: internalEndpoints}
 	c.controller = controller.New(js.ctx, controller.Options{
-		Engine: js.Engine, Node: parts.Node, Catalog: parts.Meta, Log: js.Log, Kind: frontendKind,
-		Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
+		Engine: js.Engine, Node: parts.Node, Catalog: parts.Meta, Moves: parts.Meta, Log: js.Log,
+		Kind: frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
 	c.calls = c.newCalls()
+	c.storage.Store(new(meta.ServerInfo))
 	js.writeQueue.MaxWorkers = clusterWorkers
 	js.readQueue.MaxWorkers = clusterWorkers
 	return c
@@ -97,9 +101,7 @@ func (c *cluster) start() {
 // run does the periodic work until ctx ends.
 func (c *cluster) run(ctx context.Context) {
 	for wait.SleepOn(ctx, c.js.Clock, tickInterval) {
-		if now := c.Unwritable(); c.unwritable.Swap(now) != now {
-			c.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.Unwritable = now })
-		}
+		c.reportStorage()
 		c.scaleAdopted(ctx)
 		for _, l := range c.localCopies("") {
 			l.tick()

@@ -98,14 +98,16 @@ func (r *request) replacePeer(response *api.SuccessResponse) error {
 		return err
 	}
 	c := r.js.cluster
-	a, config, err := c.lookup(r.accountName, r.arg(0))
+	a, _, err := c.lookup(r.accountName, r.arg(0))
 	if err != nil {
 		return err
 	}
-	if err := checkReplicable(config); err != nil {
-		return err
-	}
 	a, err = c.Meta.ReplacePeer(r, a.ID, server)
+	if lacksStore(err) {
+		explained := *api.ErrPeerRemap
+		explained.Description += ": " + err.Error()
+		return &explained
+	}
 	if placement := new(meta.PlacementError); errors.As(err, &placement) {
 		return api.ErrPeerRemap
 	}
@@ -134,7 +136,7 @@ func (r *request) cancelAccountMove(response *api.StreamResponse) error {
 	return r.cancelChange(r.arg(0), r.arg(1), response)
 }
 
-// cancelChange restores the members, replicas and placement that a stream had before its present change.
+// cancelChange restores the members, replicas, placement and store that a stream had before its present change.
 func (r *request) cancelChange(account, name string, response *api.StreamResponse) error {
 	c := r.js.cluster
 	owner := c.account(r, account)
@@ -147,16 +149,19 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 	if err != nil {
 		return err
 	}
-	if a.Change == nil {
+	if a.Change == nil && a.StoreMove == nil {
 		return api.ErrStreamReconfigureNotInProgress
 	}
 	config := *current
-	config.Replicas = a.Change.Replicas
-	config.Placement = nil
-	if p := a.Change.Placement; !p.Equal(meta.Placement{}) {
-		config.Placement = &api.Placement{Cluster: p.Cluster, Tags: p.Tags}
+	config.Metadata = withStore(current.Metadata, a.FormerStore())
+	if a.Change != nil {
+		config.Replicas = a.Change.Replicas
+		config.Placement = nil
+		if p := a.Change.Placement; !p.Equal(meta.Placement{}) {
+			config.Placement = &api.Placement{Cluster: p.Cluster, Tags: p.Tags}
+		}
 	}
-	a, err = c.Meta.CancelChange(r, a.ID, nextDocument(a, &config))
+	a, err = c.Meta.CancelChange(r, a, nextDocument(a, &config))
 	if err != nil {
 		return metaError(err, api.ErrStreamUpdate)
 	}
@@ -171,11 +176,8 @@ func (r *request) moveStream(response *api.StreamResponse) error {
 		return err
 	}
 	c := r.js.cluster
-	a, config, err := c.lookup(r.arg(0), r.arg(1))
+	a, _, err := c.lookup(r.arg(0), r.arg(1))
 	if err != nil {
-		return err
-	}
-	if err := checkReplicable(config); err != nil {
 		return err
 	}
 	known := cmp.Or(body.Domain, r.js.Domain) == r.js.Domain &&

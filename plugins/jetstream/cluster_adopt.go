@@ -89,16 +89,18 @@ func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *en
 	placement := placementOf(body.Config.Placement)
 	placement.Cluster = cmp.Or(placement.Cluster, f.Cluster)
 	var all []string
+	spec, why := specOf("", &body.Config, nil), new(meta.PlacementError)
 	for _, s := range c.Meta.Servers() {
-		owner := c.Meta.SharedOwner(specOf("", &body.Config, nil), &s.ServerInfo)
-		if !slices.Contains(s.Tags, "!jetstream") && (owner == "" || owner == s.Name) {
+		owner := c.Meta.SharedOwner(spec, &s.ServerInfo)
+		if !slices.Contains(s.Tags, "!jetstream") && (owner == "" || owner == s.Name) &&
+			c.Meta.HasStore(&spec, &s.ServerInfo, why) {
 			all = append(all, s.Name)
 		}
 	}
 	const nobody = "." // in place of a leader, which would be excluded
 	suitable, err := c.Meta.Successors(nobody, all, "", placement)
 	if err != nil {
-		return outcome{}, api.ErrClusterNoPeers.With("no suitable peers for placement")
+		return outcome{}, api.ErrClusterNoPeers.With(why)
 	}
 	response, err := c.send(ctx, suitable[max(slices.Index(suitable, c.name), 0)], f, e)
 	if response.Declined {

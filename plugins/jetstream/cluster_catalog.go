@@ -90,15 +90,6 @@ func (c *cluster) undoCreate(ctx context.Context, a *meta.Assignment, cause erro
 	return cause
 }
 
-// checkReplicable refuses what a stream cannot have once it is on several servers.
-func checkReplicable(c *api.StreamConfig) error {
-	if c.Metadata[storeKey] != "" {
-		return api.ErrStreamInvalidConfig.With(
-			fmt.Sprintf("a stream with the metadata %s cannot be replicated or moved to another server", storeKey))
-	}
-	return nil
-}
-
 // readyRequest asks a stream's leader for its info once it has a version of the configuration and a revision of the
 // assignment. A change of members has only a new revision.
 type readyRequest struct {
@@ -222,6 +213,9 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 		return nil, nil, err
 	}
 	a, err = c.Meta.Update(r, a.ID, specOf(r.account.name, config, nextDocument(a, config)), leader)
+	if lacksStore(err) && old.Replicas == 1 && config.Replicas == 1 { // the code of a single server
+		return nil, nil, api.ErrStreamUpdate.With(err)
+	}
 	return a, old, metaError(err, api.ErrStreamUpdate)
 }
 
@@ -245,11 +239,6 @@ func (c *cluster) validateUpdate(
 	}
 	if err := cmp.Or(config.Succeed(old), account.checkReservation(config, false)); err != nil {
 		return nil, nil, err
-	}
-	if config.Placement != nil && !placementOf(config.Placement).Equal(a.Placement) {
-		if err := checkReplicable(config); err != nil {
-			return nil, nil, err
-		}
 	}
 	if len(c.onlineOf(a.Holders())) == 0 {
 		return nil, nil, api.ErrStreamOffline
@@ -363,6 +352,8 @@ func metaError(err error, fallback *api.Error) error {
 		return nil
 	case errors.As(err, &placement), errors.As(err, &stepDown):
 		return api.ErrClusterNoPeers.With(err)
+	case errors.Is(err, meta.ErrOldServers):
+		return api.ErrStreamInvalidConfig.With(err)
 	case errors.Is(err, meta.ErrStoreUnavailable): // it is failing over, so the client should try again
 		temporary := *api.ErrClusterNotAvailable
 		temporary.Description += ": " + err.Error()

@@ -88,7 +88,7 @@ func (l *localCopy) Maintain(ctx context.Context) error {
 		c.js.noteStoreError(l.env.Name, status.Err)
 		l.noteStatus(&status)
 		if err == nil && status.Leading && (c.leaving.Load() || account == nil || l.shouldHandOver()) {
-			l.handOver(ctx)
+			l.HandOver(ctx)
 		}
 	}
 	if err == nil && account == nil {

@@ -33,14 +33,14 @@ func (js *JetStream) LameDuck() {
 	var transfers sync.WaitGroup
 	for _, l := range c.localCopies("") {
 		if l.Leads() {
-			transfers.Go(func() { l.handOver(ctx) })
+			transfers.Go(func() { l.HandOver(ctx) })
 		}
 	}
 	transfers.Wait()
 }
 
-// handOver transfers the leadership to another replica, if one is able to take it.
-func (l *localCopy) handOver(ctx context.Context) {
+// HandOver transfers the leadership to another replica, if one is able to take it.
+func (l *localCopy) HandOver(ctx context.Context) {
 	r := l.Replica()
 	if r == nil {
 		return
@@ -58,17 +58,17 @@ func (l *localCopy) handOver(ctx context.Context) {
 // the replicas could take them. Without such a majority the leader stays, so that the stream can still be purged.
 func (l *localCopy) othersCanStore() bool {
 	c := l.cluster
-	if !c.unwritable.Load() || !l.Leads() || l.storage != api.FileStorage {
+	a := l.Assignment()
+	if c.storage.Load().CanWrite(a.StoreOn(c.name)) || !l.Leads() || l.storage != api.FileStorage {
 		return false
 	}
-	members := l.Assignment().Members
-	return len(c.writableOf(members)) > len(members)/2
+	return len(c.writableMembers(a)) > len(a.Members)/2
 }
 
-// writableOf returns the other servers in a list that are online and can store messages in files.
-func (c *cluster) writableOf(servers []string) (writable []string) {
+// writableMembers returns the other members of a stream with file storage that are online and can store its messages.
+func (c *cluster) writableMembers(a *meta.Assignment) (writable []string) {
 	for _, s := range c.Meta.Servers() {
-		if s.Name != c.name && s.Online && !s.Unwritable && slices.Contains(servers, s.Name) {
+		if s.Name != c.name && s.Online && s.CanWrite(a.StoreOn(s.Name)) && slices.Contains(a.Members, s.Name) {
 			writable = append(writable, s.Name)
 		}
 	}
@@ -79,7 +79,7 @@ func (c *cluster) writableOf(servers []string) (writable []string) {
 func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
 	members, best := l.Assignment().Members, make(map[string]bool)
 	if l.storage == api.FileStorage {
-		members = l.cluster.writableOf(members)
+		members = l.cluster.writableMembers(l.Assignment())
 	}
 	var voters []string
 	for _, m := range r.Group().Status().Members {

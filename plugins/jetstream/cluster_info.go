@@ -73,7 +73,7 @@ func (l *localCopy) peers(a *meta.Assignment, status *consensus.Status) []report
 func (l *localCopy) clusterInfo() *api.ClusterInfo {
 	c, a := l.cluster, l.Assignment()
 	info := &api.ClusterInfo{Name: c.clusterName(), Leader: c.name}
-	if !a.Replicated() && a.Change == nil {
+	if !a.Replicated() && a.StoreMove == nil {
 		return info
 	}
 	status := consensus.Status{Leader: c.name}
@@ -88,15 +88,20 @@ func (l *localCopy) clusterInfo() *api.ClusterInfo {
 	if status.Leading {
 		info.LeaderSince = status.LeaderSince.UTC()
 	}
-	if a.Change != nil {
+	if a.Change != nil || a.StoreMove != nil {
 		info.Desired = l.desired(a, info)
 	}
 	return info
 }
 
-// desired describes the change of members in progress.
+// desired describes the change of members or of the store in progress.
 func (l *localCopy) desired(a *meta.Assignment, info *api.ClusterInfo) *report.Desired {
-	d := &report.Desired{Created: a.Change.Started.UTC(), Cluster: a.Cluster}
+	d := &report.Desired{Cluster: a.Cluster}
+	if a.Change != nil {
+		d.Created = a.Change.Started.UTC()
+	} else {
+		d.Created = a.StoreMove.Started.UTC()
+	}
 	for _, server := range slices.Sorted(slices.Values(a.Members)) {
 		d.Replicas = append(d.Replicas, report.DesiredPeer{
 			Name: server, ID: peerID(server), Offline: !l.cluster.online(server),
@@ -106,6 +111,8 @@ func (l *localCopy) desired(a *meta.Assignment, info *api.ClusterInfo) *report.D
 	switch {
 	case info.Leader == "":
 		d.Status = report.Progress{Description: "waiting for a leader", Type: "quorum"}
+	case a.Change == nil:
+		d.Status = report.Progress{Description: describeStoreMove(a, info), Type: "store"}
 	case slices.ContainsFunc(info.Replicas, joining):
 		d.Status = report.Progress{Description: "waiting for peer to catch up before adding it", Type: "catchup"}
 	default:

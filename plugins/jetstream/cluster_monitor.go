@@ -229,6 +229,7 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 	}
 	for _, l := range copies {
 		issues = append(issues, l.health()...)
+		issues = append(issues, l.storeMoveIssues()...)
 	}
 	if account == "" {
 		issues = append(issues, c.unassignedIssues()...)

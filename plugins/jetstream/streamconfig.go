@@ -72,9 +72,6 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error
 	if c.Replicas > 1 && a.js.cluster == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
-	if c.Replicas > 1 {
-		return checkReplicable(c)
-	}
 	if isNew {
 		return a.js.checkDurability(context.Background(), c, a.js.Store(c.Storage), a.js.engineSettings(c).Store)
 	}

@@ -54,7 +54,9 @@ type Options struct {
 	Engine  *engine.Engine
 	Node    *consensus.Node
 	Catalog Catalog
-	Log     *slog.Logger
+	// Moves may be nil if no assignment names a store.
+	Moves MoveCatalog
+	Log   *slog.Logger
 
 	// Kind is that of the frontend's streams in the engine.
 	Kind string
@@ -85,6 +87,10 @@ const (
 	HealthyAsLearner invariant.Mistake = "is healthy as a learner"
 	// DeletesLeaving makes a leaving server delete its copy before the change has converged.
 	DeletesLeaving invariant.Mistake = "deletes a leaving copy"
+	// MovesOutOfTurn makes a server move its replica to another store without waiting for the others.
+	MovesOutOfTurn invariant.Mistake = "moves out of turn"
+	// KeepsOldCopy makes a server forget the copy in the store that its replica has left.
+	KeepsOldCopy invariant.Mistake = "keeps the old copy"
 )
 
 // Controller owns one frontend's copies on one server. It is safe for concurrent use.
@@ -139,7 +145,8 @@ func (c *Controller) retry() {
 			return
 		}
 		for _, local := range c.Copies() {
-			if local.Err() != nil || local.Assignment().Change != nil || local.LeaderName() == "" {
+			if local.Err() != nil || local.Assignment().Change != nil || local.LeaderName() == "" ||
+				local.move.busy.Load() {
 				local.Wake()
 			}
 		}

@@ -38,6 +38,7 @@ type Copy struct {
 	// oldGroup is one more than the last lineage whose group may have been founded; 0 if there is none.
 	oldGroup  atomic.Uint64
 	freshness freshness
+	move      storeMove
 
 	mu      sync.Mutex
 	running bool          // the reconciling goroutine exists

@@ -51,13 +51,16 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 	}
 	switch have.Data {
 	case Plain:
+		if err := c.Stream().StopMove(ctx); err != nil { // it goes on as a replica's
+			return err
+		}
 		settings.Store = c.Stream().Settings().Store
 	case Bare, Stored:
 		settings.Store = c.replicaStore
 	}
 	options := c.replicaOptions(a, settings)
 	if options.Incarnation == 0 {
-		return fmt.Errorf("store %q takes no replicas", settings.Store)
+		return fmt.Errorf("store %q is not configured, or takes no replicas", settings.Store)
 	}
 	self := consensus.Member{Server: c.controller.server, Incarnation: options.Incarnation}
 	switch {
@@ -161,6 +164,9 @@ func (c *Copy) deleteData(ctx context.Context, a *meta.Assignment, have LocalSta
 	case Plain:
 		plain := c.Stream()
 		plain.Adopt(Offline{})
+		if err := plain.StopMove(ctx); err != nil {
+			return err
+		}
 		if err := plain.Delete(ctx); err != nil {
 			return err
 		}
@@ -185,6 +191,7 @@ func (c *Copy) deleteData(ctx context.Context, a *meta.Assignment, have LocalSta
 
 // close stops serving and replicating. The data stays.
 func (c *Copy) close(ctx context.Context) {
+	c.endMove(ctx)
 	r := c.Replica()
 	if r == nil {
 		c.suspend()

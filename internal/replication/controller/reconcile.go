@@ -36,7 +36,14 @@ func (c *Copy) converge(ctx context.Context) error {
 		if action != Shrink {
 			c.shrinking = time.Time{}
 		}
+		serves := action == Replicate || action == Serve
+		if !serves && action != Open {
+			c.endMove(ctx)
+		}
 		done, err := c.act(ctx, action, a, have)
+		if serves && c.advanceMove(ctx, a) {
+			continue
+		}
 		if done || err != nil {
 			return err
 		}

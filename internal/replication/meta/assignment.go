@@ -90,6 +90,8 @@ type Assignment struct {
 	Evacuated string `json:"evacuated,omitempty"`
 	// Change is set from a change of the members until [Cluster.Converged].
 	Change *Change `json:"change,omitempty"`
+	// StoreMove is set from a change of Store until all members have their copies there.
+	StoreMove *StoreMove `json:"store_move,omitempty"`
 
 	// Founders is the first configuration of the stream's group. A stream that was created with one replica, or
 	// adopted, has that one. Use BootstrapFor and Origin to read it.

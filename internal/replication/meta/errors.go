@@ -32,6 +32,8 @@ var (
 	ErrStoreUnavailable = errors.New("the shared store is unavailable")
 	// ErrOtherData means that two servers use one name for different stores.
 	ErrOtherData = errors.New("it is not the database that the cluster's streams are in")
+	// ErrOldServers refuses what a server of an earlier version could not carry out.
+	ErrOldServers = errors.New("need all servers of the cluster to be upgraded")
 	// ErrHasLeader refuses a rescue.
 	ErrHasLeader = errors.New("the group has a leader, or can elect one")
 )
@@ -47,6 +49,11 @@ type PlacementError struct {
 	Shared       bool     `json:"shared,omitempty"`
 	MissingTags  []string `json:"missing_tags,omitempty"`
 	ExcludedTags []string `json:"excluded_tags,omitempty"`
+	// Store is the store that the stream names, if the servers in NoStore lack it, or those in Volatile have a volatile
+	// one.
+	Store    string   `json:"store,omitempty"`
+	NoStore  []string `json:"no_store,omitempty"`
+	Volatile []string `json:"volatile,omitempty"`
 }
 
 func (e *PlacementError) Error() string {
@@ -65,6 +72,8 @@ func (e *PlacementError) Error() string {
 		{e.Shared, "a shared store takes no replicas"},
 		{len(e.MissingTags) > 0, fmt.Sprintf("tags not matched ['%s']", strings.Join(e.MissingTags, "', '"))},
 		{len(e.ExcludedTags) > 0, fmt.Sprintf("tags excluded ['%s']", strings.Join(e.ExcludedTags, "', '"))},
+		{len(e.NoStore) > 0, fmt.Sprintf("store '%s' missing on ['%s']", e.Store, strings.Join(e.NoStore, "', '"))},
+		{len(e.Volatile) > 0, fmt.Sprintf("store '%s' volatile on ['%s']", e.Store, strings.Join(e.Volatile, "', '"))},
 	} {
 		if reason.applies {
 			text.WriteString(", " + reason.text)
@@ -85,7 +94,7 @@ var wireErrors = map[string]error{
 	"changing": ErrChangeInProgress, "no_change": ErrNoChange, "move_and_scale": ErrMoveAndScale,
 	"not_member": ErrNotMember, "unknown_server": ErrUnknownServer, "no_majority": ErrNoMajority,
 	"shared_store": ErrSharedStore, "has_leader": ErrHasLeader, "store_unavailable": ErrStoreUnavailable,
-	"other_data": ErrOtherData,
+	"other_data": ErrOtherData, "old_servers": ErrOldServers,
 }
 
 // wireError is an error in a response from the leader.

@@ -27,8 +27,8 @@ type selection struct {
 type candidate struct {
 	*serverRecord
 	load
-	holds, online bool
-	free          int64
+	holds, online, writable bool
+	free                    int64
 }
 
 // choose returns spec.Replicas servers, beginning with those to keep.
@@ -48,8 +48,10 @@ func (s *step) choose(q selection) ([]string, error) {
 		c := candidate{
 			serverRecord: record, load: s.loads[name], holds: slices.Contains(q.prefer, name), online: s.online(name),
 		}
+		c.writable = record.CanWrite(q.spec.Store)
 		c.free = s.free(&c, q.spec.Memory)
-		if matchesTags(&record.ServerInfo, tags, why) && s.fits(&c, &q, why) {
+		info := &record.ServerInfo
+		if matchesTags(info, tags, why) && s.hasStore(q.spec, info, why) && s.fits(&c, &q, why) {
 			candidates = append(candidates, c)
 		}
 	}
@@ -136,7 +138,7 @@ func compareCandidates(a, b *candidate, replicated bool) int {
 	}
 	return cmp.Or(
 		first(a.online, b.online), first(!a.LameDuck, !b.LameDuck), first(a.holds, b.holds),
-		first(!a.Unwritable, !b.Unwritable), groups,
+		first(a.writable, b.writable), groups,
 		cmp.Compare(bits.Len64(uint64(b.free)), bits.Len64(uint64(a.free))), cmp.Compare(a.streams, b.streams),
 	)
 }

@@ -29,6 +29,7 @@ const (
 	opEvacuate     operation = "evacuate"
 	opConfirmStore operation = "confirm_store"
 	opDeploy       operation = "deploy"
+	opStoreMove    operation = "store_move"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
 )
@@ -47,6 +48,7 @@ type request struct {
 	Released  map[ID]uint64 `json:"released,omitempty"`
 
 	Deployment *Deployment `json:"deployment,omitempty"`
+	StoreMove  *StoreMove  `json:"store_move,omitempty"`
 }
 
 type response struct {
@@ -74,7 +76,8 @@ func (c *Cluster) AdoptShared(
 }
 
 // Update replaces a stream's specification. Another number of replicas scales the stream, and keeps its leader, which
-// may be "". Another placement moves the replicas that do not match it.
+// may be "". Another placement moves the replicas that do not match it. Another store starts a [StoreMove], and
+// replaces the members that lack it.
 func (c *Cluster) Update(ctx context.Context, id ID, spec Spec, leader string) (*Assignment, error) {
 	return c.ask(ctx, request{Op: opUpdate, ID: id, Spec: spec, Name: leader})
 }
@@ -96,10 +99,10 @@ func (c *Cluster) ReplacePeer(ctx context.Context, id ID, server string, tags ..
 	return c.ask(ctx, request{Op: opReplacePeer, ID: id, Name: server, List: tags})
 }
 
-// CancelChange returns a stream to the members, replicas and placement in its Change. A config that is not nil replaces
-// Spec.Config.
-func (c *Cluster) CancelChange(ctx context.Context, id ID, config []byte) (*Assignment, error) {
-	return c.ask(ctx, request{Op: opCancelChange, ID: id, Spec: Spec{Config: config}})
+// CancelChange returns a stream to the members, replicas and placement in its Change, and to a.FormerStore. A config
+// that is not nil replaces Spec.Config.
+func (c *Cluster) CancelChange(ctx context.Context, a *Assignment, config []byte) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opCancelChange, ID: a.ID, Spec: Spec{Config: config, Store: a.FormerStore()}})
 }
 
 // RemoveServer removes a server from the meta group. Its replicas are replaced afterwards; a stream that it holds alone
@@ -241,7 +244,9 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 	case opMove:
 		return s.move(q.ID, q.Name, q.List)
 	case opCancelChange:
-		return s.cancelChange(q.ID, q.Spec.Config)
+		return s.cancelChange(q.ID, q.Spec.Config, q.Spec.Store)
+	case opStoreMove:
+		return s.updateStoreMove(q.ID, q.Revision, q.StoreMove)
 	case opRemoveServer:
 		return nil, s.removeServer(q.Name)
 	case opRelease:

@@ -24,6 +24,9 @@ type ServerInfo struct {
 	// File and Memory are the stores for new streams of each storage type.
 	File   StoreInfo `json:"file"`
 	Memory StoreInfo `json:"memory"`
+	// Stores are the stores that only this server opens, by name. A server below StoreLevel neither reports nor records
+	// them.
+	Stores map[string]LocalStore `json:"stores,omitempty"`
 	// SharedStores are the stores that the server opens only while it owns them.
 	SharedStores []string `json:"shared_stores,omitempty"`
 	// LameDuck is set while the server is about to stop.
@@ -60,8 +63,12 @@ func (s *ServerInfo) store(memory bool) *StoreInfo {
 	return &s.File
 }
 
-func (s *ServerInfo) member(memory bool) consensus.Member {
-	return consensus.Member{Server: s.Name, Incarnation: s.store(memory).Incarnation}
+// member returns the server as a founder of a stream's group.
+func (s *ServerInfo) member(spec *Spec) consensus.Member {
+	if named, ok := s.Stores[spec.Store]; ok {
+		return consensus.Member{Server: s.Name, Incarnation: named.Incarnation}
+	}
+	return consensus.Member{Server: s.Name, Incarnation: s.store(spec.Memory).Incarnation}
 }
 
 func (s *ServerInfo) hasTag(tag string) bool {

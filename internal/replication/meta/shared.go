@@ -66,7 +66,7 @@ func (s *step) followStores() error {
 		} else {
 			a.Members = []string{owner}
 			a.Cluster = s.servers[owner].Cluster
-			a.Founders = []consensus.Member{s.servers[owner].member(a.Memory)}
+			a.Founders = []consensus.Member{s.servers[owner].member(&a.Spec)}
 		}
 		s.putAssignment(a)
 	}

@@ -187,7 +187,7 @@ func (c *Cluster) refresh() view {
 	default:
 		c.leader = group.Leader
 	}
-	c.current = c.leader != "" && group.Current && record != nil && reflect.DeepEqual(record.ServerInfo, self.Info)
+	c.current = c.leader != "" && group.Current && c.state.records(self.Info)
 	return view{
 		c.leader, c.current, c.removed, c.serversLocked(), maps.Clone(c.state.stores), maps.Clone(c.state.deployments),
 	}

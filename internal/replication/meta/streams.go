@@ -38,6 +38,9 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 	if err != nil {
 		return existing, err
 	}
+	if err := s.checkStoreLevel(spec.Store != "" && spec.Replicas > 1); err != nil {
+		return nil, err
+	}
 	a.Members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, isNew: true, cluster: cluster})
 	if err != nil {
 		return nil, err
@@ -49,7 +52,7 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 		}
 	}
 	for _, name := range a.Members {
-		a.Founders = append(a.Founders, s.servers[name].member(spec.Memory))
+		a.Founders = append(a.Founders, s.servers[name].member(&spec))
 	}
 	return a, s.putSpec(a)
 }
@@ -71,7 +74,7 @@ func (s *step) adopt(server string, spec Spec, id ID, created time.Time, sharedS
 	}
 	a := &Assignment{
 		Spec: spec, ID: id, Created: created, Cluster: record.Cluster, Members: []string{server},
-		Founders: []consensus.Member{record.member(spec.Memory)}, SharedStore: sharedStore,
+		Founders: []consensus.Member{record.member(&spec)}, SharedStore: sharedStore,
 	}
 	s.note("A stream has joined the cluster", "account", a.Account, "stream", a.Name, "server", server)
 	return a, s.putSpec(a)
@@ -92,35 +95,47 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	a.Spec = spec
 	move := !spec.Placement.Equal(old.Placement) && !spec.Placement.Equal(Placement{})
 	scale := spec.Replicas != old.Replicas
+	if err := s.checkStoreChange(old, &spec, move); err != nil {
+		return nil, err
+	}
 	members := old.Members
+	lacking := s.lackingNewStore(old, &spec)
 	switch {
-	case spec.Store != old.Store && s.sharedStore(&spec, &s.servers[members[0]].ServerInfo) != old.SharedStore:
-		err = fmt.Errorf("%w; in a cluster, it cannot move into or out of that store", ErrSharedStore)
-	case !move && !scale:
+	case !move && !scale && len(lacking) == 0:
 	case old.SharedStore != "":
 		err = ErrSharedStore
 	case old.Change != nil && old.Change.Move:
 		err = ErrMoveInProgress
 	case move && scale:
 		err = ErrMoveAndScale
-	case move && old.Change != nil:
+	case (move || len(lacking) > 0) && old.Change != nil:
 		err = ErrChangeInProgress
 	case move:
 		members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, cluster: old.Cluster, prefer: old.Members})
+	case len(lacking) > 0:
+		keep := s.survivors(without(members, lacking...), leader, spec.Replicas)
+		members, err = s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep})
+		move = true
 	case spec.Replicas > len(members):
 		members, err = s.choose(selection{spec: &spec, cluster: old.Cluster, keep: members, prefer: old.Leaving})
 	default:
-		members = slices.Clone(members)
-		slices.SortStableFunc(members, func(a, b string) int {
-			return cmp.Or(cmp.Compare(rank(a == leader), rank(b == leader)), s.onlineFirst(a, b))
-		})
-		members = members[:spec.Replicas]
+		members = s.survivors(members, leader, spec.Replicas)
 	}
 	if err = cmp.Or(err, s.checkGrowth(old, &spec, members)); err != nil {
 		return nil, err
 	}
 	a.setMembers(old, members, move, s.now)
+	s.startStoreMove(a, old)
 	return a, s.putSpec(a)
+}
+
+// survivors returns at most a number of members, by preference the leader and those that are online.
+func (s *step) survivors(members []string, leader string, count int) []string {
+	members = slices.Clone(members)
+	slices.SortStableFunc(members, func(a, b string) int {
+		return cmp.Or(cmp.Compare(rank(a == leader), rank(b == leader)), s.onlineFirst(a, b))
+	})
+	return members[:min(count, len(members))]
 }
 
 // checkGrowth refuses a higher MaxBytes that a remaining member cannot reserve.
@@ -148,6 +163,7 @@ func (s *step) delete(id ID) (*Assignment, error) {
 	a.Members = nil
 	a.Leaving = nil
 	a.Change = nil
+	a.StoreMove = nil
 	a.Founders = nil
 	a.Retired = nil
 	s.putAssignment(a)
@@ -171,8 +187,9 @@ func (s *step) converged(id ID, members []string, revision uint64) (*Assignment,
 	a.discard(a.Leaving, s.revision)
 	a.Leaving = nil
 	a.Change = nil
+	a.endStoreMove()
 	if len(a.Members) == 1 {
-		a.Founders = []consensus.Member{s.servers[a.Members[0]].member(a.Memory)}
+		a.Founders = []consensus.Member{s.servers[a.Members[0]].member(&a.Spec)}
 		a.Retired = nil
 		a.Lineage++
 	}
@@ -203,6 +220,9 @@ func (s *step) replacePeer(id ID, server string, tags []string) (*Assignment, er
 	case old.SharedStore != "":
 		return nil, ErrSharedStore
 	}
+	if err := s.checkStoreLevel(old.Store != ""); err != nil {
+		return nil, err
+	}
 	members, err := s.choose(selection{
 		spec: &old.Spec, cluster: old.Cluster, keep: without(old.Members, server), avoid: []string{server}, tags: tags,
 	})
@@ -215,26 +235,37 @@ func (s *step) replacePeer(id ID, server string, tags []string) (*Assignment, er
 	return a, nil
 }
 
-func (s *step) cancelChange(id ID, config []byte) (*Assignment, error) {
+func (s *step) cancelChange(id ID, config []byte, store string) (*Assignment, error) {
 	old, err := s.live(id)
 	if err != nil {
 		return nil, err
 	}
-	if old.Change == nil {
+	if old.Change == nil && old.StoreMove == nil {
 		return nil, ErrNoChange
 	}
-	removed := func(name string) bool { return s.member(name) == nil }
-	members := slices.DeleteFunc(slices.Clone(old.Change.Members), removed)
+	a, members := old.clone(), old.Members
+	if old.Change != nil {
+		removed := func(name string) bool { return s.member(name) == nil }
+		members = slices.DeleteFunc(slices.Clone(old.Change.Members), removed)
+		a.Cluster = old.Change.Cluster
+		a.Replicas = old.Change.Replicas
+		a.Placement = old.Change.Placement
+	}
 	if len(members) == 0 {
 		return nil, ErrUnknownServer
 	}
-	a := old.clone()
-	a.Cluster = old.Change.Cluster
-	a.Replicas = old.Change.Replicas
-	a.Placement = old.Change.Placement
 	if config != nil {
 		a.Config = config
 	}
+	if s.level >= StoreLevel {
+		a.Store = store
+	}
+	if old.StoreMove != nil || a.Store != old.Store {
+		if why := new(PlacementError); len(s.lackingStore(&a.Spec, members, why)) > 0 {
+			return nil, why
+		}
+	}
 	a.setMembers(old, members, false, s.now)
+	s.startStoreMove(a, old)
 	return a, s.putSpec(a)
 }

@@ -244,6 +244,18 @@ func (r *Replica) Localize(ctx context.Context) (local *engine.Stream, err error
 	return local, err
 }
 
+// NewMove prepares a move of the replica to another store of this server.
+func (r *Replica) NewMove(store string) *engine.ReplicaMove { return r.engine.NewMove(store) }
+
+// FinishMove is Close, but also finishes a move to the store with an incarnation. The replica is the same member of its
+// group when it is opened there, with its log and its vote.
+func (r *Replica) FinishMove(ctx context.Context, m *engine.ReplicaMove, incarnation uint64) error {
+	r.flush(ctx)
+	r.options.Node.ExpectAgain(r.options.ID)
+	adapt := func(d *storage.Document) error { return consensus.ChangeStore(d, r.options.ID, incarnation) }
+	return r.end(ctx, r.group.Close, func(ctx context.Context) error { return m.Finish(ctx, adapt) })
+}
+
 // end stops the group and then the stream. If the group's state could not be removed, the stream's stays too.
 func (r *Replica) end(ctx context.Context, endGroup, endStream func(context.Context) error) error {
 	r.repairer.stop()

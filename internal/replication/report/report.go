@@ -9,7 +9,7 @@ type Group struct {
 	SystemAccount  bool      `json:"system_account,omitempty"`
 	TrafficAccount string    `json:"traffic_account,omitempty"`
 	Replicas       []Peer    `json:"replicas,omitempty"` // sorted by name, without the leader
-	Desired        *Desired  `json:"desired,omitempty"`  // nil unless the membership is changing
+	Desired        *Desired  `json:"desired,omitempty"`  // nil unless the membership or the store is changing
 }
 
 // Peer is a replica as the reporting server sees it.
@@ -23,7 +23,7 @@ type Peer struct {
 	Pending bool          `json:"pending,omitempty"` // it is joining or leaving
 }
 
-// Desired describes a change of membership in progress.
+// Desired describes a change of membership, or a move to another store, in progress.
 type Desired struct {
 	Created  time.Time     `json:"created"`
 	Cluster  string        `json:"name,omitempty"`
@@ -38,10 +38,10 @@ type DesiredPeer struct {
 	ID      string `json:"peer"`
 }
 
-// Progress says what a change of membership waits for.
+// Progress says what such a change waits for.
 type Progress struct {
 	Description string `json:"description"`
-	Type        string `json:"type"` // membership, catchup or quorum
+	Type        string `json:"type"` // membership, catchup, quorum or store
 }
 
 // Alternate is a stream or one of its mirrors.

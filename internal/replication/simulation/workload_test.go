@@ -116,7 +116,7 @@ func (w *workload) operate(ctx context.Context, random *rand.Rand) {
 		a, err = s.meta.ReplacePeer(ctx, a.ID, pick(random, a.Members...))
 	case choice < 15:
 		request = "cancel"
-		a, err = s.meta.CancelChange(ctx, a.ID, nil)
+		a, err = s.meta.CancelChange(ctx, a, nil)
 	default:
 		w.Logf("OPERATOR evacuate %s: %v", server, s.meta.EvacuateServer(ctx, server))
 		return

@@ -7,6 +7,7 @@
 //	r/<id>          the same for a replicated stream, which a server without replication must not serve
 //	k/<id>          a replicated stream's latest state check
 //	c/<id>/<name>   one consumer's settings
+//	g/<id>/<name>   the Raft state of a replica, which its group writes
 //	m/<id>          present in both stores while the stream moves between them
 //
 // A log ID is the stream ID followed by one byte for the [Log].

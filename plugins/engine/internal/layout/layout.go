@@ -78,6 +78,7 @@ const (
 	MovePrefix     = "m/"
 	checkPrefix    = "k/"
 	consumerPrefix = "c/"
+	groupPrefix    = "g/"
 )
 
 // StreamKey returns the key of the stream's document.
@@ -91,6 +92,11 @@ func (id StreamID) CheckKey() []byte { return hex.AppendEncode([]byte(checkPrefi
 
 // MoveKey returns the key of the document that flags a store as possibly holding a stale copy of the stream.
 func (id StreamID) MoveKey() []byte { return hex.AppendEncode([]byte(MovePrefix), id[:]) }
+
+// GroupPrefix returns the prefix of the documents that a replica's group writes.
+func (id StreamID) GroupPrefix() []byte {
+	return append(hex.AppendEncode([]byte(groupPrefix), id[:]), '/')
+}
 
 // ConsumerKey returns the key of a consumer's document. The empty name gives the prefix of all these keys.
 func (id StreamID) ConsumerKey(name string) []byte {

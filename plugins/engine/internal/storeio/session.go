@@ -80,6 +80,29 @@ func (s *Session) Discard(ctx context.Context, id layout.StreamID) error {
 	return s.Apply(ctx, ops...)
 }
 
+// DiscardAll is Discard, but first deletes the Raft state, which belongs to the stream's group.
+func (s *Session) DiscardAll(ctx context.Context, id layout.StreamID) error {
+	documents, err := Documents(ctx, s, id.GroupPrefix())
+	if err != nil {
+		return err
+	}
+	raft, err := LogState(ctx, s, id.Log(layout.Raft))
+	if err != nil {
+		return err
+	}
+	var ops []storage.Op
+	for i := range documents {
+		ops = append(ops, DeleteDocument(documents[i].Key))
+	}
+	if raft != nil {
+		ops = append(ops, storage.Op{Kind: storage.Drop, Log: id.Log(layout.Raft)})
+	}
+	if err := s.Write(ctx, storage.Deferred, ops...); err != nil {
+		return err
+	}
+	return s.Discard(ctx, id)
+}
+
 // Close ends a session of a store.
 func Close(ctx context.Context, session storage.Store) error {
 	_, err := session.Close(ctx)

@@ -1,0 +1,183 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+)
+
+// This file has the leader's decisions about streams that name their store.
+
+// StoreLevel is the first format level at which such a stream can be replicated, or move to another server.
+const StoreLevel = 2
+
+// LocalStore describes a store that only one server opens.
+type LocalStore struct {
+	Incarnation uint64 `json:"incarnation,omitempty"`
+	// MemoryOnly is set if the store is volatile, and the server's store for file streams is not.
+	MemoryOnly bool `json:"memory_only,omitempty"`
+	// Unwritable is set while the store refuses messages.
+	Unwritable bool `json:"unwritable,omitempty"`
+}
+
+// CanWrite reports whether a store of the server accepts messages. The empty name is the store for file streams.
+func (s *ServerInfo) CanWrite(store string) bool {
+	if named, ok := s.Stores[store]; ok {
+		return !named.Unwritable
+	}
+	return !s.Unwritable
+}
+
+// StoreMove is the progress of a stream's members towards Spec.Store. It is immutable, and pauses during a Change.
+type StoreMove struct {
+	Started time.Time `json:"started"`
+	// Revision is that of the request for the store. It tells one move from the next.
+	Revision uint64 `json:"revision"`
+	// From is the store that the stream named before.
+	From string `json:"from,omitempty"`
+	// Done are the servers whose copies are in the store.
+	Done []string `json:"done,omitempty"`
+	// Turn is the one server that may move now, or "". The stream's leader chooses it.
+	Turn string `json:"turn,omitempty"`
+	// Failure says why the last attempt of that server failed. Clients see it.
+	Failure string `json:"failure,omitempty"`
+}
+
+// Unmoved returns the members that have not reported their copies in the stream's store.
+func (a *Assignment) Unmoved() []string {
+	if a.StoreMove == nil {
+		return nil
+	}
+	return without(a.Members, a.StoreMove.Done...)
+}
+
+// FormerStore returns the store that the stream named before the move in progress, or else the one that it names.
+func (a *Assignment) FormerStore() string {
+	if a.StoreMove != nil {
+		return a.StoreMove.From
+	}
+	return a.Store
+}
+
+// StoreOn returns the store that is likely to hold a server's copy, or "" for the default one.
+func (a *Assignment) StoreOn(server string) string {
+	if a.StoreMove != nil && !slices.Contains(a.StoreMove.Done, server) {
+		return a.StoreMove.From
+	}
+	return a.Store
+}
+
+// UpdateStoreMove replaces the StoreMove of an assignment, and ends it if all members are done. It fails with
+// [ErrConflict] if the assignment has changed since.
+func (c *Cluster) UpdateStoreMove(ctx context.Context, a *Assignment, next StoreMove) error {
+	_, err := c.ask(ctx, request{Op: opStoreMove, ID: a.ID, Revision: a.Revision, StoreMove: &next})
+	return err
+}
+
+func (s *step) updateStoreMove(id ID, revision uint64, next *StoreMove) (*Assignment, error) {
+	old, err := s.live(id)
+	switch {
+	case err != nil:
+		return nil, err
+	case next == nil || s.level < StoreLevel:
+		return nil, fmt.Errorf("%w: a move between stores needs its state and format level %d", ErrInvalid, StoreLevel)
+	case revision != old.Revision:
+		return nil, ErrConflict
+	}
+	a := old.clone()
+	a.StoreMove = next
+	a.endStoreMove()
+	if a.StoreMove == nil {
+		s.note("All replicas of a stream are in its store", "account", a.Account, "stream", a.Name, "store", a.Store)
+	}
+	s.putAssignment(a)
+	return a, nil
+}
+
+// startStoreMove starts a move, or redirects the one in progress, if a names another store than old. Below StoreLevel
+// the stream has one server, which moves it by itself.
+func (s *step) startStoreMove(a, old *Assignment) {
+	if a.Store != old.Store && a.SharedStore == "" && s.level >= StoreLevel {
+		a.StoreMove = &StoreMove{Started: s.now.UTC(), Revision: s.revision, From: old.FormerStore()}
+	}
+}
+
+// endStoreMove ends a move that all members have done, unless the members are still changing.
+func (a *Assignment) endStoreMove() {
+	if a.Change == nil && len(a.Unmoved()) == 0 {
+		a.StoreMove = nil
+	}
+}
+
+// checkStoreLevel refuses a request that needs StoreLevel, while the cluster is below it.
+func (s *step) checkStoreLevel(needed bool) error {
+	if needed && s.level < StoreLevel {
+		return fmt.Errorf("streams that name their store and are replicated, or move to another server, %w",
+			ErrOldServers)
+	}
+	return nil
+}
+
+// checkStoreChange refuses an update that a shared store, or the format level, rules out.
+func (s *step) checkStoreChange(old *Assignment, spec *Spec, move bool) error {
+	changes := spec.Store != old.Store
+	for _, name := range old.Members {
+		if changes && s.sharedStore(spec, &s.servers[name].ServerInfo) != old.SharedStore {
+			return fmt.Errorf("%w; in a cluster, it cannot move into or out of that store", ErrSharedStore)
+		}
+	}
+	return s.checkStoreLevel(spec.Store != "" && (spec.Replicas > 1 || move) || changes && old.Replicated())
+}
+
+// lackingNewStore returns the members that must leave because an update names another store.
+func (s *step) lackingNewStore(old *Assignment, spec *Spec) []string {
+	if spec.Store == old.Store || s.level < StoreLevel {
+		return nil
+	}
+	return s.lackingStore(spec, old.Members, new(PlacementError))
+}
+
+// lackingStore returns those of the servers that cannot hold a stream in the store that it names.
+func (s *state) lackingStore(spec *Spec, servers []string, why *PlacementError) []string {
+	return slices.DeleteFunc(slices.Clone(servers), func(name string) bool {
+		return s.hasStore(spec, &s.servers[name].ServerInfo, why)
+	})
+}
+
+// HasStore reports whether a server can hold a stream in the store that it names. If not, it adds the server to why.
+func (c *Cluster) HasStore(spec *Spec, server *ServerInfo, why *PlacementError) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.hasStore(spec, server, why)
+}
+
+// hasStore leaves shared stores to their own rules. Below StoreLevel the records may be out of date, and do not count.
+func (s *state) hasStore(spec *Spec, server *ServerInfo, why *PlacementError) bool {
+	if spec.Store == "" || s.cluster.Level < StoreLevel || s.sharedStore(spec, server) != "" {
+		return true
+	}
+	switch store, ok := server.Stores[spec.Store]; {
+	case !ok:
+		why.NoStore = append(why.NoStore, server.Name)
+	case store.MemoryOnly && !spec.Memory:
+		why.Volatile = append(why.Volatile, server.Name)
+	default:
+		return true
+	}
+	why.Store = spec.Store
+	return false
+}
+
+// records reports whether a server's record matches what it says of itself, as far as every leader can record that.
+func (s *state) records(info ServerInfo) bool {
+	record := s.servers[info.Name]
+	if record == nil {
+		return false
+	}
+	if s.cluster.Level < StoreLevel {
+		info.Stores = record.Stores
+	}
+	return reflect.DeepEqual(record.ServerInfo, info)
+}

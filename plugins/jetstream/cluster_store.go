@@ -1,0 +1,92 @@
+package jetstream
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// This file has what a cluster adds for streams that name their store. The controller moves their copies.
+
+// reportStorage tells the other servers when a store has stopped or resumed taking messages.
+func (c *cluster) reportStorage() {
+	now := &meta.ServerInfo{Unwritable: c.Unwritable(), Stores: c.Stores()}
+	last := c.storage.Swap(now)
+	if last.Unwritable == now.Unwritable && maps.Equal(last.Stores, now.Stores) {
+		return
+	}
+	c.Meta.UpdateSelf(func(info *meta.ServerInfo) {
+		info.Unwritable = now.Unwritable
+		info.Stores = now.Stores
+	})
+}
+
+// controllerMoves reports whether the controller takes the copy to the store of a new configuration. l is nil on a
+// single server.
+func (l *localCopy) controllerMoves() bool {
+	return l != nil && (l.Replica() != nil || l.Assignment().StoreMove != nil)
+}
+
+// Durable keeps the engine from moving a replica with file storage into a volatile store.
+func (l *localCopy) Durable() bool { return l.storage == api.FileStorage }
+
+// lacksStore reports whether a placement has failed, and some servers lack the stream's store.
+func lacksStore(err error) bool {
+	var placement *meta.PlacementError
+	return errors.As(err, &placement) && placement.Store != ""
+}
+
+// withStore returns a stream's metadata with another store, or without one.
+func withStore(metadata map[string]string, store string) map[string]string {
+	if metadata[storeKey] == store {
+		return metadata
+	}
+	changed := make(map[string]string)
+	maps.Copy(changed, metadata)
+	changed[storeKey] = store
+	if store == "" {
+		delete(changed, storeKey)
+	}
+	return changed
+}
+
+// describeStoreMove says how far the move of a stream to another store has come.
+func describeStoreMove(a *meta.Assignment, info *api.ClusterInfo) string {
+	move, unmoved := a.StoreMove, a.Unmoved()
+	state := "choosing the next one"
+	switch {
+	case move.Failure != "":
+		state = fmt.Sprintf("%s has failed and will retry: %s", move.Turn, move.Failure)
+	case slices.Contains(unmoved, move.Turn):
+		state = move.Turn + " is copying"
+	}
+	for _, peer := range info.Replicas {
+		if move.Turn == "" && !peer.Current {
+			state = "waiting for " + peer.Name + " to be current"
+		}
+	}
+	return fmt.Sprintf("moving to %s: %d of %d replicas done, %s",
+		describeStore(a.Store), len(a.Members)-len(unmoved), len(a.Members), state)
+}
+
+func describeStore(name string) string {
+	if name == "" {
+		return "the default store"
+	}
+	return "store '" + name + "'"
+}
+
+// storeMoveIssues warns if this server cannot move its copy.
+func (l *localCopy) storeMoveIssues() []HealthIssue {
+	a := l.Assignment()
+	if a.StoreMove == nil || a.StoreMove.Turn != l.cluster.name || a.StoreMove.Failure == "" {
+		return nil
+	}
+	text := fmt.Sprintf("JetStream stream '%s > %s' cannot move to %s: %s",
+		a.Account, a.Name, describeStore(a.Store), a.StoreMove.Failure)
+	return []HealthIssue{{Account: a.Account, Stream: a.Name, Warning: true, Text: text}}
+}
