@@ -57,12 +57,8 @@ func (l *localCopy) HandOver(ctx context.Context) {
 // othersCanStore reports whether this server leads a stream whose messages its store refuses, although a majority of
 // the replicas could take them. Without such a majority the leader stays, so that the stream can still be purged.
 func (l *localCopy) othersCanStore() bool {
-	c := l.cluster
 	a := l.Assignment()
-	if c.storage.Load().CanWrite(a.StoreOn(c.name)) || !l.Leads() || l.storage != api.FileStorage {
-		return false
-	}
-	return len(c.writableMembers(a)) > len(a.Members)/2
+	return l.unwritable() && l.Leads() && len(l.cluster.writableMembers(a)) > len(a.Members)/2
 }
 
 // writableMembers returns the other members of a stream with file storage that are online and can store its messages.

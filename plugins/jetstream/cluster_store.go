@@ -25,6 +25,12 @@ func (c *cluster) reportStorage() {
 	})
 }
 
+// unwritable reports whether the copy has file storage, and its store refuses messages.
+func (l *localCopy) unwritable() bool {
+	c := l.cluster
+	return l.storage == api.FileStorage && !c.storage.Load().CanWrite(l.Assignment().StoreOn(c.name))
+}
+
 // controllerMoves reports whether the controller takes the copy to the store of a new configuration. l is nil on a
 // single server.
 func (l *localCopy) controllerMoves() bool {

@@ -75,7 +75,7 @@ func (c *cluster) canIngest(_ context.Context, _ string, text []byte) ([]byte, e
 	}
 	l := c.localCopy(q.Stream)
 	return json.Marshal(l != nil && !c.leaving.Load() && !l.mustMigrate() &&
-		(l.storage != api.FileStorage || !c.unwritable.Load()) &&
+		!l.unwritable() &&
 		c.js.Broker.IngestOutage(l.env.Account, q.Subjects) == nil)
 }
 

@@ -80,7 +80,7 @@ func (c *Copy) advanceMove(ctx context.Context, a *meta.Assignment) (again bool)
 		return false
 	}
 	settings, err := c.service.Settings(a, c.Replica() != nil)
-	if err != nil { // Maintain reports it
+	if err != nil { // an unreadable configuration names no store
 		return false
 	}
 	target := settings.Store

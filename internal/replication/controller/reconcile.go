@@ -41,8 +41,11 @@ func (c *Copy) converge(ctx context.Context) error {
 			c.endMove(ctx)
 		}
 		done, err := c.act(ctx, action, a, have)
-		if serves && c.advanceMove(ctx, a) {
-			continue
+		if action == Replicate || serves && err == nil { // a plain stream that is not served may have no frontend
+			again := c.advanceMove(ctx, a)
+			if again {
+				continue
+			}
 		}
 		if done || err != nil {
 			return err

@@ -28,6 +28,7 @@ type cluster struct {
 	network  *network
 	history  *history
 	deployed deploymentHistory
+	moves    moveTrace
 	mistakes invariant.Mistakes
 	logBytes int64
 
@@ -273,7 +274,7 @@ func (c *cluster) settled() error {
 }
 
 func (c *cluster) settledStream(a *meta.Assignment) error {
-	if a.Change != nil || len(a.Obsolete) > 0 {
+	if a.Change != nil || a.StoreMove != nil || len(a.Obsolete) > 0 {
 		return errors.New("it is changing")
 	}
 	writer := c.writer(a.ID)

@@ -23,6 +23,7 @@ var allEpisodes = []episode{
 	(*simulation).restoreBesideAStaleServer,
 	(*simulation).wipe, (*simulation).replaceServers, (*simulation).removeServer,
 	(*simulation).damageReplicas, (*simulation).rescue, (*simulation).upgrade,
+	(*simulation).moveInOrder, (*simulation).interruptMove, (*simulation).interruptMove,
 }
 
 // outages inflicts one or two faults that lose nothing that was synced.
@@ -67,7 +68,7 @@ func (s *simulation) outage() {
 	case 7:
 		s.Logf("DISK of %s fails", target.name)
 		fault := faulty.Fault{Kind: pick(s.random, faulty.Write, faulty.Sync), Times: s.random.IntN(3)}
-		pick(s.random, target.disks.data, target.disks.meta).Inject(fault)
+		pick(s.random, target.disks.data, target.disks.other, target.disks.meta).Inject(fault)
 	case 8:
 		s.slowDown(target.name)
 	case 9:
@@ -132,8 +133,11 @@ func (s *simulation) putBack(name string) {
 	case "data":
 		backup.meta = s.stopped[name].meta
 	case "meta":
-		backup.data = s.stopped[name].data
+		old := backup.meta
+		backup = s.stopped[name]
+		backup.meta = old
 	}
+	s.restored = true
 	s.stopped[name] = backup
 }
 
@@ -276,7 +280,8 @@ func (s *simulation) damageReplicas() {
 	s.random.Shuffle(len(bodies), func(i, j int) { bodies[i], bodies[j] = bodies[j], bodies[i] })
 	s.stop(s.names...)
 	for i, name := range a.Members[:min(len(a.Members), len(bodies))] {
-		s.flip(name, bodies[i])
+		s.flip(name, s.stopped[name].data, bodies[i])
+		s.flip(name, s.stopped[name].other, bodies[i])
 	}
 	s.heal()
 	s.settle()
@@ -289,8 +294,7 @@ func (s *simulation) damageReplicas() {
 }
 
 // flip damages a message in the segments of a stopped server.
-func (s *simulation) flip(server, body string) {
-	disk := s.stopped[server].data
+func (s *simulation) flip(server string, disk *faulty.Disk, body string) {
 	for _, name := range slices.Sorted(maps.Keys(disk.Files())) {
 		if offset := bytes.Index(disk.Bytes(name), []byte(body)); offset >= 0 && strings.HasSuffix(name, ".segment") {
 			s.Logf("FLIP %s on %s in %s", body, server, name)

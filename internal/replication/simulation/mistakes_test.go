@@ -45,6 +45,14 @@ func TestSimulationFindsPlantedMistakes(t *testing.T) {
 			"a copy is deleted early", invariant.Plant(controller.DeletesLeaving),
 			(*simulation).outages, []string{"without an order"},
 		},
+		{
+			"replicas move to another store together", invariant.Plant(controller.MovesOutOfTurn),
+			(*simulation).moveInOrder, []string{"at the same time"},
+		},
+		{
+			"a moved replica leaves its old copy", invariant.Plant(controller.KeepsOldCopy),
+			(*simulation).moveInOrder, []string{"has a stale copy"},
+		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

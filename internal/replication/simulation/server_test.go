@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,24 +24,30 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/enginetest"
-	"github.com/trellismq/trellis/test/simkit"
 )
 
 const (
 	kind      = "simulation"
 	account   = "A"
 	dataStore = "data"
+	// otherStore is a second store, which the last server of a large cluster lacks.
+	otherStore = "other"
 	// messageLog is the last byte of the ID of a stream's message log.
 	messageLog = 1
 )
 
-// disks are a server's storage: one disk for its streams, and one for the meta group.
-type disks struct{ data, meta *faulty.Disk }
+// disks are a server's storage: one disk for each store of streams, their catalogue, and a disk for the meta group.
+type disks struct {
+	data, other, meta *faulty.Disk
+	catalogue         *catalogue
+}
 
-func newDisks() disks { return disks{faulty.New(), faulty.New()} }
+func newDisks() disks { return disks{faulty.New(), faulty.New(), faulty.New(), new(catalogue)} }
 
 // after returns what a crash leaves.
-func (d disks) after(loss faulty.Loss) disks { return disks{d.data.Crash(loss), d.meta.Crash(loss)} }
+func (d disks) after(loss faulty.Loss) disks {
+	return disks{d.data.Crash(loss), d.other.Crash(loss), d.meta.Crash(loss), d.catalogue.clone()}
+}
 
 // server is one run of a server, from its start to its end.
 type server struct {
@@ -54,6 +61,7 @@ type server struct {
 	controller *controller.Controller
 	feed       *controller.Feed
 	data       *store.Store
+	stores     *stores
 	deployer   *rollout.Manager
 	pipeline   *pipeline
 	closers    []func() // in the order of acquisition
@@ -80,24 +88,30 @@ func (s *server) openStore(name string, disk *faulty.Disk) (opened *store.Store,
 	return opened, incarnation, err
 }
 
-func (s *server) openEngine() (incarnation uint64, err error) {
-	data, incarnation, err := s.openStore(dataStore, s.disks.data)
-	if err != nil {
-		return 0, err
+func (s *server) openEngine() (local map[string]meta.LocalStore, err error) {
+	s.stores = &stores{Shelf: make(enginetest.Shelf), server: s}
+	local = make(map[string]meta.LocalStore)
+	for _, name := range s.cluster.storesOf(s.name) {
+		disk := map[string]*faulty.Disk{dataStore: s.disks.data, otherStore: s.disks.other}[name]
+		opened, incarnation, err := s.openStore(name, disk)
+		if err != nil {
+			return nil, err
+		}
+		s.stores.Shelf[name] = &enginetest.Store{Store: opened}
+		local[name] = meta.LocalStore{Incarnation: incarnation}
 	}
-	s.data = data
-	stores := simkit.SlowStores{Stores: enginetest.Shelf{dataStore: {Store: data}}, Delay: s.sync, Inspect: s.inspect}
-	s.engine, err = engine.Open(context.Background(), engine.Options{Stores: stores, Log: s.cluster.Logger(s.name)})
+	s.data = s.stores.Shelf[dataStore].Store
+	s.engine, err = engine.Open(context.Background(), engine.Options{Stores: s.stores, Log: s.cluster.Logger(s.name)})
 	if err == nil {
 		s.closers = append(s.closers, func() { _ = s.engine.Close(context.Background()) })
 	}
-	return incarnation, err
+	return local, err
 }
 
 // open assembles the server as internal/node does.
 func (s *server) open(level int) error {
 	c, ctx, log := s.cluster, context.Background(), s.cluster.Logger(s.name)
-	incarnation, err := s.openEngine()
+	local, err := s.openEngine()
 	if err != nil {
 		return err
 	}
@@ -124,7 +138,8 @@ func (s *server) open(level int) error {
 	s.meta, err = meta.Open(ctx, meta.Options{
 		Transport: s.transport, Node: node, Store: metaStore, Topology: s.topology, Log: log, Level: level,
 		Random: c.identifiers.Uint64, Self: meta.ServerInfo{
-			Cluster: "C", Tags: []string{s.name}, File: meta.StoreInfo{Incarnation: incarnation, Capacity: -1},
+			Cluster: "C", Tags: []string{s.name}, Stores: local,
+			File: meta.StoreInfo{Incarnation: local[dataStore].Incarnation, Capacity: -1},
 		},
 	})
 	if err != nil {
@@ -132,8 +147,8 @@ func (s *server) open(level int) error {
 	}
 	replica.ExpectStored(node, s.engine)
 	s.controller = controller.New(ctx, controller.Options{
-		Engine: s.engine, Node: node, Catalog: s.meta, Log: log, Kind: kind,
-		Incarnation: func(string) uint64 { return incarnation },
+		Engine: s.engine, Node: node, Catalog: s.meta, Moves: s.meta, Log: log, Kind: kind,
+		Incarnation: func(store string) uint64 { return local[store].Incarnation },
 		NewService:  func(local *controller.Copy) controller.Service { return &service{server: s, local: local} },
 		LogBytes:    c.logBytes, CheckInterval: time.Second, Mistakes: c.mistakes,
 	})
@@ -163,17 +178,23 @@ func (s *server) close() {
 
 // sync takes the time of a durable write.
 func (s *server) sync() {
+	if s.stores.movesPlainStream() {
+		return
+	}
 	time.Sleep(200*time.Microsecond + upTo(s.cluster.delays, 2*time.Millisecond))
 	for s.alive.Load() && s.stalled.Load() {
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// inspect checks that the meta group has ordered each deletion of a stream's data.
-func (s *server) inspect(batch *storage.Batch) {
+// inspect checks that the meta group has ordered each deletion of a stream's data, except that of a stale copy.
+func (s *server) inspect(store string, batch *storage.Batch) {
 	for _, op := range batch.Ops {
 		id := meta.ID(op.Log[:len(meta.ID{})])
 		if op.Kind != storage.Drop || op.Log[len(id)] != messageLog || s.meta == nil || !s.alive.Load() {
+			continue
+		}
+		if where := s.stores.Where(op.Log); where != "" && where != store {
 			continue
 		}
 		a := s.meta.Get(id)
@@ -234,8 +255,8 @@ func (f *service) idle() bool {
 	return f.unsettled.Load() == 0
 }
 
-func (*service) Settings(*meta.Assignment, bool) (engine.Settings, error) {
-	return engine.Settings{Store: dataStore}, nil
+func (*service) Settings(a *meta.Assignment, _ bool) (engine.Settings, error) {
+	return engine.Settings{Store: cmp.Or(a.Store, dataStore)}, nil
 }
 
 func (f *service) Maintain(context.Context) error {

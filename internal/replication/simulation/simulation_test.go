@@ -55,6 +55,7 @@ type simulation struct {
 	random   *rand.Rand
 	workload *workload // nil while there is none
 	rescued  bool      // the meta group was rescued, so old copies of moved streams may stay offline
+	restored bool      // a server was restored, so copies may have returned to an earlier store
 }
 
 // episodesPerRun is the number of faults that a run recovers from.
@@ -106,6 +107,7 @@ func (s *simulation) heal() {
 	for _, running := range s.running() {
 		running.stalled.Store(false)
 		running.disks.data.Heal()
+		running.disks.other.Heal()
 		running.disks.meta.Heal()
 	}
 	s.start(s.names...)
@@ -134,6 +136,7 @@ func (s *simulation) check() {
 		s.await("a publish", 250*time.Millisecond, func() error { return s.serves(a) })
 	}
 	s.await("old copies to be deleted", 250*time.Millisecond, s.storesOnlyWhatIsAssigned)
+	s.checkStores()
 	s.settle()
 	existing := make(map[meta.ID]map[uint64]string)
 	for _, a := range s.assignments() {

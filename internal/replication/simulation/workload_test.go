@@ -96,19 +96,27 @@ func (w *workload) operate(ctx context.Context, random *rand.Rand) {
 	a := s.meta.Lookup(account, name)
 	var request string
 	var err error
-	switch choice := random.IntN(16); {
+	spec := specOf(name, replicas)
+	spec.Store = pick(random, "", "", dataStore, otherStore)
+	switch choice := random.IntN(21); {
 	case a == nil:
 		request = "create"
-		a, err = s.meta.Create(ctx, specOf(name, replicas), "")
+		a, err = s.meta.Create(ctx, spec, "")
+	case choice >= 16:
+		request = "change the store of"
+		spec.Replicas = pick(random, a.Replicas, a.Replicas, replicas)
+		a, err = s.meta.Update(ctx, a.ID, spec, "")
 	case choice < 2:
 		request = "delete"
 		err = w.delete(ctx, s, a)
 	case choice < 9:
 		request = "scale"
-		a, err = s.meta.Update(ctx, a.ID, specOf(name, replicas), pick(random, a.Members...))
+		spec.Store = a.Store
+		a, err = s.meta.Update(ctx, a.ID, spec, pick(random, a.Members...))
 	case choice < 11:
 		request = "move"
-		spec := specOf(name, a.Replicas)
+		spec.Replicas = a.Replicas
+		spec.Store = a.Store
 		spec.Placement.Tags = []string{"!" + pick(random, a.Members...)}
 		a, err = s.meta.Update(ctx, a.ID, spec, "")
 	case choice < 14:
@@ -125,7 +133,8 @@ func (w *workload) operate(ctx context.Context, random *rand.Rand) {
 		w.Logf("OPERATOR %s %s: %v", request, name, err)
 		return
 	}
-	w.Logf("OPERATOR %s %s %v: members %v, leaving %v, lineage %d", request, name, a.ID, a.Members, a.Leaving, a.Lineage)
+	w.Logf("OPERATOR %s %s %v: members %v, leaving %v, lineage %d, store %q",
+		request, name, a.ID, a.Members, a.Leaving, a.Lineage, a.Store)
 	sleep(ctx, upTo(random, 30*time.Millisecond))
 	w.backUp()
 }
