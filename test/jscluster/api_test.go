@@ -73,7 +73,7 @@ func TestAPI(t *testing.T) {
 			prefix+", tags not matched ['x']")
 		app.refused(create, streamConfig("NOWHERE", 3, `,"placement":{"tags":["!at:n1"]}`), 10005,
 			prefix+", tags excluded ['at:n1']")
-		app.refused(create, streamConfig("NOWHERE", 3, `,"metadata":{"trellis.store":"x"}`), 10052, "")
+		app.refused(create, streamConfig("NOWHERE", 3, `,"metadata":{"trellis.store":"x"}`), 10005, "")
 	})
 
 	c.run("spec 07 #112 preferred leader", func(_ *testing.T, app *client) {
