@@ -49,7 +49,8 @@
 //   - A source's position is stored in the batch that holds the copies. Headers alone would not do, since a drained
 //     work queue has no copies left. One number suffices because nothing is stored after a refused copy.
 //   - A move copies while the stream serves, then locks it briefly for the remainder. The catalogue entry is the commit
-//     point, and the next start removes the leftovers of an interrupted move.
+//     point, and the next start removes the leftovers of an interrupted move. A replica is closed instead of locked;
+//     see replica_move.go.
 //   - Unconfirmed acks join the next batch, or are written after 100 ms. When the consumer log is four times the size
 //     of all snapshots, the oldest few are rewritten. An internal log above 4 KB is shortened within 15 seconds once it
 //     is mostly obsolete.

@@ -204,7 +204,8 @@ func (m *ReplicaMove) copyLog(ctx context.Context, log layout.Log, source *stora
 	if log != layout.Raft { // an encrypted source has no labels
 		create.Label = m.stream.name.label(log)
 	}
-	if err := m.target.Write(ctx, storage.Deferred, create, storeio.TruncateBefore(source.ID, source.First)); err != nil {
+	start := storeio.TruncateBefore(source.ID, source.First)
+	if err := m.target.Write(ctx, storage.Deferred, create, start); err != nil {
 		return err
 	}
 	copyPage := func(page []storage.Record) error {

@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 423},
+	{"changes of state inside an if or switch", countHiddenChanges, 422},
 	{"assignments of three or more values", countWideAssignments, 229},
 	{"lines over 120 columns", countLongLines, 702},
 }

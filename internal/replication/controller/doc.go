@@ -19,10 +19,10 @@
 // # Moves between stores
 //
 // When an assignment names another store, the stream's leader gives one member at a time its turn, and itself the last;
-// see [NextTurn]. The turn is recorded in the assignment, so it outlasts the leader. [NextMove] takes that member through
-// its move: it copies the messages while the replica runs, closes the replica, copies the rest with the Raft state, and
-// opens it in the new store as the same member. Deleting the replica and copying it from a peer would need less code,
-// but would take a copy of the data away for as long as that lasts, and stop a group of two.
+// see [NextTurn]. The turn is recorded in the assignment, so it outlasts the leader. [NextMove] takes that member
+// through its move: it copies the messages while the replica runs, closes the replica, copies the rest with the Raft
+// state, and opens it in the new store as the same member. Deleting the replica and copying it from a peer would need
+// less code, but would take a copy of the data away for as long as that lasts, and stop a group of two.
 //
 // Lock order: Feed.mu or Controller.shared, then Controller.mu, then Copy.mu. A Service is called with none of them,
 // except that Controller.shared is held for a stream in a shared store.

@@ -1,9 +1,9 @@
 // Package simulation tests a whole cluster on virtual time: the transport, the meta group, the controller, replicas,
 // the engine and the file driver, on faulty disks and a network in memory. It has no code but its tests.
 //
-// An operator creates, deletes and scales streams, and moves them to other servers and stores. Publishers write to them,
-// and users deploy transforms, while servers crash, lose their disks or are restored from backups, and links fail. The
-// checks are:
+// An operator creates, deletes and scales streams, and moves them to other servers and stores. Publishers write to
+// them, and users deploy transforms, while servers crash, lose their disks or are restored from backups, and links
+// fail. The checks are:
 //
 //   - No acknowledged message is lost, and no sequence is given twice, unless the only copy was destroyed.
 //   - Only a committed change deletes data, and a deleted stream stays deleted.
