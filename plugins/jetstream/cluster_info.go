@@ -112,7 +112,7 @@ func (l *localCopy) desired(a *meta.Assignment, info *api.ClusterInfo) *report.D
 	case info.Leader == "":
 		d.Status = report.Progress{Description: "waiting for a leader", Type: "quorum"}
 	case a.Change == nil:
-		d.Status = report.Progress{Description: describeStoreMove(a, info), Type: "store"}
+		d.Status = describeStoreMove(a, info)
 	case slices.ContainsFunc(info.Replicas, joining):
 		d.Status = report.Progress{Description: "waiting for peer to catch up before adding it", Type: "catchup"}
 	default:

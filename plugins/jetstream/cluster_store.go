@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -61,12 +62,13 @@ func withStore(metadata map[string]string, store string) map[string]string {
 }
 
 // describeStoreMove says how far the move of a stream to another store has come.
-func describeStoreMove(a *meta.Assignment, info *api.ClusterInfo) string {
+func describeStoreMove(a *meta.Assignment, info *api.ClusterInfo) report.Progress {
 	move, unmoved := a.StoreMove, a.Unmoved()
-	state := "choosing the next one"
+	state, kind := "choosing the next one", "catchup"
 	switch {
 	case move.Failure != "":
 		state = fmt.Sprintf("%s has failed and will retry: %s", move.Turn, move.Failure)
+		kind = "blocked"
 	case slices.Contains(unmoved, move.Turn):
 		state = move.Turn + " is copying"
 	}
@@ -75,8 +77,8 @@ func describeStoreMove(a *meta.Assignment, info *api.ClusterInfo) string {
 			state = "waiting for " + peer.Name + " to be current"
 		}
 	}
-	return fmt.Sprintf("moving to %s: %d of %d replicas done, %s",
-		describeStore(a.Store), len(a.Members)-len(unmoved), len(a.Members), state)
+	return report.Progress{Type: kind, Description: fmt.Sprintf("moving to %s: %d of %d replicas done, %s",
+		describeStore(a.Store), len(a.Members)-len(unmoved), len(a.Members), state)}
 }
 
 func describeStore(name string) string {

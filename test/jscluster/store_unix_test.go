@@ -27,6 +27,14 @@ func (all processes) addLiteStore() {
 			p.t.Fatal(line.Text)
 		}
 	}
+	app := all[0].connect("app")
+	testcluster.Await(app.t, func() error { // the meta group has heard of the store on all servers
+		if err := app.call("STREAM.CREATE.PROBE", streamConfig("PROBE", len(all), inStore("lite")), nil); err != nil {
+			return err
+		}
+		return nil
+	})
+	app.must("STREAM.DELETE.PROBE", "", nil)
 }
 
 // fill is publish for many messages, while no server fails.
@@ -69,13 +77,6 @@ func TestMoveToAnotherStoreSurvivesKills(t *testing.T) {
 	all := startProcesses(t, 3)
 	all.addLiteStore()
 	app := all[0].connect("app")
-	testcluster.Await(t, func() error { // the meta group has heard of the store on all servers
-		if err := app.call("STREAM.CREATE.PROBE", streamConfig("PROBE", 3, inStore("lite")), nil); err != nil {
-			return err
-		}
-		return nil
-	})
-	app.must("STREAM.DELETE.PROBE", "", nil)
 	app.create("S", 3, "")
 	last := testsize.Pick[uint64](5000, 200_000)
 	app.fill("S", last)
@@ -106,6 +107,26 @@ func TestMoveToAnotherStoreSurvivesKills(t *testing.T) {
 			t.Errorf("%s has the logs %v", p.name, logs)
 		}
 	}
+}
+
+// The command checks each response against nats-server's schema.
+func TestNATSCommandChangesTheStore(t *testing.T) {
+	t.Parallel()
+	all := startProcesses(t, 3)
+	all.addLiteStore()
+	first, app := all[0], all[0].connect("app")
+	first.nats(t, "app", "stream add S --subjects S.> --replicas 3 --metadata trellis.store=lite --defaults")
+	first.nats(t, "app", "stream add ONE --subjects ONE.> --defaults")
+	first.nats(t, "app", "stream edit ONE --force --metadata trellis.store=lite")
+	all.named(app.settled("ONE").Cluster.Leader).WaitFor(movedLine)
+
+	all[2].Stop() // so that the move lasts
+	app.awaitInfo("S", "an offline replica", func(info *api.StreamInfo) bool {
+		return fromLeader(info) && info.Cluster.Replicas[1].Offline
+	})
+	app.must("INFO", "", nil) // there is a meta leader
+	first.nats(t, "app", "stream edit S --force --metadata trellis.store=default")
+	first.nats(t, "app", "stream info S --json", "moving to store 'default'")
 }
 
 func TestReplicatedStreamNamesItsStoreOnceAllServersAreUpgraded(t *testing.T) {

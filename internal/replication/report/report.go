@@ -41,7 +41,8 @@ type DesiredPeer struct {
 // Progress says what such a change waits for.
 type Progress struct {
 	Description string `json:"description"`
-	Type        string `json:"type"` // membership, catchup, quorum or store
+	// Type is membership, catchup, quorum or blocked. The nats command refuses a type that nats-server does not have.
+	Type string `json:"type"`
 }
 
 // Alternate is a stream or one of its mirrors.
