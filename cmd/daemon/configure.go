@@ -34,10 +34,12 @@ func (p Process) test(command *config.CommandLine, registry *host.Registry) int 
 		return p.fail(err)
 	}
 	warn(p.Stderr, unchecked)
-	if changeover, err := node.DescribeChangeover(o); err != nil {
+	changeover, err := node.DescribeChangeover(o)
+	for _, line := range changeover {
+		fmt.Fprintf(p.Stderr, "%s: at the next start: %s\n", name, line)
+	}
+	if err != nil {
 		return p.fail(fmt.Errorf("configuration file %s is valid, but a start would fail: %w", command.Config, err))
-	} else if changeover != "" {
-		fmt.Fprintf(p.Stderr, "%s: at the next start: %s\n", name, changeover)
 	}
 	caveat := ""
 	for _, f := range node.MissingFeatures(o) {

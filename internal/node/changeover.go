@@ -26,11 +26,13 @@ import (
 type changeoverService struct {
 	*Node
 	running atomic.Pointer[changeover.Progress] // nil except during an import
+	plan    *changeover.Plan                    // that of the last start; nil without a source
 }
 
-// changeoverComponents returns two components. The first precedes the stores, so that a refusal leaves the directory as
-// it is. The second follows the monitor, which answers health checks during the import, and precedes the engine.
-func changeoverComponents(n *Node) (check, run Component) {
+// changeoverComponents returns three components. The first precedes the stores, so that a refusal leaves the directory as
+// it is. The second follows the monitor, which answers health checks during the import, and precedes the engine. The
+// third follows replication, over which the servers of a cluster import together.
+func changeoverComponents(n *Node) (check, run, withCluster Component) {
 	s := &changeoverService{Node: n}
 	check = Component{Name: "changeover check", Enabled: jetStreamEnabled, Start: s.explained(s.check)}
 	run = Component{
@@ -42,7 +44,7 @@ func changeoverComponents(n *Node) (check, run Component) {
 			return nil
 		},
 	}
-	return check, run
+	return check, run, s.clusterComponent()
 }
 
 // changeoverOptions returns false if the configuration cannot be that of a nats-server's directory.
@@ -68,25 +70,28 @@ func changeoverError(c *changeover.Options, err error) error {
 	return fmt.Errorf("cannot import the streams of nats-server in %q: %w", c.Source, err)
 }
 
-// DescribeChangeover says what a start would do about the streams of nats-server, or returns "" if there are none. An
+// DescribeChangeover says in lines what a start would do about the streams of nats-server, and what it would lose. An
 // error is why the start would fail. It writes nothing, and does not read the messages.
-func DescribeChangeover(o *config.Options) (string, error) {
+func DescribeChangeover(o *config.Options) ([]string, error) {
 	c, possible := changeoverOptions(o)
 	if !possible {
-		return "", nil
+		return nil, nil
 	}
 	plan, err := changeover.Inspect(c)
 	switch {
 	case errors.Is(err, fs.ErrPermission): // the server may run as another user
-		return fmt.Sprintf("Streams of nats-server are imported, if there are any (%v)", err), nil
+		return []string{fmt.Sprintf("Streams of nats-server are imported, if there are any (%v)", err)}, nil
+	case err != nil && plan != nil:
+		return plan.Losses(), changeoverError(&c, err)
 	case err != nil:
-		return "", changeoverError(&c, err)
+		return nil, changeoverError(&c, err)
 	case plan == nil:
-		return "", nil
+		return nil, nil
 	case plan.Imports():
-		return fmt.Sprintf("%v; %s are free there", plan, config.FormatSize(freeSpace(c.Dir))), nil
+		summary := fmt.Sprintf("%v; %s are free there", plan, config.FormatSize(freeSpace(c.Dir)))
+		return append([]string{summary}, plan.Losses()...), nil
 	}
-	return plan.String(), nil
+	return []string{plan.String()}, nil
 }
 
 // explained turns a step into a Start function. The step is called only if there is a source.
@@ -140,17 +145,27 @@ func (s *changeoverService) probeClientPort(o *config.Options) error {
 }
 
 // run acts on a plan that was made under the lock of the store directory.
-func (s *changeoverService) run(ctx context.Context, o *config.Options, plan *changeover.Plan) (err error) {
+func (s *changeoverService) run(ctx context.Context, o *config.Options, plan *changeover.Plan) error {
 	if plan.Imports() && s.serving.Load() {
 		return errors.New("that needs a restart")
 	}
+	s.plan = plan
 	s.log.Noticef("%v", plan)
-	if !plan.Imports() {
-		if plan.Writes() {
-			return plan.Run(ctx, changeover.Target{})
-		}
-		return nil
+	switch {
+	case plan.WithCluster():
+		return s.beginWithCluster(ctx, o, plan)
+	case plan.Imports():
+		return s.withTarget(ctx, o, func(to changeover.Target) error { return plan.Run(ctx, to) })
+	case plan.Writes():
+		return plan.Run(ctx, changeover.Target{})
 	}
+	return nil
+}
+
+// withTarget opens an engine for an import, calls do, and closes it.
+func (s *changeoverService) withTarget(
+	ctx context.Context, o *config.Options, do func(changeover.Target) error,
+) (err error) {
 	to, err := s.target(o)
 	if err != nil {
 		return err
@@ -164,7 +179,7 @@ func (s *changeoverService) run(ctx context.Context, o *config.Options, plan *ch
 	}
 	defer func() { err = errors.Join(err, e.Close(context.WithoutCancel(ctx))) }()
 	to.Importer.Engine = e
-	return plan.Run(ctx, to)
+	return do(to)
 }
 
 // target describes the default store. Its Importer has no engine yet.
@@ -178,8 +193,11 @@ func (s *changeoverService) target(o *config.Options) (changeover.Target, error)
 		return changeover.Target{}, fmt.Errorf("store %q loses its data at a restart", name)
 	}
 	to := changeover.Target{
-		Importer: &jetstream.Importer{Store: name, Domain: o.JetStream.Domain, Clustered: replicated(o)},
-		Log:      host.NewLog(s.log), Progress: new(changeover.Progress),
+		Importer: &jetstream.Importer{
+			Store: name, MemoryStore: s.stores.NameOf(store.Memory), Domain: o.JetStream.Domain,
+			Clustered: replicated(o),
+		},
+		Log: host.NewLog(s.log), Progress: new(changeover.Progress),
 	}
 	stores, err := store.NewPlan(o, s.plugins)
 	if err != nil {

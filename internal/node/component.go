@@ -27,6 +27,8 @@ type Component struct {
 	Enabled func(*config.Options) bool
 	// UsesEngine keeps the stream engine open while the component is enabled.
 	UsesEngine bool
+	// NeedsStreams postpones the start until the servers of a cluster have imported the streams of nats-server.
+	NeedsStreams bool
 
 	// Start acquires resources. It may use the components before it in the list.
 	Start func(ctx context.Context, o *config.Options) error
@@ -52,7 +54,7 @@ type Component struct {
 
 // newComponents returns the components in start order. The constructors acquire nothing, and do not read n yet.
 func (n *Node) newComponents() []Component {
-	changeoverCheck, changeover := changeoverComponents(n)
+	changeoverCheck, changeover, clusterChangeover := changeoverComponents(n)
 	list := []Component{
 		loggingComponent(n),
 		certificatesComponent(n),
@@ -83,14 +85,19 @@ func (n *Node) newComponents() []Component {
 		replicationComponent(n),
 	)
 	list = append(list, deploymentComponents(n)...) // before JetStream, so that no message is stored without them
-	return append(list,
+	list = append(list, clusterChangeover)
+	for _, c := range []Component{
 		engineComponent(n),
 		jetStreamComponent(n),
 		sharedStoresComponent(n),
 		streamingComponent(n),
 		streamingStandbyComponent(n),
 		mqttComponent(n),
-	)
+	} {
+		c.NeedsStreams = true
+		list = append(list, c)
+	}
+	return list
 }
 
 func (c *Component) enabled(o *config.Options) bool { return c.Enabled == nil || c.Enabled(o) }

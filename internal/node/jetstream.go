@@ -78,6 +78,7 @@ func (s jetStreamService) cluster(o *config.Options) *jetstream.Cluster {
 	}
 	c := &jetstream.Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
 	c.Stores = r.localStores
+	c.Importing = s.importWaiting
 	stores := s.stores
 	c.Unwritable = func() bool {
 		files := stores.Of(store.Default)

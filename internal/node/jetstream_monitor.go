@@ -111,6 +111,9 @@ func (s jetStreamService) queueStats() map[string]monitor.IPQueue {
 
 // health returns the failed health checks, and false while JetStream is not running.
 func (s jetStreamService) health(o monitor.HealthzOptions) ([]monitor.HealthError, bool) {
+	if waiting := s.importWaiting(); waiting != "" {
+		return []monitor.HealthError{{Type: monitor.HealthJetStream, Error: waiting}}, true
+	}
 	js := s.jetstream.Load()
 	if js == nil {
 		return nil, false

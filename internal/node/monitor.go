@@ -61,7 +61,7 @@ func (m monitoring) source() monitor.Source {
 func (m monitoring) listenersDown() []string {
 	var down []string
 	for _, c := range m.components {
-		if c.ListenersDown != nil && c.enabled(m.Options()) {
+		if c.ListenersDown != nil && c.enabled(m.Options()) && !m.postponed(&c) {
 			down = append(down, c.ListenersDown()...)
 		}
 	}

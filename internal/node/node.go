@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/routing"
+	"github.com/trellismq/trellis/internal/migrate/changeover"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -91,6 +92,10 @@ type Node struct {
 	shutdown   sync.Once
 	serving    atomic.Bool // Start has succeeded
 	progress   startProgress
+	failure    atomic.Pointer[error] // why the node has asked for its shutdown, if it has
+
+	clusterImport    atomic.Pointer[changeover.Member] // nil unless this start takes part in importing a cluster
+	streamsPostponed atomic.Bool                       // until every server has imported
 
 	pluginLines observe.Logs
 
@@ -178,7 +183,12 @@ func (n *Node) Start() error {
 
 // startComponents runs the three start phases for the components at the given indexes.
 func (n *Node) startComponents(indexes []int, o *config.Options) error {
+	var begun []int
 	for _, i := range indexes {
+		if n.postponed(&n.components[i]) {
+			continue
+		}
+		begun = append(begun, i)
 		n.started[i] = true
 		if start := n.components[i].Start; start != nil {
 			n.progress.set("Starting: " + n.components[i].Name)
@@ -187,7 +197,7 @@ func (n *Node) startComponents(indexes []int, o *config.Options) error {
 			}
 		}
 	}
-	for _, i := range indexes {
+	for _, i := range begun {
 		if listen := n.components[i].Listen; listen != nil {
 			n.progress.set("Starting: " + n.components[i].Name)
 			if err := listen(o); err != nil {
@@ -195,7 +205,7 @@ func (n *Node) startComponents(indexes []int, o *config.Options) error {
 			}
 		}
 	}
-	for _, i := range indexes {
+	for _, i := range begun {
 		if ready := n.components[i].Ready; ready != nil {
 			ready(o)
 		}

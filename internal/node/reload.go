@@ -68,7 +68,7 @@ func (n *Node) apply(next *config.Options) error {
 	})}
 	for i, c := range n.components {
 		switch {
-		case !c.enabled(next):
+		case !c.enabled(next), n.postponed(&c):
 		case !c.enabled(old):
 			owners = append(owners, committing(func() {
 				if err := n.startComponents([]int{i}, next); err != nil {

@@ -226,6 +226,7 @@ func (s *replicationService) topology() (t meta.Topology) {
 		return meta.Topology{Unanswered: math.MaxInt32}
 	}
 	t.Extends, t.Single = s.waitsForHub(o), !hasPeers(o)
+	t.Importing = s.streamsPostponed.Load()
 	if router := s.Router(); router != nil {
 		t.Configured, t.Unanswered = router.Configured()
 		for _, server := range router.Servers() {

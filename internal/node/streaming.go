@@ -21,8 +21,7 @@ import (
 
 // streamingState is the part of a node that belongs to NATS Streaming.
 type streamingState struct {
-	server  atomic.Pointer[streamingServer] // nil unless it runs
-	failure atomic.Pointer[error]           // why it stopped the node, if it did
+	server atomic.Pointer[streamingServer] // nil unless it runs
 	// recovering is held from the end of the import until server is set. The server logs that it is ready in
 	// between, and monitoring must answer once that line is logged.
 	recovering sync.RWMutex
@@ -77,7 +76,7 @@ func streamingStandbyComponent(n *Node) Component {
 
 // Failure returns the error that made the node ask for its shutdown, or nil.
 func (n *Node) Failure() error {
-	if err := n.streaming.failure.Load(); err != nil {
+	if err := n.failure.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -160,7 +159,7 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 func (s streamingService) stopped(err error) {
 	if err != nil {
 		s.log.Errorf("%s%v", streamingPrefix, err)
-		s.streaming.failure.Store(&err)
+		s.failure.Store(&err)
 	}
 	s.config.Quit()
 }

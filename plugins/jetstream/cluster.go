@@ -29,6 +29,8 @@ type Cluster struct {
 	Stores func() map[string]meta.LocalStore
 	// LoadAccount enables an account that is resolved on demand, if it may use JetStream.
 	LoadAccount func(ctx context.Context, name string)
+	// Importing, if set, says what the import of a cluster of nats-server waits for, or returns "".
+	Importing func() string
 }
 
 const (

@@ -48,7 +48,7 @@ func (c *cluster) lacksReplicas(a *meta.Assignment) bool {
 func (c *cluster) scaleAdopted(ctx context.Context) {
 	for key, logged := range c.unscaled.Range {
 		a := c.Meta.Get(key.(meta.ID))
-		if !c.Meta.IsLeader() || a == nil {
+		if !c.Meta.IsLeader() || a == nil || c.importing() != "" {
 			continue
 		}
 		err := c.scale(ctx, a)

@@ -68,6 +68,10 @@ func (c *cluster) route(r *request, e *endpoint) outcome {
 	if e.servedBy == anyServer || r.account == nil && !e.systemOnly || wire.NeedsNewerAPI(r.header) {
 		return r.execute(e)
 	}
+	if err := c.awaitImport(r, e); err != nil {
+		r.unavailable = err
+		return r.execute(e)
+	}
 	f := &forwardedRequest{
 		Account: r.accountName, Subject: r.subject, Header: r.header, Body: r.body, Cluster: c.clusterName(),
 	}

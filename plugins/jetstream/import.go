@@ -15,12 +15,19 @@ import (
 type Importer struct {
 	// Engine must be open with NoExpiry.
 	Engine *engine.Engine
-	// Store names the store for streams whose metadata names none.
-	Store string
+	// Store and MemoryStore name the stores for file and memory streams whose metadata names none.
+	Store, MemoryStore string
 	// Domain is the server's JetStream domain, or empty.
 	Domain string
 	// Clustered keeps the configured numbers of replicas. The cluster creates them when it adopts the streams.
 	Clustered bool
+}
+
+func (im *Importer) defaultStore(storage api.Storage) string {
+	if storage == api.MemoryStorage {
+		return im.MemoryStore
+	}
+	return im.Store
 }
 
 // StoredStream describes a stream that the engine held when it was opened.
@@ -89,7 +96,7 @@ func (im *Importer) Import(
 	}
 	target := importer.Target{
 		Engine: im.Engine, ID: id, Name: engine.Name{Kind: frontendKind, Account: from.Account, Stream: from.Name},
-		Settings: streamSettings(s.Config, func(api.Storage) string { return im.Store }),
+		Settings: streamSettings(s.Config, im.defaultStore),
 		Domain:   im.Domain, Progress: progress,
 	}
 	if partial != nil {

@@ -70,7 +70,7 @@ func hasCurrent(followers int) func(any) bool {
 	}
 }
 
-// The test follows docs/changeover.md. The importing server is the one whose replicas are behind.
+// One server has copies of all directories. It is the one whose replicas are behind.
 func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	t.Parallel()
 	sites := newClusterSites(t)
@@ -123,7 +123,7 @@ func TestChangeoverOfAStoppedCluster(t *testing.T) {
 	shop = tenantOf(t, servers[1], "shop")
 	shop.await("STREAM.INFO.ORDERS", "", hasCurrent(2))
 	shop.await("STREAM.INFO.COPY", "", hasCurrent(2))
-	shop.await("STREAM.INFO.LOCAL", "", hasCurrent(0))
+	shop.await("STREAM.INFO.LOCAL", "", ledBy("n2"))
 	got := takeInventory(t, servers[1])
 	for key := range want {
 		if strings.HasSuffix(key, " created") { // each replica stores the time at which its server created it

@@ -287,7 +287,8 @@ func TestChangeoverIsAnnouncedByTheConfigurationTest(t *testing.T) {
 	s := smallSite(t, "")
 	before, o := hashFiles(t, s.path()), s.options(server.Binary(t))
 	o.Args = []string{"-t"}
-	if run := server.Launch(t, o); run.Wait() != 0 || !strings.Contains(run.Stderr(), "Importing 1 stream (") {
+	if run := server.Launch(t, o); run.Wait() != 0 || !strings.Contains(run.Stderr(), "Importing 1 stream (") ||
+		!strings.Contains(run.Stderr(), "Memory streams and mem_storage consumers") {
 		t.Errorf("-t printed:\n%s", run.Stderr())
 	}
 	before.require(t, hashFiles(t, s.path()))

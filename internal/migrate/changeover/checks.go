@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
@@ -31,6 +33,9 @@ func (r *run) checkSource(ctx context.Context) error {
 			j.read = read
 			j.config, err = r.Importer.Check(read)
 		}
+		if err == nil && j.read != nil && j.source.defined != nil {
+			r.addMemoryConsumers(read, j.source.defined)
+		}
 		if err != nil {
 			return cmp.Or(ctx.Err(), r.checkUnchanged(ctx), fmt.Errorf("stream %v: %w", j.source, err))
 		}
@@ -46,7 +51,7 @@ func (r *run) checkSource(ctx context.Context) error {
 }
 
 func (r *run) readStream(ctx context.Context, s *sourceStream, progress *phase) (*natsstore.Stream, error) {
-	var replicas []*natsstore.Stream
+	replicas := slices.Clone(s.read)
 	for _, l := range s.replicas {
 		read, err := l.Read(ctx, r.Keys, progress.add)
 		if err != nil {
@@ -55,9 +60,10 @@ func (r *run) readStream(ctx context.Context, s *sourceStream, progress *phase) 
 		replicas = append(replicas, read)
 	}
 	merged, err := mergeReplicas(replicas)
-	if err == nil && r.servers > 0 {
+	if err == nil && r.servers > 0 && merged.Config != nil {
 		// A replica stores the time at which its own server created it, but an upstream's identity comes from the time
 		// at which the cluster did. A source that insisted on the identity would copy its upstream again.
+		merged.Sources = maps.Clone(merged.Sources)
 		for name, offset := range merged.Sources {
 			merged.Sources[name] = natsstore.SourceOffset{Seq: offset.Seq}
 		}
@@ -82,7 +88,7 @@ func (r *run) logFindings(j *job, read *natsstore.Stream) {
 	if replicas == 1 {
 		return
 	}
-	if found := len(j.source.replicas); found <= replicas/2 && len(r.roots) >= r.servers {
+	if found := len(j.source.fingerprints); found <= replicas/2 && r.part.whole {
 		warn("only %d of its %d replicas exist; it may have been deleted while a server was down", found, replicas)
 	}
 	if !read.Indexed && read.State.Messages > 0 {
@@ -126,7 +132,7 @@ const (
 
 // checkRoom refuses an import that would fill the store's file system.
 func (r *run) checkRoom(context.Context) error {
-	var needed int64
+	needed := r.part.replicaBytes
 	for _, j := range r.pending() {
 		state := j.read.State
 		bytes := int64(state.Bytes + perMessageOverhead*state.Messages)

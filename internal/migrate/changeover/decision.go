@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Variable is the environment variable that holds the operator's decisions, separated by commas.
@@ -16,6 +17,7 @@ type Decision string
 
 // The decisions.
 const (
+	cluster Decision = "cluster" // import together with the other servers; it needs no suffix, as it risks no data
 	keep    Decision = "keep"    // import nothing, and serve what Trellis has
 	replace Decision = "replace" // delete the imported streams and those of the same names, and import again
 	salvage Decision = "salvage" // import what is intact of a damaged source
@@ -24,30 +26,52 @@ const (
 
 // token returns the text that gives a decision.
 func (p *Plan) token(d Decision) string {
-	sum := sha256.New()
+	if d == cluster {
+		return string(d)
+	}
+	var state []byte
 	for _, s := range p.streams {
-		fmt.Fprintf(sum, "%q %s\n", s.key(), s.fingerprint())
+		state = fmt.Appendf(state, "%q %s\n", s.key(), s.fingerprint())
 	}
 	if d == replace { // otherwise every start would replace again
-		fmt.Fprintln(sum, p.record.Generation)
+		state = fmt.Appendln(state, p.record.Generation)
 	}
-	return fmt.Sprintf("%s-%x", d, sum.Sum(nil)[:4])
+	return tokenOf(d, state)
 }
 
-func (p *Plan) decided(d Decision) bool {
-	given := strings.FieldsFunc(p.Decisions, func(r rune) bool { return r == ',' || r == ' ' || r == '\r' })
-	return slices.Contains(given, p.token(d))
+func tokenOf(d Decision, state []byte) string {
+	sum := sha256.Sum256(state)
+	return fmt.Sprintf("%s-%x", d, sum[:4])
 }
+
+// given returns the tokens in the variable.
+func (p *Plan) given() []string {
+	return strings.FieldsFunc(p.Decisions, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+func (p *Plan) decided(d Decision) bool { return slices.Contains(p.given(), p.token(d)) }
 
 // setting returns the assignment to the variable that adds a decision to those that apply already.
 func (p *Plan) setting(d Decision) string {
+	if d == keep {
+		return Variable + "=" + p.token(keep)
+	}
+	if p.WithCluster() {
+		return p.adding(p.token(d))
+	}
 	var tokens []string
 	for _, other := range []Decision{replace, partial, salvage} {
-		if other != d && d != keep && p.decided(other) {
+		if other != d && p.decided(other) {
 			tokens = append(tokens, p.token(other))
 		}
 	}
 	return Variable + "=" + strings.Join(append(tokens, p.token(d)), ",")
+}
+
+// adding returns the assignment to the variable that adds a token to all that it has. The servers of a cluster may
+// share the variable, so tokens that mean nothing here stay.
+func (p *Plan) adding(token string) string {
+	return Variable + "=" + strings.Join(append(p.given(), token), ",")
 }
 
 // refuseTwoHistories is the error for a source and a store that may each have data that the other lacks.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/replication/meta"
 )
 
 // recordFormat is the version of the record's format.
@@ -27,9 +28,35 @@ type record struct {
 	Source map[string]string `json:"source,omitempty"`
 	// Owned lists the IDs, in hexadecimal, of the streams that the import has created or may delete.
 	Owned []string `json:"owned,omitempty"`
+	// Cluster is set if the server imports together with others.
+	Cluster clusterRecord `json:"cluster,omitzero"`
 }
 
-// maxRecordSize bounds the record, in bytes. It takes about 100 for each stream.
+// clusterRecord is the stored state of a [Member].
+type clusterRecord struct {
+	// Started and Told let a restart continue without the decision. Told is set if that was to import.
+	Started bool `json:"started,omitempty"`
+	Told    bool `json:"told,omitempty"`
+	// Agreement is the digest of the gathering whose layout this server has imported. It is final once Finished is
+	// set. Imports is false if that layout is empty because no server was told to import.
+	Agreement string `json:"agreement,omitempty"`
+	Imports   bool   `json:"imports,omitempty"`
+	// Servers take part in the agreement, and Streams are this server's part.
+	Servers []string         `json:"servers,omitempty"`
+	Streams []recordedStream `json:"streams,omitempty"`
+	// Placing is set from the commit until the cluster has assigned the streams of all servers.
+	Placing bool `json:"placing,omitempty"`
+}
+
+// recordedStream is a stream that this server has imported for the cluster.
+type recordedStream struct {
+	Key     string   `json:"key"`
+	ID      meta.ID  `json:"id"`
+	Servers []string `json:"servers,omitempty"` // the leader first
+	Memory  bool     `json:"memory,omitempty"`
+}
+
+// maxRecordSize bounds the record, in bytes. It takes about 300 for each stream.
 const maxRecordSize = 64 << 20
 
 // readRecord returns an empty record if there is none.

@@ -21,9 +21,10 @@ func mergeReplicas(replicas []*natsstore.Stream) (*natsstore.Stream, error) {
 	if len(usable) == 0 {
 		return slices.MaxFunc(replicas, func(a, b *natsstore.Stream) int { return len(a.Damage) - len(b.Damage) }), nil
 	}
-	best := bestReplica(usable)
+	best := slices.MaxFunc(usable, replicaOrder(usable))
 	merged := *best
 	merged.Damage = nil
+	merged.Warnings = slices.Clone(best.Warnings)
 	var intact map[string]bool
 	merged.Consumers, intact = mergeConsumers(usable)
 	for _, s := range replicas {
@@ -50,22 +51,26 @@ func mergeReplicas(replicas []*natsstore.Stream) (*natsstore.Stream, error) {
 	return &merged, nil
 }
 
-// bestReplica returns the replica with the highest sequence. Those that share it may still differ in their damage, in
-// the deletions and updates that they have applied, or in messages that they have lost. Then the majority decides.
-func bestReplica(replicas []*natsstore.Stream) *natsstore.Stream {
+// replicaOrder returns the order of some replicas, from the least to the most advanced. That has a configuration and the
+// highest sequence. Those that share it may still differ in their damage, in the deletions and updates that they have
+// applied, or in messages that they have lost. Then the majority decides.
+func replicaOrder(replicas []*natsstore.Stream) func(a, b *natsstore.Stream) int {
 	states, configs := make(map[natsstore.State]int), make(map[string]int)
 	for _, s := range replicas {
-		states[s.State]++
-		configs[withoutCreated(s.Config)]++
+		if s.Config != nil {
+			states[s.State]++
+			configs[withoutCreated(s.Config)]++
+		}
 	}
-	return slices.MaxFunc(replicas, func(a, b *natsstore.Stream) int {
+	return func(a, b *natsstore.Stream) int {
 		return cmp.Or(
+			cmp.Compare(min(len(a.Config), 1), min(len(b.Config), 1)),
 			cmp.Compare(a.State.Last, b.State.Last), cmp.Compare(damageOf(b, ""), damageOf(a, "")),
 			cmp.Compare(states[a.State], states[b.State]),
 			cmp.Compare(configs[withoutCreated(a.Config)], configs[withoutCreated(b.Config)]),
 			cmp.Compare(a.State.Messages, b.State.Messages),
 		)
-	})
+	}
 }
 
 // damageOf counts the damaged places of a consumer, or of the stream itself for the empty name.

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -38,10 +39,20 @@ type job struct {
 	config  *api.StreamConfig       // set with read
 }
 
+// part is what one server imports.
+type part struct {
+	streams []*sourceStream
+	// replicaBytes estimates the replicas that it gets from other servers afterwards.
+	replicaBytes int64
+	// whole is set if the streams were found in the directories of all former servers.
+	whole bool
+}
+
 // run is one attempt at an import.
 type run struct {
 	*Plan
 	Target
+	part     part
 	next     record // what the record becomes before the first change
 	jobs     []*job
 	others   []*jetstream.StoredStream // the stored streams that stay
@@ -52,10 +63,33 @@ type run struct {
 // nothing. After an error or a crash, the next start continues.
 func (p *Plan) Run(ctx context.Context, to Target) error {
 	if p.action == doKeep {
+		p.record.Cluster = clusterRecord{}
 		return p.finish(p.record)
 	}
+	for _, loss := range append(p.Losses(), missingStreams(p.meta, p.streams)...) {
+		to.Log.Warn(loss)
+	}
+	defined := assignments(p.meta)
+	for _, s := range p.streams {
+		s.defined = defined[s.key()]
+		delete(defined, s.key())
+	}
+	p.record.Cluster = clusterRecord{}
+	if err := p.store(ctx, to, part{streams: p.streams, whole: p.hasAllDirectories()}); err != nil {
+		return err
+	}
+	maps.DeleteFunc(defined, func(_ string, a *natsstore.Assignment) bool { return !a.Memory })
+	if err := p.createMemoryStreams(ctx, to, slices.Sorted(maps.Keys(defined))); err != nil {
+		return err
+	}
+	return p.finish(p.record)
+}
+
+// store makes the imported streams those of a part. It leaves the new record in p, for the caller to write.
+func (p *Plan) store(ctx context.Context, to Target, work part) error {
 	began := time.Now()
-	r := &run{Plan: p, Target: to, next: record{Format: recordFormat, Generation: p.record.Generation}}
+	r := &run{Plan: p, Target: to, part: work, next: record{Format: recordFormat, Generation: p.record.Generation}}
+	r.next.Cluster = clusterRecord{Started: p.record.Cluster.Started, Told: p.record.Cluster.Told}
 	if p.action == doReplace || r.next.Generation == "" {
 		r.next.Generation = rand.Text()
 	}
@@ -67,12 +101,16 @@ func (p *Plan) Run(ctx context.Context, to Target) error {
 		}
 	}
 	r.next.Owned = r.jobIDs()
-	if err := p.finish(&r.next); err != nil {
-		return err
-	}
+	*p.record = r.next
 	r.Log.Info(fmt.Sprintf("Imported and verified the streams of nats-server in %v. Its files are unchanged",
 		time.Since(began).Round(time.Millisecond)))
 	return nil
+}
+
+// streamID returns the ID under which a stream is imported.
+func (p *Plan) streamID(generation string, s *sourceStream) [15]byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %t %q %s", generation, p.Clustered, s.key(), s.fingerprint()))
+	return [15]byte(sum[:15])
 }
 
 func (p *Plan) finish(r *record) error {
@@ -90,9 +128,8 @@ func (r *run) jobIDs() (ids []string) {
 // matchStored makes the jobs, and sorts the stored streams into those that are continued, deleted and left alone.
 func (r *run) matchStored(context.Context) error {
 	byKey := make(map[string]*job)
-	for _, s := range r.streams {
-		sum := sha256.Sum256(fmt.Appendf(nil, "%s %t %q %s", r.next.Generation, r.Clustered, s.key(), s.fingerprint()))
-		j := &job{source: s, id: [15]byte(sum[:15])}
+	for _, s := range r.part.streams {
+		j := &job{source: s, id: r.streamID(r.next.Generation, s)}
 		r.jobs, byKey[s.key()] = append(r.jobs, j), j
 	}
 	owned := make(map[string]bool)
@@ -100,7 +137,7 @@ func (r *run) matchStored(context.Context) error {
 		owned[id] = true
 	}
 	for _, s := range r.Importer.Stored() {
-		switch j, isOwned := byKey[s.Account+"/"+s.Name], owned[hex.EncodeToString(s.ID[:])]; {
+		switch j, isOwned := byKey[keyOf(s.Account, s.Name)], owned[hex.EncodeToString(s.ID[:])]; {
 		case j != nil && j.id == s.ID:
 			j.earlier = s
 		case isOwned, j != nil && (r.action == doReplace || !s.Complete):

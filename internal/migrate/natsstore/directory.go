@@ -42,6 +42,8 @@ type Listing struct {
 	// Servers is the size of the JetStream cluster that the server belonged to: 0 for a single server, and 1 if the
 	// size is unknown.
 	Servers int
+
+	metaDir string // the folder of the meta group, if Servers is not 0
 }
 
 // List finds the streams in a JetStream directory. A directory that does not exist has none.
@@ -62,9 +64,19 @@ func List(root string) (Listing, error) {
 				l.Streams = append(l.Streams, Location{account, name, filepath.Join(dir, name)})
 			}
 		}
-		l.Servers = max(l.Servers, clusterSize(filepath.Join(root, account, raftDir, "_meta_")))
+		metaDir := filepath.Join(root, account, raftDir, metaGroup)
+		if size := clusterSize(metaDir); size > 0 && (l.Servers == 0 || changedLater(metaDir, l.metaDir)) {
+			l.Servers, l.metaDir = size, metaDir
+		}
 	}
 	return l, nil
+}
+
+// changedLater compares two folders of the meta group. A server has several if its system account has changed.
+func changedLater(dir, other string) bool {
+	a, errA := os.Stat(filepath.Join(dir, messagesDir))
+	b, errB := os.Stat(filepath.Join(other, messagesDir))
+	return errA == nil && (errB != nil || a.ModTime().After(b.ModTime()))
 }
 
 // clusterSize reads the number of servers from the folder of the meta group.

@@ -8,9 +8,11 @@
 //	ACCOUNT/streams/STREAM/sources.db             how far each source has been copied
 //	ACCOUNT/streams/STREAM/obs/CONSUMER/meta.inf  a consumer's configuration, beside its state in o.dat
 //	SYSTEM_ACCOUNT/_js_/                          the Raft logs of a clustered server
+//	SYSTEM_ACCOUNT/_js_/_meta_/                   the meta group: a log in the form of a stream, and its snapshots
 //
 // In an encrypted store, meta.key and N.key hold the keys of the files beside them.
 //
 // [List] finds the streams, [Location.Read] checks one and works out which records are live, and [Stream.Messages]
-// returns those. One block is in memory at a time.
+// returns those. One block is in memory at a time. [Listing.ReadMeta] replays the meta group, which alone knows the
+// streams and consumers that live in memory.
 package natsstore

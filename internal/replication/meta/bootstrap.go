@@ -38,6 +38,8 @@ type Topology struct {
 	Extends bool `json:"extends,omitempty"`
 	// Single is set for a server without routes and gateways. Unless it extends, it founds a cluster alone.
 	Single bool `json:"single,omitempty"`
+	// Importing is set while the server takes part in the import of a cluster of nats-server.
+	Importing bool `json:"importing,omitempty"`
 }
 
 // bootstrap gives a server its cluster ID: that of any server that has one, or a new one that all founders have
@@ -133,6 +135,9 @@ func chooseFounders(statuses map[string]status, linked []string, majorityWillDo 
 		t := statuses[name].Topology
 		if t == nil {
 			return nil, fmt.Errorf("server %q is starting", name)
+		}
+		if t.Importing {
+			return nil, fmt.Errorf("server %q has not finished importing the streams of nats-server", name)
 		}
 		if silent := without(slices.Concat(t.Peers, linked), names...); len(silent) > 0 {
 			return nil, fmt.Errorf("server %q does not answer; route permissions must allow $TRL.>", silent[0])

@@ -19,6 +19,7 @@ const (
 	opCreate       operation = "create"
 	opAdopt        operation = "adopt"
 	opUpdate       operation = "update"
+	opPlace        operation = "place"
 	opDelete       operation = "delete"
 	opConverged    operation = "converged"
 	opRelease      operation = "release"
@@ -235,6 +236,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return s.adopt(from, q.Spec, q.ID, q.Created, q.Name)
 	case opUpdate:
 		return s.update(q.ID, q.Spec, q.Name)
+	case opPlace:
+		return s.place(q.ID, q.Spec, q.List)
 	case opDelete:
 		return s.delete(q.ID)
 	case opConverged:

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/migrate/changeover"
+	"github.com/trellismq/trellis/plugins/host"
+)
+
+// The servers of a cluster import together, so each needs its routes first. It starts without the components that need
+// streams, and starts those when all servers have imported.
+
+// beginWithCluster reads this server's source, and postpones the components that need streams.
+func (s *changeoverService) beginWithCluster(ctx context.Context, o *config.Options, plan *changeover.Plan) error {
+	if _, err := s.target(o); err != nil {
+		return err
+	}
+	progress := new(changeover.Progress)
+	defer s.reportProgress(ctx, progress)()
+	member, err := changeover.NewMember(ctx, plan, host.NewLog(s.log), progress)
+	if err != nil {
+		return err
+	}
+	s.clusterImport.Store(member)
+	s.streamsPostponed.Store(true)
+	return nil
+}
+
+// clusterComponent runs the import of a cluster. Without one, it tells the other servers so.
+func (s *changeoverService) clusterComponent() Component {
+	stop := func() {}
+	return Component{
+		Name: "cluster changeover", Enabled: replicated,
+		Start: func(context.Context, *config.Options) error {
+			r := s.Replication()
+			if member := s.clusterImport.Load(); r != nil && member != nil {
+				member.Serve(r.Transport)
+			} else if r != nil {
+				changeover.Answer(r.Transport, s.plan)
+			}
+			return nil
+		},
+		Ready: func(o *config.Options) {
+			if member := s.clusterImport.Load(); member != nil && !s.serving.Load() {
+				stop = s.startImport(o, member)
+			}
+		},
+		Stop: func(context.Context) { stop() },
+	}
+}
+
+// startImport runs the import in the background. A failure shuts the server down, as it would fail a start.
+func (s *changeoverService) startImport(o *config.Options, member *changeover.Member) (stop func()) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := s.importWithCluster(ctx, member); err != nil && ctx.Err() == nil {
+			c, _ := changeoverOptions(o)
+			err = changeoverError(&c, err)
+			s.log.Errorf("%v", err)
+			s.failure.Store(&err)
+			s.config.Quit()
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+func (s *changeoverService) importWithCluster(ctx context.Context, member *changeover.Member) error {
+	if err := member.Import(ctx, s); err != nil {
+		return err
+	}
+	if err := s.whileServing(ctx, s.startPostponed); err != nil {
+		return err
+	}
+	js := s.jetstream.Load()
+	if js == nil {
+		return errors.New("JetStream was disabled meanwhile")
+	}
+	return member.Place(ctx, js)
+}
+
+// WithTarget implements changeover.Host. A reload waits for it, since that may close the stores.
+func (s *changeoverService) WithTarget(ctx context.Context, do func(changeover.Target) error) error {
+	return s.whileServing(ctx, func() error { return s.withTarget(ctx, s.Options(), do) })
+}
+
+// Joined implements changeover.Host.
+func (s *changeoverService) Joined() bool {
+	r := s.Replication()
+	return r != nil && r.Meta.ID() != [15]byte{}
+}
+
+// postponed reports whether a component waits for the import of a cluster.
+func (n *Node) postponed(c *Component) bool { return c.NeedsStreams && n.streamsPostponed.Load() }
+
+// startPostponed starts the components that have waited. The caller holds the control lock.
+func (n *Node) startPostponed() error {
+	n.streamsPostponed.Store(false)
+	o := n.Options()
+	var indexes []int
+	for i, c := range n.components {
+		if c.NeedsStreams && c.enabled(o) {
+			indexes = append(indexes, i)
+		}
+	}
+	return n.startComponents(indexes, o)
+}
+
+// importWaiting says what the import of a cluster waits for, or returns "" if none is in progress.
+func (n *Node) importWaiting() string {
+	if member := n.clusterImport.Load(); member != nil {
+		return member.Waiting()
+	}
+	return ""
+}
