@@ -72,6 +72,13 @@ func newStoppedCluster(t *testing.T) stoppedCluster {
 	create("SCRATCH", `"storage":"memory","placement":{"tags":["n2"]}`)
 	shop.consumer("QUEUE", "volatile", `,"mem_storage":true,"max_deliver":9`)
 	shop.publish("queue", 2)
+	eventually(t, func() error { // a follower applies messages after they are acknowledged
+		jsz := tenantOf(t, old[2], "sys").try("$SYS.REQ.SERVER.PING.JSZ", `{"server_name":"n2"}`)
+		if got := number(jsz, "data", "messages"); got != 3*3+4+2+2 {
+			return fmt.Errorf("n2 has %d messages", got)
+		}
+		return nil
+	})
 	old[1].Kill() // so its definitions are in the log, and those of n2 in a snapshot
 	old[2].Stop()
 	return sites
@@ -133,7 +140,7 @@ func requireNoJetStream(t *testing.T, on *server.Server) {
 		t.Fatalf("creating a stream: %v, %v", m, err)
 	}
 	health := tenantOf(t, on, "sys").try("$SYS.REQ.SERVER.PING.HEALTHZ", "")
-	if !strings.Contains(encode(health), importWaits) {
+	if !strings.Contains(encode(health), "cluster is waiting") {
 		t.Errorf("the health is %s", encode(health))
 	}
 }
@@ -169,7 +176,9 @@ func testOwnDirectories(t *testing.T, sites []*site) {
 	before := hashFiles(t, sites[0].path("jetstream"))
 	first, second := sites[2].trellis(together), sites[1].trellis(together)
 	requireNoJetStream(t, first)
-	second.Reload(sites[1].config + "max_payload: 2MB")
+	if line := second.Reload(sites[1].config + "max_payload: 2MB"); line.Level != "INF" {
+		t.Errorf("a reload during the wait: %s", line.Text)
+	}
 	last := sites[0].trellis(together)
 	for _, text := range append(losses, importIsDone) {
 		last.WaitFor(text)
