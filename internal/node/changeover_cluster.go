@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"os"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/migrate/changeover"
@@ -118,4 +119,10 @@ func (n *Node) importWaiting() string {
 		return member.Waiting()
 	}
 	return ""
+}
+
+// holdsFounding reports whether no cluster may be founded yet: this server is importing, or was told of an import that
+// one of the servers behind its unanswered routes may bring.
+func (n *Node) holdsFounding(unanswered int) bool {
+	return n.streamsPostponed.Load() || unanswered > 0 && changeover.AwaitsAll(os.Getenv(changeover.Variable))
 }

@@ -92,12 +92,12 @@ func (n *Node) newComponents() []Component {
 		sharedStoresComponent(n),
 		streamingComponent(n),
 		streamingStandbyComponent(n),
-		mqttComponent(n),
 	} {
 		c.NeedsStreams = true
 		list = append(list, c)
 	}
-	return list
+	// The WebSocket listener needs MQTT at once. That can start without JetStream, as it is only a client of the API.
+	return append(list, mqttComponent(n))
 }
 
 func (c *Component) enabled(o *config.Options) bool { return c.Enabled == nil || c.Enabled(o) }

@@ -226,7 +226,6 @@ func (s *replicationService) topology() (t meta.Topology) {
 		return meta.Topology{Unanswered: math.MaxInt32}
 	}
 	t.Extends, t.Single = s.waitsForHub(o), !hasPeers(o)
-	t.Importing = s.streamsPostponed.Load()
 	if router := s.Router(); router != nil {
 		t.Configured, t.Unanswered = router.Configured()
 		for _, server := range router.Servers() {
@@ -235,6 +234,7 @@ func (s *replicationService) topology() (t meta.Topology) {
 			}
 		}
 	}
+	t.Importing = s.holdsFounding(t.Unanswered)
 	if gateways := s.Gateways(); gateways != nil {
 		connections := gateways.Connections(false)
 		for _, remote := range o.Gateway.Remotes {

@@ -174,6 +174,7 @@ func testOwnDirectories(t *testing.T, sites []*site) {
 		}
 	}
 	before := hashFiles(t, sites[0].path("jetstream"))
+	sites[2].config += "mqtt { host: 127.0.0.1, port: -1 }\nwebsocket { host: 127.0.0.1, port: -1, no_tls: true }\n"
 	first, second := sites[2].trellis(together), sites[1].trellis(together)
 	requireNoJetStream(t, first)
 	if line := second.Reload(sites[1].config + "max_payload: 2MB"); line.Level != "INF" {

@@ -44,9 +44,19 @@ func tokenOf(d Decision, state []byte) string {
 	return fmt.Sprintf("%s-%x", d, sum[:4])
 }
 
+func splitTokens(decisions string) []string {
+	return strings.FieldsFunc(decisions, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
 // given returns the tokens in the variable.
-func (p *Plan) given() []string {
-	return strings.FieldsFunc(p.Decisions, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+func (p *Plan) given() []string { return splitTokens(p.Decisions) }
+
+// AwaitsAll reports whether a value of [Variable] announces the import of a cluster of which no server is lost. It
+// applies to a server without a source too.
+func AwaitsAll(decisions string) bool {
+	tokens := splitTokens(decisions)
+	isPartial := func(token string) bool { return strings.HasPrefix(token, string(partial)) }
+	return slices.Contains(tokens, string(cluster)) && !slices.ContainsFunc(tokens, isPartial)
 }
 
 func (p *Plan) decided(d Decision) bool { return slices.Contains(p.given(), p.token(d)) }

@@ -38,7 +38,7 @@ type Topology struct {
 	Extends bool `json:"extends,omitempty"`
 	// Single is set for a server without routes and gateways. Unless it extends, it founds a cluster alone.
 	Single bool `json:"single,omitempty"`
-	// Importing is set while the server takes part in the import of a cluster of nats-server.
+	// Importing is set while the server takes part in, or waits for, the import of a cluster of nats-server.
 	Importing bool `json:"importing,omitempty"`
 }
 
@@ -137,7 +137,7 @@ func chooseFounders(statuses map[string]status, linked []string, majorityWillDo 
 			return nil, fmt.Errorf("server %q is starting", name)
 		}
 		if t.Importing {
-			return nil, fmt.Errorf("server %q has not finished importing the streams of nats-server", name)
+			return nil, fmt.Errorf("server %q is waiting for the import of the streams of nats-server", name)
 		}
 		if silent := without(slices.Concat(t.Peers, linked), names...); len(silent) > 0 {
 			return nil, fmt.Errorf("server %q does not answer; route permissions must allow $TRL.>", silent[0])
