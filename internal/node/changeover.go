@@ -29,9 +29,9 @@ type changeoverService struct {
 	plan    *changeover.Plan                    // that of the last start; nil without a source
 }
 
-// changeoverComponents returns three components. The first precedes the stores, so that a refusal leaves the directory as
-// it is. The second follows the monitor, which answers health checks during the import, and precedes the engine. The
-// third follows replication, over which the servers of a cluster import together.
+// changeoverComponents returns three components. The first precedes the stores, so that a refusal leaves the directory
+// as it is. The second follows the monitor, which answers health checks during the import, and precedes the engine.
+// The third follows replication, over which the servers of a cluster import together.
 func changeoverComponents(n *Node) (check, run, withCluster Component) {
 	s := &changeoverService{Node: n}
 	check = Component{Name: "changeover check", Enabled: jetStreamEnabled, Start: s.explained(s.check)}

@@ -16,8 +16,12 @@ import (
 
 // This file puts the streams that this server has imported from a cluster of nats-server back on their servers.
 
-// balanceInterval is how often imported streams are checked for a leadership that can be passed on.
-const balanceInterval = 100 * time.Millisecond
+const (
+	// balanceInterval is how often imported streams are checked for a leadership that can be passed on.
+	balanceInterval = 100 * time.Millisecond
+	// balanceAttempts bounds the transfers of one stream. One may fail while the successor is still becoming a voter.
+	balanceAttempts = 10
+)
 
 // ImportedStream says where a stream belongs that an [Importer] of this server has stored.
 type ImportedStream struct {
@@ -60,8 +64,11 @@ func (js *JetStream) PlaceImported(ctx context.Context, s ImportedStream, skipOf
 		return c.adoptionEnded(s.ID), nil
 	case a.Deleted:
 		return true, nil
+	case a.Role(c.name) == meta.Unrelated:
+		c.Meta.RefreshUsage() // placement must not take this server for full
+		return true, nil
 	case document.Version(a.Config) != 0:
-		return skipOffline || slices.Contains(a.Members, c.name) || a.Role(c.name) == meta.Unrelated, nil
+		return skipOffline || slices.Contains(a.Members, c.name), nil
 	}
 	config, err := c.configOf(a)
 	if err != nil {
@@ -102,26 +109,32 @@ func (c *cluster) adoptionEnded(id meta.ID) bool {
 // It returns when it has tried that for all of them, or when ctx ends.
 func (js *JetStream) BalanceImported(ctx context.Context, streams []ImportedStream) {
 	streams = slices.Clone(streams)
+	failures := make(map[meta.ID]int)
 	for len(streams) > 0 && wait.SleepOn(ctx, js.Clock, balanceInterval) {
-		streams = slices.DeleteFunc(streams, func(s ImportedStream) bool { return js.cluster.balance(ctx, s) })
+		streams = slices.DeleteFunc(streams, func(s ImportedStream) bool {
+			done, err := js.cluster.balance(ctx, s)
+			if err != nil {
+				js.Log.Debug("Failed to transfer the leadership of an imported stream", "error", err)
+				failures[s.ID]++
+			}
+			return done || failures[s.ID] >= balanceAttempts
+		})
 	}
 }
 
 // balance reports whether nothing is left to do about the leader of an imported stream.
-func (c *cluster) balance(ctx context.Context, s ImportedStream) (done bool) {
+func (c *cluster) balance(ctx context.Context, s ImportedStream) (done bool, err error) {
 	a, l := c.Meta.Get(s.ID), c.localCopy(s.ID)
 	if a == nil || l == nil || len(s.Servers) == 0 || s.Servers[0] == c.name {
-		return true
+		return true, nil
 	}
 	if a.Change != nil {
-		return false
+		return false, nil
 	}
 	if r := l.Replica(); r != nil && l.Leads() && slices.Contains(a.Members, s.Servers[0]) {
 		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 		defer cancel()
-		if err := l.transfer(ctx, r, s.Servers[0]); err != nil {
-			l.env.Log.Debug("Failed to transfer the leadership of a stream", "error", err)
-		}
+		err = l.transfer(ctx, r, s.Servers[0])
 	}
-	return true
+	return err == nil, err
 }

@@ -51,6 +51,7 @@ var importRules = []importRule{
 	{folder: "internal/migrate/stanstore", standard: true},
 	{folder: "internal/migrate", ours: []string{
 		"core", "plugins/engine", "plugins/jetstream", "sdk", "internal/base", "internal/streaming",
+		"internal/replication",
 	}},
 	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
 	{folder: "wasm/fuel", standard: true},

@@ -228,7 +228,7 @@ func testEmptyServers(t *testing.T, sites []*site) {
 
 func testLostServer(t *testing.T, sites []*site) {
 	first, second := sites[1].trellis(together), sites[2].trellis(together)
-	setting := offered(t, first.WaitFor("2 servers are here").Text, "partial")
+	setting := offered(t, first.WaitFor("it has 2 of 3").Text, "partial")
 	second.Stop()
 	sites[2].trellis(setting)
 	first.WaitFor(`Stream "LOCAL0" of account "SHOP" is lost`)

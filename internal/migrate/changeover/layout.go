@@ -206,7 +206,11 @@ func sameDefinition(m *natsstore.Meta, want *natsstore.Assignment) bool {
 // formerServers returns up to so many of the present servers that held a stream, going by the files and by the meta
 // group. Either may be out of date, and the servers may have new names.
 func (g *gathering) formerServers(s *placedStream, able []string, replicas int) []string {
-	const hasCopy, assigned, hasFiles = 2, 4, 4
+	const (
+		hasCopy  = 2
+		assigned = 4
+		hasFiles = 4
+	)
 	evidence := make(map[string]int)
 	for _, d := range s.found {
 		if d.Peer == "" {

@@ -186,13 +186,14 @@ func (m *Member) lagging(statuses map[string]status, reached stage) []string {
 }
 
 func (m *Member) waitForServers(g *gathering, joined bool) {
-	advice := "Start Trellis on the others. If they are lost, restart one server with " + m.plan.adding(g.partialToken())
+	advice := "Start Trellis on the others. If they are lost, restart one server with " +
+		m.plan.adding(g.partialToken())
 	if joined {
 		advice = "The others have formed a cluster already. To join it without the streams of this server, restart " +
 			"it with " + m.plan.setting(keep)
 	}
-	m.wait("servers: it had %d, and %s are here (%s) with %d of their directories. %s",
-		g.size, count(len(g.servers), "server"), strings.Join(g.servers, ", "), len(g.directories), advice)
+	m.wait("servers: it has %d of %d (%s), and %d of their directories. %s",
+		len(g.servers), g.size, strings.Join(g.servers, ", "), len(g.directories), advice)
 }
 
 // tryCommit and withdraw each announce themselves before they look at the others. So of two servers that do one and the
@@ -230,7 +231,8 @@ func (m *Member) commit() error {
 
 // importPart stores the streams that a gathering gives this server, and deletes those of an earlier one.
 func (m *Member) importPart(ctx context.Context, host Host, g *gathering) error {
-	p, self, layout := m.plan, m.exchange.network.Name(), g.layOut()
+	p, self := m.plan, m.exchange.network.Name()
+	layout := g.layOut()
 	work := part{whole: len(g.directories) >= g.size}
 	var all []*sourceStream
 	var mine []*placedStream
@@ -260,8 +262,9 @@ func (m *Member) importPart(ctx context.Context, host Host, g *gathering) error 
 	own.Imports = g.wanted
 	own.Servers = g.offering
 	for _, s := range mine {
-		id := p.streamID(p.record.Generation, s.sourceStream)
-		own.Streams = append(own.Streams, recordedStream{Key: s.key(), ID: id, Servers: s.servers, Memory: s.inMemory()})
+		own.Streams = append(own.Streams, recordedStream{
+			Key: s.key(), ID: p.streamID(p.record.Generation, s.sourceStream), Servers: s.servers, Memory: s.inMemory(),
+		})
 	}
 	if err := p.record.write(p.Dir); err != nil {
 		return err

@@ -243,9 +243,10 @@ func (p *Plan) checkDirectories() error {
 	if p.hasAllDirectories() || p.decided(partial) {
 		return nil
 	}
-	return fmt.Errorf("%s. This server is not clustered: stop all of them, and copy the jetstream folder of each other "+
-		"server to %s. If a server is lost, start with %s. To import nothing, start with %s. See docs/changeover.md",
-		p.describeCluster(), filepath.Join(p.Dir, peersDir, "NAME"), p.setting(partial), p.setting(keep))
+	return fmt.Errorf("%s. This server is not clustered: stop all of them, and copy the jetstream folder of each "+
+		"other server to %s. If a server is lost, start with %s. To import nothing, start with %s. See "+
+		"docs/changeover.md", p.describeCluster(), filepath.Join(p.Dir, peersDir, "NAME"), p.setting(partial),
+		p.setting(keep))
 }
 
 // checkKeys reads every stream's configuration, which fails if the key is wrong.

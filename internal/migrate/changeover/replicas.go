@@ -51,9 +51,9 @@ func mergeReplicas(replicas []*natsstore.Stream) (*natsstore.Stream, error) {
 	return &merged, nil
 }
 
-// replicaOrder returns the order of some replicas, from the least to the most advanced. That has a configuration and the
-// highest sequence. Those that share it may still differ in their damage, in the deletions and updates that they have
-// applied, or in messages that they have lost. Then the majority decides.
+// replicaOrder returns the order of some replicas, from the least to the most advanced. That one has a configuration
+// and the highest sequence. Those that share it may still differ in their damage, in the deletions and updates that
+// they have applied, or in messages that they have lost. Then the majority decides.
 func replicaOrder(replicas []*natsstore.Stream) func(a, b *natsstore.Stream) int {
 	states, configs := make(map[natsstore.State]int), make(map[string]int)
 	for _, s := range replicas {

@@ -16,6 +16,7 @@ type usageReports struct {
 	encoded []byte          // this server's latest report
 	stale   map[string]bool // accounts whose sums have changed
 	counted map[string]bool // the servers in those sums
+	due     bool            // a collection was asked for before its time
 }
 
 // ReportUsage has collect called every second for this server's usage. remote gets the sums, by tier, of the other
@@ -63,10 +64,20 @@ func (p *peer) setUsage(usage []Usage) {
 	}
 }
 
+// RefreshUsage has this server's usage reported without waiting for the next second. It does not block.
+func (c *Cluster) RefreshUsage() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.usage.due = true
+	signal(c.wake)
+}
+
 // exchangeUsage sends this server's usage where it is missing, and passes on the sums that have changed.
 func (c *Cluster) exchangeUsage(collectNow bool) {
 	c.mu.Lock()
 	collect := c.usage.collect
+	collectNow = collectNow || c.usage.due
+	c.usage.due = false
 	c.mu.Unlock()
 	if collectNow && collect != nil {
 		usage := collect()
