@@ -88,10 +88,17 @@ func (js *JetStream) PlaceImported(ctx context.Context, s ImportedStream, skipOf
 		return true, api.ErrNotEnabledForAccount
 	}
 	placed, err := c.Meta.Place(ctx, a.ID, specOf(a.Account, config, nextDocument(a, config)), servers)
-	if errors.As(err, new(*meta.PlacementError)) || errors.Is(err, meta.ErrInvalid) {
-		return true, fmt.Errorf("it cannot be placed: %w", err)
+	switch {
+	case err == nil:
+		return slices.Contains(placed.Members, c.name), nil
+	case ctx.Err() != nil, isAny(err, meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer):
+		return false, nil
 	}
-	return err == nil && slices.Contains(placed.Members, c.name), nil // any other error passes
+	return true, fmt.Errorf("it cannot be placed: %w", err)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // adoptionEnded reports whether a stream without an assignment will not get one. The feed logs why.
@@ -101,8 +108,7 @@ func (c *cluster) adoptionEnded(id meta.ID) bool {
 	if i < 0 { // it is gone, unless it was adopted just now
 		return c.Meta.Get(id) == nil
 	}
-	refusals := []error{meta.ErrNameInUse, meta.ErrSubjectOverlap, meta.ErrInvalid}
-	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(strays[i].Err, refusal) })
+	return isAny(strays[i].Err, meta.ErrNameInUse, meta.ErrSubjectOverlap, meta.ErrInvalid)
 }
 
 // BalanceImported passes the leadership of each imported stream to its first server, once the replicas have caught up.

@@ -27,6 +27,9 @@ func (s *step) place(id ID, spec Spec, servers []string) (*Assignment, error) {
 	if _, err := s.check(&spec, id); err != nil {
 		return nil, err
 	}
+	if err := s.checkStoreLevel(spec.Store != ""); err != nil {
+		return nil, err
+	}
 	keep := without(old.Members, without(old.Members, servers...)...)
 	members, err := s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep, prefer: servers})
 	if err != nil {
