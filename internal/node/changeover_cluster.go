@@ -121,8 +121,11 @@ func (n *Node) importWaiting() string {
 	return ""
 }
 
-// holdsFounding reports whether no cluster may be founded yet: this server is importing, or was told of an import that
-// one of the servers behind its unanswered routes may bring.
+// holdsFounding reports whether no cluster may be founded yet: this server is importing, or it has no source and was
+// told of an import that a server behind one of its unanswered routes may bring.
 func (n *Node) holdsFounding(unanswered int) bool {
-	return n.streamsPostponed.Load() || unanswered > 0 && changeover.AwaitsAll(os.Getenv(changeover.Variable))
+	if n.clusterImport.Load() != nil {
+		return n.streamsPostponed.Load()
+	}
+	return unanswered > 0 && changeover.AwaitsAll(os.Getenv(changeover.Variable))
 }
