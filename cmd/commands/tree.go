@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/configuration"
 	"github.com/trellismq/trellis/cmd/commands/internal/cluster"
 	"github.com/trellismq/trellis/cmd/commands/internal/health"
+	"github.com/trellismq/trellis/cmd/commands/internal/migrate"
 	"github.com/trellismq/trellis/cmd/commands/message"
 	"github.com/trellismq/trellis/cmd/commands/nkey"
 	"github.com/trellismq/trellis/cmd/commands/passwd"
@@ -40,6 +41,7 @@ func tree(drivers daemon.Drivers) *cli.Command {
 			accounts.Command(),
 			store.Command(drivers),
 			cluster.Command(),
+			migrate.Command(),
 			plugin.Command(drivers),
 			health.Command(),
 			version(drivers),

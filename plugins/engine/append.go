@@ -248,7 +248,8 @@ func (a *appender) admitAndStore(m *Message, at int64) Outcome {
 
 // unwanted reports whether an interest stream has no consumer for a message.
 func (a *appender) unwanted(m *Message, seq uint64) bool {
-	return a.stream.settings.Retention == Interest && !a.stream.consumers.interestedLocked(m.Subject, seq)
+	set := &a.stream.settings
+	return set.Retention == Interest && !set.Importing && !a.stream.consumers.interestedLocked(m.Subject, seq)
 }
 
 // skip consumes the sequence of an unwanted message. The message is not stored, but still removes those that it

@@ -75,11 +75,12 @@ func (x *expirer) run(ctx context.Context) {
 	}
 }
 
-// begin registers a pass. It returns false on a follower, whose leader decides what expires, and with NoExpiry.
+// begin registers a pass. It returns false on a follower, whose leader decides what expires, and with NoExpiry or
+// Settings.Importing.
 func (x *expirer) begin() bool {
 	x.stream.mu.Lock()
 	defer x.stream.mu.Unlock()
-	if x.stream.engine.noExpiry {
+	if x.stream.engine.noExpiry || x.stream.settings.Importing {
 		return false // due stays set, so that only an earlier deadline arms the timer again
 	}
 	if x.stream.followingLocked() {

@@ -111,7 +111,8 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	s.mu.Lock()
 	old := s.settings
 	settings.Overhead, settings.HeaderOverhead = old.Overhead, old.HeaderOverhead
-	settings.FirstSequence = old.FirstSequence
+	settings.FirstSequence, settings.Origin = old.FirstSequence, old.Origin
+	settings.Importing = settings.Importing && old.Importing
 	if err := cmp.Or(s.stopped, s.checkSettingsLocked(settings, config)); err != nil {
 		s.mu.Unlock()
 		return err
@@ -128,7 +129,7 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	s.mu.Lock()
 	s.mover.startLocked()
 	s.mu.Unlock()
-	if settings.MaxAge != old.MaxAge || settings.Sealed != old.Sealed {
+	if settings.MaxAge != old.MaxAge || settings.Sealed != old.Sealed || settings.Importing != old.Importing {
 		s.expirer.run(ctx)
 	}
 	return nil

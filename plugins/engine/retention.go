@@ -85,7 +85,7 @@ func (cs *consumerSet) dropRefilteredLocked(m index.Message) {
 // sequence on that match some patterns. It does nothing on a work queue, where messages wait for a future consumer.
 func (cs *consumerSet) sweepLocked(from uint64, patterns ...string) {
 	s := cs.stream
-	if s.settings.Retention != Interest || s.sealedLocked() {
+	if s.settings.Retention != Interest || s.sealedLocked() || s.settings.Importing {
 		return
 	}
 	f := s.index.NewFilter(patterns...)

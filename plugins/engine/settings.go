@@ -43,6 +43,11 @@ type Settings struct {
 	Sealed bool `json:",omitempty"`
 	// KeepNewest exempts the newest message from MaxBytes.
 	KeepNewest bool `json:",omitempty"`
+	// Importing marks a stream that follows one in another system: no message expires, and none needs a consumer's
+	// interest. Only a new stream can have it, and the first Update without it ends it. Origin is the frontend's name
+	// for that other stream, and is fixed at creation.
+	Importing bool   `json:",omitempty"`
+	Origin    string `json:",omitempty"`
 }
 
 // charge returns the bytes that a message counts for in State.Bytes and in limits.

@@ -144,12 +144,20 @@ func (a *account) recoverStream(e *engine.Stream) error {
 func (a *account) serve(s *stream) error {
 	lastWrite := time.Unix(0, s.engine.State().LastTime) // before Adopt, which may store delete markers
 	if !s.replicated {
-		if s.Config().Sealed {
+		if s.Config().Sealed && !s.migration.closed.Load() {
 			s.engine.Seal()
 		}
 		s.engine.Adopt(s)
 	}
 	a.add(s)
+	if s.migration.closed.Load() {
+		return nil
+	}
+	return s.startRecovered(lastWrite)
+}
+
+// startRecovered starts a stream that has stored consumers and schedules. lastWrite is the time of its last message.
+func (s *stream) startRecovered(lastWrite time.Time) error {
 	if err := s.start(); err != nil {
 		return fmt.Errorf("starting stream %q: %w", s.Name, err)
 	}
@@ -164,13 +172,19 @@ func (a *account) wrapStored(e *engine.Stream, config *api.StreamConfig) (*strea
 	if err != nil {
 		return nil, err
 	}
-	for _, c := range e.Consumers() {
+	if !s.migration.closed.Load() {
+		s.recoverConsumers()
+	}
+	s.refreshUsage()
+	return s, nil
+}
+
+func (s *stream) recoverConsumers() {
+	for _, c := range s.engine.Consumers() {
 		if err := s.consumers.Recover(c); err != nil {
 			s.Log.Error("Failed to recover a consumer", "consumer", c.Name(), "error", err)
 		}
 	}
-	s.refreshUsage()
-	return s, nil
 }
 
 // close stops serving the account and returns its streams in the engine.

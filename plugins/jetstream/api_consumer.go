@@ -35,7 +35,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err := target.Apply(&body); err != nil {
 		return err
 	}
-	s, err := r.stream()
+	s, err := r.openStream()
 	if err != nil {
 		return err
 	}

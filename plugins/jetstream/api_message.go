@@ -51,7 +51,7 @@ func (r *request) purgeStream(response *api.PurgeResponse) error {
 	if body.Seq > 0 && body.Keep > 0 {
 		return api.ErrBadRequest
 	}
-	s, err := r.stream()
+	s, err := r.openStream()
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (r *request) deleteMessage(response *api.SuccessResponse) error {
 	if err := r.decodeRequired(&body); err != nil {
 		return err
 	}
-	s, err := r.stream()
+	s, err := r.openStream()
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 	if api.Blank(r.body) {
 		return api.ErrBadRequest
 	}
-	s, err := r.stream()
+	s, err := r.openStream()
 	if err != nil {
 		return err
 	}

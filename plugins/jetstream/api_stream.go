@@ -69,7 +69,9 @@ func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*strea
 	if err != nil {
 		return nil, wire.ClientError(err, api.ErrStreamCreate)
 	}
-	s.engine, err = a.js.Engine.Create(ctx, a.engineName(c.Name), a.js.engineSettings(c), wire.MustMarshal(c), s)
+	settings := a.js.initialSettings(c)
+	s.migration.closed.Store(settings.Importing)
+	s.engine, err = a.js.Engine.Create(ctx, a.engineName(c.Name), settings, wire.MustMarshal(c), s)
 	if err != nil {
 		s.close()
 		if errors.Is(err, engine.ErrOutOfRange) {
@@ -146,7 +148,13 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	if err != nil {
 		return err
 	}
-	old, store, settings := s.Config(), s.engine.Settings().Store, s.js.engineSettings(c)
+	s.migration.mu.Lock()
+	defer s.migration.mu.Unlock()
+	settings, err := s.updatedSettings(c)
+	if err != nil {
+		return err
+	}
+	old, store := s.Config(), s.engine.Settings().Store
 	if c.Metadata[storeKey] == old.Metadata[storeKey] && c.Storage == old.Storage || s.local.controllerMoves() {
 		settings.Store = "" // it stays, also after a migration; a changed default applies only to new streams
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {

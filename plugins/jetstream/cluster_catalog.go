@@ -124,13 +124,22 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 	}
 	response.StreamInfo = s.detailedInfo()
 	response.Domain = r.js.Domain
+	r.interest = s.subjectInterest()
+	return nil
+}
+
+// subjectInterest lists the subscriptions on which a stream takes publishes and direct gets.
+func (s *stream) subjectInterest() (interest []subscriptionRef) {
+	if s.migration.closed.Load() {
+		return nil
+	}
 	for _, subject := range s.Config().Subjects {
-		r.interest = append(r.interest, subscriptionRef{Subject: subject})
+		interest = append(interest, subscriptionRef{Subject: subject})
 	}
 	if s.Config().AllowDirect {
-		r.interest = append(r.interest, subscriptionRef{wire.DirectGetPrefix + s.Name + ".>", directget.QueueGroup})
+		interest = append(interest, subscriptionRef{wire.DirectGetPrefix + s.Name + ".>", directget.QueueGroup})
 	}
-	return nil
+	return interest
 }
 
 // checkUpdate handles the internal request CHECK, which compares a new configuration with the stream's consumers

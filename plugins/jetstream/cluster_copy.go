@@ -54,7 +54,7 @@ func (l *localCopy) Settings(a *meta.Assignment, replicated bool) (engine.Settin
 	if store, missing := l.missingStore(replicated); missing {
 		return engine.Settings{}, storeMissingError(store)
 	}
-	return l.cluster.js.engineSettings(config), nil
+	return l.cluster.js.initialSettings(config), nil
 }
 
 func (l *localCopy) missingStore(replicated bool) (store string, missing bool) {

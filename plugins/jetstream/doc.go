@@ -34,6 +34,6 @@
 // frontend as a single server does, for as long as it leads (cluster_serve.go). An API request is forwarded to the
 // leader that its endpoint names (cluster_route.go).
 //
-// Lock order: JetStream.enableMu, account.changeMu, localCopy.serviceMu, JetStream.mu, account.mu. The engine's
-// callbacks take none of them.
+// Lock order: JetStream.enableMu, account.changeMu, localCopy.serviceMu, migration.mu, JetStream.mu, account.mu. The
+// engine's callbacks take none of them.
 package jetstream

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
@@ -17,6 +18,7 @@ type endpoint struct {
 	access  dispatch.Access
 
 	quiet      bool // a success is neither counted nor audited
+	secret     bool // the audit advisory leaves out the request
 	systemOnly bool // other accounts get no response
 	ownAccount bool // with systemOnly: the account that the first wildcard names gets one too
 
@@ -88,6 +90,13 @@ var endpoints = []endpoint{
 		pattern: "STREAM.RESTORE.*", access: writesCatalog, servedBy: placedServer, needsClient: true,
 		handle: typed("stream_restore", (*request).restoreStream),
 	},
+	{
+		pattern: transfer.Endpoint("*", transfer.Check), access: readsStream, servedBy: metaLeader,
+		handle: typed("stream_restore_check", (*request).checkMigration),
+	},
+	migrating(transfer.Write, (*request).writeMigrated),
+	migrating(transfer.Prepare, (*request).prepareMigrated),
+	migrating(transfer.Open, (*request).openMigrated),
 	{
 		pattern: "STREAM.NAMES", access: readsAccount, servedBy: metaLeader,
 		handle:    typed("stream_names", (*request).streamNames),
@@ -171,6 +180,14 @@ func clusterOnly[R any, P answer[R]](
 ) endpoint {
 	reject := func(*request) api.Answer { return errorResponse(operation, api.ErrClusterRequired) }
 	return endpoint{pattern: pattern, servedBy: by, handle: reject, clustered: typed(operation, fill)}
+}
+
+// migrating returns an endpoint that changes a closed copy. The audit advisory of a write would repeat its messages.
+func migrating(operation string, fill func(*request, *transfer.Response) error) endpoint {
+	return endpoint{
+		pattern: transfer.Endpoint("*", operation), quiet: operation == transfer.Write,
+		secret: operation == transfer.Write, handle: typed("stream_restore_"+strings.ToLower(operation), fill),
+	}
 }
 
 // administrative returns an endpoint of the meta leader for the system account.

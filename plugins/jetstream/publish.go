@@ -173,7 +173,9 @@ func (p *publisher) committed(batches []*engine.Batch) {
 	for _, b := range batches {
 		for i := range b.Messages {
 			m := &b.Messages[i]
-			if stored := m.Outcome.Time != 0; stored {
+			if tag, migrated := m.Tag.(*migration); migrated {
+				tag.committed(m.Outcome.Err)
+			} else if stored := m.Outcome.Time != 0; stored {
 				if config.republishMapping != nil {
 					p.out, p.arena = config.appendRepublished(p.out, p.arena, m)
 				}

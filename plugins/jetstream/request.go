@@ -165,6 +165,9 @@ func (r *request) serve(e *endpoint) {
 	if r.afterResponse != nil {
 		r.afterResponse()
 	}
+	if e.secret {
+		r.body = nil
+	}
 	if counted {
 		r.audit(result.Body)
 	}

@@ -39,6 +39,7 @@ type stream struct {
 	upstreams *mirror.Set
 	scheduler *schedule.Scheduler
 	counters  *counter.Cache
+	migration migration
 	// directGets is nil unless the configuration allows them. It is guarded by account.changeMu, or in a
 	// cluster by localCopy.serviceMu.
 	directGets *directget.Service
@@ -68,6 +69,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	js := a.js
 	s := &stream{Stream: js.env.ForStream(a.name, config.Name), js: js, account: a, engine: existing}
 	s.config.Store(compiled)
+	s.migration.closed.Store(existing != nil && existing.Settings().Importing)
 	s.publisher = newPublisher(s)
 	options := broker.ServiceOptions{
 		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Drained: s.publisher.drained, Trace: s.trace,
@@ -107,9 +109,12 @@ func (s *stream) Engine() *engine.Stream { return s.engine }
 func (s *stream) Go(task func(context.Context)) { s.js.background(task) }
 
 // start brings the subscriptions, the mirror or sources, and the direct get service in line with the configuration. It
-// is called again after each update.
+// is called again after each update, and does nothing for a closed copy.
 func (s *stream) start() (err error) {
 	config := s.Config()
+	if s.migration.closed.Load() {
+		return nil
+	}
 	for _, name := range config.Subjects {
 		if err := s.service.SubscribeTagged(tagPublish, s.Account, name, ""); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -58,7 +59,7 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error
 		return api.ErrStreamInvalidConfig.With(err)
 	}
 	if isNew {
-		if err := a.checkReservation(c, true); err != nil {
+		if err := cmp.Or(a.checkReservation(c, true), a.js.checkMigrationLevel(c)); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
@@ -55,15 +56,4 @@ func (b *bar) end() {
 }
 
 // size is a number of bytes for people.
-func size(n uint64) string {
-	const step = 1024
-	if n < step {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, unit := float64(n)/step, 0
-	for value >= step && unit < 4 {
-		value /= step
-		unit++
-	}
-	return fmt.Sprintf("%.1f %ciB", value, "KMGTP"[unit])
-}
+func size(n uint64) string { return bytesize.Format(n) }

@@ -56,8 +56,7 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 		}
 		return s.createOrUpdate(ctx, r)
 	}
-	c.Direct, c.Durable, c.AckPolicy = false, c.Name, api.AckFlowControl
-	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
+	makeDurable(c)
 	existing, err := s.Get(c.Name)
 	if err != nil {
 		created, err := s.createOrUpdate(ctx, r)
@@ -77,6 +76,12 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 	}
 	result.Info = existing.Info()
 	return result, nil
+}
+
+// makeDurable turns the consumer that a mirror or source requests into one that acknowledges by flow control.
+func makeDurable(c *api.ConsumerConfig) {
+	c.Direct, c.Durable, c.AckPolicy = false, c.Name, api.AckFlowControl
+	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
 }
 
 // deleteSuperseded deletes the consumer that a source had under nats-server, which a backup restores with the upstream.

@@ -1,0 +1,2 @@
+// Package bytesize formats sizes for people.
+package bytesize

@@ -1,0 +1,165 @@
+package online
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+const (
+	apiPrefix = "$JS.API."
+	// requestTimeout exceeds the four seconds for which a cluster gathers a listing.
+	requestTimeout = 6 * time.Second
+	// bulkTimeout applies to requests that write or read many messages.
+	bulkTimeout = time.Minute
+)
+
+var (
+	errDenied       = errors.New("the user may not publish or subscribe")
+	errDisconnected = errors.New("the connection was lost")
+	errNoResponse   = errors.New("no response")
+)
+
+// client sends requests to one side. It is safe for concurrent use.
+type client struct {
+	conn *nats.Conn
+	side string // "old" or "new"
+
+	mu      sync.Mutex
+	waiting map[*nats.Msg]context.CancelCauseFunc
+}
+
+// newClient takes over the handlers of a connection, so that a request fails as soon as it cannot be answered.
+func newClient(conn *nats.Conn, side string) *client {
+	c := &client{conn: conn, side: side, waiting: make(map[*nats.Msg]context.CancelCauseFunc)}
+	conn.SetDisconnectErrHandler(func(*nats.Conn, error) { c.fail(errDisconnected, func(string) bool { return true }) })
+	conn.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+		if !errors.Is(err, nats.ErrPermissionViolation) {
+			return
+		}
+		text := err.Error()
+		deaf := strings.Contains(text, "Subscription to") && !strings.Contains(text, takeOverSubject)
+		c.fail(fmt.Errorf("%w: %s", errDenied, strings.TrimPrefix(text, "nats: ")), func(subject string) bool {
+			return deaf || strings.Contains(text, "Publish to "+strconv.Quote(subject))
+		})
+	})
+	return c
+}
+
+func (c *client) fail(cause error, affects func(subject string) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for m, cancel := range c.waiting {
+		if affects(m.Subject) {
+			cancel(cause)
+		}
+	}
+}
+
+// request sends a message and returns the body of the response.
+func (c *client) request(ctx context.Context, m *nats.Msg, timeout time.Duration) ([]byte, error) {
+	ctx, stop := context.WithTimeoutCause(ctx, timeout, errNoResponse)
+	defer stop()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c.mu.Lock()
+	c.waiting[m] = cancel
+	c.mu.Unlock()
+	defer func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.waiting, m)
+	}()
+	response, err := c.conn.RequestMsgWithContext(ctx, m)
+	switch {
+	case err == nil:
+		return response.Data, nil
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case errors.Is(err, nats.ErrReconnectBufExceeded):
+		return nil, errDisconnected
+	}
+	return nil, err
+}
+
+// call sends a request to the JetStream API. body is nil, bytes, or a value to encode. into may be nil.
+func (c *client) call(ctx context.Context, endpoint string, body any, into api.Answer) error {
+	return c.callWithin(ctx, requestTimeout, endpoint, body, into)
+}
+
+func (c *client) callWithin(
+	ctx context.Context, timeout time.Duration, endpoint string, body any, into api.Answer,
+) (err error) {
+	data, encoded := body.([]byte)
+	if !encoded && body != nil {
+		if data, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	if into == nil {
+		into = new(api.Response)
+	}
+	text, err := c.request(ctx, &nats.Msg{Subject: apiPrefix + endpoint, Data: data}, timeout)
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err == nil && into.Head().Error != nil {
+		err = into.Head().Error
+	}
+	if err != nil {
+		return &requestError{c.side, endpoint, err}
+	}
+	return nil
+}
+
+// requestError says which request has failed.
+type requestError struct {
+	side, endpoint string
+	err            error
+}
+
+func (e *requestError) Error() string {
+	return fmt.Sprintf("%s side: %s: %s", e.side, e.endpoint, strings.TrimPrefix(e.err.Error(), "nats: "))
+}
+
+func (e *requestError) Unwrap() error { return e.err }
+
+// finalError is a failure that another attempt would meet again.
+type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
+
+func finalf(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
+
+// isFinal reports whether an error, or one of several joined ones, rules out another attempt.
+func isFinal(err error) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && slices.ContainsFunc(joined.Unwrap(), isFinal) {
+		return true
+	}
+	var refusal *api.Error
+	if errors.As(err, new(finalError)) || errors.Is(err, errDenied) || errors.Is(err, nats.ErrConnectionClosed) {
+		return true
+	}
+	if !errors.As(err, &refusal) {
+		return false
+	}
+	switch refusal.Code {
+	case api.ErrClusterNoPeers.Code, api.ErrStreamWrongLastSequence.Code, api.ErrStreamSubjectOverlap.Code,
+		api.ErrStreamNameExist.Code: // a server is down, or another command or stream was ahead
+		return false
+	case api.ErrInsufficientResources.Code, api.ErrStorageResourcesExceeded.Code, api.ErrMemoryResourcesExceeded.Code,
+		api.ErrStreamInvalidConfig.Code, api.ErrNotEnabled.Code:
+		return true
+	}
+	return refusal.Status == 400
+}

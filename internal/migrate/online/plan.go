@@ -1,0 +1,295 @@
+package online
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/bytesize"
+	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// Plan says what a migration would move.
+type Plan struct {
+	Accounts []*AccountPlan `json:"accounts"`
+	// Problems keep a cutover from starting. Notes do not.
+	Problems []string `json:"problems"`
+	Notes    []string `json:"notes"`
+	// Lasting says that some problem will not pass when a server returns.
+	Lasting bool `json:"-"`
+}
+
+// AccountPlan is the part of a plan for one account.
+type AccountPlan struct {
+	Name    string        `json:"name"`
+	Streams []*StreamPlan `json:"streams"`
+
+	problems, notes []string
+	passing         int // how many of the problems may pass
+}
+
+// StreamPlan is the part of a plan for one stream.
+type StreamPlan struct {
+	Name      string `json:"name"`
+	Kind      string `json:"kind"`
+	Storage   string `json:"storage"`
+	Replicas  int    `json:"replicas"`
+	Messages  uint64 `json:"messages"`
+	Bytes     uint64 `json:"bytes"`
+	Consumers int    `json:"consumers"`
+	// Status is "to copy", "copying", "closed", "moved" or "cannot move".
+	Status string `json:"status"`
+
+	problem error
+	notes   []string
+}
+
+// Plan examines both sides and changes nothing. It waits up to patience for streams and consumers without a leader.
+func (m *Migration) Plan(ctx context.Context, patience time.Duration) (*Plan, error) {
+	if err := m.checkTargets(ctx); err != nil {
+		return nil, err
+	}
+	p := &Plan{Accounts: make([]*AccountPlan, len(m.accounts)), Problems: []string{}, Notes: []string{}}
+	err := each(m.accounts, func(a *account) error {
+		var found *AccountPlan
+		err := m.retry(ctx, patience, func() (err error) {
+			found, err = a.plan(ctx)
+			return err
+		})
+		if found == nil || ctx.Err() != nil {
+			return err
+		}
+		p.Accounts[slices.Index(m.accounts, a)] = found
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range m.uncovered {
+		p.Problems = append(p.Problems, fmt.Sprintf("account %q has streams, and a user of the system account cannot "+
+			"read them: add --from and --to with a user of that account", name))
+	}
+	p.Lasting = len(m.uncovered) > 0
+	for _, a := range p.Accounts {
+		p.Lasting = p.Lasting || len(a.problems) > a.passing
+		p.Problems = append(p.Problems, a.problems...)
+		p.Notes = append(p.Notes, a.notes...)
+	}
+	return p, nil
+}
+
+// plan returns a plan together with an error if another attempt might find fewer problems.
+func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
+	originals, err := a.originals(ctx)
+	if err != nil {
+		return nil, err
+	}
+	existing, err := a.to.streams(ctx)
+	if err != nil {
+		return nil, err
+	}
+	room, err := a.migration.accountInfo(ctx, a.to)
+	if err != nil {
+		return nil, err
+	}
+	p := &AccountPlan{Name: a.name, Streams: []*StreamPlan{}}
+	for _, name := range slices.Sorted(maps.Keys(originals.found)) {
+		p.Streams = append(p.Streams, &StreamPlan{Name: name})
+	}
+	passing := each(p.Streams, func(s *StreamPlan) error {
+		s.problem = a.planStream(ctx, s, originals, existing)
+		if isFinal(s.problem) {
+			return nil
+		}
+		return s.problem
+	})
+	for _, s := range p.Streams {
+		if s.problem != nil {
+			s.Status = "cannot move"
+			p.problems = append(p.problems, fmt.Sprintf("%s: %v", a.describe(s.Name), s.problem))
+		}
+		if s.problem != nil && !isFinal(s.problem) {
+			p.passing++
+		}
+		for _, note := range s.notes {
+			p.notes = append(p.notes, a.describe(s.Name)+": "+note)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(originals.absent)) {
+		reason := originals.absent[name]
+		if reason == "" {
+			reason = "no server answers for it"
+			p.passing++
+			passing = originals.err(a.from.side, "streams")
+		}
+		p.problems = append(p.problems, fmt.Sprintf("%s: it is offline: %s", a.describe(name), reason))
+	}
+	a.planAccount(p, room, existing)
+	return p, passing
+}
+
+// planStream fills in the plan of a stream, and returns why it cannot move.
+func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, existing *listing[*streamInfo]) error {
+	s := originals.found[p.Name]
+	p.Kind, p.Replicas = kindOf(&s.config), s.config.Replicas
+	p.Messages, p.Bytes = s.State.Messages, s.State.Bytes
+	p.Storage = "file"
+	if s.config.Storage == api.MemoryStorage {
+		p.Storage = "memory"
+	}
+	config, err := a.targetConfig(s)
+	if err != nil {
+		return err
+	}
+	p.Replicas = config.Replicas
+	consumers, err := a.from.consumers(ctx, s)
+	if err != nil {
+		return err
+	}
+	p.Consumers = len(consumers)
+	state, err := a.to.stateOf(ctx, p.Name)
+	if err != nil {
+		return err
+	}
+	switch found, err := a.classify(ctx, state, s); {
+	case err != nil:
+		return err
+	case found == moved:
+		p.Status = "moved"
+		return nil
+	case s.closure != nil:
+		p.Status = "closed"
+	case found == copying:
+		p.Status = "copying"
+	default:
+		p.Status = "to copy"
+	}
+	p.notes = streamNotes(s, originals)
+	if err := checkOverlap(config, existing); err != nil {
+		return err
+	}
+	return a.checkOnTarget(ctx, config, s.State.Bytes, consumers)
+}
+
+func kindOf(c *api.StreamConfig) string {
+	switch {
+	case c.Mirror != nil:
+		return "mirror"
+	case strings.HasPrefix(c.Name, "$MQTT_"):
+		return "MQTT"
+	case strings.HasPrefix(c.Name, "KV_"):
+		return "key-value"
+	case strings.HasPrefix(c.Name, "OBJ_"):
+		return "objects"
+	case c.Retention == api.WorkQueueRetention:
+		return "work queue"
+	case c.Retention == api.InterestRetention:
+		return "interest"
+	case len(c.Sources) > 0:
+		return "sources"
+	}
+	return "stream"
+}
+
+func streamNotes(s *streamInfo, originals *listing[*streamInfo]) (notes []string) {
+	for _, u := range s.config.Origins() {
+		if isExternal(u) {
+			notes = append(notes, fmt.Sprintf("it goes on copying the external stream %q on both sides. The new side "+
+				"needs the same link, and the two compete if that is a work queue or an interest stream", u.Name))
+		} else if originals.found[u.Name] == nil {
+			notes = append(notes, fmt.Sprintf("its upstream %q does not move", u.Name))
+		}
+	}
+	if s.config.NoAck {
+		notes = append(notes, "it has no_ack, so its publishers cannot tell that it is closed")
+	}
+	return notes
+}
+
+// checkOverlap finds a stream of the new side that has some of a copy's subjects.
+func checkOverlap(config *api.StreamConfig, existing *listing[*streamInfo]) error {
+	for name, other := range existing.found {
+		if name == config.Name || other.config.Metadata[transfer.OriginKey] != "" {
+			continue
+		}
+		for _, taken := range other.config.Subjects {
+			if slices.ContainsFunc(config.Subjects, func(s string) bool { return subject.Intersects(s, taken) }) {
+				return finalf("its subjects overlap with %q of the stream %q on the new side", taken, name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkOnTarget asks the new side whether it would take a stream and its consumers.
+func (a *account) checkOnTarget(
+	ctx context.Context, config *api.StreamConfig, bytes uint64, consumers []*consumerInfo,
+) error {
+	for _, group := range a.inGroups(consumers) {
+		request := transfer.CheckRequest{Config: *config, Bytes: bytes}
+		for _, info := range group {
+			if info.unsupported != nil {
+				return finalf("consumer %q: %w", info.Name, info.unsupported)
+			}
+			request.Consumers = append(request.Consumers, *info.migrated().Config)
+		}
+		err := a.to.call(ctx, transfer.Endpoint(config.Name, transfer.Check), &request, nil)
+		var refusal *api.Error
+		switch {
+		case errors.Is(err, api.ErrStreamReplicasNotSupported), errors.Is(err, api.ErrClusterNoPeers):
+			errors.As(err, &refusal)
+			return finalf("the new side cannot place its %d replicas: %w; see --replicas and --drop-placement",
+				config.Replicas, refusal)
+		case errors.As(err, &refusal) && !errors.Is(err, api.ErrClusterNotAvailable):
+			return finalf("the new side refuses it: %w", refusal)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// planAccount adds what concerns the account as a whole.
+func (a *account) planAccount(p *AccountPlan, room *api.AccountInfo, existing *listing[*streamInfo]) {
+	prefix := ""
+	if len(a.migration.accounts) > 1 {
+		prefix = fmt.Sprintf("account %q: ", a.name)
+	}
+	needed, streams := map[string]uint64{"file": room.Storage, "memory": room.Memory}, room.Streams
+	for _, s := range p.Streams {
+		bytes := s.Bytes
+		if copied := existing.found[s.Name]; copied != nil {
+			bytes -= min(bytes, copied.State.Bytes)
+		} else {
+			streams++
+		}
+		needed[s.Storage] += bytes * uint64(max(s.Replicas, 1))
+	}
+	for storage, limit := range map[string]int64{"file": room.Limits.MaxStorage, "memory": room.Limits.MaxMemory} {
+		if len(room.Tiers) == 0 && limit >= 0 && needed[storage] > uint64(limit) {
+			p.problems = append(p.problems, fmt.Sprintf("%sthe streams need %s of %s storage, and the new side allows %s",
+				prefix, bytesize.Format(needed[storage]), storage, bytesize.Format(uint64(limit))))
+		}
+	}
+	if limit := room.Limits.MaxStreams; len(room.Tiers) == 0 && limit > 0 && streams > limit {
+		p.problems = append(p.problems, fmt.Sprintf("%sthe new side allows %d streams, not %d", prefix, limit, streams))
+	}
+	if from, to := a.from.conn.MaxPayload(), a.to.conn.MaxPayload(); to < from {
+		p.notes = append(p.notes, fmt.Sprintf("%smax_payload is %d on the old side and %d on the new one: a larger "+
+			"message stops the copy", prefix, from, to))
+	}
+	if a.domains[0] != a.domains[1] {
+		p.notes = append(p.notes, fmt.Sprintf("%sthe JetStream domain changes from %q to %q: MQTT sessions, and "+
+			"clients that name the domain, need the old one", prefix, a.domains[0], a.domains[1]))
+	}
+	if !a.canPause && slices.ContainsFunc(p.Streams, func(s *StreamPlan) bool { return s.Consumers > 0 }) {
+		p.notes = append(p.notes, prefix+"the old side cannot pause consumers: stop their clients before the cutover, "+
+			"or what they still read there is delivered again on the new side")
+	}
+}

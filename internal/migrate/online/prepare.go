@@ -1,0 +1,102 @@
+package online
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// consumerOverhead is about what a request takes for a consumer besides its configuration, in bytes.
+const consumerOverhead = 512
+
+// migrated returns the consumer as the new side is to have it.
+func (i *consumerInfo) migrated() *api.ConsumerInfo {
+	config := i.config
+	config.Metadata = ownMetadata(config.Metadata)
+	if i.pausedByMigration() {
+		config.PauseUntil = time.Time{}
+	}
+	return &api.ConsumerInfo{
+		Name: i.Name, Created: i.Created, Config: &config,
+		Delivered: i.Delivered, AckFloor: i.AckFloor, NumAckPending: i.NumAckPending,
+	}
+}
+
+// inGroups divides consumers into groups that fit a request. There is at least one group.
+func (a *account) inGroups(consumers []*consumerInfo) [][]*consumerInfo {
+	groups, size := [][]*consumerInfo{nil}, 0
+	for _, info := range consumers {
+		needed := len(info.Raw) + consumerOverhead
+		if size > 0 && size+needed > int(a.to.conn.MaxPayload())/2 {
+			groups, size = append(groups, nil), 0
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], info)
+		size += needed
+	}
+	return groups
+}
+
+// prepare gives the copy its consumers and the offsets of its sources.
+func (c *streamCopy) prepare(ctx context.Context) error {
+	if c.opened {
+		return nil
+	}
+	request, consumers := c.linkRequest()
+	if len(consumers)+len(request.Followers)+len(c.original.config.Sources)+c.state.Consumers == 0 {
+		return nil
+	}
+	want := c.state
+	want.Consumers = len(request.Followers)
+	for _, group := range c.account.inGroups(consumers) {
+		for _, info := range group {
+			if info.unsupported != nil {
+				return finalf("consumer %q: %w", info.Name, info.unsupported)
+			}
+			request.Consumers = append(request.Consumers, info.migrated())
+		}
+		want.Consumers += len(group)
+		response, err := c.request(ctx, transfer.Prepare, request)
+		if err == nil && response.State != want {
+			err = errOvertaken
+		}
+		if err != nil {
+			c.attached = false
+			return err
+		}
+		request = new(transfer.PrepareRequest)
+	}
+	c.state = want
+	return nil
+}
+
+// linkRequest returns what concerns the stream's mirrors and sources, and the consumers that do not belong to them.
+func (c *streamCopy) linkRequest() (*transfer.PrepareRequest, []*consumerInfo) {
+	request := &transfer.PrepareRequest{Replace: true, Offsets: make(map[int]uint64), Sourced: make(map[string]uint64)}
+	for key, m := range c.sourced {
+		request.Sourced[key] = m.upstreamSeq
+	}
+	consumers := slices.Clone(c.consumers)
+	for _, l := range c.account.links {
+		if l.follower == c && !l.isMirror() {
+			request.Offsets[l.index] = l.offset()
+		}
+		if l.upstream != c || l.origin.Consumer != nil {
+			continue
+		}
+		consumers = slices.DeleteFunc(consumers, l.ownsConsumer)
+		if c.original.config.Retention == api.LimitsRetention {
+			continue
+		}
+		follower := transfer.Follower{Stream: l.follower.name, Origin: *l.origin, Mirror: l.isMirror(), Seq: l.offset()}
+		for _, info := range c.consumers {
+			if l.ownsConsumer(info) { // what it has not acknowledged yet must still be released
+				follower.Seq = min(follower.Seq, info.AckFloor.Stream)
+			}
+		}
+		request.Followers = append(request.Followers, follower)
+	}
+	return request, consumers
+}

@@ -1,0 +1,69 @@
+package transfer
+
+import "github.com/trellismq/trellis/plugins/jetstream/api"
+
+// OriginKey is the metadata that makes a new stream a closed copy. Its value identifies the original.
+const OriginKey = "trellis.migration"
+
+// The operations.
+const (
+	Check   = "CHECK"   // takes a CheckRequest; the stream need not exist
+	Write   = "WRITE"   // takes a part of a Batch, or nothing to ask for the State
+	Prepare = "PREPARE" // takes a PrepareRequest
+	Open    = "OPEN"    // takes an OpenRequest
+)
+
+// Endpoint returns the subject of an operation without the prefix of the API.
+func Endpoint(stream, operation string) string { return "STREAM.RESTORE." + stream + "." + operation }
+
+// CheckRequest asks whether a stream of some size, with its consumers, could be created. It changes nothing.
+type CheckRequest struct {
+	Config    api.StreamConfig     `json:"config"`
+	Bytes     uint64               `json:"bytes"`
+	Consumers []api.ConsumerConfig `json:"consumers,omitempty"`
+}
+
+// State is the committed state of a stream.
+type State struct {
+	Origin    string `json:"origin,omitempty"` // the value of OriginKey at its creation
+	Closed    bool   `json:"closed,omitempty"`
+	Messages  uint64 `json:"messages"`
+	Bytes     uint64 `json:"bytes"`
+	First     uint64 `json:"first_seq"`
+	Last      uint64 `json:"last_seq"`
+	Consumers int    `json:"consumers"`
+}
+
+// Response answers Write, Prepare and Open. On a stream that is not closed they change nothing.
+type Response struct {
+	api.Response
+	State
+	Checksum Checksum `json:"checksum,omitzero"` // of Batch.Verify, as read back from the store
+}
+
+// PrepareRequest gives a closed copy what it needs besides its messages.
+type PrepareRequest struct {
+	// Replace first deletes the consumers of earlier requests.
+	Replace   bool                `json:"replace,omitempty"`
+	Consumers []*api.ConsumerInfo `json:"consumers,omitempty"`
+	Followers []Follower          `json:"followers,omitempty"`
+	// Offsets has, by position in the stream's sources, the upstream sequence up to which each has been copied.
+	Offsets map[int]uint64 `json:"offsets,omitempty"`
+	// Sourced applies to the other sources. It has the upstream sequence in the last Nats-Stream-Source header of each,
+	// by the header's first, third and fourth field, which are joined with blanks.
+	Sourced map[string]uint64 `json:"sourced,omitempty"`
+}
+
+// Follower is a mirror or source of the same account on an interest or work queue stream. It gets its durable consumer
+// before the stream opens, because new messages would not be kept for it otherwise.
+type Follower struct {
+	Stream string           `json:"stream"`
+	Origin api.StreamSource `json:"origin"`
+	Mirror bool             `json:"mirror,omitempty"`
+	Seq    uint64           `json:"seq"` // the consumer starts after this sequence
+}
+
+// OpenRequest opens a closed copy, provided that it still is as it was verified.
+type OpenRequest struct {
+	Expect State `json:"expect"`
+}

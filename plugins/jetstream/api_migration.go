@@ -1,0 +1,237 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// The handlers in this file serve the requests of package transfer.
+
+// consumersAtOnce is how many consumers of a closed copy change concurrently, and so share a commit.
+const consumersAtOnce = 256
+
+// openStream is stream for a request that a closed copy refuses.
+func (r *request) openStream() (*stream, error) {
+	s, err := r.stream()
+	if err == nil && s.migration.closed.Load() {
+		return nil, api.ErrStreamOfflineReason.With(errMigrating)
+	}
+	return s, err
+}
+
+// checkMigration handles transfer.Check.
+func (r *request) checkMigration(*api.Response) error {
+	var body transfer.CheckRequest
+	if err := r.decodeRequired(&body); err != nil {
+		return err
+	}
+	c, a := &body.Config, r.account
+	if c.Name != r.arg(0) {
+		return api.ErrStreamMismatch
+	}
+	if err := a.checkMigratedStream(c, body.Bytes); err != nil {
+		return err
+	}
+	if r.js.cluster != nil {
+		if err := r.js.cluster.checkPlacement(c, r.origin); err != nil {
+			return err
+		}
+	}
+	unserved := &stream{js: r.js, account: a}
+	unserved.config.Store(&compiledConfig{StreamConfig: c})
+	for i := range body.Consumers {
+		config := &body.Consumers[i]
+		if err := consumer.ResolveMigrated(config, unserved.ConsumerRules(config.Replicas)); err != nil {
+			return aboutConsumer(config.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkMigratedStream resolves a configuration, and checks that the limits have room for a stream of some size.
+func (a *account) checkMigratedStream(c *api.StreamConfig, bytes uint64) error {
+	a.changeMu.Lock()
+	defer a.changeMu.Unlock()
+	if err := a.resolveConfig(c, true, false); err != nil {
+		return err
+	}
+	filled := *c
+	filled.MaxBytes = max(c.MaxBytes, int64(min(bytes, math.MaxInt64/8)))
+	return cmp.Or(c.CheckFilters(), a.checkReservation(&filled, true))
+}
+
+// checkPlacement returns an error if the cluster has too few servers for a stream, whether they are online or not.
+func (c *cluster) checkPlacement(config *api.StreamConfig, origin string) error {
+	want, suitable := placementOf(config.Placement), make(map[string]int)
+	for _, s := range c.Meta.Servers() {
+		lacksTag := slices.ContainsFunc(want.Tags, func(tag string) bool {
+			tag, excluded := strings.CutPrefix(tag, "!")
+			return excluded == slices.ContainsFunc(s.Tags, func(has string) bool { return strings.EqualFold(has, tag) })
+		})
+		if !lacksTag && cmp.Or(want.Cluster, s.Cluster) == s.Cluster && !slices.Contains(s.Tags, "!jetstream") {
+			suitable[s.Cluster]++
+		}
+	}
+	for _, servers := range suitable {
+		if servers >= config.Replicas {
+			return nil
+		}
+	}
+	return api.ErrClusterNoPeers.With(fmt.Sprintf("it needs %d servers that match its placement, and there are %d",
+		config.Replicas, suitable[cmp.Or(want.Cluster, origin)]))
+}
+
+// aboutConsumer puts the name of a consumer into the description of an error.
+func aboutConsumer(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	public := *wire.ClientError(err, api.ErrConsumerCreate)
+	public.Description = fmt.Sprintf("consumer %q: %s", name, public.Description)
+	return &public
+}
+
+// writeMigrated handles transfer.Write.
+func (r *request) writeMigrated(response *transfer.Response) error {
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	batch := &transfer.Batch{Commit: len(r.body) == 0}
+	err = s.whileClosed(func() error {
+		if len(r.body) == 0 {
+			return nil
+		}
+		data, err := s.migration.parts.Add(r.body, s.Broker.MaxPayload()+batchSlack)
+		if data == nil {
+			return err
+		}
+		if batch, err = transfer.Decode(data); err != nil {
+			return err
+		}
+		return s.applyMigrated(batch)
+	})
+	if err == nil && batch.Commit {
+		err = s.engine.Barrier(r)
+		s.publisher.window.Wait()
+	}
+	if rejection := s.migration.rejection.Swap(nil); rejection != nil && len(r.body) > 0 {
+		err = *rejection
+	}
+	if err != nil {
+		return wire.PublishError(err)
+	}
+	response.State = s.migrationState()
+	response.Checksum, err = s.checksum(r, batch.Verify)
+	return err
+}
+
+// prepareMigrated handles transfer.Prepare.
+func (r *request) prepareMigrated(response *transfer.Response) error {
+	var body transfer.PrepareRequest
+	if err := r.decodeRequired(&body); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(body.Consumers, func(c *api.ConsumerInfo) bool { return c == nil || c.Config == nil }) {
+		return api.ErrConsumerConfigRequired
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	err = s.whileClosed(func() error {
+		if body.Replace {
+			if err := s.resetMigrated(r, &body); err != nil {
+				return err
+			}
+		}
+		return s.storeMigratedConsumers(r, &body)
+	})
+	response.State = s.migrationState()
+	return err
+}
+
+// resetMigrated deletes the consumers of a closed copy, and sets the offsets of its sources.
+func (s *stream) resetMigrated(ctx context.Context, from *transfer.PrepareRequest) error {
+	offsets, err := mirror.MigratedOffsets(s.Config(), from.Offsets, from.Sourced)
+	if err != nil {
+		return err
+	}
+	var changes errgroup.Group
+	changes.SetLimit(consumersAtOnce)
+	for _, c := range s.engine.Consumers() {
+		changes.Go(func() error { return c.Delete(ctx) })
+	}
+	if len(offsets) > 0 {
+		changes.Go(func() error { return s.engine.SetSourceOffsets(ctx, offsets) })
+	}
+	return changes.Wait()
+}
+
+func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.PrepareRequest) error {
+	var changes errgroup.Group
+	changes.SetLimit(consumersAtOnce)
+	for _, c := range from.Consumers {
+		changes.Go(func() error { return aboutConsumer(c.Name, s.consumers.StoreMigrated(ctx, c)) })
+	}
+	for _, f := range from.Followers {
+		changes.Go(func() error {
+			config, err := mirror.RequestedConsumer(s.js.env.ForStream(s.Account, f.Stream), &f.Origin, f.Mirror)
+			if err != nil {
+				return err
+			}
+			return aboutConsumer(config.Name, s.consumers.StoreMigratedFollower(ctx, config, f.Seq))
+		})
+	}
+	return changes.Wait()
+}
+
+// errNotAsVerified refuses to open a closed copy.
+var errNotAsVerified = errors.New("the copy has changed since it was verified")
+
+// openMigrated handles transfer.Open.
+func (r *request) openMigrated(response *transfer.Response) error {
+	var body transfer.OpenRequest
+	if err := r.decodeRequired(&body); err != nil {
+		return err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	lastWrite := time.Unix(0, s.engine.State().LastTime) // before the update, which may store delete markers
+	err = s.whileClosed(func() error {
+		if err := s.engine.Barrier(r); err != nil {
+			return err
+		}
+		if s.migrationState() != body.Expect {
+			return errNotAsVerified
+		}
+		settings := s.js.engineSettings(s.Config())
+		settings.Store = s.engine.Settings().Store
+		return s.engine.Update(r, settings, s.engine.Config())
+	})
+	if err == nil {
+		err = s.engine.Barrier(r) // a repeated request may find the change of an earlier one uncommitted
+	}
+	if err == nil && s.migration.closed.Load() {
+		err = s.serveMigrated(lastWrite)
+	}
+	response.State = s.migrationState()
+	r.interest = s.subjectInterest()
+	return err
+}

@@ -1,0 +1,110 @@
+package consumer
+
+import (
+	"context"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
+)
+
+// maxMigratedPending is the most messages that a migrated consumer gets as pending.
+const maxMigratedPending = 1 << 16
+
+// ResolveMigrated completes and checks the configuration of a consumer from another system.
+func ResolveMigrated(config *api.ConsumerConfig, rules *api.ConsumerPlace) error {
+	if !api.ValidName(config.Name) || len(config.Name) > maxNameLength || config.Direct {
+		return api.ErrConsumerCreate.With("the consumer has an invalid name, or is direct")
+	}
+	if config.Replicas > max(rules.Stream.Replicas, 1) { // the stream has fewer replicas than it had
+		config.Replicas = 0
+	}
+	return resolveConfig(config, rules, false)
+}
+
+// StoreMigrated adds a consumer to the engine's stream, at the position that its info on another system reports. The
+// set does not serve it until [Set.Recover] adds it.
+func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo) error {
+	config := from.Config
+	config.Name = from.Name
+	if err := ResolveMigrated(config, s.stream.ConsumerRules(config.Replicas)); err != nil {
+		return err
+	}
+	config.Stamp()
+	stored := storedConfig{Created: from.Created.UTC(), Config: *config}
+	if spec := selector.SpecOf(config.Metadata); !spec.IsZero() {
+		if err := s.checkSpecFits(spec, config); err != nil {
+			return err
+		}
+		stored.Author = &selector.Author{Account: s.env.Account}
+	}
+	stream, settings := s.stream.Engine(), s.engineSettings(&stored)
+	if from.Delivered.Stream == 0 && (settings.Start == engine.StartAtSequence || settings.Start == engine.StartAtTime) {
+		_, err := stream.AddConsumer(ctx, from.Name, settings, stored.encode())
+		return err
+	}
+	_, err := stream.RestoreConsumer(ctx, from.Name, settings, stored.encode(), migratedState(stream, from, &settings))
+	return err
+}
+
+// StoreMigratedFollower is StoreMigrated for the consumer that a mirror or source is going to request.
+func (s *Set) StoreMigratedFollower(ctx context.Context, requested *api.ConsumerConfig, after uint64) error {
+	makeDurable(requested)
+	at := api.SequencePair{Stream: after}
+	return s.StoreMigrated(ctx, &api.ConsumerInfo{
+		Name: requested.Name, Created: s.env.Clock.Now(), Config: requested, Delivered: at, AckFloor: at,
+	})
+}
+
+// migratedState derives an acknowledgement state from an info. That has the number of unacknowledged messages but not
+// their sequences, so every message between the ack floor and the last delivery counts as one.
+func migratedState(
+	stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings,
+) engine.ConsumerBackup {
+	last := stream.State().Last
+	delivered := engine.Position{Consumer: from.Delivered.Consumer, Stream: from.Delivered.Stream}
+	if waitsForStart := delivered.Consumer == 0 && settings.StartSeq > last; !waitsForStart {
+		delivered.Stream = min(delivered.Stream, last)
+	}
+	if settings.Ack == engine.AckNone || from.NumAckPending == 0 && !settings.Selective {
+		return engine.ConsumerBackup{Delivered: delivered}
+	}
+	floor := engine.Position{Consumer: from.AckFloor.Consumer, Stream: min(from.AckFloor.Stream, delivered.Stream)}
+	if floor.Consumer == 0 && !settings.Selective {
+		floor.Stream = max(floor.Stream, startOf(stream, delivered, settings))
+	}
+	limit := maxMigratedPending
+	if settings.MaxPending > 0 {
+		limit = min(limit, settings.MaxPending)
+	}
+	seqs := stream.LastMatching(settings.Filters, floor.Stream+1, delivered.Stream, limit+1)
+	if len(seqs) > limit || settings.MaxDeliver == 1 || settings.Selective || delivered.Consumer == 0 {
+		return engine.ConsumerBackup{Delivered: floor} // as pending messages they would not be delivered properly
+	}
+	state := engine.ConsumerBackup{Delivered: delivered}
+	for i, seq := range seqs {
+		state.Unsettled = append(state.Unsettled, engine.UnackedMessage{
+			Seq: seq, Position: min(floor.Consumer+1+uint64(i), delivered.Consumer), Attempts: 1,
+			Given: time.Unix(0, 0), // so it is due at once
+		})
+	}
+	return state
+}
+
+// startOf returns a sequence below the first delivery of a consumer. nats-server reports an ack floor of 0 until that
+// is acknowledged, wherever the consumer has started.
+func startOf(stream *engine.Stream, delivered engine.Position, settings *engine.ConsumerSettings) uint64 {
+	switch {
+	case settings.Start == engine.StartAtSequence:
+		return min(max(settings.StartSeq, 1)-1, delivered.Stream)
+	case settings.Start == engine.StartWithAll, settings.Start == engine.StartWithLastPerSubject,
+		delivered.Consumer > maxMigratedPending:
+		return 0
+	}
+	seqs := stream.LastMatching(settings.Filters, 1, delivered.Stream, int(delivered.Consumer))
+	if len(seqs) == 0 {
+		return 0
+	}
+	return seqs[0] - 1
+}
