@@ -38,6 +38,7 @@ type options struct {
 	cluster   bool
 	consumers bool
 	deploy    bool
+	migrate   bool
 	size      float64 // of the scale or cluster suite, as a fraction of the full size
 	transform bool    // run the transform suite
 	compiled  string  // binary of compiled/main.go
@@ -95,6 +96,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.transform, "transforms", false, "run the transform suite: CPU per message against compiled-in Go")
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
+	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
 	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
 	flags.StringVar(&o.keep, "keep", "", "keep the stores of -index in this directory, and use them again")
@@ -157,6 +159,8 @@ func (o options) check() error {
 		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
 	case o.index && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.storage != ""):
 		return errors.New("-index cannot be used with another suite, -futex or -store")
+	case o.migrate && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.server != "both"):
+		return errors.New("-migrate cannot be used with another suite, -futex or -server")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -249,6 +253,12 @@ func (o options) names() (names []string) {
 	if o.transform {
 		return o.transformRowNames()
 	}
+	if o.migrate {
+		for _, r := range o.migrationRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.deploy {
 		for _, r := range o.deployRows() {
 			names = append(names, r.name)
@@ -303,6 +313,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	programs, err := o.programs(ctx, dir)
 	if err != nil {
 		return err
+	}
+	if o.migrate {
+		return benchMigration(ctx, o, programs, dir, out, log)
 	}
 	if o.deploy {
 		return benchDeployments(ctx, o, programs[0], dir, out, log)
