@@ -2,6 +2,7 @@ package differential
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -103,7 +104,8 @@ func (a tenant) insist(subject, format string, args ...any) (response any) {
 		if err != nil {
 			return fmt.Errorf("%s: %w", subject, err)
 		}
-		if response = decode(m.Data); field(response, "error", "code") != nil && number(response, "error", "code") != 0 {
+		response = decode(m.Data)
+		if number(response, "error", "code") != 0 {
 			return fmt.Errorf("%s: %s", subject, m.Data)
 		}
 		return nil
@@ -152,7 +154,8 @@ func (l *traffic) consume(stream, consumer string) {
 
 func (l *traffic) consumeOne(stream, consumer string) {
 	nc := l.conn.Load()
-	m, err := nc.Request(apiPrefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, []byte(`{"expires":200000000}`), time.Second)
+	const request = `{"batch":1,"expires":200000000}`
+	m, err := nc.Request(apiPrefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, []byte(request), time.Second)
 	if err == nil && len(m.Data) > 0 {
 		l.received.Store(stream+" "+string(m.Data), true)
 		_ = nc.Publish(m.Reply, nil) // it is delivered again otherwise
@@ -244,6 +247,16 @@ func TestMigrationOfAClusterUnderLoadSurvivesKills(t *testing.T) {
 		})
 	}
 
+	floorOf := func(side tenant) uint64 {
+		return number(side.insist(apiPrefix+"CONSUMER.INFO.LOG.reader", ""), "ack_floor", "stream_seq")
+	}
+	eventually(t, func() error {
+		if floorOf(shop) < 5 {
+			return errors.New("the reader acknowledges nothing")
+		}
+		return nil
+	})
+
 	first := startMigration(t, "sync", flags)
 	awaitCopied()
 	first.kill()
@@ -278,8 +291,8 @@ func TestMigrationOfAClusterUnderLoadSurvivesKills(t *testing.T) {
 		})
 	}
 	configs.without("created").require(t, movedConfigs.without("created"))
-	if floor := number(moved.insist(apiPrefix+"CONSUMER.INFO.LOG.reader", ""), "ack_floor", "stream_seq"); floor == 0 {
-		t.Error("the consumer has lost its position")
+	if floor := floorOf(moved); floor < 5 {
+		t.Errorf("the ack floor is %d, and %d on the old side", floor, floorOf(shop))
 	}
 	requireMQTTState(t, fresh.slots[0].Server)
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
 	"regexp"
@@ -14,7 +15,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/mqtt"
-	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
 )
 
@@ -86,7 +86,6 @@ func migrateWith(t *testing.T, input, command string, flags []string, code int, 
 			t.Fatalf("migrate %s does not print %q:\n%s", command, text, output)
 		}
 	}
-	t.Logf("migrate %s:\n%s", command, output)
 	return string(output)
 }
 
@@ -149,7 +148,7 @@ func TestMigrationKeepsEverything(t *testing.T) {
 		migrate(t, "cutover --yes", all, 0, "The new side is open")
 		after := takeInventory(t, m.new)
 		before.without(notMigrated).require(t, after.without(notMigrated))
-		migrate(t, "cutover --yes", all, 0, "The new side is open")
+		migrate(t, "cutover --yes", all, 0, "The new side is open already")
 
 		migrate(t, "rollback", all, 0, "The old side is open")
 		before.require(t, takeInventory(t, m.old))
@@ -175,7 +174,8 @@ func requireWorkContinues(t *testing.T, s *server.Server, minor int) {
 			t.Errorf("%s: got %s, want %s", key, results[key], want)
 		}
 	}
-	for consumer, seq := range map[string]int{"busy": 4, "limited": 3, "filtered": 3, "unacked": 4, "all": 5, "new": 32} {
+	next := map[string]int{"busy": 4, "limited": 3, "filtered": 3, "unacked": 4, "all": 5, "new": 32}
+	for consumer, seq := range next {
 		if got := results["next of "+consumer]; !regexp.MustCompile(fmt.Sprintf(`^\{\d+ %d\}`, seq)).MatchString(got) {
 			t.Errorf("consumer %s delivers %s, want message %d", consumer, got, seq)
 		}
@@ -213,10 +213,13 @@ func TestMigrationFollowsEveryChangeOfTheOldSide(t *testing.T) {
 			shop.publish(prefix, 300)
 		}
 		shop.publish("again", 3)
-		raw, err := dial(m.old.Addr(), "shop")
+		raw, err := net.Dial("tcp", m.old.Addr())
 		shop.must(err)
+		defer raw.Close()
 		const odd = "NATS/1.0\r\nz:1\r\nA:  2 \r\nz:3\r\n\r\n"
-		shop.must(raw.sendAndFlush(fmt.Sprintf("HPUB bulk.*.é %d %[1]d\r\n%s\r\n", len(odd), odd)))
+		const connect = `CONNECT {"user":"shop","pass":"p","headers":true,"pedantic":false}`
+		_, err = fmt.Fprintf(raw, connect+"\r\nHPUB bulk.*.é %d %[1]d\r\n%s\r\n", len(odd), odd)
+		shop.must(err)
 		shop.awaitLast("BULK", 301)
 		shop.send("bulk.full", string(randomBytes(16384)))
 		migrate(t, "sync --once", m.as("shop"), 0)
@@ -292,7 +295,8 @@ func TestMigrationNamesWhatCannotMove(t *testing.T) {
 	old := m.old.URL("shop:p")
 	migrate(t, "cutover --yes", []string{"--from", old, "--to", old}, 1, "must name Trellis")
 	migrate(t, "cutover --yes", []string{"--from", old, "--to", m.new.URL("norestore:p")}, 1, "may not publish")
-	if text := migrate(t, "plan", []string{"--from", m.old.URL("shop:wrong"), "--to", old}, 1); strings.Contains(text, "wrong") {
+	text := migrate(t, "plan", []string{"--from", m.old.URL("shop:wrong"), "--to", old}, 1, "Authorization")
+	if strings.Contains(text, "wrong") {
 		t.Errorf("the password is printed: %s", text)
 	}
 	migrate(t, "plan", []string{"--from", old}, 2, "--to")
@@ -365,10 +369,10 @@ func TestMigrationKeepsMQTTSessions(t *testing.T) {
 	requireMQTTState(t, m.new)
 }
 
-var mqttSession = mqtt.Connect{ID: "device", Resume: true}
+var movedSession = mqtt.Connect{ID: "device", Resume: true}
 
 func leaveMQTTState(t *testing.T, s *server.Server) {
-	device, publisher := mqtt.Open(t, mqtt.Addr(s), 4, mqttSession), mqtt.Open(t, mqtt.Addr(s), 4, mqtt.Connect{})
+	device, publisher := mqtt.Open(t, mqtt.Addr(s), 4, movedSession), mqtt.Open(t, mqtt.Addr(s), 4, mqtt.Connect{})
 	device.Subscribe("plant/#", 1)
 	device.Send(mqtt.Packet{Topic: "plant/held", Payload: "held", QoS: 2, ID: 7})
 	device.Expect(mqtt.PUBREC)
@@ -382,7 +386,7 @@ func leaveMQTTState(t *testing.T, s *server.Server) {
 
 func requireMQTTState(t *testing.T, s *server.Server) {
 	device := mqtt.Dial(t, mqtt.Addr(s), 4)
-	if ack := device.Connect(mqttSession); ack.Code != 0 || !ack.Present {
+	if ack := device.Connect(movedSession); ack.Code != 0 || !ack.Present {
 		t.Fatalf("the session is not resumed: %v", ack)
 	}
 	device.Acknowledge(device.Receive("plant/a", "unacknowledged"))
@@ -419,5 +423,4 @@ func TestMigrationPage(t *testing.T) {
 	}
 	sync.await("A cutover has taken over")
 	shop.send("a.a", "")
-	natsgo.Flush(t, shop.nc)
 }

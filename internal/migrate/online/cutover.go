@@ -48,15 +48,23 @@ func (m *Migration) Cutover(ctx context.Context) error {
 	if err != nil {
 		return m.explain(err)
 	}
-	m.committed.Store(m.anyCopy(func(c *streamCopy) bool { return c.opened }))
+	m.committed = m.anyCopy(func(c *streamCopy) bool { return c.opened })
+	if m.committed && !m.anyCopy(func(c *streamCopy) bool { return !c.opened }) {
+		m.report("The new side is open already.")
+		return m.tidy(ctx)
+	}
 	pause, err := m.switchOver(ctx)
-	if err != nil && !m.committed.Load() {
+	if err != nil && !m.committed {
 		return m.abort(context.WithoutCancel(ctx), err)
 	}
 	if err != nil {
 		return m.explain(err)
 	}
 	m.reportResult(pause)
+	return m.tidy(ctx)
+}
+
+func (m *Migration) tidy(ctx context.Context) error {
 	if err := m.eachAccount(ctx, (*account).tidy); err != nil {
 		return fmt.Errorf("the new side is open, but: %w", err)
 	}
@@ -130,7 +138,7 @@ func (m *Migration) switchOver(ctx context.Context) (pause time.Duration, err er
 	if ctx.Err() != nil {
 		return 0, context.Cause(ctx)
 	}
-	m.committed.Store(true)
+	m.committed = true
 	err = m.eachAccount(ctx, (*account).open)
 	return time.Since(began), err
 }
@@ -327,7 +335,7 @@ func (m *Migration) reportResult(pause time.Duration) {
 			bytes += c.state.Bytes
 		}
 	}
-	m.report("Verified counts and checksums: %d streams, %d consumers, %d messages (%s).",
+	m.report("Verified counts and checksums. Streams: %d, consumers: %d, messages: %d (%s).",
 		streams, consumers, messages, bytesize.Format(bytes))
 	m.report("The new side is open. Writes paused for %v. Point the clients at it.", pause.Round(100*time.Microsecond))
 }

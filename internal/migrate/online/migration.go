@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +46,7 @@ type Migration struct {
 	accounts    []*account
 	uncovered   []string // accounts with streams for which no user was given
 	cuttingOver bool
-	committed   atomic.Bool // a copy is open, or may be
+	committed   bool // a copy is open, or may be
 	bulkReads   *semaphore.Weighted
 
 	copied, compared counter
@@ -80,6 +81,12 @@ func (m *Migration) warn(format string, args ...any) {
 	}
 }
 
+// warnOfRetry reports the first of some joined errors. When a server fails, the others say the same.
+func (m *Migration) warnOfRetry(err error) {
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	m.warn("%s; trying again", first)
+}
+
 // retry repeats an attempt until it succeeds, fails for good, or has got nowhere for some time.
 func (m *Migration) retry(ctx context.Context, patience time.Duration, attempt func() error) error {
 	backoff := wait.Backoff{First: 10 * time.Millisecond, Limit: 500 * time.Millisecond}
@@ -96,7 +103,7 @@ func (m *Migration) retry(ctx context.Context, patience time.Duration, attempt f
 			return errors.Join(context.Cause(ctx), err)
 		}
 		if time.Since(failingSince) > 100*time.Millisecond {
-			m.warn("%v; trying again", err)
+			m.warnOfRetry(err)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (a *account) sync(ctx context.Context) error {
 		case errors.Is(err, errCutoverBegun), errors.Is(err, errDenied), errors.Is(err, nats.ErrConnectionClosed):
 			return fmt.Errorf("cannot sync: %w", err)
 		case err != nil:
-			a.migration.warn("%v; trying again", err)
+			a.migration.warnOfRetry(err)
 		}
 		a.failing.Store(err != nil)
 		if !wait.Sleep(ctx, max(syncInterval, min(time.Since(began), 10*syncInterval))) {
