@@ -83,11 +83,13 @@ type migration struct {
 func (m *migration) run(row migrationRow, from, to program) (reference, migrating time.Duration, err error) {
 	m.servers = row.servers
 	var stop func()
-	if m.from, stop, err = m.open(from); err != nil {
+	m.from, stop, err = m.open(from)
+	if err != nil {
 		return 0, 0, err
 	}
 	defer stop()
-	if m.to, stop, err = m.open(to); err != nil {
+	m.to, stop, err = m.open(to)
+	if err != nil {
 		return 0, 0, err
 	}
 	defer stop()

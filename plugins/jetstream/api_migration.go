@@ -120,7 +120,8 @@ func (r *request) writeMigrated(response *transfer.Response) error {
 		if data == nil {
 			return err
 		}
-		if batch, err = transfer.Decode(data); err != nil {
+		batch, err = transfer.Decode(data)
+		if err != nil {
 			return err
 		}
 		return s.applyMigrated(batch)

@@ -49,6 +49,9 @@ var importRules = []importRule{
 	}},
 	{folder: "internal/migrate/natsstore", ours: []string{"internal/base"}},
 	{folder: "internal/migrate/stanstore", standard: true},
+	{folder: "internal/migrate/online", ours: []string{
+		"core", "plugins/jetstream/api", "internal/base", "internal/jsclient", "internal/migrate/transfer",
+	}},
 	{folder: "internal/migrate", ours: []string{
 		"core", "plugins/engine", "plugins/jetstream", "sdk", "internal/base", "internal/streaming",
 		"internal/replication",

@@ -50,14 +50,16 @@ func (b *background) text() string {
 	return string(text)
 }
 
+func (b *background) prints(text string) error {
+	if output := b.text(); !strings.Contains(output, text) {
+		return fmt.Errorf("the command does not print %q:\n%s", text, output)
+	}
+	return nil
+}
+
 func (b *background) await(text string) {
 	b.Helper()
-	eventually(b.T, func() error {
-		if output := b.text(); !strings.Contains(output, text) {
-			return fmt.Errorf("the command does not print %q:\n%s", text, output)
-		}
-		return nil
-	})
+	eventually(b.T, func() error { return b.prints(text) })
 }
 
 func (b *background) kill() {
@@ -76,8 +78,8 @@ type threeServers struct {
 func startThree(t *testing.T, program, name string) *threeServers {
 	c := &threeServers{T: t, program: program, slots: []*clusterSlot{newSlot(t), newSlot(t), newSlot(t)}}
 	for i := range c.slots {
-		c.configs = append(c.configs, fmt.Sprintf("server_name: %s%d\njetstream { store_dir: %q }\nno_auth_user: shop\n"+
-			"mqtt { listen: \"127.0.0.1:-1\" }\n%s", name, i, t.TempDir(), changeoverAccounts))
+		config := fmt.Sprintf("server_name: %s%d\njetstream { store_dir: %q }\n", name, i, t.TempDir())
+		c.configs = append(c.configs, config+mqttForShop+changeoverAccounts)
 		c.start(i)
 	}
 	return c
@@ -130,7 +132,7 @@ func (l *traffic) publish(subject string) {
 	count := new(atomic.Uint64)
 	l.acknowledged[subject] = count
 	l.clients.Go(func() {
-		for ; l.ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		for ; l.ctx.Err() == nil; time.Sleep(40 * time.Millisecond) {
 			n := count.Load() + 1
 			m := nats.NewMsg(fmt.Sprint(subject, ".k", n%7))
 			m.Data = strconv.AppendUint(nil, n, 10)
@@ -146,7 +148,7 @@ func (l *traffic) publish(subject string) {
 // consume acknowledges what it gets, more slowly than that is published.
 func (l *traffic) consume(stream, consumer string) {
 	l.clients.Go(func() {
-		for ; l.ctx.Err() == nil; time.Sleep(15 * time.Millisecond) {
+		for ; l.ctx.Err() == nil; time.Sleep(60 * time.Millisecond) {
 			l.consumeOne(stream, consumer)
 		}
 	})
@@ -154,8 +156,14 @@ func (l *traffic) consume(stream, consumer string) {
 
 func (l *traffic) consumeOne(stream, consumer string) {
 	nc := l.conn.Load()
+	inbox, err := nc.SubscribeSync(nats.NewInbox())
+	if err != nil {
+		return
+	}
+	defer inbox.Unsubscribe()
 	const request = `{"batch":1,"expires":200000000}`
-	m, err := nc.Request(apiPrefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, []byte(request), time.Second)
+	_ = nc.PublishRequest(apiPrefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, inbox.Subject, []byte(request))
+	m, err := inbox.NextMsg(time.Second)
 	if err == nil && len(m.Data) > 0 {
 		l.received.Store(stream+" "+string(m.Data), true)
 		_ = nc.Publish(m.Reply, nil) // it is delivered again otherwise

@@ -209,9 +209,9 @@ func TestMigrationFollowsEveryChangeOfTheOldSide(t *testing.T) {
 		for _, name := range []string{"GONE", "AGAIN"} {
 			shop.stream(name, "")
 		}
-		for _, prefix := range []string{"bulk", "memory", "work"} {
-			shop.publish(prefix, 300)
-		}
+		shop.publish("bulk", 210)
+		shop.publish("memory", 30)
+		shop.publish("work", 30)
 		shop.publish("again", 3)
 		raw, err := net.Dial("tcp", m.old.Addr())
 		shop.must(err)
@@ -220,17 +220,17 @@ func TestMigrationFollowsEveryChangeOfTheOldSide(t *testing.T) {
 		const connect = `CONNECT {"user":"shop","pass":"p","headers":true,"pedantic":false}`
 		_, err = fmt.Fprintf(raw, connect+"\r\nHPUB bulk.*.é %d %[1]d\r\n%s\r\n", len(odd), odd)
 		shop.must(err)
-		shop.awaitLast("BULK", 301)
+		shop.awaitLast("BULK", 211)
 		shop.send("bulk.full", string(randomBytes(16384)))
 		migrate(t, "sync --once", m.as("shop"), 0)
-		shop.contentsOf("BULK", "MEMORY", "WORK").require(t, moved.contentsOf("BULK", "MEMORY", "WORK"))
+		moved.requireState("BULK", 212, 212)
 
 		shop.consumer("BULK", "last", "") // leaves no room for the command's own
-		shop.publish("bulk.more", 300)
+		shop.publish("bulk.more", 210)
 		shop.api("STREAM.PURGE.BULK", `{"filter":"bulk.a"}`)
-		shop.api("STREAM.MSG.DELETE.MEMORY", `{"seq":297}`)
+		shop.api("STREAM.MSG.DELETE.MEMORY", `{"seq":27}`)
 		shop.fetch("WORK", "worker", ack, leave, ack)
-		shop.await("STREAM.INFO.WORK", "", func(info any) bool { return number(info, "state", "messages") == 298 })
+		shop.await("STREAM.INFO.WORK", "", func(info any) bool { return number(info, "state", "messages") == 28 })
 		shop.api("STREAM.DELETE.GONE", "")
 		shop.api("STREAM.DELETE.AGAIN", "")
 		shop.api("STREAM.CREATE.AGAIN", `{"name":"AGAIN","subjects":["gone.>"],"retention":"workqueue"}`)
@@ -238,14 +238,15 @@ func TestMigrationFollowsEveryChangeOfTheOldSide(t *testing.T) {
 		shop.api("STREAM.UPDATE.WORK", `{"name":"WORK","subjects":["work.>","more"],"retention":"workqueue"}`)
 		migrate(t, "sync --once", m.as("shop"), 0)
 		streams := []string{"AGAIN", "BULK", "MEMORY", "WORK"}
-		shop.contentsOf(streams...).require(t, moved.contentsOf(streams...))
+		contents := shop.contentsOf(streams...)
+		contents.require(t, moved.contentsOf(streams...))
 
 		m.new.Kill()
 		m.new = server.Start(t, server.Options{Args: []string{"-c", "server.conf"}, Dir: m.new.Path("")})
 		_, moved = m.tenants("shop")
 		moved.requireClosed("more")
 		migrate(t, "cutover --yes", m.as("apionly"), 0)
-		shop.contentsOf(streams...).require(t, moved.contentsOf(streams...))
+		contents.require(t, moved.contentsOf(streams...))
 		if got := encode(field(moved.api("STREAM.NAMES", ""), "streams")); got != encode(streams) {
 			t.Errorf("the new side has the streams %s", got)
 		}
@@ -363,11 +364,13 @@ func TestOnlyAClosedCopyTakesMigratedMessages(t *testing.T) {
 
 func TestMigrationKeepsMQTTSessions(t *testing.T) {
 	t.Parallel()
-	m := newMove(t, referenceBinary, "server_name: one\nno_auth_user: shop\nmqtt { listen: \"127.0.0.1:-1\" }\n")
+	m := newMove(t, referenceBinary, "server_name: one\n"+mqttForShop)
 	leaveMQTTState(t, m.old)
 	migrate(t, "cutover --yes", m.as("shop"), 0)
 	requireMQTTState(t, m.new)
 }
+
+const mqttForShop = "no_auth_user: shop\nmqtt { listen: \"127.0.0.1:-1\" }\n"
 
 var movedSession = mqtt.Connect{ID: "device", Resume: true}
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -102,7 +101,8 @@ func (c *client) callWithin(
 ) (err error) {
 	data, encoded := body.([]byte)
 	if !encoded && body != nil {
-		if data, err = json.Marshal(body); err != nil {
+		data, err = json.Marshal(body)
+		if err != nil {
 			return err
 		}
 	}
@@ -141,11 +141,8 @@ func (e finalError) Unwrap() error { return e.error }
 
 func finalf(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
 
-// isFinal reports whether an error, or one of several joined ones, rules out another attempt.
+// isFinal reports whether an error rules out another attempt. Of several refusals by servers, the first one decides.
 func isFinal(err error) bool {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok && slices.ContainsFunc(joined.Unwrap(), isFinal) {
-		return true
-	}
 	var refusal *api.Error
 	if errors.As(err, new(finalError)) || errors.Is(err, errDenied) || errors.Is(err, nats.ErrConnectionClosed) {
 		return true

@@ -87,16 +87,14 @@ func (c *streamCopy) refresh(ctx context.Context) error {
 // follow brings the copy up to c.original, which must have been read since the last call. It reports whether the copy
 // then has exactly the messages of c.original.
 func (c *streamCopy) follow(ctx context.Context) (exact bool, err error) {
-	if err = c.attach(ctx); err == nil {
-		exact = c.opened
-	}
-	if err == nil && !exact {
+	err = c.attach(ctx)
+	if err == nil && !c.opened {
 		exact, err = c.update(ctx)
 	}
 	c.noteLag(c.state.Last)
 	if err == nil {
 		c.differences = 0
-		return exact, nil
+		return exact || c.opened, nil
 	}
 	c.attached = false
 	if errors.As(err, new(*differenceError)) {

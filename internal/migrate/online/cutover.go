@@ -33,7 +33,6 @@ type closing struct {
 	closed    bool   // the original has been closed
 	fenced    bool   // and has passed the barrier, or needs none
 	fence     uint64 // the last sequence that the barrier has told
-	exact     bool   // the copy has exactly the messages of streamCopy.original
 	consumers []*consumerInfo
 }
 
@@ -236,7 +235,8 @@ func (c *streamCopy) finish(ctx context.Context, live bool) (err error) {
 	if c.opened {
 		return nil
 	}
-	if c.consumers, err = c.account.from.consumers(ctx, c.original); err != nil {
+	c.consumers, err = c.account.from.consumers(ctx, c.original)
+	if err != nil {
 		return err
 	}
 	// A message that an acknowledgement has removed meanwhile would stay in the copy for ever.
@@ -262,10 +262,11 @@ func (c *streamCopy) finish(ctx context.Context, live bool) (err error) {
 			}
 			continue
 		}
-		if c.exact, err = c.follow(ctx); err != nil {
+		exact, err := c.follow(ctx)
+		if err != nil {
 			return err
 		}
-		if c.exact {
+		if exact {
 			return c.checkSize(ctx)
 		}
 		if live && attempt >= liveAttempts {

@@ -273,8 +273,8 @@ func (a *account) planAccount(p *AccountPlan, room *api.AccountInfo, existing *l
 	}
 	for storage, limit := range map[string]int64{"file": room.Limits.MaxStorage, "memory": room.Limits.MaxMemory} {
 		if len(room.Tiers) == 0 && limit >= 0 && needed[storage] > uint64(limit) {
-			p.problems = append(p.problems, fmt.Sprintf("%sthe streams need %s of %s storage, and the new side allows %s",
-				prefix, bytesize.Format(needed[storage]), storage, bytesize.Format(uint64(limit))))
+			p.problems = append(p.problems, fmt.Sprintf("%sthe streams need %s of %s storage, and the new side "+
+				"allows %s", prefix, bytesize.Format(needed[storage]), storage, bytesize.Format(uint64(limit))))
 		}
 	}
 	if limit := room.Limits.MaxStreams; len(room.Tiers) == 0 && limit > 0 && streams > limit {

@@ -128,7 +128,8 @@ func (c *pushConn) secure(like *nats.Conn, server *url.URL) error {
 		config = o.TLSConfig.Clone()
 	}
 	if o.RootCAsCB != nil {
-		if config.RootCAs, err = o.RootCAsCB(); err != nil {
+		config.RootCAs, err = o.RootCAsCB()
+		if err != nil {
 			return err
 		}
 	}

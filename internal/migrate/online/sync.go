@@ -20,8 +20,8 @@ const (
 	// Progress is reported this often while it changes, and at least once in idleReport.
 	reportInterval = time.Second
 	idleReport     = time.Minute
-	// takeOverSubject is where, on the new side, a cutover asks a running sync to stop. Both are correct without it, but
-	// would keep undoing each other's verification.
+	// takeOverSubject is where, on the new side, a cutover asks a running sync to stop. Both are correct without it,
+	// but would keep undoing each other's verification.
 	takeOverSubject = "_INBOX.trellis-migrate.cutover"
 )
 

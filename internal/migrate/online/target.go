@@ -61,7 +61,7 @@ func (a *account) classify(ctx context.Context, state *transfer.State, original 
 	case state.Origin != original.origin():
 		return absent, finalf("the new side has another stream of this name: delete that, or use --exclude")
 	case existing.closure != nil:
-		return absent, finalf("the new side has messages from before a rollback: save them, and delete the stream there")
+		return absent, finalf("the new side has messages from before a rollback: save them, and delete it there")
 	case original.closure == nil && original.takesWrites():
 		return absent, finalf("it is open on both sides: run `trellis migrate rollback` with --to")
 	}
@@ -149,7 +149,8 @@ func (c *streamCopy) locate(ctx context.Context) error {
 		found = absent
 	}
 	if found == absent {
-		if state, err = c.create(ctx); err != nil {
+		state, err = c.create(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -141,7 +141,8 @@ func (w *writer) send(check func(*transfer.Response) error) error {
 func (w *writer) request(batch []byte) (response *transfer.Response, err error) {
 	c := w.copy
 	for part := range transfer.Parts(batch, w.limit+controlRoom, &w.part) {
-		if response, err = c.request(w.ctx, transfer.Write, part); err != nil {
+		response, err = c.request(w.ctx, transfer.Write, part)
+		if err != nil {
 			return nil, err
 		}
 		if !response.Closed {

@@ -104,9 +104,11 @@ func connectAll(cmd *cli.Command, warn func(string)) (pairs []online.Pair, err e
 			warn("Without --to, the new side stays as it is. Keep clients away from it.")
 			continue
 		}
-		if pairs[i].To, err = dial(cmd, "to", i); err != nil && needsTo {
+		pairs[i].To, err = dial(cmd, "to", i)
+		if err != nil && needsTo {
 			return pairs, err
-		} else if err != nil {
+		}
+		if err != nil {
 			warn(fmt.Sprintf("The new side stays as it is. Keep clients away from it: %v", err))
 		}
 	}

@@ -40,7 +40,8 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo) error {
 		stored.Author = &selector.Author{Account: s.env.Account}
 	}
 	stream, settings := s.stream.Engine(), s.engineSettings(&stored)
-	if from.Delivered.Stream == 0 && (settings.Start == engine.StartAtSequence || settings.Start == engine.StartAtTime) {
+	namesStart := settings.Start == engine.StartAtSequence || settings.Start == engine.StartAtTime
+	if namesStart && from.Delivered.Stream == 0 {
 		_, err := stream.AddConsumer(ctx, from.Name, settings, stored.encode())
 		return err
 	}
