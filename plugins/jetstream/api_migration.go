@@ -223,7 +223,7 @@ func (r *request) openMigrated(response *transfer.Response) error {
 			return errNotAsVerified
 		}
 		settings := s.js.engineSettings(s.Config())
-		settings.Store = s.engine.Settings().Store
+		settings.Store = "" // it stays
 		return s.engine.Update(r, settings, s.engine.Config())
 	})
 	if err == nil {

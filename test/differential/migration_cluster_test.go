@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -284,14 +285,17 @@ func TestMigrationOfAClusterUnderLoadSurvivesKills(t *testing.T) {
 	migrate(t, "cutover --yes", flags, 0, "The new side is open")
 	fresh.start(2)
 
+	// Late acknowledgements remove jobs only on the old side, and each side gives its own times to what a source that
+	// was behind copies after the cutover.
+	mayDiffer := regexp.MustCompile(`^JOBS (messages|bytes)|^SOURCED (bytes|message \d\d)`)
 	movedConfigs := make(inventory)
 	for _, s := range loadedStreams {
 		movedConfigs.addConfig(s[0], moved.insist(apiPrefix+"STREAM.INFO."+s[0], ""))
-		eventually(t, func() error { // the old side may still be removing an acknowledged job
+		eventually(t, func() error { // a mirror may be catching up, and the old side removing an acknowledged job
 			before, _ := shop.messagesOf(s[0])
 			after, _ := moved.messagesOf(s[0])
 			for key, want := range before {
-				if after[key] != want && (s[0] != "JOBS" || strings.Contains(key, " message ")) {
+				if after[key] != want && !mayDiffer.MatchString(key) {
 					return fmt.Errorf("%s: got %s, want %s", key, after[key], want)
 				}
 			}
