@@ -111,7 +111,7 @@ func TestChartImportsTheClaimsOfTheOfficialChart(t *testing.T) {
 	long(t)
 	need(t, "helm")
 	t.Parallel()
-	for replicas, values := range map[int]string{1: "replicas=1,env=null"} {
+	for replicas, values := range map[int]string{1: "replicas=1,env=null", 3: "replicas=3"} {
 		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
 			t.Parallel()
 			m := bootBare(t)
