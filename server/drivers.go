@@ -19,9 +19,12 @@ import (
 	"github.com/trellismq/trellis/plugins/process"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/object"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/storage-drivers/objects/dir"
+	"github.com/trellismq/trellis/storage-drivers/tiered"
 	"github.com/trellismq/trellis/wasm"
 )
 
@@ -29,8 +32,9 @@ import (
 type Drivers = host.Drivers
 
 // BuiltinDrivers returns the drivers and runtimes of the trellis program. The caller may add to the lists.
-// The build tag slim leaves out the SQL storage drivers, and the libraries of scripts, schemas and rules.
+// The build tag slim leaves out the SQL and S3 drivers, and the libraries of scripts, schemas and rules.
 func BuiltinDrivers() Drivers {
+	stores := append([]storage.Driver{file.Driver{}, memory.Driver{}}, sqlDrivers()...)
 	return Drivers{
 		Auth: []auth.Driver{
 			jwt.Driver{},
@@ -42,10 +46,7 @@ func BuiltinDrivers() Drivers {
 			oidc.Driver{},
 			ldap.Driver{},
 		},
-		Storage: append([]storage.Driver{
-			file.Driver{},
-			memory.Driver{},
-		}, sqlDrivers()...),
+		Storage:        append(stores, TieredDriver(stores)),
 		OmittedStorage: omittedStorage(),
 		Transform: []transform.Driver{
 			mapping.Driver{},
@@ -61,4 +62,10 @@ func BuiltinDrivers() Drivers {
 			script.Runtime{},
 		},
 	}
+}
+
+// TieredDriver returns a storage driver named "tiered" that can wrap the given storage drivers, and use the built-in
+// object drivers as well as those given. A program with drivers of its own puts it in place of the built-in one.
+func TieredDriver(local []storage.Driver, objects ...object.Driver) storage.Driver {
+	return tiered.New(local, append([]object.Driver{dir.Driver{}, s3Driver()}, objects...)...)
 }

@@ -1,0 +1,173 @@
+package s3
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage/object"
+	"github.com/trellismq/trellis/sdk/textfile"
+)
+
+// attempts is how often the client sends a request that fails or is throttled. A reader should soon learn the cause.
+const attempts = 3
+
+// Driver opens buckets.
+type Driver struct{}
+
+// Describe returns the driver's name and options.
+func (Driver) Describe() object.Description { return object.Description{Name: "s3", Options: table} }
+
+// Open returns the bucket without making a request.
+func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (object.Bucket, error) {
+	endpoint, err := parseEndpoint(endpointOption.Get(settings))
+	if err != nil {
+		return nil, err
+	}
+	secure := endpoint.Scheme == "https"
+	transport, err := newTransport(secure, caFileOption.Get(settings))
+	if err != nil {
+		return nil, err
+	}
+	options := &minio.Options{
+		Creds: credentialsOf(settings), Secure: secure, Transport: transport, MaxRetries: attempts,
+		Region: cmp.Or(regionOption.Get(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+	}
+	if pathStyleOption.Get(settings) {
+		options.BucketLookup = minio.BucketLookupPath
+	} else if settings.Has("path_style") {
+		options.BucketLookup = minio.BucketLookupDNS
+	}
+	client, err := minio.NewCore(endpoint.Host, options)
+	if err != nil {
+		return nil, fmt.Errorf("endpoint %s: %w", endpoint, err)
+	}
+	return &bucket{client: client, name: bucketOption.Get(settings), transport: transport}, nil
+}
+
+func newTransport(secure bool, caFile string) (*http.Transport, error) {
+	transport, err := minio.DefaultTransport(secure)
+	if err != nil {
+		return nil, err
+	}
+	transport.MaxIdleConnsPerHost = 48
+	if !secure || caFile == "" {
+		return transport, nil
+	}
+	text, err := textfile.Read(caFile)
+	if err != nil {
+		return nil, fmt.Errorf("ca_file: %w", err)
+	}
+	transport.TLSClientConfig.RootCAs = x509.NewCertPool()
+	if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("ca_file %s has no certificate in PEM form", caFile)
+	}
+	return transport, nil
+}
+
+// credentialsOf returns the configured key, or else the chain of the usual sources.
+func credentialsOf(settings *option.Settings) *credentials.Credentials {
+	if key := accessKeyOption.Get(settings); key != "" {
+		return credentials.NewStaticV4(key, secretKeyOption.Get(settings), tokenOption.Get(settings))
+	}
+	chain := []credentials.Provider{&credentials.EnvAWS{}, &credentials.EnvMinio{}, &credentials.FileAWSCredentials{}}
+	// The provider of roles has one endpoint for whichever source it picks.
+	assigned := cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
+		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
+	switch {
+	case assigned != "":
+		chain = append(chain, &credentials.IAM{})
+	case !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
+		chain = append(chain, &credentials.IAM{Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")})
+	}
+	return credentials.NewChainCredentials(chain)
+}
+
+type bucket struct {
+	client    *minio.Core
+	name      string
+	transport *http.Transport
+}
+
+// Put implements [object.Bucket]. The service verifies the SHA-256 sum, which is part of the signature.
+func (b *bucket) Put(ctx context.Context, key string, data []byte) error {
+	sum := sha256.Sum256(data)
+	options := minio.PutObjectOptions{DisableContentSha256: true} // that is, not chunk by chunk
+	_, err := b.client.PutObject(
+		ctx, b.name, key, bytes.NewReader(data), int64(len(data)), "", hex.EncodeToString(sum[:]), options)
+	return b.explain(err)
+}
+
+// Get implements [object.Bucket].
+func (b *bucket) Get(ctx context.Context, key string, offset int64, p []byte) (int, error) {
+	var options minio.GetObjectOptions
+	options.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+int64(len(p))-1))
+	body, _, header, err := b.client.GetObject(ctx, b.name, key, options)
+	switch answer := minio.ToErrorResponse(err); {
+	case err == nil:
+	case answer.Code == minio.NoSuchKey && answer.XMLName.Local != "":
+		// The client gives that code to any status 404, also to that of a proxy which has lost its route.
+		return 0, fmt.Errorf("%w: %s in bucket %s", object.ErrNotFound, key, b.name)
+	case answer.Code == minio.InvalidRange:
+		return 0, nil
+	default:
+		return 0, b.explain(err)
+	}
+	defer body.Close()
+	size, err := rangeSize(header.Get("Content-Range"), offset, len(p))
+	if err != nil {
+		return 0, b.explain(err)
+	}
+	n, err := io.ReadFull(body, p[:size])
+	return n, b.explain(err)
+}
+
+// rangeSize returns the number of bytes in an answer to a request for wanted bytes from an offset.
+func rangeSize(contentRange string, offset int64, wanted int) (int, error) {
+	var first, last, total int64
+	_, err := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &first, &last, &total)
+	if err != nil || first != offset || last < first || total <= last || last != min(offset+int64(wanted), total)-1 {
+		return 0, fmt.Errorf("the answer has the range %q, not the one that was asked for", contentRange)
+	}
+	return int(last - first + 1), nil
+}
+
+// Delete implements [object.Bucket].
+func (b *bucket) Delete(ctx context.Context, key string) error {
+	err := b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
+	if answer := minio.ToErrorResponse(err); answer.Code == minio.NoSuchKey && answer.XMLName.Local != "" {
+		return nil
+	}
+	return b.explain(err)
+}
+
+// explain adds the bucket and the service's code to an error.
+func (b *bucket) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	if answer, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		return fmt.Errorf("bucket %s: %s (status %d): %w", b.name, answer.Code, answer.StatusCode, err)
+	}
+	return fmt.Errorf("bucket %s: %w", b.name, err)
+}
+
+// Close implements [object.Bucket].
+func (b *bucket) Close() error {
+	b.transport.CloseIdleConnections()
+	return nil
+}

@@ -1,0 +1,50 @@
+// Package tiered is the storage driver that wraps a local store, and moves the old records of its logs to an object
+// store.
+//
+// The local store takes all writes, and holds each log above a boundary. The records below are in extents: runs of one
+// log, of which an object holds many. The manifest, a hidden log of the local store, lists the objects and extents, and
+// what was removed from them. It changes in the same batches as the host's logs, so the local store's atomicity and
+// order cover it. README.md specifies the formats.
+//
+// # Crash protocol
+//
+// Each step is durable before the next begins:
+//
+//  1. The manifest lists the object's key.
+//  2. The object is uploaded.
+//  3. One batch lists its extents, and truncates the local logs or drops the extents that they replace.
+//  4. When all its extents are removed or replaced, a batch drops them.
+//  5. The object is deleted.
+//  6. The manifest drops its key.
+//
+// An object without extents is therefore garbage, whether a crash came after step 1, 2, 4 or 5. Only listed keys are
+// ever deleted, and the bucket is never listed.
+//
+// # Concurrency
+//
+// A removal from an extent is an entry that is added to the host's batch. It needs neither the object store nor the
+// disk. Before the worker reads records for an upload, it makes all later removals from them produce such entries too.
+// An extent records the last entry that it includes, and gets the later ones, in memory as well as at a restart. If a
+// log is dropped or truncated at its end meanwhile, its sequences may be reused, and the new extent is abandoned.
+//
+// The local store shows a batch before it calls back. A reader that depends on the difference looks at the manifest's
+// last sequence, applies the pending changes itself, and reads again if records have moved.
+//
+// # Ownership
+//
+// A store changes only objects under its own random prefix. It takes a new one if its local store is a copy (see
+// placeOf), or if the prefix's owner object holds a token that the manifest does not know. Tokens change at each start,
+// and at most once a minute while objects do. A store with a new prefix copies its objects there, by rewriting them.
+//
+// # Design
+//
+//   - The sequence, time and size of every record stay local, in about four bytes. Totals are then exact, and limits,
+//     expiry and searches by time work during an outage.
+//   - Logs share objects, or many slow streams would need a request each. In exchange, an object is freed by rewriting
+//     what is left of it.
+//   - An object is uploaded with one request. Multipart uploads leave parts that only a listing finds.
+//   - Repaired records are kept in the local store as patches, since a batch must not wait for the object store.
+//   - An extent with damaged records is not rewritten without them: its object may only be misplaced.
+//   - The manifest is stored twice, because one flipped bit would otherwise cost all objects. The second copy of a
+//     table is in its object.
+package tiered

@@ -1,0 +1,155 @@
+package tiered
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/storage/object"
+	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
+)
+
+// ownerName is the object under a store's prefix that holds the token of the store that may change it.
+const ownerName = "owner"
+
+// claim is the worker's knowledge of the owner object.
+type claim struct {
+	probed    time.Time // when it was last read
+	rotated   time.Time // when this worker last wrote it
+	announced time.Time // when a token that is not yet written entered the manifest; zero if there is none
+}
+
+func (s *store) owner() (owner format.Owner, objects int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.inventory.head.Owner, len(s.inventory.objects)
+}
+
+func (w *worker) setOwner(ctx context.Context, owner format.Owner) error {
+	return w.commit(ctx, func(u *update) { u.owner = owner })
+}
+
+// readToken returns the content of the owner object under a prefix, or "" if there is none.
+func (w *worker) readToken(ctx context.Context, prefix string) (string, error) {
+	token := make([]byte, 64)
+	n, err := w.bucket.get(ctx, prefix+ownerName, 0, token)
+	if err != nil && !errors.Is(err, object.ErrNotFound) {
+		return "", err
+	}
+	w.probed = time.Now()
+	return string(token[:n]), nil
+}
+
+// probe checks from time to time that the object store answers, and that the prefix is still the store's own.
+func (w *worker) probe(ctx context.Context) error {
+	if time.Since(w.probed) < probeTicks*w.tick && !w.bucket.readsFail() {
+		return nil
+	}
+	owner, objects := w.owner()
+	if objects > 0 {
+		return w.checkOwner(ctx, w.rotated.IsZero())
+	}
+	if owner.Prefix != "" {
+		return w.release(ctx)
+	}
+	_, err := w.readToken(ctx, w.basePrefix)
+	return err
+}
+
+// verifyOwner makes sure that the store has a prefix of its own. It precedes all uploads and deletions.
+func (w *worker) verifyOwner(ctx context.Context) error {
+	return w.checkOwner(ctx, time.Since(w.rotated) >= rotationTicks*w.tick)
+}
+
+// checkOwner moves to a new prefix unless the current one is the store's own. With rotate it replaces the token, so
+// that an older copy of the local store does not know it.
+func (w *worker) checkOwner(ctx context.Context, rotate bool) error {
+	owner, _ := w.owner()
+	token, reason, err := w.disowned(ctx, owner)
+	if err != nil {
+		return err
+	}
+	if reason != "" {
+		return w.fork(ctx, owner, reason)
+	}
+	if w.announced.IsZero() && (rotate || token == "") {
+		owner.Tokens = [2]string{token, rand.Text()}
+		if err := w.setOwner(ctx, owner); err != nil {
+			return err
+		}
+		w.announced = time.Now()
+	}
+	// A token is written once a power loss can no longer take it from the manifest.
+	if w.announced.IsZero() || token != "" && time.Since(w.announced) < w.syncDelay {
+		return nil
+	}
+	return w.writeToken(ctx, owner)
+}
+
+// disowned returns the token in the bucket, and the reason why the prefix is not the store's own, if there is one.
+func (w *worker) disowned(ctx context.Context, owner format.Owner) (token, reason string, err error) {
+	name, configured := strings.CutPrefix(owner.Prefix, w.basePrefix)
+	switch {
+	case owner.Prefix == "":
+		_, err = w.readToken(ctx, w.basePrefix) // a store that cannot upload stays an ordinary local store
+		return "", "it has none", err
+	case owner.Place != w.place:
+		return "", "the local store is a copy", nil
+	case !configured || strings.Count(name, "/") != 1:
+		return "", "the configured prefix has changed", nil
+	}
+	token, err = w.readToken(ctx, owner.Prefix)
+	if token != "" && token != owner.Tokens[0] && token != owner.Tokens[1] {
+		reason = "a newer copy of the local store has used the prefix"
+	}
+	return token, reason, err
+}
+
+func (w *worker) writeToken(ctx context.Context, owner format.Owner) error {
+	if err := w.bucket.put(ctx, owner.Prefix+ownerName, []byte(owner.Tokens[1])); err != nil {
+		return err
+	}
+	w.announced = time.Time{}
+	w.rotated = time.Now()
+	return nil
+}
+
+// fork moves to a new prefix. The objects under the old one are read until they are copied, and never changed.
+func (w *worker) fork(ctx context.Context, old format.Owner, reason string) error {
+	owner := format.Owner{
+		Prefix: w.basePrefix + strings.ToLower(rand.Text()) + "/", Place: w.place, Tokens: [2]string{1: rand.Text()},
+	}
+	if err := w.setOwner(ctx, owner); err != nil {
+		return err
+	}
+	w.announced = time.Now()
+	w.mu.Lock()
+	borrowed := len(w.inventory.objects)
+	for _, o := range w.inventory.objects {
+		w.inventory.review[o] = true
+	}
+	w.mu.Unlock()
+	if borrowed > 0 {
+		w.log.Warn("The store takes a new prefix and copies its objects there; it leaves the old ones in place",
+			"reason", reason, "old", old.Prefix, "new", owner.Prefix, "objects", borrowed)
+	} else {
+		w.log.Info("The store takes a prefix for its objects", "prefix", owner.Prefix)
+	}
+	return w.writeToken(ctx, owner)
+}
+
+// release gives up the prefix of a store that has no objects.
+func (w *worker) release(ctx context.Context) error {
+	owner, _ := w.owner()
+	_, reason, err := w.disowned(ctx, owner)
+	if err == nil && reason == "" {
+		err = w.bucket.delete(ctx, owner.Prefix+ownerName)
+	}
+	if err != nil {
+		return err
+	}
+	w.announced = time.Time{}
+	return w.setOwner(ctx, format.Owner{})
+}

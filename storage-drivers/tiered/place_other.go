@@ -1,0 +1,5 @@
+//go:build !linux
+
+package tiered
+
+func fileID(string) string { return "" }

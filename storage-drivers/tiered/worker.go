@@ -1,0 +1,115 @@
+package tiered
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Times in ticks.
+const (
+	maxBackoffTicks = 4  // between two passes that fail
+	probeTicks      = 30 // between two requests that only check the object store
+	blockedTicks    = 60 // before records that could not be read are tried again
+	rotationTicks   = 60 // between two owner tokens, while the store changes its objects
+)
+
+// worker is the goroutine that uploads, rewrites and deletes objects. It alone commits batches of the driver's own.
+type worker struct {
+	*store
+	claim
+	planner
+	settled time.Time // when removals were last counted
+	problem error     // the latest reason for store.blocked
+	blocks  time.Time // when that was found
+	logged  string    // the last error of a pass
+}
+
+func newWorker(s *store) *worker {
+	return &worker{store: s, planner: planner{skipUntil: make(map[storage.LogID]time.Time)}}
+}
+
+func (w *worker) run(ctx context.Context) {
+	backoff := wait.Backoff{First: w.tick / 4, Limit: maxBackoffTicks * w.tick}
+	ticker := time.NewTicker(w.tick)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-w.wake:
+		}
+		busy, err := w.pass(ctx)
+		switch {
+		case ctx.Err() != nil:
+		case err != nil:
+			w.logFailure(err)
+			if busy || wait.Sleep(ctx, backoff.Next()) {
+				w.wakeWorker()
+			}
+		case busy:
+			backoff.Reset()
+			w.wakeWorker()
+		default:
+			backoff.Reset()
+			w.bucket.forget()
+		}
+	}
+}
+
+// logFailure logs a new error, unless the bucket or the host reports it.
+func (w *worker) logFailure(err error) {
+	if !errors.Is(err, storage.ErrRemote) && !errors.Is(err, storage.ErrStopped) && err.Error() != w.logged {
+		w.logged = err.Error()
+		w.log.Warn("Objects could not be maintained, will retry", "error", err)
+	}
+}
+
+// pass does a bounded part of each kind of work, and reports whether it has moved any records or deleted any objects.
+// One kind that fails does not hold up the others.
+func (w *worker) pass(ctx context.Context) (busy bool, err error) {
+	w.cache.expire()
+	if err := w.settle(ctx); err != nil {
+		return false, err
+	}
+	sources, budget, err := w.planOffload(ctx)
+	if err != nil {
+		return false, err
+	}
+	garbage, rewrites := w.reviewObjects()
+	w.reportBlocked()
+	if len(sources)+len(garbage)+len(rewrites) == 0 {
+		return false, w.probe(ctx)
+	}
+	if err := w.verifyOwner(ctx); err != nil {
+		return false, err
+	}
+	offloaded, offloadErr := w.upload(ctx, sources, budget)
+	rewritten, rewriteErr := w.upload(ctx, rewrites, maxUploads*w.objectSize)
+	collected, collectErr := w.collect(ctx, garbage)
+	return offloaded || rewritten || collected, cmp.Or(offloadErr, rewriteErr, collectErr)
+}
+
+// block reports records that cannot be copied.
+func (w *worker) block(err error) {
+	if w.problem == nil {
+		w.log.Error("Damaged messages hold up the maintenance of objects", "error", err)
+	}
+	w.problem = err
+	w.blocks = time.Now()
+}
+
+// reportBlocked updates the status. A problem that persists is found again before its report ends.
+func (w *worker) reportBlocked() {
+	if time.Since(w.blocks) > (blockedTicks+5)*w.tick {
+		w.problem = nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.blocked = w.problem
+}
