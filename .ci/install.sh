@@ -58,15 +58,16 @@ install_system_packages() {
   } >"$out/apt.log" 2>&1 || { tail -n 5 "$out/apt.log"; return 1; }
 }
 
-# Debian has no helm, cosign or oras, and its docker-compose is the retired version 1, so they come from conda-forge.
+# Debian has no helm, cosign, oras or minio, and its docker-compose is the retired version 1, so they come from
+# conda-forge. The tests that need minio start it.
 install_deployment_tools() {
-  local packages=(kubernetes-helm=4.2.0 docker-compose=5.5.1 cosign=3.0.4 oras=1.2.3) stamp
+  local packages=(kubernetes-helm=4.2.0 docker-compose=5.5.1 cosign=3.0.4 oras=1.2.3 minio-server=2025.01.20.14.49.07) stamp
   stamp=$tools/deploy/installed-$(printf %s "${packages[@]}")
   [ ! -e "$stamp" ] || return 0
   present micromamba || { echo "there is no micromamba; tests that need these are skipped: ${packages[*]}"; return 0; }
   rm -rf "$tools/deploy"
   micromamba create -q -y -p "$tools/deploy" -c conda-forge "${packages[@]}" &&
-    ln -sf "$tools"/deploy/bin/{helm,docker-compose,cosign,oras} "$tools/bin/" && touch "$stamp"
+    ln -sf "$tools"/deploy/bin/{helm,docker-compose,cosign,oras,minio} "$tools/bin/" && touch "$stamp"
 }
 
 install_linters() {

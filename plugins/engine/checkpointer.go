@@ -80,6 +80,10 @@ func (k *checkpointer) dueLocked(o checkpoint.Occasion) bool {
 
 // needsUpkeepLocked reports whether the log has work for the trimmer.
 func (k *checkpointer) needsUpkeepLocked() bool {
+	writable := k.phase != checkpointsPlacing && k.phase != checkpointsDisabled
+	if k.stream.store.remote && writable && k.dueLocked(checkpoint.Upkeep) { // before a slow stream is uploaded
+		return true
+	}
 	if k.phase != checkpointsActive {
 		return false
 	}
@@ -181,6 +185,9 @@ func placeCheckpoints(s *Stream) {
 		k.phase = checkpointsDisabled
 	case k.phase == checkpointsPlacing:
 		k.phase = checkpointsPlaced
+		if s.store.remote && !s.followingLocked() {
+			s.trimmer.scheduleLocked()
+		}
 	case k.phase == checkpointsDisabled: // the stream was deleted meanwhile
 		_ = s.engine.stores.Forget(s.id.Log(layout.Checkpoints)) // a stale entry is harmless
 	}

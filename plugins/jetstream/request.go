@@ -97,7 +97,7 @@ func (r *request) enqueue(e *endpoint) {
 	if e.reads() && e.access != readsMessages { // reading from the store can be as slow as writing
 		queue, limit = &js.readQueue, settings.MaxInfos
 	}
-	job := &dispatch.Job{Queue: queue}
+	job := &dispatch.Job{Queue: queue, Detaches: e.access == readsMessages}
 	if js.cluster == nil {
 		job.Locks = dispatch.Locks(r.connection, r.accountName, r.arg(0), e.access)
 	} else {

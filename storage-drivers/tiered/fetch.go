@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/object"
 	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
@@ -124,6 +125,19 @@ func (s *store) block(ctx context.Context, ref blockRef, a access) (*format.Bloc
 	c.mu.Unlock()
 	if window > 0 && !a.reverse {
 		s.readAhead(ctx, ref, min(window, maxWindow, c.budget/4))
+	}
+	return it.wait(ctx)
+}
+
+// wait returns the item's block once it is downloaded.
+func (it *item) wait(ctx context.Context) (*format.Block, error) {
+	select {
+	case <-it.ready:
+		return it.block, it.err
+	default:
+	}
+	if err := remotewait.Announce(ctx); err != nil {
+		return nil, err
 	}
 	select {
 	case <-it.ready:

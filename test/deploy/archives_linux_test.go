@@ -113,7 +113,7 @@ func TestSlimBuildSaysWhySQLDriversAreMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, module := range info.Deps {
-		if regexp.MustCompile(`cel-go|jsonschema|protocompile|esbuild|sqlite|pgx|mysql`).MatchString(module.Path) {
+		if regexp.MustCompile(`cel-go|jsonschema|protocompile|esbuild|sqlite|pgx|mysql|minio-go`).MatchString(module.Path) {
 			t.Errorf("the slim build links %s", module.Path)
 		}
 	}

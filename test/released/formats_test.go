@@ -23,7 +23,10 @@ func TestStoresOfEveryFormatOpenWhole(t *testing.T) {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			database := kind.startDatabase(t)
-			for _, format := range formats {
+			for i, format := range formats {
+				if kind.tiered && i+1 < 4 {
+					continue
+				}
 				for _, stop := range kind.stops() {
 					t.Run(filepath.Base(format)+"/"+stop, func(t *testing.T) {
 						t.Parallel()

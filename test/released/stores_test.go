@@ -26,6 +26,7 @@ type storeKind struct {
 	sealed    bool
 	backup    bool // the fixture holds a backup in place of the store
 	cleanOnly bool // a kill would add nothing to what other kinds cover
+	tiered    bool // since format 4
 }
 
 // Small files make the workload complete several segments and keep the fixtures small.
@@ -38,6 +39,8 @@ var storeKinds = []storeKind{
 	{name: "file-sealed-aes", settings: fileSettings + `, seal { key: "fixture key", cipher: aes }`, sealed: true,
 		cleanOnly: true},
 	{name: "backup", settings: fileSettings, backup: true, cleanOnly: true},
+	{name: "tiered", tiered: true, settings: "driver: tiered, keep_local: 1KB, object_size: 4KB, local { " +
+		fileSettings + ` }, objects { driver: dir, dir: objects, timeout: "1h" }`},
 	{name: "sqlite", settings: "driver: sqlite, file: main.db"},
 	{name: "postgres", settings: "driver: postgres, dsn_file: dsn", external: &postgres},
 	{name: "mariadb", settings: "driver: mysql, dsn_file: dsn", external: &mariadb},

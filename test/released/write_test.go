@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/test/released/archive"
 	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/web"
 )
 
 var writeFormat = flag.Int("write-format", 0, "write the fixtures of this new format `number` into testdata")
@@ -58,6 +59,12 @@ func writeFixture(t *testing.T, kind storeKind, database *databaseServer, format
 	}
 	s := startIn(t, dir)
 	writeFirstPhase(connect(t, s, "shop"), connect(t, s, "bank"), kind.sealed)
+	if kind.tiered { // the second phase then removes messages from objects
+		web.Of(s, t).Until("/storez", func(storez web.Object) bool {
+			objects, _ := web.List(t, storez, "stores")[0]["objects"].(map[string]any)
+			return web.Number(t, objects, "records") > 0 && web.Number(t, objects, "backlog_bytes") == 0
+		})
+	}
 	s.Stop()
 
 	s = startIn(t, dir)

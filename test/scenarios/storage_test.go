@@ -96,7 +96,7 @@ func TestWrongStores(t *testing.T) {
 `
 	texts := []string{
 		`server.conf:2:3: default: there is no store "nowhere"`,
-		`server.conf:3:7: store "a": unknown storage driver "nope", this program has: file, memory, mysql, postgres, sqlite`,
+		`server.conf:3:7: store "a": unknown storage driver "nope", this program has: file, memory, mysql, postgres, sqlite, tiered`,
 		`server.conf:4:21: unknown field "dirr"`,
 		`server.conf:4:3: missing option "dir"`,
 		`server.conf:5:29: sync is "sometimes", but must be "always" or "interval"`,

@@ -37,7 +37,7 @@ type Tuning struct {
 	ChunkMessages int    // messages per chunk
 	ChunkBytes    int    // bytes of messages that warrant a chunk, however few they are
 	MinLogBytes   uint64 // a shorter log is never compacted
-	Complete      bool   // around a restart, a single message warrants a chunk
+	Complete      bool   // around a restart and at upkeep, a single message warrants a chunk
 
 	PageMessages int
 	// MinExtent and MaxExtent bound the messages of a new extent. MinExtent is also the number of recent messages that
@@ -114,7 +114,7 @@ func (l *Log) Due(s Stream, t *Tuning, o Occasion) bool {
 // a chunk suffices.
 func (l *Log) chunkDue(last uint64, t *Tuning, o Occasion) bool {
 	messages := t.ChunkMessages
-	if o == Restart && t.Complete {
+	if (o == Restart || o == Upkeep) && t.Complete {
 		return l.uncovered > 0
 	}
 	if o == Restart {

@@ -1,11 +1,13 @@
 package consumer
 
 import (
+	"errors"
 	"runtime"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // step handles what is due, delivers one batch of messages and arms the timer. It reports whether clients want more
@@ -68,7 +70,7 @@ func (c *Consumer) assign(limit int, now int64) {
 	page := &c.out.Page
 	page.Tentative = true
 	if err := c.engine.Fetch(c.ctx, limit, page); err != nil {
-		if c.selector != nil {
+		if c.selector != nil || errors.Is(err, storage.ErrRemote) {
 			c.stall(err, now)
 		}
 		return

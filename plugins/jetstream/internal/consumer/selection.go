@@ -68,9 +68,10 @@ func (c *Consumer) applySelection(config *api.ConsumerConfig, author *selector.A
 	}
 }
 
-// stall handles a failed fetch of a consumer with a selector, such as one whose transform was removed.
+// stall retries a failed fetch later: one that needs an object store, or one of a consumer with a selector, such as
+// one whose transform was removed.
 func (c *Consumer) stall(err error, now int64) {
-	if !c.stalled && c.selector.Check() != nil {
+	if !c.stalled && c.selector != nil && c.selector.Check() != nil {
 		c.stalled = true
 		c.env.Log.Warn("A consumer delivers nothing for now", "consumer", c.name, "error", err)
 	}

@@ -2,6 +2,7 @@ package directget
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"time"
 
@@ -42,7 +43,7 @@ type batchState struct {
 func (r *responder) getBatch(reply []byte, request *api.MsgGetRequest) {
 	q := Lookup(request)
 	q.Select, q.Count = engine.From, true
-	r.sendPages(q, statusNotFound, &batchState{
+	r.sendPages(r.impatient, q, statusNotFound, &batchState{
 		reply: reply, noHeaders: request.NoHeaders,
 		messagesLeft: request.Batch, bytesLeft: cmp.Or(request.MaxBytes, defaultMaxBytes),
 	})
@@ -60,7 +61,7 @@ func (r *responder) getLastOfEach(reply []byte, request *api.MsgGetRequest) {
 	if request.UpToTime != nil {
 		q.Before = nanotime.Clamp(*request.UpToTime)
 	}
-	r.sendPages(q, statusNoResults, &batchState{
+	r.sendPages(r.impatient, q, statusNoResults, &batchState{
 		reply:        reply,
 		messagesLeft: cmp.Or(request.Batch, maxSubjects), bytesLeft: cmp.Or(request.MaxBytes, defaultMaxBytes),
 	})
@@ -68,13 +69,17 @@ func (r *responder) getLastOfEach(reply []byte, request *api.MsgGetRequest) {
 
 // sendPages sends the result of a lookup page by page, then the end-of-batch status. notFound is the status for an
 // empty result.
-func (r *responder) sendPages(q *engine.Lookup, notFound string, b *batchState) {
+func (r *responder) sendPages(ctx context.Context, q *engine.Lookup, notFound string, b *batchState) {
 	for b.messagesLeft > 0 && b.bytesLeft > 0 {
 		q.Messages, q.Bytes = min(b.messagesLeft, pageMessages), min(b.bytesLeft, pageBytes)
-		found, err := r.stream.Get(r.ctx, q, &r.page)
+		found, err := r.stream.Get(ctx, q, &r.page)
 		if q.Select == engine.LatestOfEach { // all pages show the stream as the first one saw it
 			b.upToSeq = cmp.Or(b.upToSeq, found.UpTo)
 			q.UpTo, q.Before = b.upToSeq, time.Time{}
+		}
+		if errors.Is(err, errWouldWait) {
+			r.detach(func(ctx context.Context, r *responder) { r.sendPages(ctx, q, notFound, b) })
+			return
 		}
 		if err != nil {
 			if pastEnd := found.Subjects > 0 && errors.Is(err, engine.ErrNotFound); b.lastSeq == 0 && !pastEnd {

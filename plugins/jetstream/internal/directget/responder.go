@@ -44,7 +44,7 @@ func (r *responder) handle(m *broker.Message) {
 	case request.Batch > 0:
 		r.getBatch(reply, request)
 	default:
-		r.getOne(r.ctx, reply, Lookup(request), request.NoHeaders)
+		r.getOne(r.impatient, reply, Lookup(request), request.NoHeaders)
 	}
 }
 
@@ -54,6 +54,10 @@ func (r *responder) getOne(ctx context.Context, reply []byte, q *engine.Lookup, 
 	if _, err := r.stream.Get(ctx, q, &r.page); err != nil {
 		if q.Now && !errors.Is(err, engine.ErrNotFound) {
 			return false
+		}
+		if errors.Is(err, errWouldWait) {
+			r.detachOne(reply, *q, noHeaders)
+			return true
 		}
 		r.addError(reply, err, statusNotFound)
 		return true

@@ -35,6 +35,8 @@ type Service struct {
 	service   *broker.Service
 	ctx       context.Context // canceled by Close
 	cancel    context.CancelFunc
+	impatient context.Context // ctx for reads on shared goroutines; see errWouldWait
+	detached detachedGets
 	responder responder      // of the service goroutine
 	deadline  sharedDeadline // of inline gets
 }
@@ -74,6 +76,7 @@ func start(s *Service, name string) (*Service, error) {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.impatient = impatient(s.ctx)
 	err = errors.Join(
 		s.service.SubscribeTagged(tagGet, e.Account, wire.DirectGetPrefix+name, QueueGroup),
 		s.service.SubscribeTagged(tagGetLast, e.Account, wire.DirectGetPrefix+name+".>", QueueGroup))
@@ -88,6 +91,7 @@ func start(s *Service, name string) (*Service, error) {
 func (s *Service) Close() {
 	s.cancel()
 	s.service.Close()
+	s.detached.done.Wait()
 }
 
 // inlineResponders are the responders of inline gets, any number of which may run at once.
@@ -103,7 +107,7 @@ func (s *Service) tryInline(m *broker.Message) bool {
 	defer inlineResponders.Put(r)
 	r.Service, r.inline = s, m
 	q := engine.Lookup{Select: engine.Latest, Filters: []string{subject.View(wantedSubject(m.Subject))}, Now: true}
-	served := r.getOne(s.deadline.context(s.ctx, time.Now()), m.Reply, &q, false)
+	served := r.getOne(s.deadline.context(s.impatient, time.Now()), m.Reply, &q, false)
 	r.finish()
 	r.Service, r.inline = nil, nil
 	return served

@@ -11,6 +11,8 @@ type Job struct {
 	Queue *Queue
 	Locks []Lock
 	Lane  Lane
+	// Detaches means that the job gives up its worker, lane and locks when it waits for an object store.
+	Detaches bool
 
 	phases   []*phase // one for each lock
 	blockers int      // earlier phases that have not ended
@@ -92,10 +94,7 @@ func (d *Dispatcher) joinLocked(j *Job, lock Lock) {
 
 func (d *Dispatcher) startLocked(j *Job) {
 	delete(d.blocked[j.Queue], j)
-	j.Queue.add(task{lane: j.Lane, run: func(ctx context.Context) {
-		j.Run(ctx)
-		d.finish(j)
-	}})
+	j.Queue.add(task{lane: j.Lane, run: j.Run, detaches: j.Detaches, release: func() { d.finish(j) }})
 }
 
 // finish ends the phases in which the job was the last one open, and starts the jobs that waited only for them.

@@ -4,10 +4,15 @@ import (
 	"cmp"
 	"context"
 	"sync"
+
+	"github.com/trellismq/trellis/internal/base/remotewait"
 )
 
 // maxWorkers is the default of Queue.MaxWorkers.
 const maxWorkers = 8
+
+// maxDetached is how many jobs of a queue wait for an object store without a worker. Any more keep theirs.
+const maxDetached = 1024
 
 // Queue is a worker pool whose goroutines exist only while it has jobs. The zero value is ready.
 type Queue struct {
@@ -20,6 +25,7 @@ type Queue struct {
 	held    int // tasks that wait for their lanes
 	workers int // goroutines
 	running int // workers that are inside a job
+	detached int // goroutines that are inside a job and no longer workers
 	done    sync.WaitGroup
 	ctx     context.Context // canceled by Close; nil before the first job
 	cancel  context.CancelFunc
@@ -29,7 +35,9 @@ type Queue struct {
 // task is a job whose locks are free.
 type task struct {
 	run  func(context.Context)
+	release func() // frees its locks
 	lane Lane
+	detaches bool
 }
 
 // Stats counts the jobs of a queue.
@@ -72,13 +80,53 @@ func (q *Queue) work() {
 		q.waiting = q.waiting[1:]
 		q.running++
 		q.mu.Unlock()
-		t.run(q.ctx)
+		detached := q.run(t)
 		q.mu.Lock()
+		if detached {
+			q.detached--
+			q.mu.Unlock()
+			return
+		}
 		q.running--
 		q.leaveLocked(t)
 	}
 	q.workers--
 	q.mu.Unlock()
+}
+
+// run runs a task, and reports whether another goroutine has taken the place of this one meanwhile.
+func (q *Queue) run(t task) bool {
+	if !t.detaches {
+		t.run(q.ctx)
+		t.release()
+		return false
+	}
+	detached := false
+	t.run(remotewait.With(q.ctx, func() error {
+		if !detached && q.detach(t) {
+			detached = true
+			t.release()
+		}
+		return nil
+	}))
+	if !detached {
+		t.release()
+	}
+	return detached
+}
+
+// detach replaces the worker that runs a task, unless too many have been replaced.
+func (q *Queue) detach(t task) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.detached == maxDetached {
+		return false
+	}
+	q.detached++
+	q.running--
+	q.leaveLocked(t)
+	q.done.Go(q.work)
+	return true
 }
 
 // drop discards the waiting jobs and returns their number.
