@@ -44,6 +44,7 @@ type options struct {
 	compiled  string  // binary of compiled/main.go
 	index     bool    // run the index suite
 	keep      string  // directory in which that suite keeps its stores
+	tiered    bool    // run the tiered suite
 	tenth     bool    // the cluster suite also runs at a tenth of the size
 }
 
@@ -100,6 +101,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
 	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
 	flags.StringVar(&o.keep, "keep", "", "keep the stores of -index in this directory, and use them again")
+	flags.BoolVar(&o.tiered, "tiered", false, "run the tiered suite: rates, disk use and requests with an object store")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
@@ -115,7 +117,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	if o.consumers {
 		o.server = "trellis"
 	}
-	if o.index {
+	if o.index || o.tiered {
 		o.server = "trellis"
 	}
 	err := o.check()
@@ -161,6 +163,8 @@ func (o options) check() error {
 		return errors.New("-index cannot be used with another suite, -futex or -store")
 	case o.migrate && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.server != "both"):
 		return errors.New("-migrate cannot be used with another suite, -futex or -server")
+	case o.tiered && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.index):
+		return errors.New("-tiered cannot be used with another suite or -futex")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -271,6 +275,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.tiered {
+		for _, r := range o.tieredRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.cluster {
 		return o.clusterRowNames()
 	}
@@ -322,6 +332,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.index {
 		return benchIndex(ctx, o, programs[0], dir, out, log)
+	}
+	if o.tiered {
+		return benchTiered(ctx, o, programs[0], dir, out, log)
 	}
 	if o.futex {
 		return reportFutex(ctx, out, programs, dir)

@@ -14,8 +14,8 @@ import (
 // bucketLatency delays every answer of the bench's object store.
 const bucketLatency = 20 * time.Millisecond
 
-// A bucket is as much of S3 as the tiered driver uses. It keeps objects in memory, and checks nothing.
-type bucket struct {
+// An objectStore is as much of S3 as the tiered driver uses. It keeps objects in memory, and checks nothing.
+type objectStore struct {
 	server *http.Server
 	url    string
 	puts   atomic.Int64
@@ -24,20 +24,20 @@ type bucket struct {
 	objects  sync.Map // []byte by path
 }
 
-func startBucket(discards bool) (*bucket, error) {
+func startObjectStore(discards bool) (*objectStore, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{url: "http://" + listener.Addr().String(), discards: discards}
+	b := &objectStore{url: "http://" + listener.Addr().String(), discards: discards}
 	b.server = &http.Server{Handler: b}
 	go func() { _ = b.server.Serve(listener) }() // it ends with close
 	return b, nil
 }
 
-func (b *bucket) close() { _ = b.server.Close() } // nothing is left to save
+func (b *objectStore) close() { _ = b.server.Close() } // nothing is left to save
 
-func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *objectStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	time.Sleep(bucketLatency)
 	stored, found := b.objects.Load(r.URL.Path)
 	switch {
@@ -57,7 +57,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (b *bucket) put(r *http.Request) error {
+func (b *objectStore) put(r *http.Request) error {
 	const piece = 256 << 10
 	if b.discards && r.ContentLength > piece {
 		_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, r.Body, make([]byte, piece))

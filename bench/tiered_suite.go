@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -11,8 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -51,15 +54,15 @@ func tieredRows() []tieredRow {
 	disk := func(_, t tieredFigures, keep float64) []float64 { return []float64{keep + t.journal, t.disk} }
 	puts := func(_, t tieredFigures, _ float64) []float64 { return []float64{t.putsPerGiB} }
 	return []tieredRow{{
-		target{name: "publish while uploading, against the file driver", unit: perSecond, higher: true, floor: 0.7, aim: 0.9},
+		target{name: "publish while uploading, against file", unit: perSecond, higher: true, floor: 0.7, aim: 0.9},
 		one, true, func(f, t tieredFigures, _ float64) []float64 { return []float64{f.publishRate, t.publishRate} },
 	}, {
-		target{name: "replay from objects, against the file driver", unit: perSecond, higher: true, floor: 0.3, aim: 0.7},
+		target{name: "replay from objects, against file", unit: perSecond, higher: true, floor: 0.3, aim: 0.7},
 		tieredLoad{tiered: true, streams: 1, replays: true}, true,
 		func(f, t tieredFigures, _ float64) []float64 { return []float64{f.replayRate, t.replayRate} },
 	},
-		{target{name: "local disk, against keep_local and the journal", unit: bytesUsed, floor: 1.5, aim: 1.2}, one, false, disk},
-		{target{name: "local disk, many streams", unit: bytesUsed, floor: 1.5, aim: 1.2}, many, false, disk},
+		{target{name: "disk, against keep_local and journal", unit: bytesUsed, floor: 1.5, aim: 1.2}, one, false, disk},
+		{target{name: "disk, many streams", unit: bytesUsed, floor: 1.5, aim: 1.2}, many, false, disk},
 		{target{name: "PUT requests per GiB", floor: 300, aim: 64}, one, false, puts},
 		{target{name: "PUT requests per GiB, many streams", floor: 300, aim: 64}, many, false, puts},
 	}
@@ -75,11 +78,12 @@ type tieredRun struct {
 	dir     string
 	size    float64
 	keep    int
+	idle    time.Duration // for which the uploads must have stopped
 }
 
 // measure starts a server and its object store, and runs a load.
 func (r tieredRun) measure(ctx context.Context, load tieredLoad) (f tieredFigures, err error) {
-	b, err := startBucket(!load.replays)
+	b, err := startObjectStore(!load.replays)
 	if err != nil {
 		return f, err
 	}
@@ -96,7 +100,7 @@ func (r tieredRun) measure(ctx context.Context, load tieredLoad) (f tieredFigure
 	}
 	p := r.trellis
 	p.monitor = true
-	p.more = fmt.Sprintf("storage { main { scrub: 0, %s } }\n", store)
+	p.more = fmt.Appendf(nil, "storage { main { scrub: 0, %s } }\n", store)
 	s, err := openSite(ctx, p, "", r.dir)
 	if err != nil {
 		return f, err
@@ -113,7 +117,7 @@ func (r tieredRun) measure(ctx context.Context, load tieredLoad) (f tieredFigure
 	}
 	f.publishRate = float64(messages) / time.Since(start).Seconds()
 	if load.tiered {
-		uploaded, err := s.awaitUploads(r.keep)
+		uploaded, err := s.awaitUploads(r.keep, r.idle)
 		if err != nil {
 			return f, err
 		}
@@ -161,9 +165,9 @@ func expectAck(acks *nats.Subscription) error {
 	return err
 }
 
-// awaitUploads waits until the server has no backlog and has been idle for two seconds. It returns the bytes of the
+// awaitUploads waits until the server has no backlog and has uploaded nothing for a while. It returns the bytes of the
 // messages in objects.
-func (s *site) awaitUploads(keep int) (float64, error) {
+func (s *site) awaitUploads(keep int, idle time.Duration) (float64, error) {
 	var storez struct {
 		Stores []struct {
 			Objects struct {
@@ -174,7 +178,7 @@ func (s *site) awaitUploads(keep int) (float64, error) {
 	}
 	deadline := time.Now().Add(trialLimit)
 	for previous := 0.0; time.Now().Before(deadline); previous = storez.Stores[0].Objects.Bytes {
-		if err := pause(s.ctx, 2*s.window); err != nil {
+		if err := pause(s.ctx, idle); err != nil {
 			return 0, err
 		}
 		answer, err := http.Get(fmt.Sprintf("http://%v/storez", s.server.addr.monitor))
@@ -242,7 +246,7 @@ func (r tieredRun) round(ctx context.Context, rows []tieredRow) (figures [][]flo
 
 // benchTiered runs the tiered suite and prints its table.
 func benchTiered(ctx context.Context, o options, trellis program, dir string, out, log io.Writer) error {
-	r := tieredRun{trellis: trellis, dir: dir, size: o.size, keep: max(int(tieredKeep*o.size), 64<<10), idle: 2 * o.timing.window}
+	r := tieredRun{trellis, dir, o.size, max(int(tieredKeep*o.size), 64<<10), 2 * o.timing.window}
 	rows := o.tieredRows()
 	byRow := make([][2][]float64, len(rows))
 	for range o.rounds {

@@ -166,7 +166,8 @@ func TestChangesDuringAnUploadAreKept(t *testing.T) {
 		"erasure":    func(r *rig) { r.apply(erase(logA, 5)) },
 		"truncation": func(r *rig) { r.apply(storage.Op{Kind: storage.TruncateBefore, Log: logA, Seq: 20}) },
 		"reuse of sequences": func(r *rig) {
-			r.apply(storage.Op{Kind: storage.TruncateAfter, Log: logA, Seq: 10}, storage.Op{Kind: storage.Drop, Log: logB})
+			r.apply(storage.Op{Kind: storage.TruncateAfter, Log: logA, Seq: 10})
+			r.apply(storage.Op{Kind: storage.Drop, Log: logB})
 			time.Sleep(time.Millisecond) // the new records differ in their time
 			r.apply(append(r.appendOps(logA, 50), r.appendOps(logB, 50)...)...)
 		},
@@ -231,13 +232,15 @@ func TestAnOutageStopsOnlyReadsOfOldRecords(t *testing.T) {
 				}
 				var f storage.Frame
 				r.check(r.Read(t.Context(), &storage.Query{Log: logA, From: 2, MaxRecords: 1, TimesOnly: true}, &f))
-				if want := r.model.Logs[logA].Records[1]; f.Records[0].Seq != want.Seq || f.Records[0].Time != want.Time {
+				want := r.model.Logs[logA].Records[1]
+				if f.Records[0].Seq != want.Seq || f.Records[0].Time != want.Time {
 					t.Errorf("the time of %+v, want %+v", f.Records[0], want)
 				}
 				if waited := time.Since(began); waited > 0 {
 					t.Errorf("waited %v for the object store", waited)
 				}
-				if err := r.readOne(logA, 1); !errors.Is(err, storage.ErrRemote) || !strings.Contains(err.Error(), cause) {
+				err = r.readOne(logA, 1)
+				if !errors.Is(err, storage.ErrRemote) || !strings.Contains(err.Error(), cause) {
 					t.Errorf("reading an old record: %v", err)
 				}
 				r.await("the report", func() bool { return r.Status().Failure != nil && r.Status().Backlog > 0 })
@@ -328,7 +331,8 @@ func TestDamagedObjectsAreReportedAndRepaired(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				r.restart()
 				r.check(r.readOne(logA, 5))
-				if damage, ok := errors.AsType[*storage.DamageError](r.readOne(logA, 6)); !ok || damage.Range.First != 6 {
+				damage, ok = errors.AsType[*storage.DamageError](r.readOne(logA, 6))
+				if !ok || damage.Range.First != 6 {
 					t.Fatalf("damage %v after a partial repair", damage)
 				}
 				r.apply(storage.Op{Kind: storage.Repair, Log: logA, Records: records[5:]})
@@ -468,7 +472,9 @@ func TestACopyOfTheDirectoryLeavesTheObjectsOfTheOriginalAlone(t *testing.T) {
 	}, onDirectory(filepath.Join(root, "copy")))
 	copied.apply(storage.Op{Kind: storage.Drop, Log: logB}, erase(logA, 9))
 	copied.fill(logA, 100)
-	copied.await("its own objects", func() bool { return copied.Status().Prefix != prefix && copied.Status().Borrowed == 0 })
+	copied.await("its own objects", func() bool {
+		return copied.Status().Prefix != prefix && copied.Status().Borrowed == 0
+	})
 	after := original.objects.snapshot()
 	maps.DeleteFunc(after, func(key string, _ []byte) bool { return !strings.HasPrefix(key, prefix) })
 	if !reflect.DeepEqual(before, after) {

@@ -51,7 +51,9 @@ type bucket struct {
 }
 
 func (b *bucket) put(ctx context.Context, key string, data []byte) error {
-	return b.do(ctx, putRequest, key, len(data), func(ctx context.Context) error { return b.driver.Put(ctx, key, data) })
+	return b.do(ctx, putRequest, key, len(data), func(ctx context.Context) error {
+		return b.driver.Put(ctx, key, data)
+	})
 }
 
 func (b *bucket) get(ctx context.Context, key string, offset int64, p []byte) (n int, err error) {
@@ -96,7 +98,8 @@ func (b *bucket) do(ctx context.Context, kind request, key string, size int, cal
 		b.record(kind, 0, nil, false)
 		return object.ErrNotFound
 	case timedOut:
-		err = fmt.Errorf("%w: %v %s: no answer within %v", storage.ErrRemote, kind, key, timeout.Round(time.Millisecond))
+		timeout = timeout.Round(time.Millisecond)
+		err = fmt.Errorf("%w: %v %s: no answer within %v", storage.ErrRemote, kind, key, timeout)
 	default: // not wrapped, so that nothing in it passes for damage or for a canceled context
 		err = fmt.Errorf("%w: %v %s: %v", storage.ErrRemote, kind, key, err)
 	}

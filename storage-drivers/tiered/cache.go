@@ -70,13 +70,15 @@ func (c *cache) addLocked(it *item) {
 		c.removeLocked(old)
 	}
 	for c.used+it.cost > c.budget && c.order.Len() > 0 {
-		c.removeLocked(c.order.Back().Value.(*item))
+		c.removeLocked(c.oldestLocked())
 	}
 	c.items[it.key] = it
 	c.used += it.cost
 	it.element = c.order.PushFront(it)
 	it.usedAt = time.Now()
 }
+
+func (c *cache) oldestLocked() *item { return c.order.Back().Value.(*item) }
 
 func (c *cache) removeLocked(it *item) {
 	if it.element != nil {
@@ -146,7 +148,7 @@ func (c *cache) clear() { c.removeIf(func(*item) bool { return true }) }
 func (c *cache) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for last := c.order.Back(); last != nil && time.Since(last.Value.(*item).usedAt) > cacheIdle; last = c.order.Back() {
-		c.removeLocked(last.Value.(*item))
+	for c.order.Len() > 0 && time.Since(c.oldestLocked().usedAt) > cacheIdle {
+		c.removeLocked(c.oldestLocked())
 	}
 }

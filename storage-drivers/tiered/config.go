@@ -64,7 +64,8 @@ func readKeep(n *option.Node) (k keep) {
 	case option.List, option.Map:
 	case option.String:
 		for _, word := range strings.FieldsFunc(n.Value.Text, func(r rune) bool { return r == ',' || r == ' ' }) {
-			parts = append(parts, option.NewNode(n.Key, n.Pos, &option.Value{Kind: option.String, Text: word}, n.Report()))
+			value := &option.Value{Kind: option.String, Text: word}
+			parts = append(parts, option.NewNode(n.Key, n.Pos, value, n.Report()))
 		}
 	default:
 		parts = append(parts, n)

@@ -64,13 +64,14 @@ func TestConformance(t *testing.T) {
 						"objects": {"driver": "dir", "dir": %q, "prefix": "a/b"}}`, localSettings, root+"/l", root+"/o")
 				},
 				Invalid: map[string]string{
-					"nothing":          `{}`,
-					"no keep_local":    `{` + local + `,` + objects + `}`,
-					"no objects":       `{"keep_local": 1,` + local + `}`,
-					"volatile":         `{"keep_local": 1, "local": {"driver": "memory"},` + objects + `}`,
-					"no local driver":  `{"keep_local": 1, "local": {"dir": "l"},` + objects + `}`,
-					"local is a text":  `{"keep_local": 1, "local": "file",` + objects + `}`,
-					"unknown in local": `{"keep_local": 1, "local": {"driver": "file", "dir": "l", "x": 1},` + objects + `}`,
+					"nothing":         `{}`,
+					"no keep_local":   `{` + local + `,` + objects + `}`,
+					"no objects":      `{"keep_local": 1,` + local + `}`,
+					"volatile":        `{"keep_local": 1, "local": {"driver": "memory"},` + objects + `}`,
+					"no local driver": `{"keep_local": 1, "local": {"dir": "l"},` + objects + `}`,
+					"local is a text": `{"keep_local": 1, "local": "file",` + objects + `}`,
+					"unknown in local": `{"keep_local": 1, "local": {"driver": "file", "dir": "l", "x": 1},` +
+						objects + `}`,
 					"prefix escapes": `{"keep_local": 1,` + local +
 						`, "objects": {"driver": "dir", "dir": "o", "prefix": "../x"}}`,
 				},
@@ -95,7 +96,8 @@ func TestKeepLocalTakesASizeADurationOrBoth(t *testing.T) {
 	both := keep{16 << 30, 24 * time.Hour}
 	for text, want := range map[string]keep{
 		`1024`: {size: 1024}, `"16GB"`: {size: 16 << 30}, `"30M"`: {size: 30 << 20}, `"30m"`: {age: 30 * time.Minute},
-		`["16GB", "24h"]`: both, `["24h", 17179869184]`: both, `"16GB, 24h"`: both, `{"size": "16GB", "age": "24h"}`: both,
+		`["16GB", "24h"]`: both, `["24h", 17179869184]`: both, `"16GB, 24h"`: both,
+		`{"size": "16GB", "age": "24h"}`: both,
 	} {
 		if got, err := parseKeep(t, text); err != nil || got != want {
 			t.Errorf("%s: %+v, %v, want %+v", text, got, err, want)
@@ -107,7 +109,8 @@ func TestKeepLocalTakesASizeADurationOrBoth(t *testing.T) {
 		}
 	}
 	rapid.Check(t, func(rt *rapid.T) {
-		want := keep{rapid.Int64Range(1, 1<<20).Draw(rt, "size") << 10, time.Duration(rapid.Int64Min(1).Draw(rt, "age"))}
+		size := rapid.Int64Range(1, 1<<20).Draw(rt, "size") << 10
+		want := keep{size, time.Duration(rapid.Int64Min(1).Draw(rt, "age"))}
 		if got, err := parseKeep(t, fmt.Sprintf(`"%v %dKB"`, want.age, want.size>>10)); err != nil || got != want {
 			rt.Fatalf("%+v, %v, want %+v", got, err, want)
 		}
@@ -118,7 +121,8 @@ func FuzzKeepLocal(f *testing.F) {
 	f.Add("16GB, 24h")
 	f.Fuzz(func(t *testing.T, text string) {
 		var report option.Report
-		k := readKeep(option.NewNode("keep_local", option.Position{}, &option.Value{Kind: option.String, Text: text}, &report))
+		value := &option.Value{Kind: option.String, Text: text}
+		k := readKeep(option.NewNode("keep_local", option.Position{}, value, &report))
 		if report.Clean() && (k == keep{} || k.size < 0 || k.age < 0) {
 			t.Errorf("%q is accepted as %+v", text, k)
 		}

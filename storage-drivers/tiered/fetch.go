@@ -78,7 +78,8 @@ func (s *store) downloadTable(ctx context.Context, e *extent) ([]byte, error) {
 }
 
 func isDamage(err error) bool {
-	return errors.Is(err, object.ErrNotFound) || errors.Is(err, format.ErrChecksum) || errors.Is(err, format.ErrMalformed)
+	return errors.Is(err, object.ErrNotFound) || errors.Is(err, format.ErrChecksum) ||
+		errors.Is(err, format.ErrMalformed)
 }
 
 // markDamaged records damage to a range of an extent, or to all extents if the object is missing.
@@ -136,7 +137,7 @@ func (it *item) wait(ctx context.Context) (*format.Block, error) {
 		return it.block, it.err
 	default:
 	}
-	if err := remotewait.Announce(ctx); err != nil {
+	if err := remotewait.Announce(ctx, it.ready); err != nil {
 		return nil, err
 	}
 	select {

@@ -236,7 +236,7 @@ func (r *rig) appendOps(log storage.LogID, n int) (ops []storage.Op) {
 	}
 	op := storage.Op{Kind: storage.Append, Log: log}
 	for seq := last + 1; seq <= last+uint64(n); seq++ {
-		record := storage.Record{Seq: seq, Time: time.Now().UnixNano(), Subject: []byte("s"), Payload: payload(log, seq)}
+		record := storage.Record{Seq: seq, Time: time.Now().UnixNano(), Payload: payload(log, seq)}
 		record.Sum = storage.RecordSum(&record)
 		op.Records = append(op.Records, record)
 	}

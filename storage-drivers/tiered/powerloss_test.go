@@ -49,7 +49,8 @@ func TestPowerLossDuringUploadsAndRemovals(t *testing.T) {
 				driver.tuning = eager
 				driver.tuning.tick = time.Second
 				settings, err := conformance.Settings(t, driver.Describe().Options, fmt.Sprintf(`{
-					"keep_local": 500, "object_size": "2KB", "objects": {"driver": "dir", "dir": "unused", "prefix": "o"},
+					"keep_local": 500, "object_size": "2KB",
+					"objects": {"driver": "dir", "dir": "unused", "prefix": "o"},
 					"local": {"driver": "file", "dir": "unused", "journal_size": "64KB", "segment_size": "16KB",
 					"reserve": "64KB", "sync": %q}}`, mode))
 				if err != nil {

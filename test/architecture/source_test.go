@@ -148,7 +148,7 @@ func parse(t *testing.T, path string) *ast.File {
 var driverFiles = []string{"driver.go", "config.go", "doc.go", "README.md", "driver_test.go"}
 
 // families are folders of drivers of one family, each in a folder of its own.
-var families = []string{"storage-drivers/sql"}
+var families = []string{"storage-drivers/sql", "storage-drivers/objects"}
 
 func TestDriverFolders(t *testing.T) {
 	for _, kind := range append([]string{"auth-drivers", "storage-drivers"}, families...) {

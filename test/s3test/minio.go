@@ -27,7 +27,8 @@ func MinIO(tb testing.TB) string {
 		tb.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.CommandContext(tb.Context(), program, "server", "--quiet", "--address", addr, filepath.Join(dir, "data"))
+	data := filepath.Join(dir, "data")
+	cmd := exec.CommandContext(tb.Context(), program, "server", "--quiet", "--address", addr, data)
 	cmd.Env = []string{
 		"HOME=" + dir, "MINIO_ROOT_USER=" + AccessKey, "MINIO_ROOT_PASSWORD=" + SecretKey,
 		"MINIO_UPDATE=off", "MINIO_BROWSER=off", // it contacts no other host, and opens no other port

@@ -167,7 +167,8 @@ func TestAnOutageIsReportedAndPublishingGoesOn(t *testing.T) {
 	}
 	answer, err := s.js.Conn().Request("$JS.API.STREAM.MSG.GET.S", []byte(`{"seq":1}`), natsgo.Patience)
 	s.must(err)
-	if text := string(answer.Data); !strings.Contains(text, "object store is unavailable") || strings.Contains(text, "bucket") {
+	text := string(answer.Data)
+	if !strings.Contains(text, "object store is unavailable") || strings.Contains(text, "bucket") {
 		t.Errorf("the answer for an old message is %s", text)
 	}
 	s.awaitObjects(func(o *monitor.StoreObjects) bool { return !o.Online && o.Backlog > 0 })

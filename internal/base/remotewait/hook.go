@@ -2,8 +2,9 @@ package remotewait
 
 import "context"
 
-// Hook runs on the reader's goroutine before each wait. If it returns an error, the read fails with that at once.
-type Hook func() error
+// Hook runs on the reader's goroutine before it waits for ready to be closed. If it returns an error, the read fails
+// with that, and the download goes on.
+type Hook func(ready <-chan struct{}) error
 
 type key struct{}
 
@@ -11,9 +12,9 @@ type key struct{}
 func With(ctx context.Context, hook Hook) context.Context { return context.WithValue(ctx, key{}, hook) }
 
 // Announce calls the context's hook, if it has one.
-func Announce(ctx context.Context) error {
+func Announce(ctx context.Context, ready <-chan struct{}) error {
 	if hook, ok := ctx.Value(key{}).(Hook); ok {
-		return hook()
+		return hook(ready)
 	}
 	return nil
 }

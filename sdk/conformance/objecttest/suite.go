@@ -78,7 +78,9 @@ func (b *bucket) readsRanges() {
 	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
 	b.put(key, data)
-	for _, r := range [][2]int{{0, 1}, {0, size}, {12345, 1 << 20}, {size - 1, 1}, {size - 5, 9}, {size, 1}, {size + 9, 4}} {
+	for _, r := range [][2]int{
+		{0, 1}, {0, size}, {12345, 1 << 20}, {size - 1, 1}, {size - 5, 9}, {size, 1}, {size + 9, 4},
+	} {
 		b.expect(key, r[0], r[1], data[min(r[0], size):min(r[0]+r[1], size)])
 	}
 	b.deleteAndExpectMissing(key)

@@ -34,7 +34,7 @@ var (
 	tokenOption = option.Text("session_token").Secret().
 			Doc("Token of a temporary access key.")
 	pathStyleOption = option.Switch("path_style").
-			Doc("true: the bucket goes into the path of URLs; false: into the host name. The default suits the endpoint.")
+			Doc("Whether the bucket is in the path of URLs, not in the host name. The default suits the endpoint.")
 	caFileOption = option.Text("ca_file").
 			Doc("PEM file with the authorities of the service's certificate, in place of the system's.")
 

@@ -102,7 +102,8 @@ func TestFailuresAreNeverTakenForAMissingOrShortObject(t *testing.T) {
 				t.Fatal(err)
 			}
 			fake.Fail(fault)
-			if n, err := b.Get(t.Context(), "key", 10, make([]byte, 50)); err == nil || errors.Is(err, object.ErrNotFound) {
+			n, err := b.Get(t.Context(), "key", 10, make([]byte, 50))
+			if err == nil || errors.Is(err, object.ErrNotFound) {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 		})
@@ -181,7 +182,8 @@ func TestCredentialChain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, pair := range os.Environ() {
-				if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
+				name, _, _ := strings.Cut(pair, "=")
+				if strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
 					t.Setenv(name, "")
 				}
 			}
@@ -207,7 +209,8 @@ func TestInvalidSettingsAreRefusedWithoutTheirSecrets(t *testing.T) {
 		`"bucket": "abc", "access_key": "", "secret_key": ""`, `"bucket": "abc", "endpoint": "ftp://h"`,
 		`"bucket": "abc", "endpoint": "http://h/bucket"`, `"bucket": "abc", "endpoint": "http://u:hunter22@h"`,
 	} {
-		if _, err := conformance.Settings(t, table, "{"+members+"}"); err == nil || strings.Contains(err.Error(), "hunter") {
+		_, err := conformance.Settings(t, table, "{"+members+"}")
+		if err == nil || strings.Contains(err.Error(), "hunter") {
 			t.Errorf("{%s}: %v", members, err)
 		}
 	}

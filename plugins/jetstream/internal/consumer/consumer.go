@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
@@ -41,8 +42,9 @@ type Consumer struct {
 	activeAt   atomic.Int64                       // last request, ack or update by a client
 	ackedAt    atomic.Int64                       // last effective ack; 0 if none
 
-	ctx    context.Context // canceled when the consumer stops
-	cancel context.CancelFunc
+	ctx      context.Context // canceled when the consumer stops
+	cancel   context.CancelFunc
+	fetchCtx context.Context // ctx with the hook awaitDownload
 
 	mailbox mailbox
 	failed  failedDeliveries
@@ -77,6 +79,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
 	}
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.fetchCtx = remotewait.With(c.ctx, awaitDownload)
 	c.touch()
 	c.deadLetters.consumer = c
 	if lastSeq := s.stream.Engine().State().Last; stored.Config.Push() {

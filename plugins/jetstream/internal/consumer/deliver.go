@@ -69,8 +69,10 @@ func (c *Consumer) fillOutbox(now int64) (starved bool) {
 func (c *Consumer) assign(limit int, now int64) {
 	page := &c.out.Page
 	page.Tentative = true
-	if err := c.engine.Fetch(c.ctx, limit, page); err != nil {
-		if c.selector != nil || errors.Is(err, storage.ErrRemote) {
+	if err := c.engine.Fetch(c.fetchCtx, limit, page); err != nil {
+		if errors.Is(err, errDownloading) {
+			c.wake(time.Time{})
+		} else if c.selector != nil || errors.Is(err, storage.ErrRemote) {
 			c.stall(err, now)
 		}
 		return

@@ -19,7 +19,7 @@ var errWouldWait = errors.New("the message must be downloaded")
 
 // impatient returns a context in which such a read fails with errWouldWait.
 func impatient(ctx context.Context) context.Context {
-	return remotewait.With(ctx, func() error { return errWouldWait })
+	return remotewait.With(ctx, func(<-chan struct{}) error { return errWouldWait })
 }
 
 // detachedGets tracks the gets that have left the service goroutine.

@@ -36,7 +36,7 @@ type Service struct {
 	ctx       context.Context // canceled by Close
 	cancel    context.CancelFunc
 	impatient context.Context // ctx for reads on shared goroutines; see errWouldWait
-	detached detachedGets
+	detached  detachedGets
 	responder responder      // of the service goroutine
 	deadline  sharedDeadline // of inline gets
 }

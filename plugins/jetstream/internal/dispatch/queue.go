@@ -19,24 +19,24 @@ type Queue struct {
 	// MaxWorkers is how many jobs run at a time. It must be set before the first job.
 	MaxWorkers int
 
-	mu      sync.Mutex
-	waiting []task // for a worker
-	lanes   map[Lane]*laneState
-	held    int // tasks that wait for their lanes
-	workers int // goroutines
-	running int // workers that are inside a job
+	mu       sync.Mutex
+	waiting  []task // for a worker
+	lanes    map[Lane]*laneState
+	held     int // tasks that wait for their lanes
+	workers  int // goroutines
+	running  int // workers that are inside a job
 	detached int // goroutines that are inside a job and no longer workers
-	done    sync.WaitGroup
-	ctx     context.Context // canceled by Close; nil before the first job
-	cancel  context.CancelFunc
-	closed  bool
+	done     sync.WaitGroup
+	ctx      context.Context // canceled by Close; nil before the first job
+	cancel   context.CancelFunc
+	closed   bool
 }
 
 // task is a job whose locks are free.
 type task struct {
-	run  func(context.Context)
-	release func() // frees its locks
-	lane Lane
+	run      func(context.Context)
+	release  func() // frees its locks
+	lane     Lane
 	detaches bool
 }
 
@@ -102,7 +102,7 @@ func (q *Queue) run(t task) bool {
 		return false
 	}
 	detached := false
-	t.run(remotewait.With(q.ctx, func() error {
+	t.run(remotewait.With(q.ctx, func(<-chan struct{}) error {
 		if !detached && q.detach(t) {
 			detached = true
 			t.release()

@@ -118,7 +118,8 @@ func TestEntriesComeBack(t *testing.T) {
 			&Head{Position{n(), n()}, Position{n(), n()}, Owner{text(), text(), [2]string{text(), text()}}},
 			&Object{n(), text(), n(), Totals{n(), n()}, n()%2 == 0},
 			&Extent{
-				n(), log, n(), Section{8, 9, uint32(n())}, drawRange(t, most), drawRanges(t, most), Totals{n(), n()}, n(), n(),
+				n(), log, n(), Section{8, 9, uint32(n())}, drawRange(t, most), drawRanges(t, most),
+				Totals{n(), n()}, n(), n(),
 			},
 			&Removal{log, drawRanges(t, most), n()%2 == 0},
 			&Patch{log, drawRange(t, most)},
