@@ -38,6 +38,7 @@ type options struct {
 	cluster   bool
 	consumers bool
 	deploy    bool
+	console   bool
 	migrate   bool
 	size      float64 // of the scale or cluster suite, as a fraction of the full size
 	transform bool    // run the transform suite
@@ -98,6 +99,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
+	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
 	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
 	flags.StringVar(&o.keep, "keep", "", "keep the stores of -index in this directory, and use them again")
@@ -108,7 +110,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
-	if o.deploy {
+	if o.deploy || o.console {
 		o.server = "trellis"
 	}
 	if o.cluster && !isSet(flags, "rounds") {
@@ -165,6 +167,8 @@ func (o options) check() error {
 		return errors.New("-migrate cannot be used with another suite, -futex or -server")
 	case o.tiered && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.index):
 		return errors.New("-tiered cannot be used with another suite or -futex")
+	case o.console && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.index):
+		return errors.New("-console cannot be used with another suite or -futex")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -263,6 +267,9 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.console {
+		return o.consoleRowNames()
+	}
 	if o.deploy {
 		for _, r := range o.deployRows() {
 			names = append(names, r.name)
@@ -326,6 +333,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.migrate {
 		return benchMigration(ctx, o, programs, dir, out, log)
+	}
+	if o.console {
+		return benchConsole(ctx, o, programs[0], dir, out, log)
 	}
 	if o.deploy {
 		return benchDeployments(ctx, o, programs[0], dir, out, log)

@@ -53,6 +53,8 @@ type Options struct {
 	Transforms []*Transform
 	// Deployments is nil if no transform may be deployed.
 	Deployments *Deployments
+	// Console is nil without a console block.
+	Console *Console
 
 	// MergeBlocks names the top-level blocks that were merged if they are written more than once.
 	MergeBlocks []string

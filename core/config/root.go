@@ -16,6 +16,7 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		limitRows,
 		lameDuckRows,
 		monitoringRows,
+		consoleRows,
 		loggingRows,
 		fileRows,
 		repeatedRows,

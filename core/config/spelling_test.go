@@ -100,6 +100,7 @@ var spelled = []struct {
 		storage = {}
 		transforms = []
 		deployments = {}
+		console = {}
 		jetstream = {}
 		store_dir/storedir = d
 		default_js_domain = { A: d }
@@ -442,6 +443,13 @@ var spelled = []struct {
 		required = false`},
 	{"transforms: [ { name: n, on: publish, subjects: s, %s } ]", `
 		script = s.ts`},
+	{"console { %s }", `
+		login = true
+		allow_plain_http = true
+		allow_without_client_cert = true
+		session_lifetime = "1h"
+		idle_timeout = "1m"
+		max_sessions = 5`},
 	{"deployments { %s }", `
 		accounts = [ A ]
 		keys = [ "cosign.pub" ]

@@ -30,9 +30,14 @@ var contentTypes = map[string]string{
 	"":      "text/plain; charset=utf-8",
 }
 
-// Register serves the console at base + "/console/". base is empty, or a path without a final slash.
-func Register(mux *http.ServeMux, base string) {
+// Register serves the console at base + "/console/". base is empty, or a path without a final slash. api, unless it is
+// nil, gets the requests below "api/", without that prefix.
+func Register(mux *http.ServeMux, base string, api http.Handler) {
 	root := base + "/console/"
+	if api != nil {
+		mux.Handle("GET "+root+"api/", http.StripPrefix(root+"api", api))
+		mux.Handle("POST "+root+"api/", http.StripPrefix(root+"api", api))
+	}
 	mux.HandleFunc("GET "+root+"{file...}", serveFile)
 	mux.HandleFunc("GET "+strings.TrimSuffix(root, "/"), func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Location", "console/") // relative, so that it works behind a proxy that adds a prefix

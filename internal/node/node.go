@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/console/backend"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/routing"
@@ -128,6 +129,7 @@ type Node struct {
 	engine       *engine.Engine                      // nil while no enabled component uses it
 	engineLoad   time.Duration                       // how long it took to open the engine
 	jetstream    atomic.Pointer[jetstream.JetStream] // nil while JetStream is disabled
+	console      atomic.Pointer[backend.Backend]     // nil while the console has no logins
 	streaming    streamingState
 }
 

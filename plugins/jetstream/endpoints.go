@@ -70,6 +70,11 @@ var endpoints = []endpoint{
 		pattern: "ACCOUNT.PURGE.*", systemOnly: true, servedBy: metaLeader, idempotent: true,
 		handle: (*request).purgeAccount,
 	},
+	{
+		pattern: "ACCOUNT.STREAM.LIST", access: readsAccount, quiet: true, systemOnly: true, servedBy: anyServer,
+		handle:    typed("account_stream_list", (*request).listAllStreams),
+		clustered: typed("account_stream_list", (*request).listAllAssigned),
+	},
 
 	{
 		pattern: "STREAM.CREATE.*", access: writesCatalog, servedBy: metaLeader, idempotent: true,
@@ -135,6 +140,10 @@ var endpoints = []endpoint{
 	{pattern: "CONSUMER.NAMES.*", access: readsStream, handle: typed("consumer_names", (*request).consumerNames)},
 	{pattern: "CONSUMER.LIST.*", access: readsStream, handle: typed("consumer_list", (*request).listConsumers)},
 	{pattern: "CONSUMER.INFO.*.*", access: readsConsumer, handle: typed("consumer_info", (*request).consumerInfo)},
+	{
+		pattern: "CONSUMER.UNACKED.*.*", access: readsConsumer, quiet: true,
+		handle: typed("consumer_unacked", (*request).listUnacked),
+	},
 	{
 		pattern: "CONSUMER.DELETE.*.*", access: writesConsumer,
 		handle: typed("consumer_delete", (*request).deleteConsumer),

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -50,8 +51,10 @@ type ConnzOptions struct {
 	// FilterSubject selects open connections with a subscription that overlaps it;
 	// it needs Account.
 	FilterSubject string `json:"filter_subject"`
+	// Search is a part of the name, user, account or address, in any letter case. nats-server does not have it.
+	Search string `json:"search,omitempty"`
 
-	filter connFilter // only over HTTP
+	filter connFilter // only over HTTP, except for Search
 }
 
 // Connz is connections of clients (monitoring, connz).
@@ -102,6 +105,7 @@ func answerConnz(m *Monitor, q *query) (any, error) {
 // Connz lists connections. It keeps no connection waiting. The error says what is
 // wrong with the options.
 func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
+	o.filter.search = strings.ToLower(o.Search)
 	p, err := m.connPage(o)
 	if err != nil {
 		return nil, err

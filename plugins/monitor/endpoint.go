@@ -53,7 +53,9 @@ var endpoints = []endpoint{
 
 // Handler serves everything below a path, "" or "/" for the top. Paths match
 // exactly; everything else is not found.
-func (m *Monitor) Handler(basePath string) http.Handler {
+func (m *Monitor) Handler(basePath string) http.Handler { return m.handler(basePath, nil) }
+
+func (m *Monitor) handler(basePath string, consoleAPI http.Handler) http.Handler {
 	base := path.Clean("/" + basePath)
 	prefix := base
 	if prefix == "/" {
@@ -66,7 +68,7 @@ func (m *Monitor) Handler(basePath string) http.Handler {
 	mux.Handle(prefix+"/stacksz", http.HandlerFunc(serveStacks))
 	mux.Handle(prefix+"/debug/vars", http.HandlerFunc(m.serveVariables))
 	mux.Handle(prefix+"/metrics", m.metrics())
-	console.Register(mux, prefix)
+	console.Register(mux, prefix, consoleAPI)
 	m.handleStreaming(mux)
 	if prefix == "" {
 		mux.Handle("/{$}", m.index("."))

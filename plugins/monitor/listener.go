@@ -20,6 +20,8 @@ type ListenOptions struct {
 	Port     int         // -1: a free one
 	TLS      *tls.Config // nil: plain HTTP
 	BasePath string      // path under which everything lies, as written
+	// ConsoleAPI serves the requests of the console's logins. It may be nil. Internal use.
+	ConsoleAPI http.Handler
 	// Errorf takes lines about requests that failed for reasons other than theirs.
 	Errorf func(format string, args ...any)
 }
@@ -43,8 +45,8 @@ func (m *Monitor) Listen(o ListenOptions) (*Listener, error) {
 	}
 	listener := &Listener{
 		server: http.Server{
-			Handler: m.Handler(o.BasePath), ReadHeaderTimeout: headerTimeout, MaxHeaderBytes: http.DefaultMaxHeaderBytes,
-			ErrorLog: logTo(o.Errorf),
+			Handler: m.handler(o.BasePath, o.ConsoleAPI), ReadHeaderTimeout: headerTimeout,
+			MaxHeaderBytes: http.DefaultMaxHeaderBytes, ErrorLog: logTo(o.Errorf),
 		},
 		net: l, ended: make(chan struct{}),
 	}

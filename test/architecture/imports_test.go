@@ -27,6 +27,10 @@ var importRules = []importRule{
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
+	{folder: "internal/console/backend", ours: []string{
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/deploy/api",
+		"internal/deploy/client", "internal/expression", "internal/mqtt/topic", "internal/observe",
+	}},
 	{folder: "internal/console", standard: true},
 	{folder: "internal/expression", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/transformdrivers", ours: []string{"sdk", "internal/base", "internal/expression"}},

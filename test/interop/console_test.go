@@ -11,8 +11,7 @@ import (
 	"testing"
 )
 
-// node/console.mjs has the checks. It asks for "kill NAME" and "start NAME" on its output, and waits for a line.
-// Set TRELLIS_SCREENSHOTS to a folder to keep a picture of each view.
+// node/console.mjs has the checks. Set TRELLIS_SCREENSHOTS to a folder to keep a picture of each view.
 func TestConsoleInChromium(t *testing.T) {
 	chromium := installPlaywright(t)
 	site := startConsoleSite(t)
@@ -20,14 +19,25 @@ func TestConsoleInChromium(t *testing.T) {
 	site.addHostileNames()
 	site.addSlowConsumer()
 	site.addManyRows()
+	runConsoleScript(t, "console.mjs", chromium, site.urls, func(command, name string) {
+		if command == "kill" {
+			site.servers[name].Kill()
+		} else {
+			site.start(name)
+		}
+	})
+}
 
-	urls, err := json.Marshal(site.urls)
+// runConsoleScript runs a script of the folder node. It passes each line "order COMMAND NAME" of the output to obey,
+// and then writes a line for which the script waits.
+func runConsoleScript(t *testing.T, script, chromium string, monitors map[string]string, obey func(string, string)) {
+	urls, err := json.Marshal(monitors)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), prepareTime)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "node", "console.mjs", chromium, string(urls))
+	cmd := exec.CommandContext(ctx, "node", script, chromium, string(urls))
 	cmd.Dir, cmd.Stderr = "node", os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -44,16 +54,12 @@ func TestConsoleInChromium(t *testing.T) {
 	for lines := bufio.NewScanner(stdout); lines.Scan(); {
 		last = lines.Text()
 		t.Log(last)
-		switch command, name, _ := strings.Cut(last, " "); command {
-		case "kill":
-			site.servers[name].Kill()
-			fmt.Fprintln(stdin)
-		case "start":
-			site.start(name)
+		if words := strings.Fields(last); len(words) == 3 && words[0] == "order" {
+			obey(words[1], words[2])
 			fmt.Fprintln(stdin)
 		}
 	}
 	if err := cmd.Wait(); err != nil || last != "done" {
-		t.Fatalf("console.mjs ended after %q: %v", last, err)
+		t.Fatalf("%s ended after %q: %v", script, last, err)
 	}
 }

@@ -95,3 +95,33 @@ export function address(host, port) {
 export function plural(n, noun) {
   return `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 }
+
+/**
+ * Returns a time in the browser's zone, as a datetime-local field has it, or "" for an invalid one.
+ * @param {string} time in RFC 3339
+ */
+export function localTime(time) {
+  const at = new Date(time);
+  if (Number.isNaN(at.getTime())) return "";
+  return new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+}
+
+/** @param {string} time in RFC 3339 */
+export function moment(time) {
+  return localTime(time).replace("T", " ");
+}
+
+/**
+ * @param {string} from in RFC 3339
+ * @param {string} to
+ */
+export function elapsed(from, to) {
+  const s = Math.max(Math.floor((Date.parse(to) - Date.parse(from)) / 1000), 0);
+  const all = `${Math.floor(s / 86400)}d${Math.floor(s / 3600) % 24}h${Math.floor(s / 60) % 60}m${s % 60}s`;
+  return uptime(all.replace(/^(0[dhm])+/, ""));
+}
+
+/** @param {string} text the message of an error */
+export function sentence(text) {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith(".") ? "" : "."}`;
+}

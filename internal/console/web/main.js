@@ -1,6 +1,10 @@
 // The refresh loop. A refresh is scheduled when the previous one has ended, so a slow server is asked less often.
 
+import { closeDialogs } from "./dialog.js";
 import { printable, render } from "./dom.js";
+import { Loader } from "./loader.js";
+import { login } from "./login.js";
+import { page, showToast } from "./page.js";
 import { currentRoute } from "./route.js";
 import { messageOf, Session } from "./session.js";
 import { focusHeading, shell } from "./shell.js";
@@ -15,6 +19,7 @@ const hiddenMilliseconds = 10_000;
 
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 const session = new Session();
+const loader = new Loader();
 let view = findView(currentRoute().view);
 /** @type {Child} */
 let content;
@@ -26,13 +31,15 @@ let repeat = false;
 let timer = 0;
 
 function draw() {
-  render(root, shell({ session, view, content, error, paused, togglePause, dismissRestart }));
+  const shown = "open" in view ? { content: loader.drawing?.(), error: loader.error } : { content, error };
+  render(root, shell({ session, view, ...shown, paused, togglePause, dismissRestart }));
   const server = session.failure ? "Unreachable" : session.varz?.server_name;
   document.title = printable([view.title, server, "Trellis"].filter(Boolean).join(" · "));
 }
 
 /** @param {Varz} varz */
 async function loadView(varz) {
+  if ("open" in view) return;
   const { hash } = location;
   const { history, rates } = session;
   rates.sweep();
@@ -44,12 +51,17 @@ async function loadView(varz) {
   }
 }
 
+function loadUserView() {
+  if ("open" in view) void loader.load(view);
+}
+
 async function refresh() {
   repeat = running;
   if (running) return;
   running = true;
   clearTimeout(timer);
   try {
+    void login.poll();
     const varz = await session.poll();
     if (varz && !document.hidden) await Promise.all([loadView(varz), session.checkHealth()]);
     draw();
@@ -62,6 +74,7 @@ async function refresh() {
 
 function togglePause() {
   paused = !paused;
+  loader.paused = paused;
   clearTimeout(timer);
   draw();
   if (paused) return;
@@ -78,12 +91,30 @@ addEventListener("hashchange", () => {
   const next = findView(currentRoute().view);
   if (next !== view) {
     [view, content, error] = [next, undefined, undefined];
-    const inNavigation = document.activeElement?.closest(".side");
-    draw();
+    loader.clear();
+    const inNavigation = document.activeElement?.closest(".side nav");
+    showToast(undefined); // which draws the page
     scrollTo(0, 0);
     if (!inNavigation) focusHeading();
   }
-  void refresh();
+  closeDialogs();
+  if ("open" in view) loadUserView();
+  else void refresh();
+});
+
+page.addEventListener("redraw", draw);
+page.addEventListener("reload", loadUserView);
+
+page.addEventListener("action", () => {
+  if ("open" in view && !view.continuous) loadUserView();
+});
+
+// Nothing that one user has seen stays on the page for the next.
+page.addEventListener("login", () => {
+  loader.clear();
+  closeDialogs();
+  showToast(undefined);
+  loadUserView();
 });
 
 document.addEventListener("visibilitychange", () => {
@@ -92,7 +123,8 @@ document.addEventListener("visibilitychange", () => {
 
 addEventListener("keydown", (event) => {
   const search = document.querySelector("input[type=search]");
-  if (event.key !== "/" || event.target instanceof HTMLInputElement || !(search instanceof HTMLElement)) return;
+  const typing = event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement;
+  if (event.key !== "/" || typing || !(search instanceof HTMLElement)) return;
   event.preventDefault();
   search.focus();
 });

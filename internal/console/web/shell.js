@@ -1,14 +1,18 @@
 // The frame around every view: navigation, the server's status, and notices.
 
 import { h } from "./dom.js";
-import { clock, plural, uptime } from "./format.js";
+import { clock, plural, sentence, uptime } from "./format.js";
+import { button } from "./forms.js";
+import { login } from "./login.js";
+import { showToast, toast } from "./page.js";
 import { linkTo } from "./route.js";
-import { views } from "./views/index.js";
-import { badge, name } from "./widgets.js";
+import { messageOf } from "./session.js";
+import { userViews, views } from "./views/index.js";
+import { badge, name, stack } from "./widgets.js";
 
 /** @import {Child} from "./dom.js" */
 /** @import {Session} from "./session.js" */
-/** @import {View} from "./views/index.js" */
+/** @import {UserView, View} from "./views/index.js" */
 /** @import {Tone} from "./widgets.js" */
 
 const maxWarnings = 3;
@@ -16,7 +20,7 @@ const maxWarnings = 3;
 /**
  * @param {object} state
  * @param {Session} state.session
- * @param {View} state.view
+ * @param {View | UserView} state.view
  * @param {Child} state.content
  * @param {string | undefined} state.error of the view's latest load
  * @param {boolean} state.paused
@@ -52,27 +56,50 @@ export function shell({ session, view, content, error, paused, togglePause, dism
       h("div.notices", { key: "notices", role: "alert" }, notices),
       h("div.view", { key: view.title, class: stale }, content ?? (!stale && h("p.second", {}, "Loading…"))),
     ),
+    login.state?.login && h("div.toast", { "aria-live": "polite" }, toastNotice()),
   ];
+}
+
+function toastNotice() {
+  if (!toast) return null;
+  return h("div.notice", { class: toast.tone }, h("p", {}, toast.text), button("Dismiss", () => showToast(undefined)));
 }
 
 export function focusHeading() {
   document.querySelector("h1")?.focus();
 }
 
-/** @param {View} current */
+/** @param {View | UserView} current */
 function navigation(current) {
-  const links = [...views]
-    .filter(([, view]) => !view.parent)
-    .map(([id, view]) => {
-      const active = view === current || id === current.parent;
-      return h("a", { href: linkTo(id), "aria-current": active && "page" }, view.title);
-    });
+  /** @param {[string, View | UserView][]} entries */
+  const links = (entries) =>
+    entries
+      .filter(([, view]) => !view.parent)
+      .map(([id, view]) => {
+        const active = view === current || id === current.parent;
+        return h("a", { key: id, href: linkTo(id), "aria-current": active && "page" }, view.title);
+      });
+  const { identity } = login;
+  const userLinks = identity && [
+    h("div.group", {}, identity.system ? "Cluster" : "Account"),
+    links([...userViews].filter(([, view]) => view.offeredTo(identity))),
+    h("div.group", {}, "This server"),
+  ];
   return h(
     "aside.side",
     {},
     h("div.brand", {}, h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "Trellis"),
-    h("nav", { "aria-label": "Views" }, links),
+    login.state?.login && h("div.user", { key: "user", tabindex: -1 }, userBox()),
+    h("nav", { "aria-label": "Views" }, userLinks, links([...views])),
   );
+}
+
+function userBox() {
+  const { identity } = login;
+  if (!identity) return h("a.button", { href: linkTo("login") }, "Log in");
+  const logOut = () => login.logOut().catch((error) => showToast({ text: sentence(messageOf(error)), tone: "bad" }));
+  const user = identity.user_name || identity.user.replace("[REDACTED]", "Token") || "Anonymous";
+  return [h("div", {}, stack(name(user), name(identity.account_name || identity.account))), button("Log out", logOut)];
 }
 
 /**

@@ -94,3 +94,18 @@ export function noJetStream() {
   const how = ["Start the server with ", h("code", {}, "-js"), ", or add a ", h("code", {}, "jetstream"), " block."];
   return h("section.card", { key: "disabled" }, empty("JetStream is not enabled on this server", how));
 }
+
+/**
+ * Begins the view of one item.
+ * @param {{back: [text: string, href: string], title: string, note?: Child, actions?: Child}} parts
+ */
+export function heading({ back, title, note, actions }) {
+  const link = h("a.name.back", { href: back[1] }, h("bdi", {}, back[0]));
+  const text = h("div", {}, link, h("h2", {}, h("bdi", {}, title)), h("p", {}, note));
+  return h("div.heading", { key: "heading" }, text, h("div.buttons", {}, actions));
+}
+
+/** @param {string[]} texts */
+export function warnings(texts = []) {
+  return texts.length > 0 && h("div.warnings", { key: "warnings" }, texts.map((text) => h("p.notice.warn", {}, text)));
+}

@@ -312,10 +312,20 @@ func (c *Cluster) Get(id ID) *Assignment {
 // List returns the assignments of an account, ordered by name.
 func (c *Cluster) List(account string) []*Assignment {
 	c.mu.Lock()
-	list := slices.Collect(maps.Values(c.state.accounts[account]))
-	c.mu.Unlock()
-	slices.SortFunc(list, func(a, b *Assignment) int { return cmp.Compare(a.Name, b.Name) })
-	return list
+	defer c.mu.Unlock()
+	s := c.state
+	if s.sorted[account] == nil && s.accounts[account] != nil {
+		byName := func(a, b *Assignment) int { return cmp.Compare(a.Name, b.Name) }
+		s.sorted[account] = slices.SortedFunc(maps.Values(s.accounts[account]), byName)
+	}
+	return slices.Clone(s.sorted[account])
+}
+
+// Accounts returns the accounts that have streams, sorted.
+func (c *Cluster) Accounts() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Sorted(maps.Keys(c.state.accounts))
 }
 
 // All returns all assignments and tombstones, ordered by revision.

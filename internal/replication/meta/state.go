@@ -64,6 +64,7 @@ type state struct {
 
 	// Derived from streams, without tombstones.
 	accounts map[string]map[string]*Assignment // by account and name
+	sorted   map[string][]*Assignment          // caches the accounts that were listed since their last change
 	loads    map[string]load
 }
 
@@ -75,6 +76,7 @@ func newState(knownLevel int) *state {
 		stores:     make(map[string]Ownership),
 		accounts:   make(map[string]map[string]*Assignment), loads: make(map[string]load),
 
+		sorted:      make(map[string][]*Assignment),
 		deployments: make(map[string]*Deployment),
 	}
 }
@@ -153,6 +155,7 @@ func (s *state) index(a *Assignment, sign int) {
 	if a == nil || a.Deleted {
 		return
 	}
+	delete(s.sorted, a.Account)
 	names := s.accounts[a.Account]
 	switch {
 	case sign > 0 && names == nil:

@@ -1,75 +1,10 @@
-// Uses the console in headless Chromium. Arguments: the browser's path, and the monitoring URLs by server as JSON.
-// consolesite_test.go describes the servers.
+// Uses the console in headless Chromium, without a login. consolesite_test.go describes the servers.
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createInterface } from "node:readline";
-import { chromium } from "playwright-core";
+import {
+  check, focused, link, order, refreshed, row, run, screenshot, see, seeRow, tabTo, urls,
+} from "./console-browser.mjs";
 
-const [executablePath, urlsJSON] = process.argv.slice(2);
-const urls = JSON.parse(urlsJSON);
 const views = ["overview", "topology", "connections", "slow", "streams", "consumers", "stores", "plugins"];
-const answers = createInterface({ input: process.stdin });
-const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
-
-/** Asks the Go test to kill or start a server. */
-async function order(command) {
-  console.log(command);
-  await once(answers, "line");
-}
-
-/** Runs a check in a page of its own, which must raise no error or dialog and ask only its own server, with GET. */
-async function check(name, server, options, steps) {
-  const context = await browser.newContext({ ignoreHTTPSErrors: true, ...options });
-  context.setDefaultTimeout(120_000);
-  const page = await context.newPage();
-  const faults = [];
-  page.on("pageerror", (error) => faults.push(error.stack));
-  page.on("dialog", (dialog) => faults.push(`dialog: ${dialog.message()}`) && dialog.dismiss());
-  page.on("console", (m) => m.type() === "error" && !m.text().startsWith("Failed to load") && faults.push(m.text()));
-  page.on("request", (request) => {
-    const own = request.url().startsWith(urls[server]) || request.url().endsWith("/favicon.ico");
-    if (!own || request.method() !== "GET") faults.push(`${request.method()} ${request.url()}`);
-  });
-  const open = async (hash) => {
-    await page.goto(`${urls[server]}/console/#${hash}`);
-    await page.waitForFunction((view) => document.title.toLowerCase().startsWith(view), hash.split("?")[0]);
-    await page.locator(".view .card").first().waitFor();
-  };
-  try {
-    await steps(page, open);
-  } catch (error) {
-    console.error(`${name}: ${faults.join("\n")}\n${(await page.innerText("body")).slice(0, 3000)}`);
-    throw error;
-  }
-  assert.deepEqual(faults, []);
-  await context.close();
-  console.log(`ok ${name}`);
-}
-
-const see = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
-const row = (page, ...texts) => texts.reduce((rows, hasText) => rows.filter({ hasText }), page.locator("tbody tr"));
-const seeRow = (page, ...texts) => row(page, ...texts).first().waitFor();
-const link = (page, name) => page.getByRole("link", { name, exact: true }).first();
-const focused = (page) => page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
-
-/** Waits until a refresh that begins after this call has been drawn. */
-async function refreshed(page) {
-  for (let i = 0; i < 2; i++) await page.waitForRequest(/\/varz$/);
-}
-
-/** Presses Tab until the element with a text or label has the focus. */
-async function tabTo(page, text) {
-  for (let i = 0; i < 40; i++) {
-    await page.keyboard.press("Tab");
-    if ((await focused(page)) === text) return;
-  }
-  assert.fail(`Tab does not reach ${text}`);
-}
-
-async function screenshot(page, name) {
-  const folder = process.env.TRELLIS_SCREENSHOTS;
-  if (folder) await page.screenshot({ path: `${folder}/${name}.png`, fullPage: true });
-}
 
 async function showsTheCluster(page, open) {
   await page.goto(urls.n1);
@@ -224,7 +159,7 @@ async function reportsFailures(page, open) {
   assert.equal(await page.evaluate(() => document.activeElement.tagName), "MAIN");
 }
 
-try {
+await run(async () => {
   const phone = { viewport: { width: 360, height: 740 }, colorScheme: "dark" };
   await Promise.all([
     check("shows the cluster", "n1", {}, showsTheCluster),
@@ -235,8 +170,4 @@ try {
     check("explains that JetStream is off", "west", {}, explainsMissingJetStream),
   ]);
   await check("reports lost peers, an unreachable server and a restart", "n1", {}, reportsFailures);
-  console.log("done");
-} finally {
-  await browser.close();
-  answers.close();
-}
+});

@@ -14,8 +14,8 @@ const maxSubscriptions = 1000;
 
 const types = new Map([["nats", "NATS"], ["websocket", "WebSocket"], ["mqtt", "MQTT"], ["leafnode", "Leaf node"]]);
 
-/** @param {Connection} c */
-function typeOf(c) {
+/** @param {{type?: string}} c */
+export function typeOf(c) {
   return types.get(c.type ?? "leafnode") ?? c.type ?? "";
 }
 

@@ -1,12 +1,23 @@
+import { browse, message } from "./browse.js";
+import { allConnections, allStreams, servers } from "./cluster.js";
 import { connection, connections, slowConsumers } from "./connections.js";
+import { consumer } from "./consumer.js";
 import { consumers } from "./consumers.js";
+import { accountStreams, keyBuckets, objectBuckets } from "./data.js";
+import { bucket, keyHistory } from "./keys.js";
+import { live } from "./live.js";
+import { afterLogin } from "./login.js";
+import { mqttSessions, retained } from "./mqtt.js";
+import { objectBucket } from "./objects.js";
 import { overview } from "./overview.js";
 import { plugins } from "./plugins.js";
 import { stores } from "./stores.js";
 import { stream, streams } from "./streams.js";
 import { topology } from "./topology.js";
+import { transform, transforms } from "./transforms.js";
 import { empty } from "../widgets.js";
 
+/** @import {Identity} from "../../backend.js" */
 /** @import {Varz} from "../../documents.js" */
 /** @import {Child} from "../dom.js" */
 /** @import {History, Rates} from "../rates.js" */
@@ -34,10 +45,54 @@ export const views = new Map([
   ["plugins", { title: "Plugins", load: plugins }],
 ]);
 
+/** @typedef {{params: Context["params"], identity: Identity, signal: AbortSignal, rates: Rates}} UserContext */
+
+/** @typedef {() => Child} Drawing called whenever the page is drawn, so that it can show state outside the URL */
+
+/**
+ * @typedef {object} UserView a view that needs a login
+ * @property {string} title
+ * @property {(context: UserContext) => Promise<Drawing>} open
+ * @property {(identity: Identity) => boolean} offeredTo
+ * @property {string} [parent]
+ * @property {number} [refreshSeconds] none for a view that is loaded only on request
+ * @property {boolean} [continuous] it follows changes by itself, so an action does not load it again
+ */
+
+/** @type {Record<"system" | "account" | "deployer" | "anyone", Pick<UserView, "offeredTo">>} */
+const { system, account, deployer, anyone } = {
+  system: { offeredTo: (identity) => identity.system },
+  account: { offeredTo: (identity) => !identity.system },
+  deployer: { offeredTo: (identity) => identity.system || identity.tenant },
+  anyone: { offeredTo: () => true },
+};
+
+/** @type {Map<string, UserView>} like views */
+export const userViews = new Map([
+  ["login", { ...anyone, title: "Log in", open: afterLogin, parent: "none" }],
+  ["servers", { ...system, title: "Servers", open: servers, refreshSeconds: 2 }],
+  ["all-streams", { ...system, title: "All streams", open: allStreams, refreshSeconds: 2 }],
+  ["all-connections", { ...system, title: "All connections", open: allConnections, refreshSeconds: 2 }],
+  ["data", { ...account, title: "Messages", open: accountStreams, refreshSeconds: 10 }],
+  ["browse", { ...account, title: "Messages", open: browse, parent: "data" }],
+  ["message", { ...account, title: "Message", open: message, parent: "data" }],
+  ["consumer", { ...account, title: "Consumer", open: consumer, parent: "data", refreshSeconds: 5 }],
+  ["live", { ...anyone, title: "Live", open: live, continuous: true }],
+  ["buckets", { ...account, title: "Key-value", open: keyBuckets, refreshSeconds: 10 }],
+  ["bucket", { ...account, title: "Key-value", open: bucket, parent: "buckets" }],
+  ["key", { ...account, title: "Key history", open: keyHistory, parent: "buckets" }],
+  ["objects", { ...account, title: "Objects", open: objectBuckets, refreshSeconds: 10 }],
+  ["object-bucket", { ...account, title: "Objects", open: objectBucket, parent: "objects" }],
+  ["mqtt", { ...account, title: "MQTT sessions", open: mqttSessions }],
+  ["retained", { ...account, title: "MQTT retained", open: retained }],
+  ["transforms", { ...deployer, title: "Transforms", open: transforms, refreshSeconds: 5 }],
+  ["transform", { ...deployer, title: "Transform", open: transform, parent: "transforms", refreshSeconds: 5 }],
+]);
+
 /** @type {View} */
 const notFound = { title: "Not found", load: async () => empty("There is no such view", "Choose one from the menu.") };
 
 /** @param {string} id */
 export function findView(id) {
-  return views.get(id) ?? notFound;
+  return views.get(id) ?? userViews.get(id) ?? notFound;
 }

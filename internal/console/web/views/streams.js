@@ -30,7 +30,7 @@ function status(s) {
  * @param {string} [state]
  * @param {Tone} [tone]
  */
-function replica(server, state = "", tone) {
+export function replica(server, state = "", tone) {
   const shown = server.length > maxServerName ? `…${server.slice(1 - maxServerName)}` : server;
   return h("span.badge", { class: tone, title: server }, `${shown} ${state}`.trim());
 }

@@ -1,0 +1,277 @@
+// The documents of the console's own API, which package backend defines. Bytes are base64.
+
+import type { Peer } from "./documents.js";
+
+/** The document of each path. */
+export interface Paths {
+  session: SessionDocument;
+  "cluster/servers": List<Server> & { online: number; connections: number; meta_leader?: string; has_meta: boolean };
+  "cluster/streams": List<DirectoryEntry>;
+  "cluster/connections": List<ClusterConnection>;
+  transforms: List<TransformRow>;
+  transform: { deployment?: Deployment; servers: TransformOnServer[] };
+  quarantine: List<Message & { server: string; account?: string; on: string; reason: string }>;
+  streams: List<StreamRow>;
+  stream: StreamInfo;
+  message: Message;
+  consumers: List<ConsumerInfo>;
+  consumer: ConsumerInfo;
+  messages: Scan<Message>;
+  unacked: Scan<Unacked>;
+  "dead-letters": Scan<DeadLetter>;
+  keys: Scan<Message>;
+  objects: Scan<StoredObject>;
+  "mqtt/sessions": Scan<MQTTSession>;
+  "mqtt/retained": Scan<Message & { topic: string }>;
+}
+
+/** The paths whose pages are found by sequence. */
+export type ScanPath = { [P in keyof Paths]: Paths[P] extends Scan<unknown> ? P : never }[keyof Paths];
+
+export interface List<R> {
+  total: number;
+  rows: R[];
+  warnings?: string[];
+}
+
+export interface Scan<R> {
+  rows: R[];
+  next?: number;
+  examined: number;
+  unreadable?: string;
+  filter_failures?: number;
+  filter_failure?: string;
+}
+
+export interface Identity {
+  user: string;
+  user_name?: string;
+  account: string;
+  account_name?: string;
+  system: boolean;
+  tenant: boolean;
+}
+
+export interface SessionDocument {
+  login: boolean;
+  refusal?: string;
+  identity?: Identity;
+  csrf_token?: string;
+  expires?: string;
+}
+
+/** The body of an action. */
+export interface Action {
+  subject?: string;
+  stream?: string;
+  consumer?: string;
+  bucket?: string;
+  key?: string;
+  transform?: string;
+  owner?: string;
+  seq?: number;
+  keep?: number;
+  version?: number;
+  until?: string;
+  headers?: [string, string][];
+  payload?: string;
+}
+
+export interface Message {
+  seq?: number;
+  time: string;
+  subject: string;
+  reply?: string;
+  headers?: [string, string][];
+  payload?: string;
+  size: number;
+  cut?: boolean;
+}
+
+export interface FollowEvent {
+  subscribed?: boolean;
+  gap?: boolean;
+  message?: Message;
+  error?: string;
+}
+
+export interface Server {
+  server: { name: string; id?: string; cluster?: string; ver?: string; tags?: string[]; time?: string };
+  statsz?: {
+    start: string;
+    mem: number;
+    cpu: number;
+    connections: number;
+    slow_consumers: number;
+    sent: { msgs: number };
+    received: { msgs: number };
+    jetstream: { stats?: { memory: number; storage: number } };
+  };
+}
+
+export interface ClusterConnection {
+  server: string;
+  cid: number;
+  type?: string;
+  name?: string;
+  mqtt_client?: string;
+  lang?: string;
+  version?: string;
+  ip: string;
+  port: number;
+  account?: string;
+  authorized_user?: string;
+  uptime: string;
+  pending_bytes: number;
+  subscriptions: number;
+  in_msgs: number;
+  out_msgs: number;
+}
+
+export interface StreamInfo {
+  config: {
+    name: string;
+    description?: string;
+    subjects?: string[];
+    storage: string;
+    retention: string;
+    max_msgs_per_subject: number;
+    mirror?: { name: string };
+  };
+  state: {
+    messages: number;
+    bytes: number;
+    first_seq: number;
+    last_seq: number;
+    last_ts: string;
+    num_subjects?: number;
+    consumer_count: number;
+  };
+  cluster?: { leader?: string; replicas?: Peer[] };
+}
+
+export interface StreamRow {
+  name: string;
+  info?: StreamInfo;
+  error?: string;
+}
+
+export interface DirectoryEntry {
+  account: string;
+  name: string;
+  servers: string[];
+  offline_servers?: string[];
+  info?: StreamInfo;
+  offline?: string;
+}
+
+export interface ConsumerInfo {
+  stream_name: string;
+  name: string;
+  config: {
+    durable_name?: string;
+    deliver_subject?: string;
+    filter_subject?: string;
+    filter_subjects?: string[];
+    ack_policy: string;
+    ack_wait?: number;
+    max_deliver?: number;
+    max_ack_pending?: number;
+    pause_until?: string;
+    metadata?: Record<string, string | undefined>;
+  };
+  delivered: { stream_seq: number; last_active?: string };
+  ack_floor: { stream_seq: number };
+  num_ack_pending: number;
+  num_redelivered: number;
+  num_waiting: number;
+  num_pending: number;
+  paused?: boolean;
+  cluster?: { leader?: string };
+}
+
+export interface Unacked {
+  stream_seq: number;
+  deliveries: number;
+  last_delivery: string;
+  state: string;
+  blocks?: number;
+  message?: Message;
+}
+
+export interface DeadLetter extends Message {
+  stream: string;
+  original_subject: string;
+  original_seq: string;
+  deliveries: string;
+  reason: string;
+}
+
+export interface StoredObject {
+  seq: number;
+  time: string;
+  name: string;
+  description?: string;
+  size: number;
+  link?: { bucket: string; name?: string };
+}
+
+export interface MQTTSession {
+  seq: number;
+  time: string;
+  client_id: string;
+  clean: boolean;
+  expiry?: number;
+  disconnected?: string;
+  filters: { filter: string; qos: number }[];
+  more_filters?: boolean;
+}
+
+export interface Version {
+  version: number;
+  replaces?: number;
+  kind: string;
+  driver?: string;
+  digest?: string;
+  source?: string;
+  module_version?: string;
+  signed?: boolean;
+  options: Record<string, unknown>;
+}
+
+export interface Change {
+  action: string;
+  time: string;
+  user?: string;
+  account?: string;
+  server: string;
+  reason?: string;
+  deployed?: Version;
+}
+
+export interface Deployment {
+  name: string;
+  owner?: string;
+  current?: Version;
+  history?: Change[];
+}
+
+export interface Counts {
+  quarantined: number;
+  verdicts: Record<string, number | undefined>;
+}
+
+export interface TransformRow {
+  name: string;
+  owner?: string;
+  driver?: string;
+  current?: Version;
+  counts?: Counts;
+}
+
+export interface TransformOnServer {
+  server: string;
+  plugin?: { state: string; reason?: string; version?: string; deployed?: number; restarts: number };
+  counts?: Counts;
+  error?: string;
+}

@@ -1,0 +1,96 @@
+package backend
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/console/backend/browse"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// streamKinds has the prefix of the names, and the subjects, of the streams that hold buckets.
+var streamKinds = map[string]struct{ prefix, subjects string }{
+	"":        {},
+	"kv":      {kvStreamPrefix, "$KV.*.>"},
+	"objects": {objectStreamPrefix, "$O.*.>"},
+}
+
+// streamRow is a stream in a list. Error takes the place of Info, for example if the user may list it but not read it.
+type streamRow struct {
+	Name  string          `json:"name"`
+	Info  *api.StreamInfo `json:"info,omitempty"`
+	Error string          `json:"error,omitempty"`
+}
+
+func listStreams(r *request) (any, error) {
+	if _, known := streamKinds[r.text("kind")]; !known {
+		r.note(invalid("kind is kv or objects, not %.40q", r.text("kind")))
+	}
+	offset := r.offset()
+	if r.problem != nil {
+		return nil, r.problem
+	}
+	names, err := streamNames(r, r.text("kind"), r.text("search"), offset)
+	if err != nil {
+		return nil, err
+	}
+	rows := inParallel(len(names.Rows), func(i int) streamRow {
+		row := streamRow{Name: names.Rows[i]}
+		if s, err := openStream(r, row.Name); err != nil {
+			row.Error = err.Error()
+		} else {
+			row.Info = s.Info
+		}
+		return row
+	})
+	return list[streamRow]{Total: names.Total, Rows: rows}, nil
+}
+
+// streamNames returns one page of names. A search, or a kind, has to read all of them.
+func streamNames(r *request, kind, search string, offset int) (page list[string], err error) {
+	k := streamKinds[kind]
+	request := api.StreamsRequest{Subject: k.subjects}
+	selects := kind != "" || search != ""
+	if !selects {
+		request.Offset = offset
+	}
+	for {
+		var response api.StreamNamesResponse
+		if err := r.conn.JetStream(r, "STREAM.NAMES", request, &response); err != nil {
+			return page, err
+		}
+		if !selects {
+			return list[string]{Total: response.Total, Rows: cut(response.Streams, 0, rowsPerPage)}, nil
+		}
+		request.Offset += len(response.Streams)
+		last := len(response.Streams) == 0 || request.Offset >= response.Total
+		matches := slices.DeleteFunc(response.Streams, func(name string) bool {
+			bare, isKind := strings.CutPrefix(name, k.prefix)
+			return !isKind || !containsFold(bare, search)
+		})
+		page.Rows = append(page.Rows, cut(matches, max(offset-page.Total, 0), rowsPerPage-len(page.Rows))...)
+		page.Total += len(matches)
+		if last {
+			return page, nil
+		}
+	}
+}
+
+// openStream opens a stream, unless a parameter was invalid. It checks the name, which may come from a message.
+func openStream(r *request, name string) (*browse.Stream, error) {
+	if r.problem != nil {
+		return nil, r.problem
+	}
+	if err := checkName("stream", name); err != nil {
+		return nil, err
+	}
+	return browse.Open(r, r.conn, name)
+}
+
+func describeStream(r *request) (any, error) {
+	s, err := openStream(r, r.text("stream"))
+	if err != nil {
+		return nil, err
+	}
+	return s.Info, nil
+}
