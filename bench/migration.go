@@ -39,16 +39,16 @@ func (o options) migrationRows() []migrationRow {
 	}, func(r migrationRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
-// benchMigration runs the migration suite, from the second program to the first.
+// benchMigration runs the migration suite, from the first program to the second.
 func benchMigration(ctx context.Context, o options, programs []program, dir string, out, log io.Writer) (failed error) {
 	cells := [][]string{{"row", "reference ms", "migrate ms", "ratio", "floor", "missed", "peak memory"}}
 	for _, row := range o.migrationRows() {
 		var reference, migrating, memory []float64
 		var err error
 		for round := 0; round < o.rounds && err == nil; round++ {
-			m := migration{ctx: ctx, trellis: programs[0].path, dir: dir}
+			m := migration{ctx: ctx, trellis: programs[1].path, dir: dir}
 			var a, b time.Duration
-			a, b, err = m.run(row, programs[1], programs[0])
+			a, b, err = m.run(row, programs[0], programs[1])
 			reference = append(reference, a.Seconds()*1000)
 			migrating = append(migrating, b.Seconds()*1000)
 			memory = append(memory, m.peakMemory)

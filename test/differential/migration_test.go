@@ -313,6 +313,7 @@ func TestAFailedCutoverLeavesAWayBackAndAWayOn(t *testing.T) {
 	t.Parallel()
 	m, shop, moved := twoStreams(t)
 	migrate(t, "cutover --yes", m.as("noprepare"), 1, "The old side is open again")
+	migrate(t, "cutover --yes --max-pause 1ns", m.as("shop"), 1, "Closing the old side", "The old side is open again")
 	shop.send("b.a", "")
 	shop.requireNext("B", "reader", 1)
 

@@ -34,6 +34,9 @@ type closing struct {
 	fenced    bool   // and has passed the barrier, or needs none
 	fence     uint64 // the last sequence that the barrier has told
 	consumers []*consumerInfo
+	// prepared says that the copy has consumers which cannot have moved since. The original then had preparedCount.
+	prepared      bool
+	preparedCount int
 }
 
 // Cutover closes the old side, completes and verifies the copies, and opens them. It continues one that was
@@ -124,6 +127,9 @@ func (m *Migration) switchOver(ctx context.Context) (pause time.Duration, err er
 		}
 	}
 	if err := m.approach(ctx); err != nil {
+		return 0, err
+	}
+	if err := m.eachAccount(ctx, (*account).prepareEarly); err != nil {
 		return 0, err
 	}
 	m.report("Closing the old side.")
@@ -235,12 +241,15 @@ func (c *streamCopy) finish(ctx context.Context, live bool) (err error) {
 	if c.opened {
 		return nil
 	}
-	c.consumers, err = c.account.from.consumers(ctx, c.original)
+	c.prepared = c.prepared && c.original.State.Consumers == c.preparedCount
+	if !c.prepared {
+		c.consumers, err = c.account.from.consumers(ctx, c.original)
+	}
 	if err != nil {
 		return err
 	}
 	// A message that an acknowledgement has removed meanwhile would stay in the copy for ever.
-	stale := len(c.consumers) > 0 && c.original.config.Retention != api.LimitsRetention
+	stale := !c.prepared && len(c.consumers) > 0 && c.original.config.Retention != api.LimitsRetention
 	backoff := wait.Backoff{First: time.Millisecond, Limit: pollInterval}
 	for attempt, began := 1, time.Now(); ; attempt++ {
 		if stale {

@@ -2,6 +2,7 @@ package online
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -39,9 +40,33 @@ func (a *account) inGroups(consumers []*consumerInfo) [][]*consumerInfo {
 	return groups
 }
 
+// prepareEarly shortens the pause: it copies the consumers of the streams in which all are paused and have nothing
+// pending, and then the messages that have arrived meanwhile.
+func (a *account) prepareEarly(ctx context.Context) error {
+	links := a.findLinks()
+	err := eachCopy(a.sorted(), func(c *streamCopy) error {
+		linked := slices.ContainsFunc(links, func(l *link) bool { return l.upstream == c })
+		if !a.canPause || c.opened || !c.attached || c.prepared || linked || len(c.original.config.Origins()) > 0 {
+			return nil
+		}
+		consumers, err := a.from.consumers(ctx, c.original)
+		mayMove := func(i *consumerInfo) bool {
+			return !i.pausedByMigration() || i.NumAckPending > 0 || i.Delivered.Stream > c.state.Last
+		}
+		if err != nil || len(consumers) != c.original.State.Consumers || slices.ContainsFunc(consumers, mayMove) {
+			return err
+		}
+		c.consumers = consumers
+		err = c.prepare(ctx)
+		c.prepared, c.preparedCount = err == nil, len(consumers)
+		return err
+	})
+	return errors.Join(err, a.catchUp(ctx))
+}
+
 // prepare gives the copy its consumers and the offsets of its sources.
 func (c *streamCopy) prepare(ctx context.Context) error {
-	if c.opened {
+	if c.opened || c.prepared && c.state.Consumers == c.preparedCount {
 		return nil
 	}
 	request, consumers := c.linkRequest()
