@@ -139,6 +139,9 @@ func TestMigrationKeepsEverything(t *testing.T) {
 		m := newMove(t, oldProgram, "")
 		minor, all := m.minor(), m.as("sys", "shop", "bank")
 		fillServer(t, m.old, minor)
+		if minor == 10 { // it damages a compressed block in which it erases a message
+			tenantOf(t, m.old, "shop").api("STREAM.DELETE.PACKED", "")
+		}
 		before := takeInventory(t, m.old)
 		migrate(t, "plan", m.as("sys", "shop"), 0, `Cannot move: account "BANK" has streams`)
 		migrate(t, "plan", all, 0, "KV_prefs", "work queue", "to copy")
@@ -147,7 +150,11 @@ func TestMigrationKeepsEverything(t *testing.T) {
 
 		migrate(t, "cutover --yes", all, 0, "The new side is open")
 		after := takeInventory(t, m.new)
-		before.without(notMigrated).require(t, after.without(notMigrated))
+		ignored := notMigrated
+		if minor == 10 { // it reports an ack floor of 0 before the first delivery
+			ignored += `|consumer (new|push) ack_floor`
+		}
+		before.without(ignored).require(t, after.without(ignored))
 		migrate(t, "cutover --yes", all, 0, "The new side is open already")
 
 		migrate(t, "rollback", all, 0, "The old side is open")

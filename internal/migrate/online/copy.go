@@ -112,7 +112,8 @@ func (c *streamCopy) noteDifference(err error) error {
 		return err
 	}
 	if c.remade && c.account.migration.cuttingOver {
-		return finalf("%w, although it was made anew: do permissions or transforms hide messages from the user?", err)
+		return finalf("%w, although it was made anew: is the original damaged, or do permissions or transforms hide "+
+			"messages from the user?", err)
 	}
 	c.differs, c.remade = true, true
 	c.differences = 0
