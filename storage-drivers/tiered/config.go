@@ -185,6 +185,29 @@ func (l localStore) path() string {
 	return ""
 }
 
+// fitted returns the settings with lower defaults for the file driver's segments and spare files, which would otherwise
+// take more than the records that stay local. keep is the size of those, or 0.
+func (l localStore) fitted(keep int64) *option.Settings {
+	const keepPart, minSize = 8, 64 << 10
+	if keep == 0 || l.driver.Describe().Name != "file" {
+		return l.settings
+	}
+	written := *l.settings.Written()
+	size := max(keep/keepPart, minSize)
+	for _, name := range []string{"segment_size", "reserve"} {
+		if current, ok := l.value(name).(int64); ok && size < current && !l.settings.Has(name) {
+			field := option.Field{Key: name, Value: &option.Value{Kind: option.Int, Int: size}}
+			written.Fields = append(slices.Clip(written.Fields), field)
+		}
+	}
+	var report option.Report
+	settings := l.settings.Table().Read(option.NewNode("local", l.settings.Pos(), &written, &report))
+	if report.Err() != nil {
+		return l.settings
+	}
+	return settings
+}
+
 // syncDelay returns the time after which a done batch is expected to survive a power loss.
 func (l localStore) syncDelay(class storage.Class) time.Duration {
 	if class == storage.SurvivesPower {

@@ -106,7 +106,7 @@ func (d *Driver) Open(
 	local := d.localOption.Get(settings)
 	var opening storage.Opening
 	var err error
-	s.local, opening, err = local.driver.Open(storelimit.With(ctx, s.localLimit), local.settings, h)
+	s.local, opening, err = local.driver.Open(ctx, local.fitted(s.keep.size), h)
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}

@@ -69,9 +69,6 @@ func newStore(d *Driver, settings *option.Settings, h host.Host, maxFile storeli
 // max_file, where streams would refuse messages.
 func (s *store) keepSize() int64 { return lowest(s.keep.size, s.maxFile()/2) }
 
-// localLimit is the size that the local store fits its files to.
-func (s *store) localLimit() int64 { return lowest(s.keep.size+s.keep.size/8, s.maxFile()) }
-
 // resume completes the result of the local store's Open or Reopen, and starts the worker.
 func (s *store) resume(ctx context.Context, opening *storage.Opening) {
 	opening.Previous = s.hostState(opening.Previous, s.adjustment(ctx))
