@@ -32,6 +32,11 @@ func TestWriteFixtures(t *testing.T) {
 		writeMQTTFixture(t, format)
 		checkMQTTFixture(t, format)
 	})
+	t.Run("pages", func(t *testing.T) {
+		t.Parallel()
+		writePagesFixture(t, format)
+		checkPagesFixture(t, format)
+	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
 		for _, stop := range []string{clean, killed} {

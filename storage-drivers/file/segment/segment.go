@@ -331,6 +331,14 @@ func (s *Segment) RemoveAfter(seq uint64) {
 
 // uncount subtracts the live records among n entries from the counters.
 func (s *Segment) uncount(entry, n uint32) {
+	if n > 0 && int(entry/64) >= len(s.dead) { // all are live and adjacent, so the two ends suffice
+		first, last := s.locate(0, entry), s.locate(0, entry+n-1)
+		if first.To != 0 && last.To != 0 {
+			s.bytes -= uint64(last.To-first.From) - uint64(n)*frame.HeaderSize
+			s.count -= int(n)
+			return
+		}
+	}
 	for e := entry; e < entry+n; e++ {
 		if !s.isDead(e) {
 			s.bytes -= s.size(e)

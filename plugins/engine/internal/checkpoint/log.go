@@ -214,12 +214,9 @@ func (e *encoder) removals(removed []storage.Range) {
 
 // nextChunk writes a chunk of the messages that the log does not cover yet.
 func (e *encoder) nextChunk() {
-	last, count := e.stream.Last, 0
-	for m := range e.stream.Index.Messages(e.covered+1, nil) {
-		if count++; count == e.tuning.ChunkMessages {
-			last = m.Seq
-			break
-		}
+	x, last := e.stream.Index, e.stream.Last
+	if n, most := x.Count(e.covered+1, nil), uint64(e.tuning.ChunkMessages); n >= most {
+		last = max(x.NthBefore(last+1, n-most+1, nil), e.covered+1) // 0 if the index has failed
 	}
 	e.chunk(e.covered+1, last)
 	e.chunks, e.covered = append(e.chunks, chunk{e.here, last}), last
@@ -270,6 +267,9 @@ func (e *encoder) missingNames(first, last uint64) {
 // saveNames writes the names of those subjects that the log lacks.
 func (e *encoder) saveNames(ids iter.Seq[index.SubjectID]) {
 	x, begun := e.stream.Index, false
+	if x.AllNamesSaved() {
+		return
+	}
 	for id := range ids {
 		if x.NameSaved(id) {
 			continue

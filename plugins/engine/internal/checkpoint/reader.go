@@ -203,7 +203,7 @@ func (r *reader) restoreExtents(ctx context.Context, store *Store, x *index.Inde
 		e := &extent{location: listed.location, records: listed.records, store: store}
 		e.Extent, err = x.RestoreExtent(index.StoredExtent{
 			First: listed.messages.First, Last: listed.messages.Last, Summary: summary, Source: e,
-			NextRemoved: r.nextRemoved,
+			NextRemoved: r.nextRemoved, Following: len(r.extents) - len(r.log.extents) - 1,
 		})
 		r.log.extents = append(r.log.extents, e)
 		return err

@@ -22,11 +22,14 @@ type Store struct {
 // readTimeout limits a read on behalf of the index, whose queries have no context.
 const readTimeout = 30 * time.Second
 
+// readBytes limits one read of summaries. Its buffer is a large part of what a restart allocates.
+const readBytes = 64 << 10
+
 // each visits those of the listed records of the log that exist.
 func (s *Store) each(ctx context.Context, seqs []uint64, visit func(*storage.Record) error) error {
 	var f storage.Frame
 	for len(seqs) > 0 {
-		q := storage.Query{Log: s.Log, Seqs: seqs, Fields: storage.AllFields}
+		q := storage.Query{Log: s.Log, Seqs: seqs, Fields: storage.AllFields, MaxBytes: readBytes}
 		if err := s.Reader.Read(ctx, &q, &f); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package index
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 )
@@ -15,6 +16,7 @@ type StoredExtent struct {
 	// NextRemoved returns the lowest sequence at or above from that was removed, or a sequence above Last. It is called
 	// in ascending order, and may ignore what lies below the stream's first sequence.
 	NextRemoved func(from uint64) uint64
+	Following   int // the number of extents that will be restored after this one; a hint
 }
 
 // RestoreExtent inserts the messages of an extent above all others. It reads only the pages that have lost messages.
@@ -24,7 +26,11 @@ func (x *Index) RestoreExtent(stored StoredExtent) (*Extent, error) {
 		return nil, fmt.Errorf("%w: the extent from %d is out of order", ErrDamaged, stored.First)
 	}
 	e := &Extent{First: stored.First, Last: stored.Last, source: stored.Source, subjects: x.subjects}
-	l := extentLoader{Extent: e, rows: r}
+	if x.loader == nil {
+		x.loader = new(extentLoader)
+	}
+	l := x.loader
+	*l = extentLoader{Extent: e, rows: r, summaries: l.summaries[:0], tallies: l.tallies[:0]}
 	if !l.decode(stored.Summary) {
 		return nil, fmt.Errorf("%w: the summary from %d is malformed", ErrDamaged, stored.First)
 	}
@@ -51,13 +57,13 @@ func (x *Index) RestoreExtent(stored StoredExtent) (*Extent, error) {
 		if t.id > x.subjects.maxID {
 			return nil, fmt.Errorf("%w: subject %d has no name", ErrDamaged, t.id)
 		}
-		x.linkTally(t)
+		x.linkTally(t, stored.Following)
 	}
 	return e, nil
 }
 
 // linkTally is link for all messages that a subject has in an extent.
-func (x *Index) linkTally(t tally) {
+func (x *Index) linkTally(t tally, following int) {
 	e := x.subjects.entry(t.id)
 	switch {
 	case e.count == 1:
@@ -75,6 +81,7 @@ func (x *Index) linkTally(t tally) {
 			runs.push(e.last, open)
 		}
 		if t.count > runLength {
+			runs.reserve(following)
 			runs.push(t.last, t.count)
 		}
 	}
@@ -98,7 +105,7 @@ func (l *extentLoader) decode(summary []byte) bool {
 	if count == 0 || count > uint64(len(summary)) {
 		return false
 	}
-	l.summaries = make([]pageSummary, count)
+	l.summaries = slices.Grow(l.summaries, int(count))[:count]
 	next := uint64(0) // the lowest offset that the page may have
 	for i := range l.summaries {
 		offset := in.Uint()
@@ -110,7 +117,6 @@ func (l *extentLoader) decode(summary []byte) bool {
 		l.summaries[i], next = p, offset+p.width+1
 	}
 	l.setPages(l.summaries)
-	l.tallies = make([]tally, 0, len(in.Rest())/8)
 	messages := uint64(0)
 	for len(in.Rest()) > 0 && !in.Failed() {
 		id, n := in.Uint(), in.Uint()

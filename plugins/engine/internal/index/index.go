@@ -10,6 +10,7 @@ type Index struct {
 	subjects      *subjectTable
 	subjectsAdded uint64 // counts the subjects ever added
 	rows          rows
+	loader        *extentLoader // its buffers are reused during a restore
 
 	filters  map[string]*Filter      // all that are in use, by their patterns
 	resolved subject.Tree[[]*Filter] // the resolved ones, under each of their patterns

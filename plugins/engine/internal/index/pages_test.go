@@ -79,7 +79,7 @@ func (r *modelRun) restoreExtents() {
 			at, _ := slices.BinarySearch(removed, from)
 			return removed[at]
 		}
-		if _, err := r.x.RestoreExtent(StoredExtent{s.first, s.last, s.records[0][1:], s, next}); err != nil {
+		if _, err := r.x.RestoreExtent(StoredExtent{s.first, s.last, s.records[0][1:], s, next, 3}); err != nil {
 			r.Fatal(err)
 		}
 	}
@@ -250,7 +250,8 @@ func FuzzExtent(f *testing.F) {
 		x := New(pagecache.New(1))
 		x.BeginRestore(30, 2, 10)
 		source := &storedPages{records: slices.Repeat([][]byte{append([]byte{0}, page...)}, 12), run: new(modelRun)}
-		_, err := x.RestoreExtent(StoredExtent{1, 10, summary, source, func(uint64) uint64 { return math.MaxUint64 }})
+		none := func(uint64) uint64 { return math.MaxUint64 }
+		_, err := x.RestoreExtent(StoredExtent{1, 10, summary, source, none, 0})
 		if err != nil {
 			return
 		}

@@ -15,6 +15,7 @@ func (x *Index) Restore(m Message) { x.link(m) }
 
 // EndRestore asks for the name of each subject that has messages, and marks these names as saved.
 func (x *Index) EndRestore(name func(SubjectID) []byte) {
+	x.loader = nil
 	x.subjects.restoreNames(name)
 	if x.Len() == 0 {
 		x.rows.lowest = 0
@@ -31,7 +32,15 @@ func (x *Index) NameBytes() int { return x.subjects.nameBytes }
 func (x *Index) NameSaved(id SubjectID) bool { return x.subjects.saved.has(id) }
 
 // MarkNameSaved records that a checkpoint has the current name of a subject ID.
-func (x *Index) MarkNameSaved(id SubjectID) { x.subjects.saved.add(id) }
+func (x *Index) MarkNameSaved(id SubjectID) {
+	if s := x.subjects; !s.saved.has(id) {
+		s.saved.add(id)
+		s.numSaved++
+	}
+}
+
+// AllNamesSaved reports whether NameSaved holds for every subject.
+func (x *Index) AllNamesSaved() bool { return x.subjects.numSaved == x.NumSubjects() }
 
 // ClearSavedNames marks all names as not saved.
-func (x *Index) ClearSavedNames() { x.subjects.saved = nil }
+func (x *Index) ClearSavedNames() { x.subjects.saved, x.subjects.numSaved = nil, 0 }

@@ -134,11 +134,18 @@ func (r *rows) start(at int) cursor {
 
 // search returns the first row at or above seq in the block that locate returns, or the end of that block.
 func (r *rows) search(seq uint64) cursor {
-	c := r.start(r.locate(seq))
-	if c.table != nil {
-		c.row = c.table.search(seq)
+	at := r.locate(seq)
+	if at < 0 {
+		return cursor{block: at}
 	}
-	return c
+	t := r.blocks[at].resident
+	if t == nil {
+		t = r.pageTable(r.blocks[at])
+	}
+	if t == nil {
+		return cursor{block: at}
+	}
+	return cursor{at, t.search(seq), t}
 }
 
 // locate returns the last block that starts at or below seq, or else the first. It returns -1 if there are none.

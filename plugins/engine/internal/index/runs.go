@@ -27,6 +27,18 @@ func (l *runList) push(end uint64, size uint32) {
 	l.total += size
 }
 
+// reserve makes room for a long run, and for one in each of the following extents. Growing by small steps would leave
+// more garbage than the list takes. The list grows at most eightfold, since its subject may stop appearing.
+func (l *runList) reserve(following int) {
+	if len(l.ends) < cap(l.ends) {
+		return
+	}
+	n := 1 + min(following+following/16, 7*len(l.ends))
+	l.ends = slices.Grow(l.ends, n)
+	l.sizes = slices.Grow(l.sizes, n)
+	l.sums = slices.Grow(l.sums, n)
+}
+
 // find returns the first non-empty run that ends at or above seq, or len(l.ends) for the open run.
 func (l *runList) find(seq uint64) int {
 	i := l.head

@@ -26,6 +26,7 @@ type subjectTable struct {
 	seed      maphash.Seed
 	nameBytes int    // total length of the names
 	saved     bitset // see Index.NameSaved
+	numSaved  int
 	scratch   []byte // holds the result of name
 }
 
@@ -255,6 +256,7 @@ func (s *subjectTable) restoreNames(nameOf func(SubjectID) []byte) {
 			name := nameOf(id)
 			s.register(id, s.hash(name), name)
 			s.saved.add(id)
+			s.numSaved++
 		}
 	}
 }
@@ -268,7 +270,10 @@ func (s *subjectTable) release(id SubjectID) {
 	}
 	s.nameBytes -= len(name)
 	s.live.remove(id)
-	s.saved.remove(id)
+	if s.saved.has(id) {
+		s.saved.remove(id)
+		s.numSaved--
+	}
 	p, i := s.locate(id)
 	_, _, size := p.decode(p.entries[i].name)
 	p.garbage += size
