@@ -84,11 +84,14 @@ func (k *checkpointer) needsUpkeepLocked() bool {
 	if k.stream.store.remote && writable && k.dueLocked(checkpoint.Upkeep) { // before a slow stream is uploaded
 		return true
 	}
-	if k.phase != checkpointsActive {
-		return false
-	}
+	return k.phase == checkpointsActive &&
+		(k.log.TooLong(k.stream.index, trimmedLogBytes) || k.extentDueLocked(checkpoint.Upkeep))
+}
+
+// extentDueLocked reports whether an extent should be written.
+func (k *checkpointer) extentDueLocked(o checkpoint.Occasion) bool {
 	state, tuning := k.inputLocked()
-	return k.log.TooLong(state.Index, trimmedLogBytes) || k.log.ExtentDue(state, &tuning, checkpoint.Upkeep)
+	return k.stream.store.persistent && k.log.ExtentDue(state, &tuning, o)
 }
 
 // extendLocked adds the checkpoint log's share to a write batch that is being submitted.

@@ -106,8 +106,7 @@ func (r *Replica) lacksExtents() bool {
 	s := r.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state, tuning := s.checkpoints.inputLocked()
-	return s.store.persistent && s.checkpoints.log.ExtentDue(state, &tuning, checkpoint.Restart)
+	return s.checkpoints.extentDueLocked(checkpoint.Restart)
 }
 
 func (r *Replica) copier(fetch catchup.Call) *catchup.Copier {

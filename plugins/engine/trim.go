@@ -50,6 +50,11 @@ func (t *trimmer) run(ctx context.Context) {
 			return
 		}
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.checkpoints.extentDueLocked(checkpoint.Upkeep) { // a purge by subject can touch thousands
+		t.scheduleLocked()
+	}
 }
 
 // prepareLocked marks the open write batch for trimming and returns true, if a log needs it.
