@@ -41,7 +41,7 @@ type directoryEntry struct {
 // directoryPage collects one page from the sorted streams of one account after the other.
 type directoryPage[S any] struct {
 	api.Page
-	search  string // in lower case
+	search  string
 	name    func(S) string
 	streams []S
 }
@@ -50,7 +50,7 @@ func newDirectoryPage[S any](r *request, name func(S) string) (*directoryPage[S]
 	var body directoryRequest
 	err := r.decodeOptional(&body)
 	page := api.Page{Offset: max(body.Offset, 0), Limit: pageLimit(body.Limit, infosPerPage)}
-	return &directoryPage[S]{Page: page, search: strings.ToLower(body.Search), name: name}, err
+	return &directoryPage[S]{Page: page, search: body.Search, name: name}, err
 }
 
 // add counts the streams that match, and keeps those on the page. It may modify the slice.
@@ -64,21 +64,45 @@ func (p *directoryPage[S]) add(account string, streams []S) {
 	p.Total += len(streams)
 }
 
+// matches allocates nothing, because a search calls it for every stream.
 func (p *directoryPage[S]) matches(name string) bool {
-	return strings.Contains(strings.ToLower(name), p.search)
+	for ; len(name) >= len(p.search); name = name[1:] {
+		if strings.EqualFold(name[:len(p.search)], p.search) {
+			return true
+		}
+	}
+	return false
+}
+
+// namedStream keeps the name beside the stream, so that a search need not load the stream's memory.
+type namedStream struct {
+	name   string
+	stream *stream
+}
+
+func (a *account) namedStreams() []namedStream {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	all := make([]namedStream, 0, a.streams.byName.Len())
+	a.streams.byName.Scan(func(name string, s *stream) bool {
+		all = append(all, namedStream{name, s})
+		return true
+	})
+	return all
 }
 
 // listAllStreams handles ACCOUNT.STREAM.LIST on a single server.
 func (r *request) listAllStreams(response *directoryResponse) error {
-	page, err := newDirectoryPage(r, func(s *stream) string { return s.Name })
+	page, err := newDirectoryPage(r, func(s namedStream) string { return s.name })
 	if err != nil {
 		return err
 	}
 	for _, a := range r.js.sortedAccounts() {
-		page.add(a.name, a.sortedStreams())
+		page.add(a.name, a.namedStreams())
 	}
 	response.Page = page.Page
-	for _, s := range page.streams {
+	for _, named := range page.streams {
+		s := named.stream
 		response.Streams = append(response.Streams, directoryEntry{
 			Account: s.Account, Name: s.Name, Servers: []string{r.js.Broker.Name()}, Info: s.info(),
 		})
