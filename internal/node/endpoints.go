@@ -48,7 +48,6 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 		system.About("HEALTHZ", func(o monitor.HealthzOptions) (any, error) { return m.Healthz(o), nil }),
 		system.About("EXPVARZ", func(noOptions) (any, error) { return m.Variables(), nil }),
 		system.About("IPQUEUESZ", func(o monitor.IPQueueszOptions) (any, error) { return m.IPQueuesz(o), nil }),
-		system.About("TRANSFORMZ", func(o monitor.TransformzOptions) (any, error) { return m.Transformz(o) }),
 		system.About("RAFTZ", func(o raftzOptions) (any, error) {
 			if groups := n.raftGroups(o.Account, o.Group); groups != nil {
 				return groups, nil
