@@ -78,7 +78,7 @@ type addressedConn struct {
 
 func (c addressedConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
 
-// Connect implements [backend.Host]. Like the client port, it admits nobody before the deployed transforms run, or in
+// Connect implements [backend.Host]. Like the client port, it refuses logins until deployed transforms run, and in
 // lame duck mode.
 func (h *consoleHost) Connect(remote netip.AddrPort) (net.Conn, error) {
 	if !h.serving.Load() || !h.broker.Accepting() {

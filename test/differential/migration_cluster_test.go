@@ -116,7 +116,7 @@ func (a tenant) insist(subject, format string, args ...any) (response any) {
 	return response
 }
 
-// traffic is clients that know both sides, and use the new one once they are told to.
+// traffic is a set of clients that publish and consume on the old side, and can be switched to the new side.
 type traffic struct {
 	*testing.T
 	conn    atomic.Pointer[nats.Conn]

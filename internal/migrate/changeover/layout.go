@@ -90,7 +90,7 @@ func (g *gathering) addCopies(copies []*foundDirectory) {
 	}
 }
 
-// complete reports whether nobody is missing. If no server was told to import, their directories do not matter.
+// complete reports whether no server is missing. If none was told to import, their directories do not matter.
 func (g *gathering) complete() bool {
 	return len(g.servers) >= g.needed && (len(g.directories) >= g.needed || !g.wanted)
 }

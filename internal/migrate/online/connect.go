@@ -96,8 +96,8 @@ func (c *client) accountsWithStreams(ctx context.Context) (names []string, ok bo
 	if err := c.conn.PublishRequest("$SYS.REQ.SERVER.PING.JSZ", responses.Subject, []byte(request)); err != nil {
 		return nil, false
 	}
-	for patience := requestTimeout; ctx.Err() == nil; patience = gatherTime {
-		m, err := responses.NextMsg(patience)
+	for timeout := requestTimeout; ctx.Err() == nil; timeout = gatherTime {
+		m, err := responses.NextMsg(timeout)
 		if err != nil {
 			break
 		}

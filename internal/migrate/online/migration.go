@@ -88,7 +88,7 @@ func (m *Migration) warnOfRetry(err error) {
 }
 
 // retry repeats an attempt until it succeeds, fails for good, or has got nowhere for some time.
-func (m *Migration) retry(ctx context.Context, patience time.Duration, attempt func() error) error {
+func (m *Migration) retry(ctx context.Context, timeout time.Duration, attempt func() error) error {
 	backoff := wait.Backoff{First: 10 * time.Millisecond, Limit: 500 * time.Millisecond}
 	var failingSince time.Time
 	for best := m.progress(); ; {
@@ -96,7 +96,7 @@ func (m *Migration) retry(ctx context.Context, patience time.Duration, attempt f
 		if now := m.progress(); failingSince.IsZero() || now > best {
 			failingSince, best = time.Now(), now
 		}
-		if err == nil || isFinal(err) || time.Since(failingSince) >= patience {
+		if err == nil || isFinal(err) || time.Since(failingSince) >= timeout {
 			return err
 		}
 		if !wait.Sleep(ctx, backoff.Next()) {

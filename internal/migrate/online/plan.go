@@ -50,15 +50,15 @@ type StreamPlan struct {
 	notes   []string
 }
 
-// Plan examines both sides and changes nothing. It waits up to patience for streams and consumers without a leader.
-func (m *Migration) Plan(ctx context.Context, patience time.Duration) (*Plan, error) {
+// Plan examines both sides and changes nothing. It waits up to timeout for streams and consumers without a leader.
+func (m *Migration) Plan(ctx context.Context, timeout time.Duration) (*Plan, error) {
 	if err := m.checkTargets(ctx); err != nil {
 		return nil, err
 	}
 	p := &Plan{Accounts: make([]*AccountPlan, len(m.accounts)), Problems: []string{}, Notes: []string{}}
 	err := each(m.accounts, func(a *account) error {
 		var found *AccountPlan
-		err := m.retry(ctx, patience, func() (err error) {
+		err := m.retry(ctx, timeout, func() (err error) {
 			found, err = a.plan(ctx)
 			return err
 		})

@@ -16,8 +16,8 @@ import (
 	"github.com/trellismq/trellis/internal/migrate/online"
 )
 
-// planPatience is how long plan and sync wait for a stream without a leader before they list it as a problem.
-const planPatience = 3 * time.Second
+// planTimeout is how long plan and sync wait for a stream without a leader before they list it as a problem.
+const planTimeout = 3 * time.Second
 
 const accountsHelp = `The user in a URL, or the credentials of a flag, selects the account. Repeat the flags to move ` +
 	`several accounts together; one that is given once applies to all. Add a pair with users of the system accounts ` +
@@ -93,7 +93,7 @@ func run(ctx context.Context, cmd *cli.Command, do action) error {
 }
 
 func plan(ctx context.Context, cmd *cli.Command, m *online.Migration) error {
-	p, err := m.Plan(ctx, planPatience)
+	p, err := m.Plan(ctx, planTimeout)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func plan(ctx context.Context, cmd *cli.Command, m *online.Migration) error {
 }
 
 func sync(ctx context.Context, cmd *cli.Command, m *online.Migration) error {
-	p, err := m.Plan(ctx, planPatience)
+	p, err := m.Plan(ctx, planTimeout)
 	if err != nil {
 		return err
 	}
