@@ -5,6 +5,7 @@ package consensus
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/internal/replication/invariant"
 )
@@ -33,7 +34,7 @@ func TestSimulationFindsPlantedMistakes(t *testing.T) {
 		"vote during a lease": {
 			func(c *testCluster) {
 				c.mistakes = invariant.Plant(VoteDuringLease)
-				c.promiseTime = longPromise
+				c.promiseTime = time.Second // the lease then covers the election and the reads after it
 			}, "leader deposed unawares", "stale read"},
 		"vote in two writes": {plant(SplitVote), "power loss in an election", "nobody asked"},
 		"identity is used again": {
