@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"context"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/core/getresponse"
@@ -120,17 +121,20 @@ func (b *egressBatch) startRuns(eg *egress, depth int) bool {
 				h.chain.run.SetPublisher(eg.source.identity(eg.source.pipeline.Reads(h.chain.Hook)))
 				b.open, b.runs = append(b.open, h.chain), append(b.runs, h.chain.run)
 			}
-			b.addToHook(h, it)
+			b.addToHook(eg.source.dispatcher.ctx, h, it)
 		}
 	}
 	return len(b.open) > 0
 }
 
 // addToHook adds the message, or the outputs of the previous hook, to the run of h.
-func (b *egressBatch) addToHook(h *egressHook, it *egressItem) {
+func (b *egressBatch) addToHook(ctx context.Context, h *egressHook, it *egressItem) {
 	out := &b.outputs[it.first+h.index]
 	out.run = h.chain.run
 	add := func(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) {
+		if it.get != nil && h.chain.Hook == transform.OnDeliver {
+			m.Subject = presentedSubject(ctx, h.chain.Chain, m.Subject)
+		}
 		n := out.run.Add(m, changed, firstStage, maxOutputs)
 		if out.count == 0 {
 			out.first = n

@@ -2,19 +2,27 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // deliverGet is deliver for the response to a get. Hooks match and change the stored message in it.
 func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 	if len(e.hooks) > 0 {
 		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
-		if get == nil && e.hooked || get != nil && e.hooksApplyTo(s, get.Stored.Subject) {
+		if get == nil && e.hooked || get != nil && e.hooksApplyToGet(s, get.Stored.Subject) {
 			return s.egress.addItem(e, m, get)
 		}
 	}
 	s.output.endRun()
 	return s.deliverEach(e, m)
+}
+
+// hooksApplyToGet is hooksApplyTo for a message that may be one of MQTT's copies.
+func (e *matchEntry) hooksApplyToGet(s *Source, stored []byte) bool {
+	applies := func(name []byte) bool { return e.hooksApplyTo(s, name) }
+	return applies(stored) || mqttcopy.AnyOriginal(stored, applies)
 }
 
 // eachResponse calls send with each response that takes the place of m after the hooks of d.
@@ -27,7 +35,11 @@ func (eg *egress) eachResponse(d *destination, m *Message, send func(*Message, *
 	}
 	it.outputsOf(d.hook).each(func(item *pipeline.Item) {
 		if sent == 0 || !it.get.Single() {
-			block, body := it.get.With(&item.Message)
+			result := item.Message
+			if item.Changed&transform.Subject == 0 { // a transform sees a copy under its original subject
+				result.Subject = it.get.Stored.Subject
+			}
+			block, body := it.get.With(&result)
 			respond(m.Reply, block, body)
 		}
 		sent++
