@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -43,7 +44,8 @@ type Catalogue struct {
 	writes    uint64 // number of entries that writeEntry has written
 	file      *os.File
 	byLog     map[storage.LogID]catalogueEntry
-	forgotten int // logs forgotten since the last rewrite
+	counts    map[string]int // the entries of byLog, by store
+	forgotten int            // logs forgotten since the last rewrite
 }
 
 // catalogueEntry is the store, label and state of one log.
@@ -68,7 +70,7 @@ var (
 // OpenCatalogue opens the catalogue in dir, and creates dir if necessary. It fails with ErrInUse if the catalogue is
 // already open. If the file is damaged, it returns both the readable entries and ErrCatalogue.
 func OpenCatalogue(dir string) (*Catalogue, error) {
-	c := &Catalogue{byLog: make(map[storage.LogID]catalogueEntry)}
+	c := &Catalogue{byLog: make(map[storage.LogID]catalogueEntry), counts: make(map[string]int)}
 	if dir == "" {
 		return c, nil
 	}
@@ -155,13 +157,33 @@ func (c *Catalogue) apply(line string) bool {
 		if known, ok := c.byLog[id]; ok && known.store == p.store && known.label == p.label {
 			p.state = logConfirmed
 		}
-		c.byLog[id] = p
+		c.set(id, p)
 	case '-':
-		delete(c.byLog, id)
+		c.remove(id)
 	default:
 		return false
 	}
 	return true
+}
+
+// set adds or replaces an entry.
+func (c *Catalogue) set(id storage.LogID, p catalogueEntry) {
+	c.remove(id)
+	c.byLog[id] = p
+	c.counts[p.store]++
+}
+
+// remove removes an entry, if there is one.
+func (c *Catalogue) remove(id storage.LogID) {
+	p, ok := c.byLog[id]
+	if !ok {
+		return
+	}
+	delete(c.byLog, id)
+	c.counts[p.store]--
+	if c.counts[p.store] == 0 {
+		delete(c.counts, p.store)
+	}
 }
 
 func checksum(text string) string {
@@ -257,7 +279,7 @@ func (c *Catalogue) writeEntry(id storage.LogID, store, label string) (writes ui
 		}
 		c.writes++
 	}
-	c.byLog[id] = p
+	c.set(id, p)
 	return c.writes, nil
 }
 
@@ -287,7 +309,7 @@ func (c *Catalogue) Forget(id storage.LogID) error {
 	if !ok {
 		return nil
 	}
-	delete(c.byLog, id)
+	c.remove(id)
 	if c.file == nil {
 		return nil
 	}
@@ -334,11 +356,7 @@ func (c *Catalogue) In(store string) []storage.LogID {
 func (c *Catalogue) Stores() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	counts := make(map[string]int)
-	for _, p := range c.byLog {
-		counts[p.store]++
-	}
-	return counts
+	return maps.Clone(c.counts)
 }
 
 // Each calls visit with the ID, store and label of every log, in ID order.

@@ -103,7 +103,7 @@ func FuzzCatalogue(f *testing.F) {
 	f.Add([]byte(formatLine('+', storage.LogID{1}, catalogueEntry{store: "main", label: "l"}) + formatLine('-', storage.LogID{1}, catalogueEntry{store: "main"})))
 	f.Add([]byte("00000000 +"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c := &Catalogue{byLog: make(map[storage.LogID]catalogueEntry)}
+		c := &Catalogue{byLog: make(map[storage.LogID]catalogueEntry), counts: make(map[string]int)}
 		if c.parse(text) == nil && len(text) > 0 && len(c.byLog) > bytes.Count(text, []byte("\n"))+1 {
 			t.Errorf("%d logs out of %q", len(c.byLog), text)
 		}

@@ -393,7 +393,7 @@ func (s *Stores) Statuses() []Status {
 			status.Scrub = managed.scrub.progress()
 		}
 		if s.catalogue != nil {
-			status.Logs = len(s.catalogue.In(status.Name))
+			status.Logs = s.catalogue.Stores()[status.Name]
 		}
 		all = append(all, status)
 	}
