@@ -33,6 +33,7 @@ func jetStreamComponent(n *Node) Component {
 		Monitor: func(m *monitor.Source) {
 			m.Streams, m.StreamStats, m.Complaints, m.Queues = s.jsz, s.streamStats, s.health, s.queueStats
 			m.RaftGroups = n.raftGroups
+			m.StreamTotals = s.totals
 		},
 	}
 }

@@ -17,14 +17,7 @@ func (s jetStreamService) jsz(o monitor.JszOptions) *monitor.Streams {
 	if js == nil {
 		return nil
 	}
-	settings := js.CurrentSettings()
-	report := &monitor.Streams{
-		Config: jetStreamConfig(s.Options(), &settings),
-		Limits: monitor.JetStreamLimits{
-			MaxRequestBatch: settings.MaxRequestBatch, MaxAckPending: settings.MaxAckPending,
-			MaxDuplicates: settings.MaxWindow, DefaultMaxConsumers: settings.MaxConsumers,
-		},
-	}
+	report := s.describeSettings(js)
 	reports := js.Report(jetstream.Detail{
 		Streams: o.Streams, Consumers: o.Consumers, Hidden: o.DirectConsumers, Configurations: o.Config,
 		RaftGroups: o.Raft, LeadersOnly: o.StreamLeaderOnly,
@@ -47,6 +40,36 @@ func (s jetStreamService) jsz(o monitor.JszOptions) *monitor.Streams {
 		stats.HAAssets = report.Meta.Groups
 	}
 	return report
+}
+
+// totals returns the data for /varz and STATSZ, or nil while JetStream is disabled.
+func (s jetStreamService) totals() *monitor.Streams {
+	js := s.jetstream.Load()
+	if js == nil {
+		return nil
+	}
+	report, t := s.describeSettings(js), js.Totals()
+	report.Meta = t.Meta
+	report.Stats = monitor.JetStreamStats{
+		Memory: t.Memory, Storage: t.Storage, ReservedMemory: t.ReservedMemory, ReservedStorage: t.ReservedStorage,
+		Accounts: t.Accounts, API: apiStats(js.Calls()),
+	}
+	if t.Meta != nil {
+		report.Stats.HAAssets = t.Meta.Groups
+	}
+	return report
+}
+
+// describeSettings returns a report that has only the configuration and the limits.
+func (s jetStreamService) describeSettings(js *jetstream.JetStream) *monitor.Streams {
+	settings := js.CurrentSettings()
+	return &monitor.Streams{
+		Config: jetStreamConfig(s.Options(), &settings),
+		Limits: monitor.JetStreamLimits{
+			MaxRequestBatch: settings.MaxRequestBatch, MaxAckPending: settings.MaxAckPending,
+			MaxDuplicates: settings.MaxWindow, DefaultMaxConsumers: settings.MaxConsumers,
+		},
+	}
 }
 
 // raftGroups returns the data for /raftz, or nil unless JetStream is clustered.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/nameindex"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -42,21 +43,21 @@ type directoryEntry struct {
 type directoryPage[S any] struct {
 	api.Page
 	search  string
-	name    func(S) string
 	streams []S
 }
 
-func newDirectoryPage[S any](r *request, name func(S) string) (*directoryPage[S], error) {
+func newDirectoryPage[S any](r *request) (*directoryPage[S], error) {
 	var body directoryRequest
 	err := r.decodeOptional(&body)
 	page := api.Page{Offset: max(body.Offset, 0), Limit: pageLimit(body.Limit, infosPerPage)}
-	return &directoryPage[S]{Page: page, search: body.Search, name: name}, err
+	return &directoryPage[S]{Page: page, search: strings.ToLower(body.Search)}, err
 }
 
-// add counts the streams that match, and keeps those on the page. It may modify the slice.
-func (p *directoryPage[S]) add(account string, streams []S) {
-	if !p.matches(account) {
-		streams = slices.DeleteFunc(streams, func(s S) bool { return !p.matches(p.name(s)) })
+// add counts the streams that match, and keeps those on the page.
+func (p *directoryPage[S]) add(account string, index *nameindex.Index[S]) {
+	streams := index.Items()
+	if !strings.Contains(strings.ToLower(account), p.search) {
+		streams = index.Select("", p.search)
 	}
 	from := min(max(p.Offset-p.Total, 0), len(streams))
 	to := min(from+p.Limit-len(p.streams), len(streams))
@@ -64,41 +65,14 @@ func (p *directoryPage[S]) add(account string, streams []S) {
 	p.Total += len(streams)
 }
 
-// matches allocates nothing, because a search calls it for every stream.
-func (p *directoryPage[S]) matches(name string) bool {
-	for ; len(name) >= len(p.search); name = name[1:] {
-		if strings.EqualFold(name[:len(p.search)], p.search) {
-			return true
-		}
-	}
-	return false
-}
-
-// namedStream keeps the name beside the stream, so that a search need not load the stream's memory.
-type namedStream struct {
-	name   string
-	stream *stream
-}
-
-func (a *account) namedStreams() []namedStream {
-	a.mu.RLock()
-	defer a.mu.RUnlock()
-	all := make([]namedStream, 0, a.streams.byName.Len())
-	a.streams.byName.Scan(func(name string, s *stream) bool {
-		all = append(all, namedStream{name, s})
-		return true
-	})
-	return all
-}
-
 // listAllStreams handles ACCOUNT.STREAM.LIST on a single server.
 func (r *request) listAllStreams(response *directoryResponse) error {
-	page, err := newDirectoryPage(r, func(s namedStream) string { return s.name })
+	page, err := newDirectoryPage[namedStream](r)
 	if err != nil {
 		return err
 	}
 	for _, a := range r.js.sortedAccounts() {
-		page.add(a.name, a.namedStreams())
+		page.add(a.name, a.nameIndex())
 	}
 	response.Page = page.Page
 	for _, named := range page.streams {
@@ -112,13 +86,13 @@ func (r *request) listAllStreams(response *directoryResponse) error {
 
 // listAllAssigned handles ACCOUNT.STREAM.LIST in a cluster.
 func (r *request) listAllAssigned(response *directoryResponse) error {
-	page, err := newDirectoryPage(r, func(a *meta.Assignment) string { return a.Name })
+	page, err := newDirectoryPage[*meta.Assignment](r)
 	if err != nil {
 		return err
 	}
 	c := r.js.cluster
 	for _, account := range c.Meta.Accounts() {
-		page.add(account, c.Meta.List(account))
+		page.add(account, c.Meta.Index(account))
 	}
 	ctx, cancel := context.WithTimeout(r, listTimeout)
 	defer cancel()

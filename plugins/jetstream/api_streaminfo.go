@@ -24,22 +24,13 @@ const (
 // maxLostSequences is how many sequences of lost messages an info lists, so that a list of streams stays small.
 const maxLostSequences = 1000
 
-// streamNames handles STREAM.NAMES.
-func (r *request) streamNames(response *api.StreamNamesResponse) error {
-	found, err := r.listPage(namesPerPage)
-	for _, s := range found.streams {
-		response.Streams = append(response.Streams, s.Name)
-	}
-	response.Streams = slices.AppendSeq(response.Streams, maps.Keys(found.offline))
-	slices.Sort(response.Streams)
-	response.Page = found.page
-	response.Total += len(found.offline)
-	return err
-}
-
 // listStreams handles STREAM.LIST.
 func (r *request) listStreams(response *api.StreamListResponse) error {
-	found, err := r.listPage(infosPerPage)
+	var body api.StreamsRequest
+	if err := r.decodeOptional(&body); err != nil {
+		return err
+	}
+	found := r.account.listPage(body, infosPerPage)
 	for _, s := range found.streams {
 		info := s.info()
 		info.Domain = r.js.Domain
@@ -47,7 +38,7 @@ func (r *request) listStreams(response *api.StreamListResponse) error {
 	}
 	response.Page = found.page
 	response.Offline, response.Missing = found.offline, slices.Sorted(maps.Keys(found.offline))
-	return err
+	return nil
 }
 
 // streamPage is one page of a listing.
@@ -57,16 +48,12 @@ type streamPage struct {
 	offline map[string]string // reasons by name; nil if the request has a subject filter
 }
 
-func (r *request) listPage(limit int) (found streamPage, err error) {
-	var body api.StreamsRequest
-	if err := r.decodeOptional(&body); err != nil {
-		return found, err
-	}
-	found.streams, found.page = r.account.page(body.Subject, body.Offset, limit)
+func (a *account) listPage(body api.StreamsRequest, limit int) (found streamPage) {
+	found.streams, found.page = a.page(body.Subject, body.Offset, limit)
 	if body.Subject == "" {
-		found.offline = r.account.offlineReasons()
+		found.offline = a.offlineReasons()
 	}
-	return found, nil
+	return found
 }
 
 // streamInfo handles STREAM.INFO.

@@ -1,9 +1,12 @@
 package jetstream
 
 import (
+	"sync/atomic"
+
 	"github.com/tidwall/btree"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/nameindex"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/listing"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/subjectindex"
@@ -17,16 +20,20 @@ type catalog struct {
 	reserved  [storageTypes]int64 // sum of the streams' reservations
 	// serverReserved is the server's sum, which includes reserved. It is nil unless the account is enabled.
 	serverReserved *storageBytes
+	// names caches byName for searches. It is nil after a change, and is set under the read lock.
+	names atomic.Pointer[nameindex.Index[namedStream]]
 }
 
 func (c *catalog) add(s *stream) {
 	c.byName.Set(s.Name, s)
+	c.names.Store(nil)
 	c.bySubject.Add(s, s.Config().Subjects...)
 	c.reserve(s.Config().Storage, reservation(s.Config()))
 }
 
 func (c *catalog) remove(s *stream) {
 	c.byName.Delete(s.Name)
+	c.names.Store(nil)
 	c.bySubject.Remove(s, s.Config().Subjects...)
 	c.reserve(s.Config().Storage, -reservation(s.Config()))
 }
@@ -74,6 +81,23 @@ func (a *account) sortedStreams() []*stream {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	return a.streams.byName.Values()
+}
+
+// nameIndex returns the served streams, sorted by name.
+func (a *account) nameIndex() *nameindex.Index[namedStream] {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	if index := a.streams.names.Load(); index != nil {
+		return index
+	}
+	all := make([]namedStream, 0, a.streams.byName.Len())
+	a.streams.byName.Scan(func(name string, s *stream) bool {
+		all = append(all, namedStream{name, s})
+		return true
+	})
+	index := nameindex.New(all, namedStream.streamName)
+	a.streams.names.Store(index)
+	return index
 }
 
 // reservations returns the number of served streams and the bytes that they reserve, by storage type.

@@ -69,6 +69,9 @@ type cluster struct {
 	configs sync.Map // meta.ID to *assignedConfig
 	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
 
+	followers sync.Map     // account name to *followerTotals
+	groups    atomic.Int64 // the open replicas
+
 	// unscaled holds the adopted streams that have fewer replicas than their configuration says.
 	unscaled sync.Map // meta.ID to whether a failure to scale was logged
 }

@@ -30,6 +30,7 @@ type localCopy struct {
 	mirrorCurrent atomic.Bool            // the stream is a mirror that has caught up with its upstream
 	refused       atomic.Pointer[refusedConfig]
 	pulls         pullHandover
+	share         copyShare
 
 	serviceMu    sync.Mutex // held while the service starts, stops or is reconfigured
 	directGets   *directget.Service
@@ -42,6 +43,7 @@ func (c *cluster) newLocalCopy(data *controller.Copy) controller.Service {
 	if a.Memory {
 		l.storage = api.MemoryStorage
 	}
+	l.share.totals = c.followerTotals(a.Account)
 	return l
 }
 

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -15,22 +14,13 @@ import (
 // listTimeout bounds how long a listing waits for the leaders of its streams.
 const listTimeout = 3 * time.Second
 
-// assignedNames handles STREAM.NAMES on the meta leader.
-func (r *request) assignedNames(response *api.StreamNamesResponse) error {
-	assignments, page, err := r.assignedPage(namesPerPage)
-	for _, a := range assignments {
-		response.Streams = append(response.Streams, a.Name)
-	}
-	response.Page = page
-	return err
-}
-
 // listAssigned handles STREAM.LIST on the meta leader.
 func (r *request) listAssigned(response *api.StreamListResponse) error {
-	assignments, page, err := r.assignedPage(infosPerPage)
-	if err != nil {
+	var body api.StreamsRequest
+	if err := r.decodeOptional(&body); err != nil {
 		return err
 	}
+	assignments, page := r.assignedPage(&namesRequest{StreamsRequest: body}, infosPerPage)
 	c, found := r.js.cluster, make(map[meta.ID]describedStream)
 	ctx, cancel := context.WithTimeout(r, listTimeout)
 	defer cancel()
@@ -57,24 +47,6 @@ func (r *request) listAssigned(response *api.StreamListResponse) error {
 		}
 	}
 	return nil
-}
-
-// assignedPage returns the requested page of the account's streams, sorted by name.
-func (r *request) assignedPage(limit int) ([]*meta.Assignment, api.Page, error) {
-	var body api.StreamsRequest
-	if err := r.decodeOptional(&body); err != nil {
-		return nil, api.Page{}, err
-	}
-	all := r.js.cluster.Meta.List(r.accountName)
-	if filter := body.Subject; filter != "" {
-		valid := subject.ValidSubscription(filter)
-		matches := func(s string) bool { return subject.Intersects(s, filter) }
-		all = slices.DeleteFunc(all, func(a *meta.Assignment) bool {
-			return !valid || !slices.ContainsFunc(a.Subjects, matches)
-		})
-	}
-	offset := min(max(body.Offset, 0), len(all))
-	return all[offset:min(offset+limit, len(all))], api.Page{Total: len(all), Offset: offset, Limit: limit}, nil
 }
 
 // describedStream is what one server says of its copy of a stream.

@@ -22,9 +22,22 @@ func (js *JetStream) MetaReport() *report.Meta {
 	if c == nil {
 		return nil
 	}
-	status := c.Meta.Status()
+	r := c.describeMeta()
+	for _, l := range c.localCopies("") {
+		if s := l.leader(); s != nil {
+			r.LedStreams++
+			r.LedConsumers += s.consumers.Count()
+		}
+	}
+	return r
+}
+
+// describeMeta leaves out what this server leads.
+func (c *cluster) describeMeta() *report.Meta {
+	js, status := c.js, c.Meta.Status()
 	r := &report.Meta{
-		Cluster: c.clusterName(), Leader: c.Meta.Leader(), IsLeader: c.Meta.IsLeader(), Groups: 1,
+		Cluster: c.clusterName(), Leader: c.Meta.Leader(), IsLeader: c.Meta.IsLeader(),
+		Groups:          1 + int(c.groups.Load()),
 		Size:            voters(&status),
 		PendingRequests: js.dispatcher.Stats(&js.writeQueue).Waiting,
 		PendingInfos:    js.dispatcher.Stats(&js.readQueue).Waiting,
@@ -38,15 +51,6 @@ func (js *JetStream) MetaReport() *report.Meta {
 	r.Replicas = c.metaPeers(c.name)
 	if r.Leader != "" {
 		r.LeaderID = peerID(r.Leader)
-	}
-	for _, l := range c.localCopies("") {
-		if l.Replica() != nil {
-			r.Groups++
-		}
-		if s := l.leader(); s != nil {
-			r.LedStreams++
-			r.LedConsumers += s.consumers.Count()
-		}
 	}
 	return r
 }

@@ -182,8 +182,9 @@ func (l *localCopy) leader() *stream {
 	return nil
 }
 
-// countAsFollower counts a replica in the server's usage unless its frontend does.
+// countAsFollower counts a replica in the server's usage unless its frontend does. The caller holds serviceMu.
 func (l *localCopy) countAsFollower() {
+	l.updateShareLocked()
 	r := l.Replica()
 	if r == nil {
 		l.setFollowerBytes(0)
@@ -235,6 +236,7 @@ func (l *localCopy) Shrunk(held int64) {
 		s.Shrunk(held)
 	} else {
 		l.setFollowerBytes(held)
+		l.setShareBytes(held)
 	}
 }
 

@@ -54,6 +54,35 @@ func (js *JetStream) Report(d Detail) []AccountReport {
 	return reports
 }
 
+// Totals is the server's use of JetStream, over all enabled accounts.
+type Totals struct {
+	Accounts                        int
+	Memory, Storage                 uint64
+	ReservedMemory, ReservedStorage uint64
+	// Meta is nil on a single server. It does not count the streams and consumers that this server leads.
+	Meta *report.Meta
+}
+
+// Totals returns the sums of [JetStream.Report] without visiting any stream.
+func (js *JetStream) Totals() Totals {
+	accounts := js.sortedAccounts()
+	t := Totals{Accounts: len(accounts)}
+	for _, a := range accounts {
+		u := a.totals(api.Limits{})
+		if js.cluster != nil {
+			js.cluster.followerTotals(a.name).addTo(&u)
+		}
+		t.Memory += u.Memory
+		t.Storage += u.Storage
+		t.ReservedMemory += u.ReservedMemory
+		t.ReservedStorage += u.ReservedStorage
+	}
+	if js.cluster != nil {
+		t.Meta = js.cluster.describeMeta()
+	}
+	return t
+}
+
 func (a *account) report(d Detail) AccountReport {
 	r := AccountReport{Name: a.name, Calls: api.Calls{Total: a.calls.total.Load(), Errors: a.calls.errors.Load()}}
 	r.Usage = a.totals(a.limits.Load().Limits)

@@ -27,6 +27,12 @@ type consumerRow struct {
 	LastDelivery time.Time `json:"last_delivery,omitzero"`
 }
 
+func (c *consumerRow) owner() (account, stream string) { return c.Account, c.Stream }
+
+func (c *consumerRow) searchText() string {
+	return c.Name + "\n" + c.Stream + "\n" + c.Account + "\n" + c.Filter
+}
+
 var consumerOrders = map[string]func(a, b *consumerRow) int{
 	"name":        nil,
 	"pending":     func(a, b *consumerRow) int { return cmp.Compare(b.Pending, a.Pending) },
@@ -55,8 +61,6 @@ func answerConsumerz(m *Monitor, q *query) (any, error) {
 		return nil, q.err
 	}
 	snapshot := m.streams.get(m.envelope())
-	head, rows := l.page(snapshot.envelope, snapshot.consumers, func(c *consumerRow) bool {
-		return l.includes(c.Account, c.Stream) && containsFold(l.search, c.Name, c.Stream, c.Account, c.Filter)
-	})
+	head, rows := snapshot.consumers.page(snapshot.envelope, &l)
 	return consumerz{head, rows}, snapshot.err
 }

@@ -186,6 +186,14 @@ func (s *Source) streams(o JszOptions) *Streams {
 	return s.Streams(o)
 }
 
+// streamTotals is streams for a caller that reads only the members of [JetStreamVarz].
+func (s *Source) streamTotals() *Streams {
+	if s.StreamTotals == nil {
+		return s.streams(JszOptions{})
+	}
+	return s.StreamTotals()
+}
+
 // errNoRaft answers questions about Raft groups where there are none.
 var errNoRaft = &StatusError{Status: http.StatusNotFound, Text: "No Raft nodes registered"}
 

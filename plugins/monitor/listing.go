@@ -1,16 +1,22 @@
 package monitor
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/base/nameindex"
 )
 
 // listing is a request for one page of streams or consumers.
 type listing[R any] struct {
-	account, stream string            // exact names; empty for all
-	search          string            // in lower case
-	compare         func(a, b *R) int // nil keeps the order by name
+	account, stream string // exact names; empty for all
+	search          string
+	order           string
+	compare         func(a, b *R) int // of that order; nil keeps the order by name
 	offset, limit   int
 }
 
@@ -23,9 +29,9 @@ type pageHead struct {
 }
 
 func parseListing[R any](q *query, orders map[string]func(a, b *R) int) listing[R] {
-	l := listing[R]{account: q.text("acc"), stream: q.text("stream"), search: strings.ToLower(q.text("search"))}
+	l := listing[R]{account: q.text("acc"), stream: q.text("stream"), search: q.text("search"), order: q.text("sort")}
 	l.offset, l.limit = page(q.number("offset"), q.number("limit"))
-	if name := q.text("sort"); name != "" {
+	if name := l.order; name != "" {
 		var known bool
 		if l.compare, known = orders[name]; !known {
 			q.fail("invalid sorting option: %s; use %s", name, strings.Join(slices.Sorted(maps.Keys(orders)), ", "))
@@ -34,27 +40,78 @@ func parseListing[R any](q *query, orders map[string]func(a, b *R) int) listing[
 	return l
 }
 
-// includes reports whether the listing covers a stream.
-func (l *listing[R]) includes(account, stream string) bool {
-	return (l.account == "" || l.account == account) && (l.stream == "" || l.stream == stream)
+// listedRow is a pointer to a row of a listing.
+type listedRow[R any] interface {
+	*R
+	// owner names the stream that the row describes or belongs to.
+	owner() (account, stream string)
+	// searchText joins the texts that a search covers, with line feeds.
+	searchText() string
+}
+
+// rowTable holds rows that are ordered by account and stream, and sorts them once for each order that is asked for.
+type rowTable[R any, P listedRow[R]] struct {
+	rows []R
+
+	mu      sync.Mutex
+	byOrder map[string]*nameindex.Index[P] // guarded by mu
 }
 
 // page returns the requested part of the rows that match. Rows that compare equal keep their order.
-func (l *listing[R]) page(e envelope, rows []R, matches func(*R) bool) (pageHead, []*R) {
-	found := []*R{}
+func (t *rowTable[R, P]) page(e envelope, l *listing[R]) (pageHead, []P) {
+	var found []P
+	if !strings.Contains(l.search, "\n") {
+		found = t.covered(l).Select("", l.search)
+	}
+	return pageHead{e, len(found), l.offset, l.limit}, append([]P{}, cut(found, l.offset, l.limit)...)
+}
+
+// covered returns the rows of a listing's account and stream, in its order.
+func (t *rowTable[R, P]) covered(l *listing[R]) *nameindex.Index[P] {
+	if l.account != "" && l.stream != "" {
+		return t.index(t.rowsOf(l.account, l.stream), l)
+	}
+	if l.account != "" || l.stream != "" {
+		return t.index(t.rows, l)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byOrder == nil {
+		t.byOrder = make(map[string]*nameindex.Index[P])
+	}
+	if t.byOrder[l.order] == nil {
+		t.byOrder[l.order] = t.index(t.rows, l)
+	}
+	return t.byOrder[l.order]
+}
+
+func (t *rowTable[R, P]) rowsOf(account, stream string) []R {
+	compare := func(i int) int {
+		a, s := P(&t.rows[i]).owner()
+		return cmp.Or(cmp.Compare(a, account), cmp.Compare(s, stream))
+	}
+	from := sort.Search(len(t.rows), func(i int) bool { return compare(i) >= 0 })
+	to := sort.Search(len(t.rows), func(i int) bool { return compare(i) > 0 })
+	return t.rows[from:to]
+}
+
+func (*rowTable[R, P]) index(rows []R, l *listing[R]) *nameindex.Index[P] {
+	var found []P
 	pace := newPace(perGlance)
 	for i := range rows {
-		if pace.step(); matches(&rows[i]) {
+		pace.step()
+		account, stream := P(&rows[i]).owner()
+		if (l.account == "" || l.account == account) && (l.stream == "" || l.stream == stream) {
 			found = append(found, &rows[i])
 		}
 	}
 	if l.compare != nil {
-		slices.SortStableFunc(found, func(a, b *R) int {
+		slices.SortStableFunc(found, func(a, b P) int {
 			pace.step()
 			return l.compare(a, b)
 		})
 	}
-	return pageHead{e, len(found), l.offset, l.limit}, cut(found, l.offset, l.limit)
+	return nameindex.New(found, func(row P) string { return row.searchText() })
 }
 
 // containsFold reports whether one of the texts contains search, which is in lower case, ignoring case.

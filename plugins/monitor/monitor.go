@@ -38,6 +38,8 @@ type Source struct {
 	Explain func(TransformzOptions) []Transform
 	// Streams returns what JetStream does, nil while it is off. Nil: it never is on.
 	Streams func(JszOptions) *Streams
+	// StreamTotals is Streams with only the members of [JetStreamVarz], and visits no stream. Nil: Streams is used.
+	StreamTotals func() *Streams
 	// StreamStats returns every stream with its consumers, ordered by account and name. Nil: none.
 	StreamStats func() []StreamStats
 	// Complaints tells what is wrong with the streams that are asked for, and false while JetStream is off although it is configured. Nil:

@@ -51,11 +51,11 @@ var errStreamsStalled = &StatusError{
 	Text:   "the streams did not respond within " + streamStatsTimeout.String() + "; a store may be stalled",
 }
 
-// streamSnapshot holds the rows of /streamz and /consumerz, ordered by account and name. It is immutable.
+// streamSnapshot holds the rows of /streamz and /consumerz, ordered by account and name. They never change.
 type streamSnapshot struct {
 	envelope
-	streams   []streamRow
-	consumers []consumerRow
+	streams   rowTable[streamRow, *streamRow]
+	consumers rowTable[consumerRow, *consumerRow]
 	err       error
 }
 
@@ -77,7 +77,8 @@ func (c *streamCache) get(e envelope) *streamSnapshot {
 	start, snapshot := time.Now(), &streamSnapshot{envelope: e}
 	lifetime := minSnapshotAge
 	if streams, ok := c.reader.read(); ok {
-		snapshot.streams, snapshot.consumers = streamRows(streams), consumerRows(streams)
+		snapshot.streams.rows = streamRows(streams)
+		snapshot.consumers.rows = consumerRows(streams)
 		lifetime = min(max(snapshotFactor*time.Since(start), minSnapshotAge), maxSnapshotAge)
 	} else {
 		snapshot.err = errStreamsStalled

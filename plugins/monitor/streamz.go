@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/replication/report"
 )
@@ -34,6 +35,12 @@ type streamRow struct {
 	Replicas []report.Peer `json:"replicas,omitempty"`
 	Mirror   *SourceStats  `json:"mirror,omitempty"`
 	Sources  []SourceStats `json:"sources,omitempty"`
+}
+
+func (s *streamRow) owner() (account, stream string) { return s.Account, s.Name }
+
+func (s *streamRow) searchText() string {
+	return s.Name + "\n" + s.Account + "\n" + strings.Join(s.Subjects, "\n")
 }
 
 var streamOrders = map[string]func(a, b *streamRow) int{
@@ -71,9 +78,6 @@ func answerStreamz(m *Monitor, q *query) (any, error) {
 		return nil, q.err
 	}
 	snapshot := m.streams.get(m.envelope())
-	head, rows := l.page(snapshot.envelope, snapshot.streams, func(s *streamRow) bool {
-		return l.includes(s.Account, s.Name) &&
-			(containsFold(l.search, s.Name, s.Account) || containsFold(l.search, s.Subjects...))
-	})
+	head, rows := snapshot.streams.page(snapshot.envelope, &l)
 	return streamz{head, rows}, snapshot.err
 }

@@ -144,7 +144,7 @@ type JetStreamVarz struct {
 }
 
 func (m *Monitor) jetStreamVarz() JetStreamVarz {
-	s := m.source.streams(JszOptions{})
+	s := m.source.streamTotals()
 	if s == nil {
 		return JetStreamVarz{}
 	}

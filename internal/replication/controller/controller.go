@@ -49,6 +49,12 @@ type Limited interface {
 	Quota() consensus.Quota
 }
 
+// Observer is a [Service] that follows the state of its copy.
+type Observer interface {
+	// Reconciled runs at the end of every round, also one that has failed or has dropped the copy.
+	Reconciled()
+}
+
 // Options describe a [Controller].
 type Options struct {
 	Engine  *engine.Engine

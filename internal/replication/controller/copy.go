@@ -156,6 +156,9 @@ func (c *Copy) run() {
 		c.dirty = false
 		c.mu.Unlock()
 		err := c.reconcile(ctx)
+		if observer, ok := c.service.(Observer); ok {
+			observer.Reconciled()
+		}
 		c.mu.Lock()
 		c.err = err
 		if ctx.Err() == nil {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/nameindex"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/plugins/store"
@@ -310,15 +311,19 @@ func (c *Cluster) Get(id ID) *Assignment {
 }
 
 // List returns the assignments of an account, ordered by name.
-func (c *Cluster) List(account string) []*Assignment {
+func (c *Cluster) List(account string) []*Assignment { return slices.Clone(c.Index(account).Items()) }
+
+// Index is List without the copy. It is nil if the account has no streams.
+func (c *Cluster) Index(account string) *nameindex.Index[*Assignment] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.state
 	if s.sorted[account] == nil && s.accounts[account] != nil {
 		byName := func(a, b *Assignment) int { return cmp.Compare(a.Name, b.Name) }
-		s.sorted[account] = slices.SortedFunc(maps.Values(s.accounts[account]), byName)
+		sorted := slices.SortedFunc(maps.Values(s.accounts[account]), byName)
+		s.sorted[account] = nameindex.New(sorted, func(a *Assignment) string { return a.Name })
 	}
-	return slices.Clone(s.sorted[account])
+	return s.sorted[account]
 }
 
 // Accounts returns the accounts that have streams, sorted.

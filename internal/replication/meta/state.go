@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/nameindex"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -64,8 +65,9 @@ type state struct {
 
 	// Derived from streams, without tombstones.
 	accounts map[string]map[string]*Assignment // by account and name
-	sorted   map[string][]*Assignment          // caches the accounts that were listed since their last change
 	loads    map[string]load
+	// sorted caches the accounts that were listed since their last change.
+	sorted map[string]*nameindex.Index[*Assignment]
 }
 
 func newState(knownLevel int) *state {
@@ -76,7 +78,7 @@ func newState(knownLevel int) *state {
 		stores:     make(map[string]Ownership),
 		accounts:   make(map[string]map[string]*Assignment), loads: make(map[string]load),
 
-		sorted:      make(map[string][]*Assignment),
+		sorted:      make(map[string]*nameindex.Index[*Assignment]),
 		deployments: make(map[string]*Deployment),
 	}
 }
