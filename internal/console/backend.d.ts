@@ -56,6 +56,7 @@ export interface SessionDocument {
   login: boolean;
   refusal?: string;
   identity?: Identity;
+  domain?: string;
   csrf_token?: string;
   expires?: string;
 }
@@ -96,7 +97,15 @@ export interface FollowEvent {
 }
 
 export interface Server {
-  server: { name: string; id?: string; cluster?: string; ver?: string; tags?: string[]; time?: string };
+  server: {
+    name: string;
+    id?: string;
+    cluster?: string;
+    domain?: string;
+    ver?: string;
+    tags?: string[];
+    time?: string;
+  };
   statsz?: {
     start: string;
     mem: number;

@@ -108,6 +108,11 @@ func (h *consoleHost) Identify(clientID uint64) (backend.Identity, bool) {
 	}, ok
 }
 
+// HasSystemLeafNodes implements [backend.Host].
+func (h *consoleHost) HasSystemLeafNodes() bool {
+	return h.broker.Sessions().LeafCount(h.broker.SystemAccount()) > 0
+}
+
 // Settings implements [backend.Host].
 func (h *consoleHost) Settings() backend.Settings {
 	o := h.Options()

@@ -67,6 +67,8 @@ func TestCluster(t *testing.T) {
 	pagesConnectionsAcrossServers(t, sites, admin)
 	showsAndRollsBackTransforms(t, nc, admin, app)
 	stepsDown(t, admin, app)
+	searchesStreams(t, nc, app)
+	keepsTotalsCurrent(t, sites, nc)
 
 	sites[2].Kill()
 	admin.eventually("cluster/servers", `"total":3`, `"online":2`, `{"server":{"name":"n3"}}`)
@@ -85,6 +87,60 @@ func showsServersAndStreams(t *testing.T, sites []*site, app *browser) {
 			`"replicas":[{"name":"n`, `"current":true`)
 	}
 	app.eventually("messages?stream=R1", `"seq":1`)
+}
+
+func searchesStreams(t *testing.T, nc *nats.Conn, app *browser) {
+	app.eventually("streams?search=r3", `"total":1`, `"name":"R3"`)
+	insist(t, nc, "$JS.API.STREAM.CREATE.KV_R3", `{"name": "KV_R3"}`)
+	app.eventually("streams?search=r3&offset=1", `"total":2`, `"rows":[{"name":"R3"`)
+	app.eventually("streams?kind=kv", `"total":1`, `"name":"KV_R3"`)
+	insist(t, nc, "$JS.API.STREAM.DELETE.KV_R3", "")
+	app.eventually("streams?kind=kv", `"total":0`)
+}
+
+// keepsTotalsCurrent compares /varz, which reads counters, with /jsz, which visits the streams.
+func keepsTotalsCurrent(t *testing.T, sites []*site, nc *nats.Conn) {
+	const config = `{"name": "T", "storage": "memory", "max_bytes": %d, "num_replicas": %d}`
+	for _, step := range []struct {
+		subject, body string
+		reserved      int64 // on all servers
+	}{
+		{"$JS.API.STREAM.CREATE.T", fmt.Sprintf(config, 1000, 3), 3000},
+		{"T", "payload", 3000},
+		{"R3", "payload", 3000},
+		{"$JS.API.STREAM.LEADER.STEPDOWN.T", "", 3000},
+		{"$JS.API.STREAM.UPDATE.T", fmt.Sprintf(config, 2000, 3), 6000},
+		{"$JS.API.STREAM.UPDATE.T", fmt.Sprintf(config, 2000, 1), 2000},
+		{"$JS.API.STREAM.UPDATE.T", fmt.Sprintf(config, 2000, 3), 6000},
+		{"$JS.API.STREAM.PURGE.R3", "", 6000},
+		{"$JS.API.STREAM.DELETE.T", "", 0},
+	} {
+		insist(t, nc, step.subject, step.body)
+		await(t, func() error { return compareTotals(sites, step.reserved) })
+	}
+}
+
+func compareTotals(sites []*site, wantReserved int64) error {
+	type totals struct {
+		Memory, Storage, Accounts int64
+		Reserved                  int64 `json:"reserved_memory"`
+		Groups                    int64 `json:"ha_assets"`
+	}
+	var reserved int64
+	for i, s := range sites {
+		var visited totals
+		var varz struct{ JetStream struct{ Stats totals } }
+		s.web.Read("/jsz", &visited)
+		s.web.Read("/varz", &varz)
+		if varz.JetStream.Stats != visited {
+			return fmt.Errorf("n%d has %+v in /varz, and %+v in /jsz", i+1, varz.JetStream.Stats, visited)
+		}
+		reserved += visited.Reserved
+	}
+	if reserved != wantReserved {
+		return fmt.Errorf("%d bytes are reserved, want %d", reserved, wantReserved)
+	}
+	return nil
 }
 
 func pagesConnectionsAcrossServers(t *testing.T, sites []*site, admin *browser) {

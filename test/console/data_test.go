@@ -52,7 +52,13 @@ func TestKeysHaveAHistoryAndEditsCheckTheRevision(t *testing.T) {
 	b.get("streams?kind=objects").ok(`"total":0`)
 	equal(t, "latest revisions", sequences(all[message](b, "keys?bucket=flags")), "[4 3]")
 	equal(t, "by pattern", sequences(all[message](b, "keys?bucket=flags&key=a.*")), "[3]")
-	equal(t, "history", sequences(all[message](b, "messages?stream=KV_flags&subject=$KV.flags.a.x")), "[3 1]")
+	equal(t, "history", sequences(all[message](b, "keys?bucket=flags&key=a.x&history=true")), "[3 1]")
+
+	addStream(t, s.client("app"), "KV_copy", `"mirror": {"name": "KV_flags"}, "max_msgs_per_subject": 5`)
+	b.get("streams?kind=kv&search=cop").ok(`"total":1`, "KV_copy")
+	b.get("streams?kind=kv&search=kv").ok(`"total":0`)
+	b.eventually("stream?stream=KV_copy", `"last_seq":4`)
+	equal(t, "history in a mirror", sequences(all[message](b, "keys?bucket=copy&key=a.x&history=true")), "[3 1]")
 }
 
 func TestObjectsAreVerifiedAttachments(t *testing.T) {

@@ -29,8 +29,12 @@ const (
 
 // accounts returns the configuration of SHOP with the user app and more users, of OTHER, and of the system account.
 func accounts(moreUsers string) string {
-	return patient + fmt.Sprintf(`
-		jetstream { store_dir: store }
+	return accountsWith("jetstream { store_dir: store }", moreUsers)
+}
+
+// accountsWith is accounts with another jetstream block, or with none.
+func accountsWith(jetStream, moreUsers string) string {
+	return patient + jetStream + fmt.Sprintf(`
 		system_account: SYS
 		accounts {
 			SHOP { jetstream: enabled, users: [
@@ -280,6 +284,16 @@ func request(t *testing.T, nc *nats.Conn, subject, body string) string {
 	reply, err := tryRequest(nc, subject, body)
 	must(t, err)
 	return reply
+}
+
+// expectText requires that the next message contains a text.
+func expectText(t *testing.T, sub *nats.Subscription, text string) {
+	t.Helper()
+	m, err := sub.NextMsg(server.Patience)
+	must(t, err)
+	if !strings.Contains(string(m.Data), text) {
+		t.Fatalf("got %s, want %s", m.Data, text)
+	}
 }
 
 func addStream(t *testing.T, nc *nats.Conn, name, config string) {

@@ -114,6 +114,9 @@ func writeKey(r *request, a *actionRequest, m *nats.Msg) (publishAck, error) {
 		return publishAck{}, err
 	}
 	m.Subject = kvSubject(a.Bucket, a.Key)
+	if r.conn.Domain() != "" { // a bucket's own subjects do not leave its domain
+		m.Subject = r.conn.APISubject(m.Subject)
+	}
 	m.Header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(a.Seq, 10))
 	ack, err := store(r, m)
 	switch {

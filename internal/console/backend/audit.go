@@ -27,6 +27,7 @@ type Event struct {
 	User    string    `json:"user"`
 	Account string    `json:"account"`
 	Address string    `json:"address"`
+	Domain  string    `json:"domain,omitempty"` // of JetStream, if the user has chosen one
 	Target  Target    `json:"target"`
 	Result  string    `json:"result,omitempty"`
 	Error   string    `json:"error,omitempty"`
@@ -87,6 +88,7 @@ func (b *Backend) audited(name string, perform action) func(http.ResponseWriter,
 		event := &Event{
 			Type: EventType, ID: rand.Text(), Time: b.clock.Now().UTC(), Action: name, Target: body.Target,
 			User: r.identity.User, Account: r.identity.Account, Address: remoteOf(r.http).Addr().String(),
+			Domain: r.conn.Domain(),
 		}
 		if err != nil {
 			event.Error = fmt.Sprintf("%.*v", maxSubject, err)

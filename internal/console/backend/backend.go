@@ -16,6 +16,8 @@ type Host interface {
 	Connect(remote netip.AddrPort) (net.Conn, error)
 	// Identify returns who has logged in on a connection, or false if it is closed.
 	Identify(clientID uint64) (Identity, bool)
+	// HasSystemLeafNodes reports whether a leaf node connection carries the system account.
+	HasSystemLeafNodes() bool
 	// Settings returns the current settings.
 	Settings() Settings
 	// Audit logs and publishes an event.
@@ -131,6 +133,7 @@ type request struct {
 	*session
 	params
 	http *http.Request
+	host Host
 }
 
 // inSession returns a handler that requires a session, and its CSRF token for anything but reading.
@@ -146,7 +149,8 @@ func (b *Backend) inSession(serve func(http.ResponseWriter, *request) error) han
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		defer context.AfterFunc(s.conn.Context(), func() { cancel(errNoSession) })()
-		return serve(w, &request{Context: ctx, session: s, params: params{values: r.URL.Query()}, http: r})
+		query := params{values: r.URL.Query()}
+		return serve(w, &request{Context: ctx, session: s, params: query, http: r, host: b.host})
 	}
 }
 

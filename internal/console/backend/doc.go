@@ -14,7 +14,8 @@
 //   - The session's ID is an HttpOnly cookie, so that a download is a plain link. Cookies ignore ports, and SameSite
 //     admits sibling hosts, so an action also needs the session's CSRF token, and other origins are refused outright.
 //   - An account's streams are listed with STREAM.NAMES and one STREAM.INFO per row. STREAM.LIST has a fixed page of
-//     256 infos, which would make a page's cost depend on the size of the account.
+//     256 infos, which would make a page's cost depend on the size of the account. The search is a member of that
+//     request, because a request of its own would need a permission that users do not have.
 //   - Keys, objects, retained messages and MQTT sessions are listed by their last change. The API has no sorted page of
 //     subjects, and sorting here would cost time and memory for all of them.
 package backend

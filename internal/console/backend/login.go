@@ -40,6 +40,7 @@ type loginRequest struct {
 	JWT         string `json:"jwt"`
 	NKey        string `json:"nkey"`
 	InboxPrefix string `json:"inbox_prefix"`
+	Domain      string `json:"domain"`
 }
 
 // challenge asks the browser for a signature of the nonce.
@@ -92,6 +93,11 @@ func (l *loginRequest) check(s Settings) error {
 	hasSecret := l.Password != "" || l.User == "" && (l.Token != "" || l.JWT != "" || l.NKey != "")
 	if s.ClientCertRequired && !hasSecret {
 		return failure(http.StatusForbidden, "this server needs a password, a token or a credentials file")
+	}
+	if l.Domain != "" {
+		if err := checkName("domain", l.Domain); err != nil {
+			return err
+		}
 	}
 	if l.InboxPrefix != "" {
 		return checkLiteral("inbox prefix", l.InboxPrefix)
@@ -177,7 +183,8 @@ func (l *logins) connect(a *attempt, body *loginRequest) (*session, error) {
 	}
 	conn, err := userconn.Open(pipe, userconn.Credentials{
 		User: body.User, Password: body.Password, Token: body.Token, JWT: body.JWT, NKey: body.NKey,
-		InboxPrefix: body.InboxPrefix, Sign: func(nonce []byte) ([]byte, error) { return l.awaitSignature(a, nonce) },
+		InboxPrefix: body.InboxPrefix, Domain: body.Domain,
+		Sign: func(nonce []byte) ([]byte, error) { return l.awaitSignature(a, nonce) },
 	})
 	if err != nil {
 		return nil, refusedLogin(err)

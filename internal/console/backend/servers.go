@@ -19,6 +19,8 @@ import (
 const (
 	// stragglerTimeout is how long the other servers may take after the first has responded.
 	stragglerTimeout = 2 * time.Second
+	// leafTimeout is how long the servers behind a leaf node connection may take, whose number may be unknown.
+	leafTimeout = 500 * time.Millisecond
 	// serverTimeout is how long one server may take for a request.
 	serverTimeout = 5 * time.Second
 	// rosterLifetime is how long the list of servers is reused by the views that ask each of them.
@@ -106,11 +108,11 @@ func (r *request) servers(maxAge time.Duration) ([]serverRow, error) {
 	return r.roster.servers, nil
 }
 
-// pingServers waits for as many servers as any of them knows.
+// pingServers waits for as many servers as any of them knows, and a little longer if there are leaf nodes.
 func pingServers(r *request) (servers []serverRow, err error) {
 	ctx, cancel := context.WithCancel(r)
 	defer cancel()
-	expected := 0
+	expected, lingers := 0, r.host.HasSystemLeafNodes()
 	err = r.conn.Gather(ctx, "$SYS.REQ.SERVER.PING", func(m *nats.Msg) bool {
 		var row serverRow
 		if json.Unmarshal(m.Data, &row) != nil || row.Stats == nil || checkName("server", row.Server.ID) != nil {
@@ -121,7 +123,10 @@ func pingServers(r *request) (servers []serverRow, err error) {
 		}
 		servers = append(servers, row)
 		expected = max(expected, row.Stats.expected())
-		return len(servers) < expected
+		if lingers && len(servers) == expected {
+			time.AfterFunc(leafTimeout, cancel)
+		}
+		return lingers || len(servers) < expected
 	})
 	if errors.Is(err, context.Canceled) && r.Err() == nil {
 		err = nil
@@ -144,7 +149,7 @@ func addOffline(servers []serverRow) []serverRow {
 	return servers
 }
 
-// serverList is a page of servers, with totals over all of them.
+// serverList is a page of servers, with totals over all of them, and the meta leader of the session's domain.
 type serverList struct {
 	list[serverRow]
 	Online      int    `json:"online"`
@@ -160,6 +165,7 @@ func listServers(r *request) (any, error) {
 	}
 	servers, err := r.servers(0)
 	page := serverList{list: list[serverRow]{Total: len(servers), Rows: cut(servers, offset, rowsPerPage)}}
+	domain := r.domain(servers)
 	for _, s := range servers {
 		if s.Stats == nil {
 			continue
@@ -167,12 +173,28 @@ func listServers(r *request) (any, error) {
 		meta := &s.Stats.JetStream.Meta
 		page.Online++
 		page.Connections += s.Stats.Connections
+		if s.Server.Domain != domain {
+			continue
+		}
 		page.HasMeta = page.HasMeta || len(meta.Replicas) > 0
 		if meta.Leader == s.Server.Name {
 			page.MetaLeader = cmp.Or(page.MetaLeader, meta.Leader)
 		}
 	}
 	return page, err
+}
+
+// domain returns the JetStream domain that the session's requests go to.
+func (s *session) domain(servers []serverRow) string {
+	if s.conn.Domain() != "" {
+		return s.conn.Domain()
+	}
+	for _, row := range servers {
+		if row.Server.ID == s.conn.NATS().ConnectedServerId() {
+			return row.Server.Domain
+		}
+	}
+	return ""
 }
 
 // report is one server's response to a request.

@@ -211,12 +211,15 @@ type sessionDocument struct {
 	// Refusal says why no login can succeed, so that the page asks for no credentials.
 	Refusal   string    `json:"refusal,omitempty"`
 	Identity  *Identity `json:"identity,omitempty"`
+	Domain    string    `json:"domain,omitempty"`
 	CSRFToken string    `json:"csrf_token,omitempty"`
 	Expires   time.Time `json:"expires,omitzero"`
 }
 
 func (s *session) document() sessionDocument {
-	return sessionDocument{Login: true, Identity: &s.identity, CSRFToken: s.csrf, Expires: s.expires.UTC()}
+	return sessionDocument{
+		Login: true, Identity: &s.identity, Domain: s.conn.Domain(), CSRFToken: s.csrf, Expires: s.expires.UTC(),
+	}
 }
 
 func (b *Backend) describeSession(w http.ResponseWriter, r *http.Request) error {

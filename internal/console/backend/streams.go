@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -8,12 +9,8 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// streamKinds has the prefix of the names, and the subjects, of the streams that hold buckets.
-var streamKinds = map[string]struct{ prefix, subjects string }{
-	"":        {},
-	"kv":      {kvStreamPrefix, "$KV.*.>"},
-	"objects": {objectStreamPrefix, "$O.*.>"},
-}
+// streamPrefixes has, by kind, what the names of the streams begin with.
+var streamPrefixes = map[string]string{"": "", "kv": kvStreamPrefix, "objects": objectStreamPrefix}
 
 // streamRow is a stream in a list. Error takes the place of Info, for example if the user may list it but not read it.
 type streamRow struct {
@@ -23,14 +20,15 @@ type streamRow struct {
 }
 
 func listStreams(r *request) (any, error) {
-	if _, known := streamKinds[r.text("kind")]; !known {
+	prefix, known := streamPrefixes[r.text("kind")]
+	if !known {
 		r.note(invalid("kind is kv or objects, not %.40q", r.text("kind")))
 	}
 	offset := r.offset()
 	if r.problem != nil {
 		return nil, r.problem
 	}
-	names, err := streamNames(r, r.text("kind"), r.text("search"), offset)
+	names, err := streamNames(r, prefix, r.text("search"), offset)
 	if err != nil {
 		return nil, err
 	}
@@ -46,26 +44,30 @@ func listStreams(r *request) (any, error) {
 	return list[streamRow]{Total: names.Total, Rows: rows}, nil
 }
 
-// streamNames returns one page of names. A search, or a kind, has to read all of them.
-func streamNames(r *request, kind, search string, offset int) (page list[string], err error) {
-	k := streamKinds[kind]
-	request := api.StreamsRequest{Subject: k.subjects}
-	selects := kind != "" || search != ""
-	if !selects {
-		request.Offset = offset
+// streamNames returns one page of names.
+func streamNames(r *request, prefix, search string, offset int) (list[string], error) {
+	request := map[string]any{"prefix": prefix, "search": search, "offset": offset, "limit": rowsPerPage}
+	var response api.StreamNamesResponse
+	err := r.conn.JetStream(r, "STREAM.NAMES", request, &response)
+	if errors.Is(err, api.ErrInvalidJSON) || err == nil && response.Limit != rowsPerPage {
+		return searchAllNames(r, prefix, search, offset)
 	}
+	return list[string]{Total: response.Total, Rows: cut(response.Streams, 0, rowsPerPage)}, err
+}
+
+// searchAllNames is streamNames for a server that refuses or ignores the members that select names: an earlier release,
+// or nats-server at the other end of a leaf node connection.
+func searchAllNames(r *request, prefix, search string, offset int) (page list[string], err error) {
+	var request api.StreamsRequest
 	for {
 		var response api.StreamNamesResponse
 		if err := r.conn.JetStream(r, "STREAM.NAMES", request, &response); err != nil {
 			return page, err
 		}
-		if !selects {
-			return list[string]{Total: response.Total, Rows: cut(response.Streams, 0, rowsPerPage)}, nil
-		}
 		request.Offset += len(response.Streams)
 		last := len(response.Streams) == 0 || request.Offset >= response.Total
 		matches := slices.DeleteFunc(response.Streams, func(name string) bool {
-			bare, isKind := strings.CutPrefix(name, k.prefix)
+			bare, isKind := strings.CutPrefix(name, prefix)
 			return !isKind || !containsFold(bare, search)
 		})
 		page.Rows = append(page.Rows, cut(matches, max(offset-page.Total, 0), rowsPerPage-len(page.Rows))...)

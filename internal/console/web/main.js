@@ -63,7 +63,12 @@ async function refresh() {
   try {
     void login.poll();
     const varz = await session.poll();
-    if (varz && !document.hidden) await Promise.all([loadView(varz), session.checkHealth()]);
+    if (varz && !document.hidden) {
+      const health = session.checkHealth(); // it visits every stream, so the view does not wait for it
+      await loadView(varz);
+      draw();
+      await health;
+    }
     draw();
   } finally {
     running = false;

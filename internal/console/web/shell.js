@@ -99,7 +99,8 @@ function userBox() {
   if (!identity) return h("a.button", { href: linkTo("login") }, "Log in");
   const logOut = () => login.logOut().catch((error) => showToast({ text: sentence(messageOf(error)), tone: "bad" }));
   const user = identity.user_name || identity.user.replace("[REDACTED]", "Token") || "Anonymous";
-  return [h("div", {}, stack(name(user), name(identity.account_name || identity.account))), button("Log out", logOut)];
+  const scope = [identity.account_name || identity.account, login.state?.domain].filter(Boolean).join(" · ");
+  return [h("div", {}, stack(name(user), name(scope))), button("Log out", logOut)];
 }
 
 /**

@@ -31,7 +31,7 @@ type Page[R any] struct {
 	Next uint64 `json:"next,omitempty"`
 	// Examined counts the messages that were read.
 	Examined int `json:"examined"`
-	// Unreadable is the reason for the first message that a transform has rejected, or that has failed.
+	// Unreadable is the reason for a message that a transform has rejected, or that has failed.
 	Unreadable string `json:"unreadable,omitempty"`
 }
 
@@ -54,8 +54,11 @@ func Scan[R any](ctx context.Context, s *Stream, q Query, convert Converter[R]) 
 	} else {
 		err = scan.backward(ctx, min(start, w.last))
 	}
-	if w.unreadable != nil {
-		scan.page.Unreadable = w.unreadable.Error()
+	if reason := cmp.Or(w.outage, w.unreadable); reason != nil {
+		scan.page.Unreadable = reason.Error()
+	}
+	if len(scan.page.Rows) == 0 { // or else the browser would search on through the outage
+		err = cmp.Or(err, w.outage)
 	}
 	return scan.page, err
 }

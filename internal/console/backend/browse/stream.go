@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -14,10 +15,17 @@ import (
 
 	"github.com/trellismq/trellis/internal/console/backend/userconn"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // ErrUnreadable wraps the reason why a transform or the store did not let one message through.
 var ErrUnreadable = errors.New("a message cannot be read")
+
+// isOutage reports whether a get has failed because the object store of a tiered stream is down. Its neighbours would
+// fail too. The API has no error code for this.
+func isOutage(err error) bool {
+	return err != nil && strings.Contains(err.Error(), storage.ErrRemote.Error())
+}
 
 // Stream reads one stream as the user of a connection. It is safe for concurrent use.
 type Stream struct {
@@ -65,7 +73,7 @@ func (s *Stream) getDirect(ctx context.Context, request api.MsgGetRequest) (*api
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.conn.Request(ctx, &nats.Msg{Subject: "$JS.API.DIRECT.GET." + s.name, Data: body})
+	response, err := s.conn.Request(ctx, &nats.Msg{Subject: s.conn.APISubject("DIRECT.GET." + s.name), Data: body})
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,7 @@ type walker struct {
 	first, last uint64 // no match lies outside
 	lastIsExact bool
 	unreadable  error // the first ErrUnreadable
+	outage      error // of the object store; it ends the page
 
 	started          time.Time
 	requests, misses int
@@ -46,8 +47,10 @@ func newWalker(ctx context.Context, s *Stream, filter string) (w *walker, err er
 }
 
 func (w *walker) exhausted() bool {
-	return w.requests >= maxRequests || w.requests >= minRequests && time.Since(w.started) >= maxDuration
+	return w.mustStop() || w.requests >= minRequests && time.Since(w.started) >= maxDuration
 }
+
+func (w *walker) mustStop() bool { return w.requests >= maxRequests || w.outage != nil }
 
 // fetch returns the next match at or after each of n sequences. It is nil where there is none, or it is withheld.
 func (w *walker) fetch(ctx context.Context, from uint64, n int) ([]*api.StoredMsg, error) {
@@ -66,6 +69,8 @@ func (w *walker) fetch(ctx context.Context, from uint64, n int) ([]*api.StoredMs
 			continue
 		case err != nil && !errors.Is(err, ErrUnreadable):
 			return nil, err
+		case isOutage(err):
+			w.outage = err
 		case w.unreadable == nil:
 			w.unreadable = err
 		}
@@ -132,18 +137,19 @@ var errTooManyWithheld = errors.New("too many messages are withheld to search by
 // time cannot tell a withheld message from none.
 func (w *walker) seek(ctx context.Context, t time.Time) (uint64, error) {
 	low, high := w.first, max(w.last+1, w.first)
-	spent := func() bool { return w.requests >= maxRequests }
 	for low < high {
 		middle := low + (high-low)/2
 		var found *api.StoredMsg
 		w.ahead = 1
-		next, err := w.walk(ctx, middle, high-1, spent, func(m *api.StoredMsg) (bool, error) {
+		next, err := w.walk(ctx, middle, high-1, w.mustStop, func(m *api.StoredMsg) (bool, error) {
 			found = m
 			return false, nil
 		})
 		switch {
 		case err != nil:
 			return 0, err
+		case w.outage != nil:
+			return 0, w.outage
 		case found == nil && next < high:
 			return 0, errTooManyWithheld
 		case found != nil && found.Time.Before(t):

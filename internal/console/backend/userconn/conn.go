@@ -29,14 +29,17 @@ type Credentials struct {
 	Sign      func(nonce []byte) ([]byte, error)
 	// InboxPrefix replaces _INBOX, unless it is empty.
 	InboxPrefix string
+	// Domain is the JetStream domain that requests go to. If it is empty, they go to the server's own.
+	Domain string
 }
 
 // Conn is a connection that has logged in. It never reconnects. It is safe for concurrent use.
 type Conn struct {
-	nc    *nats.Conn
-	pipe  net.Conn
-	alive context.Context // ends with the connection
-	inbox string          // the prefix of all reply subjects, with its final dot
+	nc     *nats.Conn
+	pipe   net.Conn
+	alive  context.Context // ends with the connection
+	inbox  string          // the prefix of all reply subjects, with its final dot
+	domain string
 	// replies ends when responses can no longer arrive.
 	replies context.Context
 	// sending is held exclusively by Publish, so that no request causes an error meanwhile.
@@ -53,6 +56,7 @@ func Open(pipe net.Conn, credentials Credentials) (*Conn, error) {
 	alive, end := context.WithCancelCause(context.Background())
 	c := &Conn{
 		pipe: pipe, alive: alive, watchers: make(map[*watcher]struct{}), waiting: make(map[string]chan *nats.Msg),
+		domain: credentials.Domain,
 	}
 	o := nats.GetDefaultOptions()
 	o.InProcessServer = &loginPipe{Conn: pipe}
@@ -102,6 +106,17 @@ func (c *Conn) subscribeInbox() error {
 
 // Context ends when the connection is closed, by either side.
 func (c *Conn) Context() context.Context { return c.alive }
+
+// Domain returns the JetStream domain that the user has chosen, or "".
+func (c *Conn) Domain() string { return c.domain }
+
+// APISubject returns the subject of an operation of the JetStream API, in the chosen domain.
+func (c *Conn) APISubject(operation string) string {
+	if c.domain == "" {
+		return "$JS.API." + operation
+	}
+	return "$JS." + c.domain + ".API." + operation
+}
 
 // NATS returns the underlying connection.
 func (c *Conn) NATS() *nats.Conn { return c.nc }

@@ -121,7 +121,7 @@ func (c *Conn) Call(ctx context.Context, subject string, request, response any) 
 
 // JetStream calls an operation of the JetStream API, such as "STREAM.INFO.ORDERS". Its failure is an [*api.Error].
 func (c *Conn) JetStream(ctx context.Context, operation string, request any, response api.Answer) error {
-	err := c.Call(ctx, "$JS.API."+operation, request, response)
+	err := c.Call(ctx, c.APISubject(operation), request, response)
 	switch {
 	case errors.Is(err, ErrNoResponders):
 		return fmt.Errorf("JetStream is not available: %w", err)

@@ -14,6 +14,11 @@ import { replica } from "./streams.js";
 /** @import {Column} from "../table.js" */
 /** @import {Drawing, UserContext} from "./index.js" */
 
+/** @param {Server["server"]} server */
+function placeOf({ cluster, domain }) {
+  return [cluster, domain && `domain ${domain}`].filter(Boolean).join(" · ");
+}
+
 /**
  * @param {UserContext} context
  * @returns {Promise<Drawing>}
@@ -33,7 +38,7 @@ export async function servers({ signal, rates }) {
   const stored = figure(({ jetstream: { stats } }) => (stats ? bytes(stats.memory + stats.storage) : "off"));
   /** @type {Column<Server>[]} */
   const columns = [
-    { title: "Server", cell: ({ server }) => stack(name(server.name), name(server.cluster ?? "")) },
+    { title: "Server", cell: ({ server }) => stack(name(server.name), name(placeOf(server))) },
     { title: "State", cell: state },
     { title: "Connections", numeric: true, cell: figure((z) => count(z.connections)) },
     { title: "Messages in", numeric: true, optional: true, cell: flow("received") },

@@ -84,8 +84,8 @@ export async function keyHistory(context) {
     return { ...revision, open: isLatest, badges: [revision.badges, isLatest && badge("latest", "ok")] };
   };
   const list = await scanned(context, {
-    path: "messages",
-    query: { stream: `KV_${name}`, subject: `$KV.${name}.${key}` },
+    path: "keys",
+    query: { bucket: name, key, history: "true" },
     rows: (rows) => messageList("History", rows.map(row)),
     none: "There is no such key",
     controls: formatChoice,

@@ -39,6 +39,10 @@ export function loginForm() {
   }
   const ended = "Your session has ended. It has expired, your user was revoked, or the server has restarted.";
   const notice = failure ? h("p.notice.bad", {}, sentence(failure)) : login.ended && h("p.notice.warn", {}, ended);
+  const options = [
+    field("Inbox prefix", "inbox_prefix", "", { placeholder: "_INBOX" }),
+    field("JetStream domain", "domain", "", { placeholder: "that of this server" }),
+  ];
   const form = h(
     "form.stacked",
     { onsubmit, "aria-label": "Log in" },
@@ -52,7 +56,7 @@ export function loginForm() {
     h("div.or", { key: "file" }, "or"),
     field("Credentials file", "file", "", { type: "file" }),
     h("p.second", { key: "seed" }, "A .creds or .nk file. Its seed stays in this browser, which only signs with it."),
-    h("details", {}, h("summary", {}, "More"), field("Inbox prefix", "inbox_prefix", "", { placeholder: "_INBOX" })),
+    h("details", {}, h("summary", {}, "More"), h("div.stacked", {}, options)),
     h("button.button.primary", { "aria-disabled": busy && "true" }, "Log in"),
   );
   return h("section.card.login", { key: "login" }, form);
