@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
-	"time"
 )
 
 const (
@@ -25,46 +23,13 @@ type consoleState struct {
 	pages   []consolePage
 }
 
-// A consolePage is one request of the console.
-type consolePage struct {
-	name    string
-	path    func(s *consoleSite) string
-	system  bool // it needs the system account
-	noFloor bool // it has to visit everything
-}
-
-func fixedPath(path string) func(*consoleSite) string {
-	return func(*consoleSite) string { return path }
-}
-
 func consoleStates() []consoleState {
-	lastPage := func(path string) func(*consoleSite) string {
-		return func(s *consoleSite) string { return fmt.Sprintf("%s?offset=%d", path, max(s.size-50, 0)) }
-	}
-	streamPages := []consolePage{
-		{name: "first page of an account", path: fixedPath("streams")},
-		{name: "last page of an account", path: lastPage("streams")},
-		{name: "search in an account", path: fixedPath("streams?search=s0000")},
-		{name: "first page of all accounts", path: fixedPath("cluster/streams"), system: true},
-		{name: "last page of all accounts", path: lastPage("cluster/streams"), system: true},
-		{name: "search in all accounts", path: fixedPath("cluster/streams?search=s0000"), system: true},
-		{name: "servers", path: fixedPath("cluster/servers"), system: true, noFloor: true},
-	}
-	const messages = "messages?stream=LARGE&"
+	streams, messages := (*consoleSite).addStreams, (*consoleSite).addMessages
 	return []consoleState{
-		{unit: "streams", size: 10_000, servers: 1, fill: (*consoleSite).addStreams, pages: streamPages},
-		{unit: "streams in a cluster", size: 10_000, servers: 3, fill: (*consoleSite).addStreams, pages: streamPages},
-		{unit: "messages", size: 10_000_000, servers: 1, fill: (*consoleSite).addMessages, pages: []consolePage{
-			{name: "newest", path: fixedPath(messages)},
-			{name: "oldest", path: fixedPath(messages + "order=oldest")},
-			{name: "by sequence", path: func(s *consoleSite) string { return fmt.Sprint(messages, "seq=", s.size/2) }},
-			{name: "by time", path: func(s *consoleSite) string {
-				return messages + "time=" + url.QueryEscape(s.middle.Format(time.RFC3339Nano))
-			}},
-			{name: "one of 100 subjects", path: fixedPath(messages + "subject=large.7")},
-			{name: "a subject with 25 messages", path: fixedPath(messages + "subject=large.rare")},
-			{name: "by expression", path: fixedPath(messages + "filter=" + url.QueryEscape(`subject.endsWith("7")`))},
-		}},
+		{unit: "streams", size: 10_000, servers: 1, fill: streams, pages: streamPages()},
+		{unit: "streams in a cluster", size: 10_000, servers: 3, fill: streams, pages: streamPages()},
+		{unit: "messages", size: 10_000_000, servers: 1, fill: messages, pages: messagePages()},
+		{unit: "messages in a cluster", size: 10_000_000, servers: 3, fill: messages, pages: messagePages()},
 	}
 }
 
@@ -133,15 +98,12 @@ func (s consoleState) measure(ctx context.Context, o options, p program, dir str
 			times[round%2] = append(times[round%2], ms)
 		}
 		ratio := median(ratios(times[0], times[1]))
-		var floor, missed string
-		if !page.noFloor {
-			floor = fmt.Sprint(consoleFloor)
-		}
-		if !page.noFloor && ratio > consoleFloor {
+		var missed string
+		if ratio > consoleFloor {
 			missed = "floor"
 		}
 		rows = append(rows, []string{s.rowName(page), fmt.Sprint(s.size), formatDigits(median(times[0])),
-			formatDigits(median(times[1])), formatDigits(ratio), floor, missed})
+			formatDigits(median(times[1])), formatDigits(ratio), fmt.Sprint(consoleFloor), missed})
 	}
 	return rows, nil
 }
