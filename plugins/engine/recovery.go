@@ -176,7 +176,7 @@ func (r *recovery) recreateOps(last uint64) []storage.Op {
 		}
 	}
 	if len(wb.consumerRecord) > 0 {
-		ops = append(ops, wb.appendOp(layout.Consumers, log.nextRecordLocked(wb.consumerRecord)))
+		wb.appendRecord(layout.Consumers, log.nextRecordLocked(wb.consumerRecord))
 	}
-	return ops
+	return append(ops, wb.batch.Ops...)
 }

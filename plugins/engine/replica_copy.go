@@ -83,11 +83,11 @@ func (r *Replica) writeCheckpoints(ctx context.Context) error {
 		}
 		wb := writeBatch{stream: s, occasion: checkpoint.Restart}
 		k.extendLocked(&wb)
-		ops := append(wb.appendCheckpointOps(nil), wb.extraOps...)
+		wb.finishOps()
 		err := s.index.Err()
 		s.mu.Unlock()
 		if err == nil {
-			err = r.local.Write(ctx, storage.Deferred, ops...)
+			err = r.local.Write(ctx, storage.Deferred, wb.batch.Ops...)
 		}
 		if err != nil {
 			s.mu.Lock()

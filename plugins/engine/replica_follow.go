@@ -32,7 +32,7 @@ func (r *Replica) Follow(ops []storage.Op) (private []storage.Op, written func(e
 	if err := s.index.Err(); err != nil {
 		return nil, nil, r.failLocked(err)
 	}
-	wb.batch.Ops = append(wb.appendCheckpointOps(wb.batch.Ops), wb.extraOps...)
+	wb.finishOps()
 	if s.state.Bytes != w.submitted.Bytes {
 		s.frontend.Shrunk(int64(s.state.Bytes))
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
-	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -127,48 +126,57 @@ func sortRanges(ranges []storage.Range) {
 // buildLocked assembles the storage batch, and assigns the sequences of its metadata and consumer records.
 // previousFirst is the stream's first sequence before the batch.
 func (wb *writeBatch) buildLocked(previousFirst uint64, durability storage.Durability) {
-	s, ops := wb.stream, wb.batch.Ops
-	messages := s.id.Log(layout.Messages)
+	s := wb.stream
+	wb.batch = storage.Batch{Durability: durability, Ops: wb.batch.Ops}
 	if len(wb.records) > 0 {
-		compress := s.settings.Compress
-		ops = append(ops, storage.Op{Kind: storage.Append, Log: messages, Records: wb.records, Compress: compress})
+		op := wb.newOp(storage.Append, layout.Messages)
+		op.Records, op.Compress = wb.records, s.settings.Compress
 	}
 	if len(wb.removed) > 0 {
-		ops = append(ops, storage.Op{Kind: storage.Remove, Log: messages, Ranges: wb.removed, Erase: wb.erase})
+		op := wb.newOp(storage.Remove, layout.Messages)
+		op.Ranges, op.Erase = wb.removed, wb.erase
 	}
 	if s.state.First > previousFirst {
-		ops = append(ops, storeio.TruncateBefore(messages, s.state.First))
+		wb.newOp(storage.TruncateBefore, layout.Messages).Seq = s.state.First
 	}
 	if wb.metadata.Len() > 0 {
 		for payload := range wb.metadata.Records {
 			s.metadata.lastRecord++
 			wb.logRecords = append(wb.logRecords, storage.Record{Seq: s.metadata.lastRecord, Payload: payload})
 		}
-		ops = append(ops, storage.Op{Kind: storage.Append, Log: s.id.Log(layout.Metadata), Records: wb.logRecords})
+		wb.newOp(storage.Append, layout.Metadata).Records = wb.logRecords
 	}
 	if len(wb.consumerRecord) > 0 {
-		ops = append(ops, wb.appendOp(layout.Consumers, s.consumers.log.nextRecordLocked(wb.consumerRecord)))
+		wb.appendRecord(layout.Consumers, s.consumers.log.nextRecordLocked(wb.consumerRecord))
 	}
-	wb.batch = storage.Batch{Durability: durability, Ops: append(wb.appendCheckpointOps(ops), wb.extraOps...)}
+	wb.finishOps()
 }
 
-// appendCheckpointOps appends the operations that extend the checkpoint log.
-func (wb *writeBatch) appendCheckpointOps(ops []storage.Op) []storage.Op {
+// finishOps ends the storage batch with the operations that extend the checkpoint log, and the extra ones.
+func (wb *writeBatch) finishOps() {
 	if wb.createCheckpointLog {
-		ops = append(ops, wb.stream.createLogOps(layout.Checkpoints)...)
+		wb.batch.Ops = append(wb.batch.Ops, wb.stream.createLogOps(layout.Checkpoints)...)
 	}
 	if len(wb.checkpointExtent) > 0 {
-		log := wb.stream.id.Log(layout.Checkpoints)
-		ops = append(ops, storage.Op{Kind: storage.Append, Log: log, Records: wb.checkpointExtent})
+		wb.newOp(storage.Append, layout.Checkpoints).Records = wb.checkpointExtent
 	}
 	if len(wb.checkpointRecord.Payload) > 0 {
-		ops = append(ops, wb.appendOp(layout.Checkpoints, wb.checkpointRecord))
+		wb.appendRecord(layout.Checkpoints, wb.checkpointRecord)
 	}
-	return ops
+	wb.batch.Ops = append(wb.batch.Ops, wb.extraOps...)
 }
 
-// appendOp returns the operation that appends one record to a log.
-func (wb *writeBatch) appendOp(log layout.Log, r storage.Record) storage.Op {
+// appendRecord adds the operation that appends one record to a log.
+func (wb *writeBatch) appendRecord(log layout.Log, r storage.Record) {
 	wb.logRecords = append(wb.logRecords, r)
-	return storage.Op{Kind: storage.Append, Log: wb.stream.id.Log(log), Records: wb.logRecords[len(wb.logRecords)-1:]}
+	wb.newOp(storage.Append, log).Records = wb.logRecords[len(wb.logRecords)-1:]
+}
+
+// newOp adds an operation to the storage batch, for the caller to complete. Operations are large and batches are often
+// built on new goroutines, whose stacks would have to grow for temporary copies.
+func (wb *writeBatch) newOp(kind storage.OpKind, log layout.Log) *storage.Op {
+	wb.batch.Ops = append(wb.batch.Ops, storage.Op{})
+	op := &wb.batch.Ops[len(wb.batch.Ops)-1]
+	op.Kind, op.Log = kind, wb.stream.id.Log(log)
+	return op
 }
