@@ -94,6 +94,17 @@ func (k *checkpointer) extentDueLocked(o checkpoint.Occasion) bool {
 	return k.stream.store.persistent && k.log.ExtentDue(state, &tuning, o)
 }
 
+// needNextExtentLocked is a probe for the pages that the next batch of the trimmer writes again.
+func (k *checkpointer) needNextExtentLocked() {
+	if k.phase != checkpointsActive || k.stream.stopped != nil {
+		return
+	}
+	state, tuning := k.inputLocked()
+	if first, last := k.log.NextExtent(state, &tuning, checkpoint.Upkeep); last != 0 {
+		state.Index.NeedRange(first, last)
+	}
+}
+
 // extendLocked adds the checkpoint log's share to a write batch that is being submitted.
 func (k *checkpointer) extendLocked(wb *writeBatch) {
 	s := k.stream

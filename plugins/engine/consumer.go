@@ -86,11 +86,20 @@ func (c *Consumer) Config() []byte {
 	return c.config
 }
 
-// State returns the consumer's progress, including uncommitted changes.
+// CountRemaining brings ConsumerState.Remaining up to date. It fails if the index cannot be read.
+func (c *Consumer) CountRemaining() error {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	return c.remaining.refreshLocked()
+}
+
+// State returns the consumer's progress, including uncommitted changes. Remaining may be too low where CountRemaining
+// would fail.
 func (c *Consumer) State() ConsumerState {
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	_ = c.remaining.refreshLocked() // after a failure, getLocked tries again
 	if c.usableLocked() == nil {
 		c.expireLocked(s.engine.now())
 	}

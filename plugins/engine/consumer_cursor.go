@@ -107,7 +107,8 @@ func (c *Consumer) matchesLocked(m index.Message) bool {
 func (c *Consumer) selectedLocked(from uint64) iter.Seq[index.Message] {
 	return func(yield func(index.Message) bool) {
 		for _, seq := range c.acks.SelectedFrom(from) {
-			if m, ok := c.stream.index.Get(seq); ok && c.filter.Matches(m.Subject) && !yield(m) {
+			m, ok := c.stream.index.Get(seq)
+			if c.stream.index.Err() != nil || ok && c.filter.Matches(m.Subject) && !yield(m) {
 				return
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -107,7 +108,9 @@ func (f *fetch) plan() (done bool, err error) {
 	c, s, p := f.consumer, f.consumer.stream, f.page
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := c.preloadLocked(f.limit); err != nil {
+	var pins index.Pins
+	defer pins.Release()
+	if err := c.preloadFetchLocked(&pins, f.limit); err != nil {
 		return false, err
 	}
 	if err := c.usableLocked(); err != nil {

@@ -51,6 +51,7 @@ func (c *Consumer) startLocked() {
 	if c.settings.Start == StartWithLastPerSubject {
 		seqs, _ := x.LastPerSubject(state.Last, c.filter, 0)
 		c.acks.Select(seqs, state.Last)
+		c.remaining.startLocked(len(seqs))
 	}
 }
 

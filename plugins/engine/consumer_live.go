@@ -38,7 +38,16 @@ type retainedRecord struct {
 func (c *Consumer) EnableLive() {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
-	if c.live.enabled = true; c.nextMatchLocked() == 0 {
+	var pins index.Pins
+	defer pins.Release()
+	var next uint64
+	err := c.stream.queryLocked(&pins, func() {
+		if !c.deleted {
+			next = c.nextMatchLocked()
+		}
+	})
+	c.live.enabled = true
+	if next == 0 && err == nil && !c.deleted {
 		c.live.setActiveLocked(true)
 	}
 }

@@ -42,6 +42,41 @@ func (r *remainingCount) getLocked() uint64 {
 	return r.count
 }
 
+// refreshLocked brings the count up to date if that needs pages of the index. It unlocks the stream to load them.
+func (r *remainingCount) refreshLocked() error {
+	c, s := r.consumer, r.consumer.stream
+	current := func() bool { return r.valid && !s.followingLocked() }
+	if c.acks.Next() > s.index.PagedTo() || current() && r.upTo >= s.index.PagedTo() {
+		return nil
+	}
+	var pins index.Pins
+	defer pins.Release()
+	_, err := s.preloadLocked(&pins, func() {
+		switch {
+		case c.deleted:
+		case current():
+			s.index.Count(r.upTo+1, c.filter)
+		default:
+			for _, seq := range c.acks.SelectedFrom(c.acks.Next()) {
+				s.index.Get(seq)
+			}
+			s.index.Count(max(c.acks.Next(), c.acks.SelectedTo()+1), c.filter)
+		}
+	})
+	if err != nil || c.deleted {
+		return err
+	}
+	r.getLocked()
+	return s.indexErrLocked()
+}
+
+// startLocked sets the count of a new consumer that has selected n messages, and so spares it their pages.
+func (r *remainingCount) startLocked(n int) {
+	r.valid = true
+	r.count, r.cost = uint64(n), uint64(n)*stepsPerUpdate
+	r.upTo = r.consumer.stream.state.Last
+}
+
 // rewoundLocked restores a count that was valid before the consumer moved back from the position oldNext.
 func (r *remainingCount) rewoundLocked(oldNext uint64) {
 	r.valid = true

@@ -66,11 +66,16 @@ func (c *contents) updateAfterRemoval() {
 // removeMessage removes a message from the index and the state, and reports whether it existed.
 func (c *contents) removeMessage(seq uint64) bool {
 	_, ok := c.index.Remove(seq)
-	if ok {
-		c.deadlines.Removed(seq)
+	if !ok {
+		return false
+	}
+	c.deadlines.Removed(seq)
+	if seq > c.state.First { // finding the first message may need a page
+		c.updateTotals()
+	} else {
 		c.updateAfterRemoval()
 	}
-	return ok
+	return true
 }
 
 // removeBefore removes all messages below end from the index and the state. The next write batch truncates the message

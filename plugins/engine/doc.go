@@ -10,7 +10,7 @@
 // everything that the engine decides.
 //
 // The index of old messages is in pages of the checkpoint log, which all streams load into one cache; see
-// index_pages.go.
+// index_pages.go. A request that removes many old messages takes several batches; see remove_steps.go.
 //
 // # Consumers
 //

@@ -2,11 +2,11 @@ package engine
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -106,8 +106,11 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	}
 	for from < end {
 		var seqs []uint64
-		seqs, from = x.listAged(from, end)
-		if err := x.remove(ctx, seqs); err != nil {
+		seqs, from, err = x.listAged(from, end)
+		if err == nil {
+			err = x.remove(ctx, seqs)
+		}
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -122,19 +125,27 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 }
 
 // listAged returns up to expiryBatchSize sequences in [from, end) that are subject to MaxAge, and where to continue.
-func (x *expirer) listAged(from, end uint64) (seqs []uint64, next uint64) {
+func (x *expirer) listAged(from, end uint64) (seqs []uint64, next uint64, err error) {
 	s := x.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for m := range s.index.Messages(from, nil) {
-		if m.Seq >= end || len(seqs) == expiryBatchSize {
-			return seqs, m.Seq
+	var pins index.Pins
+	defer pins.Release()
+	err = s.queryLocked(&pins, func() {
+		seqs, next = seqs[:0], end
+		var passed index.PageCounter
+		for m := range s.index.Messages(from, nil) {
+			passed.Add(s.index, m.Seq)
+			if m.Seq >= end || len(seqs) == expiryBatchSize || passed.Pages > stepPages {
+				next = m.Seq
+				return
+			}
+			if !s.deadlines.Exempt(m.Seq) {
+				seqs = append(seqs, m.Seq)
+			}
 		}
-		if !s.deadlines.Exempt(m.Seq) {
-			seqs = append(seqs, m.Seq)
-		}
-	}
-	return seqs, end
+	})
+	return seqs, next, err
 }
 
 // expireByTTL removes the messages whose own deadline has passed.
@@ -147,26 +158,40 @@ func (x *expirer) expireByTTL(ctx context.Context, now int64) error {
 		x.tookDeadlines = x.tookDeadlines || len(due) > 0
 	}
 	s.mu.Unlock()
-	for seqs := range slices.Chunk(due, expiryBatchSize) {
-		if err := x.remove(ctx, seqs); err != nil {
+	return x.remove(ctx, due)
+}
+
+// remove removes expired messages, in as many write batches as their number and their pages call for.
+func (x *expirer) remove(ctx context.Context, seqs []uint64) error {
+	for len(seqs) > 0 {
+		n, needMarker, err := x.removeUnmarked(seqs[:min(len(seqs), expiryBatchSize)])
+		if err == nil {
+			err = x.removeMarked(ctx, needMarker)
+		}
+		if err != nil {
 			return err
 		}
+		seqs = seqs[n:]
 	}
 	return nil
 }
 
-// remove removes expired messages. If the stream uses delete markers, each subject that loses its last message gets
-// one. A marker depends on the header of that message, so it is read first.
-func (x *expirer) remove(ctx context.Context, seqs []uint64) error {
+// removeUnmarked handles the first n of some expired messages, which lie in few pages. If the stream uses delete
+// markers, it leaves and returns those that are the last of their subject.
+func (x *expirer) removeUnmarked(seqs []uint64) (n int, needMarker []uint64, err error) {
 	s := x.stream
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	var pins index.Pins
+	defer pins.Release()
+	n = len(seqs)
+	// After a failure the removal tries again, and reloads the stream if need be. That restores the deadlines.
+	_, _ = s.preloadLocked(&pins, func() { n = needFirstPages(s.index, seqs) })
 	if err := s.mutableLocked(); err != nil {
-		s.mu.Unlock()
-		return err
+		return 0, nil, err
 	}
-	var needMarker []uint64
 	wb := s.writer.batchLocked()
-	for _, seq := range seqs {
+	for _, seq := range seqs[:n] {
 		if m, ok := s.index.Get(seq); ok && s.settings.Marker > 0 && s.index.CountOf(m.Subject) == 1 {
 			needMarker = append(needMarker, seq)
 		} else if ok {
@@ -174,7 +199,28 @@ func (x *expirer) remove(ctx context.Context, seqs []uint64) error {
 		}
 	}
 	s.writer.submitLocked()
-	s.mu.Unlock()
+	return n, needMarker, nil
+}
+
+// needFirstPages is a probe for the first stepPages pages that some messages lie in. It returns how many do.
+func needFirstPages(x *index.Index, seqs []uint64) int {
+	var passed index.PageCounter
+	for i, seq := range seqs {
+		if !passed.Add(x, seq) {
+			continue
+		}
+		if passed.Pages > stepPages {
+			return i
+		}
+		x.NeedRange(seq, seq+1)
+	}
+	return len(seqs)
+}
+
+// removeMarked replaces expired messages with markers. A marker depends on the header of its message, so that is read
+// first.
+func (x *expirer) removeMarked(ctx context.Context, needMarker []uint64) error {
+	s := x.stream
 	for len(needMarker) > 0 {
 		var f storage.Frame
 		q := storage.Query{Log: s.id.Log(layout.Messages), Seqs: needMarker, Fields: storage.Subject | storage.Header}

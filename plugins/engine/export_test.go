@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"runtime/debug"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
@@ -31,6 +33,19 @@ func (o Options) OftenCheckpointed() Options {
 	o.Log = slog.New(strictHandler{slog.DiscardHandler})
 	return o
 }
+
+// WithIndexCache sets the budget for pages, in bytes.
+func (o Options) WithIndexCache(limit int64) Options {
+	o.indexCache = pagecache.New(limit)
+	return o
+}
+
+// EvictPages drops the stream's pages from the cache.
+func (s *Stream) EvictPages() { s.evictPages() }
+
+// InLockedLoad reports whether the caller, a store's Read, supplies a page to an index whose stream is locked. Trying
+// the lock would not tell, since other goroutines take it too.
+func InLockedLoad() bool { return !strings.Contains(string(debug.Stack()), "engine.readPages(") }
 
 // WithoutPages makes an engine keep all of each index in memory, and in chunks of its checkpoint log.
 func (o Options) WithoutPages() Options {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
@@ -12,52 +11,82 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// The index loads a page whenever it needs one, with the stream locked. Lookups and consumers, which may need many,
-// load them beforehand without the lock. If a load under the lock fails, the index may have given wrong answers: the
-// stream then stops as after a failed write, and is loaded again.
+// The index loads a page whenever it needs one, with the stream locked. Lookups, consumers and removals, which may need
+// many, load them beforehand without the lock; see also remove_steps.go. If a load under the lock fails, the index may
+// have given wrong answers: the stream then stops as after a failed write, and is loaded again.
 
-// maxPreloads bounds the pages that one query loads without the lock. It is repeated after each.
-const maxPreloads = 64
+// A query is repeated until it misses no page. Beyond these bounds it loads the rest with the stream locked.
+const (
+	maxProbes   = 128
+	maxPreloads = 512 // pages
+)
 
-// queryLocked runs a query that changes nothing, as often as it misses a page of the index. Only the last run counts.
-// In between it unlocks the stream to read the page, or fails with ErrNotYet unless it may wait.
-func (s *Stream) queryLocked(query func(), wait bool) error {
-	var loaded []uint64
-	for s.index.Paged() > 0 && len(loaded) < maxPreloads {
+// preloadLocked runs a query that changes nothing, as often as it misses pages of the index. In between it unlocks the
+// stream to read them, and adds them to pins. It reports whether the last run has missed none, and so is valid.
+func (s *Stream) preloadLocked(pins *index.Pins, query func()) (valid bool, err error) {
+	for probes, loads := 0, 0; s.index.Paged() > 0 && probes < maxProbes && loads < maxPreloads; probes++ {
 		x := s.index
 		missed := x.Probe(query)
-		if missed == nil {
-			return s.indexErrLocked()
+		if len(missed) == 0 {
+			return true, s.indexErrLocked()
 		}
-		if !wait {
-			return ErrNotYet
-		}
-		if slices.Contains(loaded, missed.First()) { // the cache is too small for the query
-			break
-		}
-		loaded = append(loaded, missed.First())
+		loads += len(missed)
 		s.mu.Unlock()
-		err := missed.Read()
+		err := readPages(missed)
 		s.mu.Lock()
-		switch {
-		case err == nil && x == s.index:
-			x.Install(missed)
-		case err != nil && !errors.Is(err, index.ErrDamaged):
-			return fmt.Errorf("%w: loading the index from sequence %d: %w", storeio.ErrUnreadable, missed.First(), err)
+		if err != nil {
+			return false, err
 		}
+		for i := 0; i < len(missed) && x == s.index; i++ {
+			if !x.Install(&missed[i], pins) {
+				return false, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// readPages reads pages of an index. Damage is no error, since the index rebuilds such a page.
+func readPages(requests []index.Request) error {
+	for i := range requests {
+		q := &requests[i]
+		if err := q.Read(); err != nil && !errors.Is(err, index.ErrDamaged) {
+			return fmt.Errorf("%w: loading the index from sequence %d: %w", storeio.ErrUnreadable, q.First(), err)
+		}
+	}
+	return nil
+}
+
+// queryLocked is preloadLocked for a query whose result is needed. Only its last run counts.
+func (s *Stream) queryLocked(pins *index.Pins, query func()) error {
+	valid, err := s.preloadLocked(pins, query)
+	if valid || err != nil {
+		return err
 	}
 	query()
 	return s.indexErrLocked()
 }
 
-// preloadLocked loads the pages that the next fetch of up to limit messages needs. It may unlock the stream meanwhile.
-func (c *Consumer) preloadLocked(limit int) error {
+// queryNowLocked runs a query that changes nothing, and fails with ErrNotYet if that misses a page.
+func (s *Stream) queryNowLocked(query func()) error {
+	if len(s.index.Probe(query)) > 0 {
+		return ErrNotYet
+	}
+	return s.indexErrLocked()
+}
+
+// preloadFetchLocked loads the pages that the next fetch of up to limit messages needs, and updates the remaining
+// count. It may unlock the stream meanwhile.
+func (c *Consumer) preloadFetchLocked(pins *index.Pins, limit int) error {
 	s := c.stream
+	if err := c.remaining.refreshLocked(); err != nil {
+		return err
+	}
 	from := func() uint64 { return max(c.acks.Next(), c.cursor.scanned+1) }
 	if from() > s.index.PagedTo() {
 		return nil
 	}
-	return s.queryLocked(func() {
+	_, err := s.preloadLocked(pins, func() {
 		if c.deleted || s.stopped != nil {
 			return
 		}
@@ -73,7 +102,8 @@ func (c *Consumer) preloadLocked(limit int) error {
 			}
 			left--
 		}
-	}, true)
+	})
+	return err
 }
 
 // indexErrLocked returns an error if the index has failed, and then makes sure that the stream is loaded again.

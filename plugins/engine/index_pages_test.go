@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -96,101 +97,209 @@ func (p pagedStream) expectOldMessages() {
 	}
 }
 
-func TestPublishersDoNotWaitWhileReadersLoadPages(t *testing.T) {
+// oldWork returns requests that need many pages of a pagedStream, by name. Each is prepared by one function, and
+// carried out by the one that this returns.
+func oldWork() map[string]func(p pagedStream) func() error {
+	ctx := context.Background()
+	update := func(settings engine.Settings) func(pagedStream) func() error {
+		settings.Store = "main"
+		return func(p pagedStream) func() error {
+			return func() error { return p.stream.Update(ctx, settings, nil) }
+		}
+	}
+	purge := func(purge engine.Purge) func(pagedStream) func() error {
+		return func(p pagedStream) func() error {
+			return func() error {
+				_, err := p.stream.Purge(ctx, purge)
+				return err
+			}
+		}
+	}
+	return map[string]func(pagedStream) func() error{
+		"lookup": func(p pagedStream) func() error {
+			return func() error {
+				_, err := p.next("a.3", 40)
+				return err
+			}
+		},
+		"fetch": func(p pagedStream) func() error {
+			c := p.consumer("c", engine.ConsumerSettings{Filters: []string{"a.3"}})
+			return func() error { return c.Fetch(ctx, 20, new(engine.Page)) }
+		},
+		"pending count": func(p pagedStream) func() error {
+			settings := engine.ConsumerSettings{Filters: []string{"a.3"}, Start: engine.StartAtSequence, StartSeq: 40}
+			return p.consumer("c", settings).CountRemaining
+		},
+		"gaps": func(p pagedStream) func() error {
+			return func() error { return p.stream.VisitGaps(func(storage.Range) bool { return true }) }
+		},
+		"delete": func(p pagedStream) func() error {
+			return func() error { return p.stream.Remove(ctx, 43, false) }
+		},
+		"purge a subject":     purge(engine.Purge{Filter: "a.3"}),
+		"purge all but a few": purge(engine.Purge{Filter: "a.3", Keep: 18}),
+		"purge the oldest":    purge(engine.Purge{Before: 50}),
+		"limit the stream":    update(engine.Settings{MaxMessages: 60}),
+		"limit its bytes":     update(engine.Settings{MaxBytes: 300}),
+		"limit per subject":   update(engine.Settings{MaxPerSubject: 2}),
+		"limit both":          update(engine.Settings{MaxMessages: 90, MaxBytes: 300}),
+	}
+}
+
+func TestOldPagesAreLoadedWithTheStreamUnlocked(t *testing.T) {
 	t.Parallel()
-	for name, read := range map[string]func(p pagedStream, c *engine.Consumer) error{
-		"lookup": func(p pagedStream, _ *engine.Consumer) error {
-			_, err := p.next("a.3", 40)
+	work := oldWork()
+	work["expiry"] = func(p pagedStream) func() error {
+		return func() error {
+			err := p.stream.Update(context.Background(), engine.Settings{Store: "main", MaxAge: 1}, nil)
+			for err == nil && p.stream.State().Messages > 0 {
+				p.stream.Steps()
+			}
 			return err
-		},
-		"consumer": func(_ pagedStream, c *engine.Consumer) error {
-			return c.Fetch(context.Background(), 1, new(engine.Page))
-		},
-	} {
+		}
+	}
+	for name, prepare := range work {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := openPaged(t)
-			c := p.consumer("c", engine.ConsumerSettings{Filters: []string{"a.3"}})
-			if _, err := p.next("a.3", 80); err != nil { // takes the place of the consumer's page
-				t.Fatal(err)
-			}
-			loading, resume, done := make(chan bool), make(chan bool), make(chan error)
+			p := newPagedStream(t, storeSet{"main": openStore(t, "memory", "")},
+				engine.Options{}.OftenCheckpointed().WithIndexCache(1<<20))
+			run := prepare(p)
+			p.stream.EvictPages()
+			var loads, locked atomic.Int32
 			p.onPageRead(func(*storage.Query) error {
-				p.pages.hook.Store(nil)
-				loading <- true
-				<-resume
+				loads.Add(1)
+				if engine.InLockedLoad() {
+					locked.Add(1)
+				}
 				return nil
 			})
-			go func() { done <- read(p, c) }()
-			<-loading
-			p.publish("a.0", "a.1")
-			close(resume)
-			if err := <-done; err != nil {
-				t.Error(err)
+			if err := run(); err != nil {
+				t.Fatal(err)
+			}
+			if loads.Load() == 0 || locked.Load() > 0 {
+				t.Errorf("%d of %d pages were loaded with the stream locked", locked.Load(), loads.Load())
 			}
 		})
 	}
 }
 
-func TestLookupThatCannotLoadAPageFailsAlone(t *testing.T) {
+func TestMessagesPublishedDuringAPurgeStay(t *testing.T) {
 	t.Parallel()
 	p := openPaged(t)
-	outage := errors.New("the database is away")
-	p.onPageRead(func(*storage.Query) error { return outage })
-	if _, err := p.next("a.3", 40); !errors.Is(err, outage) || !errors.Is(err, engine.ErrUnreadable) {
-		t.Errorf("during the outage: %v", err)
-	}
-	p.publish("a.0")
+	var published atomic.Uint64
+	p.onPageRead(func(*storage.Query) error {
+		if !engine.InLockedLoad() {
+			p.publish("a.3")
+			published.Add(1)
+		}
+		return nil
+	})
+	purged, err := p.stream.Purge(t.Context(), engine.Purge{Filter: "a.3"})
 	p.pages.hook.Store(nil)
-	p.expectOldMessages()
-	if len(p.frontend.events) > 0 {
-		t.Errorf("event %+v", <-p.frontend.events)
+	n := published.Load()
+	if state := p.stream.State(); purged != 24 || err != nil || n == 0 || state.Messages != 96+n {
+		t.Errorf("%d were purged and %d published, which leaves %+v: %v", purged, n, state, err)
+	}
+	if seq, err := p.next("a.3", 1); seq != 121 || err != nil {
+		t.Errorf("the subject starts at %d: %v", seq, err)
 	}
 }
 
-func TestChangeThatCannotLoadAPageIsUndone(t *testing.T) {
+func TestLoweredLimitKeepsTheNewestOfMessagesPublishedMeanwhile(t *testing.T) {
 	t.Parallel()
-	ctx := context.Background()
-	update := func(settings engine.Settings) func(*engine.Stream) error {
-		return func(s *engine.Stream) error {
-			settings.Store = "main"
-			return s.Update(ctx, settings, nil)
+	p := openPaged(t)
+	var published atomic.Uint64
+	p.onPageRead(func(*storage.Query) error {
+		if !engine.InLockedLoad() && published.Load() < 30 {
+			p.publish("a.1")
+			published.Add(1)
+		}
+		return nil
+	})
+	if err := p.stream.Update(t.Context(), engine.Settings{Store: "main", MaxPerSubject: 23}, nil); err != nil {
+		t.Fatal(err)
+	}
+	p.pages.hook.Store(nil)
+	var all, got []uint64
+	for seq := uint64(1); seq <= p.stream.State().Last; seq++ {
+		if seq%5 == 1 || seq > 120 {
+			all = append(all, seq)
 		}
 	}
-	purge := func(p engine.Purge) func(*engine.Stream) error {
-		return func(s *engine.Stream) error {
-			_, err := s.Purge(ctx, p)
-			return err
+	p.stream.Messages(func(seq uint64, subject []byte) {
+		if string(subject) == "a.1" {
+			got = append(got, seq)
 		}
+	})
+	if want := all[len(all)-23:]; published.Load() == 0 || !slices.Equal(got, want) {
+		t.Errorf("after %d more messages the subject has %v, want %v", published.Load(), got, want)
 	}
-	for name, change := range map[string]func(*engine.Stream) error{
-		"delete":            func(s *engine.Stream) error { return s.Remove(ctx, 43, false) },
-		"purge a subject":   purge(engine.Purge{Filter: "a.3"}),
-		"purge the oldest":  purge(engine.Purge{Before: 50}),
-		"limit the stream":  update(engine.Settings{MaxMessages: 60}),
-		"limit its bytes":   update(engine.Settings{MaxBytes: 100}),
-		"limit per subject": update(engine.Settings{MaxPerSubject: 2}),
-	} {
+}
+
+func TestPurgeOutlastsTheDeadlineOfItsRequest(t *testing.T) {
+	t.Parallel()
+	p := openPaged(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if purged, err := p.stream.Purge(ctx, engine.Purge{Filter: "a.3"}); purged != 24 || err != nil {
+		t.Errorf("%d messages were purged: %v", purged, err)
+	}
+}
+
+func TestRequestThatCannotLoadAPageFailsAlone(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range oldWork() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := openPaged(t)
+			run := prepare(p)
 			before, outage := p.stream.Digest(), errors.New("the database is away")
-			p.onPageRead(func(*storage.Query) error {
-				p.pages.hook.Store(nil)
-				return outage
-			})
-			if err := change(p.stream); !errors.Is(err, outage) {
+			p.stream.EvictPages()
+			p.onPageRead(func(*storage.Query) error { return outage })
+			if err := run(); !errors.Is(err, outage) || !errors.Is(err, engine.ErrUnreadable) {
 				t.Fatalf("during the outage: %v", err)
 			}
-			for (<-p.frontend.events).Kind != engine.Resumed {
-			}
+			p.pages.hook.Store(nil)
 			if p.stream.Digest() != before {
 				t.Errorf("the stream has changed to %+v", p.stream.State())
 			}
-			if err := change(p.stream); err != nil {
+			p.publish("a.0")
+			if err := run(); err != nil {
 				t.Errorf("after the outage: %v", err)
 			}
+			if len(p.frontend.events) > 0 {
+				t.Errorf("event %+v", <-p.frontend.events)
+			}
 		})
+	}
+}
+
+func TestChangeThatCannotLoadAPageUnderTheLockIsUndone(t *testing.T) {
+	t.Parallel()
+	p := openPaged(t)
+	change := func() error { // a sweep loads its pages with the stream locked
+		return p.stream.Update(t.Context(), engine.Settings{Store: "main", Retention: engine.Interest}, nil)
+	}
+	p.consumer("c", engine.ConsumerSettings{Filters: []string{"a.3"}})
+	before, outage := p.stream.Digest(), errors.New("the database is away")
+	var reads atomic.Int32
+	p.onPageRead(func(*storage.Query) error {
+		if reads.Add(1) < 10 {
+			return nil
+		}
+		p.pages.hook.Store(nil)
+		return outage
+	})
+	if err := change(); !errors.Is(err, outage) {
+		t.Fatalf("during the outage: %v", err)
+	}
+	for (<-p.frontend.events).Kind != engine.Resumed {
+	}
+	if p.stream.Digest() != before {
+		t.Errorf("the stream has changed to %+v", p.stream.State())
+	}
+	if err := change(); err != nil || p.stream.State().Messages != 24 {
+		t.Errorf("after the outage the stream is %+v: %v", p.stream.State(), err)
 	}
 }
 

@@ -108,23 +108,28 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 			return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
 		}
 	}
+	st := stepper{stream: s, ctx: ctx}
 	s.mu.Lock()
-	old := s.settings
-	settings.Overhead, settings.HeaderOverhead = old.Overhead, old.HeaderOverhead
-	settings.FirstSequence, settings.Origin = old.FirstSequence, old.Origin
-	settings.Importing = settings.Importing && old.Importing
+	settings.Overhead, settings.HeaderOverhead = s.settings.Overhead, s.settings.HeaderOverhead
+	settings.FirstSequence, settings.Origin = s.settings.FirstSequence, s.settings.Origin
 	if err := cmp.Or(s.stopped, s.checkSettingsLocked(settings, config)); err != nil {
 		s.mu.Unlock()
 		return err
 	}
+	if err := st.approachLimitsLocked(&settings); err != nil {
+		s.mu.Unlock()
+		return fmt.Errorf("updating stream %q: %w", s.name.Stream, st.failure(err))
+	}
+	old := s.settings
+	settings.Importing = settings.Importing && old.Importing
 	if settings.Store != "" {
 		s.mover.redirectLocked(settings.Store)
 	}
 	settings.Store = s.store.name
 	s.settings, s.config = settings, config
 	s.applySettingsLocked(&old)
-	if err := s.writer.commitAndUnlock(ctx); err != nil {
-		return fmt.Errorf("updating stream %q: %w", s.name.Stream, err)
+	if err := s.writer.commitAndUnlock(st.ctx); err != nil {
+		return fmt.Errorf("updating stream %q: %w", s.name.Stream, st.failure(err))
 	}
 	s.mu.Lock()
 	s.mover.startLocked()
@@ -146,8 +151,7 @@ func (s *Stream) applySettingsLocked(old *Settings) {
 	if set.Retention != old.Retention {
 		s.consumers.retentionChangedLocked()
 	}
-	lowered := set.MaxPerSubject > 0 && (old.MaxPerSubject <= 0 || set.MaxPerSubject < old.MaxPerSubject)
-	if lowered && !s.sealedLocked() {
+	if set.lowersMaxPerSubject(old) && !s.sealedLocked() {
 		s.trimAllSubjectsLocked(set.MaxPerSubject)
 	}
 	wb := w.batchWithRoomLocked(0)

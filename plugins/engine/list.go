@@ -52,27 +52,43 @@ func (s *Stream) Subjects(filter string, visit func(name []byte, count uint64) b
 	}
 }
 
-// Gaps visits, in order, the ranges of sequences without a message between the first and the last sequence, until
+// Gaps is VisitGaps as an iterator. It ends early if the index cannot be read.
+func (s *Stream) Gaps(visit func(storage.Range) bool) { _ = s.VisitGaps(visit) }
+
+// VisitGaps visits, in order, the ranges of sequences without a message between the first and the last sequence, until
 // visit returns false.
-func (s *Stream) Gaps(visit func(storage.Range) bool) {
+func (s *Stream) VisitGaps(visit func(storage.Range) bool) error {
 	var gaps []storage.Range
-	for next, more := uint64(0), true; more; {
-		gaps = gaps[:0]
+	var next uint64
+	for from, more := uint64(0), true; more; from = next {
+		var pins index.Pins
 		s.mu.Lock()
-		next = max(next, s.state.First)
-		for steps := s.index.Steps(); more && len(gaps) < listChunk && s.index.Steps()-steps < listSteps; {
-			first := s.index.NextGap(next)
-			next = cmp.Or(s.index.Next(first, nil), s.state.Last+1)
-			more = first <= s.state.Last && s.indexErrLocked() == nil
-			if more {
-				gaps = append(gaps, storage.Range{First: first, Last: next - 1})
-			}
-		}
+		err := s.queryLocked(&pins, func() { gaps, next = s.listGapsLocked(gaps[:0], from) })
+		more = next <= s.state.Last
+		pins.Release()
 		s.mu.Unlock()
+		if err != nil {
+			return err
+		}
 		for _, gap := range gaps {
 			if !visit(gap) {
-				return
+				return nil
 			}
 		}
 	}
+	return nil
+}
+
+// listGapsLocked appends one chunk of the gaps from a sequence on, and returns where to continue.
+func (s *Stream) listGapsLocked(gaps []storage.Range, from uint64) (_ []storage.Range, next uint64) {
+	x := s.index
+	next = max(from, s.state.First)
+	for steps := x.Steps(); next <= s.state.Last && len(gaps) < listChunk && x.Steps()-steps < listSteps; {
+		first := x.NextGap(next)
+		next = cmp.Or(x.Next(first, nil), s.state.Last+1)
+		if first <= s.state.Last {
+			gaps = append(gaps, storage.Range{First: first, Last: next - 1})
+		}
+	}
+	return gaps, next
 }

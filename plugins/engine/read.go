@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -76,7 +77,15 @@ func (r *reader) findLocked(q *Lookup) (seqs []uint64, result LookupResult, err 
 		}
 		seqs, result, err = q.find(s.index, s.state.Last, &r.pager)
 	}
-	if failure := s.queryLocked(find, !q.Now); failure != nil {
+	var pins index.Pins
+	var failure error
+	if q.Now {
+		failure = s.queryNowLocked(find)
+	} else {
+		failure = s.queryLocked(&pins, find)
+	}
+	pins.Release()
+	if failure != nil {
 		return nil, LookupResult{}, failure
 	}
 	return seqs, result, err

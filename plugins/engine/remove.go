@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,12 +11,19 @@ import (
 
 // Remove deletes a message, and returns when that is durable. With erase, the store overwrites its bytes if it can.
 func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
+	var pins index.Pins
+	var exists bool
 	s.mu.Lock()
-	err := s.mutableLocked()
-	if err == nil && !s.index.Contains(seq) {
+	err := s.queryLocked(&pins, func() {
+		_, exists = s.index.Get(seq)
+		s.index.IsFirst(seq) // needs the page of the subject's previous message, as the removal does
+	})
+	err = cmp.Or(s.mutableLocked(), err)
+	if err == nil && !exists {
 		err = fmt.Errorf("%w: sequence %d", ErrNotFound, seq)
 	}
 	if err != nil {
+		pins.Release()
 		s.mu.Unlock()
 		return err
 	}
@@ -25,6 +33,7 @@ func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 		s.reader.dropValuesLocked()
 	}
 	s.removeLocked(wb, seq)
+	pins.Release()
 	return s.writer.commitAndUnlock(ctx)
 }
 
@@ -37,43 +46,80 @@ type Purge struct {
 
 // Purge removes messages, and returns their number when that is durable. If there is no filter and Before lies beyond
 // the last sequence, the next message gets the sequence Before.
-func (s *Stream) Purge(ctx context.Context, p Purge) (uint64, error) {
+//
+// With a filter, old messages are removed in steps, between which the stream serves. Messages that arrive meanwhile
+// stay. After an error, some of the messages may be gone.
+func (s *Stream) Purge(ctx context.Context, p Purge) (purged uint64, err error) {
+	st := stepper{stream: s, ctx: ctx}
 	s.mu.Lock()
-	err := s.mutableLocked()
-	if err == nil && p.Filter == "" {
-		err = checkSequence(p.Before)
+	err = s.mutableLocked()
+	switch {
+	case err != nil:
+	case p.Filter == "" || p.Filter == ">":
+		purged, err = s.purgeOldestLocked(p)
+	default:
+		purged, err = s.purgeMatchingLocked(&st, p)
 	}
 	if err != nil {
 		s.mu.Unlock()
+		return purged, st.failure(err)
+	}
+	s.writer.batchLocked()
+	return purged, st.failure(s.writer.commitAndUnlock(st.ctx))
+}
+
+// end returns the sequence below which the purge selects, given the stream's last one. It ignores Keep.
+func (p Purge) end(last uint64) uint64 {
+	if p.Before != 0 {
+		return min(last+1, p.Before)
+	}
+	return last + 1
+}
+
+// purgeMatchingLocked carries out a purge with a filter. It may unlock the stream meanwhile.
+func (s *Stream) purgeMatchingLocked(st *stepper, p Purge) (purged uint64, err error) {
+	defer s.index.NewFilter(p.Filter).Release() // the steps share it, so it is resolved once
+	end, err := st.nthBeforeLocked(p.end(s.state.Last), p.Keep, p.Filter)
+	if err != nil {
+		return 0, err
+	}
+	remove := func(seq uint64) {
+		s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+		purged++
+	}
+	from, err := st.removeLocked(s.state.First, end, p.Filter, func(seq uint64) bool {
+		remove(seq)
+		return true
+	})
+	if err != nil {
+		return purged, err
+	}
+	f := s.index.NewFilter(p.Filter)
+	defer f.Release()
+	eachInChunks(s.index, from, end, f, nil, remove)
+	s.consumers.advanceCoveredLocked(p.Filter)
+	return purged, nil
+}
+
+// purgeOldestLocked carries out a purge without a filter. It may unlock the stream before it changes anything.
+func (s *Stream) purgeOldestLocked(p Purge) (purged uint64, err error) {
+	if err := checkSequence(p.Before); err != nil {
+		return 0, err
+	}
+	var pins index.Pins
+	defer pins.Release()
+	var end uint64
+	err = s.queryLocked(&pins, func() {
+		end = p.end(s.state.Last)
+		if p.Keep > 0 {
+			end = s.index.NthBefore(end, p.Keep, nil)
+		}
+		s.index.NeedRemoveBefore(end)
+	})
+	if err := cmp.Or(s.mutableLocked(), err); err != nil {
 		return 0, err
 	}
 	before := s.state.Messages
-	s.writer.batchLocked()
-	s.purgeLocked(p)
-	purged := before - s.state.Messages
-	return purged, s.writer.commitAndUnlock(ctx)
-}
-
-func (s *Stream) purgeLocked(p Purge) {
-	var f *index.Filter
-	if p.Filter != "" {
-		f = s.index.NewFilter(p.Filter)
-		defer f.Release()
-	}
-	end := s.state.Last + 1
-	if p.Before != 0 {
-		end = min(end, p.Before)
-	}
-	if p.Keep > 0 {
-		end = s.index.NthBefore(end, p.Keep, f)
-	}
-	if f != nil {
-		eachInChunks(s.index, s.state.First, end, f, nil, func(seq uint64) {
-			s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
-		})
-		s.consumers.advanceCoveredLocked(p.Filter)
-		return
-	}
 	skipsAhead := p.Before > s.state.Last+1
 	if skipsAhead {
 		s.consumers.advanceAllLocked(p.Before)
@@ -83,6 +129,7 @@ func (s *Stream) purgeLocked(p Purge) {
 	if s.removeBefore(end); skipsAhead {
 		s.state.First, s.state.Last = p.Before, p.Before-1
 	}
+	return before - s.state.Messages, nil
 }
 
 // removalChunk is the number of messages that eachInChunks collects at a time.
@@ -162,26 +209,34 @@ func (s *Stream) trimSubjectLocked(wb *writeBatch, id index.SubjectID, keep int6
 	}
 }
 
-// trimAllSubjectsLocked is trimSubjectLocked for every subject. It visits the pages of the index in order, since one
-// subject at a time would load them all for each.
+// rowsPerTrim is how many rows in pages can be scanned in the time that finding a subject's oldest message takes.
+const rowsPerTrim = 1 << 12
+
+// trimAllSubjectsLocked is trimSubjectLocked for every subject. If many messages must go, it visits the pages of the
+// index in order, since one subject at a time would load them all for each.
 func (s *Stream) trimAllSubjectsLocked(keep int64) {
 	x := s.index
-	exceeds := false
-	for id := range x.Subjects(index.NoSubject, nil) {
-		exceeds = exceeds || x.CountOf(id) > keep
-	}
-	if !exceeds {
+	excess, from := x.Excess(keep)
+	if excess == 0 {
 		return
 	}
-	tooMany := func(m index.Message) bool { return x.CountOf(m.Subject) > keep }
-	eachInChunks(x, s.state.First, x.PagedTo()+1, nil, tooMany, func(seq uint64) {
-		if m, ok := x.Get(seq); ok && tooMany(m) {
-			s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
-		}
-	})
+	if excess > x.Paged()/rowsPerTrim {
+		tooMany := func(m index.Message) bool { return x.CountOf(m.Subject) > keep }
+		eachInChunks(x, from, x.PagedTo()+1, nil, tooMany, func(seq uint64) { s.removeExcessLocked(seq, keep) })
+	}
 	for id := range x.Subjects(index.NoSubject, nil) {
 		s.trimSubjectLocked(s.writer.batchWithRoomLocked(0), id, keep)
 	}
+}
+
+// removeExcessLocked removes a message, and returns true, if it is the oldest of more than keep on its subject.
+func (s *Stream) removeExcessLocked(seq uint64, keep int64) bool {
+	m, ok := s.index.Get(seq)
+	if !ok || s.index.CountOf(m.Subject) <= keep || !s.index.IsFirst(seq) {
+		return false
+	}
+	s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+	return true
 }
 
 // enforceLimitsLocked removes the oldest messages until MaxMessages and MaxBytes hold. A stream with DiscardNew, such

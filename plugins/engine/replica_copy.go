@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -168,14 +169,18 @@ func (r *Replica) sourceStatusLocked() (catchup.Status, error) {
 // listIndex describes a part of the index, and returns when that state is committed.
 func (r *Replica) listIndex(ctx context.Context, part storage.Range) (catchup.IndexPage, catchup.Status, error) {
 	s := r.stream
+	var page catchup.IndexPage
+	var pins index.Pins
 	s.mu.Lock()
 	status, err := r.sourceStatusLocked()
-	if err != nil {
-		s.mu.Unlock()
-		return catchup.IndexPage{}, status, err
+	if err == nil {
+		err = s.queryLocked(&pins, func() { page = catchup.ListIndex(s.index, part) })
 	}
-	page := catchup.ListIndex(s.index, part)
-	if err := s.indexErrLocked(); err != nil {
+	if err == nil { // the stream may have been unlocked
+		status, err = r.sourceStatusLocked()
+	}
+	pins.Release()
+	if err != nil {
 		s.mu.Unlock()
 		return catchup.IndexPage{}, status, err
 	}

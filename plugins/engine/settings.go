@@ -68,3 +68,8 @@ const (
 	Interest                   // a message stays while some consumer still needs it
 	WorkQueue                  // a message stays until a consumer has acknowledged it
 )
+
+// lowersMaxPerSubject reports whether the limit per subject is stricter than in the old settings.
+func (s *Settings) lowersMaxPerSubject(old *Settings) bool {
+	return s.MaxPerSubject > 0 && (old.MaxPerSubject <= 0 || s.MaxPerSubject < old.MaxPerSubject)
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
+	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 
 const (
@@ -41,12 +42,7 @@ func (t *trimmer) scheduleLocked() {
 func (t *trimmer) run(ctx context.Context) {
 	s := t.stream
 	for range maxTrimBatches {
-		s.mu.Lock()
-		if s.stopped != nil || !t.prepareLocked() {
-			s.mu.Unlock()
-			return
-		}
-		if s.writer.flushAndUnlock(ctx) != nil {
+		if !t.writeBatch(ctx) {
 			return
 		}
 	}
@@ -55,6 +51,27 @@ func (t *trimmer) run(ctx context.Context) {
 	if s.checkpoints.extentDueLocked(checkpoint.Upkeep) { // a purge by subject can touch thousands
 		t.scheduleLocked()
 	}
+}
+
+// writeBatch writes one batch of a pass, and reports whether another may follow.
+func (t *trimmer) writeBatch(ctx context.Context) bool {
+	s := t.stream
+	var pins index.Pins
+	s.mu.Lock()
+	_, err := s.preloadLocked(&pins, s.checkpoints.needNextExtentLocked)
+	due := err == nil && s.stopped == nil && t.prepareLocked()
+	if due {
+		s.writer.submitLocked()
+	}
+	pins.Release()
+	if err != nil {
+		t.scheduleLocked()
+	}
+	if !due {
+		s.mu.Unlock()
+		return false
+	}
+	return s.writer.flushAndUnlock(ctx) == nil
 }
 
 // prepareLocked marks the open write batch for trimming and returns true, if a log needs it.

@@ -90,7 +90,11 @@ func (r *request) consumerInfo(response *api.ConsumerResponse) error {
 	if err != nil {
 		return err
 	}
-	response.ConsumerInfo = r.describeConsumer(c.Info())
+	info, err := c.CheckedInfo()
+	if err != nil {
+		return err
+	}
+	response.ConsumerInfo = r.describeConsumer(info)
 	return nil
 }
 
@@ -130,7 +134,10 @@ func (r *request) listConsumers(response *api.ConsumerListResponse) error {
 	consumers, page := set.Page(offset, infosPerPage)
 	response.Page, response.Consumers = page, make([]*api.ConsumerInfo, len(consumers))
 	for i, c := range consumers {
-		response.Consumers[i] = c.Info()
+		response.Consumers[i], err = c.CheckedInfo()
+		if err != nil {
+			return err
+		}
 	}
 	r.target.addClusterBlocks(response.Consumers...)
 	response.Offline = set.OfflineReasons()

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Page sizes of the API.
@@ -76,7 +77,10 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 		info.Alternates = r.js.cluster.alternates(s.local.Assignment(), r.origin)
 	}
 	if body.DeletedDetails {
-		info.State.Deleted = deletedSequences(s.engine)
+		info.State.Deleted, err = deletedSequences(s.engine)
+		if err != nil {
+			return err
+		}
 	}
 	if body.SubjectsFilter != "" {
 		info.State.Subjects, response.Page = subjectCounts(s.engine, body.SubjectsFilter, body.Offset)
@@ -156,13 +160,14 @@ func lostMessages(e *engine.Stream) *api.Lost {
 }
 
 // deletedSequences lists the sequences without a message between the first and the last message.
-func deletedSequences(e *engine.Stream) (seqs []uint64) {
-	for gap := range e.Gaps {
+func deletedSequences(e *engine.Stream) (seqs []uint64, err error) {
+	err = e.VisitGaps(func(gap storage.Range) bool {
 		for seq := gap.First; seq <= gap.Last; seq++ {
 			seqs = append(seqs, seq)
 		}
-	}
-	return seqs
+		return true
+	})
+	return seqs, err
 }
 
 // subjectCounts returns the message counts of one page of the sorted subjects that match a filter.

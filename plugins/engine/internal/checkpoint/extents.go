@@ -46,8 +46,8 @@ func newMessages(x *index.Index, t *Tuning, o Occasion) uint64 {
 	return min(unpaged-t.MinExtent, t.MaxExtent)
 }
 
-// nextExtent returns the range of the extent to write now, or zeros.
-func (l *Log) nextExtent(s Stream, t *Tuning, o Occasion) (first, last uint64) {
+// NextExtent returns the range of the extent to write now, or zeros.
+func (l *Log) NextExtent(s Stream, t *Tuning, o Occasion) (first, last uint64) {
 	x := s.Index
 	if l.pagedTo < x.PagedTo() { // the stream has moved, and the pages are in its former store
 		return l.pagedTo + 1, x.ExtentEnd(l.pagedTo + 1)

@@ -146,7 +146,7 @@ func (l *Log) Next(buf []byte, s Stream, removed []storage.Range, t *Tuning, o O
 	e := encoder{Log: l, stream: s, tuning: t, buf: buf[:0], here: l.next()}
 	e.removals(removed)
 	e.reviewExtents()
-	if first, last := l.nextExtent(s, t, o); last != 0 {
+	if first, last := l.NextExtent(s, t, o); last != 0 {
 		e.writeExtent(first, last)
 	}
 	chunks := e.update.Extent == nil && l.pagedTo >= s.Index.PagedTo() // otherwise further extents may cover them

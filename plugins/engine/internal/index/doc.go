@@ -24,7 +24,8 @@
 // the summaries. A damaged page is rebuilt from the messages.
 //
 // Queries return no errors. If a page cannot be loaded, they end early, the index stops changing, and [Index.Err] says
-// why.
+// why. To load pages without the stream's lock, a caller runs its query in [Index.Probe], reads what that has missed,
+// and keeps it in [Pins] until it is done.
 //
 // # Design
 //

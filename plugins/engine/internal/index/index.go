@@ -1,6 +1,8 @@
 package index
 
 import (
+	"math"
+
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 )
@@ -155,7 +157,7 @@ func (x *Index) RemoveBefore(end uint64) {
 		for _, f := range x.filters {
 			f.members, f.plannedAt = idSet{}, 0
 		}
-	case n > uint64(x.NumSubjects()*x.linksPerSubject())+r.extentMessagesAt(end):
+	case x.cutsChains(n, end):
 		defer r.unpin(r.pin())
 		c := r.search(end)
 		x.trimSubjects(end)
@@ -168,6 +170,11 @@ func (x *Index) RemoveBefore(end uint64) {
 			x.Remove(seq)
 		}
 	}
+}
+
+// cutsChains reports whether visiting every subject is cheaper than removing the n messages below end one by one.
+func (x *Index) cutsChains(n, end uint64) bool {
+	return n > uint64(x.NumSubjects()*x.linksPerSubject())+x.rows.extentMessagesAt(end)
 }
 
 // trimSubjects cuts the messages below end off every subject's chain. It changes nothing if a page cannot be loaded.
@@ -217,6 +224,24 @@ func (x *Index) FirstOf(id SubjectID) uint64 {
 		x.subjects.setFirstBound(id, seq)
 	}
 	return seq
+}
+
+// IsFirst reports whether a message exists and is the oldest of its subject.
+func (x *Index) IsFirst(seq uint64) bool {
+	c, ok := x.rows.find(seq)
+	return ok && x.predecessor(c) == 0
+}
+
+// Excess returns the number of messages that the subjects have beyond keep each, and a lower bound of their sequences.
+func (x *Index) Excess(keep int64) (n, from uint64) {
+	from = math.MaxUint64
+	for id := range x.subjects.live.from(NoSubject) {
+		if count := x.CountOf(id); count > keep {
+			n += uint64(count - keep)
+			from = min(from, x.subjects.firstBound(id))
+		}
+	}
+	return n, from
 }
 
 // LastOf returns the highest sequence of a literal subject, or 0.

@@ -20,10 +20,10 @@ type paging struct {
 	changed    []*Extent // see Index.TakeChanged
 	err        error     // see Index.Err
 
-	pinning bool     // see pin
-	pinned  []*block // since then
-	probing bool     // see Index.Probe
-	wanted  *block   // the first page that the probe has missed
+	pinning bool            // see pin
+	pinned  Pins            // since then
+	probing bool            // see Index.Probe
+	missed  map[*block]bool // by the probe
 }
 
 // Err returns the reason why a page could not be loaded, or nil. From then on queries give incomplete answers and
@@ -50,22 +50,19 @@ func (r *rows) pageTable(b *block) *table {
 		t = r.load(b)
 	}
 	if t != nil && r.pinning && b.resident == nil {
-		b.resident = t
-		r.pinned = append(r.pinned, b)
+		r.pinned.add(b, t)
 	}
 	return t
 }
-
-var errNotLoaded = errors.New("page is not loaded")
 
 func (r *rows) load(b *block) *table {
 	switch {
 	case b.Messages == 0: // its record may be gone
 		return &table{base: b.base}
-	case r.err != nil:
-		return nil
 	case r.probing:
-		r.wanted, r.err = b, errNotLoaded
+		r.noteMiss(b)
+		return nil
+	case r.err != nil:
 		return nil
 	}
 	request := Request{block: b}
@@ -153,7 +150,8 @@ func (r *rows) rebuild(b *block, cause error) (*table, error) {
 	if totals != b.Totals {
 		return nil, fmt.Errorf("%w, and the messages differ from its summary", cause)
 	}
-	b.resident, e.damaged = t, true
+	b.pin(t)
+	e.damaged = true
 	r.noteChange(e)
 	return t, nil
 }
@@ -170,10 +168,8 @@ func (r *rows) unpin(outermost bool) {
 	if !outermost {
 		return
 	}
-	for _, b := range r.pinned {
-		b.resident = nil
-	}
-	r.pinning, r.pinned = false, nil
+	r.pinned.Release()
+	r.pinning = false
 }
 
 // PinFrom loads the first page at or above a sequence, and keeps it in memory for good. It returns the sequence to
@@ -185,7 +181,7 @@ func (x *Index) PinFrom(seq uint64) (next uint64) {
 		return 0
 	}
 	b := r.blocks[at]
-	b.resident = r.start(at).table
+	b.pin(r.start(at).table)
 	b.cached.Drop(r.cache)
 	return b.base + 1
 }
@@ -286,49 +282,4 @@ func (r *rows) discard(b *block, first bool) {
 		e.tombstones, e.removed = nil, 0
 	}
 	r.noteChange(e)
-}
-
-// Request is a page that a query needs.
-type Request struct {
-	block  *block
-	table  *table
-	totals Totals
-	maxID  SubjectID
-}
-
-// Probe runs a query without loading pages, and returns the first page that it has missed, or nil. The query must not
-// change the index, and its results are void.
-func (x *Index) Probe(query func()) *Request {
-	r := &x.rows
-	if r.err != nil {
-		return nil
-	}
-	r.probing = true
-	query()
-	wanted := r.wanted
-	r.probing = false
-	r.wanted, r.err = nil, nil
-	if wanted == nil {
-		return nil
-	}
-	return &Request{block: wanted}
-}
-
-// First returns the sequence at which the page starts.
-func (q *Request) First() uint64 { return q.block.base }
-
-// Read reads the page from its source. Unlike all other methods, it may be called without the stream's lock.
-func (q *Request) Read() error {
-	page, err := q.block.extent.source.Page(int(q.block.number))
-	if err != nil {
-		return err
-	}
-	return q.decode(page)
-}
-
-// Install caches a page that was read, if the index still needs it. A damaged one is left to the next query.
-func (x *Index) Install(q *Request) {
-	if b := q.block; b.Messages > 0 && b.resident == nil && b.cached.Get() == nil {
-		_ = x.rows.install(q)
-	}
 }

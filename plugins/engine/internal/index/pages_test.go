@@ -200,13 +200,13 @@ func TestProbeLoadsNothing(t *testing.T) {
 	var m Message
 	get := func() { m, _ = x.Get(12_345) }
 	missed := x.Probe(get)
-	if missed == nil || missed.First() != 12_001 || stored[0].reads != 0 || x.Err() != nil {
+	if len(missed) != 1 || missed[0].First() != 12_001 || stored[0].reads != 0 || x.Err() != nil {
 		t.Fatalf("missed %+v after %d reads: %v", missed, stored[0].reads, x.Err())
 	}
-	if err := missed.Read(); err != nil {
+	if err := missed[0].Read(); err != nil {
 		t.Fatal(err)
 	}
-	x.Install(missed)
+	x.Install(&missed[0], new(Pins))
 	if x.Probe(get) != nil || m.Seq != 12_345 {
 		t.Errorf("found %+v in the installed page", m)
 	}

@@ -176,7 +176,12 @@ func (x *Index) Previous(upTo uint64, f *Filter) (seq uint64) {
 		seq, _ = x.rows.previous(0, upTo, unlimited, f.Matches)
 		return seq
 	}
-	if seq, complete := x.rows.previous(0, upTo, f.scanLimit(upTo < x.rows.highest()), f.Matches); complete {
+	searches := upTo < x.rows.highest()
+	limit := f.scanLimit(searches)
+	if !searches && x.Paged() > 0 { // asking the subjects needs no page
+		limit = int(min(uint64(limit), x.Len()-x.Paged()))
+	}
+	if seq, complete := x.rows.previous(0, upTo, limit, f.Matches); complete {
 		return seq
 	}
 	f.resolve()

@@ -62,6 +62,7 @@ type block struct {
 	cached pagecache.Slot[table]
 	number uint32 // position in the extent
 	span   uint32 // its number of rows if it was written without a gap, or else 0
+	pins   uint32 // see Pins
 }
 
 // table holds the rows of a block.

@@ -134,6 +134,14 @@ func (c *Consumer) Info() (info *api.ConsumerInfo) {
 	return info
 }
 
+// CheckedInfo is Info, but fails if the pending messages cannot be counted.
+func (c *Consumer) CheckedInfo() (*api.ConsumerInfo, error) {
+	if err := c.engine.CountRemaining(); err != nil {
+		return nil, err
+	}
+	return c.Info(), nil
+}
+
 func (c *Consumer) info() *api.ConsumerInfo {
 	now, state, config := c.env.Now(), c.engine.State(), c.Config()
 	info := &api.ConsumerInfo{
