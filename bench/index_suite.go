@@ -38,6 +38,9 @@ func (o options) indexRows() []indexRow {
 		{"restart time after kill -9", "ms", 0, 0, restart(syscall.SIGKILL)},
 		{"private memory after a restart", "MiB", 2, 1.2, memoryAfterLookups(0)},
 		{"private memory after gets all over the stream", "MiB", 2, 1.2, memoryAfterLookups(indexLookups)},
+		// These come last, since they change the streams.
+		{"time of a purge by subject", "ms", 0, 0, duringPurge(func(p purgeTimes) time.Duration { return p.total })},
+		{"longest publish meanwhile", "ms", 0, 0, duringPurge(func(p purgeTimes) time.Duration { return p.publish })},
 	}, func(r indexRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
@@ -187,4 +190,49 @@ func memoryAfterLookups(lookups int) func(*site) (float64, error) {
 		_, private, err := residentMemory(s.server.pid)
 		return private / (1 << 20), err
 	}
+}
+
+// purgeTimes are those of one purge, and of the slowest publish while it ran.
+type purgeTimes struct{ total, publish time.Duration }
+
+// duringPurge purges a subject of the history while one client publishes, and returns one of the times in milliseconds.
+func duringPurge(figure func(purgeTimes) time.Duration) func(*site) (float64, error) {
+	return func(s *site) (float64, error) {
+		subject, err := s.firstSubject()
+		if err != nil {
+			return 0, err
+		}
+		var times purgeTimes
+		purged, began := make(chan error, 1), time.Now()
+		go func() {
+			purged <- s.api("STREAM.PURGE."+indexStream, fmt.Sprintf(`{"filter":%q}`, subject), `"success"`)
+		}()
+		for {
+			sent := time.Now()
+			if err := s.request("history.recent", nil, `"seq"`); err != nil {
+				return 0, err
+			}
+			times.publish = max(times.publish, time.Since(sent))
+			select {
+			case err := <-purged:
+				times.total = time.Since(began)
+				return float64(figure(times)) / float64(time.Millisecond), err
+			case <-time.After(time.Millisecond):
+			}
+		}
+	}
+}
+
+// firstSubject returns the subject of the history's oldest message.
+func (s *site) firstSubject() (string, error) {
+	query := []byte(`{"seq":1,"next_by_subj":"history.*"}`)
+	m, err := s.conn.Request("$JS.API.STREAM.MSG.GET."+indexStream, query, scaleTimeout)
+	if err != nil {
+		return "", err
+	}
+	var found struct{ Message struct{ Subject string } }
+	if err := json.Unmarshal(m.Data, &found); err != nil || found.Message.Subject == "" {
+		return "", fmt.Errorf("no first message in %s", m.Data)
+	}
+	return found.Message.Subject, nil
 }
