@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
+	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -61,6 +62,8 @@ type Engine struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup // background goroutines
 
+	completers *commit.Workers // among the tasks
+
 	// Set by Open:
 	recovered     []*Stream // by creation time
 	offline       []OfflineStream
@@ -94,6 +97,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.wheel = clock.NewWheel(e.clock)
 	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
 	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.completers = commit.NewWorkers(e.tasks.Go, e.ctx.Done())
 	if err := e.discover(ctx); err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
 	}

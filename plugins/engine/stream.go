@@ -42,7 +42,7 @@ func newStream(e *Engine, id layout.StreamID, name Name, created time.Time) *Str
 	s.contents = newContents(s)
 	s.writer.stream, s.reader.stream, s.consumers.stream, s.consumers.log.stream = s, s, s, s
 	s.expirer.stream, s.trimmer.stream, s.mover.stream, s.recovery.stream = s, s, s, s
-	s.writer.queue.Init(s.writer.complete, e.tasks.Go)
+	s.writer.queue.Init(s.writer.complete, e.completers.Go)
 	s.reader.tail.Budget = &e.tailBudget
 	return s
 }
