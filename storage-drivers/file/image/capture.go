@@ -54,7 +54,7 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 	im.peak = 0
 	c.logs = im.appendLogs(nil, inline)
 	c.docs = make([]*storage.Document, 0, len(im.docs))
-	im.keys.from("", func(d *storage.Document) bool {
+	im.keys.from(nil, func(d *storage.Document) bool {
 		c.docs = append(c.docs, d)
 		return true
 	})

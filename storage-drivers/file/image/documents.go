@@ -23,7 +23,7 @@ func (im *Image) keep(d *storage.Document) {
 
 func (im *Image) delete(key string) {
 	delete(im.docs, key)
-	im.keys.remove(key)
+	im.keys.remove([]byte(key))
 }
 
 // Revision returns the revision of a document, or 0 if it does not exist.
@@ -42,7 +42,7 @@ func (im *Image) Documents(from, to []byte, n int) ([]storage.Document, error) {
 	defer im.mu.RUnlock()
 	var list []storage.Document
 	var damaged error
-	im.keys.from(string(from), func(d *storage.Document) bool {
+	im.keys.from(from, func(d *storage.Document) bool {
 		if len(list) >= n || to != nil && bytes.Compare(d.Key, to) >= 0 {
 			return false
 		}

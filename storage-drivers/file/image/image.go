@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -48,7 +47,7 @@ type Image struct {
 	logs    map[storage.LogID]*log
 	order   sorted[storage.LogID, *log]
 	docs    map[string]*storage.Document
-	keys    sorted[string, *storage.Document]
+	keys    sorted[[]byte, *storage.Document]
 	damage  []segmentDamage // found when the image was loaded
 	records uint64
 	bytes   uint64
@@ -98,8 +97,8 @@ func New(settings Settings, files *segment.Files) *Image {
 	im.changed.L = &im.mu
 	im.order.key = func(l *log) storage.LogID { return l.id }
 	im.order.compare = func(a, b storage.LogID) int { return bytes.Compare(a[:], b[:]) }
-	im.keys.key = func(d *storage.Document) string { return string(d.Key) }
-	im.keys.compare = strings.Compare
+	im.keys.key = func(d *storage.Document) []byte { return d.Key }
+	im.keys.compare = bytes.Compare
 	return im
 }
 
