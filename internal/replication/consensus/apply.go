@@ -100,6 +100,7 @@ func (g *Group) advance(in *instance, e *raft.Log, steps []step, change func(*po
 func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed bool) {
 	at := &g.position
 	index := e.Index
+	term := e.Term
 	count := 1
 	durability := storage.Deferred
 	assertAdvances(at, e.Index, e.Term)
@@ -133,6 +134,9 @@ func (g *Group) advanceLocked(in *instance, e *raft.Log, steps []step, followed 
 			return
 		}
 		in.assertWrittenBehind(index)
+		if !followed {
+			in.tellReaders(entryID{term, index})
+		}
 		finishSteps(steps, nil)
 		g.stored.Store(index)
 		g.progress.notify()

@@ -69,7 +69,8 @@
 //     commitFor caps the commit index.
 //  8. It rejects an append that starts before the log, and the leader would back up for ever, so appendRequest drops
 //     those entries.
-//  9. It sends empty appends all the time, so the pipeline parks them to keep an idle group quiet.
+//  9. It sends empty appends all the time, so the pipeline parks them to keep an idle group quiet. It sends none at a
+//     commit, so followers that serve reads get one beside the pipeline (commitnotice.go).
 //  10. It backs off for up to ten seconds, so the transport repeats failed calls itself.
 //  11. Its heartbeat fast path races with its main loop, so SetHeartbeatHandler ignores it.
 //  12. It limits an append only by its number of entries, so appendFrame shortens the request in place.

@@ -122,8 +122,11 @@ func TestFramesRoundTrip(t *testing.T) {
 			*n = rapid.Uint64().Draw(t, "number")
 		}
 		shared := &want.transfer
-		if want.kind == kindFetch {
+		switch want.kind {
+		case kindFetch:
 			shared = &want.anyState
+		case kindAnswer:
+			shared = &want.reading
 		}
 		for _, flag := range []*bool{&want.success, shared, &want.complete, &want.hasLeader, &want.full, &want.opening} {
 			*flag = rapid.Bool().Draw(t, "flag")

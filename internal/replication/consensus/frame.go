@@ -62,6 +62,7 @@ type frame struct {
 	success   bool // an append was accepted, a vote granted, or no catch-up is needed
 	transfer  bool // a vote request follows a leadership transfer
 	anyState  bool // a fetch may be answered by a replica that is not whole; it shares the bit of transfer
+	reading   bool // an answering follower serves reads; it shares that bit too
 	complete  bool // the sender's state is whole
 	hasLeader bool
 	full      bool // the follower is, or for a leader Group.Full; see Quota
@@ -110,7 +111,7 @@ func (f *frame) encodeParts(uncopied int) (parts [][]byte) {
 	e := append(make(encoder, 0, size).byte(format).byte(byte(f.kind)).byte(byte(f.outcome)), f.group[:]...)
 	e = e.uint(f.call).uint(f.lineage).uint(f.generation).fixed(f.from).fixed(f.to)
 	e = e.uint(f.term).uint(f.index).uint(f.logTerm).uint(f.commit).uint(f.applied).uint(f.replicated)
-	e = e.flags(f.success, f.transfer || f.anyState, f.complete, f.hasLeader, f.full, f.stateSize > 0,
+	e = e.flags(f.success, f.transfer || f.anyState || f.reading, f.complete, f.hasLeader, f.full, f.stateSize > 0,
 		len(f.confirmed) > 0, f.opening)
 	if f.stateSize > 0 {
 		e = e.uint(f.stateSize)
@@ -157,8 +158,12 @@ func decodeFrame(data []byte) (*frame, error) {
 	f.replicated = d.uint()
 	var hasSize, hasConfirmed bool
 	d.flags(&f.success, &f.transfer, &f.complete, &f.hasLeader, &f.full, &hasSize, &hasConfirmed, &f.opening)
-	if f.kind == kindFetch {
+	switch f.kind {
+	case kindFetch:
 		f.anyState = f.transfer
+		f.transfer = false
+	case kindAnswer:
+		f.reading = f.transfer
 		f.transfer = false
 	}
 	if hasSize {

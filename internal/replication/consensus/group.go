@@ -41,6 +41,7 @@ type Group struct {
 	stored    atomic.Uint64            // the last entry whose steps can be read from the store
 	// Deferred batches of SubmitLocal: how many there were, and how many are known to be durable.
 	deferred, synced atomic.Uint64
+	readingUntil     atomic.Uint64 // see readingEntries
 
 	news      signal // the leader may have something to tell its followers
 	reachable signal // a call that failed may succeed now
@@ -186,6 +187,7 @@ func (g *Group) Current() bool {
 // it a deadline: an entry at the end of the log may never be committed.
 func (g *Group) WaitApplied(ctx context.Context) error {
 	_, last, _ := g.disk.Load().log.extent()
+	g.noteRead(last)
 	for g.stored.Load() < last {
 		advanced := g.progress.next()
 		if g.stored.Load() >= last {

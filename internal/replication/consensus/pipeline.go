@@ -18,7 +18,8 @@ type pipeline struct {
 	cancel   context.CancelFunc
 	window   chan struct{}
 	answered chan raft.AppendFuture
-	told     uint64 // the last commit index sent
+	told     uint64    // the last commit index sent
+	toldAt   time.Time // see commitInterval
 }
 
 // AppendEntriesPipeline starts a pipeline.
@@ -63,8 +64,9 @@ func (p *pipeline) AppendEntries(
 	if err != nil {
 		return nil, err
 	}
-	p.told = f.commit
 	future, end := &appendFuture{time.Now(), req, resp}, f.end()
+	p.paceCommit(f, future.start)
+	p.told = f.commit
 	in.group.call(in.disk, p.to, f, callTicks, func(answer *frame) {
 		defer func() { <-p.window }()
 		in.record(p.to, req.Term, end, answer)

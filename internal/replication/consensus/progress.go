@@ -19,6 +19,7 @@ type progress struct {
 	complete     bool      // its state is whole
 	gone         bool      // its server has a replica with another incarnation
 	full         bool      // see Quota
+	reading      bool      // it serves reads
 	nudged       bool      // it should get an append even if there is no news
 }
 
@@ -82,6 +83,7 @@ func (in *instance) updateProgress(m Member, term, match uint64, answer *frame) 
 		p.contact = time.Now()
 		p.failingSince = time.Time{}
 		p.complete = answer.complete
+		p.reading = answer.reading
 		if answer.success {
 			p.match = max(p.match, match)
 		}

@@ -78,6 +78,7 @@ func (in *instance) answer(r request, f *frame) {
 	f.applied = max(f.applied, g.position.index)
 	g.mu.Unlock()
 	f.full = in.full.Load()
+	f.reading = g.reading(f.applied)
 	f.kind = kindAnswer
 	f.call = r.call
 	f.from = in.self.Incarnation

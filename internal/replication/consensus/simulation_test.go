@@ -267,6 +267,8 @@ func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) 
 func (s *simulation) run(names []string) {
 	s.start(s.all)
 	ctx, stop := context.WithCancel(context.Background())
+	expired, expire := context.WithCancel(ctx)
+	expire()
 	var clients sync.WaitGroup
 	clients.Go(func() {
 		for wait.Sleep(ctx, s.upTo(150*time.Millisecond)) {
@@ -281,6 +283,9 @@ func (s *simulation) run(names []string) {
 		for wait.Sleep(ctx, s.upTo(300*time.Millisecond)) {
 			for _, server := range s.running() {
 				server.readByLease()
+				if server.name != "b" { // the others get notices of commits
+					_ = server.toy.group.WaitApplied(expired)
+				}
 				for range s.chance.IntN(2) {
 					server.read()
 				}
