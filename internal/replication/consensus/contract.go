@@ -113,6 +113,8 @@ type GroupOptions struct {
 	// after a failure. The caller closes it after the group.
 	Store      storage.Store
 	StoreEpoch uint64
+	// Unsynced says that Store reports a write without waiting for a disk. It affects only speed.
+	Unsynced bool
 	// BatchBytes, if not 0, limits the entries that are written to Store at once. A larger entry is written alone.
 	BatchBytes int
 	// StoreName identifies the store behind the session. Groups with the same name share Options.StoreLogBytes.

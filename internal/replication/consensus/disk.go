@@ -37,6 +37,7 @@ func (g *Group) newDisk(storeEpoch uint64) *disk {
 		writer: w,
 		log: &raftLog{
 			writer: w, budget: g.budget, changed: &g.news, first: 1, batchBytes: g.options.BatchBytes,
+			unsynced: g.options.Unsynced,
 		},
 		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), mistakes: g.node.mistakes},
 		positionKey: []byte(prefix + "/position"),

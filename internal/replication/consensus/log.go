@@ -26,7 +26,8 @@ type raftLog struct {
 	budget  *logBudget
 	changed *signal // notified when entries are appended or become durable
 
-	batchBytes int // see GroupOptions.BatchBytes
+	batchBytes int  // see GroupOptions.BatchBytes
+	unsynced   bool // see GroupOptions.Unsynced
 
 	mu          sync.Mutex
 	first       uint64       // index of slots[0]; everything before it is applied
@@ -162,10 +163,20 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	l.changed.notify()
 	if slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
 		_ = l.writer.writeAndWait()
-	} else {
+	} else if !l.writesWithSteps(entries) {
 		l.writer.send()
 	}
 	return nil
+}
+
+// smallEntry is the size in bytes below which an entry costs less than the write that carries it.
+const smallEntry = 4 << 10
+
+// writesWithSteps reports whether commands stay queued until the group's next write, which is normally that of their
+// steps, or until the next tick. That saves a leader one write where there is no sync to overlap with the round trip.
+// Only a leader's own entries have an AppendedAt.
+func (l *raftLog) writesWithSteps(entries []*raft.Log) bool {
+	return l.unsynced && len(entries) == 1 && len(entries[0].Data) < smallEntry && !entries[0].AppendedAt.IsZero()
 }
 
 // enqueueExcess writes the first records of an append until the rest fits one batch, and returns that rest.

@@ -256,6 +256,7 @@ func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) 
 		if seed%3 == 0 { // elections and reads then fall into leases
 			s.promiseTime = 500 * time.Millisecond
 		}
+		s.unsynced = seed%5 < 2
 		plant(s.testCluster)
 		s.run(names)
 		s.close()

@@ -167,8 +167,10 @@ func (w *writer) idle() bool {
 	return len(w.queue) == 0
 }
 
-// tick detects a store that hangs. It counts ticks, so a pause of the whole process does not look like one.
+// tick sends what is still queued, and detects a store that hangs. It counts ticks, so a pause of the whole process
+// does not look like one.
 func (w *writer) tick() {
+	w.send()
 	w.mu.Lock()
 	w.waited++
 	if len(w.queue) == 0 {

@@ -82,6 +82,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	r.group, err = o.Node.OpenGroup(ctx, consensus.GroupOptions{
 		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
 		Store: r.session.Store, StoreEpoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
+		Unsynced:    r.session.Opening.Class != storage.SurvivesPower,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage,
 		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
