@@ -69,9 +69,21 @@ export async function tabTo(page, text) {
   assert.fail(`Tab does not reach ${text}`);
 }
 
+/** Keeps pictures at the widths of a desktop and a phone, in both colour schemes, if TRELLIS_SCREENSHOTS is set. */
 export async function screenshot(page, name) {
   const folder = process.env.TRELLIS_SCREENSHOTS;
-  if (folder) await page.screenshot({ path: `${folder}/${name}.png`, fullPage: true });
+  if (!folder) return;
+  const viewport = page.viewportSize();
+  const dark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
+  for (const [device, width] of [["desktop", 1280], ["phone", 360]]) {
+    await page.setViewportSize({ width, height: 800 });
+    for (const colorScheme of ["light", "dark"]) {
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: `${folder}/${name}-${device}-${colorScheme}.png`, fullPage: true });
+    }
+  }
+  await page.setViewportSize(viewport);
+  await page.emulateMedia({ colorScheme: dark ? "dark" : "light" });
 }
 
 /** Runs the checks, and closes the browser. */

@@ -40,7 +40,6 @@ async function picture(page, name) {
   await page.setViewportSize({ width: 360, height: 740 });
   await page.emulateMedia({ colorScheme: "dark" });
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360, name);
-  await screenshot(page, `login-narrow-${name}`);
   await page.setViewportSize(desktop.viewport);
   await page.emulateMedia({ colorScheme: "light" });
 }
@@ -50,7 +49,8 @@ async function browsesByKeyboard(page) {
   await link(page, "Log in").waitFor();
   await tabTo(page, "Log in");
   await page.keyboard.press("Enter");
-  await field(page, "User").waitFor();
+  await page.getByText("More", { exact: true }).click();
+  await field(page, "JetStream domain").waitFor();
   await picture(page, "form");
   await field(page, "User").focus();
   await page.keyboard.type("app");

@@ -16,7 +16,6 @@ async function showsTheCluster(page, open) {
     const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
     return data.some((red, i) => i % 4 === 0 && red < 30 && data[i + 1] > 130 && data[i + 3] > 200); // the first line
   });
-  await screenshot(page, "overview");
   await open("topology");
   for (const peer of ["n2", "n3", "west", "edge"]) await seeRow(page, new RegExp(`^${peer}`), "connected");
   await open("connections");
@@ -26,6 +25,7 @@ async function showsTheCluster(page, open) {
   await row(page, "checkout").waitFor({ state: "detached" });
   await link(page, "meter-17").click();
   await seeRow(page, "commands.meter-17");
+  await screenshot(page, "connection");
   await open("slow");
   await seeRow(page, "stuck", "Slow Consumer");
   await open("streams");
@@ -62,7 +62,7 @@ async function fitsAPhone(page, open) {
   for (const view of [...views, "stream?acc=SHOP&stream=ORDERS"]) {
     await open(view);
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360, view);
-    await screenshot(page, `narrow-${view.split("?")[0]}`);
+    await screenshot(page, view.split("?")[0]);
   }
   await open("connections?search=WWW");
   await page.locator("tbody a").click();
@@ -121,7 +121,7 @@ async function pagesStreamsUnderABasePath(page, open) {
   await page.goto(`${urls.edge}/console#streams?page=9999`);
   await see(page, ".range", "9,951–10,000 of 10,000");
   await seeRow(page, "S09999");
-  await screenshot(page, "streams");
+  await screenshot(page, "many-streams");
   await open("consumers?page=101");
   await seeRow(page, "S05000");
   await page.getByRole("searchbox").fill("s0777");
