@@ -107,6 +107,21 @@ func TestLongGapsCostFewRequests(t *testing.T) {
 	}
 }
 
+func TestPagesOfLargeMessagesAreShorter(t *testing.T) {
+	t.Parallel()
+	s := start(t, accounts("")+loginOn+"max_payload: 8MB")
+	b, nc := s.login("app"), s.client("app")
+	addStream(t, nc, "S", `"storage": "memory"`)
+	for range 5 {
+		request(t, nc, "S", strings.Repeat("\x00\xff", 3<<20))
+	}
+	for order, want := range map[string]string{"oldest": "[[1 2 3] 4]", "newest": "[[5 4 3 2] 1]"} {
+		p := decode[page[message]](b.get("messages?stream=S&order=%s", order))
+		equal(t, order, []any{sequences(p.Rows), p.Next}, want)
+		equal(t, "preview", []any{p.Rows[0].Size, len(p.Rows[0].Payload), p.Rows[0].Cut}, []any{6 << 20, 4096, true})
+	}
+}
+
 func TestBrowsingConsumesNothing(t *testing.T) {
 	t.Parallel()
 	s := start(t, accounts("")+loginOn)

@@ -35,6 +35,14 @@ export function name(text, href) {
 }
 
 /**
+ * Is `name` for a text that no other page shows, so it wraps instead.
+ * @param {string} text
+ */
+export function fullName(text) {
+  return h("span.wrap", { dir: "auto" }, text);
+}
+
+/**
  * Shows a value above a less important one.
  * @param {Child} first
  * @param {Child} second

@@ -75,11 +75,12 @@ export async function screenshot(page, name) {
   if (!folder) return;
   const viewport = page.viewportSize();
   const dark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
+  const fullPage = (await page.locator("dialog").count()) === 0;
   for (const [device, width] of [["desktop", 1280], ["phone", 360]]) {
     await page.setViewportSize({ width, height: 800 });
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
-      await page.screenshot({ path: `${folder}/${name}-${device}-${colorScheme}.png`, fullPage: true });
+      await page.screenshot({ path: `${folder}/${name}-${device}-${colorScheme}.png`, fullPage });
     }
   }
   await page.setViewportSize(viewport);

@@ -8,5 +8,5 @@
 //
 // A message that a deliver transform withholds looks like no message at all, and the response does not say which
 // sequence it had. Below the last match, "not found" therefore advances by one sequence. A page has a budget of
-// requests and time, and says where to continue when that runs out.
+// requests, bytes and time, and says where to continue when that runs out.
 package browse

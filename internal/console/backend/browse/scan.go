@@ -9,8 +9,8 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// window is the number of sequences that a backward scan reads at once.
-const window = 32
+// maxWindow is the most sequences that a backward scan reads at once.
+const maxWindow = 32
 
 // Query selects a page.
 type Query struct {
@@ -89,6 +89,11 @@ type scanner[R any] struct {
 
 func (s *scanner[R]) full() bool { return len(s.page.Rows) >= s.limit }
 
+// window returns the number of sequences to read at once, which is lower for large messages.
+func (s *scanner[R]) window() uint64 {
+	return uint64(max(min(maxBytes/max(s.largest, 1), maxWindow), 1))
+}
+
 func (s *scanner[R]) forward(ctx context.Context, from uint64) error {
 	next, err := s.walk(ctx, from, s.last, s.exhausted, func(m *api.StoredMsg) (bool, error) {
 		s.page.Examined++
@@ -106,9 +111,9 @@ func (s *scanner[R]) forward(ctx context.Context, from uint64) error {
 
 // backward reads the matches at and below high, the newest first.
 func (s *scanner[R]) backward(ctx context.Context, high uint64) (err error) {
-	for span := uint64(window); err == nil && high >= s.first && !s.full() && !s.exhausted(); {
+	for span := s.window(); err == nil && high >= s.first && !s.full() && !s.exhausted(); {
 		low := high + 1 - min(span, high+1-s.first)
-		if span > window {
+		if span > s.window() {
 			high, span, err = s.probe(ctx, low, high)
 			continue
 		}
@@ -131,11 +136,11 @@ func (s *scanner[R]) probe(ctx context.Context, low, high uint64) (nextHigh, spa
 	case err != nil:
 		return 0, 0, err
 	case found[0] == nil: // withheld, so only a full read tells what the range holds
-		return high, window, nil
+		return high, s.window(), nil
 	case found[0].Seq > high:
 		return low - 1, 2 * (high - low + 1), nil
 	}
-	return high, max((high-max(found[0].Seq, low)+1)/2, window), nil
+	return high, max((high-max(found[0].Seq, low)+1)/2, s.window()), nil
 }
 
 // readWindow adds the rows of a range, the newest first, and returns the highest sequence that is left.

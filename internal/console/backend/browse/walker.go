@@ -12,7 +12,9 @@ import (
 const (
 	allSubjects = ">"
 
-	// A page makes at most about maxRequests, and after minRequests takes at most about maxDuration.
+	// A page makes at most about maxRequests, reads at most about maxBytes, and after minRequests takes at most about
+	// maxDuration.
+	maxBytes    = 16 << 20
 	minRequests = 500
 	maxRequests = 5000
 	maxDuration = time.Second
@@ -37,17 +39,18 @@ type walker struct {
 	started          time.Time
 	requests, misses int
 	ahead            int // requests to send at once
-	largest          int // bytes of a message
+	largest, read    int // bytes of a message, and of all
 }
 
 func newWalker(ctx context.Context, s *Stream, filter string) (w *walker, err error) {
 	w = &walker{stream: s, filter: filter, first: max(s.Info.State.FirstSeq, 1), started: time.Now(), ahead: 1}
+	w.largest = int(min(s.Info.State.Bytes/max(s.Info.State.Messages, 1), maxBytes))
 	w.last, w.lastIsExact, err = s.lastMatch(ctx, filter)
 	return w, err
 }
 
 func (w *walker) exhausted() bool {
-	return w.mustStop() || w.requests >= minRequests && time.Since(w.started) >= maxDuration
+	return w.mustStop() || w.read >= maxBytes || w.requests >= minRequests && time.Since(w.started) >= maxDuration
 }
 
 func (w *walker) mustStop() bool { return w.requests >= maxRequests || w.outage != nil }
@@ -65,7 +68,9 @@ func (w *walker) fetch(ctx context.Context, from uint64, n int) ([]*api.StoredMs
 	for i, err := range errs {
 		switch {
 		case messages[i] != nil:
-			w.largest = max(w.largest, len(messages[i].Header)+len(messages[i].Data))
+			size := len(messages[i].Header) + len(messages[i].Data)
+			w.largest = max(w.largest, size)
+			w.read += size
 			continue
 		case err != nil && !errors.Is(err, ErrUnreadable):
 			return nil, err

@@ -93,7 +93,8 @@ function placement({ info, servers: all, offline_servers: down = [] }) {
 /** @param {DirectoryEntry} s */
 function mostLag({ info }) {
   const peers = info?.cluster?.leader ? info.cluster.replicas : undefined;
-  return peers ? count(Math.max(0, ...peers.map((p) => p.lag ?? 0))) : unknown;
+  const online = peers?.filter((p) => !p.offline) ?? []; // a new leader does not know what the others have
+  return online.length > 0 ? count(Math.max(...online.map((p) => p.lag ?? 0))) : unknown;
 }
 
 /**

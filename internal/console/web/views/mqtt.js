@@ -4,7 +4,7 @@ import { field, queryForm } from "../forms.js";
 import { formatChoice, messageList } from "../messages.js";
 import { scanned } from "../scan.js";
 import { table } from "../table.js";
-import { badge, name, stack } from "../widgets.js";
+import { badge, fullName, stack } from "../widgets.js";
 
 /** @import {MQTTSession} from "../../backend.js" */
 /** @import {Column} from "../table.js" */
@@ -18,7 +18,7 @@ function lifetime({ clean, expiry }) {
 
 /** @param {MQTTSession} s */
 function subscriptions({ filters, more_filters: more }) {
-  const lines = filters.map(({ filter, qos }) => h("div", {}, h("code", {}, name(filter)), " ", badge(`QoS ${qos}`)));
+  const lines = filters.map((f) => h("div.filter", {}, h("code", {}, fullName(f.filter)), badge(`QoS ${f.qos}`)));
   return [lines, more ? h("div.second", {}, "and more") : lines.length === 0 && h("div.second", {}, "none stored")];
 }
 
@@ -29,7 +29,7 @@ function state({ disconnected }) {
 
 /** @type {Column<MQTTSession>[]} */
 const columns = [
-  { title: "Client ID", cell: (s) => stack(name(s.client_id), lifetime(s)) },
+  { title: "Client ID", cell: (s) => stack(fullName(s.client_id), lifetime(s)) },
   { title: "State", cell: state },
   { title: "Subscriptions", cell: subscriptions },
   { title: "Changed", numeric: true, optional: true, cell: (s) => moment(s.time) },

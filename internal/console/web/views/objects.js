@@ -5,7 +5,7 @@ import { field, queryForm } from "../forms.js";
 import { linkTo } from "../route.js";
 import { scanned } from "../scan.js";
 import { table } from "../table.js";
-import { heading, name, stack } from "../widgets.js";
+import { fullName, heading, stack } from "../widgets.js";
 
 /** @import {StoredObject} from "../../backend.js" */
 /** @import {Column} from "../table.js" */
@@ -27,7 +27,7 @@ export async function objectBucket(context) {
   };
   /** @type {Column<StoredObject>[]} */
   const columns = [
-    { title: "Object", cell: (o) => stack(name(o.name), name(note(o))) },
+    { title: "Object", cell: (o) => stack(fullName(o.name), fullName(note(o))) },
     { title: "Size", numeric: true, cell: (o) => (o.link ? "" : bytes(o.size)) },
     { title: "Changed", numeric: true, optional: true, cell: (o) => moment(o.time) },
     { title: "Content", numeric: true, cell: action },
