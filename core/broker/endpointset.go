@@ -10,10 +10,11 @@ import (
 
 // endpointSet is the registry of services and remotes. The zero value is empty.
 type endpointSet struct {
-	mu     sync.Mutex
-	open   map[*endpoint]func() // with the function that closes it
-	past   totals               // of the remotes that have closed
-	closed bool
+	mu      sync.Mutex
+	open    map[*endpoint]func()   // with the function that closes it
+	remotes map[*endpoint]struct{} // the part of open that is not a service, of which each stream has one
+	past    totals                 // of the remotes that have closed
+	closed  bool
 }
 
 // totals is received and sent traffic.
@@ -32,8 +33,12 @@ func (s *endpointSet) add(e *endpoint, close func()) error {
 	}
 	if s.open == nil {
 		s.open = make(map[*endpoint]func())
+		s.remotes = make(map[*endpoint]struct{})
 	}
 	s.open[e] = close
+	if e.target.Kind() != delivery.KindService {
+		s.remotes[e] = struct{}{}
+	}
 	return nil
 }
 
@@ -42,24 +47,25 @@ func (s *endpointSet) remove(e *endpoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, e)
+	delete(s.remotes, e)
 	if e.target.Kind() != delivery.KindService {
 		s.past.add(in, out)
 	}
 }
 
-func (s *endpointSet) snapshot() (open map[*endpoint]func(), past totals) {
+func (s *endpointSet) snapshot() map[*endpoint]func() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(s.open), s.past
+	return maps.Clone(s.open)
 }
 
 // remoteTraffic returns the traffic of all remotes since the start.
 func (s *endpointSet) remoteTraffic() totals {
-	open, sum := s.snapshot()
-	for e := range open {
-		if e.target.Kind() != delivery.KindService {
-			sum.add(e.traffic())
-		}
+	s.mu.Lock()
+	remotes, sum := maps.Clone(s.remotes), s.past
+	s.mu.Unlock()
+	for e := range remotes {
+		sum.add(e.traffic())
 	}
 	return sum
 }
@@ -69,8 +75,7 @@ func (s *endpointSet) updateShadows(accounts map[*delivery.Account]bool) {
 	if len(accounts) == 0 {
 		return
 	}
-	open, _ := s.snapshot()
-	for e := range open {
+	for e := range s.snapshot() {
 		e.updateShadows(accounts)
 	}
 }
@@ -80,8 +85,7 @@ func (s *endpointSet) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	open, _ := s.snapshot()
-	for _, close := range open {
+	for _, close := range s.snapshot() {
 		close()
 	}
 }
