@@ -66,7 +66,7 @@ func (u *clusterUsage) against(c *api.StreamConfig, tiered bool, extra int64) (b
 // reservedByOthers counts the other streams in a stream's tier, and the bytes that those of its storage type reserve.
 func (c *cluster) reservedByOthers(a *account, config *api.StreamConfig) (streams int, bytes int64) {
 	tiered := a.limits.Load().Tiers != nil
-	for _, other := range c.Meta.List(a.name) {
+	for _, other := range c.Meta.Unsorted(a.name) {
 		if other.Name == config.Name || tiered && other.Replicas != max(config.Replicas, 1) {
 			continue
 		}

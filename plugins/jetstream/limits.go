@@ -53,7 +53,11 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 		return err
 	}
 	old := a.streamConfig(c.Name)
-	others, reserved := a.reservedByOthers(c, old)
+	var others int
+	var reserved int64
+	if limits.MaxStreams > 0 || accountStorageLimit(&limits, c.Storage) >= 0 { // in a cluster it visits every stream
+		others, reserved = a.reservedByOthers(c, old)
+	}
 	joinsTier := isNew || old != nil && a.limits.Load().tier(old.Replicas) != a.limits.Load().tier(c.Replicas)
 	switch {
 	case joinsTier && limits.MaxStreams > 0 && others >= limits.MaxStreams:

@@ -313,6 +313,13 @@ func (c *Cluster) Get(id ID) *Assignment {
 // List returns the assignments of an account, ordered by name.
 func (c *Cluster) List(account string) []*Assignment { return slices.Clone(c.Index(account).Items()) }
 
+// Unsorted is List in no order, and so costs less right after a change.
+func (c *Cluster) Unsorted(account string) []*Assignment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.state.accounts[account]))
+}
+
 // Index is List without the copy. It is nil if the account has no streams.
 func (c *Cluster) Index(account string) *nameindex.Index[*Assignment] {
 	c.mu.Lock()
